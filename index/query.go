@@ -64,6 +64,9 @@ type Query struct {
 	SubjectCheck *SubjectCheck
 	// ShardOf, if set, restricts the search to this subject's shard.
 	ShardOf string
+	// AllowPartial lets the search leave out shards that have no leader, which its result then reports. Set it only if
+	// a missing match is harmless.
+	AllowPartial bool
 	// Limit is the number of distinct matches wanted. The search stops at Limit+1.
 	Limit int
 	// MaxPostings, if nonzero, lowers the node's limit on the postings that a search may scan before it is rejected as too

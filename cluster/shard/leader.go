@@ -57,6 +57,9 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 		} else if leader != "" && leader != s.Host.Server {
 			err = there(leader)
 		}
+		if err == nil {
+			s.noteLeader()
+		}
 		if errors.Is(err, errNoResponse) {
 			silent = leader
 		}

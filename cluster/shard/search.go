@@ -34,6 +34,8 @@ type SearchResult struct {
 	Age      time.Duration
 	// Servers maps each remotely searched shard to the server that searched it.
 	Servers map[ShardID]string
+	// If set, Omitted is the error of the shards that were left out, as Query.AllowPartial permits.
+	Omitted error
 	// routes is the routing snapshot that the search used.
 	routes *routes
 }
@@ -95,9 +97,19 @@ func (t *Table) ViewAtSearch(ctx context.Context, found SearchResult, subject re
 
 // Search runs a query on every data shard at its visible index. Shards without a local replica are searched on a small
 // set of nearby nodes. It returns ErrTooBroad if the search exceeds candidateLimit or PostingLimit.
+//
+// If a shard has had no leader for LeaderTimeout, a linearizable search fails at once, or leaves the shard out if the
+// query allows that.
 func (t *Table) Search(ctx context.Context, q *index.Query, f Freshness) (SearchResult, error) {
+	began := t.Host.Clock.Base.Now()
 	found, err := t.searchOnce(ctx, q, f)
 	if errors.Is(err, errStuck) { // the retry bypasses the stuck replica
+		found, err = t.searchOnce(ctx, q, f)
+	}
+	if !errors.Is(err, ErrUnavailable) || t.Host.Clock.Base.Now().Sub(began) < suspectAfter {
+		return found, err
+	}
+	if probes := t.probeLeaders(q, began); q.AllowPartial && anyLeaderless(ctx, probes) {
 		return t.searchOnce(ctx, q, f)
 	}
 	return found, err
@@ -121,6 +133,13 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Search
 			in := routes.shardOf(record.Subject(q.ShardOf))
 			here = slices.DeleteFunc(here, func(r *Replica) bool { return r.Shard != in })
 			away = slices.DeleteFunc(away, func(s *Shard) bool { return s != in })
+		}
+		var omitted error
+		if f.Level == Linearizable {
+			here, away, omitted = withoutLeaderless(here, away)
+		}
+		if omitted != nil && (!q.AllowPartial || len(here)+len(away) == 0) {
+			return SearchResult{}, omitted
 		}
 		if indexed && slices.ContainsFunc(away, func(s *Shard) bool { return s.Serving() != nil && len(s.RemoteReplicas()) == 0 }) {
 			// No other node has the shard, so wait for the local index if it is nearly ready.
@@ -147,7 +166,7 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Search
 		}
 		other := slices.IndexFunc(found.Position.places, func(at LogPosition) bool { return at.Generation != routes.claim(at.Shard).Generation })
 		if err != nil || other < 0 {
-			found.routes = routes
+			found.routes, found.Omitted = routes, omitted
 			return found, err
 		}
 		at := found.Position.places[other]

@@ -25,6 +25,8 @@ type Shard struct {
 	Local atomic.Pointer[Replica]
 	// leaderHint is the latest leader hint, used when no local replica knows the leader.
 	leaderHint atomic.Pointer[string]
+	// probe is set while the node checks whether the shard has a leader.
+	probe atomic.Pointer[leaderProbe]
 	// Unarchived, if set, is the part of the local log that backups still need.
 	Unarchived atomic.Pointer[LogClaim]
 }

@@ -59,6 +59,8 @@ type SearchResult struct {
 	View people.ViewFunc
 	// Remote reports that some matches are on other nodes, so that reading them takes a round trip.
 	Remote bool
+	// If set, Omitted is the error of the shards that were left out, as Query.AllowPartial permits.
+	Omitted error
 	// Age bounds the staleness of the shards that were searched. It is 0 for a linearizable search.
 	Age time.Duration
 }

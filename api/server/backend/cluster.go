@@ -79,6 +79,8 @@ type SearchResult struct {
 	View func(ctx context.Context, subject record.Subject) (View, error)
 	// Remote reports that some matches are on other nodes, so that reading them takes a round trip.
 	Remote bool
+	// If set, Omitted is the error of the shards that were left out, as Query.AllowPartial permits.
+	Omitted error
 }
 
 // WithView opens a view, calls rule with it, and closes it.

@@ -59,6 +59,7 @@ func (n Node) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (
 	found, err := n.Node.Search(ctx, q, f)
 	return SearchResult{
 		Matches: found.Matches, TooMany: found.TooMany, Position: found.Position, Age: found.Age, Remote: found.IsRemote(),
+		Omitted: found.Omitted,
 		View: func(ctx context.Context, subject record.Subject) (View, error) {
 			return viewOf(n.Node.ViewAtSearch(ctx, found, subject))
 		},

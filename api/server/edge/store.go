@@ -135,7 +135,7 @@ func (s *store) SearchWithin(ctx context.Context, age time.Duration, q *index.Qu
 
 func searchResult(found SearchResult) service.SearchResult {
 	return service.SearchResult{
-		Matches: found.Matches, TooMany: found.TooMany, Remote: found.Remote, Age: found.Age,
+		Matches: found.Matches, TooMany: found.TooMany, Remote: found.Remote, Age: found.Age, Omitted: found.Omitted,
 		View: func(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error {
 			view, err := found.View(ctx, subject)
 			if err != nil {
