@@ -225,13 +225,14 @@ func TestImportDiagram(t *testing.T) {
 	})
 }
 
-// listRule checks that only api/services.go imports services. The module bench/peers is exempt, because it measures the
-// rules of demographics without a node.
+// listRule checks that only api/services.go and api/reexports.go import services. The module bench/peers is exempt,
+// because it measures the rules of demographics without a node.
 func listRule(t *tree) (violations []string) {
 	for _, s := range t.code() {
 		for _, spec := range s.file.Imports {
 			to := strings.TrimPrefix(strings.Trim(spec.Path.Value, `"`), module+"/")
-			if !isService(to) || s.name == "api/services.go" || s.dir == "bench/peers" || deliversEvents(s.dir, to) {
+			if !isService(to) || s.name == "api/services.go" || s.name == "api/reexports.go" ||
+				s.dir == "bench/peers" || deliversEvents(s.dir, to) {
 				continue
 			}
 			if service := serviceOf(to); !within(s.dir, service) {
