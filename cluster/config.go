@@ -52,6 +52,8 @@ type Config struct {
 	Grace          time.Duration
 	// Version identifies the binary in the cluster status.
 	Version string
+	// HoldVersion keeps the cluster version from rising until [Versions] finalises the upgrade.
+	HoldVersion bool
 	// If set, knows overrides the newest supported cluster version, so that tests can simulate older releases.
 	maxVersion int
 	// Queries maps an index.Query.Name to the function that reconstructs a query sent by another node.

@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/control"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 )
@@ -99,7 +101,8 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 }
 
 func (m *nodeMetrics) collectors() []prometheus.Collector {
-	return append(append(m.node.Counts.Collectors(), m.node.Supervisor.Collector(), m.handOvers, m.background, m.node.Backups), m.node.folder.Collectors()...)
+	own := append(m.node.Counts.Collectors(), m.node.Supervisor.Collector(), m.handOvers, m.background, m.node.Backups)
+	return slices.Concat(own, m.node.folder.Collectors(), control.Collectors(m.node.Control))
 }
 
 // Collect implements prometheus.Collector.

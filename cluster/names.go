@@ -69,6 +69,8 @@ type (
 	Comparison = control.Comparison
 	// Centres implements the operator commands for data centres and maintenance windows.
 	Centres = control.Centres
+	// Versions implements the operator command that ends a rollback window.
+	Versions = control.Versions
 	// BootstrapInfo holds the settings with which a cluster was bootstrapped.
 	BootstrapInfo = control.BootstrapInfo
 	// Network configures communication with the other nodes of a cluster.

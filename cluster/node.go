@@ -128,7 +128,7 @@ func (n *Node) initHost() {
 		folder: n.folder, standalone: c.Network == nil, externalNotices: c.Notices, copyBytesPerSecond: c.CopyBytesPerSecond, opened: make(chan struct{}),
 	}
 	n.Control = control.New(h, &n.Table, &n.Supervisor, control.Config{
-		Version: c.Version, Knows: c.clusterVersion(), Shards: c.Shards, Asked: c.shardsAsked,
+		Version: c.Version, Knows: c.clusterVersion(), HoldVersion: c.HoldVersion, Shards: c.Shards, Asked: c.shardsAsked,
 		Settings: placement.Settings{Voters: c.Voters, ReadingCentres: c.ReadingCentres, Grace: c.Grace},
 		Network:  c.Network, Exchange: c.Exchange, Follow: c.Follow,
 		Load: n.watch.latest, Notices: n.notices, ConfigureTransport: n.configureTransport, Open: n.openEmpty,

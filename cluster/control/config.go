@@ -19,6 +19,8 @@ type Config struct {
 	// Version is the release name shown to operators. Knows is the highest cluster version that the release supports.
 	Version string
 	Knows   int
+	// HoldVersion keeps the cluster version from rising until the operator finalises the upgrade; see [Versions].
+	HoldVersion bool
 	// Shards and Settings apply when a cluster is bootstrapped. Asked, if not 0, must match the initial shard count in
 	// a bootstrap node's data directory.
 	Shards, Asked int

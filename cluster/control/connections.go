@@ -83,6 +83,10 @@ var ErrDuplicateNode = errors.New("cluster: another process is this node")
 func (g startup) onGossipEvent(e membership.Event) {
 	<-g.control.Connections.gossiping // events can arrive before Start returns
 	g.control.Host.Log.Info("gossip", "event", string(e.Kind), "peer", e.Member.ID, "incarnation", e.Member.Incarnation)
+	if e.Kind == membership.Foreign {
+		g.control.Host.Log.Error("a node of a second cluster is running: clients that use both clusters see different data",
+			"peer", e.Member.ID, "address", e.Member.Address, "cluster", fmt.Sprintf("%x", e.Member.Cluster))
+	}
 	if e.Kind == membership.Barred {
 		g.stopBarred(e.Member)
 	}

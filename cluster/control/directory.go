@@ -37,6 +37,8 @@ type ClusterState struct {
 	Version      int              // the cluster version, which all nodes support
 	Leasing      map[string]bool  // nodes that honour read leases, by ID
 	ancestors    []Ancestor
+	holds        map[string]versionHold
+	finalised    int // the highest cluster version that the operator has permitted
 	kept         map[shard.ShardID]pinnedLeader
 	Stored       bool // the placement was read from the control group, not computed at bootstrap
 }
@@ -198,6 +200,10 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 			e.NodeVersions[strings.TrimPrefix(string(key.Subject), versionSubjects)] = decodeVersion(body)
 			e.Version = versionOf(e.Nodes, e.NodeVersions)
 		})
+	case isHoldKey(key):
+		err = g.Directory.applyHold(key, body)
+	case key == finalisedKey():
+		g.Directory.update(func(e *ClusterState) { e.finalised = decodeVersion(body) })
 	case isPinnedKey(key):
 		err = g.applyPinned(key, body)
 	case isLeasingKey(key):

@@ -68,6 +68,18 @@ func Ancestors(v *storage.View) (all []Ancestor, err error) {
 	return all, err
 }
 
+// secondClusterProblems returns a risk for each node that gossips with another cluster's ID.
+func secondClusterProblems(foreign []membership.Member) (risks []placement.Problem) {
+	for _, m := range foreign {
+		risks = append(risks, placement.Problem{Severity: placement.Risk, Node: m.ID, Text: fmt.Sprintf(
+			// Do not advise emptying a data directory: on the wrong node, that would lose all data.
+			"%s (%s) gossips here from %s and is not of this cluster: it runs a second cluster, %x, with different data; "+
+				"keep clients away from whichever cluster was formed by mistake",
+			m.ID, m.DataCentre, m.Address, m.Cluster)})
+	}
+	return risks
+}
+
 // ancestorNodes returns a risk for each foreign node that belongs to an ancestor, and the remaining foreign nodes.
 func ancestorNodes(foreign []membership.Member, of []Ancestor) (risks []placement.Problem, rest []membership.Member) {
 	for _, m := range foreign {

@@ -38,13 +38,14 @@ func (g Operator) Status(ctx context.Context) (placement.Status, error) {
 	s := placement.Describe(g.control.Directory.Load().Placement, nodes, groups, settings, g.control.Now())
 	s.From = g.control.identity.Node
 	s.AddProblems(reports.notices...)
+	s.AddProblems(Versions{g.control}.problems()...)
 	s.AddBacklogs(reports.backlogs...)
 	if gossip := g.control.Connections.Gossip; gossip != nil {
 		members := gossip.Members()
 		risks, foreign := ancestorNodes(gossip.ForeignNodes(), g.control.Directory.Load().ancestors)
-		s.AddProblems(risks...)
+		s.AddProblems(append(risks, secondClusterProblems(foreign)...)...)
 		s.Problems = append(s.Problems, unreachableProblems(members, nodes, s.At)...) // notes come last
-		s.Problems = append(s.Problems, foreignNodeProblems(append(members, foreign...), nodes, g.control.Host.Clock.Base.Now())...)
+		s.Problems = append(s.Problems, foreignNodeProblems(members, nodes, g.control.Host.Clock.Base.Now())...)
 	} else if settings.Voters != 1 { // more replicas are wanted, but a joining node would wait forever
 		s.Problems = append(s.Problems, placement.Problem{Severity: placement.Note, Node: s.From, Text: fmt.Sprintf(
 			"%s was started to stand alone, and no node can join it: start it again with join, which may name its own gossip address", s.From)})

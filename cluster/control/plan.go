@@ -40,7 +40,7 @@ func (g *Control) planLoop(ctx context.Context) {
 			return
 		}
 		wait = planEvery
-		if !registered || (registration{g}).leasesAreDue() {
+		if !registered || (registration{g}).leasesAreDue() || (Versions{g}).raiseIsDue() {
 			if registered = (registration{g}).tryRegister(ctx); !registered {
 				wait = planSoon // the cluster version cannot rise until this succeeds
 			}

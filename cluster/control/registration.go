@@ -86,7 +86,7 @@ func (g registration) register(ctx context.Context) error {
 		// This fails with ErrTooOld if the release does not support the cluster version.
 		id := g.control.identity.Node
 		_, err = g.control.Table.Update(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-			err = g.control.changeVersion(&m, v, id, g.control.config.Knows)
+			err = Versions{g.control}.register(&m, v)
 			return m, err
 		})
 	}

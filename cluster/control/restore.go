@@ -42,7 +42,7 @@ func ResetMembers(v *storage.View, self placement.Node, version int) (l SoleNode
 		switch key := found.Key; {
 		case err != nil:
 		case key == nodeKey(self.ID), key == versionKey(self.ID):
-		case isNodeKey(key), isVersionKey(key), isPinnedKey(key), isLeasingKey(key):
+		case isNodeKey(key), isVersionKey(key), isHoldKey(key), isPinnedKey(key), isLeasingKey(key):
 			l.Change.Writes = append(l.Change.Writes, record.Write{Key: key})
 		case key == settingsKey():
 			formed.Settings, err = placement.DecodeSettings(found.Body)

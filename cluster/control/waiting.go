@@ -56,6 +56,9 @@ func (g startup) bootstrapWaitReason() string {
 	if by := g.control.Connections.Gossip.SuspendedBy(); by != "" {
 		return by + " belongs to a cluster that included this node, whose data directory is now empty or not mounted: this node will not form a new cluster, and waits for " + by + " to let it in"
 	}
+	if seed := g.control.Connections.Gossip.MissingSeed(); seed != "" {
+		return seed + ", the first join address, does not respond and may belong to an existing cluster: this node will not form a new one without it"
+	}
 	return fmt.Sprintf("%d nodes are needed to form the cluster; found %s", g.control.config.Network.Expect, strings.Join(g.others(g.control.identity.Node), ", "))
 }
 

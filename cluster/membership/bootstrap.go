@@ -57,16 +57,19 @@ func (g *Gossip) WaitForExpected(ctx context.Context, n int) ([]Member, error) {
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
 	g.work.Go(func() { g.exchange(waiting) })
-	for {
+	for listening := g.began; ; {
 		var listened <-chan time.Time
 		// Compute how much longer to listen before voting.
 		now := g.config.Clock.Now()
-		left := g.config.BootstrapDelay - now.Sub(g.began)
+		if g.MissingSeed() != "" {
+			listening = now // once the seed responds, it needs time to announce its cluster
+		}
+		left := g.config.BootstrapDelay - now.Sub(listening)
 		if c := g.claim.Load(); c != nil {
 			left = max(left, claimKept-now.Sub(c.at))
 		}
 		if left > 0 {
-			listened = g.config.Clock.After(left)
+			listened = g.config.Clock.After(min(left, exchangeEvery))
 		}
 		members, plans, changed := g.table.snapshot()
 		founders := bootstrapNodes(members, plans, n, g.config.Node.ID)

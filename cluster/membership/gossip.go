@@ -148,6 +148,7 @@ func (g *Gossip) joinOnce(ctx context.Context, addresses []string) error {
 		}
 		n, err := g.list.Join([]string{address})
 		if n > 0 {
+			g.recordReached(address)
 			// Memberlist numbers each process's announcements from 1, so the peers' last messages about the previous
 			// process would override them. The first exchange has raised this node's number; the second publishes it.
 			_, _ = g.list.Join([]string{address}) // on failure, gossip publishes it a little later

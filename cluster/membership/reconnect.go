@@ -24,6 +24,8 @@ type contacts struct {
 	mu       sync.Mutex
 	underWay map[string]bool
 	answered map[string]time.Time
+	// reached holds the join addresses that have ever responded.
+	reached map[string]bool
 }
 
 // reconnect periodically contacts missing nodes.
@@ -74,6 +76,9 @@ func (g *Gossip) contact(address string) {
 	c.underWay[address] = true
 	go func() {
 		_, err := g.list.Join([]string{address}) // memberlist logs the error
+		if err == nil {
+			g.recordReached(address)
+		}
 		now := g.config.Clock.Now()
 		c.mu.Lock()
 		defer c.mu.Unlock()

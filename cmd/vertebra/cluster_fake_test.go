@@ -128,6 +128,8 @@ func (f *fakeCluster) SetAutoSplit(ctx context.Context, on bool) error {
 	return f.enter(ctx, fmt.Sprint("auto-split ", on))
 }
 
+func (f *fakeCluster) Finalise(context.Context) (int, error) { return cluster.VersionIdentity, nil }
+
 func (f *fakeCluster) ChangeCentres(ctx context.Context, intent placement.Intent) error {
 	defer f.mu.Unlock()
 	call := fmt.Sprintf("%s dc=%s read-only=%v window=%v", intent.Verb, intent.DataCentre, intent.ReadOnly, intent.Window)

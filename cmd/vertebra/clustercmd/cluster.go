@@ -35,6 +35,7 @@ func Command(p *cli.Program) *cobra.Command {
 		c.statusCommand(), c.nodesCommand(), c.shardsCommand(), c.addCommand(), c.drainCommand(), c.removeCommand(),
 		c.moveCommand(), c.transferCommand(), c.compareCommand(), c.explainCommand())
 	cmd.AddCommand(c.replicasCommand(), c.splitCommand(), c.mergeCommand(), c.reloadCommand(), c.maintenanceCommand())
+	cmd.AddCommand(c.finaliseCommand())
 	cmd.Long = `Inspect a cluster and manage its nodes and shards.
 
 The commands work through any running node. If --admin or VERTEBRA_OPERATOR_ADMIN lists several

@@ -42,6 +42,7 @@ import (
 //	POST /cluster/v1/dcs/{name}/drain     {}
 //	POST /cluster/v1/dcs/{name}/remove    {}
 //	POST /cluster/v1/maintenance          {"duration": "2h"}   "0s" closes the window
+//	POST /cluster/v1/finalise             {}
 //	POST /cluster/v1/check                {}   streams one JSON line per comparison
 //
 // Errors have the form {"error", "code"} and status 400, 404, 409 or 503. The subject is sent in the body because
@@ -86,6 +87,7 @@ func (c *ClusterAPI) Route(mux routes) {
 	mux.Handle("POST /cluster/v1/dcs/{name}/drain", c.call(centreCall("drain", "is draining")))
 	mux.Handle("POST /cluster/v1/dcs/{name}/remove", c.call(centreCall("remove", "is removed")))
 	mux.Handle("POST /cluster/v1/maintenance", c.call(maintenanceCall))
+	mux.Handle("POST /cluster/v1/finalise", c.call(finaliseCall))
 	mux.HandleFunc("POST /cluster/v1/check", c.check)
 }
 
@@ -323,6 +325,8 @@ type ClusterOperator interface {
 	nodeOperator
 	// ChangeCentres adds, drains or removes a data centre, or sets the maintenance window.
 	ChangeCentres(ctx context.Context, intent placement.Intent) error
+	// Finalise ends the rollback window, and returns the new cluster version.
+	Finalise(ctx context.Context) (int, error)
 }
 
 // operatorOf returns the operator commands of a node.
@@ -330,7 +334,8 @@ func operatorOf(n *cluster.Node) ClusterOperator {
 	return struct {
 		nodeOperator
 		cluster.Centres
-	}{n, cluster.Centres{Control: n.Control}}
+		cluster.Versions
+	}{n, cluster.Centres{Control: n.Control}, cluster.Versions{Control: n.Control}}
 }
 
 // nodeOperator is the part of ClusterOperator that cluster.Node implements.

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -51,6 +50,8 @@ type Settings struct {
 	// gossip addresses of other nodes.
 	BootstrapExpect int      `koanf:"bootstrap-expect"`
 	Join            []string `koanf:"join"`
+	// HoldVersion is cluster.Config.HoldVersion.
+	HoldVersion bool `koanf:"hold-version"`
 	// Shards is the number of data shards at bootstrap, excluding the control group.
 	Shards int `koanf:"shards"`
 	// Replicas is the number of voters per shard at bootstrap.
@@ -109,8 +110,8 @@ type Settings struct {
 	CertDirectory *certs.Directory `koanf:"-"`
 	// Prescribers is loaded from PrescribersCA, if that is set.
 	Prescribers *certs.Signers `koanf:"-"`
-	// ProxyTLS is loaded from ProxyCA, ProxyCert and ProxyKey.
-	ProxyTLS *tls.Config `koanf:"-"`
+	// Proxy is loaded from ProxyCA, ProxyCert and ProxyKey.
+	Proxy *certs.Proxy `koanf:"-"`
 	// InternalPorts is shared by the nodes of a sandbox.
 	InternalPorts *InternalPorts `koanf:"-"`
 	// Lab holds the fault injectors configured by WAN and LabDisk.

@@ -91,7 +91,7 @@ func runServe(ctx context.Context, p *node.Runner, s node.Settings, log *slog.Lo
 		}
 		keys = s.CertDirectory.GossipStamp()
 	}
-	if s.ProxyTLS, err = certs.ProxyClient(s.ProxyCA, s.ProxyCert, s.ProxyKey, log); err != nil {
+	if s.Proxy, err = certs.OpenProxy(s.ProxyCA, s.ProxyCert, s.ProxyKey, log); err != nil {
 		return fmt.Errorf("certificates of the retrieval proxy: %w", err)
 	}
 	if s.Prescribers, err = s.OpenPrescribers(log); err != nil {
@@ -141,6 +141,7 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("memory", "", "memory budget, such as 8GiB (default 90% of the cgroup limit or of the machine's memory)")
 	cli.AddLeaseFlag(flags, "serve linearizable reads locally, at the cost of writes waiting for every lease holder: "+
 		"true, false, or auto (for read-heavy shards in a cluster of several data centres)")
+	flags.Bool("hold-version", false, "after an upgrade, store only what the previous release can read, until vertebra cluster finalise")
 	flags.Bool("audit", true, "record every access in the audit log; disable only for benchmarks")
 	flags.Duration("audit-retention", 8*365*24*time.Hour, "how long to keep audit entries")
 	flags.Duration("audit-local", 24*time.Hour, "how long a node keeps its local copy of audit entries after replicating them")

@@ -1,0 +1,173 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"vertebra/cluster/membership"
+	"vertebra/cluster/placement"
+	"vertebra/storage/record"
+)
+
+// Versions implements the rollback window.
+//
+// The cluster version is the lowest version that the nodes have registered. A node with Config.HoldVersion registers
+// the current cluster version instead of its release's, so that older releases see a node like themselves and may
+// replace it. It stores what it could register in a separate record, which older releases ignore.
+//
+// Finalise only stores a permission. Each node then raises its own registration, so the cluster version never exceeds
+// what a running release supports, even if a node is rolled back at the same moment.
+type Versions struct{ Control *Control }
+
+// versionHold is the record of a node that has registered a lower version than its release supports.
+type versionHold struct {
+	Supports int `json:"supports"`
+	// Started identifies the process, in Unix milliseconds. An older release that replaces it cannot delete the record.
+	Started int64 `json:"started"`
+}
+
+const holdSubjects = record.ControlPrefix + "version-hold/"
+
+func holdKey(node string) record.Key { return controlKey("version-hold/" + node) }
+func isHoldKey(k record.Key) bool    { return strings.HasPrefix(string(k.Subject), holdSubjects) }
+
+// finalisedKey is the key of the highest version that the operator has permitted.
+func finalisedKey() record.Key { return controlKey("finalised-version") }
+
+// applyHold updates the directory from a node's hold record.
+func (d *Directory) applyHold(key record.Key, body []byte) error {
+	var hold versionHold
+	if err := json.Unmarshal(body, &hold); err != nil {
+		return err
+	}
+	d.update(func(e *ClusterState) {
+		holds := map[string]versionHold{}
+		maps.Copy(holds, e.holds)
+		holds[strings.TrimPrefix(string(key.Subject), holdSubjects)] = hold
+		e.holds = holds
+	})
+	return nil
+}
+
+// register adds this node's version to m. It returns ErrTooOld if the release does not support the cluster version.
+func (c Versions) register(m *record.Mutation, v record.Reader) error {
+	g := c.Control
+	id, version := g.identity.Node, g.config.Knows
+	if g.config.HoldVersion {
+		limit, err := c.heldAt(v)
+		if err != nil {
+			return err
+		}
+		version = min(version, limit)
+	}
+	if err := g.changeVersion(m, v, id, version); err != nil || version == g.config.Knows {
+		return err
+	}
+	return changeRecord(m, v, holdKey(id), func([]byte) ([]byte, error) {
+		return json.Marshal(versionHold{Supports: g.config.Knows, Started: startOf(c.members(), id)})
+	})
+}
+
+// heldAt returns the highest version that a holding node may register. It ignores nodes that have never registered, so
+// that a new cluster starts at its release's version.
+func (c Versions) heldAt(v record.Reader) (int, error) {
+	lowest := c.Control.config.Knows
+	for _, n := range c.Control.Directory.Load().Nodes {
+		stored, found, err := v.Get(versionKey(n.ID))
+		if err != nil {
+			return 0, err
+		}
+		if found && n.State != placement.Removed {
+			lowest = min(lowest, decodeVersion(stored.Body))
+		}
+	}
+	finalised, _, err := v.Get(finalisedKey())
+	return max(lowest, decodeVersion(finalised.Body)), err
+}
+
+// raiseIsDue reports whether the operator has permitted a higher version than this node has registered.
+func (c Versions) raiseIsDue() bool {
+	g, e := c.Control, c.Control.Directory.Load()
+	return g.config.HoldVersion && e.NodeVersions[g.identity.Node] < min(e.finalised, g.config.Knows)
+}
+
+// members returns the nodes that gossip knows, or nil on a standalone node.
+func (c Versions) members() []membership.Member {
+	if gossip := c.Control.Connections.Gossip; gossip != nil {
+		return gossip.Members()
+	}
+	return nil
+}
+
+// startOf returns the start time of a node's latest known process, or 0.
+func startOf(members []membership.Member, id string) int64 {
+	if i := slices.IndexFunc(members, func(m membership.Member) bool { return m.ID == id }); i >= 0 {
+		return members[i].Started.UnixMilli()
+	}
+	return 0
+}
+
+// holders returns the version that each holding node supports, by node ID.
+func (c Versions) holders(e *ClusterState) map[string]int {
+	supports, members := map[string]int{}, c.members()
+	for id, hold := range e.holds {
+		n, known := e.Node(id)
+		if known && n.State != placement.Removed && hold.Supports > e.NodeVersions[id] && hold.Started == startOf(members, id) {
+			supports[id] = hold.Supports
+		}
+	}
+	return supports
+}
+
+// problems returns a note if the cluster version is held.
+func (c Versions) problems() []placement.Problem {
+	e := c.Control.Directory.Load()
+	holders := c.holders(e)
+	if len(holders) == 0 {
+		return nil
+	}
+	return []placement.Problem{{Severity: placement.Note, Text: fmt.Sprintf(
+		"the cluster version is held at %d by %s, so the upgrade can be rolled back: new features start after vertebra cluster finalise",
+		e.Version, strings.Join(slices.Sorted(maps.Keys(holders)), ", "))}}
+}
+
+// Finalise ends the rollback window, and returns the cluster version once it has risen. It returns a [RefusedError]
+// unless every node runs the newest of the cluster's releases. Repeating it has no further effect.
+func (c Versions) Finalise(ctx context.Context) (int, error) {
+	g := c.Control
+	if err := g.Table.AwaitControl(ctx); err != nil {
+		return 0, err
+	}
+	e := g.Directory.Load()
+	holders, target := c.holders(e), g.config.Knows
+	for _, supports := range holders {
+		target = max(target, supports)
+	}
+	var behind []string
+	for _, n := range e.Nodes {
+		ready := e.NodeVersions[n.ID] >= target || holders[n.ID] >= target && g.Connections.Alive(n.Server())
+		if n.State != placement.Removed && !ready {
+			behind = append(behind, n.ID)
+		}
+	}
+	if len(behind) > 0 {
+		return 0, refuse("every node must be running the new release: upgrade, start or remove %s first", strings.Join(behind, ", "))
+	}
+	err := g.setRecord(ctx, finalisedKey(), func(old []byte) ([]byte, error) {
+		return setVersion(max(target, decodeVersion(old)))(old)
+	})
+	for err == nil && g.Directory.Version() < target {
+		select {
+		case <-g.Host.Clock.Base.After(planSoon):
+		case <-ctx.Done():
+			err = errors.Join(ctx.Err(), fmt.Errorf("the upgrade is finalised, and takes effect when these nodes respond: %s",
+				g.Directory.Load().nodesBefore(target)))
+		}
+	}
+	return target, err
+}

@@ -1,0 +1,39 @@
+package membership
+
+import "slices"
+
+// MissingSeed returns the first join address if this node must not bootstrap a cluster before that address responds.
+// Otherwise it returns "".
+//
+// If Config.Expect of the join addresses have never responded, the nodes at them may have formed a cluster already. This
+// happens when a deployment grows while its original nodes are down. The first address breaks the tie: nodes that share
+// a join list can form a cluster only on the side that reaches it.
+func (g *Gossip) MissingSeed() string {
+	joining := g.joining.Load()
+	if joining == nil || g.config.Expect == 0 {
+		return ""
+	}
+	members := g.Members()
+	g.contacts.mu.Lock()
+	defer g.contacts.mu.Unlock()
+	silent := slices.DeleteFunc(slices.Clone(*joining), func(address string) bool {
+		return g.contacts.reached[address] || slices.ContainsFunc(members, func(m Member) bool { return m.Address == address })
+	})
+	if len(silent) < g.config.Expect || silent[0] != (*joining)[0] {
+		return ""
+	}
+	return silent[0]
+}
+
+// recordReached records that an address has responded, if it is a join address.
+func (g *Gossip) recordReached(address string) {
+	if joining := g.joining.Load(); joining == nil || !slices.Contains(*joining, address) {
+		return
+	}
+	g.contacts.mu.Lock()
+	defer g.contacts.mu.Unlock()
+	if g.contacts.reached == nil {
+		g.contacts.reached = map[string]bool{}
+	}
+	g.contacts.reached[address] = true
+}

@@ -1,0 +1,99 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"vertebra/cluster/control"
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+)
+
+func previousRelease(c *Config) { c.maxVersion = shard.VersionNewest - 1 }
+func holdingVersion(c *Config)  { c.HoldVersion = true }
+
+// awaitProblem waits until the node's status has a problem of the given severity that contains text.
+func awaitProblem(t *testing.T, n *Node, severity placement.Severity, text string) {
+	t.Helper()
+	until(t, "the status says "+text, func() bool {
+		status, err := n.Status(t.Context())
+		return err == nil && slices.ContainsFunc(status.Problems, func(p placement.Problem) bool {
+			return p.Severity == severity && strings.Contains(p.Text, text)
+		})
+	})
+}
+
+func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		const previous = shard.VersionNewest - 1
+		nodes := startCluster(t, 3, previousRelease)
+		untilWriting(t, nodes, previous)
+		replace := func(i int, release func(*Config)) {
+			closeNode(t, nodes[i])
+			nodes[i] = restart(t, nodes[i], release, []*Node{nodes[(i+1)%3]})
+			ready(t, nodes[i])
+			everyoneAlive(t, nodes)
+		}
+		finalise := func() error {
+			_, err := Versions{Control: nodes[0].Control}.Finalise(t.Context())
+			return err
+		}
+		for i := range nodes {
+			replace(i, holdingVersion)
+		}
+		awaitProblem(t, nodes[0], placement.Note, "by n1, n2, n3, so")
+		untilWriting(t, nodes, previous)
+
+		// The record of n3's hold outlives the rollback, and must not count.
+		replace(2, previousRelease)
+		awaitProblem(t, nodes[0], placement.Note, "by n1, n2, so")
+		if refused, ok := errors.AsType[*control.RefusedError](finalise()); !ok || !strings.Contains(refused.Reason, "remove n3 first") {
+			t.Fatalf("finalising with an older node: %v", refused)
+		}
+		replace(2, holdingVersion)
+		awaitProblem(t, nodes[0], placement.Note, "by n1, n2, n3, so")
+		untilWriting(t, nodes, previous)
+
+		for range 2 {
+			retryUntilLeader(t, finalise)
+		}
+		untilWriting(t, nodes, shard.VersionNewest)
+		replace(1, holdingVersion)
+		untilWriting(t, nodes, shard.VersionNewest)
+		closeNode(t, nodes[2])
+		nodes[2] = restart(t, nodes[2], previousRelease, nodes)
+		if err := <-nodes[2].Failed(); !errors.Is(err, control.ErrTooOld) {
+			t.Errorf("rolling back after finalising: %v", err)
+		}
+	})
+}
+
+func TestFinalisingDoesNotReleaseTheNextUpgrade(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		config := testConfig(t.TempDir())
+		config.HoldVersion = true
+		for version := shard.VersionNewest - 2; version <= shard.VersionNewest; version++ {
+			config.maxVersion = version
+			n := startNode(t, config)
+			if version > shard.VersionNewest-2 {
+				awaitProblem(t, n, placement.Note, "the cluster version is held")
+				untilWriting(t, []*Node{n}, version-1)
+				if got, err := (Versions{Control: n.Control}).Finalise(t.Context()); got != version || err != nil {
+					t.Fatalf("finalised version %d, %v; want %d", got, err, version)
+				}
+			}
+			untilWriting(t, []*Node{n}, version)
+			closeNode(t, n)
+		}
+	})
+}
+
+func TestNewClusterIsNotHeld(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		nodes := startCluster(t, 3, holdingVersion)
+		nodes = append(nodes, follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", holdingVersion)))
+		untilWriting(t, nodes, shard.VersionNewest)
+	})
+}
