@@ -214,7 +214,7 @@ func TestWholeRecordIsNeverTruncated(t *testing.T) {
 		_, err := r.cluster.Update(t.Context(), self, record.RequestID{}, txn.Rule(self, func(tx *txn.Tx) error {
 			for i := from; i < to; i++ {
 				tx.BlindWrite(record.Write{Key: record.Key{Subject: self, Table: record.Activities, Rest: fmt.Sprint(i)},
-					Version: 1, Body: fmt.Appendf(nil, `{"resourceType":"Condition","id":"%d"}`, i)})
+					Version: 1, Attributes: []byte("Condition"), Body: fmt.Appendf(nil, `{"resourceType":"Condition","id":"%d"}`, i)})
 			}
 			return nil
 		}))

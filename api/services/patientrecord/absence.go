@@ -17,7 +17,8 @@ const (
 	kinds = `(?:(?:known|recorded|reported|documented|current|active|past|previous|relevant|significant|major|clinical|` +
 		`medical|drug|medication|medicine|food|environmental|latex|insect|adverse|allergic|regular|repeat|acute|` +
 		`prescribed|ongoing) (?:and |or )?)*`
-	pluralTopic = kinds + `(?:allergies|intolerances|(?:hyper)?sensitivities|reactions|adrs|medications?|medicines|meds|` +
+	pluralTopic = kinds + `(?:allergies|intolerances|(?:hyper)?sensitivities|reactions|adrs|medications?|` +
+		`medicines|meds|` +
 		`drugs|prescriptions|repeats|problems|issues|diagnoses|conditions|allergy status) `
 	topic = `(?:` + pluralTopic + `|` + kinds + `(?:allergy|intolerance|sensitivity|reaction|adr|medicine|problem|` +
 		`diagnosis|history|information|info|data|entries|entry|items|records?) (?:information |history |records? )?)`
@@ -27,14 +28,17 @@ const (
 	title  = pluralTopic + `(?:(?:, )?(?:and |or )?` + pluralTopic + `)*`
 	// plainTitle is a section's title that cannot be a finding, as "Food allergies" can.
 	plainTitle = `(?:allergies(?: ,)?(?: (?:and|or))?(?: (?:adverse (?:drug )?reactions|intolerances|sensitivities))?|` +
-		`allergy status|(?:(?:current|repeat|acute) )*(?:medications?|medicines)|(?:active )?problems(?: and issues)?|diagnoses) `
+		`allergy status|(?:(?:current|repeat|acute) )*(?:medications?|medicines)|` +
+		`(?:active )?problems(?: and issues)?|diagnoses) `
 	subject = `(?:(?:the |this )?(?:patient|pt) |there |she |he )?(?:currently )?` +
 		`(?:(?:is|are|has|have|reports|states|takes) )?(?:currently )?(?:on |taking )?`
 	predicate = `(?:(?:is|are|was|were|has|have|been|currently|known|recorded|reported|available|found|noted|listed|` +
 		`documented|identified|prescribed|issued|held|entered|declared|stated|taken|today|yet|` +
-		`on record|on file|to date|to (?:report|display|show|note|declare)|at present|at this time|of note|by (?:the )?patient|` +
+		`on record|on file|to date|to (?:report|display|show|note|declare)|at present|at this time|of note|` +
+		`by (?:the )?patient|` +
 		`(?:for|in) (?:this|the) (?:category|section|patient|period|record)) )*`
-	bareNegation = `(?:none|nil|no|nothing(?: relevant| significant)?|unknown|not (?:known|recorded|applicable|available|` +
+	bareNegation = `(?:none|nil|no|nothing(?: relevant| significant)?|unknown|not (?:known|recorded|applicable|` +
+		`available|` +
 		`asked)|nka|nkda|nkfa|nkma|nk|na|not (?:known to be )?allergic to anything) `
 	negation = `(?:no|nil|(?:denies|does not (?:have|take)|not (?:currently )?(?:on|taking|aware of))(?: any)?) ` +
 		`(?:(?:history|record) of (?:any )?)?` + topics
@@ -50,11 +54,15 @@ var (
 	// titled matches a separator after the first words of a line, as in "Allergies - none".
 	titled = regexp.MustCompile(`^([a-z ]*(?:allergies|reactions|medications?|problems|diagnoses|status)) +[-–—|] `)
 	// filler is a clause that adds nothing to a statement of absence beside it.
-	filler = regexp.MustCompile(`^(?:(?:active|confirmed|situation|finding|last|recorded|reviewed|checked|updated|entered|on|as of|as at) )*$`)
+	filler = regexp.MustCompile(`^(?:(?:active|confirmed|situation|finding|last|recorded|reviewed|checked|` +
+		`updated|entered|on|as of|as at) )*$`)
 	// columnName matches the usual headings of a table's columns.
-	columnName = regexp.MustCompile(`^(?:(?:date|dates|time|start|end|first|last|onset|recorded|entered|prescribed|issued|by|of|` +
-		`and|or|description|details?|certainty|severity|criticality|supporting|additional|information|notes?|comments?|type|` +
-		`status|category|code|name|item|term|allergy|allergies|allergen|substance|causative|agent|adverse|reactions?|drug|` +
+	columnName = regexp.MustCompile(`^(?:(?:date|dates|time|start|end|first|last|onset|recorded|entered|` +
+		`prescribed|issued|by|of|` +
+		`and|or|description|details?|certainty|severity|criticality|supporting|additional|information|notes?|` +
+		`comments?|type|` +
+		`status|category|code|name|item|term|allergy|allergies|allergen|substance|causative|agent|adverse|` +
+		`reactions?|drug|` +
 		`medications?|medicines?|dosage|dose|instructions|directions|quantity|duration|problems?|diagnosis|diagnoses|` +
 		`condition|significance) )+$`)
 

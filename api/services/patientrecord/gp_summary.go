@@ -34,8 +34,8 @@ var gpSections = []struct {
 	title *regexp.Regexp
 }{
 	{allergiesCode, regexp.MustCompile(`(?i)allerg|adverse (drug )?reaction`)},
-	{discontinuedCode, regexp.MustCompile(`(?i)\b(discontinued|stopped|past|previous)\b.*\b(medic(ation|ine)|meds|repeats)|` +
-		`\b(medic(ation|ine)s?|meds)\W+(discontinued|stopped)`)},
+	{discontinuedCode, regexp.MustCompile(`(?i)\b(discontinued|stopped|past|previous)\b.*\b` +
+		`(medic(ation|ine)|meds|repeats)|\b(medic(ation|ine)s?|meds)\W+(discontinued|stopped)`)},
 	{acuteMedsCode, regexp.MustCompile(`(?i)\bacute (medic(ation|ine)|meds|prescription)`)},
 	{repeatMedsCode, regexp.MustCompile(`(?i)\b(repeat|current|regular) (medic(ation|ine)|meds|prescription)|` +
 		`^\s*medic(ation|ine)s?\s*$`)},
@@ -171,7 +171,8 @@ func codedAllergyItem(d *document, source *fhir.Value, date string) item {
 	allergy := pick(source, "clinicalStatus", "verificationStatus", "type", "category", "criticality", "code",
 		"onsetDateTime", "onsetAge", "onsetPeriod", "onsetRange", "onsetString", "recordedDate", "lastOccurrence", "note",
 		"reaction")
-	if text := joinLines(readNarrative(source.Get("text").Get("div").Str()).lines); allergy.Get("code") == nil && text != "" {
+	text := joinLines(readNarrative(source.Get("text").Get("div").Str()).lines)
+	if allergy.Get("code") == nil && text != "" {
 		allergy.Set("code", fhir.Object("text", text))
 	}
 	code, details := allergy.Get("code"), allergyDetails(allergy)
@@ -189,7 +190,8 @@ func codedAllergyItem(d *document, source *fhir.Value, date string) item {
 			details = append(details, status)
 		}
 	}
-	return item{d.add("AllergyIntolerance", allergy), date, quoted + joinParts(append([]string{describe(named)}, details...))}
+	text = joinParts(append([]string{describe(named)}, details...))
+	return item{d.add("AllergyIntolerance", allergy), date, quoted + text}
 }
 
 func statesSomething(text string) bool { return !statesAbsence(text) }
@@ -214,7 +216,7 @@ var noAllergyCodes = []string{
 	"716186003", "160244002", "409137002", "429625007", "428607008", "716184000", "1003774007", "428197003",
 }
 
-// withoutAbsence returns the parts of a CodeableConcept that do not say that no allergy is known, or nil if none remain.
+// withoutAbsence returns the parts of a CodeableConcept that do not deny an allergy, or nil if none remain.
 func withoutAbsence(code *fhir.Value) *fhir.Value {
 	var kept []*fhir.Value
 	text := code.Get("text").Str()

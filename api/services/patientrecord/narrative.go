@@ -67,8 +67,8 @@ type narrativeReader struct {
 	hasBody, newTable bool
 }
 
-// readNarrative returns the text of an XHTML narrative, without what is struck out. It accepts malformed markup, because
-// an allergy must not be lost over a missing end tag.
+// readNarrative returns the text of an XHTML narrative, without what is struck out. It accepts malformed markup,
+// because an allergy must not be lost over a missing end tag.
 func readNarrative(div string) plainText {
 	r := narrativeReader{open: []element{{}}, counts: map[string]int{}}
 	tokens := html.NewTokenizer(strings.NewReader(div))

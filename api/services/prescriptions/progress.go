@@ -44,12 +44,12 @@ func (g *progress) code(c *coder) {
 
 // UpdateInEffect returns the latest status update of the k-th item that comes from the pharmacy that holds the
 // prescription, and whose time has come. It returns the zero value if there is none, and for repeat dispensing.
-func (p *Prescription) UpdateInEffect(r record.Reader, k int, now time.Time) (ItemUpdate, error) {
+func UpdateInEffect(r record.Reader, p *Prescription, k int, now time.Time) (ItemUpdate, error) {
 	issue := p.CurrentIssue()
 	if p.Course == RepeatDispensing || issue.Items[k].Update.Status == "" {
 		return ItemUpdate{}, nil
 	}
-	g, err := p.loadProgress(r, k)
+	g, err := loadProgress(r, p, k)
 	if i := g.inEffect(issue.Dispenser.Organisation, now); i >= 0 {
 		return g.updates[i].ItemUpdate, err
 	}
@@ -58,7 +58,7 @@ func (p *Prescription) UpdateInEffect(r record.Reader, k int, now time.Time) (It
 
 // loadProgress reads the updates of the k-th item. Earlier releases did not store the sender of an update, so it is
 // taken to be the holder, unless the prescription has been released more than once.
-func (p *Prescription) loadProgress(r record.Reader, k int) (g progress, err error) {
+func loadProgress(r record.Reader, p *Prescription, k int) (g progress, err error) {
 	body, err := p.document(r, documentProgress+p.Items[k].ID)
 	if err == nil && body != nil {
 		err = decode(body, g.code)
@@ -76,7 +76,7 @@ func (p *Prescription) loadProgress(r record.Reader, k int) (g progress, err err
 }
 
 // saveProgress stores the updates of the k-th item.
-func (p *Prescription) saveProgress(tx *txn.Tx, k int, g progress) error {
+func saveProgress(tx *txn.Tx, p *Prescription, k int, g progress) error {
 	g.known = p.CurrentIssue().Items[k].Update
 	body, err := encode(g.code)
 	if err == nil {

@@ -40,7 +40,7 @@ func (r *progressRig) shows(want string) {
 	r.t.Helper()
 	var got ItemUpdate
 	r.change(func(tx *txn.Tx, p *Prescription) (err error) {
-		got, err = p.UpdateInEffect(tx, 0, r.now)
+		got, err = UpdateInEffect(tx, p, 0, r.now)
 		return err
 	})
 	if got.Status != want {

@@ -30,7 +30,7 @@ func (s Service) Update(ctx context.Context, u *Update, request record.RequestID
 			return Result{}, ItemsDiffer
 		}
 		place := p.issueAtTime(u.At)
-		if err := p.applyUpdate(tx, place, k, u, now); err != nil {
+		if err := applyUpdate(tx, p, place, k, u, now); err != nil {
 			return Result{}, err
 		}
 		p.save(tx)
@@ -46,8 +46,8 @@ func (s Service) Update(ctx context.Context, u *Update, request record.RequestID
 }
 
 // applyUpdate records an update of the k-th item of an issue, for the tracker and for the patient.
-func (p *Prescription) applyUpdate(tx *txn.Tx, place, k int, u *Update, now time.Time) error {
-	g, err := p.loadProgress(tx, k)
+func applyUpdate(tx *txn.Tx, p *Prescription, place, k int, u *Update, now time.Time) error {
+	g, err := loadProgress(tx, p, k)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (p *Prescription) applyUpdate(tx *txn.Tx, place, k int, u *Update, now time
 		return nil
 	}
 	g.add(sentUpdate{update, u.By.Organisation}, issue.Dispenser.Organisation, now)
-	return p.saveProgress(tx, k, g)
+	return saveProgress(tx, p, k, g)
 }
 
 // issueAtTime returns the index of the latest issue that was released by the given time, or else of the latest released

@@ -55,7 +55,8 @@ func readRecordPart(_ context.Context, q service.RecordQuery, found func(service
 
 // searchSection lets the record search see the summaries that count.
 func searchSection() service.Section {
-	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
+	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number,
+		found func(service.Text) error) error {
 		if err := Allow("GetSummary", c.Caller()); err != nil {
 			return err
 		}

@@ -129,7 +129,7 @@ func addNewest(views []message.PatientView, r record.Reader, patient record.Subj
 				v.Order, err = v.OrderBody(r)
 			}
 			for k := 0; k < len(v.Items) && err == nil; k++ {
-				v.Updates[k], err = v.UpdateInEffect(r, k, now)
+				v.Updates[k], err = prescriptions.UpdateInEffect(r, v.Prescription, k, now)
 			}
 			if err != nil {
 				return nil, err
