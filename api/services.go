@@ -22,6 +22,7 @@ import (
 	"vertebra/api/services/demographics"
 	systems "vertebra/api/services/events"
 	events "vertebra/api/services/events/operations"
+	"vertebra/api/services/identity"
 	"vertebra/api/services/immunisations"
 	"vertebra/api/services/implants"
 	"vertebra/api/services/invitations"
@@ -127,7 +128,8 @@ func services(e *Edge) edge.Services {
 		}.New),
 		e.Mount(retrieval.Config{
 			Backfill: pointers.URLBackfill(cluster.VersionDirectory), DocumentSubjects: pointers.DocumentSubjects,
-			PointerRule: pointers.ReadRule(), TLS: e.config.Providers.TLS, Dial: e.config.Providers.Dial,
+			SubjectsOfURLs: pointers.SubjectsOfURLs, PointerRule: pointers.ReadRule(),
+			TLS: e.config.Providers.TLS, Dial: e.config.Providers.Dial,
 			CheckSandboxAddress: e.config.Providers.CheckSandboxAddress,
 		}.New),
 	)
@@ -143,6 +145,11 @@ func services(e *Edge) edge.Services {
 	add(recordsearch.Config{Records: catalogueOf(all)}.New)
 	add(patientrecord.Config{Since: cluster.VersionOwnRecords, Records: catalogueOf(all), TokenPath: tokens.Path}.New)
 	add(locator.Config{Records: catalogueOf(all)}.New)
+	identities := identity.Config{
+		Since: cluster.VersionIdentity, Records: catalogueOf(all),
+		Enabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+	}
+	add(identities.NewCoordinator)
 	return all
 }
 

@@ -1,0 +1,237 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+)
+
+// NewCoordinator returns the module that reacts to life events. It is separate from the API, because a death must end
+// a patient's open records at every cluster version.
+func (c Config) NewCoordinator(env *service.Env) service.Module {
+	s := newServer(c, env)
+	return service.Module{
+		Name:    "life-events",
+		Records: recordTypes(),
+		Storage: service.Storage{Backfills: []service.Backfill{
+			{Name: "merged-deaths", Since: c.Since, Table: record.Demographics, Update: backfillDeath},
+		}},
+		Hooks: service.Hooks{
+			OnMutation: s.onMutation,
+			Tasks:      map[record.Table]service.Task{record.IdentityOperations: s.task},
+		},
+	}
+}
+
+// followUp is the part of a life event that lies in other shards. It is stored with the write that causes it.
+type followUp struct {
+	// OwnDeath means that the write recorded a death under the task's number, or merged a record that has one. That
+	// death then counts even if the surviving record has none.
+	OwnDeath bool `json:"ownDeath,omitempty"`
+	// If set, UnmergedFrom is the number that the task's number was merged into, from MergedAt until this write.
+	UnmergedFrom fhir.Number `json:"unmergedFrom,omitempty"`
+	MergedAt     int64       `json:"mergedAt,omitempty"`
+}
+
+var followUps = txn.Table[followUp]{ID: record.IdentityOperations}
+
+// deathTask is the Rest of the follow-up of a death. That of an unmerge is unmergeTask and the Patient's version.
+const deathTask, unmergeTask = "death", "unmerge/"
+
+// schedule stores the follow-up, due now. Versions do not restart after a deletion, so that a late run of an earlier
+// follow-up cannot end this one.
+func (f followUp) schedule(tx *txn.Tx, n fhir.Number, rest string, now time.Time) {
+	key := followUps.Key(record.Subject(n), rest)
+	followUps.BlindPut(tx, key, max(tx.Version(key)+1, uint64(now.UnixMicro())), f, record.Due(now))
+}
+
+// onMutation is the OnMutation hook.
+func (s *server) onMutation(tx *txn.Tx, now time.Time) error {
+	writes := tx.Pending().Writes
+	for i := range writes {
+		if w := &writes[i]; w.Key.Table == record.Demographics && w.Version != 0 {
+			if err := s.onPatient(tx, record.Record{Key: w.Key, Version: w.Version, Attributes: w.Attributes, Body: w.Body}, now); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// onPatient adds the consequences of a new version of a Patient. It reads nothing for a new, living patient.
+//
+// A death and a merge may commit at the same time in different shards. The survivor's list of merged numbers is written
+// before the merge, and is a precondition of the death, so at least one of the two follow-ups sees both.
+func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (err error) {
+	var old record.Record
+	if tx.Version(patient.Key) != 0 {
+		if old, _, err = tx.Untracked().Get(patient.Key); err != nil {
+			return err
+		}
+	}
+	n := fhir.Number(patient.Key.Subject)
+	was, _ := people.AccessStatusOf(old)
+	is, _ := people.AccessStatusOf(patient)
+	moved := was.Status != is.Status
+	death := people.DeathOf(patient.Body)
+	died := death.Dead && (moved || death != people.DeathOf(old.Body))
+	more := died
+	if died && patient.Key.Subject == tx.Subject() {
+		if more, err = s.endAtDeath(tx, now); err != nil {
+			return err
+		}
+	}
+	if !died && !moved || !s.Enabled() {
+		return nil
+	}
+	if died && !more {
+		merged, err := people.MergeListOf(tx, n)
+		if err != nil {
+			return err
+		}
+		more = len(merged.Numbers) > 0
+	}
+	if more || is.Status.State == people.Superseded {
+		followUp{OwnDeath: died}.schedule(tx, n, deathTask, now)
+	}
+	if !moved || old.Version == 0 {
+		return nil
+	}
+	if key := people.DecisionKey(n); !writes(tx, key) && tx.Version(key) != 0 {
+		tx.Delete(key)
+	}
+	if was.Status.State != people.Superseded {
+		return nil
+	}
+	merge, err := people.MergeOf(tx.Untracked(), n)
+	followUp{UnmergedFrom: merge.Into, MergedAt: merge.At}.schedule(tx, n, unmergeTask+strconv.FormatUint(patient.Version, 10), now)
+	return err
+}
+
+// writes reports whether the transaction has written a record.
+func writes(tx *txn.Tx, key record.Key) bool {
+	return slices.ContainsFunc(tx.Pending().Writes, func(w record.Write) bool { return w.Key == key })
+}
+
+// endAtDeath is the service.EndFunc that runs those of all kinds of record.
+func (s *server) endAtDeath(tx *txn.Tx, now time.Time) (more bool, err error) {
+	for i := range s.Records {
+		if end := s.Records[i].Life.EndAtDeath; end != nil {
+			unfinished, err := end(tx, now)
+			if err != nil {
+				return false, err
+			}
+			more = more || unfinished
+		}
+	}
+	return more, nil
+}
+
+// backfillDeath schedules the follow-up of a death for a merge that an earlier release made.
+func backfillDeath(rec record.Record) (record.Subject, txn.Func) {
+	into, merged := people.SupersededBy(rec)
+	if !merged {
+		return "", nil
+	}
+	return record.Subject(into), func(tx *txn.Tx) error {
+		target, _, err := tx.Get(people.Key(into))
+		_, chained := people.SupersededBy(target)
+		if (chained || people.DeathOf(target.Body).Dead) && tx.Version(followUps.Key(tx.Subject(), deathTask)) == 0 {
+			followUp{}.schedule(tx, into, deathTask, time.UnixMicro(target.Time))
+		}
+		return err
+	}
+}
+
+// task runs a follow-up that has come due.
+func (s *server) task(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+	return func(ctx context.Context) service.Timer {
+		err := s.follow(ctx, s.env.Store, key)
+		return func(tx *txn.Tx, key record.Key, _ time.Time) error {
+			tx.Delete(key)
+			return err
+		}
+	}, nil
+}
+
+// follow does the work of a follow-up, if it still exists.
+func (s *server) follow(ctx context.Context, store service.Store, key record.Key) error {
+	var f followUp
+	var written int64
+	err := store.View(ctx, key.Subject, func(r record.Reader) error {
+		rec, found, err := r.Get(key)
+		if written = rec.Time; found {
+			f, err = followUps.Value(rec)
+		}
+		return err
+	})
+	n := fhir.Number(key.Subject)
+	switch {
+	case err != nil || written == 0:
+		return err
+	case f.UnmergedFrom == "":
+		return s.afterDeath(ctx, store, n, f.OwnDeath)
+	}
+	return s.afterUnmerge(ctx, store, service.Unmerge{
+		Number: n, From: f.UnmergedFrom, Since: time.UnixMicro(f.MergedAt), Until: time.UnixMicro(written),
+	})
+}
+
+// afterDeath ends the open records under all numbers of n's patient, if that patient is dead.
+func (s *server) afterDeath(ctx context.Context, store service.Store, n fhir.Number, ownDeath bool) error {
+	var all []people.Holder
+	dead := false
+	err := people.ViewFunc(store.View).Each(ctx, n, func(r record.Reader, h people.Holder) error {
+		all = append(all, h)
+		patient, _, err := r.Get(people.Key(h.Number))
+		dead = dead || (h.Into == "" || ownDeath && h.Number == n) && people.DeathOf(patient.Body).Dead
+		return err
+	})
+	if err = ignoreCircle(err); err != nil || !dead {
+		return err
+	}
+	for _, h := range all {
+		err := s.repeat(ctx, store, h.Number, func(tx *txn.Tx, now time.Time) (bool, error) {
+			// The number may have been unmerged, or the death withdrawn, since the numbers were read.
+			patient, _, err := tx.Get(people.Key(h.Number))
+			into, _ := people.SupersededBy(patient)
+			alive := into == "" && !ownDeath && !people.DeathOf(patient.Body).Dead
+			if err != nil || into != h.Into || alive {
+				return false, err
+			}
+			return s.endAtDeath(tx, now)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repeat runs end under one number until it has nothing more to do.
+func (s *server) repeat(ctx context.Context, store service.Store, n fhir.Number, end service.EndFunc) (err error) {
+	for more := true; more && err == nil; {
+		now := s.env.Now()
+		err = store.Update(ctx, record.Subject(n), func(tx *txn.Tx) (err error) {
+			more, err = end(tx, now)
+			return err
+		})
+	}
+	return err
+}
+
+// ignoreCircle drops people.ErrCircle, which no retry resolves. The work then covers the numbers that were reached.
+func ignoreCircle(err error) error {
+	if errors.Is(err, people.ErrCircle) {
+		return nil
+	}
+	return err
+}
