@@ -43,7 +43,7 @@ func (c counters) load(before counters, cores int) membership.Load {
 // differs reports whether the load has changed enough to gossip. Any change of a health flag counts. A number must
 // change by a fifth and by a minimum amount.
 func differs(now, told membership.Load) bool {
-	if now.ReadOnly != told.ReadOnly || now.Slow != told.Slow || now.Serving != told.Serving ||
+	if now.ReadOnly != told.ReadOnly || now.Slow != told.Slow || now.Serving != told.Serving || now.LinkCut != told.LinkCut ||
 		now.ClockAhead != told.ClockAhead || now.ClockBehind != told.ClockBehind || now.Stopping != told.Stopping {
 		return true
 	}

@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster/control"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/folder"
+	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -131,7 +132,7 @@ func (n *Node) initHost() {
 		Version: c.Version, Knows: c.clusterVersion(), HoldVersion: c.HoldVersion, Shards: c.Shards, Asked: c.shardsAsked,
 		Settings: placement.Settings{Voters: c.Voters, ReadingCentres: c.ReadingCentres, Grace: c.Grace},
 		Network:  c.Network, Exchange: c.Exchange, Follow: c.Follow,
-		Load: n.watch.latest, Notices: n.notices, ConfigureTransport: n.configureTransport, Open: n.openEmpty,
+		Load: n.watch.latest, Stalled: n.watch.stalledFor, Notices: n.notices, ConfigureTransport: n.configureTransport, Open: n.openEmpty,
 	})
 	n.Operator, n.Sizing, n.Comparer = n.Control.Operator, n.Control.Sizing, n.Control.Comparer
 	h.Failed = n.onGroupFailure
@@ -233,13 +234,18 @@ func (n *Node) Ready(ctx context.Context) error {
 }
 
 // AwaitServing waits until a starting node can serve clients: its shards are [Node.Ready], and the cluster version, which
-// enables the services, is known.
+// enables the services, is known. It also waits until the node has caught up as a voter. If ctx expires before that, the
+// error wraps [ErrCatchingUp], and Monitor.CheckReady reports when the node has caught up.
 func AwaitServing(ctx context.Context, n *Node) error {
-	if err := n.Ready(ctx); err != nil {
-		return err
+	err := n.Ready(ctx)
+	if err == nil {
+		err = control.AwaitVersions(ctx, n.Control)
 	}
-	return control.AwaitVersions(ctx, n.Control)
+	return errors.Join(err, n.Monitor.AwaitCatchUp(ctx, n.Operator.Status))
 }
+
+// ErrCatchingUp means that a starting node does not yet store what its shards have committed.
+var ErrCatchingUp = health.ErrCatchingUp
 
 // Retire prepares a node for shutdown while it keeps serving requests, and returns when ctx is done. The node gives up
 // its leaderships and read leases, and asks the others not to make it a leader again. The caller must then close it.

@@ -56,6 +56,8 @@ func (n *Node) dispatchPeer(ctx context.Context, from transport.Peer, kind byte,
 		return shard.EncodeResponse(n.HandleSearch(ctx, body))
 	case shard.CallExchange, shard.CallJoin, shard.CallGroups, shard.CallOpen, shard.CallStep, shard.CallChecksum, shard.CallSplit, shard.CallMerge:
 		return shard.EncodeResponse(n.Control.HandleRPC(ctx, kind, body))
+	case shard.CallHealth, shard.CallRelay:
+		return shard.EncodeResponse(n.Control.HandleRPC(ctx, kind, body))
 	case shard.CallOutbox:
 		return shard.EncodeResponse(shard.HandleJSON(body, func(q jobs.OutboxRequest) (jobs.OutboxResponse, error) { return n.HandleOutbox(ctx, q) }))
 	case shard.CallBackup:

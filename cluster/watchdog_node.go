@@ -111,8 +111,8 @@ func (w *watchdog) updateLoad(rates membership.Load) membership.Load {
 	defer w.mu.Unlock()
 	rates.DiskFreeBytes, rates.DiskUsedBytes = w.load.DiskFreeBytes, w.load.DiskUsedBytes
 	rates.ClockAhead, rates.ClockBehind = w.node.Clock.IsAhead(), w.node.Clock.IsBehind()
-	rates.Stopping = w.stopping.Load()
-	rates.Slow, rates.ReadOnly = w.slow.Load() || rates.ClockBehind || rates.Stopping, w.readOnly.Load()
+	rates.Stopping, rates.LinkCut = w.stopping.Load(), w.node.Monitor.HasCutLink()
+	rates.Slow, rates.ReadOnly = w.slow.Load() || rates.ClockBehind || rates.Stopping || rates.LinkCut, w.readOnly.Load()
 	rates.Serving = w.node.Workers.Scheduler.Serving()
 	w.load = rates
 	return rates
@@ -144,6 +144,8 @@ func (w *watchdog) check(now time.Time) shard.QuarantineCause {
 		return shard.FullDisk
 	case why == "" && w.node.Clock.IsBehind():
 		return shard.ClockBehind
+	case why == "" && w.node.Monitor.HasCutLink():
+		return shard.LinkCut
 	}
 	return why
 }
@@ -185,6 +187,13 @@ func (w *watchdog) Hangs() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return max(w.pacer.AppendStalledBy, w.pacer.ApplyStalledBy, w.pacer.LoopStalledBy) >= 3*w.pacer.Rules.Stalled
+}
+
+// stalledFor returns the age of the oldest unfinished append or apply.
+func (w *watchdog) stalledFor() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return max(w.pacer.AppendStalledBy, w.pacer.ApplyStalledBy, 0)
 }
 
 func (w *watchdog) since(began *atomic.Int64, now time.Time) time.Duration {

@@ -35,6 +35,8 @@ type Config struct {
 	// Load returns the node's load, and Notices its problems. Both are called frequently and concurrently.
 	Load    func() membership.Load
 	Notices func() []placement.Problem
+	// Stalled returns the age of the node's oldest unfinished append or apply.
+	Stalled func() time.Duration
 	// ConfigureTransport installs the node's handlers in the transport configuration.
 	ConfigureTransport func(*transport.Config)
 	// Open opens an empty replica for a move.

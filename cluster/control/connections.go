@@ -26,8 +26,13 @@ type Connections struct {
 	Gossip    *membership.Gossip
 	Transport *transport.Node
 	host      *shard.Host
+	directory *Directory
 	gossiping chan struct{} // closed once gossip has started or failed to start
-	// live caches the servers that gossip considers alive.
+	// relayFor returns the server through which to reach another, or "" for the direct link.
+	relayFor func(server string) string
+	// connectable is set once Transport may be read. Gossip events can arrive before that.
+	connectable atomic.Bool
+	// live caches the servers that are alive.
 	live atomic.Pointer[map[string]bool]
 }
 
@@ -112,6 +117,7 @@ func (g startup) openTransport(c *Network) (err error) {
 	}
 	g.control.config.ConfigureTransport(&config)
 	g.control.Connections.Transport, err = transport.Open(config)
+	g.control.Connections.connectable.Store(err == nil)
 	return err
 }
 
@@ -129,7 +135,8 @@ func (w *Connections) addressOf(id raft.ServerID) (string, bool) {
 	return "", false
 }
 
-// Alive reports whether gossip considers a server alive.
+// Alive reports whether gossip considers a server alive, or the server responds on its peer port. Gossip alone takes a
+// node for failed that has restarted at another address, until the old address has timed out.
 func (w *Connections) Alive(s placement.Server) bool {
 	if s.String() == w.host.Server {
 		return true
@@ -148,6 +155,12 @@ func (w *Connections) RefreshLiveness() {
 	for _, m := range w.Gossip.Members() {
 		if m.Liveness == membership.Alive {
 			live[placement.Server{Node: m.ID, Incarnation: m.Incarnation}.String()] = true
+		}
+	}
+	for _, n := range w.directory.Load().Nodes {
+		server := n.Server().String()
+		if _, connected := w.RoundTrip(server); connected && n.State != placement.Removed {
+			live[server] = true
 		}
 	}
 	w.live.Store(&live)
@@ -180,13 +193,13 @@ func loadOf(said membership.Load) placement.Load {
 		WritesPerSecond: float64(said.WritesPerSecond), ReadsPerSecond: float64(said.ReadsPerSecond),
 		CPU: float64(said.CPUPermille) / 1000, DiskUsedBytes: said.DiskUsedBytes,
 		DiskFreeBytes: said.DiskFreeBytes, ReadOnly: said.ReadOnly, Slow: said.Slow,
-		ClockAhead: said.ClockAhead, ClockBehind: said.ClockBehind, Stopping: said.Stopping,
+		ClockAhead: said.ClockAhead, ClockBehind: said.ClockBehind, Stopping: said.Stopping, LinkCut: said.LinkCut,
 	}
 }
 
 // RoundTrip returns the measured round-trip time to a server.
 func (w *Connections) RoundTrip(server string) (time.Duration, bool) {
-	if w.Transport == nil {
+	if !w.connectable.Load() {
 		return 0, false
 	}
 	return w.Transport.RTT(raft.ServerID(server))
@@ -194,12 +207,16 @@ func (w *Connections) RoundTrip(server string) (time.Duration, bool) {
 
 // Call implements shard.Peers.
 func (w *Connections) Call(ctx context.Context, server string, kind byte, body []byte) ([]byte, error) {
-	var elsewhere func() bool
+	return w.CallUnless(ctx, server, kind, body, failoverOf(kind))
+}
+
+// failoverOf returns the failover condition of an RPC, or nil if the caller must wait for the response.
+func failoverOf(kind byte) func() bool {
 	switch kind {
 	case shard.CallProve, shard.CallVisible, shard.CallTurn, shard.CallView, shard.CallRead, shard.CallSearch:
-		elsewhere = anywhere
+		return anywhere
 	}
-	return w.CallUnless(ctx, server, kind, body, elsewhere)
+	return nil
 }
 
 // anywhere is the failover condition for RPCs that are safe to retry. The caller never waits for an unresponsive node,
@@ -215,7 +232,13 @@ func (w *Connections) CallUnless(ctx context.Context, server string, kind byte, 
 	if hop.On() {
 		hop.Call(kind, w.host.CentreOfServer(server))
 	}
-	answer, err := w.Transport.CallWithFailover(ctx, raft.ServerID(server), kind, body, elsewhere)
+	var answer []byte
+	var err error
+	if via := w.relayFor(server); via != "" && isRelayable(kind) {
+		answer, err = w.relay(ctx, via, server, kind, body, elsewhere)
+	} else {
+		answer, err = w.Transport.CallWithFailover(ctx, raft.ServerID(server), kind, body, elsewhere)
+	}
 	hop.EndCall(answer, err)
 	return answer, err
 }

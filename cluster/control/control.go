@@ -26,6 +26,7 @@ type Control struct {
 
 	Connections Connections
 	Directory   Directory
+	Monitor     *Monitor
 	First       placement.Placement // the initial placement, on bootstrap nodes
 	config      Config
 	changed     <-chan struct{}  // wakes planLoop when the directory changes
@@ -41,6 +42,8 @@ type Control struct {
 func New(h *shard.Host, t *shard.Table, all *jobs.Supervisor, c Config) *Control {
 	g := &Control{Host: h, Table: t, Jobs: all, config: c, failed: make(chan error, 1)}
 	g.Connections.host, g.Connections.gossiping = h, make(chan struct{})
+	g.Monitor = newMonitor(h, t, &g.Directory, &g.Connections, c.Stalled)
+	g.Connections.directory, g.Connections.relayFor = &g.Directory, g.Monitor.links.Relay
 	g.Operator, g.Sizing, g.Comparer = Operator{g}, Sizing{g}, Comparer{g}
 	g.changed = g.Directory.Watch()
 	h.Peers, h.Places, h.EarlierLeases = &g.Connections, &g.Directory, g.honoursLeases
@@ -66,6 +69,7 @@ func (g *Control) StartLoops() {
 		return
 	}
 	startup{g}.rejoinGossip(g.Host.Background.Ctx) // now including the addresses in the control group
+	g.Monitor.start()
 	if g.config.Exchange != nil {
 		g.Host.Background.Run(func() { g.exchangeLoop(g.Host.Background.Ctx, g.config.Exchange) })
 	}

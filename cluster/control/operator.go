@@ -34,10 +34,14 @@ type Operator struct{ control *Control }
 // Status returns this node's view of the cluster. It works without a quorum, which is when operators need it most.
 func (g Operator) Status(ctx context.Context) (placement.Status, error) {
 	nodes := g.control.nodes()
-	groups, settings, reports := g.control.gatherGroups(ctx, nodes)
+	polled := g.control.pollNodes(ctx, nodes)
+	g.control.pollIndirectly(ctx, nodes, polled)
+	groups, settings, reports := g.control.combineReports(nodes, polled)
 	s := placement.Describe(g.control.Directory.Load().Placement, nodes, groups, settings, g.control.Now())
 	s.From = g.control.identity.Node
+	s.AddHealth(reports.health)
 	s.AddProblems(reports.notices...)
+	s.AddProblems(upgradeProblems(nodes, g.control.supportedVersions())...)
 	s.AddProblems(Versions{g.control}.problems()...)
 	s.AddBacklogs(reports.backlogs...)
 	if gossip := g.control.Connections.Gossip; gossip != nil {

@@ -24,6 +24,10 @@ func (g *Control) HandleRPC(ctx context.Context, kind byte, body []byte) ([]byte
 			says.Notices = nil
 		}
 		return json.Marshal(says)
+	case shard.CallHealth:
+		return json.Marshal(g.Monitor.report())
+	case shard.CallRelay:
+		return g.Connections.handleRelay(ctx, body)
 	case shard.CallOpen:
 		return shard.HandleJSON(body, func(q OpenRequest) (struct{}, error) { return struct{}{}, g.config.Open(ctx, q) })
 	case shard.CallStep:

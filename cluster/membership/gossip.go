@@ -146,13 +146,7 @@ func (g *Gossip) joinOnce(ctx context.Context, addresses []string) error {
 			errs = append(errs, err)
 			break
 		}
-		n, err := g.list.Join([]string{address})
-		if n > 0 {
-			g.recordReached(address)
-			// Memberlist numbers each process's announcements from 1, so the peers' last messages about the previous
-			// process would override them. The first exchange has raised this node's number; the second publishes it.
-			_, _ = g.list.Join([]string{address}) // on failure, gossip publishes it a little later
-		}
+		n, err := g.exchangeState(address)
 		contacted += n
 		if of := errors.Unwrap(err); of != nil {
 			err = of // drop memberlist's multi-error heading
@@ -166,6 +160,19 @@ func (g *Gossip) joinOnce(ctx context.Context, addresses []string) error {
 		errs = errs[1:]
 	}
 	return errors.Join(errs...)
+}
+
+// exchangeState exchanges the full state with the nodes at address, and returns how many responded.
+//
+// Memberlist numbers each process's announcements from 1, so the last messages about a node's previous process would
+// override those of a restarted one, at either end. The first exchange raises its number, and a second publishes it.
+func (g *Gossip) exchangeState(address string) (int, error) {
+	n, err := g.list.Join([]string{address})
+	if n > 0 {
+		g.recordReached(address)
+		_, _ = g.list.Join([]string{address}) // on failure, gossip publishes it a little later
+	}
+	return n, err
 }
 
 // dispatchEvents delivers events to OnEvent outside memberlist's locks.

@@ -47,6 +47,8 @@ type Load struct {
 	Serving bool
 	// Stopping is set during the drain period before a shutdown. Slow is then set too, which earlier releases respect.
 	Stopping bool
+	// LinkCut is set while the node cannot reach a running node. Slow is then set too.
+	LinkCut bool
 }
 
 // bootstrapState is a node's bootstrap state; see WaitForExpected.
@@ -83,6 +85,7 @@ const (
 	flagClockBehind
 	flagServing
 	flagStopping
+	flagLinkCut
 )
 
 // encode serialises the metadata. New fields must be appended, since decoders ignore trailing bytes.
@@ -149,6 +152,9 @@ func (l Load) append(b []byte) []byte {
 	}
 	if l.Stopping {
 		flags |= flagStopping
+	}
+	if l.LinkCut {
+		flags |= flagLinkCut
 	}
 	if l.ClockAhead {
 		flags |= flagClockAhead
@@ -221,6 +227,7 @@ func (d *decoder) load() (l Load) {
 	}
 	l.ReadOnly, l.Slow = flags&flagReadOnly != 0, flags&flagSlow != 0
 	l.Serving, l.Stopping = flags&flagServing != 0, flags&flagStopping != 0
+	l.LinkCut = flags&flagLinkCut != 0
 	l.ClockAhead, l.ClockBehind = flags&flagClockAhead != 0, flags&flagClockBehind != 0
 	return l
 }

@@ -53,6 +53,9 @@ func (g *Gossip) reconnect() {
 			missing = slices.DeleteFunc(missing, func(address string) bool { return address == m.Address })
 			if m.Liveness != Alive && (g.config.ShouldReconnect == nil || g.config.ShouldReconnect(m.ID)) {
 				missing = append(missing, m.Address)
+				if m.claimedAt != "" {
+					missing = append(missing, m.claimedAt)
+				}
 			}
 		}
 		for i := range min(seeksAtOnce, len(missing)) {
@@ -75,10 +78,7 @@ func (g *Gossip) contact(address string) {
 	}
 	c.underWay[address] = true
 	go func() {
-		_, err := g.list.Join([]string{address}) // memberlist logs the error
-		if err == nil {
-			g.recordReached(address)
-		}
+		_, err := g.exchangeState(address) // memberlist logs the error
 		now := g.config.Clock.Now()
 		c.mu.Lock()
 		defer c.mu.Unlock()

@@ -43,6 +43,9 @@ type Member struct {
 	LastProbe time.Time
 	// Cluster is the id of the node's cluster. It is set only for nodes of other clusters.
 	Cluster uint64
+	// claimedAt, if set, is another address at which a process has claimed the node's ID. Memberlist ignores that
+	// process until the node has failed at Address, and the process does not announce itself again.
+	claimedAt string
 }
 
 // EventKind is the type of an [Event].
@@ -135,7 +138,9 @@ func (t *table) recordAlive(c nodeMeta, address string) {
 		delete(t.reports, oldest)
 	}
 	m := old
-	m.Node, m.Address = c.node, address
+	if m.Node, m.Address = c.node, address; m.claimedAt == address {
+		m.claimedAt = ""
+	}
 	if r, ok := t.reports[m.ID]; ok && r.started == m.Started.UnixMilli() {
 		m.Load = r.load
 	}
@@ -227,6 +232,10 @@ func (t *table) recordDeparture(id string, said bool) {
 func (t *table) recordConflict(other nodeMeta, address string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if m, known := t.members[other.node.ID]; known && other.node.Started.After(m.Started) {
+		m.claimedAt = address
+		t.members[m.ID] = m
+	}
 	c := conflict{other.node.ID, address, other.node.Incarnation, other.node.Started.UnixMilli()}
 	if t.conflicts[c] {
 		return

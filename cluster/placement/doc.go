@@ -8,7 +8,8 @@
 //   - No step leaves a shard without a majority of live voters, even if a node involved in the move fails immediately
 //     afterwards. DESIGN.md lists the limits of this guarantee.
 //   - Equal inputs give equal results on every node.
-//   - [Status] describes the cluster for the command line, the console and tests.
+//   - [Status] describes the cluster for the command line, the console and tests. [Status.CanStop] decides whether
+//     nodes can be stopped.
 //
 // All functions are safe for concurrent use. They do not modify their arguments, and results share no mutable memory.
 package placement

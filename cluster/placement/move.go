@@ -42,6 +42,8 @@ type Group struct {
 	// Behind lists the voters that may not have received this configuration. They do not vote for a candidate that is
 	// not a voter in their own configuration.
 	Behind []Server
+	// Lag holds, for each voter that is at least BriefLag behind, the age of the oldest entry that it has not stored.
+	Lag map[Server]time.Duration `json:",omitempty"`
 	// Holding lists the servers that still have data of the shard, whether or not they are members.
 	Holding []Server
 	// Bytes is a recent estimate of the shard's size on the leader's disk, taken in Generation.
@@ -234,6 +236,9 @@ func (v groupView) leave(s Server, kind StepKind) Step {
 	if late, found := v.staleVoter(s); votes && found {
 		return Step{Hold, late}
 	}
+	if votes && v.stores(s) && !v.commitsAfterLeaving(s) {
+		return Step{Hold, s}
+	}
 	if v.group.Leader == s {
 		return Step{HandOver, s}
 	}
@@ -276,6 +281,20 @@ func (v groupView) survivesLeaving(s Server) bool {
 		stay--
 	}
 	return v.voters > 1 && v.alive >= majority(v.voters) && stay >= majority(v.voters-1)
+}
+
+// stores reports whether a voter is live and keeps up with its leader.
+func (v groupView) stores(s Server) bool { return v.live[s] && v.group.Lag[s] < lastingLag }
+
+// commitsAfterLeaving reports whether the voters that keep up are a quorum once s has left. A cut link shows as lag.
+func (v groupView) commitsAfterLeaving(s Server) bool {
+	var usable []string
+	for _, r := range v.group.Servers {
+		if r.Role == Voter && r.Server != s && v.stores(r.Server) {
+			usable = append(usable, r.Server.Node)
+		}
+	}
+	return hasQuorum(usable, v.voters-1, func(string, string) bool { return true })
 }
 
 // Observe returns p updated with a group leader's report. It adopts the raft configuration, which is authoritative, and

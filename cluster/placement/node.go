@@ -62,6 +62,8 @@ type Load struct {
 	ClockBehind bool `json:"clockBehind,omitempty"`
 	// Stopping means that the node is in the drain period before a shutdown. Slow is then set too.
 	Stopping bool `json:"stopping,omitempty"`
+	// LinkCut means that the node cannot reach a running node, or recently could not. Slow is then set too.
+	LinkCut bool `json:"linkCut,omitempty"`
 }
 
 // Node is the control group's record of a cluster member.

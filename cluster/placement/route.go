@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Route describes where a slot is stored and how requests reach it from a given node. It marshals to JSON for scripts.
@@ -37,6 +38,8 @@ type ReplicaStatus struct {
 	Up         bool   `json:"up"`
 	// Former means that the node now has a different incarnation, so this replica is permanently gone.
 	Former bool `json:"former,omitempty"`
+	// BehindSeconds, if set, is a lower bound on the age of the oldest entry that a voter has not stored.
+	BehindSeconds float64 `json:"behindSeconds,omitempty"`
 }
 
 // Explain returns the route from a node to a slot. It returns false if no shard owns the slot.
@@ -70,6 +73,7 @@ func Explain(p Placement, nodes []Node, groups []Group, slot uint16, from string
 func replicaStatuses(g Group, nodes []Node) (found []ReplicaStatus) {
 	for _, replica := range g.Servers {
 		standing := ReplicaStatus{Node: replica.Server.Node, Role: replica.Role}
+		standing.BehindSeconds = g.Lag[replica.Server].Truncate(time.Second).Seconds()
 		if i := slices.IndexFunc(nodes, func(n Node) bool { return n.ID == replica.Server.Node }); i >= 0 {
 			standing.DataCentre = nodes[i].DataCentre
 			standing.Former = nodes[i].Server() != replica.Server

@@ -19,6 +19,8 @@ type Status struct {
 	Moves   []MoveStatus  `json:"moves"`
 	Splits  []SplitStatus `json:"splits,omitempty"`
 	Merges  []MergeStatus `json:"merges,omitempty"`
+	// Links lists the links between running nodes that are down, cut or slow.
+	Links []LinkStatus `json:"links,omitempty"`
 	// Backlogs lists the background work that waits on the reachable nodes, sorted by kind.
 	Backlogs []Backlog `json:"backlogs,omitempty"`
 	// Replicas is the desired number of voters per shard.
@@ -27,7 +29,7 @@ type Status struct {
 	// Problems is sorted by decreasing severity.
 	Problems []Problem `json:"problems"`
 	// Healthy means that every shard accepts writes and has its full fault tolerance, and that every node with a
-	// replica is reachable and writable.
+	// replica is reachable and writable. With three or more voters per shard, any one node can then be stopped.
 	Healthy bool `json:"healthy"`
 	// Settled means that no move, split or merge is in progress and no move is due.
 	Settled bool `json:"settled"`
@@ -43,12 +45,19 @@ type Status struct {
 type NodeStatus struct {
 	Node
 	Up bool `json:"up"`
-	// ReplaceAt is the cluster time at which a lost node's replicas will be replaced.
+	// ReplaceAt is the cluster time at which a lost node's replicas will be replaced. It is zero if no other node can
+	// take any of them.
 	ReplaceAt time.Time `json:"replaces,omitzero"`
 	Leads     int       `json:"leads"`
 	Votes     int       `json:"votes"`
 	Learns    int       `json:"learns"`
 	Busy      Load      `json:"load"`
+	// Irreplaceable is the number of a lost node's replicas that no other node can take.
+	Irreplaceable int `json:"irreplaceable,omitempty"`
+	// StalledSeconds, if set, is how long the node has been waiting for its disk.
+	StalledSeconds float64 `json:"stalledSeconds,omitempty"`
+	// CatchingUp means that the node is not ready because it has been behind since it started.
+	CatchingUp bool `json:"catchingUp,omitempty"`
 }
 
 // ShardStatus is a shard with its replicas.
@@ -108,10 +117,14 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 		}
 	}
 	slices.SortFunc(s.Moves, func(a, b MoveStatus) int { return cmp.Compare(a.ID, b.ID) })
+	stuck := irreplaceable(p, nodes, settings)
 	for _, n := range sortedNodes(nodes) {
 		node := NodeStatus{Node: n, Up: !n.Down, Leads: leads[n.ID], Busy: n.Load}
 		if n.State == Lost {
-			node.ReplaceAt = settings.replaceAt(n)
+			node.Irreplaceable = stuck[n.Server()]
+			if node.Irreplaceable == 0 || node.Irreplaceable < len(s.ShardsToDrain(n.ID)) {
+				node.ReplaceAt = settings.replaceAt(n)
+			}
 		}
 		for _, r := range p.ReplicasOn(n.Server()) {
 			if r.Role == Voter {
@@ -211,31 +224,4 @@ func (s Status) ShardsToDrain(node string) (held []ShardID) {
 		}
 	}
 	return held
-}
-
-// Loss describes the effect on one shard of permanently losing one of its voters.
-type Loss struct {
-	Shard ShardID `json:"shard"`
-	// Alive is the number of reachable voters that would remain.
-	Alive  int `json:"alive"`
-	Voters int `json:"voters"`
-	// Stops means that no quorum would remain, so the shard could neither accept writes nor replace the voter. If Alive
-	// is 0, its data would be lost too.
-	Stops bool `json:"stops"`
-}
-
-// Losses returns the effects of permanently losing a node. It assumes that unreachable voters stay down.
-func (s Status) Losses(node string) (losses []Loss) {
-	for _, shard := range s.Shards {
-		voters, alive := shard.with(Voter), 0
-		for _, r := range voters {
-			if r.Up && r.Node != node {
-				alive++
-			}
-		}
-		if slices.ContainsFunc(voters, func(r ReplicaStatus) bool { return r.Node == node }) {
-			losses = append(losses, Loss{shard.ID, alive, len(voters), alive < majority(len(voters))})
-		}
-	}
-	return losses
 }

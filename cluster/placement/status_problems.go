@@ -215,6 +215,12 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 	case n.State == Removed:
 	case n.State == Lost && held == 0:
 		say(Note, "is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
+	case n.State == Lost && n.Irreplaceable > 0:
+		which := "its replicas"
+		if n.Irreplaceable < held {
+			which = fmt.Sprintf("%d of its %d replicas", n.Irreplaceable, held)
+		}
+		say(Risk, "is lost since %s (%s); no other node can take %s: start it again, or add a node", clock(n.Since), formatElapsed(n.Since, s.At), which)
 	case n.State == Lost && !s.MaintenanceUntil.IsZero():
 		say(Risk, "is lost since %s (%s); its replicas will be replaced after the maintenance window", clock(n.Since), formatElapsed(n.Since, s.At))
 	case n.State == Lost && s.At.Before(n.ReplaceAt):
@@ -246,6 +252,8 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 		say(Note, "is slow to write: look at its disk")
 	case n.Busy.ClockBehind:
 		say(Risk, "has a clock over five minutes behind most others, and others lead in its place: correct the clock")
+	case n.Busy.LinkCut:
+		say(Note, "avoids leading until its links work again")
 	case n.Busy.Slow:
 		say(Note, "is slow to write: others lead in its place")
 	}

@@ -145,7 +145,7 @@ func (s Status) shown() (shown []ShardStatus, well int) {
 	}
 	for _, shard := range s.Shards {
 		moving := slices.ContainsFunc(s.Moves, func(m MoveStatus) bool { return m.Shard == shard.ID })
-		if shard.acceptsWrites() && shard.Alive == shard.Voters() && !moving {
+		if shard.acceptsWrites() && len(s.quorumWithout(shard, nil, lastingLag).faults) == 0 && !moving {
 			well++
 		} else {
 			shown = append(shown, shard)
@@ -239,6 +239,8 @@ func (l Loss) String() string {
 	switch {
 	case l.Alive == 0:
 		return name + ": no other voter answers; if none comes back, what it holds is lost"
+	case l.Faults != "":
+		return fmt.Sprintf("%s: no working majority without it, because %s; it takes no writes until that changes", name, l.Faults)
 	case l.Stops:
 		return fmt.Sprintf("%s: %d of %d voters %s without it, no majority; it takes no writes until others come back", name, l.Alive, l.Voters, verb(l.Alive, "answers", "answer"))
 	}

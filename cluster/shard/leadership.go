@@ -76,7 +76,8 @@ const CaughtUpBy = 64
 
 // Successor returns the best target for a leadership transfer, or the zero Server if there is none. It picks the most
 // up-to-date voter that is reachable and neither slow nor short of disk space. If this node cannot write at all, it
-// falls back to a slow voter, since the shard would otherwise reject writes until that voter's quarantine ends.
+// falls back to a slow voter, since the shard would otherwise reject writes until that voter's quarantine ends. A node
+// with a cut link falls back to a voter that only has a slow disk.
 func (r *Replica) Successor() (best raft.Server) {
 	loads := r.Host.Peers.Loads()
 	term := r.Group().Term()
@@ -88,7 +89,8 @@ func (r *Replica) Successor() (best raft.Server) {
 			continue
 		}
 		load := loads[string(of.ID)]
-		if load.ReadOnly || load.Slow && !slowToo {
+		betterLinked := loads[r.Server].LinkCut && !load.LinkCut && !load.Stopping && !load.ClockBehind
+		if _, connected := r.Host.Peers.RoundTrip(string(of.ID)); !connected || load.ReadOnly || load.Slow && !slowToo && !betterLinked {
 			continue
 		}
 		has := r.AsLeader.Matches.In(term, of.ID)

@@ -211,6 +211,10 @@ func CallName(kind byte) string {
 		return "checksum"
 	case CallHistory:
 		return "history"
+	case CallHealth:
+		return "health"
+	case CallRelay:
+		return "relay"
 	case CallWalk:
 		return "walk"
 	case CallMerge:

@@ -23,11 +23,13 @@ const (
 	FullDisk QuarantineCause = "disk_full"
 	// ClockBehind means that the clock is behind, so timers would fire late.
 	ClockBehind QuarantineCause = "clock"
+	// LinkCut means that a running node cannot be reached, and so could not follow this one.
+	LinkCut QuarantineCause = "link_cut"
 )
 
 // Causes returns every cause.
 func Causes() []QuarantineCause {
-	return []QuarantineCause{SlowAppend, stalledAppend, slowApply, stalledApply, stalledLoop, FullDisk, ClockBehind}
+	return []QuarantineCause{SlowAppend, stalledAppend, slowApply, stalledApply, stalledLoop, FullDisk, ClockBehind, LinkCut}
 }
 
 // LatencyThresholds holds the thresholds at which a node counts as slow.

@@ -36,6 +36,7 @@ func Command(p *cli.Program) *cobra.Command {
 		c.moveCommand(), c.transferCommand(), c.compareCommand(), c.explainCommand())
 	cmd.AddCommand(c.replicasCommand(), c.splitCommand(), c.mergeCommand(), c.reloadCommand(), c.maintenanceCommand())
 	cmd.AddCommand(c.finaliseCommand())
+	cmd.AddCommand(c.canStopCommand())
 	cmd.Long = `Inspect a cluster and manage its nodes and shards.
 
 The commands work through any running node. If --admin or VERTEBRA_OPERATOR_ADMIN lists several
@@ -195,7 +196,8 @@ would lose its majority. Such a shard rejects writes until enough voters return,
 only the lost nodes had is gone.`,
 	}), func(ctx context.Context, args []string) (Goal, error) {
 		if len(args) == 0 {
-			return centreGoal(centre.name, "removed", removeGoal), c.postCentre(ctx, centre, "remove")
+			goal := c.unlessRemoved(ctx, centreGoal(centre.name, "removed", removeGoal), "", centre.name)
+			return goal, c.postCentre(ctx, centre, "remove")
 		}
 		if body.Lost {
 			// Show the consequences first, and require --force if a shard would lose its quorum.
@@ -210,7 +212,8 @@ only the lost nodes had is gone.`,
 				return nil, errors.New("a shard would lose its majority; nothing was changed. If the other voters are also lost, use --force")
 			}
 		}
-		return removeGoal(args[0]), c.postNode(ctx, args[0], "remove", body)
+		goal := c.unlessRemoved(ctx, removeGoal(args[0]), args[0], "")
+		return goal, c.postNode(ctx, args[0], "remove", body)
 	})
 	cmd.Flags().BoolVar(&body.Lost, "lost", false, "the node is unreachable and will never return")
 	cmd.Flags().BoolVar(&body.Force, "force", false, "proceed even if a shard loses its majority")

@@ -32,7 +32,8 @@ type WaitProgress struct {
 // Goal derives the progress of an operation from the cluster status.
 type Goal func(placement.Status) WaitProgress
 
-// withWait adds --wait to a command. begin starts the operation and returns the goal to wait for.
+// withWait adds --wait to a command. begin starts the operation and returns the goal to wait for, or nil if there is
+// nothing to wait for.
 func (c *Session) withWait(cmd *cobra.Command, begin func(ctx context.Context, args []string) (Goal, error)) *cobra.Command {
 	wait := false
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait for the operation to finish, and fail if it is blocked")
@@ -40,7 +41,7 @@ func (c *Session) withWait(cmd *cobra.Command, begin func(ctx context.Context, a
 	cmd.Flags().DurationVar(&c.Every, "every", time.Second, "polling interval for --wait")
 	cmd.RunE = c.withClient(func(ctx context.Context, args []string) error {
 		goal, err := begin(ctx, args)
-		if err != nil || !wait {
+		if err != nil || !wait || goal == nil {
 			return err
 		}
 		return c.WaitFor(ctx, goal)
@@ -140,6 +141,17 @@ func removeGoal(id string) Goal {
 		}
 		return evacuationProgress(s, id, moves, fmt.Sprintf("%s is removed, and named by %s%s", id, formatShardCount(ids), formatMoves(moves)))
 	}
+}
+
+// unlessRemoved returns the goal of a removal, or nil if the node that receives the command is the given node or is in
+// the given data centre. That node stops following the cluster and exits, so it would never report the goal as reached.
+// It is running and therefore had to be drained, so the removal is complete once it is accepted.
+func (c *Session) unlessRemoved(ctx context.Context, goal Goal, id, centre string) Goal {
+	s, err := c.Client.Status(ctx)
+	if n, known := s.Node(s.From); err == nil && known && (n.ID == id || centre != "" && n.DataCentre == centre) {
+		return nil
+	}
+	return goal
 }
 
 // addGoal returns a goal that is reached when the node is active and rebalancing has finished.

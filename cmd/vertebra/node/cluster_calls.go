@@ -27,6 +27,7 @@ import (
 // ClusterAPI serves the cluster admin API as JSON over HTTP:
 //
 //	GET  /cluster/v1/status
+//	GET  /cluster/v1/can-stop?node=n1&dc=leeds
 //	POST /cluster/v1/explain              {"subject": "..."}
 //	POST /cluster/v1/nodes/{id}/add       {}
 //	POST /cluster/v1/nodes/{id}/drain     {}
@@ -72,6 +73,7 @@ func (c *ClusterAPI) handler() http.Handler {
 // Route registers the handlers of the cluster API on mux.
 func (c *ClusterAPI) Route(mux routes) {
 	mux.Handle("GET /cluster/v1/status", c.call(func(ctx context.Context, o ClusterOperator, _ *http.Request) (any, error) { return o.Status(ctx) }))
+	mux.Handle("GET /cluster/v1/can-stop", c.call(canStopCall))
 	mux.Handle("POST /cluster/v1/explain", c.call(explainCall))
 	mux.Handle("POST /cluster/v1/nodes/{id}/add", c.call(nodeCall(" is added", ClusterOperator.AddNode)))
 	mux.Handle("POST /cluster/v1/nodes/{id}/drain", c.call(nodeCall(" drains", ClusterOperator.DrainNode)))

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"vertebra/api/framework/access"
+	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage"
 )
@@ -180,6 +181,10 @@ func awaitShards(ctx context.Context, shards func(context.Context) error, log *s
 	err := shards(patient)
 	if err == nil || ctx.Err() != nil || patient.Err() == nil {
 		return err
+	}
+	if errors.Is(err, cluster.ErrCatchingUp) {
+		log.Warn("the node serves requests, but /readyz fails until it has caught up", "error", err)
+		return nil
 	}
 	log.Warn("the node is ready, but some shards are unavailable", "error", err)
 	return nil

@@ -1,0 +1,155 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"vertebra/cluster/health"
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+)
+
+const (
+	// monitorEvery is the interval between checks of the links, and between samples of the logs.
+	monitorEvery = time.Second
+	// probeDiskEvery is the interval between probes of the disk.
+	probeDiskEvery = 10 * time.Second
+	// probeKey is the stable value of the control group's log that the probe writes. Nothing reads it.
+	probeKey = "disk-probe"
+	// catchUpSoon is the interval between checks of a starting node that waits for its shards.
+	catchUpSoon = 200 * time.Millisecond
+)
+
+// Monitor drives the parts of package health with this node's replicas and peers. Each part owns its state, and has one
+// goroutine that updates it.
+type Monitor struct {
+	host      *shard.Host
+	table     *shard.Table
+	directory *Directory
+	// stalled returns the age of the oldest unfinished append or apply.
+	stalled func() time.Duration
+
+	links      *health.Links
+	lags       *health.Lags
+	disk       *health.DiskProbe
+	catchUp    *health.CatchUp
+	catchingUp sync.Once
+}
+
+func newMonitor(h *shard.Host, t *shard.Table, d *Directory, network health.Network, stalled func() time.Duration) *Monitor {
+	m := &Monitor{
+		host: h, table: t, directory: d, stalled: stalled,
+		links: health.NewLinks(network, h.Log), lags: health.NewLags(), catchUp: health.NewCatchUp(),
+	}
+	m.disk = health.NewDiskProbe(m.writeProbe, m.uptime)
+	return m
+}
+
+// start starts the loops, which run until the node closes. They are separate because links and disks can block.
+func (m *Monitor) start() {
+	m.every(monitorEvery, m.checkLinks)
+	m.every(monitorEvery, m.sampleLogs)
+	m.every(probeDiskEvery, m.disk.Probe)
+}
+
+func (m *Monitor) every(interval time.Duration, do func()) {
+	m.host.Background.Run(func() {
+		for {
+			select {
+			case <-shard.OnTick(m.host.Clock.Base, interval):
+				do()
+			case <-m.host.Background.Ctx.Done():
+				return
+			}
+		}
+	})
+}
+
+func (m *Monitor) uptime() time.Duration { return m.host.Uptime(m.host.Clock.Base.Now()) }
+
+func (m *Monitor) writeProbe() {
+	if m.host.Disk.IsReadOnly() {
+		return // the status reports that already, and the write might wait for space
+	}
+	if err := m.host.Store.Log(0).SetStable(probeKey, []byte{1}); err != nil {
+		m.host.Log.Warn("cannot write to the log store", "error", err)
+	}
+}
+
+func (m *Monitor) followsControl() bool { return !m.table.ShardByID(0).Follows("") }
+
+// checkLinks runs a round of link checks. While a link is cut, other nodes serve the reads of each replica that has lost
+// its leader, until it has caught up again.
+func (m *Monitor) checkLinks() {
+	peers := slices.DeleteFunc(slices.Clone(m.directory.Load().Nodes), func(n placement.Node) bool {
+		return n.State == placement.Removed || n.Server().String() == m.host.Server
+	})
+	m.links.Check(m.host.Background.Ctx, peers, m.followsControl())
+	if !m.links.IsCut() {
+		return
+	}
+	for _, s := range m.table.Shards() {
+		if r := s.Local.Load(); r != nil && s.Follows("") {
+			r.AsFollower.Current.Store(false)
+		}
+	}
+}
+
+func (m *Monitor) sampleLogs() {
+	led := map[placement.ShardID]health.LogEnd{}
+	for _, s := range m.table.Shards() {
+		if r := s.Local.Load(); r != nil {
+			if term, marker, leading := r.Tenure(); leading {
+				led[placement.ShardID(s.ID)] = health.LogEnd{Term: term, Marker: marker, Last: r.Group().LastIndex()}
+			}
+		}
+	}
+	m.lags.Sample(m.uptime(), led)
+}
+
+// report returns this node's report on its own health.
+func (m *Monitor) report() *placement.Health {
+	return &placement.Health{
+		Links: m.links.Report(), Stalled: max(m.stalled(), m.disk.Stalled()),
+		FollowsControl: m.followsControl(), CatchingUp: m.catchUp.Check() != nil,
+	}
+}
+
+// HasCutLink reports whether the node should leave leadership to nodes that reach all others.
+func (m *Monitor) HasCutLink() bool { return m.links.IsCut() }
+
+// CheckReady returns an error while the node should receive no clients: it is catching up after its start, or a cut link
+// separates it from the control group.
+func (m *Monitor) CheckReady() error { return errors.Join(m.catchUp.Check(), m.links.CheckStranded()) }
+
+// AwaitCatchUp waits until a starting node has caught up; see health.CatchUp. If ctx reaches its deadline first, it
+// returns health.ErrCatchingUp, as does CheckReady until the node has caught up. Only the first call has any effect.
+func (m *Monitor) AwaitCatchUp(ctx context.Context, status func(context.Context) (placement.Status, error)) error {
+	m.catchingUp.Do(func() {
+		background := m.host.Background.Ctx
+		// An expired ctx would make every peer seem unreachable, so the status has only its own timeouts.
+		poll := func(until context.Context, interval time.Duration) (released bool) {
+			for {
+				if s, err := status(background); err == nil && m.catchUp.Update(s) {
+					return true
+				}
+				select {
+				case <-m.host.Clock.Base.After(interval):
+				case <-until.Done():
+					return false
+				}
+			}
+		}
+		if !errors.Is(ctx.Err(), context.Canceled) && !poll(ctx, catchUpSoon) {
+			m.host.Background.Run(func() {
+				if poll(background, monitorEvery) {
+					m.host.Log.Info("the node has caught up with its shards")
+				}
+			})
+		}
+	})
+	return m.catchUp.Check()
+}

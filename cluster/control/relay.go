@@ -1,0 +1,79 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/consensus/transport"
+	"vertebra/storage/record"
+)
+
+// isRelayable reports whether an RPC may go through a third node. The exceptions measure the link itself, or depend on
+// the caller's identity. Raft's messages are never relayed; leadership moves instead.
+func isRelayable(kind byte) bool {
+	return kind != shard.CallVisible && kind != shard.CallClock && kind != shard.CallHealth && kind != shard.CallRelay
+}
+
+// relay sends an RPC to a server through another. As for a direct call, transport.ErrPeerDown and transport.ErrPeerBusy
+// guarantee that the server did not receive it.
+func (w *Connections) relay(ctx context.Context, via, server string, kind byte, body []byte, elsewhere func() bool) ([]byte, error) {
+	req := append(record.AppendBytes([]byte{kind}, server), body...)
+	resp, err := w.Transport.CallWithFailover(ctx, raft.ServerID(via), shard.CallRelay, req, elsewhere)
+	switch {
+	case errors.Is(err, transport.ErrTooLarge):
+		return nil, transport.ErrPeerDown
+	case errors.Is(err, transport.ErrRemote): // callers take that error to mean that the server lacks the RPC
+		return nil, transport.ErrPeerLost
+	case err != nil:
+		return nil, err
+	case len(resp) > 0 && shard.RPCStatus(resp[0]) == shard.StatusOK:
+		return resp[1:], nil
+	case len(resp) > 0 && shard.RPCStatus(resp[0]) == shard.StatusUnavailable:
+		return nil, transport.ErrPeerDown
+	}
+	return nil, transport.ErrPeerLost
+}
+
+// handleRelay handles shard.CallRelay. It forwards over a direct link only, so a request cannot loop.
+func (w *Connections) handleRelay(ctx context.Context, req []byte) ([]byte, error) {
+	if len(req) == 0 || !isRelayable(req[0]) {
+		return nil, shard.ErrUnavailable
+	}
+	d := record.Decoder{Rest: req[1:]}
+	server := raft.ServerID(d.Bytes())
+	if d.Bad {
+		return nil, shard.ErrUnavailable
+	}
+	resp, err := w.Transport.CallWithFailover(ctx, server, req[0], d.Rest, failoverOf(req[0]))
+	switch {
+	case errors.Is(err, transport.ErrPeerDown), errors.Is(err, transport.ErrPeerBusy):
+		return nil, shard.ErrUnavailable
+	case err != nil:
+		return nil, shard.ErrOutcomeUnknown
+	}
+	return resp, nil
+}
+
+// relayJSON is like shard.Host.CallJSON for an RPC without arguments, but goes through another server.
+func (w *Connections) relayJSON(ctx context.Context, via, server string, kind byte, into any) error {
+	resp, err := w.relay(ctx, via, server, kind, []byte("{}"), anywhere)
+	if err != nil {
+		return err
+	}
+	if len(resp) == 0 || shard.RPCStatus(resp[0]) != shard.StatusOK {
+		return fmt.Errorf("%w: %s", shard.ErrUnavailable, server)
+	}
+	return json.Unmarshal(resp[1:], into)
+}
+
+// FetchHealth implements health.Network. It fails for a peer that runs an earlier release, after connecting to it.
+func (w *Connections) FetchHealth(ctx context.Context, server string) (*placement.Health, error) {
+	report := new(placement.Health)
+	return report, w.host.CallJSON(ctx, server, shard.CallHealth, struct{}{}, report)
+}

@@ -1,0 +1,247 @@
+package health
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"vertebra/cluster/placement"
+)
+
+// The thresholds count rounds instead of time, so that a node that was paused or starved of CPU concludes nothing.
+const (
+	// cutAfter is the number of consecutive rounds in which a witness must reach a peer that this node cannot.
+	cutAfter = 5
+	// recoversAfter is the number of rounds for which a node avoids leading after its last cut link works again.
+	recoversAfter = 10
+	// strandedAfter is the number of rounds for which a cut must separate a node from the control group's leader before
+	// the node stops being ready. Leadership normally moves well before that.
+	strandedAfter = 20
+	// tripSamples is the number of rounds over which the shortest round trip is taken.
+	tripSamples = 20
+	// newWitnesses is the number of peers that each round asks in rotation, in addition to known witnesses.
+	newWitnesses = 2
+	// requestTimeout limits each request of a round.
+	requestTimeout = time.Second
+)
+
+// Network is the peer transport.
+type Network interface {
+	// RoundTrip returns the measured round-trip time, or false if there is no working connection.
+	RoundTrip(server string) (time.Duration, bool)
+	// FetchHealth returns a peer's report. It connects if necessary, and never uses a relay.
+	FetchHealth(ctx context.Context, server string) (*placement.Health, error)
+}
+
+// Links tells a cut link from a failed node. If this node cannot connect to a peer, it asks other peers whether they
+// can. One that can is a witness, and also serves as a relay. While all links work, it sends nothing.
+//
+// The goroutine that calls Check owns peers, turn and the counters. It publishes an immutable view after each round,
+// which the other methods read without a lock.
+type Links struct {
+	network Network
+	log     *slog.Logger
+
+	peers      map[string]*peerLink // by server ID
+	turn       int
+	recovering int // rounds until the node may lead again
+	stranded   int // consecutive rounds without the control group's leader
+
+	view atomic.Pointer[linkView]
+}
+
+// peerLink is the history of the link to one peer.
+type peerLink struct {
+	node      placement.Node
+	up        bool
+	trips     []time.Duration // the latest samples on the current connection
+	witness   string
+	witnessed int // consecutive rounds
+}
+
+// linkView is the result of a round.
+type linkView struct {
+	links         map[placement.Server]placement.Link
+	relays        map[string]string // witnesses of cut links, by server ID
+	cut, stranded bool
+}
+
+// NewLinks returns a Links that knows of no peer yet.
+func NewLinks(network Network, log *slog.Logger) *Links {
+	l := &Links{network: network, log: log}
+	l.view.Store(&linkView{})
+	return l
+}
+
+// Check runs one round. followsControl tells whether this node knows a leader of the control group.
+func (l *Links) Check(ctx context.Context, peers []placement.Node, followsControl bool) {
+	l.track(peers)
+	down := l.measure()
+	l.fetch(ctx, down) // reconnects
+	var reports map[string]*placement.Health
+	if len(down) > 0 {
+		reports = l.fetch(ctx, l.witnesses())
+	}
+	view := &linkView{links: map[placement.Server]placement.Link{}, relays: map[string]string{}}
+	l.recovering = max(l.recovering-1, 0)
+	othersFollow := false
+	for server, p := range l.peers {
+		link := l.update(server, p, reports)
+		view.links[p.node.Server()] = link
+		if link.State != placement.LinkCut {
+			continue
+		}
+		view.relays[server] = p.witness
+		othersFollow = othersFollow || reports[p.witness].FollowsControl
+		if p.node.State != placement.Joining { // a misconfigured new node must not move the leaders
+			l.recovering = recoversAfter
+		}
+	}
+	if l.stranded++; followsControl || !othersFollow {
+		l.stranded = 0
+	}
+	view.cut, view.stranded = l.recovering > 0, l.stranded >= strandedAfter
+	l.view.Store(view)
+}
+
+// track replaces the set of peers, keeping the history of those that remain.
+func (l *Links) track(peers []placement.Node) {
+	next := make(map[string]*peerLink, len(peers))
+	for _, n := range peers {
+		server := n.Server().String()
+		if next[server] = l.peers[server]; next[server] == nil {
+			next[server] = &peerLink{}
+		}
+		next[server].node = n
+	}
+	l.peers = next
+}
+
+// measure samples the round trips, and returns the peers without a connection.
+func (l *Links) measure() (down []string) {
+	for server, p := range l.peers {
+		var trip time.Duration
+		if trip, p.up = l.network.RoundTrip(server); p.up {
+			p.trips = append(p.trips[max(len(p.trips)+1-tripSamples, 0):], trip)
+		} else {
+			p.trips, down = nil, append(down, server)
+		}
+	}
+	return down
+}
+
+// witnesses returns the connected peers to ask in this round.
+func (l *Links) witnesses() (ask []string) {
+	var connected []string
+	for _, server := range slices.Sorted(maps.Keys(l.peers)) {
+		if p := l.peers[server]; p.up {
+			connected = append(connected, server)
+		} else if p.witness != "" {
+			ask = append(ask, p.witness)
+		}
+	}
+	for range min(newWitnesses, len(connected)) {
+		l.turn++
+		ask = append(ask, connected[l.turn%len(connected)])
+	}
+	slices.Sort(ask)
+	return slices.Compact(ask)
+}
+
+// fetch requests the reports of servers concurrently, and returns those that arrive.
+func (l *Links) fetch(ctx context.Context, servers []string) map[string]*placement.Health {
+	if len(servers) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	reports := map[string]*placement.Health{}
+	var mu sync.Mutex
+	var fetching sync.WaitGroup
+	for _, server := range servers {
+		fetching.Go(func() {
+			if report, err := l.network.FetchHealth(ctx, server); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				reports[server] = report
+			}
+		})
+	}
+	fetching.Wait()
+	return reports
+}
+
+// update records the result of the round for one peer, and returns the state of its link.
+func (l *Links) update(server string, p *peerLink, reports map[string]*placement.Health) placement.Link {
+	wasCut := p.witnessed >= cutAfter
+	_, p.up = l.network.RoundTrip(server)
+	if !reports[p.witness].Reaches(p.node.Server()) {
+		p.witness = ""
+		for witness, report := range reports {
+			if report.Reaches(p.node.Server()) {
+				p.witness = witness
+			}
+		}
+	}
+	if p.witnessed++; p.up || p.witness == "" {
+		p.witness, p.witnessed = "", 0
+	}
+	switch {
+	case p.witnessed >= cutAfter:
+		if !wasCut {
+			l.log.Warn("the link to a running node is cut; relaying requests", "peer", p.node.ID, "relay", p.witness)
+		}
+		return placement.Link{State: placement.LinkCut}
+	case !p.up:
+		return placement.Link{State: placement.LinkDown}
+	case len(p.trips) < tripSamples:
+		return placement.Link{State: placement.LinkUp}
+	}
+	return placement.Link{State: placement.LinkUp, RoundTrip: slices.Min(p.trips)}
+}
+
+// Report returns the state of each link. Whether a link is up is current; the rest is from the last round.
+func (l *Links) Report() map[placement.Server]placement.Link {
+	links := maps.Clone(l.view.Load().links)
+	for server, link := range links {
+		switch _, up := l.network.RoundTrip(server.String()); {
+		case up && link.State != placement.LinkUp:
+			links[server] = placement.Link{State: placement.LinkUp}
+		case !up && link.State == placement.LinkUp:
+			links[server] = placement.Link{State: placement.LinkDown}
+		}
+	}
+	return links
+}
+
+// Relay returns a peer that reaches a server to which the link is cut, or "" if the link is not cut.
+func (l *Links) Relay(server string) string {
+	relay := l.view.Load().relays[server]
+	if relay == "" {
+		return ""
+	}
+	if _, up := l.network.RoundTrip(server); up {
+		return ""
+	}
+	return relay
+}
+
+// IsCut reports whether a link to a member is cut, or recently was. The node should then leave leadership to others.
+func (l *Links) IsCut() bool { return l.view.Load().cut }
+
+// ErrStranded means that a cut link keeps the node from following the control group, so its settings are stale.
+var ErrStranded = errors.New("a cut link separates the node from the control group's leader; see vertebra cluster status")
+
+// CheckStranded returns [ErrStranded] if that applies. It requires a witness that follows the control group, so it
+// never applies to all nodes, nor to a majority of the group's voters.
+func (l *Links) CheckStranded() error {
+	if l.view.Load().stranded {
+		return ErrStranded
+	}
+	return nil
+}
