@@ -53,16 +53,20 @@ func reasonOf(failure *vertebrav1.Error) string {
 }
 
 // datePattern finds a value that is written as FHIR writes dates.
-var datePattern = regexp.MustCompile(`'[0-9]{4}(?:-[0-9]{2}){0,2}' in field`)
+var datePattern = regexp.MustCompile(`'[0-9]{4}(?:-[0-9]{2}){0,2}(?:T[0-9]{2}(?::[0-9]{2}){2}[0-9.Z+:-]*)?' in field`)
 
 // causeOf describes the valid values of fields that other systems often format differently.
 func causeOf(field, diagnostics string) string {
 	name, dated := field[strings.LastIndexAny(field, "/.")+1:], datePattern.MatchString(diagnostics)
 	switch {
+	case strings.HasPrefix(diagnostics, "Invalid value - the replacement character"):
+		return ": an earlier conversion has replaced a letter with U+FFFD"
 	case name == "birthDate" && dated:
 		return ": no such day, or in the future"
 	case name == "deceasedDateTime" && dated:
-		return ": no such day, or before the birth"
+		return ": no such day, in the future, or before the birth"
+	case name == "deceasedBoolean":
+		return ": it is true or false, and cannot be false beside a date of death"
 	case name == "birthDate", name == "deceasedDateTime":
 		return ": a date is written 1975-04-23"
 	case name == "gender":

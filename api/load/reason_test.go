@@ -16,7 +16,7 @@ func TestReasons(t *testing.T) {
 		"Invalid value - '9434765919 is over 3 bytes' in field 'id'":          "INVALID_VALUE in id: it is no NHS number",
 		"Invalid value - '23/04/1975' in field 'birthDate'":                   "INVALID_VALUE in birthDate: a date is written 1975-04-23",
 		"Invalid value - '2999-01-01' in field 'resource/birthDate'":          "INVALID_VALUE in resource/birthDate: no such day, or in the future",
-		"Invalid value - '1875-01-01' in field 'deceasedDateTime'":            "INVALID_VALUE in deceasedDateTime: no such day, or before the birth",
+		"Invalid value - '1875-01-01' in field 'deceasedDateTime'":            "INVALID_VALUE in deceasedDateTime: no such day, in the future, or before the birth",
 		"Invalid value - 'M' in field 'gender'":                               "INVALID_VALUE in gender: it is male, female, other or unknown",
 
 		"Invalid value - too many members at byte 9 in 'Smith'": "the line has an object with more than 256 members",

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 )
 
@@ -95,7 +96,7 @@ func parseEvent(body []byte, now time.Time) (e event, err error) {
 		return e, err
 	}
 	subject := in.Get("subject")
-	if birth, err := parseDate(subject.Get("birthDate").At(0), "", now); err == nil && isBefore(e.deathDate, birth) {
+	if birth, err := parseDate(subject.Get("birthDate").At(0), "", now); err == nil && people.DiedBeforeBirth(birth, e.deathDate) {
 		return e, service.BadField(deathField, "must not be before the birth date")
 	}
 	if e.details, err = parseSubject(subject, now); err != nil {
@@ -126,11 +127,11 @@ func parseDate(holder *fhir.Value, field string, now time.Time) (string, error) 
 	if !isPresent(holder) || holder.Kind == fhir.KindObject && !isPresent(value) {
 		return "", nil
 	}
-	date, ok := fhir.ParseDate(value.Str())
-	if !ok || date.Time.Year() < 1 {
+	// A registration gives no time of death, so both of its dates have the form of a birth date.
+	switch fault, _ := people.CheckLifeDates(value.Str(), "", now); {
+	case value.Str() == "" || fault == people.DateMalformed:
 		return "", service.BadField(field, "must be yyyy-mm-dd, yyyy-mm, yyyy or null")
-	}
-	if date.IsFuture(now) {
+	case fault == people.DateInFuture:
 		return "", service.BadField(field, "must not be in the future")
 	}
 	return value.Str(), nil

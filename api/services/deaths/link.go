@@ -108,7 +108,7 @@ func (p People) applyStep(tx *txn.Tx, g registration, now time.Time) (came resul
 		if came.Outcome = withdrawn; ours {
 			err = p.WithdrawDeath(tx, patient, now)
 		}
-	case caused == nil && isBefore(g.DeathDate, fhir.StringField(patient.Body, "birthDate")):
+	case caused == nil && people.DiedBeforeBirth(fhir.StringField(patient.Body, "birthDate"), g.DeathDate):
 		came.Outcome = ineligible
 	default:
 		next := formal(death, g.DeathDate)

@@ -150,7 +150,7 @@ func (p procedure) match(ctx context.Context, g *registration, d matching.Detail
 		}
 	}
 	_, dated := fhir.ParseDay(g.DeathDate)
-	tooEarly := isBefore(g.DeathDate, fhir.StringField(found.Person.Patient, "birthDate"))
+	tooEarly := people.DiedBeforeBirth(fhir.StringField(found.Person.Patient, "birthDate"), g.DeathDate)
 	switch {
 	case g.Person != "" && (!same || tooEarly):
 		g.setStatus(unresolved, noLongerFits, "")
@@ -221,7 +221,7 @@ func (p procedure) resolve(ctx context.Context, g registration, v resolution) (*
 		return nil, err
 	case other:
 		return nil, conflict("The person has another registration")
-	case isBefore(g.DeathDate, birth):
+	case people.DiedBeforeBirth(birth, g.DeathDate):
 		return nil, conflict("The person was born after the date of death")
 	case same:
 		person.Number = g.Person

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/people"
 )
 
 // Limits on the fields of a Patient. The public API defines all but maxListItems.
@@ -135,8 +136,8 @@ func (f form) checkGender() error {
 
 func (f form) checkBirthDate() error {
 	date := f.patient.Get("birthDate")
-	day, ok := fhir.ParseDay(date.Str())
-	if !ok || day.After(fhir.BritishTime(f.now)) {
+	_, isDay := fhir.ParseDay(date.Str())
+	if fault, _ := people.CheckLifeDates(date.Str(), "", f.now); !isDay || fault != people.DatePossible {
 		return f.invalid(date, "birthDate")
 	}
 	return nil

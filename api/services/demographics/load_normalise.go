@@ -102,13 +102,17 @@ func (f seedForm) normalise() error {
 			return err
 		}
 	}
-	f.nameUses()
 	dropNulls(f.patient)
+	if err := f.conform(); err != nil {
+		return err
+	}
+	f.nameUses()
 	return nil
 }
 
 var normaliseSteps = [...]func(seedForm) error{
-	seedForm.readOrder, seedForm.readDeath, seedForm.readNames, seedForm.readAddresses, seedForm.readTelecom,
+	seedForm.readOrder, seedForm.checkLifeDates, seedForm.readDeath,
+	seedForm.readNames, seedForm.readAddresses, seedForm.readTelecom,
 }
 
 // itemPath is the path of a list item. It is formatted only for an error.
@@ -134,18 +138,24 @@ func (f seedForm) readOrder() error {
 	return nil
 }
 
-// readDeath converts deceasedBoolean to an informal death notification. It rejects a birth in the future and a death
-// before the birth.
+// checkLifeDates rejects impossible dates of birth and death, and a date of death for a patient who is stated to be alive.
+func (f seedForm) checkLifeDates() error {
+	birth, death := f.patient.Get("birthDate"), f.patient.Get("deceasedDateTime")
+	birthFault, deathFault := people.CheckLifeDates(birth.Str(), death.Str(), f.now)
+	switch dead := f.patient.Get("deceasedBoolean"); {
+	case birthFault != people.DatePossible:
+		return seedError(birth, f.at+"birthDate")
+	case deathFault != people.DatePossible:
+		return seedError(death, f.at+"deceasedDateTime")
+	case death != nil && dead != nil && dead.Text == "false":
+		return seedError(dead, f.at+"deceasedBoolean")
+	}
+	return nil
+}
+
+// readDeath converts deceasedBoolean to an informal death notification.
 func (f seedForm) readDeath() error {
-	birth, born := fhir.ParseDate(f.patient.Get("birthDate").Str())
-	if born && !f.now.IsZero() && birth.IsFuture(f.now) {
-		return seedError(f.patient.Get("birthDate"), f.at+"birthDate")
-	}
-	date := f.patient.Get("deceasedDateTime")
-	if death, ok := fhir.ParseDateTime(date.Str()); ok && born && death.EndsBefore(birth) {
-		return seedError(date, f.at+"deceasedDateTime")
-	}
-	dead := f.patient.Get("deceasedBoolean")
+	date, dead := f.patient.Get("deceasedDateTime"), f.patient.Get("deceasedBoolean")
 	if dead == nil {
 		return nil
 	}
@@ -161,6 +171,7 @@ func (f seedForm) readDeath() error {
 		extensions.Items = append(extensions.Items, informalDeath())
 	}
 	f.patient.Delete("deceasedBoolean")
+	f.patient.Delete("_deceasedBoolean")
 	return nil
 }
 
@@ -220,6 +231,10 @@ func (f seedForm) readAddresses() error {
 			address.Set("line", fhir.NewArray(lines))
 		} else if !absent(lines) && (!isArray(lines) || slices.ContainsFunc(lines.Items, notText)) {
 			return seedError(lines, at.member("line"))
+		}
+		// Empty lines are common, and dropping them here spares the Patient the slower repair in conform.
+		if lines := address.Get("line"); isArray(lines) && address.Get("_line") == nil {
+			lines.Items = slices.DeleteFunc(lines.Items, func(line *fhir.Value) bool { return line.Text == "" })
 		}
 	}
 	f.register.History.Address = f.takeEnded(addresses, f.takeOld(addresses, f.register.History.Address))

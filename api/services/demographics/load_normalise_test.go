@@ -8,6 +8,8 @@ import (
 	"github.com/tidwall/gjson"
 	"pgregory.net/rapid"
 
+	"vertebra/api/fhir/schema"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/services/demographics"
 	"vertebra/index"
@@ -33,6 +35,11 @@ func TestLoadOthersForms(t *testing.T) {
 		{"a living person", `"id":"9990000018","deceasedBoolean":false`, "[deceasedBoolean,extension]", `[]`},
 		{"a family name as a list", `"id":"9990000018","name":[{"use":"usual","family":["Hart","Lowe"],"given":"Amy"}]`, "[name.0.family,name.0.given]", `["Hart Lowe",["Amy"]]`},
 		{"typed on a phone", `"id":"9990000018","name":[{"use":"usual","family":" O’Leary‐Mu\u0308ller ","given":["Anne  Marie"]}]`, "[name.0.family,name.0.given]", `["O'Leary-Müller",["Anne Marie"]]`},
+		{"unknown fields", `"id":"9990000018","ward":7,"name":[{"family":"A","initials":"B"}]`, "[ward,name.0.initials,name.0.family]", `["A"]`},
+		{"empty values", `"id":"9990000018","maritalStatus":{},"telecom":[{"value":""}],"extension":[{"url":"urn:a","valueString":""}]`, "[maritalStatus,telecom,extension]", `[]`},
+		{"values of another type", `"id":"9990000018","active":"True","address":[{"city":["York"],"district":7}],"photo":{"size":"12"}`, "[active,address.0.city,address.0.district,photo]", `[true,"York","7",[{"size":12}]]`},
+		{"codes in capitals", `"id":"9990000018","name":[{"use":"Official","family":"A"}],"telecom":[{"system":"PHONE ","value":"1"}]`, "[name.0.use,telecom.0.system]", `["usual","phone"]`},
+		{"times without an offset", `"id":"9990000018","meta":{"lastUpdated":"2020-01-01T10:00:00"},"deceasedDateTime":"2019-07-01T00:30:00"`, "[meta.lastUpdated,deceasedDateTime]", `["2020-01-01T10:00:00+00:00","2019-07-01T00:30:00+01:00"]`},
 		{"null, and a number as text", `"id":"9990000018","address":[{"use":"home","postalCode":null}],"multipleBirthInteger":"02","photo":[]`, "[address.0.postalCode,multipleBirthInteger,photo]", `[2]`},
 	} {
 		s := newShelf()
@@ -50,6 +57,9 @@ func TestLoadOthersForms(t *testing.T) {
 			t.Errorf("%s: found by %q, and by %q once it is stored: %v", c.name, s.Documents[patientKey(jane)], again, err)
 		}
 		body := stored.Body
+		if err := validate.JSON(schema.R4, body); err != nil {
+			t.Errorf("%s: %v", c.name, err)
+		}
 		if got := gjson.GetBytes(body, c.path).Raw; got != c.want && c.path != "name.#.use" || c.path == "name.#.use" && !strings.HasSuffix(got, c.want[1:]) {
 			t.Errorf("%s: %s, want %s: %s", c.name, got, c.want, body)
 		}
@@ -71,6 +81,13 @@ func TestLoadRefusesOthersForms(t *testing.T) {
 		`"id":"9990000018","deceasedBoolean":"yes"`:                                                            "deceasedBoolean",
 		`"id":"9990000018","birthDate":"2099-01-01"`:                                                           "birthDate",
 		`"id":"9990000018","birthDate":"1980-01-02","deceasedDateTime":"1980-01-01"`:                           "deceasedDateTime",
+		`"id":"9990000018","deceasedDateTime":"9999-12-31T00:00:00Z"`:                                          "deceasedDateTime",
+		`"id":"9990000018","deceasedBoolean":false,"deceasedDateTime":"1970-01-01"`:                            "deceasedBoolean",
+		`"id":"9990000018","birthDate":"0000-01-01"`:                                                           "birthDate",
+		`"id":"9990000018","telecom":[{"system":"pigeon","value":"7"}]`:                                        "telecom/0/system",
+		`"id":"9990000018","address":[{"period":{"start":"01/02/2020"}}]`:                                      "address/0/period/start",
+		`"id":"9990000018","communication":[{"preferred":true}]`:                                               "communication/0/language",
+		`"id":"9990000018","name":[{"family":"A","given":["Si\ufffdn"]}]`:                                      "name/0/given/0",
 		`"id":"9990000018","link":[{"type":"replaced-by","other":{"reference":"Patient/6f1b"}}]`:               "link/0/other",
 	} {
 		_, err := demographics.ParseSeedAt([]byte(`{"resourceType":"Patient",`+patient+`}`), noon())

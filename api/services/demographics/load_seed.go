@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"math"
-	"slices"
 	"strconv"
 	"time"
 
@@ -47,8 +46,8 @@ func (s Seed) Subject() record.Subject { return record.Subject(s.number) }
 // ParseSeed parses a Patient, or an object with the fields resource and pds. An error is an *fhir.Issue that names the
 // invalid field.
 //
-// It requires only that the Patient can be stored, indexed and returned. Loaded data is often decades old, and breaks
-// the rules for new data.
+// It requires only that the Patient can be stored, indexed and returned as valid FHIR. Loaded data is often decades old,
+// and breaks the rules for new data.
 func ParseSeed(line []byte) (Seed, error) { return ParseSeedAt(line, time.Time{}) }
 
 // ParseSeedAt is like ParseSeed, but moves names, addresses and contact points that have ended by now to the history.
@@ -107,15 +106,6 @@ func (f seedForm) readPatient() error {
 	}
 	if err := f.normalise(); err != nil {
 		return err
-	}
-	// Drop empty address lines now, as POST and PATCH do, because a read returns the stored bytes.
-	for _, address := range p.Get("address").List() {
-		if lines := address.Get("line"); isArray(lines) {
-			lines.Items = slices.DeleteFunc(lines.Items, func(line *fhir.Value) bool { return line.Str() == "" && line.Kind == fhir.KindString })
-			if len(lines.Items) == 0 {
-				address.Delete("line")
-			}
-		}
 	}
 	assignItemIDs(p)
 	if code := p.Get("meta").Get("security").At(0).Get("code").Str(); code != "" {

@@ -2,10 +2,10 @@ package demographics
 
 import (
 	"strings"
-	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/people"
 )
 
 func (u *update) touched(member string) bool {
@@ -45,14 +45,13 @@ func (u *update) checkVitals() error {
 		return nil
 	}
 	birth := u.tree.Get("birthDate")
-	day, ok := fhir.ParseDay(birth.Str())
-	if !ok {
+	_, isDay := fhir.ParseDay(birth.Str())
+	switch birthFault, deathFault := people.CheckLifeDates(birth.Str(), death.Str(), u.req.Now); {
+	case !isDay || birthFault == people.DateMalformed:
 		return issues.InvalidValue(valueText(birth), "birthDate")
-	}
-	if day.After(u.today) {
+	case birthFault == people.DateInFuture:
 		return issues.InvalidUpdate("birthDate cannot be in the future")
-	}
-	if death, ok := fhir.ParseDateTime(u.tree.Get("deceasedDateTime").Str()); ok && day.After(death.British()) {
+	case deathFault == people.DateBeforeBirth:
 		return issues.InvalidUpdate("birthDate cannot be after deceasedDateTime")
 	}
 	return nil
@@ -78,12 +77,13 @@ func (u *update) checkDeath() error {
 	if !added && deathCode(was) == deathFormal {
 		return issues.ForbiddenUpdate("source not permitted to replace 'deceasedDateTime'")
 	}
-	d, _ := fhir.ParseDateTime(u.tree.Get("deceasedDateTime").Str())
-	if d.IsFuture(u.req.Now) {
+	death := u.tree.Get("deceasedDateTime")
+	switch _, fault := people.CheckLifeDates(u.tree.Get("birthDate").Str(), death.Str(), u.req.Now); fault {
+	case people.DateMalformed:
+		return issues.InvalidValue(valueText(death), "deceasedDateTime")
+	case people.DateInFuture:
 		return issues.InvalidUpdate("deceasedDateTime cannot be in the future")
-	}
-	birth, ok := fhir.ParseDate(u.tree.Get("birthDate").Str())
-	if ok && d.British().Truncate(24*time.Hour).Before(birth.Time) {
+	case people.DateBeforeBirth:
 		return issues.InvalidUpdate("deceasedDateTime cannot be before birthDate")
 	}
 	return nil

@@ -37,6 +37,6 @@ func Repair(tx *txn.Tx, n fhir.Number) error {
 
 func repair(patient *fhir.Value, _ *Register) {
 	f := seedForm{Seed: &Seed{}, patient: patient}
-	_ = f.readDeath() // invalid dates are left unchanged
+	_ = f.readDeath() // an invalid value is left unchanged
 	f.nameUses()
 }
