@@ -26,7 +26,8 @@ type Operation struct {
 	// Dated marks a response that states when it was current. A position does not establish that, so a read at a
 	// position becomes linearizable.
 	Dated bool
-	// Body is the result of [Body], or nil for an operation that takes no body.
+	// Body is the result of [Body], or nil for an operation that takes no body. The handler must read Body.Data when it
+	// runs: under a validation override, it runs a second time with corrected data.
 	Body *httpbody.HttpBody
 	// NoCorrelationID applies API.NoCorrelationID to this operation.
 	NoCorrelationID bool

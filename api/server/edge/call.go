@@ -51,7 +51,8 @@ func (c *call) View(ctx context.Context, subject record.Subject, look func(recor
 
 // PartID implements service.Request.
 func (c *call) PartID(part int, body []byte) record.RequestID {
-	return service.NewRequestID(c.caller.Application, c.method, c.path, c.header(headerRequestID)+"/"+strconv.Itoa(part), body)
+	return service.NewRequestID(c.caller.Application, c.method, c.path, c.header(headerRequestID)+"/"+strconv.Itoa(part),
+		c.asSent(body))
 }
 
 // Path implements service.Request.

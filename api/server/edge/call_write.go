@@ -52,5 +52,5 @@ func (c *call) requestID(thing string, body []byte) record.RequestID {
 	if c.behalf != "" {
 		application += "/" + c.behalf
 	}
-	return service.NewRequestID(application, c.method, path, id, body)
+	return service.NewRequestID(application, c.method, path, id, c.asSent(body))
 }

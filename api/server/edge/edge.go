@@ -219,6 +219,8 @@ type call struct {
 	redaction *redaction
 	// If set, shared is the view that a group of reads in a batch shares.
 	shared *sharedView
+	// If set, uncorrected is the body that the client sent, and the handler is reading a corrected one.
+	uncorrected []byte
 }
 
 // authenticate identifies the caller of the context's exchange. It rejects a certificate-bound token on a connection with

@@ -1,6 +1,7 @@
 package edge
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net/http"
@@ -18,7 +19,7 @@ const headerWarning = "Vertebra-Validation-Warning"
 // override allows, it corrects them and runs the handler once more. It also counts the rejection or the warning.
 //
 // The second run applies every check again, so only a valid write is stored, and readers never meet a tolerated fault.
-// It is safe because a handler validates before it changes anything. A valid request never gets here.
+// To the handler it is a retry of a rejected request, with the same request ID. A valid request never gets here.
 func (s *serviceHost) reconsider(ctx context.Context, c *call, o service.Operation, handle service.Handler,
 	err error) (fhir.Response, error) {
 	application := c.caller.Application
@@ -28,9 +29,8 @@ func (s *serviceHost) reconsider(ctx context.Context, c *call, o service.Operati
 			return fhir.Response{}, unread
 		}
 		if repaired, corrected := faults.Repair(o.Body.Data, allowed); repaired != nil {
-			// The handler reads the body from the request. The audit entry needs it as it was sent.
-			defer func(sent []byte) { o.Body.Data = sent }(o.Body.Data)
-			o.Body.Data = repaired
+			c.uncorrected, o.Body.Data = o.Body.Data, repaired // the handler reads the body from the request
+			defer func() { c.uncorrected, o.Body.Data = nil, c.uncorrected }()
 			var response fhir.Response
 			if response, err = handle(ctx, c); err == nil {
 				s.CountWarning(application, corrected)
@@ -44,6 +44,15 @@ func (s *serviceHost) reconsider(ctx context.Context, c *call, o service.Operati
 		s.CountRejection(application, faults)
 	}
 	return fhir.Response{}, err
+}
+
+// asSent returns the body that the client sent in place of its correction, and any other bytes unchanged. Request IDs
+// are derived from it, so that a retry is recognised whichever rules warn at the time.
+func (c *call) asSent(body []byte) []byte {
+	if c.uncorrected != nil && bytes.Equal(body, c.sent.Data) {
+		return c.uncorrected
+	}
+	return body
 }
 
 // warningText returns the value of headerWarning, a dictionary as in RFC 8941.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/schema"
+	"vertebra/api/fhir/validate"
 	"vertebra/storage/record"
 )
 
@@ -109,6 +111,8 @@ func parseDocument(body []byte) (document, sent *fhir.Value, err error) {
 	for _, f := range s.faults {
 		refusal.Issues = append(refusal.Issues, parseError(f.member, f.reason).Issues...)
 	}
+	validate.DropUnknown(schema.R4, v)
+	refusal.Issues[0] = contentRules.Check(v).Attach(refusal.Issues[0]) // these checks repeat some of FHIR's
 	return nil, nil, refusal
 }
 

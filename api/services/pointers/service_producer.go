@@ -44,7 +44,7 @@ func (s *producer) UpsertPointer(ctx context.Context, r *vertebrav1.UpsertPointe
 
 // place handles both kinds of create request.
 func (s *producer) place(ctx context.Context, name string, parse func([]byte, Requester) (Draft, error), body *httpbody.HttpBody) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: name, Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
+	return s.serve(ctx, service.Operation{Name: name, Writes: true, Body: body}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
 		if err := checkJSONBody(c, body); err != nil {
 			return fhir.Response{}, err
 		}
@@ -66,7 +66,7 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 
 // UpdatePointer implements vertebrav1.PointerProducerServer.
 func (s *producer) UpdatePointer(ctx context.Context, r *vertebrav1.UpdatePointerRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "UpdatePointer", Writes: true}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
+	return s.serve(ctx, service.Operation{Name: "UpdatePointer", Writes: true, Body: r.GetBody()}, func(ctx context.Context, c service.Call, q Requester) (fhir.Response, error) {
 		body := r.GetBody().GetData()
 		if err := checkJSONBody(c, r.GetBody()); err != nil {
 			return fhir.Response{}, err

@@ -101,7 +101,7 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 // UploadSummary implements vertebrav1.SummariesServer.
 func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
-	return s.env.Server.Serve(ctx, service.Operation{Name: "UploadSummary", Writes: true, Admit: Admit("UploadSummary", body)}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "UploadSummary", Writes: true, Body: body, Admit: Admit("UploadSummary", body)}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		upload, err := ParseUpload(body.GetData())
 		if err != nil {
 			return fhir.Response{}, err
@@ -164,7 +164,7 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 // RaiseAlert implements vertebrav1.SummariesServer.
 func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
-	return s.env.Server.Serve(ctx, service.Operation{Name: "RaiseAlert", Writes: true, Admit: Admit("RaiseAlert", body)}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+	return s.env.Server.Serve(ctx, service.Operation{Name: "RaiseAlert", Writes: true, Body: body, Admit: Admit("RaiseAlert", body)}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		alert, err := ParseAlert(body.GetData(), c.Request().Header("NHSD-ASID")) // the calling system, set by the gateway
 		if err != nil {
 			return fhir.Response{}, err

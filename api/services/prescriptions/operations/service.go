@@ -198,6 +198,7 @@ type call struct {
 
 // serve handles a request. Unless the operation has its own admission check, it uses message.Admit.
 func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.HttpBody, answer func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+	o.Body = body
 	if o.Admit == nil {
 		// Over gRPC the content type is a field of the body.
 		o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
