@@ -30,6 +30,13 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests fail."
           description: "Run vertebra cluster status, and find the request ids in the logs."
+      - alert: VertebraWritesInvalid
+        expr: sum by (job, service, rule) (increase(vertebra_api_validation_rejections_total{rule!="service"}[10m])) > 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes to {{ $labels.service }} are rejected by the validation rule {{ $labels.rule }}."
+          description: "vertebra validation faults names the sender. A rule of form can be overridden for it."
       - alert: VertebraDiskFull
         expr: vertebra_cluster_read_only == 1
         labels: {severity: critical}

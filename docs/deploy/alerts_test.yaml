@@ -11,6 +11,7 @@ tests:
       - {series: 'vertebra_audit_failures_total{job="vertebra",instance="n1"}', values: 0+1x90}
       - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="200"}', values: 0+1000x90}
       - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="503"}', values: 0+5x90}
+      - {series: 'vertebra_api_validation_rejections_total{job="vertebra",instance="n1",service="summaries",rule="code-case"}', values: 0+2x90}
       - {series: 'vertebra_cluster_read_only{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_storage_disk_free_bytes{job="vertebra",instance="n1"}', values: 4000-1x90}
       - {series: 'vertebra_storage_damage_total{job="vertebra",instance="n1",part="log"}', values: 1x90}
@@ -51,6 +52,7 @@ tests:
           - {labels: '{alertname="VertebraShardWithoutLeader"}', value: 1}
           - {labels: '{alertname="VertebraAuditLogFails"}', value: 1}
           - {labels: '{alertname="VertebraServerErrors"}', value: 1}
+          - {labels: '{alertname="VertebraWritesInvalid"}', value: 1}
           - {labels: '{alertname="VertebraDiskFull"}', value: 1}
           - {labels: '{alertname="VertebraDiskFillsUp"}', value: 1}
           - {labels: '{alertname="VertebraDiskDamaged"}', value: 1}
@@ -88,6 +90,8 @@ tests:
       - {series: 'vertebra_audit_failures_total{job="vertebra",instance="n1"}', values: 3x90}
       - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="200"}', values: 0+1000x90}
       - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="503"}', values: 5x90}
+      - {series: 'vertebra_api_validation_rejections_total{job="vertebra",instance="n1",service="summaries",rule="code-case"}', values: 500x90}
+      - {series: 'vertebra_api_validation_rejections_total{job="vertebra",instance="n1",service="summaries",rule="service"}', values: 0+9x90}
       - {series: 'vertebra_cluster_read_only{job="vertebra",instance="n1"}', values: 0x90}
       - {series: 'vertebra_storage_disk_free_bytes{job="vertebra",instance="n1"}', values: 9000-1x90}
       - {series: 'vertebra_storage_damage_total{job="vertebra",instance="n1",part="log"}', values: 0x90}
