@@ -25,7 +25,6 @@ func catalogueOf(all edge.Services) (c service.Catalogue) {
 func serverRecords() []service.RecordType {
 	return append(systemsRegister().RecordTypes(),
 		service.RecordType{Table: record.RateLimits, Description: "limits and quotas"},
-		service.RecordType{Table: record.ValidationOverrides, Description: "validation overrides"},
 		service.InternalTables("the state of the cluster and of a sandbox", record.Settings, record.Seeds),
 		service.InternalTables("client-chosen IDs, which lead to records in other tables", record.Aliases, record.AliasFences),
 		service.InternalTables("short-lived credentials, which a restore drops or outlasts",

@@ -21,6 +21,9 @@ func (s Systems) RecordTypes() []service.RecordType {
 	}, {
 		Table: record.Organisations, Description: "organisations",
 		Reapply: s.narrowOrganisation, Reapplied: "systems taken away",
+	}, {
+		Table: record.ValidationOverrides, Description: "validation overrides",
+		Reapply: service.NarrowAccess(narrowOverride), Reapplied: "rules enforced again",
 	}}
 }
 
