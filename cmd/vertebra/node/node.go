@@ -110,7 +110,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 			}
 		},
 		CheckHealth: func() error {
-			return errors.Join(ports.accesses.checkWritable(), node.CheckStalled(), node.Rejoining())
+			return errors.Join(ports.accesses.checkWritable(), node.CheckStalled(), node.Rejoining(), node.Monitor.CheckReady())
 		},
 	}, nil
 }
