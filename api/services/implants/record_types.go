@@ -9,7 +9,11 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Implants, Description: "implants",
-		Life:       &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
+			Carry: carryImplants, Release: releaseImplants, Retire: retireImplants,
+		},
 		Visibility: Visibility(), Export: ExportSpec(), Part: ExportSpec().RecordPart("SearchImplants", resourceType),
 		Sections: []service.Section{{
 			Name: "implants", Types: []string{resourceType}, Operation: "SearchImplants", Read: readSection,

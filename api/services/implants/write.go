@@ -43,11 +43,11 @@ func (s *server) CreateImplant(ctx context.Context, r *vertebrav1.CreateResource
 		if ch.patient, err = rest.Resolve(ctx, c.Store().View, c.Caller(), n, ch.known.add); err != nil {
 			return none, err
 		}
-		id, err := alias.NewIDInSlot(s.env.Random, resourceType, "", record.Subject(ch.patient.Number))
+		id, err := alias.NewIDInSlot(s.env.Random, resourceType, "", record.Subject(n))
 		if err != nil {
 			return none, err
 		}
-		ch.key = keyOf(ch.patient.Number, id.ID)
+		ch.key = keyOf(n, id.ID)
 		return s.write(ctx, c, ch, c.Request().ID(op.Body.Data))
 	})
 }
@@ -118,7 +118,8 @@ func (s *server) write(ctx context.Context, c service.Call, ch change, request r
 	})
 }
 
-// store checks a new version against the patient's records, and writes it.
+// store checks a new version against the patient's records, and writes it. Those under the patient's other numbers were
+// read earlier, so a device that is sent for two of the numbers at the same time can be stored under both.
 func (ch change) store(tx *txn.Tx, next implant) error {
 	n, id, all := fhir.Number(ch.key.Subject), ch.key.Rest, maps.Clone(ch.known)
 	tx.Put(record.Write{Key: keyOf(n, "")}) // this guard makes all changes under one number conflict

@@ -47,7 +47,7 @@ func (c Config) locate(ctx context.Context, view people.ViewFunc, publisher acce
 			at := screenings.Key(record.Subject(holder.Number), names[len(names)-1])
 			fields := gjson.GetManyBytes(rec.Body, "identity", "results.0.category.0.coding.0.code")
 			switch stored, event := fields[0].Str, fields[1].Str; {
-			case stored == identity:
+			case stored == identity, stored == carriedIdentity(identity, at.Subject):
 				key = at
 			case stored == "" && (event == m.Event || event == ""):
 				legacy = append(legacy, legacyScreening{at, time.UnixMicro(rec.Time)})

@@ -69,5 +69,10 @@ func TestScreeningsAreScopedToTheOrganisation(t *testing.T) {
 		if err := write(beside, m.identity(first)); !errors.Is(err, alias.ErrContended) {
 			t.Errorf("%+v: writing to another organisation's key: got %v", c, err)
 		}
+		carrier, copied := access.Caller{Organisation: "RJ1"}, screenings.Key(child, "copy")
+		if err := write(copied, carriedIdentity(m.identity(carrier), child)); err != nil || locate(carrier) != copied ||
+			write(copied, m.identity(carrier)) != nil {
+			t.Errorf("%+v: the organisation cannot correct the copy for a new identity (%v)", c, err)
+		}
 	}
 }

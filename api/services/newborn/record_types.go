@@ -9,7 +9,11 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.NewbornResults, Description: "newborn screenings",
-		Life:   &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
+			Carry: carryScreenings, Release: releaseScreenings,
+		},
 		Export: ExportSpec(), Activity: true,
 	}}
 }

@@ -26,7 +26,8 @@ const overflowName = "overflow"
 
 // screening is the stored state of one screening.
 type screening struct {
-	// Identity is the result of message.identity. It is empty if a release of format 3 wrote the screening.
+	// Identity is the result of message.identity, or of carriedIdentity. It is empty if a release of format 3 wrote the
+	// screening.
 	Identity string `json:"identity,omitempty"`
 	// Updated is the meta.lastUpdated of the latest message.
 	Updated   time.Time `json:"updated"`
@@ -109,8 +110,8 @@ func (s server) onPublish(ctx context.Context, c service.Call, published service
 // put stores a screening unless a later message has arrived. At equal times a withdrawal wins.
 func put(tx *txn.Tx, key record.Key, next screening, request record.RequestID) error {
 	old, version, err := screenings.Get(tx, key)
-	if old.Identity != "" && old.Identity != next.Identity { // another organisation has taken the key since locate
-		return alias.ErrContended
+	if old.Identity != "" && old.Identity != next.Identity && old.Identity != carriedIdentity(next.Identity, key.Subject) {
+		return alias.ErrContended // another organisation has taken the key since locate
 	}
 	if err != nil || old.Updated.After(next.Updated) || old.Withdrawn && old.Updated.Equal(next.Updated) {
 		return err

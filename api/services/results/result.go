@@ -161,9 +161,11 @@ func (res result) position() string {
 
 var positionForm = regexp.MustCompile(`^[0-9a-f]{30}_[0-9a-f-]{36}$`)
 
+// firstID is the lower bound of the results' IDs. The counter and the links sort before it.
+const firstID = "0"
+
 // eachVisible visits the results under one NHS number that a caller may see.
 func eachVisible(r record.Reader, n fhir.Number, caller access.Caller, now time.Time, visit func(result) error) error {
-	const firstID = "0" // the counter and the identifiers sort before all IDs
 	for rec, err := range r.ScanFrom(record.Subject(n), results.ID, firstID) {
 		if err != nil {
 			return err

@@ -64,7 +64,9 @@ func (u *upload) candidate(r record.Reader, n record.Subject) (result, error) {
 }
 
 // place returns the patient, and the NHS number under which to store the document: the one that has the result which it
-// replaces, or else the surviving number. The number need not be known, because a result must not be lost.
+// replaces, or else the one that it was sent for. The number need not be known, because a result must not be lost.
+//
+// If the first versions of a report arrive at the same time for two numbers of one patient, both are stored as results.
 func (u *upload) place(ctx context.Context, view people.ViewFunc, caller access.Caller,
 	findSender sender.Lookup) (p people.Patient, under record.Subject, err error) {
 	var candidates []result
@@ -95,7 +97,7 @@ func (u *upload) place(ctx context.Context, view people.ViewFunc, caller access.
 			return p, record.Subject(res.Number), nil
 		}
 	}
-	return p, record.Subject(p.Number), nil
+	return p, record.Subject(u.patient), nil
 }
 
 // store writes the document as the next version of the result that it replaces, or as a new result with newID, and
