@@ -36,7 +36,7 @@ func TestRegistries(t *testing.T) {
 		{"registration at a death", s.registrationAtDeath}, {"work list", s.workList},
 		{"mail to a practice", s.mailToPractice}, {"implant recalls", s.implantRecalls},
 		{"result delivery", s.resultDelivery}, {"result pages", s.resultPages},
-		{"late results", s.lateResults},
+		{"late results", s.lateResults}, {"unmerge", s.unmerge}, {"new identity", s.newIdentity},
 		{"declined invitations", s.declinedInvitations}, {"research erasure", s.researchErasure},
 	} {
 		t.Run(c.name, func(t *testing.T) {

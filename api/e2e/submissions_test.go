@@ -114,7 +114,8 @@ func TestSubmissions(t *testing.T) {
 			"\n"+encounter("d", gone.number, "finished")+tracedEncounter("e", george.but(func(d *details) { d.postcode = "" }))+tracedEncounter("f", details{family: "Ormerod"})+
 			"a,b\n{}\n"+encounter("", harold.number, "")+encounter("g", "123", "")+strings.Repeat("x", 70_000)+"\n"+tracedEncounter("h", details{birth: "15/03/1944"}))
 		reports("l1", "[12,3,0,0,0,6,3,[1,1,1]] 5:none 6:several 7:too-little 8:json 9:type 10:identifier 11:subject 12:too-long 13:date")
-		holds(harold.number, "a", "b", "c")
+		holds(old.number, "a")
+		holds(harold.number, "b", "c")
 		s.submit("CLINIC", "l2", encounter("a", winifred.number, "finished")+tracedEncounter("b", harold)+encounter("c", "", "entered-in-error"))
 		reports("l2", "[3,0,1,1,1,0,0,[1,1,0]]")
 		holds(harold.number, "b")
@@ -129,7 +130,7 @@ func TestSubmissions(t *testing.T) {
 			}
 		}
 		s.mu.Unlock()
-		if !slices.Equal(accessed, []string{harold.number, winifred.number, harold.number}) {
+		if slices.Sort(accessed); !slices.Equal(accessed, []string{winifred.number, harold.number, harold.number, old.number, old.number}) {
 			t.Error("in the audit log:", accessed)
 		}
 		if n := s.measured("vertebra_submissions_lines_total"); n != 15 {

@@ -103,7 +103,8 @@ func (s *server) storeBatch(ctx context.Context, lines []*line, stamp uint64, fr
 // match finds the patient of a line, or marks the line as unmatched.
 func (s *server) match(ctx context.Context, l *line, age time.Duration) (err error) {
 	var result matching.Result
-	switch matcher := (matching.Matcher{Store: s.env.Store, Index: s.index, Age: age}); {
+	matcher := matching.Matcher{Store: s.env.Store, Index: s.index, Age: age}
+	switch {
 	case !l.byNumber:
 		result, err = matcher.Match(ctx, l.details)
 	case len(l.details.Names) > 0 || l.details.Gender != "":
@@ -113,7 +114,9 @@ func (s *server) match(ctx context.Context, l *line, age time.Duration) (err err
 	}
 	switch result.Outcome {
 	case matching.Matched:
-		l.person, l.verdict = result.Person.Number, lineResult{step: result.Step}
+		if l.verdict = (lineResult{step: result.Step}); err == nil {
+			l.person, err = matcher.NumberFor(ctx, l.details, result)
+		}
 	case matching.Several:
 		l.verdict = lineResult{outcome: unmatched, reason: severalPeople}
 	case matching.Insufficient:

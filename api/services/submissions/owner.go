@@ -8,6 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -191,6 +192,10 @@ func (p placement) add(tx *txn.Tx, organisation string, now time.Time) error {
 	}
 	fence, _, err := tx.Untracked().Get(fenceKey)
 	if err != nil || fence.Version >= p.state {
+		return err
+	}
+	// A number that was given up for a new identity accepts no writes, and must not block the provider's file.
+	if d, err := people.DecisionOf(tx.Untracked(), p.person); err != nil || d.Kind == people.DecidedNewIdentity {
 		return err
 	}
 	tx.Require(key, held.Version)

@@ -11,8 +11,12 @@ import (
 func (s *server) recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Activities, Description: "submitted activity",
-		Auxiliary:  []record.Table{record.ActivityOwners, record.ResearchErasures},
-		Life:       &service.LifeEvents{},
+		Auxiliary: []record.Table{record.ActivityOwners, record.ResearchErasures},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
+			Carry: carryActivities, Release: releaseActivities, Retire: retireActivities,
+		},
 		Visibility: Visibility(), Export: exportSpec(), Activity: true,
 	}, service.InternalTables("the progress of submissions, and lines that match no patient",
 		record.Submissions, record.Unmatched)}

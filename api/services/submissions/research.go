@@ -170,13 +170,17 @@ func (s *server) erase(ctx context.Context, patient fhir.Number, e erasure) (mor
 	return more, nil
 }
 
+// identifierOf returns the arguments of identify for a stored resource.
+func identifierOf(rec record.Record) (organisation, system, value string) {
+	_, organisation, _ = strings.Cut(string(rec.Attributes), "\x00")
+	identifier := gjson.GetBytes(rec.Body, "identifier.0")
+	return organisation, strings.TrimSpace(identifier.Get("system").Str), strings.TrimSpace(identifier.Get("value").Str)
+}
+
 // planErasure adds the steps that remove the patient from a record's owner, and delete the record. Neither has an effect
 // if the provider has replaced the record meanwhile.
 func planErasure(rec record.Record, unlinks, deletions *updateBatch) {
-	_, organisation, _ := strings.Cut(string(rec.Attributes), "\x00")
-	identifier := gjson.GetBytes(rec.Body, "identifier.0")
-	id, key := identify(organisation,
-		strings.TrimSpace(identifier.Get("system").Str), strings.TrimSpace(identifier.Get("value").Str))
+	id, key := identify(identifierOf(rec))
 	patient, state := fhir.Number(strings.Clone(string(rec.Key.Subject))), rec.Version
 	unlinks.add(key.Subject, 0, func(tx *txn.Tx) error {
 		o, _, err := owners.Get(tx, key)
