@@ -419,12 +419,11 @@ func TestADeathEndsReferralsAndBookings(t *testing.T) {
 	old := r.send(first).is(200).get(msgFocus + "id")
 	r.merge(formerNumber, self)
 
-	// An existing referral is reachable under all of the patient's numbers. New ones are stored under the surviving
-	// number.
+	// An existing referral is reachable under all of the patient's numbers.
 	r.send(referralMessage(self)).is(409)
 	r.send(referralMessage(self, responding(first, "active")...)).is(200, msgFocus+"id", old)
-	r.send(referralMessage(formerNumber, between(helpline, pharmacy)...)).is(200, "entry.2.resource.subject.reference", "Patient/"+self)
-	r.as("X27", centre, "POST", "/Appointment", appointmentBody(formerNumber, r.offer())).is(200)
+	r.send(referralMessage(self, between(helpline, pharmacy)...)).is(200, "entry.2.resource.subject.reference", "Patient/"+self)
+	r.as("X27", centre, "POST", "/Appointment", appointmentBody(self, r.offer())).is(200)
 	search := "/ServiceRequest?patient:identifier=" + identified + self
 	r.as("X27", helpline, "GET", search, "").is(200, "total", "2")
 	r.mail()

@@ -134,7 +134,7 @@ func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyR
 			return fhir.Response{}, err
 		}
 		noted := contactAt(own, sent, derivedID(string(c.request[:])), "", c.now)
-		return c.write(ctx, record.Subject(p.Number), func(tx *txn.Tx, _ *record.Outcome) error {
+		return c.write(ctx, record.Subject(n), func(tx *txn.Tx, _ *record.Outcome) error {
 			return cmp.Or(p.checkAlive(), addContacts(tx, c.now, noted))
 		}, func(record.Outcome) fhir.Response {
 			return fhir.Response{Status: 200, Body: noted.resource(p.Number, true).JSON()}
@@ -180,7 +180,7 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 		}
 		slices.SortStableFunc(all, func(a, b contact) int { return b.Time.Compare(a.Time) })
 		for _, one := range all {
-			if !one.Time.Before(since) && one.Time.Add(contactsKept).After(c.now) {
+			if !p.Invalidated && !one.Time.Before(since) && one.Time.Add(contactsKept).After(c.now) {
 				set.matches = append(set.matches, one.resource(p.Number, p.Redaction == nil || one.Organisation == c.organisation))
 			}
 		}

@@ -51,7 +51,7 @@ func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody
 		switch {
 		case err != nil:
 			return fhir.Response{}, err
-		case resource == nil:
+		case resource == nil || p.Invalidated:
 			return fhir.Response{}, notFound(kind)
 		case application && !found.involves(c.organisation), p.OtherPatient:
 			return fhir.Response{}, forbidden("The " + kind + " is another organisation's, or another person's")
@@ -104,6 +104,8 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 			return fhir.Response{}, err
 		case p.OtherPatient:
 			return fhir.Response{}, forbidden("Patients may ask for their own referrals and bookings only")
+		case p.Invalidated:
+			matches = nil
 		case size > maxFoundBytes:
 			return fhir.Response{}, unprocessable("too-costly", "What was found is larger than 16 MiB. Read the records by their ids")
 		}

@@ -12,7 +12,11 @@ func (s *server) recordTypes() []service.RecordType {
 		Auxiliary: []record.Table{
 			record.ReferralContents, record.ReferralMessages, record.CareContacts, record.BookingFences, record.ReferralTasks,
 		},
-		Life:       &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathEnds,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
+			EndAtDeath: s.endAtDeath, Carry: s.carryRecords, Release: releaseRecords, Retire: s.retire,
+		},
 		Visibility: Visibility(), Export: Exported(), Part: Exported().RecordPart("ReadReferral"), Sections: s.sections(),
 	}, {
 		Table: record.HealthcareServices, Auxiliary: []record.Table{record.Endpoints}, Description: "healthcare services",

@@ -98,7 +98,10 @@ func TestDeathEndsOpenRecords(t *testing.T) {
 			s := state{ID: "a", Number: testPatient, Kind: c.kind, Status: c.status, Start: noon.Add(c.start), Slot: "s"}
 			return Config{}.save(tx, state{}, &s, noon)
 		})
-		m := update(t, shard, testPatient, func(tx *txn.Tx) error { return Config{}.endAll(tx, testPatient, noon) })
+		m := update(t, shard, testPatient, func(tx *txn.Tx) error {
+			_, err := Config{}.endAtDeath(tx, noon)
+			return err
+		})
 		got, err := loadState(shard, testPatient, "a")
 		if err != nil || got.Status != c.want || (len(m.Events) == 1) != (c.want != c.status) {
 			t.Errorf("%+v: status %s, %d events, error %v", c, got.Status, len(m.Events), err)

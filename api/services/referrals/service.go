@@ -54,7 +54,7 @@ func (n Config) New(env *service.Env) service.Module {
 		Errors:  service.ErrorFormat{Codes: fhir.SpineCodes, Translate: translateIssue},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{openQuery: openAt}},
 		Hooks: service.Hooks{
-			OnMutation: n.endAtDeath, Notify: notifications, NotifyWorkflow: workflow, Seed: seedFixtures,
+			Notify: notifications, NotifyWorkflow: workflow, Seed: seedFixtures,
 			Tasks: map[record.Table]service.Task{record.TimeSlots: s.slotDue, record.ReferralTasks: s.runFollowUp},
 			Timers: map[record.Table]service.Timer{
 				record.Referrals: n.expire, record.ReferralMessages: sweepPart, record.CareContacts: trimContacts,

@@ -1,6 +1,7 @@
 package referrals
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -66,6 +67,8 @@ type state struct {
 	Start   time.Time `json:"start,omitzero"`
 	End     time.Time `json:"end,omitzero"`
 	BasedOn string    `json:"basedOn,omitempty"`
+	// HeldSlot is set in the copy for a new identity. It is the ID of the slot, and Slot is then what clients see instead.
+	HeldSlot string `json:"heldSlot,omitempty"`
 	// SelfBooked marks a booking that the patient or a proxy made.
 	SelfBooked bool `json:"selfBooked,omitempty"`
 }
@@ -103,6 +106,9 @@ func (s state) hasRequest(id string) bool {
 func (s state) hasSlot() bool {
 	return slices.Contains([]string{"booked", "arrived", "fulfilled", "noshow"}, s.Status)
 }
+
+// slotKey returns the key of a booking's slot.
+func (s state) slotKey() record.Key { return slotKey(s.Receiver, cmp.Or(s.HeldSlot, s.Slot)) }
 
 func (s state) involves(organisation string) bool {
 	return organisation == s.Sender.Organisation || organisation == s.Receiver.Organisation
@@ -189,7 +195,7 @@ func (n Config) save(tx *txn.Tx, old state, next *state, now time.Time) error {
 		next.Pointer = ""
 	}
 	if old.hasSlot() && !next.hasSlot() {
-		followUpTask{Free: next.Slot, Of: next.Receiver}.schedule(tx, next.person(), next.ID, now)
+		followUpTask{Free: next.slotKey().Rest, Of: next.Receiver}.schedule(tx, next.person(), next.ID, now)
 	}
 	tx.Put(next.write())
 	return nil
@@ -306,7 +312,17 @@ func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, 
 		}
 		return more(r, holder.Number, states)
 	})
-	p.Patient = resolved
+	if p.Patient = resolved; err != nil || !p.Invalidated {
+		return p, err
+	}
+	// The parties may still end the records of an invalidated number, unless they have been copied to a new identity.
+	err = in(ctx, record.Subject(p.Number), func(r record.Reader) error {
+		decision, err := people.DecisionOf(r, p.Number)
+		if decision.Kind == people.DecidedNewIdentity {
+			p.Known, p.states = false, nil
+		}
+		return err
+	})
 	return p, err
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // followUpTask is work that a transaction on a patient's shard leaves for other shards. The zero value ends the
-// records that a patient who has died has under merged numbers.
+// records under all numbers of a patient who has died.
 type followUpTask struct {
 	// Free is the slot of the cancelled booking whose id is the task's key, and Of its service.
 	Free string `json:"free,omitempty"`
@@ -58,7 +58,8 @@ func (s *server) runFollowUp(r record.Reader, key record.Key, now time.Time) (se
 			})
 			for i := 0; err == nil && dead && i < len(numbers); i++ {
 				err = s.env.Store.Update(ctx, record.Subject(numbers[i]), func(tx *txn.Tx) error {
-					return s.endAll(tx, tx.Subject(), now)
+					_, err := s.endAtDeath(tx, now)
+					return err
 				})
 			}
 		}
@@ -72,28 +73,30 @@ func (s *server) runFollowUp(r record.Reader, key record.Key, now time.Time) (se
 	}, err
 }
 
-// endAtDeath is the OnMutation hook. It ends a patient's referrals and bookings in the transaction that records their
-// death. A follow-up task ends those under merged numbers.
-func (n Config) endAtDeath(tx *txn.Tx, now time.Time) error {
-	writes := tx.Pending().Writes
-	i := slices.IndexFunc(writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead })
-	if i < 0 {
-		return nil
+// endAtDeath is the service.EndFunc that revokes the open referrals and cancels the future bookings under one NHS
+// number. It frees their slots and notifies both parties.
+func (n Config) endAtDeath(tx *txn.Tx, now time.Time) (more bool, err error) {
+	// The identity service reaches the merged numbers only once every node is upgraded, but all nodes know this task.
+	own := fhir.Number(tx.Subject())
+	if slices.ContainsFunc(tx.Pending().Writes, func(w record.Write) bool { return w.Key == people.Key(own) }) {
+		merged, err := people.MergeListOf(tx.Untracked(), own)
+		if err != nil {
+			return false, err
+		}
+		if len(merged.Numbers) > 0 {
+			followUpTask{}.schedule(tx, tx.Subject(), "death", now)
+		}
 	}
-	person := writes[i].Key.Subject
-	merged, err := people.MergeListOf(tx.Untracked(), fhir.Number(person))
-	if err != nil {
-		return err
-	}
-	if len(merged.Numbers) > 0 {
-		followUpTask{}.schedule(tx, person, "death", now)
-	}
-	return n.endAll(tx, person, now)
+	return false, eachToEnd(tx, now, func(old, next state) error {
+		tx.Emit(record.Event{Type: eventEnded, Subject: tx.Subject(), Body: []byte(old.ID)})
+		return n.save(tx, old, &next, now)
+	})
 }
 
-// endAll revokes the open referrals and cancels the future bookings under one NHS number.
-func (n Config) endAll(tx *txn.Tx, person record.Subject, now time.Time) error {
-	all, err := guardedStates(tx, person)
+// eachToEnd calls end for each open referral and future booking of the transaction's subject, with the state that ends
+// it. maxOpen bounds their number.
+func eachToEnd(tx *txn.Tx, now time.Time, end func(old, next state) error) error {
+	all, err := guardedStates(tx, tx.Subject())
 	if err != nil {
 		return err
 	}
@@ -106,11 +109,10 @@ func (n Config) endAll(tx *txn.Tx, person record.Subject, now time.Time) error {
 			next.Status = "cancelled"
 		}
 		next.touch(now)
-		tx.Require(stateKey(person, old.ID), old.Version)
-		if err := n.save(tx, old, &next, now); err != nil {
+		tx.Require(stateKey(tx.Subject(), old.ID), old.Version)
+		if err := end(old, next); err != nil {
 			return err
 		}
-		tx.Emit(record.Event{Type: eventEnded, Subject: person, Body: []byte(old.ID)})
 	}
 	return nil
 }

@@ -200,7 +200,7 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 	}
 
 	// If the rest fails, the slot's timer or the cancellation's follow-up task completes it.
-	slot := slotKey(t.next.Receiver, t.next.Slot)
+	slot := t.next.slotKey()
 	switch {
 	case books:
 		booked, unsettled := true, error(nil)
@@ -282,7 +282,8 @@ func (s *server) address(ctx context.Context, c *call, t *transition) error {
 }
 
 // admit checks a new record against the patient's others. Most referrals never get a response, so an open referral
-// blocks a new one only if both come from the same contact with the same sender.
+// blocks a new one only if both come from the same contact with the same sender. Records under the patient's other
+// numbers were read before the transaction, so requests for two numbers at the same time can both be admitted.
 func (t *transition) admit(others []state, now time.Time) error {
 	next := t.next
 	repeats := func(other state) bool {
@@ -404,7 +405,10 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 
 	if t.step.replaces {
 		next.Content = old.Version + 1
-		tx.BlindWrite(record.Write{Key: next.contentKey(), Version: 1, Body: t.content.JSON()})
+		// An update may name another of the patient's numbers, which an unmerge would give to another patient.
+		numbers := append([]fhir.Number{fhir.Number(person)}, t.person.numbers...)
+		content := people.WithSurvivingNumber(t.content.JSON(), slices.Compact(numbers))
+		tx.BlindWrite(record.Write{Key: next.contentKey(), Version: 1, Body: content})
 	}
 	if err := s.save(tx, old, &next, c.now); err != nil {
 		return next, nil, err
@@ -425,9 +429,13 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 func (s *server) create(tx *txn.Tx, c *call, t *transition) error {
 	next, person := t.next, t.next.person()
 	// Reading the Patient makes a concurrent death or merge either visible here, or later than the new record.
-	patient, _, err := tx.Get(people.Key(t.person.Number))
-	if _, merged := people.SupersededBy(patient); err == nil && (merged || people.DeathOf(patient.Body).Dead) {
+	patient, _, err := tx.Get(people.Key(fhir.Number(person)))
+	switch _, merged := people.SupersededBy(patient); {
+	case err != nil:
+	case merged != (person != record.Subject(t.person.Number)), !merged && people.DeathOf(patient.Body).Dead:
 		err = staleRequest()
+	case merged: // a death is recorded in the survivor's shard, so check for one again after the commit
+		followUpTask{}.schedule(tx, person, "death/"+next.ID, c.now)
 	}
 	if err == nil {
 		err = alias.Add(tx, idName(next.ID), person)
@@ -523,7 +531,7 @@ func (s *server) response(c *call, t *transition, made state, resource *fhir.Val
 		letters := references.EncodeToString(sum[:5])
 		encounter = fhir.Object("resourceType", "Encounter", "id", derivedID(made.ID, "planned"),
 			"identifier", fhir.Array(fhir.Object("value", "R-"+letters[:4]+"-"+letters[4:])), "status", "planned", "class", classOf(t.encounter),
-			"subject", patientReference(fhir.Number(made.Number)), "basedOn", fhir.Array(fhir.Object("reference", "urn:uuid:"+made.ID)))
+			"subject", patientReference(t.person.Number), "basedOn", fhir.Array(fhir.Object("reference", "urn:uuid:"+made.ID)))
 	}
 	e := envelope{id: derivedID(string(c.request[:]), "answer"), event: t.event, reason: t.reason, from: c.target.party, to: t.source.party, answers: t.sent.bundle.Get("id").Str()}
 	return fhir.Response{Status: 200, Body: e.message(timestamp(made.Changed), resource, encounter).JSON()}

@@ -248,7 +248,7 @@ func (s *server) identify(ctx context.Context, c *call, t *transition) error {
 		if err != nil {
 			return err
 		}
-		old.Owner = string(t.claimant.Number)
+		old.Owner = string(t.number)
 		stateTable.Put(tx, stateKey(subject, old.ID), old)
 		followUpTask{Move: true}.schedule(tx, subject, "move", c.now)
 		return nil

@@ -1,6 +1,7 @@
 package referrals
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -63,7 +64,8 @@ func (t *transition) plan(c *call) error {
 	}
 
 	if t.creates() {
-		t.next = state{Kind: t.kind, Number: string(t.person.Number), Created: c.now, Sender: t.source.party, Receiver: c.target.party}
+		under := cmp.Or(t.number, t.person.Number) // the number that was sent, or the placeholder
+		t.next = state{Kind: t.kind, Number: string(under), Created: c.now, Sender: t.source.party, Receiver: c.target.party}
 		if t.by = sender; t.next.unidentified() {
 			t.next.ID, t.next.Unnoted = t.id, t.kind == referral
 		}
