@@ -3,6 +3,7 @@ package certs
 import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
@@ -46,6 +47,57 @@ func Make(dir string, o Options) error {
 	if err != nil {
 		return err
 	}
+	return createFiles(dir, files)
+}
+
+// Extend uses the CAs of a directory that [Make] has filled to issue certificates for the nodes that have none, and
+// returns those nodes. It changes no existing file, and ignores o.Operators. If no node is new, it returns os.ErrExist.
+func Extend(dir string, o Options) (added []string, err error) {
+	nodes, err := loadAuthority(dir, "nodes-ca", o.Random)
+	if err != nil {
+		return nil, err
+	}
+	clients, err := loadAuthority(dir, "clients-ca", o.Random)
+	if err != nil {
+		return nil, err
+	}
+	var files []file
+	for _, node := range o.Nodes {
+		if _, err := os.Lstat(filepath.Join(dir, node+".pem")); err == nil {
+			continue
+		}
+		issued, err := o.nodeFiles(node, nodes, clients)
+		if err != nil {
+			return nil, err
+		}
+		added, files = append(added, node), append(files, issued...)
+	}
+	if len(added) == 0 {
+		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, o.Nodes[0]+".pem"), os.ErrExist)
+	}
+	return added, createFiles(dir, files)
+}
+
+// CanExtend reports whether dir holds the private key of a node CA, as it does after [Make].
+func CanExtend(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, "nodes-ca.key"))
+	return err == nil
+}
+
+func loadAuthority(dir, name string, random io.Reader) (credential, error) {
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key"))
+	if err != nil {
+		return credential{}, fmt.Errorf("%w: %s: %w", ErrInvalid, name, err)
+	}
+	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
+	if !ok {
+		return credential{}, fmt.Errorf("%w: %s.key is not an ECDSA key", ErrInvalid, name)
+	}
+	return credential{name: name, certificate: pair.Leaf, key: key, random: random}, nil
+}
+
+// createFiles writes new files. If any of them already exists, it returns an error and writes nothing.
+func createFiles(dir string, files []file) error {
 	for _, f := range files {
 		if _, err := os.Lstat(filepath.Join(dir, f.name)); !errors.Is(err, os.ErrNotExist) {
 			return errors.Join(fmt.Errorf("%s: %w", filepath.Join(dir, f.name), os.ErrExist), err)
@@ -82,25 +134,11 @@ func (o Options) files() (files []file, err error) {
 	}
 	files = append(nodes.files(), clients.files()...)
 	for _, node := range o.Nodes {
-		peer, err := nodes.issue(node, o.peerTemplate(node))
+		issued, err := o.nodeFiles(node, nodes, clients)
 		if err != nil {
 			return nil, err
 		}
-		serving := o.template(node, x509.ExtKeyUsageServerAuth)
-		serving.DNSNames = []string{"localhost", node}
-		serving.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
-		for _, host := range o.Hosts {
-			if ip := net.ParseIP(host); ip != nil {
-				serving.IPAddresses = append(serving.IPAddresses, ip)
-			} else {
-				serving.DNSNames = append(serving.DNSNames, host)
-			}
-		}
-		server, err := clients.issue(node+"-server", serving)
-		if err != nil {
-			return nil, err
-		}
-		files = append(files, append(peer.files(), server.files()...)...)
+		files = append(files, issued...)
 	}
 	gateway, err := clients.issue(Gateway, o.template(Gateway, x509.ExtKeyUsageClientAuth))
 	if err != nil {
@@ -124,6 +162,29 @@ func (o Options) files() (files []file, err error) {
 	}
 	text := "# The first key encrypts; all keys decrypt.\n" + base64.StdEncoding.EncodeToString(key) + "\n"
 	return append(files, file{keysFile, []byte(text)}), nil
+}
+
+// nodeFiles issues a node's peer certificate and its server certificate.
+func (o Options) nodeFiles(node string, nodes, clients credential) ([]file, error) {
+	peer, err := nodes.issue(node, o.peerTemplate(node))
+	if err != nil {
+		return nil, err
+	}
+	serving := o.template(node, x509.ExtKeyUsageServerAuth)
+	serving.DNSNames = []string{"localhost", node}
+	serving.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback}
+	for _, host := range o.Hosts {
+		if ip := net.ParseIP(host); ip != nil {
+			serving.IPAddresses = append(serving.IPAddresses, ip)
+		} else {
+			serving.DNSNames = append(serving.DNSNames, host)
+		}
+	}
+	server, err := clients.issue(node+"-server", serving)
+	if err != nil {
+		return nil, err
+	}
+	return append(peer.files(), server.files()...), nil
 }
 
 func (o Options) template(name string, usage ...x509.ExtKeyUsage) *x509.Certificate {

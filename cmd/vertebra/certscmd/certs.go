@@ -48,7 +48,13 @@ func certsDevCommand(p *cli.Program) *cobra.Command {
 			return cli.UsageError(err)
 		}
 		o.Validity, o.Now, o.Random = time.Duration(days)*24*time.Hour, time.Now(), rand.Reader
-		if err := certs.Make(dir, o); err != nil {
+		var err error
+		if certs.CanExtend(dir) {
+			o.Nodes, err = certs.Extend(dir, o)
+		} else {
+			err = certs.Make(dir, o)
+		}
+		if err != nil {
 			return fmt.Errorf("certificates: %w", err)
 		}
 		fmt.Fprintf(p.Stdout, "vertebra: certificates of %s in %s, valid for %d days\n", strings.Join(o.Nodes, ", "), dir, days)
@@ -63,9 +69,12 @@ gateway.key.
 --operators adds operators-ca.pem, which enables TLS on a node's admin port, and operator.pem
 and operator.key for the admin commands.
 
+To add nodes, run the command again with the same --out and --host. It issues certificates for
+the nodes that have none, and changes no existing file.
+
 Do not copy the CAs' private keys to nodes. In production, use your own CA.`
 	flags := cmd.Flags()
-	flags.StringVar(&dir, "out", "", "directory to create")
+	flags.StringVar(&dir, "out", "", "directory to create, or to add nodes to")
 	flags.StringSliceVar(&o.Nodes, "nodes", nil, "node names, as in --node-id")
 	flags.StringSliceVar(&o.Hosts, "host", nil, "host name or IP address for the server certificates, besides localhost; repeatable")
 	flags.BoolVar(&o.Operators, "operators", false, "also generate an operator CA and one operator certificate")
