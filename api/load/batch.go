@@ -17,9 +17,9 @@ type batch struct {
 	// bytes is the total size of the lines added to open.
 	bytes int
 	// end and endLine are the input position after the batch.
-	end, endLine int64
-	loaded       int64
-	bad          []BadLine
+	end, endLine         int64
+	loaded, vaccinations int64
+	bad                  []BadLine
 	// attempts counts the responses so far, for the backoff.
 	attempts int
 	// due is the next send time, or zero while the batch is in flight.

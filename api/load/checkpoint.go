@@ -31,6 +31,8 @@ type Checkpoint struct {
 	// Loaded and Bad count the lines up to here.
 	Loaded int64 `json:"loaded"`
 	Bad    int64 `json:"bad"`
+	// Vaccinations is the part of Loaded that is vaccinations.
+	Vaccinations int64 `json:"vaccinations,omitempty"`
 	// Head is the SHA-256 of the input's first HeadBytes bytes.
 	HeadBytes int    `json:"headBytes"`
 	Head      string `json:"head"`

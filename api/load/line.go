@@ -134,7 +134,7 @@ func subjectOf(text []byte) string {
 		return "pointer/" + gjson.GetBytes(text, "id").String()
 	case "Immunization":
 		identifier := gjson.GetBytes(text, "identifier.0")
-		return "vaccination/" + identifier.Get("system").String() + "|" + identifier.Get("value").String()
+		return vaccinationPrefix + identifier.Get("system").String() + "|" + identifier.Get("value").String()
 	case "Bundle":
 		return gjson.GetBytes(text, `entry.#(resource.resourceType=="Patient").resource.identifier.#(system=="https://fhir.nhs.uk/Id/nhs-number").value`).String()
 	}
@@ -145,4 +145,7 @@ func subjectOf(text []byte) string {
 	return strings.ReplaceAll(cmp.Or(number, gjson.GetBytes(text, "id").String()), " ", "")
 }
 
-const nhsNumberLength = 10
+const (
+	nhsNumberLength   = 10
+	vaccinationPrefix = "vaccination/"
+)

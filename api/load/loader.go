@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -97,6 +98,7 @@ type loader struct {
 	done                Checkpoint
 	written             time.Time
 	loadedNow           int64
+	vaccinationsNow     int64
 	retries, reconnects int64
 	broke               error // the last stream error
 }
@@ -288,6 +290,10 @@ func (l *loader) handleResponse(answer *vertebrav1.StreamResponse) error {
 		case failure == nil:
 			b.loaded++
 			l.loadedNow++
+			if strings.HasPrefix(b.open[i].subject, vaccinationPrefix) {
+				b.vaccinations++
+				l.vaccinationsNow++
+			}
 		case verdict == abortLoad:
 			return &RejectedError{status.Error(codes.Code(failure.Code), reasonOf(failure))}
 		case verdict == skipLine:
@@ -336,6 +342,7 @@ func (l *loader) settle() error {
 		}
 		l.done.Offset, l.done.Line = b.end, b.endLine
 		l.done.Loaded += b.loaded
+		l.done.Vaccinations += b.vaccinations
 		l.done.Bad += int64(len(b.bad))
 		l.window[0] = nil
 		l.window = l.window[1:]
@@ -370,8 +377,8 @@ func (l *loader) summary() Summary {
 		Line: l.done.Line, Offset: l.done.Offset,
 		Loaded: l.done.Loaded, Bad: l.done.Bad,
 		ResumedAt: l.resumed.Line, ResumedOffset: l.resumed.Offset,
-		LoadedNow: l.loadedNow,
-		Elapsed:   time.Since(l.started),
-		Retries:   l.retries, Reconnects: l.reconnects,
+		LoadedNow: l.loadedNow, Vaccinations: l.done.Vaccinations, VaccinationsNow: l.vaccinationsNow,
+		Elapsed: time.Since(l.started),
+		Retries: l.retries, Reconnects: l.reconnects,
 	}
 }

@@ -59,6 +59,8 @@ type Summary struct {
 	// LoadedNow and Elapsed cover only this call of Run.
 	LoadedNow int64
 	Elapsed   time.Duration
+	// Vaccinations and VaccinationsNow are the parts of Loaded and LoadedNow that are vaccinations.
+	Vaccinations, VaccinationsNow int64
 	// Retries counts retried batches, and Reconnects broken streams.
 	Retries, Reconnects int64
 }

@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
+	"vertebra/api/framework/tabular"
 )
 
 // The roles of organisations.
@@ -73,76 +73,47 @@ type LoadResult struct {
 	Unchanged int `json:"unchanged"`
 }
 
-// Parse converts the cells of a row, and validates the result.
-func (f Format) Parse(cells []string) (Row, error) {
+// parse converts the cells of a row, and validates the result.
+func (f Format) parse(cells []string) (Row, error) {
 	if len(cells) != f.Columns {
 		return Row{}, fmt.Errorf("the row has %d columns instead of %d", len(cells), f.Columns)
 	}
-	text := func(column int) string { return cleanCell(cells[column-1]) }
+	text := func(column int) string { return tabular.OneLine(cells[column-1]) }
 	code := func(column int) string { return strings.ToUpper(text(column)) }
-	date := func(column int) string { return isoDate(text(column)) }
+	date := func(column int) string { return isoDate(cells[column-1]) }
 	if f.role == "" {
 		row := Row{Succession: Succession{Old: code(1), New: code(2), Date: date(4)}}
 		return row, row.Validate()
 	}
+	phone, err := tabular.Phone(text(18))
+	if err != nil {
+		return Row{}, fmt.Errorf("the telephone number %w", err)
+	}
 	d := Details{
 		Code: code(1), Name: text(2), PrimaryRole: f.role, Lines: [3]string{text(5), text(6), text(7)},
-		Town: text(8), County: text(9), Postcode: code(10), Opened: date(11), Closed: date(12),
-		MarkedInactive: code(13) == "C" || code(13) == "INACTIVE", Telephone: telephone(text(18)),
+		Town: text(8), County: text(9), Postcode: tabular.Postcode(text(10)), Opened: date(11), Closed: date(12),
+		MarkedInactive: code(13) == "C" || code(13) == "INACTIVE", Telephone: phone,
 	}
 	if f.relationship != "" && code(15) != "" {
 		d.Parent = Relationship{Type: f.relationship, Code: code(15), Joined: date(16), Left: date(17)}
 	}
-	if f.role == RoleCostCentre && (wholeNumber(code(26)) == "4" || strings.Contains(code(26), RolePractice)) {
+	if f.role == RoleCostCentre && (tabular.Code(text(26)) == "4" || strings.Contains(code(26), RolePractice)) {
 		d.OtherRole = RolePractice
 	}
 	row := Row{Organisation: d}
 	return row, row.Validate()
 }
 
-// cleanCell normalises white space and accents, and removes invisible characters and the formula ="…" that makes a
-// spreadsheet treat a number as text.
-func cleanCell(cell string) string {
-	cell = strings.Join(strings.Fields(strings.Map(func(r rune) rune {
-		if r >= utf8.RuneSelf && unicode.Is(unicode.Cf, r) {
-			return -1
-		}
-		return r
-	}, cell)), " ")
-	if inner, ok := strings.CutPrefix(cell, `="`); ok {
-		cell = strings.TrimSuffix(inner, `"`)
+// isoDate converts a date. It leaves text that needs a guess for Validate to reject: a date whose day and month could be
+// swapped, and a number that may be the remains of a longer one.
+func isoDate(cell string) string {
+	if text := tabular.Code(cell); text == "" || tabular.IsSerialDate(text) {
+		return text
 	}
-	return norm.NFC.String(cell)
-}
-
-// wholeNumber removes a zero fraction, which appears when a column has been saved as floating-point numbers.
-func wholeNumber(text string) string {
-	if i := strings.IndexAny(text, ".,"); i > 0 && strings.Trim(text[i+1:], "0") == "" {
-		return text[:i]
+	if date, err := tabular.Date(cell, tabular.YearFirst); err == nil {
+		return date
 	}
-	return text
-}
-
-// isoDate converts a date that starts with its year. It leaves any other text for Validate to reject, because the order
-// of day and month would be a guess.
-func isoDate(text string) string {
-	if text == "" {
-		return ""
-	}
-	for _, layout := range [...]string{"20060102", "2006/01/02", time.DateTime} {
-		if t, err := time.Parse(layout, wholeNumber(text)); err == nil {
-			return Day(t)
-		}
-	}
-	return text
-}
-
-// telephone restores the leading zero that a spreadsheet removes from a number without spaces.
-func telephone(text string) string {
-	if n := wholeNumber(text); (len(n) == 9 || len(n) == 10) && n[0] != '0' && strings.Trim(n, "0123456789") == "" {
-		return "0" + n
-	}
-	return text
+	return tabular.OneLine(cell)
 }
 
 // maxTextBytes limits a name or a line of an address. ODS allows 100 characters.

@@ -2,10 +2,8 @@ package textlines
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -56,16 +54,6 @@ func readLines(r *Reader, file string, resume bool) (lines []string, err error) 
 	}
 }
 
-func readRows(r *Rows) (rows [][]string, err error) {
-	for {
-		row, err := r.Next()
-		if err != nil {
-			return rows, err
-		}
-		rows = append(rows, row)
-	}
-}
-
 func TestLinesOfEverySavedForm(t *testing.T) {
 	t.Parallel()
 	longest := strings.Repeat("x", MaxLineBytes)
@@ -84,53 +72,7 @@ func TestLinesOfEverySavedForm(t *testing.T) {
 	}
 }
 
-func TestRowsOfEverySavedForm(t *testing.T) {
-	t.Parallel()
-	const text = "\n,,\n\"a; b; c; d\",Zoë,\n  \n\"\",\"\"\n\"two\n\nlines\",\"say \"\"x\"\"\"\n, ,\n,last\n,,\n"
-	want := [][]string{{"a; b; c; d", "Zoë", ""}, {"two\n\nlines", `say "x"`}, {"", "last"}}
-	for _, separator := range separators {
-		for _, prefix := range []string{"", "sep=,\n"} {
-			for name, file := range savedForms(strings.ReplaceAll(prefix+text, ",", string(separator))) {
-				if got, err := readRows(NewRows(strings.NewReader(file), 1<<20)); err != io.EOF || !reflect.DeepEqual(got, want) {
-					t.Errorf("%s with %q after %q: %q, %v", name, separator, prefix, got, err)
-				}
-			}
-		}
-	}
-}
-
-func TestRowErrors(t *testing.T) {
-	t.Parallel()
-	lost := errors.New("no leader")
-	failing := func(text string) io.Reader { return io.MultiReader(strings.NewReader(text), iotest.ErrReader(lost)) }
-	const limit = 8 << 20
-	for name, c := range map[string]struct {
-		file io.Reader
-		rows int
-		want error
-	}{
-		"empty":                  {strings.NewReader(""), 0, io.EOF},
-		"only empty rows":        {strings.NewReader(strings.Repeat(",,,\n", MaxLineBytes)), 0, io.EOF},
-		"a workbook":             {strings.NewReader("PK\x03\x04\x00"), 0, ErrNotCSV},
-		"Windows-1252":           {strings.NewReader("a\nM\xfcller\n"), 1, ErrNotCSV},
-		"a stray quote":          {strings.NewReader("a\nb\"c\n"), 1, ErrNotCSV},
-		"an unclosed quote":      {strings.NewReader("a\n\"b\nc\n"), 1, ErrNotCSV},
-		"an endless quoted row":  {failing("\"" + strings.Repeat("\n", 2*MaxLineBytes)), 0, ErrNotCSV},
-		"a long line":            {strings.NewReader(strings.Repeat("a", MaxLineBytes+1)), 0, ErrNotCSV},
-		"too many bytes":         {strings.NewReader(strings.Repeat(strings.Repeat("a", 1023)+"\n", limit>>10+1)), limit >> 10, ErrTooLarge},
-		"too many lines":         {strings.NewReader(strings.Repeat("\n", maxLines+1)), 0, ErrTooLarge},
-		"a failure at once":      {failing(""), 0, lost},
-		"a failure in a line":    {failing("a\nb"), 1, lost},
-		"a failure after a CR":   {failing("a\nb\r"), 1, lost},
-		"a failure in the quote": {failing("a\n\"b\n"), 1, lost},
-	} {
-		if got, err := readRows(NewRows(c.file, limit)); err != c.want || len(got) != c.rows {
-			t.Errorf("%s: %d rows, %v", name, len(got), err)
-		}
-	}
-}
-
-// FuzzMailboxFile checks that a file has the same lines and rows however it arrives and wherever reading resumes.
+// FuzzMailboxFile checks that a file has the same lines however it arrives and wherever reading resumes.
 func FuzzMailboxFile(f *testing.F) {
 	for _, file := range savedForms("sep=;\na;\"b\nc\"\n;;\n\nd\n") {
 		f.Add(file)
@@ -140,20 +82,6 @@ func FuzzMailboxFile(f *testing.F) {
 		resumed, err := readLines(Open(iotest.OneByteReader(strings.NewReader(file))), file, len(file) < 500)
 		if err != io.EOF || !slices.Equal(lines, resumed) || strings.ContainsAny(strings.Join(lines, ""), "\r\n") {
 			t.Fatalf("%q, then %q, %v", lines, resumed, err)
-		}
-		whole := NewRows(strings.NewReader(file), 1<<20)
-		for range 20 {
-			later := NewRows(strings.NewReader(file), 1<<20)
-			if err := later.Skip(whole.Offset()); err != nil {
-				t.Fatal(err)
-			}
-			want, wantErr := whole.Next()
-			if got, err := later.Next(); err != wantErr || !slices.Equal(got, want) {
-				t.Fatalf("%q, %v; want %q, %v", got, err, want, wantErr)
-			}
-			if wantErr != nil {
-				return
-			}
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"vertebra/api/framework/tabular"
 	"vertebra/index"
 )
 
@@ -59,6 +60,20 @@ func parseLayout(header []string) layout {
 		return named
 	}
 	return standard
+}
+
+// isContradictedBy reports whether a row is a second header with another layout, as in two files that were joined. The
+// rows below it would be traced by the wrong fields.
+func (l layout) isContradictedBy(row []string) bool {
+	namesReference := func(cell string) bool {
+		const name = "uniquereference"
+		return len(cell) >= len(name) && tabular.Heading(cell) == name
+	}
+	if l == nil || !slices.ContainsFunc(row, namesReference) {
+		return false
+	}
+	other := parseLayout(row)
+	return other != nil && !slices.Equal(other, l)
 }
 
 // request is one row of a file.

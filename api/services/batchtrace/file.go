@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/service"
-	"vertebra/api/framework/textlines"
+	"vertebra/api/framework/tabular"
 )
 
 // The response codes for a whole file.
@@ -55,11 +55,11 @@ func surveyFile(file io.Reader, workflow string, received time.Time) (s survey, 
 	if workflow == currentWorkflow {
 		s.Reference = referencePrefix + received.UTC().Format(timeLayout)
 	}
-	code, err := s.read(textlines.NewRows(file, maxFileBytes), workflow)
+	code, err := s.read(tabular.NewMailboxReader(file, maxFileBytes), workflow)
 	switch {
-	case err == io.EOF, errors.Is(err, textlines.ErrNotCSV), service.IsCorruptGzip(err):
+	case err == io.EOF, errors.Is(err, tabular.ErrNotCSV), service.IsCorruptGzip(err):
 		code = fileNoCSV
-	case errors.Is(err, textlines.ErrTooLarge):
+	case errors.Is(err, tabular.ErrTooLarge):
 		code = fileTooLong
 	case err != nil:
 		return survey{}, err
@@ -72,7 +72,7 @@ func surveyFile(file io.Reader, workflow string, received time.Time) (s survey, 
 }
 
 // read checks the header, counts the rows and returns the file's code. It returns io.EOF for an empty file.
-func (s *survey) read(in *textlines.Rows, workflow string) (code string, err error) {
+func (s *survey) read(in *tabular.Reader, workflow string) (code string, err error) {
 	header, err := in.Next()
 	if err != nil {
 		return "", err
@@ -80,9 +80,9 @@ func (s *survey) read(in *textlines.Rows, workflow string) (code string, err err
 	s.Offset = in.Offset()
 	declared := -1
 	if workflow == originalWorkflow {
-		declared, code = s.readHeader(header)
+		declared, code = s.readHeader(header.Cells)
 	} else {
-		code = s.readColumnNames(header)
+		code = s.readColumnNames(header.Cells)
 	}
 	if code != fileOK {
 		return code, nil
@@ -95,10 +95,13 @@ func (s *survey) read(in *textlines.Rows, workflow string) (code string, err err
 		} else if err != nil {
 			return "", err
 		}
+		if s.Layout.isContradictedBy(row.Cells) {
+			return fileNoCSV, nil
+		}
 		if s.Rows++; s.Rows > maxRows {
 			return fileTooLong, nil
 		}
-		if reference := strings.TrimSpace(request{row, s.Layout}.field(inReference)); reference != "" {
+		if reference := strings.TrimSpace(request{row.Cells, s.Layout}.field(inReference)); reference != "" {
 			sum := sha256.Sum256([]byte(reference))
 			references = append(references, [16]byte(sum[:]))
 		}

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"vertebra/api/framework/matching"
-	"vertebra/api/framework/textlines"
+	"vertebra/api/framework/tabular"
 )
 
 const head = "MPTREQ_20261104093000,SPINE_MPTPHASE4_TRACE,20261104093000,"
@@ -42,6 +42,7 @@ func TestFileCodesOfTheCurrentForm(t *testing.T) {
 		{"a,9000000009\nb,9000000017", "01", 0}, // without the names, the first row would be lost
 		{"UNIQUE REFERENCE,GENDER,Surname\na", "01", 0},
 		{"UNIQUE REFERENCE,NHS_NO,NHS_NO\na", "01", 0},
+		{"UNIQUE REFERENCE,FAMILY_NAME,GIVEN_NAME\na\nUNIQUE REFERENCE,GIVEN_NAME,FAMILY_NAME\nb", "01", 0},
 		{head + "1\na", "03", 0},
 		{columnNames + strings.Repeat("\n,x", maxRows+1), "06", 0},
 		{"NHS_NO,UNIQUE REFERENCE\nx,a\ny,a", "08", 0},
@@ -152,7 +153,7 @@ func FuzzTraceFile(f *testing.F) {
 			workflow, columns = currentWorkflow, outColumns+1
 		}
 		s, err := surveyFile(bytes.NewReader(file), workflow, received)
-		in := textlines.NewRows(bytes.NewReader(file), maxFileBytes)
+		in := tabular.NewMailboxReader(bytes.NewReader(file), maxFileBytes)
 		if err := errors.Join(err, in.Skip(s.Offset)); err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +162,7 @@ func FuzzTraceFile(f *testing.F) {
 			if err != nil {
 				t.Fatalf("row %d: %v", i, err)
 			}
-			sent := request{row, s.Layout}
+			sent := request{row.Cells, s.Layout}
 			_, fault := sent.parse()
 			out, _ := sent.reply(fault, matching.Result{Outcome: matching.None})
 			var reply bytes.Buffer

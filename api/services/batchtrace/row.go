@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/tabular"
 )
 
 // The columns of a reply in the original form. The columns that are not named stay empty.
@@ -57,10 +58,11 @@ func clip(field string) string {
 
 // parse returns the details in a row, or the code of the row's fault.
 func (r request) parse() (d matching.Details, fault string) {
-	field := func(i int) string { return strings.TrimSpace(r.field(i)) }
-	number, valid := fhir.ReadNumber(field(inNumber))
+	field := func(i int) string { return tabular.Trim(r.field(i)) }
+	code := func(i int) string { return tabular.Code(r.field(i)) }
+	number, invalid := tabular.NHSNumber(r.field(inNumber))
 	badDate := slices.ContainsFunc([]int{inBirth, inDeath, inAddressDate, inAsAt, inRegistrationDate}, func(i int) bool {
-		return field(i) != "" && !isTime(field(i), "20060102")
+		return field(i) != "" && !isTime(code(i), "20060102")
 	})
 	switch {
 	case r.hasExtraColumns():
@@ -69,17 +71,17 @@ func (r request) parse() (d matching.Details, fault string) {
 		return d, rowNoReference
 	case slices.ContainsFunc(r.row, func(f string) bool { return utf8.RuneCountInString(f) > maxFieldCharacters }):
 		return d, rowLongField
-	case !slices.Contains([]string{"", "0", "1", "2", "9"}, field(inGender)):
+	case !slices.Contains([]string{"", "0", "1", "2", "9"}, code(inGender)):
 		return d, rowBadGender
-	case badDate, !valid && field(inNumber) != "":
+	case badDate, invalid != nil && field(inNumber) != "":
 		return d, rowMalformed
 	}
 	name := matching.Name{Family: field(inFamily), Given: field(inGiven), Further: field(inOtherGiven)}
-	d = matching.Details{Number: number, Names: []matching.Name{name}, Postcode: field(inPostcode)}
-	if birth := field(inBirth); birth != "" {
+	d = matching.Details{Number: number, Names: []matching.Name{name}, Postcode: tabular.Postcode(r.field(inPostcode))}
+	if birth := code(inBirth); birth != "" {
 		d.Birth = birth[:4] + "-" + birth[4:6] + "-" + birth[6:]
 	}
-	switch field(inGender) {
+	switch code(inGender) {
 	case "1":
 		d.Gender = "male"
 	case "2":

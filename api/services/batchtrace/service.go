@@ -14,7 +14,7 @@ import (
 	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/service"
-	"vertebra/api/framework/textlines"
+	"vertebra/api/framework/tabular"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
@@ -113,7 +113,7 @@ func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 		l.RedeliverAfter(0)
 		return s.save(ctx, c, nil)
 	case p.Answered < p.Rows:
-		in := textlines.NewRows(l.Body, maxFileBytes)
+		in := tabular.NewMailboxReader(l.Body, maxFileBytes)
 		if err = in.Skip(p.Offset); err == nil {
 			_, err = job.Run(ctx, timeSlice, func() (bool, error) {
 				err := s.matchPart(ctx, l, in, c)
@@ -142,7 +142,7 @@ func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 }
 
 // matchPart matches the next rows, and stores their results as one part.
-func (s *server) matchPart(ctx context.Context, l service.InboundMessage, in *textlines.Rows, c *checkpoint) error {
+func (s *server) matchPart(ctx context.Context, l service.InboundMessage, in *tabular.Reader, c *checkpoint) error {
 	p := &c.State
 	type line struct {
 		row   []string
@@ -155,7 +155,7 @@ func (s *server) matchPart(ctx context.Context, l service.InboundMessage, in *te
 		if err != nil {
 			return err
 		}
-		lines = append(lines, line{row: row, end: in.Offset()})
+		lines = append(lines, line{row: row.Cells, end: in.Offset()})
 	}
 	matched, err := service.ParallelFor(ctx, partTime, len(lines), rowConcurrency, func(ctx context.Context, i int) error {
 		return s.env.Scheduler.Run(ctx, background.BatchTrace, func(ctx context.Context) (err error) {

@@ -2,9 +2,7 @@ package ods
 
 import (
 	"context"
-	"encoding/csv"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -54,19 +52,15 @@ func seedDirectory(seed service.Seed) (service.SeedFunc, error) {
 	}, nil
 }
 
-// validRows parses a file in its published form, and skips bad rows.
+// validRows parses a file, and skips bad rows.
 func validRows(format directory.Format, text string) (rows []directory.Row) {
-	reader := csv.NewReader(strings.NewReader(strings.TrimPrefix(text, "\ufeff")))
-	reader.FieldsPerRecord = format.Columns
-	for {
-		cells, err := reader.Read()
-		if err == io.EOF {
-			return rows
-		}
-		if row, invalid := format.Parse(cells); err == nil && invalid == nil {
+	_ = format.ReadFile(strings.NewReader(text), func(_ int64, row directory.Row, fault error) error { // neither can fail
+		if fault == nil {
 			rows = append(rows, row)
 		}
-	}
+		return nil
+	})
+	return rows
 }
 
 // addFixtures stores the fixtures whose codes are not in use.

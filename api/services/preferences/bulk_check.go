@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
-	"vertebra/api/framework/textlines"
+	"vertebra/api/framework/tabular"
 )
 
 // The mailbox of the bulk opt-out check, the workflow of its request and reply, and the reply to a file with an
@@ -35,13 +35,13 @@ const (
 // FilterOptedOut copies the NHS numbers of in to out in their order, leaving out people who have opted out. optedOut reports
 // for up to 512 numbers at a time whether each person has.
 //
-// The file may be in any form that package textlines reads, and a number may have spaces or hyphens. Each row of the
+// The file may be in any form that package tabular reads, and a number may have spaces or hyphens. Each row of the
 // output is ten digits, a comma and a line feed. If the file's last row has no line ending, its copy has none either.
 //
-// FilterOptedOut returns ErrInvalidRows for a bad row, and textlines.ErrTooLarge for a file over the limits. The caller must
+// FilterOptedOut returns ErrInvalidRows for a bad row, and tabular.ErrTooLarge for a file over the limits. The caller must
 // then discard the output.
 func FilterOptedOut(ctx context.Context, in io.Reader, out io.Writer, optedOut func(context.Context, []fhir.Number) ([]bool, error)) error {
-	rows := textlines.NewRows(in, maxUpholdBytes)
+	rows := tabular.NewMailboxReader(in, maxUpholdBytes)
 	var kept []byte
 	for count := 0; ; {
 		numbers, terminated, err := readNumbers(rows)
@@ -49,7 +49,7 @@ func FilterOptedOut(ctx context.Context, in io.Reader, out io.Writer, optedOut f
 			return err
 		}
 		if count += len(numbers); count > maxUpholdRows {
-			return textlines.ErrTooLarge
+			return tabular.ErrTooLarge
 		}
 		gone, err := optedOut(ctx, numbers)
 		if err != nil {
@@ -75,23 +75,24 @@ func FilterOptedOut(ctx context.Context, in io.Reader, out io.Writer, optedOut f
 
 // readNumbers reads the next batch of numbers, and reports whether the last of its rows had a line ending. It returns
 // no numbers at the end of the file.
-func readNumbers(rows *textlines.Rows) (numbers []fhir.Number, terminated bool, err error) {
+func readNumbers(rows *tabular.Reader) (numbers []fhir.Number, terminated bool, err error) {
 	for len(numbers) < upholdBatch {
 		row, err := rows.Next()
 		switch {
 		case err == io.EOF:
 			return numbers, terminated, nil
-		case errors.Is(err, textlines.ErrNotCSV):
+		case errors.Is(err, tabular.ErrNotCSV):
 			return nil, false, ErrInvalidRows
 		case err != nil:
 			return nil, false, err
 		}
 		// Empty columns are ignored. So is a comma inside the quotes, which a spreadsheet writes for the cell "9000000009,".
-		number, ok := fhir.ReadNumber(strings.Trim(strings.Join(row, ","), ",; \t"))
-		if !ok {
+		text := tabular.Code(strings.Trim(strings.Join(row.Cells, ","), ",; \t"))
+		number, err := tabular.NHSNumber(text)
+		if err != nil || strings.Contains(text, ",") { // the digits of several cells are not one number
 			return nil, false, ErrInvalidRows
 		}
-		numbers, terminated = append(numbers, number), rows.Terminated()
+		numbers, terminated = append(numbers, number), row.Terminated
 	}
 	return numbers, terminated, nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
-	"vertebra/api/framework/textlines"
+	"vertebra/api/framework/tabular"
 )
 
 // upholdTooLong is the reply to a file that is over the limits.
@@ -27,7 +27,7 @@ func (s *server) checkOptOuts(ctx context.Context, l service.InboundMessage) err
 		return AllOptedOut(ctx, s.env, l.Arrived, numbers)
 	})
 	switch {
-	case errors.Is(err, textlines.ErrTooLarge):
+	case errors.Is(err, tabular.ErrTooLarge):
 		reply.Reset()
 		reply.WriteString(upholdTooLong)
 	case errors.Is(err, ErrInvalidRows), service.IsCorruptGzip(err):

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"regexp"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -19,7 +18,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
-	"vertebra/api/framework/textlines"
+	"vertebra/api/framework/tabular"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/preferences"
 	"vertebra/storage/record"
@@ -386,7 +385,7 @@ func TestFilterOptedOut(t *testing.T) {
 			t.Errorf("%q: %q, %v", file, out.String(), err)
 		}
 	}
-	for rows, want := range map[int]error{500_000: nil, 500_001: textlines.ErrTooLarge} {
+	for rows, want := range map[int]error{500_000: nil, 500_001: tabular.ErrTooLarge} {
 		if err := preferences.FilterOptedOut(t.Context(), strings.NewReader(strings.Repeat(ann+",\r\n", rows)), io.Discard, ask(&largest)); err != want {
 			t.Errorf("%d rows: %v", rows, err)
 		}
@@ -442,10 +441,11 @@ func FuzzUphold(f *testing.F) {
 			return
 		}
 		var rest []byte
-		for rows := textlines.NewRows(bytes.NewReader(file), 1<<20); err == nil; {
-			var row []string
+		for rows := tabular.NewMailboxReader(bytes.NewReader(file), 1<<20); err == nil; {
+			var row tabular.Row
 			row, err = rows.Next()
-			rest = append(rest, regexp.MustCompile(`\D`).ReplaceAllString(strings.Join(row, ""), "")+","...)
+			number, _ := tabular.NHSNumber(strings.Trim(strings.Join(row.Cells, ","), ",; \t"))
+			rest = append(rest, number+","...)
 		}
 		for row := range bytes.Lines(out.Bytes()) {
 			_, behind, ok := bytes.Cut(rest, bytes.TrimSpace(row))

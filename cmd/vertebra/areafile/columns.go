@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode"
 
 	"vertebra/api"
+	"vertebra/api/framework/tabular"
 )
 
 // field is the meaning of a column.
@@ -60,7 +60,7 @@ func isNHSDirectoryRow(cells []string) bool {
 		return false
 	}
 	_, _, whole := api.SplitPostcode(cells[0])
-	return whole && plain(cells[0]) == plain(cells[1]) && countryCode(c.cell(cells, countryField)) != ""
+	return whole && tabular.Heading(cells[0]) == tabular.Heading(cells[1]) && countryCode(c.cell(cells, countryField)) != ""
 }
 
 // readHeader returns the columns that a row names. It returns none if the row is not a header, which needs a column of
@@ -71,7 +71,7 @@ func readHeader(cells []string) (c columns, err error) {
 			continue
 		}
 		for i, cell := range cells {
-			if !h.pattern.MatchString(plain(cell)) {
+			if !h.pattern.MatchString(tabular.Heading(cell)) {
 				continue
 			}
 			if c[h.field] != 0 {
@@ -92,30 +92,16 @@ func (c columns) cell(cells []string, f field) string {
 	if c[f] == 0 || c[f] > len(cells) {
 		return ""
 	}
-	text := strings.TrimSpace(cells[c[f]-1])
-	if quoted, ok := strings.CutPrefix(text, `="`); ok { // how a spreadsheet keeps a leading zero
-		text = strings.TrimSuffix(quoted, `"`)
-	}
-	switch text = strings.ToUpper(strings.TrimPrefix(text, "'")); text {
-	case "NA", "N/A", "#N/A", "NULL", "NONE", "NAN", "-", `\N`:
+	text := strings.ToUpper(tabular.Code(cells[c[f]-1]))
+	if tabular.IsPlaceholder(text) || text == "#N/A" { // a spreadsheet's lookup found no area
 		return ""
 	}
 	return text
 }
 
-// plain returns the letters and digits of a text, in lower case.
-func plain(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsLetter(r) || unicode.IsDigit(r) {
-			return unicode.ToLower(r)
-		}
-		return -1
-	}, text)
-}
-
 // countryCode returns the ONS code of a country that is given by code or name, or "" if the country is unknown.
 func countryCode(text string) string {
-	switch plain(text) {
+	switch tabular.Heading(text) {
 	case "e92000001", "england":
 		return "E92000001"
 	case "w92000004", "wales":

@@ -2,6 +2,7 @@ package areafile
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"vertebra/api"
+	"vertebra/api/framework/tabular"
 	"vertebra/cmd/vertebra/textfile"
 )
 
@@ -23,7 +25,6 @@ const (
 	maxEntries   = 50_000
 	maxAreas     = 1<<16 - 1
 	maxTitleRows = 20
-	sampleBytes  = 64 << 10
 )
 
 // File is the content of a table of areas.
@@ -43,7 +44,9 @@ type entryKey struct{ practice, postcode string }
 
 // builder collects the rows of a file. It keeps two bytes for each postcode, because a file may list millions.
 type builder struct {
+	rows    *tabular.Reader
 	columns columns
+	shape   *tabular.Shape
 	file    File
 	// areas lists the distinct areas, and places maps each to 1 + its index.
 	areas   []api.Area
@@ -59,7 +62,9 @@ func Read(r io.Reader) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &builder{places: map[api.Area]uint16{}, sectors: map[string]*[26 * 26]uint16{}, entries: map[entryKey]api.Area{}}
+	b := &builder{
+		rows: rows, places: map[api.Area]uint16{}, sectors: map[string]*[26 * 26]uint16{}, entries: map[entryKey]api.Area{},
+	}
 	for titles := 0; ; {
 		row, err := rows.Next()
 		if errors.Is(err, io.EOF) || titles > maxTitleRows {
@@ -82,31 +87,24 @@ func Read(r io.Reader) (*File, error) {
 
 // open returns a reader of the table's rows. Codes and postcodes are ASCII, so bytes that are not UTF-8 can only be in
 // columns that are ignored; they are replaced instead of rejected.
-func open(r io.Reader) (*textfile.RowReader, error) {
+func open(r io.Reader) (*tabular.Reader, error) {
 	text, err := textfile.NewReader(r)
 	if err != nil {
 		return nil, err
 	}
-	in := bufio.NewReaderSize(transform.NewReader(text, runes.ReplaceIllFormed()), sampleBytes)
-	sample, err := in.Peek(sampleBytes)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
-	}
-	if strings.HasPrefix(string(sample), "PK\x03\x04") {
+	in := bufio.NewReader(transform.NewReader(text, runes.ReplaceIllFormed()))
+	if start, _ := in.Peek(len(textfile.ZipSignature)); string(start) == textfile.ZipSignature {
 		return nil, errors.New("this is a ZIP archive or an Excel workbook; unpack it or save it as CSV")
 	}
-	comma := textfile.Separator(sample)
-	if comma == 0 {
-		return nil, errNoHeader
-	}
-	return textfile.NewRowReader(in, comma), nil
+	return tabular.NewReader(in), nil
 }
 
 var errNoHeader = errors.New(`no header was found: the table needs a column "postcode" or "practice", ` +
 	`and at least one of "authority", "ccg" and "country"`)
 
 // findColumns sets b.columns if the row is a header or the first row of the NHS Postcode Directory.
-func (b *builder) findColumns(row textfile.Row) error {
+func (b *builder) findColumns(row tabular.Row) error {
+	b.shape = tabular.NewShape(len(row.Cells), b.rows.Sample())
 	if isNHSDirectoryRow(row.Cells) {
 		b.columns = nhsDirectory()
 		return b.add(row)
@@ -122,18 +120,18 @@ var (
 	startPattern = regexp.MustCompile(`^[A-Z]{1,2}([0-9][A-Z0-9]?( [0-9])?)?$`)
 )
 
-func (b *builder) add(row textfile.Row) error {
-	if row.Fault != "" {
-		return errors.New(row.Fault)
-	}
-	if !slices.ContainsFunc(row.Cells, func(cell string) bool { return strings.TrimSpace(cell) != "" }) {
-		return nil
-	}
+func (b *builder) add(row tabular.Row) error {
 	area, err := b.areaOf(row.Cells)
 	if err != nil {
-		if again, _ := readHeader(row.Cells); again == b.columns { // files that were concatenated
-			return nil
+		if again, _ := readHeader(row.Cells); again != (columns{}) { // files that were concatenated
+			return b.findColumns(row)
 		}
+	}
+	if err == nil && area == (api.Area{}) && row.IsRemark() {
+		b.file.Skipped++
+		return nil
+	}
+	if err := cmp.Or(b.shape.Check(row), err); err != nil {
 		return err
 	}
 	if area == (api.Area{}) {

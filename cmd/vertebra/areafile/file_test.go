@@ -45,6 +45,7 @@ func TestEveryFormOfATableReadsAlike(t *testing.T) {
 		"semicolons":            "sep=;\n" + strings.ReplaceAll(clean, ",", ";"),
 		"UTF-16 and tabs":       wide,
 		"title and empty rows":  "Caf\xe9 list,,,\n,,,\n" + clean + ",,,\n\n3 rows,,,\n",
+		"another order below":   clean + "ccg,country,authority,postcode\n36J,England,E08000032,LS16 5AA\n",
 		"two files in one":      clean + clean,
 		"lower case, no spaces": strings.ToLower(strings.ReplaceAll(clean, " ", "")),
 		"a country's name":      strings.ReplaceAll(clean, "E92000001", " England "),
@@ -87,6 +88,8 @@ func TestErrorsNameTheCause(t *testing.T) {
 		"postcode,ccg\n,15F\n":                `line 2: "" is not a postcode`,
 		"postcode,lad23cd,lad25cd\n":          `line 1: the columns "lad23cd" and "lad25cd"`,
 		clean + "ls16ae,E08000032,,\n":        "line 5: an earlier line puts LS1 6AE in another area",
+		clean + "LS2 7AA,E080":                "line 5: the file seems to be cut off",
+		clean + "LS2 7AA,,E08000035,15F,\n":   "line 5: it has more cells",
 		"practice,ccg\nA1,15F\nA1,36J\n":      "line 3: an earlier line puts A1 in another area",
 	} {
 		if _, err := Read(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {

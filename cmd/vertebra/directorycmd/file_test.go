@@ -2,6 +2,9 @@ package directorycmd
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -14,12 +17,19 @@ import (
 const published = "B86016,CAFÉ ROW SURGERY,Y63,QWO,2 CANAL STREET,,,HALIFAX,,HX1 2AB,19740401,,A,B,02T,20130401,,01632960001,,,,0,,,,4,\r\n" +
 	"Y09901,NIGHT DOCTORS,Y63,QWO,,,,,,HX1 9ZZ,19990101,20210930,C,B,,,,,,,,0,,,,2,\r\n"
 
+func inputOf(text string) input {
+	return input{content: strings.NewReader(text), size: int64(len(text))}
+}
+
 // read parses a file of practices, and returns the rows and all messages.
 func read(text string, windows1252 bool) (rows []directory.Row, messages string) {
 	format, _ := directory.FormatOf("EPRACCUR (1).csv")
-	rows, err := readRows(strings.NewReader(text), format, windows1252, func(line int64, reason string) {
+	file, err := checkFile(inputOf(text), format, windows1252, func(line int64, reason string) {
 		messages += fmt.Sprintf("%d: %s\n", line, reason)
 	})
+	if err == nil {
+		err = file.batches(func(batch []directory.Row) error { rows = append(rows, batch...); return nil })
+	}
 	if err != nil {
 		messages += err.Error()
 	}
@@ -78,6 +88,71 @@ func TestBadInputIsReported(t *testing.T) {
 	} {
 		if rows, messages := read(test.text, false); len(rows) != test.rows || !strings.Contains(messages, test.message) {
 			t.Errorf("got %d rows and %q, want %d and %q", len(rows), messages, test.rows, test.message)
+		}
+	}
+}
+
+// TestFilesAreStreamed measures the live heap while rows are sent, so it must not run in parallel with other tests.
+func TestFilesAreStreamed(t *testing.T) {
+	const count, bytesPerRow = 20_001, 150
+	var text strings.Builder
+	for i := range count {
+		fmt.Fprintf(&text, "R%05d,%s%s\n", i, strings.Repeat("N", 200), strings.Repeat(",", 25))
+	}
+	in, err := open("-", strings.NewReader(text.String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.close()
+	text.Reset()
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	before, sent := heap(), 0
+	format, _ := directory.FormatOf("etr")
+	file, err := checkFile(in, format, false, func(line int64, reason string) { t.Error(line, reason) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = file.batches(func(batch []directory.Row) error {
+		if sent += len(batch); sent == count/2 && heap()-before > count*bytesPerRow || len(batch) > directory.MaxLoadRows {
+			return fmt.Errorf("%d bytes are in use, for a batch of %d rows", heap()-before, len(batch))
+		}
+		return nil
+	})
+	if err != nil || sent != count {
+		t.Errorf("%d rows were sent: %v", sent, err)
+	}
+}
+
+func TestOversizedFileIsNotRead(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "etr.csv")
+	if err := os.WriteFile(path, []byte("RZZ"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Truncate(path, maxFileBytes+1); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := open(path, nil); err == nil || !strings.Contains(err.Error(), "256 MiB") {
+		t.Error(err)
+	}
+}
+
+func TestReadSystems(t *testing.T) {
+	const system = `{"asid":"200000000902","ods":"RR8"}`
+	many := "[" + strings.Repeat(system+strings.Repeat(" ", 1<<20)+",", 5)
+	for text, want := range map[string]string{
+		system: "1 <nil>", "\ufeff [" + system + ",\n" + system + "]": "2 <nil>", "[]": "0 <nil>", many + system + "]": "6 <nil>",
+		"": "the file is empty", "7": "line 1", "[" + system: "line 1", "[\n" + system + ",\n{\"asid\":7}]": "line 3",
+		`[{"name":"x"}]`: "unknown field", system + system: "several JSON values", many + "{]": "system 6: invalid",
+		`[{"ods":"` + strings.Repeat("R", maxSystemBytes) + `"}]`: "system 1 is larger than 4 MiB",
+	} {
+		count, err := readSystems(inputOf(text), func(directory.System) error { return nil })
+		if got := fmt.Sprint(count, " ", err); !strings.Contains(got, want) {
+			t.Errorf("%.50q: %s, want %s", text, got, want)
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -75,42 +74,39 @@ func (l *loader) run(ctx context.Context, paths []string) (err error) {
 	return nil
 }
 
-// load reads a whole file, and then sends it in batches.
+// load checks a whole file, and then sends it in batches.
 func (l *loader) load(ctx context.Context, client *adminapi.Client, path string, format directory.Format) error {
 	in, err := open(path, l.Stdin)
 	if err != nil {
 		return err
 	}
-	defer in.Close()
+	defer in.close()
 	skipped := 0
-	rows, err := readRows(in, format, l.encoding != "", func(line int64, reason string) {
+	file, err := checkFile(in, format, l.encoding != "", func(line int64, reason string) {
 		skipped++
 		fmt.Fprintf(l.Stderr, "%s:%d: left out: %s\n", path, line, reason)
 	})
 	if err != nil {
 		return err
 	}
-	bar := newBar(l.Stderr, path, len(rows))
+	bar := newBar(l.Stderr, path, len(file.kept))
 	changed, unchanged := 0, 0
-	for batch := range slices.Chunk(rows, directory.MaxLoadRows) {
+	err = file.batches(func(batch []directory.Row) error {
 		var result directory.LoadResult
 		if err := client.Call(ctx, http.MethodPost, "directory/organisations", batch, &result); err != nil {
-			_ = bar.Clear() // errors of the display do not matter
-			return fmt.Errorf("stopped after %d of %d rows; it is safe to load the file again: %w", changed+unchanged, len(rows), err)
+			return err
 		}
 		changed, unchanged = changed+result.Changed, unchanged+result.Unchanged
-		_ = bar.Add(len(batch))
+		_ = bar.Add(len(batch)) // errors of the display do not matter
+		return nil
+	})
+	if err != nil {
+		_ = bar.Clear()
+		return fmt.Errorf("stopped after %d of %d rows; it is safe to load the file again: %w",
+			changed+unchanged, len(file.kept), err)
 	}
 	_, err = fmt.Fprintf(l.Stdout, "%s: %d changed, %d unchanged, %d left out\n", path, changed, unchanged, skipped)
 	return err
-}
-
-// open opens a file, or standard input for "-".
-func open(path string, stdin io.Reader) (io.ReadCloser, error) {
-	if path == "-" {
-		return io.NopCloser(stdin), nil
-	}
-	return os.Open(path)
 }
 
 // newBar returns a progress bar, which is drawn only on a terminal.

@@ -1,13 +1,10 @@
 package directorycmd
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -19,7 +16,6 @@ import (
 	"vertebra/api/server/registry"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
-	"vertebra/cmd/vertebra/textfile"
 )
 
 const systemsPath = "directory/systems"
@@ -38,10 +34,10 @@ func systemCommand(o *adminapi.Operator) *cobra.Command {
 func (s systems) add(ctx context.Context, args []string) error {
 	in, err := open(args[0], s.Stdin)
 	if err != nil {
-		return err
+		return fmt.Errorf("%s: %w", args[0], err)
 	}
-	defer in.Close()
-	list, err := readSystems(in)
+	defer in.close()
+	total, err := readSystems(in, func(directory.System) error { return nil })
 	if err != nil {
 		return fmt.Errorf("%s: %w", args[0], err)
 	}
@@ -50,39 +46,14 @@ func (s systems) add(ctx context.Context, args []string) error {
 		return err
 	}
 	defer client.Close()
-	for i, system := range list {
-		if err := client.Call(ctx, http.MethodPost, systemsPath, system, &struct{}{}); err != nil {
-			return fmt.Errorf("%s: stopped after %d of %d systems: %w", args[0], i, len(list), adminapi.Usage(err))
-		}
+	sent, err := readSystems(in, func(system directory.System) error {
+		return client.Call(ctx, http.MethodPost, systemsPath, system, &struct{}{})
+	})
+	if err != nil {
+		return fmt.Errorf("%s: stopped after %d of %d systems: %w", args[0], sent, total, adminapi.Usage(err))
 	}
-	_, err = fmt.Fprintf(s.Stdout, "%s: %d registered\n", args[0], len(list))
+	_, err = fmt.Fprintf(s.Stdout, "%s: %d registered\n", args[0], sent)
 	return err
-}
-
-// readSystems reads a JSON list of systems, or a single system.
-func readSystems(in io.Reader) (list []directory.System, err error) {
-	decoded, err := textfile.NewReader(in)
-	if err != nil {
-		return nil, err
-	}
-	text, err := io.ReadAll(io.LimitReader(decoded, maxFileBytes))
-	if err != nil {
-		return nil, err
-	}
-	var into any = &list
-	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
-		list = make([]directory.System, 1)
-		into = &list[0]
-	}
-	decoder := json.NewDecoder(bytes.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(into); err != nil {
-		return nil, fmt.Errorf("not a JSON list of systems: %w", textfile.Explain(text, err))
-	}
-	if decoder.More() {
-		return nil, errors.New("the file has several JSON values: put the systems in one list")
-	}
-	return list, nil
 }
 
 // list also prints the ASIDs of "vertebra access org add", as systems without interactions.

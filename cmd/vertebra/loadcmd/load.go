@@ -22,6 +22,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/tabular"
 	"vertebra/api/load"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cmd/vertebra/adminapi"
@@ -115,7 +116,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 }
 
 // dateOrders are the values of --dates.
-var dateOrders = []string{string(peoplefile.DayFirst), string(peoplefile.MonthFirst), string(peoplefile.YearFirst)}
+var dateOrders = []string{string(tabular.DayFirst), string(tabular.MonthFirst), string(tabular.YearFirst)}
 
 // addCompletions registers shell completions for a flag.
 func addCompletions(cmd *cobra.Command, flag string, values ...string) {
@@ -126,7 +127,7 @@ func addCompletions(cmd *cobra.Command, flag string, values ...string) {
 
 // runLoad loads the file, or standard input for "-".
 func runLoad(ctx context.Context, p *cli.Program, path string, s Settings) error {
-	file, err := OpenPeople(p, path, peoplefile.Options{Dates: peoplefile.DateOrder(s.Dates), Encoding: s.Encoding, Columns: s.Columns, TestNumbers: s.TestNumbers})
+	file, err := OpenPeople(p, path, peoplefile.Options{Dates: tabular.DateOrder(s.Dates), Encoding: s.Encoding, Columns: s.Columns, TestNumbers: s.TestNumbers})
 	if err != nil {
 		return err
 	}
@@ -307,7 +308,8 @@ func dryRun(ctx context.Context, p *cli.Program, file *openFile, s Settings) err
 	if err != nil {
 		return fmt.Errorf("after line %d: %w", summary.Line, err)
 	}
-	fmt.Fprintf(p.Stdout, "would load %d people and leave out %d; nothing was loaded\n", summary.Loaded, summary.Bad)
+	fmt.Fprintf(p.Stdout, "would load %s and leave out %d; nothing was loaded\n",
+		countText(summary.Loaded, summary.Vaccinations), summary.Bad)
 	if summary.Bad > 0 {
 		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d would be left out", summary.Bad)}
 	}

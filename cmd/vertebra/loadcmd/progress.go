@@ -98,7 +98,7 @@ func (s *progress) advance(now load.Summary) {
 		}
 	}
 	if s.bar != nil {
-		s.bar.Describe(fmt.Sprintf("%d people, %.0f/s", now.Loaded, now.PerSecond()))
+		s.bar.Describe(fmt.Sprintf("%s, %.0f/s", countText(now.Loaded, now.Vaccinations), now.PerSecond()))
 		_ = s.bar.Set64(now.Offset - s.start) // fails when the file has grown: the bar stays full
 		return
 	}
@@ -117,7 +117,7 @@ func (s *progress) end() {
 
 // progressLine formats the progress of a load, with the estimated remaining time if the size is known.
 func progressLine(name string, start, size int64, now load.Summary) string {
-	text := fmt.Sprintf("%s: %d people, %.0f/s", name, now.Loaded, now.PerSecond())
+	text := fmt.Sprintf("%s: %s, %.0f/s", name, countText(now.Loaded, now.Vaccinations), now.PerSecond())
 	if done := now.Offset - start; size > 0 && done > 0 {
 		left := time.Duration(float64(now.Elapsed) * float64(size-now.Offset) / float64(done))
 		text += fmt.Sprintf(", %d %%, %v left", 100*now.Offset/size, left.Round(time.Second))
@@ -125,10 +125,21 @@ func progressLine(name string, start, size int64, now load.Summary) string {
 	return text
 }
 
+// countText describes a number of loaded lines, of which some are vaccinations.
+func countText(lines, vaccinations int64) string {
+	switch vaccinations {
+	case 0:
+		return fmt.Sprintf("%d people", lines)
+	case lines:
+		return fmt.Sprintf("%d vaccinations", lines)
+	}
+	return fmt.Sprintf("%d people and %d vaccinations", lines-vaccinations, vaccinations)
+}
+
 // SummaryLine formats the final totals of a load.
 func SummaryLine(s load.Summary) string {
-	text := fmt.Sprintf("loaded %d people in %v (%.0f records/s), %d lines left out",
-		s.LoadedNow, s.Elapsed.Round(time.Millisecond), s.PerSecond(), s.Bad)
+	text := fmt.Sprintf("loaded %s in %v (%.0f records/s), %d lines left out",
+		countText(s.LoadedNow, s.VaccinationsNow), s.Elapsed.Round(time.Millisecond), s.PerSecond(), s.Bad)
 	if s.ResumedAt > 0 {
 		text += fmt.Sprintf("; %d in all, resumed after line %d", s.Loaded, s.ResumedAt)
 	}

@@ -29,6 +29,14 @@ func TestProgressLine(t *testing.T) {
 	}
 }
 
+func TestVaccinationsAreNotPeople(t *testing.T) {
+	for vaccinations, want := range map[int64]string{2: "loaded 3 people and 2 vaccinations in", 5: "loaded 5 vaccinations in"} {
+		if got := SummaryLine(load.Summary{LoadedNow: 5, VaccinationsNow: vaccinations}); !strings.HasPrefix(got, want) {
+			t.Errorf("%q, want %q", got, want)
+		}
+	}
+}
+
 func TestSummaryLine(t *testing.T) {
 	s := load.Summary{Loaded: 1_000_000, LoadedNow: 400_000, Bad: 3, Elapsed: 100 * time.Second}
 	if got, want := SummaryLine(s), "loaded 400000 people in 1m40s (4000 records/s), 3 lines left out"; got != want {

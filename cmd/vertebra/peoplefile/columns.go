@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"vertebra/cmd/vertebra/textfile"
+	"vertebra/api/framework/tabular"
 )
 
 // field is the patient attribute that a column holds. Its value is shown to the user.
@@ -83,24 +83,24 @@ var names = map[field]string{
 // ignoredPrefixes lists prefixes that are ignored in column names, as in "Patient's surname" and "Home postcode".
 var ignoredPrefixes = []string{"patients", "patient", "persons", "person", "pat", "pt", "current", "usual", "home"}
 
-// plain returns the letters and digits of a column name, in lower case.
-func plain(name string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsLetter(r) || unicode.IsDigit(r) {
-			return unicode.ToLower(r)
+// fieldsByName maps each recognised column name, and each field's own name, to the field.
+var fieldsByName = func() map[string]field {
+	byName := map[string]field{}
+	for f, list := range names {
+		byName[tabular.Heading(string(f))] = f
+		for _, name := range strings.Fields(list) {
+			byName[name] = f
 		}
-		return -1
-	}, name)
-}
+	}
+	return byName
+}()
 
 // fieldOf returns the field for a column name, or "" if the name is not recognised.
 func fieldOf(name string) field {
-	name = plain(name)
+	name = tabular.Heading(name)
 	for {
-		for f, list := range names {
-			if name != "" && (plain(string(f)) == name || slices.Contains(strings.Fields(list), name)) {
-				return f
-			}
+		if f := fieldsByName[name]; f != "" {
+			return f
 		}
 		beside := slices.IndexFunc(ignoredPrefixes, func(b string) bool { return strings.HasPrefix(name, b) })
 		if beside < 0 {
@@ -120,11 +120,11 @@ type header struct {
 	line   int64
 }
 
-// headerOf parses a row as a header. It returns false unless the row names at least two fields.
-func headerOf(r textfile.Row, renamed map[string]string) (h header, ok bool) {
+// headerOf parses a row as a header, and returns the number of different fields that it names.
+func headerOf(r tabular.Row, renamed map[string]string) (h header, named int) {
 	h, known := header{cells: r.Cells, line: r.Line, fields: make([]field, len(r.Cells))}, map[field]bool{}
 	for i, cell := range r.Cells {
-		name, isRenamed := renamed[plain(cell)]
+		name, isRenamed := renamed[tabular.Heading(cell)]
 		if !isRenamed {
 			name = cell
 		}
@@ -132,5 +132,37 @@ func headerOf(r textfile.Row, renamed map[string]string) (h header, ok bool) {
 			known[h.fields[i]] = true
 		}
 	}
-	return h, len(known) > 1
+	return h, len(known)
+}
+
+// laterHeader parses a row below h as the header of a second export, and reports whether it is one. A patient's row may
+// have values such as Street that are also column names, but it has a number or a date too.
+func (h header) laterHeader(r tabular.Row, renamed map[string]string) (later header, ok bool) {
+	if len(r.Cells) == 1 { // the second export may have another separator
+		r.Cells = strings.FieldsFunc(r.Cells[0], func(c rune) bool { return separators[c] != "" })
+	}
+	values := 0
+	for _, cell := range r.Cells {
+		if _, err := tabular.Date(cell, tabular.DayFirst); err == nil {
+			return header{}, false
+		}
+		if strings.ContainsFunc(cell, unicode.IsLetter) {
+			values++
+		} else if strings.ContainsFunc(cell, unicode.IsDigit) {
+			return header{}, false
+		}
+	}
+	later, named := headerOf(r, renamed)
+	return later, named > 1 || named == 1 && values >= len(h.fields)
+}
+
+// hasSameFields reports whether two headers have the same fields in the same columns.
+func (h header) hasSameFields(other header) bool {
+	trim := func(fields []field) []field {
+		for len(fields) > 0 && fields[len(fields)-1] == "" {
+			fields = fields[:len(fields)-1]
+		}
+		return fields
+	}
+	return slices.Equal(trim(h.fields), trim(other.fields))
 }

@@ -4,20 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
-	"time"
 
-	"vertebra/cmd/vertebra/textfile"
+	"vertebra/api/framework/tabular"
 )
 
 // A spreadsheet removes the leading zero from a six-digit date, so 010175 (1 January 1975) becomes 10175. That is also
 // the spreadsheet's serial number for 9 November 1927. Only the other rows show which of the two a table means.
 
-var (
-	errLostZero     = errors.New("may be a six-digit date without its leading zero, because the table has such dates: write it as 1975-04-23")
-	sixDigitPattern = regexp.MustCompile(`^(\d{6})(?:\.0+)?$`)
-)
+var errLostZero = errors.New(
+	"may be a six-digit date without its leading zero, because the table has such dates: write it as 1975-04-23")
 
 // dateNumbers tracks the dates in a table that are written as plain numbers.
 type dateNumbers struct {
@@ -29,33 +25,17 @@ type dateNumbers struct {
 
 func isDateField(f field) bool { return f == fieldBirth || f == fieldDeath }
 
-// isSixDigitDate reports whether text is a date in the form DDMMYY, MMDDYY or YYMMDD.
-func isSixDigitDate(text string) bool {
-	m := sixDigitPattern.FindStringSubmatch(text)
-	if m == nil {
-		return false
-	}
-	for _, layout := range []string{"020106", "010206", "060102"} {
-		if _, err := time.Parse(layout, m[1]); err == nil {
-			return true
-		}
-	}
-	return false
-}
-
 // observe records the six-digit dates of a row.
-func (d *dateNumbers) observe(h header, r textfile.Row) {
+func (d *dateNumbers) observe(h header, r tabular.Row) {
 	for i, cell := range r.Cells[:min(len(r.Cells), len(h.fields))] {
-		if isDateField(h.fields[i]) {
-			if text, _ := clean(cell); isSixDigitDate(code(text)) {
-				d.sixDigit[h.fields[i]] = true
-			}
+		if isDateField(h.fields[i]) && tabular.IsSixDigitDate(tabular.Code(cell)) {
+			d.sixDigit[h.fields[i]] = true
 		}
 	}
 }
 
 // observeAll records the six-digit dates of all remaining rows.
-func (d *dateNumbers) observeAll(h header, rows *textfile.RowReader) error {
+func (d *dateNumbers) observeAll(h header, rows *tabular.Reader) error {
 	for {
 		r, err := rows.Next()
 		if errors.Is(err, io.EOF) {
@@ -72,17 +52,15 @@ func (d *dateNumbers) observeAll(h header, rows *textfile.RowReader) error {
 
 // check returns an error if a date in the row may be a six-digit date that has lost its zeros. That applies to every
 // serial number in a column with six-digit dates, and in the other date column to those that fit such a date.
-func (d *dateNumbers) check(h header, r textfile.Row) error {
+func (d *dateNumbers) check(h header, r tabular.Row) error {
 	for i, cell := range r.Cells[:min(len(r.Cells), len(h.fields))] {
 		f := h.fields[i]
 		if !isDateField(f) {
 			continue
 		}
-		text, _ := clean(cell)
-		m := serialPattern.FindStringSubmatch(code(text))
-		switch {
-		case m == nil:
-		case d.sixDigit[f], len(d.sixDigit) > 0 && isSixDigitDate(strings.Repeat("0", 6-len(m[1]))+m[1]):
+		switch text := tabular.Code(cell); {
+		case !tabular.IsSerialDate(text):
+		case d.sixDigit[f], len(d.sixDigit) > 0 && tabular.IsSixDigitDate(strings.Repeat("0", 6-len(text))+text):
 			return &cellError{h.cells[i], errLostZero}
 		case d.firstSerial[f] == 0:
 			d.firstSerial[f] = r.Line
@@ -113,5 +91,5 @@ func (f *File) ScanDates(r io.Reader) error {
 	if err != nil {
 		return err
 	}
-	return f.table.dates.observeAll(f.table.header, textfile.NewRowReader(again.Text, f.table.comma))
+	return f.table.dates.observeAll(f.table.header, tabular.NewReader(again.Text))
 }

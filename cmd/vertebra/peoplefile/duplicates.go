@@ -21,7 +21,7 @@ type fingerprint struct {
 // describe another patient. A later row may change anything except the first name and the date of birth: twins differ
 // only in the former, and a parent and child with one name only in the latter.
 func (seen firstRows) check(p *patient, line int64) error {
-	number, _ := strconv.ParseUint(p.ID[:9], 10, 32) // readNumber has validated it
+	number, _ := strconv.ParseUint(p.ID[:9], 10, 32) // tabular.NHSNumber has validated it
 	row := fingerprint{line: uint32(line), family: hashOf(p.Name[0].Family), birth: hashOf(p.BirthDate)}
 	if given := p.Name[0].Given; len(given) > 0 {
 		row.given = hashOf(given[0])

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"vertebra/api"
+	"vertebra/api/framework/tabular"
 	"vertebra/api/load"
 	"vertebra/cmd/vertebra/textfile"
 )
@@ -20,7 +21,7 @@ import (
 // Options resolves ambiguities in a file.
 type Options struct {
 	// Dates is the order of day, month and year in a table. If empty, it is inferred from the dates.
-	Dates DateOrder
+	Dates tabular.DateOrder
 	// Encoding is a WHATWG encoding name. If empty, UTF-8 or UTF-16 is detected.
 	Encoding string
 	// Columns maps table columns to fields. Each entry is "column=field", or "column=" to ignore the column.

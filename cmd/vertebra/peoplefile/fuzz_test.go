@@ -3,7 +3,6 @@ package peoplefile
 import (
 	"bufio"
 	"bytes"
-	"encoding/csv"
 	"encoding/json"
 	"errors"
 	"io"
@@ -12,8 +11,6 @@ import (
 	"testing"
 
 	"github.com/tidwall/gjson"
-
-	"vertebra/cmd/vertebra/textfile"
 )
 
 // For any input, reading terminates and returns resources in order. A valid array of patients is returned unchanged.
@@ -59,42 +56,25 @@ func sameJSON(a, b string) bool {
 	return json.Compact(&x, []byte(a)) == nil && json.Compact(&y, []byte(b)) == nil && x.String() == y.String()
 }
 
-// For any input, the rows account for every byte and line. For valid CSV, they match those of encoding/csv.
+// For any input, reading a table terminates, and returns valid JSON or a fault for each record.
 func FuzzTable(f *testing.F) {
-	for _, seed := range []string{tableOfTwo, "a,b\r\n\"c\nd\",e\r", "a;b\n\"c", "\"a\"b\",c\nd", "a,5\" pipe\n", "\n\n", "\"a\"\"b\",\"\"\n", "sep=;\na;b", "a,3/4/1975\n"} {
+	for _, seed := range []string{tableOfTwo, tableOfTwo + "DOB,Surname\n", tableOfTwo + "99900", "sep=;\na;b", "a,3/4/1975\n"} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, input []byte) {
-		rows, line, end := textfile.NewRowReader(bufio.NewReader(bytes.NewReader(input)), ','), int64(0), int64(0)
-		var got [][]string
-		damaged := false
-		for {
-			row, err := rows.Next()
-			if errors.Is(err, io.EOF) {
-				break
-			}
-			if err != nil || row.Line <= line || row.End <= end {
-				t.Fatalf("%+v behind line %d at %d: %v", row, line, end, err)
-			}
-			line, end, damaged = row.Line, row.End, damaged || row.Fault != "" || row.BareQuotes
-			if strings.TrimSpace(strings.Join(row.Cells, "x")) != "" {
-				got = append(got, row.Cells)
-			}
+		file, err := Open(bytes.NewReader(input), Options{})
+		if err != nil || file.table == nil {
+			return
 		}
-		if end != int64(len(input)) {
-			t.Fatalf("%d of %d bytes read", end, len(input))
-		}
-		if file, err := Open(bytes.NewReader(input), Options{}); err == nil && file.Split != nil {
-			for next := file.Split(file.Text); err == nil; {
-				_, err = next()
+		for next, end := file.Split(file.Text), int64(0); ; {
+			record, err := next()
+			if err != nil {
+				return
 			}
-		}
-		reader := csv.NewReader(strings.NewReader(strings.ReplaceAll(string(input), "\r", "\n")))
-		reader.FieldsPerRecord, reader.TrimLeadingSpace = -1, true
-		want, err := reader.ReadAll()
-		want = slices.DeleteFunc(want, func(row []string) bool { return len(row) == 1 && strings.TrimSpace(row[0]) == "" })
-		if err == nil && !damaged && !bytes.Contains(input, []byte("\r\n")) && !slices.EqualFunc(got, want, slices.Equal) {
-			t.Fatalf("%q\nis %q\nnot %q", input, got, want)
+			if record.End <= end || json.Valid(record.Text) == (record.Fault != "") {
+				t.Fatalf("%+v behind %d", record, end)
+			}
+			end = record.End
 		}
 	})
 }

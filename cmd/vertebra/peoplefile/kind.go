@@ -96,10 +96,10 @@ func (f *File) recognise(o Options) error {
 func hasComment(text []byte) bool { return text[0] == '#' || bytes.HasPrefix(text, []byte("//")) }
 
 // isNumberLine distinguishes a line with only a quoted NHS number, for which a sandbox generates a patient, from a
-// quoted table header.
+// quoted table header or a quoted "sep=;".
 func isNumberLine(text []byte) bool {
 	line, _, _ := bytes.Cut(text, []byte("\n"))
-	return gjson.ValidBytes(bytes.TrimSpace(line))
+	return gjson.ValidBytes(bytes.TrimSpace(line)) && !bytes.ContainsRune(line, '=')
 }
 
 // recogniseJSON distinguishes NDJSON, which load.Run splits itself, from other JSON. It rejects JSON that cannot

@@ -97,3 +97,31 @@ func TestSixDigitDates(t *testing.T) {
 		}
 	}
 }
+
+// Each table has a good row, and then one that was once stored with wrong values.
+func TestRowsThatWouldBeMisread(t *testing.T) {
+	t.Parallel()
+	const start = "NHS no,Surname,DOB,Address,Postcode,Deceased,Date of death\n9990000018,Oddie,1981-05-06,1 Row,LS1 1AA,N,\n"
+	for rest, want := range map[string]string{
+		"9990000026,Rudd,1950-01-01,Flat 2, 8 Row,LS1 1AA,,\n":    "3: it has more cells than the header",
+		"9990000026,Rudd,1950-01-01,8 Row,LS1":                    "3: the file seems to be cut off",
+		"99900":                                                   "3: the file seems to be cut off",
+		"9990000026,R\ufffdd,1950-01-01,8 Row,LS1 1AA,,\n":        "3: Surname has lost a letter",
+		"9990000026,Rudd,1950-01-01,8 Row,LS1 1AA,N,1970-01-01\n": "3: Deceased says no",
+		"unknown,Street,1 May 1950,Road\n":                        "3: NHS no is not a valid",
+		"NHS no,DOB,Surname\n9990000026,1950-01-01,Rudd\n":        "second header in line 3",
+		"NHS no,Surname,DOB,Postcode\n9990000026,A,1950-01-01\n":  "second header in line 3",
+		"NHS no;Surname;DOB\n9990000026;Rudd;1950-01-01\n":        "second header in line 3",
+		"NHS NUMBER,Last name,Born,Address,Postcode,Dead,DOD,\n":  "",
+		"Total: 1": "",
+	} {
+		texts, faults, _, err := records(t, start+rest, Options{})
+		got := strings.Join(faults, "")
+		if err != nil {
+			got += err.Error()
+		}
+		if len(texts) != 1 || !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%q: %d people, %q; want %q", rest, len(texts), got, want)
+		}
+	}
+}

@@ -4,8 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
+
+	"vertebra/api/framework/tabular"
 )
 
 // patient is the FHIR Patient built from a table row.
@@ -22,6 +23,8 @@ type patient struct {
 	Address      []address    `json:"address,omitempty"`
 	Telecom      []telecom    `json:"telecom,omitempty"`
 	Practice     []practice   `json:"generalPractitioner,omitempty"`
+	// alive is set if the row states that the patient has not died.
+	alive bool
 }
 
 type identifier struct {
@@ -80,20 +83,17 @@ func (e *cellError) Error() string {
 }
 
 // patient converts a row to a Patient.
-func (h header) patient(cells []string, order DateOrder) (*patient, error) {
+func (h header) patient(cells []string, order tabular.DateOrder) (*patient, error) {
 	p := patient{ResourceType: "Patient", Name: []name{{Use: "usual"}}}
 	lines := map[field]string{}
-	var family string
-	if i := slices.Index(h.fields, fieldFamily); i >= 0 && i < len(cells) {
-		family = cells[i]
-	}
+	family := h.cell(cells, fieldFamily)
 	for i, f := range h.fields {
 		if f == "" || i >= len(cells) {
 			continue
 		}
-		text, err := clean(cells[i])
+		text, err := tabular.Text(cells[i])
 		isName := f == fieldFamily || (f == fieldGiven || f == fieldMiddle) && isGivenName(text, family)
-		if err == nil && text != "" && (isName || !isPlaceholder(text)) {
+		if err == nil && text != "" && (isName || !tabular.IsPlaceholder(text)) {
 			err = p.set(f, text, order, lines)
 		}
 		if err != nil {
@@ -102,15 +102,17 @@ func (h header) patient(cells []string, order DateOrder) (*patient, error) {
 	}
 	switch {
 	case p.ID == "":
-		return nil, &cellError{h.nameOf(fieldNumber), errEmpty}
+		return nil, &cellError{h.nameOf(fieldNumber), tabular.ErrEmpty}
 	case p.Name[0].Family == "":
-		return nil, &cellError{h.nameOf(fieldFamily), errEmpty}
+		return nil, &cellError{h.nameOf(fieldFamily), tabular.ErrEmpty}
+	case p.alive && p.DeceasedDate != "":
+		return nil, &cellError{h.nameOf(fieldDead), errAlive}
 	}
 	p.Deceased = p.Deceased && p.DeceasedDate == ""
 	// Address lines follow addressFields, regardless of the order of the columns.
 	home := address{Use: "home", PostalCode: lines[fieldPostcode]}
 	if number := lines[fieldNumberOf]; number != "" && lines[fieldStreet] != "" {
-		lines[fieldStreet] = code(number) + " " + lines[fieldStreet]
+		lines[fieldStreet] = tabular.Code(number) + " " + lines[fieldStreet]
 		delete(lines, fieldNumberOf)
 	}
 	for _, f := range addressFields {
@@ -138,12 +140,13 @@ func (p *patient) encode() ([]byte, error) {
 }
 
 // set parses a non-empty cell into p, or into lines if it is part of the address.
-func (p *patient) set(f field, text string, order DateOrder, lines map[field]string) (err error) {
+func (p *patient) set(f field, text string, order tabular.DateOrder, lines map[field]string) (err error) {
 	n, oneLine := &p.Name[0], strings.Join(strings.Fields(text), " ")
 	switch f {
 	case fieldNumber:
-		p.ID, err = readNumber(text)
-		p.Identifier = []identifier{{nhsNumberSystem, p.ID}}
+		number, err := tabular.NHSNumber(text)
+		p.ID, p.Identifier = string(number), []identifier{{nhsNumberSystem, string(number)}}
+		return err
 	case fieldTitle:
 		n.Prefix = []string{oneLine}
 	case fieldSuffix:
@@ -157,11 +160,12 @@ func (p *patient) set(f field, text string, order DateOrder, lines map[field]str
 	case fieldGender:
 		p.Gender, err = readSex(text)
 	case fieldBirth:
-		p.BirthDate, err = readDate(code(text), order)
+		p.BirthDate, err = tabular.Date(text, order)
 	case fieldDeath:
-		p.DeceasedDate, err = readDate(code(text), order)
+		p.DeceasedDate, err = tabular.Date(text, order)
 	case fieldDead:
 		p.Deceased, err = readYes(text)
+		p.alive = !p.Deceased
 	case fieldPractice:
 		text, err = readPractice(text)
 		p.Practice = []practice{{"Organization", identifier{odsSystem, text}}}
@@ -169,8 +173,7 @@ func (p *patient) set(f field, text string, order DateOrder, lines map[field]str
 		text, err = readSecurity(text)
 		p.Meta = &meta{[]security{{securitySystem, text}}}
 	case fieldPostcode:
-		text, err = readPostcode(text)
-		lines[f] = text
+		lines[f] = tabular.Postcode(text)
 	case fieldPhone:
 		err = p.addPhone(text, "home")
 	case fieldMobile:
@@ -178,7 +181,7 @@ func (p *patient) set(f field, text string, order DateOrder, lines map[field]str
 	case fieldWork:
 		err = p.addPhone(text, "work")
 	case fieldEmail:
-		p.Telecom = append(p.Telecom, telecom{"email", code(text), "home"})
+		p.Telecom = append(p.Telecom, telecom{"email", tabular.Code(text), "home"})
 	default:
 		lines[f] = text
 	}
@@ -186,15 +189,9 @@ func (p *patient) set(f field, text string, order DateOrder, lines map[field]str
 }
 
 func (p *patient) addPhone(text, use string) error {
-	number := code(text)
-	if exponentPattern.MatchString(number) {
-		return errRounded
-	}
-	if len(number) == 10 && strings.ContainsRune("12378", rune(number[0])) && strings.Trim(number, "0123456789") == "" {
-		number = "0" + number // a spreadsheet dropped the leading zero
-	}
+	number, err := tabular.Phone(text)
 	p.Telecom = append(p.Telecom, telecom{"phone", number, use})
-	return nil
+	return err
 }
 
 func (h header) nameOf(f field) string {

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"vertebra/api/framework/tabular"
 	"vertebra/api/load"
-	"vertebra/cmd/vertebra/textfile"
 )
 
 // maxTitles limits the number of rows searched for the header.
@@ -25,8 +25,11 @@ type table struct {
 	file   *File
 	comma  rune
 	header header
-	order  DateOrder
-	rows   *textfile.RowReader
+	order  tabular.DateOrder
+	// renamed maps column names to the fields that the user has chosen.
+	renamed map[string]string
+	rows    *tabular.Reader
+	shape   *tabular.Shape
 	// options are those with which the file was opened.
 	options Options
 	dates   dateNumbers
@@ -48,20 +51,20 @@ func (f *File) openTable(o Options) error {
 		return err
 	}
 	t := &table{file: f, order: o.Dates, options: o, seen: firstRows{}, dates: dateNumbers{map[field]bool{}, map[field]int64{}}}
-	if t.comma = textfile.Separator(sample); t.comma == 0 {
+	rows, isTable := tabular.NewReader(bytes.NewReader(sample)), false
+	if t.comma, isTable = rows.Separator(); !isTable {
 		return &KindError{"text, but neither JSON nor a table", "ask for the people as FHIR JSON or CSV"}
 	}
 	// Each entry is "column=field" or "column=".
-	renamed := map[string]string{}
+	t.renamed = map[string]string{}
 	for _, column := range o.Columns {
 		at := strings.LastIndexByte(column, '=')
 		if at < 1 || column[at+1:] != "" && fieldOf(column[at+1:]) == "" {
 			return fmt.Errorf("--column: %q is not COLUMN=FIELD, such as 'Pat ID=NHS number'", column)
 		}
-		renamed[plain(column[:at])] = column[at+1:]
+		t.renamed[tabular.Heading(column[:at])] = column[at+1:]
 	}
-	rows := textfile.NewRowReader(bufio.NewReader(bytes.NewReader(sample)), t.comma)
-	if err := t.findHeader(rows, renamed); err != nil {
+	if err := t.findHeader(rows); err != nil {
 		return err
 	}
 	if t.order == "" {
@@ -69,7 +72,7 @@ func (f *File) openTable(o Options) error {
 			return err
 		}
 	}
-	if err := t.dates.observeAll(t.header, textfile.NewRowReader(bufio.NewReader(bytes.NewReader(sample)), t.comma)); err != nil {
+	if err := t.dates.observeAll(t.header, tabular.NewReader(bytes.NewReader(sample))); err != nil {
 		return err
 	}
 	f.table, f.Format = t, t.String()
@@ -86,15 +89,15 @@ func (f *File) openTable(o Options) error {
 func (t *table) String() string {
 	text := fmt.Sprintf("a table of people, separated by %s, with its header in line %d", cmp.Or(separators[t.comma], string(t.comma)), t.header.line)
 	switch t.order {
-	case DayFirst:
+	case tabular.DayFirst:
 		text += "; 3/4/1975 is 3 April"
-	case MonthFirst:
+	case tabular.MonthFirst:
 		text += "; 3/4/1975 is 4 March"
 	}
 	return text
 }
 
-func (t *table) findHeader(rows *textfile.RowReader, renamed map[string]string) error {
+func (t *table) findHeader(rows *tabular.Reader) error {
 	for range maxTitles {
 		row, err := rows.Next()
 		if errors.Is(err, io.EOF) {
@@ -103,7 +106,7 @@ func (t *table) findHeader(rows *textfile.RowReader, renamed map[string]string) 
 		if err != nil {
 			return err
 		}
-		if h, ok := headerOf(row, renamed); ok {
+		if h, named := headerOf(row, t.renamed); named > 1 {
 			t.header = h
 			// Reject missing and duplicate columns. A row replaces the whole record, so a table without surnames would
 			// erase every patient's surname.
@@ -128,8 +131,8 @@ func (t *table) findHeader(rows *textfile.RowReader, renamed map[string]string) 
 
 // orderOf infers the date order from the unambiguous dates in the first rows. It assumes that the whole table uses one
 // order, because it comes from one export.
-func (h header) orderOf(rows *textfile.RowReader) (DateOrder, error) {
-	var order DateOrder
+func (h header) orderOf(rows *tabular.Reader) (tabular.DateOrder, error) {
+	var order tabular.DateOrder
 	var open, since int64
 	for {
 		row, err := rows.Next()
@@ -143,15 +146,14 @@ func (h header) orderOf(rows *textfile.RowReader) (DateOrder, error) {
 			if i >= len(h.fields) || !isDateField(h.fields[i]) {
 				continue
 			}
-			text, _ := clean(cell) // the error is reported when the row is loaded
-			shown := impliedOrder(code(text))
+			shown := tabular.ImpliedOrder(cell)
 			if shown != "" && order != "" && shown != order {
 				return "", &KindError{"a table with dates of both orders, day first and month first", fmt.Sprintf("lines %d and %d do not go together; write the dates as 1975-04-23", since, row.Line)}
 			}
 			if shown != "" && order == "" {
 				order, since = shown, row.Line
 			}
-			if _, err := readDate(code(text), ""); errors.Is(err, errOrder) && open == 0 {
+			if _, err := tabular.Date(cell, ""); errors.Is(err, tabular.ErrOrder) && open == 0 {
 				open = row.Line
 			}
 		}
@@ -163,7 +165,7 @@ func (h header) orderOf(rows *textfile.RowReader) (DateOrder, error) {
 }
 
 func (t *table) split(input *bufio.Reader) func() (load.Record, error) {
-	t.rows = textfile.NewRowReader(input, t.comma)
+	t.rows = tabular.NewReader(input)
 	return t.next
 }
 
@@ -177,30 +179,55 @@ func (t *table) next() (load.Record, error) {
 		if err != nil {
 			return load.Record{}, err
 		}
-		if row.Line <= t.header.line || row.Fault == "" && t.header.hasNoPatient(row) {
-			if row.Line > t.header.line && strings.TrimSpace(strings.Join(row.Cells, "")) != "" {
-				if t.file.counts.rows++; t.file.counts.rows == 1 {
-					t.file.counts.firstRow = row.Line
-				}
-			}
+		isPatient, err := t.isPatient(row)
+		if err != nil {
+			return load.Record{}, err
+		}
+		if !isPatient {
 			continue
 		}
 		t.file.counts.taken++
-		record := load.Record{Line: row.Line, End: row.End, Fault: row.Fault}
-		if record.Fault == "" {
-			record.Fault = t.header.lengthFault(row)
+		record := load.Record{Line: row.Line, End: row.End}
+		if err = t.shape.Check(row); err == nil {
+			record.Text, err = t.convert(row)
 		}
-		if record.Fault == "" {
-			if record.Text, err = t.convert(row); err != nil {
-				record.Text, record.Fault = nil, err.Error()
-			}
+		if err != nil {
+			record.Text, record.Fault = nil, err.Error()
 		}
 		return record, nil
 	}
 }
 
+// isPatient reports whether a row must be loaded or reported, as opposed to a title, a total or a repeated header. It
+// returns an error for a header with other columns, because the rows below it would be misread. Following that header
+// would not be safe either: the order of dates was inferred from the first export.
+func (t *table) isPatient(row tabular.Row) (bool, error) {
+	switch {
+	case row.Line <= t.header.line:
+		t.shape = tabular.NewShape(len(t.header.cells), t.rows.Sample())
+		return false, nil
+	case row.Fault != nil || t.header.hasNumber(row):
+		return true, nil
+	}
+	later, isHeader := t.header.laterHeader(row, t.renamed)
+	isRepeat := slices.Equal(row.Cells, t.header.cells) || len(row.Cells) > 1 && later.hasSameFields(t.header)
+	switch {
+	case isRepeat:
+		t.shape = tabular.NewShape(len(row.Cells), t.rows.Sample())
+	case isHeader:
+		return false, &KindError{fmt.Sprintf("a table with a second header in line %d, whose columns differ", row.Line),
+			"nothing below that line was read, so load each part as a file of its own"}
+	case t.header.hasNameOrBirth(row), t.shape.IsCutOff(row) && !row.IsRemark():
+		return true, nil
+	}
+	if t.file.counts.rows++; t.file.counts.rows == 1 {
+		t.file.counts.firstRow = row.Line
+	}
+	return false, nil
+}
+
 // convert returns the Patient of a row as JSON, or the reason why the row is skipped.
-func (t *table) convert(r textfile.Row) ([]byte, error) {
+func (t *table) convert(r tabular.Row) ([]byte, error) {
 	t.dates.observe(t.header, r)
 	if err := t.dates.check(t.header, r); err != nil {
 		return nil, err
@@ -215,40 +242,20 @@ func (t *table) convert(r textfile.Row) ([]byte, error) {
 	return p.encode()
 }
 
-// hasNoPatient reports whether a row describes no patient, such as an empty row, a total or a repeated header.
-func (h header) hasNoPatient(r textfile.Row) bool {
-	if slices.Equal(r.Cells, h.cells) {
-		return true
-	}
-	for i, cell := range r.Cells {
-		if i >= len(h.fields) {
-			break
-		}
-		text, err := clean(cell)
-		switch h.fields[i] {
-		case fieldFamily, fieldBirth:
-			if text != "" || err != nil {
-				return false
-			}
-		case fieldNumber:
-			if _, err := readNumber(text); err == nil || errors.Is(err, errRounded) {
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// lengthFault returns a message if a row's values may be in the wrong columns, or "" otherwise. A row may be shorter
-// than the header, because spreadsheets omit trailing empty cells.
-func (h header) lengthFault(r textfile.Row) string {
-	for i := len(h.cells); i < len(r.Cells); i++ {
-		if strings.TrimSpace(r.Cells[i]) != "" {
-			return "it has more cells than the header: put quotation marks around values that contain the separator"
-		}
-	}
-	if r.BareQuotes && len(r.Cells) != len(h.cells) {
-		return textfile.MisquotedRow
+// cell returns a row's cell for a field, or "" if the row ends before it.
+func (h header) cell(cells []string, f field) string {
+	if i := slices.Index(h.fields, f); i >= 0 && i < len(cells) {
+		return cells[i]
 	}
 	return ""
+}
+
+// hasNumber reports whether a row has an NHS number, even one that a spreadsheet has rounded.
+func (h header) hasNumber(r tabular.Row) bool {
+	_, err := tabular.NHSNumber(h.cell(r.Cells, fieldNumber))
+	return err == nil || errors.Is(err, tabular.ErrRounded)
+}
+
+func (h header) hasNameOrBirth(r tabular.Row) bool {
+	return tabular.Trim(h.cell(r.Cells, fieldFamily)) != "" || tabular.Trim(h.cell(r.Cells, fieldBirth)) != ""
 }

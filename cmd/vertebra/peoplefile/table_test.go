@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"vertebra/api/framework/tabular"
 )
 
 const (
@@ -137,7 +139,7 @@ func TestTablesThatAreRefused(t *testing.T) {
 			t.Errorf("%q: %v, want %q", input, err, says)
 		}
 	}
-	for order, born := range map[DateOrder]string{DayFirst: "1975-04-03", MonthFirst: "1975-03-04"} {
+	for order, born := range map[tabular.DateOrder]string{tabular.DayFirst: "1975-04-03", tabular.MonthFirst: "1975-03-04"} {
 		texts, _, _, err := records(t, head+"9990000018,A,3/4/1975\n", Options{Dates: order})
 		if err != nil || len(texts) != 1 || !strings.Contains(texts[0], born) {
 			t.Errorf("%s: %s, %v", order, texts, err)
@@ -160,7 +162,7 @@ func TestNamesAreOfOneField(t *testing.T) {
 	of := map[string]field{}
 	for f, list := range names {
 		for _, name := range strings.Fields(list) {
-			if of[name] != "" || plain(name) != name {
+			if of[name] != "" || tabular.Heading(name) != name {
 				t.Errorf("%q is %q and %q", name, of[name], f)
 			}
 			of[name] = f

@@ -12,6 +12,8 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"vertebra/api/framework/textlines"
 )
 
 // MaxBytes limits the size of the text that [Read] and [ReadAll] return.
@@ -76,33 +78,21 @@ func open(r io.Reader) (text io.Reader, wide bool, err error) {
 		_, err := from.Discard(len(mark))
 		return from, false, err
 	}
-	order, wide := byteOrder(start)
-	if !wide {
+	order := unicode.BigEndian
+	switch textlines.Detect(start) {
+	case textlines.UTF8:
 		return from, false, nil
+	case textlines.UTF16LE:
+		order = unicode.LittleEndian
 	}
 	return transform.NewReader(from, unicode.UTF16(order, unicode.UseBOM).NewDecoder()), true, nil
 }
 
 // IsUTF16 reports whether a file that begins with start is in UTF-16.
-func IsUTF16(start []byte) bool {
-	_, wide := byteOrder(start)
-	return wide
-}
+func IsUTF16(start []byte) bool { return textlines.Detect(start) != textlines.UTF8 }
 
-// byteOrder detects UTF-16 by its byte order mark, or by the zero byte of a leading ASCII character. UTF-8 text
-// contains no zero bytes.
-func byteOrder(start []byte) (order unicode.Endianness, wide bool) {
-	if len(start) < 2 {
-		return unicode.BigEndian, false
-	}
-	switch first, second := start[0], start[1]; {
-	case first == 0xfe && second == 0xff, first == 0 && second != 0:
-		return unicode.BigEndian, true
-	case first == 0xff && second == 0xfe, first != 0 && second == 0:
-		return unicode.LittleEndian, true
-	}
-	return unicode.BigEndian, false
-}
+// ZipSignature begins a ZIP archive, and so also an Excel workbook.
+const ZipSignature = "PK\x03\x04"
 
 // Lines splits text into lines and trims the white space around each.
 func Lines(text []byte) []string {

@@ -1,4 +1,4 @@
-package peoplefile
+package tabular
 
 import (
 	"errors"
@@ -21,7 +21,7 @@ const (
 // Errors for invalid or ambiguous dates.
 var (
 	errNoDate    = errors.New("is not a date such as 1975-04-23")
-	errOrder     = errors.New("may be day or month first: use --dates dmy or --dates mdy")
+	ErrOrder     = errors.New("may be day or month first: use --dates dmy or --dates mdy")
 	errTwoDigits = errors.New("has a year of two digits, so the century is ambiguous: write all four")
 	errAlone     = errors.New("is a year alone, or a spreadsheet's number for a day: write it as 1975-04-23")
 	errTime      = errors.New("has a time and a time zone, so the day is ambiguous: write the date alone")
@@ -35,14 +35,14 @@ var (
 	numbersPattern  = regexp.MustCompile(`^(\d{1,2})[-/. ](\d{1,2})[-/. ](\d{2}|\d{4})$`)
 	dayNamePattern  = regexp.MustCompile(`^(\d{1,2})(?:st|nd|rd|th)?[-/. ]*([A-Za-z]{3,9})\.?[-/., ]*(\d{2}|\d{4})$`)
 	nameDayPattern  = regexp.MustCompile(`^([A-Za-z]{3,9})\.? *(\d{1,2})(?:st|nd|rd|th)?,? +(\d{4})$`)
-	serialPattern   = regexp.MustCompile(`^(\d{4,5})(?:\.0+)?$`)
 )
 
 // lastYear is the largest number that could be either a year or a spreadsheet's serial number (days since 1899).
 const lastYear = 2200
 
-// readDate converts the text of a cell to a FHIR date.
-func readDate(text string, order DateOrder) (string, error) {
+// Date converts a cell to a FHIR date. If order is empty, a date that depends on it is rejected with ErrOrder.
+func Date(cell string, order DateOrder) (string, error) {
+	text := Code(cell)
 	if m := timePattern.FindStringSubmatch(text); m != nil {
 		if m[3] != "" && !midnightPattern.MatchString(m[2]) {
 			return "", errTime
@@ -67,7 +67,7 @@ func readDate(text string, order DateOrder) (string, error) {
 		case order == YearFirst:
 			return "", errNoDate
 		}
-		return "", errOrder
+		return "", ErrOrder
 	}
 	if m := dayNamePattern.FindStringSubmatch(text); m != nil {
 		return readNamed(m[1], m[2], m[3])
@@ -75,17 +75,33 @@ func readDate(text string, order DateOrder) (string, error) {
 	if m := nameDayPattern.FindStringSubmatch(text); m != nil {
 		return readNamed(m[2], m[1], m[3])
 	}
-	if isSixDigitDate(text) {
+	if IsSixDigitDate(text) {
 		return "", errTwoDigits
 	}
-	if m := serialPattern.FindStringSubmatch(text); m != nil {
-		days, _ := strconv.Atoi(m[1]) // the pattern matches only digits
+	if IsSerialDate(text) {
+		days, _ := strconv.Atoi(text) // it has only digits
 		if days <= lastYear {
 			return "", errAlone
 		}
 		return time.Date(1899, time.December, 30+days, 0, 0, 0, 0, time.UTC).Format(time.DateOnly), nil
 	}
 	return "", errNoDate
+}
+
+// IsSerialDate reports whether the result of [Code] has the form of a spreadsheet's number for a day.
+func IsSerialDate(text string) bool { return (len(text) == 4 || len(text) == 5) && isDigits(text) }
+
+// IsSixDigitDate reports whether the result of [Code] is a date in the form DDMMYY, MMDDYY or YYMMDD.
+func IsSixDigitDate(text string) bool {
+	if len(text) != 6 || !isDigits(text) {
+		return false
+	}
+	for _, layout := range []string{"020106", "010206", "060102"} {
+		if _, err := time.Parse(layout, text); err == nil {
+			return true
+		}
+	}
+	return false
 }
 
 func readNamed(day, month, year string) (string, error) {
@@ -108,8 +124,9 @@ func dateOf(year, month, day string) (string, error) {
 	return date.Format(time.DateOnly), nil
 }
 
-// impliedOrder returns the only order in which text can be a date, or "" if it does not determine one.
-func impliedOrder(text string) DateOrder {
+// ImpliedOrder returns the only order in which a cell can be a date, or "" if it does not determine one.
+func ImpliedOrder(cell string) DateOrder {
+	text := Code(cell)
 	if m := timePattern.FindStringSubmatch(text); m != nil {
 		text = m[1]
 	}

@@ -1,0 +1,15 @@
+package areafile
+
+import (
+	"strings"
+	"testing"
+
+	"vertebra/api/framework/tabular/tabulartest"
+)
+
+func TestSavedForms(t *testing.T) {
+	got := tabulartest.Run(t, clean, func(file string) (*File, error) { return Read(strings.NewReader(file)) })
+	if got.Postcodes != 3 {
+		t.Error(summary(got))
+	}
+}
