@@ -37,6 +37,7 @@ func TestRegistries(t *testing.T) {
 		{"mail to a practice", s.mailToPractice}, {"implant recalls", s.implantRecalls},
 		{"result delivery", s.resultDelivery}, {"result pages", s.resultPages},
 		{"late results", s.lateResults}, {"unmerge", s.unmerge}, {"new identity", s.newIdentity},
+		{"closed requesters", s.resultsOfClosedRequesters},
 		{"declined invitations", s.declinedInvitations}, {"research erasure", s.researchErasure},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -155,7 +156,7 @@ func (s *server) write(ctx context.Context, c *call, t *transition, person recor
 // attempt takes steps 2 to 6.
 func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fhir.Response, err error) {
 	if t.creates() {
-		err = t.person.checkAlive()
+		err = cmp.Or(t.person.checkAlive(), s.checkNotClosed(ctx, c))
 	}
 	if err == nil {
 		err = t.plan(c)
@@ -214,6 +215,16 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 		_ = c.Store().Update(ctx, slot.Subject, endHold(slot, made.ID, false))
 	}
 	return answer, err
+}
+
+// checkNotClosed rejects a new record for a service whose organisation has closed. It is not redirected, because the
+// successor's services have their own numbers, use cases and slots.
+func (s *server) checkNotClosed(ctx context.Context, c *call) error {
+	o, _, err := directory.Lookup(ctx, s.env.Store.Within(directory.MaxAge), c.target.Organisation)
+	if err == nil && o.Inactive(c.now) {
+		return unprocessable("not-supported", "The service takes no new referrals or bookings: its organisation has closed")
+	}
+	return err
 }
 
 // assignIDs draws the ids of a new record and of its pointer. An unidentified record has its id, and needs no pointer.

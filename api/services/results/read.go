@@ -73,7 +73,10 @@ func (s *server) ReadResult(ctx context.Context, r *vertebrav1.ReadResourceReque
 				return none, err
 			}
 			res, version, err := results.Get(r, results.Key(record.Subject(n), id))
-			switch visible := res.isVisibleTo(c.Caller(), s.env.Now()); {
+			if err != nil {
+				return none, err
+			}
+			switch visible, err := s.visibleTo(ctx, c.Caller())(res); {
 			case err != nil:
 				return none, err
 			case p.OtherPatient:
@@ -111,9 +114,9 @@ func (s *server) SearchResults(ctx context.Context, r *vertebrav1.SearchResultsR
 // search returns one page of a patient's results, the last stored first.
 func (s *server) search(ctx context.Context, view people.ViewFunc, caller access.Caller, n fhir.Number,
 	query map[string]string) (b fhir.Bundle, err error) {
-	byPosition, hasResults := map[string]result{}, false
+	byPosition, hasResults, visible := map[string]result{}, false, s.visibleTo(ctx, caller)
 	p, err := people.Resolve(ctx, view, caller, n, func(r record.Reader, h people.Holder) error {
-		return eachVisible(r, h.Number, caller, s.env.Now(), func(res result) (err error) {
+		return eachVisible(r, h.Number, visible, func(res result) (err error) {
 			matches := query["code"] == ""
 			if hasResults = true; !matches {
 				matches, err = res.hasCode(r, query["code"])
@@ -172,7 +175,7 @@ func (s *server) diagnosticReport(r record.Reader, res result, survivor people.H
 func (s *server) readSection(ctx context.Context, c service.Call, r record.Reader, n fhir.Number,
 	found func(service.Text) error) error {
 	return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, h people.Holder) error {
-		return eachVisible(r, h.Number, c.Caller(), s.env.Now(), func(res result) error {
+		return eachVisible(r, h.Number, s.visibleTo(ctx, c.Caller()), func(res result) error {
 			body, err := res.document(r, nil)
 			if err != nil {
 				return err
@@ -189,7 +192,7 @@ func (s *server) readRecordPart(ctx context.Context, q service.RecordQuery, foun
 		if err != nil {
 			break
 		}
-		err = eachVisible(view.Current, view.Number, q.Call.Caller(), s.env.Now(), func(res result) error {
+		err = eachVisible(view.Current, view.Number, s.visibleTo(ctx, q.Call.Caller()), func(res result) error {
 			body, err := s.diagnosticReport(view.Current, res, survivor)
 			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return err

@@ -165,13 +165,18 @@ var positionForm = regexp.MustCompile(`^[0-9a-f]{30}_[0-9a-f-]{36}$`)
 const firstID = "0"
 
 // eachVisible visits the results under one NHS number that a caller may see.
-func eachVisible(r record.Reader, n fhir.Number, caller access.Caller, now time.Time, visit func(result) error) error {
+func eachVisible(r record.Reader, n fhir.Number, visible visibleFunc, visit func(result) error) error {
 	for rec, err := range r.ScanFrom(record.Subject(n), results.ID, firstID) {
 		if err != nil {
 			return err
 		}
 		res, err := results.Value(rec)
-		if res.logIndex = rec.Index; err == nil && res.isVisibleTo(caller, now) {
+		if err != nil {
+			return err
+		}
+		res.logIndex = rec.Index
+		shown, err := visible(res)
+		if err == nil && shown {
 			err = visit(res)
 		}
 		if err != nil {

@@ -98,7 +98,8 @@ func (f *fixture) send(from access.Caller, body string) (delivered bool) {
 }
 
 func (f *fixture) visibleTo(mode access.Mode) (all []result) {
-	f.check(eachVisible(f.shard, patient, access.Caller{Mode: mode}, f.now, func(res result) error {
+	visible := func(res result) (bool, error) { return res.isVisibleTo(access.Caller{Mode: mode}, f.now), nil }
+	f.check(eachVisible(f.shard, patient, visible, func(res result) error {
 		all = append(all, res)
 		return nil
 	}))
