@@ -58,6 +58,7 @@ func services(e *Edge) edge.Services {
 		Numbers: e.config.Numbers, Sandbox: sandbox,
 		MergesSince: cluster.VersionMerges, RestrictionsSince: cluster.VersionRestrictions,
 		NormalisedSince: cluster.VersionNormalisedPatients, UnusualSince: cluster.VersionUnusual,
+		StoresUnderMerged: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
 	}.New)
 	patients.Unrouted = demographicsUnrouted
 	acceptsUnidentified := func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionUnidentified) }
@@ -120,7 +121,10 @@ func services(e *Edge) edge.Services {
 		e.Mount(implants.Config{Since: cluster.VersionOwnRecords}.New),
 		e.Mount(results.Config{Since: cluster.VersionOwnRecords, FindSender: e.accesses.Writer}.NewReporting),
 		e.Mount(results.Config{Since: cluster.VersionOwnRecords}.NewReading),
-		e.Mount(invitations.Config{Since: cluster.VersionOwnRecords}.New),
+		e.Mount(invitations.Config{
+			Since:        cluster.VersionOwnRecords,
+			ByNumberSent: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+		}.New),
 		e.Mount(ods.Config{Since: cluster.VersionDirectory}.New),
 		e.Mount(sds.Config{
 			Since: cluster.VersionDirectory, IsApplication: e.isApplication, Owner: systems.Organisation,
@@ -146,10 +150,11 @@ func services(e *Edge) edge.Services {
 	add(patientrecord.Config{Since: cluster.VersionOwnRecords, Records: catalogueOf(all), TokenPath: tokens.Path}.New)
 	add(locator.Config{Records: catalogueOf(all)}.New)
 	identities := identity.Config{
-		Since: cluster.VersionIdentity, Records: catalogueOf(all),
+		Since: cluster.VersionIdentity, Records: catalogueOf(all), Patients: demographics.BackOffice{}, Numbers: e.config.Numbers,
 		Enabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
 	}
 	add(identities.NewCoordinator)
+	add(identities.New)
 	return all
 }
 

@@ -45,14 +45,11 @@ const (
 	AliasFences Table = 15
 	// MergedNumbers lists the NHS numbers that were merged into a patient's. Rest is empty.
 	MergedNumbers Table = 16
-	// IdentityOperations holds the back office's operations on a patient's identity, with their progress. Rest is the
-	// operation's ID.
+	// IdentityOperations holds the back office's operations with their progress. Subject is derived from the operation's
+	// ID, which is Rest. Under a patient's subject it holds the follow-up tasks of deaths and unmerges.
 	IdentityOperations Table = 17
 	// IdentityNotes holds what the back office has decided about an NHS number. Rest names the kind of note.
 	IdentityNotes Table = 18
-	// Origins holds the NHS number that a record was sent for, if the record is stored under another. Rest is that
-	// record's table followed by its own Rest.
-	Origins Table = 19
 	// Summaries holds a patient's current summary as a FHIR Bundle, with earlier summaries as its history. Rest is
 	// empty.
 	Summaries Table = 20

@@ -101,7 +101,8 @@ func plainPersona(persona string) (Caller, bool) {
 	case "user:ndop":
 		return worker("R8010"), true
 	case "user:backoffice":
-		caller := worker(BackOfficeRole, "recall:read")
+		caller := worker(BackOfficeRole, "recall:read", "identity:merge", "identity:unmerge", "identity:restrict",
+			"identity:invalidate", "identity:new-identity", "identity:not-duplicate", "identity:review", "identity:link")
 		caller.Organisation = "X26"
 		return caller, true
 	case "app:recall":

@@ -135,6 +135,9 @@ type Hooks struct {
 	// OnMutation runs at the end of any service's transaction, and adds this service's consequences atomically. It
 	// does not run for timers, backfills or Store.RunProcedure.
 	OnMutation func(tx *txn.Tx, now time.Time) error
+	// Guard runs before OnMutation, and also for the steps of Store.RunProcedure. It may add preconditions, and rejects
+	// the transaction by returning an error.
+	Guard txn.Func
 	// OnPublish stores a valid event message before it is forwarded to subscribers, and runs again for a retry. An
 	// error rejects the message, so it must return nil for a message that does not concern the service.
 	OnPublish PublishHook

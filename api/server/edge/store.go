@@ -110,6 +110,7 @@ func (s *store) RunProcedure(ctx context.Context, p alias.Procedure) error {
 				return err
 			}
 		}
+		step.Func = s.edge.guarded(step.Func)
 		decided, err := s.edge.cluster.Update(ctx, step.Subject, step.Request, step.Rule)
 		if err == nil {
 			s.observe(decided.Position)
@@ -150,7 +151,7 @@ func searchResult(found SearchResult) service.SearchResult {
 // Rule is like txn.Rule, but also runs the OnMutation hooks of all services. It converts a panic to an error, because
 // the cluster may run the rule in a goroutine of its own.
 func (e *Edge) Rule(subject record.Subject, fn txn.Func) func(record.Reader) (record.Mutation, error) {
-	now := e.cluster.Now()
+	now, fn := e.cluster.Now(), e.guarded(fn)
 	return func(r record.Reader) (record.Mutation, error) {
 		tx := txn.Begin(r, subject)
 		return tx.End(service.RecoverPanic(func() error {
@@ -159,6 +160,19 @@ func (e *Edge) Rule(subject record.Subject, fn txn.Func) func(record.Reader) (re
 			}
 			return e.onMutation(tx, now)
 		}))
+	}
+}
+
+// guarded returns fn followed by the Guard hooks of all services.
+func (e *Edge) guarded(fn txn.Func) txn.Func {
+	return func(tx *txn.Tx) error {
+		err := fn(tx)
+		for i := 0; i < len(e.services) && err == nil; i++ {
+			if guard := e.services[i].Hooks.Guard; guard != nil {
+				err = guard(tx)
+			}
+		}
+		return err
 	}
 }
 

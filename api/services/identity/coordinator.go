@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -25,8 +26,8 @@ func (c Config) NewCoordinator(env *service.Env) service.Module {
 			{Name: "merged-deaths", Since: c.Since, Table: record.Demographics, Update: backfillDeath},
 		}},
 		Hooks: service.Hooks{
-			OnMutation: s.onMutation,
-			Tasks:      map[record.Table]service.Task{record.IdentityOperations: s.task},
+			OnMutation: s.onMutation, Guard: s.fence,
+			Tasks: map[record.Table]service.Task{record.IdentityOperations: s.task},
 		},
 	}
 }
@@ -105,8 +106,8 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 	if !moved || old.Version == 0 {
 		return nil
 	}
-	if key := people.DecisionKey(n); !writes(tx, key) && tx.Version(key) != 0 {
-		tx.Delete(key)
+	if err := dropDecision(tx, n); err != nil {
+		return err
 	}
 	if was.Status.State != people.Superseded {
 		return nil
@@ -114,6 +115,21 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 	merge, err := people.MergeOf(tx.Untracked(), n)
 	followUp{UnmergedFrom: merge.Into, MergedAt: merge.At}.schedule(tx, n, unmergeTask+strconv.FormatUint(patient.Version, 10), now)
 	return err
+}
+
+// dropDecision removes the back office's decision about a number whose status another write changes. A new identity is
+// final, so it rejects that write instead.
+func dropDecision(tx *txn.Tx, n fhir.Number) error {
+	switch former, err := isFenced(tx, n); {
+	case err != nil:
+		return err
+	case former:
+		return issues.InvalidatedResource()
+	}
+	if key := people.DecisionKey(n); !writes(tx, key) && tx.Version(key) != 0 {
+		tx.Delete(key)
+	}
+	return nil
 }
 
 // writes reports whether the transaction has written a record.
@@ -151,15 +167,20 @@ func backfillDeath(rec record.Record) (record.Subject, txn.Func) {
 	}
 }
 
-// task runs a follow-up that has come due.
+// task runs an operation or a follow-up that has come due.
 func (s *server) task(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
-	return func(ctx context.Context) service.Timer {
-		err := s.follow(ctx, s.env.Store, key)
-		return func(tx *txn.Tx, key record.Key, _ time.Time) error {
-			tx.Delete(key)
-			return err
-		}
-	}, nil
+	if key == operationKey(key.Rest) {
+		return s.operationTask(r, key)
+	}
+	return func(ctx context.Context) service.Timer { return deleteTask(s.follow(ctx, s.env.Store, key)) }, nil
+}
+
+// deleteTask returns the timer that deletes a task, unless its work failed.
+func deleteTask(failed error) service.Timer {
+	return func(tx *txn.Tx, key record.Key, _ time.Time) error {
+		tx.Delete(key)
+		return failed
+	}
 }
 
 // follow does the work of a follow-up, if it still exists.

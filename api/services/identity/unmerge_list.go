@@ -16,31 +16,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// doubtfulRecord is a record that was written during a merge that has been undone, and may be about either patient. It
-// is listed under the number that was unmerged.
-type doubtfulRecord struct {
-	// Number is the NHS number under which the record is stored.
-	Number fhir.Number `json:"number"`
-	// Kind is the description of the record's type, and ID identifies it among those of the number.
-	Kind    string    `json:"kind"`
-	ID      string    `json:"id,omitempty"`
-	Written time.Time `json:"written"`
-	// If set, Reviewed is the back office's finding.
-	Reviewed *attribution `json:"reviewed,omitempty"`
-}
-
-// attribution records which user made a decision, when and why.
-type attribution struct {
-	User   string    `json:"user"`
-	Reason string    `json:"reason"`
-	At     time.Time `json:"at"`
-}
-
-var doubtfulRecords = txn.Table[doubtfulRecord]{ID: record.IdentityNotes}
-
-// doubtfulPrefix and a reference form the Rest of a doubtfulRecord.
-const doubtfulPrefix = "unmerged/"
-
 // afterUnmerge lists the records that were written during a merge, and then lets each kind correct its own.
 func (s *server) afterUnmerge(ctx context.Context, store service.Store, u service.Unmerge) error {
 	var numbers []fhir.Number
@@ -78,24 +53,27 @@ func listDoubtful(ctx context.Context, store service.Store, u service.Unmerge, n
 	under := record.Subject(u.Number)
 	return service.UpdateEach(ctx, store, record.Subject(n), kind.Table, under,
 		func(r record.Reader, rec record.Record) (txn.Func, error) {
-			if len(rec.Body) == 0 { // it only guards or counts the others
+			if !isContent(rec) {
 				return nil, nil
 			}
-			item := doubtfulRecord{Number: n, Kind: kind.Description, ID: printable(rec.Key.Rest)}
+			it := item{Number: n, Kind: kind.Description, ID: printable(rec.Key.Rest)}
 			written, err := writtenDuring(r, rec, u)
 			if err != nil || written == 0 {
 				return nil, err
 			}
-			item.Written = time.UnixMicro(written).UTC()
-			sum := sha256.Sum256(fmt.Appendf(nil, "%d %s %d %s", u.Until.UnixMicro(), n, kind.Table, item.ID))
-			key := doubtfulRecords.Key(under, doubtfulPrefix+hex.EncodeToString(sum[:8]))
+			it.Written = time.UnixMicro(written).UTC()
+			sum := sha256.Sum256(fmt.Appendf(nil, "%d %s %d %s", u.Until.UnixMicro(), n, kind.Table, it.ID))
 			return func(tx *txn.Tx) error {
-				if tx.Version(key) == 0 {
-					doubtfulRecords.Put(tx, key, item)
-				}
+				it.add(tx, hex.EncodeToString(sum[:8]))
 				return nil
 			}, nil
 		})
+}
+
+// isContent reports whether a record holds data about the patient. The others guard, count or index the records of their
+// table: they have no body, or a Rest that starts with "#".
+func isContent(rec record.Record) bool {
+	return len(rec.Body) > 0 && !strings.HasPrefix(rec.Key.Rest, "#")
 }
 
 // writtenDuring returns the time of a record's last write during the merge, or 0 if there is none.

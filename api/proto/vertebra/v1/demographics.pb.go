@@ -311,6 +311,51 @@ func (x *Parameter) GetValue() string {
 	return ""
 }
 
+type MatchPatientRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Parameters with resource (a Patient), and optionally onlyCertainMatches and count.
+	Body          *httpbody.HttpBody `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MatchPatientRequest) Reset() {
+	*x = MatchPatientRequest{}
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MatchPatientRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MatchPatientRequest) ProtoMessage() {}
+
+func (x *MatchPatientRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MatchPatientRequest.ProtoReflect.Descriptor instead.
+func (*MatchPatientRequest) Descriptor() ([]byte, []int) {
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *MatchPatientRequest) GetBody() *httpbody.HttpBody {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
 type PatchPatientRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The person's NHS number.
@@ -323,7 +368,7 @@ type PatchPatientRequest struct {
 
 func (x *PatchPatientRequest) Reset() {
 	*x = PatchPatientRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[3]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -335,7 +380,7 @@ func (x *PatchPatientRequest) String() string {
 func (*PatchPatientRequest) ProtoMessage() {}
 
 func (x *PatchPatientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[3]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -348,7 +393,7 @@ func (x *PatchPatientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchPatientRequest.ProtoReflect.Descriptor instead.
 func (*PatchPatientRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{3}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PatchPatientRequest) GetNhsNumber() string {
@@ -375,7 +420,7 @@ type CreatePatientRequest struct {
 
 func (x *CreatePatientRequest) Reset() {
 	*x = CreatePatientRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[4]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -387,7 +432,7 @@ func (x *CreatePatientRequest) String() string {
 func (*CreatePatientRequest) ProtoMessage() {}
 
 func (x *CreatePatientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[4]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -400,7 +445,7 @@ func (x *CreatePatientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreatePatientRequest.ProtoReflect.Descriptor instead.
 func (*CreatePatientRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{4}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreatePatientRequest) GetBody() *httpbody.HttpBody {
@@ -422,7 +467,7 @@ type ProcessBirthDetailsRequest struct {
 
 func (x *ProcessBirthDetailsRequest) Reset() {
 	*x = ProcessBirthDetailsRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[5]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +479,7 @@ func (x *ProcessBirthDetailsRequest) String() string {
 func (*ProcessBirthDetailsRequest) ProtoMessage() {}
 
 func (x *ProcessBirthDetailsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[5]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +492,7 @@ func (x *ProcessBirthDetailsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessBirthDetailsRequest.ProtoReflect.Descriptor instead.
 func (*ProcessBirthDetailsRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{5}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ProcessBirthDetailsRequest) GetBody() *httpbody.HttpBody {
@@ -474,7 +519,7 @@ type ReadRelatedPersonsRequest struct {
 
 func (x *ReadRelatedPersonsRequest) Reset() {
 	*x = ReadRelatedPersonsRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[6]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -486,7 +531,7 @@ func (x *ReadRelatedPersonsRequest) String() string {
 func (*ReadRelatedPersonsRequest) ProtoMessage() {}
 
 func (x *ReadRelatedPersonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[6]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -499,7 +544,7 @@ func (x *ReadRelatedPersonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRelatedPersonsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRelatedPersonsRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{6}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ReadRelatedPersonsRequest) GetNhsNumber() string {
@@ -521,7 +566,7 @@ type ReadCoverageRequest struct {
 
 func (x *ReadCoverageRequest) Reset() {
 	*x = ReadCoverageRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[7]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -533,7 +578,7 @@ func (x *ReadCoverageRequest) String() string {
 func (*ReadCoverageRequest) ProtoMessage() {}
 
 func (x *ReadCoverageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[7]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -546,7 +591,7 @@ func (x *ReadCoverageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCoverageRequest.ProtoReflect.Descriptor instead.
 func (*ReadCoverageRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{7}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReadCoverageRequest) GetSubscriberIdentifier() string {
@@ -573,7 +618,7 @@ type ReplaceCoverageRequest struct {
 
 func (x *ReplaceCoverageRequest) Reset() {
 	*x = ReplaceCoverageRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[8]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -585,7 +630,7 @@ func (x *ReplaceCoverageRequest) String() string {
 func (*ReplaceCoverageRequest) ProtoMessage() {}
 
 func (x *ReplaceCoverageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[8]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -598,7 +643,7 @@ func (x *ReplaceCoverageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceCoverageRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceCoverageRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{8}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReplaceCoverageRequest) GetBody() *httpbody.HttpBody {
@@ -654,7 +699,9 @@ const file_vertebra_v1_demographics_proto_rawDesc = "" +
 	"\b_history\"5\n" +
 	"\tParameter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"^\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"?\n" +
+	"\x13MatchPatientRequest\x12(\n" +
+	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\"^\n" +
 	"\x13PatchPatientRequest\x12\x1d\n" +
 	"\n" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12(\n" +
@@ -673,10 +720,11 @@ const file_vertebra_v1_demographics_proto_rawDesc = "" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x18\n" +
 	"\x16_subscriber_identifier\"B\n" +
 	"\x16ReplaceCoverageRequest\x12(\n" +
-	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body2\xdd\b\n" +
+	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body2\xe3\t\n" +
 	"\fDemographics\x12\x81\x01\n" +
 	"\vReadPatient\x12\x1f.vertebra.v1.ReadPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025\x123/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12z\n" +
-	"\x0eSearchPatients\x12\".vertebra.v1.SearchPatientsRequest\x1a\x14.google.api.HttpBody\".\x82\xd3\xe4\x93\x02(\x12&/personal-demographics/FHIR/R4/Patient\x12\x89\x01\n" +
+	"\x0eSearchPatients\x12\".vertebra.v1.SearchPatientsRequest\x1a\x14.google.api.HttpBody\".\x82\xd3\xe4\x93\x02(\x12&/personal-demographics/FHIR/R4/Patient\x12\x83\x01\n" +
+	"\fMatchPatient\x12 .vertebra.v1.MatchPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025:\x04body\"-/personal-demographics/FHIR/R4/Patient/$match\x12\x89\x01\n" +
 	"\fPatchPatient\x12 .vertebra.v1.PatchPatientRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;:\x04body23/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12~\n" +
 	"\rCreatePatient\x12!.vertebra.v1.CreatePatientRequest\x1a\x14.google.api.HttpBody\"4\x82\xd3\xe4\x93\x02.:\x04body\"&/personal-demographics/FHIR/R4/Patient\x12\xa1\x01\n" +
 	"\x13ProcessBirthDetails\x12'.vertebra.v1.ProcessBirthDetailsRequest\x1a\x14.google.api.HttpBody\"K\x82\xd3\xe4\x93\x02E:\x04body\"=/personal-demographics/FHIR/R4/Patient/$process-birth-details\x12\x9d\x01\n" +
@@ -696,47 +744,51 @@ func file_vertebra_v1_demographics_proto_rawDescGZIP() []byte {
 	return file_vertebra_v1_demographics_proto_rawDescData
 }
 
-var file_vertebra_v1_demographics_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_vertebra_v1_demographics_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_vertebra_v1_demographics_proto_goTypes = []any{
 	(*ReadPatientRequest)(nil),         // 0: vertebra.v1.ReadPatientRequest
 	(*SearchPatientsRequest)(nil),      // 1: vertebra.v1.SearchPatientsRequest
 	(*Parameter)(nil),                  // 2: vertebra.v1.Parameter
-	(*PatchPatientRequest)(nil),        // 3: vertebra.v1.PatchPatientRequest
-	(*CreatePatientRequest)(nil),       // 4: vertebra.v1.CreatePatientRequest
-	(*ProcessBirthDetailsRequest)(nil), // 5: vertebra.v1.ProcessBirthDetailsRequest
-	(*ReadRelatedPersonsRequest)(nil),  // 6: vertebra.v1.ReadRelatedPersonsRequest
-	(*ReadCoverageRequest)(nil),        // 7: vertebra.v1.ReadCoverageRequest
-	(*ReplaceCoverageRequest)(nil),     // 8: vertebra.v1.ReplaceCoverageRequest
-	(*httpbody.HttpBody)(nil),          // 9: google.api.HttpBody
+	(*MatchPatientRequest)(nil),        // 3: vertebra.v1.MatchPatientRequest
+	(*PatchPatientRequest)(nil),        // 4: vertebra.v1.PatchPatientRequest
+	(*CreatePatientRequest)(nil),       // 5: vertebra.v1.CreatePatientRequest
+	(*ProcessBirthDetailsRequest)(nil), // 6: vertebra.v1.ProcessBirthDetailsRequest
+	(*ReadRelatedPersonsRequest)(nil),  // 7: vertebra.v1.ReadRelatedPersonsRequest
+	(*ReadCoverageRequest)(nil),        // 8: vertebra.v1.ReadCoverageRequest
+	(*ReplaceCoverageRequest)(nil),     // 9: vertebra.v1.ReplaceCoverageRequest
+	(*httpbody.HttpBody)(nil),          // 10: google.api.HttpBody
 }
 var file_vertebra_v1_demographics_proto_depIdxs = []int32{
 	2,  // 0: vertebra.v1.SearchPatientsRequest.further:type_name -> vertebra.v1.Parameter
-	9,  // 1: vertebra.v1.PatchPatientRequest.body:type_name -> google.api.HttpBody
-	9,  // 2: vertebra.v1.CreatePatientRequest.body:type_name -> google.api.HttpBody
-	9,  // 3: vertebra.v1.ProcessBirthDetailsRequest.body:type_name -> google.api.HttpBody
-	2,  // 4: vertebra.v1.ReadCoverageRequest.further:type_name -> vertebra.v1.Parameter
-	9,  // 5: vertebra.v1.ReplaceCoverageRequest.body:type_name -> google.api.HttpBody
-	0,  // 6: vertebra.v1.Demographics.ReadPatient:input_type -> vertebra.v1.ReadPatientRequest
-	1,  // 7: vertebra.v1.Demographics.SearchPatients:input_type -> vertebra.v1.SearchPatientsRequest
-	3,  // 8: vertebra.v1.Demographics.PatchPatient:input_type -> vertebra.v1.PatchPatientRequest
-	4,  // 9: vertebra.v1.Demographics.CreatePatient:input_type -> vertebra.v1.CreatePatientRequest
-	5,  // 10: vertebra.v1.Demographics.ProcessBirthDetails:input_type -> vertebra.v1.ProcessBirthDetailsRequest
-	6,  // 11: vertebra.v1.Demographics.ReadRelatedPersons:input_type -> vertebra.v1.ReadRelatedPersonsRequest
-	7,  // 12: vertebra.v1.Demographics.ReadCoverage:input_type -> vertebra.v1.ReadCoverageRequest
-	8,  // 13: vertebra.v1.Demographics.ReplaceCoverage:input_type -> vertebra.v1.ReplaceCoverageRequest
-	9,  // 14: vertebra.v1.Demographics.ReadPatient:output_type -> google.api.HttpBody
-	9,  // 15: vertebra.v1.Demographics.SearchPatients:output_type -> google.api.HttpBody
-	9,  // 16: vertebra.v1.Demographics.PatchPatient:output_type -> google.api.HttpBody
-	9,  // 17: vertebra.v1.Demographics.CreatePatient:output_type -> google.api.HttpBody
-	9,  // 18: vertebra.v1.Demographics.ProcessBirthDetails:output_type -> google.api.HttpBody
-	9,  // 19: vertebra.v1.Demographics.ReadRelatedPersons:output_type -> google.api.HttpBody
-	9,  // 20: vertebra.v1.Demographics.ReadCoverage:output_type -> google.api.HttpBody
-	9,  // 21: vertebra.v1.Demographics.ReplaceCoverage:output_type -> google.api.HttpBody
-	14, // [14:22] is the sub-list for method output_type
-	6,  // [6:14] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	10, // 1: vertebra.v1.MatchPatientRequest.body:type_name -> google.api.HttpBody
+	10, // 2: vertebra.v1.PatchPatientRequest.body:type_name -> google.api.HttpBody
+	10, // 3: vertebra.v1.CreatePatientRequest.body:type_name -> google.api.HttpBody
+	10, // 4: vertebra.v1.ProcessBirthDetailsRequest.body:type_name -> google.api.HttpBody
+	2,  // 5: vertebra.v1.ReadCoverageRequest.further:type_name -> vertebra.v1.Parameter
+	10, // 6: vertebra.v1.ReplaceCoverageRequest.body:type_name -> google.api.HttpBody
+	0,  // 7: vertebra.v1.Demographics.ReadPatient:input_type -> vertebra.v1.ReadPatientRequest
+	1,  // 8: vertebra.v1.Demographics.SearchPatients:input_type -> vertebra.v1.SearchPatientsRequest
+	3,  // 9: vertebra.v1.Demographics.MatchPatient:input_type -> vertebra.v1.MatchPatientRequest
+	4,  // 10: vertebra.v1.Demographics.PatchPatient:input_type -> vertebra.v1.PatchPatientRequest
+	5,  // 11: vertebra.v1.Demographics.CreatePatient:input_type -> vertebra.v1.CreatePatientRequest
+	6,  // 12: vertebra.v1.Demographics.ProcessBirthDetails:input_type -> vertebra.v1.ProcessBirthDetailsRequest
+	7,  // 13: vertebra.v1.Demographics.ReadRelatedPersons:input_type -> vertebra.v1.ReadRelatedPersonsRequest
+	8,  // 14: vertebra.v1.Demographics.ReadCoverage:input_type -> vertebra.v1.ReadCoverageRequest
+	9,  // 15: vertebra.v1.Demographics.ReplaceCoverage:input_type -> vertebra.v1.ReplaceCoverageRequest
+	10, // 16: vertebra.v1.Demographics.ReadPatient:output_type -> google.api.HttpBody
+	10, // 17: vertebra.v1.Demographics.SearchPatients:output_type -> google.api.HttpBody
+	10, // 18: vertebra.v1.Demographics.MatchPatient:output_type -> google.api.HttpBody
+	10, // 19: vertebra.v1.Demographics.PatchPatient:output_type -> google.api.HttpBody
+	10, // 20: vertebra.v1.Demographics.CreatePatient:output_type -> google.api.HttpBody
+	10, // 21: vertebra.v1.Demographics.ProcessBirthDetails:output_type -> google.api.HttpBody
+	10, // 22: vertebra.v1.Demographics.ReadRelatedPersons:output_type -> google.api.HttpBody
+	10, // 23: vertebra.v1.Demographics.ReadCoverage:output_type -> google.api.HttpBody
+	10, // 24: vertebra.v1.Demographics.ReplaceCoverage:output_type -> google.api.HttpBody
+	16, // [16:25] is the sub-list for method output_type
+	7,  // [7:16] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_vertebra_v1_demographics_proto_init() }
@@ -745,15 +797,15 @@ func file_vertebra_v1_demographics_proto_init() {
 		return
 	}
 	file_vertebra_v1_demographics_proto_msgTypes[1].OneofWrappers = []any{}
-	file_vertebra_v1_demographics_proto_msgTypes[5].OneofWrappers = []any{}
-	file_vertebra_v1_demographics_proto_msgTypes[7].OneofWrappers = []any{}
+	file_vertebra_v1_demographics_proto_msgTypes[6].OneofWrappers = []any{}
+	file_vertebra_v1_demographics_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_vertebra_v1_demographics_proto_rawDesc), len(file_vertebra_v1_demographics_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

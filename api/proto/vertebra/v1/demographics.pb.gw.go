@@ -109,6 +109,33 @@ func local_request_Demographics_SearchPatients_0(ctx context.Context, marshaler 
 	return msg, metadata, err
 }
 
+func request_Demographics_MatchPatient_0(ctx context.Context, marshaler runtime.Marshaler, client DemographicsClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq MatchPatientRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq.Body); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.MatchPatient(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_Demographics_MatchPatient_0(ctx context.Context, marshaler runtime.Marshaler, server DemographicsServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq MatchPatientRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq.Body); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	msg, err := server.MatchPatient(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 func request_Demographics_PatchPatient_0(ctx context.Context, marshaler runtime.Marshaler, client DemographicsClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq PatchPatientRequest
@@ -369,6 +396,26 @@ func RegisterDemographicsHandlerServer(ctx context.Context, mux *runtime.ServeMu
 		}
 		forward_Demographics_SearchPatients_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodPost, pattern_Demographics_MatchPatient_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/vertebra.v1.Demographics/MatchPatient", runtime.WithHTTPPathPattern("/personal-demographics/FHIR/R4/Patient/$match"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_Demographics_MatchPatient_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Demographics_MatchPatient_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	mux.Handle(http.MethodPatch, pattern_Demographics_PatchPatient_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -563,6 +610,23 @@ func RegisterDemographicsHandlerClient(ctx context.Context, mux *runtime.ServeMu
 		}
 		forward_Demographics_SearchPatients_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodPost, pattern_Demographics_MatchPatient_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/vertebra.v1.Demographics/MatchPatient", runtime.WithHTTPPathPattern("/personal-demographics/FHIR/R4/Patient/$match"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_Demographics_MatchPatient_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Demographics_MatchPatient_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	mux.Handle(http.MethodPatch, pattern_Demographics_PatchPatient_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -671,6 +735,7 @@ func RegisterDemographicsHandlerClient(ctx context.Context, mux *runtime.ServeMu
 var (
 	pattern_Demographics_ReadPatient_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "nhs_number"}, ""))
 	pattern_Demographics_SearchPatients_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3}, []string{"personal-demographics", "FHIR", "R4", "Patient"}, ""))
+	pattern_Demographics_MatchPatient_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "$match"}, ""))
 	pattern_Demographics_PatchPatient_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "nhs_number"}, ""))
 	pattern_Demographics_CreatePatient_0       = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3}, []string{"personal-demographics", "FHIR", "R4", "Patient"}, ""))
 	pattern_Demographics_ProcessBirthDetails_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "$process-birth-details"}, ""))
@@ -682,6 +747,7 @@ var (
 var (
 	forward_Demographics_ReadPatient_0         = runtime.ForwardResponseMessage
 	forward_Demographics_SearchPatients_0      = runtime.ForwardResponseMessage
+	forward_Demographics_MatchPatient_0        = runtime.ForwardResponseMessage
 	forward_Demographics_PatchPatient_0        = runtime.ForwardResponseMessage
 	forward_Demographics_CreatePatient_0       = runtime.ForwardResponseMessage
 	forward_Demographics_ProcessBirthDetails_0 = runtime.ForwardResponseMessage

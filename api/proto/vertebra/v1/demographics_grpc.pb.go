@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Demographics_ReadPatient_FullMethodName         = "/vertebra.v1.Demographics/ReadPatient"
 	Demographics_SearchPatients_FullMethodName      = "/vertebra.v1.Demographics/SearchPatients"
+	Demographics_MatchPatient_FullMethodName        = "/vertebra.v1.Demographics/MatchPatient"
 	Demographics_PatchPatient_FullMethodName        = "/vertebra.v1.Demographics/PatchPatient"
 	Demographics_CreatePatient_FullMethodName       = "/vertebra.v1.Demographics/CreatePatient"
 	Demographics_ProcessBirthDetails_FullMethodName = "/vertebra.v1.Demographics/ProcessBirthDetails"
@@ -51,6 +52,11 @@ type DemographicsClient interface {
 	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
 	// docs/services/demographics.md. A search with more than _max-results matches returns TOO_MANY_MATCHES.
 	SearchPatients(ctx context.Context, in *SearchPatientsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Match a Patient resource against all patients.
+	//
+	// The response is a searchset, best match first. Each entry has a score and a match grade. The access rules are those
+	// of a search.
+	MatchPatient(ctx context.Context, in *MatchPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Update a patient.
 	//
 	// The body is {"patches":[...]} with JSON Patch operations. If-Match names the version that they apply to.
@@ -89,6 +95,16 @@ func (c *demographicsClient) SearchPatients(ctx context.Context, in *SearchPatie
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
 	err := c.cc.Invoke(ctx, Demographics_SearchPatients_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *demographicsClient) MatchPatient(ctx context.Context, in *MatchPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, Demographics_MatchPatient_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -176,6 +192,11 @@ type DemographicsServer interface {
 	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
 	// docs/services/demographics.md. A search with more than _max-results matches returns TOO_MANY_MATCHES.
 	SearchPatients(context.Context, *SearchPatientsRequest) (*httpbody.HttpBody, error)
+	// Match a Patient resource against all patients.
+	//
+	// The response is a searchset, best match first. Each entry has a score and a match grade. The access rules are those
+	// of a search.
+	MatchPatient(context.Context, *MatchPatientRequest) (*httpbody.HttpBody, error)
 	// Update a patient.
 	//
 	// The body is {"patches":[...]} with JSON Patch operations. If-Match names the version that they apply to.
@@ -205,6 +226,9 @@ func (UnimplementedDemographicsServer) ReadPatient(context.Context, *ReadPatient
 }
 func (UnimplementedDemographicsServer) SearchPatients(context.Context, *SearchPatientsRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method SearchPatients not implemented")
+}
+func (UnimplementedDemographicsServer) MatchPatient(context.Context, *MatchPatientRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method MatchPatient not implemented")
 }
 func (UnimplementedDemographicsServer) PatchPatient(context.Context, *PatchPatientRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method PatchPatient not implemented")
@@ -277,6 +301,24 @@ func _Demographics_SearchPatients_Handler(srv interface{}, ctx context.Context, 
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(DemographicsServer).SearchPatients(ctx, req.(*SearchPatientsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Demographics_MatchPatient_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MatchPatientRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DemographicsServer).MatchPatient(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Demographics_MatchPatient_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DemographicsServer).MatchPatient(ctx, req.(*MatchPatientRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -403,6 +445,10 @@ var Demographics_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SearchPatients",
 			Handler:    _Demographics_SearchPatients_Handler,
+		},
+		{
+			MethodName: "MatchPatient",
+			Handler:    _Demographics_MatchPatient_Handler,
 		},
 		{
 			MethodName: "PatchPatient",

@@ -775,7 +775,9 @@ type PutPerson struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A Patient, or {"resource": Patient, "pds": {...}} with previous and hidden values, or a
 	// Bundle that is the person's summary, or a DocumentReference that is a pointer.
-	Json          []byte `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	Json []byte `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	// If true, a Patient that states no merge keeps the stored one. Set it if the source cannot state merges.
+	KeepMerge     bool `protobuf:"varint,2,opt,name=keep_merge,json=keepMerge,proto3" json:"keep_merge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -815,6 +817,13 @@ func (x *PutPerson) GetJson() []byte {
 		return x.Json
 	}
 	return nil
+}
+
+func (x *PutPerson) GetKeepMerge() bool {
+	if x != nil {
+		return x.KeepMerge
+	}
+	return false
 }
 
 // Changes a person, as PATCH does.
@@ -1312,9 +1321,11 @@ const file_vertebra_v1_locator_proto_rawDesc = "" +
 	"\n" +
 	"put_person\x18\x02 \x01(\v2\x16.vertebra.v1.PutPersonH\x00R\tputPerson\x12=\n" +
 	"\fpatch_person\x18\x03 \x01(\v2\x18.vertebra.v1.PatchPersonH\x00R\vpatchPersonB\v\n" +
-	"\toperation\"\x1f\n" +
+	"\toperation\">\n" +
 	"\tPutPerson\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"y\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
+	"\n" +
+	"keep_merge\x18\x02 \x01(\bR\tkeepMerge\"y\n" +
 	"\vPatchPerson\x12\x1d\n" +
 	"\n" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12\x18\n" +
