@@ -62,6 +62,9 @@ type client struct {
 	chains [][]*x509.Certificate
 }
 
+// NetConn returns the underlying connection, as tls.Conn does.
+func (c *client) NetConn() net.Conn { return c.Conn }
+
 // Close implements net.Conn.
 func (c *client) Close() error {
 	c.door.forget(c)

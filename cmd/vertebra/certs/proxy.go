@@ -3,36 +3,80 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"vertebra/cmd/vertebra/textfile"
 )
 
-// ProxyClient returns the TLS configuration with which the retrieval proxy calls providers. Without a CA file it trusts
-// the system's CAs, and without a certificate file it presents none. The certificate is reloaded when its files change.
-func ProxyClient(caFile, certificateFile, keyFile string, log *slog.Logger) (*tls.Config, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS12}
+// Proxy holds the certificates with which the retrieval proxy calls providers. It is safe for concurrent use.
+type Proxy struct {
+	config      *tls.Config
+	authorities []Validity
+	own         *pair // nil without a certificate
+}
+
+// OpenProxy loads the proxy's certificates. Without a CA file it trusts the system's CAs, and without a certificate file
+// it presents none. The certificate is reloaded when its files change.
+func OpenProxy(caFile, certificateFile, keyFile string, log *slog.Logger) (*Proxy, error) {
+	p := &Proxy{config: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if caFile != "" {
-		text, err := textfile.Read(caFile)
-		if err != nil {
+		if err := p.trust(caFile); err != nil {
 			return nil, err
-		}
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%w: %s has no PEM certificate", ErrInvalid, caFile)
 		}
 	}
 	if certificateFile == "" {
-		return config, nil
+		return p, nil
 	}
 	// An expired certificate affects only retrieval, so it must not keep the node from starting.
-	own := newPair(certificateFile, keyFile, log, func(c *x509.Certificate, _ *x509.CertPool) error {
+	p.own = newPair(certificateFile, keyFile, log, func(c *x509.Certificate, _ *x509.CertPool) error {
 		if err := checkValid(c, time.Now()); err != nil {
 			log.Warn("providers will reject the proxy's certificate", "file", certificateFile, "error", err)
 		}
 		return nil
 	})
-	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own.certificate() }
-	return config, own.load()
+	p.config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return p.own.certificate() }
+	// Some TLS 1.2 servers ask for the certificate only after they have seen the path.
+	p.config.Renegotiation = tls.RenegotiateOnceAsClient
+	return p, p.own.load()
+}
+
+// trust loads a CA file. Like x509.CertPool.AppendCertsFromPEM, it skips blocks that are not valid certificates.
+func (p *Proxy) trust(file string) error {
+	text, err := textfile.Read(file)
+	if err != nil {
+		return err
+	}
+	p.config.RootCAs = x509.NewCertPool()
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" {
+			p.config.RootCAs.AddCert(c)
+			p.authorities = append(p.authorities,
+				Validity{File: file, Number: len(p.authorities) + 1, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
+		}
+	}
+	if len(p.authorities) == 0 {
+		return fmt.Errorf("%w: %s has no PEM certificate", ErrInvalid, file)
+	}
+	return nil
+}
+
+// Config returns the TLS configuration for connections to providers, or nil if p is nil.
+func (p *Proxy) Config() *tls.Config {
+	if p == nil {
+		return nil
+	}
+	return p.config
+}
+
+// Validities returns the validity periods of the CAs and the certificate, and an error if that failed to reload.
+func (p *Proxy) Validities() ([]Validity, []error) {
+	if p == nil {
+		return nil, nil
+	}
+	own, err := p.own.terms()
+	return slices.Concat(p.authorities, own), appendError(nil, err)
 }

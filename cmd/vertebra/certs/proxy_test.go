@@ -41,8 +41,12 @@ func TestProxyClient(t *testing.T) {
 		"no certificate": {certificate, "", "", false},
 		"a key as CA":    {key, certificate, key, false},
 	} {
-		config, err := ProxyClient(test.ca, test.certificate, test.key, slog.New(slog.DiscardHandler))
+		proxy, err := OpenProxy(test.ca, test.certificate, test.key, slog.New(slog.DiscardHandler))
 		if err == nil {
+			config := proxy.Config()
+			if renegotiates := config.Renegotiation == tls.RenegotiateOnceAsClient; renegotiates != (test.certificate != "") {
+				t.Errorf("%s: renegotiates: %t", name, renegotiates)
+			}
 			client := http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 			_, err = client.Head(provider.URL)
 		}

@@ -35,14 +35,8 @@ func (f *Directory) Validities() (terms []Validity, refused []error) {
 		return nil, nil
 	}
 	for _, p := range []*pair{f.peer, f.server} {
-		if p == nil {
-			continue
-		}
-		shown, err := p.refresh()
-		for i, c := range chainOf(shown) {
-			terms = append(terms, Validity{File: p.files[0], Number: i + 1, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
-		}
-		refused = appendError(refused, err)
+		shown, err := p.terms()
+		terms, refused = append(terms, shown...), appendError(refused, err)
 	}
 	authorities := []*authority{f.nodes}
 	for _, d := range []*clientVerifier{f.clients, f.operators} {
@@ -65,6 +59,18 @@ func (s *Signers) Validities() (terms []Validity, refused []error) {
 	}
 	terms, err := s.by.terms()
 	return terms, appendError(nil, err)
+}
+
+// terms returns the validity periods of the certificate and its intermediates, or none if p is nil.
+func (p *pair) terms() (terms []Validity, err error) {
+	if p == nil {
+		return nil, nil
+	}
+	shown, err := p.refresh()
+	for i, c := range chainOf(shown) {
+		terms = append(terms, Validity{File: p.files[0], Number: i + 1, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
+	}
+	return terms, err
 }
 
 func (a *authority) terms() (terms []Validity, err error) {

@@ -22,25 +22,27 @@ import (
 type certificates struct {
 	folder      *certs.Directory // nil without --certs
 	prescribers *certs.Signers   // nil if prescriber certificates are not checked against a CA
+	proxy       *certs.Proxy     // nil in a sandbox
 	now         func() time.Time
 }
 
 // Certificates returns the monitor of the node's certificates.
 func (s *Settings) Certificates() certificates {
-	return certificates{s.CertDirectory, s.Prescribers, time.Now}
+	return certificates{s.CertDirectory, s.Prescribers, s.Proxy, time.Now}
 }
 
 // validities returns the validity periods of all certificates and CRLs in use, earliest expiry first, and any reload errors.
 func (c certificates) validities() ([]certs.Validity, []error) {
 	terms, refused := c.folder.Validities()
 	more, errs := c.prescribers.Validities()
-	terms = append(terms, more...)
+	proxy, proxyErrs := c.proxy.Validities()
+	terms = slices.Concat(terms, more, proxy)
 	byName := func(a, b certs.Validity) int { return cmp.Or(cmp.Compare(a.File, b.File), a.Number-b.Number) }
 	slices.SortFunc(terms, byName)
 	// Clients and prescribers may share a CA file, and a duplicate metric would fail the whole scrape.
 	terms = slices.CompactFunc(terms, func(a, b certs.Validity) bool { return byName(a, b) == 0 })
 	slices.SortStableFunc(terms, func(a, b certs.Validity) int { return a.NotAfter.Compare(b.NotAfter) })
-	return terms, append(refused, errs...)
+	return terms, slices.Concat(refused, errs, proxyErrs)
 }
 
 var expiryMetric = prometheus.NewDesc("vertebra_certs_end_timestamp_seconds",

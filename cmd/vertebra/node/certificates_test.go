@@ -115,3 +115,25 @@ func TestCertificateExpiryIsReported(t *testing.T) {
 		synctest.Wait()
 	})
 }
+
+func TestProxyCertificateExpiryIsReported(t *testing.T) {
+	t.Parallel()
+	dir := filepath.Join(t.TempDir(), "certs")
+	if err := certs.Make(dir, certs.Options{Nodes: []string{"n1"}, Validity: 365 * 24 * time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
+		t.Fatal(err)
+	}
+	ca, own := filepath.Join(dir, "clients-ca.pem"), filepath.Join(dir, "n1.pem")
+	proxy, err := certs.OpenProxy(ca, own, filepath.Join(dir, "n1.key"), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := (&Settings{Proxy: proxy}).Certificates()
+	terms, _ := c.validities()
+	if len(terms) != 2 || min(terms[0].File, terms[1].File) != ca || max(terms[0].File, terms[1].File) != own {
+		t.Fatalf("the metric has %+v", terms)
+	}
+	c.now = func() time.Time { return terms[0].NotAfter.Add(-time.Hour) }
+	if found := c.notices(); len(found) != 1 || found[0].Severity != placement.Risk {
+		t.Errorf("the status has %+v", found)
+	}
+}

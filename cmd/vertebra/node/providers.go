@@ -45,7 +45,7 @@ func (s Settings) providers() api.Providers {
 	if s.Sandbox {
 		return api.Providers{CheckSandboxAddress: s.InternalPorts.checkProvider}
 	}
-	return api.Providers{TLS: s.ProxyTLS}
+	return api.Providers{TLS: s.Proxy.Config()}
 }
 
 // providerURL returns the URL at which a sandbox reaches its own provider.
