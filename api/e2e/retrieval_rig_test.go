@@ -76,8 +76,11 @@ func withProxy(t *testing.T, provide http.HandlerFunc, configure func(*api.Confi
 				Scopes: []string{apiScopes[mode] + "record-locator"}}
 		}
 		test(r)
-		if synctest.Wait(); r.log.String() != "" {
-			t.Errorf("the node logged: %s", r.log.String())
+		synctest.Wait()
+		for line := range strings.Lines(r.log.String()) {
+			if !strings.Contains(line, "a request to a provider failed") || strings.Contains(line, "/RR8") {
+				t.Errorf("the node logged: %s", line)
+			}
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"path"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/storage/record"
@@ -152,6 +154,45 @@ func TestProxyFollowsPointers(t *testing.T) {
 		denied("family", "Authorization", asPatient(self))
 		r.point("RR8", "9990000050", providerAddress+"/family")
 		denied("family")
+	})
+}
+
+// The URL of a pointer has the rule of documents, whichever interaction and receiver the sender names.
+func TestProxyChoosesItsRuleFromTheTarget(t *testing.T) {
+	withProxy(t, provideDocuments, nil, func(r *proxyRig) {
+		const elsewhere, denied, sensitive = "200000000003", "POINTER_CHECK_FAILED", "PATIENT_SENSITIVE"
+		r.register(elsewhere, "RR7", "https://example.com", `"timeout":200`)
+		r.loadPerson(patientWithLocation(someone, "R", "Quincey"))
+		r.point("RR8", self, providerAddress+"/open")
+		r.point("RR8", someone, providerAddress+"/hidden")
+		r.point("RR8", self, providerAddress+"/about/"+someone)
+		for _, test := range []struct{ method, path, interaction, to, body, want, audited string }{
+			{"GET", "open", "other", receiverASID, "", "", self},
+			{"GET", "hidden", "other", receiverASID, "", sensitive, someone},
+			{"GET", "hidden", migrateRecord, receiverASID, "", sensitive, someone},
+			{"GET", "hidden?a=b", "other", receiverASID, "", denied, someone},
+			{"GET", "/%68idden;v=1/", "other", receiverASID, "", denied, someone},
+			{"GET", "open", "other", elsewhere, "", denied, self},
+			{"GET", "open", directory.DocumentInteraction, elsewhere, "", denied, self},
+			{"POST", "hidden", "other", receiverASID, "", "METHOD_NOT_ALLOWED", someone},
+			{"GET", "about/" + someone, directory.DocumentInteraction, receiverASID, "", sensitive, someone},
+			{"GET", "Patient/" + someone, "other", receiverASID, "", sensitive, someone},
+			{"POST", "Appointment", "other", receiverASID, `{"actor":{"reference":"Patient/` + someone + `"}}`, sensitive, someone},
+			{"POST", "Patient/_search", "other", receiverASID, "identifier=" + self, "", self},
+		} {
+			response := r.call("", test.method, "/ssp/"+providerAddress+"/"+test.path, test.body,
+				proxyHeaders("Ssp-InteractionID", test.interaction, "Ssp-To", test.to)...)
+			entry, _ := r.observed()
+			if response.get(proxyReason) != test.want || (test.want == "") != (response.Code == 200) ||
+				!slices.Contains(entry.Subjects, record.Subject(test.audited)) {
+				r.Errorf("%+v: got %d %s, audited as %+v", test, response.Code, response.Body, entry)
+			}
+		}
+		r.permit("A83008", "http://snomed.info/sct|736373009")
+		r.fetch("open", "Ssp-InteractionID", "other").is(403, proxyReason, denied)
+		if entry, _ := r.observed(); entry.Operation != "RetrieveDocument" || entry.Status != 403 || !slices.Contains(entry.Subjects, self) {
+			r.Errorf("a document of a type that the sender may not read is audited as %+v", entry)
+		}
 	})
 }
 

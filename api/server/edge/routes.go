@@ -58,7 +58,7 @@ func (s *routeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		done(x)
 		s.edge.tracing.end(span, x)
 		if c.begun && x.failed != nil {
-			panic(http.ErrAbortHandler) // the client must not mistake the response for a complete one
+			c.abort()
 		}
 	}()
 	if err == nil {

@@ -86,6 +86,9 @@ type documentArgs struct {
 	Hash       string   `json:"hash"`
 	Custodians []string `json:"custodians"`
 	Types      []string `json:"types"`
+	// If set, AnyOf replaces the other fields: every pointer with one of these hashes matches. A node of an older release
+	// ignores it, and finds nothing in its shards.
+	AnyOf []string `json:"anyOf,omitempty"`
 }
 
 // makeDocumentQuery is the index.QueryMaker of documentQuery.
@@ -99,11 +102,19 @@ func makeDocumentQuery(encoded []byte) (*index.Query, error) {
 
 func (a documentArgs) query() *index.Query {
 	encoded, _ := json.Marshal(a) // only strings
+	hashes := a.AnyOf
+	if len(hashes) == 0 {
+		hashes = []string{a.Hash}
+	}
+	var byURL [][]index.Criterion
+	for _, hash := range hashes {
+		byURL = append(byURL, []index.Criterion{{Fields: []index.Field{fieldURL}, Op: index.Equal, Values: []string{hash}}})
+	}
 	return &index.Query{
 		Profile: documentProfile, Limit: maxDocumentNumbers, Name: documentQuery, Args: encoded,
-		Any: [][]index.Criterion{{{Fields: []index.Field{fieldURL}, Op: index.Equal, Values: []string{a.Hash}}}},
+		Any: byURL,
 		Check: func(d index.Document) (index.Match, bool) {
-			return index.Match{Subject: strings.Clone(d.First(fieldPatient)), Score: 1},
+			return index.Match{Subject: strings.Clone(d.First(fieldPatient)), Score: 1}, len(a.AnyOf) > 0 ||
 				slices.Contains(a.Custodians, d.First(fieldCustodian)) && slices.Contains(a.Types, d.First(fieldType))
 		},
 	}
@@ -129,12 +140,26 @@ func DocumentSubjects(ctx context.Context, store service.Store, q service.Docume
 	if err != nil || found.TooMany {
 		return nil, err
 	}
-	var subjects []record.Subject
+	return subjectsOf(found), nil
+}
+
+// SubjectsOfURLs reports whether a current pointer of any type and custodian has one of the URLs, and returns the NHS
+// numbers of such pointers. If there are too many, it returns only some.
+func SubjectsOfURLs(ctx context.Context, store service.Store, urls []string) (_ []record.Subject, exists bool, _ error) {
+	var args documentArgs
+	for _, url := range urls {
+		args.AnyOf = append(args.AnyOf, hashURL(url))
+	}
+	found, err := store.SearchWithin(ctx, 0, args.query())
+	return subjectsOf(found), found.TooMany || len(found.Matches) > 0, err
+}
+
+func subjectsOf(found service.SearchResult) (subjects []record.Subject) {
 	for _, m := range found.Matches {
 		subjects = append(subjects, record.Subject(m.Subject))
 	}
 	slices.Sort(subjects)
-	return subjects, nil
+	return subjects
 }
 
 // ReadRule returns the access rule for reading pointers, which also governs the documents behind them.

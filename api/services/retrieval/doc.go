@@ -10,4 +10,5 @@
 //
 // A request that waits for a provider therefore holds nothing that a request to another provider or service needs.
 // Errors from net/http may quote the target, which may contain an NHS number, so they are never logged or returned.
+// The log gets a failure instead, which names the cause.
 package retrieval

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"io"
+	"log/slog"
 	"maps"
 	"net"
 	"net/http"
@@ -32,6 +34,7 @@ const (
 type forwarder struct {
 	transport *http.Transport
 	buffers   bufferPool
+	failures  failureLog
 
 	mu sync.Mutex
 	// inFlight counts requests by the receiver's ASID.
@@ -40,15 +43,14 @@ type forwarder struct {
 
 // newForwarder returns a forwarder that ignores proxy variables and uses only HTTP/1.1. Each request then has its own
 // connection, so a slow client delays no other, and TCP limits how far the provider can run ahead.
-func newForwarder(c Config) *forwarder {
+func newForwarder(c Config, log *slog.Logger) *forwarder {
 	if c.Dial == nil {
 		c.Dial = (&net.Dialer{Timeout: connectTimeout}).DialContext
 	}
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)
-	return &forwarder{inFlight: map[string]int{}, transport: &http.Transport{
-		DialContext: c.Dial, Protocols: &protocols,
-		TLSClientConfig: c.TLS, TLSHandshakeTimeout: connectTimeout,
+	return &forwarder{inFlight: map[string]int{}, failures: failureLog{log: log}, transport: &http.Transport{
+		DialContext: c.dial, DialTLSContext: c.dialTLS, Protocols: &protocols,
 		MaxIdleConns: 1024, MaxIdleConnsPerHost: defaultConcurrency, IdleConnTimeout: idleTimeout,
 		DisableCompression: true, MaxResponseHeaderBytes: 64 << 10,
 	}}
@@ -75,18 +77,37 @@ func (f *forwarder) acquire(receiver directory.System) (release func(), ok bool)
 func (f *forwarder) forward(ctx context.Context, client service.Relay, q *request) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	t := &transfer{request: q, client: client, timeout: time.Duration(cmp.Or(q.receiver.Timeout, defaultTimeoutSeconds)) * time.Second}
+	t := &transfer{client: client, timeout: time.Duration(cmp.Or(q.receiver.Timeout, defaultTimeoutSeconds)) * time.Second}
 	t.cancelled = func() error { return context.Cause(ctx) }
-	t.watchdog = time.AfterFunc(t.timeout, func() { cancel(timedOut(q)) })
+	t.watchdog = time.AfterFunc(t.timeout, func() { cancel(&failure{cause: causeTimeout}) })
 	defer t.watchdog.Stop()
 	in := client.Incoming().WithContext(ctx)
 	in.Header, in.Body, in.ContentLength, in.Trailer = q.header, nil, 0, nil
 	proxy := httputil.ReverseProxy{
 		Transport: f.transport, BufferPool: &f.buffers, Rewrite: q.rewrite, ModifyResponse: t.begin,
-		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { t.err = cmp.Or(t.err, t.cancelled(), unreachable(q)) },
+		ErrorHandler: func(_ http.ResponseWriter, _ *http.Request, err error) {
+			t.err = cmp.Or[error](t.err, t.cancelled(), failureOf(err, causeNoResponse))
+		},
 	}
 	proxy.ServeHTTP(t, in)
+	if failed, ok := errors.AsType[*failure](t.err); ok {
+		return f.fail(q, failed)
+	}
 	return t.err
+}
+
+// fail logs why a request has failed, and returns the error for its client.
+func (f *forwarder) fail(q *request, failed *failure) error {
+	f.failures.record(q, failed)
+	switch failed.cause {
+	case causeTimeout:
+		return timedOut(q)
+	case causeTooLarge:
+		return newIssue(http.StatusBadGateway, "too-long", "RESPONSE_TOO_LARGE")
+	case causeBusy:
+		return newIssue(http.StatusServiceUnavailable, "throttled", "TOO_MANY_REQUESTS_TO_MESSAGERECEIVER_"+q.receiver.ASID)
+	}
+	return unreachable(q)
 }
 
 func unreachable(q *request) error {
@@ -95,10 +116,6 @@ func unreachable(q *request) error {
 
 func timedOut(q *request) error {
 	return reject(http.StatusGatewayTimeout, "TIMEOUT_WAITING_FOR_ENDPOINT_URL_"+originOf(q.target))
-}
-
-func responseTooLarge() error {
-	return newIssue(http.StatusBadGateway, "too-long", "RESPONSE_TOO_LARGE")
 }
 
 // rewrite completes the outgoing request, from which ReverseProxy has removed the hop-by-hop and forwarding headers.
@@ -145,8 +162,7 @@ func isOriginHeader(name string) bool {
 // transfer is both ends of ReverseProxy's copy: the provider's response body and the client's ResponseWriter. It records
 // a failure in err and ends the copy with io.EOF, because ReverseProxy would log the error and panic.
 type transfer struct {
-	request *request
-	client  service.Relay
+	client service.Relay
 	// watchdog runs only while the proxy waits for the provider, so that a slow client does not trigger it.
 	watchdog *time.Timer
 	timeout  time.Duration
@@ -166,9 +182,9 @@ func (t *transfer) begin(response *http.Response) error {
 	case t.cancelled() != nil:
 		t.err = t.cancelled()
 	case response.StatusCode < http.StatusOK:
-		t.err = unreachable(t.request)
+		t.err = &failure{cause: causeNoResponse}
 	case response.ContentLength > maxResponseBytes:
-		t.err = responseTooLarge()
+		t.err = &failure{cause: causeTooLarge}
 	default:
 		maps.DeleteFunc(h, func(name string, _ []string) bool { return isOriginHeader(name) })
 		h.Set("Cache-Control", "no-store")
@@ -194,9 +210,9 @@ func (t *transfer) Read(p []byte) (int, error) {
 	case t.cancelled() != nil:
 		t.err = t.cancelled()
 	case t.received > maxResponseBytes:
-		t.err = responseTooLarge()
+		t.err = &failure{cause: causeTooLarge}
 	case err != nil && err != io.EOF:
-		t.err = unreachable(t.request)
+		t.err = failureOf(err, causeCutShort)
 	default:
 		return n, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -45,7 +46,7 @@ func (p stalledProvider) Read([]byte) (int, error) {
 func TestResponseThatEndsAfterTheTimeoutIsNotComplete(t *testing.T) {
 	for _, afterHeaders := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			f := newForwarder(Config{})
+			f := newForwarder(Config{}, slog.New(slog.DiscardHandler))
 			f.transport.RegisterProtocol("stalled", stalledProvider{afterHeaders: afterHeaders})
 			client := &discardingRelay{in: httptest.NewRequest(http.MethodGet, "stalled://provider.example/plan", nil)}
 			err := f.forward(t.Context(), client, &request{method: http.MethodGet, url: client.in.URL, header: http.Header{}})

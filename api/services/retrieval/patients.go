@@ -1,14 +1,11 @@
 package retrieval
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"encoding/xml"
 	"errors"
-	"io"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"vertebra/api/fhir"
@@ -27,8 +24,13 @@ const (
 	migrateRecord    = operationPrefix + migrateOperation + "-1"
 )
 
-// maxPatients limits the patients that one request may concern.
-const maxPatients = 4
+const (
+	// maxPatients limits the patients of one document, and maxNumbers the NHS numbers in one request.
+	maxPatients = 4
+	maxNumbers  = 256
+	// readsAtOnce limits a request's concurrent reads of patients.
+	readsAtOnce = 16
+)
 
 // patient holds what the proxy needs to know about the holder of an NHS number.
 type patient struct {
@@ -37,44 +39,123 @@ type patient struct {
 }
 
 // checkPatients adds the patients that a request concerns to its audit entry, and rejects it if it may not proceed.
+//
+// The target selects the rule, since the sender could name any interaction whose address covers it. The URL of a pointer
+// has the rule of documents. Under every rule, each NHS number in the request must also be that of a patient who is not
+// restricted, or of the patient whose record is being migrated.
 func (s *server) checkPatients(ctx context.Context, c service.HTTPCall, q *request) error {
-	numbers, err := s.numbersOf(ctx, c, q)
+	document, err := s.isDocument(ctx, c, q)
 	if err != nil {
 		return err
 	}
-	var survivors []fhir.Number
-	var rejection error
-	for _, n := range numbers {
-		c.Audit().AddPatient(n)
-		p, err := s.readPatient(ctx, fhir.Number(n), q.interaction == migrateRecord)
-		if err != nil {
-			return err
-		}
-		if !slices.Contains(survivors, p.Number) {
-			survivors = append(survivors, p.Number)
-		}
-		if rejection == nil {
-			rejection = p.permits(q.interaction, q.sender.ODS)
-		}
+	var checked []record.Subject
+	if document {
+		checked, err = s.checkDocument(ctx, c, q)
+	} else {
+		checked, err = s.checkOperation(ctx, c, q)
 	}
-	if q.interaction != directory.DocumentInteraction {
-		return rejection
+	named, invalid := namedNumbers(q)
+	named = slices.DeleteFunc(named, func(n record.Subject) bool { return slices.Contains(checked, n) })
+	patients, failed := s.readPatients(ctx, c, named)
+	return cmp.Or(err, invalid, failed, permitAll(patients))
+}
+
+// isDocument reports whether a request is for a document. If it names another interaction but has the URL of a pointer,
+// it is audited as a retrieval.
+func (s *server) isDocument(ctx context.Context, c service.HTTPCall, q *request) (bool, error) {
+	if q.callsRecordOperation() {
+		return false, nil
 	}
-	if len(survivors) == 0 || len(survivors) > maxPatients {
-		return forbidden(pointerCheckFailed)
+	if err := s.awaitBackfill(ctx, c); err != nil || q.interaction == directory.DocumentInteraction {
+		return true, err
+	}
+	subjects, exists, err := s.SubjectsOfURLs(ctx, s.env.Store, q.spellings())
+	if err != nil || !exists {
+		return false, err
+	}
+	c.Relay().Describe(retrieveDocument, q.header.Get(headerTrace), false)
+	if q.method != http.MethodGet {
+		auditAll(c, subjects)
+		c.Response().SetHeader("Allow", http.MethodGet)
+		return true, wrongMethod()
+	}
+	return true, nil
+}
+
+// checkDocument applies the rule of documents, and returns the NHS numbers of the pointers that the sender may read.
+func (s *server) checkDocument(ctx context.Context, c service.HTTPCall, q *request) ([]record.Subject, error) {
+	numbers, err := s.DocumentSubjects(ctx, s.env.Store, service.DocumentQuery{
+		URL: q.target, Custodians: q.custodians, Application: q.sender.Application, Organisation: q.sender.ODS,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(numbers) == 0 { // the attempt belongs in the access records of the other pointers' patients
+		subjects, _, err := s.SubjectsOfURLs(ctx, s.env.Store, q.spellings())
+		auditAll(c, subjects)
+		return nil, cmp.Or(err, forbidden(pointerCheckFailed))
+	}
+	patients, err := s.readPatients(ctx, c, numbers)
+	if err != nil {
+		return numbers, err
+	}
+	survivors := map[fhir.Number]bool{}
+	for _, p := range patients {
+		survivors[p.Number] = true
+	}
+	if len(survivors) > maxPatients {
+		return numbers, forbidden(pointerCheckFailed)
 	}
 	if claim := q.claims.patient; claim != nil {
 		n, valid := numberInToken(claim.Str())
 		if !valid {
-			return forbidden(pointerCheckFailed)
+			return numbers, forbidden(pointerCheckFailed)
 		}
 		if requester, err := s.readPatient(ctx, n, false); err != nil {
-			return err
-		} else if len(survivors) > 1 || survivors[0] != requester.Number {
-			return forbidden(pointerCheckFailed)
+			return numbers, err
+		} else if len(survivors) > 1 || !survivors[requester.Number] {
+			return numbers, forbidden(pointerCheckFailed)
 		}
 	}
-	return rejection
+	return numbers, permitAll(patients)
+}
+
+// checkOperation applies the rule of the structured record operations, and returns the NHS number of their patient. It
+// returns none for other requests.
+func (s *server) checkOperation(ctx context.Context, c service.HTTPCall, q *request) ([]record.Subject, error) {
+	n, err := operationNumber(q)
+	if err != nil || n == "" {
+		return nil, err
+	}
+	c.Audit().AddPatient(record.Subject(n))
+	p, err := s.readPatient(ctx, n, q.interaction == migrateRecord)
+	return []record.Subject{record.Subject(n)}, cmp.Or(err, p.permits(q.interaction, q.sender.ODS))
+}
+
+func auditAll(c service.HTTPCall, numbers []record.Subject) {
+	for _, n := range numbers {
+		c.Audit().AddPatient(n)
+	}
+}
+
+// readPatients adds NHS numbers to the audit entry, and reads their patients.
+func (s *server) readPatients(ctx context.Context, c service.HTTPCall, numbers []record.Subject) ([]patient, error) {
+	auditAll(c, numbers)
+	patients := make([]patient, len(numbers))
+	return patients, service.Parallel(ctx, len(numbers), readsAtOnce, func(ctx context.Context, i int) (err error) {
+		patients[i], err = s.readPatient(ctx, fhir.Number(numbers[i]), false)
+		return err
+	})
+}
+
+// permitAll returns the reason why a request that migrates no record may not concern the patients, or nil.
+func permitAll(patients []patient) error {
+	for _, p := range patients {
+		if err := p.permits("", ""); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // permits returns the reason why an organisation may not make a request about the patient, or nil. The proxy cannot
@@ -113,19 +194,6 @@ func (s *server) readPatient(ctx context.Context, n fhir.Number, withPractice bo
 	return p, err
 }
 
-// numbersOf returns the NHS numbers that a request concerns.
-func (s *server) numbersOf(ctx context.Context, c service.HTTPCall, q *request) ([]record.Subject, error) {
-	if q.interaction != directory.DocumentInteraction {
-		return namedNumbers(q)
-	}
-	if err := s.awaitBackfill(ctx, c); err != nil {
-		return nil, err
-	}
-	return s.DocumentSubjects(ctx, s.env.Store, service.DocumentQuery{
-		URL: q.target, Custodians: q.custodians, Application: q.sender.Application, Organisation: q.sender.ODS,
-	})
-}
-
 // awaitBackfill fails until all pointers are indexed, because a search could miss that of a restricted patient. A new
 // cluster has none but still takes a moment, so a node's first requests wait.
 func (s *server) awaitBackfill(ctx context.Context, c service.HTTPCall) error {
@@ -141,137 +209,4 @@ func (s *server) awaitBackfill(ctx context.Context, c service.HTTPCall) error {
 		}
 	}
 	return nil
-}
-
-// namedNumbers returns the NHS numbers in the body or query of a request that is not for a document.
-func namedNumbers(q *request) ([]record.Subject, error) {
-	// Interactions often share an address, so a sender could otherwise avoid an operation's rule by naming another.
-	path := strings.ToLower(directory.Unescape(q.url.Opaque))
-	if strings.Contains(path, getOperation) && q.interaction != getRecord ||
-		strings.Contains(path, migrateOperation) && q.interaction != migrateRecord || q.posesAsOtherInteraction() {
-		return nil, badHeader(headerInteraction)
-	}
-	numbers, limit := numbersInQuery(q.url.RawQuery), maxPatients
-	if q.interaction == getRecord || q.interaction == migrateRecord {
-		n, valid := fhir.ParseNumber(strings.Join(numbersInBody(q.body), ","))
-		if !valid {
-			return nil, reject(http.StatusBadRequest, invalidNumber)
-		}
-		numbers, limit = append(numbers, record.Subject(n)), 1
-	}
-	slices.Sort(numbers)
-	if numbers = slices.Compact(numbers); len(numbers) > limit {
-		return nil, reject(http.StatusBadRequest, invalidNumber)
-	}
-	return numbers, nil
-}
-
-// posesAsOtherInteraction reports whether a request that does not name the document interaction is for a document.
-func (q *request) posesAsOtherInteraction() bool {
-	documents, _ := q.receiver.Interaction(directory.DocumentInteraction)
-	if !mayBeUnder(documents.Address, q.target) {
-		return false
-	}
-	if named, _ := q.receiver.Interaction(q.interaction); !mayBeUnder(documents.Address, named.Address) {
-		return true
-	}
-	// Every target of this interaction is under the document address, so only the method can distinguish the two.
-	return (q.interaction == getRecord || q.interaction == migrateRecord) && q.method != http.MethodPost
-}
-
-// mayBeUnder reports whether a lenient server could take a target to be at or under an address.
-func mayBeUnder(address, target string) bool {
-	base, valid := directory.ResolveTarget(address, address)
-	if !valid {
-		return false
-	}
-	u, sameOrigin := directory.ResolveTarget(base.Scheme+"://"+base.Host, target)
-	return sameOrigin && strings.HasPrefix(lenientPath(u.Opaque), lenientPath(base.Opaque))
-}
-
-// lenientPath returns a path in lower case, without escapes, parameters or empty segments, and with a slash after each
-// segment. The path must come from ResolveTarget, which limits the layers of escapes.
-func lenientPath(path string) string {
-	for previous := ""; path != previous; {
-		previous, path = path, directory.Unescape(path)
-	}
-	var plain strings.Builder
-	for segment := range strings.SplitSeq(strings.ToLower(path), "/") {
-		name, _, _ := strings.Cut(segment, ";")
-		if name = strings.Trim(name, " ."); name != "" {
-			plain.WriteString(name + "/")
-		}
-	}
-	return plain.String()
-}
-
-// numbersInQuery returns the NHS numbers in identifier parameters, including chained ones such as patient.identifier.
-// Unlike url.ParseQuery, it does not skip malformed parameters, which the provider might accept.
-func numbersInQuery(query string) (numbers []record.Subject) {
-	for pair := range strings.FieldsFuncSeq(query, func(r rune) bool { return r == '&' || r == ';' }) {
-		name, value, _ := strings.Cut(directory.Unescape(strings.ReplaceAll(pair, "+", " ")), "=")
-		if !strings.Contains(strings.ToLower(name), "identifier") {
-			continue
-		}
-		for token := range strings.SplitSeq(value, ",") {
-			if n, ok := numberInToken(token); ok {
-				numbers = append(numbers, record.Subject(n))
-			}
-		}
-	}
-	return numbers
-}
-
-// numberInToken reads an NHS number that stands alone or follows its system and a bar.
-func numberInToken(token string) (fhir.Number, bool) {
-	bar := strings.LastIndexByte(token, '|')
-	if bar > 0 && !strings.Contains(strings.ToLower(token[:bar]), "nhs-number") {
-		return "", false
-	}
-	return fhir.ReadNumber(token[bar+1:])
-}
-
-// numberParameter is the parameter of a GP Connect operation that identifies the patient.
-const numberParameter = "patientNHSNumber"
-
-// numbersInBody returns every value of numberParameter in a Parameters resource, or none if that is malformed.
-func numbersInBody(body []byte) (values []string) {
-	body = bytes.TrimLeft(body, "\ufeff \t\r\n")
-	if bytes.HasPrefix(body, []byte("<")) {
-		return numbersInXML(body)
-	}
-	resource, err := fhir.ParseJSON(body)
-	if err != nil {
-		return nil
-	}
-	for _, p := range resource.Get("parameter").List() {
-		if strings.EqualFold(p.Get("name").Str(), numberParameter) {
-			values = append(values, p.Get("valueIdentifier").Get("value").Str())
-		}
-	}
-	return values
-}
-
-// numbersInXML is numbersInBody for XML. It collects repeated elements and attributes, and rejects a DTD or a second
-// root, so that the provider cannot read another number than the one that was checked.
-func numbersInXML(body []byte) (values []string) {
-	type primitive struct {
-		Values []string `xml:"value,attr"`
-	}
-	var resource struct {
-		Parameters []struct {
-			Name       primitive `xml:"name"`
-			Identifier primitive `xml:"valueIdentifier>value"`
-		} `xml:"parameter"`
-	}
-	decoder := xml.NewDecoder(bytes.NewReader(body))
-	if bytes.Contains(body, []byte("<!DOCTYPE")) || decoder.Decode(&resource) != nil || decoder.Decode(&struct{}{}) != io.EOF {
-		return nil
-	}
-	for _, p := range resource.Parameters {
-		if slices.ContainsFunc(p.Name.Values, func(name string) bool { return strings.EqualFold(name, numberParameter) }) {
-			values = append(values, strings.Join(p.Identifier.Values, ","))
-		}
-	}
-	return values
 }

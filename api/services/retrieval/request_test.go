@@ -1,8 +1,12 @@
 package retrieval
 
 import (
+	"compress/gzip"
 	"encoding/base64"
+	"fmt"
+	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,7 +23,7 @@ const (
 		`<valueIdentifier><value value="9990000018"/></valueIdentifier></parameter></Parameters>`
 )
 
-func TestNamedNumbers(t *testing.T) {
+func TestOperationNumber(t *testing.T) {
 	const wrongInteraction = "MISSING_OR_INVALID_HEADER_Ssp-InteractionID"
 	for _, test := range []struct{ interaction, uri, body, want string }{
 		{getRecord, "/", jsonBody, "9990000018"},
@@ -35,21 +39,66 @@ func TestNamedNumbers(t *testing.T) {
 		{getRecord, "/?identifier=9990000026", jsonBody, invalidNumber},
 		{getRecord, "/$gpc.migratestructuredrecord", jsonBody, wrongInteraction},
 		{"other", "/$GPC%2Egetstructuredrecord", jsonBody, wrongInteraction},
-		{"other", "/?identifier=https://fhir.nhs.uk/Id/nhs-number%7C999+000+0018", "", "9990000018"},
-		{"other", "/?a=%;patient.%69dentifier=9990000026,|9990000018", "", "9990000018 9990000026"},
-		{"other", "/?identifier=urn:local|9990000018&phone=9990000026", "", ""},
+		{"other", "/?identifier=9990000018", jsonBody, ""},
 	} {
 		path, query, _ := strings.Cut(test.uri, "?")
-		numbers, err := namedNumbers(&request{interaction: test.interaction, url: &url.URL{Opaque: path, RawQuery: query}, body: []byte(test.body)})
-		var got []string
+		n, err := operationNumber(&request{interaction: test.interaction, url: &url.URL{Opaque: path, RawQuery: query}, body: []byte(test.body)})
+		got := string(n)
+		if err != nil {
+			got = err.(*fhir.Issue).Diagnostics
+		}
+		if got != test.want {
+			t.Errorf("%+v: got %q", test, got)
+		}
+	}
+}
+
+func TestNamedNumbers(t *testing.T) {
+	const one, both, none = "9990000018", "9990000018 9990000026", ""
+	compress := func(text string) string {
+		var packed strings.Builder
+		w := gzip.NewWriter(&packed)
+		_, _ = w.Write([]byte(text))
+		_ = w.Close()
+		return packed.String()
+	}
+	var crowd []string
+	for i := 0; len(crowd) <= maxNumbers; i++ {
+		if n, ok := fhir.NumberFor(fmt.Sprint(999_000_000 + i)); ok {
+			crowd = append(crowd, string(n))
+		}
+	}
+	for _, test := range []struct{ uri, body, encoding, want string }{
+		{uri: "/?identifier=https://fhir.nhs.uk/Id/nhs-number%7C999+000+0018", want: one},
+		{uri: "/?a=%;patient.%69dentifier=9990000026,|9990000018", want: both},
+		{uri: "/Patient/9990000018/$everything?subject=Patient%2F9990000026", want: both},
+		{uri: "/of9990000018.pdf", want: one},
+		{uri: "/%2539990000018", want: one},
+		{body: `{"subject":{"reference":"Patient/9990000018"},"text":"ward 123 999-000-0026"}`, want: both},
+		{body: `{"value":"\u0039990000018"}`, want: one},
+		{body: `<value value="&#57;99000001&#x38;"/>`, want: one},
+		{body: "a=b&nhs=999+000+0018", want: one},
+		{body: strings.Join(strings.Split("<9990000018>", ""), "\x00"), want: one},
+		{body: compress(jsonBody), encoding: "gzip", want: one},
+		{uri: "/9990000019/19990000018/99900000181?at=2026-11-20", want: none},
+		{uri: "/0f0e0d0c-0b0a-4908-8706-a9990000018b", want: none},
+		{body: strings.Join(crowd, ","), want: invalidNumber},
+		{body: jsonBody, encoding: "br", want: "MISSING_OR_INVALID_HEADER_Content-Encoding"},
+		{body: compress(strings.Repeat(" ", maxPlainBytes+1)), encoding: "gzip", want: "REQUEST_TOO_LARGE"},
+	} {
+		path, query, _ := strings.Cut(test.uri, "?")
+		numbers, err := namedNumbers(&request{
+			url: &url.URL{Opaque: path, RawQuery: query}, body: []byte(test.body), header: http.Header{"Content-Encoding": {test.encoding}},
+		})
+		var got string
 		for _, n := range numbers {
-			got = append(got, string(n))
+			got = strings.TrimSpace(got + " " + string(n))
 		}
 		if err != nil {
-			got = append(got, err.(*fhir.Issue).Diagnostics)
+			got = err.(*fhir.Issue).Diagnostics
 		}
-		if strings.Join(got, " ") != test.want {
-			t.Errorf("%+v: got %q", test, got)
+		if got != test.want {
+			t.Errorf("%s %.80q: got %s, want %s", test.uri, test.body, got, test.want)
 		}
 	}
 }
@@ -76,7 +125,7 @@ func TestDocumentsNeedTheirOwnInteraction(t *testing.T) {
 		q.receiver.Interactions = []directory.Interaction{
 			{ID: directory.DocumentInteraction, Address: test.documents}, {ID: test.interaction, Address: address},
 		}
-		if _, err := namedNumbers(q); (err != nil) != test.rejected {
+		if _, err := operationNumber(q); (err != nil) != test.rejected {
 			t.Errorf("%+v: got %v", test, err)
 		}
 	}
@@ -113,9 +162,13 @@ func FuzzRequest(f *testing.F) {
 		if _, ok := parseClaims(text, time.Unix(0, 0)); ok && strings.Count(text, ".") != 2 {
 			t.Error("a token that is not a JWT is accepted")
 		}
-		numbers, err := namedNumbers(&request{interaction: getRecord, url: &url.URL{RawQuery: text}, body: []byte(text)})
-		if (err == nil) != (len(numbers) == 1) {
-			t.Errorf("got %d patients and %v", len(numbers), err)
+		q := &request{interaction: getRecord, url: &url.URL{RawQuery: text}, body: []byte(text)}
+		if n, err := operationNumber(q); (err == nil) != (n != "") {
+			t.Errorf("got the patient %q and %v", n, err)
+		}
+		q.body = []byte(text + " /9990000018/")
+		if numbers, err := namedNumbers(q); err == nil && !slices.Contains(numbers, "9990000018") {
+			t.Error("the text hides a number that follows it")
 		}
 	})
 }

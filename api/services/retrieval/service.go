@@ -42,6 +42,8 @@ type Config struct {
 	Backfill service.Backfill
 	// DocumentSubjects returns the NHS numbers that have pointers to a document.
 	DocumentSubjects func(context.Context, service.Store, service.DocumentQuery) ([]record.Subject, error)
+	// SubjectsOfURLs reports whether any pointer has one of the URLs, and returns some or all of their NHS numbers.
+	SubjectsOfURLs func(context.Context, service.Store, []string) ([]record.Subject, bool, error)
 	// PointerRule is the access rule for reading pointers.
 	PointerRule access.Rule
 	// If set, TLS holds the CAs of providers and the node's client certificate.
@@ -64,7 +66,7 @@ type server struct {
 
 // New returns the service's module.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{Config: c, env: env, forwarder: newForwarder(c), firstWait: sync.OnceValue(time.Now)}
+	s := &server{Config: c, env: env, forwarder: newForwarder(c, env.Log), firstWait: sync.OnceValue(time.Now)}
 	const reason = "the caller is a registered system"
 	get := []string{http.MethodGet}
 	return service.Module{
@@ -172,9 +174,7 @@ func (q *request) route(r record.Reader, now time.Time, isCaller func(directory.
 		return reject(http.StatusBadRequest, fmt.Sprintf("ENDPOINT_%s_CPAID_%s_VARIES_FROM_TARGETURL_%s",
 			endpoint.Address, q.receiver.EndpointID(q.interaction), originOf(q.target)))
 	}
-	if q.interaction == directory.DocumentInteraction {
-		q.custodians, err = directory.WithPredecessors(r, q.receiver.ODS, now)
-	}
+	q.custodians, err = directory.WithPredecessors(r, q.receiver.ODS, now)
 	return err
 }
 
@@ -190,12 +190,12 @@ func (s *server) serve(ctx context.Context, c service.HTTPCall, q *request) (err
 	}
 	// The address was checked when it was registered, but possibly by a node with other settings or ports.
 	if check := s.CheckSandboxAddress; check == nil && q.url.Scheme != "https" || check != nil && check(q.url) != nil {
-		return unreachable(q)
+		return s.forwarder.fail(q, &failure{cause: causeAddress})
 	}
 	release, ok := s.forwarder.acquire(q.receiver)
 	if !ok {
 		c.Response().SetHeader("Retry-After", "1")
-		return newIssue(http.StatusServiceUnavailable, "throttled", "TOO_MANY_REQUESTS_TO_MESSAGERECEIVER_"+q.receiver.ASID)
+		return s.forwarder.fail(q, &failure{cause: causeBusy})
 	}
 	defer release()
 	c.Relay().Detach()
