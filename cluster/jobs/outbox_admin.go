@@ -53,21 +53,48 @@ type OutboxResponse struct {
 	Replayed int           `json:"replayed,omitempty"`
 	// Behind is the cursor for the next page, or nil after the last.
 	Behind *EventID `json:"behind,omitempty"`
+	// Generation is that of the shard whose letters were listed. Older releases omit it.
+	Generation *uint32 `json:"generation,omitempty"`
 	// NotLeading means that the node is not the shard's leader.
 	NotLeading bool `json:"notLeading,omitempty"`
 }
 
-// DeadLetters returns up to limit dead letters from all shards.
-func (a *Supervisor) DeadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
+// DeadLetters returns up to limit dead letters from all shards. It starts again if a split or merge overlaps the
+// listing, so that no letter is missed or listed twice.
+func (a *Supervisor) DeadLetters(ctx context.Context, limit int) ([]DeadLetter, error) {
+	clock := a.Host.Clock.Base
+	for deadline := clock.Now().Add(shard.LeaderTimeout); ; {
+		claims := a.Claims()
+		all, err := a.listDeadLetters(ctx, limit)
+		switch {
+		case !slices.Equal(claims, a.Claims()):
+			continue
+		case err == nil, errors.Is(err, storage.ErrCorrupt), !clock.Now().Before(deadline):
+			return all, err
+		}
+		// An absorbed replica closes, and its successor serves, before the new routes reach every node.
+		select {
+		case <-clock.After(shard.LeaderPoll):
+		case <-ctx.Done():
+			return nil, err
+		}
+	}
+}
+
+// listDeadLetters asks each shard once. It returns shard.ErrMoved if a shard's slots differ from the node's routes.
+func (a *Supervisor) listDeadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
 	for _, s := range a.Shards() {
 		if len(all) >= limit {
 			break
 		}
-		answer, err := callOutbox(ctx, s, OutboxRequest{Shard: s.ID, Limit: limit - len(all)})
+		resp, err := callOutbox(ctx, s, OutboxRequest{Shard: s.ID, Limit: limit - len(all)})
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, answer.Letters...)
+		if resp.Generation != nil && *resp.Generation != s.Claim().Generation {
+			return nil, shard.ErrMoved
+		}
+		all = append(all, resp.Letters...)
 	}
 	return all, nil
 }
@@ -204,30 +231,30 @@ func (j *jobs) runOutboxRequest(ctx context.Context, q OutboxRequest) (answer Ou
 	case q.About != "":
 		answer.Events, err = j.recentEvents(ctx, record.Subject(q.About))
 	default:
-		answer.Letters, err = j.deadLetters(ctx, q.Limit)
+		answer, err = j.deadLetters(ctx, q.Limit)
 	}
 	return answer, err
 }
 
-func (j *jobs) deadLetters(ctx context.Context, limit int) (all []DeadLetter, err error) {
-	view, _, err := j.Replica.StateView(ctx)
+func (j *jobs) deadLetters(ctx context.Context, limit int) (resp OutboxResponse, err error) {
+	view, at, err := j.Replica.StateView(ctx)
 	if err != nil {
-		return nil, err
+		return resp, err
 	}
 	defer view.Close()
-	low, high := j.Replica.State.Slots()
-	for found, err := range view.Records(record.DeadLetters, low, high) {
-		if err != nil || len(all) >= limit {
-			return all, err
+	resp.Generation = &at.Generation
+	for found, err := range view.Records(record.DeadLetters, view.Bounds().Low, view.Bounds().High) {
+		if err != nil || len(resp.Letters) >= limit {
+			return resp, err
 		}
 		var letter DeadLetter
 		if err := json.Unmarshal(found.Body, &letter); err != nil {
-			return nil, fmt.Errorf("%w: dead letter: %w", storage.ErrCorrupt, err)
+			return resp, fmt.Errorf("%w: dead letter: %w", storage.ErrCorrupt, err)
 		}
 		letter.ID = DeadLetterID(j.Replica.ID, found.Key)
-		all = append(all, letter)
+		resp.Letters = append(resp.Letters, letter)
 	}
-	return all, nil
+	return resp, nil
 }
 
 // replay queues a target's deliveries for the events since a time. With a cursor it replays one page and returns the
