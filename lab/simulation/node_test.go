@@ -115,6 +115,7 @@ func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.N
 	shipper := &archive.Shipper{
 		Cluster: over, Log: accesses, Keep: 365 * 24 * time.Hour, KeepLocal: 24 * time.Hour, Logger: log,
 		Indexed: func() bool { return node.Writes(cluster.VersionAuditIndex) },
+		Overlap: func() bool { return node.Writes(cluster.VersionIdentity) },
 	}
 	var work sync.WaitGroup
 	work.Go(func() { _ = web.Serve(m.host.Listen(httpPort)) })

@@ -118,7 +118,7 @@ type segmentHeader struct {
 	beforeBytes uint64
 	// beforeSegment is the number of the previous segment, or 0 if there is none.
 	beforeSegment uint64
-	// shipped is the last sequence number stored in the shards. shipping is the end of the round in progress, or 0.
+	// shipped is the last sequence number stored in the shards. shipping ends the newest unfinished round, or is 0.
 	shipped, shipping uint64
 	key               ed25519.PublicKey
 }

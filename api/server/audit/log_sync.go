@@ -182,12 +182,13 @@ func (l *Log) appendMark(kind byte, through uint64) error {
 func (l *Log) marked(kind byte, through uint64) {
 	if kind == kindShipping {
 		l.progress.shipping = through
-	} else {
-		l.progress.shipped, l.progress.shipping = through, 0
+	} else if l.progress.shipped = through; l.progress.shipping <= through {
+		l.progress.shipping = 0
 	}
 }
 
-// ShippingProgress returns the last shipped sequence number, and the end of the round in progress, or 0 if there is none.
+// ShippingProgress returns the sequence number up to which everything is shipped, and the end of the newest unfinished
+// round, or 0 if there is none.
 func (l *Log) ShippingProgress() (shipped, shipping uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

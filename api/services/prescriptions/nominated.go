@@ -68,7 +68,7 @@ func (p plan) extend(tx *txn.Tx, key record.Key, more []Candidate, now time.Time
 }
 
 // ReleaseNominated releases the oldest MaxNominated prescriptions that are ready for a pharmacy. It returns NoMore if
-// there are none.
+// there are none. While a shard has no leader, it releases the oldest of the other shards, and fails if they have none.
 //
 // Each is released by a transaction in its patient's shard, so two requests never get the same one. After a partial
 // failure, a retry returns the same prescriptions.
@@ -91,12 +91,13 @@ func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, er
 		if err != nil || len(results) > 0 {
 			return results, err
 		}
-		candidates, err := s.candidates(ctx, c.By.Organisation, p.candidates)
+		search := readySearch{shards: s.Shards}
+		candidates, err := search.candidates(ctx, c.By.Organisation, p.candidates)
 		if err != nil {
 			return nil, err
 		}
 		if len(candidates) == 0 || round == planRounds {
-			return nil, NoMore
+			return nil, cmp.Or(search.omitted, error(NoMore))
 		}
 		read := p
 		if _, err := s.Shards.UpdateOnce(ctx, key.Subject, record.RequestID{}, func(tx *txn.Tx) (err error) {
@@ -171,8 +172,15 @@ func groupByPatient(planned []Candidate) (people [][]int) {
 	return people
 }
 
+// readySearch finds releasable prescriptions in the shards that have a leader.
+type readySearch struct {
+	shards Shards
+	// If set, omitted is the error of a shard that was left out.
+	omitted error
+}
+
 // candidates returns the oldest releasable prescriptions that are not yet in the plan.
-func (s Service) candidates(ctx context.Context, pharmacy string, before []Candidate) ([]Candidate, error) {
+func (s *readySearch) candidates(ctx context.Context, pharmacy string, before []Candidate) ([]Candidate, error) {
 	found, err := s.oldest(ctx, pharmacy)
 	if err != nil {
 		return nil, err
@@ -189,9 +197,9 @@ func (s Service) candidates(ctx context.Context, pharmacy string, before []Candi
 // A search that exceeds its limit returns a sample. No prescription after the sample's first MaxNominated is needed, so
 // the next search ends there, which cuts the matches to about a third or less. The rest of the sample stays at the end
 // of the result, in case concurrent requests release all the older ones.
-func (s Service) oldest(ctx context.Context, pharmacy string) ([]Candidate, error) {
+func (s *readySearch) oldest(ctx context.Context, pharmacy string) ([]Candidate, error) {
 	var later []Candidate
-	for until := s.Shards.Now().AddDate(1, 0, 0); ; {
+	for until := s.shards.Now().AddDate(1, 0, 0); ; {
 		found, more, err := s.search(ctx, pharmacy, until)
 		if err != nil || !more || len(found) < MaxNominated {
 			return append(found, later...), err
@@ -210,8 +218,11 @@ func (s Service) oldest(ctx context.Context, pharmacy string) ([]Candidate, erro
 }
 
 // search returns the releasable prescriptions dated up to until, oldest first. If more is set, they are only a sample.
-func (s Service) search(ctx context.Context, pharmacy string, until time.Time) (found []Candidate, more bool, err error) {
-	result, err := s.Shards.Search(ctx, makeReady(pharmacy, until.UTC().Format(dateForm)))
+func (s *readySearch) search(ctx context.Context, pharmacy string, until time.Time) (found []Candidate, more bool, err error) {
+	q := makeReady(pharmacy, until.UTC().Format(dateForm))
+	q.AllowPartial = true
+	result, err := s.shards.Search(ctx, q)
+	s.omitted = cmp.Or(s.omitted, result.Omitted)
 	for _, match := range result.Matches {
 		if parts := strings.Split(match.Subject, separator); len(parts) == 3 {
 			found = append(found, Candidate{record.Subject(parts[0]), ID(parts[1]), parts[2]})

@@ -2,6 +2,7 @@ package prescriptions
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -47,5 +48,32 @@ func TestOvertakenNominatedReleaseTakesLaterPrescriptions(t *testing.T) {
 	results, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x6000))})
 	if err != nil || len(results) != MaxNominated {
 		t.Errorf("%d results: %v", len(results), err)
+	}
+}
+
+var errNoLeader = errors.New("a shard has no leader")
+
+// partialShards has one more shard, which cannot be searched.
+type partialShards struct{ *fakeShards }
+
+func (s partialShards) Search(ctx context.Context, q *index.Query) (service.SearchResult, error) {
+	if !q.AllowPartial {
+		return service.SearchResult{}, errNoLeader
+	}
+	found, err := s.fakeShards.Search(ctx, q)
+	found.Omitted = errNoLeader
+	return found, err
+}
+
+func TestNominatedReleaseWithoutOneShard(t *testing.T) {
+	s := newFakeShards(t)
+	must2(t)(s.service().Order(background, acute(1, s.now), none))
+	rules := Service{Shards: partialShards{s}}
+	results, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x6000))})
+	if err != nil || len(results) != 1 {
+		t.Errorf("%d results: %v", len(results), err)
+	}
+	if _, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x6001))}); !errors.Is(err, errNoLeader) {
+		t.Errorf("the missing shard may have more, but the error is %v", err)
 	}
 }

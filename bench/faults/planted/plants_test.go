@@ -329,7 +329,7 @@ func plants() []plant {
 		},
 		{
 			name:  "accesses that could not be shipped are given up",
-			edits: []edit{{"api/server/audit/archive/ship.go", "done[i] = err == nil", "done[i] = true"}},
+			edits: []edit{{"api/server/audit/archive/ship.go", "failed[i] = failedWrite{b, err}", "failed[i] = failedWrite{b, nil}"}},
 		},
 		{
 			name:  "a prescription's change is dated by a clock that is behind",

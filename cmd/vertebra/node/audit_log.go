@@ -53,6 +53,7 @@ func openAuditLog(ctx context.Context, node *cluster.Node, s Settings, with Deps
 	a.shipper = &archive.Shipper{
 		Cluster: over, Log: log, Keep: s.AuditRetention, KeepLocal: s.AuditLocal, Logger: with.Log,
 		Indexed: func() bool { return node.Writes(cluster.VersionAuditIndex) },
+		Overlap: func() bool { return node.Writes(cluster.VersionIdentity) },
 	}
 	a.work.Go(func() { a.shipper.Run(shipping) })
 	return a, nil

@@ -1,10 +1,14 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +40,11 @@ const (
 )
 
 // Shipper copies a node's audit entries to the patients' shards. Only Retain may be called concurrently with Run.
+//
+// It ships in rounds. A round is a range of the log, which is recorded there before any of its blocks is written, so
+// the same blocks can be rebuilt at any time. A shard that fails a write is stalled: later rounds pass it by, and stay
+// unfinished. Once it accepts that write, catchUp rebuilds the rounds that it lacks. The log's shipped mark never passes
+// an unfinished round, so nothing unshipped is trimmed.
 type Shipper struct {
 	Cluster backend.Cluster
 	Log     *audit.Log
@@ -44,10 +53,19 @@ type Shipper struct {
 	Logger          *slog.Logger
 	// Indexed reports whether all nodes support audit.PeopleIndex. If it is nil, no index is created.
 	Indexed func() bool
+	// Overlap reports whether a round may begin while an earlier one is unfinished. A release before
+	// cluster.VersionIdentity would join such rounds after a rollback, and store entries twice. If it is nil, none may.
+	Overlap func() bool
 
-	homes   map[cluster.ShardID]record.Subject
-	read    uint64 // last sequence number read
-	pending *shipment
+	homes map[cluster.ShardID]record.Subject
+	// unfinished lists the rounds after the shipped mark, oldest first. It is read from the log before loaded is set.
+	unfinished []round
+	loaded     bool
+	// stalled holds the failed write of each stalled shard, and retries counts the attempts to repeat those writes.
+	stalled map[cluster.ShardID]failedWrite
+	retries int
+	// newest reads the entries of new rounds, and oldest those of unfinished ones.
+	newest, oldest logCursor
 	// nextRound is when the next round is due. blocksShipped counts the blocks since the last pause.
 	nextRound     time.Time
 	blocksShipped int
@@ -62,14 +80,6 @@ type Shipper struct {
 // Retain updates Keep and KeepLocal while Run is running. Keep affects only new blocks.
 func (s *Shipper) Retain(keep, keepLocal time.Duration) {
 	s.retained.Store(&[2]time.Duration{keep, keepLocal})
-}
-
-// shipment holds the unwritten blocks of one round.
-type shipment struct {
-	through uint64
-	// more is set if entries may remain, because the round was full or was resumed after a restart.
-	more   bool
-	blocks []addressedBlock
 }
 
 // addressedBlock is a block with the subject that it is kept under.
@@ -92,13 +102,7 @@ func (s *Shipper) Run(ctx context.Context) {
 		if now := s.retained.Swap(nil); now != nil {
 			s.Keep, s.KeepLocal = now[0], now[1]
 		}
-		var err error
-		if s.isDue(time.Now()) {
-			err = s.ship(ctx)
-		}
-		if err == nil {
-			err = s.anchorAndTrim(ctx)
-		}
+		_, err := s.step(ctx, s.isDue(time.Now()))
 		if err != nil && !s.failing && ctx.Err() == nil {
 			s.Logger.Warn("cannot ship audit entries to the shards; keeping them on this node and retrying", "error", err)
 		}
@@ -108,22 +112,43 @@ func (s *Shipper) Run(ctx context.Context) {
 
 // isDue reports whether the pause has ended, or the backlog is about to outgrow the log's cache.
 func (s *Shipper) isDue(now time.Time) bool {
-	shipped, _ := s.Log.ShippingProgress()
+	begun := max(s.Log.ShippingProgress())
 	number, _ := s.Log.End()
-	return !now.Before(s.nextRound) || number-min(number, shipped) >= shipLines
+	return !now.Before(s.nextRound) || number-min(number, begun) >= shipLines
 }
 
-// ship runs rounds until the backlog is empty, and schedules the next.
+// Round ships the waiting entries regardless of pacing, and reports whether unfinished rounds are ready to be continued.
+// It returns an error if a shard is stalled.
+func (s *Shipper) Round(ctx context.Context) (more bool, err error) { return s.step(ctx, true) }
+
+// step continues unfinished rounds, ships new entries if they are due, and updates the anchor even if shipping failed.
+func (s *Shipper) step(ctx context.Context, due bool) (more bool, err error) {
+	if err = s.load(); err == nil {
+		more, err = s.catchUp(ctx)
+		if due {
+			err = errors.Join(err, s.ship(ctx))
+		}
+	}
+	return more, cmp.Or(err, s.stallError(), s.anchorAndTrim(ctx))
+}
+
+// ship begins rounds until no entries are waiting, and schedules the next.
 func (s *Shipper) ship(ctx context.Context) error {
 	began := time.Now()
 	s.blocksShipped = 0
-	for more := true; more && ctx.Err() == nil; {
-		var err error
-		if more, err = s.Round(ctx); err != nil {
+	for s.loaded && ctx.Err() == nil && (len(s.unfinished) == 0 || s.Overlap != nil && s.Overlap()) {
+		full, err := s.shipNew(ctx)
+		if err != nil {
 			return err
 		}
+		if s.nextRound = began.Add(time.Duration(s.blocksShipped) * shipPace); !full {
+			break
+		}
+		if time.Since(began) >= anchorEvery { // let step update the anchor and retry stalled shards
+			s.nextRound = began
+			break
+		}
 	}
-	s.nextRound = began.Add(time.Duration(s.blocksShipped) * shipPace)
 	return nil
 }
 
@@ -137,40 +162,60 @@ func (s *Shipper) shipLast(ctx context.Context) {
 	}
 }
 
-// Round ships one batch and reports whether more may be waiting. After an error, the next call retries the same blocks.
-func (s *Shipper) Round(ctx context.Context) (more bool, err error) {
-	if s.pending == nil {
-		if s.pending, err = s.next(); err != nil || s.pending == nil {
-			return false, err
-		}
+// shipNew ships one new round, if there are entries, and reports whether it was full.
+func (s *Shipper) shipNew(ctx context.Context) (full bool, err error) {
+	r := round{after: max(s.Log.ShippingProgress())}
+	var lines []audit.Line
+	if lines, r.through, err = s.newest.next(s.Log, r.after); err != nil || len(lines) == 0 {
+		return false, err
 	}
-	s.blocksShipped += len(s.pending.blocks)
-	done := make([]bool, len(s.pending.blocks))
+	if err := s.Log.MarkShipping(r.through); err != nil {
+		s.loaded = false // the mark may be in the log nevertheless
+		return false, err
+	}
+	s.newest.drop(r.through)
+	written, err := s.writeRound(ctx, &r, lines)
+	s.blocksShipped += written
+	s.unfinished = append(s.unfinished, r)
+	return len(lines) >= shipLines, errors.Join(err, s.markShipped())
+}
+
+// writeRound writes the blocks that r lacks, except to stalled shards, and returns how many it tried. A failed write
+// stalls its shard, and is not an error here.
+func (s *Shipper) writeRound(ctx context.Context, r *round, lines []audit.Line) (tried int, err error) {
+	blocks, err := s.blocks(r.after, r.through, lines)
+	if err != nil {
+		return 0, err
+	}
+	if !r.built {
+		r.built, r.missing = true, slices.Sorted(maps.Keys(blocks))
+	}
+	failed := make([]failedWrite, len(r.missing))
 	var writing errgroup.Group
 	writing.SetLimit(shipConcurrency)
-	for i, b := range s.pending.blocks {
+	for i, shard := range r.missing {
+		if s.isStalled(shard) {
+			continue
+		}
+		tried += len(blocks[shard])
 		writing.Go(func() error {
-			err := s.writeBlock(ctx, b)
-			done[i] = err == nil
-			return err
+			for _, b := range blocks[shard] {
+				if err := s.writeBlock(ctx, b); err != nil {
+					failed[i] = failedWrite{b, err}
+					break
+				}
+			}
+			return nil
 		})
 	}
-	err = writing.Wait()
-	left := s.pending.blocks[:0]
-	for i, b := range s.pending.blocks {
-		if !done[i] {
-			left = append(left, b)
+	_ = writing.Wait() // the errors are in failed
+	for i, f := range failed {
+		if f.err != nil {
+			s.stalled[r.missing[i]] = f
 		}
 	}
-	s.pending.blocks = left
-	if err != nil {
-		return false, err
-	}
-	if err := s.Log.MarkShipped(s.pending.through); err != nil {
-		return false, err
-	}
-	more, s.pending = s.pending.more, nil
-	return more, s.anchorAndTrim(ctx)
+	r.missing = slices.Clone(slices.DeleteFunc(r.missing, func(shard cluster.ShardID) bool { return !s.isStalled(shard) }))
+	return tried, nil
 }
 
 // anchorAndTrim periodically updates the anchor and trims expired segments.
@@ -187,53 +232,9 @@ func (s *Shipper) anchorAndTrim(ctx context.Context) error {
 	return s.Log.Trim(now.Add(-s.KeepLocal))
 }
 
-// next builds the next shipment, or returns nil if there are no entries. It rebuilds an interrupted round with the same
-// range.
-func (s *Shipper) next() (*shipment, error) {
-	shipped, under := s.Log.ShippingProgress()
-	s.read = max(s.read, shipped)
-	var lines []audit.Line
-	for s.read < under || under == 0 && len(lines) < shipLines {
-		some, through, err := s.Log.Read(s.read)
-		if err != nil {
-			s.read = shipped // reread the whole shipment next time
-			return nil, err
-		}
-		if through == s.read {
-			break
-		}
-		for under != 0 && len(some) > 0 && some[len(some)-1].Number > under {
-			some = some[:len(some)-1]
-		}
-		if lines == nil {
-			lines = some // avoid a copy in the common case
-		} else {
-			lines = append(lines, some...)
-		}
-		s.read = through
-	}
-	if len(lines) == 0 && under == 0 {
-		return nil, nil
-	}
-	through := s.read
-	if under != 0 {
-		through, s.read = under, under
-	} else if err := s.Log.MarkShipping(through); err != nil {
-		s.read = shipped
-		return nil, err
-	}
-	more := under != 0 || len(lines) >= shipLines
-	blocks, err := s.blocks(shipped, through, lines)
-	if err != nil {
-		s.read = shipped
-		return nil, err
-	}
-	return &shipment{through, more, blocks}, nil
-}
-
 // blocks partitions entries by their patients' shards. Entries without a patient go to a shard chosen by the log's
 // name.
-func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []addressedBlock, err error) {
+func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (map[cluster.ShardID][]addressedBlock, error) {
 	by := map[cluster.ShardID][]audit.Line{}
 	nobody := backend.FirstShard(s.Cluster, record.Subject("audit/"+s.Log.Name()))
 	var people []record.Subject
@@ -261,6 +262,7 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []addre
 			}
 		}
 	}
+	all := make(map[cluster.ShardID][]addressedBlock, len(by))
 	for shard, lines := range by {
 		if s.homes == nil {
 			s.homes = map[cluster.ShardID]record.Subject{}
@@ -270,7 +272,7 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (all []addre
 		}
 		home := s.homes[shard]
 		for _, block := range audit.Blocks(s.Log.Name(), after, through, lines) {
-			all = append(all, addressedBlock{block, home})
+			all[shard] = append(all[shard], addressedBlock{block, home})
 		}
 	}
 	return all, nil
