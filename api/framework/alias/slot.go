@@ -45,9 +45,15 @@ func NewIDInSlot(random io.Reader, kind, prefix string, subject record.Subject) 
 // Add creates an alias in the transaction that creates its record. n must be [InSlotOf] with the subject. The alias has
 // the zero Attempt. Add returns ErrContended if the ID already has an alias.
 func Add(tx *txn.Tx, n Name, subject record.Subject) error {
+	return AddAttempt(tx, n, subject, Attempt{})
+}
+
+// AddAttempt is like Add for a kind of ID that clients can choose. Its aliases need an attempt other than the zero one,
+// which a [Placement] takes over without looking for the record.
+func AddAttempt(tx *txn.Tx, n Name, subject record.Subject, attempt Attempt) error {
 	if tx.Version(n.key()) != 0 {
 		return ErrContended
 	}
-	tx.Put(Alias{Person: subject}.write(n))
+	tx.Put(Alias{Attempt: attempt, Person: subject}.write(n))
 	return nil
 }

@@ -56,6 +56,15 @@ func ReferenceIn(text string) (reference string, found bool) {
 	return reference, true
 }
 
+// ShortNotice replaces a notice for which there is no room. It has no reference.
+const ShortNotice = "Withheld"
+
+// IsNotice reports whether text is a notice and nothing else.
+func IsNotice(text string) bool {
+	reference, found := ReferenceIn(text)
+	return found && text == noticeStart+reference+noticeEnd || text == ShortNotice
+}
+
 // Narrative returns plain text as the div of a narrative.
 func Narrative(text string) string { return narrativeStart + html.EscapeString(text) + "</div>" }
 

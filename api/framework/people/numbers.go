@@ -56,7 +56,11 @@ func HolderOf(r record.Reader, n fhir.Number) (Holder, error) {
 		h.Into = standing.Status.MergedInto
 	case standing.Status.State == Invalidated:
 		h.Invalidated = true
-		h.Restrictions, err = redactionOf(r, rec, VeryRestricted)
+		if h.Restrictions, err = redactionOf(r, rec, VeryRestricted); err == nil {
+			var decision Decision
+			decision, err = DecisionOf(r, n)
+			h.Restrictions.former = decision.Kind == DecidedNewIdentity
+		}
 	case standing.Security != Unrestricted:
 		h.Restrictions, err = redactionOf(r, rec, standing.Security)
 	}

@@ -15,14 +15,20 @@ type Redaction struct {
 	security Security
 	// own holds the Patient and RelatedPerson resources whose hidden details are removed from all texts.
 	own [][]byte
+	// former is set if the patient has a new identity.
+	former bool
 }
+
+// OfFormerIdentity reports whether the number was invalidated because its patient has a new identity. Nothing that is
+// stored under it, or under a number that was merged into it, may then be disclosed.
+func (c *Redaction) OfFormerIdentity() bool { return c != nil && c.former }
 
 // NumberOnly returns the redaction for very restricted patients. Use it when the patient's current record is not
 // available.
 func NumberOnly() *Redaction { return &Redaction{security: VeryRestricted} }
 
 func redactionOf(r record.Reader, person record.Record, security Security) (*Redaction, error) {
-	c := &Redaction{security, [][]byte{bytes.Clone(person.Body)}}
+	c := &Redaction{security: security, own: [][]byte{bytes.Clone(person.Body)}}
 	for relative, err := range r.Scan(person.Key.Subject, record.RelatedPersons) {
 		if err != nil {
 			return nil, err

@@ -21,11 +21,10 @@ func CopyJSON(resource *fhir.Value) []byte {
 }
 
 func shortenNotices(v *fhir.Value) {
-	const short = "Withheld"
 	if _, found := carry.ReferenceIn(v.Str()); found && v.Text[0] == '<' {
-		v.Text = carry.Narrative(short)
+		v.Text = carry.Narrative(carry.ShortNotice)
 	} else if found {
-		v.Text = short
+		v.Text = carry.ShortNotice
 	}
 	for _, item := range v.Items {
 		shortenNotices(item)

@@ -59,7 +59,7 @@ type Call interface {
 	// Audit returns the request's audit entry.
 	Audit() AuditEntry
 	// Redact applies a visibility rule to the response, which is about the given patient. If the rule does not allow
-	// the caller to read it, the response is 404.
+	// the caller to read it, or the patient has a new identity, the response is 404.
 	Redact(visibility.Rule, people.Holder)
 
 	// View calls fn with a view of the subject's shard. It is a people.ViewFunc, and calls may be nested.

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"vertebra/api/fhir"
@@ -65,14 +66,16 @@ type SearchResult struct {
 	Age time.Duration
 }
 
-// RejectInvalidated returns rejection if the NHS number has been invalidated, judging by data up to a second old.
-// Services accept no new records for such a number, because a search by the patient's correct number would miss them.
+// RejectInvalidated returns rejection if the NHS number, or the one that it was merged into, has been invalidated,
+// judging by data up to a second old. Services accept no new records for such a number, because a search by the
+// patient's correct number would miss them.
 func RejectInvalidated(ctx context.Context, store Store, n fhir.Number, rejection error) error {
-	return store.Within(time.Second)(ctx, record.Subject(n), func(r record.Reader) error {
-		holder, err := people.HolderOf(r, n)
-		if err == nil && holder.Invalidated {
-			return rejection
-		}
-		return err
-	})
+	holder, err := store.Within(time.Second).Survivor(ctx, n)
+	switch {
+	case errors.Is(err, people.ErrCircle): // the callers that follow merges report it
+		return nil
+	case err == nil && holder.Invalidated:
+		return rejection
+	}
+	return err
 }

@@ -28,7 +28,7 @@ func (c *call) redactResponse(a fhir.Response) (fhir.Response, error) {
 		return a, nil
 	}
 	rule, hidden := c.redaction.rule, c.redaction.hidden
-	if !rule.Allows(visibility.Read, hidden.Security()) {
+	if !rule.Allows(visibility.Read, hidden.Security()) || hidden.OfFormerIdentity() {
 		return fhir.Response{}, fhir.SpineCodes.NotFound("There is no such resource")
 	}
 	var err error
