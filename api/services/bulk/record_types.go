@@ -9,7 +9,11 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Communications, Description: "invitations",
-		Life:       &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
+			Carry: carryInvitations, Release: releaseInvitations,
+		},
 		Visibility: Visibility(), Export: invitations(), Part: invitations().RecordPart(""),
 	}, {
 		Table: record.Groups, Description: "groups",

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"strings"
 	"time"
 
 	"vertebra/api/fhir"
@@ -138,6 +139,20 @@ func remove(tx *txn.Tx, h storedSubscription) {
 	} else {
 		tx.Delete(ownerKey(h.Subscription))
 	}
+}
+
+// EndSubscriptions is the service.EndFunc that deletes the explicit subscriptions about the transaction's subject.
+func EndSubscriptions(tx *txn.Tx, _ time.Time) (more bool, err error) {
+	ended := 0
+	for rec, err := range tx.Untracked().Scan(tx.Subject(), record.Subscriptions) {
+		if err != nil || ended == maxAbout {
+			return err == nil, err
+		}
+		id := strings.Clone(rec.Key.Rest)
+		remove(tx, storedSubscription{Subscription{ID: id}, keyOf(id, tx.Subject())})
+		ended++
+	}
+	return false, nil
 }
 
 func microseconds(t time.Time) int64 { return t.UnixMicro() }

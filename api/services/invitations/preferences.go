@@ -29,13 +29,17 @@ type preferences struct {
 	Channel  string        `json:"channel,omitempty"`
 	Changed  time.Time     `json:"changed"`
 	Version  uint64        `json:"version"`
-	// Replaces holds the versions under merged numbers that no longer count.
+	// Replaces holds the versions under the patient's other numbers that no longer count.
 	Replaces map[fhir.Number]uint64 `json:"replaces,omitempty"`
 }
 
 var table = txn.Table[preferences]{ID: record.InvitationPreferences, KeepHistory: true}
 
 func keyOf(n fhir.Number) record.Key { return table.Key(record.Subject(n), "") }
+
+// guardKey returns the key of an empty record under a surviving number. An update under a merged number rewrites it
+// before it is acknowledged, so that it conflicts with an invitation that was decided without it.
+func guardKey(n fhir.Number) record.Key { return table.Key(record.Subject(n), "guard") }
 
 func (p *preferences) declines(category fhir.Coding) bool {
 	return slices.ContainsFunc(p.Declined, func(c fhir.Coding) bool {
@@ -59,8 +63,8 @@ func (all byNumber) add(r record.Reader, under people.Holder) (err error) {
 	return err
 }
 
-// combined returns the preferences that are in force, with the surviving number's version. The channel is the one that
-// was chosen last.
+// combined returns the preferences that are in force. The channel is the one that was chosen last. The version is the
+// highest among the surviving number's and those that have replaced it.
 func (all byNumber) combined(survivor fhir.Number) preferences {
 	numbers := slices.SortedFunc(maps.Keys(all), func(a, b fhir.Number) int {
 		return cmp.Or(all[a].Changed.Compare(all[b].Changed), cmp.Compare(a, b))
@@ -68,6 +72,9 @@ func (all byNumber) combined(survivor fhir.Number) preferences {
 	sum := preferences{Version: all[survivor].Version}
 	for _, n := range numbers {
 		p := all[n]
+		if _, replaces := p.Replaces[survivor]; replaces {
+			sum.Version = max(sum.Version, p.Version)
+		}
 		replacedBy := func(other fhir.Number) bool { return all[other].Replaces[n] >= p.Version }
 		if !slices.ContainsFunc(numbers, replacedBy) {
 			sum.decline(p.Declined...)
@@ -167,7 +174,7 @@ func (p preferences) response(n fhir.Number) fhir.Response {
 
 // reapplyRefusals is the Protection that keeps the refusals that are newer than a restored backup.
 func reapplyRefusals(tx *txn.Tx, later record.Record) error {
-	if later.Version == 0 {
+	if len(later.Body) == 0 { // a deletion or a guard
 		return nil
 	}
 	newest, err := table.Value(later)

@@ -9,7 +9,11 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.InvitationPreferences, Description: "invitation preferences",
-		Life:    &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityCarries,
+			Carry: carryPreferences, Release: releasePreferences,
+		},
 		Reapply: reapplyRefusals, Reapplied: "declined invitations",
 	}}
 }

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
@@ -21,6 +22,8 @@ import (
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since int
+	// ByNumberSent reports whether every node can handle an update that is stored under a merged number.
+	ByNumberSent func() bool
 }
 
 // New returns the service for invitation preferences.
@@ -34,7 +37,7 @@ func (c Config) New(env *service.Env) service.Module {
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: "/invitation-preferences/FHIR/R4", ContentTypes: rest.ContentTypes(),
-			Proto: service.Bind[vertebrav1.InvitationPreferencesServer](&server{env: env},
+			Proto: service.Bind[vertebrav1.InvitationPreferencesServer](&server{env: env, byNumberSent: c.ByNumberSent},
 				vertebrav1.RegisterInvitationPreferencesServer, vertebrav1.RegisterInvitationPreferencesHandlerServer),
 		},
 		Access: rest.Access(access.Policy{rule("ReadInvitationPreferences"), rule("UpdateInvitationPreferences")}),
@@ -44,7 +47,8 @@ func (c Config) New(env *service.Env) service.Module {
 
 type server struct {
 	vertebrav1.UnsafeInvitationPreferencesServer
-	env *service.Env
+	env          *service.Env
+	byNumberSent func() bool
 }
 
 // load returns the patient with the NHS number in a path, and the preferences under all their numbers.
@@ -85,18 +89,27 @@ func (s *server) UpdateInvitationPreferences(ctx context.Context,
 		if _, same := all[named]; named != "" && !same {
 			return none, rest.Invalid("Consent.patient is not the patient in the URL")
 		}
-		next.Version, next.Changed, next.Replaces = version+1, s.env.Now(), map[fhir.Number]uint64{}
+		under, _ := fhir.ParseNumber(r.GetNhsNumber()) // load has checked it
+		if !s.byNumberSent() {
+			under = patient.Number
+		}
+		next.Version, next.Changed = max(version, all[under].Version)+1, s.env.Now()
+		next.Replaces = map[fhir.Number]uint64{}
 		for n, old := range all {
-			if n != patient.Number {
+			if n != under {
 				next.Replaces[n] = old.Version
 			}
 		}
-		key, request := keyOf(patient.Number), c.Request().ResourceID(r.GetNhsNumber(), op.Body.Data)
-		return c.Write(ctx, key.Subject, request, func(tx *txn.Tx) (fhir.Response, error) {
-			if tx.Version(key) != version {
+		key, request := keyOf(under), c.Request().ResourceID(r.GetNhsNumber(), op.Body.Data)
+		resp, err := c.Write(ctx, key.Subject, request, func(tx *txn.Tx) (fhir.Response, error) {
+			if all.combined(patient.Number).Version != version || tx.Version(key) != all[under].Version {
 				return none, rest.Stale()
 			}
-			tx.SetOutcome(request, record.Outcome{Status: 200, Version: table.Put(tx, key, next), Subject: key.Subject})
+			table.BlindPut(tx, key, next.Version, next)
+			tx.SetOutcome(request, record.Outcome{Status: 200, Version: next.Version, Subject: key.Subject})
+			if under != patient.Number {
+				return next.response(patient.Number), nil
+			}
 			return next.response(patient.Number), rest.RequireUnchanged(tx, patient.Holder)
 		}, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
 			body, err := rest.Version(r, key, o.Version)
@@ -106,20 +119,33 @@ func (s *server) UpdateInvitationPreferences(ctx context.Context,
 			stored, err := table.Value(record.Record{Key: key, Body: body})
 			return stored.response(patient.Number), err
 		})
+		if err != nil || under == patient.Number {
+			return resp, err
+		}
+		return resp, c.Store().Update(ctx, record.Subject(patient.Number), func(tx *txn.Tx) error {
+			tx.Put(record.Write{Key: guardKey(patient.Number)})
+			return nil
+		})
 	})
 }
 
-var errMerged = errors.New("invitations: the preferences under merged numbers have not been read")
+var errMerged = errors.New("invitations: the preferences under merged numbers have not been read, or have changed")
+
+// maxDecisions limits how often Decide starts again because of updates under merged numbers.
+const maxDecisions = 8
 
 // Decide runs a transaction on the patient with the surviving number n, and passes it the patient's preference for a
 // category. The transaction conflicts with a concurrent refusal. It reads other shards only for a merged patient.
 func Decide(ctx context.Context, store service.Store, n fhir.Number, category fhir.Coding,
 	invite func(tx *txn.Tx, declined bool, channel string) error) error {
-	all, resolved := byNumber{}, false
+	all, resolved, guard := byNumber{}, false, uint64(0)
 	decide := func(tx *txn.Tx) error {
 		merged, err := people.MergeListOf(tx, n)
-		if err == nil && len(merged.Numbers) > 0 && !resolved {
-			return errMerged
+		if err == nil && len(merged.Numbers) > 0 {
+			if now := tx.Version(guardKey(n)); !resolved || now != guard {
+				guard = now
+				return errMerged
+			}
 		}
 		if err = cmp.Or(err, all.add(tx, people.Holder{Number: n})); err != nil {
 			return err
@@ -127,12 +153,14 @@ func Decide(ctx context.Context, store service.Store, n fhir.Number, category fh
 		p := all.combined(n)
 		return invite(tx, p.declines(category), p.Channel)
 	}
-	if err := store.Update(ctx, record.Subject(n), decide); !errors.Is(err, errMerged) {
-		return err
+	for range maxDecisions {
+		if err := store.Update(ctx, record.Subject(n), decide); !errors.Is(err, errMerged) {
+			return err
+		}
+		all, resolved = byNumber{}, true
+		if err := store.Within(0).Each(ctx, n, all.add); err != nil {
+			return err
+		}
 	}
-	if err := store.Within(0).Each(ctx, n, all.add); err != nil {
-		return err
-	}
-	resolved = true
-	return store.Update(ctx, record.Subject(n), decide)
+	return alias.ErrContended
 }

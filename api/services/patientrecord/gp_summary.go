@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/carry"
 )
 
 const (
@@ -16,6 +17,7 @@ const (
 	quoted             = "From the GP summary: "
 	withheldByPractice = "Some entries of the GP summary were withheld by the practice."
 	struckByPractice   = "Text that the practice struck out is left out."
+	awaitsReview       = "Text of the GP summary is withheld until it has been reviewed."
 )
 
 // The codes of the sections of a GP summary.
@@ -52,10 +54,13 @@ type gpSummary struct {
 	allergies []*fhir.Value
 	// withheld is set if the practice says that it withheld entries.
 	withheld bool
+	// unreviewed has the codes of the sections whose text was withheld when the patient received a new identity. It has
+	// "" for text that no section of the patient summary takes.
+	unreviewed map[string]bool
 }
 
 func readGPSummary(bundle *fhir.Value) *gpSummary {
-	g := &gpSummary{sections: map[string]plainText{}}
+	g := &gpSummary{sections: map[string]plainText{}, unreviewed: map[string]bool{}}
 	for _, entry := range bundle.Get("entry").List() {
 		g.addResource(entry.Get("resource"))
 	}
@@ -79,12 +84,27 @@ func (g *gpSummary) addResource(resource *fhir.Value) {
 func (g *gpSummary) addSection(section *fhir.Value, code string) {
 	read := readNarrative(section.Get("text").Get("div").Str())
 	g.withheld = g.withheld || read.withheld
+	if read.dropNotices() {
+		g.unreviewed[code] = true
+	}
+	if code == "" && carry.IsNotice(section.Get("title").Str()) { // it could be any section
+		for _, known := range gpSections {
+			g.unreviewed[known.code] = true
+		}
+	}
 	if all := g.sections[code]; code != "" {
 		g.sections[code] = plainText{lines: append(all.lines, read.lines...), struck: all.struck || read.struck}
 	}
 	for _, inner := range section.Get("section").List() {
 		g.addSection(inner, sectionCode(inner, code))
 	}
+}
+
+// dropNotices removes the lines that stand in for text that awaits review, and reports whether there were any.
+func (t *plainText) dropNotices() bool {
+	all := len(t.lines)
+	t.lines = slices.DeleteFunc(t.lines, func(l line) bool { return carry.IsNotice(l.text) })
+	return len(t.lines) < all
 }
 
 // sectionCode returns the code under which a section is read. The code is optional in a GP summary, so a section that
@@ -143,6 +163,9 @@ func (g *gpSummary) quote(add func(concept *fhir.Value) *fhir.Value, codes ...st
 		if section.struck {
 			items = append(items, item{date: g.date, text: struckByPractice})
 		}
+		if g.unreviewed[code] {
+			items = append(items, item{text: awaitsReview})
+		}
 	}
 	return items
 }
@@ -171,13 +194,25 @@ func codedAllergyItem(d *document, source *fhir.Value, date string) item {
 	allergy := pick(source, "clinicalStatus", "verificationStatus", "type", "category", "criticality", "code",
 		"onsetDateTime", "onsetAge", "onsetPeriod", "onsetRange", "onsetString", "recordedDate", "lastOccurrence", "note",
 		"reaction")
-	text := joinLines(readNarrative(source.Get("text").Get("div").Str()).lines)
+	read := readNarrative(source.Get("text").Get("div").Str())
+	unreviewed := read.dropNotices() && allergy.Get("code") == nil
+	if code := allergy.Get("code"); carry.IsNotice(code.Get("text").Str()) {
+		code.Delete("text")
+		unreviewed = code.Get("coding") == nil
+	}
+	if unreviewed { // the text may say that there is no allergy
+		return item{text: awaitsReview}
+	}
+	text := joinLines(read.lines)
 	if allergy.Get("code") == nil && text != "" {
 		allergy.Set("code", fhir.Object("text", text))
 	}
 	code, details := allergy.Get("code"), allergyDetails(allergy)
 	named := withoutAbsence(code)
 	if code != nil && named == nil && !isUnknownSubstance(code) && !slices.ContainsFunc(details, statesSomething) {
+		if slices.ContainsFunc(details, carry.IsNotice) {
+			return item{text: awaitsReview}
+		}
 		return item{date: date, text: quoted + cmp.Or(nameOf(code), "a code for no known allergy")}
 	}
 	allergy.Set("code", cmp.Or(named, unknown()))
@@ -194,7 +229,7 @@ func codedAllergyItem(d *document, source *fhir.Value, date string) item {
 	return item{d.add("AllergyIntolerance", allergy), date, quoted + text}
 }
 
-func statesSomething(text string) bool { return !statesAbsence(text) }
+func statesSomething(text string) bool { return !statesAbsence(text) && !carry.IsNotice(text) }
 
 // allergyDetails returns the reactions and notes of an allergy as texts.
 func allergyDetails(allergy *fhir.Value) (details []string) {

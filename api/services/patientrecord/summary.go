@@ -75,6 +75,9 @@ func buildSummary(found *contents, id uuid.UUID) ([]byte, error) {
 		if d.gpSummaries[bundle].withheld && !slices.Contains(notes, withheldByPractice) {
 			notes = append(notes, withheldByPractice)
 		}
+		if len(d.gpSummaries[bundle].unreviewed) > 0 && !slices.Contains(notes, awaitsReview) {
+			notes = append(notes, awaitsReview)
+		}
 	}
 	for _, s := range sections {
 		section, notices := d.section(s, found.withheld)
@@ -126,6 +129,10 @@ func (d *document) section(s section, withheld []string) (built *fhir.Value, not
 	switch {
 	case entries == nil && s.absent == nil:
 		return nil, notices
+	case entries == nil && slices.Contains(lines, awaitsReview):
+		lines = append(lines, "This does not mean that there are none.")
+		return fhir.Object("title", s.title, "code", concept(loincSystem, s.code, ""), "text", narrative(append(lines, notices...)),
+			"emptyReason", concept(hl7Systems+"list-empty-reason", "withheld", "Information Withheld")), notices
 	case entries == nil && notices != nil:
 		entries = append(entries, s.absent(d))
 		lines = append(lines, "This information was withheld. This does not mean that there are none.")

@@ -98,6 +98,19 @@ func (s Search) get(r record.Reader) (rec record.Record, found bool, err error) 
 	return rec, id == s.id, err
 }
 
+// rank returns 2 if the search finds an opt-out, 1 if it finds another Consent, and otherwise 0.
+func (s Search) rank(r record.Reader) (int, error) {
+	rec, found, err := s.get(r)
+	if err != nil || !found {
+		return 0, err
+	}
+	optedOut, _, err := attributesOf(rec)
+	if optedOut {
+		return 2, err
+	}
+	return 1, err
+}
+
 // Read returns the response to GET /Consent/{id}.
 func Read(r record.Reader, id ID) (fhir.Response, error) {
 	rec, err := locate(r, id)

@@ -9,7 +9,11 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Preferences, Auxiliary: []record.Table{record.PreferenceIDs}, Description: "data preferences",
-		Life:       &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
+			AfterUnmerge: restoreOptOuts, Carry: carryConsent, Release: releaseConsent,
+		},
 		Visibility: Visibility(), Part: recordPart(),
 		Reapply: reapplyOptOut, Reapplied: "opt-outs",
 	}}

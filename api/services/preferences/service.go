@@ -41,8 +41,8 @@ type server struct {
 	env *service.Env
 }
 
-// FindConsent implements vertebrav1.PreferencesServer. It returns the Consent under the requested NHS number, unless
-// the patient has opted out only under another one.
+// FindConsent implements vertebrav1.PreferencesServer. Among the Consents under the patient's NHS numbers, it prefers
+// an opt-out, and then the one under the requested number.
 func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentRequest) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, service.Operation{Name: "FindConsent"}, func(ctx context.Context, c service.Call) (found fhir.Response, err error) {
 		search, err := ParseSearch(service.Parameters(r))
@@ -53,23 +53,20 @@ func (s *server) FindConsent(ctx context.Context, r *vertebrav1.FindConsentReque
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		if search.person != "" {
-			if err := checkOwn(ctx, c, search.person); err != nil {
-				return fhir.Response{}, err
-			}
-		}
-		if search.id != "" {
+		if search.person == "" {
 			return read(ctx, c, search.Subject(), func(r record.Reader) (fhir.Response, error) { return Find(r, search, bundleID) })
 		}
-		optedOut := false
+		if err := checkOwn(ctx, c, search.person); err != nil {
+			return fhir.Response{}, err
+		}
+		best := -1
 		err = people.ViewFunc(c.View).Each(ctx, search.person, func(r record.Reader, of people.Holder) error {
 			c.Redact(consentRule, of)
-			gone, err := OptedOut(r, of.Number)
-			if err != nil || optedOut || of.Number != search.person && !gone {
-				return err
+			rank, err := search.Under(of.Number).rank(r)
+			if err == nil && rank > best {
+				best = rank
+				found, err = Find(r, search.Under(of.Number), bundleID)
 			}
-			optedOut = gone
-			found, err = Find(r, search.Under(of.Number), bundleID)
 			return err
 		})
 		return found, err
@@ -171,31 +168,50 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 		if err != nil {
 			return fhir.Response{}, err
 		}
+		if update.numbers, err = s.env.Store.Within(0).Numbers(ctx, update.person); err != nil {
+			return fhir.Response{}, err
+		}
 		request := c.Request().ID(r.GetBody().GetData())
 		answer, err := s.change(ctx, c, update.form, update.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
 			return Change(tx, update, request, s.env.Now())
 		})
-		if err == nil && update.Shares() {
-			// End the opt-outs under the patient's other numbers. If this is interrupted, they stay in force until a
-			// retry.
-			var others []fhir.Number
-			var made int64
-			err = s.env.Store.Within(0).Each(ctx, update.person, func(r record.Reader, of people.Holder) (err error) {
-				if of.Number == update.person {
-					made, err = update.writtenAt(r, answer.Version)
-					return err
-				}
-				others = append(others, of.Number)
-				return nil
-			})
-			for i := 0; i < len(others) && err == nil; i++ {
-				_, err = c.Write(ctx, record.Subject(others[i]), record.RequestID{}, func(tx *txn.Tx) (fhir.Response, error) {
-					return fhir.Response{}, endOptOut(tx, update, made, s.env.Now())
-				}, nil)
-			}
+		if err == nil && len(update.numbers) > 1 {
+			err = s.spread(ctx, c.Store(), update, answer.Version)
 		}
 		return answer, err
 	})
+}
+
+// spread applies an update, which wrote the given version of its Consent, under the patient's other numbers. Sharing
+// ends the opt-outs under all of them. An opt-out is also stored under the number that it was sent for, so that it
+// survives an unmerge. If this is interrupted, every opt-out stays in force until a retry.
+func (s *server) spread(ctx context.Context, store service.Store, u Update, version uint64) error {
+	var written record.Record
+	var owner fhir.Number
+	err := store.View(ctx, u.Subject(), func(r record.Reader) (err error) {
+		if written, err = locate(r, u.id); err == nil {
+			owner = fhir.Number(strings.Clone(string(written.Key.Subject)))
+			written, err = versionOf(r, written.Key, version)
+		}
+		return err
+	})
+	for _, n := range u.numbers {
+		switch {
+		case err != nil || n == owner:
+		case u.Shares():
+			err = store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
+				return endOptOut(tx, u, written.Time, s.env.Now())
+			})
+		case n == u.person:
+			var id ID
+			if id, err = NewID(s.env.Random, record.Subject(n)); err == nil {
+				err = store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
+					return addOptOut(tx, u, id, written.Time, s.env.Now())
+				})
+			}
+		}
+	}
+	return err
 }
 
 // change runs a transaction on a Consent, and redacts its response.

@@ -1,6 +1,7 @@
 package preferences
 
 import (
+	"slices"
 	"time"
 
 	"vertebra/api/fhir"
@@ -31,9 +32,7 @@ func Create(tx *txn.Tx, c Creation, elsewhere bool, id ID, request record.Reques
 	if tx.Version(consentKey(c.Subject())) != 0 || elsewhere && c.Shares() {
 		return fhir.Response{}, duplicate()
 	}
-	version, body := c.put(tx, id, now)
-	tx.Require(id.key(), 0)
-	tx.Put(record.Write{Key: id.key(), Body: []byte(c.person)})
+	version, body := c.create(tx, id, now)
 	tx.SetOutcome(request, record.Outcome{Status: 201, Version: version, Subject: c.Subject()})
 	return answer(201, id, version, body), nil
 }
@@ -44,6 +43,8 @@ type Update struct {
 	id ID
 	// match is the version from If-Match, or 0.
 	match uint64
+	// If set, numbers lists the NHS numbers of the patient that the body names.
+	numbers []fhir.Number
 }
 
 // Subject returns the subject of the update's transaction.
@@ -79,12 +80,12 @@ func Change(tx *txn.Tx, u Update, request record.RequestID, now time.Time) (fhir
 	switch {
 	case err != nil:
 		return fhir.Response{}, err
-	case old.Key.Subject != record.Subject(u.person):
+	case old.Key.Subject != record.Subject(u.person) && !slices.Contains(u.numbers, fhir.Number(old.Key.Subject)):
 		return fhir.Response{}, invalid("A consent record stays with its patient", "Consent.patient.reference")
 	case u.match != 0 && u.match != old.Version:
 		return fhir.Response{}, conflict()
 	}
-	version, body := u.put(tx, u.id, now)
+	version, body := u.replace(tx, old, u.id, now)
 	tx.SetOutcome(request, record.Outcome{Status: 200, Version: version, Subject: old.Key.Subject})
 	return answer(200, u.id, version, body), nil
 }
@@ -96,10 +97,11 @@ func (f form) put(tx *txn.Tx, id ID, now time.Time) (version uint64, body []byte
 	return tx.Put(record.Write{Key: key, KeepHistory: true, Attributes: attributes(f.optedOut, id), Body: body}), body
 }
 
-// writtenAt returns when the given version of the Consent was written, in Unix microseconds.
-func (u Update) writtenAt(r record.Reader, version uint64) (int64, error) {
-	rec, err := versionOf(r, consentKey(record.Subject(u.person)), version)
-	return rec.Time, err
+// create stores the first Consent of its patient.
+func (f form) create(tx *txn.Tx, id ID, now time.Time) (version uint64, body []byte) {
+	tx.Require(id.key(), 0)
+	tx.Put(record.Write{Key: id.key(), Body: []byte(f.person)})
+	return f.put(tx, id, now)
 }
 
 // endOptOut ends the opt-out under the transaction's subject, another of the patient's NHS numbers, with a copy of the
@@ -113,8 +115,26 @@ func endOptOut(tx *txn.Tx, u Update, made int64, now time.Time) error {
 	if err != nil || !optedOut {
 		return err
 	}
-	u.forNumber(fhir.Number(tx.Subject())).put(tx, id, now)
+	u.replace(tx, old, id, now)
 	return nil
+}
+
+// addOptOut stores an opt-out under the transaction's subject, unless that has one, or a decision that is newer than
+// made. id is used if it has no Consent.
+func addOptOut(tx *txn.Tx, u Update, id ID, made int64, now time.Time) error {
+	old, found, err := tx.Get(consentKey(tx.Subject()))
+	switch {
+	case err != nil || old.Time > made:
+		return err
+	case !found:
+		u.create(tx, id, now)
+		return nil
+	}
+	optedOut, id, err := attributesOf(old)
+	if err == nil && !optedOut {
+		u.put(tx, id, now)
+	}
+	return err
 }
 
 // reapplyOptOut reapplies an opt-out that is newer than a restored backup, with its original ID and version.

@@ -10,6 +10,7 @@
 //   - A plan belongs to one authority, and no other authority can end or hide it.
 //
 // A merge does not move plans, so a query covers every NHS number that the patient has had, and each authority is
-// notified under the number that it knows. A plan that is held under two numbers is returned twice, because only its
-// authority knows which is out of date.
+// notified under the number that it knows. A plan that is held under two numbers is returned twice, until its authority
+// uploads it again under either. That upload lists the versions that it replaces and leaves them unchanged, so they
+// count again if the merge is undone. Of two concurrent uploads under different numbers, both count.
 package safeguarding

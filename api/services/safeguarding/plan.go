@@ -39,6 +39,21 @@ type plan struct {
 	StartDate string    `json:"startDate"`
 	EndDate   string    `json:"endDate,omitempty"`
 	Authority Authority `json:"localAuthority"`
+	// Replaces holds the versions of this plan under the patient's other numbers that no longer count.
+	Replaces map[fhir.Number]uint64 `json:"replaces,omitempty"`
+	// Carried is set if the plan comes from a former identity, and its authority has not uploaded it since.
+	Carried bool `json:"carried,omitempty"`
+}
+
+// key returns the key of the plan under one of the patient's numbers.
+func (p plan) key(n fhir.Number) record.Key {
+	return planTable.Key(record.Subject(n), p.PlanType+"/"+p.Authority.Code)
+}
+
+// shown returns the plan without the fields that responses omit.
+func (p plan) shown() plan {
+	p.Replaces, p.Carried = nil, false
+	return p
 }
 
 // snomedCode returns the SNOMED CT code of a plan type, or "" if it has none.
@@ -154,11 +169,11 @@ func storePlan(tx *txn.Tx, p plan, request record.RequestID) (fhir.Response, err
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	key := planTable.Key(tx.Subject(), p.PlanType+"/"+p.Authority.Code)
+	key := p.key(p.NHSNumber)
 	if tx.Version(key) == 0 && len(plans) >= maxPlans {
 		return fhir.Response{}, codes.Coded(409, "conflict", "TOO_MANY_PLANS", "Too many plans", "The person has too many plans")
 	}
 	version := planTable.Put(tx, key, p)
 	tx.SetOutcome(request, record.Outcome{Status: 200, Version: version, Subject: tx.Subject()})
-	return service.JSONResponse(200, p)
+	return service.JSONResponse(200, p.shown())
 }

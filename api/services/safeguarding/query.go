@@ -1,6 +1,7 @@
 package safeguarding
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -31,6 +33,8 @@ type query struct {
 	person      fhir.Number
 	access      Access
 	unscheduled bool
+	// replaced holds the versions of plans that an upload under another of the patient's numbers has replaced.
+	replaced map[record.Key]uint64
 }
 
 // fingerprint distinguishes queries that have the same request ID.
@@ -55,7 +59,7 @@ func parseQuery(parameters map[string][]string, organisation string) (query, err
 	case !isCode(organisation):
 		return query{}, codes.InvalidValue(organisation, "NHSD-End-User-Organisation-ODS")
 	}
-	return query{n, Access{Organisation: organisation, Setting: setting}, care == "unscheduled"}, nil
+	return query{person: n, access: Access{Organisation: organisation, Setting: setting}, unscheduled: care == "unscheduled"}, nil
 }
 
 // result is the response to a query.
@@ -69,19 +73,44 @@ func (f result) response() (fhir.Response, error) {
 	return service.JSONResponse(200, result{append([]plan{}, f.Plans...), append([]Access{}, f.Accesses...)})
 }
 
-// activePlans returns the plans that have not ended, including future ones. An end date is the plan's last day.
-func activePlans(r record.Reader, patient record.Subject, now time.Time) ([]plan, error) {
-	plans, err := planTable.All(r, patient)
-	return slices.DeleteFunc(plans, func(p plan) bool {
-		return p.EndDate != "" && p.EndDate < fhir.BritishTime(now).Format(time.DateOnly)
-	}), err
+// replacedPlans returns the value of query.replaced for the patient with the number n.
+func replacedPlans(ctx context.Context, view people.ViewFunc, n fhir.Number) (map[record.Key]uint64, error) {
+	replaced := map[record.Key]uint64{}
+	return replaced, view.Each(ctx, n, func(r record.Reader, of people.Holder) error {
+		plans, err := planTable.All(r, record.Subject(of.Number))
+		for _, p := range plans {
+			for other, version := range p.Replaces {
+				replaced[p.key(other)] = max(replaced[p.key(other)], version)
+			}
+		}
+		return err
+	})
+}
+
+// activePlans returns the plans under the query's number that have not ended or been replaced, including future ones.
+// An end date is the plan's last day.
+func (q query) activePlans(r record.Reader, now time.Time) (plans []plan, err error) {
+	today := fhir.BritishTime(now).Format(time.DateOnly)
+	for rec, err := range r.Scan(record.Subject(q.person), planTable.ID) {
+		var p plan
+		if err == nil {
+			p, err = planTable.Value(rec)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if rec.Version > q.replaced[rec.Key] && (p.EndDate == "" || p.EndDate >= today) {
+			plans = append(plans, p.shown())
+		}
+	}
+	return plans, nil
 }
 
 // readPlans responds to a query without recording it: to one from scheduled care, which does not see the accesses, or
 // to a retry.
 func readPlans(r record.Reader, q query, now time.Time) (fhir.Response, error) {
 	patient := record.Subject(q.person)
-	plans, err := activePlans(r, patient, now)
+	plans, err := q.activePlans(r, now)
 	var accesses []Access
 	if err == nil && q.unscheduled {
 		accesses, _, err = accessTable.Get(r, accessTable.Key(patient, ""))
@@ -95,9 +124,12 @@ func readPlans(r record.Reader, q query, now time.Time) (fhir.Response, error) {
 // recordAccess responds to a query from unscheduled care. If the patient has an active plan, it records the access
 // and emits the event that notifies the authorities.
 func recordAccess(tx *txn.Tx, q query, request record.RequestID, now time.Time) (fhir.Response, error) {
-	plans, err := activePlans(tx, tx.Subject(), now)
+	plans, err := q.activePlans(tx, now)
 	if err != nil {
 		return fhir.Response{}, err
+	}
+	if len(plans) == 0 && len(q.replaced) > 0 { // the earlier accesses belong to the plan that replaced them
+		return readPlans(tx, q, now)
 	}
 	if len(plans) == 0 {
 		return result{}.response()
@@ -137,6 +169,9 @@ func mergeResponses(responses []fhir.Response) (fhir.Response, error) {
 				all.Accesses = append(all.Accesses, access)
 			}
 		}
+	}
+	if len(all.Plans) == 0 {
+		return result{}.response()
 	}
 	slices.SortStableFunc(all.Accesses, func(a, b Access) int { return strings.Compare(b.Time, a.Time) })
 	all.Accesses = all.Accesses[:min(len(all.Accesses), maxAccesses)]

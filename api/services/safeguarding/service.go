@@ -48,10 +48,26 @@ func (s *server) StorePlan(ctx context.Context, r *vertebrav1.StorePlanRequest) 
 		if err := service.RejectInvalidated(ctx, s.env.Store, plan.NHSNumber, numberUnknown()); err != nil {
 			return fhir.Response{}, err
 		}
+		plan.Replaces = map[fhir.Number]uint64{}
+		err = s.env.Store.Within(0).Each(ctx, plan.NHSNumber, func(r record.Reader, of people.Holder) error {
+			if of.Number == plan.NHSNumber {
+				return nil
+			}
+			other, found, err := r.Get(plan.key(of.Number))
+			if found {
+				plan.Replaces[of.Number] = other.Version
+			}
+			return err
+		})
+		if err != nil {
+			return fhir.Response{}, err
+		}
 		request := c.Request().ID(body)
 		return c.Write(ctx, record.Subject(plan.NHSNumber), request,
 			func(tx *txn.Tx) (fhir.Response, error) { return storePlan(tx, plan, request) },
-			func(record.Reader, record.Outcome) (fhir.Response, error) { return service.JSONResponse(200, plan) })
+			func(record.Reader, record.Outcome) (fhir.Response, error) {
+				return service.JSONResponse(200, plan.shown())
+			})
 	})
 }
 
@@ -68,9 +84,19 @@ func (s *server) FindPlans(ctx context.Context, r *vertebrav1.FindPlansRequest) 
 			return fhir.Response{}, err
 		}
 		c.Request().ActFor(organisation)
-		numbers, err := people.ViewFunc(c.View).Numbers(ctx, query.person)
+		var numbers []fhir.Number
+		patient, err := people.Resolve(ctx, c.View, c.Caller(), query.person, func(_ record.Reader, of people.Holder) error {
+			numbers = append(numbers, of.Number)
+			return nil
+		})
+		if err == nil && len(numbers) > 1 {
+			query.replaced, err = replacedPlans(ctx, c.View, query.person)
+		}
 		if err != nil {
 			return fhir.Response{}, err
+		}
+		if patient.Restrictions.OfFormerIdentity() {
+			return result{}.response()
 		}
 		request, now := c.Request().ID(query.fingerprint()), s.env.Now()
 		responses := make([]fhir.Response, len(numbers))

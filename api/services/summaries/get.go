@@ -62,7 +62,12 @@ func DeniedResponse(refusal *fhir.Issue) fhir.Response {
 // summary returns the stored summary. After a merge it substitutes the requested NHS number n, because a client would
 // take a summary with another number for another patient's.
 func (f Latest) summary(r record.Reader, n fhir.Number) (fhir.Response, error) {
-	rec, found, err := r.Get(summaryKey(f.number))
+	return f.summaryAt(r, summaryKey(f.number), n)
+}
+
+// summaryAt is like summary for the body with the given key.
+func (f Latest) summaryAt(r record.Reader, key record.Key, n fhir.Number) (fhir.Response, error) {
+	rec, found, err := r.Get(key)
 	if err == nil && !found {
 		err = fmt.Errorf("%w: the current summary is missing", txn.ErrCorrupt)
 	}

@@ -13,6 +13,8 @@ const maxFormBytes = 64 << 10
 type PermissionChange struct {
 	number fhir.Number
 	to     Permission
+	// If set, sentFor is the number that the request names, which is not number.
+	sentFor fhir.Number
 }
 
 // Subject returns the patient.
@@ -26,7 +28,7 @@ func (c PermissionChange) Refuses() bool { return c.to == No }
 
 // Under returns the same change for another of the patient's NHS numbers.
 func (c PermissionChange) Under(n fhir.Number) PermissionChange {
-	c.number = n
+	c.number, c.sentFor = n, c.number
 	return c
 }
 
@@ -63,7 +65,7 @@ func ParsePermission(body []byte) (PermissionChange, error) {
 	if !ok {
 		return PermissionChange{}, permissionNumberUnknown()
 	}
-	return PermissionChange{n, to}, nil
+	return PermissionChange{number: n, to: to}, nil
 }
 
 // parseForm reads a small body of one resource type.
@@ -127,6 +129,11 @@ func SetPermission(tx *txn.Tx, c PermissionChange, request record.RequestID) (fh
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	s.Permission = c.to
+	if c.sentFor == "" {
+		s.Own = ""
+	} else if s.SetFor == "" {
+		s.Own = s.Permission
+	}
+	s.Permission, s.SetFor = c.to, c.sentFor
 	return accepted(tx, request, states.Put(tx, stateKey(c.number), s)), nil
 }

@@ -86,11 +86,16 @@ type candidate struct {
 	body []byte
 }
 
-// add reads the summary under one number, and gives it the surviving number. It fails if permission is withheld.
-func (c *candidates) add(view service.NumberView, survivor fhir.Number, merged bool) (err error) {
+// add reads the summaries under one number, and gives them the surviving number. It fails if permission is withheld.
+func (c *candidates) add(view service.NumberView, survivor fhir.Number, merged bool) error {
 	if err := consent(view.Current, view.Number); err != nil {
 		return err
 	}
+	return c.read(view, survivor, merged)
+}
+
+// read is like add, but ignores the permission.
+func (c *candidates) read(view service.NumberView, survivor fhir.Number, merged bool) (err error) {
 	if merged {
 		if c.merges == nil {
 			c.merges = people.Merges{}
@@ -103,16 +108,25 @@ func (c *candidates) add(view service.NumberView, survivor fhir.Number, merged b
 	if err != nil || stored.Current == "" {
 		return err
 	}
-	latest, err := latestOf(view.Current, view.Number, stored)
-	if err != nil {
-		return err
+	for i, id := range append([]string{stored.Current}, stored.Others...) {
+		key := summaryKey(view.Number)
+		if stored.Current = id; i > 0 {
+			key = otherKey(view.Number, id)
+		}
+		latest, err := latestOf(view.Current, view.Number, stored)
+		if err != nil {
+			return err
+		}
+		summary, err := latest.summaryAt(view.Reader, key, survivor)
+		if err != nil {
+			return err
+		}
+		if merged { // its view may close before the body is used
+			summary.Body = bytes.Clone(summary.Body)
+		}
+		c.summaries = append(c.summaries, candidate{latest, summary.Body})
 	}
-	summary, err := latest.summary(view.Reader, survivor)
-	if merged { // its view may close before the body is used
-		summary.Body = bytes.Clone(summary.Body)
-	}
-	c.summaries = append(c.summaries, candidate{latest, summary.Body})
-	return err
+	return nil
 }
 
 // counting returns the summaries that count, newest first. A summary replaces that of another number only if a practice
@@ -121,7 +135,7 @@ func (c *candidates) add(view service.NumberView, survivor fhir.Number, merged b
 func (c *candidates) counting() []candidate {
 	counting := slices.DeleteFunc(slices.Clone(c.summaries), func(old candidate) bool {
 		return slices.ContainsFunc(c.summaries, func(other candidate) bool {
-			if other.loaded || !other.Newer(old.Latest) {
+			if other.loaded || other.number == old.number || !other.Newer(old.Latest) {
 				return false
 			}
 			since, joined := c.merges.JoinedAt(old.number, other.number)

@@ -9,8 +9,12 @@ import (
 func recordTypes(kind service.RecordKind) []service.RecordType {
 	return []service.RecordType{{
 		Table: record.SummaryStates, Description: "summaries and who may see them",
-		Auxiliary:  []record.Table{record.Summaries, record.SummaryEvents, record.SummaryAlerts},
-		Life:       &service.LifeEvents{},
+		Auxiliary: []record.Table{record.Summaries, record.SummaryEvents, record.SummaryAlerts},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
+			AfterUnmerge: restorePermissions, Carry: carrySummaries, Release: releaseSummaries,
+		},
 		Visibility: Visibility(), Part: recordPart(),
 		Kinds: []service.RecordKind{kind}, Sections: []service.Section{searchSection()},
 	}}

@@ -28,6 +28,13 @@ type state struct {
 	Current string `json:"current,omitempty"`
 	// Patient is the id of the Patient in it.
 	Patient string `json:"patient,omitempty"`
+	// If set, SetFor is another of the patient's NHS numbers, for which Permission was sent. Own is then the permission
+	// that this number had before.
+	SetFor fhir.Number `json:"setFor,omitempty"`
+	Own    Permission  `json:"own,omitempty"`
+	// Others lists the identifiers of further summaries that count until the next upload. A former identity with several
+	// NHS numbers can bring them.
+	Others []string `json:"others,omitempty"`
 }
 
 // refused reports whether the patient has forbidden both viewing and uploading.
@@ -45,6 +52,9 @@ func summaryKey(n fhir.Number) record.Key {
 func eventKey(n fhir.Number, id string) record.Key {
 	return record.Key{Subject: record.Subject(n), Table: record.SummaryEvents, Rest: id}
 }
+
+// otherKey returns the key of the body of a summary that state.Others lists.
+func otherKey(n fhir.Number, id string) record.Key { return eventKey(n, id+"/other") }
 
 // consent returns an error if the patient has withheld permission.
 func consent(r record.Reader, n fhir.Number) error {

@@ -25,7 +25,7 @@ func Store(tx *txn.Tx, u Upload, elsewhere error, request record.RequestID) (fhi
 	if tx.Version(eventKey(u.number, u.id)) != 0 {
 		return fhir.Response{}, DuplicateEvent(u.id, u.number)
 	}
-	version, err := u.put(tx, s.Permission, nil)
+	version, err := u.put(tx, s, nil)
 	return accepted(tx, request, version), err
 }
 
@@ -43,7 +43,7 @@ func Load(tx *txn.Tx, u Upload) (fhir.Response, error) {
 	if !u.made.IsZero() {
 		made = strconv.AppendInt(nil, u.made.UnixMicro(), 10)
 	}
-	version, err := u.put(tx, s.Permission, made)
+	version, err := u.put(tx, s, made)
 	return accepted(tx, record.RequestID{}, version), err
 }
 
@@ -59,7 +59,7 @@ func replacedKey(n fhir.Number, id string) record.Key { return eventKey(n, id+"/
 
 // put stores a new summary, and returns the version of the current one. marker is the body of its event record. If the
 // summary's replacement has already arrived, the event record holds the summary instead, and the current one stays.
-func (u Upload) put(tx *txn.Tx, permission Permission, marker []byte) (version uint64, err error) {
+func (u Upload) put(tx *txn.Tx, s state, marker []byte) (version uint64, err error) {
 	made, late := u.made.UnixMicro(), false
 	for _, id := range [...]string{u.id, u.composition} {
 		at, err := replacedAt(tx, u.number, id)
@@ -81,7 +81,8 @@ func (u Upload) put(tx *txn.Tx, permission Permission, marker []byte) (version u
 		tx.Put(record.Write{Key: eventKey(u.number, u.id), Body: u.body})
 		return tx.Version(summaryKey(u.number)), nil
 	}
-	states.Put(tx, stateKey(u.number), state{Permission: permission, Current: u.id, Patient: u.patient})
+	s.Current, s.Patient, s.Others = u.id, u.patient, nil
+	states.Put(tx, stateKey(u.number), s)
 	version = tx.Put(record.Write{Key: summaryKey(u.number), KeepHistory: true, Body: u.body})
 	tx.Put(record.Write{Key: eventKey(u.number, u.id), Body: marker})
 	return version, nil

@@ -2,6 +2,7 @@ package operations
 
 import (
 	"vertebra/api/framework/service"
+	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
 
@@ -10,7 +11,11 @@ func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Subscriptions, Description: "subscriptions",
 		Auxiliary: []record.Table{record.SubscriptionAliases, record.SubscriptionOwners, record.SubscriptionQueues},
-		Life:      &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionSuspends, NewIdentity: service.NewIdentityLeaves,
+			Retire: events.EndSubscriptions,
+		},
 	}, service.InternalTables("the settings and the queues of event delivery",
 		record.Systems, record.EventStages, record.Areas, record.EventParts, record.Hooks, record.HookQueues)}
 }
