@@ -2,6 +2,7 @@ package immunisations
 
 import (
 	"context"
+	"errors"
 
 	"github.com/tidwall/gjson"
 
@@ -46,7 +47,13 @@ func (s *server) recordKind() service.RecordKind {
 				return fhir.Response{}, err
 			}
 			ch := &change{server: s, call: c, person: record.Subject(d.subject())}
-			return ch.put(ctx, d, nil)
+			resp, err := ch.put(ctx, d, nil)
+			if taken := (duplicate{}); errors.As(err, &taken) && d.person != "" { // it may be under a merged number
+				if ch.numbers, err = s.env.Store.Within(0).Numbers(ctx, d.person); err == nil {
+					return ch.put(ctx, d, nil)
+				}
+			}
+			return resp, err
 		}}, err
 	}
 	return service.RecordKind{Kind: vertebrav1.Kind_KIND_IMMUNISATIONS, Operation: "SearchImmunizations", Read: read,

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
 )
 
 // errForwardOnly means that a message must not change the stored record.
@@ -41,6 +42,13 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	switch {
 	case err != nil:
 	case message.Withdraws:
+		if len(ch.numbers) > 1 {
+			var owner fhir.Number
+			if owner, err = s.locate(ctx, c, identifierOf(resource).name()); err != nil {
+				break
+			}
+			ch.moveTo(record.Subject(owner))
+		}
 		_, err = ch.remove(ctx, func(tx *txn.Tx) (vaccination, error) {
 			old, err := loadByIdentifier(tx, ch.person, identifierOf(resource).name())
 			return old, cmp.Or(err, replaces(old))

@@ -50,7 +50,8 @@ func (s *server) readOne(ctx context.Context, c service.Call, name alias.Name, l
 		}
 	}
 	switch {
-	case err != nil || !immunizationRule.Allows(visibility.Read, to.Security) || !found.current():
+	case err != nil || !immunizationRule.Allows(visibility.Read, to.Security) || !found.current(),
+		to.Restrictions.OfFormerIdentity():
 		return vaccination{}, to, err
 	case to.OtherPatient:
 		return vaccination{}, to, forbidden()

@@ -110,7 +110,7 @@ func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Vie
 		return fhir.Response{}, err
 	case to.OtherPatient:
 		return fhir.Response{}, forbidden()
-	case !immunizationRule.Allows(visibility.Read, to.Security):
+	case !immunizationRule.Allows(visibility.Read, to.Security), to.Restrictions.OfFormerIdentity():
 		found = nil
 	case full():
 		return fhir.Response{}, tooMany()

@@ -116,7 +116,7 @@ func (s *server) beginOn(ctx context.Context, c service.Call, id string, body []
 		return nil, err
 	}
 	ch, err := s.begin(ctx, c, fhir.Number(subject), c.Request().ResourceID(id, body))
-	if err == nil && ch.holder.Security == people.VeryRestricted {
+	if err == nil && (ch.holder.Security == people.VeryRestricted || ch.holder.Restrictions.OfFormerIdentity()) {
 		err = notFound(id)
 	}
 	return ch, err
@@ -222,8 +222,9 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		check := func(old vaccination) error { return checkUpdate(old, d, version, may) }
 		return s.changeRecord(ctx, c, id, body, func(ch *change) (fhir.Response, error) {
+			d := ch.renumbered(d)
+			check := func(old vaccination) error { return checkUpdate(old, d, version, may) }
 			if !isPlaceholder(ch.person) || d.person == "" {
 				return ch.update(ctx, id, d, check)
 			}

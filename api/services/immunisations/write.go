@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -36,6 +37,8 @@ type change struct {
 	// holder describes the surviving NHS number, and practice is the ODS code of the patient's practice.
 	holder   people.Holder
 	practice string
+	// numbers lists all of the patient's NHS numbers.
+	numbers []fhir.Number
 	// signalID is empty for a change that sends no signal.
 	signalID string
 	// move is set if the change supplies the NHS number of an unidentified record.
@@ -65,7 +68,7 @@ func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.Req
 	ch := &change{server: s, request: request, person: record.Subject(n), signalID: signalID}
 	today := fhir.BritishTime(s.env.Now()).Format(time.DateOnly)
 	return ch, s.env.Store.Within(0).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
-		if holder.Into != "" {
+		if ch.numbers = append(ch.numbers, holder.Number); holder.Into != "" {
 			return nil
 		}
 		patient, _, err := r.Get(people.Key(holder.Number))
@@ -76,6 +79,29 @@ func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.Req
 		ch.holder = holder
 		return err
 	})
+}
+
+// moveTo makes the change apply under a subject, and reports whether it did. It does so only for the same patient.
+func (ch *change) moveTo(subject record.Subject) bool {
+	if slices.Contains(ch.numbers, fhir.Number(subject)) {
+		ch.person = subject
+	}
+	return ch.person == subject
+}
+
+// renumbered returns the draft with the change's NHS number, if it names another of the patient's. A record stays under
+// the number that it was created for.
+func (ch *change) renumbered(d draft) draft {
+	if record.Subject(d.person) == ch.person || !slices.Contains(ch.numbers, d.person) {
+		return d
+	}
+	d.person, d.resource = fhir.Number(ch.person), d.resource.Clone()
+	for _, contained := range d.resource.Get("contained").List() {
+		if contained.Get("resourceType").Str() == "Patient" {
+			contained.Get("identifier").At(0).Set("value", fhir.NewString(string(d.person)))
+		}
+	}
+	return d
 }
 
 // write stores the version that follows old. If d is nil, it marks the record as deleted.
@@ -274,9 +300,10 @@ func (ch *change) register(tx *txn.Tx, id, identifier alias.Name) error {
 // replaces can reject the replacement.
 func (ch *change) put(ctx context.Context, d draft, replaces func(old vaccination) error) (fhir.Response, error) {
 	answer, err := ch.place(ctx, d, 201, replaces)
-	if taken := (duplicate{}); !errors.As(err, &taken) || taken.person != ch.person {
+	if taken := (duplicate{}); !errors.As(err, &taken) || !ch.moveTo(taken.person) {
 		return answer, err
 	}
+	d = ch.renumbered(d)
 	return ch.transact(ctx, func(tx *txn.Tx) error {
 		old, err := loadByIdentifier(tx, ch.person, identifierOf(d.resource).name())
 		if err == nil && (!old.current() || old.owner != "") {

@@ -10,7 +10,11 @@ func (s *consumer) recordTypes() []service.RecordType {
 	kinds := s.kinds()
 	return []service.RecordType{{
 		Table: record.Pointers, Description: "pointers",
-		Life:       &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
+			Carry: carryPointers, Release: releasePointers, Retire: retirePointers,
+		},
 		Visibility: Visibility(), Export: Exported(), Part: s.recordPart(),
 		Kinds: kinds, Sections: []service.Section{kinds[0].Section("pointers")},
 	}, {

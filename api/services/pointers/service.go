@@ -246,13 +246,18 @@ func (s *consumer) kinds() []service.RecordKind {
 		Load: func(resource []byte) (service.LoadSpec, error) {
 			draft, q, err := ParseLoad(resource)
 			return service.LoadSpec{Subject: draft.Person, Do: func(ctx context.Context, c service.Call) (fhir.Response, error) {
-				now := s.env.Now()
-				making, err := NewPlacement(draft, q, c.Request().ID(nil), s.env.Random, now)
-				if err != nil {
-					return fhir.Response{}, err
-				}
-				making.Join(s.env.Cluster.SameShard)
-				return runProcedure(ctx, c, NewLoad(draft, making, now))
+				return draft.underOwner(ctx, c, func(d Draft) (resp fhir.Response, owner record.Subject, err error) {
+					now := s.env.Now()
+					making, err := NewPlacement(d, q, c.Request().ID(nil), s.env.Random, now)
+					if err != nil {
+						return resp, "", err
+					}
+					making.Join(s.env.Cluster.SameShard)
+					if resp, err = runProcedure(ctx, c, NewLoad(d, making, now)); making.taken != nil {
+						owner = making.taken.Person
+					}
+					return resp, owner, err
+				})
 			}}, err
 		},
 	}}

@@ -55,12 +55,19 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 		if err := service.RejectInvalidated(ctx, s.env.Store, fhir.Number(draft.Person), numberInvalidated()); err != nil {
 			return fhir.Response{}, err
 		}
+		if draft.merged, err = draft.mergedTargets(ctx, c.Store().View); err != nil {
+			return fhir.Response{}, err
+		}
 		p, err := NewPlacement(draft, q, c.Request().ID(body.GetData()), s.env.Random, s.env.Now())
 		if err != nil {
 			return fhir.Response{}, err
 		}
 		p.Join(s.env.Cluster.SameShard)
-		return runProcedure(ctx, c, p)
+		resp, err := runProcedure(ctx, c, p)
+		if err == nil {
+			err = draft.supersedeMerged(ctx, c)
+		}
+		return resp, err
 	})
 }
 
@@ -75,7 +82,11 @@ func (s *producer) UpdatePointer(ctx context.Context, r *vertebrav1.UpdatePointe
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return runProcedure(ctx, c, NewUpdate(draft, c.Request().ID(body), s.env.Now()))
+		return draft.underOwner(ctx, c, func(d Draft) (fhir.Response, record.Subject, error) {
+			update := NewUpdate(d, c.Request().ID(body), s.env.Now())
+			resp, err := runProcedure(ctx, c, update)
+			return resp, update.person, err
+		})
 	})
 }
 

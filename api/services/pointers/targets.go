@@ -40,6 +40,7 @@ func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targe
 		}
 		switch {
 		case related.code != "replaces":
+		case !found && d.merged[id] != "": // see supersedeMerged
 		case !found:
 			t.elsewhere = append(t.elsewhere, id)
 		case !slices.ContainsFunc(t.replaced, func(p storedPointer) bool { return p.record.Key.Rest == string(id) }):
@@ -73,17 +74,22 @@ func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[
 		return p, found, err
 	}
 	elsewhere, looked := known[id]
-	switch {
-	case !found && !looked:
-		return p, false, &unknownTargetError{id}
-	case !found && elsewhere:
-		return p, false, badRequest("The relatesTo target document NHS number does not match the NHS number in the request", at)
-	case !found:
-		return p, false, badRequest("The relatesTo target document does not exist", at)
-	case p.kind != d.kind:
-		return p, false, badRequest("The relatesTo target document type does not match the type in the request", at)
+	kind := p.kind
+	if !found {
+		kind = d.merged[id]
 	}
-	return p, true, nil
+	switch {
+	case kind == d.kind:
+	case kind != "":
+		return p, false, badRequest("The relatesTo target document type does not match the type in the request", at)
+	case !looked:
+		return p, false, &unknownTargetError{id}
+	case elsewhere:
+		return p, false, badRequest("The relatesTo target document NHS number does not match the NHS number in the request", at)
+	default:
+		return p, false, badRequest("The relatesTo target document does not exist", at)
+	}
+	return p, found, nil
 }
 
 // remove deletes a pointer, and its alias if that is in the same slot.
