@@ -1,9 +1,9 @@
 package prescriptions
 
 import (
+	"iter"
 	"time"
 
-	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -147,29 +147,29 @@ func (p *Prescription) cancelEarly(tx *txn.Tx, c *Cancel, now time.Time) (Result
 	return result, d.finish(tx)
 }
 
-// stopAll stops the prescriptions of the transaction's patient, who has died. Only those that change become
-// preconditions.
-func stopAll(tx *txn.Tx, now time.Time) error {
-	for p, err := range All(tx.Untracked(), tx.Subject()) {
-		if err != nil {
-			return err
-		}
-		if err := p.stop(tx, now); err != nil {
-			return err
-		}
-	}
-	return nil
+// StopAtDeath is the service.EndFunc that stops the prescriptions of the transaction's patient, who has died.
+func StopAtDeath(tx *txn.Tx, now time.Time) (more bool, err error) {
+	return changeSome(tx, All(tx.Untracked(), tx.Subject()), func(p *Prescription) error { return p.stop(tx, now) })
 }
 
-// StopAtDeath is the OnMutation hook that stops a patient's prescriptions when their death is recorded or loaded. Both
-// are one transaction, so nothing is released after the death is known, and nothing is stopped if the write fails.
-func StopAtDeath(tx *txn.Tx, now time.Time) error {
-	for _, w := range tx.Pending().Writes {
-		if w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead {
-			return stopAll(tx, now)
+// changeSome calls change for each prescription until the transaction is large, and reports whether it stopped early.
+// Only those that change become preconditions.
+func changeSome(tx *txn.Tx, all iter.Seq2[*Prescription, error], change func(*Prescription) error) (more bool, err error) {
+	const batchBytes = record.MaxMutationBytes / 8 // postings and keys take as much again
+	size := 0
+	for p, err := range all {
+		if err != nil || size >= batchBytes {
+			return err == nil, err
+		}
+		before := len(tx.Pending().Writes)
+		if err := change(p); err != nil {
+			return false, err
+		}
+		for _, w := range tx.Pending().Writes[before:] {
+			size += len(w.Body) + len(w.Attributes) + len(w.Document)
 		}
 	}
-	return nil
+	return false, nil
 }
 
 // stop cancels the items that have not been released, and marks the others. Its log entry has no message ID, so no

@@ -64,6 +64,9 @@ type Order struct {
 	Body []byte
 	// If set, Same reports whether a stored order has the same content as this one.
 	Same func(body []byte) bool
+
+	// survivorIsDead is set if Person was merged into the record of a patient who has died.
+	survivorIsDead bool
 }
 
 // OrderItem is a line item of an order.

@@ -3,6 +3,7 @@ package prescriptions
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -289,7 +290,13 @@ func TestMergedNumber(t *testing.T) {
 			t.Error("an order of before the merge was taken again")
 		}
 	}
-	s.want(newID(1), "*0001(0007 0007)")
+	storedUnderOld := func(id ID, want string) {
+		t.Helper()
+		if p, found, err := load(s, id.key(old)); !found || p.state() != want {
+			t.Errorf("under the number that was sent: %+v, %v, want %s", p, err, want)
+		}
+	}
+	storedUnderOld(newID(1), "*0001(0007 0007)")
 	cancel := s.cancels(acute(1, s.now), 0, doctor)
 	cancel.Person = another
 	_, err := merged.Cancel(background, cancel, none)
@@ -307,7 +314,39 @@ func TestMergedNumber(t *testing.T) {
 	early.Person = old
 	must2(t)(merged.Cancel(background, early, none))
 	must2(t)(merged.Order(background, acute(3, s.now), none))
-	s.want(newID(3), "*0001(0005 0007)")
+	storedUnderOld(newID(3), "*0001(0005 0007)")
+}
+
+// A patient can have more prescriptions than one transaction can stop. None of them is released in between.
+func TestDeathStopsManyPrescriptionsInSteps(t *testing.T) {
+	const orders = 40
+	s := newFakeShards(t)
+	for n := range orders {
+		o := acute(n+1, s.now)
+		o.Items[0].Medication = strings.Repeat("x", MaxText)
+		must2(t)(s.service().Order(background, o, none))
+	}
+	key := record.Key{Subject: patient, Table: record.Demographics}
+	s.Records[key] = record.Record{Key: key, Version: 3, Body: []byte(`{"deceasedDateTime":"2026-03-01"}`)}
+	_, err := s.service().Release(background, &Release{ID: newID(orders), By: corner, Response: string(uuid(2))}, none)
+	refused(t, err, IsCancelled)
+	steps := 0
+	for more := true; more; steps++ {
+		m, err := txn.Run(s, patient, func(tx *txn.Tx) (err error) {
+			more, err = StopAtDeath(tx, s.now)
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.MustApply(t, m)
+	}
+	if steps != 2 {
+		t.Errorf("%d transactions, want 2", steps)
+	}
+	for n := range orders {
+		s.want(newID(n+1), "*0005(0005 0005)")
+	}
 }
 
 // A death under the surviving number must stop the release of prescriptions under a merged number.
@@ -326,6 +365,8 @@ func TestDeathAfterAMerge(t *testing.T) {
 	refused(t, err, NoMore)
 	_, err = merged.Release(background, &Release{ID: newID(1), By: corner, Response: string(uuid(2))}, none)
 	refused(t, err, IsCancelled)
+	_, err = merged.Order(background, acute(4, s.now), none)
+	refused(t, err, Deceased)
 	s.want(newID(2), "*0005(0005 0005)")
 	if !s.held(newID(3)).Issues[0].Items[0].Pending() {
 		t.Error("what is with a pharmacy is not marked")

@@ -34,7 +34,7 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 	if err != nil {
 		return Result{}, err
 	}
-	if dead {
+	if dead || o.survivorIsDead {
 		return Result{}, Deceased
 	}
 	p := o.prescription()

@@ -1,10 +1,13 @@
 package prescriptions
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
 
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -44,6 +47,9 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 	if !isValidFrom(EventRelease, issue.Status) {
 		return Result{}, p.unreleasable(tx)
 	}
+	if err := checkPatient(tx, p.Person); err != nil {
+		return Result{}, err
+	}
 	d := p.begin(EventRelease, MessageID(c.Response), c.By, place, now)
 	d.change.Reference = c.Response
 	d.applyStep(place, EventRelease, WithDispenser, nil)
@@ -67,6 +73,20 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 	}
 	result.Items = d.change.finalItemStatuses()
 	return result, d.finish(tx)
+}
+
+// checkPatient rejects a release for a patient who has died or has a new identity. Either ends the prescriptions, but
+// not always in the transaction that records it.
+func checkPatient(r record.Reader, person record.Subject) error {
+	dead, err := deceased(r, person)
+	if err != nil || dead {
+		return cmp.Or(err, error(IsCancelled))
+	}
+	decision, err := people.DecisionOf(r, fhir.Number(person))
+	if decision.Kind == people.DecidedNewIdentity {
+		return NotFound
+	}
+	return err
 }
 
 // isOutUnder reports whether the issue is still out under the given release.

@@ -63,24 +63,29 @@ func (s Service) samePatient(ctx context.Context, a, b record.Subject) (bool, er
 	return one == other, err
 }
 
-// stopAfterDeath stops the prescriptions under a merged number if the patient has died. StopAtDeath reaches only those
-// under the surviving number.
-func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) error {
+// survivorIsDead reports whether person is a merged number, and the surviving record has a death.
+func (s Service) survivorIsDead(ctx context.Context, person record.Subject) (dead bool, err error) {
 	retained, err := s.survivingNumber(ctx, person)
 	if err != nil || retained == person {
-		return err
+		return false, err
 	}
-	var dead bool
 	err = s.Shards.View(ctx, retained, func(r record.Reader) (err error) {
 		dead, err = deceased(r, retained)
 		return err
 	})
-	if err != nil || !dead {
-		return err
+	return dead, err
+}
+
+// stopAfterDeath stops the prescriptions under a merged number if the patient has died. A follow-up task of the death
+// does that too, but may not have run yet.
+func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) error {
+	more, err := s.survivorIsDead(ctx, person)
+	for more && err == nil {
+		_, err = s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) (err error) {
+			more, err = StopAtDeath(tx, s.Shards.Now())
+			return err
+		})
 	}
-	_, err = s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) error {
-		return stopAll(tx, s.Shards.Now())
-	})
 	return err
 }
 
@@ -104,10 +109,13 @@ func (t dryRunShards) UpdateOnce(ctx context.Context, subject record.Subject, re
 // tries limits the retries caused by a concurrent order or early cancellation for the same ID.
 const tries = 8
 
-// Order stores an order under the patient's surviving NHS number, unless a record with its ID already exists under a
-// merged one.
+// Order stores an order under the NHS number that it names, unless a record with its ID already exists under another of
+// the patient's numbers.
+//
+// An order under a merged number cannot depend on the surviving record, which is in another shard. If a death is
+// recorded there at the same time, the order is accepted, and the first attempt to release it stops it.
 func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) (_ Result, err error) {
-	if o.Person, err = s.survivingNumber(ctx, o.Person); err != nil {
+	if o.survivorIsDead, err = s.survivorIsDead(ctx, o.Person); err != nil {
 		return Result{}, err
 	}
 	for range tries {
@@ -160,10 +168,7 @@ func (s Service) deletePlaceholder(ctx context.Context, id ID, person record.Sub
 }
 
 // Cancel cancels an item, or stores the cancellation until the order arrives.
-func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID) (_ Result, err error) {
-	if c.Person, err = s.survivingNumber(ctx, c.Person); err != nil {
-		return Result{}, err
-	}
+func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID) (Result, error) {
 	for range tries {
 		result, err := s.updatePrescription(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 			return cancel(tx, p, c, s.Shards.Now())
@@ -190,8 +195,10 @@ func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID
 		case standing == nil: // removed meanwhile; try again
 		case !standing.Deleted.IsZero():
 			return Result{Item: -1, CancelCode: CodeUnknown}, nil
-		case standing.isPlaceholder() && taken.Person != c.Person:
-			return Result{}, OtherPerson
+		case standing.isPlaceholder():
+			if same, err := s.samePatient(ctx, taken.Person, c.Person); err != nil || !same {
+				return Result{}, cmp.Or(err, error(OtherPerson))
+			}
 		}
 	}
 	return Result{}, alias.ErrContended

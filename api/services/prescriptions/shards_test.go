@@ -124,7 +124,10 @@ func (s *fakeShards) RunProcedure(ctx context.Context, p alias.Procedure) error 
 }
 
 // stopAll is the transaction function for the patient's death.
-func (s *fakeShards) stopAll(tx *txn.Tx) error { return stopAll(tx, s.now) }
+func (s *fakeShards) stopAll(tx *txn.Tx) error {
+	_, err := StopAtDeath(tx, s.now)
+	return err
+}
 
 func (s *fakeShards) Now() time.Time    { return s.now }
 func (s *fakeShards) Random() io.Reader { return randomReader{s.random} }

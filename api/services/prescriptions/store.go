@@ -72,6 +72,11 @@ func All(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error]
 
 // Retained is like All, but includes the deleted prescriptions that have not been purged.
 func Retained(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error] {
+	return scan(r, person, false)
+}
+
+// scan is like Retained, but includes the placeholders if placeholders is set.
+func scan(r record.Reader, person record.Subject, placeholders bool) iter.Seq2[*Prescription, error] {
 	return func(yield func(*Prescription, error) bool) {
 		for rec, err := range r.Scan(person, record.Prescriptions) {
 			if err != nil {
@@ -79,7 +84,7 @@ func Retained(r record.Reader, person record.Subject) iter.Seq2[*Prescription, e
 				return
 			}
 			p, err := parse(rec)
-			if err == nil && p.isPlaceholder() {
+			if err == nil && !placeholders && p.isPlaceholder() {
 				continue
 			}
 			if !yield(p, err) || err != nil {

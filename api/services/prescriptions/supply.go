@@ -72,11 +72,14 @@ func (p *Prescription) packsOf(items []NotifiedItem) [][]Pack {
 }
 
 // Supplies returns everything that was dispensed for a prescription, even a deleted one. It ignores notifications that
-// were withdrawn or replaced.
+// were withdrawn or replaced, and prescriptions that were copied to a new identity.
 func Supplies(rec record.Record) (all []Supply) {
 	p, err := parse(rec)
 	if err != nil {
 		return nil // vertebra check reports it
+	}
+	if p.isRetired() {
+		return nil
 	}
 	for _, issue := range p.Issues {
 		for k, n := range issue.Notifications {

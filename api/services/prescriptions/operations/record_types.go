@@ -2,6 +2,7 @@ package operations
 
 import (
 	"vertebra/api/framework/service"
+	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/storage/record"
 )
@@ -13,8 +14,13 @@ const PacksBackfill = "packs"
 func (s *server) recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Prescriptions, Description: "prescriptions",
-		Auxiliary:  []record.Table{record.PrescriptionDocuments, record.PrescriptionUpdates},
-		Life:       &service.LifeEvents{},
+		Auxiliary: []record.Table{record.PrescriptionDocuments, record.PrescriptionUpdates},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathEnds,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
+			EndAtDeath: prescriptions.StopAtDeath, Release: prescriptions.ReleaseWithheld, Retire: prescriptions.Retire,
+			Carry: prescriptions.Copier{AcceptsUnsigned: s.signatures.Unsigned, RewriteMessage: message.Rewrite}.Carry,
+		},
 		Visibility: message.Visibility(), Export: message.ExportSpec(),
 		Part: message.RecordPart("ViewPrescription"), Sections: s.sections(),
 		Recall: service.RecallSource{Administrations: Administrations, Type: "MedicationDispense", Backfill: PacksBackfill},

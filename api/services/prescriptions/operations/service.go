@@ -56,7 +56,7 @@ func (c Config) New(env *service.Env) service.Module {
 				record.PrescriptionReleases: prescriptions.Due,
 				record.PrescriptionUpdates:  prescriptions.Due,
 			},
-			OnMutation: prescriptions.StopAtDeath, Notify: notify,
+			Notify: notify,
 		},
 	}
 }
