@@ -45,6 +45,7 @@ func TestEveryErrorIsMapped(t *testing.T) {
 		"services/results":       "results",
 		"services/invitations":   "invitations",
 		"services/deaths":        "deaths",
+		"services/identity":      "identity",
 		"services/batchtrace":    "batchtrace",
 		"services/referrals":     "referrals",
 		"services/proxies":       "proxies",

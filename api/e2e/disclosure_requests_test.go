@@ -179,6 +179,10 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 		"Demographics/SearchPatients":     getRequest(pds + "/Patient?family=Quincey&given=Jane&gender=female&birthdate=1984-03-02"),
 		"Demographics/ReadPatient":        getRequest(pds + "/Patient/NUMBER"),
 		"Demographics/ReadRelatedPersons": getRequest(pds + "/Patient/NUMBER/RelatedPerson"),
+		"Demographics/MatchPatient": func(*disclosureRig) disclosureRequest {
+			return disclosureRequest{method: "POST", path: pds + "/Patient/$match", headers: []string{"Content-Type", plain},
+				body: matchBody(details{"", "Quincey", "Jane", "female", "1984-03-02", ""})}
+		},
 		"Demographics/PatchPatient": func(w *disclosureRig) disclosureRequest {
 			return disclosureRequest{method: "PATCH", path: pds + "/Patient/" + w.number, body: `{"patches":[{"op":"replace","path":"/gender","value":"female"}]}`,
 				headers: []string{"If-Match", w.version(), "Content-Type", "application/json-patch+json"}}
@@ -343,6 +347,7 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 	}
 	maps.Copy(all, referralRequests())
 	maps.Copy(all, registryRequests())
+	maps.Copy(all, identityRequests())
 	maps.Copy(all, proxyDisclosureRequests())
 	return all
 }

@@ -38,7 +38,7 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 	r := newStrictRig(t)
 	const prescriptions = "Task create search-type $release; Claim create; system transaction $process-message $prepare $verify-signature $validate $release"
 	want := map[string]string{
-		"/personal-demographics/FHIR/R4":    "Patient create read patch search-type $process-birth-details; Coverage create search-type",
+		"/personal-demographics/FHIR/R4":    "Patient create read patch search-type $match $process-birth-details; Coverage create search-type",
 		"/summary-care-record/FHIR/R4":      "DocumentReference search-type; Bundle create search-type; AuditEvent create; system $setPermission",
 		"/record-locator/producer/FHIR/R4":  "DocumentReference create read update delete search-type",
 		"/record-locator/consumer/FHIR/R4":  "DocumentReference read search-type",
@@ -57,7 +57,9 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 		"/booking-and-referral/FHIR/R4": "ServiceRequest read search-type; Appointment create read update search-type; Slot create delete search-type; " +
 			"Encounter create search-type; MessageDefinition search-type; HealthcareService create read update delete search-type; " +
 			"Endpoint create read update delete search-type; system $process-message",
-		"/register-with-a-gp-surgery/FHIR/R4":     "Task create read update search-type",
+		"/register-with-a-gp-surgery/FHIR/R4": "Task create read update search-type",
+		"/identity/FHIR/R4": "Patient $merge $unmerge $restrict $invalidate $new-identity $not-duplicate $review-list $review " +
+			"$identity-link",
 		"/implant-registry/FHIR/R4":               "DeviceUseStatement create read update search-type",
 		"/pathology-laboratory-reporting/FHIR/R4": "Bundle create",
 		"/patient-data-manager/FHIR/R4":           "Bundle read; DiagnosticReport search-type",

@@ -30,6 +30,7 @@ var tableOf = map[string]string{
 
 	"Immunisations": "immunisations",
 	"Deaths":        "deaths",
+	"Identity":      "identity",
 	"Referrals":     "referrals",
 	"Quality":       "quality",
 	"Recall":        "recall",
@@ -147,7 +148,7 @@ func samples() []sample {
 	const demo, sum, loc, ndo, cp = "personal-demographics-service", "summary-care-record", "record-locator", "national-data-opt-out", "cpis"
 	patient := pds + "/Patient"
 	system := "https://fhir.nhs.uk/Id/nhs-number|"
-	return append(slices.Concat(referralSamples(), proxySamples(), bulkSamples(), registrySamples()), []sample{
+	return append(slices.Concat(referralSamples(), proxySamples(), bulkSamples(), identitySamples(), registrySamples()), []sample{
 		{"demographics", "SearchPatients", "GET", patient + "?family=x&birthdate=1970-01-01&gender=male", "", "WAP", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + self, "", "WAPS", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + someone, "", "WAP", "", demo, "", ""},
@@ -155,6 +156,7 @@ func samples() []sample {
 		{"demographics", "ReadRelatedPersons", "GET", patient + "/" + someone + "/RelatedPerson", "", "WAP", "", demo, "", ""},
 		{"demographics", "PatchPatient", "PATCH", patient + "/" + self, `{"patches":[]}`, "WS", "", demo, "Content-Type: application/json-patch+json", "B0825"},
 		{"demographics", "PatchPatient", "PATCH", patient + "/" + someone, `{"patches":[]}`, "W", "", demo, "Content-Type: application/json-patch+json", "B0825"},
+		{"demographics", "MatchPatient", "POST", patient + "/$match", "{}", "WAP", "", demo, "Content-Type: application/json", ""},
 		{"demographics", "CreatePatient", "POST", patient, "{}", "W", "", demo, "Content-Type: application/json", ""},
 		{"demographics", "ProcessBirthDetails", "POST", patient + "/$process-birth-details", "{}", "W", "", demo, "Content-Type: application/json", ""},
 		{"demographics", "ReadCoverage", "GET", pds + "/Coverage?subscriber:identifier=" + self, "", "S", "", demo, "", ""},
