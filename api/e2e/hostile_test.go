@@ -248,6 +248,7 @@ func TestHostileBodies(t *testing.T) {
 	for _, operation := range []struct{ method, path, kind string }{
 		{"POST", patientPath, "application/fhir+json"},
 		{"PATCH", patientPath + "/9000000009", "application/json-patch+json"},
+		{"POST", patientPath + "/$match", "application/fhir+json"},
 		{"POST", patientPath + "/$process-birth-details", "application/fhir+json"},
 		{"POST", "/record-locator/producer/FHIR/R4/DocumentReference", "application/fhir+json"},
 		{"PUT", "/record-locator/producer/FHIR/R4/DocumentReference/A83008-1", "application/fhir+json"},

@@ -75,8 +75,9 @@ func (c Checkpoint) write(path string) error {
 }
 
 // linesFrom returns the input after the checkpoint, and the checkpoint with this input's hash. It returns ErrOtherInput
-// on a mismatch, because silently restarting could load the wrong file.
-func linesFrom(r io.Reader, o Options, from Checkpoint) (lineSource, Checkpoint, error) {
+// on a mismatch, because silently restarting could load the wrong file. skip receives the lines before the
+// checkpoint.
+func linesFrom(r io.Reader, o Options, from Checkpoint, skip func(line)) (lineSource, Checkpoint, error) {
 	input := bufio.NewReaderSize(r, 1<<18)
 	head, err := input.Peek(headBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -87,16 +88,20 @@ func linesFrom(r io.Reader, o Options, from Checkpoint) (lineSource, Checkpoint,
 	}
 	from.HeadBytes, from.Head = len(head), hashOf(head)
 	if o.Split != nil {
-		return &recordReader{record: o.Split(input), limit: o.LineBytes, from: from.Offset}, from, nil
+		return &recordReader{record: o.Split(input), limit: o.LineBytes, from: from.Offset, skip: skip}, from, nil
 	}
-	n, err := io.CopyN(io.Discard, input, from.Offset)
-	if errors.Is(err, io.EOF) && n < from.Offset {
-		return nil, from, ErrOtherInput
+	lines := &lineReader{input: input, limit: o.LineBytes}
+	for lines.offset < from.Offset {
+		text, _, err := lines.read()
+		if errors.Is(err, io.EOF) {
+			return nil, from, ErrOtherInput
+		}
+		if err != nil {
+			return nil, from, fmt.Errorf("load: input: %w", err)
+		}
+		skip(line{number: lines.number, text: text})
 	}
-	if err != nil {
-		return nil, from, fmt.Errorf("load: input: %w", err)
-	}
-	return &lineReader{input: input, limit: o.LineBytes, number: from.Line, offset: from.Offset}, from, nil
+	return lines, from, nil
 }
 
 func hashOf(b []byte) string {

@@ -6,7 +6,7 @@
 //   - Transient failures are retried with the same batch ids until Options.StallTimeout passes without progress. This is
 //     safe because puts are idempotent.
 //   - An invalid line is skipped, and reported with its number and a reason that never quotes its content.
-//   - Memory is bounded by the number of batches in flight times the batch size.
+//   - Memory is bounded by the number of batches in flight times the batch size, plus 200 bytes for each merge.
 //   - With a checkpoint, an interrupted load resumes after the longest completed prefix. Later lines may be sent twice.
 //
 // Run stops all its goroutines before it returns.

@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/tidwall/gjson"
+
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
 // line is one line of the input.
@@ -25,6 +27,8 @@ type line struct {
 	subject string
 	// If set, fault is the reason why the line cannot be sent.
 	fault string
+	// If set, check is an NHS number to read instead of loading the line.
+	check string
 	// serverErrors counts the internal server errors for this line.
 	serverErrors int
 }
@@ -149,3 +153,15 @@ const (
 	nhsNumberLength   = 10
 	vaccinationPrefix = "vaccination/"
 )
+
+// operation returns the operation that loads or checks the line.
+func (l *line) operation(keepMerge bool) *vertebrav1.Operation {
+	if l.check != "" {
+		return &vertebrav1.Operation{Operation: &vertebrav1.Operation_Get{
+			Get: &vertebrav1.Selection{NhsNumber: l.check, Kinds: []vertebrav1.Kind{vertebrav1.Kind_KIND_PATIENT}},
+		}}
+	}
+	return &vertebrav1.Operation{Operation: &vertebrav1.Operation_PutPerson{
+		PutPerson: &vertebrav1.PutPerson{Json: l.text, KeepMerge: keepMerge},
+	}}
+}

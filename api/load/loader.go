@@ -32,13 +32,31 @@ func Run(ctx context.Context, client vertebrav1.LocatorClient, input io.Reader, 
 	if err != nil {
 		return Summary{}, err
 	}
-	lines, from, err := linesFrom(input, o, from)
+	merges := &mergeLines{numbers: map[place]string{}, places: map[string]place{}}
+	lines, from, err := linesFrom(input, o, from, merges.note)
 	if err != nil {
 		return Summary{}, err
 	}
 	if o.Prepare != nil {
 		lines = &preparedLines{lines, o.Prepare}
 	}
+	if o.OnWarning == nil {
+		return send(ctx, client, lines, o, from)
+	}
+	onBad := o.OnBad
+	o.OnBad = func(bad BadLine) {
+		merges.reject(bad)
+		onBad(bad)
+	}
+	summary, err := send(ctx, client, watchedLines{lines, merges.note}, o, from)
+	if err == nil {
+		err = merges.check(ctx, client, o)
+	}
+	return summary, err
+}
+
+// send sends the lines that follow a checkpoint, and returns when all are complete.
+func send(ctx context.Context, client vertebrav1.LocatorClient, lines lineSource, o Options, from Checkpoint) (Summary, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	now := time.Now()
 	l := &loader{
@@ -55,7 +73,7 @@ func Run(ctx context.Context, client vertebrav1.LocatorClient, input io.Reader, 
 	read := make(chan line, l.BatchLines)
 	go cutBatches(ctx, read, l.Options, l.batches)
 	go func() { ended <- readLines(ctx, lines, read) }()
-	err = l.run(ctx)
+	err := l.run(ctx)
 	l.closeSession()
 	cancel()
 	if inputErr := <-ended; err == nil && inputErr != nil {
@@ -209,9 +227,7 @@ func (l *loader) dispatch(ctx context.Context) {
 			b.due = time.Time{}
 			operations := make([]*vertebrav1.Operation, len(b.open))
 			for i := range b.open {
-				operations[i] = &vertebrav1.Operation{Operation: &vertebrav1.Operation_PutPerson{
-					PutPerson: &vertebrav1.PutPerson{Json: b.open[i].text},
-				}}
+				operations[i] = b.open[i].operation(l.KeepMerges)
 			}
 			l.session.outbox <- &vertebrav1.StreamRequest{Id: b.id, Operations: operations} // has room for the whole window
 		}

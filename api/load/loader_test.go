@@ -322,7 +322,7 @@ func TestRunRefusesACheckpointOfAnotherInput(t *testing.T) {
 	client := server.client(t)
 	o := quick()
 	o.Checkpoint = filepath.Join(t.TempDir(), "resume")
-	_, head, err := linesFrom(strings.NewReader(people(20)), quick(), Checkpoint{})
+	_, head, err := linesFrom(strings.NewReader(people(20)), quick(), Checkpoint{}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,8 @@ type Options struct {
 	Split Splitter
 	// If set, Prepare transforms each line. An error skips the line, and must not quote it.
 	Prepare func(text []byte) ([]byte, error)
+	// KeepMerges means that the input's format cannot state a merge, so that a line must not undo one.
+	KeepMerges bool
 	// InFlight limits the unacknowledged batches. The default is 8.
 	InFlight int
 	// BackoffMin and BackoffMax bound the retry delay, by default to 50 ms and 5 s. The server may ask for up to a
@@ -31,6 +33,9 @@ type Options struct {
 	// and must not block.
 	OnBad      func(BadLine)
 	OnProgress func(Summary)
+	// If set, Run ends by reading the patients whose lines state a merge, and OnWarning receives each line whose merge
+	// leads to no valid record. If the reads fail, it receives a warning with the line 0.
+	OnWarning func(BadLine)
 	// If set, OnStreamError receives each stream error before Run retries. It must not block.
 	OnStreamError func(error)
 	// If set, PermanentError is called after each stream error. It returns an error to stop the load if retrying cannot help.

@@ -26,6 +26,8 @@ type recordReader struct {
 	limit  int
 	// from is the offset at which to resume. Earlier records are parsed and skipped, since a splitter cannot seek.
 	from int64
+	// skip receives those records.
+	skip func(line)
 }
 
 func (r *recordReader) next() (line, error) {
@@ -35,6 +37,7 @@ func (r *recordReader) next() (line, error) {
 			return line{}, err
 		}
 		if record.End <= r.from {
+			r.skip(line{number: record.Line, entry: record.Entry, text: record.Text})
 			continue
 		}
 		l := line{number: record.Line, entry: record.Entry, end: record.End, fault: record.Fault}

@@ -75,9 +75,25 @@ func (f *fakeLocator) answer(request *vertebrav1.StreamRequest) (*vertebrav1.Str
 	}
 	response := &vertebrav1.StreamResponse{Id: request.Id}
 	for _, operation := range request.Operations {
+		if get := operation.GetGet(); get != nil {
+			response.Results = append(response.Results, f.get(get.NhsNumber))
+			continue
+		}
 		response.Results = append(response.Results, f.put(operation.GetPutPerson().GetJson()))
 	}
 	return response, broken
+}
+
+// get follows a patient's replaced-by links.
+func (f *fakeLocator) get(id string) *vertebrav1.Result {
+	for id != "" {
+		text, found := f.people[id]
+		if !found {
+			return &vertebrav1.Result{Result: &vertebrav1.Result_Error{Error: failure(codes.NotFound, "")}}
+		}
+		id = gjson.Get(text, "link.0.other.identifier.value").Str
+	}
+	return &vertebrav1.Result{}
 }
 
 func (f *fakeLocator) put(text []byte) *vertebrav1.Result {

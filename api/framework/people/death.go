@@ -7,6 +7,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/storage/record"
 )
 
 // Death holds the death details of a stored Patient.
@@ -43,4 +44,15 @@ func DeathOf(patient []byte) (d Death) {
 func (d Death) Day() string {
 	day, _, _ := strings.Cut(d.Date, "T")
 	return day
+}
+
+// DeathLinkKey returns the key of the record that links an NHS number to the registration of its patient's death.
+func DeathLinkKey(n fhir.Number) record.Key {
+	return record.Key{Subject: record.Subject(n), Table: record.DeathRegistrationIDs}
+}
+
+// HasRegisteredDeath reports whether a death registration is linked to the number n.
+func HasRegisteredDeath(r record.Reader, n fhir.Number) (bool, error) {
+	link, _, err := r.Get(DeathLinkKey(n))
+	return gjson.GetBytes(link.Body, "registration").Str != "", err
 }

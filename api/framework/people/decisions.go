@@ -66,3 +66,19 @@ func NotDuplicates(r record.Reader, n fhir.Number) (others []fhir.Number, err er
 	}
 	return others, nil
 }
+
+// NotDuplicateOf returns the other number of a key from NotDuplicateKey. It reports false for any other key.
+func NotDuplicateOf(key record.Key) (other fhir.Number, is bool) {
+	rest, is := strings.CutPrefix(key.Rest, notDuplicatePrefix)
+	return fhir.Number(rest), is && key.Table == record.IdentityNotes
+}
+
+// NewIdentityNote is the Rest of the note under a former NHS number that names the new one. The back office writes it
+// once the patient's records have been carried over.
+const NewIdentityNote = "link/new"
+
+// IsCarriedOver reports whether the records under n have been copied to a new identity. It does not disclose which.
+func IsCarriedOver(r record.Reader, n fhir.Number) (bool, error) {
+	_, found, err := r.Get(record.Key{Subject: record.Subject(n), Table: record.IdentityNotes, Rest: NewIdentityNote})
+	return found, err
+}

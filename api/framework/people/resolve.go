@@ -2,6 +2,8 @@ package people
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
@@ -37,4 +39,24 @@ func Resolve(ctx context.Context, view ViewFunc, caller access.Caller, n fhir.Nu
 		return visit(r, holder)
 	})
 	return p, err
+}
+
+// AsOwner returns the caller to use in an access check for an NHS number. A patient who is signed in under another of
+// their own numbers is returned as signed in under this one. Any other caller is returned unchanged, without a read.
+func (s ViewFunc) AsOwner(ctx context.Context, caller access.Caller, number string) (access.Caller, error) {
+	if caller.Mode != access.Patient || caller.Patient == number {
+		return caller, nil
+	}
+	own, valid := fhir.ParseNumber(caller.Patient)
+	if !valid {
+		return caller, nil
+	}
+	numbers, err := s.Numbers(ctx, own)
+	if errors.Is(err, ErrCircle) {
+		return caller, nil
+	}
+	if err == nil && slices.Contains(numbers, fhir.Number(number)) {
+		caller.Patient = number
+	}
+	return caller, err
 }

@@ -18,7 +18,7 @@ type RecordKind struct {
 	// Operation names the service's operation whose permission is required to read the records.
 	Operation string
 	// Respond returns the records of the patient whose surviving number is n. r is a view of that patient.
-	Respond func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error)
+	Respond func(ctx context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error)
 	// If set, Read replaces [Respond] and starts a read for one request. An *fhir.Issue denies the caller these records.
 	Read func(context.Context, Call) (KindReader, error)
 	// Rule is applied to the records that Read returns. Without a rule, the locator does not return them.
@@ -36,6 +36,8 @@ type PatientHooks struct {
 	AuthoriseNumber func(caller access.Caller, number string) error
 	// Redaction returns the redaction for other services' records, or nil. If it fails, those records are not returned.
 	Redaction func(r record.Reader, caller access.Caller, n fhir.Number) (*people.Redaction, error)
+	// LoadKeepingMerge is like RecordKind.Load, but a Patient that states no merge keeps the stored one.
+	LoadKeepingMerge func(resource []byte) (LoadSpec, error)
 	// Patch updates the Patient record.
 	Patch func(context.Context, Call, *vertebrav1.PatchPerson) (fhir.Response, error)
 }

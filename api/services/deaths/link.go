@@ -26,7 +26,7 @@ type People struct {
 // link connects a patient to a registration. It is a single record in the patient's shard, so that one precondition
 // ensures that the patient has no other registration.
 type link struct {
-	// Registration is the number of the patient's registration, or "".
+	// Registration is the number of the patient's registration, or "". people.HasRegisteredDeath reads it too.
 	Registration string `json:"registration,omitempty"`
 	// Caused is the death that the registration wrote. It is nil if the patient was already recorded as dead.
 	Caused *people.Death `json:"caused,omitempty"`
@@ -66,7 +66,7 @@ const (
 
 var links = txn.Table[link]{ID: record.DeathRegistrationIDs, Encode: encode[link]}
 
-func linkKey(n fhir.Number) record.Key { return links.Key(record.Subject(n), "") }
+func linkKey(n fhir.Number) record.Key { return people.DeathLinkKey(n) }
 
 // applyStep applies the first step of a registration's plan to the patient. A repeated step returns its stored result, and a
 // step that arrives after a later one changes nothing.
@@ -100,6 +100,9 @@ func (p People) applyStep(tx *txn.Tx, g registration, now time.Time) (came resul
 	switch {
 	case holder.Into != "":
 		came.Outcome, came.Into, came.Inherited = moved, holder.Into, caused
+		if ours { // the death follows the link, or an unmerge would bring it back after a cancellation
+			err = p.WithdrawDeath(tx, patient, now)
+		}
 	case !found || holder.Invalidated:
 		came.Outcome = ineligible
 	case l.Registration != "":

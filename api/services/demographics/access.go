@@ -19,6 +19,7 @@ const (
 	OpRelatedPersons
 	OpReadCoverage
 	OpReplaceCoverage
+	OpMatch
 )
 
 // name returns the operation's name in the access policy.
@@ -40,6 +41,8 @@ func (op Operation) name() string {
 		return "ReadCoverage"
 	case OpReplaceCoverage:
 		return "ReplaceCoverage"
+	case OpMatch:
+		return "MatchPatient"
 	}
 	return ""
 }
@@ -53,6 +56,7 @@ var apis = []string{"personal-demographics-service", "personal-demographics"}
 // table is the access policy.
 var table = access.Policy{
 	{Operation: "SearchPatients", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
+	{Operation: "MatchPatient", Worker: access.Open, Application: access.Open, Privileged: access.Open, APIs: apis},
 	{Operation: "ReadPatient", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.OwnRecord, Proxy: true, APIs: apis},
 	{Operation: "ReadRelatedPersons", Worker: access.Open, Application: access.Open, Privileged: access.Open, Patient: access.OwnRecord, APIs: apis},
 	{Operation: "PatchPatient", Worker: access.Open, Patient: access.OwnRecord, APIs: apis, Activities: []string{amendActivity}},

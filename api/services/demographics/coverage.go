@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -72,9 +73,10 @@ func coverage(r record.Reader, n fhir.Number) (coverageVersion, error) {
 
 // replayCoverage rebuilds the response to the request that wrote rec. The client supplied this data, so the patient's
 // current status is not checked.
-func replayCoverage(rec record.Record, status int, links string, now time.Time) fhir.Response {
-	c := coverageVersion{number: fhir.Number(rec.Key.Subject), version: rec.Version, body: rec.Body}
-	return c.answer(status, links, now)
+func replayCoverage(rec record.Record, o record.Outcome, links string, now time.Time) fhir.Response {
+	c := coverageVersion{number: fhir.Number(cmp.Or(string(o.Note), string(rec.Key.Subject))), version: rec.Version}
+	c.setBody(rec)
+	return c.answer(int(o.Status), links, now)
 }
 
 func (c *coverageVersion) answer(status int, links string, now time.Time) fhir.Response {
@@ -98,6 +100,11 @@ type CoverageRequest struct {
 	Links     string
 	Now       time.Time
 	RequestID record.RequestID
+
+	// If set, merged is the coverage of a patient with several NHS numbers, as read before the transaction. If
+	// underMerged is also set, the write stays under a merged number, so that an unmerge separates it.
+	merged      *coverageVersion
+	underMerged bool
 }
 
 // CoverageSubscriber validates the body of POST /Coverage and returns the subscriber's NHS number, which determines the
@@ -133,6 +140,11 @@ func ReplaceCoverage(tx *txn.Tx, req CoverageRequest) (fhir.Response, error) {
 		subscriber.Text = string(n)
 	}
 	c, err := coverage(tx, n)
+	if req.merged != nil && (err == nil || req.underMerged && service.Is[*people.SupersededError](err)) {
+		// Concurrent writes under two of the numbers may both succeed. The later one then counts.
+		c, err = *req.merged, nil
+		c.version = max(c.version, tx.Version(coverageKey(n)))
+	}
 	if err != nil {
 		return fhir.Response{}, err
 	}
@@ -140,9 +152,14 @@ func ReplaceCoverage(tx *txn.Tx, req CoverageRequest) (fhir.Response, error) {
 		return fhir.Response{}, err
 	}
 	c.version++
-	c.body = storedCoverage(resource).JSON()
-	tx.Put(record.Write{Key: coverageKey(n), Version: c.version, KeepHistory: true, Body: c.body})
-	tx.SetOutcome(req.RequestID, record.Outcome{Status: 201, Version: c.version, Subject: record.Subject(n)})
+	write := record.Write{Key: coverageKey(n), Version: c.version, KeepHistory: true, Body: storedCoverage(resource).JSON()}
+	tx.Put(write)
+	outcome := record.Outcome{Status: 201, Version: c.version, Subject: record.Subject(n)}
+	if c.number != n {
+		outcome.Note = []byte(c.number)
+	}
+	tx.SetOutcome(req.RequestID, outcome)
+	c.setBody(record.Record{Key: write.Key, Body: write.Body})
 	return c.answer(201, req.Links, req.Now), nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -27,23 +28,34 @@ func notifyDeath(tx *txn.Tx, patient record.Record, code, display, date string, 
 	coding.Set("display", fhir.NewString(display))
 	parts := notification.Get("extension")
 	parts.Items = append(parts.Items, effectiveDate(now))
-	p, err := rewrite(tx, patient, patient.Version+1, func(tree *fhir.Value, _ *Register) {
-		canonicalURLs(tree)
-		tree.Delete("deceasedBoolean")
-		if date == "" {
-			tree.Delete("deceasedDateTime")
-		} else {
-			tree.Set("deceasedDateTime", fhir.NewString(date))
-		}
-		extensions := tree.Get("extension").List()
-		if at := slices.Index(extensions, deathNotification(tree)); at >= 0 {
-			extensions[at] = notification
-		} else {
-			tree.Set("extension", fhir.NewArray(append(extensions, notification)...))
-		}
+	p, err := rewrite(tx, patient, patient.Version+1, func(tree *fhir.Value, register *Register) {
+		setDeath(tree, date, notification)
+		register.DeathFrom = ""
 	})
-	if err != nil {
+	if err != nil || p.Status.State != people.Live { // the surviving record has the events
 		return err
 	}
 	return p.emitFacts(tx)
+}
+
+// setDeath replaces a Patient's date of death and death notification. date may be empty, and notification nil.
+func setDeath(patient *fhir.Value, date string, notification *fhir.Value) {
+	canonicalURLs(patient)
+	patient.Delete("deceasedBoolean")
+	if date == "" {
+		patient.Delete("deceasedDateTime")
+	} else {
+		patient.Set("deceasedDateTime", fhir.NewString(date))
+	}
+	extensions := patient.Get("extension").List()
+	switch at := slices.Index(extensions, deathNotification(patient)); {
+	case at >= 0 && notification != nil:
+		extensions[at] = notification
+	case notification != nil:
+		patient.Set("extension", fhir.NewArray(append(extensions, notification)...))
+	case at >= 0 && len(extensions) == 1:
+		patient.Delete("extension")
+	case at >= 0:
+		patient.Set("extension", fhir.NewArray(slices.Delete(extensions, at, at+1)...))
+	}
 }

@@ -24,7 +24,8 @@ type Headers struct {
 type Identify func() (access.Caller, error)
 
 // Admit validates the headers and authorises the caller, in the order that the public API uses for the operation.
-// number is the NHS number in the path, if any. Checks that depend on the record come later.
+// number is the NHS number in the path, if any. Checks that depend on the record come later. If only the number is
+// rejected, Admit returns the caller with the error.
 func Admit(op Operation, h Headers, number string, identify Identify) (access.Caller, error) {
 	if op == OpUpdate {
 		if _, ok := fhir.ParseNumber(number); !ok {
@@ -54,7 +55,7 @@ func Admit(op Operation, h Headers, number string, identify Identify) (access.Ca
 	switch op {
 	case OpRetrieve, OpUpdate, OpRelatedPersons:
 		_, err = AuthoriseNumber(op, caller, number)
-	case OpCreate, OpCreateAtBirth:
+	case OpCreate, OpCreateAtBirth, OpMatch:
 		err = checkCreateType(h.ContentType)
 	case OpReplaceCoverage:
 		if err = checkIfMatch(h.IfMatch); err == nil {

@@ -156,9 +156,13 @@ func (f seedForm) checkLifeDates() error {
 // readDeath converts deceasedBoolean to an informal death notification.
 func (f seedForm) readDeath() error {
 	date, dead := f.patient.Get("deceasedDateTime"), f.patient.Get("deceasedBoolean")
+	if notification := deathNotification(f.patient); notification != nil {
+		f.alive = deathCode(notification) == deathRemoved
+	}
 	if dead == nil {
 		return nil
 	}
+	f.alive = f.alive || dead.Text == "false"
 	if !absent(dead) && dead.Kind != fhir.KindBool {
 		return seedError(dead, f.at+"deceasedBoolean")
 	}

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -19,16 +20,20 @@ import (
 // The Patient and its register are written atomically. Events are emitted only if the seed sets pds.announce, because
 // filling a cluster is not news to subscribers.
 //
-// It returns an *MergedSecurityError if the load could lower the confidentiality of a patient with merged numbers, and an
-// *fhir.Issue if a test number collides.
+// It returns a *MergedSecurityError if it must first read the patient's merged numbers, and an *fhir.Issue if a test
+// number collides or the seed would undo a status that a load may not undo.
 func Load(tx *txn.Tx, s Seed) (fhir.Response, error) {
-	patient := record.Key{Subject: s.Subject(), Table: record.Demographics}
-	register := record.Key{Subject: s.Subject(), Table: record.Register}
-	old, found, err := tx.Get(patient)
+	old, _, err := tx.Get(people.Key(s.number))
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	if s, err = s.secure(tx, old); err != nil {
+	return s.replace(tx, old)
+}
+
+// replace is Load for a transaction that has read the stored Patient old, whose version is 0 if there is none.
+func (s Seed) replace(tx *txn.Tx, old record.Record) (_ fhir.Response, err error) {
+	register, found := record.Key{Subject: s.Subject(), Table: record.Register}, old.Version != 0
+	if s, err = s.withStatuses(tx, old); err != nil {
 		return fhir.Response{}, err
 	}
 	var oldRegister record.Record

@@ -28,6 +28,14 @@ type Seed struct {
 	version  uint64
 	register Register
 	status   people.Status
+	// statesValidity means that the input sets pds.invalidated, to either value.
+	statesValidity bool
+	// alive means that the input states that the patient has not died.
+	alive bool
+	// keepsMerge means that the input's format cannot state a merge.
+	keepsMerge bool
+	// byBackOffice means that the seed is a merge by the back office, which may overrule its earlier decisions.
+	byBackOffice bool
 	// announce makes the load emit events.
 	announce bool
 	// security is the confidentiality that the input specifies, or 0.
@@ -36,7 +44,7 @@ type Seed struct {
 	noted *UnrecordedMergeError
 	// ownID is the source ID of a patient with a derived test number.
 	ownID string
-	// If set, asked holds the strictest confidentiality of the numbers merged into this one.
+	// If set, mergedSecurity holds what the patient inherits from the numbers merged into this one.
 	mergedSecurity *MergedSecurityError
 }
 
@@ -278,6 +286,7 @@ func (s *Seed) readStatus(pds *fhir.Value) error {
 	case v.Text == "true":
 		s.status = people.Status{State: people.Invalidated}
 	}
+	s.statesValidity = !absent(pds.Get("invalidated"))
 	by := pds.Get("supersededBy")
 	if absent(by) {
 		return nil

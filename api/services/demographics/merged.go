@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -26,7 +27,14 @@ type UnrecordedMergeError struct {
 	read  uint64 // the highest version of the Patient that clients may have read
 	// security is the seed's confidentiality, which the records in the chain inherit.
 	security people.Security
+	// death is the seed's death, which the records in the chain inherit unless they have one.
+	death recordedDeath
+	// into is the first number of the chain.
+	into fhir.Number
 }
+
+// Is reports whether target is service.ErrNotBatchable.
+func (*UnrecordedMergeError) Is(target error) bool { return target == service.ErrNotBatchable }
 
 // Error implements error.
 func (*UnrecordedMergeError) Error() string {
@@ -44,16 +52,23 @@ func (s Seed) WithRecordedMerge(e *UnrecordedMergeError) Seed {
 //
 // The target adds the seed's number to its list, up to people.MaxMerged. Every list in the chain gets a new version,
 // which makes a concurrent merge of that number restart and see this one. Every record becomes at least as restricted
-// as the seed. A chain that reaches the seed's own number is a cycle, and is rejected.
+// as the seed, and inherits its death. A chain that reaches the seed's own number is a cycle, and is rejected.
 func (s Seed) RecordMerge(tx *txn.Tx, at record.Subject) (next record.Subject, err error) {
 	n := fhir.Number(at)
 	note, err := people.MergeListOf(tx, n)
 	if err != nil {
 		return "", err
 	}
-	first := n == s.status.MergedInto && !slices.Contains(note.Numbers, s.number)
+	if err := s.checkNotSeparated(tx, n); err != nil {
+		return "", err
+	}
+	into := s.status.MergedInto
+	if s.noted != nil { // the seed may keep a stored merge
+		into = s.noted.into
+	}
+	first := n == into && !slices.Contains(note.Numbers, s.number)
 	if n == s.number || first && len(note.Numbers) >= people.MaxMerged {
-		return "", issues.InvalidValue(string(s.status.MergedInto), "pds/supersededBy")
+		return "", issues.InvalidValue(string(into), "pds/supersededBy")
 	}
 	if first {
 		note.Numbers = append(note.Numbers, s.number)
@@ -70,7 +85,7 @@ func (s Seed) RecordMerge(tx *txn.Tx, at record.Subject) (next record.Subject, e
 	return record.Subject(by), s.raise(tx, rec, by == "")
 }
 
-// raise makes a record in the chain at least as restricted as the seed. If it is the surviving record, raise also moves
+// raise gives a record in the chain the seed's restriction and death. If it is the surviving record, raise also moves
 // its version above that of the merged record. Otherwise a client that read the merged record could pass the If-Match
 // check, and update a record that it has never seen.
 func (s Seed) raise(tx *txn.Tx, rec record.Record, stays bool) error {
@@ -83,11 +98,18 @@ func (s Seed) raise(tx *txn.Tx, rec record.Record, stays bool) error {
 	if outgrown {
 		version = s.noted.read + 1
 	}
-	if !outgrown && security == standing.Security {
+	dies := s.noted.death.isSet() && !people.DeathOf(rec.Body).Dead
+	changed := dies || security != standing.Security
+	if !outgrown && !changed {
 		return nil
 	}
-	p, err := rewrite(tx, rec, version, relabelled(standing.Security, security))
-	if err == nil && s.announce && security != standing.Security {
+	p, err := rewrite(tx, rec, version, func(patient *fhir.Value, register *Register) {
+		relabelled(standing.Security, security)(patient, register)
+		if dies {
+			s.noted.death.set(patient, register)
+		}
+	})
+	if err == nil && s.announce && changed {
 		err = p.emitFacts(tx)
 	}
 	return err
@@ -128,33 +150,37 @@ func rewrite(tx *txn.Tx, rec record.Record, version uint64, change func(*fhir.Va
 // merge has passed through its number since it began recording its own chain. In a cycle, each merge would have had to
 // pass the next number before that number's merge began, which is impossible.
 //
-// Reloading an existing merge is an ordinary load, unless it raises the confidentiality, which must then propagate
-// along the chain.
+// Reloading an existing merge is an ordinary load, unless it raises the confidentiality or the patient is dead.
+// Both must propagate along the chain.
 func Merge(tx *txn.Tx, s Seed) (fhir.Response, error) {
-	if s.status.State != people.Superseded {
-		return Load(tx, s)
-	}
 	old, _, err := tx.Get(people.Key(s.number))
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	if s, err = s.secure(tx, old); err != nil {
+	if _, merged := people.SupersededBy(old); !merged && s.status.State != people.Superseded {
+		return s.replace(tx, old)
+	}
+	if s, err = s.withStatuses(tx, old); err != nil {
+		return fhir.Response{}, err
+	}
+	death, err := s.bequeathedDeath()
+	if err != nil {
 		return fhir.Response{}, err
 	}
 	standing, unread := people.AccessStatusOf(old)
 	restricts := unread == nil && standing.Security.Stricter(s.security) != standing.Security
-	if by, is := people.SupersededBy(old); is && by == s.status.MergedInto && !restricts {
-		return Load(tx, s)
+	if s.status.State != people.Superseded || standing.Status == s.status && !restricts && !death.isSet() {
+		return s.replace(tx, old)
 	}
 	note, err := people.MergeListOf(tx, s.number)
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	way := UnrecordedMergeError{since: note.Version, read: old.Version, security: s.security}
+	way := UnrecordedMergeError{since: note.Version, read: old.Version, security: s.security, death: death, into: s.status.MergedInto}
 	if s.noted == nil || *s.noted != way {
 		return fhir.Response{}, &way
 	}
-	return Load(tx, s)
+	return s.replace(tx, old)
 }
 
 // RecordMerge adds old to the list of numbers merged into retained, for a merge made by an earlier release. Such merges

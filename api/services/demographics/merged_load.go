@@ -1,6 +1,7 @@
 package demographics
 
 import (
+	"cmp"
 	"errors"
 
 	"vertebra/api/framework/people"
@@ -9,8 +10,8 @@ import (
 )
 
 // LoadMerged loads a seed, together with the steps that it needs in other shards: recording a merge along its chain,
-// and reading the confidentiality of merged numbers before lowering a restriction. load must run Merge on *s, and
-// update runs the other transactions.
+// and reading the merged numbers before creating a patient, lowering a restriction or ending a death. load must run
+// Merge on *s, and update runs the other transactions.
 //
 // It restarts after a concurrent merge of the same numbers. Merges that would form a cycle could restart each other
 // indefinitely, so a merge into a lower number, which every cycle contains, gives up first.
@@ -23,20 +24,26 @@ func (s *Seed) LoadMerged(load func() error, update func(record.Subject, txn.Fun
 		err := load()
 		var unasked *MergedSecurityError
 		if errors.As(err, &unasked) {
-			// Find the strictest confidentiality of the numbers merged into this one.
+			// Find the strictest confidentiality, and a death, of the numbers merged into this one.
 			var strictest people.Security
+			var inherited recordedDeath
 			for _, number := range unasked.Numbers {
 				var security people.Security
+				var death recordedDeath
 				err := update(record.Subject(number), func(tx *txn.Tx) (err error) {
-					security, err = s.ReadMergedSecurity(tx, number)
+					death = recordedDeath{}
+					if security, err = s.ReadMergedSecurity(tx, number); security != 0 {
+						death, err = bequeathedDeath(tx, number)
+					}
 					return err
 				})
 				if err != nil {
 					return err
 				}
-				strictest = strictest.Stricter(security)
+				strictest, inherited = strictest.Stricter(security), cmp.Or(inherited, death)
 			}
 			*s = s.WithMergedSecurity(unasked, strictest)
+			s.mergedSecurity.death = inherited
 			continue
 		}
 		var unnoted *UnrecordedMergeError
@@ -44,7 +51,7 @@ func (s *Seed) LoadMerged(load func() error, update func(record.Subject, txn.Fun
 			return err
 		}
 		*s = s.WithRecordedMerge(unnoted)
-		at, _ := s.Merges()
+		at := record.Subject(unnoted.into)
 		for hops := 1; at != ""; hops++ {
 			if hops == people.MaxHops {
 				return people.ErrCircle

@@ -22,30 +22,39 @@ func (s *server) kinds() []service.RecordKind {
 	}
 	return []service.RecordKind{
 		{
-			Kind: vertebrav1.Kind_KIND_PATIENT, Operation: "ReadPatient", Respond: ReadSurvivor, Type: "Patient", Load: s.load,
-			Person: &service.PatientHooks{AuthoriseNumber: asked(OpRetrieve), Redaction: RedactionFor, Patch: s.patch},
+			Kind: vertebrav1.Kind_KIND_PATIENT, Operation: "ReadPatient", Type: "Patient", Load: s.loader(false),
+			Respond: func(_ context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
+				return ReadSurvivor(r, caller, n)
+			},
+			Person: &service.PatientHooks{
+				AuthoriseNumber: asked(OpRetrieve), Redaction: RedactionFor, LoadKeepingMerge: s.loader(true), Patch: s.patch,
+			},
 		},
 		{
 			Kind: vertebrav1.Kind_KIND_RELATED_PERSONS, Operation: "ReadRelatedPersons", Person: &service.PatientHooks{AuthoriseNumber: asked(OpRelatedPersons)},
-			Respond: func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
-				return survivorRelatedPersons(r, caller, n, s.env.Server.BaseURL(), s.env.Now())
-			},
+			Respond: s.relatedPersons,
 		},
 		{
 			Kind: vertebrav1.Kind_KIND_COVERAGE, Operation: "ReadCoverage", Person: &service.PatientHooks{AuthoriseNumber: asked(OpReadCoverage)},
-			Respond: func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Response, error) {
-				return SurvivorCoverage(r, n, s.env.Server.BaseURL(), s.env.Now())
-			},
+			Respond: s.coverage,
 		},
 	}
 }
 
-// load prepares the load of a patient. A load that merges NHS numbers is not batched with others.
-func (s *server) load(resource []byte) (service.LoadSpec, error) {
-	seed, err := ParseSeedAt(resource, s.env.Now())
-	if err != nil {
-		return service.LoadSpec{}, err
+// loader returns the function that parses a loaded patient. If keepsMerge is set, its loads never undo a merge.
+func (s *server) loader(keepsMerge bool) func([]byte) (service.LoadSpec, error) {
+	return func(resource []byte) (service.LoadSpec, error) {
+		seed, err := ParseSeedAt(resource, s.env.Now())
+		if err != nil {
+			return service.LoadSpec{}, err
+		}
+		seed.keepsMerge = keepsMerge
+		return s.load(seed), nil
 	}
+}
+
+// load prepares the load of a patient. A load that merges NHS numbers is not batched with others.
+func (s *server) load(seed Seed) service.LoadSpec {
 	_, merges := seed.Merges()
 	return service.LoadSpec{
 		Subject: seed.Subject(), Unbatched: merges,
@@ -57,7 +66,7 @@ func (s *server) load(resource []byte) (service.LoadSpec, error) {
 		Around: func(ctx context.Context, once func() error) error {
 			return seed.LoadMerged(once, func(at record.Subject, fn txn.Func) error { return s.env.Store.Update(ctx, at, fn) })
 		},
-	}, nil
+	}
 }
 
 // patch runs PatchPatient in a batch. It derives the same request ID as an HTTP PATCH, so a retry may use either
@@ -73,7 +82,7 @@ func (s *server) patch(ctx context.Context, c service.Call, patch *vertebrav1.Pa
 	r, asked, err := PatchRequest{
 		Caller: caller, Number: number, IfMatch: fhir.ETag(patch.GetVersion()), ContentType: "application/json-patch+json", Body: patch.GetJson(),
 		RequestID: service.NewRequestID(caller.Application, "PATCH", basePath+"/Patient/"+number, patch.GetRequestId(), patch.GetJson()),
-	}.Begin(s.env)
+	}.Begin(ctx, s.env)
 	if err != nil {
 		return fhir.Response{}, err
 	}

@@ -10,18 +10,34 @@ import (
 func (s *server) recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Demographics, Auxiliary: []record.Table{record.Register}, Description: "people",
-		Life:       &service.LifeEvents{},
+		// The identity service creates the Patient of a new identity from the back office's request.
+		Life: &service.LifeEvents{
+			Merge: service.MergePrefersSurvivor, Unmerge: service.UnmergeNeedsReview, Death: service.DeathKeeps,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityLeaves,
+			AfterUnmerge: dropInheritedDeaths,
+		},
 		Visibility: Visibility(), Export: Exported(), Part: recordPart(), Kinds: s.kinds(),
 		Reapply: restrictAgain, Reapplied: "restrictions",
 	}, {
 		Table: people.MergeListTable, Description: "merges of numbers",
-		Life: &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityLeaves,
+		},
 	}, {
 		Table: record.RelatedPersons, Description: "related persons",
-		Life: &service.LifeEvents{},
+		// A relative's details would identify the former identity, and after an adoption the birth family.
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityLeaves,
+		},
 	}, {
 		Table: record.Coverages, Description: "health insurance cards",
-		Life: &service.LifeEvents{},
+		// A card is issued to the former identity, and its number would link the two.
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityLeaves,
+		},
 	}, service.InternalTables("locks that are held while a patient is created",
 		record.Claims)}
 }

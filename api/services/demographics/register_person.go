@@ -35,6 +35,8 @@ type Person struct {
 type Register struct {
 	History Values `json:"history,omitzero"`
 	Hidden  Values `json:"hidden,omitzero"`
+	// If set, DeathFrom is the merged number from which the Patient has inherited its death.
+	DeathFrom fhir.Number `json:"deathFrom,omitempty"`
 }
 
 // Values are former or hidden values, as FHIR JSON: HumanName, Address and
@@ -59,7 +61,7 @@ func (v Values) IsZero() bool {
 }
 
 // IsZero reports whether r is empty.
-func (r Register) IsZero() bool { return r.History.IsZero() && r.Hidden.IsZero() }
+func (r Register) IsZero() bool { return r.History.IsZero() && r.Hidden.IsZero() && r.DeathFrom == "" }
 
 // AppendBinary appends the stored form of the register to b. It is JSON, which is easy to inspect and is not decoded by
 // reads.
@@ -125,6 +127,9 @@ func PersonWrites(p Person) ([]record.Write, error) {
 // or a searchable value changed; so does a replaced gender or birth date. Items are identified by their object IDs.
 func nextRegister(old Register, before, after []byte) Register {
 	next := old
+	if next.DeathFrom != "" && people.DeathOf(before) != people.DeathOf(after) {
+		next.DeathFrom = ""
+	}
 	h := &next.History
 	h.Name = former(old.History.Name, before, after, "name", "family", "given")
 	h.Address = former(old.History.Address, before, after, "address", "postalCode", "line")

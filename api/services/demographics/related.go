@@ -1,6 +1,9 @@
 package demographics
 
 import (
+	"bytes"
+	"context"
+	"errors"
 	"time"
 
 	"vertebra/api/fhir"
@@ -13,20 +16,31 @@ import (
 // links.
 const basePath = "/personal-demographics/FHIR/R4"
 
-// RelatedPersons returns the response to GET /Patient/{number}/RelatedPerson. It is empty if the caller may not see the
-// patient's address, which a relative often shares.
+// RelatedPersons returns the response to GET /Patient/{number}/RelatedPerson for a patient with one NHS number. It is
+// empty if the caller may not see the patient's address, which a relative often shares.
 //
-// The errors are those of Read. After a *people.SupersededError, call survivorRelatedPersons.
+// The errors are those of Read.
 func RelatedPersons(r record.Reader, caller access.Caller, number, links string, now time.Time) (fhir.Response, error) {
 	n, err := AuthoriseNumber(OpRelatedPersons, caller, number)
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	return survivorRelatedPersons(r, caller, n, links, now)
+	return relatedPersons(r, caller, n, links, now, func(visit func(record.Reader, people.Holder) error) error {
+		return visit(r, people.Holder{Number: n})
+	})
 }
 
-// survivorRelatedPersons is like RelatedPersons, but does not authorise the request.
-func survivorRelatedPersons(r record.Reader, caller access.Caller, n fhir.Number, links string, now time.Time) (fhir.Response, error) {
+// relatedPersons returns the related persons under all NHS numbers of the patient whose surviving number is n.
+func (s *server) relatedPersons(ctx context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
+	return relatedPersons(r, caller, n, s.env.Server.BaseURL(), s.env.Now(), func(visit func(record.Reader, people.Holder) error) error {
+		return s.env.Store.Since(r).WithView(r, n).Each(ctx, n, visit)
+	})
+}
+
+// relatedPersons lists the related persons under each number that eachNumber visits. An entry that two of them share
+// appears once.
+func relatedPersons(r record.Reader, caller access.Caller, n fhir.Number, links string, now time.Time,
+	eachNumber func(visit func(record.Reader, people.Holder) error) error) (fhir.Response, error) {
 	_, a, err := person(r.Get(people.Key(n)))
 	if err != nil {
 		return fhir.Response{}, err
@@ -35,15 +49,26 @@ func survivorRelatedPersons(r record.Reader, caller access.Caller, n fhir.Number
 	if !viewOf(caller, a.Security).Has(classHomeAddress) {
 		return fhir.Response{Status: 200, Body: set.JSON()}, nil
 	}
-	for rec, err := range r.Scan(record.Subject(n), record.RelatedPersons) {
-		if err != nil {
-			return fhir.Response{}, err
+	listed := map[string]bool{}
+	err = eachNumber(func(r record.Reader, under people.Holder) error {
+		for rec, err := range r.Scan(record.Subject(under.Number), record.RelatedPersons) {
+			if err != nil {
+				return err
+			}
+			if listed[string(rec.Body)] {
+				continue
+			}
+			listed[string(rec.Body)] = true
+			set.Entries = append(set.Entries, fhir.Entry{
+				FullURL:  links + basePath + "/Patient/" + string(under.Number) + "/RelatedPerson/" + rec.Key.Rest,
+				Resource: bytes.Clone(rec.Body),
+			})
 		}
-		set.Total++
-		set.Entries = append(set.Entries, fhir.Entry{
-			FullURL:  links + basePath + "/Patient/" + string(n) + "/RelatedPerson/" + rec.Key.Rest,
-			Resource: rec.Body,
-		})
+		return nil
+	})
+	if err != nil && !errors.Is(err, people.ErrCircle) { // too many merged numbers; the survivor was read first
+		return fhir.Response{}, err
 	}
+	set.Total = len(set.Entries)
 	return fhir.Response{Status: 200, Body: set.JSON()}, nil
 }

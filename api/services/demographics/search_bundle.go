@@ -18,34 +18,49 @@ type Hit struct {
 	Record record.Record
 }
 
-// Bundle returns the response to the search: the best score first and equal scores by NHS number, or TOO_MANY_MATCHES
-// without any result. A patient with several hits counts once, with the best score. Hits are checked again on the
-// patient's record, which may be invalidated or more restricted than the document that matched.
+// Bundle returns the response to the search: the visible hits, or TOO_MANY_MATCHES without any result.
 func (s Search) Bundle(hits []Hit, links string, now time.Time) (fhir.Response, error) {
-	ordered := make([]Hit, 0, len(hits))
+	shown, err := s.visible(hits)
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	if shown = ranked(shown); len(shown) > s.limit {
+		return fhir.Response{}, issues.TooManyMatches()
+	}
+	return s.searchset(shown, links, now)
+}
+
+// visible checks hits again on the patient's record, which may be invalidated or more restricted than the document that
+// matched, and returns those that remain.
+func (s Search) visible(hits []Hit) ([]Hit, error) {
+	shown := make([]Hit, 0, len(hits))
 	for _, h := range hits {
 		a, err := attributesOf(h.Record)
 		if err != nil {
-			return fhir.Response{}, err
+			return nil, err
 		}
 		if h, found := s.recheck(h, a.Security); found && a.Status.State == people.Live {
-			ordered = append(ordered, h)
-		}
-	}
-	slices.SortFunc(ordered, func(a, b Hit) int {
-		return cmp.Or(cmp.Compare(b.Match.Score, a.Match.Score), cmp.Compare(a.Match.Subject, b.Match.Subject))
-	})
-	var shown []Hit
-	seen := map[string]bool{}
-	for _, h := range ordered {
-		if !seen[h.Match.Subject] {
-			seen[h.Match.Subject] = true
 			shown = append(shown, h)
 		}
 	}
-	if len(shown) > s.limit {
-		return fhir.Response{}, issues.TooManyMatches()
-	}
+	return shown, nil
+}
+
+// ranked sorts hits in place, the best score first and equal scores by NHS number. It keeps each patient's best hit.
+func ranked(hits []Hit) []Hit {
+	slices.SortFunc(hits, func(a, b Hit) int {
+		return cmp.Or(cmp.Compare(b.Match.Score, a.Match.Score), cmp.Compare(a.Match.Subject, b.Match.Subject))
+	})
+	seen := map[string]bool{}
+	return slices.DeleteFunc(hits, func(h Hit) bool {
+		again := seen[h.Match.Subject]
+		seen[h.Match.Subject] = true
+		return again
+	})
+}
+
+// searchset returns a Bundle of hits, redacted for the caller.
+func (s Search) searchset(shown []Hit, links string, now time.Time) (fhir.Response, error) {
 	set := fhir.Bundle{Timestamp: now, Total: len(shown), SearchFirst: true}
 	for _, h := range shown {
 		view, err := SearchView(s.caller, h.Record)

@@ -18,28 +18,18 @@ import (
 // searchReads limits a search's concurrent reads from other nodes.
 const searchReads = 16
 
-// SearchPatients implements vertebrav1.DemographicsServer. It omits a match whose record is missing, which can happen
-// when the surviving number is in another shard with its own visible index.
+// SearchPatients implements vertebrav1.DemographicsServer.
 func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatientsRequest) (*httpbody.HttpBody, error) {
-	op := service.Operation{Name: "SearchPatients", Admit: admission(OpSearch, "", nil)}
+	op := service.Operation{Name: "SearchPatients", Admit: s.admission(ctx, OpSearch, "", nil)}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		search, err := ParseSearch(service.Parameters(r), c.Caller())
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		query := search.Query()
-		found, err := c.Search(ctx, &query)
+		hits, err := s.find(ctx, c, search)
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		if found.TooMany {
-			return fhir.Response{}, issues.TooManyMatches()
-		}
-		hits, err := s.hits(ctx, found)
-		if err != nil {
-			return fhir.Response{}, err
-		}
-		hits = slices.DeleteFunc(hits, func(h Hit) bool { return h.Record.Version == 0 })
 		answer, err := search.Bundle(hits, s.env.Server.BaseURL(), s.env.Now())
 		if err != nil {
 			return fhir.Response{}, err
@@ -49,6 +39,21 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 		}
 		return answer, nil
 	})
+}
+
+// find runs a search and reads its matches. It omits a match whose record is missing, which can happen when the
+// surviving number is in another shard with its own visible index.
+func (s *server) find(ctx context.Context, c service.Call, search Search) ([]Hit, error) {
+	query := search.Query()
+	found, err := c.Search(ctx, &query)
+	if err != nil {
+		return nil, err
+	}
+	if found.TooMany {
+		return nil, issues.TooManyMatches()
+	}
+	hits, err := s.hits(ctx, found)
+	return slices.DeleteFunc(hits, func(h Hit) bool { return h.Record.Version == 0 }), err
 }
 
 // hits reads the records of all matches. Local reads are sequential, because they cost less than starting a goroutine.

@@ -60,21 +60,29 @@ func (s Seed) secure(tx *txn.Tx, old record.Record) (_ Seed, err error) {
 		wanted = stored
 	}
 	if stored == 0 || stored.Stricter(wanted) != wanted {
-		note, err := people.MergeListOf(tx, s.number)
+		security, _, err := s.inheritance(tx)
 		if err != nil {
 			return s, err
 		}
-		if len(note.Numbers) > 0 {
-			if s.mergedSecurity == nil || s.mergedSecurity.since != note.Version {
-				return s, &MergedSecurityError{Numbers: note.Numbers, since: note.Version}
-			}
-			wanted = wanted.Stricter(s.mergedSecurity.security)
-		}
+		wanted = wanted.Stricter(security)
 	}
 	if s.security.Stricter(people.Unrestricted) != wanted.Stricter(people.Unrestricted) {
 		err = s.restrict(wanted)
 	}
 	return s, err
+}
+
+// inheritance returns the strictest confidentiality, and a death, of the numbers merged into the seed's. It returns a
+// *MergedSecurityError if they have not been read.
+func (s Seed) inheritance(tx *txn.Tx) (people.Security, recordedDeath, error) {
+	note, err := people.MergeListOf(tx, s.number)
+	switch {
+	case err != nil || len(note.Numbers) == 0:
+		return 0, recordedDeath{}, err
+	case s.mergedSecurity == nil || s.mergedSecurity.since != note.Version:
+		return 0, recordedDeath{}, &MergedSecurityError{Numbers: note.Numbers, since: note.Version}
+	}
+	return s.mergedSecurity.security, s.mergedSecurity.death, nil
 }
 
 // restrict sets the confidentiality of the seed's Patient.
@@ -95,6 +103,7 @@ type MergedSecurityError struct {
 	Numbers  []fhir.Number
 	since    uint64 // the version of the list of merged numbers
 	security people.Security
+	death    recordedDeath
 }
 
 // Error implements error.

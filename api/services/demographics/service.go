@@ -25,11 +25,13 @@ type Config struct {
 	// These are the cluster versions from which a merge is listed with the surviving number, the surviving record
 	// inherits restrictions, loads normalise patients, and records have people.UnusualPosting.
 	MergesSince, RestrictionsSince, NormalisedSince, UnusualSince int
+	// StoresUnderMerged reports whether every node finds a Coverage that is stored under a merged NHS number.
+	StoresUnderMerged func() bool
 }
 
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env, numbers: c.Numbers, sandbox: c.Sandbox}
+	s := &server{env: env, numbers: c.Numbers, sandbox: c.Sandbox, separable: c.StoresUnderMerged}
 	return service.Module{
 		Name:    "demographics",
 		Records: s.recordTypes(),
@@ -65,16 +67,39 @@ type server struct {
 	env     *service.Env
 	numbers func() (fhir.Number, error)
 	sandbox bool
+	// separable is Config.StoresUnderMerged.
+	separable func() bool
 }
 
 // admission returns the admission check for an operation. number is the NHS number in the path, or "".
-func admission(op Operation, number string, body *httpbody.HttpBody) service.Admission {
+func (s *server) admission(ctx context.Context, op Operation, number string, body *httpbody.HttpBody) service.Admission {
 	return func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
-		return Admit(op, Headers{
+		caller, err := Admit(op, Headers{
 			RequestID: header.Get("X-Request-Id"), SessionRole: header.Get("Nhsd-Session-Urid"),
 			IfMatch: header.Get("If-Match"), ContentType: typeOf(body, header.Get),
 		}, number, identify)
+		if err != nil && number != "" && caller.Mode == access.Patient { // only the number was rejected
+			_, err = s.authorise(ctx, op, caller, number)
+		}
+		return caller, err
 	}
+}
+
+// authorise is like AuthoriseNumber, but a patient may use any of their NHS numbers.
+func (s *server) authorise(ctx context.Context, op Operation, caller access.Caller, number string) (fhir.Number, error) {
+	caller, err := asOwner(ctx, s.env, caller, number)
+	if err != nil {
+		return "", err
+	}
+	return AuthoriseNumber(op, caller, number)
+}
+
+// asOwner applies people.ViewFunc.AsOwner to current data.
+func asOwner(ctx context.Context, env *service.Env, caller access.Caller, number string) (access.Caller, error) {
+	if caller.Mode != access.Patient {
+		return caller, nil
+	}
+	return env.Store.Within(0).AsOwner(ctx, caller, number)
 }
 
 // typeOf returns the content type of a request. Over gRPC, the body carries it.
@@ -87,7 +112,7 @@ func typeOf(body *httpbody.HttpBody, header func(string) string) string {
 
 // ReadPatient implements vertebrav1.DemographicsServer.
 func (s *server) ReadPatient(ctx context.Context, r *vertebrav1.ReadPatientRequest) (*httpbody.HttpBody, error) {
-	read := service.Operation{Name: "ReadPatient", Admit: admission(OpRetrieve, r.GetNhsNumber(), nil)}
+	read := service.Operation{Name: "ReadPatient", Admit: s.admission(ctx, OpRetrieve, r.GetNhsNumber(), nil)}
 	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), ReadSurvivor)
 	})
@@ -95,11 +120,10 @@ func (s *server) ReadPatient(ctx context.Context, r *vertebrav1.ReadPatientReque
 
 // ReadRelatedPersons implements vertebrav1.DemographicsServer.
 func (s *server) ReadRelatedPersons(ctx context.Context, r *vertebrav1.ReadRelatedPersonsRequest) (*httpbody.HttpBody, error) {
-	read := service.Operation{Name: "ReadRelatedPersons", Admit: admission(OpRelatedPersons, r.GetNhsNumber(), nil)}
+	read := service.Operation{Name: "ReadRelatedPersons", Admit: s.admission(ctx, OpRelatedPersons, r.GetNhsNumber(), nil)}
 	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		now := s.env.Now()
 		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
-			return survivorRelatedPersons(r, caller, n, s.env.Server.BaseURL(), now)
+			return s.relatedPersons(ctx, r, caller, n)
 		})
 	})
 }
@@ -128,19 +152,18 @@ func (s *server) withSandboxPatient(admit service.Admission, about func() (strin
 // ReadCoverage implements vertebrav1.DemographicsServer.
 func (s *server) ReadCoverage(ctx context.Context, r *vertebrav1.ReadCoverageRequest) (*httpbody.HttpBody, error) {
 	about := func() (string, error) { return CoverageNumber(service.Parameters(r)) }
-	read := service.Operation{Name: "ReadCoverage", Admit: s.withSandboxPatient(admission(OpReadCoverage, "", nil), about)}
+	read := service.Operation{Name: "ReadCoverage", Admit: s.withSandboxPatient(s.admission(ctx, OpReadCoverage, "", nil), about)}
 	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		number, err := about()
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		n, err := AuthoriseNumber(OpReadCoverage, c.Caller(), number)
+		n, err := s.authorise(ctx, OpReadCoverage, c.Caller(), number)
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		now := s.env.Now()
-		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Response, error) {
-			return SurvivorCoverage(r, n, s.env.Server.BaseURL(), now)
+		return c.ReadPatient(ctx, n, func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
+			return s.coverage(ctx, r, caller, n)
 		})
 	})
 }
@@ -149,18 +172,26 @@ func (s *server) ReadCoverage(ctx context.Context, r *vertebrav1.ReadCoverageReq
 func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCoverageRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
 	about := func() (string, error) { return CoverageSubscriber(body.GetData()) }
-	replace := service.Operation{Name: "ReplaceCoverage", Writes: true, Admit: s.withSandboxPatient(admission(OpReplaceCoverage, "", body), about)}
+	replace := service.Operation{Name: "ReplaceCoverage", Writes: true, Admit: s.withSandboxPatient(s.admission(ctx, OpReplaceCoverage, "", body), about)}
 	return s.env.Server.Serve(ctx, replace, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		number, err := about()
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		asked, err := AuthoriseNumber(OpReplaceCoverage, c.Caller(), number)
+		owner, err := asOwner(ctx, s.env, c.Caller(), number)
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		request := CoverageRequest{Caller: c.Caller(), IfMatch: c.Request().Header("If-Match"), Body: body.GetData(), Links: s.env.Server.BaseURL(),
+		asked, err := AuthoriseNumber(OpReplaceCoverage, owner, number)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		request := CoverageRequest{Caller: owner, IfMatch: c.Request().Header("If-Match"), Body: body.GetData(), Links: s.env.Server.BaseURL(),
 			Now: s.env.Now(), RequestID: c.Request().ID(body.GetData())}
+		if request.merged, err = mergedCoverage(ctx, s.env.Store.Within(0), asked); err != nil {
+			return fhir.Response{}, err
+		}
+		request.underMerged = request.merged != nil && s.separable()
 		return c.Write(ctx, record.Subject(asked), request.RequestID,
 			func(tx *txn.Tx) (fhir.Response, error) {
 				request := request
@@ -172,7 +203,7 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 				if err != nil {
 					return fhir.Response{}, err
 				}
-				return replayCoverage(rec, int(o.Status), request.Links, request.Now), nil
+				return replayCoverage(rec, o, request.Links, request.Now), nil
 			})
 	})
 }

@@ -19,12 +19,12 @@ import (
 // PatchPatient implements vertebrav1.DemographicsServer.
 func (s *server) PatchPatient(ctx context.Context, r *vertebrav1.PatchPatientRequest) (*httpbody.HttpBody, error) {
 	number, body := r.GetNhsNumber(), r.GetBody()
-	patch := service.Operation{Name: "PatchPatient", Writes: true, Admit: admission(OpUpdate, number, body)}
+	patch := service.Operation{Name: "PatchPatient", Writes: true, Admit: s.admission(ctx, OpUpdate, number, body)}
 	return s.env.Server.Serve(ctx, patch, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		r, asked, err := PatchRequest{
 			Caller: c.Caller(), Number: number, IfMatch: c.Request().Header("If-Match"), ContentType: typeOf(body, c.Request().Header), Body: body.GetData(),
 			RequestID: c.Request().ID(body.GetData()),
-		}.Begin(s.env)
+		}.Begin(ctx, s.env)
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -33,7 +33,10 @@ func (s *server) PatchPatient(ctx context.Context, r *vertebrav1.PatchPatientReq
 }
 
 // Begin authorises the request, supplies its time and ID source, and returns the parsed NHS number.
-func (req PatchRequest) Begin(env *service.Env) (PatchRequest, fhir.Number, error) {
+func (req PatchRequest) Begin(ctx context.Context, env *service.Env) (_ PatchRequest, _ fhir.Number, err error) {
+	if req.Caller, err = asOwner(ctx, env, req.Caller, req.Number); err != nil {
+		return req, "", err
+	}
 	asked, err := AuthoriseNumber(OpUpdate, req.Caller, req.Number)
 	req.Requested, req.Now, req.NewID = req.Number, env.Now(), newIDs(env.Random)
 	return req, asked, err
@@ -52,7 +55,7 @@ func newIDs(random io.Reader) func() string {
 // CreatePatient implements vertebrav1.DemographicsServer.
 func (s *server) CreatePatient(ctx context.Context, r *vertebrav1.CreatePatientRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
-	create := service.Operation{Name: "CreatePatient", Writes: true, Admit: admission(OpCreate, "", body)}
+	create := service.Operation{Name: "CreatePatient", Writes: true, Admit: s.admission(ctx, OpCreate, "", body)}
 	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		newcomer, err := ParseCreate(body.GetData(), s.env.Now())
 		if err != nil {
@@ -65,7 +68,7 @@ func (s *server) CreatePatient(ctx context.Context, r *vertebrav1.CreatePatientR
 // ProcessBirthDetails implements vertebrav1.DemographicsServer.
 func (s *server) ProcessBirthDetails(ctx context.Context, r *vertebrav1.ProcessBirthDetailsRequest) (*httpbody.HttpBody, error) {
 	body := r.GetBody()
-	create := service.Operation{Name: "ProcessBirthDetails", Writes: true, Admit: admission(OpCreateAtBirth, "", body)}
+	create := service.Operation{Name: "ProcessBirthDetails", Writes: true, Admit: s.admission(ctx, OpCreateAtBirth, "", body)}
 	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		ignore, err := ParseIgnorePotential(r.GetIgnorePotentialMatches())
 		if err != nil {

@@ -115,7 +115,7 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []kindReader, n
 	_, err = c.ReadPatient(ctx, fhir.Number(number), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 		by, records = string(n), records[:0]
 		for i := range kinds {
-			answer, err := s.answer(&kinds[i], r, caller, n)
+			answer, err := s.answer(ctx, &kinds[i], r, caller, n)
 			if err != nil && errors.As(err, new(*people.SupersededError)) {
 				if unread := collect(r, kinds, n); unread != nil {
 					err = unread // not joined, or the merge would be followed with records missing
@@ -135,9 +135,9 @@ func (s *server) read(ctx context.Context, c service.Call, kinds []kindReader, n
 
 // answer returns the patient's records of one kind. It applies the kind's visibility rule to the records of other services;
 // the demographics service redacts its own.
-func (s *server) answer(k *kindReader, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
+func (s *server) answer(ctx context.Context, k *kindReader, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 	if k.Read == nil {
-		return k.RecordKind.Respond(r, caller, n)
+		return k.RecordKind.Respond(ctx, r, caller, n)
 	}
 	concealed, err := s.patients.Person.Redaction(r, caller, n)
 	if err != nil {

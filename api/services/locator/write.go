@@ -24,7 +24,11 @@ func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.Ba
 			of = &s.kinds[i]
 		}
 	}
-	loading, err := of.Load(put.GetJson())
+	load := of.Load
+	if put.GetKeepMerge() && of.Kind == s.patients.Kind {
+		load = of.Person.LoadKeepingMerge
+	}
+	loading, err := load(put.GetJson())
 	if err != nil {
 		t.Err = err
 		return t

@@ -2,6 +2,7 @@ package quality
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -96,6 +97,12 @@ func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) erro
 		}
 		is := forth.Number == other && back.Number == n && max(forth.Score, back.Score) >= duplicateScore && len(duplicates) < maxDuplicates
 		if is {
+			distinct, err := s.areDistinct(ctx, n, other)
+			if is = !distinct; err != nil {
+				return err
+			}
+		}
+		if is {
 			duplicates = append(duplicates, other)
 		}
 		if is == slices.Contains(read.Duplicates, other) {
@@ -128,6 +135,48 @@ func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) erro
 		mine.setDuplicates(duplicates, today(s.env.Now()))
 		mine.Asked = 0
 	})
+}
+
+// areDistinct reports whether the back office has found two patients to be different people, under any of their NHS
+// numbers.
+func (s *server) areDistinct(ctx context.Context, a, b fhir.Number) (distinct bool, err error) {
+	view := s.env.Store.Within(0)
+	var others []fhir.Number
+	err = view.Each(ctx, a, func(r record.Reader, of people.Holder) error {
+		noted, err := people.NotDuplicates(r, of.Number)
+		others = append(others, noted...)
+		return err
+	})
+	if err == nil && len(others) > 0 {
+		err = view.Each(ctx, b, func(_ record.Reader, of people.Holder) error {
+			distinct = distinct || slices.Contains(others, of.Number)
+			return nil
+		})
+	}
+	if errors.Is(err, people.ErrCircle) {
+		err = nil
+	}
+	return distinct, err
+}
+
+// onNotDuplicate clears a possible duplicate in the transaction in which the back office rules it out.
+func onNotDuplicate(tx *txn.Tx, now time.Time) error {
+	var others []fhir.Number
+	for _, w := range tx.Pending().Writes {
+		if other, is := people.NotDuplicateOf(w.Key); is && w.Version != 0 && w.Key.Subject == tx.Subject() {
+			others = append(others, other)
+		}
+	}
+	if others == nil {
+		return nil
+	}
+	s, patient, err := currentState(tx, fhir.Number(tx.Subject()))
+	if err != nil || patient.Version == 0 {
+		return err
+	}
+	s.setDuplicates(slices.DeleteFunc(s.Duplicates, func(d fhir.Number) bool { return slices.Contains(others, d) }), today(now))
+	s.requestCheck()
+	return s.write(tx, now, true, patient.Version)
 }
 
 // update changes a patient's state in a transaction.

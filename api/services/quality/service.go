@@ -90,11 +90,14 @@ type server struct {
 }
 
 // authoriseNumber parses the NHS number in a path, and checks that the caller may access it.
-func authoriseNumber(caller access.Caller, text string) (fhir.Number, error) {
+func (s *server) authoriseNumber(ctx context.Context, caller access.Caller, text string) (fhir.Number, error) {
 	n, valid := fhir.ReadNumber(text)
-	switch {
-	case !valid:
+	if !valid {
 		return "", service.BadField("nhsNumber", "must be ten digits with the right check digit")
+	}
+	switch caller, err := s.env.Store.Within(0).AsOwner(ctx, caller, string(n)); {
+	case err != nil:
+		return "", err
 	case caller.Mode == access.Patient && (caller.Patient != string(n) || !caller.IdentityVerified()):
 		return "", errorCodes.Forbidden("A patient may ask about their own record only, with their identity proved")
 	}
@@ -120,7 +123,7 @@ func liveState(r record.Reader, n fhir.Number) (s state, patient record.Record, 
 // ReadIssues implements vertebrav1.QualityServer.
 func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequest) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, service.Operation{Name: "ReadIssues"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		n, err := authoriseNumber(c.Caller(), r.GetNhsNumber())
+		n, err := s.authoriseNumber(ctx, c.Caller(), r.GetNhsNumber())
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -162,7 +165,7 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 // ConfirmRecord implements vertebrav1.QualityServer. A second confirmation on one day changes nothing.
 func (s *server) ConfirmRecord(ctx context.Context, r *vertebrav1.PersonQualityRequest) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, service.Operation{Name: "ConfirmRecord", Writes: true}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		n, err := authoriseNumber(c.Caller(), r.GetNhsNumber())
+		n, err := s.authoriseNumber(ctx, c.Caller(), r.GetNhsNumber())
 		if err != nil {
 			return fhir.Response{}, err
 		}

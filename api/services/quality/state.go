@@ -159,7 +159,7 @@ func onMutation(tx *txn.Tx, now time.Time) error {
 	m := tx.Pending()
 	at := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && w.Version != 0 })
 	if at < 0 {
-		return nil
+		return onNotDuplicate(tx, now)
 	}
 	w := m.Writes[at]
 	old, err := readState(tx.Untracked(), w.Key.Subject)

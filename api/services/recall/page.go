@@ -22,30 +22,25 @@ type hit struct {
 	// security is the strictest label along the chain of merges, or 0 if the number is not merged.
 	security people.Security
 	withheld bool
+	// carried means that the record has a copy under the patient's new identity, which the recall finds instead.
+	carried bool
 }
 
 // recipients groups the hits by patient, in the order of the surviving NHS numbers.
 func (s *server) recipients(ctx context.Context, found service.SearchResult) (all [][]hit, err error) {
 	hits := make([]hit, len(found.Matches))
-	var merged []*hit
+	var unusual []*hit
 	for i, m := range found.Matches {
 		n := fhir.Number(m.Subject[1:])
 		hits[i] = hit{number: n, under: n, withheld: m.Subject[:1] == matchWithheld}
-		if m.Subject[:1] == matchMerged {
-			merged = append(merged, &hits[i])
+		if _, numbered := fhir.ParseNumber(string(n)); numbered && m.Subject[:1] != matchListed {
+			unusual = append(unusual, &hits[i])
 		}
 	}
-	err = service.Parallel(ctx, len(merged), maxConcurrentReads, func(ctx context.Context, i int) error {
-		h := merged[i]
-		holder, err := found.View.Survivor(ctx, h.under)
-		if errors.Is(err, people.ErrCircle) {
-			h.withheld = true
-			return nil
-		}
-		h.number, h.security = holder.Number, holder.Security
-		h.withheld = holder.Invalidated || holder.Security == people.VeryRestricted
-		return err
+	err = service.Parallel(ctx, len(unusual), maxConcurrentReads, func(ctx context.Context, i int) error {
+		return unusual[i].resolve(ctx, found.View)
 	})
+	hits = slices.DeleteFunc(hits, func(h hit) bool { return h.carried })
 	slices.SortFunc(hits, func(a, b hit) int {
 		if a.number != b.number {
 			return cmp.Compare(a.number, b.number)
@@ -58,6 +53,25 @@ func (s *server) recipients(ctx context.Context, found service.SearchResult) (al
 		}
 	}
 	return all, err
+}
+
+// resolve completes a hit whose NHS number is merged, invalidated or very restricted.
+func (h *hit) resolve(ctx context.Context, view people.ViewFunc) error {
+	if !h.withheld {
+		holder, err := view.Survivor(ctx, h.under)
+		if errors.Is(err, people.ErrCircle) {
+			h.withheld = true
+			return nil
+		}
+		h.number, h.security = holder.Number, holder.Security
+		if h.withheld = holder.Invalidated || holder.Security == people.VeryRestricted; err != nil || !holder.Invalidated {
+			return err
+		}
+	}
+	return view(ctx, record.Subject(h.number), func(r record.Reader) (err error) {
+		h.carried, err = people.IsCarriedOver(r, h.number)
+		return err
+	})
 }
 
 func isWithheld(person []hit) bool {

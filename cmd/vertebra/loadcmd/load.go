@@ -180,6 +180,8 @@ func LoadPeople(ctx context.Context, p *cli.Program, from Source, s Settings) (l
 	return load.Run(ctx, vertebrav1.NewLocatorClient(conn), from.Reader, load.Options{
 		Split:          from.split,
 		Prepare:        from.prepare,
+		KeepMerges:     from.keepMerges,
+		OnWarning:      shown.warn,
 		BatchLines:     s.Batch,
 		InFlight:       s.InFlight,
 		Checkpoint:     s.Resume,
@@ -214,6 +216,8 @@ type Source struct {
 	split load.Splitter
 	// prepare is load.Options.Prepare.
 	prepare func([]byte) ([]byte, error)
+	// keepMerges is set for a table, which cannot state a merge.
+	keepMerges bool
 	// If set, read returns the offset in the underlying file. It is needed for compressed or transcoded input.
 	read func() int64
 }
@@ -250,6 +254,7 @@ func OpenPeople(p *cli.Program, path string, o peoplefile.Options) (*openFile, e
 		return nil, f.usageError(err)
 	}
 	f.Reader, f.split, f.prepare = f.Text, f.Split, f.Prepare
+	f.keepMerges = f.Columns != nil
 	if f.Transformed {
 		f.read = raw.count.Load
 	}

@@ -14,7 +14,7 @@ import (
 	"vertebra/cmd/vertebra/cli"
 )
 
-// maxBadShown bounds how many bad lines are listed; all are counted.
+// maxBadShown bounds how many bad lines, and how many warnings, are listed. All bad lines are counted.
 const maxBadShown = 1000
 
 // progress displays the progress of a load, as a bar on a terminal and as periodic lines otherwise. It is not safe for
@@ -24,13 +24,13 @@ type progress struct {
 	name string
 	// bar is nil if out is not a terminal. It counts from the resume offset, so that earlier runs do not inflate the
 	// rate.
-	bar      *progressbar.ProgressBar
-	size     int64
-	read     func() int64
-	start    int64
-	begun    bool
-	badShown int
-	printed  time.Time
+	bar                     *progressbar.ProgressBar
+	size                    int64
+	read                    func() int64
+	start                   int64
+	begun                   bool
+	badShown, warningsShown int
+	printed                 time.Time
 	// lastError is the connection error that was printed last.
 	lastError string
 }
@@ -53,20 +53,32 @@ func newProgress(out io.Writer, from Source) *progress {
 
 // bad reports a skipped line.
 func (s *progress) bad(b load.BadLine) {
-	s.badShown++
-	if s.badShown > maxBadShown {
+	s.list(&s.badShown, b, "left out", "lines left out are counted, not listed")
+}
+
+// warn reports a line that was loaded, but may need a correction.
+func (s *progress) warn(b load.BadLine) {
+	s.list(&s.warningsShown, b, "warning", "warnings are not listed")
+}
+
+// list prints a message about a line, unless count has reached maxBadShown.
+func (s *progress) list(count *int, b load.BadLine, label, further string) {
+	if *count++; *count > maxBadShown {
 		return
 	}
 	if s.bar != nil {
 		_ = s.bar.Clear() // keep the message off the bar's row
 	}
-	entry := ""
-	if b.Entry > 0 {
-		entry = fmt.Sprintf(" entry %d:", b.Entry)
+	place := s.name + ":"
+	if b.Line > 0 {
+		place += fmt.Sprintf("%d:", b.Line)
 	}
-	fmt.Fprintf(s.out, "%s:%d:%s left out: %s\n", s.name, b.Line, entry, b.Reason)
-	if s.badShown == maxBadShown {
-		fmt.Fprintf(s.out, "%s: further lines left out are counted, not listed\n", s.name)
+	if b.Entry > 0 {
+		place += fmt.Sprintf(" entry %d:", b.Entry)
+	}
+	fmt.Fprintf(s.out, "%s %s: %s\n", place, label, b.Reason)
+	if *count == maxBadShown {
+		fmt.Fprintf(s.out, "%s: further %s\n", s.name, further)
 	}
 }
 

@@ -19,12 +19,10 @@ type patient struct {
 	Gender       string       `json:"gender,omitempty"`
 	BirthDate    string       `json:"birthDate,omitempty"`
 	DeceasedDate string       `json:"deceasedDateTime,omitempty"`
-	Deceased     bool         `json:"deceasedBoolean,omitempty"`
+	Deceased     *bool        `json:"deceasedBoolean,omitempty"`
 	Address      []address    `json:"address,omitempty"`
 	Telecom      []telecom    `json:"telecom,omitempty"`
 	Practice     []practice   `json:"generalPractitioner,omitempty"`
-	// alive is set if the row states that the patient has not died.
-	alive bool
 }
 
 type identifier struct {
@@ -105,10 +103,12 @@ func (h header) patient(cells []string, order tabular.DateOrder) (*patient, erro
 		return nil, &cellError{h.nameOf(fieldNumber), tabular.ErrEmpty}
 	case p.Name[0].Family == "":
 		return nil, &cellError{h.nameOf(fieldFamily), tabular.ErrEmpty}
-	case p.alive && p.DeceasedDate != "":
+	case p.Deceased != nil && !*p.Deceased && p.DeceasedDate != "":
 		return nil, &cellError{h.nameOf(fieldDead), errAlive}
 	}
-	p.Deceased = p.Deceased && p.DeceasedDate == ""
+	if p.DeceasedDate != "" {
+		p.Deceased = nil
+	}
 	// Address lines follow addressFields, regardless of the order of the columns.
 	home := address{Use: "home", PostalCode: lines[fieldPostcode]}
 	if number := lines[fieldNumberOf]; number != "" && lines[fieldStreet] != "" {
@@ -164,8 +164,8 @@ func (p *patient) set(f field, text string, order tabular.DateOrder, lines map[f
 	case fieldDeath:
 		p.DeceasedDate, err = tabular.Date(text, order)
 	case fieldDead:
-		p.Deceased, err = readYes(text)
-		p.alive = !p.Deceased
+		p.Deceased = new(bool)
+		*p.Deceased, err = readYes(text)
 	case fieldPractice:
 		text, err = readPractice(text)
 		p.Practice = []practice{{"Organization", identifier{odsSystem, text}}}

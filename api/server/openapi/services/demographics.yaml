@@ -35,6 +35,21 @@ examples:
     operation: SearchPatients
     as: user:clinician
     parameters: {family: Kennworth, given: Meghan, birthdate: eq1987-10-21, _fuzzy-match: "true"}
+  - name: match-patient
+    summary: By a Patient with a misspelt name
+    operation: MatchPatient
+    as: user:clinician
+    body: |
+      {
+        "resourceType": "Parameters",
+        "parameter": [
+          {
+            "name": "resource",
+            "resource": {"resourceType": "Patient", "name": [{"family": "Kennworth", "given": ["Megan"]}], "gender": "female", "birthDate": "1987-10-21"}
+          },
+          {"name": "count", "valueInteger": 3}
+        ]
+      }
   - name: patch-patient
     summary: Add an email address
     operation: PatchPatient

@@ -1,0 +1,153 @@
+package demographics
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/genproto/googleapis/api/httpbody"
+
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/access"
+	"vertebra/api/framework/matching"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// The match-grade extension and its codes.
+const (
+	extensionMatchGrade = "http://hl7.org/fhir/StructureDefinition/match-grade"
+	gradeCertain        = "certain"
+	gradeProbable       = "probable"
+	gradePossible       = "possible"
+)
+
+// probableScore is the lowest score of a probable match. It is the matcher's threshold for a fuzzy match.
+const probableScore = 0.85
+
+// MatchPatient implements vertebrav1.DemographicsServer. Searches decide which patients the caller may find, and the
+// matcher decides whether one of them is certain.
+func (s *server) MatchPatient(ctx context.Context, r *vertebrav1.MatchPatientRequest) (*httpbody.HttpBody, error) {
+	body := r.GetBody()
+	op := service.Operation{Name: "MatchPatient", Admit: s.admission(ctx, OpMatch, "", body)}
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		m, err := parseMatch(body.GetData(), c.Caller())
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		hits, certain, err := s.match(ctx, c, m)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		single := c.Caller().Mode != access.HealthcareWorker
+		switch {
+		case certain && (m.onlyCertain || single):
+			hits = hits[:1]
+		case m.onlyCertain:
+			hits = nil
+		case single && len(hits) > 1:
+			return fhir.Response{}, issues.TooManyMatches()
+		}
+		hits = hits[:min(len(hits), m.count)]
+		for _, h := range hits {
+			c.Audit().AddPatient(record.Subject(h.Match.Subject))
+		}
+		response, err := Search{caller: c.Caller()}.searchset(hits, s.env.Server.BaseURL(), s.env.Now())
+		if err == nil {
+			response.Body, err = withGrades(response.Body, hits, certain)
+		}
+		return response, err
+	})
+}
+
+// match returns the patients that the caller may find, best first, and reports whether the first is certain.
+func (s *server) match(ctx context.Context, c service.Call, m matchRequest) (hits []Hit, certain bool, err error) {
+	matcher := matching.Matcher{Store: s.env.Store, Index: Index{}}
+	result, err := matcher.Match(ctx, m.details)
+	if err != nil || result.Number == people.Invalidated { // a former identity must not lead to the new one
+		return nil, false, err
+	}
+	if hits, err = s.matchCandidates(ctx, c, m.searches); err != nil {
+		return nil, false, err
+	}
+	// Whether the details match a very restricted patient would confirm what a read hides.
+	if result.Outcome != matching.Matched || result.Person.Security == people.VeryRestricted {
+		return hits, false, nil
+	}
+	isMatched := func(h Hit) bool { return h.Match.Subject == string(result.Person.Number) }
+	var best Hit
+	if at := slices.IndexFunc(hits, isMatched); at >= 0 {
+		best = hits[at]
+	} else if result.Step == matching.CrossCheck { // the caller could read the patient by this NHS number
+		match := index.Match{Subject: string(result.Person.Number)}
+		if best, err = resolveHit(ctx, service.SearchResult{View: c.View}, match); err != nil {
+			return nil, false, err
+		}
+	}
+	standing, unread := people.AccessStatusOf(best.Record)
+	if unread != nil || standing.IsUnusual() || result.Step == matching.Algorithmic {
+		return hits, false, nil
+	}
+	doubts, err := matcher.Confirm(ctx, m.details, result.Person)
+	if certain = !slices.ContainsFunc(doubts, contradicts); certain {
+		best.Match.Score = 1
+		return slices.Insert(slices.DeleteFunc(hits, isMatched), 0, best), true, err
+	}
+	if best.Match.Score == 0 { // no search has scored the patient
+		best.Match.Score = probableScore
+	}
+	return ranked(append(hits, best)), false, err
+}
+
+// contradicts reports whether a doubt is evidence against a match, as opposed to a detail that is missing or misspelt.
+func contradicts(doubt matching.Doubt) bool {
+	switch doubt {
+	case matching.DoubtSex, matching.DoubtFurtherNames, matching.DoubtNumber, matching.DoubtOtherPerson:
+		return true
+	}
+	return false
+}
+
+// matchCandidates runs the searches, and returns each visible patient once, best first.
+func (s *server) matchCandidates(ctx context.Context, c service.Call, searches []Search) (all []Hit, err error) {
+	for _, search := range searches {
+		hits, err := s.find(ctx, c, search)
+		if err == nil {
+			hits, err = search.visible(hits)
+		}
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, hits...)
+	}
+	return ranked(all), nil
+}
+
+// withGrades adds the search mode and the match grade to the entries of a searchset of hits.
+func withGrades(searchset []byte, hits []Hit, certain bool) ([]byte, error) {
+	bundle, err := fhir.ParseJSON(searchset)
+	if err != nil {
+		return nil, fmt.Errorf("demographics: searchset: %w", err)
+	}
+	for i, entry := range bundle.Get("entry").List() {
+		standing, err := people.AccessStatusOf(hits[i].Record)
+		if err != nil {
+			return nil, err
+		}
+		grade := gradePossible
+		switch {
+		case certain && i == 0:
+			grade = gradeCertain
+		case hits[i].Match.Score >= probableScore && standing.Security != people.VeryRestricted:
+			grade = gradeProbable
+		}
+		search := entry.Get("search")
+		search.SetFirst("mode", fhir.NewString("match"))
+		search.SetFirst("extension", fhir.Array(fhir.Object("url", extensionMatchGrade, "valueCode", grade)))
+	}
+	return bundle.JSON(), nil
+}
