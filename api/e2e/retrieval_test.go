@@ -165,7 +165,7 @@ func TestProxyChoosesItsRuleFromTheTarget(t *testing.T) {
 		r.loadPerson(patientWithLocation(someone, "R", "Quincey"))
 		r.point("RR8", self, providerAddress+"/open")
 		r.point("RR8", someone, providerAddress+"/hidden")
-		r.point("RR8", self, providerAddress+"/about/"+someone)
+		r.point("RR8", "9990000034", providerAddress+"/about/"+someone)
 		for _, test := range []struct{ method, path, interaction, to, body, want, audited string }{
 			{"GET", "open", "other", receiverASID, "", "", self},
 			{"GET", "hidden", "other", receiverASID, "", sensitive, someone},
