@@ -31,7 +31,7 @@ import (
 func restrictedLine(step string) string {
 	line := patientWithLocation(numberByLetter[step[:1]], step[1:2], "Quincey")
 	if step[1] == '-' {
-		line = strings.Replace(line, `"security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":"-"}]`, `"lastUpdated":"2020-01-01"`, 1)
+		line = strings.Replace(line, `"security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":"-"}]`, `"lastUpdated":"2020-01-01T00:00:00Z"`, 1)
 	}
 	if into := numberByLetter[strings.TrimPrefix(step[2:], ">")]; into != "" {
 		line = strings.TrimSuffix(line, "}") + `,"pds":{"supersededBy":"` + into + `"}}`

@@ -300,11 +300,14 @@ func (w *secretWorld) storePatient(p secretPatient) {
 	w.load(line(p.number(), "U", "", ""))
 	w.grantProxies(p)
 	w.applyToPractice(p)
-	w.load(line(p.number(), p.security, "", ""), line(citizenNumber(10+p.index), "U", died, `"supersededBy":"`+p.number()+`"`),
+	merged := func(more string) string {
+		return line(citizenNumber(10+p.index), "U", more, `"supersededBy":"`+p.number()+`"`)
+	}
+	w.load(line(p.number(), p.security, "", ""), merged(""),
 		details{citizenNumber(20 + p.index), p.family, "Ann", "female", secretBirthDate, "HX1 2AB"}.plain())
 	if died != "" {
 		// The patient dies last, because services reject new care for the dead.
-		w.last = append(w.last, line(p.number(), p.security, died, ""))
+		w.last = append(w.last, line(p.number(), p.security, died, ""), merged(died))
 	}
 	w.addRead("Patient", pds+"/Patient/"+p.number())
 }
