@@ -98,6 +98,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		Shards:  func(ctx context.Context) error { return cluster.AwaitServing(ctx, node) },
 		Handler: ports.httpServer.Handler, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
+		Status: node.Status,
 		Retire: func(ctx context.Context) {
 			ports.draining.Store(true)
 			cluster.Retire(ctx, node)

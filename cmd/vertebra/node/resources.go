@@ -33,6 +33,9 @@ func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 	budget := machine.NewBudget(total)
 	budget.LimitGarbage()
 	s.resources = resources{memory: budget, cores: machine.AddSpareProcessors(), coreWait: edge.CoreWait()}
+	if s.Cores > 0 {
+		s.resources.cores = min(s.resources.cores, s.Cores)
+	}
 	if !s.Sandbox {
 		with.Log.Info("resources", "cores", s.resources.cores, "memory_mib", budget.Total>>20, "cache_mib", budget.Cache>>20,
 			"memtable_mib", budget.MemTable>>20, "go_mib", budget.Go>>20)

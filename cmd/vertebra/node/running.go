@@ -16,6 +16,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/cluster"
+	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage"
 )
@@ -65,6 +66,8 @@ type Running struct {
 	CheckHealth func() error
 	// If set, Failed receives at most one fatal error.
 	Failed <-chan error
+	// Status returns this node's view of the cluster.
+	Status func(ctx context.Context) (placement.Status, error)
 	// Retire moves leaderships, leases and clients to other nodes while this one keeps serving, until ctx is done.
 	Retire func(ctx context.Context)
 	// Stop rejects new requests, waits for those in progress, and closes the logs and stores. ctx limits the wait for
@@ -73,11 +76,12 @@ type Running struct {
 }
 
 // RunNode starts the admin server and a node, calls prepare, and marks the node ready. It stops both when ctx is done
-// or the node fails. A node that is ready when ctx ends keeps serving for s.DrainPeriod first.
+// or the node fails. A node that is ready when ctx ends keeps serving for up to s.StopWait, and then for
+// s.DrainPeriod.
 func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prepare func(context.Context, *Running, *AdminServer) error) (err error) {
 	defer func() { err = preventRestart(err) }()
 	stopRequested := ctx.Done()
-	ctx, detach, cancel := detachable(ctx, s.DrainPeriod > 0)
+	ctx, detach, cancel := detachable(ctx, s.DrainPeriod > 0 || s.StopWait > 0)
 	defer cancel()
 	const starting = "the node is starting"
 	ready := &readiness{}
@@ -128,8 +132,11 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 	log.Info("ready", "http", node.HTTPAddress, "grpc", node.GRPCAddress, "admin", admin.Address())
 	select {
 	case <-stopRequested:
+		if drains && s.StopWait > 0 {
+			err = node.awaitSafeStop(ctx, s.StopWait, log)
+		}
 		ready.wait("the node is stopping")
-		if drains {
+		if drains && err == nil && s.DrainPeriod > 0 {
 			log.Info("serving for the drain period before stopping", "seconds", s.DrainPeriod.Seconds())
 			err = node.drain(ctx, s.DrainPeriod)
 		}

@@ -41,6 +41,8 @@ type Settings struct {
 	Monitor string `koanf:"monitor"`
 	// DrainPeriod is how long the node keeps serving after it is asked to stop.
 	DrainPeriod time.Duration `koanf:"drain-period"`
+	// StopWait is how long the node ignores a request to stop while a shard needs it for a majority.
+	StopWait time.Duration `koanf:"stop-wait"`
 	// If set, AdvertisePeer and AdvertiseGossip are the addresses that other nodes connect to, for example through NAT.
 	// AdvertiseGRPC is the equivalent for clients.
 	AdvertisePeer   string `koanf:"advertise-peer"`
@@ -75,6 +77,8 @@ type Settings struct {
 	ElectionTimeout time.Duration `koanf:"election-timeout"`
 	// BulkShare is cluster.Config.BulkShare.
 	BulkShare float64 `koanf:"bulk-share"`
+	// If set, Cores is an upper limit for cluster.Config.Cores.
+	Cores int `koanf:"cores"`
 	// CopyRate is in MiB per second; see cluster.Config.CopyBytesPerSecond.
 	CopyRate int `koanf:"copy-rate"`
 	// Memory is the node's memory budget, such as 8GiB. If it is empty, the budget is detected.
@@ -215,6 +219,8 @@ func (s *Settings) checkServe(f *cli.SettingErrors) {
 	f.Check(s.Access == AccessStrict || s.Access == AccessGateway, "access", "%q is neither strict nor gateway", s.Access)
 	s.checkReach(f)
 	f.Check(s.DrainPeriod >= 0 && s.DrainPeriod <= time.Hour, "drain-period", "%v is not between 0 and 1h", s.DrainPeriod)
+	f.Check(s.StopWait >= 0 && s.StopWait <= 24*time.Hour, "stop-wait", "%v is not between 0 and 24h", s.StopWait)
+	f.Check(s.Cores >= 0, "cores", "%d is negative", s.Cores)
 	f.Check((s.ProxyCert == "") == (s.ProxyKey == ""), "proxy-cert", "must be set together with --proxy-key")
 	f.Check(s.PrescribersCRL == "" || s.PrescribersCA != "", "prescribers-crl", "needs --prescribers-ca")
 	for _, u := range s.PublicURLs {
