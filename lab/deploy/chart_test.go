@@ -62,6 +62,8 @@ func render(t *testing.T, name string, flags ...string) *release {
 			if into = &r.clients; object.Spec["clusterIP"] == core.ClusterIPNone {
 				into = &r.peers
 			}
+		case "v1 PersistentVolumeClaim":
+			into = new(core.PersistentVolumeClaim)
 		case "policy/v1 PodDisruptionBudget":
 			into = &r.budget
 		case "batch/v1 Job":
@@ -90,8 +92,12 @@ func environment(t *testing.T, c core.Container, fields map[string]string) (list
 			}
 			return earlier[name]
 		})
-		if v.ValueFrom != nil {
-			value = fields[v.ValueFrom.FieldRef.FieldPath]
+		switch from := v.ValueFrom; {
+		case from == nil:
+		case from.FieldRef != nil:
+			value = fields[from.FieldRef.FieldPath]
+		case from.ResourceFieldRef.Resource == "requests.cpu":
+			value = c.Resources.Requests.Cpu().String()
 		}
 		earlier["$("+v.Name+")"] = value
 		list = append(list, v.Name+"="+value)
@@ -170,14 +176,34 @@ func TestChartPassesSettings(t *testing.T) {
 		"NODE_ID=db-4", "DC=west", "ADVERTISE_GOSSIP=[2001:db8::1]:7946", "BOOTSTRAP_EXPECT=9", "DRAIN_PERIOD=60s",
 		"JOIN=db-0" + seed + "db-1" + seed + "db-2" + seed + "london.example:7946,cardiff.example:7946",
 		"PUBLIC_URL=https://a.example,https://b.example",
-		"COPY_RATE=1048576", "BULK_SHARE=0.5", "READ_LEASES=false", "READING_DC=a,b",
+		"COPY_RATE=1048576", "BULK_SHARE=0.5", "READ_LEASES=false", "READING_DC=a,b", "CORES=2", "STOP_WAIT=3600s",
 	} {
 		if !slices.Contains(got, "VERTEBRA_"+want) {
 			t.Errorf("no %s in %q", want, got)
 		}
 	}
-	if grace := *pod.TerminationGracePeriodSeconds; grace < 60+15 {
+	if grace := *pod.TerminationGracePeriodSeconds; grace < 3600+60+15 {
 		t.Errorf("a grace period of %d s leaves too little time to close after the drain period", grace)
+	}
+}
+
+func TestChartDoesNotBootstrapAddedNodes(t *testing.T) {
+	for values, want := range map[string]string{
+		"nodes=1,bootstrapExpect=1": "1", "nodes=3,bootstrapExpect=1": "0", "nodes=4,bootstrapExpect=2": "0",
+		"nodes=5,bootstrapExpect=3": "3",
+	} {
+		node := render(t, "db", "--is-upgrade", "--set", values).nodes.Spec.Template.Spec.Containers[0]
+		if !slices.Contains(node.Env, core.EnvVar{Name: "VERTEBRA_BOOTSTRAP_EXPECT", Value: want}) {
+			t.Errorf("%s: want bootstrap-expect %s in %v", values, want, node.Env)
+		}
+	}
+}
+
+// helm upgrade --reuse-values passes only the values of the installed chart.
+func TestChartAcceptsTheValuesOfItsFirstVersion(t *testing.T) {
+	got := render(t, "db", "--set=stopWaitSeconds=null,minReadySeconds=null,confirm=null,offline=null,shareMachines=null")
+	if want := render(t, "db"); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v\nwant %+v", got.nodes, want.nodes)
 	}
 }
 

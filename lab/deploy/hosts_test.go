@@ -19,15 +19,7 @@ import (
 // TestSeparateHosts runs three releases of the chart, one in each data centre, as a single cluster.
 func TestSeparateHosts(t *testing.T) {
 	needTools(t, "helm", "wirefilter", "dpipe", "vde_plug")
-	build := func() string {
-		program := os.Getenv("VERTEBRA_PROGRAM")
-		if program == "" {
-			program = t.TempDir() + "/vertebra"
-			run(t, "go", "build", "-C", repository, "-o", program, "./cmd/vertebra")
-		}
-		return program
-	}
-	isolate(t, build, func(program string) {
+	isolate(t, func() string { return programPath(t) }, func(program string) {
 		c := newCluster(t, program)
 		for _, step := range []struct {
 			name string
@@ -51,6 +43,16 @@ func TestSeparateHosts(t *testing.T) {
 	})
 }
 
+// programPath returns the program that the hosts run.
+func programPath(t *testing.T) string {
+	program := os.Getenv("VERTEBRA_PROGRAM")
+	if program == "" {
+		program = t.TempDir() + "/vertebra"
+		run(t, "go", "build", "-C", repository, "-o", program, "./cmd/vertebra")
+	}
+	return program
+}
+
 // cluster is the system under test, with its clients.
 type cluster struct {
 	traffic
@@ -61,7 +63,7 @@ type cluster struct {
 
 func newCluster(t *testing.T, program string) *cluster {
 	k := &kubelet{t: t, network: newNetwork(t), program: program, dir: "/run", secrets: map[string][]string{}}
-	c := &cluster{traffic: traffic{t: t}, kubelet: k, certs: k.dir + "/certs"}
+	c := &cluster{traffic: traffic{t: t, roundTrip: 10 * time.Millisecond}, kubelet: k, certs: k.dir + "/certs"}
 	centres := []string{"leeds", "london", "cardiff"}
 	generate := []string{program, "certs", "dev", "--operators", "--out", c.certs}
 	for dc, name := range centres {
@@ -91,16 +93,16 @@ func newCluster(t *testing.T, program string) *cluster {
 			c.backupJob = k.create(r.backup.Name, dc, r.backup.Spec.Template.Spec)
 		}
 	}
-	c.client = c.clientAs("gateway")
+	c.client = clientAs(t, c.certs, "gateway")
 	return c
 }
 
 // clientAs returns a client that presents the named certificate and reuses its connections.
-func (c *cluster) clientAs(name string) *http.Client {
-	pair, err := tls.LoadX509KeyPair(c.certs+"/"+name+".pem", c.certs+"/"+name+".key")
-	check(c.t, err)
-	authority, err := os.ReadFile(c.certs + "/clients-ca.pem")
-	check(c.t, err)
+func clientAs(t *testing.T, certs, name string) *http.Client {
+	pair, err := tls.LoadX509KeyPair(certs+"/"+name+".pem", certs+"/"+name+".key")
+	check(t, err)
+	authority, err := os.ReadFile(certs + "/clients-ca.pem")
+	check(t, err)
 	config := &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: x509.NewCertPool(), ServerName: "localhost"}
 	config.RootCAs.AppendCertsFromPEM(authority)
 	return &http.Client{Timeout: time.Minute, Transport: &http.Transport{TLSClientConfig: config, MaxIdleConnsPerHost: 16}}
@@ -122,7 +124,7 @@ func (c *cluster) awaitServing(pods ...*pod) {
 
 // awaitAdmin waits until the response to a request on a node's admin port contains want.
 func (c *cluster) awaitAdmin(p *pod, path, want string) {
-	operator := c.clientAs("operator")
+	operator := clientAs(c.t, c.certs, "operator")
 	defer operator.CloseIdleConnections()
 	p.await(c.t, p.name+" reports "+want, func() error {
 		_, body, err := send(operator, http.MethodGet, "https://"+p.address("admin")+path, "")

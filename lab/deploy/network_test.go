@@ -31,18 +31,7 @@ type network struct {
 
 func newNetwork(t *testing.T) *network {
 	needKernel(t, "TAP devices", "ip", "tuntap", "add", "trial", "mode", "tap")
-	needKernel(t, "veth devices", "ip", "link", "add", "type", "veth")
-	n := &network{t: t}
-	for dc := range 3 {
-		n.ip(`netns add dc%[1]d
-			link add dc%[1]d up type veth peer name client netns dc%[1]d
-			address add %[2]s peer 10.%[1]d.0.1 dev dc%[1]d
-			-n dc%[1]d link set client up
-			-n dc%[1]d address add 10.%[1]d.0.1 peer %[2]s dev client
-			-n dc%[1]d route add blackhole default
-			route add 10.%[1]d.0.0/16 via 10.%[1]d.0.1`, dc, clientIP)
-		run(t, "ip", "netns", "exec", fmt.Sprint("dc", dc), "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward")
-	}
+	n := newLocalNetworks(t, 3)
 	for pair, roundTrip := range roundTrips {
 		for i := range pair {
 			n.ip(`-n dc%[1]d tuntap add wan%[2]d mode tap
@@ -53,6 +42,23 @@ func newNetwork(t *testing.T) *network {
 		const wire = "dpipe ip netns exec dc%[1]d vde_plug tap://wan%[2]d = wirefilter -d %[3]g = " +
 			"ip netns exec dc%[2]d vde_plug tap://wan%[1]d"
 		start(t, fmt.Sprint("link ", pair), strings.Fields(fmt.Sprintf(wire, pair[0], pair[1], roundTrip/2))...)
+	}
+	return n
+}
+
+// newLocalNetworks creates data centres that reach the test, but not each other.
+func newLocalNetworks(t *testing.T, centres int) *network {
+	needKernel(t, "veth devices", "ip", "link", "add", "type", "veth")
+	n := &network{t: t}
+	for dc := range centres {
+		n.ip(`netns add dc%[1]d
+			link add dc%[1]d up type veth peer name client netns dc%[1]d
+			address add %[2]s peer 10.%[1]d.0.1 dev dc%[1]d
+			-n dc%[1]d link set client up
+			-n dc%[1]d address add 10.%[1]d.0.1 peer %[2]s dev client
+			-n dc%[1]d route add blackhole default
+			route add 10.%[1]d.0.0/16 via 10.%[1]d.0.1`, dc, clientIP)
+		run(t, "ip", "netns", "exec", fmt.Sprint("dc", dc), "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward")
 	}
 	socket, err := net.ListenPacket("udp", clientIP+":53")
 	check(t, err)

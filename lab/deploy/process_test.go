@@ -28,7 +28,12 @@ func check(t *testing.T, err error) {
 // eventually polls try until it returns nil.
 func eventually(t *testing.T, description string, try func() error) {
 	t.Helper()
-	deadline := time.Now().Add(hangTimeout)
+	eventuallyWithin(t, hangTimeout, description, try)
+}
+
+func eventuallyWithin(t *testing.T, timeout time.Duration, description string, try func() error) {
+	t.Helper()
+	deadline := time.Now().Add(timeout)
 	for err := try(); err != nil; err = try() {
 		if time.Now().After(deadline) {
 			t.Fatalf("still waiting until %s: %v", description, err)
@@ -143,7 +148,11 @@ func isolate(t *testing.T, prepare func() string, body func(input string)) {
 	if out, err := unshare("true").CombinedOutput(); err != nil {
 		t.Skipf("namespaces are not available; this test needs root on Linux: %s", out)
 	}
-	cmd := unshare(os.Args[0], "-test.v", "-test.timeout=12m", "-test.run=^"+t.Name()+"$")
+	var timeout time.Duration // the inner test must time out first, so that its output is printed
+	if deadline, ok := t.Deadline(); ok {
+		timeout = time.Until(deadline) * 9 / 10
+	}
+	cmd := unshare(os.Args[0], "-test.v", "-test.timeout="+timeout.String(), "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), inputVariable+"="+prepare())
 	out, err := cmd.CombinedOutput()
 	t.Logf("in the namespaces:\n%s", out)

@@ -24,7 +24,9 @@ type traffic struct {
 	client   *http.Client
 	pods     []*pod
 	patients []*patient
-	writes   [3]atomic.Int64 // acknowledged writes, by the data centre of the node
+	// roundTrip is the shortest round trip between two nodes.
+	roundTrip time.Duration
+	writes    [3]atomic.Int64 // acknowledged writes, by the data centre of the node
 }
 
 // call sends a request about a patient to a node, and checks the record in the response.
@@ -56,7 +58,7 @@ func (tr *traffic) write(p *pod, of *patient) error {
 	if err != nil {
 		return err
 	}
-	if took := time.Since(began); took < 10*time.Millisecond {
+	if took := time.Since(began); took < tr.roundTrip {
 		tr.t.Errorf("a write took %v, which is too short to reach another data centre", took)
 	}
 	tr.writes[p.dc].Add(1)

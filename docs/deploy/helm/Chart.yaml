@@ -2,4 +2,4 @@ apiVersion: v2
 name: vertebra
 description: A distributed database for health records
 type: application
-version: 0.1.0
+version: 0.2.0

@@ -7,7 +7,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The number of nodes in this release. Drain and remove nodes before you lower it.
+# The number of nodes in this release. Drain and remove nodes before you lower it; see confirm.
 nodes: 3
 # The data centre of these nodes.
 dataCentre: dc1
@@ -24,9 +24,25 @@ clusterDomain: cluster.local
 publicURLs: []
 # How long a stopping node keeps serving. It must exceed the time that your load balancer takes to notice.
 drainSeconds: 15
+# How long a pod that is told to stop keeps running while a shard needs it for a majority.
+stopWaitSeconds: 3600
+# The pause between two pods of a rollout, in which caches warm up.
+minReadySeconds: 30
 # Other settings of vertebra serve, by flag name. Those that the chart sets itself are rejected.
 settings:
   log-format: json
+
+# The chart rejects dangerous upgrades. To override a check once, set it to the revision that the error names.
+confirm:
+  # The nodes that a lower value of nodes deletes have been drained and removed.
+  shrink: 0
+  # The upgrade may start although a pod is not ready.
+  unready: 0
+
+# If args is set, all nodes stop, and a Job runs vertebra with these arguments on the volume of one of them.
+offline:
+  args: []
+  node: 0
 
 tls:
   # The Secret with the files of the --certs directory. The default is RELEASE-certs.
@@ -45,11 +61,12 @@ encryption:
   secretName: ""
 
 storage:
+  # The manual explains how to change the size of existing volumes.
   size: 100Gi
   # Empty selects the default storage class.
   className: ""
 
-# A node derives its memory budget from the limit.
+# A node derives its memory budget from the memory limit, and the cores for background work from the CPU request.
 resources:
   requests: {cpu: "2", memory: 8Gi}
   limits: {memory: 8Gi}
@@ -67,6 +84,8 @@ backup:
   operatorSecretName: ""
   # If set, this Secret gives the nodes AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Set it in every release.
   credentialsSecretName: ""
+  # Or the entry "credentials" of this Secret is their shared credentials file, which can change without a restart.
+  credentialsFileSecretName: ""
 
 monitoring:
   # Creates a ServiceMonitor and a PrometheusRule, which need the Prometheus Operator.
@@ -79,6 +98,9 @@ monitoring:
   # Labels by which Prometheus selects the two resources.
   labels: {}
 
+# If false, a pod waits until it can have a machine without another pod of this release. If true, the loss of one
+# machine can stop a shard's majority.
+shareMachines: false
 # Pods are spread evenly over the values of these machine labels.
 topologySpread:
   kubernetes.io/hostname: DoNotSchedule

@@ -11,7 +11,7 @@ tls: {secretName: trust, certManager: {enabled: true, dnsNames: [a.example]}}
 encryption: {secretName: keys}
 storage: {className: fast}
 service: {type: LoadBalancer, annotations: {a: b}}
-backup: {archive: "s3://bucket/prefix", credentialsSecretName: bucket}
+backup: {archive: "s3://bucket/prefix", credentialsSecretName: bucket, credentialsFileSecretName: bucket-file}
 monitoring: {enabled: true, labels: {release: prometheus}}
 nodeSelector: {disk: ssd}
 tolerations: [{key: database, operator: Exists}]

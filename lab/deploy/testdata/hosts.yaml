@@ -6,6 +6,7 @@ join:
   - london-0.london-nodes.health.svc.london.test:7946
   - cardiff-0.cardiff-nodes.health.svc.cardiff.test:7946
 drainSeconds: 6
+stopWaitSeconds: 0 # the test stops all nodes on purpose
 settings:
   access: gateway
   shards: 3

@@ -18,9 +18,10 @@ advertise-peer: $(POD_NAME).{{ include "vertebra.nodeDomain" . }}:7080
 advertise-grpc: $(POD_NAME).{{ include "vertebra.nodeDomain" . }}:9090
 advertise-gossip: "[$(POD_IP)]:7946"
 join: {{ toJson $seeds }}
-bootstrap-expect: {{ .Values.bootstrapExpect }}
+bootstrap-expect: {{ if include "vertebra.joinsOnly" . }}0{{ else }}{{ .Values.bootstrapExpect }}{{ end }}
 public-url: {{ .Values.publicURLs | default (printf "https://%s:8080" (include "vertebra.host" .)) | toJson }}
 drain-period: {{ .Values.drainSeconds }}s
+stop-wait: {{ int .Values.stopWaitSeconds }}s
 {{- if .Values.encryption.secretName }}
 encryption-key-file: /encryption/keys
 {{- end }}
@@ -36,6 +37,11 @@ encryption-key-file: /encryption/keys
 - name: POD_ZONE
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}}
 {{- end }}
+{{- if not (hasKey .Values.settings "cores") }}
+- name: VERTEBRA_CORES
+  valueFrom: {resourceFieldRef: {resource: requests.cpu}}
+{{- end }}
+{{- include "vertebra.bucketEnv" . }}
 {{- $settings := include "vertebra.ownSettings" . | fromYaml }}
 {{- range $name, $value := .Values.settings }}
   {{- if hasKey $settings $name }}{{ fail (printf "settings.%s is set by the chart" $name) }}{{ end }}
@@ -45,17 +51,5 @@ encryption-key-file: /encryption/keys
 {{- range $name, $value := $settings }}
 - name: VERTEBRA_{{ $name | upper | replace "-" "_" }}
   value: {{ join "," $value | quote }}
-{{- end }}
-{{- end }}
-
-{{/* Rejects a first installation that would form no cluster, or could form several. */}}
-{{- define "vertebra.checkBootstrap" -}}
-{{- $expect := int .Values.bootstrapExpect }}
-{{- $nodes := int .Values.nodes }}
-{{- if and .Release.IsInstall .Values.join (gt $expect 0) (le $expect $nodes) }}
-  {{- fail "bootstrapExpect must count the nodes of all releases, or be 0 to join an existing cluster" }}
-{{- end }}
-{{- if and .Release.IsInstall (not .Values.join) (or (gt $expect $nodes) (lt $expect (min 3 $nodes))) }}
-  {{- fail "bootstrapExpect must equal nodes or be between 3 and nodes, unless join names the nodes of other releases" }}
 {{- end }}
 {{- end }}

@@ -3,7 +3,14 @@ app.kubernetes.io/name: vertebra
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
-{{/* The labels of the nodes' pods. The backup Job's pod must not match them. */}}
+{{/* Sets the values that "helm upgrade --reuse-values" leaves out for a release of chart 0.1, as values.yaml does. */}}
+{{- define "vertebra.completeValues" -}}
+{{- range $name, $value := dict "stopWaitSeconds" 3600 "minReadySeconds" 30 "confirm" dict "offline" dict }}
+  {{- if not (hasKey $.Values $name) }}{{ $_ := set $.Values $name $value }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* The labels of the nodes' pods. The Jobs' pods must not match them. */}}
 {{- define "vertebra.selector" -}}
 {{ include "vertebra.labels" . }}
 app.kubernetes.io/component: node
@@ -54,4 +61,59 @@ securityContext:
   readOnlyRootFilesystem: true
   allowPrivilegeEscalation: false
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The variable that names the bucket's credentials file. */}}
+{{- define "vertebra.bucketEnv" -}}
+{{- if .Values.backup.credentialsFileSecretName }}
+- {name: AWS_SHARED_CREDENTIALS_FILE, value: /bucket/credentials}
+{{- end }}
+{{- end }}
+
+{{/* The fields of a container that opens a node's data directory. The caller may append mounts. */}}
+{{- define "vertebra.dataContainer" -}}
+{{ include "vertebra.container" . }}
+{{- with .Values.backup.credentialsSecretName }}
+envFrom:
+  - secretRef: {name: {{ quote . }}}
+{{- end }}
+resources: {{ toJson .Values.resources }}
+volumeMounts:
+  - {name: data, mountPath: /data}
+  - {name: tmp, mountPath: /tmp}
+  {{- if .Values.encryption.secretName }}
+  - {name: encryption, mountPath: /encryption, readOnly: true}
+  {{- end }}
+  {{- if .Values.backup.credentialsFileSecretName }}
+  - {name: bucket, mountPath: /bucket, readOnly: true}
+  {{- end }}
+  {{- range .Values.extraVolumeMounts }}
+  - {{ toJson . }}
+  {{- end }}
+{{- end }}
+
+{{/* The volumes of such a container, except for its data. */}}
+{{- define "vertebra.volumes" -}}
+- {name: tmp, emptyDir: {}}
+{{- with .Values.encryption.secretName }}
+- name: encryption
+  secret: {secretName: {{ quote . }}, defaultMode: 288}
+{{- end }}
+{{- with .Values.backup.credentialsFileSecretName }}
+- name: bucket
+  secret: {secretName: {{ quote . }}, defaultMode: 288}
+{{- end }}
+{{- range .Values.extraVolumes }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The specification of a node's volume claim. */}}
+{{- define "vertebra.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests: {storage: {{ .Values.storage.size }}}
 {{- end }}

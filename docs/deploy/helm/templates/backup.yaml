@@ -1,4 +1,5 @@
-{{- if .Values.backup.archive -}}
+{{- include "vertebra.completeValues" . -}}
+{{- if and .Values.backup.archive (not .Values.offline.args) -}}
 # The cluster takes its own backups and ships its log between them, so this Job only stores the schedule.
 apiVersion: batch/v1
 kind: Job

@@ -1,16 +1,22 @@
+{{- include "vertebra.completeValues" . -}}
 {{- include "vertebra.checkBootstrap" . -}}
+{{- include "vertebra.checkUpgrade" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels: {{- include "vertebra.labels" . | nindent 4 }}
+  annotations:
+    vertebra/storage-size: {{ quote .Values.storage.size }}
+    vertebra/joins-only: {{ include "vertebra.joinsOnly" . | quote }}
 spec:
   serviceName: {{ .Release.Name }}-nodes
-  replicas: {{ .Values.nodes }}
+  replicas: {{ if .Values.offline.args }}0{{ else }}{{ .Values.nodes }}{{ end }}
   # No node is ready until a majority is running, so they must start together. Updates still go one at a time.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
-  minReadySeconds: 30
+  # With a partition, a pod that is deleted during a rollout returns with the new revision, which may be its repair.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
+  minReadySeconds: {{ .Values.minReadySeconds }}
   selector:
     matchLabels: {{- include "vertebra.selector" . | nindent 6 }}
   template:
@@ -20,7 +26,16 @@ spec:
     spec:
       {{- include "vertebra.pod" . | nindent 6 }}
       priorityClassName: {{ quote .Values.priorityClassName }}
-      terminationGracePeriodSeconds: {{ add .Values.drainSeconds 30 }}
+      # A rollout does not look at the pods below the one that it stops, so the node itself waits until it can stop.
+      terminationGracePeriodSeconds: {{ add .Values.stopWaitSeconds .Values.drainSeconds 30 }}
+      {{- if not .Values.shareMachines }}
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{- include "vertebra.selector" . | nindent 18 }}
+      {{- end }}
       topologySpreadConstraints:
         {{- range $key, $policy := .Values.topologySpread }}
         - topologyKey: {{ $key }}
@@ -32,13 +47,8 @@ spec:
         {{- end }}
       containers:
         - name: vertebra
-          {{- include "vertebra.container" . | nindent 10 }}
           args: [serve]
           env: {{- include "vertebra.env" . | nindent 12 }}
-          {{- with .Values.backup.credentialsSecretName }}
-          envFrom:
-            - secretRef: {name: {{ quote . }}}
-          {{- end }}
           ports:
             - {name: https, containerPort: 8080}
             - {name: grpc, containerPort: 9090}
@@ -58,19 +68,10 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          resources: {{ toJson .Values.resources }}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: tmp, mountPath: /tmp}
+          {{- include "vertebra.dataContainer" . | nindent 10 }}
             - {name: certs, mountPath: /certs, readOnly: true}
-            {{- if .Values.encryption.secretName }}
-            - {name: encryption, mountPath: /encryption, readOnly: true}
-            {{- end }}
-            {{- range .Values.extraVolumeMounts }}
-            - {{ toJson . }}
-            {{- end }}
       volumes:
-        - {name: tmp, emptyDir: {}}
+        {{- include "vertebra.volumes" . | nindent 8 }}
         - name: certs
           projected:
             defaultMode: 288 # 0440, because a node rejects world-readable keys
@@ -91,19 +92,6 @@ spec:
                     - {key: tls.key, path: {{ $node }}-server.key}
               {{- end }}
               {{- end }}
-        {{- with .Values.encryption.secretName }}
-        - name: encryption
-          secret: {secretName: {{ quote . }}, defaultMode: 288}
-        {{- end }}
-        {{- range .Values.extraVolumes }}
-        - {{ toJson . }}
-        {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests: {storage: {{ .Values.storage.size }}}
+      spec: {{- include "vertebra.claim" . | nindent 8 }}
