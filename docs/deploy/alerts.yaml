@@ -75,6 +75,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} drops lines of its log."
           description: "Look at the log service, or the container's runtime."
+      - alert: VertebraSecondCluster
+        expr: vertebra_cluster_foreign_nodes > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has met nodes of a second cluster."
+          description: "Keep clients away from the cluster that was formed by mistake. vertebra cluster status names the nodes."
       - alert: VertebraClockOff
         expr: abs(vertebra_cluster_clock_ahead_seconds) > 10
         for: 1m

@@ -20,6 +20,7 @@ tests:
       - {series: 'vertebra_consensus_fsync_seconds_bucket{job="vertebra",instance="n1",le="0.2"}', values: 0+100x90}
       - {series: 'vertebra_consensus_fsync_seconds_bucket{job="vertebra",instance="n1",le="+Inf"}', values: 0+100x90}
       - {series: 'vertebra_log_dropped_lines_total{job="vertebra",instance="n1"}', values: 0+1x90}
+      - {series: 'vertebra_cluster_foreign_nodes{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_cluster_clock_ahead_seconds{job="vertebra",instance="n1"}', values: -11x90}
       - {series: 'vertebra_cluster_follower_lag_entries{job="vertebra",instance="n1",shard="1",peer="n2"}', values: 2000+9x90}
       - {series: 'vertebra_cluster_peer_round_trip_seconds{job="vertebra",instance="n1",peer="n2"}', values: 0.02x70 0.05x20}
@@ -59,6 +60,7 @@ tests:
           - {labels: '{alertname="VertebraNodeSlow"}', value: 1}
           - {labels: '{alertname="VertebraSyncsSlow"}', value: 1}
           - {labels: '{alertname="VertebraLogLinesDropped"}', value: 1}
+          - {labels: '{alertname="VertebraSecondCluster"}', value: 1}
           - {labels: '{alertname="VertebraClockOff"}', value: 1}
           - {labels: '{alertname="VertebraFollowerBehind"}', value: 1}
           - {labels: '{alertname="VertebraNetworkSlow"}', value: 1}
