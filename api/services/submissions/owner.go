@@ -194,8 +194,12 @@ func (p placement) add(tx *txn.Tx, organisation string, now time.Time) error {
 	if err != nil || fence.Version >= p.state {
 		return err
 	}
-	// A number that was given up for a new identity accepts no writes, and must not block the provider's file.
+	// A number that was given up for a new identity after the line was matched accepts no writes. The line is rejected,
+	// so that it neither blocks the provider's file nor counts as stored.
 	if d, err := people.DecisionOf(tx.Untracked(), p.person); err != nil || d.Kind == people.DecidedNewIdentity {
+		if err == nil && p.line != nil {
+			p.line.verdict = lineResult{outcome: rejected, reason: numberWithdrawn}
+		}
 		return err
 	}
 	tx.Require(key, held.Version)

@@ -32,6 +32,7 @@ const (
 	tooManyMembers
 	badContent
 	patientOptedOut
+	numberWithdrawn
 )
 
 // message returns the code and the text for the report. The text never quotes the input.
@@ -64,6 +65,8 @@ func (r reason) message() (code, text string) {
 		return "too-long", "The line has " + fhir.MemberLimit.String() + "."
 	case noPerson:
 		return string(matching.None), "No person fits the subject." + kept
+	case numberWithdrawn:
+		return string(matching.None), "The patient's NHS number was invalidated while the file was read."
 	case severalPeople:
 		return string(matching.Several), "Several people fit the subject." + kept
 	case tooLittle:
