@@ -20,7 +20,7 @@ func TestSharedCases(t *testing.T) {
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
 	args := []string{filepath.Join(cases, "run"), "--base", p.base()}
 	for _, name := range []string{
-		"demographics-and-pointers", "services", "clients", "clients-2", "clients-3", "own-records",
+		"demographics-and-pointers", "services", "clients", "clients-2", "clients-3", "clients-4", "own-records",
 		"bulk-data", "immunisations", "referrals-and-booking", "deaths-and-data-quality",
 		"registration-and-registries", "retrieval-and-directory",
 	} {
