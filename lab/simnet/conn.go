@@ -130,7 +130,40 @@ func (c *conn) Read(p []byte) (int, error) {
 }
 
 // Write implements net.Conn.
-func (c *conn) Write(p []byte) (int, error) {
+//
+// On a narrow link it blocks for as long as the data takes, and sends it in segments, so that it arrives steadily.
+func (c *conn) Write(p []byte) (written int, err error) {
+	for {
+		segment, takes := c.out.link.nextSegment(p[written:])
+		if takes > 0 {
+			select {
+			case <-time.After(takes):
+			case <-c.writes.wait():
+				return written, os.ErrDeadlineExceeded
+			}
+		}
+		n, err := c.writePiece(segment)
+		if written += n; err != nil || written == len(p) {
+			return written, err
+		}
+	}
+}
+
+// segmentBytes is the size of the segments on a narrow link.
+const segmentBytes = 1460
+
+// nextSegment returns the start of p that is sent at once, and the time that the link needs for it.
+func (l *Link) nextSegment(p []byte) ([]byte, time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.BytesPerSecond == 0 {
+		return p, 0
+	}
+	p = p[:min(len(p), segmentBytes)]
+	return p, time.Duration(len(p)) * time.Second / time.Duration(l.BytesPerSecond)
+}
+
+func (c *conn) writePiece(p []byte) (int, error) {
 	if c.isForgotten() {
 		c.end(syscall.ECONNRESET, nil)
 	}

@@ -72,3 +72,22 @@ func TestListenChoosesUnusedPorts(t *testing.T) {
 		}
 	}
 }
+
+func TestNarrowLinkDeliversSteadily(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := NewBus(nil)
+		go b.Run()
+		defer b.Close()
+		n := NewNetwork(b, 1)
+		here, there := n.Host("127.0.0.1"), n.Host("127.0.0.2")
+		near, far := here.pair(there, "127.0.0.2:1")
+		here.To(there).Degrade(Conditions{BytesPerSecond: 10_000})
+		here.To(there).Degrade(Conditions{BytesPerSecond: 50_000}) // the narrower limit applies
+		go func() { _, _ = near.Write(make([]byte, 100_000)) }()
+		for _, want := range []time.Duration{5 * time.Second, 10 * time.Second} {
+			if _, err := io.ReadFull(far, make([]byte, 50_000)); err != nil || b.Now().Round(time.Second) != want {
+				t.Errorf("half of the data has arrived after %v, want %v: %v", b.Now(), want, err)
+			}
+		}
+	})
+}

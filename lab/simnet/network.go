@@ -2,6 +2,7 @@ package simnet
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"maps"
 	"math/rand/v2"
@@ -62,6 +63,9 @@ func (n *Network) Host(address string) *Host {
 // IP returns the address of the host.
 func (h *Host) IP() string { return h.ip }
 
+// Network returns the network that the host is on.
+func (h *Host) Network() *Network { return h.net }
+
 // SetOff switches the power of the host off or on. A host that is off neither sends nor receives.
 func (h *Host) SetOff(off bool) { h.off.Store(off) }
 
@@ -101,6 +105,8 @@ type Conditions struct {
 	Cut bool
 	// If Echo is set, packets and connection requests arrive twice.
 	Echo bool
+	// If set, BytesPerSecond limits each stream. Packets are not limited.
+	BytesPerSecond int
 }
 
 // A link without faults has the latency of one data centre.
@@ -142,7 +148,10 @@ func (l *Link) Degrade(c Conditions) (restore func()) {
 		defer l.mu.Unlock()
 		l.faults, l.Conditions = change(l.faults), Conditions{}
 		for _, f := range l.faults {
-			l.Conditions = Conditions{l.Delay + f.Delay, l.Jitter + f.Jitter, max(l.Loss, f.Loss), l.Cut || f.Cut, l.Echo || f.Echo}
+			l.Conditions = Conditions{
+				l.Delay + f.Delay, l.Jitter + f.Jitter, max(l.Loss, f.Loss), l.Cut || f.Cut, l.Echo || f.Echo,
+				min(cmp.Or(l.BytesPerSecond, f.BytesPerSecond), cmp.Or(f.BytesPerSecond, l.BytesPerSecond)),
+			}
 		}
 		if !l.Cut {
 			for i, deliver := range l.held {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -153,6 +154,9 @@ func (o planOptions) draw(seed uint64) plan {
 		p.Shape.Backups, p.Faults = true, withBackups(seed, s, p.Faults)
 		p.Shape.ArchiveLatency = oneOf(newRand(seed, "archive"), 0, 20*time.Millisecond, 100*time.Millisecond)
 	}
+	if o.lasts >= lastingFrom {
+		p.Faults = append(p.Faults, drawLastingFault(seed, s))
+	}
 	addPoints(p)
 	return p
 }
@@ -187,7 +191,7 @@ func TestSeedsGivePlans(t *testing.T) {
 		}
 	}
 	for _, k := range faultKinds() {
-		if !kinds[k.name] && (k.weight > 0 || k.name == upgraded) {
+		if !kinds[k.name] && (k.weight > 0 || k.name == upgraded || strings.HasPrefix(k.name, "lasting")) {
 			t.Errorf("no plan has the fault %q", k.name)
 		}
 	}

@@ -32,13 +32,13 @@ const (
 	// everywhere affects all machines and excludes other faults.
 	everywhere
 	// alone is for faults in which a disk loses acknowledged data. A cluster cannot survive two of these at once, so it
-	// must be healthy before the fault, and again before the next.
+	// must be healthy before the fault, and again before the next. Lasting faults need the same.
 	alone
 )
 
 // faultKinds returns every kind of fault.
 func faultKinds() []faultKind {
-	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults(), archiveFaults())
+	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults(), archiveFaults(), lastingFaults())
 }
 
 // injection is a fault that is being injected.
