@@ -133,7 +133,7 @@ func (m *Monitor) AwaitCatchUp(ctx context.Context, status func(context.Context)
 		// An expired ctx would make every peer seem unreachable, so the status has only its own timeouts.
 		poll := func(until context.Context, interval time.Duration) (released bool) {
 			for {
-				if s, err := status(background); err == nil && m.catchUp.Update(s) {
+				if s, err := status(background); err == nil && m.catchUp.Update(m.withLocalView(s)) {
 					return true
 				}
 				select {
@@ -152,4 +152,28 @@ func (m *Monitor) AwaitCatchUp(ctx context.Context, status func(context.Context)
 		}
 	})
 	return m.catchUp.Check()
+}
+
+// withLocalView fills the gaps in a starting node's status from gossip and its own replicas. The backlog that it
+// is receiving can delay the other nodes' reports, and they must not seem to be down because of it.
+func (m *Monitor) withLocalView(s placement.Status) placement.Status {
+	alive := map[string]bool{}
+	for i, n := range s.Nodes {
+		alive[n.ID] = n.State == placement.Active && m.host.Peers.Alive(n.Server())
+		s.Nodes[i].Up = n.Up || alive[n.ID]
+	}
+	for i, placed := range s.Shards {
+		behind := false
+		if local := m.table.ShardByID(shard.ShardID(placed.ID)); placed.Leader == "" && local != nil && !local.Follows("") {
+			leader, _ := placement.ParseServer(local.Leader())
+			s.Shards[i].Leader, behind = leader.Node, local.Serving() == nil
+		}
+		for j, r := range placed.Replicas {
+			placed.Replicas[j].Up = r.Up || alive[r.Node] && !r.Former
+			if behind && r.Node == s.From {
+				placed.Replicas[j].BehindSeconds = placement.BriefLag.Seconds()
+			}
+		}
+	}
+	return s
 }

@@ -12,9 +12,13 @@ import (
 // ErrCatchingUp means that a node has started and does not yet store what its shards have committed.
 var ErrCatchingUp = errors.New("the node is catching up: stop no other node")
 
-// maxDoubts is the number of consecutive statuses in which a shard may lack a leader before the node stops waiting for
-// it. It covers an election or a lost report.
-const maxDoubts = 10
+// The numbers of consecutive statuses without a clear result after which the node is released.
+const (
+	// maxDoubts applies while a shard has no known leader. It covers an election or a lost report.
+	maxDoubts = 10
+	// maxDoubtsIfBehind applies once the node is known to be behind, because its backlog can congest its links.
+	maxDoubtsIfBehind = 30
+)
 
 // CatchUp keeps a starting node from being ready while it is behind in a shard that commits without it. An orchestrator
 // stops the next node as soon as this one is ready.
@@ -22,11 +26,11 @@ const maxDoubts = 10
 // It never holds back a node that a shard needs, nor all nodes at once. Once it has released the node it never holds it
 // again, so load cannot take nodes out of service.
 //
-// The goroutine that calls Update owns doubts and released, and publishes the result in reason.
+// The goroutine that calls Update owns doubts, wasBehind and released, and publishes the result in reason.
 type CatchUp struct {
-	doubts   int
-	released bool
-	reason   atomic.Pointer[error]
+	doubts              int
+	wasBehind, released bool
+	reason              atomic.Pointer[error]
 }
 
 // NewCatchUp returns a CatchUp that holds nothing back before the first Update.
@@ -41,7 +45,8 @@ func (c *CatchUp) Update(s placement.Status) (released bool) {
 	othersServe := slices.ContainsFunc(s.Members(), func(n placement.NodeStatus) bool {
 		return n.ID != s.From && n.Up && !n.CatchingUp
 	})
-	if c.doubts <= maxDoubts {
+	c.wasBehind = c.wasBehind || len(behind) > 0
+	if c.doubts <= maxDoubts || c.wasBehind && c.doubts <= maxDoubtsIfBehind {
 		behind = append(behind, unknown...)
 	}
 	if c.released = c.released || len(behind) == 0 || !othersServe; c.released {

@@ -82,6 +82,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"cards key remove":      "!k",
 		"check":                 "--data " + data,
 		"cluster add":           "!n9",
+		"cluster can-stop":      "!n9",
 		"cluster check":         "",
 		"cluster drain":         "!n9",
 		"cluster explain":       "",

@@ -88,11 +88,11 @@ func (c *Console) node(w http.ResponseWriter, r *http.Request, s placement.Statu
 		nodeRow
 		All      []nodeRow
 		Findings []finding
-		// Stops lists the shards that would lose their majority without the node.
-		Stops   []placement.Loss
+		// Verdict tells whether the node can be stopped now.
+		Verdict placement.StopVerdict
 		Shards  []placement.ShardStatus
 		Command string
-	}{rows[at], rows, findings(r, s, id), stops(s, id), s.ShardsOf(id), command(r, "vertebra cluster shards --node "+web.Quote(id))}
+	}{rows[at], rows, findings(r, s, id), s.CanStop(id), s.ShardsOf(id), command(r, "vertebra cluster shards --node "+web.Quote(id))}
 	page := c.page(r, "Node "+id, Path, body)
 	page.Every = updateEvery
 	c.pages.Render(w, http.StatusOK, "node", page)
@@ -105,10 +105,8 @@ func stops(s placement.Status, node string) []placement.Loss {
 
 func verdictOf(s placement.Status) verdict {
 	var needed []string // live nodes that some shard's majority depends on
-	missing := false
 	for _, n := range s.Members() {
-		missing = missing || !n.Up
-		if n.Up && len(stops(s, n.ID)) > 0 {
+		if n.Up && !s.CanStop(n.ID).CanStop {
 			needed = append(needed, n.ID)
 		}
 	}
@@ -122,7 +120,7 @@ func verdictOf(s placement.Status) verdict {
 	case len(s.Problems) > 0 && s.Problems[0].Severity == placement.Outage:
 		return verdict{"down", "Outage: not all shards accept writes", "Bring back the unreachable nodes. Do not stop or remove a node, and do not empty a data directory. " +
 			"If only " + s.From + " is cut off, the console of another node shows a different picture."}
-	case !s.Healthy && missing && len(needed) > 0:
+	case !s.Healthy && len(needed) > 0 && len(s.Members()) > 1:
 		return verdict{"at-risk", "Clients are served. Do not stop another node", lead}
 	case !s.Healthy:
 		return verdict{"at-risk", "Clients are served. Something needs attention", lead}
