@@ -63,7 +63,8 @@ func TestLocatorPointers(t *testing.T) {
 		{pointerTo("Y05868-1", retained), retained},
 		{pointerTo("Y05868-2", old), old},
 		{other, retained},
-		{pointerTo("Y05868-1", old), "rpc error: code = Aborted desc = DUPLICATE_REJECTED"},
+		{pointerTo("Y05868-1", old), old}, // another number of the same patient
+		{pointerTo("Y05868-1", "9000000025"), "rpc error: code = Aborted desc = DUPLICATE_REJECTED"},
 		{pointerTo("X26-1", old), "rpc error: code = InvalidArgument desc = BAD_REQUEST"}, // the custodian does not match the ID
 	} {
 		if got := load(line.json); got != line.want {
