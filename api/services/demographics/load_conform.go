@@ -129,7 +129,12 @@ func repairText(e *schema.Element, v *fhir.Value) {
 				v.Text = code
 			}
 		}
-	case schema.DateTime, schema.Instant:
+	case schema.DateTime:
+		v.Text = withBritishOffset(text)
+	case schema.Instant:
+		if len(text) == len(time.DateOnly) { // such as the day on which a database last updated a row
+			text += "T00:00:00"
+		}
 		v.Text = withBritishOffset(text)
 	case schema.Date, schema.ID, schema.URI:
 		v.Text = text

@@ -40,6 +40,7 @@ func TestLoadOthersForms(t *testing.T) {
 		{"values of another type", `"id":"9990000018","active":"True","address":[{"city":["York"],"district":7}],"photo":{"size":"12"}`, "[active,address.0.city,address.0.district,photo]", `[true,"York","7",[{"size":12}]]`},
 		{"codes in capitals", `"id":"9990000018","name":[{"use":"Official","family":"A"}],"telecom":[{"system":"PHONE ","value":"1"}]`, "[name.0.use,telecom.0.system]", `["usual","phone"]`},
 		{"times without an offset", `"id":"9990000018","meta":{"lastUpdated":"2020-01-01T10:00:00"},"deceasedDateTime":"2019-07-01T00:30:00"`, "[meta.lastUpdated,deceasedDateTime]", `["2020-01-01T10:00:00+00:00","2019-07-01T00:30:00+01:00"]`},
+		{"an instant without a time", `"id":"9990000018","meta":{"lastUpdated":"2020-07-01"}`, "meta.lastUpdated", `"2020-07-01T00:00:00+01:00"`},
 		{"null, and a number as text", `"id":"9990000018","address":[{"use":"home","postalCode":null}],"multipleBirthInteger":"02","photo":[]`, "[address.0.postalCode,multipleBirthInteger,photo]", `[2]`},
 	} {
 		s := newShelf()
