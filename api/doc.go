@@ -4,6 +4,6 @@
 // endpoints all come from the modules listed there, so a service cannot bypass rate limits or the audit log. [Node]
 // connects the services to the cluster, and [New] to HTTP and gRPC.
 //
-// Imports point one way: api -> {services, server, web} -> framework -> fhir. Only proto/vertebra/v1 and leaders are
-// public packages.
+// Imports point one way: api -> {services, server, web} -> framework -> fhir. Only proto/vertebra/v1, client and
+// leaders are public packages.
 package api

@@ -28,6 +28,13 @@ var reminders = txn.Table[reminder]{ID: 200}
 func newReminders(env *service.Env) service.Module {
 	return service.Module{
 		Name: "reminders",
+		Records: []service.RecordType{{
+			Table: reminders.ID, Description: "reminders",
+			Life: &service.LifeEvents{
+				Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+				Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityLeaves,
+			},
+		}},
 		API: service.API{
 			Prefix: "/reminders", ContentTypes: []string{service.PlainJSON},
 			Proto: service.Bind(&reminderServer{env}, registerReminderServer, nil),
