@@ -1,0 +1,112 @@
+package api
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"strconv"
+	"testing"
+
+	"vertebra/api/framework/service"
+	"vertebra/storage/record"
+)
+
+// serviceTables returns the names of the tables that do not belong to packages cluster and storage.
+func serviceTables(t *testing.T) map[record.Table]string {
+	file, err := parser.ParseFile(token.NewFileSet(), "../storage/record/key.go", nil, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	names := map[record.Table]string{}
+	ast.Inspect(file, func(n ast.Node) bool {
+		if spec, ok := n.(*ast.ValueSpec); ok && spec.Type != nil && len(spec.Values) == 1 {
+			if number, _ := strconv.Atoi(spec.Values[0].(*ast.BasicLit).Value); number <= int(record.LastTable) {
+				names[record.Table(number)] = spec.Names[0].Name
+			}
+		}
+		return true
+	})
+	if names[record.Demographics] != "Demographics" {
+		t.Fatalf("found no table of patients among %v", names)
+	}
+	return names
+}
+
+func TestEveryTableIsDeclaredOnce(t *testing.T) {
+	declarations := map[record.Table]int{}
+	for _, kind := range Catalogue() {
+		if (kind.Internal == "") != (kind.Table != 0 && kind.Description != "") {
+			t.Errorf("table %d needs either a description or the reason why it is internal", kind.Table)
+		}
+		declarations[kind.Table]++
+		for _, table := range kind.Auxiliary {
+			declarations[table]++
+		}
+	}
+	for table, name := range serviceTables(t) {
+		if declarations[table] != 1 {
+			t.Errorf("table %s is in %d record types, want 1", name, declarations[table])
+		}
+	}
+}
+
+func TestEveryPatientRecordStatesItsLifeEvents(t *testing.T) {
+	// The subjects of these tables are not patients. Any other kind of record must have LifeEvents.
+	impersonal := map[record.Table]bool{
+		record.Applications: true, record.CardKeys: true, record.DirectoryOrganisations: true,
+		record.DirectorySystems: true, record.Groups: true, record.HealthcareServices: true, record.Issuers: true,
+		record.Mailboxes: true, record.Messages: true, record.Organisations: true, record.PointerPermissions: true,
+		record.RateLimits: true, record.TimeSlots: true, record.ValidationOverrides: true,
+	}
+	for _, kind := range RestoredKinds() {
+		if (kind.Life == nil) != impersonal[kind.Table] {
+			t.Errorf("%s: only the records of patients have LifeEvents, and all of them must", kind.Description)
+		} else if kind.Life != nil {
+			if err := kind.Life.Validate(); err != nil {
+				t.Errorf("%s: %v", kind.Description, err)
+			}
+		}
+	}
+}
+
+func TestDeclarationsAgreeWithEachOther(t *testing.T) {
+	rules := VisibilityPolicy()
+	for _, kind := range RestoredKinds() {
+		// Recalls read submitted activity themselves.
+		if recalled := kind.Recall.Administrations != nil || kind.Table == record.Activities; recalled != kind.Table.FeedsRecallIndex() {
+			t.Errorf("%s: the declaration and Table.FeedsRecallIndex disagree about recalls", kind.Description)
+		}
+		if (kind.Reapply == nil) != (kind.Reapplied == "") {
+			t.Errorf("%s: Reapply and Reapplied require each other", kind.Description)
+		}
+		for _, name := range append(kind.Export.Types, kind.Part.Types...) {
+			if rules.Rule(name).Type == "" {
+				t.Errorf("%s: the type %s has no visibility rule, so no view shows it", kind.Description, name)
+			}
+		}
+	}
+}
+
+func TestUnstatedLifeEventsAreInvalid(t *testing.T) {
+	stated := service.LifeEvents{
+		Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+		Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityLeaves,
+	}
+	if err := stated.Validate(); err != nil {
+		t.Fatal(err)
+	}
+	for name, change := range map[string]func(*service.LifeEvents){
+		"merge":                 func(l *service.LifeEvents) { l.Merge = 0 },
+		"unmerge":               func(l *service.LifeEvents) { l.Unmerge = 0 },
+		"death":                 func(l *service.LifeEvents) { l.Death = 0 },
+		"restriction":           func(l *service.LifeEvents) { l.Restriction = 0 },
+		"new identity":          func(l *service.LifeEvents) { l.NewIdentity = 0 },
+		"ends without function": func(l *service.LifeEvents) { l.Death = service.DeathEnds },
+		"carries without Carry": func(l *service.LifeEvents) { l.NewIdentity = service.NewIdentityCarries },
+	} {
+		changed := stated
+		if change(&changed); changed.Validate() == nil {
+			t.Errorf("%s: Validate succeeded", name)
+		}
+	}
+}
