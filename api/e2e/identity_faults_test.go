@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"net/http/httptest"
+	"runtime/debug"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -177,15 +179,17 @@ func TestAMergeDoesNotInterleaveWithOtherChanges(t *testing.T) {
 		interrupt := func(a, b details, other func()) int {
 			s.load(a.plain(), b.plain())
 			var count atomic.Int64
-			s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
+			s.intercept(func(_ record.Subject, decide func(context.Context) error) error {
+				if !bytes.Contains(debug.Stack(), []byte("identity.(*server).change")) {
+					return cluster.ErrUnavailable // a task, which would make the order depend on timing
+				}
 				if int(count.Add(1)) == at {
 					other()
 				}
 				return decide(t.Context())
 			})
-			defer s.intercept(nil)
 			w := s.office("merge", mergeArgs(a.number, b.number))
-			if w.Code == 202 {
+			if s.intercept(nil); w.Code == 202 {
 				w = s.finishOperation(w)
 			}
 			return w.Code

@@ -221,13 +221,13 @@ func (p procedure) once(name string, fn func(*txn.Tx, time.Time) error, numbers 
 func (p procedure) settle() step {
 	return step{"settle", func(ctx context.Context) error {
 		subject := record.Subject(p.op.Number)
-		var pending []record.Read
+		var pending []record.Record
 		err := p.store.View(ctx, subject, func(r record.Reader) error {
 			for rec, err := range r.Scan(subject, followUps.ID) {
 				if err != nil {
 					return err
 				}
-				pending = append(pending, record.Read{Key: followUps.Key(subject, printable(rec.Key.Rest)), Version: rec.Version})
+				pending = append(pending, record.Record{Key: followUps.Key(subject, printable(rec.Key.Rest)), Version: rec.Version})
 			}
 			return nil
 		})
