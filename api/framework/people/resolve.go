@@ -47,15 +47,16 @@ func (s ViewFunc) AsOwner(ctx context.Context, caller access.Caller, number stri
 	if caller.Mode != access.Patient || caller.Patient == number {
 		return caller, nil
 	}
-	own, valid := fhir.ParseNumber(caller.Patient)
+	// Reading from the requested number puts a denied request in that patient's access record.
+	requested, valid := fhir.ParseNumber(number)
 	if !valid {
 		return caller, nil
 	}
-	numbers, err := s.Numbers(ctx, own)
+	numbers, err := s.Numbers(ctx, requested)
 	if errors.Is(err, ErrCircle) {
 		return caller, nil
 	}
-	if err == nil && slices.Contains(numbers, fhir.Number(number)) {
+	if err == nil && slices.Contains(numbers, fhir.Number(caller.Patient)) {
 		caller.Patient = number
 	}
 	return caller, err
