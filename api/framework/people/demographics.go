@@ -2,12 +2,8 @@ package people
 
 import (
 	"cmp"
-	"strings"
-	"time"
 
 	"github.com/tidwall/gjson"
-
-	"vertebra/api/fhir"
 )
 
 // Demographics holds the current details of a stored Patient, for services whose responses are not FHIR. They are not
@@ -23,8 +19,6 @@ type Demographics struct {
 	HasAddress bool
 	Lines      []string
 	Postcode   string
-	// Practice is an ODS code in upper case.
-	Practice string
 	// Phones lists all phone numbers. Mobile, Landline and Email are the first of each kind.
 	Phones                  []string
 	Mobile, Landline, Email string
@@ -50,8 +44,6 @@ func DemographicsOf(patient []byte) (p Demographics) {
 		case "address":
 			home := value.Get(`#(use=="home")`)
 			p.HasAddress, p.Lines, p.Postcode = home.Exists(), texts(home.Get("line")), home.Get("postalCode").Str
-		case "generalPractitioner":
-			p.Practice = strings.ToUpper(strings.TrimSpace(value.Get("0.identifier.value").Str))
 		case "telecom":
 			for _, contact := range value.Array() {
 				system, text := contact.Get("system").Str, contact.Get("value").Str
@@ -77,14 +69,4 @@ func (p Demographics) FirstGiven() string {
 		return ""
 	}
 	return p.Given[0]
-}
-
-// CurrentPractice returns the ODS code of a stored Patient's practice in upper case, or "" if the patient has none or the
-// registration has ended.
-func CurrentPractice(patient []byte, now time.Time) string {
-	registration := gjson.GetBytes(patient, "generalPractitioner.0.identifier")
-	if end := registration.Get("period.end").Str; end != "" && end < fhir.BritishTime(now).Format(time.DateOnly) {
-		return ""
-	}
-	return strings.ToUpper(strings.TrimSpace(registration.Get("value").Str))
 }

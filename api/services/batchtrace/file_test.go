@@ -164,7 +164,7 @@ func FuzzTraceFile(f *testing.F) {
 			}
 			sent := request{row.Cells, s.Layout}
 			_, fault := sent.parse()
-			out, _ := sent.reply(fault, matching.Result{Outcome: matching.None})
+			out, _ := sent.reply(fault, matching.Result{Outcome: matching.None}, received)
 			var reply bytes.Buffer
 			appendRow(&reply, out...)
 			if back, err := csv.NewReader(&reply).ReadAll(); err != nil || len(back) != 1 || len(back[0]) != columns {

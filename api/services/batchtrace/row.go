@@ -4,9 +4,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
-
-	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
@@ -92,7 +91,7 @@ func (r request) parse() (d matching.Details, fault string) {
 
 // reply returns the reply row for a fault, or else for the result of matching. found is the NHS number of the person
 // that the row reports on, if any.
-func (r request) reply(fault string, result matching.Result) (out []string, found fhir.Number) {
+func (r request) reply(fault string, result matching.Result, now time.Time) (out []string, found fhir.Number) {
 	out = make([]string, outColumns, outColumns+1)
 	out[outReference], out[outNumber] = clip(r.field(inReference)), clip(r.field(inNumber))
 	out[outLocalID], out[outInternalID] = clip(r.field(inLocalID)), clip(r.field(inInternalID))
@@ -117,7 +116,7 @@ func (r request) reply(fault string, result matching.Result) (out []string, foun
 		if result.Number == people.Superseded {
 			out[outCode] = rowSuperseded
 		}
-		p := people.DemographicsOf(person.Patient)
+		p, registration := people.DemographicsOf(person.Patient), people.CurrentRegistration(person.Patient, now)
 		out[outFamily], out[outGiven] = escapeFormula(p.Family), escapeFormula(p.FirstGiven())
 		out[outOtherGiven] = escapeFormula(strings.Join(p.Given[min(1, len(p.Given)):], " "))
 		out[outGender] = "0"
@@ -129,11 +128,11 @@ func (r request) reply(fault string, result matching.Result) (out []string, foun
 		for i, line := range p.Lines[:min(len(p.Lines), outPostcode-outLines)] {
 			out[outLines+i] = escapeFormula(line)
 		}
-		out[outPostcode], out[outPractice] = escapeFormula(p.Postcode), escapeFormula(p.Practice)
+		out[outPostcode], out[outPractice] = escapeFormula(p.Postcode), escapeFormula(registration.Practice)
 		out[outLandline], out[outMobile], out[outEmail] = escapeFormula(p.Landline), escapeFormula(p.Mobile), escapeFormula(p.Email)
 		out[outMatched], fit, found = string(person.Number), person.Fit, person.Number
 		if r.layout != nil {
-			registered, _, _ = strings.Cut(gjson.GetBytes(person.Patient, "generalPractitioner.0.identifier.period.start").Str, "T")
+			registered, _, _ = strings.Cut(registration.Start, "T")
 		}
 	}
 	for i, part := range [...]float64{fit.Score, fit.Family, fit.Given, fit.Birth, fit.Gender, fit.Postcode} {

@@ -165,7 +165,7 @@ func (s *server) matchPart(ctx context.Context, l service.InboundMessage, in *ta
 			if fault == "" {
 				result, err = s.matcher.Match(ctx, details)
 			}
-			lines[i].row, lines[i].found = sent.reply(fault, result)
+			lines[i].row, lines[i].found = sent.reply(fault, result, s.env.Now())
 			return err
 		})
 	})

@@ -122,7 +122,9 @@ func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) erro
 			return err
 		}
 	}
-	if read.Asked == 0 && slices.Equal(duplicates, read.Duplicates) && (read.Since[implausibleAge] != 0 || !read.TooOld.reachedBy(today(s.env.Now()))) {
+	on := today(s.env.Now())
+	overdue := read.Since[implausibleAge] == 0 && read.TooOld.reachedBy(on) || read.Leaves.reachedBy(on)
+	if read.Asked == 0 && slices.Equal(duplicates, read.Duplicates) && !overdue {
 		return nil // the usual case after a load
 	}
 	return s.update(ctx, n, func(mine *state) {

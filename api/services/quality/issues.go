@@ -85,7 +85,7 @@ func (d day) String() string { return d.date().Format(time.DateOnly) }
 func (d day) reachedBy(by day) bool { return d != 0 && d <= by }
 
 // assess returns the issues that do not depend on today's date, and the day on which the age becomes implausible.
-func assess(p people.Demographics) (found issues, tooOld day) {
+func assess(p people.Demographics, practice string) (found issues, tooOld day) {
 	birth, born := fhir.ParseDate(p.Birth)
 	if born {
 		// A partial birth date counts as its last possible day.
@@ -117,7 +117,7 @@ func assess(p people.Demographics) (found issues, tooOld day) {
 			}
 			return digits < 10 || digits > 15
 		})).
-		with(noPractice, p.Practice == ""), tooOld
+		with(noPractice, practice == ""), tooOld
 }
 
 // isPlaceholder reports whether a name is a placeholder or a single letter. One Chinese or Korean character is a valid

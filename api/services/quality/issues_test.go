@@ -35,7 +35,8 @@ func TestAssess(t *testing.T) {
 		{"900111", "900111 123", "bad-phone", ""},
 		{`"generalPractitioner"`, `"x"`, "no-practice", ""},
 	} {
-		found, tooOld := assess(people.DemographicsOf([]byte(strings.Replace(whole, c.from, c.to, 1))))
+		patient := []byte(strings.Replace(whole, c.from, c.to, 1))
+		found, tooOld := assess(people.DemographicsOf(patient), people.CurrentPractice(patient, day(1).date()))
 		var got []string
 		for _, i := range found.sorted() {
 			got = append(got, codes[i])

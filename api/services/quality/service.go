@@ -29,6 +29,8 @@ const backfillName = "quality"
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since int
+	// LeavesSince is the cluster version from which a state records when the registration ends.
+	LeavesSince int
 	// Index searches for patients.
 	Index matching.Index
 }
@@ -46,8 +48,11 @@ func (c Config) New(env *service.Env) service.Module {
 		Access: service.Access{Policy: table, Allow: allow},
 		Errors: service.ErrorFormat{Codes: errorCodes},
 		Storage: service.Storage{
-			Queries:   map[string]index.QueryMaker{queryName: makeQuery},
-			Backfills: []service.Backfill{{Name: backfillName, Since: c.Since, Table: record.Demographics, Update: backfill}},
+			Queries: map[string]index.QueryMaker{queryName: makeQuery},
+			Backfills: []service.Backfill{
+				{Name: backfillName, Since: c.Since, Table: record.Demographics, Update: backfill},
+				{Name: "ended-registrations", Since: c.LeavesSince, Table: record.Demographics, Update: backfillLeaves},
+			},
 		},
 		Hooks: service.Hooks{
 			OnMutation: onMutation, Tasks: s.tasks(),
@@ -143,7 +148,7 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 				Confirmed *string     `json:"confirmed"`
 				Issues    []found     `json:"issues"`
 			}{Number: n, Issues: []found{}}
-			if !state.Restricted {
+			if !state.Restricted && !state.Leaves.reachedBy(today(s.env.Now())) {
 				answer.Practice = state.Practice
 			}
 			if state.Confirmed != 0 {

@@ -24,6 +24,8 @@ type state struct {
 	Changed   day             `json:"c"`
 	Confirmed day             `json:"f,omitempty"`
 	Practice  string          `json:"p,omitempty"`
+	// If set, Leaves is the first day on which the patient is no longer registered with Practice.
+	Leaves day `json:"l,omitempty"`
 	// Gone marks a deceased, superseded or invalidated patient, who has no issues.
 	Gone       bool `json:"g,omitempty"`
 	Restricted bool `json:"r,omitempty"`
@@ -67,6 +69,9 @@ func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
 	if since[implausibleAge] == 0 && s.TooOld.reachedBy(d) {
 		since[implausibleAge] = s.TooOld
 	}
+	if s.Leaves.reachedBy(d) {
+		since[noPractice] = s.Leaves
+	}
 	if s.stale().reachedBy(d) {
 		since[unconfirmed] = s.stale()
 	}
@@ -84,11 +89,15 @@ func (s state) after(patient record.Record, on day) (state, error) {
 	}
 	p := people.DemographicsOf(patient.Body)
 	_, before := s.issuesOn(on)
-	found, tooOld := assess(p)
+	registration := people.CurrentRegistration(patient.Body, on.date())
+	found, tooOld := assess(p, registration.Practice)
 	s.Gone, s.Restricted = standing.Status.State != people.Live || people.DeathOf(patient.Body).Dead, standing.Security != people.Unrestricted
 	s.TooOld, s.Changed, s.Practice, s.Since = tooOld, on, "", [issueKinds]day{}
-	if isPractice(p.Practice) {
-		s.Practice = p.Practice
+	if isPractice(registration.Practice) {
+		s.Practice = registration.Practice
+	}
+	if s.Leaves = 0; !registration.Ends.IsZero() && !s.Gone {
+		s.Leaves = dayOf(registration.Ends)
 	}
 	found = found.with(implausibleAge, tooOld.reachedBy(on)).with(possibleDuplicate, len(s.Duplicates) > 0)
 	for i := range issueKinds {
@@ -126,6 +135,9 @@ func (s *state) requestCheck() { s.Asked = s.stored.Version + 1 }
 func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error {
 	all, since := s.issuesOn(today(now))
 	s.Since[implausibleAge] = since[implausibleAge]
+	if s.Leaves.reachedBy(today(now)) {
+		s.Since[noPractice], s.Practice, s.Leaves = s.Leaves, "", 0
+	}
 	if is := all&serious != 0; is != s.Serious {
 		if s.Serious = is; tell {
 			tx.Emit(fact.Fact{Kind: fact.QualityChange, Subject: s.stored.Key.Subject, Version: version}.Event())
@@ -144,6 +156,8 @@ func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error
 		w.Postings = append(w.Postings, record.Due(now.Truncate(checkRound).Add(checkRound)))
 	case s.Asked != 0:
 		w.Postings = append(w.Postings, record.Due(now))
+	case s.Leaves != 0 && (s.Leaves < s.TooOld || s.TooOld == 0 || all.has(implausibleAge)):
+		w.Postings = append(w.Postings, record.Due(s.Leaves.date()))
 	case !s.Gone && s.TooOld != 0 && !all.has(implausibleAge):
 		w.Postings = append(w.Postings, record.Due(s.TooOld.date()))
 	}
@@ -215,5 +229,24 @@ func backfill(of record.Record) (record.Subject, txn.Func) {
 			err = s.write(tx, then, false, patient.Version)
 		}
 		return err
+	}
+}
+
+// backfillLeaves adds the end of a registration to a state that an earlier release wrote. If that day has passed, the
+// state's timer then removes the practice.
+func backfillLeaves(of record.Record) (record.Subject, txn.Func) {
+	var always time.Time
+	if people.CurrentRegistration(of.Body, always).Ends.IsZero() {
+		return "", nil
+	}
+	n := fhir.Number(of.Key.Subject)
+	return of.Key.Subject, func(tx *txn.Tx) error {
+		s, patient, err := currentState(tx, n)
+		registration := people.CurrentRegistration(patient.Body, always)
+		if err != nil || s.stored.Version == 0 || s.Gone || s.Practice != registration.Practice || registration.Ends.IsZero() {
+			return err
+		}
+		s.Leaves = dayOf(registration.Ends)
+		return s.write(tx, time.UnixMicro(patient.Time), false, patient.Version)
 	}
 }

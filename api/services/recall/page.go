@@ -113,7 +113,7 @@ func (s *server) describe(ctx context.Context, look people.ViewFunc, q criteria,
 			// Check the Patient itself, so that disclosure does not depend on the index alone.
 			standing, err := people.AccessStatusOf(patient)
 			one.Withheld = one.Withheld || err != nil || standing.IsUnusual()
-			security, one.Practice = standing.Security, people.DemographicsOf(patient.Body).Practice
+			security, one.Practice = standing.Security, people.CurrentPractice(patient.Body, s.env.Now())
 		}
 		for _, h := range person {
 			security = security.Stricter(h.security)

@@ -1,0 +1,56 @@
+package people
+
+import (
+	"strings"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+)
+
+// Registration is a patient's registration with a GP practice.
+type Registration struct {
+	// Practice is an ODS code in upper case.
+	Practice string
+	// Start is the start of the period as it is stored, or "".
+	Start string
+	// If set, Ends is midnight in UTC of the first day without the registration.
+	Ends time.Time
+}
+
+// CurrentRegistration returns the registration of a stored Patient, or the zero value if there is none or it has ended.
+// A period includes the whole of its last British day, month or year.
+func CurrentRegistration(patient []byte, now time.Time) Registration {
+	for _, practice := range gjson.GetBytes(patient, "generalPractitioner").Array() {
+		identifier := practice.Get("identifier")
+		r := Registration{
+			Practice: strings.ToUpper(strings.TrimSpace(identifier.Get("value").Str)),
+			Start:    identifier.Get("period.start").Str, Ends: dayAfter(identifier.Get("period.end").Str),
+		}
+		if r.Practice != "" && (r.Ends.IsZero() || fhir.BritishTime(now).Before(r.Ends)) {
+			return r
+		}
+	}
+	return Registration{}
+}
+
+// CurrentPractice returns the Practice of [CurrentRegistration].
+func CurrentPractice(patient []byte, now time.Time) string {
+	return CurrentRegistration(patient, now).Practice
+}
+
+// dayAfter returns the first day after a FHIR date or time, or the zero time if the text is neither.
+func dayAfter(text string) time.Time {
+	text, _, _ = strings.Cut(text, "T")
+	switch last, ok := fhir.ParseDate(text); {
+	case !ok:
+		return time.Time{}
+	case last.Precision == fhir.ToYear:
+		return last.Time.AddDate(1, 0, 0)
+	case last.Precision == fhir.ToMonth:
+		return last.Time.AddDate(0, 1, 0)
+	default:
+		return last.Time.AddDate(0, 0, 1)
+	}
+}
