@@ -94,7 +94,7 @@ func services(e *Edge) edge.Services {
 		}),
 		e.Mount(prescribing.New),
 		e.Mount(operations.NewForPatients),
-		e.Mount(proxies.Config{Since: cluster.VersionOwnRecords}.New),
+		e.Mount(proxies.Config{Since: cluster.VersionOwnRecords, ChildhoodSince: cluster.VersionIdentity}.New),
 		e.Mount(immunisations.Config{Since: cluster.VersionImmunisations, AcceptsUnidentified: acceptsUnidentified}.New),
 		e.Mount(newborn.Config{
 			Since: cluster.VersionOwnRecords, FindSender: e.accesses.Writer,
@@ -113,10 +113,13 @@ func services(e *Edge) edge.Services {
 			Enabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionOwnRecords) },
 		}}.New),
 		e.Mount(referring.New),
-		e.Mount(quality.Config{Since: cluster.VersionQuality, Index: demographics.Index{}}.New),
+		e.Mount(quality.Config{
+			Since: cluster.VersionQuality, LeavesSince: cluster.VersionIdentity, Index: demographics.Index{},
+		}.New),
 		e.Mount(registration.Config{
 			Since: cluster.VersionOwnRecords, Mailboxes: mailboxes.Receivers,
 			CheckAddress: demographics.CheckHomeAddress, ChangePractice: demographics.ChangePractice,
+			StoresUnderMerged: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
 		}.New),
 		e.Mount(implants.Config{Since: cluster.VersionOwnRecords}.New),
 		e.Mount(results.Config{Since: cluster.VersionOwnRecords, FindSender: e.accesses.Writer}.NewReporting),

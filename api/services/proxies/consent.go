@@ -13,11 +13,13 @@ import (
 )
 
 const (
-	reasonURL    = "https://fhir.nhs.uk/England/StructureDefinition/Extension-England-Consent-Status-Reason"
-	grantorURL   = "https://hl7.org/fhir/5.0/StructureDefinition/extension-Consent.grantor"
-	reasonSystem = "https://fhir.nhs.uk/England/CodeSystem/England-ConsentStatusReason"
-	basisSystem  = "https://fhir.nhs.uk/England/CodeSystem/England-NHSProxyLegalBasis"
-	odsSystem    = "https://fhir.nhs.uk/Id/ods-organization-code"
+	reasonURL      = "https://fhir.nhs.uk/England/StructureDefinition/Extension-England-Consent-Status-Reason"
+	grantorURL     = "https://hl7.org/fhir/5.0/StructureDefinition/extension-Consent.grantor"
+	reasonSystem   = "https://fhir.nhs.uk/England/CodeSystem/England-ConsentStatusReason"
+	basisSystem    = "https://fhir.nhs.uk/England/CodeSystem/England-NHSProxyLegalBasis"
+	scopeSystem    = "http://terminology.hl7.org/CodeSystem/consentscope"
+	categorySystem = "http://terminology.hl7.org/CodeSystem/v3-ActCode"
+	odsSystem      = "https://fhir.nhs.uk/Id/ods-organization-code"
 
 	// maxBodyBytes limits a request's body. maxRoleBytes is lower, because each request of a proxy reads all roles.
 	maxBodyBytes = 256 << 10
@@ -25,7 +27,7 @@ const (
 )
 
 var (
-	bases = []string{"consent", parental, "best-interest", "health-and-welfare-lasting-power-of-attorney",
+	bases = []string{ownConsent, parental, "best-interest", "health-and-welfare-lasting-power-of-attorney",
 		"court-appointed-personal-welfare-deputy", "UNK"}
 	// contentRules accept an actor without a role, because the national API has replaced that with policyRule.
 	contentRules = validate.Rules{
@@ -76,7 +78,7 @@ func parseConsent(body []byte) (p proposal, err error) {
 	if basis := p.consent.Get("policyRule"); basis != nil {
 		p.consent.Set("policyRule", unlisted(basis))
 	}
-	return p, cmp.Or(checkConsent(p.consent, 422), checkSize(p.consent))
+	return p, cmp.Or(checkConsent(p.consent, 422), checkLimits(role{consent: p.consent}), checkSize(p.consent))
 }
 
 // unlisted returns the item of a list of one, and any other value as it is. Clients send policyRule in both forms.
@@ -120,6 +122,15 @@ func checkConsent(consent *fhir.Value, grantorStatus int) error {
 		return err
 	}
 	return contentRules.Check(consent).Reject(nil, invalidContent)
+}
+
+// checkLimits rejects a role that would give more access than it states.
+func checkLimits(r role) error {
+	if limit := r.unenforcedLimit(); limit != "" {
+		return invalid(400, "BAD_REQUEST", "Consent.provision."+fhir.Truncate(limit)+
+			" cannot be enforced: a role gives full access, and only its period can limit it")
+	}
+	return nil
 }
 
 func checkSize(v *fhir.Value) error {

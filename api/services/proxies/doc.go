@@ -8,5 +8,6 @@
 //   - A role stays under the numbers for which it was created, so undoing a merge restores the earlier access. Readers
 //     follow the merges of both people.
 //   - Every change emits its signal in the same transaction.
-//   - A restricted patient's roles are invisible, and no response depends on that patient's practice.
+//   - A restricted patient's roles are invisible, and no response depends on that patient's practice. They can
+//     still be revoked.
 package proxies

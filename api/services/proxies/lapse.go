@@ -3,6 +3,7 @@ package proxies
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"vertebra/api/fhir"
@@ -15,30 +16,47 @@ import (
 const (
 	// retryAfter is the delay before a review is repeated that could not reach another shard.
 	retryAfter = 10 * time.Second
-	// maxEndedAtOnce limits the roles that the transaction of a death ends itself, which bounds its size.
+	// maxEndedAtOnce limits the roles that one transaction ends, which bounds its size.
 	maxEndedAtOnce = 8
+
+	// retiredTask is the Rest of the task that ends the roles in which a former identity is the proxy.
+	retiredTask = "retired"
+
+	// The reasons for which the server ends a role. reasonRetired must not reveal a new identity.
+	reasonLapsed  = "ROLE_DEACTIVATED_END_DATE_REACHED"
+	reasonDeath   = "ROLE_DEACTIVATED_PATIENT_DECEASED"
+	reasonRetired = "ROLE_DEACTIVATED"
 )
 
 // review ends an open role if its patient has died or its time is over, and otherwise schedules the next review.
 func (r role) review(tx *txn.Tx, patient person, now time.Time) error {
-	reason := "ROLE_DEACTIVATED_END_DATE_REACHED"
 	if patient.dead {
-		reason = "ROLE_DEACTIVATED_PATIENT_DECEASED"
-	} else if end := r.end(patient.birth); now.Before(end) { // the birth date has been corrected
+		return r.deactivate(tx, reasonDeath, now)
+	}
+	if end := r.end(patient.birth); now.Before(end) { // the birth date has been corrected
 		r.put(tx, end)
 		return nil
 	}
-	patch{status: inactive, extensions: []*fhir.Value{reasonExtension(reason)}}.applyTo(r.consent)
-	return r.save(tx, patient, now)
+	return r.deactivate(tx, reasonLapsed, now)
 }
 
-// due is the task for a role that needs a review, and for the record that scheduleDeath writes.
-func (s *server) due(_ record.Reader, key record.Key, now time.Time) (service.Job, error) {
+func (r role) deactivate(tx *txn.Tx, reason string, now time.Time) error {
+	patch{status: inactive, extensions: []*fhir.Value{reasonExtension(reason)}}.applyTo(r.consent)
+	return r.save(tx, person{}, now)
+}
+
+// due is the task for a role that needs a review, for retiredTask, and for the record with which earlier releases
+// continued the work of a death.
+func (s *server) due(_ record.Reader, key record.Key, _ time.Time) (service.Job, error) {
+	n := fhir.Number(key.Subject)
 	return func(ctx context.Context) service.Timer {
-		patient, failed := loadPerson(ctx, s.env.Store.View, fhir.Number(key.Subject))
+		if key.Rest == retiredTask {
+			return finishTask(s.endRolesOfProxy(ctx, n))
+		}
+		patient, failed := loadPerson(ctx, s.env.Store.View, n)
 		if isRole(key) {
 			return func(tx *txn.Tx, key record.Key, now time.Time) error {
-				r, _, err := roleTable.Get(tx, key)
+				r, err := getRole(tx, key)
 				if err != nil || !r.open() {
 					return err
 				}
@@ -49,75 +67,102 @@ func (s *server) due(_ record.Reader, key record.Key, now time.Time) (service.Jo
 				return r.review(tx, patient, now)
 			}
 		}
-		if failed == nil && patient.dead { // the death may have been withdrawn
-			failed = s.endAll(ctx, patient, now)
+		for i := 0; i < len(patient.numbers) && failed == nil && patient.dead; i++ { // the death may have been withdrawn
+			failed = s.endAll(ctx, patient.numbers[i], "", reasonDeath)
 		}
-		return func(tx *txn.Tx, key record.Key, now time.Time) error {
-			if failed != nil {
-				scheduleDeath(tx, key.Subject, now.Add(retryAfter))
-			} else {
-				tx.BlindDelete(key)
-			}
-			return nil
-		}
+		return finishTask(failed)
 	}, nil
 }
 
-// endAll ends the open roles of a patient who has died, each in its own transaction.
-func (s *server) endAll(ctx context.Context, patient person, now time.Time) error {
-	for _, listed := range patient.roles {
-		err := s.env.Store.Update(ctx, listed.key.Subject, func(tx *txn.Tx) error {
-			r, _, err := roleTable.Get(tx, listed.key)
-			if err != nil || !r.open() {
-				return err
-			}
-			return r.review(tx, patient, now)
-		})
-		if err != nil {
-			return err
+// finishTask returns the timer that deletes a task, or postpones it if its work failed.
+func finishTask(failed error) service.Timer {
+	return func(tx *txn.Tx, key record.Key, now time.Time) error {
+		if failed != nil {
+			scheduleTask(tx, key, now.Add(retryAfter))
+		} else {
+			tx.BlindDelete(key)
 		}
-	}
-	return nil
-}
-
-// scheduleDeath schedules endAll for a patient.
-func scheduleDeath(tx *txn.Tx, patient record.Subject, at time.Time) {
-	tx.BlindWrite(record.Write{
-		Key: roleTable.Key(patient, "death"), Version: uint64(at.UnixMicro()), Postings: []record.Posting{record.Due(at)},
-	})
-}
-
-// endAtDeath is the OnMutation hook. It ends a patient's roles in the transaction that records their death, and leaves
-// those under merged numbers, or beyond maxEndedAtOnce, to a task.
-func endAtDeath(tx *txn.Tx, now time.Time) error {
-	writes := tx.Pending().Writes
-	i := slices.IndexFunc(writes, func(w record.Write) bool {
-		return w.Key.Table == record.Demographics && people.DeathOf(w.Body).Dead
-	})
-	if i < 0 {
 		return nil
 	}
-	patient := writes[i].Key.Subject
-	merged, err := people.MergeListOf(tx.Untracked(), fhir.Number(patient))
+}
+
+func scheduleTask(tx *txn.Tx, key record.Key, at time.Time) {
+	tx.BlindWrite(record.Write{Key: key, Version: uint64(at.UnixMicro()), Postings: []record.Posting{record.Due(at)}})
+}
+
+// endSome ends up to maxEndedAtOnce open roles under the transaction's subject, and reports whether more remain. If
+// proxy is set, it ends only that proxy's.
+func endSome(tx *txn.Tx, proxy fhir.Number, reason string, now time.Time) (more bool, err error) {
+	if tx.Version(guardKey(tx.Subject())) == 0 {
+		return false, nil
+	}
+	roles, err := rolesUnder(tx, tx.Subject())
+	roles = slices.DeleteFunc(roles, func(r role) bool { return !r.open() || proxy != "" && r.proxy() != proxy })
+	for i := 0; i < min(len(roles), maxEndedAtOnce) && err == nil; i++ {
+		err = roles[i].deactivate(tx, reason, now)
+	}
+	return len(roles) > maxEndedAtOnce, err
+}
+
+// endAll repeats endSome under one of a patient's numbers.
+func (s *server) endAll(ctx context.Context, patient, proxy fhir.Number, reason string) (err error) {
+	for more := true; more && err == nil; {
+		now := s.env.Now()
+		err = s.env.Store.Update(ctx, record.Subject(patient), func(tx *txn.Tx) (err error) {
+			more, err = endSome(tx, proxy, reason, now)
+			return err
+		})
+	}
+	return err
+}
+
+// endAtDeath implements service.LifeEvents.EndAtDeath.
+func endAtDeath(tx *txn.Tx, now time.Time) (more bool, err error) {
+	return endSome(tx, "", reasonDeath, now)
+}
+
+// retire implements service.LifeEvents.Retire. The roles in which the former identity is the proxy are in other shards,
+// so a task ends those. None of them is in force meanwhile, because the number is invalid.
+func retire(tx *txn.Tx, now time.Time) (more bool, err error) {
+	if more, err = endSome(tx, "", reasonRetired, now); !more {
+		scheduleTask(tx, roleTable.Key(tx.Subject(), retiredTask), now)
+	}
+	return more, err
+}
+
+// endRolesOfProxy ends the roles that name an invalid number as their proxy. Those beyond maxFound keep their status.
+func (s *server) endRolesOfProxy(ctx context.Context, proxy fhir.Number) error {
+	search, err := patientsOf([]byte(proxy))
 	if err != nil {
 		return err
 	}
-	var roles []role
-	if tx.Version(guardKey(patient)) != 0 {
-		if roles, err = rolesUnder(tx, patient); err != nil {
+	result, err := s.env.Store.SearchWithin(ctx, 0, search)
+	for i := 0; i < len(result.Matches) && err == nil; i++ {
+		err = s.endAll(ctx, fhir.Number(result.Matches[i].Subject), proxy, reasonRetired)
+	}
+	return err
+}
+
+// backfillChildhood schedules the review of a role that ends with childhood, which earlier releases did only for the
+// basis parental. The birth date of a merged patient is in another shard, so such a role is reviewed at once.
+func backfillChildhood(rec record.Record) (record.Subject, txn.Func) {
+	if !isRole(rec.Key) || fhir.StringField(rec.Body, "status") != active {
+		return "", nil
+	}
+	key := roleTable.Key(record.Subject(strings.Clone(string(rec.Key.Subject))), strings.Clone(rec.Key.Rest))
+	return key.Subject, func(tx *txn.Tx) error {
+		r, err := getRole(tx, key)
+		if err != nil || r.status() != active || r.basis() == ownConsent || r.basis() == parental {
 			return err
 		}
-	}
-	roles = slices.DeleteFunc(roles, func(r role) bool { return !r.open() })
-	if len(merged.Numbers) > 0 || len(roles) > maxEndedAtOnce {
-		scheduleDeath(tx, patient, now)
-	}
-	for _, r := range roles[:min(len(roles), maxEndedAtOnce)] {
-		if err := r.review(tx, person{dead: true}, now); err != nil {
-			return err
+		patient, _, err := tx.Get(people.Key(fhir.Number(key.Subject)))
+		if _, merged := people.SupersededBy(patient); merged {
+			r.put(tx, r.activated)
+		} else if end := r.end(people.DemographicsOf(patient.Body).Birth); end.Before(r.end("")) {
+			r.put(tx, end)
 		}
+		return err
 	}
-	return nil
 }
 
 // reapplyRevocation keeps a point-in-time restore from reviving or prolonging an active role.
@@ -141,7 +186,7 @@ func reapplyRevocation(tx *txn.Tx, later record.Record) error {
 	if newest.end("").Before(restored.end("")) {
 		narrower.end = newest.period().Get("end")
 	}
-	if newest.basis() == parental && restored.basis() != parental {
+	if newest.basis() != restored.basis() && (newest.basis() == parental || restored.basis() == ownConsent) {
 		narrower.basis = newest.consent.Get("policyRule")
 	}
 	if narrower.end != nil || narrower.basis != nil {

@@ -3,6 +3,7 @@ package proxies
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"vertebra/api/fhir"
 )
@@ -87,6 +88,9 @@ func (p patch) onlyRevokes() bool {
 	return p.status == inactive && p.basis == nil && p.end == nil && len(p.extensions) == 1
 }
 
+// ends reports whether the patch gives a role a status that is not open.
+func (p patch) ends() bool { return p.status != "" && p.status != active && p.status != proposed }
+
 // applyTo changes a Consent without any checks.
 func (p patch) applyTo(consent *fhir.Value) {
 	if p.status != "" {
@@ -102,16 +106,21 @@ func (p patch) applyTo(consent *fhir.Value) {
 }
 
 // change applies the patch to a role of the two people, and checks the result.
-func (p patch) change(r role, patient, proxy person) error {
+func (p patch) change(r role, patient, proxy person, now time.Time) error {
 	if p.status != "" && !slices.Contains(nextStatuses[r.status()], p.status) {
 		return invalid(422, "INVALID_STATE_TRANSITION", "A role that is "+r.status()+" cannot become "+p.status)
 	}
 	p.applyTo(r.consent)
-	if err := checkConsent(r.consent, 400); err != nil || p.onlyRevokes() { // the size limit never prevents a revocation
+	if p.onlyRevokes() { // neither the size nor the stored content ever prevents a revocation
+		reason := fhir.Object("resourceType", "Consent", "status", inactive, "extension", fhir.NewArray(p.extensions...),
+			"scope", concept(scopeSystem, "patient-privacy"), "category", fhir.Array(concept(categorySystem, "INFA")))
+		return contentRules.Check(reason).Reject(nil, invalidContent)
+	}
+	if err := checkConsent(r.consent, 400); err != nil {
 		return err
 	}
 	if err := checkSize(r.consent); err != nil || p.status == "" || !r.open() {
 		return err
 	}
-	return cmp.Or(checkPair(patient, proxy), checkUnique(patient, proxy, r.id()))
+	return cmp.Or(checkLimits(r), checkPair(r, patient, proxy, now), checkUnique(patient, proxy, r.id()))
 }

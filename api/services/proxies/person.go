@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
@@ -68,8 +69,8 @@ func (p person) reread(tx *txn.Tx) (person, error) {
 	if err != nil {
 		return p, err
 	}
-	if holder.Number == p.Number && holder.Into != "" && p.exists() {
-		return p, alias.ErrContended // the patient has just been merged into another
+	if (holder.Number == p.Number) != (holder.Into == "") && p.exists() {
+		return p, alias.ErrContended // the number has just been merged or unmerged
 	}
 	tx.Version(guardKey(tx.Subject()))
 	p.roles = slices.DeleteFunc(slices.Clone(p.roles), func(r role) bool { return r.key.Subject == tx.Subject() })
@@ -91,21 +92,23 @@ func (p person) isCaller(c access.Caller) bool {
 	return c.Mode == access.Patient && p.has(fhir.Number(c.Patient))
 }
 
-// checkPair returns an error unless the two people may have an open role. One text covers all faults of the patient,
+// checkPair returns an error unless the two people may have the open role r. One text covers all faults of the patient,
 // so that it does not reveal a restriction.
-func checkPair(patient, proxy person) error {
+func checkPair(r role, patient, proxy person, now time.Time) error {
 	switch {
 	case !patient.visible() || patient.dead:
 		return invalid(422, "INVALID_PATIENT", "A proxy role cannot be created for this patient")
-	case !proxy.exists() || proxy.dead || proxy.Number == patient.Number:
+	case !r.admits(proxy, now) || proxy.Number == patient.Number:
 		return invalid(422, "INVALID_PERFORMER", "This person cannot be the patient's proxy")
 	}
 	return nil
 }
 
-// checkUnique returns an error if the two people have an open role other than the one with the given ID.
+// checkUnique returns an error if the two people have an open role other than the one with the given ID. A
+// transaction covers one NHS number, so simultaneous requests for two numbers of a merged patient can leave two open
+// roles, as the merge itself can.
 func checkUnique(patient, proxy person, id string) error {
-	if slices.ContainsFunc(patient.roles, func(r role) bool { return r.open() && proxy.has(r.proxy()) && r.id() != id }) {
+	if slices.ContainsFunc(patient.roles, func(r role) bool { return r.open() && r.links(patient, proxy) && r.id() != id }) {
 		return invalid(409, "DUPLICATE_RELATIONSHIP", "The two people already have a proposed or active role")
 	}
 	return nil

@@ -9,7 +9,11 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.ProxyRoles, Auxiliary: []record.Table{record.ProxyRequests}, Description: "proxy roles",
-		Life:       &service.LifeEvents{},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Restriction: service.RestrictionSuspends,
+			Death: service.DeathEnds, EndAtDeath: endAtDeath,
+			NewIdentity: service.NewIdentityLeaves, Retire: retire,
+		},
 		Visibility: Visibility(),
 		Reapply:    reapplyRevocation, Reapplied: "revocations",
 	}}

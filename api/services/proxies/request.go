@@ -56,8 +56,8 @@ func parseRequest(body []byte, now time.Time) (p proposal, err error) {
 	}
 	p.consent = fhir.Object("resourceType", "Consent", "status", proposed,
 		"extension", fhir.Array(reasonExtension("APPLICATION_SUBMITTED")),
-		"scope", concept("http://terminology.hl7.org/CodeSystem/consentscope", "patient-privacy"),
-		"category", fhir.Array(concept("http://terminology.hl7.org/CodeSystem/v3-ActCode", "INFA")),
+		"scope", concept(scopeSystem, "patient-privacy"),
+		"category", fhir.Array(concept(categorySystem, "INFA")),
 		"patient", fhir.Object("identifier", identifierOf(p.patient)), "dateTime", string(fhir.AppendTimestamp(nil, now)),
 		"performer", fhir.Array(fhir.Object("identifier", identifierOf(p.proxy))), "policyRule", concept(basisSystem, "UNK"))
 	return p, contentRules.Check(answered).Reject(nil, invalidContent)

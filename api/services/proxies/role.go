@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/fact"
@@ -26,9 +28,12 @@ const (
 )
 
 const (
-	// A role with the basis parental ends when the patient reaches parentalAge.
-	parental    = "parental-responsibility"
-	parentalAge = 16
+	// Two of the legal bases.
+	parental, ownConsent = "parental-responsibility", "consent"
+	// consentAge is the age at which roles without the child's own consent end, and from which a person can be a proxy.
+	consentAge = 16
+	// maxVersionsRead limits the search for the version that made a role active.
+	maxVersionsRead = 64
 	// maxRoles limits a patient's roles, including those that requests have proposed.
 	maxRoles = 100
 	// Any patient can request a role with any other, and ended roles are kept. Requests therefore stop when the patient
@@ -43,6 +48,8 @@ type role struct {
 	consent *fhir.Value
 	// url is stored in the record's attributes, because signals are also emitted where the base URL is not known.
 	url string
+	// activated is when an active role last became so. Only getRole and rolesUnder set it.
+	activated time.Time
 }
 
 var roleTable = txn.Table[role]{
@@ -60,7 +67,7 @@ var roleTable = txn.Table[role]{
 		if err != nil {
 			return role{}, txn.ErrCorrupt
 		}
-		return role{rec.Key, consent, string(rec.Attributes)}, nil
+		return role{key: rec.Key, consent: consent, url: string(rec.Attributes)}, nil
 	},
 }
 
@@ -89,7 +96,38 @@ func rolesUnder(r record.Reader, patient record.Subject) (roles []role, err erro
 			roles = append(roles, one)
 		}
 	}
-	return roles, nil
+	for i := range roles {
+		if basis := roles[i].basis(); basis != ownConsent && basis != parental && err == nil {
+			err = roles[i].readActivation(r)
+		}
+	}
+	return roles, err
+}
+
+// getRole returns the role with a key, or the zero role.
+func getRole(reader record.Reader, key record.Key) (role, error) {
+	r, _, err := roleTable.Get(reader, key)
+	if err == nil {
+		err = r.readActivation(reader)
+	}
+	return r, err
+}
+
+// readActivation sets activated from the history, which also covers the roles that earlier releases stored.
+func (r *role) readActivation(reader record.Reader) error {
+	if r.status() != active {
+		return nil
+	}
+	read := 0
+	for rec, err := range reader.History(r.key) {
+		if read++; err != nil || read > maxVersionsRead || fhir.StringField(rec.Body, "status") != active {
+			return err
+		}
+		if stamp, ok := fhir.ParseDateTime(gjson.GetBytes(rec.Body, "meta.lastUpdated").Str); ok {
+			r.activated = stamp.Time
+		}
+	}
+	return nil
 }
 
 func (r role) id() string     { return r.key.Rest }
@@ -103,20 +141,61 @@ func (r role) proxy() fhir.Number {
 	return fhir.Number(r.consent.Get("performer").At(0).Get("identifier").Get("value").Str())
 }
 
+// links reports whether the role was created for the two people. Earlier releases stored a role under the surviving
+// number, so after an unmerge it may be under another patient's.
+func (r role) links(patient, proxy person) bool {
+	return proxy.has(r.proxy()) && patient.has(fhir.Number(r.consent.Get("patient").Get("identifier").Get("value").Str()))
+}
+
+// unenforcedLimit returns the first element of the provision that restricts the role in a way that no service enforces,
+// or "".
+func (r role) unenforcedLimit() string {
+	provision := r.consent.Get("provision")
+	if provision == nil {
+		return ""
+	}
+	for _, p := range provision.Properties {
+		switch {
+		case p.Name == "id", p.Name == "period", p.Name == "actor", p.Name == "type" && p.Value.Str() == "permit":
+		case p.Value.Kind == fhir.KindArray && len(p.Value.Items) == 0:
+		default:
+			return p.Name
+		}
+	}
+	return ""
+}
+
 // inForce reports whether the role lets the proxy act for the patient.
 func (r role) inForce(patient, proxy person, now time.Time) bool {
 	start, hasStart := fhir.ParseDateTime(r.period().Get("start").Str())
 	_, hasBirth := fhir.ParseDate(patient.birth)
-	return r.status() == active && proxy.has(r.proxy()) && proxy.exists() && !proxy.dead &&
-		patient.visible() && !patient.dead &&
+	return r.status() == active && r.links(patient, proxy) && r.unenforcedLimit() == "" &&
+		r.admits(proxy, now) && patient.visible() && !patient.dead &&
 		!(hasStart && start.IsFuture(now)) && now.Before(r.end(patient.birth)) && (hasBirth || r.basis() != parental)
+}
+
+// admits reports whether a person can be the role's proxy. A child can act only for their own child.
+func (r role) admits(proxy person, now time.Time) bool {
+	birthday, known := comingOfAge(proxy.birth)
+	return proxy.exists() && !proxy.dead && (r.basis() == parental || !known || !now.Before(birthday))
+}
+
+// comingOfAge returns the instant at which a person reaches consentAge. A partial birth date counts from its first day.
+func comingOfAge(birth string) (birthday time.Time, known bool) {
+	born, known := fhir.ParseDate(birth)
+	return britishMidnight(born.Time.AddDate(consentAge, 0, 0)), known
+}
+
+// endsAt reports whether the role was granted without the consent of a patient who comes of age at the given time.
+func (r role) endsAt(birthday time.Time) bool {
+	return r.basis() == parental || r.basis() != ownConsent && r.status() == active && r.activated.Before(birthday)
 }
 
 // never is later than any FHIR date.
 var never = time.Date(10001, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // end returns the first instant at which the role has lapsed for a patient with the given birth date, or never. A
-// period includes the whole of its last day, month or year. A partial birth date counts from its first day.
+// period includes the whole of its last day, month or year.
 func (r role) end(birth string) time.Time {
 	end := never
 	if last, ok := fhir.ParseDateTime(r.period().Get("end").Str()); ok {
@@ -129,10 +208,8 @@ func (r role) end(birth string) time.Time {
 			end = britishMidnight(end.AddDate(0, 0, 1))
 		}
 	}
-	if born, ok := fhir.ParseDate(birth); ok && r.basis() == parental {
-		if birthday := britishMidnight(born.Time.AddDate(parentalAge, 0, 0)); birthday.Before(end) {
-			return birthday
-		}
+	if birthday, known := comingOfAge(birth); known && birthday.Before(end) && r.endsAt(birthday) {
+		return birthday
 	}
 	return end
 }
@@ -156,6 +233,9 @@ func (r role) save(tx *txn.Tx, patient person, now time.Time) error {
 	meta := objectIn(r.consent, "meta")
 	meta.Set("versionId", fhir.NewString(version))
 	meta.Set("lastUpdated", fhir.NewString(stamp))
+	if r.activated.IsZero() {
+		r.activated = now
+	}
 	r.put(tx, r.end(patient.birth))
 
 	kind := "vrs-proxy-role-changed-1"

@@ -72,6 +72,12 @@ func TestParseConsent(t *testing.T) {
 		{endPath, `"2026-06-01"`, accepted},
 		{"provision.actor", `[{"reference":{"type":"RelatedPerson"}}]`, accepted},
 		{"provision.actor", `[{"role":{"text":"Carer"}}]`, "400 BAD_REQUEST"},
+		{"provision.type", `"permit"`, accepted},
+		{"provision.class", `[]`, accepted},
+		{"provision.type", `"deny"`, "400 BAD_REQUEST"},
+		{"provision.class", `[{"code":"Appointment"}]`, "400 BAD_REQUEST"},
+		{"provision.dataPeriod", `{"start":"2020"}`, "400 BAD_REQUEST"},
+		{"provision.provision", `[{"type":"permit"}]`, "400 BAD_REQUEST"},
 		{"resourceType", `"Patient"`, "400 BAD_REQUEST"},
 		{"unknown", "1", "400 BAD_REQUEST"},
 		{endPath, `"soon"`, "400 BAD_REQUEST"},
@@ -152,7 +158,7 @@ func TestPatch(t *testing.T) {
 			err = p.authorise(c.caller, patient, proxy, time.Time{})
 		}
 		if err == nil {
-			err = p.change(testRole("status", `"`+c.from+`"`, "extension.1", ""), patient, proxy)
+			err = p.change(testRole("status", `"`+c.from+`"`, "extension.1", ""), patient, proxy, time.Time{})
 		}
 		if outcome(err) != c.want {
 			t.Errorf("%+v: got %s", c, outcome(err))
@@ -180,6 +186,49 @@ func TestInForce(t *testing.T) {
 		now, _ := time.Parse(time.DateTime, c.now)
 		if got := testRole(basisPath, `"`+c.basis+`"`).inForce(patient, proxy, now); got != c.want {
 			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
+func TestWhoMayActAndForHowLong(t *testing.T) {
+	now := time.Date(2028, 1, 10, 12, 0, 0, 0, time.UTC)
+	const justSixteen, fifteen = "2012-01-10", "2012-01-11"
+	for _, c := range []struct {
+		basis, patientBirth, proxyBirth string
+		activeFor                       time.Duration
+		edits                           []string
+		want                            bool
+	}{
+		{"UNK", justSixteen, "", 13 * time.Hour, nil, false},
+		{"best-interest", justSixteen, "", 13 * time.Hour, nil, false},
+		{"best-interest", justSixteen, "", 12 * time.Hour, nil, true},
+		{"best-interest", fifteen, "", 13 * time.Hour, nil, true},
+		{ownConsent, justSixteen, "", 13 * time.Hour, nil, true},
+		{ownConsent, "1950", fifteen, 0, nil, false},
+		{ownConsent, "1950", justSixteen, 0, nil, true},
+		{parental, "2027", fifteen, 0, nil, true},
+		{ownConsent, "1950", "", 0, []string{"provision.type", `"deny"`}, false},
+		{ownConsent, "1950", "", 0, []string{"patient.identifier.value", `"9000000025"`}, false},
+	} {
+		patient, proxy := testPair()
+		r := testRole(append(c.edits, basisPath, `"`+c.basis+`"`)...)
+		patient.birth, proxy.birth, r.activated = c.patientBirth, c.proxyBirth, now.Add(-c.activeFor)
+		if got := r.inForce(patient, proxy, now); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
+func TestStoredContentNeverPreventsARevocation(t *testing.T) {
+	patient, proxy := testPair()
+	for _, c := range [][4]string{
+		{"provision.type", active, inactive, accepted}, {"unknown", active, inactive, accepted},
+		{"provision.type", inactive, active, "400 BAD_REQUEST"},
+	} {
+		p, _ := parsePatch([]byte("[" + toStatus(c[2]) + "]"))
+		err := p.change(testRole(c[0], `"deny"`, "status", `"`+c[1]+`"`), patient, proxy, time.Time{})
+		if outcome(err) != c[3] {
+			t.Errorf("%v: got %s", c, outcome(err))
 		}
 	}
 }
@@ -268,7 +317,7 @@ func FuzzBodies(f *testing.F) {
 		if p, err := parsePatch(body); err == nil {
 			patient, proxy := testPair()
 			r := testRole()
-			check(proposal{consent: r.consent, proxy: proxy.Number}, p.change(r, patient, proxy))
+			check(proposal{consent: r.consent, proxy: proxy.Number}, p.change(r, patient, proxy, time.Time{}))
 		}
 	})
 }

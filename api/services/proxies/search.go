@@ -70,19 +70,24 @@ func locate(ctx context.Context, view people.ViewFunc, id string, absent error) 
 	if err := checkID(id); err != nil {
 		return m, err
 	}
+	if m, err = findRole(ctx, view, id); err == nil && !m.patient.visible() {
+		err = absent
+	}
+	return m, err
+}
+
+// findRole returns the role with an ID even if it is hidden, or the zero match.
+func findRole(ctx context.Context, view people.ViewFunc, id string) (m match, err error) {
 	name := aliasOf(id)
 	err = view(ctx, name.Subject(), func(r record.Reader) error {
 		a, found, err := alias.Locate(r, name)
 		if found { // the alias is in the patient's slot
-			m.role, _, err = roleTable.Get(r, roleTable.Key(a.Person, name.ID))
+			m.role, err = getRole(r, roleTable.Key(a.Person, name.ID))
 		}
 		return err
 	})
 	if err == nil && m.consent != nil {
 		m.patient, m.performer, err = loadPair(ctx, view, fhir.Number(m.key.Subject), m.proxy())
-	}
-	if err == nil && !m.patient.visible() {
-		err = absent
 	}
 	return m, err
 }

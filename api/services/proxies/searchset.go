@@ -54,18 +54,16 @@ func (s *server) searchset(c access.Caller, found []match, includes []string) (f
 	return fhir.Response{Status: 200, Body: bundle.JSON()}, nil
 }
 
-// redact removes the details of a restricted proxy from the role. The patient sees only the code of its reason: they can
-// write a reason themselves, and a text that is partly struck out would confirm a guess.
+// redact removes the details of a restricted proxy from the role. The patient and the proxy see only the code of its
+// reason, because the text may explain why one of them is a danger to the other.
 func (m match) redact(c access.Caller) {
-	redaction := m.performer.Restrictions.For(c)
-	if redaction == nil {
-		return
-	}
 	var coded patch
 	for _, reason := range withURL(m.consent.Get("extension").List(), reasonURL) {
-		coded.extensions = append(coded.extensions, reasonExtension(codeOf(reason.Get("valueCodeableConcept"))))
+		coding := reason.Get("valueCodeableConcept").Get("coding").At(0).Clone()
+		coded.extensions = append(coded.extensions, fhir.Object("url", reasonURL, "valueCodeableConcept",
+			fhir.Object("coding", fhir.Array(fhir.Object("system", coding.Get("system"), "code", coding.Get("code"))))))
 	}
-	if redaction.Apply(m.consent); m.patient.isCaller(c) {
+	if m.performer.Restrictions.For(c).Apply(m.consent); c.Mode == access.Patient {
 		coded.applyTo(m.consent)
 	}
 }

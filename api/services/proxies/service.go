@@ -26,6 +26,8 @@ const (
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since int
+	// ChildhoodSince is the cluster version from which all roles without the child's consent end at 16.
+	ChildhoodSince int
 }
 
 // New returns the proxy roles service.
@@ -43,8 +45,11 @@ func (c Config) New(env *service.Env) service.Module {
 		Errors: service.ErrorFormat{Codes: errorCodes, Translate: translate},
 		Storage: service.Storage{
 			Queries: map[string]index.QueryMaker{patientsQuery: patientsOf},
+			Backfills: []service.Backfill{
+				{Name: "childhood-roles", Since: c.ChildhoodSince, Table: record.ProxyRoles, Update: backfillChildhood},
+			},
 		},
-		Hooks: service.Hooks{OnMutation: endAtDeath, Tasks: map[record.Table]service.Task{record.ProxyRoles: s.due}},
+		Hooks: service.Hooks{Tasks: map[record.Table]service.Task{record.ProxyRoles: s.due}},
 	}
 }
 

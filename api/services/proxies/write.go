@@ -40,12 +40,12 @@ func (s *server) create(ctx context.Context, c service.Call, p proposal, request
 	if p.request != nil && !isAuthor(c.Caller(), p.author, patient, proxy) {
 		return fhir.Response{}, forbidden("The caller must be the source of the request, and its patient or proxy")
 	}
-	subject := record.Subject(patient.Number)
+	subject := record.Subject(p.patient) // even a merged number, so that an unmerge takes the role along
 	name, err := alias.NewIDInSlot(s.env.Random, aliasKind, "", subject)
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	created := role{roleTable.Key(subject, name.ID), p.consent, s.url("Consent/" + name.ID)}
+	created := role{key: roleTable.Key(subject, name.ID), consent: p.consent, url: s.url("Consent/" + name.ID)}
 	return c.Write(ctx, subject, request, func(tx *txn.Tx) (fhir.Response, error) {
 		patient, err := patient.reread(tx)
 		if err == nil {
@@ -69,7 +69,7 @@ func (s *server) create(ctx context.Context, c service.Call, p proposal, request
 // admit checks a new role against the records of its two people. The caller's practice is checked after the patient,
 // so that the response does not reveal the practice of a restricted one.
 func (p proposal) admit(c access.Caller, patient, proxy person, now time.Time) error {
-	if err := checkPair(patient, proxy); err != nil {
+	if err := checkPair(role{consent: p.consent}, patient, proxy, now); err != nil {
 		return err
 	}
 	if p.request == nil && !mayGrant(c, patient, now) {
@@ -104,36 +104,53 @@ func (s *server) PatchProxyRole(ctx context.Context, r *vertebrav1.PatchProxyRol
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		absent := invalid(404, "RESOURCE_NOT_FOUND", "There is no such proxy role")
-		found, err := locate(ctx, c.Store().View, r.GetId(), absent)
+		return s.patch(ctx, c, r.GetId(), p, op.Body.Data)
+	})
+}
+
+// patch applies a patch to the role with an ID. The hidden role of a restricted patient can still be ended, but the
+// response is 404 whether or not that succeeds: any other would show whether the caller is the patient's practice.
+func (s *server) patch(ctx context.Context, c service.Call, id string, p patch, body []byte) (fhir.Response, error) {
+	absent := invalid(404, "RESOURCE_NOT_FOUND", "There is no such proxy role")
+	found, err := findRole(ctx, c.Store().View, id)
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	if found.consent == nil {
+		return fhir.Response{}, absent
+	}
+	c.Request().OnBehalfOf(c.Caller().Organisation + c.Caller().Patient)
+	request := c.Request().ResourceID(found.id(), body)
+	response, visible := acknowledge(200, "", "The proxy role was changed", ""), found.patient.visible()
+	result, err := c.Write(ctx, found.key.Subject, request, func(tx *txn.Tx) (fhir.Response, error) {
+		patient, err := found.patient.reread(tx)
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		c.Request().OnBehalfOf(c.Caller().Organisation + c.Caller().Patient)
-		request := c.Request().ResourceID(found.id(), op.Body.Data)
-		response := acknowledge(200, "", "The proxy role was changed", "")
-		return c.Write(ctx, found.key.Subject, request, func(tx *txn.Tx) (fhir.Response, error) {
-			patient, err := found.patient.reread(tx)
-			if err != nil {
-				return fhir.Response{}, err
-			}
-			if !patient.visible() {
-				return fhir.Response{}, absent
-			}
-			current, _, err := roleTable.Get(tx, found.key)
-			if err == nil {
-				err = p.authorise(c.Caller(), patient, found.performer, s.env.Now())
-			}
-			if err == nil {
-				err = p.change(current, patient, found.performer)
-			}
-			if err != nil {
-				return fhir.Response{}, err
-			}
-			tx.SetOutcome(request, record.Outcome{Status: 200, Subject: tx.Subject()})
-			return response, current.save(tx, patient, s.env.Now())
-		}, func(record.Reader, record.Outcome) (fhir.Response, error) { return response, nil })
-	})
+		if visible = patient.visible(); !visible && !p.ends() {
+			return fhir.Response{}, absent
+		}
+		now := s.env.Now()
+		current, err := getRole(tx, found.key)
+		if err == nil {
+			err = p.authorise(c.Caller(), patient, found.performer, now)
+		}
+		if err == nil {
+			err = p.change(current, patient, found.performer, now)
+		}
+		if !visible && service.Is[*fhir.Issue](err) {
+			err = absent
+		}
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		tx.SetOutcome(request, record.Outcome{Status: 200, Subject: tx.Subject()})
+		return response, current.save(tx, patient, now)
+	}, func(record.Reader, record.Outcome) (fhir.Response, error) { return response, nil })
+	if err == nil && !visible {
+		return fhir.Response{}, absent
+	}
+	return result, err
 }
 
 // authorise returns an error unless the caller may apply the patch to a role of the two people.

@@ -1,10 +1,12 @@
 // Package registration registers patients with a GP practice. An application and the transfer of the record that follows
 // it are each a FHIR Task, stored with the patient.
 //
-// Completing an application changes the Patient, the application and the transfer in one transaction. For that to hold
-// after a merge, every change is written under the surviving NHS number: a Task under a merged number never changes
-// there, and its next version is stored under the survivor with the same ID. Readers take the highest version that any
-// of the patient's numbers has.
+// A Task stays under the NHS number that it was sent for, so an unmerge moves nothing. A transaction covers one number.
+// For a merged patient, two kinds of work therefore follow it, at once and again from a timer after a failure: cancelling
+// the applications under the other numbers, and changing the surviving Patient when an application is completed.
+//
+// Earlier releases wrote every change under the surviving number, with the same ID. Readers therefore take the highest
+// version that any of the patient's numbers has, and the next version is stored beside that one.
 //
 // A Task says where a patient lives, so nothing about a restricted patient is returned, counted or delivered.
 package registration

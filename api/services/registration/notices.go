@@ -3,6 +3,7 @@ package registration
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"vertebra/api/fhir"
@@ -37,7 +38,7 @@ func (a announcement) parts() service.Parts {
 func announce(tx *txn.Tx, t task, actor string, now time.Time) {
 	a := announcement{ID: t.id, Version: t.version, Subject: t.kind() + "|" + t.status()}
 	for _, role := range roles {
-		if organisation := t.organisation(role); organisation != "" && organisation != actor {
+		if organisation := t.organisation(role); organisation != "" && organisation != actor && !slices.Contains(a.To, organisation) {
 			a.To = append(a.To, organisation)
 		}
 	}

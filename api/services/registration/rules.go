@@ -3,15 +3,14 @@ package registration
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
-	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
-	"vertebra/api/framework/txn"
 )
 
 // The limits for one patient. A completed application gets its transfer even beyond maxTasks.
@@ -28,16 +27,21 @@ const (
 
 // partyOf returns how a caller is involved. A patient's token must already have been checked against the Task's patient.
 func (t task) partyOf(caller access.Caller) party {
-	switch organisation := rest.OrganisationOf(caller); {
-	case caller.Mode == access.Patient:
+	if caller.Mode == access.Patient {
 		return patient
-	case organisation == "":
-	case organisation == t.organisation("owner"):
-		return owner
-	case organisation == t.organisation("requester"):
-		return requester
 	}
-	return 0
+	return partyAmong(rest.OrganisationOf(caller), t.organisation("owner"), t.organisation("requester"))
+}
+
+// partyAmong returns how an organisation is involved. A practice is on both sides of a transfer from its predecessor.
+func partyAmong(organisation, owning, requesting string) (p party) {
+	if organisation != "" && organisation == owning {
+		p |= owner
+	}
+	if organisation != "" && organisation == requesting {
+		p |= requester
+	}
+	return p
 }
 
 // setters lists which parties may give each kind of Task each status.
@@ -109,6 +113,45 @@ func (c Config) parseApplication(body []byte, now time.Time) (t task, n fhir.Num
 	return t, n, err
 }
 
+// proxyURL is the extension that names the proxy who made an application. Only the server sets it.
+const proxyURL = "urn:vertebra:proxy"
+
+// attribute makes a new application say no more than its author may. A patient or a proxy cannot set a priority, a
+// deadline or a label, refer to an organisation's records, or sign a note with another name.
+func (t task) attribute(author access.Caller) {
+	if author.Mode == access.Patient {
+		t.resource.Properties = slices.DeleteFunc(t.resource.Properties, func(p fhir.Property) bool {
+			return !patientMayDecide(strings.TrimPrefix(p.Name, "_"))
+		})
+		for _, note := range t.resource.Get("note").List() {
+			note.Properties = slices.DeleteFunc(note.Properties, func(p fhir.Property) bool {
+				return strings.HasPrefix(strings.TrimPrefix(p.Name, "_"), "author")
+			})
+		}
+	}
+	extensions := slices.DeleteFunc(t.resource.Get("extension").List(), func(e *fhir.Value) bool {
+		return strings.EqualFold(e.Get("url").Str(), proxyURL)
+	})
+	if author.Proxy != "" {
+		proxy := rest.Reference(people.NumberSystem, author.Proxy).Get("identifier")
+		extensions = append(extensions, fhir.Object("url", proxyURL, "valueIdentifier", proxy))
+	}
+	if len(extensions) == 0 {
+		t.resource.Delete("extension")
+	} else {
+		t.resource.Set("extension", fhir.NewArray(extensions...))
+	}
+}
+
+func patientMayDecide(element string) bool {
+	switch element {
+	case "resourceType", "language", "text", "contained", "extension", "identifier", "status", "intent", "code",
+		"description", "for", "owner", "reasonCode", "note", "input":
+		return true
+	}
+	return false
+}
+
 // checkAddress validates and normalises the address in an input.
 func (c Config) checkAddress(input *fhir.Value, now time.Time) error {
 	address, err := c.CheckAddress(input.Get("valueAddress"), now)
@@ -130,6 +173,11 @@ func (t task) addressInputs() (inputs []*fhir.Value) {
 	return inputs
 }
 
+// address returns the patient's new home address, or nil.
+func (t task) address() *fhir.Value {
+	return fhir.NewArray(t.addressInputs()...).At(0).Get("valueAddress")
+}
+
 // checkLimits rejects another application by a patient who has made too many.
 func (all taskSet) checkLimits(now time.Time) error {
 	recent := 0
@@ -145,35 +193,4 @@ func (all taskSet) checkLimits(now time.Time) error {
 		return rest.TooMany(maxApplicationsPerDay, "applications for a patient in 24 hours")
 	}
 	return nil
-}
-
-// livingPatient returns the Patient of a transaction, or an error if the patient has died.
-func livingPatient(tx *txn.Tx) ([]byte, error) {
-	rec, _, err := tx.Get(people.Key(fhir.Number(tx.Subject())))
-	if err == nil && people.DeathOf(rec.Body).Dead {
-		err = rest.BusinessRule(reasonDeath)
-	}
-	return rec.Body, err
-}
-
-// complete changes the patient's practice, and asks the previous one, if any, for the record. It returns the
-// application with a reference to that transfer.
-func (s *server) complete(tx *txn.Tx, all taskSet, t task, transferID alias.Name, now time.Time) (task, error) {
-	before, err := livingPatient(tx)
-	if err != nil {
-		return t, err
-	}
-	from, to := people.DemographicsOf(before).Practice, t.organisation("owner")
-	address := fhir.NewArray(t.addressInputs()...).At(0).Get("valueAddress")
-	if err := s.ChangePractice(tx, to, address, now, s.env.Random); err != nil || from == "" || from == to {
-		return t, err
-	}
-	_, err = all.create(tx, transferID, fhir.Object("resourceType", "Task",
-		"basedOn", fhir.Array(fhir.Object("reference", "Task/"+t.id)), "status", requested, "intent", "order",
-		"code", fhir.Object("coding", fhir.Array(fhir.Object("system", codeSystem, "code", transfer))),
-		"for", rest.Reference(people.NumberSystem, string(tx.Subject())),
-		"requester", rest.Reference(rest.OrganisationSystem, to),
-		"owner", rest.Reference(rest.OrganisationSystem, from)), to, now)
-	return t.with("output", fhir.Array(fhir.Object("type", fhir.Object("text", transfer),
-		"valueReference", fhir.Object("reference", "Task/"+transferID.ID)))), err
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
+	"vertebra/storage/record"
 )
 
 // TestStatusChanges tries every status, from every status, as every party.
@@ -58,6 +60,46 @@ func TestLimits(t *testing.T) {
 		}
 		if err := all.checkLimits(now); (err == nil) != c.allowed {
 			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestAnApplicationSaysOnlyWhatItsAuthorMay(t *testing.T) {
+	const forged = `"extension":[{"url":"urn:vertebra:proxy","valueString":"x"}]`
+	const sent = `"priority":"stat","note":[{"authorString":"Dr Hale","text":"Soon"}]`
+	const named = `"extension":[{"url":"urn:vertebra:proxy","valueIdentifier":` +
+		`{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9000000017"}}]`
+	for _, c := range []struct {
+		author access.Caller
+		want   string
+	}{
+		{access.Caller{Mode: access.HealthcareWorker}, sent},
+		{access.Caller{Mode: access.Patient}, `"note":[{"text":"Soon"}]`},
+		{access.Caller{Mode: access.Patient, Proxy: "9000000017"}, named + `,"note":[{"text":"Soon"}]`},
+	} {
+		resource, _ := fhir.ParseJSON([]byte("{" + forged + "," + sent + "}"))
+		if (task{resource: resource}).attribute(c.author); string(resource.JSON()) != "{"+c.want+"}" {
+			t.Errorf("%+v: got %s", c.author, resource.JSON())
+		}
+	}
+}
+
+func TestAPendingChangeIsMadeOnce(t *testing.T) {
+	change := pendingChange{Survivor: "9000000009", Version: 3, From: "OLD", To: "NEW"}
+	for _, c := range []struct {
+		patient  record.Subject
+		version  uint64
+		practice string
+		want     bool
+	}{
+		{"9000000009", 3, "OLD", true}, {"9000000009", 4, "OLD", true},
+		{"9000000009", 4, "NEW", false}, {"9000000009", 5, "LATER", false},
+		{"9000000017", 3, "OWN", true}, {"9000000017", 3, "NEW", false}, // the number has been unmerged
+	} {
+		body := fmt.Appendf(nil, `{"generalPractitioner":[{"identifier":{"value":%q}}]}`, c.practice)
+		patient := record.Record{Key: record.Key{Subject: c.patient}, Version: c.version, Body: body}
+		if got := change.isNeeded(patient, time.Time{}); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
 		}
 	}
 }

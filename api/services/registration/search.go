@@ -102,7 +102,7 @@ func (s *server) ownTasks(ctx context.Context, c service.Call, wanted selection,
 	}
 	for _, t := range all.newestFirst() {
 		if wanted.matches(t) {
-			b.Entries = append(b.Entries, s.entry(t))
+			b.Entries = append(b.Entries, s.entry(t.shownFor(p.Number)))
 		}
 	}
 	b.Total = len(b.Entries)

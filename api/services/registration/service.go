@@ -28,6 +28,8 @@ const prefix = "/register-with-a-gp-surgery/FHIR/R4"
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since int
+	// StoresUnderMerged reports whether every node can handle changes to Tasks under merged numbers.
+	StoresUnderMerged func() bool
 	// CheckAddress validates a new home address and returns its normal form.
 	CheckAddress func(address *fhir.Value, now time.Time) (*fhir.Value, error)
 	// ChangePractice updates the Patient of a transaction. address may be nil.
@@ -60,9 +62,9 @@ func (c Config) New(env *service.Env) service.Module {
 		Errors:  service.ErrorFormat{Codes: fhir.SpineCodes},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
 		Hooks: service.Hooks{
-			Tasks:      map[record.Table]service.Task{tasks.ID: s.onDue},
-			Timers:     map[record.Table]service.Timer{record.RegistrationNotices: deleteRecord},
-			OnMutation: cancelAtDeath, Notify: notify, NotifyWorkflow: workflow,
+			Tasks:  map[record.Table]service.Task{tasks.ID: s.onDue},
+			Timers: map[record.Table]service.Timer{record.RegistrationNotices: deleteRecord},
+			Notify: notify, NotifyWorkflow: workflow,
 		},
 	}
 }
@@ -84,9 +86,17 @@ func (s *server) CreateRegistrationTask(ctx context.Context,
 	})
 }
 
+// storeUnder returns the number under which to write a Task that belongs under one of the patient's numbers.
+func (s *server) storeUnder(a applicant, own record.Subject) record.Subject {
+	if a.merged && s.StoresUnderMerged() {
+		return own
+	}
+	return record.Subject(a.Number)
+}
+
 // apply stores a new application, and cancels the patient's open one.
 func (s *server) apply(ctx context.Context, c service.Call, body []byte) (none fhir.Response, err error) {
-	now, known := s.env.Now(), taskSet{}
+	now, a := s.env.Now(), applicant{tasks: taskSet{}}
 	draft, n, err := s.parseApplication(body, now)
 	if err != nil {
 		return none, err
@@ -95,45 +105,63 @@ func (s *server) apply(ctx context.Context, c service.Call, body []byte) (none f
 	if draft.partyOf(c.Caller()) == 0 {
 		return none, rest.Forbidden("Only the patient, a proxy or the practice may apply")
 	}
-	p, err := rest.Resolve(ctx, c.Store().View, c.Caller(), n, known.add)
-	if err != nil {
+	draft.attribute(c.Caller())
+	if a.Patient, err = rest.Resolve(ctx, c.Store().View, c.Caller(), n, a.read); err != nil {
 		return none, err
 	}
-	if !taskRule.Allows(visibility.Read, p.Security) {
+	if !taskRule.Allows(visibility.Read, a.Security) {
 		return none, rest.Forbidden("This patient cannot register through this service")
 	}
-	id, err := alias.NewIDInSlot(s.env.Random, taskRule.Type, "", record.Subject(p.Number))
+	under := s.storeUnder(a, record.Subject(n))
+	id, err := alias.NewIDInSlot(s.env.Random, taskRule.Type, "", under)
 	if err != nil {
 		return none, err
 	}
 	practice := draft.organisation("owner")
 	badPractice := s.checkPractice(ctx, practice) // reported by the transaction, which a retry skips
-	return s.write(ctx, c, p, known, c.Request().ID(body), func(tx *txn.Tx, all taskSet) (task, error) {
-		current, err := livingPatient(tx)
-		if err == nil && people.CurrentPractice(current, now) == practice {
+	response, err := s.write(ctx, c, a, under, c.Request().ID(body), func(tx *txn.Tx, a applicant) (task, error) {
+		err := a.checkAlive()
+		if err == nil && people.CurrentPractice(a.body, now) == practice {
 			err = rest.BusinessRule("The patient is already registered with this practice")
 		}
-		if err = cmp.Or(err, badPractice, all.checkLimits(now)); err != nil {
+		if err = cmp.Or(err, badPractice, a.tasks.checkLimits(now)); err != nil {
 			return task{}, err
 		}
-		tx.Put(record.Write{Key: guardKey(tx.Subject())})
-		all.cancelApplications(tx, "The patient has made a new application", now)
+		if a.merged {
+			scheduleSweep(tx, now.Add(followUpDelay))
+		} else {
+			tx.Put(record.Write{Key: guardKey(under)})
+		}
+		a.tasks.cancelApplications(tx, a.Number, reasonReplaced, now)
 		rest.Signal{
 			ID: id.ID, Source: "uk.nhs.register-with-a-gp-surgery-service", Type: "gpreg-change-gp-req-1",
 			URL: s.tasksURL() + "/" + id.ID,
 		}.Emit(tx, now)
-		return all.create(tx, id, draft.resource, rest.OrganisationOf(c.Caller()), now)
+		return a.create(tx, id, draft.resource, rest.OrganisationOf(c.Caller()), now)
 	})
+	if err == nil && a.merged {
+		_ = s.sweep(ctx, n) // the application is stored, and its timer repeats this
+	}
+	return response, err
 }
 
-// checkPractice rejects a practice that has closed or could not be notified of an application.
-func (s *server) checkPractice(ctx context.Context, code string) error {
-	practice, _, err := directory.Lookup(ctx, s.env.Store.View, code)
-	if err != nil {
+// checkListing rejects an organisation that the directory lists as closed, or as something other than a GP practice.
+func (s *server) checkListing(ctx context.Context, code string) error {
+	switch o, listed, err := directory.Lookup(ctx, s.env.Store.View, code); {
+	case err != nil:
 		return err
-	}
-	if practice.Inactive(s.env.Now()) {
+	case o.Inactive(s.env.Now()):
 		return rest.BusinessRule("The practice is inactive")
+	case listed && o.OtherRole != directory.RolePractice:
+		return rest.BusinessRule("The organisation is not a GP practice")
+	}
+	return nil
+}
+
+// checkPractice is like checkListing, and also rejects a practice that could not be notified of an application.
+func (s *server) checkPractice(ctx context.Context, code string) error {
+	if err := s.checkListing(ctx, code); err != nil {
+		return err
 	}
 	ids, err := s.Mailboxes(ctx, s.env.Store.View, code, workflow)
 	if err == nil && len(ids) == 0 {
@@ -142,10 +170,9 @@ func (s *server) checkPractice(ctx context.Context, code string) error {
 	return err
 }
 
-// write runs a change to a patient's Tasks, and responds with the Task that it returns. known holds the Tasks that were
-// read when the patient was resolved.
-func (s *server) write(ctx context.Context, c service.Call, p people.Patient, known taskSet, request record.RequestID,
-	change func(*txn.Tx, taskSet) (task, error)) (fhir.Response, error) {
+// write runs a change to the Tasks under one of a patient's numbers, and responds with the Task that it returns.
+func (s *server) write(ctx context.Context, c service.Call, known applicant, under record.Subject,
+	request record.RequestID, change func(*txn.Tx, applicant) (task, error)) (fhir.Response, error) {
 	respond := func(id string, version uint64, body []byte) fhir.Response {
 		response := fhir.Response{Status: 200, Version: version, Body: body}
 		if version == 1 {
@@ -153,12 +180,12 @@ func (s *server) write(ctx context.Context, c service.Call, p people.Patient, kn
 		}
 		return response
 	}
-	return c.Write(ctx, record.Subject(p.Number), request, func(tx *txn.Tx) (fhir.Response, error) {
-		all, err := known.refreshed(tx)
-		if err = cmp.Or(err, rest.RequireUnchanged(tx, p.Holder)); err != nil {
+	return c.Write(ctx, under, request, func(tx *txn.Tx) (fhir.Response, error) {
+		a, err := known.reread(tx)
+		if err != nil {
 			return fhir.Response{}, err
 		}
-		t, err := change(tx, all)
+		t, err := change(tx, a)
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -172,22 +199,30 @@ func (s *server) write(ctx context.Context, c service.Call, p people.Patient, kn
 	})
 }
 
-// find returns the patient who has the Task with an ID, and all their Tasks, if the caller is a party to that Task.
-func find(ctx context.Context, view people.ViewFunc, caller access.Caller, id string) (people.Patient, taskSet, error) {
+// find returns the patient who has the Task with an ID, and how the caller is a party to that Task. The successor of a
+// closed organisation takes its place.
+func (s *server) find(ctx context.Context, view people.ViewFunc, caller access.Caller, id string) (applicant, party, error) {
 	n, err := rest.Locate(ctx, view, idName(id))
 	if err != nil {
-		return people.Patient{}, nil, err
+		return applicant{}, 0, err
 	}
-	all := taskSet{}
-	p, err := people.Resolve(ctx, view, caller, n, all.add)
-	switch t, found := all[id]; {
-	case err != nil:
-	case !found || !isVisible(p.Holder):
-		err = rest.NotFound(taskRule.Type)
-	case p.OtherPatient || t.partyOf(caller) == 0:
+	a, err := loadApplicant(ctx, view, caller, n)
+	t, found := a.tasks[id]
+	if err != nil || !found || !isVisible(a.Holder) {
+		return a, 0, cmp.Or(err, rest.NotFound(taskRule.Type))
+	}
+	by := t.partyOf(caller)
+	if by == 0 {
+		var successors [len(roles)]string
+		for i := 0; i < len(roles) && err == nil; i++ {
+			successors[i], err = directory.Recipient(ctx, s.env.Store.Within(directory.MaxAge), t.organisation(roles[i]), s.env.Now())
+		}
+		by = partyAmong(rest.OrganisationOf(caller), successors[0], successors[1])
+	}
+	if err == nil && (a.OtherPatient || by == 0) {
 		err = rest.Forbidden("The caller is not a party to this Task")
 	}
-	return p, all, err
+	return a, by, err
 }
 
 func isVisible(h people.Holder) bool {
@@ -199,11 +234,11 @@ func (s *server) ReadRegistrationTask(ctx context.Context,
 	r *vertebrav1.ReadResourceRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "ReadRegistrationTask"}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		_, all, err := find(ctx, c.View, c.Caller(), r.GetId())
+		a, _, err := s.find(ctx, c.View, c.Caller(), r.GetId())
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		t := all[r.GetId()]
+		t := a.tasks[r.GetId()].shownFor(a.Number)
 		return fhir.Response{Status: 200, Version: t.version, Body: t.resource.JSON()}, nil
 	})
 }
@@ -213,7 +248,6 @@ func (s *server) UpdateRegistrationTask(ctx context.Context,
 	r *vertebrav1.UpdateResourceRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "UpdateRegistrationTask", Writes: true, Body: service.Body(r.GetBody())}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (none fhir.Response, err error) {
-		id, caller, now := r.GetId(), c.Caller(), s.env.Now()
 		change, err := parseStatusChange(op.Body.Data)
 		if err == nil {
 			change.version, err = rest.IfMatch(c.Request())
@@ -221,25 +255,38 @@ func (s *server) UpdateRegistrationTask(ctx context.Context,
 		if err != nil {
 			return none, err
 		}
-		p, known, err := find(ctx, c.Store().View, caller, id)
-		if err != nil {
-			return none, err
-		}
-		transferID, err := alias.NewIDInSlot(s.env.Random, taskRule.Type, "", record.Subject(p.Number))
-		if err != nil {
-			return none, err
-		}
-		request := c.Request().ResourceID(id, op.Body.Data)
-		return s.write(ctx, c, p, known, request, func(tx *txn.Tx, all taskSet) (task, error) {
-			t := all[id]
-			err := change.check(t, t.partyOf(caller))
-			if err == nil && t.kind() == application && change.status == completed {
-				t, err = s.complete(tx, all, t, transferID, now)
-			}
-			if err != nil {
-				return t, err
-			}
-			return t.withStatus(change.status, change.reason).save(tx, rest.OrganisationOf(caller), now), nil
-		})
+		return s.update(ctx, c, r.GetId(), change, c.Request().ResourceID(r.GetId(), op.Body.Data))
 	})
+}
+
+// update changes the status of a Task.
+func (s *server) update(ctx context.Context, c service.Call, id string, change statusChange,
+	request record.RequestID) (none fhir.Response, err error) {
+	a, by, err := s.find(ctx, c.Store().View, c.Caller(), id)
+	if err != nil {
+		return none, err
+	}
+	now, under := s.env.Now(), s.storeUnder(a, a.tasks[id].under)
+	completes := a.tasks[id].kind() == application && change.status == completed
+	var prepared completion
+	if completes {
+		if prepared, err = s.prepareCompletion(ctx, a, a.tasks[id], under, now); err != nil {
+			return none, err
+		}
+	}
+	response, err := s.write(ctx, c, a, under, request, func(tx *txn.Tx, a applicant) (task, error) {
+		t := a.tasks[id]
+		err := change.check(t, by)
+		if err == nil && completes {
+			t, err = s.complete(tx, a, t, prepared, now)
+		}
+		if err != nil {
+			return t, err
+		}
+		return t.withStatus(change.status, change.reason).save(tx, a.Number, rest.OrganisationOf(c.Caller()), now), nil
+	})
+	if err == nil && completes && under != record.Subject(a.Number) {
+		_ = s.finishChange(ctx, pendingKey(under, id)) // the completion is stored, and its timer repeats this
+	}
+	return response, err
 }

@@ -54,6 +54,8 @@ type task struct {
 	// created is distinct for each of a patient's Tasks, and orders them.
 	created  time.Time
 	resource *fhir.Value
+	// under is the NHS number under which this version is stored.
+	under record.Subject
 }
 
 var tasks = txn.Table[task]{
@@ -69,7 +71,8 @@ var tasks = txn.Table[task]{
 	Decode: func(rec record.Record) (task, error) {
 		created, _ := binary.Varint(rec.Attributes)
 		resource, err := rest.Decode(rec.Body)
-		return task{strings.Clone(rec.Key.Rest), rec.Version, time.UnixMicro(created), resource}, err
+		under := record.Subject(strings.Clone(string(rec.Key.Subject)))
+		return task{strings.Clone(rec.Key.Rest), rec.Version, time.UnixMicro(created), resource, under}, err
 	},
 }
 
@@ -109,6 +112,16 @@ func (t task) withStatus(status string, reason *fhir.Value) task {
 	return t.with("status", fhir.NewString(status)).with("statusReason", reason)
 }
 
+// shownFor returns the Task as it is shown for the patient with a surviving number. A version that was written during
+// a merge names the survivor of that time, who may be another person by now.
+func (t task) shownFor(survivor fhir.Number) task {
+	if named := t.resource.Get("for").Get("identifier").Get("value").Str(); named != string(t.under) {
+		t.resource = t.resource.Clone()
+		t.resource.Get("for").Get("identifier").Set("value", fhir.NewString(string(survivor)))
+	}
+	return t
+}
+
 // deadline returns when the server next changes an open Task. It reports false if it never will.
 func (t task) deadline() (time.Time, bool) {
 	if t.kind() == application {
@@ -119,10 +132,10 @@ func (t task) deadline() (time.Time, bool) {
 
 // save stores the next version of a Task under the transaction's subject, and notifies its organisations except for
 // the one named by actor. The transaction must have read the subject's Tasks.
-func (t task) save(tx *txn.Tx, actor string, now time.Time) task {
+func (t task) save(tx *txn.Tx, survivor fhir.Number, actor string, now time.Time) task {
 	t = t.with("lastModified", rest.Instant(now))
-	t.version++
-	t.resource.Get("for").Get("identifier").Set("value", fhir.NewString(string(tx.Subject())))
+	t.version, t.under = t.version+1, tx.Subject()
+	t.resource.Get("for").Get("identifier").Set("value", fhir.NewString(string(survivor)))
 	rest.Stamp(t.resource, t.id, t.version, now)
 	var timers []record.Posting
 	if deadline, has := t.deadline(); has {
@@ -142,13 +155,14 @@ func retention(now time.Time) record.Posting { return record.Due(now.AddDate(ret
 // taskSet holds the newest version of each of a patient's Tasks, by ID.
 type taskSet map[string]task
 
-// add adds the Tasks under one NHS number. It skips the guard record and those left behind by a merge, which are empty.
+// add adds the Tasks under one NHS number. It skips the guard, pending changes, and the empty records that earlier
+// releases left behind at a merge.
 func (all taskSet) add(r record.Reader, under people.Holder) error {
 	for rec, err := range r.Scan(record.Subject(under.Number), tasks.ID) {
 		if err != nil {
 			return err
 		}
-		if len(rec.Body) == 0 || rec.Version <= all[rec.Key.Rest].version {
+		if len(rec.Body) == 0 || isPendingChange(rec.Key) || rec.Version <= all[rec.Key.Rest].version {
 			continue
 		}
 		t, err := tasks.Value(rec)
@@ -177,22 +191,22 @@ func (all taskSet) newestFirst() []task {
 	})
 }
 
-// create stores a new Task. id must be in the slot of the transaction's subject.
-func (all taskSet) create(tx *txn.Tx, id alias.Name, resource *fhir.Value, actor string, now time.Time) (task, error) {
+// create stores a new Task of the patient. id must be in the slot of the transaction's subject.
+func (a applicant) create(tx *txn.Tx, id alias.Name, resource *fhir.Value, actor string, now time.Time) (task, error) {
 	t := task{id: id.ID, created: now.Truncate(time.Microsecond), resource: resource}
-	for _, other := range all {
+	for _, other := range a.tasks {
 		if !t.created.After(other.created) {
 			t.created = other.created.Add(time.Microsecond)
 		}
 	}
-	return t.with("authoredOn", rest.Instant(now)).save(tx, actor, now), alias.Add(tx, id, tx.Subject())
+	return t.with("authoredOn", rest.Instant(now)).save(tx, a.Number, actor, now), alias.Add(tx, id, tx.Subject())
 }
 
-// cancelApplications cancels the open applications on behalf of the server.
-func (all taskSet) cancelApplications(tx *txn.Tx, reason string, now time.Time) {
+// cancelApplications cancels the open applications under the transaction's subject on behalf of the server.
+func (all taskSet) cancelApplications(tx *txn.Tx, survivor fhir.Number, reason string, now time.Time) {
 	for _, t := range all.newestFirst() {
-		if t.isOpenApplication() {
-			t.withStatus(cancelled, fhir.Object("text", reason)).save(tx, "", now)
+		if t.isOpenApplication() && t.under == tx.Subject() {
+			t.withStatus(cancelled, fhir.Object("text", reason)).save(tx, survivor, "", now)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package registration
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -10,91 +9,138 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
-	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
-const reasonDeath = "The patient has died"
+// The reasons for which the server cancels an application. reasonInvalid must not reveal a new identity.
+const (
+	reasonDeath    = "The patient has died"
+	reasonInvalid  = "The NHS number is no longer valid"
+	reasonReplaced = "The patient has made a new application"
+)
 
-// cancelAtDeath is the OnMutation hook. It cancels an open application in the transaction that records a death. If the
-// patient has merged numbers, whose Tasks it cannot read, it also makes the guard record due.
-func cancelAtDeath(tx *txn.Tx, now time.Time) error {
-	n, writes := fhir.Number(tx.Subject()), tx.Pending().Writes
-	at := slices.IndexFunc(writes, func(w record.Write) bool { return w.Key == people.Key(n) })
-	if at < 0 || !people.DeathOf(writes[at].Body).Dead {
-		return nil
+// followUpDelay is the time that a request has for its work under other numbers, before a timer repeats that work.
+const followUpDelay = 5 * time.Second
+
+// endApplications returns the function that cancels a patient's open applications. It leaves merged numbers to a sweep,
+// because only that can see whether an earlier release stored a newer version elsewhere.
+func endApplications(reason string) service.EndFunc {
+	return func(tx *txn.Tx, now time.Time) (bool, error) {
+		n := fhir.Number(tx.Subject())
+		all, err := taskSet{}.refreshed(tx)
+		if err != nil {
+			return false, err
+		}
+		if open := slices.ContainsFunc(all.newestFirst(), task.isOpenApplication); open {
+			patient, _, err := tx.Get(people.Key(n))
+			if _, merged := people.SupersededBy(patient); merged || err != nil {
+				scheduleSweep(tx, now)
+				return false, err
+			}
+			all.cancelApplications(tx, n, reason, now)
+		}
+		merged, err := people.MergeListOf(tx.Untracked(), n)
+		if len(merged.Numbers) > 0 {
+			scheduleSweep(tx, now)
+		}
+		return false, err
 	}
-	if _, merged := people.SupersededBy(record.Record{Attributes: writes[at].Attributes}); merged {
-		return nil
-	}
-	all, err := taskSet{}.refreshed(tx)
+}
+
+// scheduleSweep makes the guard record due.
+func scheduleSweep(tx *txn.Tx, at time.Time) {
+	tx.Put(record.Write{Key: guardKey(tx.Subject()), Postings: []record.Posting{record.Due(at)}})
+}
+
+// sweep cancels the applications, under any of a patient's numbers, that should no longer be open. Each of two
+// simultaneous applications for different numbers is followed by a sweep, so only the newer one remains.
+func (s *server) sweep(ctx context.Context, n fhir.Number) error {
+	known, err := loadApplicant(ctx, s.env.Store.View, access.Caller{}, n)
 	if err != nil {
 		return err
 	}
-	all.cancelApplications(tx, reasonDeath, now)
-	merged, err := people.MergeListOf(tx.Untracked(), n)
-	if len(merged.Numbers) > 0 {
-		tx.Put(record.Write{Key: guardKey(tx.Subject()), Postings: []record.Posting{record.Due(now)}})
+	now, replaced := s.env.Now(), false
+	for _, t := range known.tasks.newestFirst() {
+		if t.isOpenApplication() && known.reasonToCancel(replaced) != "" {
+			err := s.env.Store.Update(ctx, t.under, func(tx *txn.Tx) error {
+				a, err := known.reread(tx)
+				if reason := a.reasonToCancel(replaced); err == nil && reason != "" {
+					taskSet{t.id: a.tasks[t.id]}.cancelApplications(tx, a.Number, reason, now)
+				}
+				return err
+			})
+			if err != nil {
+				return err
+			}
+		}
+		replaced = replaced || t.kind() == application
 	}
-	return err
+	return nil
 }
 
-// onDue handles a record that has come due: the guard after a death, an open Task at its deadline, or any other record at
-// the end of its retention.
-func (s *server) onDue(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
+// reasonToCancel returns why an application cannot stay open, or "". replaced says that there is a newer one.
+func (a applicant) reasonToCancel(replaced bool) string {
+	switch {
+	case a.isDead():
+		return reasonDeath
+	case a.Invalidated:
+		return reasonInvalid
+	case replaced:
+		return reasonReplaced
+	}
+	return ""
+}
+
+// onDue handles a record that has come due: the guard before a sweep, a pending change, an open Task at its deadline, or
+// any other record at the end of its retention.
+func (s *server) onDue(r record.Reader, key record.Key, _ time.Time) (service.Job, error) {
 	rec, _, err := r.Get(key)
 	if err != nil {
 		return nil, err
 	}
-	status := fhir.StringField(rec.Body, "status")
-	if key.Rest != "" && status != requested && status != inProgress {
-		return func(context.Context) service.Timer { return deleteTask }, nil
-	}
+	n, status := fhir.Number(key.Subject), fhir.StringField(rec.Body, "status")
 	return func(ctx context.Context) service.Timer {
-		known := taskSet{}
-		p, err := people.Resolve(ctx, s.env.Store.View, access.Caller{}, fhir.Number(key.Subject), known.add)
-		change := func(tx *txn.Tx) error { return advance(tx, p.Holder, known, key.Rest, now) }
-		if err == nil && key.Rest != "" && record.Subject(p.Number) == key.Subject {
-			return func(tx *txn.Tx, _ record.Key, _ time.Time) error { return change(tx) }
-		}
-		if err == nil {
-			err = s.env.Store.Update(ctx, record.Subject(p.Number), change)
-		}
-		return func(tx *txn.Tx, key record.Key, now time.Time) error {
-			// The surviving number now has the newest version. An empty record remains, to delete the alias later.
-			w := record.Write{Key: key, KeepHistory: key.Rest != ""}
-			if key.Rest != "" {
-				w.Postings = []record.Posting{retention(now)}
+		switch {
+		case key.Rest == "":
+			err := s.sweep(ctx, n)
+			return func(tx *txn.Tx, key record.Key, _ time.Time) error {
+				tx.Put(record.Write{Key: key})
+				return err
 			}
-			tx.Put(w)
-			return err
+		case isPendingChange(key):
+			err := s.finishChange(ctx, key)
+			return func(*txn.Tx, record.Key, time.Time) error { return err }
+		case status != requested && status != inProgress:
+			return deleteTask
+		}
+		known, err := loadApplicant(ctx, s.env.Store.View, access.Caller{}, n)
+		return func(tx *txn.Tx, key record.Key, now time.Time) error {
+			if err != nil {
+				return err
+			}
+			return advance(tx, known, key, now)
 		}
 	}, nil
 }
 
-// advance fails an application, or marks a transfer as overdue, unless that Task has no deadline any more. If id is
-// empty, it cancels the applications of a patient who has died.
-func advance(tx *txn.Tx, survivor people.Holder, known taskSet, id string, now time.Time) error {
-	all, err := known.refreshed(tx)
-	if err = cmp.Or(err, rest.RequireUnchanged(tx, survivor)); err != nil {
+// advance fails an application, or marks a transfer as overdue, unless that Task has no deadline any more.
+func advance(tx *txn.Tx, known applicant, key record.Key, now time.Time) error {
+	a, err := known.reread(tx)
+	if err != nil {
 		return err
 	}
-	if id == "" {
-		rec, _, err := tx.Get(people.Key(survivor.Number))
-		if people.DeathOf(rec.Body).Dead {
-			all.cancelApplications(tx, reasonDeath, now)
-		}
-		return err
-	}
-	t := all[id]
+	t := a.tasks[key.Rest]
 	switch _, pending := t.deadline(); {
+	case t.under != key.Subject:
+		// Another number has the newest version, with its own timer. An empty record remains, to delete the alias later.
+		tx.Put(record.Write{Key: key, KeepHistory: true, Postings: []record.Posting{retention(now)}})
 	case !pending:
 	case t.kind() == application:
-		t.withStatus(failed, fhir.Object("text", "The practice did not decide within 28 days")).save(tx, "", now)
+		t.withStatus(failed, fhir.Object("text", "The practice did not decide within 28 days")).save(tx, a.Number, "", now)
 	default:
-		t.with("businessStatus", fhir.Object("text", "overdue")).save(tx, "", now)
+		t.with("businessStatus", fhir.Object("text", "overdue")).save(tx, a.Number, "", now)
 	}
 	return nil
 }

@@ -129,7 +129,7 @@ func (h hit) read(ctx context.Context, wanted selection) (task, error) {
 	case err != nil || !isVisible(p.Holder) || !wanted.matches(all[id]):
 		return task{}, err
 	}
-	return all[id], nil
+	return all[id].shownFor(p.Number), nil
 }
 
 // hits returns the visible Tasks of a work list, oldest first.
