@@ -51,6 +51,7 @@ func (n *Node) ConfigureSearch(c cluster.Config) cluster.Config {
 // Configure adds the services' search definitions, timers, tasks, backfills and event delivery to a configuration.
 func (n *Node) Configure(c cluster.Config) cluster.Config {
 	c = n.ConfigureSearch(c)
+	n.outbox.SetLog(c.Logger)
 	c.Outbox, c.Follow, c.TaskKind = n.outbox.Rules(), n.outbox.Followers(), n.outbox.Kind
 	c.Timers = mergeMaps(c.Timers, tokens.Timers(), archive.Timers())
 	tasks := map[record.Table]func(*Edge) cluster.TimerTask{

@@ -38,6 +38,8 @@ func TestRegistries(t *testing.T) {
 		{"result delivery", s.resultDelivery}, {"result pages", s.resultPages},
 		{"late results", s.lateResults}, {"unmerge", s.unmerge}, {"new identity", s.newIdentity},
 		{"closed requesters", s.resultsOfClosedRequesters},
+		{"applications and unmerges", s.applicationsAndUnmerges}, {"only practices", s.onlyPracticesRegister},
+		{"a closed practice", s.closedPractice}, {"an ended registration", s.endedRegistration},
 		{"declined invitations", s.declinedInvitations}, {"research erasure", s.researchErasure},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -5,12 +5,14 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
@@ -26,6 +28,7 @@ type Outbox struct {
 	mailboxes   *mailboxDirectory
 	notifiers   []NotifyFunc
 	post        service.Mailboxes
+	log         *slog.Logger
 	// writes reports whether all nodes support a cluster version. It is nil until [Outbox.SetVersionCheck] is called.
 	writes atomic.Pointer[func(version int) bool]
 	// links is the base URL for links in events, or nil if it is not known yet.
@@ -41,14 +44,20 @@ func (o *Outbox) SetBaseURL(url string) {
 // SetVersionCheck sets the function that reports whether all nodes support a cluster version. Call it once the node has started.
 func (o *Outbox) SetVersionCheck(writes func(version int) bool) { o.writes.Store(&writes) }
 
+// SetLog sets the log for warnings. Call it before the node starts.
+func (o *Outbox) SetLog(log *slog.Logger) { o.log = cmp.Or(log, o.log) }
+
 // NewOutbox returns an Outbox with no subscriptions. told holds the services' notification hooks.
 func NewOutbox(post service.Mailboxes, told ...NotifyFunc) *Outbox {
 	mailboxes := &mailboxDirectory{post: post}
 	mailboxes.Reset()
 	return &Outbox{
-		notifiers:   told,
-		post:        post,
-		book:        events.Registry{Index: events.NewIndex(), Areas: events.NewAreas(), Stages: &events.StageCache{}},
+		notifiers: told,
+		post:      post,
+		book: events.Registry{
+			Index: events.NewIndex(), Areas: events.NewAreas(), Stages: &events.StageCache{}, Closures: &directory.Closures{},
+		},
+		log:         slog.New(slog.DiscardHandler),
 		authorities: events.NewAuthorities(),
 		mailboxes:   mailboxes,
 	}
@@ -70,6 +79,8 @@ func (o *Outbox) Followers() map[record.Table]cluster.TableCache {
 		record.EventStages:   o.book.Stages,
 		record.Systems:       o.authorities,
 		record.Mailboxes:     o.mailboxes,
+
+		record.DirectoryOrganisations: o.book.Closures,
 	}
 }
 
@@ -163,6 +174,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 			return nil, err
 		}
 		for _, n := range of {
+			n.Organisation = o.recipient(n, time.UnixMicro(e.Time))
 			all = append(all, o.addressed(n, e.Subject)...)
 		}
 	}
@@ -172,6 +184,17 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 		}
 	}
 	return o.deliveries(all)
+}
+
+// recipient returns the organisation that receives a notice: the one that it names or, if that has closed, its
+// successor. Without a single open successor the notice stays with the closed organisation, so that it is not lost.
+func (o *Outbox) recipient(n service.Notice, at time.Time) string {
+	recipient := o.book.Closures.Recipient(n.Organisation, at)
+	if recipient == "" && n.Organisation != "" {
+		o.log.Warn("a message is for a closed organisation without a single open successor: check the directory",
+			"organisation", n.Organisation, "workflow", n.Workflow)
+	}
+	return cmp.Or(recipient, n.Organisation)
 }
 
 // peopleOf returns the patients that a notice discloses: the event's subject and any others that it names.

@@ -27,7 +27,7 @@ type parameter func(value string) predicate
 var parameters = map[string]map[string]parameter{
 	"Patient": {
 		"gender": oneOf("gender", "male", "female", "other", "unknown"), "birthdate": date("birthDate"), "age": age, "address-postalcode": postcode,
-		"general-practitioner": organisation("generalPractitioner"), "deceased": deceased,
+		"general-practitioner": practice, "deceased": deceased,
 	},
 	"DocumentReference":  {"type": token("type"), "custodian": organisation("custodian")},
 	"Immunization":       {"target-disease": token("protocolApplied.#.targetDisease"), "date": date("occurrenceDateTime"), "vaccine-type": kind, "vaccine-code": token("vaccineCode")},
@@ -203,6 +203,14 @@ func organisation(path string) parameter {
 		return func(r service.Resource, _ time.Time) bool {
 			return anyItem(gjson.GetBytes(r.Body, path), func(v gjson.Result) bool { return code != "" && strings.EqualFold(v.Get("identifier.value").Str, code) })
 		}
+	}
+}
+
+// practice is like organisation, for a Patient's current practice.
+func practice(value string) predicate {
+	code := value[strings.LastIndexAny(value, "|/")+1:]
+	return func(r service.Resource, now time.Time) bool {
+		return code != "" && strings.EqualFold(people.CurrentPractice(r.Body, now), code)
 	}
 }
 

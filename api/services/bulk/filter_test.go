@@ -186,7 +186,7 @@ func FuzzOrders(f *testing.F) {
 		rule := Visibility()[0]
 		for resourceType := range parameters {
 			rule.Type = resourceType
-			x := &exporter{server: &server{config: Config{Policy: visibility.NewPolicy([]visibility.Rule{rule})}}, pseudonyms: numbered{}}
+			x := &exporter{server: &server{policy: visibility.NewPolicy([]visibility.Rule{rule})}, pseudonyms: numbered{}}
 			if malformed != nil || v.Properties == nil {
 				return
 			}
@@ -202,4 +202,15 @@ func FuzzOrders(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestAnEndedRegistrationMatchesNoPractice(t *testing.T) {
+	body := `{"generalPractitioner":[{"identifier":{"value":"A83008","period":{"end":"2020-01-01"}}}]}`
+	f := mustParseFilter(t, "Patient?general-practitioner=A83008")
+	for day, want := range map[int]bool{1: true, 2: false} {
+		now := time.Date(2020, 1, day, 12, 0, 0, 0, time.UTC)
+		if got := f.fits(service.Resource{Type: "Patient", Body: []byte(body)}, now); got != want {
+			t.Errorf("%s: got %t", now, got)
+		}
+	}
 }

@@ -79,10 +79,11 @@ func (x *exporter) pseudonymised(one service.Resource, n fhir.Number) []byte {
 	return out.JSON()
 }
 
-// project returns the elements of a resource that a pseudonymised export keeps. It keeps the practice only for planning.
+// project returns the elements of a resource that a pseudonymised export keeps. It keeps the practice only for planning,
+// and only a current one, because it drops the period.
 func (x *exporter) project(rule visibility.Rule, body []byte) *fhir.Value {
 	kept := rule.Pseudonymised.Of(body)
-	if x.Purpose != "planning" {
+	if x.Purpose != "planning" || rule.Type == "Patient" && people.CurrentPractice(body, x.Moment.Time) == "" {
 		kept.Delete("generalPractitioner")
 	}
 	return kept

@@ -85,7 +85,7 @@ func ChangePractice(tx *txn.Tx, practice string, address *fhir.Value, now time.T
 	meta := cmp.Or(tree.Get("meta"), fhir.NewObject())
 	meta.Set("versionId", fhir.NewString(strconv.FormatUint(rec.Version+1, 10)))
 	tree.Set("meta", meta)
-	tx.Emit(facts(n, rec.Version+1, u.before, tree, people.Status{}, people.Status{})...)
+	tx.Emit(facts(n, rec.Version+1, u.before, tree, people.Status{}, people.Status{}, now)...)
 	_, err = u.req.decide(tx, n, rec, tree.JSON())
 	return err
 }

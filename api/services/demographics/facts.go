@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"vertebra/api/fhir"
@@ -16,7 +17,8 @@ import (
 // facts returns the events for a change to a Patient: one for each specific kind of change, and a general one. Events
 // carry only the kind and version, and their details are read at delivery. was and is are the statuses before and
 // after.
-func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, is people.Status) []record.Event {
+func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, is people.Status,
+	now time.Time) []record.Event {
 	of := record.Subject(number)
 	var events []record.Event
 	tell := func(kind string, changed bool) {
@@ -26,7 +28,7 @@ func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, i
 	}
 	left, home := homeOf(before), homeOf(after)
 	tell(fact.AddressChange, normalisePostcode(left.Get("postalCode").Str()) != normalisePostcode(home.Get("postalCode").Str()) || !fhir.Equal(left.Get("line"), home.Get("line")))
-	tell(fact.GPChange, practiceOf(before) != practiceOf(after))
+	tell(fact.GPChange, practiceOf(before, now) != practiceOf(after, now))
 	tell(fact.Death, !fhir.Equal(before.Get("deceasedDateTime"), after.Get("deceasedDateTime")) ||
 		!fhir.Equal(itemWithKey(before.Get("extension"), "url", extensionDeath), itemWithKey(after.Get("extension"), "url", extensionDeath)))
 	tell(fact.FlagsChange, securityOf(before) != securityOf(after))
@@ -47,8 +49,9 @@ func homeOf(patient *fhir.Value) *fhir.Value {
 	return addresses.At(0)
 }
 
-func practiceOf(patient *fhir.Value) string {
-	return strings.ToUpper(patient.Get("generalPractitioner").At(0).Get("identifier").Get("value").Str())
+// practiceOf returns a Patient's current practice, or "".
+func practiceOf(patient *fhir.Value, now time.Time) string {
+	return people.CurrentPractice(fhir.Object("generalPractitioner", patient.Get("generalPractitioner")).JSON(), now)
 }
 
 // securityOf returns a Patient's confidentiality code, which defaults to unrestricted.
@@ -73,7 +76,7 @@ func (p Person) emitFacts(tx *txn.Tx) error {
 	if err != nil {
 		return fmt.Errorf("demographics: loaded Patient: %w", err)
 	}
-	tx.Emit(facts(p.Number, p.Version, before, after, was.Status, p.Status)...)
+	tx.Emit(facts(p.Number, p.Version, before, after, was.Status, p.Status, p.Now)...)
 	return nil
 }
 

@@ -64,6 +64,7 @@ func (s Seed) replace(tx *txn.Tx, old record.Record) (_ fhir.Response, err error
 	}
 	tx.BlindWrite(writes...)
 	if s.announce && found {
+		p.Now = s.now // decides whether a registration has ended
 		err = p.emitFacts(tx)
 	}
 	return fhir.Response{Status: status, Version: p.Version, Body: p.Body}, err

@@ -38,6 +38,8 @@ type Seed struct {
 	byBackOffice bool
 	// announce makes the load emit events.
 	announce bool
+	// now is when the seed was parsed, or zero.
+	now time.Time
 	// security is the confidentiality that the input specifies, or 0.
 	security people.Security
 	// If set, noted is the state of the seed's number before its merge was recorded along the chain.
@@ -67,7 +69,7 @@ func ParseSeedAt(line []byte, now time.Time) (Seed, error) {
 	if err != nil {
 		return Seed{}, issues.NewIssue(issues.CodeInvalidValue, "Invalid value - "+err.Error())
 	}
-	var s Seed
+	s := Seed{now: now}
 	patient, path := v, ""
 	if resource := v.Get("resource"); resource != nil {
 		patient, path = resource, "resource/"

@@ -30,6 +30,8 @@ type PatchRequest struct {
 	RequestID record.RequestID
 	// NewID returns an object ID for an added item. It need not be unique.
 	NewID func() string
+	// If set, IsClosed reports whether the directory lists an organisation as closed.
+	IsClosed func(code string) (bool, error)
 }
 
 // Rule applies the patch to the transaction's subject atomically, as one new version. It checks, in this order, the
@@ -64,7 +66,7 @@ func (req PatchRequest) Rule(tx *txn.Tx) (fhir.Response, error) {
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	tx.Emit(facts(n, rec.Version+1, before, after, people.Status{}, people.Status{})...)
+	tx.Emit(facts(n, rec.Version+1, before, after, people.Status{}, people.Status{}, req.Now)...)
 	return req.decide(tx, n, rec, after.JSON())
 }
 

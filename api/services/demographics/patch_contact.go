@@ -2,6 +2,7 @@ package demographics
 
 import (
 	"strconv"
+	"strings"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
@@ -86,7 +87,20 @@ func (u *update) checkPractice(c *change) error {
 	if identifier.Get("period").Get("end") != nil {
 		return issues.InvalidUpdate("an end date can not be provided on a general practitioner")
 	}
-	return nil
+	return u.checkOpen(c.before.Get("identifier"), identifier)
+}
+
+// checkOpen rejects a valid ODS identifier that newly names a closed organisation.
+func (u *update) checkOpen(before, after *fhir.Value) error {
+	code := after.Get("value").Str()
+	if u.req.IsClosed == nil || strings.EqualFold(code, before.Get("value").Str()) && before.Get("period").Get("end") == nil {
+		return nil
+	}
+	closed, err := u.req.IsClosed(code)
+	if err == nil && closed {
+		return issues.InvalidUpdate("the organisation " + code + " has closed")
+	}
+	return err
 }
 
 // checkODSIdentifier requires an ODS code. The system is optional, but must be that of ODS if present.

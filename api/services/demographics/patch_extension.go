@@ -35,7 +35,11 @@ func (u *update) checkExtension(c *change) error {
 	}
 	switch url := c.after.Get("url"); url.Str() {
 	case extensionNominatedPharmacy, extensionPreferredDispenser, extensionApplianceSupplier:
-		return checkODSIdentifier(c.after.Get("valueReference").Get("identifier"), c.at("valueReference/identifier"))
+		identifier := c.after.Get("valueReference").Get("identifier")
+		if err := checkODSIdentifier(identifier, c.at("valueReference/identifier")); err != nil {
+			return err
+		}
+		return u.checkOpen(c.before.Get("valueReference").Get("identifier"), identifier)
 	case extensionBirthPlace:
 		return c.checkBirthPlace()
 	case extensionNHSLanguage:

@@ -10,6 +10,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -32,13 +33,18 @@ func (s *server) PatchPatient(ctx context.Context, r *vertebrav1.PatchPatientReq
 	})
 }
 
-// Begin authorises the request, supplies its time and ID source, and returns the parsed NHS number.
+// Begin authorises the request, supplies its time, ID source and directory, and returns the parsed NHS number.
 func (req PatchRequest) Begin(ctx context.Context, env *service.Env) (_ PatchRequest, _ fhir.Number, err error) {
 	if req.Caller, err = asOwner(ctx, env, req.Caller, req.Number); err != nil {
 		return req, "", err
 	}
 	asked, err := AuthoriseNumber(OpUpdate, req.Caller, req.Number)
 	req.Requested, req.Now, req.NewID = req.Number, env.Now(), newIDs(env.Random)
+	now := req.Now
+	req.IsClosed = func(code string) (bool, error) {
+		o, _, err := directory.Lookup(ctx, env.Store.Within(directory.MaxAge), code)
+		return o.Inactive(now), err
+	}
 	return req, asked, err
 }
 

@@ -50,7 +50,7 @@ func (o *eventContext) describeRelayed() bool {
 	baby, err := newPerson(record.Record{
 		Key:     record.Key{Subject: record.Subject(d.Number), Table: record.Demographics},
 		Version: d.Version, Attributes: d.Attributes, Body: d.Body,
-	})
+	}, o.at)
 	if err != nil {
 		return false
 	}

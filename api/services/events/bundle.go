@@ -222,8 +222,8 @@ func (b *bundle) changeOfGP() (focus string) {
 		return focus
 	}
 	former, period := b.uuid(), fhir.Object("end", instant(b.o.at))
-	if start := gjson.GetBytes(before.body, "generalPractitioner.0.identifier.period.start"); start.Exists() {
-		period.SetFirst("start", fhir.NewString(start.String()))
+	if before.registered != "" {
+		period.SetFirst("start", fhir.NewString(before.registered))
 	}
 	b.add(b.uuid(), "EpisodeOfCare", "status", "finished",
 		"type", fhir.NewArray(concept(coding(spineCodes+"EMS-PDS-PatientCareProvisionType-1", "1", "Primary care"))),

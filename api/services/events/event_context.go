@@ -59,7 +59,7 @@ func newEventContext(r record.Reader, e Event, links string) (o eventContext, ok
 	}
 	// For a relayed birth this reads the mother. The baby's record is in the fact.
 	if o.fact.Kind != fact.TestSignal {
-		o.people, err = readHistory(r, o.fact.Subject, o.fact.Version)
+		o.people, err = readHistory(r, o.fact.Subject, o.fact.Version, o.at)
 	}
 	if o.people.before.restricted() {
 		o.people.before = person{} // never disclose details from a restricted version

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
@@ -17,6 +18,8 @@ type Registry struct {
 	Index  *Index
 	Areas  *Areas
 	Stages *StageCache
+	// If set, Closures gives the patients of a closed practice to its successor.
+	Closures *directory.Closures
 	// BaseURL is the cluster's base URL, such as https://spine.example.
 	BaseURL string
 }
@@ -148,7 +151,7 @@ func (b *Registry) values(o *eventContext, rule Rule) []string {
 	practice := cmp.Or(o.people.after.practice, o.mother.practice)
 	switch rule {
 	case ByPractice:
-		add(practice)
+		add(cmp.Or(b.Closures.Recipient(practice, o.at), practice))
 	case ByPracticeCCG:
 		add(b.Areas.ofPractice(practice))
 	case ByAuthority, ByPostcodeCCG, ByCountry:

@@ -1,7 +1,6 @@
 package events
 
 import (
-	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -19,19 +18,22 @@ type person struct {
 	standing   people.AccessStatus
 	birth      string
 	practice   string
+	// registered is the start of the registration with practice.
+	registered string
 	postcode   string
 }
 
-// newPerson reads a version of a Patient.
-func newPerson(rec record.Record) (person, error) {
+// newPerson reads a version of a Patient, for an event at the given time.
+func newPerson(rec record.Record, at time.Time) (person, error) {
 	standing, err := people.AccessStatusOf(rec)
 	if err != nil {
 		return person{}, err
 	}
-	values := gjson.GetManyBytes(rec.Body, "birthDate", "generalPractitioner.0.identifier.value", "address")
+	values, registration := gjson.GetManyBytes(rec.Body, "birthDate", "address"), people.CurrentRegistration(rec.Body, at)
 	return person{
 		number: string(rec.Key.Subject), attributes: rec.Attributes, body: rec.Body, version: rec.Version, standing: standing,
-		birth: values[0].String(), practice: strings.ToUpper(values[1].String()), postcode: homeAddress(values[2]).Get("postalCode").String(),
+		birth: values[0].String(), postcode: homeAddress(values[1]).Get("postalCode").String(),
+		practice: registration.Practice, registered: registration.Start,
 	}, nil
 }
 
@@ -78,7 +80,7 @@ type history struct{ before, after, now person }
 
 // readHistory reads the versions around a change. If that version has been pruned, it uses the next newer one, and for
 // version 0 the current one. An unknown patient has the zero history.
-func readHistory(r record.Reader, subject record.Subject, version uint64) (h history, err error) {
+func readHistory(r record.Reader, subject record.Subject, version uint64, at time.Time) (h history, err error) {
 	key := record.Key{Subject: subject, Table: record.Demographics}
 	for rec, err := range r.History(key) {
 		if err != nil {
@@ -87,7 +89,7 @@ func readHistory(r record.Reader, subject record.Subject, version uint64) (h his
 		if len(rec.Body) == 0 {
 			break
 		}
-		p, err := newPerson(rec)
+		p, err := newPerson(rec, at)
 		if err != nil {
 			return history{}, err
 		}

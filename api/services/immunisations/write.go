@@ -66,17 +66,12 @@ func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.Req
 		return nil, err
 	}
 	ch := &change{server: s, request: request, person: record.Subject(n), signalID: signalID}
-	today := fhir.BritishTime(s.env.Now()).Format(time.DateOnly)
 	return ch, s.env.Store.Within(0).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
 		if ch.numbers = append(ch.numbers, holder.Number); holder.Into != "" {
 			return nil
 		}
 		patient, _, err := r.Get(people.Key(holder.Number))
-		registration := gjson.GetBytes(patient.Body, "generalPractitioner.0.identifier")
-		if end := registration.Get("period.end").Str; end == "" || end >= today {
-			ch.practice = registration.Get("value").Str
-		}
-		ch.holder = holder
+		ch.holder, ch.practice = holder, people.CurrentPractice(patient.Body, s.env.Now())
 		return err
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
@@ -58,7 +59,8 @@ func letters(name string) string {
 	}, norm.NFKD.String(name))
 }
 
-// Mailbox returns the one mailbox of the patient's practice that receives a workflow.
+// Mailbox returns the one mailbox of the patient's practice that receives a workflow. The successor of a closed practice
+// takes its place.
 //
 // A restricted patient appears to have no practice, because tracking the message would reveal it. A very restricted
 // patient appears not to exist, so that no response confirms their name or birth date.
@@ -81,7 +83,9 @@ func (a PatientAddress) Mailbox(ctx context.Context, view people.ViewFunc, workf
 	}
 	var ids []string
 	if practice := people.CurrentPractice(patient, now); practice != "" && p.Security == people.Unrestricted {
-		ids, err = Receivers(ctx, view, practice, workflow)
+		if practice, err = directory.Recipient(ctx, view, practice, now); practice != "" {
+			ids, err = Receivers(ctx, view, practice, workflow)
+		}
 	}
 	switch {
 	case err != nil:

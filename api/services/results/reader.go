@@ -3,11 +3,9 @@ package results
 import (
 	"context"
 	"strings"
-	"time"
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
-	"vertebra/storage/record"
 )
 
 // visibleFunc reports whether a caller may see a result.
@@ -23,29 +21,9 @@ func (s *server) visibleTo(ctx context.Context, caller access.Caller) visibleFun
 		}
 		successor, known := successors[res.Requester]
 		if !known {
-			err = s.env.Store.Within(directory.MaxAge)(ctx, directory.Subject, func(r record.Reader) (err error) {
-				successor, err = successorOf(r, res.Requester, now)
-				return err
-			})
+			successor, err = directory.Recipient(ctx, s.env.Store.Within(directory.MaxAge), res.Requester, now)
 			successors[res.Requester] = successor
 		}
 		return successor != "" && strings.EqualFold(successor, caller.Organisation), err
 	}
-}
-
-// successorOf returns the only open successor of a closed organisation, or "".
-func successorOf(r record.Reader, code string, now time.Time) (successor string, err error) {
-	codes, err := directory.WithSuccessors(r, strings.ToUpper(code), now)
-	for i, code := range codes {
-		switch o, err := directory.ReadOrganisation(r, code); {
-		case err != nil:
-			return "", err
-		case o.Inactive(now):
-		case i == 0 || successor != "":
-			return "", nil
-		default:
-			successor = code
-		}
-	}
-	return successor, err
 }

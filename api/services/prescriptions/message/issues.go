@@ -56,6 +56,11 @@ func invalidValue(field string) *fhir.Issue {
 // NumberInvalidated returns the error for an order with an invalidated NHS number.
 func NumberInvalidated() error { return invalidValue("Patient.identifier") }
 
+// PharmacyClosed returns the error for an order that nominates a closed pharmacy.
+func PharmacyClosed() error {
+	return invalidValue("MedicationRequest.dispenseRequest.performer: the pharmacy has closed")
+}
+
 func wrongType(want string) *fhir.Issue {
 	return uncoded("fatal", "value", "Incorrect FHIR resource type. Expected "+want+".")
 }

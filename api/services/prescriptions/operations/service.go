@@ -8,6 +8,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/prescriptions"
@@ -84,6 +85,9 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 			order, err := message.ParseOrder(b, s.signatures, s.env.Now())
 			if err == nil {
 				p.logSenderMismatch(ctx, order.By)
+				err = s.checkNomination(ctx, order.Nominated)
+			}
+			if err == nil {
 				if err = service.RejectInvalidated(ctx, p.server.env.Store, fhir.Number(order.Person), message.NumberInvalidated()); err == nil {
 					result, err = p.rules().Order(ctx, &order, p.request())
 				}
@@ -102,6 +106,19 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 		}
 		return fhir.Response{}, b.UnknownEvent()
 	})
+}
+
+// checkNomination rejects an order for a closed pharmacy, which would never release it. The patient, not the directory,
+// chooses its replacement.
+func (s *server) checkNomination(ctx context.Context, pharmacy string) error {
+	if pharmacy == "" {
+		return nil
+	}
+	o, _, err := directory.Lookup(ctx, s.env.Store.Within(directory.MaxAge), pharmacy)
+	if err == nil && o.Inactive(s.env.Now()) {
+		return message.PharmacyClosed()
+	}
+	return err
 }
 
 // PrepareOrder implements vertebrav1.PrescriptionsServer.
