@@ -34,6 +34,7 @@ import (
 	"vertebra/api/services/patientrecord"
 	"vertebra/api/services/pointers"
 	"vertebra/api/services/preferences"
+	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/operations"
 	"vertebra/api/services/proxies"
 	"vertebra/api/services/quality"
@@ -76,7 +77,7 @@ func services(e *Edge) edge.Services {
 		e.Mount(pointers.NewConsumer),
 		e.Mount(preferences.New),
 		e.Mount(safeguarding.New),
-		e.Mount(audit.Sources{Archive: e.accesses, Exports: bulk.ExportsOf}.New),
+		e.Mount(audit.Sources{Archive: e.accesses, Exports: bulk.ExportsOf, Prescriptions: prescriptions.Parties}.New),
 		e.Mount(deidentify.Config{Domains: e.config.Domains, OptedOut: preferences.AllOptedOut}.New),
 		e.Mount(events.MessagesConfig{
 			Owner:               mailboxes.Owner,
@@ -87,8 +88,9 @@ func services(e *Edge) edge.Services {
 		e.Mount(func(env *service.Env) service.Module {
 			e.mailboxes = messages.NewServer(env, messages.Config{
 				Wait: e.config.Limits.Wait, StoresPositions: func() bool { return e.supportsVersion(cluster.VersionMessagePlaces) },
-				Inbox:    func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
-				Notifier: func(workflow string) string { return e.services.Notifier(workflow) },
+				IndexesWorkflows: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+				Inbox:            func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
+				Notifier:         func(workflow string) string { return e.services.Notifier(workflow) },
 			})
 			return e.mailboxes.Module()
 		}),

@@ -30,6 +30,7 @@ func TestOrganisationSearch(t *testing.T) {
 
 	for query, want := range map[string]string{
 		"name=mill": "B01,B02", "Name=hospital&_format=json": "R01", "PostCode=hx1+2": "B01", "Status=inactive": "B02",
+		"PostCode=HX1+1": "", "PostCode=HX11": "B02", "PostCode=HX12": "", "PostCode=HX12AB": "B01", "PostCode=HX1": "B01,B02",
 		"OrgRecordClass=RC2": "R01", "LastChangeDate=2026-11-21": "R01", "Roles=RO76,,ro198": "B01,R01", "Roles=RO1": "",
 		"PrimaryRoleId=RO76": "", "NonPrimaryRoleId=RO76": "B01", "RelStatus=active": "B01",
 		"RelTypeId=RE4&TargetOrgId=02t&RelStatus=Inactive": "B02", "Name=l&Limit=1&Offset=1": "B02", "Name=l&Offset=9": "",

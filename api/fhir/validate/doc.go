@@ -14,6 +14,7 @@
 //     their Bundle.
 //   - All NHS numbers that identify the subject are the same.
 //   - Amounts are not negative.
+//   - No narrative has active content, such as a script.
 //
 // FHIR's other invariants, profiles and terminologies are not evaluated.
 //

@@ -41,6 +41,12 @@ func (w *walker) primitive(e *schema.Element, v *fhir.Value) {
 // text checks the format of a non-empty string.
 func (w *walker) text(e *schema.Element, v *fhir.Value) {
 	s := v.Text
+	if e.Kind == schema.XHTML {
+		if found := activeContent(s); found != "" {
+			w.invalid(ActiveContent, "must not contain "+found)
+			return
+		}
+	}
 	if codes := w.rules.Release.Codes(e); codes != nil {
 		switch {
 		case slices.Contains(codes, s):

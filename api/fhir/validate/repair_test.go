@@ -19,7 +19,7 @@ var r4 = Rules{Release: schema.R4}
 // The names are stored in overrides and used in dashboards.
 func TestRuleNamesAreStable(t *testing.T) {
 	t.Parallel()
-	const protective = "service type unknown-field empty-value missing-field code date format reference one-patient amount"
+	const protective = "service type unknown-field empty-value missing-field code date format reference one-patient amount narrative"
 	if got := strings.Join((^FormRules).Names(), " "); got != protective {
 		t.Errorf("protective rules: %s", got)
 	}
@@ -82,6 +82,8 @@ var protectedFaults = []struct {
 	{DanglingReference, observation(`"subject":` + nowhere)},
 	{OnePatient, observation(`"subject":{"identifier":` + bob + `}`)},
 	{NegativeAmount, order(`"dispenseRequest":{"quantity":{"value":-5}}`)},
+	{ActiveContent, patient(`"text":{"status":"generated","div":"<div><script>a()</script></div>"}`)},
+	{ActiveContent, resource("Composition", untitled+`,"title":"a","section":[{"text":{"status":"generated","div":"<p onclick='a()'/>"}}]`)},
 }
 
 // formFaults have faults of one rule each. corrected is what a repair makes of them.

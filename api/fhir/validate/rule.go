@@ -24,6 +24,7 @@ const (
 	DanglingReference
 	OnePatient
 	NegativeAmount
+	ActiveContent
 
 	EmptyDescription
 	CodeCase
@@ -38,7 +39,7 @@ func (r Rule) String() string {
 	return [ruleCount]string{
 		ServiceCheck: "service", WrongType: "type", UnknownField: "unknown-field", EmptyValue: "empty-value",
 		MissingField: "missing-field", UnknownCode: "code", BadDate: "date", BadFormat: "format",
-		DanglingReference: "reference", OnePatient: "one-patient", NegativeAmount: "amount",
+		DanglingReference: "reference", OnePatient: "one-patient", NegativeAmount: "amount", ActiveContent: "narrative",
 		EmptyDescription: "empty-description", CodeCase: "code-case", WhiteSpace: "white-space",
 		MissingTitle: "missing-title",
 	}[r]

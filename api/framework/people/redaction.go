@@ -2,6 +2,7 @@ package people
 
 import (
 	"bytes"
+	"sync"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
@@ -10,11 +11,16 @@ import (
 
 // Redaction removes a restricted patient's details from resources that other systems wrote, such as summaries,
 // prescriptions, pointers and messages. Services store those as sent and redact them on the way out, so that they
-// disclose no more than the patient's own record. A nil value redacts nothing.
+// disclose no more than the patient's own record. A nil value redacts nothing. A Redaction is immutable.
 type Redaction struct {
 	security Security
 	// own holds the Patient and RelatedPerson resources whose hidden details are removed from all texts.
 	own [][]byte
+	// If set, ownDetails returns those details. It parses own only once, however many resources are redacted.
+	ownDetails func() details
+	// reader is the caller who gets the result, and parties are those who already know the resource's texts.
+	reader  reader
+	parties Parties
 	// former is set if the patient has a new identity.
 	former bool
 }
@@ -29,6 +35,14 @@ func NumberOnly() *Redaction { return &Redaction{security: VeryRestricted} }
 
 func redactionOf(r record.Reader, person record.Record, security Security) (*Redaction, error) {
 	c := &Redaction{security: security, own: [][]byte{bytes.Clone(person.Body)}}
+	c.ownDetails = sync.OnceValue(func() (d details) {
+		for _, body := range c.own {
+			if own, err := fhir.ParseJSON(body); err == nil {
+				d.note(own, security == Restricted)
+			}
+		}
+		return d
+	})
 	for relative, err := range r.Scan(person.Key.Subject, record.RelatedPersons) {
 		if err != nil {
 			return nil, err
@@ -62,7 +76,7 @@ func (c *Redaction) For(caller access.Caller) *Redaction {
 	if c == nil || c.security == Restricted && caller.Mode == access.PrivilegedApplication {
 		return nil
 	}
-	return c
+	return c.ReadBy(caller)
 }
 
 // Security returns the confidentiality that c enforces, which is Unrestricted if c is nil.

@@ -16,7 +16,11 @@ const NumberSystem = "https://fhir.nhs.uk/Id/nhs-number"
 //  2. A reference to either keeps its target and loses its text.
 //  3. Resources that only those referred to, such as the patient's practice, are removed.
 //  4. Signatures are removed, because a caller could try addresses until one fits the signature.
-//  5. The removed details, and those that the patient's own record hides, are struck out of all texts.
+//  5. Addresses, positions and contact details are removed by their data type. See [placeRemover] for the exceptions.
+//  6. The removed details, and those that the patient's own record hides, are struck out of all texts, unless the
+//     reader is one of the record's [Parties].
+//
+// The resource is one record, such as a pointer or a document. Redact the entries of a list separately.
 //
 // A valid resource stays valid: Apply masks mandatory elements and leaves no empty object or array.
 func (c *Redaction) Apply(resource *fhir.Value) {
@@ -24,10 +28,8 @@ func (c *Redaction) Apply(resource *fhir.Value) {
 		return
 	}
 	x := &redactor{named: c.security == Restricted, people: map[string]bool{}}
-	for _, body := range c.own {
-		if own, err := fhir.ParseJSON(body); err == nil {
-			x.details.note(own, x.named)
-		}
+	if c.ownDetails != nil {
+		x.details = c.ownDetails().clone()
 	}
 	eachObject(resource, func(o *fhir.Value) {
 		for _, holder := range [...]*fhir.Value{o, o.Get("resource")} {
@@ -45,7 +47,10 @@ func (c *Redaction) Apply(resource *fhir.Value) {
 	x.cut(resource)
 	for dropUnreferenced(resource, before, references(resource, map[string]bool{})) {
 	}
-	x.details.strike(resource)
+	providers := removePlaces(resource, &x.details)
+	if !c.parties.include(c.reader) {
+		x.details.strike(resource, providers)
+	}
 }
 
 // redactor is the state of one call of [Apply].

@@ -1,6 +1,7 @@
 package people
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -18,21 +19,29 @@ type details struct {
 	// folded details are compared by letters and digits only, so that "LS1 6AE" matches "ls16ae" and a phone number
 	// matches in any grouping.
 	folded []string
-	// words match exactly, and only in texts with spaces: a family name may also be a code, and a date of birth an
-	// onset date.
+	// words are single names and towns, and dates of birth. They are spared in clinical terms. Short ones match exactly,
+	// and only in texts with spaces: a family name may also be a code, and a date of birth an onset date.
 	words []string
+	// longWords are towns and names of houses, in lower case. They match whole words in any case and in any text.
+	longWords []string
 }
 
 const (
 	// maxDetails bounds the work for a resource with thousands of addresses. Details from the patient's own record take
 	// priority.
 	maxDetails = 200
-	// Shorter details are not removed, or an address in Bath would redact every prescribed bath. A digit makes a short
-	// detail distinctive.
+	// Shorter details are not folded, because they would match by chance. A digit makes a short detail distinctive, and
+	// so does being a full name.
 	shortestDetail, shortestWithDigit = 8, 5
+	// shortestTown is the length of the shortest single word that is struck out as a place.
+	shortestTown = 3
 	// Details of this length also match inside words, such as a phone number followed by an extension.
 	wholeWords = 10
 )
+
+func (d details) clone() details {
+	return details{slices.Clone(d.folded), slices.Clone(d.words), slices.Clone(d.longWords)}
+}
 
 // note adds the hidden details of a Patient or RelatedPerson. If named is set, the patient's name and date of birth are
 // not hidden.
@@ -45,32 +54,31 @@ func (d *details) note(person *fhir.Value, named bool) {
 		case p.Name == "birthDate" && !related && !named:
 			if born, err := time.Parse(time.DateOnly, p.Value.Str()); err == nil {
 				for _, form := range [...]string{time.DateOnly, "02/01/2006", "2 January 2006", "02-Jan-2006"} {
-					d.words = append(d.words, born.Format(form))
+					d.words = withDetail(d.words, born.Format(form))
 				}
 			}
 		}
 		if p.Name == "name" && !related && !named {
 			eachObject(p.Value, func(name *fhir.Value) {
-				for _, word := range append(name.Get("given").List(), name.Get("family")) {
+				for _, word := range append(slices.Clip(name.Get("given").List()), name.Get("family")) {
 					if len(word.Str()) > 1 {
-						d.words = append(d.words, word.Str(), strings.ToUpper(word.Str()))
+						d.addWord(word.Str())
 					}
 				}
 			})
 		}
-	}
-	if slices.Sort(d.words); len(d.words) > 0 {
-		d.words = slices.Compact(d.words)
-		d.words = d.words[:min(len(d.words), maxDetails)]
 	}
 }
 
 func (d *details) noteTexts(v *fhir.Value) {
 	eachObject(v, func(o *fhir.Value) {
 		if family := o.Get("family").Str(); family != "" {
-			given := o.Get("given").At(0).Str()
-			d.add(given + family)
-			d.add(family + given)
+			if given := o.Get("given").At(0).Str(); given != "" {
+				d.addFolded(given+family, shortestWithDigit)
+				d.addFolded(family+given, shortestWithDigit)
+			} else {
+				d.add(family)
+			}
 		}
 		for _, p := range o.Properties {
 			switch p.Name {
@@ -94,51 +102,9 @@ func (d *details) noteTexts(v *fhir.Value) {
 	})
 }
 
-func (d *details) add(text string) {
-	folded, _ := fold(text)
-	least := shortestDetail
-	if strings.ContainsAny(folded, "0123456789") {
-		least = shortestWithDigit
-	}
-	if len(folded) >= least && len(d.folded) < maxDetails && !slices.Contains(d.folded, folded) {
-		d.folded = append(d.folded, folded)
-	}
-}
-
-// strike replaces the details in all texts of a value.
-func (d *details) strike(v *fhir.Value) {
-	if v.Kind == fhir.KindString && len(v.Text) >= shortestWithDigit {
-		text := v.Text
-		folded, from := fold(text)
-		for _, detail := range d.folded {
-			if !strings.Contains(folded, detail) {
-				continue
-			}
-			text = without(text, folded, detail, func(start, end int) (first, last int) {
-				_, size := utf8.DecodeRuneInString(text[from[end-1]:])
-				return from[start], from[end-1] + size
-			}, len(detail) < wholeWords)
-			folded, from = fold(text)
-		}
-		if strings.Contains(text, " ") {
-			for _, word := range d.words {
-				text = without(text, text, word, func(start, end int) (int, int) { return start, end }, true)
-			}
-		}
-		v.Text = text
-	}
-	for _, item := range v.Items {
-		d.strike(item)
-	}
-	for _, p := range v.Properties {
-		d.strike(p.Value)
-	}
-}
-
-// RedactPlaces strikes the names, addresses and phone numbers of the places in source out of the texts of resource.
-func RedactPlaces(resource, source *fhir.Value) {
-	var d details
-	eachObject(source, func(o *fhir.Value) {
+// notePlaces adds the names, addresses and phone numbers of the places in v.
+func (d *details) notePlaces(v *fhir.Value) {
+	eachObject(v, func(o *fhir.Value) {
 		switch o.Get("resourceType").Str() {
 		case "Location", "Organization", "HealthcareService":
 			for _, name := range append(slices.Clone(o.Get("alias").List()), o.Get("name")) {
@@ -146,26 +112,150 @@ func RedactPlaces(resource, source *fhir.Value) {
 			}
 		}
 		for _, p := range o.Properties {
-			switch p.Name {
-			case "address", "telecom", "valueAddress", "valueContactPoint":
+			switch _, isPlace := placeFields()[p.Name]; {
+			case p.Name == "position":
+				d.addFolded(coordinate(p.Value.Get("latitude")), shortestWithDigit)
+				d.addFolded(coordinate(p.Value.Get("longitude")), shortestWithDigit)
+			case isPlace:
 				d.noteTexts(p.Value)
-			case "location", "serviceProvider", "origin", "destination", "onBehalfOf":
+			case namesPlace(p.Name), p.Name == "onBehalfOf":
 				d.add(p.Value.Get("display").Str())
-			}
-		}
-	})
-	eachObject(resource, func(o *fhir.Value) {
-		for _, p := range o.Properties {
-			if p.Name == "text" || p.Name == "display" || p.Name == "valueString" {
-				d.strike(p.Value)
 			}
 		}
 	})
 }
 
-// without replaces each match of detail in text. It searches form, a normalised copy whose offsets place maps back to
-// text. If alone is set, only whole words match.
-func without(text, form, detail string, place func(start, end int) (first, last int), alone bool) string {
+// coordinate returns a latitude or longitude as it was written, or "".
+func coordinate(v *fhir.Value) string {
+	if v == nil {
+		return ""
+	}
+	return v.Text
+}
+
+// add adds a part of an address, a contact detail or the name of a place.
+func (d *details) add(text string) {
+	text = strings.TrimSpace(text)
+	switch isWord := !strings.ContainsFunc(text, func(c rune) bool { return !unicode.IsLetter(c) }); {
+	case isWord && len(text) >= shortestDetail:
+		d.longWords = withDetail(d.longWords, lowerInPlace(text))
+	case isWord && len(text) >= shortestTown:
+		d.addWord(text)
+	case strings.ContainsAny(text, "0123456789"):
+		d.addFolded(text, shortestWithDigit)
+	default:
+		d.addFolded(text, shortestDetail)
+	}
+}
+
+func (d *details) addFolded(text string, shortest int) {
+	if folded, _ := fold(text); len(folded) >= shortest {
+		d.folded = withDetail(d.folded, folded)
+	}
+}
+
+// addWord adds a name as it is written, with a capital, and in capitals.
+func (d *details) addWord(word string) {
+	first, size := utf8.DecodeRuneInString(word)
+	for _, form := range [...]string{word, string(unicode.ToUpper(first)) + strings.ToLower(word[size:]), strings.ToUpper(word)} {
+		d.words = withDetail(d.words, form)
+	}
+}
+
+func withDetail(list []string, detail string) []string {
+	if len(list) >= maxDetails || slices.Contains(list, detail) {
+		return list
+	}
+	return append(list, detail)
+}
+
+// strike replaces the details in all texts of a value. The providers that are involved in a record keep their address,
+// and the single words of their names: a gap in "Leeds General Infirmary" would say where the patient lives.
+func (d *details) strike(v *fhir.Value, providers map[*fhir.Value]involvement) {
+	if v.Kind == fhir.KindString {
+		v.Text = d.strikeWords(d.strikeFolded(v.Text))
+	}
+	for _, item := range v.Items {
+		d.strike(item, providers)
+	}
+	isProvider, isTerm := providers[v] != uninvolved, isTerminology(v.Get("system").Str())
+	for _, p := range v.Properties {
+		switch {
+		case p.Name == "resourceType", isProvider && p.Name == "address":
+		case isProvider, isTerm:
+			(&details{folded: d.folded}).strike(p.Value, providers)
+		default:
+			d.strike(p.Value, providers)
+		}
+	}
+}
+
+func (d *details) strikeFolded(text string) string {
+	if len(text) < shortestWithDigit {
+		return text
+	}
+	folded, from := fold(text)
+	for _, detail := range d.folded {
+		if !strings.Contains(folded, detail) {
+			continue
+		}
+		text = without(text, folded, detail, func(start, end int) (first, last int, matches bool) {
+			_, size := utf8.DecodeRuneInString(text[from[end-1]:])
+			first, last = from[start], from[end-1]+size
+			return first, last, len(detail) >= wholeWords || standsAlone(text, first, last)
+		})
+		folded, from = fold(text)
+	}
+	return text
+}
+
+func (d *details) strikeWords(text string) string {
+	match := func(start, end int) (first, last int, matches bool) {
+		return start, end, standsAlone(text, start, end) && !inClinicalTerm(text, start, end)
+	}
+	if len(d.longWords) > 0 {
+		lower := lowerInPlace(text)
+		for _, word := range d.longWords {
+			if strings.Contains(lower, word) {
+				text = without(text, lower, word, match)
+				lower = lowerInPlace(text)
+			}
+		}
+	}
+	if strings.Contains(text, " ") {
+		for _, word := range d.words {
+			text = without(text, text, word, match)
+		}
+	}
+	return text
+}
+
+// lowerInPlace returns text in lower case, with every character at its original offset.
+func lowerInPlace(text string) string {
+	return strings.Map(func(c rune) rune {
+		if lower := unicode.ToLower(c); utf8.RuneLen(lower) == utf8.RuneLen(c) {
+			return lower
+		}
+		return c
+	}, text)
+}
+
+// RedactPlaces strikes the names, addresses and phone numbers of the places in source out of the texts of resource.
+func RedactPlaces(resource, source *fhir.Value) {
+	var d details
+	d.notePlaces(source)
+	eachObject(resource, func(o *fhir.Value) {
+		for _, p := range o.Properties {
+			if p.Name == "text" || p.Name == "display" || p.Name == "valueString" {
+				d.strike(p.Value, nil)
+			}
+		}
+	})
+}
+
+// without replaces each match of detail in text. It searches form, a normalised copy. place maps an occurrence in form
+// back to text, and reports whether it is a match.
+func without(text, form, detail string, place func(start, end int) (first, last int, matches bool)) string {
 	var out strings.Builder
 	done := 0
 	for begin := 0; ; {
@@ -175,13 +265,16 @@ func without(text, form, detail string, place func(start, end int) (first, last 
 		}
 		start := begin + found
 		begin = start + len(detail)
-		first, last := place(start, begin)
-		if alone && !standsAlone(text, first, last) {
+		first, last, matches := place(start, begin)
+		if !matches {
 			continue
 		}
 		out.WriteString(text[done:first])
 		out.WriteString(withheldText)
 		done = last
+	}
+	if done == 0 {
+		return text
 	}
 	return out.String() + text[done:]
 }
@@ -194,12 +287,19 @@ func standsAlone(text string, first, last int) bool {
 	return !inWord(before) && !inWord(after)
 }
 
+// separatorEntity matches the ways in which a narrative escapes a space, an apostrophe or an ampersand.
+var separatorEntity = regexp.MustCompile(`(?i)^&(nbsp|amp|apos|#160|#xa0|#32|#x20|#39|#x27);`)
+
 // fold returns the lower-case letters and digits of text, and the offset in text of each resulting byte.
 func fold(text string) (folded string, from []int) {
 	letters := make([]byte, 0, len(text))
 	from = make([]int, 0, len(text))
+	entityEnd := 0
 	for at, c := range text {
-		if !unicode.IsLetter(c) && !unicode.IsDigit(c) {
+		if c == '&' {
+			entityEnd = at + len(separatorEntity.FindString(text[at:]))
+		}
+		if at < entityEnd || !unicode.IsLetter(c) && !unicode.IsDigit(c) {
 			continue
 		}
 		letters = utf8.AppendRune(letters, unicode.ToLower(c))

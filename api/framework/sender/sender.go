@@ -18,6 +18,14 @@ func Of(caller access.Caller) string {
 	return "application/" + caller.Application
 }
 
+// Parts returns the organisation or the application in a result of [Of]. The other is empty.
+func Parts(scope string) (organisation, application string) {
+	if code, ok := strings.CutPrefix(scope, "organisation/"); ok {
+		return code, ""
+	}
+	return "", strings.TrimPrefix(scope, "application/")
+}
+
 // Lookup returns the application and the organisation whose request for an operation wrote a patient's record at the
 // given time. It reports false if the audit log has no such request. It is a slow search, so call it only for a record
 // that does not name its sender, and never in a transaction.

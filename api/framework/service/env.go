@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/paging"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
@@ -26,6 +27,11 @@ type Env struct {
 	Batches Batches
 	// Validation is for writes that do not arrive as requests.
 	Validation Validation
+	// Pager seals and opens the cursors of lists.
+	Pager *paging.Pager
+	// Reserve counts bytes that a handler has added to a response that may grow large. It waits while memory is short, and
+	// fails when the request's time is up. Calls for one request must not be concurrent, or come from a batch.
+	Reserve func(ctx context.Context, bytes int) error
 	// Scheduler paces work that no request waits for.
 	Scheduler *background.Scheduler
 	// Now returns the cluster's time.
@@ -50,6 +56,8 @@ type Server interface {
 	AuditRead(operation string, caller access.Caller, patients []record.Subject) error
 	// AuditWrite is like AuditRead, for a change.
 	AuditWrite(operation string, caller access.Caller, patients []record.Subject) error
+	// AuditErasure writes the audit entry for an erasure of a patient's records. If it fails, do not erase them.
+	AuditErasure(patient record.Subject, records int) error
 }
 
 // Handler produces the response to an authorised request.

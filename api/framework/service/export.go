@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
 
@@ -20,10 +21,14 @@ type ExportSpec struct {
 // Resource is a FHIR resource in an export.
 type Resource struct {
 	Type, ID string
+	// If set, Key is the record that holds the resource. RecordQuery.Scan sets it.
+	Key record.Key
 	// Body is JSON on one line, or nil for a deleted resource.
 	Body []byte
 	// Kind is a service-specific category that a filter can select, such as a vaccine type.
 	Kind string
+	// Parties are those who get the texts of a restricted patient's resource as they were written.
+	Parties people.Parties
 }
 
 // Snapshots reads all shards at one point in time. A snapshot stays readable for a minute, or for as long as it is

@@ -6,6 +6,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
 
@@ -29,6 +30,8 @@ type Text struct {
 	// Type and ID identify the resource. Date is a FHIR dateTime or empty.
 	Type, ID, Date string
 	JSON           []byte
+	// Parties are those who get the texts of a restricted patient's resource as they were written.
+	Parties people.Parties
 }
 
 // TextOf reads type, id and date from a resource.

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 )
@@ -38,6 +40,9 @@ type Rule struct {
 	// If set, Redact removes the elements of this type that reveal where a restricted patient is. It runs after the
 	// redaction that is common to all types (people.Redaction.Apply), and must be idempotent.
 	Redact func(resource *fhir.Value)
+	// If set, Parties returns the writer that a resource of this type names. A service that stores the writer elsewhere
+	// passes it to people.Redaction.WithParties.
+	Parties func(resource *fhir.Value) people.Parties
 	// OwnRecord marks the patient's own record. Its service redacts it while reading, and Show does not redact it again.
 	OwnRecord bool
 	// NeedsPointer limits the record search, and a healthcare worker's view of the whole record, to resources that a
@@ -64,7 +69,7 @@ func (r Rule) Allows(path Path, security people.Security) bool {
 	return r.VeryRestricted&path != 0
 }
 
-// Show returns a resource, or a Bundle of such resources, as the path discloses it. It returns nil if the path does not
+// Show returns a resource, or a list of such resources, as the path discloses it. It returns nil if the path does not
 // disclose the type, and body itself if nothing is redacted. hidden is what the patient's record hides from the caller.
 func (r Rule) Show(path Path, hidden *people.Redaction, body []byte) ([]byte, error) {
 	if !r.Allows(path, hidden.Security()) {
@@ -73,33 +78,56 @@ func (r Rule) Show(path Path, hidden *people.Redaction, body []byte) ([]byte, er
 	if hidden == nil || r.OwnRecord || len(body) == 0 {
 		return body, nil
 	}
-	resource, err := fhir.ParseJSON(body)
-	if err != nil {
-		return nil, err
+	var shown []byte
+	done := 0
+	for _, one := range recordsIn(body) {
+		resource, err := fhir.ParseJSON(body[one.start:one.end])
+		if err != nil {
+			return nil, err
+		}
+		r.Apply(hidden, resource)
+		shown, done = append(append(shown, body[done:one.start]...), resource.JSON()...), one.end
 	}
-	r.Apply(hidden, resource)
-	return resource.JSON(), nil
+	return append(shown, body[done:]...), nil
 }
 
-// Apply redacts a parsed resource, or a Bundle of such resources, in place. The caller must have checked Allows.
+// span is a range of bytes.
+type span struct{ start, end int }
+
+// recordsIn locates the records that are redacted separately: the entries of a list, or else the whole body. A list of
+// any length therefore stays within the parser's limits, and no record's details are struck out of another.
+func recordsIn(body []byte) (records []span) {
+	whole := []span{{0, len(body)}}
+	if fhir.StringField(body, "resourceType") != "Bundle" {
+		return whole
+	}
+	bundle := gjson.ParseBytes(body)
+	if kind := bundle.Get("type").Str; kind != "searchset" && kind != "history" {
+		return whole
+	}
+	for _, entry := range bundle.Get("entry").ForEach {
+		switch resource := entry.Get("resource"); resource.Get("resourceType").Str {
+		case "Composition", "MedicationRequest":
+			return whole // the entries are the parts of one document or order, and refer to each other
+		case "":
+		default:
+			records = append(records, span{resource.Index, resource.Index + len(resource.Raw)})
+		}
+	}
+	return records
+}
+
+// Apply redacts a parsed resource in place. The caller must have checked Allows.
 func (r Rule) Apply(hidden *people.Redaction, resource *fhir.Value) {
 	if hidden == nil || r.OwnRecord {
 		return
 	}
+	if r.Parties != nil {
+		hidden = hidden.WithParties(r.Parties(resource))
+	}
 	hidden.Apply(resource)
-	if r.Redact != nil {
-		r.redactEach(resource)
-	}
-}
-
-// redactEach calls Redact on the resource if it has the rule's type, and otherwise on such entries of a Bundle.
-func (r Rule) redactEach(resource *fhir.Value) {
-	if resource.Get("resourceType").Str() == r.Type {
+	if r.Redact != nil && resource.Get("resourceType").Str() == r.Type {
 		r.Redact(resource)
-		return
-	}
-	for _, entry := range resource.Get("entry").List() {
-		r.redactEach(entry.Get("resource"))
 	}
 }
 

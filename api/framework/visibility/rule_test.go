@@ -1,6 +1,7 @@
 package visibility
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -47,7 +48,7 @@ func TestShowRedactsResourcesAndBundles(t *testing.T) {
 		other  = `{"resourceType":"Procedure","location":1}`
 	)
 	bundle := func(first string) string {
-		return `{"resourceType":"Bundle","entry":[{"resource":` + first + `},{"resource":` + other + `},{"fullUrl":"urn:a"}]}`
+		return `{"resourceType":"Bundle","type":"searchset","entry":[{"resource":` + first + `},{"resource":` + other + `},{"fullUrl":"urn:a"}]}`
 	}
 	for in, want := range map[string]string{stored: shown, bundle(stored): bundle(shown)} {
 		if got, err := rule.Show(Read, people.NumberOnly(), []byte(in)); string(got) != want || err != nil {
@@ -56,6 +57,21 @@ func TestShowRedactsResourcesAndBundles(t *testing.T) {
 		if got, _ := rule.Show(Read, nil, []byte(in)); string(got) != in {
 			t.Errorf("an unrestricted patient's resource became %s", got)
 		}
+	}
+}
+
+// A list may exceed the parser's limits, and the details in one entry are not struck out of another.
+func TestShowRedactsTheEntriesOfAListSeparately(t *testing.T) {
+	t.Parallel()
+	const (
+		visit = `{"resource":{"resourceType":"Task","extension":[{"url":"urn:a","valueAddress":{"postalCode":"TD15 1AB"}}]}}`
+		guess = `,{"resource":{"resourceType":"Task","description":"TD15 1AB","input":[1,2,3,4,5,6,7,8,9,10]}}`
+		count = fhir.MaxValues / 10
+	)
+	list := `{"resourceType":"Bundle","type":"searchset","entry":[` + visit + strings.Repeat(guess, count) + `]}`
+	got, err := Rule{Type: "Task", VeryRestricted: Read}.Show(Read, people.NumberOnly(), []byte(list))
+	if err != nil || !json.Valid(got) || strings.Count(string(got), "TD15 1AB") != count {
+		t.Errorf("error %v: %.400s", err, got)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"vertebra/storage/record"
@@ -28,6 +29,8 @@ type Entry struct {
 	Kinds Kinds
 	// Subjects lists the patients whose data was read or requested.
 	Subjects []record.Subject
+	// If set, About is the patient whom the request concerned. It read the other subjects only on the way.
+	About record.Subject
 	// Request is the request ID, Source the client's address, and Reason the stated purpose. Each may be empty.
 	Request, Source, Reason string
 	// Status is the HTTP status of the response, and Code its error code.
@@ -61,6 +64,8 @@ const (
 	maxSubjects = 64
 	// entryVersion is the current encoding of entries.
 	entryVersion = 1
+	// aboutMark encloses About, which is stored in front of Source. Most entries have none, and no address has the mark.
+	aboutMark = "\x00"
 )
 
 // ErrCorrupt is returned for data that cannot be decoded.
@@ -97,7 +102,11 @@ func appendEntry(b []byte, e *Entry, subjects []record.Subject) []byte {
 	}
 	b = append(b, entryVersion, flags)
 	for _, s := range e.texts() {
-		b = appendText(b, *s)
+		if s == &e.Source && e.About != "" {
+			b = appendText(b, aboutMark+string(e.About)+aboutMark+e.Source)
+		} else {
+			b = appendText(b, *s)
+		}
 	}
 	b = binary.AppendUvarint(b, uint64(max(e.Status, 0)))
 	b = binary.AppendUvarint(b, uint64(len(subjects)))
@@ -114,6 +123,10 @@ func decodeEntry(b []byte) (e Entry, err error) {
 	e.Changes, e.Kinds = flags&1 != 0, Kinds(flags&^1)
 	for _, s := range e.texts() {
 		*s = string(c.Bytes())
+	}
+	if rest, marked := strings.CutPrefix(e.Source, aboutMark); marked {
+		about, source, _ := strings.Cut(rest, aboutMark)
+		e.About, e.Source = record.Subject(about), source
 	}
 	e.Status = int(min(c.Uvarint(), 999))
 	n := c.Uvarint()

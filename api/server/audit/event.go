@@ -131,7 +131,9 @@ func agents(r *Record) []agent {
 	add(systemNumber, r.Patient, true)
 	add(systemApplication, r.Application, len(all) == 0)
 	add(systemOrganisation, r.Organisation, false)
-	if len(all) == 0 {
+	if len(all) == 0 && r.Mode != "" {
+		all = append(all, agent{Who: reference{Display: "Not shown"}, Requestor: true})
+	} else if len(all) == 0 {
 		all = append(all, agent{Who: reference{Display: "nobody who was known"}, Requestor: true})
 	}
 	if r.Role != "" && r.Mode != modeProxy {

@@ -18,7 +18,7 @@ import (
 // prefix is the base path of the access record service.
 const prefix = "/access-record/FHIR/R4"
 
-// MaxResults limits the accesses in one response. A patient with more accesses by others must request a shorter period.
+// MaxResults limits the accesses in one response. A patient with more accesses by others must ask for pages.
 const MaxResults = 200
 
 var errorCodes = fhir.SpineCodes
@@ -90,10 +90,14 @@ func TooMany() error {
 // accesses leave, so daily polling never exceeds the limit.
 type PersonView struct {
 	numbers     []record.Subject
+	pharmacies  *pharmacies // nil unless the patient is restricted
 	others, own []Record
 	known       map[string]struct{} // event IDs seen, because an access may be under several numbers
 	since       time.Time           // see Continue
 	next        string
+	// If set, links replaces next. partial marks a page, which has no total.
+	links   []fhir.Link
+	partial bool
 }
 
 // NewPersonView returns an empty view for the patient with the given NHS numbers.
@@ -111,7 +115,7 @@ func (v *PersonView) Add(r *Record) bool {
 	if !ok {
 		return true
 	}
-	if told.Patient == "" || told.Mode == modeProxy {
+	if !isOwn(&told) {
 		v.known[id] = struct{}{}
 		v.others = append(v.others, told)
 		return len(v.others) <= MaxResults
@@ -125,6 +129,10 @@ func (v *PersonView) Add(r *Record) bool {
 // AddExport adds a bulk export that included the patient. The audit log has only one entry per export, without
 // patients. Like the patient's own accesses, exports only fill spare space, so a daily export cannot exceed the limit.
 func (v *PersonView) AddExport(e service.PastExport, person record.Subject) {
+	v.own = append(v.own, exportRecord(e, person))
+}
+
+func exportRecord(e service.PastExport, person record.Subject) Record {
 	r := Record{Log: "extracts", Number: uint64(e.Time.UnixMilli()), Entry: Entry{
 		Time: e.Time.UnixMicro(), Mode: string(access.Application), Application: e.Application, Organisation: e.Organisation,
 		Service: "bulk", Operation: "Export", Subjects: []record.Subject{person}, Status: 200,
@@ -132,7 +140,7 @@ func (v *PersonView) AddExport(e service.PastExport, person record.Subject) {
 	if e.Anonymous {
 		r.Operation, r.Reason = "ExportWithoutName", "without name"
 	}
-	v.own = append(v.own, r)
+	return r
 }
 
 // redact returns r as the patient may see it, or false if it is hidden.
@@ -141,12 +149,17 @@ func (v *PersonView) AddExport(e service.PastExport, person record.Subject) {
 //   - Rejected unauthenticated requests are hidden, because they read nothing and would let anyone add entries.
 //   - Staff, other patients and stated reasons are removed, because free text may identify a third party.
 //   - A proxy is named only to the patient for whom they acted.
+//   - The organisation and the application are removed if the request was about somebody else, or if they are a
+//     restricted patient's pharmacy.
 func (v *PersonView) redact(r Record) (Record, bool) {
 	if r.Service == "safeguarding" || r.Mode == "" && r.Status >= 400 {
 		return r, false
 	}
 	ownProxy := r.Mode == modeProxy && slices.Contains(v.numbers, record.Subject(r.Role))
-	r.User, r.Role, r.Source, r.Request, r.Reason = "", "", "", "", ""
+	if !r.isAbout(v.numbers) || v.pharmacies.made(&r.Entry) {
+		r.Organisation, r.Application = "", ""
+	}
+	r.User, r.Role, r.Source, r.Request, r.Reason, r.About = "", "", "", "", "", ""
 	if strings.Contains(r.Code, ".") { // a Go error name, used when the response had no code
 		r.Code = "not answered"
 		if r.Status < 500 {
@@ -159,11 +172,11 @@ func (v *PersonView) redact(r Record) (Record, bool) {
 	return r, true
 }
 
-// trim keeps the newest of the person's own accesses.
+// trim keeps the newest of the person's own accesses: one more than can be shown, to tell whether any is omitted.
 func (v *PersonView) trim() {
 	slices.SortStableFunc(v.own, newerFirst)
 	v.own = slices.CompactFunc(v.own, func(a, b Record) bool { return a.Log == b.Log && a.Number == b.Number })
-	v.own = v.own[:min(len(v.own), MaxResults)]
+	v.own = v.own[:min(len(v.own), MaxResults+1)]
 }
 
 func newerFirst(a, b Record) int {
@@ -194,7 +207,7 @@ func (v *PersonView) Response() (fhir.Response, error) {
 	records := append(v.others, v.own[:min(len(v.own), MaxResults-len(v.others))]...)
 	slices.SortStableFunc(records, newerFirst)
 	// Apps iterate over the entries without checking that there are any.
-	bundle := fhir.Bundle{Total: len(records), KeepEmptyEntry: true}
+	bundle := fhir.Bundle{Total: len(records), OmitTotal: v.partial, KeepEmptyEntry: true}
 	for i := range records {
 		event, err := AppendEvent(nil, &records[i])
 		if err != nil {
@@ -209,6 +222,9 @@ func (v *PersonView) Response() (fhir.Response, error) {
 		warning := fhir.OutcomeJSON(&fhir.Issue{Severity: "warning", Type: "incomplete",
 			Diagnostics: "Accesses until " + at + " are not in this answer: ask for them with 'date=le" + at + "'"})
 		bundle.Entries = append(bundle.Entries, fhir.Entry{Resource: warning, Mode: "outcome"})
+	}
+	if v.links != nil {
+		bundle.Links = v.links
 	}
 	body, err := json.Marshal(json.RawMessage(bundle.JSON())) // this API escapes <, > and &
 	return fhir.Response{Status: 200, Body: body}, err

@@ -16,8 +16,9 @@ import (
 
 // Sources holds the records from which the access record service builds its responses.
 type Sources struct {
-	Archive Archive
-	Exports service.PastExportsFunc
+	Archive       Archive
+	Exports       service.PastExportsFunc
+	Prescriptions PrescriptionParties
 }
 
 // New returns the access record service, which shows patients the accesses to their record.
@@ -26,7 +27,8 @@ func (s Sources) New(env *service.Env) service.Module {
 		Name: "audit",
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json"},
-			Proto: service.Bind[vertebrav1.AccessRecordServer](&server{env: env, archive: s.Archive, extracts: s.Exports},
+			Proto: service.Bind[vertebrav1.AccessRecordServer](
+				&server{env: env, archive: s.Archive, extracts: s.Exports, prescriptions: s.Prescriptions},
 				vertebrav1.RegisterAccessRecordServer, vertebrav1.RegisterAccessRecordHandlerServer),
 		},
 		Access: service.Access{Policy: table, Allow: func(_ string, caller access.Caller) error {
@@ -45,21 +47,26 @@ type Archive interface {
 	// Numbers returns all NHS numbers under which a patient's accesses may be recorded.
 	Numbers(ctx context.Context, person record.Subject) ([]record.Subject, error)
 	// Newest yields the entries that match q for each number in turn, newest blocks first, until yield returns false.
-	// If it runs out of time, the results are complete only after since. Otherwise since is zero.
+	// If it runs out of time, the results are complete only after since. Otherwise since is zero. If q.Paged is
+	// set, a false from yield counts as running out of time, so yield may be called again.
 	Newest(ctx context.Context, q Query, numbers []record.Subject, yield func(*Record) bool) (since time.Time, err error)
 }
 
 type server struct {
 	vertebrav1.UnsafeAccessRecordServer
-	env      *service.Env
-	archive  Archive
-	extracts service.PastExportsFunc
+	env           *service.Env
+	archive       Archive
+	extracts      service.PastExportsFunc
+	prescriptions PrescriptionParties
 }
 
 // FindAccesses implements vertebrav1.AccessRecordServer.
 func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesRequest) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, service.Operation{Name: "FindAccesses"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		parameters := service.Parameters(r)
+		page, parameters, err := s.parsePage(ctx, service.Parameters(r), c.Caller().Patient)
+		if err != nil {
+			return fhir.Response{}, err
+		}
 		q, err := parsePatientQuery(parameters, c.Caller(), s.env.Now())
 		if err != nil {
 			return fhir.Response{}, err
@@ -70,6 +77,15 @@ func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesReq
 			return fhir.Response{}, err
 		}
 		told := NewPersonView(numbers)
+		if told.pharmacies, err = s.pharmaciesOf(ctx, c.Store().View, q.Person); err != nil {
+			return fhir.Response{}, err
+		}
+		if page.Asked {
+			if err := s.readPage(ctx, told, q, page); err != nil {
+				return fhir.Response{}, err
+			}
+			return told.Response()
+		}
 		since, err := s.archive.Newest(ctx, q, numbers, told.Add)
 		if err != nil {
 			return fhir.Response{}, err
@@ -83,6 +99,9 @@ func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesReq
 		}
 		if since = later(since, looked); !since.IsZero() {
 			told.Continue(since, q.Person, parameters["date"])
+		}
+		if err := told.linkOmitted(ctx, page); err != nil {
+			return fhir.Response{}, err
 		}
 		return told.Response()
 	})

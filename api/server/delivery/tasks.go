@@ -203,7 +203,7 @@ func (d *Deliverer) Fetch(ctx context.Context, n events.Notice) error {
 	return d.Send(ctx, noticeMessage(n), bytes.NewReader(body))
 }
 
-// redact applies a patient's current redaction to a resource.
+// redact applies a patient's current redaction to a resource, for the mailbox to which it is addressed.
 func (d *Deliverer) redact(ctx context.Context, n fhir.Number, resource []byte) ([]byte, error) {
 	view := func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
 		return backend.WithView(ctx, d.Cluster, subject, cluster.Freshness{}, func(v backend.View) error { return look(v) })
@@ -211,9 +211,9 @@ func (d *Deliverer) redact(ctx context.Context, n fhir.Number, resource []byte) 
 	patient, err := people.Resolve(ctx, view, access.Caller{}, n, nil)
 	switch {
 	case errors.Is(err, people.ErrCircle):
-		return people.NumberOnly().JSON(resource)
+		return people.NumberOnly().ForParty().JSON(resource)
 	case err != nil:
 		return nil, err
 	}
-	return patient.Restrictions.JSON(resource)
+	return patient.Restrictions.ForParty().JSON(resource)
 }

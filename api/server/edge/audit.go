@@ -12,6 +12,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/audit"
+	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
@@ -48,6 +49,8 @@ type auditState struct {
 	people []record.Subject
 	first  [1]record.Subject       // backs people in the common case of one patient
 	known  map[record.Subject]bool // indexes people once it is long
+	// aboutSeveral is set once the service has stated that the request concerns a patient other than the first.
+	aboutSeveral bool
 }
 
 // fewPeople is the longest list of patients that is searched linearly. A request can concern ten thousand.
@@ -66,6 +69,14 @@ func (a *auditState) addSubject(subject record.Subject) {
 	if !a.has(subject) {
 		a.people = append(a.people, subject)
 	}
+}
+
+// addConcerned is like addSubject, for a patient whom the request is about.
+func (a *auditState) addConcerned(subject record.Subject) {
+	a.addSubject(subject)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.aboutSeveral = a.aboutSeveral || isPerson(subject) && a.people[0] != subject
 }
 
 // has reports whether the patient is already listed, and adds them to the index if that is in use.
@@ -169,7 +180,14 @@ func (e *Edge) writeAudit(x *Exchange, op operation, failed *Failure) error {
 	if e.audit == nil || x.batched {
 		return nil
 	}
-	return e.audit.Append(e.entry(x, op, failed))
+	entry := e.entry(x, op, failed)
+	if !x.aboutSeveral {
+		// A node of an earlier release would show About to auditors as a part of the client's address.
+		if entry.SetAbout(); entry.About != "" && !e.supports(cluster.VersionIdentity) {
+			entry.About = ""
+		}
+	}
+	return e.audit.Append(entry)
 }
 
 // auditReady returns an error if requests must be rejected because the audit log is unwritable.

@@ -141,7 +141,7 @@ func (c *call) Request() service.Request { return c }
 func (x *Exchange) Audit() service.AuditEntry { return x }
 
 // AddPatient implements service.AuditEntry.
-func (x *Exchange) AddPatient(subject record.Subject) { x.addSubject(subject) }
+func (x *Exchange) AddPatient(subject record.Subject) { x.addConcerned(subject) }
 
 // AddNamedPatients implements service.AuditEntry.
 func (x *Exchange) AddNamedPatients() {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"google.golang.org/genproto/googleapis/api/annotations"
@@ -47,6 +48,7 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, answer fun
 		if failure = end(recover(), failure); failure != nil {
 			body, failed = nil, failure
 		}
+		e.finishBuilding(c.Exchange, len(body.GetData()))
 	}()
 	refuse := func(err error) (*httpbody.HttpBody, error) {
 		failure = e.fail(ctx, c.Exchange, op, err)
@@ -275,6 +277,17 @@ func (s *serviceHost) AuditRead(operation string, caller access.Caller, people [
 // AuditWrite implements service.Server.
 func (s *serviceHost) AuditWrite(operation string, caller access.Caller, people []record.Subject) error {
 	return s.account(operation, writes, caller, people)
+}
+
+// AuditErasure implements service.Server.
+func (s *serviceHost) AuditErasure(patient record.Subject, records int) error {
+	if s.edge.audit == nil {
+		return nil
+	}
+	return s.edge.audit.Append(audit.Entry{
+		Time: s.edge.cluster.Now().UnixMicro(), Service: s.Name, Operation: "Erase", Changes: true, Status: http.StatusOK,
+		Application: "vertebra", Subjects: []record.Subject{patient}, Reason: "records erased: " + strconv.Itoa(records),
+	})
 }
 
 func (s *serviceHost) account(operation string, does effect, caller access.Caller, people []record.Subject) error {

@@ -13,7 +13,7 @@ func ExportSpec() service.ExportSpec {
 	return service.ExportSpec{Table: record.Immunisations, Types: []string{"Immunization"},
 		Resources: func(_ record.Reader, rec record.Record) ([]service.Resource, error) {
 			s, err := decode(rec)
-			one := service.Resource{Type: "Immunization", ID: s.id(), Kind: s.vaccine}
+			one := service.Resource{Type: "Immunization", ID: s.id(), Kind: s.vaccine, Parties: s.parties()}
 			if err == nil && !s.deleted {
 				one.Body, err = s.exported()
 			}

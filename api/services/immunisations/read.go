@@ -16,10 +16,13 @@ import (
 func (s vaccination) show(to people.Patient) (*fhir.Value, error) {
 	resource, err := s.resource()
 	if err == nil {
-		immunizationRule.Apply(to.Redaction, resource)
+		immunizationRule.Apply(to.Redaction.WithParties(s.parties()), resource)
 	}
 	return resource, err
 }
+
+// parties returns the supplier that wrote the vaccination.
+func (s vaccination) parties() people.Parties { return people.Parties{Application: s.supplier} }
 
 // isPractitioner reports whether a performer is the contained Practitioner. Validation allows no other local reference.
 func isPractitioner(performer *fhir.Value) bool {

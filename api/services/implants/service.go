@@ -109,13 +109,13 @@ func (all implantSet) listed() (texts []service.Text) {
 }
 
 // show returns a stored record with the patient's surviving number and redaction.
-func show(body []byte, p people.Patient) ([]byte, error) {
+func show(body []byte, p people.Patient, caller access.Caller) ([]byte, error) {
 	resource, err := rest.Decode(body)
 	if err != nil {
 		return nil, err
 	}
 	resource.Get("subject").Get("identifier").Set("value", fhir.NewString(string(p.Number)))
-	implantRule.Apply(p.Restrictions, resource)
+	implantRule.Apply(p.Restrictions.ReadBy(caller), resource)
 	return resource.JSON(), nil
 }
 
@@ -136,7 +136,7 @@ func (s *server) ReadImplant(ctx context.Context, r *vertebrav1.ReadResourceRequ
 		if !found || !implantRule.Allows(visibility.Read, p.Security) {
 			return none, rest.NotFound(resourceType)
 		}
-		body, err := show(rec.Body, p)
+		body, err := show(rec.Body, p, c.Caller())
 		return fhir.Response{Status: 200, Version: rec.Version, Body: body}, err
 	})
 }
@@ -160,7 +160,7 @@ func (s *server) SearchImplants(ctx context.Context, r *vertebrav1.SearchImplant
 		}
 		var entries []fhir.Entry
 		for _, text := range all.listed() {
-			body, err := show(text.JSON, p)
+			body, err := show(text.JSON, p, c.Caller())
 			if err != nil {
 				return none, err
 			}

@@ -6,6 +6,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 )
@@ -19,6 +20,7 @@ var implantRule = visibility.Rule{
 	Restricted:     identifiedPaths,
 	VeryRestricted: visibility.Recall,
 	Redact:         redactPlaces,
+	Parties:        sourceParty,
 	Subject:        "subject",
 	Pseudonymised: visibility.Projection{Elements: visibility.Elements{
 		"status":       visibility.OneOf(active, removed),
@@ -33,6 +35,11 @@ var implantRule = visibility.Rule{
 
 // Visibility returns the visibility rule of implants.
 func Visibility() []visibility.Rule { return []visibility.Rule{implantRule} }
+
+// sourceParty returns the organisation that wrote a record. The service sets source from the caller's token.
+func sourceParty(resource *fhir.Value) people.Parties {
+	return people.Parties{Organisation: resource.Get("source").Get("identifier").Get("value").Str()}
+}
 
 // keepModel reduces a contained Device to its model. It replaces the id, which may be the serial number.
 func keepModel(device gjson.Result) *fhir.Value {

@@ -100,7 +100,7 @@ func (s *server) write(ctx context.Context, c service.Call, ch change, request r
 		if response.Status, response.Version = int(o.Status), o.Version; o.Status == 201 {
 			response.Header = map[string]string{"Location": s.url(string(o.Note))}
 		}
-		response.Body, err = show(stored, ch.patient)
+		response.Body, err = show(stored, ch.patient, c.Caller())
 		return response, err
 	}
 	return c.Write(ctx, ch.key.Subject, request, func(tx *txn.Tx) (fhir.Response, error) {

@@ -30,13 +30,14 @@ func listingOf(o directory.Organisation) listing {
 func withoutSpaces(text string) string { return strings.ReplaceAll(text, " ", "") }
 
 // catalogue searches a copy of the listings in memory. A search matches any part of a name and counts all matches, so
-// an index would not spare it from visiting every organisation. The first search after a change rebuilds the copy.
+// an index would not spare it from visiting every organisation. The first search after a change reads the
+// organisations that changed.
 type catalogue struct {
 	// turn guards the other fields. It also confines searches, which need no token, to one core.
 	turn *semaphore.Weighted
 	// edition identifies the version of the count record for which listings was built.
 	edition  edition
-	listings []listing
+	listings []*listing
 }
 
 // edition includes the log index because versions restart when a sandbox is reset.
@@ -45,7 +46,7 @@ type edition struct{ version, index uint64 }
 func newCatalogue() *catalogue { return &catalogue{turn: semaphore.NewWeighted(1)} }
 
 // use calls fn with the listings as of r, ordered by code. They are never modified, so fn may keep them.
-func (c *catalogue) use(ctx context.Context, r record.Reader, fn func([]listing)) error {
+func (c *catalogue) use(ctx context.Context, r record.Reader, fn func([]*listing)) error {
 	if err := c.turn.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -59,9 +60,9 @@ func (c *catalogue) use(ctx context.Context, r record.Reader, fn func([]listing)
 
 // find returns the codes on the requested page, and the number of all matches.
 func (c *catalogue) find(ctx context.Context, r record.Reader, q search) (codes []string, total int, err error) {
-	err = c.use(ctx, r, func(listings []listing) {
+	err = c.use(ctx, r, func(listings []*listing) {
 		for i := range listings {
-			if q.matches(&listings[i]) {
+			if q.matches(listings[i]) {
 				if total++; total > q.offset && len(codes) < q.limit {
 					codes = append(codes, listings[i].code)
 				}
@@ -77,7 +78,18 @@ func (c *catalogue) refresh(r record.Reader) error {
 	if err != nil || current == c.edition {
 		return err
 	}
-	listings := make([]listing, 0, len(c.listings))
+	codes, known, err := changedBetween(r, c.edition, current)
+	if err != nil {
+		return err
+	}
+	if known {
+		listings, err := withChanges(r, c.listings, codes)
+		if err == nil {
+			c.edition, c.listings = current, listings
+		}
+		return err
+	}
+	listings := make([]*listing, 0, len(c.listings))
 	for rec, err := range r.Scan(directory.Subject, organisations.ID) {
 		if err != nil {
 			return err
@@ -87,7 +99,7 @@ func (c *catalogue) refresh(r record.Reader) error {
 			return err
 		}
 		if o.Listed() {
-			listings = append(listings, listingOf(o))
+			listings = append(listings, new(listingOf(o)))
 		}
 	}
 	c.edition, c.listings = current, listings

@@ -3,6 +3,7 @@ package ods
 import (
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,6 +70,22 @@ func parseSearch(query url.Values, now time.Time) (search, error) {
 	return q, nil
 }
 
+// postcodeFilter matches the postcodes that start with a value. A space in the value ends the district, so "LS1 3" is a
+// sector of LS1. Without one, a district such as "LS13" does not match that sector.
+func postcodeFilter(value string) filter {
+	const inwardLength = len("3AB")
+	prefix := withoutSpaces(value)
+	district, _, exact := strings.Cut(value, " ")
+	exact = exact || longDistrict.MatchString(value)
+	return func(l *listing) bool {
+		return strings.HasPrefix(l.postcode, prefix) &&
+			(!exact || len(l.postcode) == len(district)+inwardLength || l.postcode == prefix)
+	}
+}
+
+// longDistrict matches a postcode district with two digits.
+var longDistrict = regexp.MustCompile(`^[A-Z]{1,2}[0-9]{2}$`)
+
 // parseFilter returns the filter of a parameter, or nil for an unknown one, and reports whether the value is valid.
 // An organisation has at most one relationship, so the three parameters about it can be applied separately.
 func parseFilter(name, value, today string) (f filter, valid bool) {
@@ -78,8 +95,7 @@ func parseFilter(name, value, today string) (f filter, valid bool) {
 	case "name":
 		return func(l *listing) bool { return strings.Contains(l.name, value) }, true
 	case "postcode":
-		prefix := withoutSpaces(value)
-		return func(l *listing) bool { return strings.HasPrefix(l.postcode, prefix) }, true
+		return postcodeFilter(value), true
 	case "status":
 		return func(l *listing) bool { return (l.markedInactive || directory.Passed(l.closed, today)) == inactive }, isStatus
 	case "orgrecordclass":

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
@@ -20,6 +21,9 @@ const (
 	maxBytes     = 16 << 20
 )
 
+// entryBytes is the approximate memory of an entry without its resource.
+const entryBytes = 300
+
 var errTooLarge = errors.New("patientrecord: the record is too large")
 
 // selection says what to read.
@@ -30,6 +34,8 @@ type selection struct {
 	at time.Time
 	// needsName treats a very restricted patient as unknown, for a document that must have a name and a birth date.
 	needsName bool
+	// page is the page to read if it is not the first, or if the client asks for pages and the record is too large.
+	page paging.Request
 }
 
 // contents is a record as one caller may see it.
@@ -40,6 +46,9 @@ type contents struct {
 	resources []service.Resource
 	// withheld lists the types that the caller may not see, and unversioned those that cannot be read as of a past time.
 	withheld, unversioned []string
+	// paged marks a page. If more is set, another follows the position last.
+	paged, more bool
+	last        string
 }
 
 // read returns the response that format builds from a record. The record is valid until format returns.
@@ -58,7 +67,12 @@ func (s *server) read(ctx context.Context, c service.Call, want selection,
 		case !snap.survivor.Known || snap.survivor.Invalidated:
 			return unknownPatient()
 		}
+		k.paged = want.page.Position != ""
 		err := k.collect(ctx)
+		if errors.Is(err, errTooLarge) && want.page.Asked {
+			k.contents, k.bytes = contents{asOf: k.asOf, paged: true}, 0
+			err = k.readParts(ctx)
+		}
 		if err == nil {
 			response, err = format(&k.contents)
 		}
@@ -66,7 +80,7 @@ func (s *server) read(ctx context.Context, c service.Call, want selection,
 	})
 	if errors.Is(err, errTooLarge) {
 		err = errorCodes.Coded(422, "too-costly", "TOO_MANY_RESULTS", "Too many results",
-			"The record has over 10,000 resources or 16 MiB. Read it in parts, with $everything and _type")
+			"The record has over 10,000 resources or 16 MiB. Read it in parts, with $everything and _type or _count")
 	}
 	return response, err
 }
@@ -96,24 +110,34 @@ func (k *collector) collect(ctx context.Context) (err error) {
 			}
 		}
 	}
+	k.hidden = k.hidden.ReadBy(k.query.Call.Caller())
 	k.query.Security = k.hidden.Security()
 	if k.want.needsName && k.query.Security == people.VeryRestricted {
 		return unknownPatient()
 	}
-	for _, part := range k.server.parts {
+	return k.readParts(ctx)
+}
+
+// readParts reads all that the caller may see, or one page of it.
+func (k *collector) readParts(ctx context.Context) (err error) {
+	for i, part := range k.server.parts {
 		types := k.selectTypes(part)
 		if len(types) == 0 {
 			continue
 		}
 		count, bytes := len(k.resources), k.bytes
-		err := k.readPart(ctx, part, types)
+		if k.paged {
+			err = k.readPage(ctx, i, types)
+		} else {
+			err = k.readPart(ctx, k.query, part, types, k.add)
+		}
 		if issue := new(fhir.Issue); errors.As(err, &issue) && issue.Status < 500 {
 			k.resources, k.bytes, k.withheld = k.resources[:count], bytes, append(k.withheld, types...)
 		} else if err != nil {
 			return err
 		}
 	}
-	if len(k.resources) == 0 || k.resources[0].Type != "Patient" {
+	if k.want.page.Position == "" && (len(k.resources) == 0 || k.resources[0].Type != "Patient") {
 		return errorCodes.NotFound("The patient had no record at that time")
 	}
 	return nil
@@ -147,8 +171,18 @@ func (k *collector) permits(part Part) bool {
 	return part.AccessRule.Allows(caller) && (!k.server.env.Server.Strict() || part.AccessRule.CoversAPI(caller))
 }
 
-// readPart adds the part's resources of the given types, as their visibility rules show them.
-func (k *collector) readPart(ctx context.Context, part Part, types []string) (err error) {
+// add adds a resource to a record without pages.
+func (k *collector) add(one service.Resource) error {
+	k.resources, k.bytes = append(k.resources, one), k.bytes+len(one.Body)
+	if len(k.resources) > maxResources || k.bytes > maxBytes {
+		return errTooLarge
+	}
+	return nil
+}
+
+// readPart calls found for the part's resources of the given types, as their visibility rules show them.
+func (k *collector) readPart(ctx context.Context, q service.RecordQuery, part Part, types []string,
+	found func(service.Resource) error) (err error) {
 	policy, isPatient := k.server.policy, k.query.Call.Caller().Mode == access.Patient
 	needsPointer := func(name string) bool { return !isPatient && policy.Rule(name).NeedsPointer }
 	var pointedTo visibility.PointerTargets
@@ -157,22 +191,22 @@ func (k *collector) readPart(ctx context.Context, part Part, types []string) (er
 			return err
 		}
 	}
-	return part.Read(ctx, k.query, func(one service.Resource) (err error) {
+	return part.Read(ctx, q, func(one service.Resource) (err error) {
 		if !slices.Contains(types, one.Type) || needsPointer(one.Type) && !pointedTo.Has(one.Type, one.ID) {
 			return ctx.Err()
 		}
 		rule := policy.Rule(one.Type)
-		if one.Body, err = rule.Show(visibility.WholeRecord, k.hidden, one.Body); err != nil || one.Body == nil {
+		hidden := k.hidden.WithParties(one.Parties)
+		if one.Body, err = rule.Show(visibility.WholeRecord, hidden, one.Body); err != nil || one.Body == nil {
 			return cmp.Or(err, ctx.Err())
 		}
 		if !rule.OwnRecord {
 			one.Body = people.WithSurvivingNumber(one.Body, k.numbers)
 		}
-		k.resources, k.bytes = append(k.resources, one), k.bytes+len(one.Body)
-		if len(k.resources) > maxResources || k.bytes > maxBytes {
-			return errTooLarge
+		if err := k.server.env.Reserve(ctx, len(one.Body)+entryBytes); err != nil {
+			return err
 		}
-		return ctx.Err()
+		return cmp.Or(found(one), ctx.Err())
 	})
 }
 

@@ -2,12 +2,15 @@ package preferences
 
 import (
 	"context"
+	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -80,12 +83,22 @@ func (s *server) ReadConsent(ctx context.Context, r *vertebrav1.ReadConsentReque
 
 // ReadConsentHistory implements vertebrav1.PreferencesServer.
 func (s *server) ReadConsentHistory(ctx context.Context, r *vertebrav1.ReadConsentRequest) (*httpbody.HttpBody, error) {
+	query := url.Values{paging.AfterParameter: {r.GetAfter()}}
 	return s.readID(ctx, "ReadConsentHistory", r.GetId(), func(r record.Reader, id ID) (fhir.Response, error) {
 		bundleID, err := service.NewUUID(s.env.Random)
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return History(r, id, bundleID)
+		list := paging.List{Name: []string{"ReadConsentHistory", string(id)},
+			Invalid: fhir.GenericError(400, "invalid", "_after must come from a next link")}
+		page, err := s.env.Pager.Parse(ctx, list, query, maxVersions)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		before, _ := strconv.ParseUint(page.Position, 10, 64) // 0 on the first page
+		return History(r, id, bundleID, before, func(before uint64) ([]fhir.Link, error) {
+			return page.NextLink(ctx, location(id)+"/_history", paging.Cursor{Position: strconv.FormatUint(before, 10)})
+		})
 	})
 }
 
@@ -112,14 +125,15 @@ func read(ctx context.Context, c service.Call, subject record.Subject, rule func
 		}
 		answer, err := rule(r)
 		if err == nil {
-			err = redact(ctx, c, r, subject)
+			err = redact(ctx, c, r, subject, false)
 		}
 		return answer, err
 	})
 }
 
 // redact applies the patient's redaction to the response, because a Consent can contain free text.
-func redact(ctx context.Context, c service.Call, r record.Reader, subject record.Subject) error {
+// wrote is set if the response repeats the request.
+func redact(ctx context.Context, c service.Call, r record.Reader, subject record.Subject, wrote bool) error {
 	person := fhir.Number(subject)
 	if strings.HasPrefix(string(subject), idPrefix) { // a preference's id
 		alias, _, err := r.Get(record.Key{Subject: subject, Table: record.PreferenceIDs})
@@ -131,6 +145,9 @@ func redact(ctx context.Context, c service.Call, r record.Reader, subject record
 		return nil
 	}
 	holder, err := people.ViewFunc(c.View).WithView(r, person).Survivor(ctx, person)
+	if wrote {
+		holder.Restrictions = holder.Restrictions.ForParty()
+	}
 	c.Redact(consentRule, holder)
 	return err
 }
@@ -220,7 +237,9 @@ func (s *server) change(ctx context.Context, c service.Call, f form, subject rec
 		return fhir.Response{}, err
 	}
 	person := record.Subject(f.person)
-	err := s.env.Store.Within(time.Second)(ctx, person, func(r record.Reader) error { return redact(ctx, c, r, person) })
+	err := s.env.Store.Within(time.Second)(ctx, person, func(r record.Reader) error {
+		return redact(ctx, c, r, person, true)
+	})
 	if err != nil {
 		return fhir.Response{}, err
 	}

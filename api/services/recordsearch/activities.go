@@ -28,7 +28,11 @@ func (tables activityTables) each(r record.Reader, n fhir.Number, found func(ser
 func (tables activityTables) section() service.Section {
 	read := func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
 		return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
-			return tables.each(r, holder.Number, func(one service.Resource) error { return found(service.TextOf(one.Body)) })
+			return tables.each(r, holder.Number, func(one service.Resource) error {
+				text := service.TextOf(one.Body)
+				text.Parties = one.Parties
+				return found(text)
+			})
 		})
 	}
 	return service.Section{Name: "activities", Types: activityTypes, Read: read}
@@ -37,8 +41,10 @@ func (tables activityTables) section() service.Section {
 func (tables activityTables) recordPart() service.RecordPart {
 	read := func(_ context.Context, q service.RecordQuery, found func(service.Resource) error) error {
 		for _, view := range q.Views {
-			if err := tables.each(view.Reader, view.Number, found); err != nil {
-				return err
+			for _, table := range tables {
+				if err := q.Scan(table, view.Reader, view.Number, found); err != nil {
+					return err
+				}
 			}
 		}
 		return nil

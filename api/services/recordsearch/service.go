@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -12,6 +14,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
@@ -19,12 +22,14 @@ import (
 	"vertebra/storage/record"
 )
 
+const prefix = "/record-search/v1"
+
 // The limits of a search.
 const (
 	maxWords = 10
-	// maxBytes limits the total size of the records that are read.
+	// maxBytes limits the total size of the records that are read, unless the client asks for pages.
 	maxBytes = 32 << 20
-	// maxHits are listed, each with at most maxPassages of maxPassageBytes bytes.
+	// maxHits are on a page, each with at most maxPassages of maxPassageBytes bytes.
 	maxHits, maxPassages, maxPassageBytes = 200, 3, 1000
 )
 
@@ -59,7 +64,7 @@ func (c Config) New(env *service.Env) service.Module {
 	return service.Module{
 		Name: "recordsearch",
 		API: service.API{
-			Prefix: "/record-search/v1", ContentTypes: []string{service.PlainJSON},
+			Prefix: prefix, ContentTypes: []string{service.PlainJSON},
 			Proto: service.Bind[vertebrav1.RecordSearchServer](s,
 				vertebrav1.RegisterRecordSearchServer, vertebrav1.RegisterRecordSearchHandlerServer),
 		},
@@ -96,6 +101,11 @@ type (
 		Total       int              `json:"total"`
 		Hits        []hit            `json:"hits"`
 		NotSearched []skippedSection `json:"notSearched"`
+		Links       []link           `json:"link,omitempty"`
+	}
+	link struct {
+		Relation string `json:"relation"`
+		URL      string `json:"url"`
 	}
 	hit struct {
 		Section  string   `json:"section"`
@@ -103,6 +113,8 @@ type (
 		ID       string   `json:"id,omitempty"`
 		Date     string   `json:"date,omitempty"`
 		Passages []string `json:"passages"`
+		// order is the place of the hit in the order of reading.
+		order int
 	}
 	skippedSection struct {
 		Section string `json:"section"`
@@ -123,10 +135,22 @@ func (s *server) SearchRecord(ctx context.Context, r *vertebrav1.SearchRecordReq
 		if err != nil {
 			return fhir.Response{}, err
 		}
+		list := paging.List{Name: []string{"SearchRecord", string(n), r.GetContent(), r.GetSections()},
+			Invalid: errorCodes.BadValue("_after must come from a next link")}
+		page, err := s.env.Pager.Parse(ctx, list, parameters, maxHits)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		base := s.env.Server.BaseURL() + prefix + "/Patient/" + string(n)
 		return c.ReadPatient(ctx, n, func(r record.Reader, _ access.Caller, n fhir.Number) (fhir.Response, error) {
-			found, err := s.search(ctx, c, r, n, content, sections)
+			found, next, err := s.search(ctx, c, r, n, content, sections, page)
+			if err == nil && next != "" {
+				var query url.Values
+				query, err = page.NextQuery(ctx, paging.Cursor{Position: next})
+				found.Links = []link{{"next", base + "?" + query.Encode()}}
+			}
 			if errors.Is(err, errTooLarge) {
-				err = errorCodes.Coded(422, "too-costly", "TOO_MANY_RESULTS", "Too many results", "The records are larger than 32 MiB: name fewer in sections")
+				err = errorCodes.Coded(422, "too-costly", "TOO_MANY_RESULTS", "Too many results", "The records are larger than 32 MiB: name fewer in sections, or send _count")
 			}
 			if err != nil {
 				return fhir.Response{}, err
@@ -137,7 +161,7 @@ func (s *server) SearchRecord(ctx context.Context, r *vertebrav1.SearchRecordReq
 }
 
 func (s *server) parse(parameters map[string][]string) (content fhir.Content, sections Sections, err error) {
-	query, err := service.Query(parameters, "_content", "sections")
+	query, err := service.Query(parameters, "_content", "sections", "_count", "_after")
 	if issue := new(fhir.Issue); errors.As(err, &issue) {
 		return nil, nil, errorCodes.BadValue(issue.Expression[0] + " " + issue.Diagnostics)
 	}
@@ -158,26 +182,36 @@ func (s *server) parse(parameters map[string][]string) (content fhir.Content, se
 }
 
 // search searches some sections of the patient with NHS number n. r is a view of the patient's shard.
-func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, content fhir.Content, sections Sections) (result, error) {
-	found := result{Number: n, Hits: []hit{}, NotSearched: []skippedSection{}}
+// If more hits follow the page, next is the position of its last.
+func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, content fhir.Content,
+	sections Sections, page paging.Request) (found result, next string, err error) {
+	found = result{Number: n, NotSearched: []skippedSection{}}
 	holder, err := people.HolderOf(r, n)
 	switch {
 	case err != nil:
-		return found, err
+		return found, "", err
 	case holder.Into != "":
-		return found, &people.SupersededError{By: holder.Into}
+		return found, "", &people.SupersededError{By: holder.Into}
 	case !holder.Known || holder.Invalidated:
-		return found, errorCodes.NotFound("No person has this NHS number")
+		return found, "", errorCodes.NotFound("No person has this NHS number")
 	}
 	concealed, read := holder.Restrictions.For(c.Caller()), 0
+	w, repeats := paging.NewWindow[hit](page.Position, page.Count, math.MaxInt), map[string]int{}
 	for _, section := range sections {
 		match := func(t service.Text, rule visibility.Rule) error {
-			if read += len(t.JSON); read > maxBytes {
+			if read += len(t.JSON); read > maxBytes && !page.Asked {
 				return errTooLarge
 			}
-			shown, err := rule.Show(visibility.RecordSearch, concealed, t.JSON)
+			shown, err := rule.Show(visibility.RecordSearch, concealed.WithParties(t.Parties), t.JSON)
 			if err != nil || !content.In(shown) {
 				return cmp.Or(err, ctx.Err())
+			}
+			// Sorting as text is chronological, except for nearby times in different zones.
+			position := paging.Descending(t.Date) + section.Name + "/" + t.Type + "/" + t.ID
+			found.Total++
+			repeats[position]++
+			if position = fmt.Sprintf("%s/%08x", position, repeats[position]); !w.Wants(position) {
+				return nil
 			}
 			passages := content.Passages(shown, maxPassages)
 			for i, passage := range passages {
@@ -185,20 +219,22 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 					passages[i] = strings.ToValidUTF8(passage[:maxPassageBytes], "") + "..."
 				}
 			}
-			found.Hits = append(found.Hits, hit{section.Name, t.Type, t.ID, t.Date, passages})
+			w.Add(position, 0, hit{section.Name, t.Type, t.ID, t.Date, passages, found.Total})
 			return nil
 		}
 		err := s.readVisible(ctx, c, r, n, section, concealed.Security(), match)
 		if issue := new(fhir.Issue); errors.As(err, &issue) {
 			found.NotSearched = append(found.NotSearched, skippedSection{section.Name, cmp.Or(issue.Diagnostics, issue.Coding.Display, "Refused")})
 		} else if err != nil {
-			return found, err
+			return found, "", err
 		}
 	}
-	// Sorting as text is chronological, except for nearby times in different zones.
-	slices.SortStableFunc(found.Hits, func(a, b hit) int { return cmp.Compare(b.Date, a.Date) })
-	found.Total, found.Hits = len(found.Hits), found.Hits[:min(len(found.Hits), maxHits)]
-	return found, nil
+	found.Hits = w.Items()
+	slices.SortFunc(found.Hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.Date, a.Date), a.order-b.order) })
+	if w.More() {
+		next = w.Last()
+	}
+	return found, next, nil
 }
 
 // readVisible calls found for each record of a section that its visibility rule lets the caller search. It returns an

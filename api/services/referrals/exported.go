@@ -20,6 +20,6 @@ func Exported() service.ExportSpec {
 			if err != nil {
 				return nil, err
 			}
-			return []service.Resource{{Type: s.Kind, ID: s.ID, Body: resource.JSON()}}, nil
+			return []service.Resource{{Type: s.Kind, ID: s.ID, Body: resource.JSON(), Parties: s.parties()}}, nil
 		}}
 }

@@ -61,7 +61,8 @@ func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fh
 			l.Headers[name] = value
 		}
 	}
-	if l.bundle, err = t.person.Restrictions.JSON(bundle.JSON()); err != nil || len(l.bundle) <= service.MaxNoticeBytes {
+	l.bundle, err = t.person.Restrictions.ForParty().JSON(bundle.JSON())
+	if err != nil || len(l.bundle) <= service.MaxNoticeBytes {
 		return l, err
 	}
 	for part := range slices.Chunk(l.bundle, partBytes) {

@@ -1,23 +1,26 @@
 package referrals
 
 import (
-	"cmp"
 	"context"
-	"slices"
-	"strings"
+	"math"
+	"net/url"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
 
-// maxFoundBytes limits the size of search results, which have no paging.
-const maxFoundBytes = 16 << 20
+// maxFoundBytes limits the size of search results without pages, and maxPageCount the records on a page.
+const maxFoundBytes, maxPageCount = 16 << 20, 1000
+
+// parsedCost is roughly how many times more memory a parsed resource takes than its JSON.
+const parsedCost = 4
 
 // ReadReferral implements vertebrav1.ReferralsServer.
 func (s *server) ReadReferral(ctx context.Context, r *vertebrav1.ReferralsIDRequest) (*httpbody.HttpBody, error) {
@@ -80,42 +83,73 @@ func (s *server) searchByPerson(ctx context.Context, name, kind string, sent par
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		type match struct {
-			state
-			resource *fhir.Value
-		}
-		var matches []match
-		own, size := c.Caller().Mode == access.Patient, 0
-		p, err := c.personOf(ctx, c.View, n, func(r record.Reader, _ fhir.Number, states []state) error {
-			for _, one := range states {
-				if one.Kind != kind || size > maxFoundBytes || !own && !(one.involves(c.organisation) && one.between(c.target.party)) {
-					continue
-				}
-				resource, err := one.resource(r)
-				if err != nil {
-					return err
-				}
-				matches, size = append(matches, match{one, resource}), size+len(resource.JSON())
-			}
-			return nil
-		})
-		switch {
-		case err != nil:
+		list := paging.List{Name: []string{name, string(n)}, Invalid: badRequest("value", "The parameter _after must come from a next link")}
+		query := url.Values{"patient:identifier": {people.NumberSystem + "|" + string(n)}}
+		page, err := s.env.Pager.Parse(ctx, list, url.Values(sent), maxPageCount)
+		if err != nil {
 			return fhir.Response{}, err
-		case p.OtherPatient:
-			return fhir.Response{}, forbidden("Patients may ask for their own referrals and bookings only")
-		case p.Invalidated:
-			matches = nil
-		case size > maxFoundBytes:
-			return fhir.Response{}, unprocessable("too-costly", "What was found is larger than 16 MiB. Read the records by their ids")
 		}
-		slices.SortFunc(matches, func(a, b match) int { return cmp.Or(b.Created.Compare(a.Created), strings.Compare(a.ID, b.ID)) })
-		set := searchset{kind: kind, query: map[string][]string{"patient:identifier": {people.NumberSystem + "|" + string(n)}}}
-		for _, m := range matches {
-			set.matches = append(set.matches, m.resource)
+		set := searchset{kind: kind, query: query}
+		var w *paging.Window[*fhir.Value]
+		if page.Position == "" {
+			w = paging.NewWindow[*fhir.Value]("", math.MaxInt, maxFoundBytes)
+			set.total, err = s.findOfPerson(ctx, c, kind, n, w)
+		}
+		if err == nil && page.Asked && (w == nil || w.More()) {
+			w = paging.NewWindow[*fhir.Value](page.Position, page.Count, paging.PageBytes)
+			set.total, err = s.findOfPerson(ctx, c, kind, n, w)
+		}
+		switch {
+		case err != nil || set.total == 0:
+		case w.More() && !page.Asked:
+			err = unprocessable("too-costly", "What was found is larger than 16 MiB. Read the records by their ids")
+		case w.More():
+			set.next, err = page.NextQuery(ctx, paging.Cursor{Position: w.Last()})
+			fallthrough
+		default:
+			set.matches = w.Items()
+		}
+		if err != nil {
+			return fhir.Response{}, err
 		}
 		return s.searchResponse(set), nil
 	})
+}
+
+// findOfPerson offers a window the patient's records of a kind that the caller may see, newest first, and counts them.
+// The window must not be shown if the total is 0.
+func (s *server) findOfPerson(ctx context.Context, c *call, kind string, n fhir.Number,
+	w *paging.Window[*fhir.Value]) (total int, err error) {
+	own := c.Caller().Mode == access.Patient
+	p, err := c.personOf(ctx, c.View, n, func(r record.Reader, _ fhir.Number, states []state) error {
+		for _, one := range states {
+			if one.Kind != kind || !own && !(one.involves(c.organisation) && one.between(c.target.party)) {
+				continue
+			}
+			total++
+			position := paging.NewestFirst(one.Created) + one.ID
+			if !w.Wants(position) {
+				continue
+			}
+			resource, err := one.resource(r)
+			if err != nil {
+				return err
+			}
+			size := len(resource.JSON())
+			if err := s.env.Reserve(ctx, parsedCost*size); err != nil {
+				return err
+			}
+			w.Add(position, size, resource)
+		}
+		return nil
+	})
+	switch {
+	case err != nil || p.Invalidated && !p.OtherPatient:
+		return 0, err
+	case p.OtherPatient:
+		return 0, forbidden("Patients may ask for their own referrals and bookings only")
+	}
+	return total, nil
 }
 
 // sections declares the service's part of the record search, which shows only what the caller's pointers lead to.
@@ -126,7 +160,9 @@ func (s *server) sections() []service.Section {
 			for i := 0; i < len(states) && err == nil; i++ {
 				var resource *fhir.Value
 				if resource, err = states[i].resource(r); err == nil {
-					err = found(service.TextOf(resource.JSON()))
+					text := service.TextOf(resource.JSON())
+					text.Parties = states[i].parties()
+					err = found(text)
 				}
 			}
 			return err

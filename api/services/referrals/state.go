@@ -286,6 +286,11 @@ func openAt(args []byte) (*index.Query, error) {
 	}, err
 }
 
+// parties returns the systems that sent and received the record.
+func (s state) parties() people.Parties {
+	return people.Parties{Systems: [2]string{s.Sender.Organisation, s.Receiver.Organisation}}
+}
+
 // person is a patient, with the referrals and bookings under all of their NHS numbers.
 type person struct {
 	people.Patient
@@ -304,7 +309,11 @@ func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, 
 				return err
 			}
 			p.dead = people.DeathOf(patient.Body).Dead
-			c.Redact(careRule, holder)
+			shown := holder
+			if isApplication(c.Caller()) { // it gets only the records that its organisation sent or received
+				shown.Restrictions = holder.Restrictions.ForParty()
+			}
+			c.Redact(careRule, shown)
 		}
 		states, err := statesOf(r, record.Subject(holder.Number))
 		if p.states = append(p.states, states...); err != nil || more == nil {

@@ -1,6 +1,10 @@
 package referrals
 
-import "vertebra/api/framework/visibility"
+import (
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/visibility"
+)
 
 // careRule holds the common part of the visibility rules of referrals and bookings.
 //
@@ -12,6 +16,7 @@ var careRule = visibility.Rule{
 	Restricted:     visibility.Read | visibility.RecordSearch | visibility.Export | visibility.WholeRecord,
 	VeryRestricted: visibility.Read | visibility.RecordSearch | visibility.WholeRecord,
 	NeedsPointer:   true,
+	Parties:        bookingPatient,
 }
 
 // Visibility returns the visibility rules of referrals and bookings.
@@ -44,4 +49,9 @@ func Visibility() []visibility.Rule {
 		"created":         visibility.DateTime,
 	}}
 	return []visibility.Rule{referrals, bookings}
+}
+
+// bookingPatient makes the patient a party to a booking that they made.
+func bookingPatient(resource *fhir.Value) people.Parties {
+	return people.Parties{Patient: resource.Get("extension").At(0).Get("url").Str() == bookedByURL}
 }

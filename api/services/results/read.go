@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/sender"
@@ -86,7 +87,7 @@ func (s *server) ReadResult(ctx context.Context, r *vertebrav1.ReadResourceReque
 			case !visible:
 				return none, rest.Forbidden("An application may read only the results that its organisation requested")
 			}
-			body, err := res.document(r, p.Restrictions)
+			body, err := res.document(r, p.Restrictions.ReadBy(c.Caller()))
 			return fhir.Response{Status: 200, Version: res.Version, Body: body}, err
 		})
 	})
@@ -96,16 +97,18 @@ func (s *server) ReadResult(ctx context.Context, r *vertebrav1.ReadResourceReque
 func (s *server) SearchResults(ctx context.Context, r *vertebrav1.SearchResultsRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "SearchResults"}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (none fhir.Response, err error) {
-		query, err := rest.Query(r, rest.PatientParameter, "code", "_after")
+		query, err := rest.Query(r, rest.PatientParameter, "code", "_count", "_after")
 		n, badNumber := rest.ParseNumber(query[rest.PatientParameter], rest.PatientParameter)
 		if err = cmp.Or(err, badNumber); err != nil {
 			return none, err
 		}
-		if after := query["_after"]; after != "" && !positionForm.MatchString(after) {
-			return none, rest.Invalid("_after must come from a next link")
+		list := paging.List{Name: []string{op.Name, string(n), query["code"]}, Plain: positionForm, Invalid: rest.BadCursor()}
+		page, err := s.env.Pager.Parse(ctx, list, rest.Values(query), pageSize)
+		if err != nil {
+			return none, err
 		}
 		return c.Read(ctx, record.Subject(n), func(r record.Reader) (fhir.Response, error) {
-			bundle, err := s.search(ctx, people.ViewFunc(c.View).WithView(r, n), c.Caller(), n, query)
+			bundle, err := s.search(ctx, people.ViewFunc(c.View).WithView(r, n), c.Caller(), n, query["code"], page)
 			return fhir.Response{Status: 200, Body: bundle.JSON()}, err
 		})
 	})
@@ -113,13 +116,13 @@ func (s *server) SearchResults(ctx context.Context, r *vertebrav1.SearchResultsR
 
 // search returns one page of a patient's results, the last stored first.
 func (s *server) search(ctx context.Context, view people.ViewFunc, caller access.Caller, n fhir.Number,
-	query map[string]string) (b fhir.Bundle, err error) {
+	code string, page paging.Request) (b fhir.Bundle, err error) {
 	byPosition, hasResults, visible := map[string]result{}, false, s.visibleTo(ctx, caller)
 	p, err := people.Resolve(ctx, view, caller, n, func(r record.Reader, h people.Holder) error {
 		return eachVisible(r, h.Number, visible, func(res result) (err error) {
-			matches := query["code"] == ""
+			matches := code == ""
 			if hasResults = true; !matches {
-				matches, err = res.hasCode(r, query["code"])
+				matches, err = res.hasCode(r, code)
 			}
 			if matches {
 				byPosition[res.position()] = res
@@ -136,19 +139,20 @@ func (s *server) search(ctx context.Context, view people.ViewFunc, caller access
 		return b, rest.NotFound("patient")
 	}
 	b.Total = len(byPosition)
-	size, last := 0, query["_after"]
+	size, last := 0, page.Position
 	for _, position := range slices.Backward(slices.Sorted(maps.Keys(byPosition))) {
 		if last != "" && position >= last {
 			continue
 		}
-		if len(b.Entries) == pageSize || size >= pageBytes {
-			b.Links = rest.NextLink(s.env.Server.BaseURL()+readPrefix+"/DiagnosticReport", query, last)
-			break
+		if len(b.Entries) == page.Count || size >= pageBytes {
+			base := s.env.Server.BaseURL() + readPrefix + "/DiagnosticReport"
+			b.Links, err = page.NextLink(ctx, base, paging.Cursor{Position: last})
+			return b, err
 		}
 		res := byPosition[position]
 		entry := fhir.Entry{FullURL: "urn:uuid:" + res.ID, Mode: "match"}
 		err := view(ctx, record.Subject(res.Number), func(r record.Reader) (err error) {
-			entry.Resource, err = s.diagnosticReport(r, res, p.Holder)
+			entry.Resource, err = s.diagnosticReport(r, res, p.Holder, caller)
 			return err
 		})
 		if err != nil {
@@ -160,8 +164,9 @@ func (s *server) search(ctx context.Context, view people.ViewFunc, caller access
 }
 
 // diagnosticReport returns a result as searches show it.
-func (s *server) diagnosticReport(r record.Reader, res result, survivor people.Holder) ([]byte, error) {
-	report, err := res.report(r, survivor.Restrictions)
+func (s *server) diagnosticReport(r record.Reader, res result, survivor people.Holder,
+	caller access.Caller) ([]byte, error) {
+	report, err := res.report(r, survivor.Restrictions.ReadBy(caller))
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +185,8 @@ func (s *server) readSection(ctx context.Context, c service.Call, r record.Reade
 			if err != nil {
 				return err
 			}
-			return found(service.Text{Type: reportRule.Type, ID: res.ID, Date: rest.Instant(res.Last).Str(), JSON: body})
+			return found(service.Text{Type: reportRule.Type, ID: res.ID, Date: rest.Instant(res.Last).Str(), JSON: body,
+				Parties: res.parties()})
 		})
 	})
 }
@@ -193,11 +199,15 @@ func (s *server) readRecordPart(ctx context.Context, q service.RecordQuery, foun
 			break
 		}
 		err = eachVisible(view.Current, view.Number, s.visibleTo(ctx, q.Call.Caller()), func(res result) error {
-			body, err := s.diagnosticReport(view.Current, res, survivor)
+			key := results.Key(record.Subject(view.Number), res.ID)
+			if !q.OnPage(key) {
+				return nil
+			}
+			body, err := s.diagnosticReport(view.Current, res, survivor, q.Call.Caller())
 			if err = cmp.Or(err, ctx.Err()); err != nil {
 				return err
 			}
-			return found(service.Resource{Type: reportRule.Type, ID: res.ID, Body: body})
+			return found(service.Resource{Type: reportRule.Type, ID: res.ID, Key: key, Body: body, Parties: res.parties()})
 		})
 	}
 	return err

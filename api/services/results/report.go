@@ -89,11 +89,11 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 				tx.SetOutcome(request, outcome)
 			}
 			// The sender gets its own document back, even if a later report stays current.
-			body, err := reportRule.Show(visibility.Read, p.Restrictions, d.stamped(res))
+			body, err := reportRule.Show(visibility.Read, p.Restrictions.ForParty(), d.stamped(res))
 			return fhir.Response{Status: 200, Version: res.Version, Body: body}, err
 		}, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
 			res := result{ID: string(o.Note), Number: fhir.Number(o.Subject), Version: o.Version}
-			body, err := res.document(r, p.Restrictions)
+			body, err := res.document(r, p.Restrictions.ForParty())
 			return fhir.Response{Status: 200, Version: o.Version, Body: body}, err
 		})
 	})

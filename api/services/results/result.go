@@ -14,6 +14,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
@@ -98,6 +99,12 @@ func (res result) contentChanged() time.Time {
 	return res.Changed
 }
 
+// parties returns the systems of the laboratory and of the requester.
+func (res result) parties() people.Parties {
+	organisation, application := sender.Parts(res.Sender)
+	return people.Parties{Systems: [2]string{organisation, res.Requester}, Application: application}
+}
+
 // parts locates the document.
 func (res result) parts() service.Parts {
 	return service.Parts{Table: record.ResultDocuments, ID: fmt.Sprintf("%s/%d", res.ID, res.Version), Count: 1}
@@ -111,7 +118,7 @@ func (res result) document(r record.Reader, hidden *people.Redaction) ([]byte, e
 	if err != nil || !found {
 		return nil, cmp.Or(err, txn.ErrCorrupt)
 	}
-	return reportRule.Show(visibility.Read, hidden, bytes.Clone(rec.Body))
+	return reportRule.Show(visibility.Read, hidden.WithParties(res.parties()), bytes.Clone(rec.Body))
 }
 
 // parsedDocument is like document, but parses the copy.

@@ -156,6 +156,9 @@ func (s *server) erase(ctx context.Context, patient fhir.Number, e erasure) (mor
 			}
 			return nil
 		})
+		if err == nil && count > 0 {
+			err = s.env.Server.AuditErasure(record.Subject(n), count)
+		}
 		// Owners come first, because only the record leads to its owner.
 		for _, batch := range []updateBatch{unlinks, deletions} {
 			if err == nil && count > 0 {

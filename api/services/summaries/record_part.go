@@ -33,6 +33,7 @@ func readRecordPart(_ context.Context, q service.RecordQuery, found func(service
 	for _, one := range all.counting() {
 		// An upload needs no id, but a search result needs a unique one. The same upload can be under two numbers.
 		resource := service.ResourceOf(one.body)
+		resource.Parties = one.parties()
 		id := resource.ID
 		for _, next := range []string{one.Current, one.Current + "-" + strconv.Itoa(len(used))} {
 			if id == "" || slices.Contains(used, id) {
@@ -62,12 +63,13 @@ func searchSection() service.Section {
 		}
 		var all candidates
 		err := people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, of people.Holder) error {
-			c.Redact(summaryRule, of)
 			return all.add(service.NumberView{Number: of.Number, Reader: r, Current: r}, n, of.Into != "")
 		})
 		for _, one := range all.counting() {
 			if err == nil {
-				err = found(service.TextOf(one.body))
+				text := service.TextOf(one.body)
+				text.Parties = one.parties()
+				err = found(text)
 			}
 		}
 		return err

@@ -1,6 +1,7 @@
 package summaries
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -9,6 +10,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -82,8 +84,9 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Number, rule func(record.Reader, Latest) (fhir.Response, error)) (fhir.Response, error) {
 	var answer fhir.Response
 	var newest Latest
+	var hidden *people.Redaction
 	err := in.Each(ctx, n, func(r record.Reader, of people.Holder) error {
-		c.Redact(summaryRule, of)
+		hidden = cmp.Or(of.Restrictions, hidden)
 		found, err := ReadLatest(r, of.Number)
 		if err != nil || !found.Newer(newest) {
 			return err
@@ -95,6 +98,7 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 	if err != nil {
 		return fhir.Response{}, err
 	}
+	c.Redact(summaryRule, people.Holder{Restrictions: hidden.WithParties(newest.parties())})
 	return answer, nil
 }
 
@@ -106,6 +110,7 @@ func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryR
 		if err != nil {
 			return fhir.Response{}, err
 		}
+		upload.uploader = sender.Of(c.Caller())
 		if err := service.RejectInvalidated(ctx, s.env.Store, upload.number, uploadNumberUnknown()); err != nil {
 			return fhir.Response{}, err
 		}

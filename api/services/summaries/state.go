@@ -6,6 +6,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -79,6 +80,8 @@ type Latest struct {
 	at int64
 	// loaded is set if an operator loaded the summary.
 	loaded bool
+	// uploader is the result of sender.Of for the caller who uploaded it. It is empty if an earlier release stored it.
+	uploader string
 }
 
 // ReadLatest describes the current summary under an NHS number. It fails if the patient has withheld permission.
@@ -97,11 +100,17 @@ func latestOf(r record.Reader, n fhir.Number, h state) (Latest, error) {
 		return f, nil
 	}
 	mark, _, err := r.Get(eventKey(n, f.Current))
-	f.at = mark.Time
+	f.at, f.uploader = mark.Time, string(mark.Attributes)
 	if made, none := strconv.ParseInt(string(mark.Body), 10, 64); none == nil {
 		f.at, f.loaded = min(f.at, made), true
 	}
 	return f, err
+}
+
+// parties returns the caller who uploaded the summary.
+func (f Latest) parties() people.Parties {
+	organisation, application := sender.Parts(f.uploader)
+	return people.Parties{Organisation: organisation, Application: application}
 }
 
 // Newer reports whether f takes precedence over another result. Any result does over the zero value.

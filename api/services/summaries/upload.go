@@ -84,6 +84,6 @@ func (u Upload) put(tx *txn.Tx, s state, marker []byte) (version uint64, err err
 	s.Current, s.Patient, s.Others = u.id, u.patient, nil
 	states.Put(tx, stateKey(u.number), s)
 	version = tx.Put(record.Write{Key: summaryKey(u.number), KeepHistory: true, Body: u.body})
-	tx.Put(record.Write{Key: eventKey(u.number, u.id), Body: marker})
+	tx.Put(record.Write{Key: eventKey(u.number, u.id), Attributes: []byte(u.uploader), Body: marker})
 	return version, nil
 }

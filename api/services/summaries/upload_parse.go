@@ -30,6 +30,8 @@ type Upload struct {
 	made time.Time
 	// body is the Bundle as GET returns it.
 	body []byte
+	// uploader is the result of sender.Of for the caller. It is empty for a load.
+	uploader string
 }
 
 // Subject returns the patient.

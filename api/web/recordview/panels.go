@@ -62,6 +62,18 @@ type visit struct {
 	Refused      bool
 }
 
+// personCaller describes an agent who signed in with an NHS number. subject identifies the patient whose record it is.
+func personCaller(agent gjson.Result, subject string) string {
+	switch number := agent.Get("who.identifier.value").Str; {
+	case !agent.Get(`role.#(text=="proxy")`).Exists():
+		return "You"
+	case strings.HasSuffix(subject, number):
+		return "You, as a proxy for somebody else"
+	default:
+		return "A proxy, NHS number " + number
+	}
+}
+
 // readAccesses fetches the access record. The API rejects a period with too many accesses, so it tries shorter ones in
 // turn.
 func readAccesses(client web.Client, names organisationNames, subject string, now time.Time) (a accesses) {
@@ -84,7 +96,7 @@ func readAccesses(client web.Client, names organisationNames, subject string, no
 		var callers []string
 		for _, agent := range event.Get("agent").Array() {
 			if strings.HasSuffix(agent.Get("who.identifier.system").Str, "nhs-number") {
-				callers = []string{"You"}
+				callers = []string{personCaller(agent, subject)}
 				break
 			}
 			caller := web.Organisation(agent.Get("who"))

@@ -1,6 +1,10 @@
 package message
 
-import "vertebra/api/framework/visibility"
+import (
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/visibility"
+)
 
 // PrescriptionRule returns the visibility rule of whole prescriptions, as the trackers show them.
 func PrescriptionRule() visibility.Rule {
@@ -17,6 +21,7 @@ func Visibility() []visibility.Rule {
 		Restricted:     visibility.Export | visibility.WholeRecord,
 		VeryRestricted: visibility.WholeRecord,
 		Redact:         redactPlaces,
+		Parties:        prescriberParty,
 		Subject:        "subject",
 		Pseudonymised: visibility.Projection{
 			Mandatory: []string{"_status", "_intent", "medicationCodeableConcept"},
@@ -52,4 +57,9 @@ func Visibility() []visibility.Rule {
 			},
 		},
 	}}
+}
+
+// prescriberParty returns the organisation that ordered an item.
+func prescriberParty(item *fhir.Value) people.Parties {
+	return people.Parties{Organisation: item.Get("requester").Get("identifier").Get("value").Str()}
 }

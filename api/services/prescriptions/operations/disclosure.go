@@ -14,12 +14,13 @@ import (
 // An order holds a copy of the patient's details. It is redacted according to the patient's current restriction, except
 // for the nominated pharmacy, which needs the address for deliveries.
 
-// redact applies the patient's redaction to the whole response.
-func (p *call) redact(ctx context.Context, person record.Subject) error {
+// redact applies the patient's redaction to the whole response, which is a record with the given parties.
+func (p *call) redact(ctx context.Context, person record.Subject, parties people.Parties) error {
 	if _, err := p.survivingNumber(ctx, person); err != nil {
 		return err
 	}
-	p.Redact(message.PrescriptionRule(), people.Holder{Restrictions: p.redactions.of(person)})
+	hidden := p.redactions.of(person).WithParties(parties)
+	p.Redact(message.PrescriptionRule(), people.Holder{Restrictions: hidden})
 	return nil
 }
 

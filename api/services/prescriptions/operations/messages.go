@@ -12,6 +12,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/prescriptions"
@@ -27,7 +28,7 @@ func (p *call) cancel(ctx context.Context, b *message.Bundle) (fhir.Response, er
 	p.logSenderMismatch(ctx, cancel.By)
 	result, err := p.rules().Cancel(ctx, &cancel, p.request())
 	if err == nil { // the response repeats the Patient of the request
-		err = p.redact(ctx, cancel.Person)
+		err = p.redact(ctx, cancel.Person, people.Parties{Reader: true})
 	}
 	switch {
 	case errors.Is(err, prescriptions.OtherPerson):

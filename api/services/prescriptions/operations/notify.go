@@ -21,7 +21,7 @@ func notify(r record.Reader, e service.Event) ([]service.Notice, error) {
 	case err != nil || !ok:
 		return nil, err
 	}
-	body, err := people.NumberOnly().JSON(message.DeferredCancelResponse(c, result))
+	body, err := people.NumberOnly().ForParty().JSON(message.DeferredCancelResponse(c, result))
 	if err != nil {
 		return nil, err
 	}

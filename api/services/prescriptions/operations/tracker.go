@@ -37,7 +37,7 @@ func (s *server) TrackPrescriptions(ctx context.Context, r *vertebrav1.TrackPres
 			return nil
 		})
 		if err == nil && len(found) > 0 { // A query names one prescription or one patient.
-			err = p.redact(ctx, found[0].Person)
+			err = p.redact(ctx, found[0].Person, people.Parties{})
 		}
 		if err != nil {
 			return fhir.Response{}, err
@@ -68,7 +68,7 @@ func (s *server) FindPrescriptions(ctx context.Context, r *vertebrav1.FindPrescr
 			return err
 		})
 		if err == nil && len(found) > 0 { // all belong to one patient
-			err = p.redact(ctx, found[0].Person)
+			err = p.redact(ctx, found[0].Person, people.Parties{})
 		}
 		return respond(message.RequestGroups(found), err)
 	})
@@ -96,7 +96,7 @@ func (s *server) ViewPrescription(ctx context.Context, r *vertebrav1.ViewPrescri
 			return err
 		})
 		if err == nil {
-			err = p.redact(ctx, shown.Person)
+			err = p.redact(ctx, shown.Person, people.Parties{Organisation: shown.Prescriber.Organisation})
 		}
 		if errors.Is(err, prescriptions.NotFound) {
 			return fhir.Response{}, message.NotTracked()
@@ -171,7 +171,8 @@ func (s *server) sections() []service.Section {
 				}
 				if err == nil {
 					body, _ := message.ClinicalView(shown, 0) // the current issue is always there
-					err = found(service.Text{Type: "RequestGroup", ID: one.ID.String(), Date: one.Written.Format(time.RFC3339), JSON: body})
+					err = found(service.Text{Type: "RequestGroup", ID: one.ID.String(), Date: one.Written.Format(time.RFC3339),
+						JSON: body, Parties: people.Parties{Organisation: one.Prescriber.Organisation}})
 				}
 				if err != nil {
 					return err
