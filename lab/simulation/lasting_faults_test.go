@@ -17,7 +17,7 @@ import (
 const (
 	// stableFor is how long a lasting fault is left alone before the status must describe it.
 	stableFor = time.Minute
-	// writableWithin is how long a shard may take to accept a write after a node stops. It allows for several elections.
+	// writableWithin is how long a shard may take to accept a write after a node stops. It covers several elections.
 	writableWithin = 30 * time.Second
 	// lastingFrom is the length of a run from which its plan ends with a lasting fault.
 	lastingFrom = 10 * time.Minute
@@ -75,8 +75,8 @@ func drawLastingFault(seed uint64, s shape) fault {
 }
 
 // checkStopping checks the promise of the status: if any node reports a healthy cluster, or says that a node can be
-// stopped, every shard accepts writes without that node. It tries one node, and prefers those without the fault, because
-// the shards are more likely to depend on them.
+// stopped, every shard accepts writes without that node. It tries one node, and prefers those without the fault,
+// because the shards are more likely to depend on them.
 func (b injection) checkStopping() {
 	var statuses []placement.Status
 	for _, m := range b.w.machines {

@@ -102,9 +102,9 @@ func (l *lives) check(v *verdict) {
 		v.checked++
 		if p := step.Loaded; p != nil {
 			people[p.Place] = *p
-			if into[p.Place] = step.Into; step.Into != 0 { // the survivor is restricted if either was
+			if into[p.Place] = step.Into; step.Into != 0 { // the survivor is restricted or dead if either was
 				stays := people[step.Into]
-				stays.Restricted = stays.Restricted || p.Restricted
+				stays.Restricted, stays.Dead = stays.Restricted || p.Restricted, stays.Dead || p.Dead
 				people[step.Into] = stays
 			}
 			continue
