@@ -122,12 +122,14 @@ func OrganisationOf(caller access.Caller) string {
 	return strings.ToUpper(caller.Organisation)
 }
 
-// NextLink returns the link that repeats a search from a position, which it passes as the parameter _after.
-func NextLink(base string, query map[string]string, after string) []fhir.Link {
+// Values converts the result of Query.
+func Values(query map[string]string) url.Values {
 	values := url.Values{}
 	for name, value := range query {
 		values.Set(name, value)
 	}
-	values.Set("_after", after)
-	return []fhir.Link{{Relation: "next", URL: base + "?" + values.Encode()}}
+	return values
 }
+
+// BadCursor returns the error for a cursor that does not belong to a list.
+func BadCursor() error { return Invalid("_after must come from a next link") }

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -36,12 +37,23 @@ type RecordQuery struct {
 	At time.Time
 	// Security is the patient's confidentiality: the stricter of the present one and the one at that time.
 	Security people.Security
+	// If set, From is the first record of a page, and Ends reports whether the page ends before a record. Records are
+	// ordered by subject, table and Rest. A part may ignore both, and then reads all its records for each of its pages.
+	From record.Key
+	Ends func(record.Key) bool
+}
+
+// OnPage reports whether a record can be on the requested page.
+func (q RecordQuery) OnPage(key record.Key) bool {
+	order := cmp.Or(cmp.Compare(key.Subject, q.From.Subject), cmp.Compare(key.Table, q.From.Table),
+		cmp.Compare(key.Rest, q.From.Rest))
+	return order >= 0 && (q.Ends == nil || !q.Ends(key))
 }
 
 // Each calls found for each of a table's resources under all of the patient's NHS numbers.
 func (q RecordQuery) Each(s ExportSpec, found func(Resource) error) error {
 	for _, view := range q.Views {
-		if err := s.Each(view.Reader, view.Number, found); err != nil {
+		if err := q.Scan(s, view.Reader, view.Number, found); err != nil {
 			return err
 		}
 	}
@@ -70,8 +82,20 @@ func (s ExportSpec) RecordPart(operation string, pastTypes ...string) RecordPart
 
 // Each calls found for each of the table's resources under one NHS number, except those that were deleted.
 func (s ExportSpec) Each(r record.Reader, n fhir.Number, found func(Resource) error) error {
-	for rec, err := range r.Scan(record.Subject(n), s.Table) {
-		if err != nil {
+	return RecordQuery{}.Scan(s, r, n, found)
+}
+
+// Scan is like ExportSpec.Each, but reads only the records that can be on the requested page.
+func (q RecordQuery) Scan(s ExportSpec, r record.Reader, n fhir.Number, found func(Resource) error) error {
+	first := record.Key{Subject: record.Subject(n), Table: s.Table}
+	if first.Subject == q.From.Subject && first.Table == q.From.Table {
+		first = q.From
+	}
+	if !q.OnPage(first) {
+		return nil
+	}
+	for rec, err := range r.ScanFrom(first.Subject, first.Table, first.Rest) {
+		if err != nil || !q.OnPage(rec.Key) {
 			return err
 		}
 		resources, err := s.Resources(r, rec)
@@ -82,6 +106,7 @@ func (s ExportSpec) Each(r record.Reader, n fhir.Number, found func(Resource) er
 			if resource.Body == nil {
 				continue
 			}
+			resource.Key = rec.Key
 			if err := found(resource); err != nil {
 				return err
 			}

@@ -140,6 +140,8 @@ type Query struct {
 	User   string
 	// From and To are inclusive time bounds. A zero value means no bound.
 	From, To time.Time
+	// Paged asks Archive.Newest for all of the patient's own accesses, and for a result that is complete after a time.
+	Paged bool
 }
 
 // Filter returns the entries of b that match q. If q names a patient, other patients are removed from each entry.

@@ -20,7 +20,9 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/service"
+	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
@@ -47,6 +49,9 @@ type Edge struct {
 	loadGroups chan struct{}
 	// responses limits the memory of unread responses.
 	responses *responseBudget
+	// builders holds a token for each large response that is being built.
+	builders chan struct{}
+	pager    *paging.Pager
 	// public and links are Config.Public and Config.Links.
 	public   bool
 	links    func() string
@@ -121,6 +126,9 @@ func New(c Config) *Edge {
 	e.members = func() []backend.Member { return backend.Members(c.Cluster) }
 	e.scheduler = backend.SchedulerOf(c.Cluster)
 	e.loadGroups = make(chan struct{}, max(2, e.scheduler.Cores()))
+	e.builders = make(chan struct{}, max(2, e.scheduler.Cores()))
+	e.pager = paging.New(func(ctx context.Context) ([]byte, error) { return archive.Secret(ctx, c.Cluster, c.Random) },
+		func() bool { return e.supports(cluster.VersionIdentity) })
 	e.gate.writes.cores = e.scheduler.Cores()
 	e.gate.writes.roundTrip = func() time.Duration { return backend.RemoteRoundTrip(c.Cluster) }
 	e.credentials, e.responses = newCredentialCache(), newResponseBudget(e.limits, e.metrics.answerBytes)

@@ -35,6 +35,8 @@ type Exchange struct {
 	// held tracks the response's memory.
 	writes bool
 	memory *responseMemory
+	// building tracks a large response until its handler returns.
+	building building
 	// object is the target of an admin request, if neither its path nor a patient identifies it.
 	object string
 	// If set, reason replaces the client's stated purpose in the audit entry.

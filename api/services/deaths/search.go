@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/index"
@@ -102,6 +104,15 @@ func (s selection) count(ctx context.Context, env *service.Env, age time.Duratio
 		return total < maxTotal
 	})
 	return min(total, maxTotal), err
+}
+
+// sortKeyForm matches a sort key, which earlier releases use as the cursor.
+var sortKeyForm = regexp.MustCompile(`^[0-9]{17}-`)
+
+// list identifies the selected registrations to the pager.
+func (s selection) list(operation string) paging.List {
+	return paging.List{Name: []string{operation, s.status, s.reason}, Plain: sortKeyForm,
+		Invalid: service.BadField("after", "must be what an earlier answer had as next")}
 }
 
 // sortKeys returns the sort keys of one page, starting after the given key, which may be empty.

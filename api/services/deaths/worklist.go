@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/matching"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -24,6 +26,8 @@ const (
 	shownCandidates = 5
 	// entryConcurrency is the number of entries that are built concurrently.
 	entryConcurrency = 8
+	// maxRecounted is the longest list that every page counts. The pages of a longer one repeat the first page's total.
+	maxRecounted = 1000
 )
 
 // entry is a registration as the back office sees it.
@@ -138,7 +142,12 @@ func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		places, err := asked.sortKeys(ctx, s.env, query["after"], limit+1)
+		list := asked.list("ListDeaths")
+		from, err := s.env.Pager.Open(ctx, list, query["after"])
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		places, err := asked.sortKeys(ctx, s.env, from.Position, limit+1)
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -148,10 +157,14 @@ func (s *server) ListDeaths(ctx context.Context, r *vertebrav1.ListDeathsRequest
 			Registrations []entry `json:"registrations"`
 			Next          string  `json:"next,omitempty"`
 		}
-		if len(places) > limit {
-			places, page.Next = places[:limit], places[limit-1]
+		if page.Total, _ = strconv.Atoi(from.Note); page.Total <= maxRecounted {
+			page.Total, err = asked.count(ctx, s.env, 0)
 		}
-		if page.Total, err = asked.count(ctx, s.env, 0); err != nil {
+		if err == nil && len(places) > limit {
+			places = places[:limit]
+			page.Next, err = s.env.Pager.Seal(ctx, list, paging.Cursor{Position: places[limit-1], Note: strconv.Itoa(page.Total)})
+		}
+		if err != nil {
 			return fhir.Response{}, err
 		}
 		page.TotalCapped, page.Registrations = page.Total == maxTotal, make([]entry, len(places))

@@ -30,6 +30,9 @@ type query struct {
 	self     string
 	warnings []*fhir.Issue
 	maxBytes int
+	// For a page, total counts the matches of all pages, and next links to the following one, if any.
+	total int
+	next  []fhir.Link
 }
 
 func (q *query) warn(code, diagnostics string) {

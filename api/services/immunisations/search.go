@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"mime"
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
 	"google.golang.org/genproto/googleapis/api/httpbody"
@@ -63,7 +63,7 @@ func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (f
 	case err != nil:
 		return fhir.Response{}, err
 	case q.person != "":
-		return s.searchPerson(ctx, c, c.View, q)
+		return s.searchPages(ctx, c, q, sent)
 	}
 	name := q.identifier.name()
 	found, to, err := s.readOne(ctx, c, name, "S", func(r record.Reader, person record.Subject) (vaccination, error) {
@@ -78,8 +78,13 @@ func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (f
 	return s.searchset(q, to, []vaccination{found})
 }
 
-func tooMany() error {
-	return invalid("Search returned too many results. Please narrow down the search")
+const tooManyText = "Search returned too many results. Please narrow down the search"
+
+func tooMany() error { return invalid(tooManyText) }
+
+func isTooMany(err error) bool {
+	issue, ok := errors.AsType[*fhir.Issue](err)
+	return ok && issue.Diagnostics == tooManyText
 }
 
 // searchPerson searches the records under all of a patient's NHS numbers.
@@ -97,7 +102,7 @@ func (s *server) searchPerson(ctx context.Context, c service.Call, in people.Vie
 			if err != nil {
 				return err
 			}
-			if day := one.occurrence[:len(time.DateOnly)]; one.deleted || !q.wants(one.vaccine) || day < q.from || q.to != "" && day > q.to {
+			if !q.matches(one) {
 				continue
 			}
 			one.record.Body = bytes.Clone(rec.Body) // it outlives the view
@@ -131,7 +136,7 @@ func (s *server) searchset(q query, to people.Patient, found []vaccination) (fhi
 	patientURL := uuid.NewSHA1(uuid.NameSpaceURL, origin).URN()
 	number := fhir.Object("system", people.NumberSystem, "value", string(to.Number))
 
-	bundle := fhir.Bundle{Total: len(found), KeepEmptyEntry: true}
+	bundle := fhir.Bundle{Total: max(q.total, len(found)), KeepEmptyEntry: true}
 	for _, one := range found {
 		resource, err := one.show(to)
 		if err != nil {
@@ -166,6 +171,7 @@ func (s *server) searchset(q query, to people.Patient, found []vaccination) (fhi
 	if q.self != "" {
 		bundle.Links = []fhir.Link{{Relation: "self", URL: s.env.Server.BaseURL() + prefix + "/Immunization?" + q.self}}
 	}
+	bundle.Links = append(bundle.Links, q.next...)
 	body := bundle.JSON()
 	if len(body) > q.maxBytes {
 		return fhir.Response{}, tooMany()

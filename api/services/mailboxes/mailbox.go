@@ -151,9 +151,11 @@ func Register(tx *txn.Tx, m Mailbox) error {
 	}
 	renamed := m.Renamed
 	m.Renamed = false
-	if was, found, err := Find(tx, m.ID); err != nil {
+	was, found, err := Find(tx, m.ID)
+	if err != nil {
 		return err
-	} else if found && was.ODS != m.ODS {
+	}
+	if found && was.ODS != m.ODS {
 		if !renamed {
 			return fmt.Errorf("%w: it belongs to %s, and cannot be transferred to %s; set renamed if only the organisation's code has changed", ErrBadMailbox, was.ODS, m.ODS)
 		}
@@ -161,14 +163,12 @@ func Register(tx *txn.Tx, m Mailbox) error {
 	}
 	mailboxTable.Put(tx, registryKey(m.ID), m)
 	addressTable.Put(tx, addressKey(m.ODS, m.ID), m.address())
+	indexWorkflows(tx, was, m)
 	return nil
 }
 
-// maxFound limits the results of a lookup, and maxListed a page of the directory.
-const (
-	maxFound  = 500
-	maxListed = 10_000
-)
+// maxListed limits a page of the directory.
+const maxListed = 10_000
 
 // Lookup returns an organisation's mailboxes that receive a workflow. v must be a view of AddressesSubject.
 func Lookup(v record.Reader, ods, workflow string) ([]Address, error) {
@@ -178,7 +178,7 @@ func Lookup(v record.Reader, ods, workflow string) ([]Address, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !strings.HasPrefix(held.Key.Rest, prefix) || len(found) == maxFound {
+		if !strings.HasPrefix(held.Key.Rest, prefix) {
 			break
 		}
 		a, err := addressTable.Value(held)
@@ -187,27 +187,6 @@ func Lookup(v record.Reader, ods, workflow string) ([]Address, error) {
 		}
 		if a.Accepts(workflow) {
 			found = append(found, a)
-		}
-	}
-	return found, nil
-}
-
-// Search is like Lookup, for all organisations.
-func Search(v record.Reader, workflow string) ([]Address, error) {
-	var found []Address
-	for held, err := range v.Scan(AddressesSubject, record.MailboxAddresses) {
-		if err != nil {
-			return nil, err
-		}
-		a, err := addressTable.Value(held)
-		if err != nil {
-			return nil, err
-		}
-		if a.Accepts(workflow) {
-			found = append(found, a)
-		}
-		if len(found) == maxFound {
-			break
 		}
 	}
 	return found, nil

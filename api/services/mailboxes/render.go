@@ -131,8 +131,8 @@ func (f Format) Count(n int, all bool, internalID string) []byte {
 	return members{"count": n, "internalID": internalID, "allResultsIncluded": all}.json()
 }
 
-// Addresses renders the results of a lookup.
-func (f Format) Addresses(found []Address, queryID string) []byte {
+// Addresses renders the results of a lookup. If set, next is the link to the next page.
+func (f Format) Addresses(found []Address, queryID, next string) []byte {
 	results := make([]members, len(found))
 	for i, a := range found {
 		results[i] = members{"address": a.ID, "description": a.Name, "endpoint_type": "MESH"}
@@ -145,6 +145,9 @@ func (f Format) Addresses(found []Address, queryID string) []byte {
 	all := members{"query_id": queryID, "results": results}
 	if f == FormatV1 {
 		all["queryID"] = queryID
+	}
+	if next != "" {
+		all["links"] = members{"next": next}
 	}
 	return all.json()
 }

@@ -116,7 +116,8 @@ func write(tx *txn.Tx, edited map[string]directory.Organisation) error {
 	if err != nil {
 		return err
 	}
-	for _, code := range slices.Sorted(maps.Keys(edited)) {
+	codes := slices.Sorted(maps.Keys(edited))
+	for _, code := range codes {
 		if len(edited[code].Successions) > maxSuccessions {
 			return &service.BadOperationError{Reason: fmt.Sprintf("%s has more than %d successions", code, maxSuccessions)}
 		}
@@ -128,5 +129,5 @@ func write(tx *txn.Tx, edited map[string]directory.Organisation) error {
 		return &service.BadOperationError{Reason: fmt.Sprintf("the directory is limited to %d organisations", maxOrganisations)}
 	}
 	counts.Put(tx, countKey(), total)
-	return nil
+	return recordChange(tx, codes)
 }

@@ -130,9 +130,9 @@ func (s *server) sync(ctx context.Context, c service.HTTPCall) error {
 		return err
 	}
 	defer done()
-	var listings []listing
+	var listings []*listing
 	err = s.view(ctx, func(r record.Reader) error {
-		return s.catalogue.use(ctx, r, func(all []listing) { listings = all })
+		return s.catalogue.use(ctx, r, func(all []*listing) { listings = all })
 	})
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func (s *server) sync(ctx context.Context, c service.HTTPCall) error {
 	separator := ""
 	_, _ = out.WriteString(`{"Organisations":[`) // Flush reports any error
 	for i := range listings {
-		if q.matches(&listings[i]) {
+		if q.matches(listings[i]) {
 			if _, err := out.WriteString(separator + item + listings[i].code + `"}`); err != nil {
 				break
 			}

@@ -16,7 +16,7 @@ func invalid(diagnostics string) error {
 	return errorCodes.Coded(400, "invalid", "INVALID_VALUE", "Invalid value", diagnostics)
 }
 
-// addBody adds the parameters of a Parameters resource. A value that is not a string becomes "".
+// addBody adds the parameters of a Parameters resource. A value that is neither a string nor a number becomes "".
 func (p parameters) addBody(body []byte) error {
 	if len(body) == 0 {
 		return nil
@@ -30,7 +30,9 @@ func (p parameters) addBody(body []byte) error {
 		name, value := parameter.Get("name").Str(), ""
 		for _, field := range parameter.Properties {
 			if strings.HasPrefix(field.Name, "value") {
-				value = field.Value.Str()
+				if value = field.Value.Str(); field.Value.Kind == fhir.KindNumber {
+					value = field.Value.Text
+				}
 			}
 		}
 		p[name] = append(p[name], value)

@@ -2,6 +2,7 @@ package pointers
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,7 +17,11 @@ func searchAll(person fhir.Number, q Requester) Search {
 }
 
 // SearchResults accumulates the results of a search.
-type SearchResults struct{ pointers []storedPointer }
+type SearchResults struct {
+	pointers []storedPointer
+	// tooLarge is set if Collect failed because of the size of the results.
+	tooLarge bool
+}
 
 // Collect adds the matching pointers under one NHS number to the results. Pointers do not move when patients are
 // merged, so a search calls it for each of the patient's numbers.
@@ -27,7 +32,8 @@ func (s Search) Collect(r record.Reader, under record.Subject, before SearchResu
 	for i := len(before.pointers); i < len(found); i++ {
 		found[i].record.Body = slices.Clone(found[i].record.Body)
 	}
-	return SearchResults{found}, err
+	_, rejected := errors.AsType[*RequestError](err)
+	return SearchResults{found, rejected}, err
 }
 
 // Response sorts the results and returns the response. links is the cluster's base URL.
@@ -39,7 +45,7 @@ func (s Search) Response(found SearchResults, links string) fhir.Response {
 	return fhir.Response{Status: 200, Body: s.bundle(found.pointers, links)}
 }
 
-// maxFoundBytes limits the size of the results, because the API has no paging.
+// maxFoundBytes limits the size of results without pages.
 const maxFoundBytes = 256 * MaxBytes
 
 // pointers appends the matching pointers under one number.
@@ -63,6 +69,11 @@ func (s Search) pointers(r record.Reader, under record.Subject, found []storedPo
 		if size += len(rec.Body); size > maxFoundBytes && s.audience != Count {
 			return nil, reject(400, "too-costly", CodeInvalidParameter,
 				fmt.Sprintf("The DocumentReferences found are larger than %d MB together: search for one type or custodian", maxFoundBytes>>20), paramType)
+		}
+		if s.reserve != nil && s.audience != Count {
+			if err := s.reserve(len(rec.Body)); err != nil {
+				return nil, err
+			}
 		}
 		found = append(found, p)
 	}

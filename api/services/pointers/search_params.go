@@ -2,9 +2,11 @@ package pointers
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/paging"
 	"vertebra/storage/record"
 )
 
@@ -42,6 +44,11 @@ type Search struct {
 	// If set, filter limits the search to one type.
 	filter    string
 	requester Requester
+	// If set, count is the page size for a result that is too large, and pageToken the cursor.
+	count     int
+	pageToken string
+	// If set, reserve counts a pointer against the memory budget.
+	reserve func(bytes int) error
 }
 
 // ParseSearch parses the query of a GET search. As in the national service, a repeated parameter has its last value.
@@ -71,7 +78,7 @@ func ParseSearchBody(a Audience, body []byte, q Requester) (Search, error) {
 	for _, member := range v.Properties {
 		switch {
 		case member.Value.Kind == fhir.KindNull:
-		case member.Value.Kind == fhir.KindString || !p.known(member.Name):
+		case member.Value.Kind == fhir.KindString || !p.known(member.Name) || member.Name == paging.CountParameter:
 			p.values[member.Name] = member.Value.Text
 		default:
 			p.mistyped = append(p.mistyped, member.Name)
@@ -97,7 +104,7 @@ func (p *params) known(name string) bool {
 		return true
 	case paramCustodian:
 		return p.audience == Consumer
-	case paramType, paramPage:
+	case paramType, paramPage, paging.CountParameter:
 		return p.audience != Count
 	}
 	return false
@@ -146,6 +153,9 @@ func (p *params) search(q Requester) (Search, error) {
 			return Search{}, p.badType()
 		}
 		s.filter = kind
+	}
+	if n, err := strconv.Atoi(p.values[paging.CountParameter]); err == nil && n > 0 && p.audience != Count {
+		s.count, s.pageToken = min(n, maxPageCount), p.values[paramPage]
 	}
 	return s, nil
 }

@@ -96,12 +96,19 @@ func (s server) find(ctx context.Context, c service.Call, search Search, err err
 	if err != nil {
 		return fhir.Response{}, err
 	}
+	if search.pageToken != "" {
+		return s.findPage(ctx, c, search)
+	}
+	search.reserve = func(bytes int) error { return s.env.Reserve(ctx, bytes) }
 	var found SearchResults
 	err = people.ViewFunc(c.View).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) (err error) {
 		c.Redact(pointerRule, of)
 		found, err = search.Collect(r, record.Subject(of.Number), found)
 		return err
 	})
+	if search.count > 0 && found.tooLarge {
+		return s.findPage(ctx, c, search)
+	}
 	if err != nil {
 		return fhir.Response{}, err
 	}

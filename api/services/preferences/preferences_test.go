@@ -197,7 +197,7 @@ func TestLifeOfAPreference(t *testing.T) {
 	if err != nil || gjson.GetBytes(found.Body, "total").Int() != 1 || gjson.GetBytes(found.Body, "entry.0.resource.status").String() != "inactive" || !json.Valid(found.Body) {
 		t.Error(string(found.Body), err)
 	}
-	history, err := preferences.History(s, preferences.ID(id), "B2")
+	history, err := preferences.History(s, preferences.ID(id), "B2", 0, nil)
 	if err != nil || !json.Valid(history.Body) || gjson.GetBytes(history.Body, "total").Int() != 2 {
 		t.Fatal(string(history.Body), err)
 	}

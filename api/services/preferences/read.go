@@ -140,31 +140,42 @@ func versionOf(r record.Reader, key record.Key, version uint64) (record.Record, 
 	return record.Record{}, notFound()
 }
 
-// maxVersions limits a history to the newest versions, in case a faulty client has written in a loop.
+// maxVersions limits a page of a history, in case a faulty client has written in a loop.
 const maxVersions = 500
 
-// History returns the response to GET /Consent/{id}/_history, newest version first.
-func History(r record.Reader, id ID, bundleID string) (fhir.Response, error) {
+// History returns a page of GET /Consent/{id}/_history, newest version first. If set, before is the last version of the
+// previous page. next returns the link to the versions before the given one.
+func History(r record.Reader, id ID, bundleID string, before uint64,
+	next func(before uint64) ([]fhir.Link, error)) (fhir.Response, error) {
 	newest, err := locate(r, id)
 	if err != nil {
 		return fhir.Response{}, err
 	}
 	var versions []record.Record
+	var links []fhir.Link
 	for rec, err := range r.History(newest.Key) {
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		if versions = append(versions, rec); len(versions) == maxVersions {
+		if before != 0 && rec.Version >= before {
+			continue
+		}
+		if len(versions) == maxVersions {
+			if links, err = next(versions[maxVersions-1].Version); err != nil {
+				return fhir.Response{}, err
+			}
 			break
 		}
+		versions = append(versions, rec)
 	}
-	body, err := bundle("history", bundleID, location(id)+"/_history", versions)
+	body, err := bundle("history", bundleID, location(id)+"/_history", versions, links...)
 	return fhir.Response{Status: 200, Body: body}, err
 }
 
 // bundle returns a Bundle of stored Consents.
-func bundle(kind, id, self string, records []record.Record) ([]byte, error) {
+func bundle(kind, id, self string, records []record.Record, next ...fhir.Link) ([]byte, error) {
 	b := fhir.Bundle{ID: id, Type: kind, Total: len(records), Links: []fhir.Link{{Relation: "self", URL: self}}}
+	b.Links = append(b.Links, next...)
 	for _, rec := range records {
 		_, consent, err := attributesOf(rec)
 		if err != nil {

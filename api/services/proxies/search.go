@@ -2,6 +2,7 @@ package proxies
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"vertebra/api/fhir/params"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -23,8 +25,10 @@ import (
 const (
 	// patientsQuery finds the patients who have a role with a proxy.
 	patientsQuery = "proxies/patients"
-	// maxFound limits the roles of a search, and the patients that it reads.
+	// maxFound limits the roles of a response, and the patients that it reads.
 	maxFound = 500
+	// maxPatients limits the patients of a proxy that a search with pages can list.
+	maxPatients = 25_000
 
 	// The fields of a role's search document. The numbers are stored.
 	fieldProxy   index.Field = 1
@@ -44,7 +48,7 @@ func patientsOf(args []byte) (*index.Query, error) {
 		return nil, txn.ErrCorrupt
 	}
 	return &index.Query{
-		Profile: profile(), Limit: maxFound, Name: patientsQuery, Args: []byte(proxy),
+		Profile: profile(), Limit: maxPatients, Name: patientsQuery, Args: []byte(proxy),
 		Any: [][]index.Criterion{{{Fields: []index.Field{fieldProxy}, Op: index.Equal, Values: []string{proxy}}}},
 		Check: func(d index.Document) (index.Match, bool) {
 			return index.Match{Subject: strings.Clone(d.First(fieldPatient)), Score: 1}, true
@@ -151,7 +155,7 @@ func (s *server) ReadProxyRole(ctx context.Context, r *vertebrav1.ReadProxyRoleR
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return s.searchset(c.Caller(), []match{found}, includes)
+		return s.searchset(c.Caller(), fhir.Bundle{}, []match{found}, includes)
 	})
 }
 
@@ -174,11 +178,25 @@ func (s *server) SearchProxyRoles(ctx context.Context, r *vertebrav1.SearchProxy
 				return fhir.Response{}, forbidden("A patient may search only for roles in which they take part")
 			}
 		}
-		found, err := q.run(ctx, store)
+		list := paging.List{Name: append([]string{op.Name, string(q.patient), string(q.proxy)}, q.statuses...),
+			Invalid: invalid(422, "INVALID_PARAMETER", "The parameter _after must come from a next link")}
+		page, err := s.env.Pager.Parse(ctx, list, service.Parameters(r), maxFound)
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return s.searchset(c.Caller(), found, q.includes)
+		if page.Position == "" {
+			found, err := q.run(ctx, store)
+			if err == nil {
+				return s.searchset(c.Caller(), fhir.Bundle{}, found, q.includes)
+			}
+			if !errors.Is(err, errTooManyFound) {
+				return fhir.Response{}, err
+			}
+		}
+		if !page.Asked {
+			return fhir.Response{}, tooManyFound()
+		}
+		return s.searchPage(ctx, c, q, page)
 	})
 }
 
@@ -194,6 +212,9 @@ func (q query) run(ctx context.Context, store service.Store) (found []match, err
 	if err != nil {
 		return nil, err
 	}
+	if len(candidates) > maxFound {
+		return nil, errTooManyFound
+	}
 	seen := map[fhir.Number]bool{}
 	for _, n := range candidates {
 		patient, err := loadPerson(ctx, store.View, n)
@@ -206,7 +227,7 @@ func (q query) run(ctx context.Context, store service.Store) (found []match, err
 		roles := patient.roles
 		seen[patient.Number], patient.roles = true, nil // a match must not retain the other roles
 		for _, r := range roles {
-			if q.proxy != "" && !proxy.has(r.proxy()) || len(q.statuses) > 0 && !slices.Contains(q.statuses, r.status()) {
+			if !q.matches(r, proxy) {
 				continue
 			}
 			if !proxy.has(r.proxy()) {
@@ -216,7 +237,7 @@ func (q query) run(ctx context.Context, store service.Store) (found []match, err
 				proxy.roles = nil
 			}
 			if found = append(found, match{r, patient, proxy}); len(found) > maxFound {
-				return nil, tooManyFound()
+				return nil, errTooManyFound
 			}
 		}
 	}
@@ -237,7 +258,7 @@ func (q query) candidates(ctx context.Context, store service.Store, proxy person
 		if err != nil {
 			return nil, err
 		}
-		if result.TooMany || len(numbers)+len(result.Matches) > maxFound {
+		if result.TooMany {
 			return nil, tooManyFound()
 		}
 		for _, m := range result.Matches {
@@ -247,6 +268,8 @@ func (q query) candidates(ctx context.Context, store service.Store, proxy person
 	slices.Sort(numbers)
 	return numbers, nil
 }
+
+var errTooManyFound = errors.New("proxies: too many roles for one response")
 
 func tooManyFound() error {
 	return tooCostly(fmt.Sprintf("There are more than %d roles. Name both the patient and the proxy", maxFound))

@@ -9,9 +9,10 @@ import (
 )
 
 // searchset returns the response with the given roles, followed by the people that includes asks for.
-func (s *server) searchset(c access.Caller, found []match, includes []string) (fhir.Response, error) {
+// bundle has the fields that are specific to a page.
+func (s *server) searchset(c access.Caller, bundle fhir.Bundle, found []match, includes []string) (fhir.Response, error) {
 	now := s.env.Now()
-	bundle := fhir.Bundle{Timestamp: now, Total: len(found), KeepEmptyEntry: true}
+	bundle.Timestamp, bundle.Total, bundle.KeepEmptyEntry = now, len(found), true
 	add := func(mode string, resource *fhir.Value) {
 		url := s.url(resource.Get("resourceType").Str() + "/" + resource.Get("id").Str())
 		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: url, Mode: mode, Value: resource})

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/matching"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -141,6 +142,8 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 				Code     string `json:"code"`
 				Severity string `json:"severity"`
 				Since    string `json:"since"`
+
+				Duplicates []fhir.Number `json:"duplicates,omitempty"`
 			}
 			answer := struct {
 				Number    fhir.Number `json:"nhsNumber"`
@@ -156,7 +159,7 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 			}
 			all, since := state.issuesOn(today(s.env.Now()))
 			for _, i := range all.sorted() {
-				one := found{codes[i], "minor", since[i].String()}
+				one := found{codes[i], "minor", since[i].String(), state.duplicatesFor(c.Caller(), i)}
 				if serious.has(i) {
 					one.Severity = "serious"
 				}
@@ -206,13 +209,19 @@ const readConcurrency = 16
 // ListIssues implements vertebrav1.QualityServer.
 func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, service.Operation{Name: "ListIssues"}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		asked, from, limit, err := parseList(service.Parameters(r), c.Caller())
+		asked, cursor, limit, err := parseList(service.Parameters(r), c.Caller())
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		list := paging.List{Name: []string{"ListIssues", asked.practice, strconv.Itoa(int(asked.having))},
+			Plain: paging.NumberForm, Invalid: service.BadField("after", "must be what an earlier answer had as next")}
+		after, err := s.env.Pager.OpenNumber(ctx, list, cursor)
 		if err != nil {
 			return fhir.Response{}, err
 		}
 		var found []index.Match
 		if asked.on = today(s.env.Now()); asked.having != 0 { // 0 if the code and severity contradict each other
-			err = service.Sweep(ctx, s.env.Store, 0, from, lastNumber, asked.query, func(more []index.Match, _ int64) bool {
+			err = service.Sweep(ctx, s.env.Store, 0, after+1, lastNumber, asked.query, func(more []index.Match, _ int64) bool {
 				found = append(found, more...)
 				return len(found) <= limit
 			})
@@ -232,7 +241,9 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 		}{Practice: asked.practice, People: make([]listed, min(len(found), limit))}
 		if len(found) > limit {
 			last, _ := issuesOf(found[limit-1])
-			page.Next = cursor(last)
+			if page.Next, err = s.env.Pager.SealNumber(ctx, list, fhir.Number(last)); err != nil {
+				return fhir.Response{}, err
+			}
 		}
 		// Recheck confidentiality on the Patient. The read also adds the patient to the audit entry.
 		steps := c.Store()
@@ -257,29 +268,23 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 	})
 }
 
-// cursor encodes the end of a page. It appears in URLs, so it is not formatted as an NHS number.
-func cursor(number string) string {
-	n, _ := strconv.ParseInt(number, 10, 64)
-	return "p" + strconv.FormatInt(n, 36)
-}
-
-// parseList parses the parameters of a list. from is the lowest NHS number of the page.
-func parseList(parameters map[string][]string, caller access.Caller) (asked selection, from int64, limit int, err error) {
+// parseList parses the parameters of a list. after is the cursor.
+func parseList(parameters map[string][]string, caller access.Caller) (asked selection, after string, limit int, err error) {
 	query, err := service.Query(parameters, "practice", "code", "severity", "limit", "after")
 	if err != nil {
-		return asked, 0, 0, err
+		return asked, "", 0, err
 	}
 	if query["practice"] == "" {
-		return asked, 0, 0, service.BadField("practice", "is required")
+		return asked, "", 0, service.BadField("practice", "is required")
 	}
 	if asked.practice, err = authorisePractice(caller, query); err != nil {
-		return asked, 0, 0, err
+		return asked, "", 0, err
 	}
 	asked.having = everyIssue
 	if code := strings.ToLower(query["code"]); code != "" {
 		i := slices.Index(codes[:], code)
 		if i < 0 {
-			return asked, 0, 0, service.BadField("code", "must be one of "+strings.Join(codes[:], ", "))
+			return asked, "", 0, service.BadField("code", "must be one of "+strings.Join(codes[:], ", "))
 		}
 		asked.having = 1 << i
 	}
@@ -290,16 +295,10 @@ func parseList(parameters map[string][]string, caller access.Caller) (asked sele
 	case "minor":
 		asked.having &^= serious
 	default:
-		return asked, 0, 0, service.BadField("severity", "must be serious or minor")
-	}
-	if after := query["after"]; after != "" {
-		last, err := strconv.ParseInt(strings.TrimPrefix(after, "p"), 36, 64)
-		if from = last + 1; err != nil || last < 0 || last > lastNumber || after[0] != 'p' {
-			return asked, 0, 0, service.BadField("after", "must be what an earlier answer had as next")
-		}
+		return asked, "", 0, service.BadField("severity", "must be serious or minor")
 	}
 	limit, err = service.PageLimit(query["limit"], 100, 500)
-	return asked, from, limit, err
+	return asked, query["after"], limit, err
 }
 
 // SummariseIssues implements vertebrav1.QualityServer.

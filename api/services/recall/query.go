@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
-	"strconv"
 	"strings"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/params"
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/index"
@@ -40,7 +40,7 @@ type criteria struct{ lot, code, from, to string }
 // request holds the criteria and selects a page.
 type request struct {
 	criteria
-	after fhir.Number
+	after string
 	limit int
 }
 
@@ -77,13 +77,7 @@ func parseRequest(parameters map[string][]string) (r request, err error) {
 	} else if r.isDevice() {
 		return r, badMedicine()
 	}
-	if after := sent["after"]; after != "" {
-		last, err := strconv.ParseUint(after[1:], 36, 64)
-		if err != nil || after[0] != 'p' || last > 9_999_999_999 {
-			return r, invalid("after", "must be what an earlier answer had as next")
-		}
-		r.after = fhir.Number(strconv.FormatUint(last+10_000_000_000, 10)[1:])
-	}
+	r.after = sent["after"]
 	return r, r.check()
 }
 
@@ -113,10 +107,10 @@ func badMedicine() error {
 
 func (q criteria) isDevice() bool { return strings.HasPrefix(q.code, "D") }
 
-// cursor encodes the end of a page. It appears in URLs, so it avoids the plain NHS number.
-func cursor(last fhir.Number) string {
-	n, _ := strconv.ParseUint(string(last), 10, 64)
-	return "p" + strconv.FormatUint(n, 36)
+// list identifies the recall to the pager.
+func (q criteria) list() paging.List {
+	return paging.List{Name: []string{"FindRecipients", q.lot, q.code, q.from, q.to}, Plain: paging.NumberForm,
+		Invalid: invalid("after", "must be what an earlier answer had as next")}
 }
 
 func (q criteria) check() error {

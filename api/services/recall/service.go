@@ -119,6 +119,10 @@ type server struct {
 func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipientsRequest) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, service.Operation{Name: "FindRecipients", Dated: true}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		asked, err := parseRequest(service.Parameters(r))
+		var after int64
+		if err == nil {
+			after, err = s.env.Pager.OpenNumber(ctx, asked.list(), asked.after)
+		}
 		if err == nil {
 			err = s.checkBackfills(ctx)
 		}
@@ -151,9 +155,13 @@ func (s *server) FindRecipients(ctx context.Context, r *vertebrav1.FindRecipient
 			Next     string      `json:"next,omitempty"`
 		}{AsOf: began.Add(-found.Age).UTC().Format("2006-01-02T15:04:05.000Z"), Total: len(listed), Withheld: everybody - len(listed)}
 
-		listed = slices.DeleteFunc(listed, func(person []hit) bool { return person[0].number <= asked.after })
+		last := fhir.Number(fmt.Sprintf("%010d", after))
+		listed = slices.DeleteFunc(listed, func(person []hit) bool { return person[0].number <= last })
 		if len(listed) > asked.limit {
-			listed, page.Next = listed[:asked.limit], cursor(listed[asked.limit-1][0].number)
+			listed = listed[:asked.limit]
+			if page.Next, err = s.env.Pager.SealNumber(ctx, asked.list(), listed[asked.limit-1][0].number); err != nil {
+				return fhir.Response{}, err
+			}
 		}
 		page.People = make([]recipient, len(listed))
 		err = service.Parallel(ctx, len(listed), maxConcurrentReads, func(ctx context.Context, i int) (err error) {

@@ -28,6 +28,8 @@ type selection struct {
 	Exceptions bool `json:"exceptions"`
 	// If set, Part selects one of listParts disjoint sets of patients, counting from 1. Nodes of earlier releases ignore it.
 	Part int `json:"part,omitempty"`
+	// If set, Subpart divides a part in the same way.
+	Subpart int `json:"subpart,omitempty"`
 }
 
 func (s selection) matches(t task) bool {
@@ -69,7 +71,7 @@ func (s *server) SearchRegistrationTasks(ctx context.Context,
 	op := service.Operation{Name: "SearchRegistrationTasks"}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		query, err := rest.Query(r,
-			rest.PatientParameter, "owner:identifier", "requester:identifier", "status", "code", "_after")
+			rest.PatientParameter, "owner:identifier", "requester:identifier", "status", "code", "_count", "_after")
 		if err != nil {
 			return fhir.Response{}, err
 		}

@@ -72,7 +72,8 @@ func (c Config) New(env *service.Env) service.Module {
 type server struct {
 	vertebrav1.UnsafePracticeRegistrationServer
 	Config
-	env *service.Env
+	env   *service.Env
+	walks walks
 }
 
 func (s *server) tasksURL() string { return s.env.Server.BaseURL() + prefix + "/Task" }
@@ -201,7 +202,8 @@ func (s *server) write(ctx context.Context, c service.Call, known applicant, und
 
 // find returns the patient who has the Task with an ID, and how the caller is a party to that Task. The successor of a
 // closed organisation takes its place.
-func (s *server) find(ctx context.Context, view people.ViewFunc, caller access.Caller, id string) (applicant, party, error) {
+func (s *server) find(ctx context.Context, view people.ViewFunc, caller access.Caller,
+	id string) (applicant, party, error) {
 	n, err := rest.Locate(ctx, view, idName(id))
 	if err != nil {
 		return applicant{}, 0, err
@@ -214,8 +216,9 @@ func (s *server) find(ctx context.Context, view people.ViewFunc, caller access.C
 	by := t.partyOf(caller)
 	if by == 0 {
 		var successors [len(roles)]string
+		recent := s.env.Store.Within(directory.MaxAge)
 		for i := 0; i < len(roles) && err == nil; i++ {
-			successors[i], err = directory.Recipient(ctx, s.env.Store.Within(directory.MaxAge), t.organisation(roles[i]), s.env.Now())
+			successors[i], err = directory.Recipient(ctx, recent, t.organisation(roles[i]), s.env.Now())
 		}
 		by = partyAmong(rest.OrganisationOf(caller), successors[0], successors[1])
 	}

@@ -32,7 +32,8 @@ const (
 	queryName = "registration/1"
 	// searchLimit keeps the matches of a search within the 2 MiB limit of a response between nodes.
 	searchLimit = 25_000
-	// A longer work list is searched in listParts parts. maxListed leaves room for parts of unequal size.
+	// A longer work list is searched in listParts parts, and so is a part that is too long. maxListed applies to a client
+	// that does not ask for pages.
 	listParts, maxListed = 4, 90_000
 
 	pageSize           = 100
@@ -89,7 +90,8 @@ func (s selection) query() *index.Query {
 
 // includes reports whether an NHS number is in the selected part.
 func (s selection) includes(number string) bool {
-	return s.Part == 0 || s.Part == 1+int(record.Subject(number).Slot())%listParts
+	slot := int(record.Subject(number).Slot())
+	return (s.Part == 0 || s.Part == 1+slot%listParts) && (s.Subpart == 0 || s.Subpart == 1+slot/listParts%listParts)
 }
 
 func makeQuery(args []byte) (*index.Query, error) {
@@ -114,7 +116,7 @@ func exceptionOf(number string, attributes []byte) index.Match {
 // hit is a Task that the index lists.
 type hit struct {
 	position, number string
-	// view reads the state that was searched.
+	// If set, view reads the state that was searched.
 	view people.ViewFunc
 }
 
@@ -132,21 +134,38 @@ func (h hit) read(ctx context.Context, wanted selection) (task, error) {
 	return all[id].shownFor(p.Number), nil
 }
 
-// hits returns the visible Tasks of a work list, oldest first.
-func hits(ctx context.Context, c service.Call, wanted selection) ([]hit, error) {
-	all, tooMany, err := appendHits(ctx, c, wanted, nil)
-	if tooMany {
-		for wanted.Part = 1; wanted.Part <= listParts; wanted.Part++ {
-			if all, tooMany, err = appendHits(ctx, c, wanted, all); tooMany || err != nil {
-				break
-			}
+// hits returns the visible Tasks of a work list, oldest first. It fails if there are more than limit.
+func hits(ctx context.Context, c service.Call, wanted selection, limit int) ([]hit, error) {
+	var all []hit
+	for pending := []selection{wanted}; len(pending) > 0; pending = pending[1:] {
+		more, tooMany, err := appendHits(ctx, c, pending[0], all)
+		switch {
+		case tooMany && pending[0].Subpart == 0:
+			pending = append(pending, pending[0].parts()...)
+		case tooMany || len(more) > limit:
+			return nil, rest.TooMany(maxListed, "Tasks in a work list: search by status or code")
+		case err != nil:
+			return nil, err
+		default:
+			all = more
 		}
 	}
-	if tooMany || len(all) > maxListed {
-		return nil, rest.TooMany(maxListed, "Tasks in a work list: search by status or code")
-	}
 	slices.SortFunc(all, func(a, b hit) int { return cmp.Compare(a.position, b.position) })
-	return slices.CompactFunc(all, func(a, b hit) bool { return a.position == b.position }), err
+	return slices.CompactFunc(all, func(a, b hit) bool { return a.position == b.position }), nil
+}
+
+// parts divides a whole list or a part.
+func (s selection) parts() (all []selection) {
+	for i := 1; i <= listParts; i++ {
+		part := s
+		if s.Part == 0 {
+			part.Part = i
+		} else {
+			part.Subpart = i
+		}
+		all = append(all, part)
+	}
+	return all
 }
 
 // appendHits appends the visible Tasks that one search finds. A second query finds the few patients whose Tasks may be
@@ -182,39 +201,4 @@ func appendHits(ctx context.Context, c service.Call, wanted selection, all []hit
 		}
 	}
 	return all, false, nil
-}
-
-// workList returns one page of an organisation's Tasks.
-func (s *server) workList(ctx context.Context, c service.Call, wanted selection,
-	query map[string]string) (b fhir.Bundle, err error) {
-	after := query["_after"]
-	switch {
-	case wanted.Organisation != rest.OrganisationOf(c.Caller()):
-		return b, rest.Forbidden("An organisation may read only its own work list")
-	case after != "" && !positionForm.MatchString(after):
-		return b, rest.Invalid("_after must come from a next link")
-	}
-	all, err := hits(ctx, c, wanted)
-	if err != nil {
-		return b, err
-	}
-	b.Total = len(all)
-	if all = slices.DeleteFunc(all, func(h hit) bool { return h.position <= after }); len(all) > pageSize {
-		all = all[:pageSize]
-		b.Links = rest.NextLink(s.tasksURL(), query, all[pageSize-1].position)
-	}
-	page := make([]task, len(all))
-	err = service.Parallel(ctx, len(all), maxConcurrentReads, func(ctx context.Context, i int) (err error) {
-		page[i], err = all[i].read(ctx, wanted)
-		return err
-	})
-	for i, t := range page {
-		if t.version == 0 {
-			b.Total--
-			continue
-		}
-		c.Audit().AddPatient(record.Subject(all[i].number))
-		b.Entries = append(b.Entries, s.entry(t))
-	}
-	return b, err
 }

@@ -32,7 +32,7 @@ func (c listCall) Search(_ context.Context, sent *index.Query) (found service.Se
 
 func TestWorkListLongerThanOneSearch(t *testing.T) {
 	wanted := selection{Kinds: []string{transfer}, Statuses: []string{requested}}
-	all, err := hits(t.Context(), listCall{size: maxListed + 1, onOldNode: 1000}, wanted)
+	all, err := hits(t.Context(), listCall{size: maxListed + 1, onOldNode: 1000}, wanted, maxListed)
 	if err != nil || len(all) != maxListed {
 		t.Fatalf("%d Tasks: %v", len(all), err)
 	}
@@ -41,8 +41,12 @@ func TestWorkListLongerThanOneSearch(t *testing.T) {
 			t.Fatalf("Task %d belongs to patient %s", i, h.number)
 		}
 	}
+	const long = listParts*searchLimit + 5000
+	if all, err := hits(t.Context(), listCall{size: long + 1}, wanted, long); err != nil || len(all) != long {
+		t.Errorf("%d Tasks in subparts, want %d: %v", len(all), long, err)
+	}
 	for _, c := range []listCall{{size: maxListed + 2}, {size: searchLimit + 1, onOldNode: searchLimit + 1}} {
-		if all, err := hits(t.Context(), c, wanted); err == nil {
+		if all, err := hits(t.Context(), c, wanted, maxListed); err == nil {
 			t.Errorf("%+v: got %d Tasks, want an error", c, len(all))
 		}
 	}

@@ -29,6 +29,10 @@ type FindAccessesRequest struct {
 	Patient *string `protobuf:"bytes,1,opt,name=patient,proto3,oneof" json:"patient,omitempty"`
 	// ge or le with a day or an instant, such as ge2026-11-01; up to one of each.
 	Date []string `protobuf:"bytes,2,rep,name=date,proto3" json:"date,omitempty"`
+	// The page size, at most 200.
+	Count *string `protobuf:"bytes,3,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
+	// The cursor from the next link of the previous page.
+	After *string `protobuf:"bytes,4,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
 	// Any other parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -79,6 +83,20 @@ func (x *FindAccessesRequest) GetDate() []string {
 	return nil
 }
 
+func (x *FindAccessesRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
+func (x *FindAccessesRequest) GetAfter() string {
+	if x != nil && x.After != nil {
+		return *x.After
+	}
+	return ""
+}
+
 func (x *FindAccessesRequest) GetFurther() []*Parameter {
 	if x != nil {
 		return x.Further
@@ -90,13 +108,17 @@ var File_vertebra_v1_access_record_proto protoreflect.FileDescriptor
 
 const file_vertebra_v1_access_record_proto_rawDesc = "" +
 	"\n" +
-	"\x1fvertebra/v1/access_record.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1evertebra/v1/demographics.proto\"\x86\x01\n" +
+	"\x1fvertebra/v1/access_record.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1evertebra/v1/demographics.proto\"\xd2\x01\n" +
 	"\x13FindAccessesRequest\x12\x1d\n" +
 	"\apatient\x18\x01 \x01(\tH\x00R\apatient\x88\x01\x01\x12\x12\n" +
-	"\x04date\x18\x02 \x03(\tR\x04date\x120\n" +
+	"\x04date\x18\x02 \x03(\tR\x04date\x12\x1a\n" +
+	"\x05count\x18\x03 \x01(\tH\x01R\x06_count\x88\x01\x01\x12\x1a\n" +
+	"\x05after\x18\x04 \x01(\tH\x02R\x06_after\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\n" +
 	"\n" +
-	"\b_patient2\x81\x01\n" +
+	"\b_patientB\b\n" +
+	"\x06_countB\b\n" +
+	"\x06_after2\x81\x01\n" +
 	"\fAccessRecord\x12q\n" +
 	"\fFindAccesses\x12 .vertebra.v1.FindAccessesRequest\x1a\x14.google.api.HttpBody\")\x82\xd3\xe4\x93\x02#\x12!/access-record/FHIR/R4/AuditEventB+Z)vertebra/api/proto/vertebra/v1;vertebrav1b\x06proto3"
 

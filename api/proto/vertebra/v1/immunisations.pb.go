@@ -183,6 +183,10 @@ type SearchImmunizationsRequest struct {
 	Identifier *string `protobuf:"bytes,7,opt,name=identifier,proto3,oneof" json:"identifier,omitempty"`
 	// With identifier: id,meta for the id and the version alone.
 	Elements *string `protobuf:"bytes,8,opt,name=elements,json=_elements,proto3,oneof" json:"elements,omitempty"`
+	// The page size, if the list is too long for one response.
+	Count *string `protobuf:"bytes,9,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
+	// The cursor from the next link of the previous page.
+	After *string `protobuf:"bytes,10,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
 	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -275,6 +279,20 @@ func (x *SearchImmunizationsRequest) GetElements() string {
 	return ""
 }
 
+func (x *SearchImmunizationsRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
+func (x *SearchImmunizationsRequest) GetAfter() string {
+	if x != nil && x.After != nil {
+		return *x.After
+	}
+	return ""
+}
+
 func (x *SearchImmunizationsRequest) GetFurther() []*Parameter {
 	if x != nil {
 		return x.Further
@@ -346,7 +364,7 @@ const file_vertebra_v1_immunisations_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"U\n" +
 	"\x19UpdateImmunizationRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
-	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\xfd\x03\n" +
+	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\xc9\x04\n" +
 	"\x1aSearchImmunizationsRequest\x123\n" +
 	"\x12patient_identifier\x18\x01 \x01(\tH\x00R\x12patient.identifier\x88\x01\x01\x12)\n" +
 	"\x06target\x18\x02 \x01(\tH\x01R\x14-immunization.target\x88\x01\x01\x12+\n" +
@@ -358,7 +376,10 @@ const file_vertebra_v1_immunisations_proto_rawDesc = "" +
 	"\n" +
 	"identifier\x18\a \x01(\tH\x06R\n" +
 	"identifier\x88\x01\x01\x12 \n" +
-	"\belements\x18\b \x01(\tH\aR\t_elements\x88\x01\x01\x120\n" +
+	"\belements\x18\b \x01(\tH\aR\t_elements\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\t \x01(\tH\bR\x06_count\x88\x01\x01\x12\x1a\n" +
+	"\x05after\x18\n" +
+	" \x01(\tH\tR\x06_after\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x15\n" +
 	"\x13_patient_identifierB\t\n" +
 	"\a_targetB\x11\n" +
@@ -370,7 +391,9 @@ const file_vertebra_v1_immunisations_proto_rawDesc = "" +
 	"\n" +
 	"\b_includeB\r\n" +
 	"\v_identifierB\v\n" +
-	"\t_elements\"~\n" +
+	"\t_elementsB\b\n" +
+	"\x06_countB\b\n" +
+	"\x06_after\"~\n" +
 	" SearchImmunizationsByFormRequest\x12(\n" +
 	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurther2\xf6\x06\n" +

@@ -30,6 +30,10 @@ type ReadEverythingRequest struct {
 	Type *string `protobuf:"bytes,2,opt,name=type,json=_type,proto3,oneof" json:"type,omitempty"`
 	// A past instant, with its offset, as of which to read the record.
 	At *string `protobuf:"bytes,3,opt,name=at,json=_at,proto3,oneof" json:"at,omitempty"`
+	// The page size, if the list is too long for one response.
+	Count *string `protobuf:"bytes,4,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
+	// The cursor from the next link of the previous page.
+	After *string `protobuf:"bytes,5,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
 	// Unknown and repeated parameters.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -83,6 +87,20 @@ func (x *ReadEverythingRequest) GetType() string {
 func (x *ReadEverythingRequest) GetAt() string {
 	if x != nil && x.At != nil {
 		return *x.At
+	}
+	return ""
+}
+
+func (x *ReadEverythingRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
+func (x *ReadEverythingRequest) GetAfter() string {
+	if x != nil && x.After != nil {
+		return *x.After
 	}
 	return ""
 }
@@ -258,15 +276,19 @@ var File_vertebra_v1_patient_record_proto protoreflect.FileDescriptor
 
 const file_vertebra_v1_patient_record_proto_rawDesc = "" +
 	"\n" +
-	" vertebra/v1/patient_record.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1evertebra/v1/demographics.proto\"\xa8\x01\n" +
+	" vertebra/v1/patient_record.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1evertebra/v1/demographics.proto\"\xf4\x01\n" +
 	"\x15ReadEverythingRequest\x12\x1d\n" +
 	"\n" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12\x18\n" +
 	"\x04type\x18\x02 \x01(\tH\x00R\x05_type\x88\x01\x01\x12\x14\n" +
-	"\x02at\x18\x03 \x01(\tH\x01R\x03_at\x88\x01\x01\x120\n" +
+	"\x02at\x18\x03 \x01(\tH\x01R\x03_at\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\x04 \x01(\tH\x02R\x06_count\x88\x01\x01\x12\x1a\n" +
+	"\x05after\x18\x05 \x01(\tH\x03R\x06_after\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\a\n" +
 	"\x05_typeB\x05\n" +
-	"\x03_at\"\x89\x01\n" +
+	"\x03_atB\b\n" +
+	"\x06_countB\b\n" +
+	"\x06_after\"\x89\x01\n" +
 	"\x19ReadPatientSummaryRequest\x12\x1d\n" +
 	"\n" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12\x14\n" +

@@ -308,6 +308,8 @@ type SearchOwnPointersRequest struct {
 	SubjectIdentifier *string `protobuf:"bytes,1,opt,name=subject_identifier,json=subject:identifier,proto3,oneof" json:"subject_identifier,omitempty"`
 	// system|code.
 	Type *string `protobuf:"bytes,2,opt,name=type,proto3,oneof" json:"type,omitempty"`
+	// The page size, if the list is too long for one response.
+	Count *string `protobuf:"bytes,3,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
 	// Every other parameter of the request.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -358,6 +360,13 @@ func (x *SearchOwnPointersRequest) GetType() string {
 	return ""
 }
 
+func (x *SearchOwnPointersRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
 func (x *SearchOwnPointersRequest) GetFurther() []*Parameter {
 	if x != nil {
 		return x.Further
@@ -373,8 +382,10 @@ type SearchPointersRequest struct {
 	CustodianIdentifier *string `protobuf:"bytes,2,opt,name=custodian_identifier,json=custodian:identifier,proto3,oneof" json:"custodian_identifier,omitempty"`
 	// system|code.
 	Type *string `protobuf:"bytes,3,opt,name=type,proto3,oneof" json:"type,omitempty"`
-	// Accepted but ignored, because results are not paged.
+	// The cursor from the next link of the previous page. It is ignored without _count.
 	NextPageToken *string `protobuf:"bytes,4,opt,name=next_page_token,json=next-page-token,proto3,oneof" json:"next_page_token,omitempty"`
+	// The page size, if the list is too long for one response.
+	Count *string `protobuf:"bytes,5,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
 	// Any other parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -435,6 +446,13 @@ func (x *SearchPointersRequest) GetType() string {
 func (x *SearchPointersRequest) GetNextPageToken() string {
 	if x != nil && x.NextPageToken != nil {
 		return *x.NextPageToken
+	}
+	return ""
+}
+
+func (x *SearchPointersRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
 	}
 	return ""
 }
@@ -517,23 +535,27 @@ const file_vertebra_v1_pointers_proto_rawDesc = "" +
 	"\x12ReadPointerRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"?\n" +
 	"\x13SearchByBodyRequest\x12(\n" +
-	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\xba\x01\n" +
+	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\xe0\x01\n" +
 	"\x18SearchOwnPointersRequest\x123\n" +
 	"\x12subject_identifier\x18\x01 \x01(\tH\x00R\x12subject:identifier\x88\x01\x01\x12\x17\n" +
-	"\x04type\x18\x02 \x01(\tH\x01R\x04type\x88\x01\x01\x120\n" +
+	"\x04type\x18\x02 \x01(\tH\x01R\x04type\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\x03 \x01(\tH\x02R\x06_count\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x15\n" +
 	"\x13_subject_identifierB\a\n" +
-	"\x05_type\"\xcc\x02\n" +
+	"\x05_typeB\b\n" +
+	"\x06_count\"\xf2\x02\n" +
 	"\x15SearchPointersRequest\x123\n" +
 	"\x12subject_identifier\x18\x01 \x01(\tH\x00R\x12subject:identifier\x88\x01\x01\x127\n" +
 	"\x14custodian_identifier\x18\x02 \x01(\tH\x01R\x14custodian:identifier\x88\x01\x01\x12\x17\n" +
 	"\x04type\x18\x03 \x01(\tH\x02R\x04type\x88\x01\x01\x12-\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tH\x03R\x0fnext-page-token\x88\x01\x01\x120\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tH\x03R\x0fnext-page-token\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\x05 \x01(\tH\x04R\x06_count\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x15\n" +
 	"\x13_subject_identifierB\x17\n" +
 	"\x15_custodian_identifierB\a\n" +
 	"\x05_typeB\x12\n" +
-	"\x10_next_page_token\"\x94\x01\n" +
+	"\x10_next_page_tokenB\b\n" +
+	"\x06_count\"\x94\x01\n" +
 	"\x14CountPointersRequest\x123\n" +
 	"\x12subject_identifier\x18\x01 \x01(\tH\x00R\x12subject:identifier\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x15\n" +

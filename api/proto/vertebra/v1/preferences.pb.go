@@ -134,7 +134,9 @@ func (x *CreateConsentRequest) GetBody() *httpbody.HttpBody {
 type ReadConsentRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The ID returned on creation.
-	Id            string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// For a history, the cursor from the next link of the previous page.
+	After         *string `protobuf:"bytes,2,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,6 +174,13 @@ func (*ReadConsentRequest) Descriptor() ([]byte, []int) {
 func (x *ReadConsentRequest) GetId() string {
 	if x != nil {
 		return x.Id
+	}
+	return ""
+}
+
+func (x *ReadConsentRequest) GetAfter() string {
+	if x != nil && x.After != nil {
+		return *x.After
 	}
 	return ""
 }
@@ -295,9 +304,11 @@ const file_vertebra_v1_preferences_proto_rawDesc = "" +
 	"\b_patientB\x05\n" +
 	"\x03_id\"@\n" +
 	"\x14CreateConsentRequest\x12(\n" +
-	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\"$\n" +
+	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\"J\n" +
 	"\x12ReadConsentRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"P\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
+	"\x05after\x18\x02 \x01(\tH\x00R\x06_after\x88\x01\x01B\b\n" +
+	"\x06_after\"P\n" +
 	"\x14UpdateConsentRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
 	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"E\n" +
@@ -364,6 +375,7 @@ func file_vertebra_v1_preferences_proto_init() {
 	}
 	file_vertebra_v1_demographics_proto_init()
 	file_vertebra_v1_preferences_proto_msgTypes[0].OneofWrappers = []any{}
+	file_vertebra_v1_preferences_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

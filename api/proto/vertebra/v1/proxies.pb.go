@@ -228,6 +228,10 @@ type SearchProxyRolesRequest struct {
 	Status []string `protobuf:"bytes,3,rep,name=status,proto3" json:"status,omitempty"`
 	// Consent:patient or Consent:performer.
 	Include []string `protobuf:"bytes,4,rep,name=include,json=_include,proto3" json:"include,omitempty"`
+	// The page size, if the list is too long for one response.
+	Count *string `protobuf:"bytes,5,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
+	// The cursor from the next link of the previous page.
+	After *string `protobuf:"bytes,6,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
 	// Unknown parameters are ignored.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -292,6 +296,20 @@ func (x *SearchProxyRolesRequest) GetInclude() []string {
 	return nil
 }
 
+func (x *SearchProxyRolesRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
+func (x *SearchProxyRolesRequest) GetAfter() string {
+	if x != nil && x.After != nil {
+		return *x.After
+	}
+	return ""
+}
+
 func (x *SearchProxyRolesRequest) GetFurther() []*Parameter {
 	if x != nil {
 		return x.Further
@@ -313,17 +331,21 @@ const file_vertebra_v1_proxies_proto_rawDesc = "" +
 	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"A\n" +
 	"\x14ReadProxyRoleRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x19\n" +
-	"\ainclude\x18\x02 \x03(\tR\b_include\"\xf0\x01\n" +
+	"\ainclude\x18\x02 \x03(\tR\b_include\"\xbc\x02\n" +
 	"\x17SearchProxyRolesRequest\x12(\n" +
 	"\apatient\x18\x01 \x01(\tH\x00R\x12patient:identifier\x88\x01\x01\x12,\n" +
 	"\tperformer\x18\x02 \x01(\tH\x01R\x14performer:identifier\x88\x01\x01\x12\x16\n" +
 	"\x06status\x18\x03 \x03(\tR\x06status\x12\x19\n" +
-	"\ainclude\x18\x04 \x03(\tR\b_include\x120\n" +
+	"\ainclude\x18\x04 \x03(\tR\b_include\x12\x1a\n" +
+	"\x05count\x18\x05 \x01(\tH\x02R\x06_count\x88\x01\x01\x12\x1a\n" +
+	"\x05after\x18\x06 \x01(\tH\x03R\x06_after\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\n" +
 	"\n" +
 	"\b_patientB\f\n" +
 	"\n" +
-	"_performer2\xbd\x06\n" +
+	"_performerB\b\n" +
+	"\x06_countB\b\n" +
+	"\x06_after2\xbd\x06\n" +
 	"\aProxies\x12\x80\x01\n" +
 	"\x0fCreateProxyRole\x12\x1f.vertebra.v1.ProxiesBodyRequest\x1a\x14.google.api.HttpBody\"6\x82\xd3\xe4\x93\x020:\x04body\"(/validated-relationships/FHIR/R4/Consent\x12\x87\x01\n" +
 	"\x0ePatchProxyRole\x12\".vertebra.v1.PatchProxyRoleRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025:\x04body2-/validated-relationships/FHIR/R4/Consent/{id}\x12\x80\x01\n" +

@@ -148,6 +148,10 @@ type SearchRecordRequest struct {
 	// A comma-separated subset of pointers, summary, vaccinations, prescriptions, referrals, implants, results and
 	// activities.
 	Sections *string `protobuf:"bytes,3,opt,name=sections,proto3,oneof" json:"sections,omitempty"`
+	// The page size, at most 200.
+	Count *string `protobuf:"bytes,4,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
+	// The cursor from the next link of the previous page.
+	After *string `protobuf:"bytes,5,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
 	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -205,6 +209,20 @@ func (x *SearchRecordRequest) GetSections() string {
 	return ""
 }
 
+func (x *SearchRecordRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
+func (x *SearchRecordRequest) GetAfter() string {
+	if x != nil && x.After != nil {
+		return *x.After
+	}
+	return ""
+}
+
 func (x *SearchRecordRequest) GetFurther() []*Parameter {
 	if x != nil {
 		return x.Further
@@ -234,16 +252,20 @@ const file_vertebra_v1_recall_proto_rawDesc = "" +
 	"\x06_limitB\b\n" +
 	"\x06_afterB\t\n" +
 	"\a_deviceB\t\n" +
-	"\a_serial\"\xc0\x01\n" +
+	"\a_serial\"\x8c\x02\n" +
 	"\x13SearchRecordRequest\x12\x1d\n" +
 	"\n" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12\x1e\n" +
 	"\acontent\x18\x02 \x01(\tH\x00R\b_content\x88\x01\x01\x12\x1f\n" +
-	"\bsections\x18\x03 \x01(\tH\x01R\bsections\x88\x01\x01\x120\n" +
+	"\bsections\x18\x03 \x01(\tH\x01R\bsections\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\x04 \x01(\tH\x02R\x06_count\x88\x01\x01\x12\x1a\n" +
+	"\x05after\x18\x05 \x01(\tH\x03R\x06_after\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\n" +
 	"\n" +
 	"\b_contentB\v\n" +
-	"\t_sections2h\n" +
+	"\t_sectionsB\b\n" +
+	"\x06_countB\b\n" +
+	"\x06_after2h\n" +
 	"\x06Recall\x12^\n" +
 	"\x0eFindRecipients\x12\".vertebra.v1.FindRecipientsRequest\x1a\x14.google.api.HttpBody\"\x12\x82\xd3\xe4\x93\x02\f\x12\n" +
 	"/recall/v12\x86\x01\n" +

@@ -167,6 +167,10 @@ type ReferralsOfPersonRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// https://fhir.nhs.uk/Id/nhs-number|NUMBER
 	Patient *string `protobuf:"bytes,1,opt,name=patient,json=patient:identifier,proto3,oneof" json:"patient,omitempty"`
+	// The page size, if the list is too long for one response.
+	Count *string `protobuf:"bytes,2,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
+	// The cursor from the next link of the previous page.
+	After *string `protobuf:"bytes,3,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
 	// Unknown parameters are ignored, and repeated ones are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -206,6 +210,20 @@ func (*ReferralsOfPersonRequest) Descriptor() ([]byte, []int) {
 func (x *ReferralsOfPersonRequest) GetPatient() string {
 	if x != nil && x.Patient != nil {
 		return *x.Patient
+	}
+	return ""
+}
+
+func (x *ReferralsOfPersonRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
+func (x *ReferralsOfPersonRequest) GetAfter() string {
+	if x != nil && x.After != nil {
+		return *x.After
 	}
 	return ""
 }
@@ -561,12 +579,16 @@ const file_vertebra_v1_referrals_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"O\n" +
 	"\x13ReferralsPutRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
-	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\x82\x01\n" +
+	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\xce\x01\n" +
 	"\x18ReferralsOfPersonRequest\x12(\n" +
-	"\apatient\x18\x01 \x01(\tH\x00R\x12patient:identifier\x88\x01\x01\x120\n" +
+	"\apatient\x18\x01 \x01(\tH\x00R\x12patient:identifier\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\x02 \x01(\tH\x01R\x06_count\x88\x01\x01\x12\x1a\n" +
+	"\x05after\x18\x03 \x01(\tH\x02R\x06_after\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\n" +
 	"\n" +
-	"\b_patient\"\x89\x02\n" +
+	"\b_patientB\b\n" +
+	"\x06_countB\b\n" +
+	"\x06_after\"\x89\x02\n" +
 	"\x12SearchSlotsRequest\x12\x1b\n" +
 	"\x06status\x18\x01 \x01(\tH\x00R\x06status\x88\x01\x01\x12\x14\n" +
 	"\x05start\x18\x02 \x03(\tR\x05start\x12\x19\n" +

@@ -179,6 +179,8 @@ type SearchRegistrationTasksRequest struct {
 	Code *string `protobuf:"bytes,5,opt,name=code,proto3,oneof" json:"code,omitempty"`
 	// The position in a work list, from the next link of the previous page.
 	After *string `protobuf:"bytes,6,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
+	// The page size of a work list, at most 100.
+	Count *string `protobuf:"bytes,7,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
 	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -257,6 +259,13 @@ func (x *SearchRegistrationTasksRequest) GetAfter() string {
 	return ""
 }
 
+func (x *SearchRegistrationTasksRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
 func (x *SearchRegistrationTasksRequest) GetFurther() []*Parameter {
 	if x != nil {
 		return x.Further
@@ -326,6 +335,8 @@ type SearchResultsRequest struct {
 	Code *string `protobuf:"bytes,2,opt,name=code,proto3,oneof" json:"code,omitempty"`
 	// The position in the list, from the next link of the previous page.
 	After *string `protobuf:"bytes,3,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
+	// The page size, at most 200.
+	Count *string `protobuf:"bytes,4,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
 	// Unknown and repeated parameters. They are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -379,6 +390,13 @@ func (x *SearchResultsRequest) GetCode() string {
 func (x *SearchResultsRequest) GetAfter() string {
 	if x != nil && x.After != nil {
 		return *x.After
+	}
+	return ""
+}
+
+func (x *SearchResultsRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
 	}
 	return ""
 }
@@ -498,14 +516,15 @@ const file_vertebra_v1_registries_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"Q\n" +
 	"\x15UpdateResourceRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
-	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\xe4\x02\n" +
+	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\x8a\x03\n" +
 	"\x1eSearchRegistrationTasksRequest\x12(\n" +
 	"\apatient\x18\x01 \x01(\tH\x00R\x12patient:identifier\x88\x01\x01\x12$\n" +
 	"\x05owner\x18\x02 \x01(\tH\x01R\x10owner:identifier\x88\x01\x01\x12,\n" +
 	"\trequester\x18\x03 \x01(\tH\x02R\x14requester:identifier\x88\x01\x01\x12\x1b\n" +
 	"\x06status\x18\x04 \x01(\tH\x03R\x06status\x88\x01\x01\x12\x17\n" +
 	"\x04code\x18\x05 \x01(\tH\x04R\x04code\x88\x01\x01\x12\x1a\n" +
-	"\x05after\x18\x06 \x01(\tH\x05R\x06_after\x88\x01\x01\x120\n" +
+	"\x05after\x18\x06 \x01(\tH\x05R\x06_after\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\a \x01(\tH\x06R\x06_count\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\n" +
 	"\n" +
 	"\b_patientB\b\n" +
@@ -514,21 +533,24 @@ const file_vertebra_v1_registries_proto_rawDesc = "" +
 	"_requesterB\t\n" +
 	"\a_statusB\a\n" +
 	"\x05_codeB\b\n" +
-	"\x06_after\"\x7f\n" +
+	"\x06_afterB\b\n" +
+	"\x06_count\"\x7f\n" +
 	"\x15SearchImplantsRequest\x12(\n" +
 	"\apatient\x18\x01 \x01(\tH\x00R\x12patient:identifier\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\n" +
 	"\n" +
-	"\b_patient\"\xc6\x01\n" +
+	"\b_patient\"\xec\x01\n" +
 	"\x14SearchResultsRequest\x12(\n" +
 	"\apatient\x18\x01 \x01(\tH\x00R\x12patient:identifier\x88\x01\x01\x12\x17\n" +
 	"\x04code\x18\x02 \x01(\tH\x01R\x04code\x88\x01\x01\x12\x1a\n" +
-	"\x05after\x18\x03 \x01(\tH\x02R\x06_after\x88\x01\x01\x120\n" +
+	"\x05after\x18\x03 \x01(\tH\x02R\x06_after\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\x04 \x01(\tH\x03R\x06_count\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\n" +
 	"\n" +
 	"\b_patientB\a\n" +
 	"\x05_codeB\b\n" +
-	"\x06_after\"A\n" +
+	"\x06_afterB\b\n" +
+	"\x06_count\"A\n" +
 	" ReadInvitationPreferencesRequest\x12\x1d\n" +
 	"\n" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\"m\n" +

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
@@ -40,13 +41,33 @@ func ReadAnchor(ctx context.Context, c backend.Cluster, log string) (a Anchor, f
 // errShortSecret means that the stored audit secret has the wrong length.
 var errShortSecret = errors.New("archive: the audit secret is corrupt")
 
+// secretKey returns the key of the cluster's secret.
+func secretKey() record.Key {
+	return record.Key{Subject: record.ControlPrefix + "audit", Table: record.AuditSecrets}
+}
+
+// Secret returns the cluster's audit secret, from which other keys derive too. It never changes, so a stale replica can
+// supply it to a node that is cut off.
+func Secret(ctx context.Context, c backend.Cluster, random io.Reader) (known []byte, err error) {
+	view := backend.ViewFunc(c, cluster.Freshness{Level: cluster.Bounded, MaxAge: 24 * time.Hour})
+	err = view(ctx, secretKey().Subject, func(r record.Reader) error {
+		rec, _, err := r.Get(secretKey())
+		known = bytes.Clone(rec.Body)
+		return err
+	})
+	if err != nil || len(known) == audit.SecretBytes {
+		return known, err
+	}
+	return secret(ctx, c, random)
+}
+
 // secret returns the secret that encrypts the cluster's audit logs, and creates it on first use.
 func secret(ctx context.Context, c backend.Cluster, random io.Reader) (secret []byte, err error) {
 	fresh := make([]byte, audit.SecretBytes)
 	if _, err := io.ReadFull(random, fresh); err != nil {
 		return nil, fmt.Errorf("archive: make a secret: %w", err)
 	}
-	key := record.Key{Subject: record.ControlPrefix + "audit", Table: record.AuditSecrets}
+	key := secretKey()
 	err = backend.Update(ctx, c, key.Subject, func(tx *txn.Tx) error {
 		old, found, err := tx.Get(key)
 		if err != nil || found {

@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -37,15 +38,19 @@ type newestWalk struct {
 // Newest implements audit.Archive.
 func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Subject, yield func(*audit.Record) bool) (since time.Time, err error) {
 	until := time.Now().Add(patientQueryBudget)
-	each := func(r *audit.Record) error {
-		if !yield(r) {
-			return errEnough
-		}
-		return nil
-	}
 	for _, n := range numbers {
 		q.Person = n
-		w := newestWalk{archive: a, question: q, now: a.Cluster.Now(), until: until, yield: each}
+		w := newestWalk{archive: a, question: q, now: a.Cluster.Now(), until: until}
+		w.yield = func(r *audit.Record) error {
+			if yield(r) {
+				return nil
+			}
+			if q.Paged {
+				w.until = time.Time{}
+				return nil
+			}
+			return errEnough
+		}
 		left, err := w.run(ctx)
 		switch {
 		case errors.Is(err, errEnough):
@@ -65,7 +70,11 @@ func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Su
 func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 	from, to := w.question.BlockTimeRange()
 	to = earlier(to, w.now.Add(clockSkew))
-	indexed, err := w.archive.indexedBlocks(ctx, &w.question, audit.MaxResults)
+	own := audit.MaxResults + 1
+	if w.question.Paged {
+		own = math.MaxInt
+	}
+	indexed, err := w.archive.indexedBlocks(ctx, &w.question, own)
 	if err != nil {
 		return since, err
 	}

@@ -88,6 +88,8 @@ type Config struct {
 	Wait time.Duration
 	// StoresPositions reports whether all nodes support cluster.VersionMessagePlaces.
 	StoresPositions func() bool
+	// If set, IndexesWorkflows reports whether all nodes index the workflows of the mailboxes that they register.
+	IndexesWorkflows func() bool
 	// Inbox returns the inbox of the service that reads a mailbox itself.
 	Inbox func(mailbox string) (inbox service.Inbox, found bool)
 	// Notifier returns the service that sends notifications with a workflow, or "".
@@ -96,17 +98,18 @@ type Config struct {
 
 // Server implements the mailbox API on one node. It is safe for concurrent use.
 type Server struct {
-	env     *service.Env
-	node    Config
-	pieces  semaphore
-	buffers sync.Pool
-	tallies mailboxes.CountCache
+	env       *service.Env
+	node      Config
+	pieces    semaphore
+	buffers   sync.Pool
+	tallies   mailboxes.CountCache
+	workflows *mailboxes.WorkflowIndex
 }
 
 // NewServer returns a new Server.
 func NewServer(e *service.Env, node Config) *Server {
 	return &Server{
-		env: e, node: node, pieces: make(semaphore, piecesAtOnce),
+		env: e, node: node, pieces: make(semaphore, piecesAtOnce), workflows: mailboxes.NewWorkflowIndex(),
 		buffers: sync.Pool{New: func() any { b := make([]byte, mailboxes.MaxInline); return &b }},
 	}
 }

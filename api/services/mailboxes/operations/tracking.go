@@ -2,8 +2,10 @@ package operations
 
 import (
 	"context"
+	"net/url"
 	"time"
 
+	"vertebra/api/framework/paging"
 	"vertebra/api/framework/service"
 	"vertebra/api/services/mailboxes"
 	"vertebra/storage/record"
@@ -55,32 +57,49 @@ func (c *call) track(ctx context.Context) error {
 
 // lookup lists an organisation's mailboxes that receive a workflow.
 func (c *call) lookup(ctx context.Context) error {
-	return c.find(ctx, c.format, func(r record.Reader) ([]mailboxes.Address, error) {
-		return mailboxes.Lookup(r, c.Request().Arguments()[0], c.Request().Arguments()[1])
+	return c.find(ctx, c.format, func(r record.Reader) ([]mailboxes.Address, string, error) {
+		found, err := mailboxes.Lookup(r, c.Request().Arguments()[0], c.Request().Arguments()[1])
+		return found, "", err
 	})
 }
 
-// searchWorkflow lists all mailboxes that receive a workflow. It exists only in FormatV2.
+// searchWorkflow lists a page of all mailboxes that receive a workflow. It exists only in FormatV2.
 func (c *call) searchWorkflow(ctx context.Context) error {
-	return c.find(ctx, mailboxes.FormatV2, func(r record.Reader) ([]mailboxes.Address, error) {
-		return mailboxes.Search(r, c.Request().Arguments()[0])
+	s, workflow := c.server, c.Request().Arguments()[0]
+	list := paging.List{Name: []string{"SearchWorkflow", workflow},
+		Invalid: &mailboxes.Issue{Status: 400, Text: "continue_from must come from a next link"}}
+	from, err := s.env.Pager.Open(ctx, list, c.Request().Query().Get("continue_from"))
+	if err != nil {
+		return err
+	}
+	complete := s.node.IndexesWorkflows != nil && s.node.IndexesWorkflows()
+	return c.find(ctx, mailboxes.FormatV2, func(r record.Reader) ([]mailboxes.Address, string, error) {
+		found, last, err := s.workflows.Search(ctx, r, workflow, from.Position, complete)
+		if err != nil || last == "" {
+			return found, "", err
+		}
+		cursor, err := s.env.Pager.Seal(ctx, list, paging.Cursor{Position: last})
+		next := url.URL{Path: c.Request().Path(), RawQuery: "continue_from=" + cursor}
+		return found, next.String(), err
 	})
 }
 
 // find responds with the results of a directory lookup.
-func (c *call) find(ctx context.Context, format mailboxes.Format, look func(record.Reader) ([]mailboxes.Address, error)) error {
+func (c *call) find(ctx context.Context, format mailboxes.Format,
+	look func(record.Reader) (found []mailboxes.Address, next string, err error)) error {
 	id, err := service.NewUUID(c.server.env.Random)
 	if err != nil {
 		return err
 	}
 	var found []mailboxes.Address
+	var next string
 	err = c.server.env.Store.Within(time.Second)(ctx, mailboxes.AddressesSubject, func(r record.Reader) (err error) {
-		found, err = look(r)
+		found, next, err = look(r)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	c.write(200, format.Addresses(found, id))
+	c.write(200, format.Addresses(found, id, next))
 	return nil
 }

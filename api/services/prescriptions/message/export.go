@@ -53,7 +53,7 @@ func RecordPart(operation string) service.RecordPart {
 			return exportedItems(r, p, p.ItemStatusesAt(q.At))
 		}
 		for _, view := range q.Views {
-			if err := spec.Each(view.Current, view.Number, found); err != nil {
+			if err := q.Scan(spec, view.Current, view.Number, found); err != nil {
 				return err
 			}
 		}
