@@ -40,7 +40,8 @@ func (s registryRig) onlyPracticesRegister() {
 func (s registryRig) letter(status int) {
 	s.t.Helper()
 	to := "GPPROVIDER_" + citizenNumber(1) + "_19510302_Bancroft"
-	s.expect(s.ask("B86016B", "POST", "/messageexchange/B86016B/outbox", `{"id":"letter"}`, "mex-To", to, "mex-WorkflowID", "REPORT"), status)
+	s.expect(s.ask("B86016B", "POST", "/messageexchange/B86016B/outbox", `{"id":"letter"}`,
+		"mex-To", to, "mex-WorkflowID", "REPORT"), status)
 }
 
 func (s registryRig) closedPractice() {
@@ -76,8 +77,9 @@ func (s registryRig) closedPractice() {
 			"If-Match", read.Header().Get("ETag"), "Content-Type", "application/json-patch+json"), status)
 	}
 	listOrganisation(s.t, store, "VNE51", true, "C81001")
-	s.expect(s.ask("user:prescriber", "POST", prescriptionBase+"/$process-message", prescriptionMessage(s.t, "order.json")), 400,
-		"issue.0.details.coding.0.display", "Invalid value of MedicationRequest.dispenseRequest.performer: the pharmacy has closed")
+	s.expect(s.ask("user:prescriber", "POST", prescriptionBase+"/$process-message",
+		prescriptionMessage(s.t, "order.json")), 400, "issue.0.details.coding.0.display",
+		"Invalid value of MedicationRequest.dispenseRequest.performer: the pharmacy has closed")
 }
 
 func (s registryRig) endedRegistration() {
@@ -92,7 +94,8 @@ func (s registryRig) endedRegistration() {
 	s.pass(4 * 24 * time.Hour)
 	s.letter(417)
 	s.await("a list without the patient", func() bool { return !listed() })
-	s.get(asCitizen(1), "/data-quality/v1/Patient/"+citizenNumber(1), "practice", "", `issues.#(code=="no-practice").severity`, "minor")
+	s.get(asCitizen(1), "/data-quality/v1/Patient/"+citizenNumber(1), "practice", "",
+		`issues.#(code=="no-practice").severity`, "minor")
 	s.expect(s.put(newGP, s.apply(1), taskStatus("completed"), 1), 200, "output", "")
 }
 
@@ -139,7 +142,8 @@ func TestProxyRolesThroughLifeEvents(t *testing.T) {
 	const reason = "entry.0.resource.extension.0.valueCodeableConcept."
 	own := proxyRoles + "?performer:identifier=" + nth(3)
 	s.expect(s.ask("app", "GET", own, ""), 200, reason+"text", "At 2 Pier Road")
-	s.expect(s.ask("patient-access:"+nth(3), "GET", own, ""), 200, reason+"text", "", reason+"coding.0.code", "ROLE_CHANGED")
+	s.expect(s.ask("patient-access:"+nth(3), "GET", own, ""), 200,
+		reason+"text", "", reason+"coding.0.code", "ROLE_CHANGED")
 
 	// A new identity.
 	grant(5, 6)

@@ -93,7 +93,8 @@ func (u *update) checkPractice(c *change) error {
 // checkOpen rejects a valid ODS identifier that newly names a closed organisation.
 func (u *update) checkOpen(before, after *fhir.Value) error {
 	code := after.Get("value").Str()
-	if u.req.IsClosed == nil || strings.EqualFold(code, before.Get("value").Str()) && before.Get("period").Get("end") == nil {
+	unchanged := strings.EqualFold(code, before.Get("value").Str()) && before.Get("period").Get("end") == nil
+	if u.req.IsClosed == nil || unchanged {
 		return nil
 	}
 	closed, err := u.req.IsClosed(code)

@@ -108,7 +108,8 @@ func checkPair(r role, patient, proxy person, now time.Time) error {
 // transaction covers one NHS number, so simultaneous requests for two numbers of a merged patient can leave two open
 // roles, as the merge itself can.
 func checkUnique(patient, proxy person, id string) error {
-	if slices.ContainsFunc(patient.roles, func(r role) bool { return r.open() && r.links(patient, proxy) && r.id() != id }) {
+	isDuplicate := func(r role) bool { return r.open() && r.links(patient, proxy) && r.id() != id }
+	if slices.ContainsFunc(patient.roles, isDuplicate) {
 		return invalid(409, "DUPLICATE_RELATIONSHIP", "The two people already have a proposed or active role")
 	}
 	return nil

@@ -38,7 +38,8 @@ func (a announcement) parts() service.Parts {
 func announce(tx *txn.Tx, t task, actor string, now time.Time) {
 	a := announcement{ID: t.id, Version: t.version, Subject: t.kind() + "|" + t.status()}
 	for _, role := range roles {
-		if organisation := t.organisation(role); organisation != "" && organisation != actor && !slices.Contains(a.To, organisation) {
+		organisation := t.organisation(role)
+		if organisation != "" && organisation != actor && !slices.Contains(a.To, organisation) {
 			a.To = append(a.To, organisation)
 		}
 	}
