@@ -118,8 +118,17 @@ func (w *disclosureRig) askMailboxes(check func(what, answer string), good func(
 		if !ok {
 			w.Errorf("a delivery cannot be fetched: %s", answer)
 		}
-		check("deliveries", answer)
+		check("deliveries", withoutAddressedText(answer))
 	}
+}
+
+// withoutAddressedText removes the sender's free text from a referral, a booking or a result. Its addressee gets that as
+// it was written.
+func withoutAddressedText(message string) string {
+	if !strings.Contains(message, `"ServiceRequest"`) && !strings.Contains(message, `"Appointment"`) {
+		return message
+	}
+	return strings.ReplaceAll(message, storyText, "")
 }
 
 // deliver processes the pending events as a node's outbox does, and returns the delivered content.
@@ -152,7 +161,7 @@ func (w *disclosureRig) deliver() string {
 					w.Error(err)
 				}
 			}
-			fmt.Fprintf(&carried, "%s %s %s\n", e.Type, d.Body, body)
+			carried.WriteString(withoutAddressedText(fmt.Sprintf("%s %s %s\n", e.Type, d.Body, body)))
 			w.letters = append(w.letters, cluster.DeadLetter{ID: fmt.Sprint(len(w.letters)), To: string(d.To), Kind: d.Kind, Event: e.EventID, Reason: cluster.ErrUndeliverable.Error()})
 			if n.Parts != nil {
 				err = w.edge.Deliverer.Fetch(w.Context(), n)

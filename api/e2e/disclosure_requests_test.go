@@ -15,14 +15,15 @@ import (
 
 // Resources that repeat the patient's redacted details and relatives, for submission to other services.
 const (
-	relative = `{"resourceType":"RelatedPerson","id":"r","patient":{"reference":"Patient/me"},"name":[{"family":"Quillon","given":["Thomas"]}],"telecom":[{"system":"phone","value":"01632960111"}],"address":[{"line":["1 Secret Street"],"postalCode":"LS1 6AE"}]}`
-	practice = `{"resourceType":"Organization","id":"gp","identifier":[{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":"Y12345"}],"name":"Hidden Town Surgery"}`
-	story    = `<div>Lives at 1 secret street, ls16ae. Ring 01632 960587 or Thomas Quillon on 01632 960111.</div>`
+	relative  = `{"resourceType":"RelatedPerson","id":"r","patient":{"reference":"Patient/me"},"name":[{"family":"Quillon","given":["Thomas"]}],"telecom":[{"system":"phone","value":"01632960111"}],"address":[{"line":["1 Secret Street"],"postalCode":"LS1 6AE"}]}`
+	practice  = `{"resourceType":"Organization","id":"gp","identifier":[{"system":"https://fhir.nhs.uk/Id/ods-organization-code","value":"Y12345"}],"name":"Hidden Town Surgery"}`
+	storyText = "Lives at 1 secret street, ls16ae. Ring 01632 960587 or Thomas Quillon on 01632 960111."
+	story     = "<div>" + storyText + "</div>"
 )
 
 // person returns the patient's load line, with extra fields.
 func (w *disclosureRig) person(more string) string {
-	line := strings.Replace(patientWithLocation(w.number, w.code, "Quincey"), `"versionId":"1",`, "", 1)
+	line := strings.Replace(w.elsewhere.Replace(patientWithLocation(w.number, w.code, "Quincey")), `"versionId":"1",`, "", 1)
 	return strings.TrimSuffix(line, "}") + more + "}"
 }
 

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
@@ -55,6 +56,10 @@ func TestDisclosurePaths(t *testing.T) {
 	good := map[string]bool{}
 	for code, number := range people {
 		w := newDisclosureRig(t, code, number)
+		// An address in a query must not reach the log either.
+		if ok, answer := w.ask("Demographics/SearchPatients", "worker", "HTTP", getRequest(pds+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=LS1%206AE")(w)); !ok {
+			t.Errorf("a search by postcode: %.500s", answer)
+		}
 		check := func(what, answer string) {
 			if found := w.disclosed(answer); found != "" {
 				if leaky[what] = true; code != "U" {
@@ -76,7 +81,13 @@ func TestDisclosurePaths(t *testing.T) {
 				}
 				for _, over := range [...]string{"HTTP", "gRPC"} {
 					r := ask(w)
+					if name == "outsider" && r.method != "GET" && r.method != "" {
+						continue // it stays a reader of what others wrote
+					}
 					ok, answer := w.ask(operation, name, over, r)
+					if isWriter := name != "outsider" && caller.Mode != access.Patient; isWriter || r.body != "" {
+						answer = strings.ReplaceAll(answer, storyText, "") // see TestRestrictedPlacesDoNotInterfere
+					}
 					check(what, answer)
 					if good[what] = good[what] || ok; testing.Verbose() && !ok && name == "worker" {
 						t.Logf("%s %s as %s over %s: %.900s", code, what, name, over, answer)
@@ -124,7 +135,7 @@ func TestAnInvalidatedNumber(t *testing.T) {
 		t.Error(answer)
 	}
 	for _, operation := range []string{"Summaries/GetSummary", "PointerConsumer/SearchPointers", "Prescriptions/FindPrescriptions"} {
-		ok, answer := w.ask(operation, "worker", "HTTP", w.asking[operation](w))
+		ok, answer := w.ask(operation, "outsider", "HTTP", w.asking[operation](w))
 		if found := w.disclosed(answer); !ok || found != "" || strings.Contains(answer, "Quincey") || !strings.Contains(answer, `"entry":[{`) {
 			t.Errorf("%s tells %q: %s", operation, found, answer)
 		}
@@ -152,7 +163,10 @@ type disclosureRig struct {
 	referred           int    // referrals created
 	child              string // the number of the person's newborn
 	release            string
-	asking             map[string]func(*disclosureRig) disclosureRequest
+	// elsewhere moves the patient and their relative. If set, visit is the street of a home visit in their records.
+	elsewhere *strings.Replacer
+	visit     string
+	asking    map[string]func(*disclosureRig) disclosureRequest
 
 	mu     sync.Mutex
 	events []cluster.Event
@@ -177,7 +191,12 @@ func (unsynced) Create(path string) (audit.File, error) {
 func (unsyncedFile) Sync() error { return nil }
 
 func newDisclosureRig(t *testing.T, code, number string) *disclosureRig {
-	w := &disclosureRig{T: t, number: number, code: code, outbox: api.NewNode().Outbox(), asking: requests(),
+	return newDisclosureWorld(t, code, number, strings.NewReplacer(), "")
+}
+
+func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Replacer, visit string) *disclosureRig {
+	w := &disclosureRig{T: t, number: number, code: code, elsewhere: elsewhere, visit: visit,
+		outbox: api.NewNode().Outbox(), asking: requests(),
 		rig: &rig{cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, tokens: personas{}, metrics: prometheus.NewRegistry(), log: &lines{}}}
 	w.cluster.Applied = w.applied
 	accesses := apitest.OpenLog(t, unsynced{}, t.TempDir())
@@ -205,6 +224,10 @@ func newDisclosureRig(t *testing.T, code, number string) *disclosureRig {
 		"imms:*.CRUDS", "deaths:register", "recall:read", "record:search", access.ApplicationScope("booking-and-referral")}
 	w.callers = map[string]access.Caller{"worker": callerOf(access.HealthcareWorker, scopes...), "application": callerOf(access.Application, scopes...),
 		"privileged": callerOf(access.PrivilegedApplication, scopes...), "patient": callerOf(access.Patient, scopes...), "stranger": callerOf(access.Patient, scopes...)}
+	outsider := callerOf(access.HealthcareWorker, scopes...)
+	outsider.Organisation = "B85001"
+	w.callers["outsider"] = outsider
+	w.grant(t, "app", outsider.Organisation, crisisPlan)
 	for name, c := range w.callers {
 		if name == "patient" {
 			c.Patient = number
@@ -227,10 +250,10 @@ func newDisclosureRig(t *testing.T, code, number string) *disclosureRig {
 	if status, answer := w.operate(t, "POST", "events/system", `{"council":"A83008","mailbox":"MAILBOX"}`); status != 200 {
 		t.Fatal(status, answer)
 	}
-	w.put(t, w.person(""), strings.TrimSuffix(patientWithLocation(formerNumber, "U", "Quincey"), "}")+`,"pds":{"supersededBy":"`+number+`"}}`)
+	w.put(t, w.person(""), strings.TrimSuffix(elsewhere.Replace(patientWithLocation(formerNumber, "U", "Quincey")), "}")+`,"pds":{"supersededBy":"`+number+`"}}`)
 	_, err = w.cluster.Update(t.Context(), record.Subject(number), record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 		return record.Mutation{Subject: record.Subject(number), Writes: []record.Write{{Key: record.Key{Subject: record.Subject(number), Table: record.RelatedPersons, Rest: "r"},
-			Version: 1, Body: []byte(relative)}}}, nil
+			Version: 1, Body: []byte(elsewhere.Replace(relative))}}}, nil
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -244,11 +267,7 @@ func newDisclosureRig(t *testing.T, code, number string) *disclosureRig {
 	if w.child = gjson.Get(born[max(0, strings.Index(born, `{"resourceType"`)):], "id").String(); !ok {
 		t.Errorf("a birth: %.500s", born)
 	}
-	// An address in a query must not reach the log either.
-	if ok, answer := w.ask("Demographics/SearchPatients", "worker", "HTTP", getRequest(pds+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=LS1%206AE")(w)); !ok {
-		t.Errorf("a search by postcode: %.500s", answer)
-	}
-	w.put(t, strings.Replace(w.person(`,"pds":{"announce":true}`), "1 Secret Street", "2 Secret Street", 1))
+	w.put(t, strings.Replace(w.person(`,"pds":{"announce":true}`), `"line":["1 `, `"line":["2 `, 1))
 	return w
 }
 
@@ -340,6 +359,9 @@ func (w *disclosureRig) header(caller string, r disclosureRequest) http.Header {
 		"nhsd-identity-uuid", "1", "nhsd-session-jobrole", "R8000"}, r.headers...); i < len(all); i += 2 {
 		h.Set(all[i], all[i+1])
 	}
+	if caller == "outsider" {
+		h.Set("NHSD-End-User-Organisation-ODS", w.callers[caller].Organisation)
+	}
 	return h
 }
 
@@ -347,6 +369,9 @@ func (w *disclosureRig) header(caller string, r disclosureRequest) http.Header {
 func (w *disclosureRig) ask(operation, caller, over string, r disclosureRequest) (bool, string) {
 	w.Helper()
 	h := w.header(caller, r)
+	if w.visit != "" {
+		r.body = withVisit(r.body, w.visit)
+	}
 	if over == "gRPC" || r.message != nil {
 		return w.call(operation, h, r)
 	}
@@ -403,6 +428,9 @@ func (w *disclosureRig) call(operation string, h http.Header, r disclosureReques
 		return false, string(text)
 	}
 	text, _ := proto.Marshal(out) // embeds JSON bodies verbatim
+	if w.visit != "" {
+		text, _ = prototext.Marshal(out) // has no lengths, so that two worlds can be compared
+	}
 	header, _ := stream.Header()
 	return true, fmt.Sprint(map[string][]string(header), " ", string(text))
 }

@@ -141,8 +141,22 @@ func (s registryRig) researchErasure() {
 	if report := s.submissionReport("1"); !strings.HasPrefix(report, "[303,303,") {
 		s.t.Fatal(report)
 	}
+	s.mu.Lock()
+	s.accesses = nil
+	s.mu.Unlock()
 	s.optOut(1)
 	awaitActivities(1, "care")
+	var audited []string
+	s.mu.Lock()
+	for _, e := range s.accesses {
+		if e.Operation == "Erase" && string(e.Subjects[0]) == citizenNumber(1) {
+			audited = append(audited, e.Reason)
+		}
+	}
+	s.mu.Unlock()
+	if audited = slices.Compact(audited); !slices.Equal(audited, []string{"records erased: 256", "records erased: 44"}) {
+		s.t.Errorf("the audit entries of the erasure say %q", audited)
+	}
 	s.merge(2, 1)
 	awaitActivities(2)
 	awaitActivities(3, "other")

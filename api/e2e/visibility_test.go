@@ -29,6 +29,9 @@ type observer struct {
 	observe func(o *observation, guesses []secret)
 }
 
+// otherClinician sees all pointers, and has written none of the records. A writer gets its own texts back.
+const otherOrganisation, otherClinician = "D82001", "user:clinician:D82001"
+
 const alwaysHidden = secretPlace | secretIdentity
 
 var observers = []observer{
@@ -38,7 +41,7 @@ var observers = []observer{
 			o.searchProxyRoles("user:clinician", p.number())
 		}
 		o.searchPatients(guesses)
-		o.searchRecords("user:clinician", guesses)
+		o.searchRecords(otherClinician, guesses)
 	}},
 	{"a clinician who sees no pointers to referrals", alwaysHidden | secretEndedReferral | secretOpenReferral, func(o *observation, guesses []secret) {
 		o.searchRecords("user:clinician:B85001", guesses)
@@ -48,7 +51,7 @@ var observers = []observer{
 	{"a proxy", alwaysHidden | secretPharmacy, func(o *observation, _ []secret) { o.actAsProxy(secretCarer()) }},
 	{"a revoked proxy", ^secretClass(0), func(o *observation, _ []secret) { o.actAsProxy(secretFormerCarer()) }},
 	{"a clinician who reads whole records", alwaysHidden | secretPharmacy | secretEndedReferral, func(o *observation, _ []secret) {
-		o.readWholeRecords("user:clinician")
+		o.readWholeRecords(otherClinician)
 	}},
 	{"patients who read their whole records", alwaysHidden | secretPharmacy, func(o *observation, _ []secret) {
 		for _, p := range secretPatients {
@@ -165,9 +168,10 @@ func differingLines(a, b string) string {
 
 func (o *observation) readDirectly() {
 	for resourceType, reads := range o.reads {
-		as := map[string]string{"Immunization": "app:imms", "Consent": "user:ndop", "QuestionnaireResponse": "app:proxies"}[resourceType]
+		as := map[string]string{"Immunization": "app:imms-flu", "Consent": "user:ndop", "QuestionnaireResponse": "app:proxies",
+			"Task": "user:clinician"}[resourceType]
 		for i, read := range reads {
-			w := o.ask(cmp.Or(as, "user:clinician"), "GET", read.path, "", read.headers...)
+			w := o.ask(cmp.Or(as, otherClinician), "GET", read.path, "", read.headers...)
 			o.record(fmt.Sprint("read of ", resourceType, " ", i), fmt.Sprint(w.Code, " ", w.Body))
 			if w.Code == 200 {
 				o.shown[visibility.Read] += "read " + resourceType + ";"

@@ -240,7 +240,7 @@ func newSecretWorld(t *testing.T, s *spine, seed uint64, changed secretClass) *s
 	return w
 }
 
-// register stores the sandbox's referral services, and lets the clinicians of A83008 see all pointers.
+// register stores the sandbox's referral services, and lets the clinicians of two organisations see all pointers.
 func (w *secretWorld) register() {
 	seed := service.Seed{Now: w.Now(), Take: func(member string, value any) error {
 		if member != "mailboxes" {
@@ -260,7 +260,9 @@ func (w *secretWorld) register() {
 			w.t.Fatal(err)
 		}
 	}
-	for organisation, types := range map[string][]string{"A83008": pointers.KnownTypes(), "B85001": {crisisPlan}} {
+	for organisation, types := range map[string][]string{
+		"A83008": pointers.KnownTypes(), otherOrganisation: pointers.KnownTypes(), "B85001": {crisisPlan},
+	} {
 		w.change(string(pointers.PermissionKey("sandbox", organisation).Subject), txn.Rule("", func(tx *txn.Tx) error {
 			return pointers.Grant(tx, pointers.Permission{Application: "sandbox", Organisation: organisation, Types: types})
 		}))
@@ -336,7 +338,7 @@ func (w *secretWorld) storePointer(p secretPatient) {
 	w.checkWrite(w.ask("user:clinician", "POST", producerPath+"/DocumentReference", body,
 		"Content-Type", "application/fhir+json", "NHSD-End-User-Organisation-ODS", "A83008"), 201)
 	w.addRead("DocumentReference", consumerPath+"/DocumentReference?subject:identifier="+identified+p.number(),
-		"NHSD-End-User-Organisation-ODS", "A83008")
+		"NHSD-End-User-Organisation-ODS", otherOrganisation)
 }
 
 func (w *secretWorld) storeVaccination(p secretPatient) {

@@ -24,5 +24,5 @@
 //
 // The work is linear in the size of the value and stops after [MaxFaults] faults. A path is formatted only for a fault.
 // A fault never quotes a value from the resource, so it cannot disclose an NHS number. All functions are safe for
-// concurrent use, and only [DropUnknown] and [DropEmptyStrings] change their argument.
+// concurrent use, and only the three whose names start with Drop change their argument.
 package validate

@@ -1,10 +1,25 @@
 package validate
 
 import (
+	"slices"
 	"strings"
 
 	"golang.org/x/net/html"
+
+	"vertebra/api/fhir"
 )
+
+// DropActiveNarratives removes the narratives that have active content, at any depth. It is for services that store
+// a resource without checking it against FHIR's definitions.
+func DropActiveNarratives(v *fhir.Value) {
+	isActive := func(child *fhir.Value) bool {
+		DropActiveNarratives(child)
+		div := child.Get("div").Str()
+		return div != "" && activeContent(div) != ""
+	}
+	v.Items = slices.DeleteFunc(v.Items, isActive)
+	v.Properties = slices.DeleteFunc(v.Properties, func(p fhir.Property) bool { return isActive(p.Value) })
+}
 
 // activeContent describes the first active content in a narrative, or returns "" if it has none. All other markup is
 // accepted, even if it is malformed.

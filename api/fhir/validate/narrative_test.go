@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"golang.org/x/net/html"
+
+	"vertebra/api/fhir"
 )
 
 // narratives maps markup to the description of its active content.
@@ -43,6 +45,17 @@ func TestActiveContent(t *testing.T) {
 		if got := activeContent(`<div xmlns="http://www.w3.org/1999/xhtml">` + markup + `</div>`); got != want {
 			t.Errorf("%s: got %q, want %q", markup, got, want)
 		}
+	}
+}
+
+func TestDropActiveNarratives(t *testing.T) {
+	t.Parallel()
+	v, err := fhir.ParseJSON([]byte(`{"text":{"div":"<p>a</p>"},"contained":[{"id":"b","text":{"div":"<script>"}}]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if DropActiveNarratives(v); v.Get("text") == nil || string(v.Get("contained").JSON()) != `[{"id":"b"}]` {
+		t.Errorf("got %s", v.JSON())
 	}
 }
 

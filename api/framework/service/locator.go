@@ -53,6 +53,9 @@ type KindReader struct {
 	Respond func(r record.Reader, n fhir.Number) (fhir.Response, error)
 	// If set, Collect gathers the records under a merged number, for inclusion in that result.
 	Collect func(r record.Reader, n fhir.Number) error
+	// Struck is set if Respond has already struck a restricted patient's details out of the texts, because only the service
+	// knows who wrote them.
+	Struck bool
 }
 
 // LoadSpec loads one resource: either with the transaction function Rule, which may be batched with others, or with Do.

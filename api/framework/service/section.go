@@ -56,17 +56,22 @@ func (h RecordKind) Section(name string) Section {
 		}
 		answer, err := reading.Respond(r, n)
 		bundle := gjson.ParseBytes(answer.Body)
+		textOf := func(resource []byte) Text {
+			t := TextOf(resource)
+			t.Parties.Reader = reading.Struck
+			return t
+		}
 		switch {
 		case err != nil:
 			return err
 		case answer.Status >= 400:
 			return &fhir.Issue{Status: answer.Status, Diagnostics: bundle.Get("issue.0.diagnostics").Str}
 		case bundle.Get(`entry.#(resource.resourceType=="Composition")`).Exists():
-			return found(TextOf(answer.Body))
+			return found(textOf(answer.Body))
 		}
 		for _, entry := range bundle.Get("entry").Array() {
 			if mode := entry.Get("search.mode").Str; err == nil && (mode == "" || mode == "match") {
-				err = found(TextOf([]byte(entry.Get("resource").Raw)))
+				err = found(textOf([]byte(entry.Get("resource").Raw)))
 			}
 		}
 		return err

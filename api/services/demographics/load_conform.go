@@ -25,6 +25,7 @@ func (f seedForm) conform() error {
 		f.patient.Delete("multipleBirthBoolean")
 	}
 	validate.DropUnknown(schema.R4, f.patient)
+	validate.DropActiveNarratives(f.patient)
 	repairObject(schema.R4.Resource("Patient"), f.patient)
 	faults := validate.Resource(schema.R4, f.patient)
 	if faults == nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -104,6 +105,7 @@ func isString(v *fhir.Value) bool { return v != nil && v.Kind == fhir.KindString
 // subscription returns the stored form of the request.
 func (q SignalRequest) subscription(id, owner string, created int64) Subscription {
 	v, channel := q.resource.Clone(), q.resource.Get("channel")
+	validate.DropActiveNarratives(v)
 	v.Set("status", fhir.NewString("active"))
 	v.Delete("id")
 	v.Delete("resourceType")

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -192,6 +193,7 @@ func (q Request) allowed(stages Stages) (warning []byte, err error) {
 // storedResource returns the resource to store.
 func (q Request) storedResource(id string, now time.Time) []byte {
 	v := q.resource.Clone()
+	validate.DropActiveNarratives(v)
 	v.Set("status", fhir.NewString("active"))
 	meta := fhir.Object("versionId", "1", "lastUpdated", instant(now))
 	if given := v.Get("meta"); given != nil { // such as a profile

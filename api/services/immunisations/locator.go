@@ -23,7 +23,7 @@ func (s *server) recordKind() service.RecordKind {
 		if len(may) == 0 {
 			return service.KindReader{}, forbidden()
 		}
-		return service.KindReader{Respond: func(r record.Reader, n fhir.Number) (fhir.Response, error) {
+		return service.KindReader{Struck: true, Respond: func(r record.Reader, n fhir.Number) (fhir.Response, error) {
 			q := query{person: n, maxBytes: maxLocatorBytes, wants: func(vaccine string) bool { return may.allow("S", vaccine) }}
 			answer, err := s.searchPerson(ctx, c, people.ViewFunc(c.View).WithView(r, n), q)
 			if gjson.GetBytes(answer.Body, "total").Int() == 0 {

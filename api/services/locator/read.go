@@ -33,12 +33,31 @@ type kindReader struct {
 // get returns the task that reads a patient's records.
 func (s *server) get(caller access.Caller, selection *vertebrav1.Selection) service.BatchTask {
 	number := selection.GetNhsNumber()
+	if caller.Mode == access.Patient && caller.Patient != number {
+		return service.BatchTask{Name: "Get", Subject: record.Subject(number), Do: s.readAsOwner(selection)}
+	}
 	kinds, err := s.selectKinds(caller, selection)
 	return service.BatchTask{
 		Name: "Get", Subject: record.Subject(number), Err: err,
 		Do: func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
-			return s.read(ctx, c, kinds, number)
+			return s.read(ctx, c, caller, kinds, number)
 		},
+	}
+}
+
+// readAsOwner returns the read for a patient who is signed in under a number other than the selected one. It is allowed
+// only if both numbers are theirs.
+func (s *server) readAsOwner(selection *vertebrav1.Selection) func(context.Context, service.Call) (string, []*vertebrav1.Record, error) {
+	return func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
+		owner, err := s.env.Store.Within(0).AsOwner(ctx, c.Caller(), selection.GetNhsNumber())
+		if err != nil {
+			return "", nil, err
+		}
+		kinds, err := s.selectKinds(owner, selection)
+		if err != nil {
+			return "", nil, err
+		}
+		return s.read(ctx, c, owner, kinds, selection.GetNhsNumber())
 	}
 }
 
@@ -88,11 +107,12 @@ func (s *server) authorise(k *Kind, caller access.Caller, number string) error {
 }
 
 // read reads several kinds of record from one view, and returns the surviving NHS number. An error in any kind fails
-// the read.
-func (s *server) read(ctx context.Context, c service.Call, kinds []kindReader, number string) (by string, records []*vertebrav1.Record, err error) {
+// the read. Access is checked for owner, which stands for the caller.
+func (s *server) read(ctx context.Context, c service.Call, owner access.Caller, kinds []kindReader,
+	number string) (by string, records []*vertebrav1.Record, err error) {
 	for i := range kinds {
 		// This also validates the number before it is used to find a shard.
-		if err := s.authorise(kinds[i].Kind, c.Caller(), number); err != nil {
+		if err := s.authorise(kinds[i].Kind, owner, number); err != nil {
 			return "", nil, err
 		}
 	}
@@ -142,6 +162,9 @@ func (s *server) answer(ctx context.Context, k *kindReader, r record.Reader, cal
 	concealed, err := s.patients.Person.Redaction(r, caller, n)
 	if err != nil {
 		return fhir.Response{}, err
+	}
+	if k.Struck {
+		concealed = concealed.ForParty()
 	}
 	a, err := k.KindReader.Respond(r, n)
 	if err == nil && a.Status == 200 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -117,6 +118,7 @@ func (s registryKind) replace(tx *txn.Tx, id string, next *fhir.Value, now time.
 	write := record.Write{Key: s.byID(id)}
 	if next != nil {
 		next = stamp(next, id, fhir.Object("versionId", strconv.FormatUint(version+1, 10), "lastUpdated", timestamp(now)))
+		validate.DropActiveNarratives(next)
 		write.Version, write.Body = version+1, next.JSON()
 	}
 	tx.BlindWrite(write)

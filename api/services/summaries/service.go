@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
 )
@@ -80,7 +81,7 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 }
 
 // newest returns the response that rule builds for the newest summary under any of the patient's NHS numbers. It fails
-// if permission is withheld under any of them.
+// if permission is withheld under any of them. The response is redacted.
 func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Number, rule func(record.Reader, Latest) (fhir.Response, error)) (fhir.Response, error) {
 	var answer fhir.Response
 	var newest Latest
@@ -98,8 +99,11 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	c.Redact(summaryRule, people.Holder{Restrictions: hidden.WithParties(newest.parties())})
-	return answer, nil
+	if hidden.OfFormerIdentity() {
+		c.Redact(summaryRule, people.Holder{Restrictions: hidden}) // the server withholds the whole response
+	}
+	answer.Body, err = summaryRule.Show(visibility.Read, hidden.For(c.Caller()).WithParties(newest.parties()), answer.Body)
+	return answer, err
 }
 
 // UploadSummary implements vertebrav1.SummariesServer.
@@ -186,7 +190,7 @@ func recordKind() service.RecordKind {
 	return service.RecordKind{
 		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule,
 		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
-			return service.KindReader{Respond: func(r record.Reader, n fhir.Number) (answer fhir.Response, err error) {
+			return service.KindReader{Struck: true, Respond: func(r record.Reader, n fhir.Number) (answer fhir.Response, err error) {
 				if err = Allow("GetSummary", c.Caller()); err == nil {
 					answer, err = newest(ctx, c, people.ViewFunc(c.View).WithView(r, n), n, func(r record.Reader, found Latest) (fhir.Response, error) {
 						return LocatorResponse(r, found, n)
