@@ -212,7 +212,7 @@ func TestRollbackKeepsEveryService(t *testing.T) {
 				reads[i].path, got.status, got.etag, got.body, want.etag, want.body)
 		}
 	}
-	if t.Log("reads by service:", services); len(services) < 12 {
+	if t.Log("reads by service:", services); len(services) < 30 {
 		t.Errorf("only %d services were read", len(services))
 	}
 	out, err := exec.Command(previous, "cluster", "check", "--admin", admin).CombinedOutput()
@@ -245,7 +245,8 @@ func sendAllTranscripts(t *testing.T, p *transcriptPlayer) (reads []*transcriptR
 	p.names, p.seed = map[string]string{}, []byte(keepsData(filepath.Join("testdata", "cases", "seed.json")))
 	send := func() {
 		r := &p.request
-		if p.sent || strings.HasSuffix(r.path, "/sandbox/v1/clock") || strings.Contains(r.path, "://{") {
+		invalidates := bytes.Contains(r.body.Bytes(), []byte(`"invalidated"`)) // only a reset undoes it
+		if p.sent || invalidates || strings.HasSuffix(r.path, "/sandbox/v1/clock") || strings.Contains(r.path, "://{") {
 			return
 		}
 		if p.send(t); p.status == http.StatusInternalServerError {
@@ -350,7 +351,7 @@ func checkOnlyKnownTables(t *testing.T, dir, source string) {
 			t.Errorf("table %d has records, although the previous release does not know it", table)
 		}
 	}
-	if t.Logf("%d tables have records", len(used)); len(used) < 40 {
+	if t.Logf("%d tables have records", len(used)); len(used) < 70 {
 		t.Error("the transcripts wrote to too few tables")
 	}
 }

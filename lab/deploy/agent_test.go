@@ -180,7 +180,8 @@ func (a *agent) report(p *boundPod) {
 // checkUnlessGone fails the test on an error, unless the pod has been deleted or replaced meanwhile.
 func (a *agent) checkUnlessGone(err error) {
 	a.t.Helper()
-	if s, ok := errors.AsType[*statusError](err); ok && (s.code == http.StatusNotFound || strings.Contains(strings.ToLower(s.body), "uid")) {
+	s, ok := errors.AsType[*statusError](err)
+	if ok && (s.code == http.StatusNotFound || strings.Contains(strings.ToLower(s.body), "uid")) {
 		return
 	}
 	check(a.t, err)

@@ -180,8 +180,8 @@ func (o *operator) command(args ...string) (string, error) {
 // vertebra runs an admin command through the first two nodes. It must succeed.
 func (o *operator) vertebra(args ...string) string {
 	o.t.Helper()
-	addresses := "db-0." + nodeDomain + ":7070,db-1." + nodeDomain + ":7070"
-	out, err := o.command(slices.Concat([]string{o.agent.program}, args, []string{"--admin", addresses, "--certs", o.certs})...)
+	flags := []string{"--admin", "db-0." + nodeDomain + ":7070,db-1." + nodeDomain + ":7070", "--certs", o.certs}
+	out, err := o.command(slices.Concat([]string{o.agent.program}, args, flags)...)
 	check(o.t, err)
 	return out
 }
@@ -271,7 +271,8 @@ func (o *operator) startClients() (stop func()) {
 	var clients sync.WaitGroup
 	for turn, of := range o.patients {
 		clients.Go(func() {
-			for ; ctx.Err() == nil; turn++ {
+			for ctx.Err() == nil {
+				turn++
 				if serving := *o.agent.endpoints.Load(); len(serving) > 0 {
 					if err := o.update(serving[turn%len(serving)], of); err != nil && strings.Contains(err.Error(), "404 Not Found") {
 						o.t.Errorf("a ready node lacks a patient: %v", err)
