@@ -61,7 +61,13 @@ func (h *history) saveCommitIndex() error {
 
 // committed returns the index through which the local log is known to be committed.
 func (h *history) committed() uint64 {
-	known := max(h.snapshots.index(), h.committedBefore)
+	known := h.committedBefore
+	// While a received snapshot is being restored, the log may still hold uncommitted entries below its index.
+	if index, term := h.snapshots.last(); index > known {
+		if has, err := h.logs.has(index, term); err == nil && has {
+			known = index
+		}
+	}
 	if r := h.running.Load(); r != nil {
 		known = max(known, r.CommitIndex())
 	}

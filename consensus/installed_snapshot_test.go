@@ -225,3 +225,27 @@ func TestAnInterruptedRestoreIsTriedAgain(t *testing.T) {
 		}
 	})
 }
+
+// Raft stores a received snapshot before it restores the state and discards the log. A comparison with the leader in
+// between must not take the log's uncommitted entries for committed ones.
+func TestSnapshotBeingInstalledIsNoDivergence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork(t, Limits{TrailingEntries: 200}, "a", "b", "c")
+		defer n.close()
+		c := n.lead("c")
+		n.settle()
+		n.setCut("c", true)
+		proposeInVain(t, c, "at c alone")
+		a := n.lead("a")
+		for i := range 12 {
+			propose(t, a.group, fmt.Sprint("missed ", i))
+		}
+		must(t, a.group.Compactor.Snapshot())
+		must(t, c.group.History.snapshots.put(a.group.History.snapshots.newest))
+		own, err := c.group.History.Extent(false)
+		must(t, err)
+		tail, err := a.group.History.Tail(a.group.Term(), own.Last)
+		must(t, err)
+		must(t, c.group.History.CheckDivergence(own, tail))
+	})
+}
