@@ -79,10 +79,15 @@ func (m *Monitor) writeProbe() {
 	}
 }
 
-func (m *Monitor) followsControl() bool { return !m.table.ShardByID(0).Follows("") }
+// followsControl reports whether the node knows a leader of the control group. The group is missing if a peer's request
+// arrives while a failed start is being undone.
+func (m *Monitor) followsControl() bool {
+	control := m.table.ShardByID(0)
+	return control != nil && !control.Follows("")
+}
 
-// checkLinks runs a round of link checks. While a link is cut, other nodes serve the reads of each replica that has lost
-// its leader, until it has caught up again.
+// checkLinks runs a round of link checks. While a link is cut, other nodes serve the reads of each replica that has
+// lost its leader, until it has caught up again.
 func (m *Monitor) checkLinks() {
 	peers := slices.DeleteFunc(slices.Clone(m.directory.Load().Nodes), func(n placement.Node) bool {
 		return n.State == placement.Removed || n.Server().String() == m.host.Server
@@ -121,8 +126,8 @@ func (m *Monitor) report() *placement.Health {
 // HasCutLink reports whether the node should leave leadership to nodes that reach all others.
 func (m *Monitor) HasCutLink() bool { return m.links.IsCut() }
 
-// CheckReady returns an error while the node should receive no clients: it is catching up after its start, or a cut link
-// separates it from the control group.
+// CheckReady returns an error while the node should receive no clients: it is catching up after its start, or a cut
+// link separates it from the control group.
 func (m *Monitor) CheckReady() error { return errors.Join(m.catchUp.Check(), m.links.CheckStranded()) }
 
 // AwaitCatchUp waits until a starting node has caught up; see health.CatchUp. If ctx reaches its deadline first, it
