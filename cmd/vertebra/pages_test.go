@@ -147,7 +147,7 @@ func TestPagesShowAccesses(t *testing.T) {
 		v.open("", "number", "999-500-0008", "reason", "complaint 17", "credential", auditor)
 		return strings.Contains(v.text, "could not be asked")
 	})
-	v.sees(200, "555254239107 sandbox, A83008", "summaries/GetSummary 1 999 500 0008 record view: emergency")
+	v.sees(200, "555254239107 sandbox, A83008", "ReadEverything, summaries/GetSummary 2 999 500 0008 record view: emergency")
 	v.open("", "number", "9995000008", "reason", "x", "credential", player.token(t, "user:clinician")).sees(403, "Not shown to you", "!GetSummary")
 	v.open("", "number", "9995000009", "reason", "x", "credential", auditor).sees(400, "not an NHS number")
 	newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "influenza", "summaries", "!555254239107")

@@ -189,7 +189,9 @@ func (p personPage) timeline() (all []timelineEntry) {
 			add(one.Date, one.Name, "Current status: "+one.Status)
 		}
 	}
-	add(p.Summary.Date, "Summary written", "")
+	for _, one := range p.Summary.Items {
+		add(one.Date, "Summary written", "")
+	}
 	born := p.Get("birthDate").Str
 	for _, practice := range p.Get("generalPractitioner").Array() {
 		add(practice.Get("identifier.period.start").Str, "Registered with a practice", p.names.of(web.Organisation(practice)))

@@ -2,6 +2,7 @@ package recordview
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -15,19 +16,25 @@ type prescriptionPanel struct {
 	panel[prescription]
 	// doseCalls is separate from Calls, because the prescriptions are listed even if their doses cannot be read.
 	doseCalls []web.Response
+	// TrackerOnly is set if the whole record is missing, and Withheld if that is because the user may not see it.
+	TrackerOnly, Withheld bool
+	// Omitted counts the prescriptions beyond maxUntracked.
+	Omitted int
 }
+
+// maxUntracked limits the prescriptions that the panel lists although the tracker does not.
+const maxUntracked = 50
 
 // AllCalls returns the responses behind the panel.
 func (p prescriptionPanel) AllCalls() []web.Response { return slices.Concat(p.Calls, p.doseCalls) }
 
-// readPrescriptions builds the panel from the tracker's Tasks. They have no doses, so it reads those from the whole
-// record, with one request for all prescriptions.
+// readPrescriptions builds the panel from the tracker's Tasks and the whole record. Only the whole record has doses,
+// and the prescriptions that the tracker has dropped.
 func readPrescriptions(client web.Client, tasks web.Response, number string) prescriptionPanel {
 	p := prescriptionPanel{panel: panelOf(tasks, "Task", readPrescription)}
-	if len(p.Items) == 0 {
+	if p.Failed() != nil {
 		return p
 	}
-	slices.SortStableFunc(p.Items, func(a, b prescription) int { return cmp.Compare(b.Written, a.Written) })
 	response := client.Do(web.Request{Target: wholeRecordPath + number + "/$everything?_type=MedicationRequest"})
 	p.doseCalls = []web.Response{response}
 
@@ -37,17 +44,55 @@ func readPrescriptions(client web.Client, tasks web.Response, number string) pre
 	for _, order := range response.Resources("MedicationRequest") {
 		orders[key{order.Get("groupIdentifier.value").Str, order.Get("identifier.0.value").Str}] = order
 	}
-	withheld := response.Refused() || response.Get(`entry.#(resource.issue.0.code=="suppressed")`).Exists()
+	p.Withheld = response.Refused() || response.Get(`entry.#(resource.issue.0.code=="suppressed")`).Exists()
+	if p.TrackerOnly = p.Withheld || !response.OK(); !p.TrackerOnly {
+		earlier := untracked(response.Resources("MedicationRequest"), p.Items)
+		p.Omitted = max(len(earlier)-maxUntracked, 0)
+		p.Items = append(p.Items, earlier[:len(earlier)-p.Omitted]...)
+	}
+	slices.SortStableFunc(p.Items, newestFirst)
 	for _, one := range p.Items {
 		for i := range one.Items {
 			item := &one.Items[i]
 			if order, ok := orders[key{one.ID, item.id}]; ok && response.OK() {
-				item.Order = &orderedDose{Directions: directions(order), Quantity: supply(order)}
+				item.Order = readDose(order)
 			}
-			item.Withheld = withheld
+			item.Withheld = p.Withheld
 		}
 	}
 	return p
+}
+
+func newestFirst(a, b prescription) int { return cmp.Compare(b.Written, a.Written) }
+
+// untracked groups the MedicationRequests of the prescriptions that are not among the tracked ones, newest first.
+func untracked(orders []gjson.Result, tracked []prescription) (all []prescription) {
+	const listed = -1
+	places := map[string]int{}
+	for _, one := range tracked {
+		places[one.ID] = listed
+	}
+	for _, order := range orders {
+		id := order.Get("groupIdentifier.value").Str
+		place, known := places[id]
+		if place == listed {
+			continue
+		}
+		status := web.Capital(order.Get("status").Str)
+		if !known {
+			place, places[id] = len(all), len(all)
+			all = append(all, prescription{ID: id, Status: status, Written: order.Get("authoredOn").Str,
+				Prescriber: web.Organisation(order.Get("requester"))})
+		}
+		one := &all[place]
+		if one.Status != status {
+			one.Status = "See each item’s status"
+		}
+		one.Items = append(one.Items, prescribedItem{id: order.Get("identifier.0.value").Str, Status: status,
+			Medicine: cmp.Or(web.Concept(order.Get("medicationCodeableConcept")), "A medicine without a name")})
+	}
+	slices.SortStableFunc(all, newestFirst)
+	return all
 }
 
 // prescribedItem is one medicine of a prescription.
@@ -62,6 +107,27 @@ type prescribedItem struct {
 type orderedDose struct {
 	Directions []string
 	Quantity   string
+	// Withheld is set if the API has replaced any of the directions with a notice.
+	Withheld bool
+}
+
+// withheldNotice matches the API's notices for the directions of a restricted patient and for text that awaits review.
+var withheldNotice = regexp.MustCompile(
+	`^(Directions withheld: see the prescription|Withheld( until the back office has reviewed it \(reference \w+\))?)$`)
+
+// readDose returns the dose of a MedicationRequest. It has no directions if any part of them is withheld, because the
+// rest could be mistaken for the whole dose.
+func readDose(order gjson.Result) *orderedDose {
+	dose := &orderedDose{Quantity: supply(order)}
+	for _, dosage := range order.Get("dosageInstruction").Array() {
+		texts := append(web.Texts(dosage.Get("additionalInstruction.#.text")),
+			dosage.Get("text").Str, dosage.Get("patientInstruction").Str)
+		dose.Withheld = dose.Withheld || slices.ContainsFunc(texts, withheldNotice.MatchString)
+	}
+	if !dose.Withheld {
+		dose.Directions = directions(order)
+	}
+	return dose
 }
 
 // directions returns the prescriber's words for each dosage of a MedicationRequest. Dosages with the same sequence

@@ -33,6 +33,8 @@ type session struct {
 	User string `json:"user"`
 	// Patient is set for a patient's token.
 	Patient bool `json:"patient,omitempty"`
+	// If set, BackOffice adds the back office's pages to the navigation.
+	BackOffice bool `json:"backOffice,omitempty"`
 }
 
 func sessionOf(r *http.Request) (s session, ok bool) {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
@@ -73,6 +74,7 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 	case chosen >= 0:
 		s.Role, s.Organisation = roles[chosen].ID, roles[chosen].Organisation
 		s.User += " at " + s.Organisation
+		s.BackOffice = slices.Contains(strings.Split(roles[chosen].Code, ":"), access.BackOfficeRole)
 	case v.Access == Sandbox: // its users have no roles that name an organisation
 		caller, _ := access.PersonaCaller(clinicianPersona)
 		s.Organisation = caller.Organisation

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/api/web"
 )
 
@@ -21,15 +23,27 @@ var grounds = map[string]string{
 	"emergency": "record view: emergency, the person could not be asked",
 }
 
-// summary is a person's summary record, section by section.
+// summary holds a person's summary records, newest first. There can be several after a merge.
 type summary struct {
-	panel[section]
+	panel[summaryDocument]
+	// WholeRecord is the response with every summary that counts. If Partial is set, it failed or withheld them, and only
+	// the newest is shown.
+	WholeRecord []web.Response
+	Partial     bool
 	// Exists is set if the patient has a summary. MustAsk is set if the user must give a reason to open it.
 	Exists, MustAsk bool
-	Date            string
 	// Allergies lists the recorded allergies. AllergyNote is a statement such as "no known allergies".
 	Allergies   []string
 	AllergyNote string
+}
+
+// AllCalls returns the responses behind the panel.
+func (s summary) AllCalls() []web.Response { return slices.Concat(s.Calls, s.WholeRecord) }
+
+// summaryDocument is one summary record, section by section.
+type summaryDocument struct {
+	Date     string
+	Sections []section
 }
 
 // section is a titled narrative, reduced to paragraphs and tables of plain text.
@@ -38,6 +52,8 @@ type section struct {
 	Blocks []block
 	// Damaged is set if the narrative is malformed, so that Blocks may be incomplete.
 	Damaged bool
+	// Struck is set if text was left out because it was struck out.
+	Struck bool
 }
 
 // block is a paragraph or a table.
@@ -47,7 +63,11 @@ type block struct {
 	Rows [][]string
 }
 
+// struckCell stands for a table cell all of whose text is struck out, so that its row is not read as complete.
+const struckCell = "(struck-out text left out)"
+
 var (
+	lineThrough   = regexp.MustCompile(`(?i)\bline-through\b`)
 	allergyTitle  = regexp.MustCompile(`(?i)allerg|adverse`)
 	medicineTitle = regexp.MustCompile(`(?i)medic(ation|ine)`)
 	// noAllergy matches only a whole statement of absence: "no known drug allergies, but latex" is an alarm.
@@ -72,8 +92,8 @@ func (v *view) openSummary(w http.ResponseWriter, r *http.Request, s session, ab
 	http.Redirect(w, r, s.seal(personPath, number+"\n"+words), http.StatusSeeOther)
 }
 
-// readSummary fetches the summary that findSummary located. For a restricted patient it keeps only allergies and
-// medicines, because other sections name the practice.
+// readSummary fetches the summary that findSummary located, and then any others that count. The summary service returns
+// only the newest, so those come from the whole record.
 func readSummary(client web.Client, found web.Response, ground string, restricted bool) (s summary) {
 	s.Calls = []web.Response{found}
 	references := found.Resources("DocumentReference")
@@ -83,18 +103,33 @@ func readSummary(client web.Client, found web.Response, ground string, restricte
 	if s.MustAsk = needsPermission(references[0]) && ground == ""; s.MustAsk {
 		return s
 	}
-	bundle := client.Do(web.Request{Header: map[string]string{"Vertebra-Reason": cmp.Or(grounds[ground], client.Header["Vertebra-Reason"])},
-		Target: summariesPath + "/Bundle" + query("composition.identifier", references[0].Get("masterIdentifier.value").Str,
-			"composition.subject:Patient.identifier", numberSystem+found.Get(`entry.#(resource.resourceType=="Patient").resource.identifier.0.value`).Str)})
-	compositions := bundle.Resources("Composition")
-	if bundle.OK() && len(compositions) == 0 { // replaced between the two calls, which must not read as "no allergies"
-		bundle.Cut = true
-	}
-	if s.Calls = append(s.Calls, bundle); !bundle.OK() {
+	reason := map[string]string{"Vertebra-Reason": cmp.Or(grounds[ground], client.Header["Vertebra-Reason"])}
+	number := found.Get(`entry.#(resource.resourceType=="Patient").resource.identifier.0.value`).Str
+	newest := client.Do(web.Request{Header: reason, Target: summariesPath + "/Bundle" + query(
+		"composition.identifier", references[0].Get("masterIdentifier.value").Str,
+		"composition.subject:Patient.identifier", numberSystem+number)})
+	// A summary that was replaced between the two calls must not read as "no allergies".
+	newest.Cut = newest.Cut || newest.OK() && len(newest.Resources("Composition")) == 0
+	if s.Calls = append(s.Calls, newest); !newest.OK() {
 		return s
 	}
-	s.Date = compositions[0].Get("date").Str
-	for pending := compositions[0].Get("section").Array(); len(pending) > 0; {
+	whole := client.Do(web.Request{Header: reason, Target: wholeRecordPath + number + "/$everything?_type=Bundle"})
+	documents := whole.Resources("Bundle")
+	if s.WholeRecord, s.Partial = []web.Response{whole}, !whole.OK() || len(documents) == 0; s.Partial {
+		documents = []gjson.Result{gjson.ParseBytes(newest.Body)}
+	}
+	for _, document := range documents {
+		s.addDocument(web.Response{Body: []byte(document.Raw)}, restricted)
+	}
+	return s
+}
+
+// addDocument adds a summary record. For a restricted patient it keeps only allergies and medicines, because other
+// sections name the practice.
+func (s *summary) addDocument(bundle web.Response, restricted bool) {
+	composition := bundle.Get(`entry.#(resource.resourceType=="Composition").resource`)
+	document := summaryDocument{Date: composition.Get("date").Str}
+	for pending := composition.Get("section").Array(); len(pending) > 0; {
 		one := pending[0]
 		pending = append(one.Get("section").Array(), pending[1:]...)
 		part := readNarrative(one.Get("text.div").Str)
@@ -104,7 +139,7 @@ func readSummary(client web.Client, found web.Response, ground string, restricte
 			s.noteAllergies(part)
 		}
 		if !restricted || allergies || medicineTitle.MatchString(part.Title) {
-			s.Items = append(s.Items, part)
+			document.Sections = append(document.Sections, part)
 		}
 	}
 	for _, allergy := range bundle.Resources("AllergyIntolerance") {
@@ -112,7 +147,7 @@ func readSummary(client web.Client, found web.Response, ground string, restricte
 			s.noteAllergies(section{Blocks: []block{{Text: cmp.Or(web.Concept(allergy.Get("code")), "An allergy without a name")}}})
 		}
 	}
-	return s
+	s.Items = append(s.Items, document)
 }
 
 // noteAllergies records each paragraph and table row of a section as an allergy, using the Description column if there
@@ -129,7 +164,7 @@ func (s *summary) noteAllergies(part section) {
 			if column >= 0 && len(row) == len(b.Head) && row[column] != "" {
 				row = row[column : column+1]
 			}
-			lines = append(lines, web.Join(", ", row...))
+			lines = append(lines, web.Join(", ", slices.DeleteFunc(slices.Clone(row), isStruckOrEmpty)...))
 		}
 	}
 	if part.Damaged {
@@ -145,7 +180,23 @@ func (s *summary) noteAllergies(part section) {
 	}
 }
 
-// readNarrative reduces XHTML to paragraphs and tables. No tag or attribute of it reaches a page.
+func isStruckOrEmpty(cell string) bool { return cell == "" || cell == struckCell }
+
+// strikesOut reports whether an element strikes out its content. The class is the one that FHIR defines.
+func strikesOut(e xml.StartElement) bool {
+	return slices.Contains([]string{"del", "s", "strike"}, strings.ToLower(e.Name.Local)) ||
+		slices.ContainsFunc(e.Attr, func(a xml.Attr) bool {
+			name, words := strings.ToLower(a.Name.Local), strings.Fields(strings.ToLower(a.Value))
+			return name == "style" && lineThrough.MatchString(a.Value) ||
+				name == "class" && slices.Contains(words, "strikethrough")
+		})
+}
+
+// inlineTags are the elements that do not end a paragraph or a word.
+var inlineTags = []string{"a", "b", "i", "u", "em", "strong", "span", "small", "code", "del", "s", "strike", "ins", "font"}
+
+// readNarrative reduces XHTML to paragraphs and tables, without what is struck out. No tag or attribute of it reaches a
+// page.
 func readNarrative(div string) (s section) {
 	decoder := xml.NewDecoder(strings.NewReader(div))
 	decoder.Strict, decoder.AutoClose, decoder.Entity = false, xml.HTMLAutoClose, xml.HTMLEntity
@@ -153,8 +204,11 @@ func readNarrative(div string) (s section) {
 	var row []string
 	// depth counts open tables: one within a cell becomes that cell's text.
 	depth, headings := 0, true
+	// struck counts the open elements from the outermost that strikes out. lost is set if text lacks struck-out words.
+	struck, lost := 0, false
 	taken := func() string {
 		defer text.Reset()
+		lost = false
 		return strings.Join(strings.Fields(text.String()), " ")
 	}
 	paragraph := func(words string) {
@@ -173,16 +227,21 @@ func readNarrative(div string) (s section) {
 		var ends bool
 		switch t := token.(type) {
 		case xml.CharData:
+			if struck > 0 && strings.TrimSpace(string(t)) != "" {
+				s.Struck, lost, t = true, true, []byte(" ") // the text on both sides must not join into another number
+			}
 			text.Write(t)
 			continue
 		case xml.StartElement:
-			tag = strings.ToLower(t.Name.Local)
-		case xml.EndElement:
-			tag, ends = strings.ToLower(t.Name.Local), true
+			if tag = strings.ToLower(t.Name.Local); struck > 0 || strikesOut(t) {
+				struck++
+			}
+		case xml.EndElement: // the decoder supplies any that are missing
+			tag, ends, struck = strings.ToLower(t.Name.Local), true, max(struck-1, 0)
 		}
 		switch {
-		case tag == "" || slices.Contains([]string{"a", "b", "i", "u", "em", "strong", "span", "small", "code"}, tag):
-		case tag == "sup" && !ends: // 10^9 must not become 109
+		case tag == "" || slices.Contains(inlineTags, tag):
+		case tag == "sup" && !ends && struck == 0: // 10^9 must not become 109
 			text.WriteByte('^')
 		case tag == "sup", tag == "sub":
 		case tag == "table" && !ends:
@@ -197,7 +256,13 @@ func readNarrative(div string) (s section) {
 		case depth == 0, depth == 1 && tag == "caption":
 			paragraph(taken())
 		case depth == 1 && ends && (tag == "td" || tag == "th"):
+			if lost && strings.TrimSpace(text.String()) == "" {
+				text.WriteString(struckCell)
+			}
 			row, headings = append(row, taken()), headings && tag == "th"
+		case depth == 1 && ends && tag == "tr" && slices.Contains(row, struckCell) &&
+			!slices.ContainsFunc(row, func(cell string) bool { return !isStruckOrEmpty(cell) }):
+			row, headings = nil, true
 		case depth == 1 && ends && tag == "tr" && len(row) > 0:
 			if last := len(s.Blocks) - 1; headings || last < 0 || s.Blocks[last].Text != "" {
 				s.Blocks = append(s.Blocks, block{})

@@ -89,6 +89,7 @@ func Handler(c Config) http.Handler {
 		mux.HandleFunc("GET "+personPath+"{sealed}", v.sealed(v.personOrDownload))
 		mux.HandleFunc("GET "+documentPath+"{sealed}", v.sealed(v.document))
 		mux.HandleFunc("POST "+personPath+"{sealed}", v.sealed(v.openSummary))
+		v.mountOffice(mux)
 	}
 	mux.HandleFunc("GET "+findPath, func(w http.ResponseWriter, r *http.Request) {
 		v.notice(w, r, http.StatusNotFound, web.Notice{Heading: "There is no such page", Text: "The start page lists what this node has.", Next: web.Link{Text: "Start", URL: "/"}})
@@ -115,6 +116,9 @@ func (v *view) page(r *http.Request, title, current string, body any) web.Page {
 		p.Links = append(p.Links, web.Link{Text: "My record", URL: findPath})
 	case v.Access != Gateway:
 		p.Links = append(p.Links, web.Link{Text: "Find a person", URL: findPath})
+	}
+	if s.BackOffice {
+		p.Links = append(p.Links, web.Link{Text: "Back office", URL: officePath})
 	}
 	p.Links = append(p.Links, web.Link{Text: "Manual", URL: manual.Path}, web.Link{Text: "API", URL: manual.APIPath})
 	if v.Console != "" {

@@ -31,7 +31,7 @@ async function open(url, options) {
   context.setDefaultTimeout(60_000);
   context.on("request", (request) => {
     if (![CLIENTS, ADMIN].includes(new URL(request.url()).origin)) faults.push(`a request leaves the node: ${request.url()}`);
-    if (/999\d{7}|okafor|margaret/i.test(request.url())) faults.push(`a person is in a URL: ${request.url()}`);
+    if (/999\d{7}|okafor|margaret|pennycook/i.test(request.url())) faults.push(`a person is in a URL: ${request.url()}`);
   });
   const page = await context.newPage();
   page.on("pageerror", (error) => faults.push(`script: ${error}`));
@@ -255,6 +255,89 @@ test("an auditor asks who looked, and an operator what changed", async () => {
   await press(page, "Show versions");
   await shows(page, "m.okafor@example.com", "ins");
   await inspect(page, "versions");
+  await follow(page, "Validation");
+  await shows(page, "Every rule is enforced");
+  await inspect(page, "validation");
+});
+
+test("the back office merges two duplicates, undoes the merge and reviews what was written meanwhile", async () => {
+  const kept = "9995000148", merged = "9995000156";
+  const survivorOf = async (number) => (await (await call(`${CLIENTS}${patients}/${number}`, undefined, { method: "GET" })).json()).id;
+  const page = await open(CLIENTS);
+  await follow(page, "Back office");
+  await press(page, "Open a pair of duplicates");
+  await shows(page, "PENNYCOOK, Harriet Jean");
+  await inspect(page, "office-duplicates");
+  await follow(page, "Compare 999 500 0148 and 999 500 0156");
+  await shows(page, "3 differences");
+  assert.deepEqual(await page.locator("mark").allTextContents(),
+    ["PENNYCOOK,", "Jean", "(Ms)", "PENNYCOOKE,", "Flat", "1,", "07700900518", "(mobile)"]);
+  await inspect(page, "office-pair");
+
+  await follow(page, "Keep 999 500 0148");
+  await shows(page, "nothing has changed yet");
+  await inspect(page, "office-merge");
+  await page.getByLabel("Reason").fill(" ");
+  await press(page, "Merge the records");
+  await shows(page, "Give a reason");
+  assert.equal(await survivorOf(merged), merged);
+  await page.getByLabel("Reason").fill("case 41");
+  await press(page, "Merge the records");
+  await shows(page, "The records were merged");
+  await inspect(page, "office-merged");
+  assert.equal(await survivorOf(merged), kept);
+
+  await change(kept, { op: "add", path: "/telecom/-", value: { system: "email", use: "home", value: "h.p@example.com" } });
+  await follow(page, "Back office");
+  await inspect(page, "office");
+  await page.getByLabel(/^Merged NHS number/).fill("999 500 0156");
+  await press(page, "Preview");
+  await shows(page, "PENNYCOOK, Harriet Jean");
+  await inspect(page, "office-unmerge");
+  await page.getByLabel("Reason").fill("case 42");
+  await press(page, "Undo the merge");
+  await shows(page, "The merge was undone");
+  assert.equal(await survivorOf(merged), merged);
+
+  await follow(page, "Review the records");
+  await shows(page, "written during the merge");
+  await inspect(page, "office-review");
+  for (const box of await page.getByRole("checkbox").all()) await box.check();
+  await press(page, "Mark as reviewed");
+  await follow(page, "Continue the review");
+  await shows(page, "Nothing awaits review");
+  await follow(page, "Back office");
+  await press(page, "Open a pair of duplicates");
+  await shows(page, "Possible duplicates at Y12345");
+  assert.equal(await page.locator(".hit", { hasText: "PENNYCOOK" }).count(), 0, "the two are remembered as two people");
+});
+
+test("the back office releases an edited text to a new identity", async () => {
+  const number = "9995000059", clinician = { Authorization: "Bearer " + (await tokenOf("user:clinician")) };
+  const fhir = { "Content-Type": "application/fhir+json" }, office = await tokenOf("user:backoffice");
+  const summary = readFileSync("../../../../api/web/recordview/example/summary.json", "utf8");
+  await call(CLIENTS + "/summary-care-record/FHIR/R4/Bundle",
+    JSON.parse(summary.replaceAll("9995000008", number).replaceAll("{{today}}", new Date().toISOString().slice(0, 10))), { ...clinician, ...fhir });
+  const { parameter } = await (await call(CLIENTS + "/identity/FHIR/R4/Patient/$new-identity", { resourceType: "Parameters", parameter: [
+    { name: "patient", valueReference: { reference: "Patient/" + number } }, { name: "cause", valueCode: "adoption" }, { name: "reason", valueString: "case 43" },
+    { name: "patient-details", resource: { resourceType: "Patient", name: [{ use: "usual", family: "Thorne", given: ["Jo"] }] } },
+  ] }, { Authorization: "Bearer " + office, ...fhir })).json();
+
+  const page = await open(CLIENTS + "/records/sign-in");
+  await page.getByLabel("Access token").fill(office);
+  await press(page, /^Sign in$/);
+  await follow(page, "Start");
+  await follow(page, "Back office");
+  await page.getByLabel("Unmerged or new NHS number").fill(parameter.find(({ name }) => name === "new-patient-identifier").valueIdentifier.value);
+  await page.getByLabel("Reason").fill("case 43");
+  await press(page, "Open the list");
+  await shows(page, "withheld from the new identity");
+  await inspect(page, "office-withheld");
+  const form = page.locator("form", { hasText: "Penicillin" }).first();
+  await form.getByLabel("Release the text below").check();
+  await form.getByLabel("Edited text").fill("Penicillin");
+  await press(form, "Record the decision");
+  await shows(page, "Your decision was recorded");
 });
 
 // This follows the tests of the access history, because each view of the record adds to that bounded list.

@@ -1,0 +1,235 @@
+package recordview
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/web"
+)
+
+// The paths of the back office's pages. All but the first end in a sealed officeCase.
+const (
+	officePath     = "/records/office/"
+	duplicatesPath = officePath + "duplicates/"
+	pairPath       = officePath + "pair/"
+	mergePath      = officePath + "merge/"
+	unmergePath    = officePath + "unmerge/"
+	outcomePath    = officePath + "outcome/"
+	reviewPath     = officePath + "review/"
+)
+
+// identityPath is the base of the back office's API.
+const identityPath = "/identity/FHIR/R4"
+
+// backOfficePersona is a sandbox's user of the back office.
+const backOfficePersona = "user:backoffice"
+
+// The first patient of a sandbox's pair of duplicates, and their practice.
+const exampleDuplicate, examplePractice = "9995000148", "Y12345"
+
+// maxReasonCharacters is the API's limit on a reason.
+const maxReasonCharacters = 200
+
+// officeCase is what a page of the back office is about. It is encrypted in the page's URL.
+type officeCase struct {
+	// In a merge or an unmerge, Number is the merged NHS number and Other the surviving one.
+	Number string `json:"n,omitempty"`
+	Other  string `json:"o,omitempty"`
+	// Practice selects a list of duplicates, and From is the API's cursor in any list.
+	Practice string `json:"p,omitempty"`
+	From     string `json:"f,omitempty"`
+	Reason   string `json:"r,omitempty"`
+	// Operation is the name of a started operation, and ID identifies its status.
+	Operation string `json:"k,omitempty"`
+	ID        string `json:"i,omitempty"`
+}
+
+// officeRequest is a request for one of the back office's pages. The pages check no permission: the API does.
+type officeRequest struct {
+	*view
+	officeCase
+	w       http.ResponseWriter
+	r       *http.Request
+	session session
+}
+
+func (v *view) mountOffice(mux *http.ServeMux) {
+	mux.HandleFunc("GET "+officePath+"{$}", v.officeStart)
+	mux.HandleFunc("POST "+officePath+"{$}", v.officeStart)
+	if v.Access == Sandbox {
+		mux.HandleFunc("POST "+officePath+"example", v.officeExample)
+	}
+	for path, serve := range map[string]func(officeRequest){
+		duplicatesPath: officeRequest.duplicates, pairPath: officeRequest.pair, mergePath: officeRequest.merge,
+		unmergePath: officeRequest.unmerge, outcomePath: officeRequest.outcome, reviewPath: officeRequest.review,
+	} {
+		handler := v.sealed(func(w http.ResponseWriter, r *http.Request, s session, text string) {
+			o := officeRequest{view: v, w: w, r: r, session: s}
+			_ = json.Unmarshal([]byte(text), &o.officeCase) // written by link
+			serve(o)
+		})
+		mux.HandleFunc("GET "+path+"{sealed}", handler)
+		mux.HandleFunc("POST "+path+"{sealed}", handler)
+	}
+}
+
+// officeStartPage is the body of the page "office".
+type officeStartPage struct {
+	// Offer is set in a sandbox, which has an example. SignedIn is false until the user of a sandbox has a token.
+	Offer, SignedIn bool
+	// Task names the form that was sent, and the other fields repeat what was typed in it.
+	Task, Problem, Practice, Number, Other, Reason string
+}
+
+// officeStart shows the forms with which each task begins, and redirects a valid one to its page.
+func (v *view) officeStart(w http.ResponseWriter, r *http.Request) {
+	s, signedIn := sessionOf(r)
+	if !signedIn && v.Access != Sandbox {
+		http.Redirect(w, r, signInPath, http.StatusSeeOther)
+		return
+	}
+	o := officeRequest{view: v, w: w, r: r, session: s}
+	typed := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
+	body := officeStartPage{Offer: v.Access == Sandbox, SignedIn: signedIn, Task: typed("task"),
+		Practice: typed("practice"), Number: typed("number"), Other: typed("other"), Reason: typed("reason")}
+	if !o.posted() || !signedIn {
+		o.render(http.StatusOK, "office", "Back office", body)
+		return
+	}
+	first, firstOK := fhir.ReadNumber(body.Number)
+	second, secondOK := fhir.ReadNumber(body.Other)
+	c, next := officeCase{Number: string(first)}, duplicatesPath
+	switch {
+	case body.Task == "practice":
+		if c = (officeCase{Practice: strings.ToUpper(body.Practice)}); !odsCode.MatchString(c.Practice) {
+			body.Problem = "That is not the ODS code of a practice."
+		}
+	case !firstOK, body.Other != "" && !secondOK:
+		body.Problem = "That is not an NHS number. It has ten digits, and the last is a check digit."
+	case body.Task == "unmerge":
+		next = unmergePath
+	case body.Task == "review":
+		next = reviewPath
+		c.Reason, body.Problem = o.typedReason()
+	case first == second:
+		body.Problem = "Type two different NHS numbers."
+	case secondOK:
+		next, c.Other = pairPath, string(second)
+	}
+	if body.Problem != "" {
+		o.render(http.StatusBadRequest, "office", "Back office", body)
+		return
+	}
+	o.redirect(next, c)
+}
+
+// officeExample signs in as the back office and lists the sandbox's pair of duplicates, creating it if needed.
+func (v *view) officeExample(w http.ResponseWriter, r *http.Request) {
+	r = r.WithContext(context.WithoutCancel(r.Context())) // as in example
+	v.making.Lock()
+	defer v.making.Unlock()
+	s, ok := v.persona(w, r, backOfficePersona)
+	if !ok {
+		return
+	}
+	s.User, s.BackOffice = "the back office", true
+	o := officeRequest{view: v, w: w, r: r, session: s}
+	if o.api().Do(readPatient(exampleDuplicate)).Status == http.StatusNotFound {
+		seed, _ := exampleFiles.ReadFile("example/duplicates.json") // embedded
+		resp := o.api().Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/seed", Body: string(seed)})
+		if !o.require(resp, "The example could not be created") {
+			return
+		}
+	}
+	o.session.begin(w, r)
+	o.redirect(duplicatesPath, officeCase{Practice: examplePractice})
+}
+
+func (o officeRequest) api() web.Client { return o.client(o.r, o.session) }
+
+func (o officeRequest) posted() bool { return o.r.Method == http.MethodPost }
+
+// link returns the URL of the page at path for a case.
+func (o officeRequest) link(path string, c officeCase) string {
+	text, _ := json.Marshal(c) // only strings
+	return o.session.seal(path, string(text))
+}
+
+func (o officeRequest) redirect(path string, c officeCase) {
+	http.Redirect(o.w, o.r, o.link(path, c), http.StatusSeeOther)
+}
+
+func (o officeRequest) render(status int, name, title string, body any) {
+	o.pages.Render(o.w, status, name, o.page(o.r, title, officePath, body))
+}
+
+// require reports whether a response is successful. If not, it writes an error page, or signs out an expired session.
+func (o officeRequest) require(resp web.Response, heading string) bool {
+	switch {
+	case resp.OK():
+		return true
+	case resp.Status == http.StatusUnauthorized:
+		endSession(o.w, o.r, endedURL)
+	default:
+		o.notice(o.w, o.r, max(resp.Status, http.StatusBadRequest), web.Notice{Heading: heading, Text: errorText(resp),
+			Next: web.Link{Text: "Back office", URL: officePath}, Calls: []web.Response{resp}})
+	}
+	return false
+}
+
+// errorText is like web.Response.Reason, but also understands the errors of the data-quality API.
+func errorText(resp web.Response) string {
+	if e := resp.Get("errors.0"); e.Exists() {
+		return web.Sentence(web.Capital(web.Join(" ", e.Get("field").Str, e.Get("message").Str)))
+	}
+	return resp.Reason()
+}
+
+// typedReason returns the form's reason, and what is wrong with it, if anything.
+func (o officeRequest) typedReason() (reason, problem string) {
+	reason = strings.Join(strings.Fields(o.r.PostFormValue("reason")), " ")
+	switch {
+	case reason == "":
+		problem = "Give a reason, such as a case reference."
+	case utf8.RuneCountInString(reason) > maxReasonCharacters || strings.ContainsFunc(reason, unicode.IsControl):
+		problem = "The reason must be one line of at most 200 characters."
+	}
+	return reason, problem
+}
+
+func readPatient(number string) web.Request { return web.Request{Target: patientsPath + "/" + number} }
+
+// parameter is a parameter of a FHIR Parameters resource, or one of its parts.
+type parameter map[string]any
+
+func patientParameter(name, number string) parameter {
+	return parameter{"name": name, "valueReference": parameter{"reference": "Patient/" + number}}
+}
+
+func textParameter(name, text string) parameter { return parameter{"name": name, "valueString": text} }
+
+func previewParameter() parameter { return parameter{"name": "preview", "valueBoolean": true} }
+
+// identityRequest returns the request for one of the back office's operations.
+func identityRequest(operation string, all ...parameter) web.Request {
+	body, _ := json.Marshal(parameter{"resourceType": "Parameters", "parameter": all}) // only maps and strings
+	return web.Request{Method: http.MethodPost, Target: identityPath + "/Patient/$" + operation, Body: string(body),
+		Header: map[string]string{"Content-Type": "application/fhir+json"}}
+}
+
+// parametersNamed returns the parameters of a response that have a name.
+func parametersNamed(resp web.Response, name string) []gjson.Result {
+	return resp.Get(`parameter.#(name=="` + name + `")#`).Array()
+}
+
+// partOf returns the value of a parameter's part, given as a gjson path within the part.
+func partOf(p gjson.Result, name, value string) gjson.Result {
+	return p.Get(`part.#(name=="` + name + `").` + value)
+}
