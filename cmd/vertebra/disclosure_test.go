@@ -86,6 +86,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"cluster check":         "",
 		"cluster drain":         "!n9",
 		"cluster explain":       "",
+		"cluster finalise":      "",
 		"cluster maintenance":   "off",
 		"cluster merge":         "!8 9",
 		"cluster move":          "!1 --to n9",
