@@ -50,6 +50,11 @@ func pagedLists() map[string]func(*testing.T) pagedList {
 		"SearchOwnPointersByBody": posted(own, "user:clinician", producer+"/_search", pointerSearch, asPractice...),
 		"SearchPointersByBody":    posted(all, "user:clinician", consumer+"/_search", pointerSearch, asPractice...),
 		"SearchRecord":            pagedRecordSearch,
+		"SearchRecord, pointers": func(t *testing.T) pagedList {
+			_, l := all(t)
+			l.items, l.first = "hits.#.id", recordSearchPath+self+"?_content=xxxxx&sections=pointers"
+			return l
+		},
 		"FindAccesses":            func(t *testing.T) pagedList { return pagedAccesses(t, "&_count=70", 2) },
 		"FindAccesses, own":       func(t *testing.T) pagedList { return pagedAccesses(t, "", 10) },
 		"SearchResults":           pagedResults,

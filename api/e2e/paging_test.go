@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -145,4 +146,30 @@ func (l pagedList) check(t *testing.T) {
 	if missed := slices.DeleteFunc(throughout, func(item string) bool { return seen[item] }); len(missed) > 0 || pages < 2 {
 		t.Errorf("%d pages miss %d items: %.200s", pages, len(missed), fmt.Sprint(missed))
 	}
+}
+
+// Pages of one resource cross every boundary between parts and between a patient's numbers.
+func TestWholeRecordPagesFollowMerges(t *testing.T) {
+	r := newWholeRecordRig(t)
+	r.store(someone, "U", "LS1 6AE")
+	want := []string{self}
+	for _, number := range []string{self, someone, self, someone} {
+		want = append(want, path.Base(r.vaccinate(number)))
+	}
+	r.loadPerson(mergedInto(details{someone, "Quincey", "Ann", "female", "1984-03-02", "LS1 6AE"}, self))
+	for i := range 10_000 {
+		r.storeCondition(i)
+	}
+	var got []string
+	at := recordPath + self + "/$everything?_count=1"
+	for range want {
+		page := r.call(recordOwner, "GET", at, "").is(200, "total", "")
+		got, at = append(got, page.get("entry.0.resource.id")), nextLink(page.Body.String())
+	}
+	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	r.call(recordOwner, "GET", at, "").is(200, "entry.0.resource.resourceType", "Condition")
+	r.call(recordOwner, "GET", at+"&_type=Condition", "").is(400)
+	r.call("user:clinician", "GET", strings.Replace(at, self, someone, 1), "").is(400)
 }

@@ -2,6 +2,7 @@ package pointers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -39,21 +40,12 @@ func (s server) findPage(ctx context.Context, c service.Call, search Search) (fh
 	bundle, w := fhir.Bundle{KeepEmptyEntry: true}, paging.NewWindow[fhir.Entry](from.Position, search.count, paging.PageBytes)
 	err = people.ViewFunc(c.View).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) error {
 		c.Redact(pointerRule, of)
-		for rec, err := range r.Scan(record.Subject(of.Number), record.Pointers) {
-			if err != nil {
-				return err
+		return search.each(r, of.Number, func(p storedPointer) error {
+			if bundle.Total++; w.Wants(p.position()) {
+				w.Add(p.position(), len(p.record.Body), fhir.Entry{Resource: slices.Clone(p.record.Body)})
 			}
-			a, err := decodeAttributes(rec.Attributes)
-			if err != nil {
-				return err
-			}
-			if p := (storedPointer{a, rec}); search.matches(p) {
-				if bundle.Total++; w.Wants(p.position()) {
-					w.Add(p.position(), len(rec.Body), fhir.Entry{Resource: slices.Clone(rec.Body)})
-				}
-			}
-		}
-		return nil
+			return nil
+		})
 	})
 	if bundle.Entries = w.Items(); err == nil && w.More() {
 		var token string
@@ -74,4 +66,41 @@ func (s Search) pageQuery(token string) url.Values {
 		query.Set(paramType, s.filter)
 	}
 	return query
+}
+
+// section returns the record search's section. Pointers that are too large for one response are read one at a time.
+func (s *consumer) section(kind service.RecordKind) service.Section {
+	section := kind.Section("pointers")
+	readAtOnce := section.Read
+	section.Read = func(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, found func(service.Text) error) error {
+		err := readAtOnce(ctx, c, r, n, found)
+		if rejection, ok := errors.AsType[*RequestError](err); !ok || rejection.Issues[0].Type != "too-costly" {
+			return err
+		}
+		q, err := s.requester(ctx, c)
+		if err != nil {
+			return err
+		}
+		return people.ViewFunc(c.View).WithView(r, n).Each(ctx, n, func(r record.Reader, of people.Holder) error {
+			return searchAll(n, q).each(r, of.Number, func(p storedPointer) error { return found(service.TextOf(p.record.Body)) })
+		})
+	}
+	return section
+}
+
+// each visits the matching pointers under one NHS number.
+func (s Search) each(r record.Reader, under fhir.Number, visit func(storedPointer) error) error {
+	for rec, err := range r.Scan(record.Subject(under), record.Pointers) {
+		if err != nil {
+			return err
+		}
+		a, err := decodeAttributes(rec.Attributes)
+		if p := (storedPointer{a, rec}); err == nil && s.matches(p) {
+			err = visit(p)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

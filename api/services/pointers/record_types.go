@@ -16,7 +16,7 @@ func (s *consumer) recordTypes() []service.RecordType {
 			Carry: carryPointers, Release: releasePointers, Retire: retirePointers,
 		},
 		Visibility: Visibility(), Export: Exported(), Part: s.recordPart(),
-		Kinds: kinds, Sections: []service.Section{kinds[0].Section("pointers")},
+		Kinds: kinds, Sections: []service.Section{s.section(kinds[0])},
 	}, {
 		Table: record.PointerPermissions, Description: "permissions for pointers",
 		Reapply: service.NarrowAccess(narrowPermission), Reapplied: "rights taken away",

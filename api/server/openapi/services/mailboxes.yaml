@@ -24,7 +24,12 @@ operations:
       - {name: mex-osname, in: header, required: true, example: Linux}
       - {name: mex-osversion, in: header, required: true, example: "6.1"}
   Lookup: {route: "GET /messageexchange/endpointlookup/{ods_code}/{workflow_id}", summary: Find the mailboxes of an organisation that accept a workflow., security: none}
-  SearchWorkflow: {route: "GET /messageexchange/workflowsearch/{workflow_id}", summary: Find all mailboxes that accept a workflow., security: none}
+  SearchWorkflow:
+    route: GET /messageexchange/workflowsearch/{workflow_id}
+    summary: Find all mailboxes that accept a workflow.
+    security: none
+    parameters:
+      - {name: continue_from, in: query, description: The cursor from links.next of the previous page.}
   Send:
     route: POST /messageexchange/{mailbox_id}/outbox
     summary: Send a message, or the first chunk of one.
