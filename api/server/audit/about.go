@@ -41,7 +41,7 @@ func (e *Entry) listsPatients() bool {
 func (e *Entry) isAbout(numbers []record.Subject) bool {
 	switch {
 	case e.Mode == modeProxy:
-		return slices.Contains(numbers, record.Subject(e.Role))
+		return !slices.Contains(numbers, record.Subject(e.Patient)) // the proxy's own record was read to check the role
 	case e.About != "":
 		return slices.Contains(numbers, e.About)
 	}
