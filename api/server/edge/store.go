@@ -166,14 +166,21 @@ func (e *Edge) Rule(subject record.Subject, fn txn.Func) func(record.Reader) (re
 // guarded returns fn followed by the Guard hooks of all services.
 func (e *Edge) guarded(fn txn.Func) txn.Func {
 	return func(tx *txn.Tx) error {
-		err := fn(tx)
-		for i := 0; i < len(e.services) && err == nil; i++ {
-			if guard := e.services[i].Hooks.Guard; guard != nil {
-				err = guard(tx)
-			}
+		if err := fn(tx); err != nil {
+			return err
 		}
-		return err
+		return e.checkGuards(tx)
 	}
+}
+
+// checkGuards runs the Guard hooks of all services. Every transaction of a service must pass them.
+func (e *Edge) checkGuards(tx *txn.Tx) (err error) {
+	for i := 0; i < len(e.services) && err == nil; i++ {
+		if guard := e.services[i].Hooks.Guard; guard != nil {
+			err = guard(tx)
+		}
+	}
+	return err
 }
 
 // onMutation runs the OnMutation hooks of the services that every node supports.

@@ -95,7 +95,8 @@ func (s server) onPublish(ctx context.Context, c service.Call, published service
 	}
 	store := c.Store()
 	key, child, err := s.locate(ctx, store.View, c.Caller(), m)
-	if errors.Is(err, people.ErrCircle) || err == nil && child.Invalidated {
+	// The write below is rejected under a former identity, so that the publisher learns that the child's record lacks it.
+	if errors.Is(err, people.ErrCircle) || err == nil && child.Invalidated && !child.Restrictions.OfFormerIdentity() {
 		return nil
 	}
 	if err != nil {
