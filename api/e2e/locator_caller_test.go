@@ -53,6 +53,26 @@ func locatorCalls(t *testing.T, conn *grpc.ClientConn) map[string]error {
 	return map[string]error{"Get": get, "GetMany": many, "Write": write, "Stream": err}
 }
 
+func TestLocatorServesAPatientUnderEitherNumber(t *testing.T) {
+	t.Parallel()
+	numbers := []string{self, someone, harold.number}
+	r := newPersonaRig(t, nil, "patient-access:"+self, "patient-access:"+someone)
+	r.loadPerson(patientWithLocation(self, "U", "Quincey"))
+	r.loadPerson(harold.plain())
+	r.merge(someone, self)
+	client := vertebrav1.NewLocatorClient(r.dial(t))
+	for _, own := range numbers[:2] {
+		ctx := metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer patient-access:"+own)
+		for _, n := range numbers {
+			got, err := client.Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: n}})
+			if n == harold.number && status.Code(err) != codes.PermissionDenied ||
+				n != harold.number && got.GetHeld().GetNhsNumber() != self {
+				t.Errorf("%s reads %s: %v, %v", own, n, got, err)
+			}
+		}
+	}
+}
+
 // A panic during authentication fails only that call, releases its admission slot, and is logged with the ID in the
 // response.
 func TestPanicWhileLocatorIdentifies(t *testing.T) {
