@@ -309,7 +309,12 @@ test("the back office merges two duplicates, undoes the merge and reviews what w
   await follow(page, "Back office");
   await press(page, "Open a pair of duplicates");
   await shows(page, "Possible duplicates at Y12345");
-  assert.equal(await page.locator(".hit", { hasText: "PENNYCOOK" }).count(), 0, "the two are remembered as two people");
+  // Data quality checks an unmerged record about ten seconds later, as it does after a PATCH.
+  for (const deadline = Date.now() + 120_000; await page.locator(".hit", { hasText: "PENNYCOOK" }).count(); await page.reload()) {
+    assert.ok(Date.now() < deadline, "the two are remembered as two people");
+    await new Promise((paced) => setTimeout(paced, 500));
+  }
+  await shows(page, /\d+ pairs?$/, "h2");
 });
 
 test("the back office releases an edited text to a new identity", async () => {
