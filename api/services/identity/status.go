@@ -26,8 +26,8 @@ func (p *planner) restrict(ctx context.Context) error {
 	return err
 }
 
-// restrictSteps sets the survivor's confidentiality, and then lowers that of any merged number which is stricter. A
-// read by such a number would otherwise stay restricted.
+// restrictSteps sets the survivor's confidentiality, and then that of each merged number. A read by a stricter one would
+// otherwise stay restricted, and a load that undoes a merge would leave the separated patient unrestricted.
 func (p procedure) restrictSteps() []step {
 	op := p.op
 	set := func(tx *txn.Tx, now time.Time) error {
@@ -36,14 +36,14 @@ func (p procedure) restrictSteps() []step {
 		}
 		return p.Patients.SetSecurity(tx, op.Security, now)
 	}
-	lower := func(tx *txn.Tx, now time.Time) error {
+	spread := func(tx *txn.Tx, now time.Time) error {
 		h, err := people.HolderOf(tx, fhir.Number(tx.Subject()))
-		if err != nil || h.Into == "" || h.Security.Stricter(op.Security) == op.Security {
+		if err != nil || h.Into == "" || h.Security == op.Security {
 			return err
 		}
 		return p.Patients.SetSecurity(tx, op.Security, now)
 	}
-	return []step{p.once(stepCommit, set, op.Number), p.once("lower", lower, op.numbers()...)}
+	return []step{p.once(stepCommit, set, op.Number), p.once("spread", spread, op.numbers()...)}
 }
 
 // invalidate plans Patient/$invalidate.
