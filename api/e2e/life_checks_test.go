@@ -203,15 +203,12 @@ func (w *lifeWorld) checkLogs() {
 	}
 }
 
-// checkMail checks all that the practice has received as a subscriber, a requester and the patients' practice.
+// checkMail checks what the practice has newly received as a subscriber, a requester and the patients' practice.
 func (w *lifeWorld) checkMail() {
 	const inbox = "/messageexchange/" + lifeMailbox + "/inbox"
-	for received := 0; ; received++ {
+	for ; ; w.happened["message"]++ {
 		id := w.expect(w.ask(lifeMailbox, "GET", inbox+"?max_results=10", ""), 200).Get("messages.0").Str
 		if id == "" {
-			if received == 0 {
-				w.t.Error("the practice has received nothing")
-			}
 			return
 		}
 		message := w.ask(lifeMailbox, "GET", inbox+"/"+id, "")

@@ -39,6 +39,8 @@ type lifeDriver struct {
 	remembers bool
 	// keepsNewest means that the service may end all but the newest of a patient's open records.
 	keepsNewest bool
+	// If set, limit is the number of records that the service accepts for a patient.
+	limit int
 	// openStatus is the status of a resource that a death must end.
 	openStatus string
 }
@@ -147,7 +149,8 @@ func demographicDrivers() map[record.Table]lifeDriver {
 			},
 		},
 		record.RegistrationTasks: {
-			single: true, keepsNewest: true, openStatus: "requested", read: readingAt(patient, gpTasks+ofPatient+"NUMBER"),
+			single: true, keepsNewest: true, limit: 5, openStatus: "requested",
+			read:     readingAt(patient, gpTasks+ofPatient+"NUMBER"),
 			readByID: readingID(newGP, gpTasks+"/"),
 			write: func(w *lifeWorld, r *lifeRecord) error {
 				return w.created(r, w.ask(newGP, "POST", gpTasks,

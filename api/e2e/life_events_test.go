@@ -27,7 +27,7 @@ type lifeWorld struct {
 	store service.Store
 	// story lists the events so far, for the report of a failure.
 	story []string
-	// happened counts the events by name, and the acknowledged writes by the description of their kind.
+	// happened counts the messages, and the acknowledged writes by the description of their kind.
 	happened map[string]int
 }
 
@@ -66,6 +66,10 @@ func (w *lifeWorld) lifeEvents() []lifeEvent {
 	merges := []lifeEvent{{"merge by a load", surviving, w.mergeByLoad}, {"merge", surviving, w.mergeByOffice}}
 	return slices.Concat(merges, merges, []lifeEvent{
 		{"unmerge by a load", mergedByLoad, w.reload},
+		{"restriction and unmerge by a load", mergedByLoad, func(n *lifeNumber) {
+			w.restrict(n, "R")
+			w.reload(n)
+		}},
 		{"unmerge", func(n *lifeNumber) bool { return valid(n) && n.into != nil }, w.unmergeByOffice},
 		{"registered death", living, w.registerDeath},
 		{"loaded death", func(n *lifeNumber) bool { return living(n) && n.into == nil }, w.loadDeath},
@@ -129,7 +133,6 @@ func (w *lifeWorld) replenish() {
 func (w *lifeWorld) happen(e lifeEvent, n *lifeNumber) {
 	before, known := w.numbersOf(n), len(w.numbers)
 	w.story = append(w.story, e.name+": "+n.number)
-	w.happened[e.name]++
 	e.run(n)
 	w.applyEnds()
 	w.settle()
@@ -139,6 +142,7 @@ func (w *lifeWorld) happen(e lifeEvent, n *lifeNumber) {
 		}
 	}
 	w.checkLogs()
+	w.checkMail()
 	w.stopAtFailure()
 }
 
@@ -159,8 +163,10 @@ func (w *lifeWorld) finish() {
 		w.checkNumber(n)
 	}
 	w.checkExport()
-	w.checkMail()
 	w.checkLogs()
+	if w.happened["message"] == 0 {
+		w.t.Error("the practice has received nothing")
+	}
 	for _, kind := range w.kinds {
 		if kind.write != nil && w.happened[kind.Description] == 0 {
 			w.t.Errorf("no %s were written", kind.Description)
@@ -171,7 +177,8 @@ func (w *lifeWorld) finish() {
 
 // writeRecord sends a record for n. A service may reject it only if the patient is dead, restricted or invalid.
 func (w *lifeWorld) writeRecord(kind *lifeKind, n *lifeNumber) {
-	if kind.single && slices.ContainsFunc(w.current(kind, n), func(r *lifeRecord) bool { return !r.ended }) {
+	hasOpen := slices.ContainsFunc(w.current(kind, n), func(r *lifeRecord) bool { return !r.ended })
+	if kind.single && hasOpen || kind.limit != 0 && len(w.recordsOf(kind, n)) >= kind.limit {
 		return
 	}
 	now := w.tick()
