@@ -197,11 +197,10 @@ func (m *lifeModel) current(kind *lifeKind, n *lifeNumber) []*lifeRecord {
 	})
 }
 
-// merge merges one surviving number into another.
+// merge merges one surviving number into another. The source keeps its own confidentiality, for an unmerge by a load.
 func (m *lifeModel) merge(source, target *lifeNumber, byOffice bool) {
 	source.into, source.mergedAt, source.byOffice = target, m.tick(), byOffice
-	source.security = stricterLevel(source.security, target.security)
-	target.security = source.security
+	target.security = stricterLevel(source.security, target.security)
 }
 
 func stricterLevel(a, b string) string {
