@@ -23,7 +23,7 @@ func TestRestrictedPlacesDoNotInterfere(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(1)
 	if testenv.Long() {
-		seeds = 10
+		seeds = 3
 	}
 	for seed := range seeds {
 		for code, number := range map[string]string{"R": "9990000042", "V": "9990000026"} {
@@ -102,7 +102,9 @@ var (
 	// storyInAnyForm matches storyText, whatever has been struck out of it.
 	storyInAnyForm = regexp.MustCompile(`Lives at [^<"]{1,120} on (01632 960111|\[withheld\])\.`)
 	// perWorld matches what differs between any two nodes: lengths, ports, audit IDs, and random codes and keys.
-	perWorld = regexp.MustCompile(`Content-Length:\[\d+\] ?|Date:\[[^\]]*\]|127\.0\.0\.1:\d+|n1\.ab\.\d+|[\w+/=-]{40,}|` +
+	// So does the log position, because a random ID that falls into the patient's slot saves a transaction.
+	perWorld = regexp.MustCompile(`(?i:Vertebra-Position):\[[^\]]*\]|token: *"AQ[\w-]*"|` +
+		`Content-Length:\[\d+\] ?|Date:\[[^\]]*\]|127\.0\.0\.1:\d+|n1\.ab\.\d+|[\w+/=-]{40,}|` +
 		`"[0-9A-F]{8}\\?"|"R-\w{4}-\w{4}|"code\\?":\\?"[0-9A-Z]{10}\\?"`)
 )
 

@@ -264,7 +264,7 @@ func TestRecall(t *testing.T) {
 		s.prescribe("user:prescriber", "/$process-message", "order.json")
 		s.vaccinate(old.number, "Z9", vaccineA, "2025-10-01")
 		s.storeActivity(old.number, `"performedDateTime":"2024-01-01","note":[{"text":"Rash after amoxicillin, at 1 Secret Street"}]`)
-		s.expect(s.ask("user:clinician", "POST", scr+"/Bundle", strings.Replace(summaryOf(prescribed, uuid.NewString()), `"title":"Allergies"`,
+		s.expect(s.ask("user:clinician:B85001", "POST", scr+"/Bundle", strings.Replace(summaryOf(prescribed, uuid.NewString()), `"title":"Allergies"`,
 			`"title":"Allergies","text":{"status":"generated","div":"<div><p>Amoxicillin: hives</p><p>Lives at 1 Secret Street</p></div>"}`, 1), "Content-Type", "application/fhir+json", "NHSD-Session-URID", "555254240100"), 201)
 		s.load(mergedInto(old, prescribed))
 		search(old.number, "_content=CILLIN", 200, "nhsNumber", prescribed, "hits.#.section", `["prescriptions","activities","summary"]`, "hits.2.passages", `["Amoxicillin: hives"]`,

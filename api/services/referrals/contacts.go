@@ -167,7 +167,7 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 			since, set.query["date"] = first.Time, []string{withPlus(date)}
 		}
 		var all []contact
-		p, err := c.personOf(ctx, c.View, n, func(r record.Reader, under fhir.Number, _ []state) error {
+		p, err := c.readPerson(ctx, c.View, n, func(r record.Reader, under fhir.Number, _ []state) error {
 			some, _, err := contactTable.Get(r, contactTable.Key(record.Subject(under), ""))
 			all = append(all, some...)
 			return err
@@ -181,7 +181,13 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 		slices.SortStableFunc(all, func(a, b contact) int { return b.Time.Compare(a.Time) })
 		for _, one := range all {
 			if !p.Invalidated && !one.Time.Before(since) && one.Time.Add(contactsKept).After(c.now) {
-				set.matches = append(set.matches, one.resource(p.Number, p.Redaction == nil || one.Organisation == c.organisation))
+				hidden := p.Redaction
+				if one.Organisation == c.organisation { // it wrote the encounter, and is its place
+					hidden = nil
+				}
+				encounter := one.resource(p.Number, hidden == nil)
+				careRule.Apply(hidden, encounter)
+				set.matches = append(set.matches, encounter)
 			}
 		}
 		return s.searchResponse(set), nil

@@ -300,7 +300,19 @@ type person struct {
 }
 
 // personOf reads a patient, and applies their redaction to the response. If set, more is called for each number.
-func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, more func(record.Reader, fhir.Number, []state) error) (p person, err error) {
+func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, more func(record.Reader, fhir.Number, []state) error) (person, error) {
+	p, err := c.readPerson(ctx, in, n, more)
+	shown := p.Holder
+	if isApplication(c.Caller()) { // it gets only the records that its organisation sent or received
+		shown.Restrictions = shown.Restrictions.ForParty()
+	}
+	c.Redact(careRule, shown)
+	return p, err
+}
+
+// readPerson is like personOf, but leaves the redaction to the caller.
+func (c *call) readPerson(ctx context.Context, in people.ViewFunc, n fhir.Number,
+	more func(record.Reader, fhir.Number, []state) error) (p person, err error) {
 	c.Audit().AddPatient(record.Subject(n))
 	resolved, err := people.Resolve(ctx, in, c.Caller(), n, func(r record.Reader, holder people.Holder) error {
 		if p.numbers = append(p.numbers, holder.Number); holder.Into == "" {
@@ -309,11 +321,6 @@ func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, 
 				return err
 			}
 			p.dead = people.DeathOf(patient.Body).Dead
-			shown := holder
-			if isApplication(c.Caller()) { // it gets only the records that its organisation sent or received
-				shown.Restrictions = holder.Restrictions.ForParty()
-			}
-			c.Redact(careRule, shown)
 		}
 		states, err := statesOf(r, record.Subject(holder.Number))
 		if p.states = append(p.states, states...); err != nil || more == nil {
