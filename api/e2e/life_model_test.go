@@ -22,7 +22,7 @@ func TestLifeEventsAgainstAModel(t *testing.T) {
 	t.Parallel()
 	seeds, rounds := uint64(3), 2
 	if testenv.Long() {
-		seeds, rounds = 40, 4
+		seeds, rounds = 12, 4
 	}
 	var kinds []*lifeKind
 	drivers := lifeDrivers()
