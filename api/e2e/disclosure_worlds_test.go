@@ -18,7 +18,7 @@ import (
 // registered and was visited. Every caller who may not know that gets the same response to every operation in both, over
 // HTTP and gRPC. The texts that the callers write are the same in both worlds, and guess the details of the first.
 //
-// The only exception is a text that somebody else wrote, in which the first world strikes the details out.
+// The only exception is a text that another caller wrote, in which the first world strikes the details out.
 func TestRestrictedPlacesDoNotInterfere(t *testing.T) {
 	t.Parallel()
 	seeds := uint64(1)

@@ -89,7 +89,7 @@ func (w *lifeWorld) lifeEvents() []lifeEvent {
 	})
 }
 
-// runRound runs the life events in a random order. One that applies to nobody waits until it does, or the round ends.
+// runRound runs the life events in a random order. One that applies to no patient waits until it does, or the round ends.
 func (w *lifeWorld) runRound() {
 	pending := w.lifeEvents()
 	w.rng.Shuffle(len(pending), func(i, j int) { pending[i], pending[j] = pending[j], pending[i] })

@@ -155,7 +155,7 @@ func pagedPointers(t *testing.T, base string) (*personaRig, pagedList) {
 		first: base + "?subject:identifier=" + identified + self + "&_count=40", get: r.pages("user:clinician", asPractice...)}
 }
 
-// pagedAccesses lists accesses of which one in every few is by somebody else. Three share each instant.
+// pagedAccesses lists accesses of which one in every few is by another caller. Three share each instant.
 func pagedAccesses(t *testing.T, query string, few int) pagedList {
 	r := newListRig(t)
 	log := apitest.OpenLog(t, apitest.Files{}, t.TempDir())

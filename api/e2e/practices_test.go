@@ -131,7 +131,7 @@ func TestProxyRolesThroughLifeEvents(t *testing.T) {
 	acts(2, 3, 403)
 	acts(1, 3, 200)
 
-	// A restriction. A stranger's revocation has no effect, and nobody learns which one had.
+	// A restriction. An unrelated caller's revocation has no effect, and the responses do not differ.
 	revocation := withJSON(proxyStatusPatch("inactive"), "1.value.0.valueCodeableConcept.text", `"At 2 Pier Road"`)
 	for _, c := range []struct{ by, status int }{{4, 200}, {1, 403}} {
 		s.load(person(1).line("R", "", ""))

@@ -38,7 +38,7 @@ type Network interface {
 	FetchHealth(ctx context.Context, server string) (*placement.Health, error)
 }
 
-// Links tells a cut link from a failed node. If this node cannot connect to a peer, it asks other peers whether they
+// Links distinguishes a cut link from a failed node. If this node cannot connect to a peer, it asks other peers whether they
 // can. One that can is a witness, and also serves as a relay. While all links work, it sends nothing.
 //
 // The goroutine that calls Check owns peers, turn and the counters. It publishes an immutable view after each round,
@@ -78,7 +78,7 @@ func NewLinks(network Network, log *slog.Logger) *Links {
 	return l
 }
 
-// Check runs one round. followsControl tells whether this node knows a leader of the control group.
+// Check runs one round. followsControl reports whether this node knows a leader of the control group.
 func (l *Links) Check(ctx context.Context, peers []placement.Node, followsControl bool) {
 	l.track(peers)
 	down := l.measure()

@@ -80,7 +80,7 @@ func TestLargeRecordsStayWithinTheMemoryBudget(t *testing.T) {
 	}
 	peak := meter.PeakMemory(p.command.Process.Pid)
 	t.Logf("responses of %d MiB, by status: %v; peak memory %d MiB, and %d MiB before", size>>20, counts, peak>>20, before>>20)
-	// A slow machine may run out of time for some, and then tells their clients to retry.
+	// A slow machine may run out of time for some, and then asks their clients to retry.
 	if peak > budget || counts[200] == 0 || counts[200]+counts[429]+counts[503] != len(statuses) {
 		t.Errorf("peak memory %d MiB, and statuses %v", peak>>20, counts)
 	}

@@ -9,7 +9,7 @@ import (
 	"vertebra/api/fhir/schema"
 )
 
-// placeField describes the fields of one name whose data type says where somebody is.
+// placeField describes the fields of one name whose data type locates a person.
 type placeField struct {
 	// isContact is set for a ContactPoint, and unset for an Address or a position.
 	isContact bool

@@ -149,7 +149,7 @@ func exportRecord(e service.PastExport, person record.Subject) Record {
 //   - Rejected unauthenticated requests are hidden, because they read nothing and would let anyone add entries.
 //   - Staff, other patients and stated reasons are removed, because free text may identify a third party.
 //   - A proxy is named only to the patient for whom they acted.
-//   - The organisation and the application are removed if the request was about somebody else, or if they are a
+//   - The organisation and the application are removed if the request was about another patient, or if they are a
 //     restricted patient's pharmacy.
 func (v *PersonView) redact(r Record) (Record, bool) {
 	if r.Service == "safeguarding" || r.Mode == "" && r.Status >= 400 {
@@ -172,7 +172,7 @@ func (v *PersonView) redact(r Record) (Record, bool) {
 	return r, true
 }
 
-// trim keeps the newest of the person's own accesses: one more than can be shown, to tell whether any is omitted.
+// trim keeps the newest of the person's own accesses: one more than can be shown, to detect whether any is omitted.
 func (v *PersonView) trim() {
 	slices.SortStableFunc(v.own, newerFirst)
 	v.own = slices.CompactFunc(v.own, func(a, b Record) bool { return a.Log == b.Log && a.Number == b.Number })

@@ -46,7 +46,7 @@ type FaultReport struct {
 }
 
 // faultCounts counts rejections and warnings. The metrics have no label for the application, because the number of
-// applications has no bound, so a table of limited size tells an operator which sender is broken.
+// applications has no bound, so a table of limited size shows an operator which sender is broken.
 type faultCounts struct {
 	rejections, warnings *prometheus.CounterVec
 

@@ -75,7 +75,7 @@ func (p procedure) invalidateSteps() []step {
 	}, p.op.Number)}
 }
 
-// invalidateNumber invalidates the transaction's number, and tells its practice that the registration has ended.
+// invalidateNumber invalidates the transaction's number, and notifies its practice that the registration has ended.
 func (p procedure) invalidateNumber(tx *txn.Tx, now time.Time) error {
 	patient, _, err := tx.Get(people.Key(p.op.Number))
 	if status, _ := people.AccessStatusOf(patient); err != nil || status.Status.State == people.Invalidated {

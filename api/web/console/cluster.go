@@ -88,7 +88,7 @@ func (c *Console) node(w http.ResponseWriter, r *http.Request, s placement.Statu
 		nodeRow
 		All      []nodeRow
 		Findings []finding
-		// Verdict tells whether the node can be stopped now.
+		// Verdict reports whether the node can be stopped now.
 		Verdict placement.StopVerdict
 		Shards  []placement.ShardStatus
 		Command string

@@ -14,7 +14,7 @@ const (
 	// stopPollInterval is the interval between two checks of whether the node can stop.
 	stopPollInterval = time.Second
 	// stopDespiteOutage is how long a shard must have been without a majority before the node stops regardless. The
-	// delay tells an outage from a status to which another node was slow to respond.
+	// delay distinguishes an outage from a status to which another node was slow to respond.
 	stopDespiteOutage = 30 * time.Second
 )
 
