@@ -161,14 +161,19 @@ func (s *server) areDistinct(ctx context.Context, a, b fhir.Number) (distinct bo
 	return distinct, err
 }
 
-// onNotDuplicate clears a possible duplicate in the transaction in which the back office rules it out.
-func onNotDuplicate(tx *txn.Tx, now time.Time) error {
-	var others []fhir.Number
+// ruledOut returns the numbers that the back office finds, in this transaction, to belong to other people.
+func ruledOut(tx *txn.Tx) (others []fhir.Number) {
 	for _, w := range tx.Pending().Writes {
 		if other, is := people.NotDuplicateOf(w.Key); is && w.Version != 0 && w.Key.Subject == tx.Subject() {
 			others = append(others, other)
 		}
 	}
+	return others
+}
+
+// onNotDuplicate clears a possible duplicate in the transaction in which the back office rules it out.
+func onNotDuplicate(tx *txn.Tx, now time.Time) error {
+	others := ruledOut(tx)
 	if others == nil {
 		return nil
 	}
@@ -176,8 +181,7 @@ func onNotDuplicate(tx *txn.Tx, now time.Time) error {
 	if err != nil || patient.Version == 0 {
 		return err
 	}
-	s.setDuplicates(slices.DeleteFunc(s.Duplicates, func(d fhir.Number) bool { return slices.Contains(others, d) }), today(now))
-	s.requestCheck()
+	s.dropDuplicates(others, today(now))
 	return s.write(tx, now, true, patient.Version)
 }
 

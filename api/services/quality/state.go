@@ -127,6 +127,12 @@ func (s *state) setDuplicates(numbers []fhir.Number, on day) {
 	}
 }
 
+// dropDuplicates removes possible duplicates. It requests a check, so that one in progress cannot restore them.
+func (s *state) dropDuplicates(others []fhir.Number, on day) {
+	s.setDuplicates(slices.DeleteFunc(s.Duplicates, func(d fhir.Number) bool { return slices.Contains(others, d) }), on)
+	s.requestCheck()
+}
+
 // requestCheck requests a duplicate check, which runs after the state is written.
 func (s *state) requestCheck() { s.Asked = s.stored.Version + 1 }
 
@@ -183,6 +189,9 @@ func onMutation(tx *txn.Tx, now time.Time) error {
 	s, err := old.after(record.Record{Attributes: w.Attributes, Body: w.Body}, today(now))
 	if err != nil {
 		return err
+	}
+	if others := ruledOut(tx); others != nil { // as an unmerge does
+		s.dropDuplicates(others, today(now))
 	}
 	loaded := m.Request.IsZero() && len(m.Events) == 0
 	switch {

@@ -1,9 +1,12 @@
 package quality
 
 import (
+	"encoding/json"
+	"slices"
 	"testing"
 	"time"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -35,6 +38,38 @@ func TestPatientWritesUpdateTheState(t *testing.T) {
 		})
 		if err != nil || len(m.Reads) != c.reads || len(m.Events) != c.events || len(m.Appends) != c.queued {
 			t.Errorf("%s: %d preconditions, %d events, %d queued, %v", name, len(m.Reads), len(m.Events), len(m.Appends), err)
+		}
+	}
+}
+
+// An unmerge rules out a duplicate in a transaction that also writes the Patient.
+func TestDuplicateIsRuledOutWithAPatientWrite(t *testing.T) {
+	const number, separated, another = "9990000018", "9990000026", "9990000034"
+	now := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	attributes, err := people.Attributes{AccessStatus: people.AccessStatus{Security: people.Unrestricted}}.Bytes()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, rest := range [][]fhir.Number{nil, {another}} {
+		var before, after state
+		before.setDuplicates(append([]fhir.Number{separated}, rest...), today(now))
+		body, err := json.Marshal(before)
+		if err != nil {
+			t.Fatal(err)
+		}
+		store := recordtest.New(record.Record{Key: record.Key{Subject: number, Table: record.Quality}, Version: 1, Body: body})
+		m, err := txn.Run(store, number, func(tx *txn.Tx) error {
+			tx.BlindWrite(record.Write{Key: people.Key(number), Version: 1, Attributes: attributes, Body: []byte(`{}`)})
+			tx.BlindWrite(record.Write{Key: people.NotDuplicateKey(number, separated), Version: 1})
+			tx.SetOutcome(record.RequestID{1}, record.Outcome{})
+			return onMutation(tx, now)
+		})
+		at := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Quality })
+		if err != nil || at < 0 || json.Unmarshal(m.Writes[at].Body, &after) != nil {
+			t.Fatalf("no state is written: %v", err)
+		}
+		if !slices.Equal(after.Duplicates, rest) || (after.Since[possibleDuplicate] != 0) != (rest != nil) {
+			t.Errorf("the state is %s, want the duplicates %v", m.Writes[at].Body, rest)
 		}
 	}
 }
