@@ -8,6 +8,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -105,6 +106,7 @@ func (s Seed) body(version uint64) []byte {
 }
 
 // LoadRelatedPersons replaces all RelatedPerson resources of the transaction's subject. Each needs a unique ID.
+// Narratives with active content are dropped.
 func LoadRelatedPersons(tx *txn.Tx, resources []json.RawMessage) error {
 	subject := tx.Subject()
 	keep := map[string]bool{}
@@ -119,6 +121,7 @@ func LoadRelatedPersons(tx *txn.Tx, resources []json.RawMessage) error {
 			return seedError(v.Get("id"), path+"/id")
 		}
 		keep[id] = true
+		validate.DropActiveNarratives(v)
 		key := record.Key{Subject: subject, Table: record.RelatedPersons, Rest: id}
 		tx.Put(record.Write{Key: key, KeepHistory: true, Body: v.JSON()})
 	}

@@ -171,6 +171,19 @@ func TestLoadRelatedPersons(t *testing.T) {
 	}
 }
 
+func TestLoadedRelatedPersonsLoseActiveNarratives(t *testing.T) {
+	for div, kept := range map[string]bool{"<div>Her son</div>": true, "<div><script>run()</script></div>": false} {
+		body := `{"resourceType":"RelatedPerson","id":"A1","text":{"status":"generated","div":"` + div + `"}}`
+		d, err := runLoadRelatedPersons(town(t), jane, []json.RawMessage{[]byte(body)})
+		if err != nil {
+			t.Fatal(diagnostics(err))
+		}
+		if stored := d.Mutation.Writes[0].Body; gjson.GetBytes(stored, "text").Exists() != kept {
+			t.Errorf("%s is stored as %s", div, stored)
+		}
+	}
+}
+
 // TestRegister checks the encoding of a register.
 func TestRegister(t *testing.T) {
 	r := demographics.Register{History: demographics.Values{Gender: []string{"male"}}}
