@@ -16,7 +16,8 @@ import (
 
 // TestRestrictedPlacesDoNotInterfere builds two worlds that differ only in where a restricted patient lives, is
 // registered and was visited. Every caller who may not know that gets the same response to every operation in both, over
-// HTTP and gRPC. The texts that the callers write are the same in both worlds, and guess the details of the first.
+// HTTP and gRPC, and the same from an export, the mailboxes and the retrieval proxy. The texts that the callers write are
+// the same in both worlds, and guess the details of the first.
 //
 // The only exception is a text that another caller wrote, in which the first world strikes the details out.
 func TestRestrictedPlacesDoNotInterfere(t *testing.T) {
@@ -27,11 +28,24 @@ func TestRestrictedPlacesDoNotInterfere(t *testing.T) {
 	}
 	for seed := range seeds {
 		for code, number := range map[string]string{"R": "9990000042", "V": "9990000026"} {
-			t.Run(fmt.Sprint(code, seed), func(t *testing.T) {
-				t.Parallel()
+			worlds := func(t *testing.T) (first, second *disclosureRig) {
 				rng := rand.New(rand.NewPCG(seed, uint64(code[0])))
-				first := newDisclosureWorld(t, code, number, strings.NewReplacer(), randomStreet(rng))
-				second := newDisclosureWorld(t, code, number, anotherHome(rng), randomStreet(rng))
+				return newDisclosureWorld(t, code, number, strings.NewReplacer(), randomStreet(rng)),
+					newDisclosureWorld(t, code, number, anotherHome(rng), randomStreet(rng))
+			}
+			t.Run(fmt.Sprint(code, seed, " streams"), func(t *testing.T) {
+				t.Parallel()
+				first, second := worlds(t)
+				compareStreams(t, first.streams(), second.streams())
+			})
+			t.Run(fmt.Sprint(code, seed, " proxy"), func(t *testing.T) {
+				t.Parallel()
+				elsewhere := anotherHome(rand.New(rand.NewPCG(seed, uint64(code[0]))))
+				compareStreams(t, retrievals(t, code, number, strings.NewReplacer()), retrievals(t, code, number, elsewhere))
+			})
+			t.Run(fmt.Sprint(code, seed, " operations"), func(t *testing.T) {
+				t.Parallel()
+				first, second := worlds(t)
 				for _, operation := range first.operations() {
 					if first.asking[operation] == nil {
 						t.Errorf("%s: no request is known", operation)

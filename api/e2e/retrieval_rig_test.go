@@ -53,6 +53,11 @@ type proxyRig struct {
 // withProxy runs a test with a provider that responds through provide. If set, configure changes the node.
 func withProxy(t *testing.T, provide http.HandlerFunc, configure func(*api.Config), test func(*proxyRig)) {
 	t.Parallel()
+	runProxy(t, provide, configure, test)
+}
+
+// runProxy is withProxy for a test that needs several nodes, one after another.
+func runProxy(t *testing.T, provide http.HandlerFunc, configure func(*api.Config), test func(*proxyRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &proxyRig{personaRig: &personaRig{T: t, rig: &rig{
 			cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, tokens: personas{}, log: &lines{},
