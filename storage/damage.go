@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -59,10 +60,19 @@ func damageOf(folder string, err error) *DamageError {
 		return &DamageError{folder, header.Path, header.Err.Error()}
 	case pebble.IsCorruptionError(err):
 		return &DamageError{folder, folder, err.Error()} // from a WAL or manifest; contains no keys
+	case isOptionsMismatch(err):
+		return &DamageError{folder, folder, "the OPTIONS file has settings that no release writes"}
 	case errors.Is(err, os.ErrNotExist), errors.Is(err, io.ErrUnexpectedEOF):
 		return &DamageError{folder, folder, "a file is missing or truncated"}
 	}
 	return nil
+}
+
+// isOptionsMismatch reports whether pebble has rejected a setting in its OPTIONS file, which has no checksum after a
+// crash. No release sets a WAL directory or changes the merger, and pebble has checked the comparer against the manifest
+// by then, so the file is corrupt. Pebble has no error type for the two names.
+func isOptionsMismatch(err error) bool {
+	return errors.As(err, new(pebble.ErrMissingWALRecoveryDir)) || strings.Contains(err.Error(), " name from options ")
 }
 
 // damagedTable returns the error for a corrupt sstable. It infers the database from the path, because some callers

@@ -126,6 +126,40 @@ func TestOpenVerifiesShutdownChecksums(t *testing.T) {
 	openReplica(t, CrashClone(r.fs, 100, 1)).close(t) // the intact store still opens
 }
 
+// After a crash there are no shutdown checksums. A changed byte in the settings that pebble checks must then be harmless
+// or count as corruption, because any other error stops the node.
+func TestDamagedOptionsAfterACrash(t *testing.T) {
+	r := openReplica(t, NewCrashableMemFS())
+	crashed := CrashClone(r.fs, 100, 1)
+	r.close(t)
+	for _, folder := range []string{StateDir, LogDir} {
+		name := fileOf(t, crashed, "data/"+folder, "OPTIONS-", "")
+		content, err := ReadFile(crashed, name)
+		must(t, err)
+		for _, setting := range []string{"  comparer=", "  merger=", "  wal_dir="} {
+			start := bytes.Index(content, []byte(setting))
+			if start < 0 {
+				t.Fatalf("%s has no%s", name, setting)
+			}
+			detected := false
+			for at := start; at <= start+bytes.IndexByte(content[start:], '\n'); at++ {
+				fs := CrashClone(crashed, 100, 1)
+				damageFile(t, fs, name, at, false)
+				s, err := Open("data", Options{FS: fs})
+				var d *DamageError
+				if err == nil {
+					must(t, s.Close())
+				} else if detected = true; !errors.As(err, &d) || d.Folder != folder {
+					t.Errorf("byte %d of %s: %v", at, name, err)
+				}
+			}
+			if !detected {
+				t.Errorf("no change to%s in %s was detected", setting, name)
+			}
+		}
+	}
+}
+
 // Log corruption takes precedence, because a caller that sees only state corruption discards the state and trusts the
 // log. The state may also be missing, after a crash while both were being moved aside.
 func TestDamagedStateHidesNoDamagedLog(t *testing.T) {
