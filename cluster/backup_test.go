@@ -13,7 +13,7 @@ import (
 
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -448,7 +448,7 @@ func TestRestoreResumes(t *testing.T) {
 				checkAllPatients(t, []*Node{done}, people)
 				closeNode(t, done)
 				continue
-			} else if refused++; !errors.Is(err, folder.ErrRestoring) {
+			} else if refused++; !errors.Is(err, datadir.ErrRestoring) {
 				t.Fatalf("crash %d: %v", i, err)
 			}
 			restored := restoreAlone(t, r)

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -85,7 +85,7 @@ func restart(t testing.TB, was *Node, with func(*Config), others []*Node) *Node 
 		config.Network.Join = []string{others[0].Connections.Gossip.Address()}
 		config.Network.Expect = 3
 		n, err := Start(t.Context(), config)
-		if errors.Is(err, folder.ErrDamaged) {
+		if errors.Is(err, datadir.ErrDamaged) {
 			t.Log("did not start:", err)
 			continue // as a supervisor would
 		}
@@ -98,7 +98,7 @@ func restart(t testing.TB, was *Node, with func(*Config), others []*Node) *Node 
 			return n
 		}
 		err = <-n.Failed()
-		if !errors.Is(err, folder.ErrDamaged) {
+		if !errors.Is(err, datadir.ErrDamaged) {
 			t.Fatal(err)
 		}
 		t.Log("ended:", err)
@@ -243,7 +243,7 @@ func TestAChangedByteOfALoneNodeIsRefused(t *testing.T) {
 		r := rand.New(rand.NewPCG(1, 1))
 		file := flip(t, dir, "log/*.log", r)
 		before := treeOf(t, dir)
-		if _, err := Start(t.Context(), testConfig(dir)); !errors.Is(err, folder.ErrDamaged) || !strings.Contains(err.Error(), file) {
+		if _, err := Start(t.Context(), testConfig(dir)); !errors.Is(err, datadir.ErrDamaged) || !strings.Contains(err.Error(), file) {
 			t.Fatalf("started, or did not name %s: %v", file, err)
 		}
 		if after := treeOf(t, dir); after != before {
@@ -297,11 +297,11 @@ func TestUnreadSearchIndex(t *testing.T) {
 		if of, _ := find(t, last, fieldTown, "leeds", people); len(of) != people {
 			t.Errorf("%d of %d found", len(of), people)
 		}
-		if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
+		if err := <-last.Failed(); !errors.Is(err, datadir.ErrDamaged) {
 			t.Fatalf("the node goes on: %v", err)
 		}
 		last.onGroupFailure(nil, errors.New("applying")) // a raft group may report the corruption first
-		if err := <-last.Failed(); !errors.Is(err, folder.ErrDamaged) {
+		if err := <-last.Failed(); !errors.Is(err, datadir.ErrDamaged) {
 			t.Errorf("the group's failure does not name the damage: %v", err)
 		}
 		_ = last.Close()

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 )
@@ -67,7 +67,7 @@ func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		n, err := Start(t.Context(), crashed)
-		if !errors.Is(err, folder.ErrDamaged) {
+		if !errors.Is(err, datadir.ErrDamaged) {
 			t.Errorf("started: %v", err)
 		}
 		if err == nil {

@@ -11,7 +11,7 @@ import (
 
 // A replica has diverged if it has applied entries that its group no longer has (consensus.DivergedError). This happens
 // when other nodes' disks are rolled back, and acknowledged writes may then be lost. Applied entries cannot be undone,
-// so the replica is replaced: it stops serving, package folder saves a copy of the node's data, and an empty replica
+// so the replica is replaced: it stops serving, package datadir saves a copy of the node's data, and an empty replica
 // receives the group's state.
 
 // notices returns the problems from Config.Notices and those about saved copies of diverged replicas.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/control"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -50,7 +50,7 @@ func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 		nodes := startCluster(t, 2, func(c *Config) { c.Shards = 1 })
 		config := networkConfig(t, t.TempDir(), "n3")
 		config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
-		early := folder.Identity{Node: "n3", Incarnation: "early"}
+		early := datadir.Identity{Node: "n3", Incarnation: "early"}
 		store, err := storage.Open(config.Dir, storage.Options{})
 		if err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/control"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/transfer"
@@ -25,7 +25,7 @@ import (
 // transport events to them.
 type holder struct {
 	control         *control.Control
-	folder          *folder.Folder
+	folder          *datadir.Folder
 	standalone      bool                       // the node is standalone
 	externalNotices func() []placement.Problem // Config.Notices; may be nil
 	// mu serialises opening, closing and erasing replicas, and updates to the stored [holdings].
@@ -138,7 +138,7 @@ func (h *holder) openReplicas() error {
 			}
 		}
 		if h.control.Table.ShardByID(id) == nil {
-			return fmt.Errorf("%w: the data directory holds shard %d but not its slot range", folder.ErrDamaged, id)
+			return fmt.Errorf("%w: the data directory holds shard %d but not its slot range", datadir.ErrDamaged, id)
 		}
 		if was := has[id]; was.How == erasing {
 			next := holding{}
@@ -166,7 +166,7 @@ func (h *holder) openReplicas() error {
 		if unfinished, err := consensus.RestorePending(h.control.Host.Store.Log(uint32(r.ID)), shard.Machine{Replica: r}); err != nil {
 			return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 		} else if unfinished && h.standalone {
-			return fmt.Errorf("%w: the state of shard %d is missing, and its log no longer has all of it: no other node has the data: restore the folder from a backup", folder.ErrDamaged, r.ID)
+			return fmt.Errorf("%w: the state of shard %d is missing, and its log no longer has all of it: no other node has the data: restore the folder from a backup", datadir.ErrDamaged, r.ID)
 		} else if unfinished {
 			r.Work.Go(func() { h.rejoin(r) })
 			continue

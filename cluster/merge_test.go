@@ -16,7 +16,7 @@ import (
 
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -310,7 +310,7 @@ func TestAMergeThatANodeCannotApply(t *testing.T) {
 		ready(t, nodes[0])
 
 		// Append the entries that the node would receive first.
-		store, err := folder.OpenStopped(config.Dir, nil)
+		store, err := datadir.OpenStopped(config.Dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

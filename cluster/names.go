@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"vertebra/cluster/control"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -81,28 +81,28 @@ type (
 	PeriodicExchange = control.PeriodicExchange
 )
 
-// Types of package folder that other packages use.
+// Types of package datadir that other packages use.
 type (
 	// EncryptionStatus describes how a node's files are encrypted.
-	EncryptionStatus = folder.EncryptionStatus
+	EncryptionStatus = datadir.EncryptionStatus
 	// Identity identifies the node that owns a data directory.
-	Identity = folder.Identity
+	Identity = datadir.Identity
 )
 
-// Errors documented in package folder.
+// Errors documented in package datadir.
 var (
-	ErrDamaged = folder.ErrDamaged
-	ErrNoNode  = folder.ErrNoNode
+	ErrDamaged = datadir.ErrDamaged
+	ErrNoNode  = datadir.ErrNoNode
 )
 
-// ReadIdentity reads the identity from a stopped node's data directory; see folder.ReadIdentity.
+// ReadIdentity reads the identity from a stopped node's data directory; see datadir.ReadIdentity.
 func ReadIdentity(dir string, keys *sealed.Keyring) (Identity, error) {
-	return folder.ReadIdentity(dir, keys)
+	return datadir.ReadIdentity(dir, keys)
 }
 
-// ReadReplicas calls look for each replica in a stopped node's data directory; see folder.ReadReplicas.
+// ReadReplicas calls look for each replica in a stopped node's data directory; see datadir.ReadReplicas.
 func ReadReplicas(dir string, keys *sealed.Keyring, look func(*storage.View, *storage.Shard) error) error {
-	return folder.ReadReplicas(dir, keys, look)
+	return datadir.ReadReplicas(dir, keys, look)
 }
 
 // Errors documented in package control.
@@ -163,6 +163,7 @@ const (
 	VersionDirectory          = shard.VersionDirectory
 	VersionOwnRecords         = shard.VersionOwnRecords
 	VersionIdentity           = shard.VersionIdentity
+	VersionChoice             = shard.VersionChoice
 	VersionPostcodeSectors    = shard.VersionPostcodeSectors
 	VersionUnidentified       = shard.VersionUnidentified
 )

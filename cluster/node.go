@@ -10,8 +10,8 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/control"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
-	"vertebra/cluster/folder"
 	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
@@ -32,9 +32,9 @@ type Node struct {
 	*holder
 	// Backups takes the cluster's backups while this node leads the control group.
 	Backups  *backup.Service
-	folder   *folder.Folder
+	folder   *datadir.Folder
 	config   Config
-	identity folder.Identity
+	identity datadir.Identity
 	metrics  *nodeMetrics
 	watch    watchdog
 	closing  sync.Once
@@ -119,7 +119,7 @@ func (n *Node) initHost() {
 	h.ElectionTimeout, h.Limits = c.ElectionTimeout, c.limits
 	h.Background.Ctx, h.Background.Stop = context.WithCancel(faultpoint.With(context.Background(), c.OnFaultPoint))
 	n.Supervisor = jobs.New(&n.Table, h, c.jobs())
-	n.folder = folder.New(h, folder.Config{
+	n.folder = datadir.New(h, datadir.Config{
 		NodeID: c.NodeID, Dir: c.Dir, FS: c.FS, Beside: c.ExtraDirs, Keys: c.Keys, EncryptExisting: c.EncryptExisting,
 		CacheBytes: c.CacheBytes, MemTableBytes: c.MemTableBytes,
 		Standalone: c.Network == nil, UnsafeSkipLogSync: c.unsafeSkipLogSync,
@@ -157,7 +157,7 @@ func (n *Node) Status(ctx context.Context) (placement.Status, error) {
 }
 
 // Identity returns the node identity stored in the data directory.
-func (n *Node) Identity() folder.Identity { return n.identity }
+func (n *Node) Identity() datadir.Identity { return n.identity }
 
 // Disk returns the data directory's file system, which encrypts files if the node has keys. Other packages must write
 // through it, in a directory listed in Config.ExtraDirs, so that key rotation covers their files.
@@ -168,7 +168,7 @@ func (n *Node) Disk() storage.FS { return n.folder.FS() }
 func (n *Node) ReloadKeys(ctx context.Context) error { return n.folder.ReloadKeys(ctx) }
 
 // Encryption returns the encryption status of the node's files.
-func (n *Node) Encryption() (folder.EncryptionStatus, error) { return n.folder.Encryption() }
+func (n *Node) Encryption() (datadir.EncryptionStatus, error) { return n.folder.Encryption() }
 
 // Shard returns the ID of the shard that holds a subject.
 func (n *Node) Shard(subject record.Subject) ShardID { return n.ShardOf(subject).ID }

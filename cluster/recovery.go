@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"vertebra/cluster/control"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
-	"vertebra/cluster/folder"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
@@ -38,7 +38,7 @@ const eraBits = 40
 
 // SurvivingState describes the data that survives on a stopped node.
 type SurvivingState struct {
-	Identity folder.Identity
+	Identity datadir.Identity
 	Shards   []SurvivingShard
 	// Others are the cluster's other nodes.
 	Others []placement.Node
@@ -76,7 +76,7 @@ func Inspect(dir string, keys *sealed.Keyring) (SurvivingState, error) {
 
 // InspectOn is like Inspect on the given file system.
 func InspectOn(fs storage.FS, dir string, keys *sealed.Keyring) (remains SurvivingState, err error) {
-	err = folder.ReadOn(fs, dir, keys, func(store *storage.Store) error {
+	err = datadir.ReadOn(fs, dir, keys, func(store *storage.Store) error {
 		remains, err = inspectStore(store)
 		return err
 	})
@@ -85,7 +85,7 @@ func InspectOn(fs storage.FS, dir string, keys *sealed.Keyring) (remains Survivi
 
 func inspectStore(store *storage.Store) (r SurvivingState, err error) {
 	log := store.Log(0)
-	if r.Identity, err = folder.IdentityIn(log); err != nil {
+	if r.Identity, err = datadir.IdentityIn(log); err != nil {
 		return r, err
 	}
 	shards, err := control.InitialShardCount(log)
@@ -284,7 +284,7 @@ func Recover(ctx context.Context, dir string, keys *sealed.Keyring, beside ...st
 
 // RecoverOn is like Recover on the given file system.
 func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyring, beside ...string) (err error) {
-	store, err := folder.OpenStoppedOn(fs, dir, keys)
+	store, err := datadir.OpenStoppedOn(fs, dir, keys)
 	if err != nil {
 		return err
 	}
@@ -305,7 +305,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	if !shard.Covers(shard.ClaimsOf(states)) {
 		return fmt.Errorf("%w: shards created by splits are missing", errIncomplete)
 	}
-	goal, err := folder.BeginRecovery(store, dir, remains.Identity, remains.nextEra())
+	goal, err := datadir.BeginRecovery(store, dir, remains.Identity, remains.nextEra())
 	if err != nil {
 		return err
 	}
@@ -319,7 +319,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	}
 	has := holdings{}
 	if raw, err := store.Log(0).Stable(holdingsNote); err != nil || len(raw) > 0 && json.Unmarshal(raw, &has) != nil {
-		return errors.Join(err, fmt.Errorf("%w: the list of its replicas", folder.ErrDamaged))
+		return errors.Join(err, fmt.Errorf("%w: the list of its replicas", datadir.ErrDamaged))
 	}
 	for id := range has { // a shard without a state was merged; the node erases its log at startup
 		has[id] = holding{How: erasing}
@@ -348,7 +348,7 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 // forceNewGroups starts a new history for the given shards, or for all if only is nil, and returns the resulting states. It
 // makes several passes: an unapplied split creates another shard, and an unapplied merge must wait until the absorbed
 // shard's log has been applied.
-func forceNewGroups(store *storage.Store, goal folder.Recovery, only []ShardID) ([]*storage.Shard, error) {
+func forceNewGroups(store *storage.Store, goal datadir.Recovery, only []ShardID) ([]*storage.Shard, error) {
 	done := map[storage.ShardID]bool{}
 	for {
 		states, err := statesIn(store)
@@ -395,7 +395,7 @@ func (r SurvivingState) nextEra() (era uint64) {
 }
 
 // offlineGroup returns the raft configuration and the state of a stopped node's shard, with self as the only server.
-func offlineGroup(store *storage.Store, id ShardID, self folder.Identity) (consensus.Config, *storage.Shard, error) {
+func offlineGroup(store *storage.Store, id ShardID, self datadir.Identity) (consensus.Config, *storage.Shard, error) {
 	states, err := statesIn(store)
 	at := slices.IndexFunc(states, func(s *storage.Shard) bool { return ShardID(s.ID()) == id })
 	if err != nil || at < 0 {
@@ -407,7 +407,7 @@ func offlineGroup(store *storage.Store, id ShardID, self folder.Identity) (conse
 }
 
 // forceNewGroup makes a replica the start of its shard's new history. It is idempotent.
-func forceNewGroup(store *storage.Store, id ShardID, goal folder.Recovery) error {
+func forceNewGroup(store *storage.Store, id ShardID, goal datadir.Recovery) error {
 	group, state, err := offlineGroup(store, id, goal.Self)
 	if err != nil {
 		return err
@@ -424,7 +424,7 @@ func forceNewGroup(store *storage.Store, id ShardID, goal folder.Recovery) error
 }
 
 // changeControl commits a mutation through the log of a control group whose new history has just started.
-func changeControl(ctx context.Context, store *storage.Store, self folder.Identity, rule func(*storage.View) (record.Mutation, error)) (err error) {
+func changeControl(ctx context.Context, store *storage.Store, self datadir.Identity, rule func(*storage.View) (record.Mutation, error)) (err error) {
 	config, state, err := offlineGroup(store, 0, self)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"vertebra/cluster/control"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -25,7 +25,7 @@ import (
 //
 // Each shard changes atomically, and the store is copied first, as in Recover. The call can be repeated after a crash.
 func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []ShardID, lost []string) (err error) {
-	store, err := folder.OpenStopped(dir, keys)
+	store, err := datadir.OpenStopped(dir, keys)
 	if err != nil {
 		return err
 	}
@@ -49,8 +49,8 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 	if err != nil {
 		return err
 	}
-	goal := folder.Recovery{Self: remains.Identity, Era: remains.nextEra()}
-	if err := store.Copy(folder.BeforeRecovery(dir, goal.Era)); err != nil {
+	goal := datadir.Recovery{Self: remains.Identity, Era: remains.nextEra()}
+	if err := store.Copy(datadir.BeforeRecovery(dir, goal.Era)); err != nil {
 		return err
 	}
 	if _, err := forceNewGroups(store, goal, append([]ShardID{}, ids...)); err != nil {

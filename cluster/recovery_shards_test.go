@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/consensus"
 )
@@ -194,11 +194,11 @@ func TestAnEarlierHistoryIsRejected(t *testing.T) {
 		settle(t, nodes[0])
 		former := []*consensus.Group{nodes[1].ShardByID(1).Local.Load().Group(), nodes[2].ShardByID(1).Local.Load().Group()}
 		_ = nodes[0].Close()
-		store, err := folder.OpenStopped(nodes[0].config.Dir, nil)
+		store, err := datadir.OpenStopped(nodes[0].config.Dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(forceNewGroup(store, 1, folder.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
+		if err := errors.Join(forceNewGroup(store, 1, datadir.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
 			t.Fatal(err)
 		}
 		config := networkConfig(t, filepath.Dir(nodes[0].config.Dir), "n1", compactOften, oneShard, at(t, nodes[0].config.Network.PeerAddress))

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 )
 
 // loseTwo populates a three-node cluster, stops it, and returns the node whose directory survives.
-func loseTwo(t *testing.T, people int) (last *Node, before folder.Identity) {
+func loseTwo(t *testing.T, people int) (last *Node, before datadir.Identity) {
 	nodes := startCluster(t, 3, compactOften)
 	populate(t, nodes[0], people)
 	settle(t, nodes[0])
@@ -59,7 +59,7 @@ func TestRecover(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if _, err := os.Stat(folder.BeforeRecovery(dir, 1)); err != nil {
+		if _, err := os.Stat(datadir.BeforeRecovery(dir, 1)); err != nil {
 			t.Errorf("no copy of before: %v", err)
 		}
 		if _, err := os.Stat(filepath.Join(dir, "beside")); !errors.Is(err, os.ErrNotExist) {
@@ -109,7 +109,7 @@ func TestRecoverResumes(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		const people = 20
 		last, _ := loseTwo(t, people)
-		store, err := folder.OpenStopped(last.config.Dir, nil)
+		store, err := datadir.OpenStopped(last.config.Dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -117,7 +117,7 @@ func TestRecoverResumes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		goal, err := folder.BeginRecovery(store, last.config.Dir, remains.Identity, remains.nextEra())
+		goal, err := datadir.BeginRecovery(store, last.config.Dir, remains.Identity, remains.nextEra())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -126,7 +126,7 @@ func TestRecoverResumes(t *testing.T) {
 		}
 		config := last.config
 		config.Network = nil
-		if _, err := Start(t.Context(), config); !errors.Is(err, folder.ErrRecovering) {
+		if _, err := Start(t.Context(), config); !errors.Is(err, datadir.ErrRecovering) {
 			t.Fatalf("a half recovered folder: %v", err)
 		}
 		if err := Recover(t.Context(), last.config.Dir, nil); err != nil {
@@ -147,7 +147,7 @@ func TestRecoverRefuses(t *testing.T) {
 			t.Errorf("an empty folder: %v", err)
 		}
 		last, _ := loseTwo(t, 5)
-		store, err := folder.OpenStopped(last.config.Dir, nil)
+		store, err := datadir.OpenStopped(last.config.Dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,8 +14,8 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
-	"vertebra/cluster/folder"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
@@ -39,7 +39,7 @@ import (
 type RestoreOptions struct {
 	Archive *archive.Archive
 	Moment  archive.Moment
-	// Request identifies the options that selected Moment. folder.UnfinishedRestore returns it to a retry.
+	// Request identifies the options that selected Moment. datadir.UnfinishedRestore returns it to a retry.
 	Request string
 	// Dir is the data directory. FS defaults to the operating system's. If set, Keys encrypt the directory.
 	Dir  string
@@ -72,9 +72,9 @@ func Restore(ctx context.Context, r RestoreOptions) (err error) {
 	if r.Later != nil {
 		of += " with later protections"
 	}
-	store, goal, err := folder.BeginRestore(r.FS, r.Dir, r.Keys, folder.Restore{
-		Recovery: folder.Recovery{Self: folder.Identity{Node: r.NodeID}, Era: era}, Of: of,
-		Source: folder.RestoreSource{Request: r.Request, Cluster: r.Moment.Backup.Cluster, Time: cut.Time, Later: r.Later != nil},
+	store, goal, err := datadir.BeginRestore(r.FS, r.Dir, r.Keys, datadir.Restore{
+		Recovery: datadir.Recovery{Self: datadir.Identity{Node: r.NodeID}, Era: era}, Of: of,
+		Source: datadir.RestoreSource{Request: r.Request, Cluster: r.Moment.Backup.Cluster, Time: cut.Time, Later: r.Later != nil},
 	})
 	if err != nil {
 		return err
@@ -224,7 +224,7 @@ func applyAfterCut(state *storage.Shard, cut archive.ShardCut, decide func(*stor
 const dropBatchSize = 1024
 
 // adopt rewrites the control group for the new cluster, and returns the notes to store in the data directory.
-func (r RestoreOptions) adopt(store *storage.Store, states []*storage.Shard, goal folder.Restore) (notes map[string][]byte, err error) {
+func (r RestoreOptions) adopt(store *storage.Store, states []*storage.Shard, goal datadir.Restore) (notes map[string][]byte, err error) {
 	change := func(decide func(*storage.View) (record.Mutation, error)) (bool, error) {
 		return applyAfterCut(states[0], r.Moment.Cut.Shards[0], func(v *storage.View) (record.Mutation, error) {
 			m, err := decide(v)

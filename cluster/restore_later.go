@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -99,7 +99,7 @@ func (r RestoreOptions) compareSlots(ctx context.Context, source LaterSource, sl
 		if err != nil {
 			return err
 		}
-		err = folder.WithScratch(r.FS, r.Dir, r.Keys, func(scratch *storage.Store) error {
+		err = datadir.WithScratch(r.FS, r.Dir, r.Keys, func(scratch *storage.Store) error {
 			return readShard(ctx, scratch, chains[0], s, func(later *storage.View) error {
 				for i := range r.Later.Tables {
 					if err := r.compare(ctx, &r.Later.Tables[i], later, slots, source.Since, states); err != nil {

@@ -9,7 +9,7 @@ import (
 
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/consensus"
 	"vertebra/storage"
@@ -35,7 +35,7 @@ type ShardRestoreOptions struct {
 // shard's last split or merge. It copies the store first, as Recover does. If it is interrupted, it can be called
 // again; a node that starts in between erases the partial shard.
 func RestoreShard(ctx context.Context, r ShardRestoreOptions) (err error) {
-	store, err := folder.OpenStopped(r.Dir, r.Keys)
+	store, err := datadir.OpenStopped(r.Dir, r.Keys)
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func RestoreShard(ctx context.Context, r ShardRestoreOptions) (err error) {
 	}
 	raw, err := log.Stable(holdingsNote)
 	if err = errors.Join(err, json.Unmarshal(raw, &has)); err == nil && has[r.Shard].How != erasing { // otherwise an earlier attempt made the copy
-		err = store.Copy(folder.BeforeRecovery(r.Dir, era))
+		err = store.Copy(datadir.BeforeRecovery(r.Dir, era))
 	}
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (r ShardRestoreOptions) check(ctx context.Context, store *storage.Store, re
 }
 
 // startEra starts an era on a restored state, with self as the only voter.
-func startEra(store *storage.Store, state *storage.Shard, self folder.Identity, era uint64) error {
+func startEra(store *storage.Store, state *storage.Shard, self datadir.Identity, era uint64) error {
 	id := uint32(state.ID())
 	group := consensus.Config{Group: id, ServerID: self.String(), Address: self.String(), Log: store.Log(id), Machine: offline{state}}
 	if err := consensus.BootstrapFromState(group, era<<eraBits); err != nil {

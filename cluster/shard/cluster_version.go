@@ -75,6 +75,8 @@ const (
 	// VersionIdentity added the back office's operations on identities, the number that each write was sent for, and
 	// validation overrides.
 	VersionIdentity
+	// VersionChoice added the search for services, e-referrals and clinical audits.
+	VersionChoice
 
-	VersionNewest = VersionIdentity
+	VersionNewest = VersionChoice
 )

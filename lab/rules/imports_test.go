@@ -130,10 +130,10 @@ var forbidden = []struct {
 		return i.own && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs", "cluster/faultpoint", scheduler)
 	}},
 	{"control must not import the node that runs it", func(i imports) bool {
-		return i.own && within(i.from, "cluster/control") && (i.to == "cluster" || i.to == "cluster/folder")
+		return i.own && within(i.from, "cluster/control") && (i.to == "cluster" || i.to == "cluster/datadir")
 	}},
-	{"cluster/folder is below the node and control, and must not import them", func(i imports) bool {
-		return i.own && within(i.from, "cluster/folder") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/shard", "cluster/folder", scheduler)
+	{"cluster/datadir is below the node and control, and must not import them", func(i imports) bool {
+		return i.own && within(i.from, "cluster/datadir") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/shard", "cluster/datadir", scheduler)
 	}},
 	{"nothing below cluster speaks HTTP", func(i imports) bool {
 		return within(i.to, "net/http") && within(i.from, "consensus", "storage", "index")
@@ -217,8 +217,8 @@ func TestImportDiagram(t *testing.T) {
 		{"jobs and node", importing("cluster/jobs/a.go", "vertebra/cluster"), "jobs belong to a shard"},
 		{"jobs and shard", importing("cluster/jobs/a.go", "vertebra/cluster/shard"), ""},
 		{"control and node", importing("cluster/control/a.go", "vertebra/cluster"), "control must not import"},
-		{"folder and node", importing("cluster/folder/a.go", "vertebra/cluster"), "cluster/folder is below"},
-		{"folder and shard", importing("cluster/folder/a.go", "vertebra/cluster/shard"), ""},
+		{"folder and node", importing("cluster/datadir/a.go", "vertebra/cluster"), "cluster/datadir is below"},
+		{"folder and shard", importing("cluster/datadir/a.go", "vertebra/cluster/shard"), ""},
 		{"shard and control", importing("cluster/shard/a.go", "vertebra/cluster/control"), "runs without a node"},
 		{"shard and node", importing("cluster/shard/a.go", "vertebra/cluster"), "runs without a node"},
 		{"log", importing("cluster/a.go", "log"), "log/slog"},

@@ -266,7 +266,7 @@ func plants() []plant {
 		},
 		{
 			name: "a restore that is under way leaves no note", backups: true,
-			edits: []edit{{"cluster/folder/restore.go", "restoreNote: raw, ", ""}},
+			edits: []edit{{"cluster/datadir/restore.go", "restoreNote: raw, ", ""}},
 			pkg:   "./cluster", test: "^TestRestoreResumes$",
 		},
 		{

@@ -16,7 +16,7 @@ import (
 	"vertebra/api"
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage/sealed"
@@ -133,14 +133,14 @@ func (r *restoreOptions) check(ofShard bool) error {
 
 // selectMoment sets Moment. If the directory has an unfinished restore with the same options, it selects the point in
 // time that the restore began with, and returns its source.
-func (r *restoreOptions) selectMoment(ctx context.Context) (resumed *folder.RestoreSource, err error) {
+func (r *restoreOptions) selectMoment(ctx context.Context) (resumed *datadir.RestoreSource, err error) {
 	want, err := r.moment.choice()
 	if err != nil {
 		return nil, err
 	}
 	r.Request = fmt.Sprintf("%s %q %q %t", archive.Stamp(want.At), want.Backup, want.Cluster, r.exactly)
 	flags := r.moment
-	if begun, ok := folder.UnfinishedRestore(r.Dir, r.Keys); ok && begun.Request == r.Request {
+	if begun, ok := datadir.UnfinishedRestore(r.Dir, r.Keys); ok && begun.Request == r.Request {
 		if resumed, flags.cluster = &begun, begun.Cluster; want.Backup == "" {
 			flags.at = archive.Stamp(begun.Time)
 		}
@@ -238,7 +238,7 @@ No backups are taken until: vertebra backup schedule
 
 // findLater finds and prints the sources of later protections, and sets Later if there are any. A resumed restore
 // reapplies protections only if its first attempt did.
-func (r *restoreOptions) findLater(ctx context.Context, resumed *folder.RestoreSource) (*cluster.LaterChanges, error) {
+func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.RestoreSource) (*cluster.LaterChanges, error) {
 	if r.exactly {
 		return &cluster.LaterChanges{}, nil
 	}

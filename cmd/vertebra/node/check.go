@@ -6,7 +6,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/cluster"
-	"vertebra/cluster/folder"
+	"vertebra/cluster/datadir"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -25,7 +25,7 @@ type CheckReport struct {
 // CheckData checks a stopped node's data directory. It starts the node without listeners, so that the raft logs are
 // replayed as they would be before serving.
 func CheckData(ctx context.Context, data string, keys *sealed.Keyring) (_ CheckReport, err error) {
-	if err := folder.CheckOwner(storage.OSFS(), data); err != nil {
+	if err := datadir.CheckOwner(storage.OSFS(), data); err != nil {
 		return CheckReport{}, err
 	}
 	belongs, err := cluster.ReadIdentity(data, keys)
