@@ -41,7 +41,7 @@ var hearingHeaders = []string{"Content-Type", "application/fhir+json", "fromASID
 // transcriptBody returns a request body of the transcripts, for another patient.
 func transcriptBody(t testing.TB, name, number string, edits ...string) string {
 	t.Helper()
-	body, err := os.ReadFile("../../cmd/vertebra/testdata/cases/" + name)
+	body, err := os.ReadFile("../../lab/system/testdata/cases/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}

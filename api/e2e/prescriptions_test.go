@@ -58,7 +58,7 @@ func prescriptionRig(t *testing.T) (*rig, func(persona, method, path, body strin
 // prescriptionMessage returns a message from the transcript fixtures.
 func prescriptionMessage(t testing.TB, name string) string {
 	t.Helper()
-	body, err := os.ReadFile("../../cmd/vertebra/testdata/cases/eps/" + name)
+	body, err := os.ReadFile("../../lab/system/testdata/cases/eps/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@
 //   - Results go to standard output; logs and progress go to standard error. NHS numbers appear only in results that
 //     are about patients, never in logs.
 //
-// This package only lists the commands. Each group of commands has a package whose name ends in cmd. They share cli for
-// settings and exit statuses, adminapi for calls to a running node, and node, which assembles one. The tests here run
-// the program or its whole command tree.
+// This package only sets up the process, and package app lists the commands. Each group of commands has a package whose
+// name ends in cmd. They share cli for settings and exit statuses, adminapi for calls to a running node, and node,
+// which assembles one. The tests of the whole program are in lab/system.
 package main

@@ -19,7 +19,7 @@ import (
 )
 
 // fixtures is the folder with the messages of the end-to-end transcripts.
-const fixtures = "../../../../cmd/vertebra/testdata/cases/eps"
+const fixtures = "../../../../lab/system/testdata/cases/eps"
 
 var noon = time.Date(2026, 3, 2, 12, 0, 0, 0, time.UTC)
 

@@ -1,0 +1,107 @@
+package system
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	"github.com/tidwall/gjson"
+	"go.yaml.in/yaml/v3"
+)
+
+// monitoringQueries returns the expressions in the alert rules and the dashboard.
+func monitoringQueries(t *testing.T) (queries []string) {
+	var file struct {
+		Groups []struct {
+			Rules []struct{ Alert, Expr string }
+		}
+	}
+	dashboard := deployFile(t, "dashboard.json")
+	if err := yaml.Unmarshal([]byte(deployFile(t, "alerts.yaml")), &file); err != nil || !gjson.Valid(dashboard) {
+		t.Fatalf("the rules are no YAML (%v), or the dashboard is no JSON", err)
+	}
+	for _, rule := range file.Groups[0].Rules {
+		if queries = append(queries, rule.Expr); !strings.Contains(deployFile(t, "alerts_test.yaml"), `"`+rule.Alert+`"`) {
+			t.Errorf("alerts_test.yaml does not have %s", rule.Alert)
+		}
+	}
+	for _, query := range gjson.Get(dashboard, "panels.#.targets.#.expr|@flatten").Array() {
+		queries = append(queries, strings.ReplaceAll(query.Str, "$__rate_interval", "5m"))
+	}
+	if len(queries) < 40 {
+		t.Fatalf("only %d queries", len(queries))
+	}
+	return queries
+}
+
+// A node exports every metric and label that the alert rules and the dashboard use. For a metric that appears only
+// after some event, TestDocumentedMetricsExist checks the name.
+func TestDeployQueriesFitTheMetrics(t *testing.T) {
+	t.Parallel()
+	withCause := regexp.MustCompile(`^vertebra_(certs_|backup_|api_webhook_|api_validation_|api_requests_shed_|storage_damage_|transport_rejected_|cluster_peer_|cluster_follower_)`)
+	node := startProcess(t, builtBinary(t), "dev", "--patients", "10")
+	_, page := get(t, "http://"+node.admin+"/metrics")
+	lintMetrics(t, page)
+	checkExportedMetrics(t, page)
+	labels := regexp.MustCompile(`(?:by|without) \(([^)]*)\)|(\w+)=~?"`)
+	for _, query := range monitoringQueries(t) {
+		var series string
+		names := regexp.MustCompile(`\b(?:vertebra|process)_\w+`).FindAllString(query, -1)
+		if slices.ContainsFunc(names, withCause.MatchString) {
+			continue
+		}
+		for _, name := range names {
+			found := regexp.MustCompile(`(?m)^` + name + `[{ ].*`).FindString(page)
+			if series += found; found == "" {
+				t.Errorf("a node has no %s", name)
+			}
+		}
+		for _, named := range labels.FindAllStringSubmatch(query, -1) {
+			for label := range strings.SplitSeq(named[1]+named[2], ", ") {
+				if label != "job" && label != "instance" && !strings.Contains(series, label+`="`) { // Prometheus adds these two
+					t.Errorf("%s: there is no label %s", query, label)
+				}
+			}
+		}
+	}
+}
+
+// TestDeployRulesWithPromtool runs the alert rule tests and checks that the dashboard's queries parse.
+func TestDeployRulesWithPromtool(t *testing.T) {
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip("promtool is not installed; it comes with Prometheus")
+	}
+	rules := "groups:\n- name: all\n  rules:\n"
+	for i, query := range monitoringQueries(t) {
+		rules += fmt.Sprintf("  - {record: query%d, expr: %q}\n", i, query)
+	}
+	file := filepath.Join(t.TempDir(), "queries.yaml")
+	if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, arguments := range [][]string{{"check", "rules", file, filepath.Join(deployDir, "alerts.yaml")}, {"test", "rules", filepath.Join(deployDir, "alerts_test.yaml")}} {
+		if out, err := exec.CommandContext(t.Context(), "promtool", arguments...).CombinedOutput(); err != nil {
+			t.Errorf("promtool %s: %v\n%s", arguments[0], err, out)
+		}
+	}
+}
+
+// lintMetrics applies the linter behind `promtool check metrics` to a metrics page. Two released metrics are exempt:
+// they keep their names and types, and have correctly named successors.
+func lintMetrics(t *testing.T, page string) {
+	problems, err := promlint.New(strings.NewReader(page)).Lint()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range problems {
+		if p.Metric != "vertebra_cluster_hedged_readings" && p.Metric != "vertebra_transport_refused_connections" {
+			t.Errorf("%s: %s", p.Metric, p.Text)
+		}
+	}
+}

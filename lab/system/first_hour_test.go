@@ -1,0 +1,155 @@
+package system
+
+import (
+	"context"
+	"io/fs"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"vertebra/api/framework/access"
+)
+
+// examplePattern matches a shell block and the text block with its output, if one follows.
+var examplePattern = regexp.MustCompile("(?s)```sh\n(.*?)```\n(?:```text\n(.*?)```)?")
+
+// shellExample is a block of commands in the manual.
+type shellExample struct {
+	commands string
+	output   string // the exact output, in which "…" matches any text without spaces
+}
+
+// shellExamples returns the examples of a page in order.
+func shellExamples(page string) (examples []shellExample) {
+	for _, match := range examplePattern.FindAllStringSubmatch(page, -1) {
+		examples = append(examples, shellExample{commands: match[1], output: match[2]})
+	}
+	return examples
+}
+
+// startExampleSandbox starts a sandbox for the manual's examples, or skips the test if a tool that they use is missing.
+func startExampleSandbox(t *testing.T) *process {
+	t.Helper()
+	for _, tool := range []string{"bash", "curl", "jq", "openssl"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skipf("the examples need %s, which is not installed", tool)
+		}
+	}
+	return startProcess(t, builtBinary(t), "dev", "--patients", "10")
+}
+
+// runShellExamples runs the examples in one shell against the sandbox, and checks the output of each.
+func runShellExamples(t *testing.T, sandbox *process, examples []shellExample) {
+	t.Helper()
+	const end = "end of an example\n"
+	script := "set -eu\n"
+	for _, example := range examples {
+		script += strings.ReplaceAll(example.commands, "127.0.0.1:8080", sandbox.http) + "echo " + end
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	shell := exec.CommandContext(ctx, "bash", "-c", script)
+	shell.Dir, shell.WaitDelay = t.TempDir(), time.Second
+	path := filepath.Dir(builtBinary(t)) + string(filepath.ListSeparator) + os.Getenv("PATH")
+	shell.Env = append(os.Environ(), "PATH="+path, "VERTEBRA_OPERATOR_ADMIN="+sandbox.admin, "no_proxy=*")
+	out, err := shell.CombinedOutput()
+	if err != nil {
+		t.Errorf("the shell failed: %v", err)
+	}
+	printed := strings.Split(string(out), end)
+	for i, example := range examples[:min(len(examples), len(printed))] {
+		want := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(example.output), "…", `\S+`) + "$")
+		if !want.MatchString(printed[i]) {
+			t.Errorf("%sprints\n%sbut the page says\n%s", example.commands, printed[i], example.output)
+		}
+	}
+}
+
+// TestFirstHour opens the manual, and runs the examples of the README and the tutorial.
+func TestFirstHour(t *testing.T) {
+	t.Parallel()
+	examples := shellExamples(documents(t)["../../docs/tutorial.md"])
+	if len(examples) <= 10 {
+		t.Fatalf("only %d examples", len(examples))
+	}
+	for i, example := range examples {
+		// An audit entry appears after about a second. A reader takes longer than that to get here, but the test does not.
+		if strings.Contains(example.commands, "/access-record/") {
+			examples[i].commands = "until { " + example.commands + "} | grep .; do sleep 0.2; done\n"
+		}
+	}
+	sandbox := startExampleSandbox(t)
+	checkManualIsServed(t, sandbox)
+	// The README's other blocks build and start the program.
+	readme := shellExamples(documents(t)["../../README.md"])
+	if readme = slices.DeleteFunc(readme, func(e shellExample) bool { return e.output == "" }); len(readme) == 0 {
+		t.Error("the README has no example with output")
+	}
+	runShellExamples(t, sandbox, append(readme, examples...))
+}
+
+// checkManualIsServed checks that the binary has every page and image.
+func checkManualIsServed(t *testing.T, sandbox *process) {
+	t.Helper()
+	err := fs.WalkDir(os.DirFS("../../docs"), ".", func(name string, _ fs.DirEntry, err error) error {
+		if strings.HasSuffix(name, ".md") || strings.HasPrefix(name, "images/") {
+			if status, _ := get(t, sandbox.base()+"/manual/"+name); status != http.StatusOK {
+				t.Errorf("/manual/%s: %d", name, status)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// TestServicePages runs the examples of each page in docs/services in a shell of its own. The pages run in parallel and
+// share one sandbox, so a page must not depend on records or mailbox workflows that another page changes.
+func TestServicePages(t *testing.T) {
+	t.Parallel()
+	pages := documents(t)
+	index := pages["../../docs/services/README.md"]
+	sandbox := startExampleSandbox(t)
+	for path, page := range pages {
+		name, isService := strings.CutPrefix(path, "../../docs/services/")
+		if !isService || name == "README.md" {
+			continue
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if !strings.Contains(index, "]("+name) {
+				t.Error("docs/services/README.md does not link to the page")
+			}
+			for _, heading := range []string{"Permissions", "Errors", "Limits", "Differences"} {
+				if !strings.Contains(page, "## "+heading) {
+					t.Errorf("the page has no section %q", heading)
+				}
+			}
+			examples := shellExamples(page)
+			if !slices.ContainsFunc(examples, func(e shellExample) bool { return e.output != "" }) {
+				t.Fatal("the page has no example with output")
+			}
+			if name == "registration.md" { // an application publishes the signal that subscriptions.md waits for
+				runShellExamples(t, startExampleSandbox(t), examples)
+				return
+			}
+			runShellExamples(t, sandbox, examples)
+		})
+	}
+}
+
+func TestSandboxPageHasEveryPersona(t *testing.T) {
+	page := documents(t)["../../docs/guides/sandbox.md"]
+	for _, persona := range access.Personas() {
+		if !strings.Contains(page, "`"+persona+"`") {
+			t.Errorf("docs/guides/sandbox.md does not have the persona %s", persona)
+		}
+	}
+}

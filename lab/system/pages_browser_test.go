@@ -1,0 +1,45 @@
+package system
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"vertebra/lab/testenv"
+)
+
+// TestPagesInABrowser exercises every page and action in headless Chromium, with axe-core; see
+// testdata/browser/pages.js.
+func TestPagesInABrowser(t *testing.T) {
+	testenv.RequireLong(t)
+	folder := filepath.Join("testdata", "browser")
+	chromium, err := exec.LookPath("chromium")
+	if err != nil {
+		t.Skip("there is no chromium in PATH")
+	}
+	if _, err := exec.LookPath("node"); err != nil {
+		t.Skip("there is no Node.js in PATH")
+	}
+	if _, err := os.Stat(filepath.Join(folder, "node_modules")); err != nil {
+		t.Skip("playwright-core and axe-core are not installed: npm ci --prefix cmd/vertebra/" + folder)
+	}
+	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "4")
+	fillForPages(t, node)
+	ctx := t.Context()
+	if deadline, bounded := t.Deadline(); bounded { // leave time to print the script's output
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-20*time.Second))
+		defer cancel()
+	}
+	script := exec.CommandContext(ctx, "node", "--test-reporter", "spec", "pages.js")
+	script.Cancel = func() error { return script.Process.Signal(os.Interrupt) } // which closes Chromium too
+	script.Dir, script.WaitDelay = folder, 10*time.Second
+	script.Env = append(os.Environ(), "CHROMIUM="+chromium, "CLIENTS="+node.base(), "ADMIN=http://"+node.admin)
+	out, err := script.CombinedOutput()
+	if t.Logf("%s", out); err != nil {
+		t.Error(err)
+	}
+}
