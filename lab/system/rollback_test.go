@@ -253,7 +253,9 @@ func sendAllTranscripts(t *testing.T, p *transcriptPlayer) (reads []*transcriptR
 			t.Errorf("%s %s: %d %s", r.method, r.path, p.status, p.body)
 		}
 		if r.method == http.MethodGet && p.status == http.StatusOK {
-			reads = append(reads, &transcriptRequest{method: r.method, path: r.path, header: r.header, mailbox: r.mailbox})
+			reads = append(reads, &transcriptRequest{
+				method: r.method, path: r.path, header: r.header, mailbox: r.mailbox, persona: r.persona,
+			})
 		}
 	}
 	defer p.reseed(t)

@@ -104,6 +104,8 @@ type transcriptRequest struct {
 	body         bytes.Buffer
 	// If set, mailbox is the mailbox that signs the request.
 	mailbox string
+	// If set, persona is the sandbox persona whose token the request has.
+	persona string
 	// now is the time used for every variable in the request.
 	now time.Time
 	// tree is the parsed body while it is being edited, and nil otherwise.
@@ -199,7 +201,7 @@ func (p *transcriptPlayer) setHeader(t *testing.T, line string) {
 		return
 	}
 	if persona, ok := strings.CutPrefix(value, "as "); ok {
-		value = "Bearer " + p.token(t, persona)
+		p.request.persona, value = persona, "Bearer "+p.token(t, persona)
 	}
 	if mailbox, ok := strings.CutPrefix(value, "mailbox "); ok {
 		p.request.mailbox, value = mailbox, mailboxAuthorization(mailbox)

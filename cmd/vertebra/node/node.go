@@ -61,7 +61,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	node, err := cluster.Start(ctx, ports.services.Configure(cluster.Config{
 		NodeID: s.NodeID, DataCentre: s.DataCentre, Dir: s.Data, FS: s.Lab.fs(), Shards: s.Shards,
 		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: cli.Revision(), HoldVersion: s.HoldVersion,
-		ElectionTimeout: s.ElectionTimeout, Logger: with.Log, Network: network,
+		ElectionTimeout: s.ElectionTimeout, Logger: with.Log, Network: network, Clock: s.Clock,
 		ReadLeases: s.ReadLeases == cli.LeasesAlways, AutoLeases: s.ReadLeases.Chosen() == "",
 		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Exchange: quotaExchange(ports.quotas),
 		Cores: s.resources.cores, CoreWait: s.resources.coreWait,

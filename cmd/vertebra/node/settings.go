@@ -12,6 +12,7 @@ import (
 	"vertebra/api/server/sandbox"
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/logs"
@@ -128,6 +129,8 @@ type Settings struct {
 	Audiences *Audiences `koanf:"-"`
 	// Fault injects a fault into a sandbox node. It is nil in serve.
 	Fault func(ctx context.Context, f sandbox.Fault) error `koanf:"-"`
+	// If set, Clock replaces the system clock as the source of the cluster's time. Only tests set it.
+	Clock shard.Clock `koanf:"-"`
 	// WAN is a file of simulated network conditions. dev also accepts the name of a preset.
 	WAN string `koanf:"wan"`
 	// LabDisk is a file of simulated disk faults. Only serve uses it.
