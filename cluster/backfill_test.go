@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -20,11 +22,11 @@ func townKey(town string) record.Key {
 
 // townBackfill returns a backfill that adds each patient to a town's list. It fails once, and counts the records that it
 // examines in asked.
-func townBackfill(asked *atomic.Int64, failed *atomic.Bool) Backfill {
-	return Backfill{Name: "towns", Since: shard.VersionNewest, Table: record.Demographics, TxnFor: func(found record.Record) (BatchTxn, bool) {
+func townBackfill(asked *atomic.Int64, failed *atomic.Bool) cluster.Backfill {
+	return cluster.Backfill{Name: "towns", Since: shard.VersionNewest, Table: record.Demographics, TxnFor: func(found record.Record) (cluster.BatchTxn, bool) {
 		asked.Add(1)
 		name, town, _ := strings.Cut(string(found.Body), "|")
-		return BatchTxn{Subject: record.Subject(town), Rule: func(v record.Reader) (record.Mutation, error) {
+		return cluster.BatchTxn{Subject: record.Subject(town), Rule: func(v record.Reader) (record.Mutation, error) {
 			if failed.CompareAndSwap(false, true) {
 				return record.Mutation{}, errors.New("the first fails")
 			}
@@ -42,9 +44,9 @@ func townBackfill(asked *atomic.Int64, failed *atomic.Bool) Backfill {
 }
 
 // peopleIn returns the number of residents in a town's list.
-func peopleIn(t *testing.T, n *Node, town string) int {
+func peopleIn(t *testing.T, n *cluster.Node, town string) int {
 	t.Helper()
-	v, err := n.View(t.Context(), record.Subject(town), Freshness{})
+	v, err := n.View(t.Context(), record.Subject(town), cluster.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,9 +58,9 @@ func peopleIn(t *testing.T, n *Node, town string) int {
 	return len(strings.Fields(string(found.Body)))
 }
 
-func untilBackfilled(t *testing.T, n *Node) {
+func untilBackfilled(t *testing.T, n *cluster.Node) {
 	t.Helper()
-	until(t, "all shards are backfilled", func() bool {
+	Until(t, "all shards are backfilled", func() bool {
 		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
 			v, err := s.Local.Load().View(t.Context())
 			if err != nil {
@@ -74,27 +76,27 @@ func untilBackfilled(t *testing.T, n *Node) {
 // A backfill starts only when the last older node is gone. It covers every shard, may write to any shard, and resumes
 // after an error.
 func TestBackfill(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 300
 		var asked atomic.Int64
 		var failed atomic.Bool
 		backfill := townBackfill(&asked, &failed)
-		nodes := startCluster(t, 3, func(c *Config) {
-			c.Backfills = []Backfill{backfill}
+		nodes := StartCluster(t, 3, func(c *cluster.Config) {
+			c.Backfills = []cluster.Backfill{backfill}
 			if c.NodeID == "n3" {
-				c.maxVersion = backfill.Since - 1
+				c.MaxVersion = backfill.Since - 1
 			}
 		})
 		untilWriting(t, nodes, backfill.Since-1)
 		for i := range people {
 			subject := record.Subject(fmt.Sprint("s", i))
-			decide(t, nodes[0], subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), []string{"leeds", "york", "nowhere"}[i%3]))
+			Update(t, nodes[0], subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i), []string{"leeds", "york", "nowhere"}[i%3]))
 		}
 		if asked.Load() > 0 || peopleIn(t, nodes[0], "leeds") > 0 {
 			t.Error("it began while there was an older build, which would go on leaving it out")
 		}
-		closeNode(t, nodes[2])
-		nodes[2] = restart(t, nodes[2], func(c *Config) { c.Backfills = []Backfill{backfill} }, nodes)
+		CloseNode(t, nodes[2])
+		nodes[2] = restart(t, nodes[2], func(c *cluster.Config) { c.Backfills = []cluster.Backfill{backfill} }, nodes)
 		untilBackfilled(t, nodes[0])
 		for town, want := range map[string]int{"leeds": people / 3, "york": people / 3, "nowhere": 0} {
 			if told := peopleIn(t, nodes[0], town); told != want {
@@ -110,11 +112,11 @@ func TestBackfill(t *testing.T) {
 // A split may copy a backfill's progress record just before it is marked complete. Each half must then complete its
 // own, or they could never be merged.
 func TestABackfillThatEndsDuringASplit(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
-		config.Shards, config.Backfills = 1, []Backfill{townBackfill(new(atomic.Int64), new(atomic.Bool))}
-		n := startNode(t, config)
-		defer closeNode(t, n)
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
+		config.Shards, config.Backfills = 1, []cluster.Backfill{townBackfill(new(atomic.Int64), new(atomic.Bool))}
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
 		untilBackfilled(t, n)
 		key := record.Key{Subject: n.Shards()[1].Claim().InternalSubject("backfill/towns"), Table: record.ShardComposites}
 		_, err := n.Update(t.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
@@ -124,7 +126,7 @@ func TestABackfillThatEndsDuringASplit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		split(t, n, 1)
+		Split(t, n, 1)
 		untilBackfilled(t, n)
 	})
 }

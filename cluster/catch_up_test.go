@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
@@ -62,18 +64,18 @@ func (r *restores) Handle(_ context.Context, line slog.Record) error {
 
 // A shard is transferred only once, even if the writes during the transfer far exceed the normal log retention.
 func TestACopyIsNotOutrunByWriters(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		small := func(c *Config) {
-			c.limits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
+	Simulate(t, func(t *testing.T) {
+		small := func(c *cluster.Config) {
+			c.RaftLimits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
 			c.Shards, c.Voters = 1, 3
 		}
-		nodes := startCluster(t, 2, small)
-		populate(t, nodes[0], 60)
+		nodes := StartCluster(t, 2, small)
+		Populate(t, nodes[0], 60)
 		disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
-		config := networkConfig(t, t.TempDir(), "n3", small, func(c *Config) { c.FS = disk })
+		config := NetworkConfig(t, t.TempDir(), "n3", small, func(c *cluster.Config) { c.FS = disk })
 		counted := &restores{}
 		config.Logger = slog.New(counted)
-		joined := join(t, nodes[0], config)
+		joined := Join(t, nodes[0], config)
 		select {
 		case <-disk.arrived:
 		case <-time.After(30 * time.Second):
@@ -84,18 +86,18 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 		before := leader.Shards()[1].Local.Load().Group().LastIndex()
 		for i := range 300 {
 			subject := record.Subject(fmt.Sprint("s", i%60))
-			decide(t, leader, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i%60), "leeds"))
+			Update(t, leader, subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i%60), "leeds"))
 		}
 		written := leader.Shards()[1].Local.Load().Group().LastIndex() - before
 		close(disk.open)
 		leaders := 0 // each new leader may send another snapshot
-		until(t, "it votes", func() bool {
+		Until(t, "it votes", func() bool {
 			leaders = 1 + int(replicaOf(nodes[0], 1).Group().Term()-term)
 			r := replicaOf(joined, 1)
 			return r != nil && r.Votes()
 		})
-		settle(t, nodes[0])
-		checkAllPatients(t, []*Node{joined}, 60)
+		Settle(t, nodes[0])
+		CheckAllPatients(t, []*cluster.Node{joined}, 60)
 		counted.mu.Lock()
 		defer counted.mu.Unlock()
 		if counted.count < 1 || counted.count > leaders || written < 300 {
@@ -109,7 +111,7 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 			if i == 100 {
 				t.Fatalf("the log still has %d to %d", first, last)
 			}
-			decide(t, leader, "s1", record.RequestID{}, put("s1", "name1", "leeds"))
+			Update(t, leader, "s1", record.RequestID{}, Put("s1", "name1", "leeds"))
 			if first, last, err = leader.Store.Log(1).Bounds(); err != nil {
 				t.Fatal(err)
 			}
@@ -119,19 +121,19 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 
 // A re-added replica is not promoted on the basis of its predecessor's progress.
 func TestAReplicaThatComesBackIsEmpty(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		disk := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
-		nodes := startCluster(t, 3, func(c *Config) {
-			c.limits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
+		nodes := StartCluster(t, 3, func(c *cluster.Config) {
+			c.RaftLimits = consensus.Limits{SnapshotEntries: 20, TrailingEntries: 5}
 			c.Shards = 1
 			if c.NodeID == "n3" {
 				c.FS = disk
 			}
 		})
 		t.Cleanup(sync.OnceFunc(func() { close(disk.open) })) // before the nodes are closed
-		populate(t, nodes[0], 2*shard.CaughtUpBy)             // too many for an empty replica to count as caught up
-		settle(t, nodes[0])
-		until(t, "n1 leads", func() bool { // the planner may be handing over just now
+		Populate(t, nodes[0], 2*shard.CaughtUpBy)             // too many for an empty replica to count as caught up
+		Settle(t, nodes[0])
+		Until(t, "n1 leads", func() bool { // the planner may be handing over just now
 			return nodes[0].TransferLeader(t.Context(), 1, "n1") == nil
 		})
 		if _, err := nodes[0].MoveReplica(t.Context(), 1, "n3", ""); err != nil {

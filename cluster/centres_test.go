@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -10,26 +10,28 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
 // inCentres puts node n1 in the first data centre, n2 in the second, and so on.
-func inCentres(centres ...string) func(*Config) {
-	return func(c *Config) {
-		compactOften(c)
+func inCentres(centres ...string) func(*cluster.Config) {
+	return func(c *cluster.Config) {
+		CompactOften(c)
 		c.Shards, c.AutoLeases, c.DataCentre = 2, true, centres[c.NodeID[1]-'1']
 	}
 }
 
 // changeCentres makes a change, and waits until the moves that it causes have finished.
-func changeCentres(t *testing.T, n *Node, intent placement.Intent) (s placement.Status) {
+func changeCentres(t *testing.T, n *cluster.Node, intent placement.Intent) (s placement.Status) {
 	t.Helper()
-	retryUntilLeader(t, func() error { return Centres{Control: n.Control}.ChangeCentres(t.Context(), intent) })
-	retryUntilLeader(t, func() error { return n.AwaitControl(t.Context()) })
-	until(t, "the moves have finished", func() bool {
-		pause(t, 100*time.Millisecond)
+	RetryUntilLeader(t, func() error { return cluster.Centres{Control: n.Control}.ChangeCentres(t.Context(), intent) })
+	RetryUntilLeader(t, func() error { return n.AwaitControl(t.Context()) })
+	Until(t, "the moves have finished", func() bool {
+		Pause(t, 100*time.Millisecond)
 		s, _ = n.Status(t.Context())
 		return s.Settled
 	})
@@ -37,17 +39,17 @@ func changeCentres(t *testing.T, n *Node, intent placement.Intent) (s placement.
 }
 
 // startClients runs one client for each node until stop is called. Any failed request fails the test.
-func startClients(t *testing.T, nodes []*Node) (stop func()) {
+func startClients(t *testing.T, nodes []*cluster.Node) (stop func()) {
 	running, cancel := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
 	for _, n := range nodes {
 		clients.Go(func() {
 			for round := 0; round == 0 || running.Err() == nil; round++ {
-				if err := writeAndFind(n, nodes[round%len(nodes)], record.Subject(fmt.Sprint(n.config.NodeID, "-", round%4))); err != nil {
-					t.Errorf("round %d of the client of %s: %v", round, n.config.NodeID, err)
+				if err := writeAndFind(n, nodes[round%len(nodes)], record.Subject(fmt.Sprint(n.Config().NodeID, "-", round%4))); err != nil {
+					t.Errorf("round %d of the client of %s: %v", round, n.Config().NodeID, err)
 					return
 				}
-				thinkTime(t, 60*time.Millisecond)
+				ThinkTime(t, 60*time.Millisecond)
 			}
 		})
 	}
@@ -55,43 +57,43 @@ func startClients(t *testing.T, nodes []*Node) (stop func()) {
 }
 
 // writeAndFind renames a patient through one node, and reads and searches through another, without any retry.
-func writeAndFind(writer, reader *Node, subject record.Subject) error {
+func writeAndFind(writer, reader *cluster.Node, subject record.Subject) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	var id record.RequestID
 	binary.LittleEndian.PutUint64(id[:], rand.Uint64())
 	name := fmt.Sprintf("%x", id[:8])
 	_, err := writer.Update(ctx, subject, id, func(v record.Reader) (record.Mutation, error) {
-		m, err := put(subject, name, "york")(v)
+		m, err := Put(subject, name, "york")(v)
 		m.Request = id
 		return m, err
 	})
 	if err != nil {
 		return fmt.Errorf("write: %w", err)
 	}
-	v, err := reader.View(ctx, subject, Freshness{})
+	v, err := reader.View(ctx, subject, cluster.Freshness{})
 	if err != nil {
 		return fmt.Errorf("view: %w", err)
 	}
-	got, _, err := v.Get(person(subject))
+	got, _, err := v.Get(PatientKey(subject))
 	if v.Close(); err != nil || string(got.Body) != name+"|york" {
 		return fmt.Errorf("read %q, want %s: %v", got.Body, name, err)
 	}
-	q, err := testQuery(fmt.Appendf(nil, "5 %d %s", fieldName, name))
+	q, err := ParseQuery(fmt.Appendf(nil, "5 %d %s", FieldName, name))
 	if err != nil {
 		return err
 	}
-	if found, err := reader.Search(ctx, q, Freshness{}); err != nil || len(found.Matches) != 1 {
+	if found, err := reader.Search(ctx, q, cluster.Freshness{}); err != nil || len(found.Matches) != 1 {
 		return fmt.Errorf("search found %v: %v", found.Matches, err)
 	}
 	return nil
 }
 
 func TestDrainingADataCentreFailsNoRequest(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 5, inCentres("a", "a", "b", "b", "c"))
-		populate(t, nodes[0], 30)
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 5, inCentres("a", "a", "b", "b", "c"))
+		Populate(t, nodes[0], 30)
+		Settle(t, nodes[0])
 		stop := startClients(t, nodes)
 		defer stop()
 		s := changeCentres(t, nodes[0], placement.Intent{Verb: "drain", DataCentre: "a"})
@@ -103,29 +105,29 @@ func TestDrainingADataCentreFailsNoRequest(t *testing.T) {
 			t.Errorf("after the drain is cancelled, the data centre holds shards %v", back)
 		}
 		stop()
-		checkAllPatients(t, nodes, 30)
+		CheckAllPatients(t, nodes, 30)
 	})
 }
 
 func TestReadOnlyDataCentreFailsNoRequest(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		centres := inCentres("a", "a", "b", "r") // if r could vote, it would take a vote from a
-		nodes := startCluster(t, 3, centres)
-		populate(t, nodes[0], 30)
-		settle(t, nodes[0])
+		nodes := StartCluster(t, 3, centres)
+		Populate(t, nodes[0], 30)
+		Settle(t, nodes[0])
 		defer startClients(t, nodes)()
-		reader := follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", centres))
-		until(t, "the new node is ready", func() bool { return reader.Rejoining() == nil })
-		stop := startClients(t, []*Node{reader})
+		reader := StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", centres))
+		Until(t, "the new node is ready", func() bool { return reader.Rejoining() == nil })
+		stop := startClients(t, []*cluster.Node{reader})
 		defer stop()
 		s := changeCentres(t, nodes[0], placement.Intent{Verb: "add", DataCentre: "r", ReadOnly: true})
 		if n, _ := s.Node("n4"); n.Votes != 0 || n.Learns != len(s.Shards) {
 			t.Errorf("the read-only node has %d voters and %d learners", n.Votes, n.Learns)
 		}
-		until(t, "it serves every shard locally", func() bool {
+		Until(t, "it serves every shard locally", func() bool {
 			return !slices.ContainsFunc(reader.Shards(), func(s *shard.Shard) bool { return s.Serving() == nil })
 		})
-		checkAllPatients(t, []*Node{reader}, 30)
+		CheckAllPatients(t, []*cluster.Node{reader}, 30)
 		changeCentres(t, nodes[0], placement.Intent{Verb: "drain", DataCentre: "r"})
 		stop()
 		s = changeCentres(t, nodes[0], placement.Intent{Verb: "remove", DataCentre: "r"})
@@ -137,23 +139,23 @@ func TestReadOnlyDataCentreFailsNoRequest(t *testing.T) {
 
 // A node keeps its replicas for the grace period, however long it has been active, and then for a maintenance window.
 func TestLostNodeIsReplacedAfterGraceAndMaintenance(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 4, inCentres("a", "b", "c", "c"))
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 4, inCentres("a", "b", "c", "c"))
 		n := nodes[0]
-		settle(t, n)
+		Settle(t, n)
 		advance := func() {
-			retryUntilLeader(t, func() error { return n.AdvanceClock(t.Context(), time.Hour) })
+			RetryUntilLeader(t, func() error { return n.AdvanceClock(t.Context(), time.Hour) })
 		}
 		first := n.Directory.Load().Placement.NextMove
 		expectNoMove := func(when string) {
-			pause(t, 3*time.Second)
+			Pause(t, 3*time.Second)
 			if moves := n.Directory.Load().Placement.NextMove - first; moves > 0 {
 				t.Fatalf("%d moves began %s", moves, when)
 			}
 		}
 		advance()
-		closeNode(t, nodes[3])
-		until(t, "the node is lost", func() bool {
+		CloseNode(t, nodes[3])
+		Until(t, "the node is lost", func() bool {
 			of, _ := n.Directory.Load().Node("n4")
 			return of.State == placement.Lost
 		})

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -8,15 +8,17 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
-func checked(t *testing.T, n *Node) (CheckReport, []string) {
+func checked(t *testing.T, n *cluster.Node) (cluster.CheckReport, []string) {
 	t.Helper()
 	var lines []string
-	report, err := n.Check(t.Context(), CheckOptions{OnFinding: func(line string) { lines = append(lines, line) }})
+	report, err := n.Check(t.Context(), cluster.CheckOptions{OnFinding: func(line string) { lines = append(lines, line) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,19 +26,19 @@ func checked(t *testing.T, n *Node) (CheckReport, []string) {
 }
 
 func TestCheckAgreesWithASoundNode(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
-		n := startNode(t, testConfig(dir))
+		n := StartNode(t, NodeConfig(dir))
 		for i := range 500 {
 			subject := record.Subject(fmt.Sprint("s", i%300)) // some are changed
-			decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), fmt.Sprint("town", i%7)))
+			Update(t, n, subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i), fmt.Sprint("town", i%7)))
 		}
 		if report, lines := checked(t, n); report.Findings != 0 || report.Indexed != 300 {
 			t.Errorf("%+v %v", report, lines)
 		}
-		closeNode(t, n)
-		n = startNode(t, testConfig(dir))
-		defer closeNode(t, n)
+		CloseNode(t, n)
+		n = StartNode(t, NodeConfig(dir))
+		defer CloseNode(t, n)
 		if report, lines := checked(t, n); report.Findings != 0 || report.Indexed != 300 {
 			t.Errorf("after a restart: %+v %v", report, lines)
 		}
@@ -46,23 +48,23 @@ func TestCheckAgreesWithASoundNode(t *testing.T) {
 // Check detects each kind of injected difference between bleve and the store.
 func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 	t.Parallel()
-	for problem, plant := range map[string]func(n *Node, r *shard.Replica) error{
-		"lacks a document": func(n *Node, r *shard.Replica) error {
-			return n.Index.Append([]index.Update{{Slot: uint16(person("s1").Slot()), ID: shard.DocumentID(person("s1")), Profile: 1}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
+	for problem, plant := range map[string]func(n *cluster.Node, r *shard.Replica) error{
+		"lacks a document": func(n *cluster.Node, r *shard.Replica) error {
+			return n.Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: shard.DocumentID(PatientKey("s1")), Profile: 1}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
-		"not in the store": func(n *Node, r *shard.Replica) error {
-			return n.Index.Append([]index.Update{{Slot: uint16(person("nobody").Slot()), ID: shard.DocumentID(person("nobody")), Profile: 1,
-				Document: index.Document{}.With(fieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
+		"not in the store": func(n *cluster.Node, r *shard.Replica) error {
+			return n.Index.Append([]index.Update{{Slot: uint16(PatientKey("nobody").Slot()), ID: shard.DocumentID(PatientKey("nobody")), Profile: 1,
+				Document: index.Document{}.With(FieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
-		"terms differ": func(n *Node, r *shard.Replica) error {
-			return n.Index.Append([]index.Update{{Slot: uint16(person("s1").Slot()), ID: shard.DocumentID(person("s1")), Profile: 1,
-				Document: index.Document{}.With(fieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
+		"terms differ": func(n *cluster.Node, r *shard.Replica) error {
+			return n.Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: shard.DocumentID(PatientKey("s1")), Profile: 1,
+				Document: index.Document{}.With(FieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 	} {
-		runSimulated(t, problem, func(t *testing.T) {
-			n := startNode(t, testConfig(t.TempDir()))
-			defer closeNode(t, n)
-			decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
+		RunSimulated(t, problem, func(t *testing.T) {
+			n := StartNode(t, NodeConfig(t.TempDir()))
+			defer CloseNode(t, n)
+			Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "leeds"))
 			if err := errors.Join(n.Workers.Indexer.Sync(t.Context()), plant(n, n.ShardOf("s1").Local.Load())); err != nil {
 				t.Fatal(err)
 			}
@@ -76,20 +78,20 @@ func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 
 // An index whose folder was removed is rebuilt from state.
 func TestARemovedIndexIsRebuilt(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
-		n := startNode(t, testConfig(dir))
+		n := StartNode(t, NodeConfig(dir))
 		for i := range 300 {
 			subject := record.Subject(fmt.Sprint("s", i))
-			decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds"))
+			Update(t, n, subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i), "leeds"))
 		}
 		if err := n.Workers.Indexer.Sync(t.Context()); err != nil { // so that the store's queue is dropped
 			t.Fatal(err)
 		}
-		closeNode(t, n)
+		CloseNode(t, n)
 		removeIndex(t, dir)
-		n = startNode(t, testConfig(dir))
-		defer closeNode(t, n)
+		n = StartNode(t, NodeConfig(dir))
+		defer CloseNode(t, n)
 		if report, lines := checked(t, n); report.Findings != 0 || report.Indexed != 300 {
 			t.Errorf("%+v %v", report, lines)
 		}

@@ -1,10 +1,12 @@
-package cluster
+package cluster_test
 
 import (
 	"fmt"
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/lab/simnet"
 	"vertebra/storage/record"
@@ -13,16 +15,16 @@ import (
 // A leader whose clock is a day ahead does not advance any shard's time, whether the clock is wrong at startup, jumps
 // later, or has not been compared with its peers yet.
 func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const day = 24 * time.Hour
 		clocks := map[string]*simnet.Clock{"n1": simnet.NewClock(), "n2": simnet.NewClock(), "n3": simnet.NewClock()}
 		clocks["n1"].Shift(day)
-		nodes := startCluster(t, 3, func(c *Config) { c.Shards, c.Clock = 3, clocks[c.NodeID] })
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards, c.Clock = 3, clocks[c.NodeID] })
 		check := func(when string) {
 			t.Helper()
 			for i := range 30 {
 				subject := record.Subject(fmt.Sprint("s", i))
-				decide(t, nodes[i%3], subject, record.RequestID{}, put(subject, fmt.Sprint(when, i), "leeds"))
+				Update(t, nodes[i%3], subject, record.RequestID{}, Put(subject, fmt.Sprint(when, i), "leeds"))
 			}
 			for _, n := range nodes {
 				for _, s := range n.Shards() {
@@ -33,9 +35,9 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 			}
 		}
 		check("from its start")
-		told := func(n *Node, ahead, behind bool) {
+		told := func(n *cluster.Node, ahead, behind bool) {
 			t.Helper()
-			until(t, "everybody is told", func() bool {
+			Until(t, "everybody is told", func() bool {
 				for _, asked := range nodes {
 					if load := asked.Peers.Loads()[n.Server]; load.ClockAhead != ahead || load.ClockBehind != behind {
 						return false
@@ -47,7 +49,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 		told(nodes[0], true, false)
 		clocks["n1"].Shift(-day)
 		told(nodes[0], false, false)
-		until(t, "everybody has heard that all agree", func() bool { // two wrong clocks would be a majority
+		Until(t, "everybody has heard that all agree", func() bool { // two wrong clocks would be a majority
 			for _, n := range nodes {
 				others := n.Clock.Others.Load()
 				if others.Late.Sub(others.Early) > shard.ClockTolerance {
@@ -58,7 +60,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 		})
 
 		leader, _ := leading(t, nodes)
-		clock := clocks[leader.identity.Node]
+		clock := clocks[leader.Identity().Node]
 		clock.Shift(day)
 		check("set while it leads")
 		leader.Clock.Others.Store(nil)
@@ -66,7 +68,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 
 		clock.Shift(-2 * day)
 		told(leader, false, true)
-		until(t, "who is behind leads nothing", func() bool { return led(leader) == 0 })
+		Until(t, "who is behind leads nothing", func() bool { return led(leader) == 0 })
 		check("behind")
 	})
 }

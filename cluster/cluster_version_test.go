@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -15,13 +17,13 @@ import (
 	"vertebra/storage/record"
 )
 
-func olderBuild(c *Config) { c.maxVersion = shard.VersionFirst }
+func olderBuild(c *cluster.Config) { c.MaxVersion = shard.VersionFirst }
 
 // untilWriting waits until every node has registered its version and sees the given cluster version.
-func untilWriting(t testing.TB, nodes []*Node, version int) {
+func untilWriting(t testing.TB, nodes []*cluster.Node, version int) {
 	t.Helper()
-	until(t, "all know what may be written", func() bool {
-		return !slices.ContainsFunc(nodes, func(n *Node) bool {
+	Until(t, "all know what may be written", func() bool {
+		return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
 			e := n.Directory.Load()
 			return e.Version != version || len(e.NodeVersions) < len(nodes)
 		})
@@ -29,7 +31,7 @@ func untilWriting(t testing.TB, nodes []*Node, version int) {
 }
 
 // logged writes a compressible record of the given size and returns its size in the log.
-func logged(t testing.TB, n *Node, size int) (most int) {
+func logged(t testing.TB, n *cluster.Node, size int) (most int) {
 	t.Helper()
 	const subject = "large"
 	shard := n.ShardOf(subject)
@@ -38,7 +40,7 @@ func logged(t testing.TB, n *Node, size int) (most int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	position := decide(t, n, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	position := Update(t, n, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		key := record.Key{Subject: subject, Table: record.Demographics}
 		old, _, err := v.Get(key)
 		return record.Mutation{
@@ -46,7 +48,7 @@ func logged(t testing.TB, n *Node, size int) (most int) {
 			Writes: []record.Write{{Key: key, Version: old.Version + 1, Body: make([]byte, size)}},
 		}, err
 	}).Position
-	until(t, "the change is in this node's log", func() bool {
+	Until(t, "the change is in this node's log", func() bool {
 		_, last, err := log.Bounds()
 		return err == nil && last >= position.Of(shard.ID).Index
 	})
@@ -63,8 +65,8 @@ func logged(t testing.TB, n *Node, size int) (most int) {
 // New formats are written only after the last older node is upgraded. From then on, an older release can neither join
 // nor replace a newer one.
 func TestMixedBuilds(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, func(c *Config) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, func(c *cluster.Config) {
 			c.Notices = func() []placement.Problem {
 				return []placement.Problem{{Severity: placement.Risk, Text: "no certificate"}}
 			}
@@ -91,8 +93,8 @@ func TestMixedBuilds(t *testing.T) {
 		if is := logged(t, nodes[0], 10_000); is < 10_000 {
 			t.Errorf("an older build cannot read an entry of %d bytes: it is compressed", is)
 		}
-		closeNode(t, nodes[2])
-		nodes[2] = restart(t, nodes[2], func(*Config) {}, nodes)
+		CloseNode(t, nodes[2])
+		nodes[2] = restart(t, nodes[2], func(*cluster.Config) {}, nodes)
 		untilWriting(t, nodes, shard.VersionNewest)
 		if found := noticed(); !slices.Equal(found, []string{"n1", "n2"}) { // n3 restarted without notices
 			t.Errorf("notices of %v, and not of all", found)
@@ -101,17 +103,17 @@ func TestMixedBuilds(t *testing.T) {
 			t.Errorf("an entry has %d bytes: it is not compressed", is)
 		}
 
-		config := networkConfig(t, t.TempDir(), "n4", olderBuild)
+		config := NetworkConfig(t, t.TempDir(), "n4", olderBuild)
 		config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		if n, err := Start(ctx, config); err == nil || !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
+		if n, err := cluster.Start(ctx, config); err == nil || !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
 			if err == nil {
 				_ = n.Close()
 			}
 			t.Errorf("a new node with the older build: %v", err)
 		}
-		closeNode(t, nodes[2])
+		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], olderBuild, nodes)
 		if err := <-nodes[2].Failed(); !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
 			t.Errorf("a node that went back to the older build: %v", err)
@@ -121,17 +123,17 @@ func TestMixedBuilds(t *testing.T) {
 
 // A node that was down during an upgrade and returns downgraded is checked against the current cluster version.
 func TestAnOlderBuildComesBackLate(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, func(c *Config) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, func(c *cluster.Config) {
 			if c.NodeID != "n1" {
 				olderBuild(c)
 			}
 		})
 		untilWriting(t, nodes, shard.VersionFirst)
-		closeNode(t, nodes[0])
+		CloseNode(t, nodes[0])
 		for i := 1; i < 3; i++ {
-			closeNode(t, nodes[i])
-			nodes[i] = restart(t, nodes[i], func(*Config) {}, []*Node{nodes[3-i]})
+			CloseNode(t, nodes[i])
+			nodes[i] = restart(t, nodes[i], func(*cluster.Config) {}, []*cluster.Node{nodes[3-i]})
 		}
 		untilWriting(t, nodes[1:], shard.VersionNewest)
 		nodes[0] = restart(t, nodes[0], olderBuild, nodes[1:])
@@ -148,24 +150,24 @@ func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		documents uint64
-		with      func(*Config)
+		with      func(*cluster.Config)
 	}{
-		{"all know how to share", 2, func(*Config) {}},
+		{"all know how to share", 2, func(*cluster.Config) {}},
 		{"an older build", 2 * times, olderBuild},
 	} {
-		runSimulated(t, c.name, func(t *testing.T) {
-			config := testConfig(t.TempDir())
+		RunSimulated(t, c.name, func(t *testing.T) {
+			config := NodeConfig(t.TempDir())
 			c.with(&config)
-			n := startNode(t, config)
-			untilWriting(t, []*Node{n}, config.clusterVersion())
+			n := StartNode(t, config)
+			untilWriting(t, []*cluster.Node{n}, cluster.ClusterVersion(config))
 			for range times {
-				decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
-				decide(t, n, "b", record.RequestID{}, put("b", "bob", "leeds"))
+				Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
+				Update(t, n, "b", record.RequestID{}, Put("b", "bob", "leeds"))
 			}
-			if of, _ := find(t, n, fieldTown, "leeds", 5); len(of) != 2 {
+			if of, _ := Find(t, n, FieldTown, "leeds", 5); len(of) != 2 {
 				t.Errorf("%v are found by town", of)
 			}
-			closeNode(t, n)
+			CloseNode(t, n)
 			report, err := storage.CheckStore(config.Dir, storage.CheckOptions{OnFinding: func(f storage.Finding) { t.Error(f) }})
 			if err != nil || report.Documents != c.documents {
 				t.Errorf("%d search records for %d changes of two people, want %d; %v", report.Documents, 2*times, c.documents, err)
@@ -180,18 +182,18 @@ func TestPostingsCoverWhenAllKnowHow(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		covers bool
-		with   func(*Config)
+		with   func(*cluster.Config)
 	}{
-		{"all know how", true, func(*Config) {}},
+		{"all know how", true, func(*cluster.Config) {}},
 		{"an older build", false, olderBuild},
 	} {
-		runSimulated(t, c.name, func(t *testing.T) {
-			config := testConfig(t.TempDir())
+		RunSimulated(t, c.name, func(t *testing.T) {
+			config := NodeConfig(t.TempDir())
 			c.with(&config)
-			n := startNode(t, config)
-			untilWriting(t, []*Node{n}, config.clusterVersion())
-			decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
-			if of, _ := find(t, n, fieldName, "ann", 5); !slices.Equal(of, []string{"a"}) {
+			n := StartNode(t, config)
+			untilWriting(t, []*cluster.Node{n}, cluster.ClusterVersion(config))
+			Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
+			if of, _ := Find(t, n, FieldName, "ann", 5); !slices.Equal(of, []string{"a"}) {
 				t.Errorf("%v are found by name", of)
 			}
 			state, _, err := n.ShardOf("a").Local.Load().StateView(t.Context())
@@ -210,13 +212,13 @@ func TestPostingsCoverWhenAllKnowHow(t *testing.T) {
 
 // Services reject requests while the cluster version is too low, so a new node must not report readiness before that.
 func TestServingNodeKnowsTheClusterVersion(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n := aloneWithPeople(t, 1, func(*Config) {})
+	Simulate(t, func(t *testing.T) {
+		n := StartPopulated(t, 1, func(*cluster.Config) {})
 		began := time.Now()
-		if err := AwaitServing(t.Context(), n); err != nil {
+		if err := cluster.AwaitServing(t.Context(), n); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := n.Directory.Version(), n.config.clusterVersion(); got != want || time.Since(began) > time.Second {
+		if got, want := n.Directory.Version(), cluster.ClusterVersion(n.Config()); got != want || time.Since(began) > time.Second {
 			t.Errorf("after %v the cluster version is %d, want %d", time.Since(began), got, want)
 		}
 	})

@@ -1,10 +1,12 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
 	"fmt"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -13,11 +15,11 @@ import (
 
 // Garbage collection keeps the newest versions, and reads succeed while a collection is applied but not yet visible.
 func TestCollectionIsInvisible(t *testing.T) {
-	n := startNode(t, testConfig(t.TempDir()))
-	defer closeNode(t, n)
+	n := StartNode(t, NodeConfig(t.TempDir()))
+	defer CloseNode(t, n)
 	for i := range 100 {
 		subject := record.Subject(fmt.Sprint("s", i%10))
-		decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds"))
+		Update(t, n, subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i), "leeds"))
 	}
 	stop, done := make(chan struct{}), make(chan error, 1)
 	go func() {
@@ -28,7 +30,7 @@ func TestCollectionIsInvisible(t *testing.T) {
 				return
 			default:
 			}
-			v, err := n.View(t.Context(), "s3", Freshness{})
+			v, err := n.View(t.Context(), "s3", cluster.Freshness{})
 			if err != nil {
 				done <- err
 				return
@@ -53,10 +55,10 @@ func TestCollectionIsInvisible(t *testing.T) {
 	}
 	for i := range 10 {
 		subject := record.Subject(fmt.Sprint("s", i))
-		if body, version := get(t, n, subject, Freshness{}); version != 10 || body != fmt.Sprintf("name%d|leeds", 90+i) {
+		if body, version := Get(t, n, subject, cluster.Freshness{}); version != 10 || body != fmt.Sprintf("name%d|leeds", 90+i) {
 			t.Errorf("%d: %q version %d", i, body, version)
 		}
-		if of, _ := find(t, n, fieldName, fmt.Sprint("name", i), 5); len(of) != 0 {
+		if of, _ := Find(t, n, FieldName, fmt.Sprint("name", i), 5); len(of) != 0 {
 			t.Errorf("%d: a collected version is found: %v", i, of)
 		}
 	}
@@ -66,11 +68,11 @@ func TestCollectionIsInvisible(t *testing.T) {
 }
 
 func TestACollectionGoesInSmallSteps(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n := startNode(t, testConfig(t.TempDir()))
-		defer closeNode(t, n)
+	Simulate(t, func(t *testing.T) {
+		n := StartNode(t, NodeConfig(t.TempDir()))
+		defer CloseNode(t, n)
 		for i := range 200 {
-			decide(t, n, "s", record.RequestID{}, put("s", fmt.Sprint("name", i), "leeds"))
+			Update(t, n, "s", record.RequestID{}, Put("s", fmt.Sprint("name", i), "leeds"))
 		}
 		r := jobs.Of(n.ShardOf("s").Local.Load())
 		floor := r.Replica.Visible.Load()
@@ -94,12 +96,12 @@ func (droppedView) Get(record.Key) (record.Record, bool, error) {
 // A read from a removed replica returns a retryable error. A transaction that hits one is retried, even if its function
 // swallows the error.
 func TestReadOfRemovedReplicaIsRetried(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n := startNode(t, testConfig(t.TempDir()))
-		defer closeNode(t, n)
-		view := &View{Reading: droppedView{}}
-		if _, _, err := view.Get(record.Key{}); !errors.Is(err, ErrUnavailable) {
-			t.Errorf("a read: %v, want %v", err, ErrUnavailable)
+	Simulate(t, func(t *testing.T) {
+		n := StartNode(t, NodeConfig(t.TempDir()))
+		defer CloseNode(t, n)
+		view := &cluster.View{Reading: droppedView{}}
+		if _, _, err := view.Get(record.Key{}); !errors.Is(err, cluster.ErrUnavailable) {
+			t.Errorf("a read: %v, want %v", err, cluster.ErrUnavailable)
 		}
 		for _, heard := range []bool{true, false} {
 			d := shard.Txn{Shard: n.ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {
@@ -109,7 +111,7 @@ func TestReadOfRemovedReplicaIsRetried(t *testing.T) {
 				}
 				return record.Mutation{}, err
 			}}
-			if _, _, err := d.Evaluate(&View{Reading: droppedView{}}); !errors.Is(err, shard.ErrRetryTxn) {
+			if _, _, err := d.Evaluate(&cluster.View{Reading: droppedView{}}); !errors.Is(err, shard.ErrRetryTxn) {
 				t.Errorf("a decision whose rule returns the error: %v: %v, want %v", heard, err, shard.ErrRetryTxn)
 			}
 		}

@@ -54,8 +54,8 @@ type Config struct {
 	Version string
 	// HoldVersion keeps the cluster version from rising until [Versions] finalises the upgrade.
 	HoldVersion bool
-	// If set, knows overrides the newest supported cluster version, so that tests can simulate older releases.
-	maxVersion int
+	// If set, MaxVersion overrides the newest supported cluster version, so that tests can simulate older releases.
+	MaxVersion int
 	// Queries maps an index.Query.Name to the function that reconstructs a query sent by another node.
 	Queries map[string]index.QueryMaker
 	// CopyBytesPerSecond limits the bytes that the node processes for snapshot transfers, backups, splits, backfills and
@@ -122,13 +122,13 @@ type Config struct {
 	Network *control.Network
 	// If set, OnFaultPoint is called between the steps of splits, merges and backups. The simulator injects faults there.
 	OnFaultPoint faultpoint.Hook
+	// RaftLimits configures the raft groups. Tests use it to compact logs sooner.
+	RaftLimits consensus.Limits
+	// BackupInterval is the interval between backup cuts; 0 means one second. Tests shorten it.
+	BackupInterval time.Duration
 
 	shardsAsked int // Shards before defaulting; 0 accepts the stored value
 
-	// limits configures the raft groups. Tests use it to compact logs sooner.
-	limits consensus.Limits
-	// backupPace is the interval between backup cuts; 0 means one second. Tests shorten it.
-	backupPace time.Duration
 	// pace holds the watchdog's thresholds for a slow node.
 	pace shard.LatencyThresholds
 	// unsafeSkipLogSync injects the bug that the power-loss test must detect.
@@ -173,7 +173,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.CacheBytes == 0 {
 		c.CacheBytes = defaultCacheBytes
 	}
-	c.limits.NodeCacheBytes = int(min(max(c.CacheBytes/4, 32<<20), 1<<30))
+	c.RaftLimits.NodeCacheBytes = int(min(max(c.CacheBytes/4, 32<<20), 1<<30))
 	if c.CopyBytesPerSecond == 0 {
 		c.CopyBytesPerSecond = defaultCopyBytesPerSecond
 	}
@@ -181,13 +181,6 @@ func (c Config) withDefaults() (Config, error) {
 		return c, err
 	}
 	return c, nil
-}
-
-// WithVersion returns a copy of c that supports cluster versions only up to knows and uses the given raft limits. Zero
-// values select the defaults. It is for tests in other packages.
-func (c Config) WithVersion(knows int, limits consensus.Limits) Config {
-	c.maxVersion, c.limits = knows, limits
-	return c
 }
 
 // jobs returns the configuration of the shards' background jobs.
@@ -199,7 +192,7 @@ func (c Config) jobs() jobs.Config {
 }
 
 // clusterVersion returns the newest cluster version that the node supports.
-func (c Config) clusterVersion() int { return cmp.Or(c.maxVersion, shard.VersionNewest) }
+func (c Config) clusterVersion() int { return cmp.Or(c.MaxVersion, shard.VersionNewest) }
 
 // checkProfiles rejects a profile that searches the field reserved for timers, or that has a composite index from an
 // unknown cluster version, which would never be considered complete.

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"cmp"
@@ -15,33 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/sealed"
 )
-
-// storeKeys is a key source that derives each key from its version number.
-type storeKeys struct{ versions []int }
-
-// Read implements sealed.Source.
-func (k *storeKeys) Read(context.Context) (text []byte, err error) {
-	for _, v := range k.versions {
-		key := fmt.Appendf(nil, "%032d", v)
-		text = fmt.Appendf(text, "%d %s\n", v, base64.StdEncoding.EncodeToString(key))
-	}
-	return text, nil
-}
-
-func keyring(t testing.TB, source sealed.Source) *sealed.Keyring {
-	t.Helper()
-	k, err := sealed.OpenKeyring(t.Context(), source)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return k
-}
 
 // kinds lists glob patterns for the files in a data directory.
 var kinds = []string{
@@ -78,13 +59,13 @@ func flip(t testing.TB, dir, kind string, r *rand.Rand) (file string) {
 }
 
 // restart restarts a node in its data directory, and repeats that if the node fails on corruption.
-func restart(t testing.TB, was *Node, with func(*Config), others []*Node) *Node {
+func restart(t testing.TB, was *cluster.Node, with func(*cluster.Config), others []*cluster.Node) *cluster.Node {
 	t.Helper()
 	for range 3 {
-		config := networkConfig(t, filepath.Dir(was.config.Dir), was.config.NodeID, with, at(t, was.config.Network.PeerAddress))
+		config := NetworkConfig(t, filepath.Dir(was.Config().Dir), was.Config().NodeID, with, ListenAt(t, was.Config().Network.PeerAddress))
 		config.Network.Join = []string{others[0].Connections.Gossip.Address()}
 		config.Network.Expect = 3
-		n, err := Start(t.Context(), config)
+		n, err := cluster.Start(t.Context(), config)
 		if errors.Is(err, datadir.ErrDamaged) {
 			t.Log("did not start:", err)
 			continue // as a supervisor would
@@ -93,8 +74,8 @@ func restart(t testing.TB, was *Node, with func(*Config), others []*Node) *Node 
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = n.Close() })
-		n.folder.Scrub(t.Context()) // do not wait for the periodic scrub
-		if n.folder.WrapIfDamaged(nil) == nil {
+		cluster.DataDir(n).Scrub(t.Context()) // do not wait for the periodic scrub
+		if cluster.DataDir(n).WrapIfDamaged(nil) == nil {
 			return n
 		}
 		err = <-n.Failed()
@@ -126,31 +107,31 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 	half := len(order) / 2
 	for encrypted, changed := range map[bool][]int{false: order[:half], true: order[half:]} {
 		r := rand.New(rand.NewPCG(changedSeed(t), uint64(changed[0])))
-		runSimulated(t, fmt.Sprint("encrypted ", encrypted), func(t *testing.T) {
-			with := func(c *Config) {
-				compactOften(c)
+		RunSimulated(t, fmt.Sprint("encrypted ", encrypted), func(t *testing.T) {
+			with := func(c *cluster.Config) {
+				CompactOften(c)
 				c.Grace = time.Millisecond
 				if encrypted {
-					c.Keys = keyring(t, &storeKeys{[]int{1}})
+					c.Keys = OpenKeyring(t, &KeySource{Versions: []int{1}})
 				}
 			}
-			nodes := startCluster(t, 3, with)
+			nodes := StartCluster(t, 3, with)
 			const people = 60
-			populate(t, nodes[0], people)
+			Populate(t, nodes[0], people)
 			for _, kind := range changed {
 				last := nodes[2]
 				if err := errors.Join(last.Store.RollLogs(), last.Workers.Indexer.Sync(t.Context()), last.Close()); err != nil {
 					t.Fatal(err)
 				}
-				flip(t, last.config.Dir, kinds[kind], r)
+				flip(t, last.Config().Dir, kinds[kind], r)
 				nodes[2] = restart(t, last, with, nodes)
-				ready(t, nodes[2])
-				settle(t, nodes[0])
-				until(t, "it holds all shards", func() bool { return len(holds(nodes[2])) == 4 })
-				until(t, "it follows the control group", func() bool { return nodes[2].Shards()[0].Serving() != nil })
-				until(t, "it is searched", func() bool { here, away := nodes[2].Searchers(); return len(here) == 4 && len(away) == 0 })
-				checkAllPatients(t, nodes[2:], people)
-				compareAll(t, nodes[0])
+				AwaitReady(t, nodes[2])
+				Settle(t, nodes[0])
+				Until(t, "it holds all shards", func() bool { return len(LocalShards(nodes[2])) == 4 })
+				Until(t, "it follows the control group", func() bool { return nodes[2].Shards()[0].Serving() != nil })
+				Until(t, "it is searched", func() bool { here, away := nodes[2].Searchers(); return len(here) == 4 && len(away) == 0 })
+				CheckAllPatients(t, nodes[2:], people)
+				CompareAll(t, nodes[0])
 			}
 		})
 	}
@@ -159,15 +140,15 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 // A node with a corrupt log returns as a new raft server, so its Config.ExtraDirs directories are moved aside with the
 // log.
 func TestExtraDirsMoveWithCorruptLog(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		with := func(c *Config) { c.ExtraDirs = []string{"kept"} }
-		nodes := startCluster(t, 3, with)
+	Simulate(t, func(t *testing.T) {
+		with := func(c *cluster.Config) { c.ExtraDirs = []string{"kept"} }
+		nodes := StartCluster(t, 3, with)
 		last := nodes[2]
-		kept := filepath.Join(last.config.Dir, "kept")
+		kept := filepath.Join(last.Config().Dir, "kept")
 		if err := errors.Join(os.Mkdir(kept, 0o700), os.WriteFile(filepath.Join(kept, "file"), nil, 0o600), last.Close()); err != nil {
 			t.Fatal(err)
 		}
-		flip(t, last.config.Dir, "log/*.log", rand.New(rand.NewPCG(1, 1)))
+		flip(t, last.Config().Dir, "log/*.log", rand.New(rand.NewPCG(1, 1)))
 		again := restart(t, last, with, nodes)
 		if again.Identity() == last.Identity() {
 			t.Fatal("the node votes with a log that was damaged")
@@ -175,7 +156,7 @@ func TestExtraDirsMoveWithCorruptLog(t *testing.T) {
 		if _, err := os.Stat(kept); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("it has what the former server kept: %v", err)
 		}
-		if _, err := os.Stat(filepath.Join(last.config.Dir, "damaged", "kept", "file")); err != nil {
+		if _, err := os.Stat(filepath.Join(last.Config().Dir, "damaged", "kept", "file")); err != nil {
 			t.Error(err)
 		}
 	})
@@ -184,15 +165,15 @@ func TestExtraDirsMoveWithCorruptLog(t *testing.T) {
 // A second process that starts while a corrupt node is still shutting down must not touch its files or its corruption
 // marker.
 func TestRepairWaitsForShutdown(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
 		config.FS = storage.NewMemFS()
-		n := startNode(t, config)
+		n := StartNode(t, config)
 		note := filepath.Join(config.Dir, "damage.json")
 		if err := storage.WriteFile(config.FS, note, []byte(`{"folder":"index","file":"a","reason":"b"}`)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Start(t.Context(), config); !errors.Is(err, storage.ErrInUse) {
+		if _, err := cluster.Start(t.Context(), config); !errors.Is(err, storage.ErrInUse) {
 			t.Errorf("started twice: %v", err)
 		}
 		if _, err := config.FS.Stat(note); err != nil {
@@ -201,32 +182,32 @@ func TestRepairWaitsForShutdown(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(config.Dir, "index")); err != nil {
 			t.Error(err)
 		}
-		closeNode(t, n)
-		again := startNode(t, config)
+		CloseNode(t, n)
+		again := StartNode(t, config)
 		if _, err := config.FS.Stat(note); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("not mended: %v", err)
 		}
-		closeNode(t, again)
+		CloseNode(t, again)
 	})
 }
 
 // A log with missing entries, as after corruption of the last manifest record, is repaired like any other corruption.
 func TestALogThatLacksEntriesIsRepaired(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		for _, lost := range [][2]uint64{{2, 2}, {1, 2}} { // in the middle, at the start
-			nodes := startCluster(t, 3)
-			populate(t, nodes[0], 20)
-			settle(t, nodes[0])
+			nodes := StartCluster(t, 3)
+			Populate(t, nodes[0], 20)
+			Settle(t, nodes[0])
 			was := nodes[2]
-			closeNode(t, was)
-			store, err := storage.Open(was.config.Dir, storage.Options{FS: was.config.FS})
+			CloseNode(t, was)
+			store, err := storage.Open(was.Config().Dir, storage.Options{FS: was.Config().FS})
 			if err != nil {
 				t.Fatal(err)
 			}
 			if err := errors.Join(store.Log(0).DeleteRange(lost[0], lost[1]), store.Close()); err != nil {
 				t.Fatal(err)
 			}
-			if again := restart(t, was, func(*Config) {}, nodes); again.Identity() == was.Identity() {
+			if again := restart(t, was, func(*cluster.Config) {}, nodes); again.Identity() == was.Identity() {
 				t.Errorf("without the entries %v it is the same raft server", lost)
 			}
 		}
@@ -235,15 +216,15 @@ func TestALogThatLacksEntriesIsRepaired(t *testing.T) {
 
 // A standalone node cannot repair corruption, so it does not start.
 func TestAChangedByteOfALoneNodeIsRefused(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
-		n := startNode(t, testConfig(dir))
-		populate(t, n, 20)
-		closeNode(t, n)
+		n := StartNode(t, NodeConfig(dir))
+		Populate(t, n, 20)
+		CloseNode(t, n)
 		r := rand.New(rand.NewPCG(1, 1))
 		file := flip(t, dir, "log/*.log", r)
 		before := treeOf(t, dir)
-		if _, err := Start(t.Context(), testConfig(dir)); !errors.Is(err, datadir.ErrDamaged) || !strings.Contains(err.Error(), file) {
+		if _, err := cluster.Start(t.Context(), NodeConfig(dir)); !errors.Is(err, datadir.ErrDamaged) || !strings.Contains(err.Error(), file) {
 			t.Fatalf("started, or did not name %s: %v", file, err)
 		}
 		if after := treeOf(t, dir); after != before {
@@ -272,20 +253,20 @@ func treeOf(t testing.TB, dir string) string {
 
 // If a page of the search index is unreadable, searches go to other nodes and the node restarts with a new index.
 func TestUnreadSearchIndex(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3)
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3)
 		const people = 60
-		populate(t, nodes[0], people)
-		settle(t, nodes[0])
+		Populate(t, nodes[0], people)
+		Settle(t, nodes[0])
 		last := nodes[2]
-		searched := func(n *Node) func() bool {
+		searched := func(n *cluster.Node) func() bool {
 			return func() bool { _, away := n.Searchers(); return len(away) == 0 }
 		}
-		until(t, "it is searched", searched(last))
+		Until(t, "it is searched", searched(last))
 		if err := last.Workers.Indexer.Sync(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		files, err := filepath.Glob(filepath.Join(last.config.Dir, "index", "*.zap"))
+		files, err := filepath.Glob(filepath.Join(last.Config().Dir, "index", "*.zap"))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("the files are %q, %v", files, err)
 		}
@@ -294,20 +275,20 @@ func TestUnreadSearchIndex(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if of, _ := find(t, last, fieldTown, "leeds", people); len(of) != people {
+		if of, _ := Find(t, last, FieldTown, "leeds", people); len(of) != people {
 			t.Errorf("%d of %d found", len(of), people)
 		}
 		if err := <-last.Failed(); !errors.Is(err, datadir.ErrDamaged) {
 			t.Fatalf("the node goes on: %v", err)
 		}
-		last.onGroupFailure(nil, errors.New("applying")) // a raft group may report the corruption first
+		cluster.OnGroupFailure(last, nil, errors.New("applying")) // a raft group may report the corruption first
 		if err := <-last.Failed(); !errors.Is(err, datadir.ErrDamaged) {
 			t.Errorf("the group's failure does not name the damage: %v", err)
 		}
 		_ = last.Close()
-		nodes[2] = restart(t, last, func(*Config) {}, nodes)
-		until(t, "it is searched again", searched(nodes[2]))
-		if of, _ := find(t, nodes[2], fieldTown, "leeds", people); len(of) != people {
+		nodes[2] = restart(t, last, func(*cluster.Config) {}, nodes)
+		Until(t, "it is searched again", searched(nodes[2]))
+		if of, _ := Find(t, nodes[2], FieldTown, "leeds", people); len(of) != people {
 			t.Errorf("%d of %d found in the index that was made anew", len(of), people)
 		}
 	})
@@ -315,24 +296,24 @@ func TestUnreadSearchIndex(t *testing.T) {
 
 // With encryption, no file contains a name, town or NHS number. Without it, the same scan finds them.
 func TestEncryptedDirectoryHasNoPlaintext(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		for _, encrypted := range []bool{false, true} {
 			dir := t.TempDir()
-			config := testConfig(dir)
+			config := NodeConfig(dir)
 			if encrypted {
-				config.Keys = keyring(t, &storeKeys{[]int{1}})
+				config.Keys = OpenKeyring(t, &KeySource{Versions: []int{1}})
 			}
-			n := startNode(t, config)
+			n := StartNode(t, config)
 			for i := range 50 {
 				subject := record.Subject(fmt.Sprintf("9990000%03d", i))
-				decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
+				Update(t, n, subject, record.RequestID{}, Put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
 			}
 			if err := errors.Join(n.Store.RollLogs(), n.Workers.Indexer.Sync(t.Context())); err != nil {
 				t.Fatal(err)
 			}
 			for i := range 20 { // put some in the current WAL as well as in sstables
 				subject := record.Subject(fmt.Sprintf("9990000%03d", i))
-				decide(t, n, subject, record.RequestID{}, put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
+				Update(t, n, subject, record.RequestID{}, Put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
 			}
 			found := map[string]int{}
 			count := func() {
@@ -354,7 +335,7 @@ func TestEncryptedDirectoryHasNoPlaintext(t *testing.T) {
 				}
 			}
 			count()
-			closeNode(t, n)
+			CloseNode(t, n)
 			count()
 			if encrypted != (len(found) == 0) {
 				t.Errorf("encrypted %v: found %v", encrypted, found)
@@ -368,39 +349,39 @@ func TestEncryptedDirectoryHasNoPlaintext(t *testing.T) {
 
 // Wrong, missing and outdated keys are reported at startup, and no file is changed.
 func TestKeysOfAFolder(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
-		with := func(versions ...int) Config {
-			config := testConfig(dir)
+		with := func(versions ...int) cluster.Config {
+			config := NodeConfig(dir)
 			if len(versions) > 0 {
-				config.Keys = keyring(t, &storeKeys{versions})
+				config.Keys = OpenKeyring(t, &KeySource{versions})
 			}
 			return config
 		}
-		n := startNode(t, with(2))
-		populate(t, n, 10)
-		closeNode(t, n)
+		n := StartNode(t, with(2))
+		Populate(t, n, 10)
+		CloseNode(t, n)
 		before := treeOf(t, dir)
-		wrong := testConfig(dir)
-		wrong.Keys = keyring(t, wrongKeys{})
+		wrong := NodeConfig(dir)
+		wrong.Keys = OpenKeyring(t, wrongKeys{})
 		for name, c := range map[string]struct {
-			config Config
+			config cluster.Config
 			want   error
 		}{
 			"no key":          {with(), sealed.ErrNoKey},
 			"wrong key":       {wrong, sealed.ErrWrongKey},
 			"missing version": {with(1, 3), sealed.ErrVersionMissing},
 		} {
-			if _, err := Start(t.Context(), c.config); !errors.Is(err, c.want) {
+			if _, err := cluster.Start(t.Context(), c.config); !errors.Is(err, c.want) {
 				t.Errorf("%s: %v", name, err)
 			}
 			if after := treeOf(t, dir); after != before {
 				t.Fatalf("%s: something was changed", name)
 			}
 		}
-		n = startNode(t, with(2, 3))
-		defer closeNode(t, n)
-		if body, _ := get(t, n, "s7", Freshness{}); body != "name7|leeds" {
+		n = StartNode(t, with(2, 3))
+		defer CloseNode(t, n)
+		if body, _ := Get(t, n, "s7", cluster.Freshness{}); body != "name7|leeds" {
 			t.Fatalf("read %q", body)
 		}
 	})
@@ -416,20 +397,20 @@ func (wrongKeys) Read(context.Context) ([]byte, error) {
 // An unencrypted directory is encrypted in the background and rotated to a new key, after which the old key can be
 // removed, all without a restart.
 func TestKeysAreRotated(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
-		n := startNode(t, testConfig(dir))
-		populate(t, n, 20)
-		closeNode(t, n)
-		source := &storeKeys{[]int{1}}
-		config := testConfig(dir)
-		config.Keys = keyring(t, source)
-		if _, err := Start(t.Context(), config); !errors.Is(err, sealed.ErrNotEncrypted) {
+		n := StartNode(t, NodeConfig(dir))
+		Populate(t, n, 20)
+		CloseNode(t, n)
+		source := &KeySource{Versions: []int{1}}
+		config := NodeConfig(dir)
+		config.Keys = OpenKeyring(t, source)
+		if _, err := cluster.Start(t.Context(), config); !errors.Is(err, sealed.ErrNotEncrypted) {
 			t.Fatalf("a folder in the clear was opened with a key: %v", err)
 		}
 		config.EncryptExisting = true
-		n = startNode(t, config)
-		defer func() { closeNode(t, n) }()
+		n = StartNode(t, config)
+		defer func() { CloseNode(t, n) }()
 		needs := func(versions ...uint32) func() bool {
 			return func() bool {
 				s, err := n.Encryption()
@@ -444,27 +425,27 @@ func TestKeysAreRotated(t *testing.T) {
 				return len(s.Files) == len(versions)
 			}
 		}
-		until(t, "nothing is in the clear", needs(1))
-		populate(t, n, 30)
-		source.versions = []int{1, 2}
+		Until(t, "nothing is in the clear", needs(1))
+		Populate(t, n, 30)
+		source.Versions = []int{1, 2}
 		if err := n.ReloadKeys(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "no file needs the first version", needs(2))
-		source.versions = []int{2}
+		Until(t, "no file needs the first version", needs(2))
+		source.Versions = []int{2}
 		if err := n.ReloadKeys(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 30 {
-			if body, _ := get(t, n, record.Subject(fmt.Sprint("s", i)), Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
+			if body, _ := Get(t, n, record.Subject(fmt.Sprint("s", i)), cluster.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
 				t.Fatalf("read %q", body)
 			}
 		}
-		closeNode(t, n)
+		CloseNode(t, n)
 		config.EncryptExisting = false
-		config.Keys = keyring(t, &storeKeys{[]int{2}})
-		n = startNode(t, config)
-		if of, _ := find(t, n, fieldTown, "leeds", 100); len(of) != 30 {
+		config.Keys = OpenKeyring(t, &KeySource{Versions: []int{2}})
+		n = StartNode(t, config)
+		if of, _ := Find(t, n, FieldTown, "leeds", 100); len(of) != 30 {
 			t.Fatalf("%d are found", len(of))
 		}
 	})

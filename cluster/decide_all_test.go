@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -6,30 +6,32 @@ import (
 	"sync"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
 // UpdateAll returns the same results as Decide on every node, including for repeated subjects and failing transactions.
 func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3)
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3)
 		refused := errors.New("no")
 		for k, n := range nodes {
 			subject := func(i int) record.Subject { return record.Subject(fmt.Sprintf("n%d-%d", k, i)) }
 			id := record.RequestID{byte(k + 1)}
 			remembered := func(v record.Reader) (record.Mutation, error) {
-				m, err := put(subject(1), "ann", "leeds")(v)
+				m, err := Put(subject(1), "ann", "leeds")(v)
 				m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version}
 				return m, err
 			}
-			asks := []BatchTxn{
-				{Subject: subject(0), Rule: put(subject(0), "ann", "leeds")},
+			asks := []cluster.BatchTxn{
+				{Subject: subject(0), Rule: Put(subject(0), "ann", "leeds")},
 				{Subject: subject(1), Request: id, Rule: remembered},
 				{Subject: subject(2), Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, refused }},
 				{Subject: subject(3), Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, nil }},
-				{Subject: subject(0), Rule: put(subject(0), "bea", "york")},
-				{Subject: subject(4), Rule: put(subject(5), "of another shard, or subject", "")},
+				{Subject: subject(0), Rule: Put(subject(0), "bea", "york")},
+				{Subject: subject(4), Rule: Put(subject(5), "of another shard, or subject", "")},
 			}
 			if n.ShardOf(subject(4)) == n.ShardOf(subject(5)) {
 				asks = asks[:5]
@@ -48,7 +50,7 @@ func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
 				}
 			}
 			for i, want := range []uint64{4, 1, 0, 0} {
-				if _, version := get(t, nodes[(k+1)%3], subject(i), Freshness{}); version != want {
+				if _, version := Get(t, nodes[(k+1)%3], subject(i), cluster.Freshness{}); version != want {
 					t.Errorf("node %d: decision %d left version %d, not %d", k+1, i, version, want)
 				}
 			}
@@ -58,17 +60,17 @@ func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
 
 // Concurrent batches from several nodes lose no update. Conflicting transactions are retried individually.
 func TestDecideAllLosesNoUpdate(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3)
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3)
 		const people, rounds = 20, 8
 		var deciding sync.WaitGroup
 		for _, n := range nodes {
 			deciding.Go(func() {
 				for range rounds {
-					asks := make([]BatchTxn, people)
+					asks := make([]cluster.BatchTxn, people)
 					for i := range asks {
 						subject := record.Subject(fmt.Sprint("s", i))
-						asks[i] = BatchTxn{Subject: subject, Rule: put(subject, "ann", "leeds")}
+						asks[i] = cluster.BatchTxn{Subject: subject, Rule: Put(subject, "ann", "leeds")}
 					}
 					for _, a := range n.UpdateAll(t.Context(), asks) {
 						if a.Err != nil {
@@ -80,7 +82,7 @@ func TestDecideAllLosesNoUpdate(t *testing.T) {
 		}
 		deciding.Wait()
 		for i := range people {
-			if _, version := get(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)), Freshness{}); version != rounds*uint64(len(nodes)) {
+			if _, version := Get(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)), cluster.Freshness{}); version != rounds*uint64(len(nodes)) {
 				t.Errorf("person %d has version %d", i, version)
 			}
 		}
@@ -89,18 +91,18 @@ func TestDecideAllLosesNoUpdate(t *testing.T) {
 
 // Every node rejects an oversized mutation, even if it is alone in its batch.
 func TestDecideAllRefusesWhatIsTooLarge(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3)
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3)
 		large := func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{Writes: []record.Write{{Key: person("large"), Version: 1, Body: make([]byte, record.MaxMutationBytes)}}}, nil
+			return record.Mutation{Writes: []record.Write{{Key: PatientKey("large"), Version: 1, Body: make([]byte, record.MaxMutationBytes)}}}, nil
 		}
 		for k, n := range nodes {
-			for _, asks := range [][]BatchTxn{
+			for _, asks := range [][]cluster.BatchTxn{
 				{{Subject: "large", Rule: large}},
-				{{Subject: "large", Rule: large}, {Subject: "small", Rule: put("small", "ann", "leeds")}},
+				{{Subject: "large", Rule: large}, {Subject: "small", Rule: Put("small", "ann", "leeds")}},
 			} {
 				var answers []shard.BatchResult
-				retryUntilLeader(t, func() (lost error) {
+				RetryUntilLeader(t, func() (lost error) {
 					answers = n.UpdateAll(t.Context(), asks)
 					for _, a := range answers {
 						if !errors.Is(a.Err, record.ErrTooLarge) {

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -25,10 +27,10 @@ func (c lookingClock) After(d time.Duration) <-chan time.Time {
 
 // A node whose data directory is deleted fails instead of acknowledging writes that would be lost.
 func TestANodeWithoutItsFolderFails(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(filepath.Join(t.TempDir(), "data"))
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(filepath.Join(t.TempDir(), "data"))
 		config.Clock = lookingClock{}
-		n := startNode(t, config)
+		n := StartNode(t, config)
 		if err := os.RemoveAll(config.Dir); err != nil {
 			t.Fatal(err)
 		}
@@ -48,25 +50,25 @@ func TestANodeWithoutItsFolderFails(t *testing.T) {
 
 // A standalone node that has lost its state fails instead of waiting for a snapshot.
 func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(filepath.Join(t.TempDir(), "data"))
-		compactOften(&config)
-		n := startNode(t, config)
-		populate(t, n, 200)
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(filepath.Join(t.TempDir(), "data"))
+		CompactOften(&config)
+		n := StartNode(t, config)
+		Populate(t, n, 200)
 		crashed := config
 		crashed.Dir += ".crashed"
-		until(t, "the log is compacted", func() bool {
+		Until(t, "the log is compacted", func() bool {
 			first, _, err := n.Store.Log(1).Bounds()
 			return err == nil && first > 1
 		})
 		if err := os.CopyFS(crashed.Dir, os.DirFS(config.Dir)); err != nil {
 			t.Fatal(err)
 		}
-		closeNode(t, n)
+		CloseNode(t, n)
 		if err := os.RemoveAll(filepath.Join(crashed.Dir, storage.StateDir)); err != nil {
 			t.Fatal(err)
 		}
-		n, err := Start(t.Context(), crashed)
+		n, err := cluster.Start(t.Context(), crashed)
 		if !errors.Is(err, datadir.ErrDamaged) {
 			t.Errorf("started: %v", err)
 		}
@@ -78,24 +80,24 @@ func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
 
 // A node whose log was deleted does not bootstrap. If every node were in that state, they would form an empty cluster.
 func TestANodeWithoutItsLogFormsNoCluster(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
-		founder := func(c *Config) { c.Clock, c.Network.Expect = hastyClock{}, 1 }
-		config := networkConfig(t, dir, "n1", founder)
-		n := startNode(t, config)
-		populate(t, n, 5)
-		closeNode(t, n)
+		founder := func(c *cluster.Config) { c.Clock, c.Network.Expect = hastyClock{}, 1 }
+		config := NetworkConfig(t, dir, "n1", founder)
+		n := StartNode(t, config)
+		Populate(t, n, 5)
+		CloseNode(t, n)
 		if err := os.RemoveAll(filepath.Join(config.Dir, storage.LogDir)); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		config = networkConfig(t, dir, "n1", founder)
+		config = NetworkConfig(t, dir, "n1", founder)
 		config.Network.OnWaiting = func(string) { cancel() }
-		n, err := Start(ctx, config)
+		n, err := cluster.Start(ctx, config)
 		if err == nil {
 			t.Error("it formed a cluster")
-			closeNode(t, n)
+			CloseNode(t, n)
 		} else if !errors.Is(err, context.Canceled) {
 			t.Error(err)
 		}

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage"
@@ -15,12 +17,12 @@ import (
 )
 
 // comeBack restarts a closed node without waiting until it is ready.
-func comeBack(t testing.TB, was *Node, other *Node) *Node {
+func comeBack(t testing.TB, was *cluster.Node, other *cluster.Node) *cluster.Node {
 	t.Helper()
-	config := networkConfig(t, filepath.Dir(was.config.Dir), was.config.NodeID, func(c *Config) { c.Shards = 1 }, at(t, was.config.Network.PeerAddress))
-	config.Network.Join = []string{other.config.Network.Gossip, other.Connections.Gossip.Address()}
+	config := NetworkConfig(t, filepath.Dir(was.Config().Dir), was.Config().NodeID, func(c *cluster.Config) { c.Shards = 1 }, ListenAt(t, was.Config().Network.PeerAddress))
+	config.Network.Join = []string{other.Config().Network.Gossip, other.Connections.Gossip.Address()}
 	config.Network.Expect = 3
-	n, err := Start(t.Context(), config)
+	n, err := cluster.Start(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,50 +33,50 @@ func comeBack(t testing.TB, was *Node, other *Node) *Node {
 // A node with a rolled-back disk and a node that was down form a majority that lacks acknowledged writes. The third
 // node reports the divergence, saves a copy, and adopts the majority's state.
 func TestADivergedReplicaIsReplaced(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 })
 		n1, n2, n3 := nodes[0], nodes[1], nodes[2]
-		populate(t, n1, 20)
-		closeNode(t, n3)
+		Populate(t, n1, 20)
+		CloseNode(t, n3)
 		backup := t.TempDir()
-		if err := os.CopyFS(backup, os.DirFS(n3.config.Dir)); err != nil {
+		if err := os.CopyFS(backup, os.DirFS(n3.Config().Dir)); err != nil {
 			t.Fatal(err)
 		}
 		n3 = comeBack(t, n3, n1)
-		ready(t, n3)
-		closeNode(t, n2)
+		AwaitReady(t, n3)
+		CloseNode(t, n2)
 		for i := range 10 {
-			decide(t, n1, record.Subject(fmt.Sprint("lost", i)), record.RequestID{}, put(record.Subject(fmt.Sprint("lost", i)), "ann", "york"))
+			Update(t, n1, record.Subject(fmt.Sprint("lost", i)), record.RequestID{}, Put(record.Subject(fmt.Sprint("lost", i)), "ann", "york"))
 		}
 		if _, err := n1.Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // the control group may have had no writes
 			t.Fatal(err)
 		}
-		closeNode(t, n1)
-		closeNode(t, n3)
-		if err := os.RemoveAll(n3.config.Dir); err != nil {
+		CloseNode(t, n1)
+		CloseNode(t, n3)
+		if err := os.RemoveAll(n3.Config().Dir); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.CopyFS(n3.config.Dir, os.DirFS(backup)); err != nil {
+		if err := os.CopyFS(n3.Config().Dir, os.DirFS(backup)); err != nil {
 			t.Fatal(err)
 		}
 		n2 = comeBack(t, n2, n1)
 		n3 = comeBack(t, n3, n2)
-		ready(t, n2)
-		populate(t, n2, 30)
+		AwaitReady(t, n2)
+		Populate(t, n2, 30)
 		n1 = comeBack(t, n1, n2)
-		ready(t, n1)
-		until(t, "n1 has replaced both replicas", func() bool {
-			copies := n1.notices()
+		AwaitReady(t, n1)
+		Until(t, "n1 has replaced both replicas", func() bool {
+			copies := cluster.Notices(n1)
 			return len(copies) == 1 && len(copies[0].Shards) == 2 && n1.Shards()[1].Serving() != nil && n1.Shards()[0].Serving() != nil
 		})
-		compareAll(t, n2)
-		checkAllPatients(t, []*Node{n1, n2, n3}, 30)
+		CompareAll(t, n2)
+		CheckAllPatients(t, []*cluster.Node{n1, n2, n3}, 30)
 		status, err := n2.Status(t.Context())
 		if err != nil || status.Healthy || !strings.Contains(status.Text(), "n1 (dc-n1): shards continued without writes that it had") {
 			t.Errorf("%v\n%s", err, status.Text())
 		}
 
-		copied := filepath.Join(n1.config.Dir, "damaged", "diverged")
+		copied := filepath.Join(n1.Config().Dir, "damaged", "diverged")
 		kept, err := storage.Open(copied, storage.Options{ReadOnly: true})
 		if err != nil {
 			t.Fatal(err)
@@ -88,7 +90,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 10 {
-			if found, ok, err := view.Get(person(record.Subject(fmt.Sprint("lost", i)))); err != nil || !ok || string(found.Body) != "ann|york" {
+			if found, ok, err := view.Get(PatientKey(record.Subject(fmt.Sprint("lost", i)))); err != nil || !ok || string(found.Body) != "ann|york" {
 				t.Errorf("the copy has %q of lost%d, %v", found.Body, i, err)
 			}
 		}
@@ -97,10 +99,10 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 			t.Error(err)
 		}
 		// It may diverge again, and then has two copies.
-		if err := n1.folder.KeepDiverged(1, shard.AppliedIndex()+1); err != nil {
+		if err := cluster.DataDir(n1).KeepDiverged(1, shard.AppliedIndex()+1); err != nil {
 			t.Fatal(err)
 		}
-		copies := n1.notices()
+		copies := cluster.Notices(n1)
 		if len(copies) != 2 || !strings.Contains(copies[0].Text, "damaged/diverged in") || !strings.Contains(copies[1].Text, "damaged/diverged-") {
 			t.Errorf("copies that the status names: %v", copies)
 		}
@@ -120,17 +122,17 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 // A node that stops while replacing a diverged replica resumes at startup, because the shard still counts it as a
 // member.
 func TestDivergedReplacementSurvivesRestart(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
-		populate(t, nodes[0], 20)
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 })
+		Populate(t, nodes[0], 20)
 		n := nodes[2]
-		if err := n.saveHolding(1, holding{How: erasing, Leader: &consensus.LogEnd{}}); err != nil {
+		if err := cluster.SaveHolding(n, 1, cluster.Holding{How: cluster.Erasing, Leader: &consensus.LogEnd{}}); err != nil {
 			t.Fatal(err)
 		}
-		closeNode(t, n)
+		CloseNode(t, n)
 		n = comeBack(t, n, nodes[0])
-		ready(t, n)
-		until(t, "it has its replica again", func() bool { return n.Shards()[1].Serving() != nil })
-		compareAll(t, n)
+		AwaitReady(t, n)
+		Until(t, "it has its replica again", func() bool { return n.Shards()[1].Serving() != nil })
+		CompareAll(t, n)
 	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
@@ -17,17 +19,17 @@ import (
 func BenchmarkEncryption(b *testing.B) {
 	const people = 5000
 	subject := func(i int) record.Subject { return record.Subject(fmt.Sprint("s", i%people)) }
-	nodes, costs, at := map[string]*Node{}, map[string][]float64{}, 0
+	nodes, costs, at := map[string]*cluster.Node{}, map[string][]float64{}, 0
 	for _, how := range []string{"clear", "encrypted"} {
-		config := testConfig(b.TempDir())
+		config := NodeConfig(b.TempDir())
 		config.CacheBytes = 1 << 20
 		if how == "encrypted" {
-			config.Keys = keyring(b, &storeKeys{[]int{1}})
+			config.Keys = OpenKeyring(b, &KeySource{Versions: []int{1}})
 		}
-		n := startNode(b, config)
-		defer closeNode(b, n)
+		n := StartNode(b, config)
+		defer CloseNode(b, n)
 		for i := range people {
-			decide(b, n, subject(i), record.RequestID{}, put(subject(i), fmt.Sprint("name", i), fmt.Sprint("town", i)))
+			Update(b, n, subject(i), record.RequestID{}, Put(subject(i), fmt.Sprint("name", i), fmt.Sprint("town", i)))
 		}
 		if err := errors.Join(n.Store.RollLogs(), n.Workers.Indexer.Sync(b.Context())); err != nil {
 			b.Fatal(err)
@@ -35,23 +37,23 @@ func BenchmarkEncryption(b *testing.B) {
 		nodes[how], costs[how+"-disk-B/person"] = n, []float64{float64(bytesOf(b, config.Dir)) / people}
 	}
 	turn := func(what string, times int, do func(i int)) {
-		before := processorTime()
+		before := cluster.ProcessorTime()
 		for range times {
 			at += 7919
 			do(at)
 		}
-		costs[what] = append(costs[what], float64((processorTime()-before).Nanoseconds())/1000/float64(times))
+		costs[what] = append(costs[what], float64((cluster.ProcessorTime()-before).Nanoseconds())/1000/float64(times))
 	}
 	for b.Loop() {
 		for how, n := range nodes {
-			turn(how+"-CPU-µs/read", 2000, func(i int) { get(b, n, subject(i), Freshness{}) })
+			turn(how+"-CPU-µs/read", 2000, func(i int) { Get(b, n, subject(i), cluster.Freshness{}) })
 			turn(how+"-CPU-µs/search", 500, func(i int) {
-				if of, _ := find(b, n, fieldTown, fmt.Sprint("town", i%people), 5); len(of) != 1 {
+				if of, _ := Find(b, n, FieldTown, fmt.Sprint("town", i%people), 5); len(of) != 1 {
 					b.Fatal(of)
 				}
 			})
 			turn(how+"-CPU-µs/write", 100, func(i int) {
-				decide(b, n, subject(i), record.RequestID{}, put(subject(i), fmt.Sprint("name", i), fmt.Sprint("town", i%people)))
+				Update(b, n, subject(i), record.RequestID{}, Put(subject(i), fmt.Sprint("name", i), fmt.Sprint("town", i%people)))
 			})
 		}
 	}

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
@@ -18,14 +20,14 @@ import (
 // A node that bootstrapped alone restarts with an empty disk and its original flags. A node that has since joined
 // prevents it from bootstrapping a second cluster, even though that node is not a voter.
 func TestWipedNodeDoesNotBootstrapAgain(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		founder := startCluster(t, 1)[0]
-		follow(t, founder, networkConfig(t, t.TempDir(), "n2"))
-		closeNode(t, founder)
+	Simulate(t, func(t *testing.T) {
+		founder := StartCluster(t, 1)[0]
+		StartJoining(t, founder, NetworkConfig(t, t.TempDir(), "n2"))
+		CloseNode(t, founder)
 
-		again := networkConfig(t, t.TempDir(), "n1", func(c *Config) { c.Clock = hastyClock{} }, at(t, founder.config.Network.PeerAddress))
+		again := NetworkConfig(t, t.TempDir(), "n1", func(c *cluster.Config) { c.Clock = hastyClock{} }, ListenAt(t, founder.Config().Network.PeerAddress))
 		again.Network.Expect, again.Network.Listen = 1, 0
-		gossipAt(t, founder.Connections.Gossip.Address())(&again)
+		GossipAt(t, founder.Connections.Gossip.Address())(&again)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		again.Network.OnWaiting = func(why string) {
@@ -33,8 +35,8 @@ func TestWipedNodeDoesNotBootstrapAgain(t *testing.T) {
 				cancel()
 			}
 		}
-		if n, err := Start(ctx, again); err == nil {
-			closeNode(t, n)
+		if n, err := cluster.Start(ctx, again); err == nil {
+			CloseNode(t, n)
 			t.Fatal("it formed another cluster")
 		}
 		if ctx.Err() != context.Canceled {
@@ -46,9 +48,9 @@ func TestWipedNodeDoesNotBootstrapAgain(t *testing.T) {
 // A node that was admitted, crashed before receiving any control group state, and was then removed learns of its
 // removal through peers found by gossip.
 func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 2, func(c *Config) { c.Shards = 1 })
-		config := networkConfig(t, t.TempDir(), "n3")
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 2, func(c *cluster.Config) { c.Shards = 1 })
+		config := NetworkConfig(t, t.TempDir(), "n3")
 		config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
 		early := datadir.Identity{Node: "n3", Incarnation: "early"}
 		store, err := storage.Open(config.Dir, storage.Options{})
@@ -67,7 +69,7 @@ func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 		if err := store.Close(); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "the control group knows its nodes", func() bool { return nodes[0].Directory.Load().Stored })
+		Until(t, "the control group knows its nodes", func() bool { return nodes[0].Directory.Load().Stored })
 		asks := placement.Node{ID: early.Node, Incarnation: early.Incarnation, State: placement.Joining}
 		question, err := json.Marshal(map[string]any{"node": asks, "knows": shard.VersionNewest})
 		if err != nil {
@@ -79,7 +81,7 @@ func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 		if err := nodes[0].RemoveNode(t.Context(), "n3", true); err != nil {
 			t.Fatal(err)
 		}
-		back, err := Start(t.Context(), config)
+		back, err := cluster.Start(t.Context(), config)
 		if err != nil {
 			t.Fatal(err)
 		}

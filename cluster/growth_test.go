@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"strings"
@@ -8,6 +8,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
@@ -15,17 +17,17 @@ import (
 // A deployment of one node grows to three while its node is down. All have the settings with which the first formed its
 // cluster, and a join list that starts with the first.
 func TestAddedNodesWaitForTheFirst(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		first := startCluster(t, 1)[0]
-		decide(t, first, "a", record.RequestID{}, put("a", "ann", "leeds"))
+	Simulate(t, func(t *testing.T) {
+		first := StartCluster(t, 1)[0]
+		Update(t, first, "a", record.RequestID{}, Put("a", "ann", "leeds"))
 		firstAddress := first.Connections.Gossip.Address()
-		closeNode(t, first)
+		CloseNode(t, first)
 
-		added, waiting := make([]*Node, 2), make(chan string, 100)
+		added, waiting := make([]*cluster.Node, 2), make(chan string, 100)
 		join := []string{firstAddress}
 		var starting sync.WaitGroup
 		for i, id := range []string{"n2", "n3"} {
-			config, listening := networkConfig(t, t.TempDir(), id), make(chan struct{})
+			config, listening := NetworkConfig(t, t.TempDir(), id), make(chan struct{})
 			config.Network.Expect, config.Network.Listen = 1, 0
 			config.Network.OnWaiting = func(why string) { waiting <- why }
 			config.Network.OnGossip = func(own string) {
@@ -34,7 +36,7 @@ func TestAddedNodesWaitForTheFirst(t *testing.T) {
 				close(listening)
 			}
 			starting.Go(func() {
-				n, err := Start(t.Context(), config)
+				n, err := cluster.Start(t.Context(), config)
 				if err != nil {
 					t.Error(err)
 					return
@@ -53,28 +55,28 @@ func TestAddedNodesWaitForTheFirst(t *testing.T) {
 			}
 		}
 
-		config := networkConfig(t, first.config.Dir+"/..", "n1", at(t, first.config.Network.PeerAddress), gossipAt(t, firstAddress))
+		config := NetworkConfig(t, first.Config().Dir+"/..", "n1", ListenAt(t, first.Config().Network.PeerAddress), GossipAt(t, firstAddress))
 		config.Network.Expect, config.Network.Join = 1, join
-		startNode(t, config)
+		StartNode(t, config)
 		if starting.Wait(); t.Failed() {
 			return
 		}
 		for _, n := range added {
-			ready(t, n)
-			if body, _ := get(t, n, "a", Freshness{}); body != "ann|leeds" {
-				t.Errorf("%s reads %q", n.config.NodeID, body)
+			AwaitReady(t, n)
+			if body, _ := Get(t, n, "a", cluster.Freshness{}); body != "ann|leeds" {
+				t.Errorf("%s reads %q", n.Config().NodeID, body)
 			}
 		}
 	})
 }
 
 func TestSecondClusterIsReported(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		one, other := startCluster(t, 1)[0], startCluster(t, 1)[0]
-		until(t, "both know their cluster IDs", func() bool { return hasRegistered(one) && hasRegistered(other) })
-		closeNode(t, other)
-		other = restart(t, other, func(*Config) {}, []*Node{one})
-		for _, n := range []*Node{one, other} {
+	Simulate(t, func(t *testing.T) {
+		one, other := StartCluster(t, 1)[0], StartCluster(t, 1)[0]
+		Until(t, "both know their cluster IDs", func() bool { return HasRegistered(one) && HasRegistered(other) })
+		CloseNode(t, other)
+		other = restart(t, other, func(*cluster.Config) {}, []*cluster.Node{one})
+		for _, n := range []*cluster.Node{one, other} {
 			awaitProblem(t, n, placement.Risk, "it runs a second cluster")
 			registry := prometheus.NewRegistry()
 			registry.MustRegister(n.Collector())

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/lab/simnet"
@@ -19,12 +21,12 @@ import (
 
 // hostOf returns the simulated host of a node that was started with onOwnHost.
 func hostOf(t testing.TB, id string) *simnet.Host {
-	return simulatedHost(t).Network().Host("127.0.1." + strings.TrimPrefix(id, "n"))
+	return SimulatedHost(t).Network().Host("127.0.1." + strings.TrimPrefix(id, "n"))
 }
 
 // onOwnHost gives each node its own host, so that the links between them can fail.
-func onOwnHost(t testing.TB, shards int) func(*Config) {
-	return func(c *Config) {
+func onOwnHost(t testing.TB, shards int) func(*cluster.Config) {
+	return func(c *cluster.Config) {
 		host := hostOf(t, c.NodeID)
 		c.Shards = shards
 		c.Network.Peer, c.Network.GossipTransport, c.Network.Dial = host.Listen(7000), host.Listen(0), host.Dial
@@ -33,19 +35,19 @@ func onOwnHost(t testing.TB, shards int) func(*Config) {
 }
 
 // degrade applies conditions to one direction of a link, until the result is called or the test ends.
-func degrade(t testing.TB, from, to *Node, c simnet.Conditions) (restore func()) {
-	restore = hostOf(t, from.identity.Node).To(hostOf(t, to.identity.Node)).Degrade(c)
+func degrade(t testing.TB, from, to *cluster.Node, c simnet.Conditions) (restore func()) {
+	restore = hostOf(t, from.Identity().Node).To(hostOf(t, to.Identity().Node)).Degrade(c)
 	t.Cleanup(restore)
 	return restore
 }
 
 // restartOnHost starts a node that was started with onOwnHost and has been closed. It gossips at a new port, and may
 // not be ready yet.
-func restartOnHost(t testing.TB, was, peer *Node) *Node {
+func restartOnHost(t testing.TB, was, peer *cluster.Node) *cluster.Node {
 	t.Helper()
-	config := networkConfig(t, filepath.Dir(was.config.Dir), was.config.NodeID, onOwnHost(t, was.config.Shards))
+	config := NetworkConfig(t, filepath.Dir(was.Config().Dir), was.Config().NodeID, onOwnHost(t, was.Config().Shards))
 	config.Network.Join = []string{peer.Connections.Gossip.Address()}
-	n, err := Start(t.Context(), config)
+	n, err := cluster.Start(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +55,7 @@ func restartOnHost(t testing.TB, was, peer *Node) *Node {
 	return n
 }
 
-func currentStatus(t testing.TB, n *Node) placement.Status {
+func currentStatus(t testing.TB, n *cluster.Node) placement.Status {
 	t.Helper()
 	s, err := n.Status(t.Context())
 	if err != nil {
@@ -70,29 +72,29 @@ func mentions(s placement.Status, severity placement.Severity, words ...string) 
 }
 
 // checkServes fails unless a node writes and reads in every shard at the first attempt.
-func checkServes(t testing.TB, n *Node) {
+func checkServes(t testing.TB, n *cluster.Node) {
 	t.Helper()
 	for i := range 24 {
 		subject := record.Subject(fmt.Sprint("s", i))
-		if _, err := n.Update(t.Context(), subject, record.RequestID{}, put(subject, n.identity.Node, "leeds")); err != nil {
-			t.Fatalf("%s cannot write to shard %d: %v", n.identity.Node, n.Shard(subject), err)
+		if _, err := n.Update(t.Context(), subject, record.RequestID{}, Put(subject, n.Identity().Node, "leeds")); err != nil {
+			t.Fatalf("%s cannot write to shard %d: %v", n.Identity().Node, n.Shard(subject), err)
 		}
-		v, err := n.View(t.Context(), subject, Freshness{})
+		v, err := n.View(t.Context(), subject, cluster.Freshness{})
 		if err != nil {
-			t.Fatalf("%s cannot read shard %d: %v", n.identity.Node, n.Shard(subject), err)
+			t.Fatalf("%s cannot read shard %d: %v", n.Identity().Node, n.Shard(subject), err)
 		}
-		r, _, err := v.Get(person(subject))
-		if v.Close(); err != nil || string(r.Body) != n.identity.Node+"|leeds" {
-			t.Fatalf("%s reads %q: %v", n.identity.Node, r.Body, err)
+		r, _, err := v.Get(PatientKey(subject))
+		if v.Close(); err != nil || string(r.Body) != n.Identity().Node+"|leeds" {
+			t.Fatalf("%s reads %q: %v", n.Identity().Node, r.Body, err)
 		}
 	}
 }
 
 // controlLeaderFirst returns the nodes, beginning with the leader of the control group.
-func controlLeaderFirst(t testing.TB, nodes []*Node) []*Node {
+func controlLeaderFirst(t testing.TB, nodes []*cluster.Node) []*cluster.Node {
 	at := -1
-	until(t, "the control group has a leader", func() bool {
-		at = slices.IndexFunc(nodes, func(n *Node) bool { return n.ShardByID(0).LocalLeader() != nil })
+	Until(t, "the control group has a leader", func() bool {
+		at = slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.ShardByID(0).LocalLeader() != nil })
 		return at >= 0
 	})
 	return slices.Concat(nodes[at:], nodes[:at])
@@ -107,44 +109,44 @@ func TestEveryNodeServesAcrossACutLink(t *testing.T) {
 		"between two followers of the control group": {1, 2, true},
 		"from the leader of the control group":       {0, 1, false},
 	} {
-		runSimulated(t, name, func(t *testing.T) {
-			nodes := startCluster(t, 3, onOwnHost(t, 3))
-			settle(t, nodes[0])
+		RunSimulated(t, name, func(t *testing.T) {
+			nodes := StartCluster(t, 3, onOwnHost(t, 3))
+			Settle(t, nodes[0])
 			nodes = controlLeaderFirst(t, nodes)
 			a, b, third := nodes[c.from], nodes[c.to], nodes[3-c.from-c.to]
 			restores := []func(){degrade(t, a, b, simnet.Conditions{Cut: true})}
 			if c.bothWays {
 				restores = append(restores, degrade(t, b, a, simnet.Conditions{Cut: true}))
 			}
-			pause(t, 45*time.Second)
+			Pause(t, 45*time.Second)
 			if led(third) != 4 {
 				t.Errorf("the node that reaches both ends leads %d of 4 shards", led(third))
 			}
 			for _, n := range nodes {
 				checkServes(t, n)
 				s := currentStatus(t, n)
-				if !mentions(s, placement.Risk, "link", a.identity.Node, b.identity.Node) || mentions(s, placement.Risk, "lost") ||
-					s.CanStop(third.identity.Node).CanStop || !s.CanStop(a.identity.Node).CanStop || n.Monitor.CheckReady() != nil {
+				if !mentions(s, placement.Risk, "link", a.Identity().Node, b.Identity().Node) || mentions(s, placement.Risk, "lost") ||
+					s.CanStop(third.Identity().Node).CanStop || !s.CanStop(a.Identity().Node).CanStop || n.Monitor.CheckReady() != nil {
 					t.Errorf("ready: %v\n%s", n.Monitor.CheckReady(), s.Text())
 				}
 			}
 			for _, restore := range restores {
 				restore()
 			}
-			until(t, "the leaders are spread again", func() bool { return atRest(t, third) && led(a) > 0 && led(b) > 0 })
+			Until(t, "the leaders are spread again", func() bool { return IsSettled(t, third) && led(a) > 0 && led(b) > 0 })
 		})
 	}
 }
 
 // In a ring of four nodes no leader reaches all others, so requests must be relayed.
 func TestRequestsAreRelayedIfNoLeaderReachesAll(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 4, onOwnHost(t, 2))
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 4, onOwnHost(t, 2))
+		Settle(t, nodes[0])
 		nodes = controlLeaderFirst(t, nodes)
 		degrade(t, nodes[0], nodes[2], simnet.Conditions{Cut: true})
 		degrade(t, nodes[1], nodes[3], simnet.Conditions{Cut: true})
-		pause(t, time.Minute)
+		Pause(t, time.Minute)
 		ready := 0
 		for _, n := range nodes {
 			checkServes(t, n)
@@ -159,14 +161,14 @@ func TestRequestsAreRelayedIfNoLeaderReachesAll(t *testing.T) {
 }
 
 func TestStatusNamesANodeOnASlowNetwork(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, onOwnHost(t, 1), func(c *Config) { c.DataCentre = "leeds" })
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, onOwnHost(t, 1), func(c *cluster.Config) { c.DataCentre = "leeds" })
+		Settle(t, nodes[0])
 		for _, other := range nodes[:2] {
 			degrade(t, other, nodes[2], simnet.Conditions{Delay: 150 * time.Millisecond})
 			degrade(t, nodes[2], other, simnet.Conditions{Delay: 150 * time.Millisecond})
 		}
-		pause(t, 30*time.Second)
+		Pause(t, 30*time.Second)
 		if s := currentStatus(t, nodes[0]); !mentions(s, placement.Note, "n3 (leeds) has a slow link to n1 and n2") {
 			t.Error(s.Text())
 		}
@@ -174,15 +176,15 @@ func TestStatusNamesANodeOnASlowNetwork(t *testing.T) {
 }
 
 func TestRestartedNodeIsNotReadyWhileBehind(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, onOwnHost(t, 1))
-		settle(t, nodes[0])
-		closeNode(t, nodes[2])
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		Settle(t, nodes[0])
+		CloseNode(t, nodes[2])
 		for i := range 80 {
 			subject, body := record.Subject(fmt.Sprint("big", i)), make([]byte, 50_000)
 			_, _ = rand.Read(body) // incompressible
-			decide(t, nodes[0], subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-				return record.Mutation{Writes: []record.Write{{Key: person(subject), Version: 1, Body: body}}}, nil
+			Update(t, nodes[0], subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{{Key: PatientKey(subject), Version: 1, Body: body}}}, nil
 			})
 		}
 		narrow := simnet.Conditions{BytesPerSecond: 40_000}
@@ -190,54 +192,54 @@ func TestRestartedNodeIsNotReadyWhileBehind(t *testing.T) {
 		n3 := restartOnHost(t, nodes[2], nodes[0])
 		starting, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		if err := AwaitServing(starting, n3); !errors.Is(err, ErrCatchingUp) {
+		if err := cluster.AwaitServing(starting, n3); !errors.Is(err, cluster.ErrCatchingUp) {
 			t.Fatalf("the start ends with %v\n%s", err, currentStatus(t, n3).Text())
 		}
-		pause(t, 30*time.Second)
+		Pause(t, 30*time.Second)
 		if s := currentStatus(t, nodes[0]); n3.Monitor.CheckReady() == nil || s.Healthy || s.CanStop("n2").CanStop {
 			t.Fatalf("ready: %v\n%s", n3.Monitor.CheckReady(), s.Text())
 		}
 		for _, restore := range restores {
 			restore()
 		}
-		until(t, "n3 is ready", func() bool { return n3.Monitor.CheckReady() == nil })
-		until(t, "n2 can be stopped", func() bool { return currentStatus(t, nodes[0]).CanStop("n2").CanStop })
+		Until(t, "n3 is ready", func() bool { return n3.Monitor.CheckReady() == nil })
+		Until(t, "n2 can be stopped", func() bool { return currentStatus(t, nodes[0]).CanStop("n2").CanStop })
 	})
 }
 
 func TestStalledVoterIsARisk(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, onOwnHost(t, 1))
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		Settle(t, nodes[0])
 		leader, subject := leading(t, nodes)
 		stalled := nodes[(slices.Index(nodes, leader)+1)%3]
 		stall := &stalled.ShardOf(subject).Local.Load().Feed.Stall
 		stall.Lock()
-		decide(t, leader, subject, record.RequestID{}, put(subject, "ann", "leeds"))
-		pause(t, 30*time.Second)
+		Update(t, leader, subject, record.RequestID{}, Put(subject, "ann", "leeds"))
+		Pause(t, 30*time.Second)
 		s := currentStatus(t, leader)
 		stall.Unlock()
-		if !mentions(s, placement.Risk, stalled.identity.Node, "disk") || s.CanStop(leader.identity.Node).CanStop {
+		if !mentions(s, placement.Risk, stalled.Identity().Node, "disk") || s.CanStop(leader.Identity().Node).CanStop {
 			t.Error(s.Text())
 		}
-		settle(t, leader)
+		Settle(t, leader)
 	})
 }
 
 func TestCrashedNodeIsNotLostAtANewAddress(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, onOwnHost(t, 1))
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, onOwnHost(t, 1))
+		Settle(t, nodes[0])
 		host := hostOf(t, "n3")
 		host.Reset()
 		host.SetOff(true) // so that the node announces nothing
 		_ = nodes[2].Close()
 		host.Forget()
 		host.SetOff(false)
-		ready(t, restartOnHost(t, nodes[2], nodes[0]))
-		settle(t, nodes[0])
+		AwaitReady(t, restartOnHost(t, nodes[2], nodes[0]))
+		Settle(t, nodes[0])
 		for range 90 {
-			pause(t, time.Second)
+			Pause(t, time.Second)
 			for _, n := range nodes[:2] {
 				if s := currentStatus(t, n); !s.Nodes[2].Up || s.Nodes[2].State != placement.Active {
 					t.Fatal(s.Text())
@@ -248,20 +250,20 @@ func TestCrashedNodeIsNotLostAtANewAddress(t *testing.T) {
 }
 
 func TestStatusNamesTheNodeThatHoldsAnUpgradeBack(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		older := func(c *Config) { c.maxVersion = shard.VersionNewest - 1 }
-		nodes := startCluster(t, 3, onOwnHost(t, 1), older)
-		settle(t, nodes[0])
-		closeNode(t, follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", onOwnHost(t, 1), older)))
+	Simulate(t, func(t *testing.T) {
+		older := func(c *cluster.Config) { c.MaxVersion = shard.VersionNewest - 1 }
+		nodes := StartCluster(t, 3, onOwnHost(t, 1), older)
+		Settle(t, nodes[0])
+		CloseNode(t, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", onOwnHost(t, 1), older)))
 		if s := currentStatus(t, nodes[0]); mentions(s, placement.Note, "upgrade") {
 			t.Errorf("before the upgrade:\n%s", s.Text())
 		}
 		for i := range nodes {
-			closeNode(t, nodes[i])
+			CloseNode(t, nodes[i])
 			nodes[i] = restartOnHost(t, nodes[i], nodes[(i+1)%3])
-			ready(t, nodes[i])
+			AwaitReady(t, nodes[i])
 		}
-		until(t, "the status names only n4", func() bool {
+		Until(t, "the status names only n4", func() bool {
 			return mentions(currentStatus(t, nodes[0]), placement.Note, "upgrade or remove n4 (unreachable)")
 		})
 	})

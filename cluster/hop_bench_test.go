@@ -1,20 +1,22 @@
-package cluster
+package cluster_test
 
 import (
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
 // BenchmarkView measures a linearizable read at the leader, without tracing.
 func BenchmarkView(b *testing.B) {
-	n := startNode(b, testConfig(b.TempDir()))
-	defer closeNode(b, n)
-	decide(b, n, "s", record.RequestID{}, put("s", "ann", "leeds"))
+	n := StartNode(b, NodeConfig(b.TempDir()))
+	defer CloseNode(b, n)
+	Update(b, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
 	b.ReportAllocs()
 	for b.Loop() {
-		v, err := n.View(b.Context(), "s", Freshness{})
+		v, err := n.View(b.Context(), "s", cluster.Freshness{})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -24,14 +26,14 @@ func BenchmarkView(b *testing.B) {
 
 // BenchmarkDecide measures a read-only transaction: queueing and leadership confirmation, without disk I/O.
 func BenchmarkDecide(b *testing.B) {
-	n := startNode(b, testConfig(b.TempDir()))
-	defer closeNode(b, n)
+	n := StartNode(b, NodeConfig(b.TempDir()))
+	defer CloseNode(b, n)
 	nothing := func(record.Reader) (record.Mutation, error) { return record.Mutation{}, nil }
 	b.Run("nothing", func(b *testing.B) { decides(b, n, func() shard.TxnFunc { return nothing }) })
-	b.Run("write", func(b *testing.B) { decides(b, n, func() shard.TxnFunc { return put("s", "ann", "leeds") }) })
+	b.Run("write", func(b *testing.B) { decides(b, n, func() shard.TxnFunc { return Put("s", "ann", "leeds") }) })
 }
 
-func decides(b *testing.B, n *Node, rule func() shard.TxnFunc) {
+func decides(b *testing.B, n *cluster.Node, rule func() shard.TxnFunc) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := n.Update(b.Context(), "s", record.RequestID{}, rule()); err != nil {

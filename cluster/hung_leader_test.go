@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -6,19 +6,21 @@ import (
 	"sync"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
 // A leader hangs with writes in flight. Those with a request ID are retried at the next leader and apply once. The
 // others have an unknown outcome and are not retried.
 func TestWritesInFlightToHungLeader(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		lines := map[string]*cutLine{}
-		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 }, withCuttableLinks(lines))
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		lines := map[string]*Link{}
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 }, WithCuttableLinks(lines))
+		Settle(t, nodes[0])
 		leader, _ := leading(t, nodes)
-		line := lines[leader.identity.Node]
-		t.Cleanup(func() { line.set(false) })
+		line := lines[leader.Identity().Node]
+		t.Cleanup(func() { line.SetCut(false) })
 		type write struct {
 			subject record.Subject
 			asks    int // calls of the transaction function
@@ -40,7 +42,7 @@ func TestWritesInFlightToHungLeader(t *testing.T) {
 					}
 					_, w.err = n.Update(t.Context(), w.subject, id, func(v record.Reader) (record.Mutation, error) {
 						w.asks++
-						m, err := put(w.subject, "ann", "leeds")(v)
+						m, err := Put(w.subject, "ann", "leeds")(v)
 						if m.Request = id; remembered {
 							m.Outcome = record.Outcome{Status: 200, Version: m.Writes[0].Version, Subject: w.subject}
 						}
@@ -49,17 +51,17 @@ func TestWritesInFlightToHungLeader(t *testing.T) {
 				})
 			}
 		}
-		line.set(true)
+		line.SetCut(true)
 		writing.Wait()
-		line.set(false)
-		settle(t, nodes[0])
+		line.SetCut(false)
+		Settle(t, nodes[0])
 		for remembered, all := range writes {
 			for _, w := range all {
-				_, version := get(t, nodes[0], w.subject, Freshness{})
+				_, version := Get(t, nodes[0], w.subject, cluster.Freshness{})
 				switch {
 				case w.err == nil && version != 1:
 					t.Errorf("%s was acknowledged and has version %d", w.subject, version)
-				case w.err != nil && (remembered || !errors.Is(w.err, ErrOutcomeUnknown) || version > 1):
+				case w.err != nil && (remembered || !errors.Is(w.err, cluster.ErrOutcomeUnknown) || version > 1):
 					t.Errorf("%s, remembered %v, asked %d times: version %d, %v", w.subject, remembered, w.asks, version, w.err)
 				}
 			}

@@ -1,19 +1,21 @@
-package cluster
+package cluster_test
 
 import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 )
 
 // A stale request to open a replica must not erase one that has become a voter.
 func TestALateOpenErasesNoVoter(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3)
-		populate(t, nodes[0], 20)
-		until(t, "stored", func() bool { return nodes[0].Directory.Load().Stored })
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3)
+		Populate(t, nodes[0], 20)
+		Until(t, "stored", func() bool { return nodes[0].Directory.Load().Stored })
 		version := nodes[0].Directory.Load().Placement.Version
 		for _, n := range nodes {
 			r := n.Shards()[1].Local.Load()
@@ -21,7 +23,7 @@ func TestALateOpenErasesNoVoter(t *testing.T) {
 				continue
 			}
 			before, term := r.Group().LastIndex(), r.Group().Term()
-			err := n.openEmpty(t.Context(), control.OpenRequest{Shard: 1, Version: version})
+			err := cluster.OpenEmpty(n, t.Context(), control.OpenRequest{Shard: 1, Version: version})
 			if now := n.Shards()[1].Local.Load(); now != r {
 				t.Fatalf("%v: a voter with a log up to %d in term %d was erased; it has %d, term %d", err, before, term, now.Group().LastIndex(), now.Group().Term())
 			}
@@ -32,18 +34,18 @@ func TestALateOpenErasesNoVoter(t *testing.T) {
 
 // A replica that is erased and re-added keeps its term and vote, because other servers may still count it as a voter.
 func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n := startNode(t, testConfig(t.TempDir()))
-		defer closeNode(t, n)
+	Simulate(t, func(t *testing.T) {
+		n := StartNode(t, NodeConfig(t.TempDir()))
+		defer CloseNode(t, n)
 		s := n.Shards()[1]
 		before := s.Local.Load().Group().Term()
-		n.mu.Lock()
-		err := n.erase(t.Context(), s.ID, holding{How: added})
-		n.mu.Unlock()
+		cluster.ReplicasLock(n).Lock()
+		err := cluster.Erase(n, t.Context(), s.ID, cluster.Holding{How: cluster.Added})
+		cluster.ReplicasLock(n).Unlock()
 		if err != nil {
 			t.Fatal(err)
 		}
-		back, err := n.openReplica(s)
+		back, err := cluster.OpenReplica(n, s)
 		if err != nil {
 			t.Fatal(err)
 		}

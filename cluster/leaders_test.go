@@ -1,39 +1,41 @@
-package cluster
+package cluster_test
 
 import (
 	"slices"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
 
 // Leaders lists only the leaders in the same data centre that have a usable address.
 func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		addresses := map[string]string{"n1": "n1:9090", "n2": "n2:9090", "n3": "0.0.0.0:9090", "n4": "n4:9090"}
-		nodes := startCluster(t, 4, func(c *Config) {
+		nodes := StartCluster(t, 4, func(c *cluster.Config) {
 			c.Shards, c.Network.GRPC = 8, addresses[c.NodeID]
 			if c.DataCentre = "leeds"; c.NodeID == "n4" {
 				c.DataCentre = "slough"
 			}
 		})
-		settle(t, nodes[0])
+		Settle(t, nodes[0])
 		for _, at := range nodes {
-			until(t, "it knows who leads", func() bool {
+			Until(t, "it knows who leads", func() bool {
 				if at.Ready(t.Context()) != nil { // refreshes the leader hint of a node without a replica
 					return false
 				}
-				var want []LeaderRange
+				var want []cluster.LeaderRange
 				for id := placement.ShardID(1); id <= 8; id++ {
 					of, _ := at.Directory.Load().Placement.Shard(id)
-					leads := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[id].LocalLeader() != nil })
+					leads := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Shards()[id].LocalLeader() != nil })
 					if leads < 0 {
 						return false
 					}
-					leader := nodes[leads].identity.Node
-					if leader != "n3" && (leader == "n4") == (at.identity.Node == "n4") {
-						want = append(want, LeaderRange{record.Slot(of.Low), record.Slot(of.High), addresses[leader]})
+					leader := nodes[leads].Identity().Node
+					if leader != "n3" && (leader == "n4") == (at.Identity().Node == "n4") {
+						want = append(want, cluster.LeaderRange{record.Slot(of.Low), record.Slot(of.High), addresses[leader]})
 					}
 				}
 				return slices.Equal(at.Leaders(), want)

@@ -1,7 +1,6 @@
-package cluster
+package cluster_test
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,8 +13,10 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
@@ -24,74 +25,37 @@ import (
 	"vertebra/storage/record"
 )
 
-func twoShards(c *Config) { c.Shards = 2 }
-
-// merge merges two shards and returns the survivor.
-func merge(t testing.TB, n *Node, a, b placement.ShardID) placement.ShardID {
-	t.Helper()
-	planned := beginMerge(t, n, a, b)
-	awaitMerge(t, n, planned)
-	return planned.Into
-}
-
-func beginMerge(t testing.TB, n *Node, a, b placement.ShardID) (planned placement.Merge) {
-	t.Helper()
-	beginResize(t, n, func(now placement.Placement) (err error) {
-		if under, begun := now.MergeOf(a); begun {
-			planned = under
-		} else if _, there := now.Shard(planned.Shard); planned.Into == 0 || there { // or else it is done already
-			planned, err = n.MergeShards(t.Context(), a, b)
-		}
-		return err
-	})
-	return planned
-}
-
-func awaitMerge(t testing.TB, n *Node, planned placement.Merge) {
-	t.Helper()
-	defer func() {
-		if status, _ := n.Status(context.Background()); t.Failed() {
-			t.Log(status.Text())
-		}
-	}()
-	until(t, fmt.Sprint("shard ", planned.Shard, " is merged"), func() bool {
-		e := n.Directory.Load()
-		_, known := e.Placement.Shard(planned.Shard)
-		return e.Stored && !known
-	})
-}
-
 // awaitMergeCleanup waits until the nodes have erased all absorbed shards, and checks their consistency.
-func awaitMergeCleanup(t testing.TB, nodes ...*Node) {
+func awaitMergeCleanup(t testing.TB, nodes ...*cluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		until(t, n.identity.Node+" has erased the shards that ended", func() bool {
-			n.holder.mu.Lock()
-			defer n.holder.mu.Unlock()
-			has, _ := n.holdings()
-			return len(has) == len(holds(n))+1 && len(n.Store.ShardIDs()) == len(has)
+		Until(t, n.Identity().Node+" has erased the shards that ended", func() bool {
+			cluster.ReplicasLock(n).Lock()
+			defer cluster.ReplicasLock(n).Unlock()
+			has, _ := cluster.Holdings(n)
+			return len(has) == len(LocalShards(n))+1 && len(n.Store.ShardIDs()) == len(has)
 		})
 	}
 	awaitSplitCleanup(t, nodes...)
 }
 
-func replicaOf(n *Node, id placement.ShardID) *shard.Replica {
-	return n.ShardByID(ShardID(id)).Local.Load()
+func replicaOf(n *cluster.Node, id placement.ShardID) *shard.Replica {
+	return n.ShardByID(cluster.ShardID(id)).Local.Load()
 }
 
 // holdAtFreeze starts merging shards 1 and 2, and pauses after the freeze until release is called. It does so by
 // locking the subject of a delivery queue that the merge must write.
-func holdAtFreeze(t *testing.T, p *testOutbox, nodes ...*Node) (planned placement.Merge, release func()) {
+func holdAtFreeze(t *testing.T, p *Mail, nodes ...*cluster.Node) (planned placement.Merge, release func()) {
 	t.Helper()
-	p.shut("held", true)
+	p.SetClosed("held", true)
 	for i := range 8 {
 		subject := record.Subject(fmt.Sprint("h", i))
-		decide(t, nodes[0], subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			m, err := emitRule(subject, "1", "held")(v)
+		Update(t, nodes[0], subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			m, err := EmitRule(subject, "1", "held")(v)
 			return record.Mutation{Events: m.Events}, err // write no searchable record
 		})
 	}
-	retryUntilLeader(t, func() error { return nodes[0].WaitDelivered(t.Context()) })
+	RetryUntilLeader(t, func() error { return nodes[0].WaitDelivered(t.Context()) })
 	var leave []func()
 	for _, n := range nodes {
 		for _, s := range n.Shards()[1:] {
@@ -102,9 +66,9 @@ func holdAtFreeze(t *testing.T, p *testOutbox, nodes ...*Node) (planned placemen
 			leave = append(leave, func() { s.Queue.Leave(queue) })
 		}
 	}
-	planned = beginMerge(t, nodes[0], 1, 2)
+	planned = BeginMerge(t, nodes[0], 1, 2)
 	for _, n := range nodes {
-		until(t, "the freeze is visible", func() bool { return shard.Merger{Replica: replicaOf(n, planned.Into)}.FrozenNeighbour() != nil })
+		Until(t, "the freeze is visible", func() bool { return shard.Merger{Replica: replicaOf(n, planned.Into)}.FrozenNeighbour() != nil })
 	}
 	return planned, func() {
 		for _, each := range leave {
@@ -116,52 +80,52 @@ func holdAtFreeze(t *testing.T, p *testOutbox, nodes ...*Node) (planned placemen
 // A standalone node merges original and split shards under traffic without failing a request, and reopens the result.
 func TestMergeOfALoneNode(t *testing.T) {
 	t.Parallel()
-	config := testConfig(t.TempDir())
-	twoShards(&config)
-	withAlarms(&config)
-	newPost().config(&config)
-	n := startNode(t, config)
-	t.Cleanup(func() { closeNode(t, n) })
+	config := NodeConfig(t.TempDir())
+	TwoShards(&config)
+	WithAlarms(&config)
+	NewMail().Configure(&config)
+	n := StartNode(t, config)
+	t.Cleanup(func() { CloseNode(t, n) })
 	remembered := func(subject record.Subject) shard.TxnFunc {
 		return func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: pictures}}}}, nil
+			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: Pictures}}}}, nil
 		}
 	}
-	positions := map[record.Subject]Position{}
+	positions := map[record.Subject]cluster.Position{}
 	for i := range 16 {
 		subject := record.Subject(fmt.Sprint("a", i))
-		setAlarm(t, n, alarmKey(subject, "x"), "3600")
-		positions[subject] = decide(t, n, subject, record.RequestID{7}, remembered(subject)).Position
+		SetAlarm(t, n, AlarmKey(subject, "x"), "3600")
+		positions[subject] = Update(t, n, subject, record.RequestID{7}, remembered(subject)).Position
 	}
-	clients := beginTraffic(t, func() []*Node { return []*Node{n} })
-	split(t, n, 1)
-	last := merge(t, n, merge(t, n, 3, 2), 1)
+	clients := beginTraffic(t, func() []*cluster.Node { return []*cluster.Node{n} })
+	Split(t, n, 1)
+	last := Merge(t, n, Merge(t, n, 3, 2), 1)
 	clients.goOn()
-	if planned := beginSplit(t, n, last); planned.New != 4 {
+	if planned := BeginSplit(t, n, last); planned.New != 4 {
 		t.Errorf("the next shard gets the number %d", planned.New)
 	} else {
-		awaitSplit(t, n, planned)
+		AwaitSplit(t, n, planned)
 	}
-	last = merge(t, n, last, 4)
+	last = Merge(t, n, last, 4)
 	clients.goOn()
 	clients.verify()
-	advance(t, n, 2*time.Hour)
+	AdvanceClock(t, n, 2*time.Hour)
 	for subject := range positions {
-		if lines := rung(t, n, subject); len(lines) != 1 {
+		if lines := FiredAlarms(t, n, subject); len(lines) != 1 {
 			t.Errorf("a timer from before the merges has fired %d times", len(lines))
 		}
 	}
 	awaitMergeCleanup(t, n)
-	closeNode(t, n)
+	CloseNode(t, n)
 
-	n = startNode(t, config)
+	n = StartNode(t, config)
 	if fmt.Sprint(n.Claims()) != fmt.Sprintf("[{0 0 4096 4096} {%d 5 0 4095}]", last) {
 		t.Errorf("the shards are %v", n.Claims())
 	}
 	clients.verify()
 	for subject, position := range positions {
-		get(t, n, subject, Freshness{Level: Positioned, Position: position})
-		if decide(t, n, subject, record.RequestID{7}, remembered(subject)).Replay == nil {
+		Get(t, n, subject, cluster.Freshness{Level: cluster.Positioned, Position: position})
+		if Update(t, n, subject, record.RequestID{7}, remembered(subject)).Replay == nil {
 			t.Error("a request from before the merges is not remembered")
 		}
 	}
@@ -170,11 +134,11 @@ func TestMergeOfALoneNode(t *testing.T) {
 // Deliveries queued in either shard precede later ones. Events of both shards keep their IDs, can be replayed, and are
 // not redelivered otherwise.
 func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		var ids sync.Map // keyed by event body
-		n, p := postNode(t, twoShards, func(c *Config) {
+		n, p := StartMailNode(t, TwoShards, func(c *cluster.Config) {
 			match := c.Outbox.Match
-			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
+			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
 				if first, _ := ids.LoadOrStore(string(e.Subject)+string(e.Body), e.EventID); first != e.EventID {
 					t.Errorf("the event %v has become %v", first, e.EventID)
 				}
@@ -188,35 +152,35 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 				if text == "1" { // one mailbox has a queue in both shards, and the others in one each
 					to = []string{"both", to[n.Shard(trafficSubject(i))]}
 				}
-				emit(t, n, trafficSubject(i), text, to...)
+				Emit(t, n, trafficSubject(i), text, to...)
 			}
 		}
 		mailboxes := []record.Subject{"both", "first", "second"}
 		shut := func(closed bool) {
 			for _, m := range mailboxes {
-				p.shut(m, closed)
+				p.SetClosed(m, closed)
 			}
 		}
 		began := n.Now()
 		shut(true)
 		tellAll("1")
-		retryUntilLeader(t, func() error { return n.WaitDelivered(t.Context()) })
+		RetryUntilLeader(t, func() error { return n.WaitDelivered(t.Context()) })
 		for range 8 { // increase the queues' backoff
-			advance(t, n, time.Hour)
+			AdvanceClock(t, n, time.Hour)
 		}
-		last := merge(t, n, 1, 2)
+		last := Merge(t, n, 1, 2)
 		shut(false) // new events could now overtake the queued ones
 		tellAll("2")
-		split(t, n, last)
+		Split(t, n, last)
 		tellAll("3")
 		arrived := 0
-		until(t, "all has arrived", func() bool {
-			advance(t, n, time.Hour)
-			arrived = len(inbox(t, n, "both")) + len(inbox(t, n, "first")) + len(inbox(t, n, "second"))
+		Until(t, "all has arrived", func() bool {
+			AdvanceClock(t, n, time.Hour)
+			arrived = len(Inbox(t, n, "both")) + len(Inbox(t, n, "first")) + len(Inbox(t, n, "second"))
 			return arrived >= 8*people
 		})
 		for _, m := range mailboxes {
-			lines := inbox(t, n, m)
+			lines := Inbox(t, n, m)
 			for i := range people {
 				of := string(trafficSubject(i)) + " "
 				got := slices.DeleteFunc(slices.Clone(lines), func(line string) bool { return !strings.HasPrefix(line, of) })
@@ -236,21 +200,21 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 func TestMergeOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
-		runSimulated(t, fmt.Sprint("leases ", leases), func(t *testing.T) {
-			changes := []func(*Config){newPost().config, func(c *Config) { c.Shards, c.ReadLeases = 3, leases }}
-			nodes := startCluster(t, 3, changes...)
-			nodes = append(nodes, follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", changes...)))
-			clients := beginTraffic(t, func() []*Node { return nodes })
-			last := merge(t, nodes[1], 1, 2)
+		RunSimulated(t, fmt.Sprint("leases ", leases), func(t *testing.T) {
+			changes := []func(*cluster.Config){NewMail().Configure, func(c *cluster.Config) { c.Shards, c.ReadLeases = 3, leases }}
+			nodes := StartCluster(t, 3, changes...)
+			nodes = append(nodes, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", changes...)))
+			clients := beginTraffic(t, func() []*cluster.Node { return nodes })
+			last := Merge(t, nodes[1], 1, 2)
 			clients.goOn()
-			retryUntilLeader(t, func() error { return nodes[0].AddNode(t.Context(), "n4") })
-			until(t, "the fourth node has a shard", func() bool { return len(holds(nodes[3])) > 0 })
-			merge(t, nodes[2], last, 3)
+			RetryUntilLeader(t, func() error { return nodes[0].AddNode(t.Context(), "n4") })
+			Until(t, "the fourth node has a shard", func() bool { return len(LocalShards(nodes[3])) > 0 })
+			Merge(t, nodes[2], last, 3)
 			clients.goOn()
 			clients.verify()
-			settle(t, nodes[0])
+			Settle(t, nodes[0])
 			awaitMergeCleanup(t, nodes...)
-			compareAll(t, nodes[3])
+			CompareAll(t, nodes[3])
 		})
 	}
 }
@@ -259,35 +223,35 @@ func TestMergeOfThreeNodes(t *testing.T) {
 // be recovered from its data directory alone.
 func TestMergeWhileANodeIsAway(t *testing.T) {
 	t.Parallel()
-	for name, log := range map[string]func(*Config){"by the log": twoShards, "by copies": compactOften} {
-		runSimulated(t, name, func(t *testing.T) {
+	for name, log := range map[string]func(*cluster.Config){"by the log": TwoShards, "by copies": CompactOften} {
+		RunSimulated(t, name, func(t *testing.T) {
 			const people = 60
-			nodes := startCluster(t, 3, log, twoShards)
-			populate(t, nodes[0], people)
-			settle(t, nodes[0])
-			config := nodes[2].config
-			closeNode(t, nodes[2])
-			split(t, nodes[0], 1)
-			last := merge(t, nodes[0], 3, 2)
-			populate(t, nodes[0], people)
-			last = merge(t, nodes[0], last, 1)
-			populate(t, nodes[0], people)
-			config.Network = networkConfig(t, t.TempDir(), "n3", at(t, config.Network.PeerAddress)).Network
-			nodes[2] = follow(t, nodes[0], config)
-			checkAllPatients(t, nodes, people)
+			nodes := StartCluster(t, 3, log, TwoShards)
+			Populate(t, nodes[0], people)
+			Settle(t, nodes[0])
+			config := nodes[2].Config()
+			CloseNode(t, nodes[2])
+			Split(t, nodes[0], 1)
+			last := Merge(t, nodes[0], 3, 2)
+			Populate(t, nodes[0], people)
+			last = Merge(t, nodes[0], last, 1)
+			Populate(t, nodes[0], people)
+			config.Network = NetworkConfig(t, t.TempDir(), "n3", ListenAt(t, config.Network.PeerAddress)).Network
+			nodes[2] = StartJoining(t, nodes[0], config)
+			CheckAllPatients(t, nodes, people)
 			awaitMergeCleanup(t, nodes...)
-			compareAll(t, nodes[2])
+			CompareAll(t, nodes[2])
 			for _, n := range nodes {
-				closeNode(t, n)
+				CloseNode(t, n)
 			}
-			if err := Recover(t.Context(), config.Dir, nil); err != nil {
+			if err := cluster.Recover(t.Context(), config.Dir, nil); err != nil {
 				t.Fatal(err)
 			}
-			config.Network = networkConfig(t, t.TempDir(), "n3").Network
-			alone := startNode(t, config)
-			defer closeNode(t, alone)
-			split(t, alone, last)
-			checkAllPatients(t, []*Node{alone}, people)
+			config.Network = NetworkConfig(t, t.TempDir(), "n3").Network
+			alone := StartNode(t, config)
+			defer CloseNode(t, alone)
+			Split(t, alone, last)
+			CheckAllPatients(t, []*cluster.Node{alone}, people)
 			if alone.ShardByID(4) == nil || alone.BootstrapInfo().Shards != 2 {
 				t.Errorf("the shards are %v, and were %d", alone.Claims(), alone.BootstrapInfo().Shards)
 			}
@@ -298,16 +262,16 @@ func TestMergeWhileANodeIsAway(t *testing.T) {
 // A node that missed the freeze cannot apply the merge and fetches a snapshot instead. Until then, the shard cannot be
 // recovered from its data directory.
 func TestAMergeThatANodeCannotApply(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 60
-		nodes := startCluster(t, 3, twoShards)
-		populate(t, nodes[0], people)
-		settle(t, nodes[0])
-		config := nodes[2].config
-		closeNode(t, nodes[2])
-		last := merge(t, nodes[0], 1, 2)
-		populate(t, nodes[0], 2*people)
-		ready(t, nodes[0])
+		nodes := StartCluster(t, 3, TwoShards)
+		Populate(t, nodes[0], people)
+		Settle(t, nodes[0])
+		config := nodes[2].Config()
+		CloseNode(t, nodes[2])
+		last := Merge(t, nodes[0], 1, 2)
+		Populate(t, nodes[0], 2*people)
+		AwaitReady(t, nodes[0])
 
 		// Append the entries that the node would receive first.
 		store, err := datadir.OpenStopped(config.Dir, nil)
@@ -325,75 +289,75 @@ func TestAMergeThatANodeCannotApply(t *testing.T) {
 		if err := errors.Join(err, to.Append(has+1, entries), store.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if err := Recover(t.Context(), config.Dir, nil); !errors.Is(err, errIncomplete) {
+		if err := cluster.Recover(t.Context(), config.Dir, nil); !errors.Is(err, cluster.ErrIncomplete) {
 			t.Fatalf("a recovery from its folder: %v", err)
 		}
 
-		config.Network = networkConfig(t, t.TempDir(), "n3", at(t, config.Network.PeerAddress)).Network
-		nodes[2] = follow(t, nodes[0], config)
-		checkAllPatients(t, nodes, 2*people)
+		config.Network = NetworkConfig(t, t.TempDir(), "n3", ListenAt(t, config.Network.PeerAddress)).Network
+		nodes[2] = StartJoining(t, nodes[0], config)
+		CheckAllPatients(t, nodes, 2*people)
 		awaitMergeCleanup(t, nodes...)
-		compareAll(t, nodes[2])
+		CompareAll(t, nodes[2])
 	})
 }
 
 // A frozen shard serves no reads. If the surviving shard's leader fails, its successor completes the merge. Recovering
 // from a data directory at that point yields both shards.
 func TestMergeOutlivesItsLeader(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 60
-		p := newPost()
-		nodes := startCluster(t, 3, twoShards, p.config)
-		populate(t, nodes[0], people)
+		p := NewMail()
+		nodes := StartCluster(t, 3, TwoShards, p.Configure)
+		Populate(t, nodes[0], people)
 		planned, release := holdAtFreeze(t, p, nodes...)
 		for _, n := range nodes {
 			ends := replicaOf(n, planned.Shard)
-			v, err := ends.Shard.View(t.Context(), ends.Shard.Claim().InternalSubject("any"), Freshness{}, nil)
+			v, err := ends.Shard.View(t.Context(), ends.Shard.Claim().InternalSubject("any"), cluster.Freshness{}, nil)
 			if err == nil {
 				v.Close()
 			}
 			if !errors.Is(err, shard.ErrMoved) {
-				t.Errorf("a read of the frozen shard at %s: %v", n.identity.Node, err)
+				t.Errorf("a read of the frozen shard at %s: %v", n.Identity().Node, err)
 			}
 		}
 		into := replicaOf(nodes[0], planned.Into)
 		voters := []raft.Server{{ID: raft.ServerID(into.Server)}, {ID: "n8@1"}, {ID: "n9@1"}}
-		frozen := shard.MergeRequest{Shard: ShardID(planned.Shard), Into: into.ID, Frozen: replicaOf(nodes[0], planned.Shard).State.Bounds().FrozenAt}
+		frozen := shard.MergeRequest{Shard: cluster.ShardID(planned.Shard), Into: into.ID, Frozen: replicaOf(nodes[0], planned.Shard).State.Bounds().FrozenAt}
 		if err := (shard.Merger{Replica: into}).Ready(t.Context(), voters, frozen); err == nil || !strings.Contains(err.Error(), "no majority") {
 			t.Errorf("with the frozen state on one of three voters: %v", err)
 		}
-		lost := slices.IndexFunc(nodes, func(n *Node) bool { return replicaOf(n, planned.Into).Established() })
-		config := nodes[max(lost, 0)].config
-		closeNode(t, nodes[max(lost, 0)])
+		lost := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return replicaOf(n, planned.Into).Established() })
+		config := nodes[max(lost, 0)].Config()
+		CloseNode(t, nodes[max(lost, 0)])
 		nodes = slices.Delete(nodes, max(lost, 0), max(lost, 0)+1)
 		release()
-		awaitMerge(t, nodes[0], planned)
-		checkAllPatients(t, nodes, people)
+		AwaitMerge(t, nodes[0], planned)
+		CheckAllPatients(t, nodes, people)
 		for _, n := range nodes {
-			closeNode(t, n)
+			CloseNode(t, n)
 		}
-		if err := Recover(t.Context(), config.Dir, nil); err != nil {
+		if err := cluster.Recover(t.Context(), config.Dir, nil); err != nil {
 			t.Fatal(err)
 		}
-		config.Network = networkConfig(t, t.TempDir(), config.NodeID).Network
-		alone := startNode(t, config)
-		defer closeNode(t, alone)
-		populate(t, alone, people)
-		merge(t, alone, 1, 2)
-		checkAllPatients(t, []*Node{alone}, people)
+		config.Network = NetworkConfig(t, t.TempDir(), config.NodeID).Network
+		alone := StartNode(t, config)
+		defer CloseNode(t, alone)
+		Populate(t, alone, people)
+		Merge(t, alone, 1, 2)
+		CheckAllPatients(t, []*cluster.Node{alone}, people)
 	})
 }
 
 // After a power loss at any step of a merge, the node completes the merge and has every acknowledged write.
 func TestMergeSurvivesALossOfPower(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 40
-		config, p := testConfig(t.TempDir()), newPost()
-		twoShards(&config)
-		p.config(&config)
+		config, p := NodeConfig(t.TempDir()), NewMail()
+		TwoShards(&config)
+		p.Configure(&config)
 		disk := storage.NewCrashableMemFS()
 		config.FS = disk
-		n := startNode(t, config)
+		n := StartNode(t, config)
 		crashes := map[string]*storage.CrashableFS{}
 		crash := func(step string) { // capture the disk before and after a flush
 			crashes[step] = storage.CrashClone(disk, 50, 1)
@@ -402,18 +366,18 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 			}
 			crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
 		}
-		populate(t, n, people)
+		Populate(t, n, people)
 		planned, release := holdAtFreeze(t, p, n)
 		crash("frozen")
-		n.holder.mu.Lock() // keep the absorbed shard from being erased
+		cluster.ReplicasLock(n).Lock() // keep the absorbed shard from being erased
 		release()
-		until(t, "the merge is visible", n.ShardByID(ShardID(planned.Shard)).IsRetired)
-		populate(t, n, people)
+		Until(t, "the merge is visible", n.ShardByID(cluster.ShardID(planned.Shard)).IsRetired)
+		Populate(t, n, people)
 		crashes["absorbed"] = storage.CrashClone(disk, 50, 1)
-		has, err := n.holdings()
+		has, err := cluster.Holdings(n)
 		ends, erased := replicaOf(n, planned.Shard), make(chan error)
 		ends.Work.Add(1) // keep it from closing
-		go func() { erased <- n.eraseEnded(t.Context(), ends.ID) }()
+		go func() { erased <- cluster.EraseEnded(n, t.Context(), ends.ID) }()
 		<-ends.Ctx.Done()
 		if merged := replicaOf(n, planned.Into).State; merged.DurableIndex() < merged.Bounds().Since {
 			t.Error("the shard is noted as being erased while the disk has it frozen") // after a crash, the node would never become ready
@@ -425,23 +389,23 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		crash("erased")
 		err = errors.Join(err, n.Store.Log(0).SetStable(shard.ClaimsKey, nil))
 		raw, failed := json.Marshal(has)
-		err = errors.Join(err, failed, n.Store.Log(0).SetStable(holdingsNote, raw))
+		err = errors.Join(err, failed, n.Store.Log(0).SetStable(cluster.HoldingsNote, raw))
 		crash("absorbed, and not noted")
-		if n.holder.mu.Unlock(); err != nil {
+		if cluster.ReplicasLock(n).Unlock(); err != nil {
 			t.Fatal(err)
 		}
-		closeNode(t, n)
+		CloseNode(t, n)
 		for step, disk := range crashes {
 			t.Log("power lost at the step:", step)
 			config.FS = disk
 			if err := os.RemoveAll(config.Dir); err != nil { // the search index is on the real disk
 				t.Fatal(err)
 			}
-			n := startNode(t, config)
-			awaitMerge(t, n, planned)
+			n := StartNode(t, config)
+			AwaitMerge(t, n, planned)
 			awaitMergeCleanup(t, n)
-			checkAllPatients(t, []*Node{n}, people)
-			closeNode(t, n)
+			CheckAllPatients(t, []*cluster.Node{n}, people)
+			CloseNode(t, n)
 		}
 	})
 }
@@ -449,46 +413,46 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 // A backup taken during a freeze restores both shards. After a merge, the schedule takes a new base backup, which still
 // records the cluster's original shards.
 func TestBackupsAcrossAMerge(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 100
-		p := newPost()
-		n, job := aloneWithPeople(t, people, p.config), backup.Job{Archive: t.TempDir()}
-		a := openArchive(t, job.Archive, nil)
-		takeBackup(t, n, job)
+		p := NewMail()
+		n, job := StartPopulated(t, people, p.Configure), backup.Job{Archive: t.TempDir()}
+		a := OpenArchive(t, job.Archive, nil)
+		TakeBackup(t, n, job)
 		planned, release := holdAtFreeze(t, p, n)
-		during := takeBackup(t, n, job)
-		retryUntilLeader(t, func() error {
+		during := TakeBackup(t, n, job)
+		RetryUntilLeader(t, func() error {
 			return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
 		})
 		release()
-		awaitMerge(t, n, planned)
-		populate(t, n, 2*people)
+		AwaitMerge(t, n, planned)
+		Populate(t, n, 2*people)
 		written := replicaOf(n, planned.Into).Visible.Load()
-		until(t, "the archive has the merged shard, and what was written to it", func() bool {
+		Until(t, "the archive has the merged shard, and what was written to it", func() bool {
 			m, err := a.Find(t.Context(), archive.Choice{})
 			return err == nil && len(m.Cut.Shards) == 2 && m.Cut.Shards[1].Index >= written
 		})
 		for has, want := range map[int]archive.Choice{people: {Backup: during.ID}, 2 * people: {}} {
-			restored := restoreAlone(t, restorationOf(t, a, want))
-			ready(t, restored)
-			checkAllPatients(t, []*Node{restored}, has)
-			populate(t, restored, has)
+			restored := RestoreStandalone(t, RestoreOptionsFor(t, a, want))
+			AwaitReady(t, restored)
+			CheckAllPatients(t, []*cluster.Node{restored}, has)
+			Populate(t, restored, has)
 			awaitMergeCleanup(t, restored)
-			if len(holds(restored)) != 3-has/people || restored.BootstrapInfo().Shards != 2 {
-				t.Errorf("%+v has %v, and began with %d shards", want, holds(restored), restored.BootstrapInfo().Shards)
+			if len(LocalShards(restored)) != 3-has/people || restored.BootstrapInfo().Shards != 2 {
+				t.Errorf("%+v has %v, and began with %d shards", want, LocalShards(restored), restored.BootstrapInfo().Shards)
 			}
 		}
 	})
 }
 
 func TestMergesThatAreRefused(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
 		config.Shards = 4
-		n := startNode(t, config)
-		defer closeNode(t, n)
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
 		replicaOf(n, 4).Indexing.Searchable.Store(false) // stall the merge
-		beginMerge(t, n, 3, 4)
+		BeginMerge(t, n, 3, 4)
 		for shards, want := range map[[2]placement.ShardID]string{
 			{0, 4}: "control group", {1, 1}: "two shards", {1, 3}: "only neighbours", {1, 9}: "no such shard", {2, 3}: "merge of shard 3 is under way",
 		} {

@@ -1,17 +1,18 @@
-package cluster
+package cluster_test
 
 import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 )
 
 // A series that came and went with the leadership would leave alerts without a value on most nodes.
 func TestFollowersHaveTheSeriesOfLeaders(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		for k, n := range startCluster(t, 3) {
+	Simulate(t, func(t *testing.T) {
+		for k, n := range StartCluster(t, 3) {
 			registry := prometheus.NewRegistry()
 			registry.MustRegister(n.Collector())
 			families, err := registry.Gather()

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"encoding/json"
@@ -7,18 +7,20 @@ import (
 	"maps"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/storage/record"
 )
 
 // readAllAt returns all records at a point in time, as read through n.
-func readAllAt(t *testing.T, n *Node, m record.Moment) (map[record.Subject]string, error) {
+func readAllAt(t *testing.T, n *cluster.Node, m record.Moment) (map[record.Subject]string, error) {
 	t.Helper()
 	all := map[record.Subject]string{}
 	for at := (record.Cursor{}); !at.Done(); {
 		var err error
 		at, err = n.Walk(t.Context(), m, at, []record.Table{record.Demographics}, func(subject record.Subject, r record.Reader) error {
-			rec, found, err := r.Get(person(subject))
+			rec, found, err := r.Get(PatientKey(subject))
 			if _, twice := all[subject]; twice {
 				t.Errorf("%s is visited twice", string(subject))
 			}
@@ -36,38 +38,38 @@ func readAllAt(t *testing.T, n *Node, m record.Moment) (map[record.Subject]strin
 
 // A point in time reads the same during updates and a split, on nodes with and without replicas.
 func TestPointInTimeIsStable(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 4, func(c *Config) { c.Shards = 2 })
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 4, func(c *cluster.Config) { c.Shards = 2 })
 		write := func(from, to int, town string) map[record.Subject]string {
-			wrote, asks := map[record.Subject]string{}, []BatchTxn{}
+			wrote, asks := map[record.Subject]string{}, []cluster.BatchTxn{}
 			for i := from; i < to; i++ {
 				subject := record.Subject(fmt.Sprint("s", i))
-				wrote[subject], asks = "ann|"+town, append(asks, BatchTxn{Subject: subject, Rule: put(subject, "ann", town)})
+				wrote[subject], asks = "ann|"+town, append(asks, cluster.BatchTxn{Subject: subject, Rule: Put(subject, "ann", town)})
 			}
 			for _, a := range asks {
-				decide(t, nodes[0], a.Subject, record.RequestID{}, a.Rule)
+				Update(t, nodes[0], a.Subject, record.RequestID{}, a.Rule)
 			}
 			return wrote
 		}
 		want := write(0, 150, "leeds")
 		var m record.Moment
-		retryUntilLeader(t, func() (err error) { m, err = nodes[1].Moment(t.Context()); return err })
+		RetryUntilLeader(t, func() (err error) { m, err = nodes[1].Moment(t.Context()); return err })
 		write(100, 170, "hull")
-		awaitSplit(t, nodes[0], beginSplit(t, nodes[0], 1))
+		AwaitSplit(t, nodes[0], BeginSplit(t, nodes[0], 1))
 		write(0, 20, "york")
 		for _, n := range nodes {
-			retryUntilLeader(t, func() error {
+			RetryUntilLeader(t, func() error {
 				got, err := readAllAt(t, n, m)
 				if err == nil && !maps.Equal(got, want) {
-					t.Errorf("%s reads %d people, and not all as they were", n.identity.Node, len(got))
+					t.Errorf("%s reads %d people, and not all as they were", n.Identity().Node, len(got))
 				}
 				return err
 			})
-			retryUntilLeader(t, func() error {
+			RetryUntilLeader(t, func() error {
 				return n.ViewSnapshot(t.Context(), m, "s3", func(r record.Reader) error {
-					rec, _, err := r.Get(person("s3"))
+					rec, _, err := r.Get(PatientKey("s3"))
 					if err == nil && string(rec.Body) != "ann|leeds" {
-						t.Errorf("%s reads %q", n.identity.Node, rec.Body)
+						t.Errorf("%s reads %q", n.Identity().Node, rec.Body)
 					}
 					return err
 				})
@@ -78,20 +80,20 @@ func TestPointInTimeIsStable(t *testing.T) {
 
 // A retained point in time holds back garbage collection, and reading a collected one fails.
 func TestKeptMoments(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n := startNode(t, testConfig(t.TempDir()))
-		defer closeNode(t, n)
-		decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
+	Simulate(t, func(t *testing.T) {
+		n := StartNode(t, NodeConfig(t.TempDir()))
+		defer CloseNode(t, n)
+		Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "leeds"))
 		m, err := n.Moment(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		key := record.Key{Subject: record.ControlPrefix + "kept", Table: record.PinnedMoments}
-		decide(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+		Update(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 			body, err := json.Marshal(m)
 			return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: body}}}, err
 		})
-		decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "hull"))
+		Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "hull"))
 		r := n.ShardOf("s1").Local.Load()
 		low, high := r.State.Slots()
 		kept, err := n.OldestRetainedIndex(t.Context(), low, high)

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"net"
@@ -6,65 +6,67 @@ import (
 	"sync"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
 
-// linkSet holds a cutLine for each pair of calling node and target address.
+// linkSet holds a Link for each pair of calling node and target address.
 type linkSet struct {
 	mu    sync.Mutex
-	lines map[string]*cutLine
+	lines map[string]*Link
 }
 
-func (w *linkSet) line(from, to string) *cutLine {
+func (w *linkSet) line(from, to string) *Link {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	l := w.lines[from+" "+to]
 	if l == nil {
-		l = newCutLine()
+		l = NewLink()
 		w.lines[from+" "+to] = l
 	}
 	return l
 }
 
-func (w *linkSet) lay(c *Config) {
+func (w *linkSet) lay(c *cluster.Config) {
 	from := c.NodeID
-	wrapDialled(c, func(conn net.Conn, address string) net.Conn { return w.line(from, address).conn(conn) })
+	WrapDialled(c, func(conn net.Conn, address string) net.Conn { return w.line(from, address).Wrap(conn) })
 }
 
 // set cuts or restores the link between two nodes.
-func (w *linkSet) set(a, b *Node, cut bool) {
-	w.line(a.identity.Node, b.config.Network.PeerAddress).set(cut)
-	w.line(b.identity.Node, a.config.Network.PeerAddress).set(cut)
+func (w *linkSet) set(a, b *cluster.Node, cut bool) {
+	w.line(a.Identity().Node, b.Config().Network.PeerAddress).SetCut(cut)
+	w.line(b.Identity().Node, a.Config().Network.PeerAddress).SetCut(cut)
 }
 
 // A voter that is cut off from its leader, but alive in gossip, misses the promotion of a new voter and would not vote
 // for it. The old voter must therefore stay until that one has caught up.
 func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		between := &linkSet{lines: map[string]*cutLine{}}
-		nodes := startCluster(t, 4, between.lay, func(c *Config) { c.Shards, c.Voters = 1, 3 })
-		populate(t, nodes[0], 3)
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		between := &linkSet{lines: map[string]*Link{}}
+		nodes := StartCluster(t, 4, between.lay, func(c *cluster.Config) { c.Shards, c.Voters = 1, 3 })
+		Populate(t, nodes[0], 3)
+		Settle(t, nodes[0])
 		leader, subject := leading(t, nodes)
-		if err := leader.TransferLeader(t.Context(), 1, leader.identity.Node); err != nil { // pin the leadership
+		if err := leader.TransferLeader(t.Context(), 1, leader.Identity().Node); err != nil { // pin the leadership
 			t.Fatal(err)
 		}
-		var voters []*Node
-		var free *Node
+		var voters []*cluster.Node
+		var free *cluster.Node
 		for _, n := range nodes {
 			switch {
 			case n == leader:
-			case slices.Contains(holds(n), 1):
+			case slices.Contains(LocalShards(n), 1):
 				voters = append(voters, n)
 			default:
 				free = n
 			}
 		}
 		behind, leaves := voters[0], voters[1]
-		until(t, "who plans reaches both", func() bool {
-			for _, n := range []*Node{leaves, free} {
-				_ = leader.TransferLeader(t.Context(), 0, n.identity.Node) // fails for a non-voter
+		Until(t, "who plans reaches both", func() bool {
+			for _, n := range []*cluster.Node{leaves, free} {
+				_ = leader.TransferLeader(t.Context(), 0, n.Identity().Node) // fails for a non-voter
 				if n.Shards()[0].Local.Load().Established() && leader.Shards()[1].Local.Load().Established() {
 					return true
 				}
@@ -77,11 +79,11 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 			}
 		})
 		between.set(leader, behind, true)
-		move, err := leaves.MoveReplica(t.Context(), 1, leaves.identity.Node, free.identity.Node)
+		move, err := leaves.MoveReplica(t.Context(), 1, leaves.Identity().Node, free.Identity().Node)
 		if err != nil {
 			t.Fatal(err)
 		}
-		until(t, "the move is over, or waits", func() bool {
+		Until(t, "the move is over, or waits", func() bool {
 			status, err := leaves.Status(t.Context())
 			at := slices.IndexFunc(status.Moves, func(m placement.MoveStatus) bool { return m.Shard == 1 })
 			known := leaves.Directory.Load().Placement.NextMove > move.ID
@@ -90,6 +92,6 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 		for _, n := range nodes { // fail without transferring leadership
 			between.set(leader, n, true)
 		}
-		decide(t, free, subject, record.RequestID{}, put(subject, "after", "leeds"))
+		Update(t, free, subject, record.RequestID{}, Put(subject, "after", "leeds"))
 	})
 }

@@ -116,7 +116,7 @@ func (n *Node) initHost() {
 		h.ReadLeases.Always, h.ReadLeases.Auto = c.ReadLeases, c.AutoLeases
 		h.ReadLeases.Begun.Store(c.ReadLeases)
 	}
-	h.ElectionTimeout, h.Limits = c.ElectionTimeout, c.limits
+	h.ElectionTimeout, h.Limits = c.ElectionTimeout, c.RaftLimits
 	h.Background.Ctx, h.Background.Stop = context.WithCancel(faultpoint.With(context.Background(), c.OnFaultPoint))
 	n.Supervisor = jobs.New(&n.Table, h, c.jobs())
 	n.folder = datadir.New(h, datadir.Config{
@@ -138,7 +138,7 @@ func (n *Node) initHost() {
 	h.Failed = n.onGroupFailure
 	n.holder.control = n.Control
 	n.Backups = backup.New(n.Control, backup.Config{
-		Keys: c.Keys, Pace: c.backupPace, DataDir: c.Dir, WrapStore: c.WrapArchive,
+		Keys: c.Keys, Pace: c.BackupInterval, DataDir: c.Dir, WrapStore: c.WrapArchive,
 		TrialRestore: trialRestorer{&n.config, n.watch.awaitSpace}.restore,
 	})
 }
@@ -155,6 +155,9 @@ func (n *Node) Status(ctx context.Context) (placement.Status, error) {
 	}
 	return status, err
 }
+
+// Config returns the configuration with which the node was started, with its defaults filled in.
+func (n *Node) Config() Config { return n.config }
 
 // Identity returns the node identity stored in the data directory.
 func (n *Node) Identity() datadir.Identity { return n.identity }

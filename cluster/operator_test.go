@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
@@ -14,14 +16,14 @@ import (
 
 // The planner does not undo an operator's leadership transfer.
 func TestATransferHolds(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n := startCluster(t, 3)[0]
-		settle(t, n)
+	Simulate(t, func(t *testing.T) {
+		n := StartCluster(t, 3)[0]
+		Settle(t, n)
 		for _, s := range n.Shards()[1:] {
-			until(t, "it leads the shard", func() bool { return n.TransferLeader(t.Context(), placement.ShardID(s.ID), "n1") == nil })
+			Until(t, "it leads the shard", func() bool { return n.TransferLeader(t.Context(), placement.ShardID(s.ID), "n1") == nil })
 		}
 		var e *control.ClusterState
-		until(t, "no node counts as slow", func() bool { // a slow node is not given leadership
+		Until(t, "no node counts as slow", func() bool { // a slow node is not given leadership
 			e = n.Directory.Load()
 			return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.Load.Slow })
 		})
@@ -43,13 +45,13 @@ func TestATransferHolds(t *testing.T) {
 
 // An unresponsive node can be removed as lost, even if it still gossips.
 func TestAHungNodeIsRemoved(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		lines := map[string]*cutLine{}
-		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 }, withCuttableLinks(lines))
-		settle(t, nodes[0])
-		t.Cleanup(func() { lines["n3"].set(false) })
-		lines["n3"].set(true)
-		until(t, "it is lost", func() bool {
+	Simulate(t, func(t *testing.T) {
+		lines := map[string]*Link{}
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 }, WithCuttableLinks(lines))
+		Settle(t, nodes[0])
+		t.Cleanup(func() { lines["n3"].SetCut(false) })
+		lines["n3"].SetCut(true)
+		Until(t, "it is lost", func() bool {
 			n, _ := nodes[0].Directory.Load().Node("n3")
 			return n.State == placement.Lost
 		})
@@ -72,9 +74,9 @@ func TestAHungNodeIsRemoved(t *testing.T) {
 
 // A lagging node must not remove another node that has received replicas without its knowledge.
 func TestLaggingNodeCannotRemoveReplicaHolder(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 })
+		Settle(t, nodes[0])
 		if err := nodes[0].DrainNode(t.Context(), "n3"); err != nil {
 			t.Fatal(err)
 		}

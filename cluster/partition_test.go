@@ -1,117 +1,29 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
 	"errors"
-	"net"
 	"sync"
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
-// cutLine is a node's link to its peers. While it is cut, traffic in both directions is held, but not lost, and
-// connections stay open.
-type cutLine struct {
-	mu     sync.Mutex
-	whole  chan struct{} // closed while the link is up
-	broken bool
-}
-
-func newCutLine() *cutLine {
-	l := &cutLine{whole: make(chan struct{})}
-	close(l.whole)
-	return l
-}
-
-func (l *cutLine) set(cut bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case cut && !l.broken:
-		l.whole = make(chan struct{})
-	case !cut && l.broken:
-		close(l.whole)
-	}
-	l.broken = cut
-}
-
-func (l *cutLine) await(ended <-chan struct{}) {
-	l.mu.Lock()
-	whole := l.whole
-	l.mu.Unlock()
-	select {
-	case <-whole:
-	case <-ended:
-	}
-}
-
-type lineConn struct {
-	net.Conn
-	line  *cutLine
-	once  sync.Once
-	ended chan struct{}
-}
-
-func (l *cutLine) conn(c net.Conn) net.Conn {
-	return &lineConn{Conn: c, line: l, ended: make(chan struct{})}
-}
-
-func (c *lineConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.line.await(c.ended)
-	return n, err
-}
-
-func (c *lineConn) Write(p []byte) (int, error) {
-	c.line.await(c.ended)
-	return c.Conn.Write(p)
-}
-
-func (c *lineConn) Close() error {
-	c.once.Do(func() { close(c.ended) })
-	return c.Conn.Close()
-}
-
-type lineListener struct {
-	net.Listener
-	line *cutLine
-}
-
-func (l lineListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return l.line.conn(c), nil
-}
-
-// withCuttableLinks gives each node its own cutLine.
-func withCuttableLinks(lines map[string]*cutLine) func(*Config) {
-	var mu sync.Mutex
-	return func(c *Config) {
-		mu.Lock()
-		defer mu.Unlock()
-		l := newCutLine()
-		lines[c.NodeID] = l
-		c.Network.Peer = lineListener{c.Network.Peer, l}
-		wrapDialled(c, func(conn net.Conn, _ string) net.Conn { return l.conn(conn) })
-	}
-}
-
 // readFor reads at a node from several goroutines until the context ends. It returns the duration of the slowest read
 // and the errors of those that failed.
-func readFor(ctx context.Context, t testing.TB, n *Node, subject record.Subject, readers int) (longest time.Duration, failed []error) {
+func readFor(ctx context.Context, t testing.TB, n *cluster.Node, subject record.Subject, readers int) (longest time.Duration, failed []error) {
 	var mu sync.Mutex
 	var reading sync.WaitGroup
 	for range readers {
 		reading.Go(func() {
 			for ctx.Err() == nil {
 				began := time.Now()
-				v, err := n.View(context.Background(), subject, Freshness{})
+				v, err := n.View(context.Background(), subject, cluster.Freshness{})
 				if err == nil {
 					v.Close()
 				}
@@ -121,7 +33,7 @@ func readFor(ctx context.Context, t testing.TB, n *Node, subject record.Subject,
 					failed = append(failed, err)
 				}
 				mu.Unlock()
-				thinkTime(t, testenv.Size(50*time.Millisecond, 10*time.Millisecond))
+				ThinkTime(t, testenv.Size(50*time.Millisecond, 10*time.Millisecond))
 			}
 		})
 	}
@@ -134,11 +46,11 @@ func readFor(ctx context.Context, t testing.TB, n *Node, subject record.Subject,
 func TestReadsWhereANodeIsCutOff(t *testing.T) {
 	t.Parallel()
 	for name, ofLeader := range map[string]bool{"a follower": false, "the leader": true} {
-		runSimulated(t, name, func(t *testing.T) {
-			lines := map[string]*cutLine{}
-			nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 }, withCuttableLinks(lines))
-			populate(t, nodes[0], 3)
-			settle(t, nodes[0])
+		RunSimulated(t, name, func(t *testing.T) {
+			lines := map[string]*Link{}
+			nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 }, WithCuttableLinks(lines))
+			Populate(t, nodes[0], 3)
+			Settle(t, nodes[0])
 			gone, subject := leading(t, nodes)
 			if !ofLeader {
 				for _, n := range nodes {
@@ -148,10 +60,10 @@ func TestReadsWhereANodeIsCutOff(t *testing.T) {
 					}
 				}
 			}
-			t.Cleanup(func() { lines[gone.identity.Node].set(false) })
+			t.Cleanup(func() { lines[gone.Identity().Node].SetCut(false) })
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			defer cancel()
-			lines[gone.identity.Node].set(true)
+			lines[gone.Identity().Node].SetCut(true)
 			led, leaderless := time.Now(), time.Duration(0)
 			var reading sync.WaitGroup
 			reading.Go(func() {
@@ -162,7 +74,7 @@ func TestReadsWhereANodeIsCutOff(t *testing.T) {
 							led = time.Now()
 						}
 					}
-					pause(t, 5*time.Millisecond)
+					Pause(t, 5*time.Millisecond)
 				}
 			})
 			failures := make([][]error, len(nodes))
@@ -171,9 +83,9 @@ func TestReadsWhereANodeIsCutOff(t *testing.T) {
 					longest, failed := readFor(ctx, t, n, subject, 8)
 					failures[i] = failed
 					if longest > shard.ConfirmTimeout+time.Second {
-						t.Errorf("%s: a read took %v", n.identity.Node, longest)
+						t.Errorf("%s: a read took %v", n.Identity().Node, longest)
 					}
-					t.Logf("%s: the longest read took %v, %d failed", n.identity.Node, longest, len(failed))
+					t.Logf("%s: the longest read took %v, %d failed", n.Identity().Node, longest, len(failed))
 				})
 			}
 			reading.Wait()
@@ -182,8 +94,8 @@ func TestReadsWhereANodeIsCutOff(t *testing.T) {
 			t.Logf("without a leader for %v at most", leaderless)
 			for i, n := range nodes {
 				for _, err := range failures[i] {
-					if !errors.Is(err, ErrUnavailable) || n != gone && inTime {
-						t.Fatalf("%s: %v", n.identity.Node, err)
+					if !errors.Is(err, cluster.ErrUnavailable) || n != gone && inTime {
+						t.Fatalf("%s: %v", n.Identity().Node, err)
 					}
 				}
 				if n == gone && len(failures[i]) == 0 {

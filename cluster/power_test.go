@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -45,9 +47,10 @@ func (l *ledger) snapshot() map[record.Subject]uint64 {
 func losePower(t *testing.T, seed uint64, dir string, skipSync bool) (*storage.CrashableFS, map[record.Subject]uint64) {
 	random := rand.New(rand.NewPCG(seed, 2))
 	fs := storage.NewCrashableMemFS()
-	config := testConfig(dir)
-	config.FS, config.unsafeSkipLogSync = fs, skipSync
-	n := startNode(t, config)
+	config := NodeConfig(dir)
+	config.FS = fs
+	cluster.SetSkipLogSync(&config, skipSync)
+	n := StartNode(t, config)
 	ctx, stop := context.WithCancel(t.Context())
 	l := &ledger{acked: map[record.Subject]uint64{}}
 	plug := make(chan struct{})
@@ -58,7 +61,7 @@ func losePower(t *testing.T, seed uint64, dir string, skipSync bool) (*storage.C
 		writers.Go(func() {
 			subject := record.Subject(fmt.Sprint("s", w))
 			for i := 0; ctx.Err() == nil; i++ {
-				if _, err := n.Update(ctx, subject, record.RequestID{}, put(subject, fmt.Sprint("name", i), "leeds")); err != nil {
+				if _, err := n.Update(ctx, subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i), "leeds")); err != nil {
 					return
 				}
 				l.note(subject)
@@ -78,7 +81,7 @@ func losePower(t *testing.T, seed uint64, dir string, skipSync bool) (*storage.C
 	crashed := storage.CrashClone(fs, random.IntN(101), seed)
 	stop()
 	writers.Wait()
-	closeNode(t, n)
+	CloseNode(t, n)
 	return crashed, acked
 }
 
@@ -90,25 +93,25 @@ func (l *ledger) count() int {
 
 // lostAfter starts a node on the crashed disk and returns the acknowledged writes that a read or search misses.
 func lostAfter(t *testing.T, dir string, fs *storage.CrashableFS, acked map[record.Subject]uint64) (lost []string) {
-	config := testConfig(dir)
+	config := NodeConfig(dir)
 	config.FS = fs
-	n, err := Start(t.Context(), config)
+	n, err := cluster.Start(t.Context(), config)
 	if err != nil {
 		return []string{err.Error()}
 	}
-	defer closeNode(t, n)
+	defer CloseNode(t, n)
 	if err := n.Ready(t.Context()); err != nil {
 		return []string{err.Error()}
 	}
-	towns, _ := find(t, n, fieldTown, "leeds", 100)
+	towns, _ := Find(t, n, FieldTown, "leeds", 100)
 	byTown := map[string]bool{}
 	for _, s := range towns {
 		byTown[s] = true
 	}
 	for subject, version := range acked {
-		body, have := get(t, n, subject, Freshness{})
+		body, have := Get(t, n, subject, cluster.Freshness{})
 		want := fmt.Sprintf("name%d|leeds", have-1)
-		switch byName, _ := find(t, n, fieldName, fmt.Sprint("name", have-1), 100); {
+		switch byName, _ := Find(t, n, FieldName, fmt.Sprint("name", have-1), 100); {
 		case have < version:
 			lost = append(lost, fmt.Sprintf("%s: version %d of %d", string(subject), have, version))
 		case body != want:

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -17,27 +19,27 @@ import (
 // During an index rebuild, a search that needs the index fails instead of returning partial results. Writes and
 // searches by postings continue.
 func TestSearchDuringIndexRebuild(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
 		config.Shards = 1
-		n := startNode(t, config)
-		t.Cleanup(func() { closeNode(t, n) })
-		populate(t, n, 100)
+		n := StartNode(t, config)
+		t.Cleanup(func() { CloseNode(t, n) })
+		Populate(t, n, 100)
 		r := n.Shards()[1].Local.Load()
 		if err := n.Workers.Indexer.Discard(r); err != nil {
 			t.Fatal(err)
 		}
-		decide(t, n, "late", record.RequestID{}, put("late", "zoe", "leeds"))
-		q, _ := testQuery([]byte("200 2 leeds"))
-		if found, err := n.Search(t.Context(), q, Freshness{}); !errors.Is(err, ErrUnavailable) {
+		Update(t, n, "late", record.RequestID{}, Put("late", "zoe", "leeds"))
+		q, _ := ParseQuery([]byte("200 2 leeds"))
+		if found, err := n.Search(t.Context(), q, cluster.Freshness{}); !errors.Is(err, cluster.ErrUnavailable) {
 			t.Errorf("without the index: %d found, %v", len(found.Matches), err)
 		}
-		if found, _ := find(t, n, fieldName, "zoe", 5); len(found) != 1 {
+		if found, _ := Find(t, n, FieldName, "zoe", 5); len(found) != 1 {
 			t.Errorf("%d are found by a posting", len(found))
 		}
 		n.Workers.Indexer.Resume(r)
-		until(t, "rebuilt", r.Indexing.Searchable.Load)
-		if found, _ := find(t, n, fieldTown, "leeds", 200); len(found) != 101 {
+		Until(t, "rebuilt", r.Indexing.Searchable.Load)
+		if found, _ := Find(t, n, FieldTown, "leeds", 200); len(found) != 101 {
 			t.Errorf("finds %d of 101", len(found))
 		}
 	})
@@ -45,28 +47,28 @@ func TestSearchDuringIndexRebuild(t *testing.T) {
 
 // A snapshot has no index queue, and may have entries that are not yet visible. The rebuild must not miss them.
 func TestRebuildCoversEntriesThatAreNotYetVisible(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
 		config.Shards = 1
-		n := startNode(t, config)
-		t.Cleanup(func() { closeNode(t, n) })
-		populate(t, n, 3)
-		pause(t, 10*time.Second) // so that the entry which stalls is the test's own
+		n := StartNode(t, config)
+		t.Cleanup(func() { CloseNode(t, n) })
+		Populate(t, n, 3)
+		Pause(t, 10*time.Second) // so that the entry which stalls is the test's own
 		r := n.Shards()[1].Local.Load()
 		r.Feed.Stall.Lock()
 		done := make(chan error, 1)
 		go func() {
-			_, err := n.Update(t.Context(), "late", record.RequestID{}, put("late", "zoe", "leeds"))
+			_, err := n.Update(t.Context(), "late", record.RequestID{}, Put("late", "zoe", "leeds"))
 			done <- err
 		}()
-		until(t, "applied", func() bool { return r.State.AppliedIndex() > r.Feed.Fed.Load() })
+		Until(t, "applied", func() bool { return r.State.AppliedIndex() > r.Feed.Fed.Load() })
 		err := errors.Join(n.Workers.Indexer.Discard(r), r.State.DropQueue(r.State.AppliedIndex()))
 		n.Workers.Indexer.Resume(r)
-		pause(t, time.Second)
+		Pause(t, time.Second)
 		r.Feed.Stall.Unlock()
-		noError(t, err, <-done)
-		until(t, "rebuilt", r.Indexing.Searchable.Load)
-		if found, _ := find(t, n, fieldTown, "leeds", 10); len(found) != 4 {
+		NoError(t, err, <-done)
+		Until(t, "rebuilt", r.Indexing.Searchable.Load)
+		if found, _ := Find(t, n, FieldTown, "leeds", 10); len(found) != 4 {
 			t.Errorf("found %d of 4", len(found))
 		}
 	})
@@ -74,24 +76,24 @@ func TestRebuildCoversEntriesThatAreNotYetVisible(t *testing.T) {
 
 // A broad search falls back to postings while the index is unavailable.
 func TestPostingsStandInForTheIndex(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
 		config.Shards = 1
 		narrowToo(&config)
-		n := startNode(t, config)
-		t.Cleanup(func() { closeNode(t, n) })
-		asks := make([]BatchTxn, shard.WideFrom+100)
+		n := StartNode(t, config)
+		t.Cleanup(func() { CloseNode(t, n) })
+		asks := make([]cluster.BatchTxn, shard.WideFrom+100)
 		for i := range asks {
 			subject := record.Subject(fmt.Sprint("s", i))
-			asks[i] = BatchTxn{Subject: subject, Rule: put(subject, "smith", fmt.Sprint("town", i))}
+			asks[i] = cluster.BatchTxn{Subject: subject, Rule: Put(subject, "smith", fmt.Sprint("town", i))}
 		}
 		n.UpdateAll(t.Context(), asks)
 		r := n.Shards()[1].Local.Load()
-		until(t, "made", func() bool { return r.Jobs.IsReindexed(t.Context()) })
+		Until(t, "made", func() bool { return r.Jobs.IsReindexed(t.Context()) })
 		if err := n.Workers.Indexer.Discard(r); err != nil {
 			t.Fatal(err)
 		}
-		if found, err := n.Search(t.Context(), inTown("smith", "town7"), Freshness{}); err != nil || len(found.Matches) != 1 {
+		if found, err := n.Search(t.Context(), inTown("smith", "town7"), cluster.Freshness{}); err != nil || len(found.Matches) != 1 {
 			t.Errorf("%d found, %v", len(found.Matches), err)
 		}
 	})
@@ -100,22 +102,22 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 // Records in the recall index are found immediately, after reaching bleve, after a split and a merge without
 // reindexing, and after the index is lost.
 func TestRecalledRecordsAreFound(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const lot index.Field = 1
 		profile := &index.Profile{Number: 2, Name: "lots", Terms: []index.TermSpec{{Field: lot, Kind: index.TermExact}}}
-		config := testConfig(t.TempDir())
+		config := NodeConfig(t.TempDir())
 		config.Shards = 1
-		config.RecallIndex = RecallIndexing{Profile: profile, Documents: map[record.Table]func(record.Record) index.Document{
+		config.RecallIndex = cluster.RecallIndexing{Profile: profile, Documents: map[record.Table]func(record.Record) index.Document{
 			record.Immunisations: func(r record.Record) index.Document { return index.Document{}.With(lot, string(r.Body)) },
 		}}
-		n := startNode(t, config)
-		t.Cleanup(func() { closeNode(t, n) })
+		n := StartNode(t, config)
+		t.Cleanup(func() { CloseNode(t, n) })
 		given := map[record.Subject]string{}
 		give := func(from, to int, of string) {
 			for i := from; i < to; i++ {
 				subject := record.Subject(fmt.Sprint("s", i))
 				given[subject] = of
-				decide(t, n, subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+				Update(t, n, subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 					key := record.Key{Subject: subject, Table: record.Immunisations}
 					was, _, err := r.Get(key)
 					return record.Mutation{Writes: []record.Write{{Key: key, Version: was.Version + 1, Body: []byte(of)}}}, err
@@ -128,7 +130,7 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 				Profile: profile, Limit: 100, Certain: true, Any: [][]index.Criterion{{{Fields: []index.Field{lot}, Op: index.Equal, Values: []string{"bad"}}}},
 				Check:        func(index.Document) (index.Match, bool) { return index.Match{}, true },
 				SubjectCheck: &index.SubjectCheck{Table: uint8(record.Demographics), Match: func(subject string, _ []byte) index.Match { return index.Match{Subject: subject, Score: 1} }},
-			}, Freshness{})
+			}, cluster.Freshness{})
 			want := 0
 			for _, of := range given {
 				if of == "bad" {
@@ -151,21 +153,21 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 		give(0, 5, "good")
 		recalled("corrected")
 		give(5, 10, "good")
-		awaitSplit(t, n, beginSplit(t, n, 1))
+		AwaitSplit(t, n, BeginSplit(t, n, 1))
 		recalled("after a split")
 		give(10, 15, "good")
-		awaitMerge(t, n, beginMerge(t, n, 1, 2))
+		AwaitMerge(t, n, BeginMerge(t, n, 1, 2))
 		recalled("after a merge")
 		settle()
 		recalled("from bleve")
 		if again := n.Index.Metrics().Indexed - indexed; again >= 40 {
 			t.Errorf("%d documents were indexed for 15 changes", again)
 		}
-		closeNode(t, n)
+		CloseNode(t, n)
 		if err := os.RemoveAll(filepath.Join(config.Dir, "index")); err != nil {
 			t.Fatal(err)
 		}
-		n = startNode(t, config)
+		n = StartNode(t, config)
 		settle()
 		recalled("made anew")
 	})

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -10,44 +10,23 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/consensus"
 )
 
-// resume restarts a node with its former directory and address. It does not wait for any shard.
-func resume(t *testing.T, was *Node, join ...*Node) (*Node, error) {
-	t.Helper()
-	config := networkConfig(t, filepath.Dir(was.config.Dir), was.config.NodeID, compactOften, at(t, was.config.Network.PeerAddress))
-	for _, n := range join {
-		config.Network.Join = append(config.Network.Join, n.Connections.Gossip.Address())
-	}
-	n, err := Start(t.Context(), config)
-	if err == nil {
-		t.Cleanup(func() { _ = n.Close() })
-	}
-	return n, err
-}
-
-func mustResume(t *testing.T, was *Node, join ...*Node) *Node {
-	t.Helper()
-	n, err := resume(t, was, join...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
-}
-
 // ends waits until a node fails with ErrRemoved.
-func ends(t *testing.T, n *Node) {
+func ends(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	select {
 	case err := <-n.Failed():
-		if !errors.Is(err, ErrRemoved) {
-			t.Fatalf("%s ended with %v", n.identity.Node, err)
+		if !errors.Is(err, cluster.ErrRemoved) {
+			t.Fatalf("%s ended with %v", n.Identity().Node, err)
 		}
 	case <-time.After(time.Minute):
-		t.Fatalf("%s goes on", n.identity.Node)
+		t.Fatalf("%s goes on", n.Identity().Node)
 	}
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
@@ -57,33 +36,33 @@ func ends(t *testing.T, n *Node) {
 // The lost majority returns with its disks. Its nodes exit when they meet the recovered cluster, and never start again,
 // even without contact to it.
 func TestTheFormerClusterIsBarred(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, compactOften)
-		populate(t, nodes[0], 10)
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, CompactOften)
+		Populate(t, nodes[0], 10)
 		for _, n := range nodes {
-			until(t, "the node knows its cluster", func() bool {
+			Until(t, "the node knows its cluster", func() bool {
 				formed, _ := n.Store.Log(0).Stable("formation")
 				return strings.Contains(string(formed), `"cluster":`)
 			})
 		}
-		settle(t, nodes[0])
+		Settle(t, nodes[0])
 		for _, n := range nodes {
 			if err := n.Close(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := Recover(t.Context(), nodes[0].config.Dir, nil); err != nil {
+		if err := cluster.Recover(t.Context(), nodes[0].Config().Dir, nil); err != nil {
 			t.Fatal(err)
 		}
-		one := mustResume(t, nodes[0])
-		ready(t, one)
+		one := MustResume(t, nodes[0])
+		AwaitReady(t, one)
 		for _, was := range nodes[1:] {
-			ends(t, mustResume(t, was, one))
-			if _, err := resume(t, was); !errors.Is(err, ErrRemoved) {
-				t.Errorf("%s starts again: %v", was.identity.Node, err)
+			ends(t, MustResume(t, was, one))
+			if _, err := Resume(t, was); !errors.Is(err, cluster.ErrRemoved) {
+				t.Errorf("%s starts again: %v", was.Identity().Node, err)
 			}
 		}
-		checkAllPatients(t, []*Node{one}, 10)
+		CheckAllPatients(t, []*cluster.Node{one}, 10)
 	})
 }
 
@@ -92,22 +71,22 @@ func TestTheFormerClusterIsBarred(t *testing.T) {
 func TestRecoverShards(t *testing.T) {
 	t.Parallel()
 	for name, control := range map[string]bool{"data shards": false, "the control group too": true} {
-		runSimulated(t, name, func(t *testing.T) {
+		RunSimulated(t, name, func(t *testing.T) {
 			const people = 40
-			nodes := startCluster(t, 5, compactOften)
-			populate(t, nodes[0], people)
-			settle(t, nodes[0])
-			checkAllPatients(t, nodes, people)
+			nodes := StartCluster(t, 5, CompactOften)
+			Populate(t, nodes[0], people)
+			Settle(t, nodes[0])
+			CheckAllPatients(t, nodes, people)
 			placed := nodes[0].Directory.Load().Placement
 			lost, left := fatalPair(t, placed, control)
-			byID := map[string]*Node{}
+			byID := map[string]*cluster.Node{}
 			for _, n := range nodes {
-				byID[n.identity.Node] = n
+				byID[n.Identity().Node] = n
 			}
 			for _, id := range lost {
 				_ = byID[id].Close()
 			}
-			living := func() (all []*Node) {
+			living := func() (all []*cluster.Node) {
 				for id, n := range byID {
 					if !slices.Contains(lost, id) {
 						all = append(all, n)
@@ -115,29 +94,29 @@ func TestRecoverShards(t *testing.T) {
 				}
 				return all
 			}
-			goOn := func(id ShardID, givenUp []string, refusal string) {
+			goOn := func(id cluster.ShardID, givenUp []string, refusal string) {
 				t.Helper()
 				n := byID[left[id]]
 				_ = n.Close()
-				err := RecoverShards(t.Context(), n.config.Dir, nil, []ShardID{id}, givenUp)
+				err := cluster.RecoverShards(t.Context(), n.Config().Dir, nil, []cluster.ShardID{id}, givenUp)
 				if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
 					t.Fatalf("shard %d: %v, want %q", id, err, refusal)
 				}
-				byID[left[id]] = mustResume(t, n, slices.DeleteFunc(living(), func(of *Node) bool { return of == n })...)
+				byID[left[id]] = MustResume(t, n, slices.DeleteFunc(living(), func(of *cluster.Node) bool { return of == n })...)
 			}
 			if control {
 				goOn(0, lost[:1], "has not lost its majority")
 				goOn(0, lost, "")
 			} else {
 				for _, id := range lost {
-					until(t, "the node is removed", func() bool { return living()[0].RemoveNode(t.Context(), id, true) == nil })
+					Until(t, "the node is removed", func() bool { return living()[0].RemoveNode(t.Context(), id, true) == nil })
 				}
 			}
 			for _, id := range slices.Sorted(maps.Keys(left)) {
 				if id == 0 {
 					continue
 				}
-				until(t, "the node has heard of the removal", func() bool {
+				Until(t, "the node has heard of the removal", func() bool {
 					e := byID[left[id]].Directory.Load()
 					return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool {
 						return slices.Contains(lost, of.ID) && of.State != placement.Removed
@@ -146,33 +125,33 @@ func TestRecoverShards(t *testing.T) {
 				goOn(id, nil, "")
 			}
 			for _, n := range living() {
-				ready(t, n)
+				AwaitReady(t, n)
 			}
-			checkAllPatients(t, living(), people)
-			populate(t, living()[0], 2*people)
-			first := mustResume(t, byID[lost[0]], living()...)
-			second := mustResume(t, byID[lost[1]], append(living(), first)...)
+			CheckAllPatients(t, living(), people)
+			Populate(t, living()[0], 2*people)
+			first := MustResume(t, byID[lost[0]], living()...)
+			second := MustResume(t, byID[lost[1]], append(living(), first)...)
 			ends(t, first)
 			ends(t, second)
-			settle(t, living()[0])
-			checkAllPatients(t, living(), 2*people)
-			compareAll(t, living()[0])
+			Settle(t, living()[0])
+			CheckAllPatients(t, living(), 2*people)
+			CompareAll(t, living()[0])
 		})
 	}
 }
 
 // fatalPair returns two nodes that are the majority of some shard, including or excluding the control group, and the
 // surviving voter of each such shard.
-func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []string, left map[ShardID]string) {
+func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []string, left map[cluster.ShardID]string) {
 	for a := range 5 {
 		for b := range a {
-			lost, left = []string{fmt.Sprint("n", a+1), fmt.Sprint("n", b+1)}, map[ShardID]string{}
+			lost, left = []string{fmt.Sprint("n", a+1), fmt.Sprint("n", b+1)}, map[cluster.ShardID]string{}
 			for _, s := range placed.Shards {
 				rest := slices.DeleteFunc(slices.Clone(placed.ReplicasOf(s.ID)), func(r placement.Replica) bool {
 					return r.Role != placement.Voter || slices.Contains(lost, r.Server.Node)
 				})
 				if len(rest) == 1 {
-					left[ShardID(s.ID)] = rest[0].Server.Node
+					left[cluster.ShardID(s.ID)] = rest[0].Server.Node
 				}
 			}
 			if _, hit := left[0]; hit == control && len(left) > 0 {
@@ -187,33 +166,33 @@ func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []s
 // A shard is recovered under its old server id, and the two other voters return. They are a majority of the former
 // group, but must not overwrite the writes acknowledged since.
 func TestAnEarlierHistoryIsRejected(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		oneShard := func(c *Config) { c.Shards = 1 }
-		nodes := startCluster(t, 3, compactOften, oneShard)
-		populate(t, nodes[0], 10)
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		oneShard := func(c *cluster.Config) { c.Shards = 1 }
+		nodes := StartCluster(t, 3, CompactOften, oneShard)
+		Populate(t, nodes[0], 10)
+		Settle(t, nodes[0])
 		former := []*consensus.Group{nodes[1].ShardByID(1).Local.Load().Group(), nodes[2].ShardByID(1).Local.Load().Group()}
 		_ = nodes[0].Close()
-		store, err := datadir.OpenStopped(nodes[0].config.Dir, nil)
+		store, err := datadir.OpenStopped(nodes[0].Config().Dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(forceNewGroup(store, 1, datadir.Recovery{Self: nodes[0].identity, Era: 1}), store.Close()); err != nil {
+		if err := errors.Join(cluster.ForceNewGroup(store, 1, datadir.Recovery{Self: nodes[0].Identity(), Era: 1}), store.Close()); err != nil {
 			t.Fatal(err)
 		}
-		config := networkConfig(t, filepath.Dir(nodes[0].config.Dir), "n1", compactOften, oneShard, at(t, nodes[0].config.Network.PeerAddress))
+		config := NetworkConfig(t, filepath.Dir(nodes[0].Config().Dir), "n1", CompactOften, oneShard, ListenAt(t, nodes[0].Config().Network.PeerAddress))
 		config.Network.Join = []string{nodes[1].Connections.Gossip.Address()}
-		one := startNode(t, config)
+		one := StartNode(t, config)
 		group := func() *consensus.Group { return one.ShardByID(1).Local.Load().Group() }
 		if err := group().Leadership.AwaitLeadership(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		// The planner notices the new history and sends the others its state. Until then their leader keeps contacting
 		// this node.
-		until(t, "the others follow the new history", func() bool {
-			return !slices.ContainsFunc(nodes[1:], func(n *Node) bool {
+		Until(t, "the others follow the new history", func() bool {
+			return !slices.ContainsFunc(nodes[1:], func(n *cluster.Node) bool {
 				r := n.ShardByID(1).Local.Load()
-				return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<eraBits
+				return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<cluster.EraBits
 			})
 		})
 		for _, g := range former {
@@ -221,7 +200,7 @@ func TestAnEarlierHistoryIsRejected(t *testing.T) {
 				t.Errorf("a former voter has learnt term %d: elected in the next, it would be followed", g.Term())
 			}
 		}
-		settle(t, one)
-		checkAllPatients(t, []*Node{one, nodes[1], nodes[2]}, 10)
+		Settle(t, one)
+		CheckAllPatients(t, []*cluster.Node{one, nodes[1], nodes[2]}, 10)
 	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -7,39 +7,22 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/cluster"
+	"vertebra/cluster/backup"
+	"vertebra/cluster/backup/archive"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
+	"vertebra/storage"
 )
-
-// loseTwo populates a three-node cluster, stops it, and returns the node whose directory survives.
-func loseTwo(t *testing.T, people int) (last *Node, before datadir.Identity) {
-	nodes := startCluster(t, 3, compactOften)
-	populate(t, nodes[0], people)
-	settle(t, nodes[0])
-	// A write is acknowledged once two nodes have it, which may be the two that are lost.
-	for _, other := range nodes[1:] {
-		for i, s := range other.Shards() {
-			has := s.Local.Load().Visible.Load()
-			until(t, "the node that is left has all", func() bool { return nodes[0].Shards()[i].Local.Load().Visible.Load() >= has })
-		}
-	}
-	var ended error
-	for _, n := range nodes {
-		ended = errors.Join(ended, n.Close())
-	}
-	if ended != nil {
-		t.Fatal(ended)
-	}
-	return nodes[0], nodes[0].Identity()
-}
 
 // A surviving directory becomes a cluster that has every patient and that new nodes can join.
 func TestRecover(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 60
-		last, before := loseTwo(t, people)
-		dir := last.config.Dir
-		remains, err := Inspect(dir, nil)
+		last, before := LoseTwo(t, people)
+		dir := last.Config().Dir
+		remains, err := cluster.Inspect(dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +38,7 @@ func TestRecover(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 { // a second recovery only starts another era
-			if err := Recover(t.Context(), dir, nil, "beside"); err != nil {
+			if err := cluster.Recover(t.Context(), dir, nil, "beside"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -65,37 +48,37 @@ func TestRecover(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(dir, "beside")); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("what belonged to the former identity is still in its place: %v", err)
 		}
-		config := last.config
-		config.Network = networkConfig(t, t.TempDir(), "n1", compactOften).Network
-		one := startNode(t, config)
-		ready(t, one)
+		config := last.Config()
+		config.Network = NetworkConfig(t, t.TempDir(), "n1", CompactOften).Network
+		one := StartNode(t, config)
+		AwaitReady(t, one)
 		if now := one.Identity(); now.Node != before.Node || now.Incarnation == before.Incarnation {
 			t.Errorf("it was %s and is %s", before, now)
 		}
-		checkAllPatients(t, []*Node{one}, people)
-		populate(t, one, people)
-		nodes := []*Node{one}
+		CheckAllPatients(t, []*cluster.Node{one}, people)
+		Populate(t, one, people)
+		nodes := []*cluster.Node{one}
 		for _, id := range []string{"n2", "n3"} {
-			nodes = append(nodes, join(t, one, networkConfig(t, t.TempDir(), id, compactOften)))
+			nodes = append(nodes, Join(t, one, NetworkConfig(t, t.TempDir(), id, CompactOften)))
 		}
-		settle(t, one)
-		until(t, "the new nodes have all shards", func() bool { return len(holds(nodes[1])) == 4 && len(holds(nodes[2])) == 4 })
-		checkAllPatients(t, nodes, people)
-		compareAll(t, one)
+		Settle(t, one)
+		Until(t, "the new nodes have all shards", func() bool { return len(LocalShards(nodes[1])) == 4 && len(LocalShards(nodes[2])) == 4 })
+		CheckAllPatients(t, nodes, people)
+		CompareAll(t, one)
 	})
 }
 
 // The lost nodes are marked as removed, so they cannot rejoin with their old data.
 func TestRecoverRemovesTheLost(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		last, _ := loseTwo(t, 5)
-		if err := Recover(t.Context(), last.config.Dir, nil); err != nil {
+	Simulate(t, func(t *testing.T) {
+		last, _ := LoseTwo(t, 5)
+		if err := cluster.Recover(t.Context(), last.Config().Dir, nil); err != nil {
 			t.Fatal(err)
 		}
-		config := last.config
+		config := last.Config()
 		config.Network = nil
-		alone := startNode(t, config)
-		ready(t, alone)
+		alone := StartNode(t, config)
+		AwaitReady(t, alone)
 		for _, id := range []string{"n2", "n3"} {
 			if node, known := alone.Directory.Load().Node(id); !known || node.State != placement.Removed {
 				t.Errorf("%s is %q", id, node.State)
@@ -106,56 +89,72 @@ func TestRecoverRemovesTheLost(t *testing.T) {
 
 // No node starts on a half-recovered directory, and a second attempt completes the recovery.
 func TestRecoverResumes(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 20
-		last, _ := loseTwo(t, people)
-		store, err := datadir.OpenStopped(last.config.Dir, nil)
+		last, _ := LoseTwo(t, people)
+		store, err := datadir.OpenStopped(last.Config().Dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		remains, err := inspectStore(store)
+		remains, err := cluster.InspectStore(store)
 		if err != nil {
 			t.Fatal(err)
 		}
-		goal, err := datadir.BeginRecovery(store, last.config.Dir, remains.Identity, remains.nextEra())
+		goal, err := datadir.BeginRecovery(store, last.Config().Dir, remains.Identity, cluster.NextEra(remains))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(forceNewGroup(store, 1, goal), store.Close()); err != nil {
+		if err := errors.Join(cluster.ForceNewGroup(store, 1, goal), store.Close()); err != nil {
 			t.Fatal(err)
 		}
-		config := last.config
+		config := last.Config()
 		config.Network = nil
-		if _, err := Start(t.Context(), config); !errors.Is(err, datadir.ErrRecovering) {
+		if _, err := cluster.Start(t.Context(), config); !errors.Is(err, datadir.ErrRecovering) {
 			t.Fatalf("a half recovered folder: %v", err)
 		}
-		if err := Recover(t.Context(), last.config.Dir, nil); err != nil {
+		if err := cluster.Recover(t.Context(), last.Config().Dir, nil); err != nil {
 			t.Fatal(err)
 		}
-		one := startNode(t, config)
-		ready(t, one)
+		one := StartNode(t, config)
+		AwaitReady(t, one)
 		if got := one.Identity().Incarnation; got != goal.Self.Incarnation {
 			t.Errorf("the second try made %s of it, the first %s", got, goal.Self.Incarnation)
 		}
-		checkAllPatients(t, []*Node{one}, people)
+		CheckAllPatients(t, []*cluster.Node{one}, people)
 	})
 }
 
 func TestRecoverRefuses(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		if err := Recover(t.Context(), t.TempDir(), nil); !errors.Is(err, ErrNoNode) {
+	Simulate(t, func(t *testing.T) {
+		if err := cluster.Recover(t.Context(), t.TempDir(), nil); !errors.Is(err, cluster.ErrNoNode) {
 			t.Errorf("an empty folder: %v", err)
 		}
-		last, _ := loseTwo(t, 5)
-		store, err := datadir.OpenStopped(last.config.Dir, nil)
+		last, _ := LoseTwo(t, 5)
+		store, err := datadir.OpenStopped(last.Config().Dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(store.DropShard(2), store.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if err := Recover(t.Context(), last.config.Dir, nil); !errors.Is(err, errIncomplete) || !strings.Contains(err.Error(), "shard 2") {
+		if err := cluster.Recover(t.Context(), last.Config().Dir, nil); !errors.Is(err, cluster.ErrIncomplete) || !strings.Contains(err.Error(), "shard 2") {
 			t.Errorf("a folder without a shard: %v", err)
+		}
+	})
+}
+
+// A node that loses power soon after a restore has a log of the new era, and a state that is 2^40 entries before it.
+func TestInspectAcrossEras(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		location, n := t.TempDir(), StartCluster(t, 1, FastBackups, func(c *cluster.Config) { c.Voters = 1 })[0]
+		Populate(t, n, 5)
+		TakeBackup(t, n, backup.Job{Archive: location})
+		r, disk := RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{}), storage.NewCrashableMemFS()
+		r.FS = disk
+		Populate(t, RestoreStandalone(t, r), 10)
+		remains, err := cluster.InspectOn(storage.CrashClone(disk, 100, 1), r.Dir, nil)
+		if err != nil || remains.Shards[0].Last < 1<<cluster.EraBits {
+			t.Errorf("%+v, %v", remains, err)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
 	"vertebra/index"
@@ -15,25 +17,25 @@ import (
 
 // townProfile returns the test profile with an added composite index on the town.
 func townProfile() *index.Profile {
-	profile := testProfile()
+	profile := SearchProfile()
 	profile.Composites = append(profile.Composites,
-		index.Composite{Number: 2, Parts: []index.Part{{Field: fieldTown}}, Covers: true, Since: shard.VersionReindexes})
+		index.Composite{Number: 2, Parts: []index.Part{{Field: FieldTown}}, Covers: true, Since: shard.VersionReindexes})
 	return profile
 }
 
-func townToo(c *Config) {
+func townToo(c *cluster.Config) {
 	c.Profiles = map[record.Table]*index.Profile{record.Demographics: townProfile()}
 }
 
 // inLeeds counts the patients that a search for Leeds finds with townProfile.
-func inLeeds(t testing.TB, n *Node) int {
+func inLeeds(t testing.TB, n *cluster.Node) int {
 	t.Helper()
-	q, err := testQuery(fmt.Appendf(nil, "%d %d leeds", 1000, fieldTown))
+	q, err := ParseQuery(fmt.Appendf(nil, "%d %d leeds", 1000, FieldTown))
 	if err != nil {
 		t.Fatal(err)
 	}
 	q.Profile = townProfile()
-	found, err := n.Search(t.Context(), q, Freshness{})
+	found, err := n.Search(t.Context(), q, cluster.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,9 +43,9 @@ func inLeeds(t testing.TB, n *Node) int {
 }
 
 // awaitReindexed waits until a node knows that all its shards are reindexed.
-func awaitReindexed(t testing.TB, n *Node) {
+func awaitReindexed(t testing.TB, n *cluster.Node) {
 	t.Helper()
-	until(t, "all shards are reindexed", func() bool {
+	Until(t, "all shards are reindexed", func() bool {
 		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool { return !jobs.Of(s.Local.Load()).HasAllTerms(t.Context()) })
 	})
 }
@@ -51,35 +53,35 @@ func awaitReindexed(t testing.TB, n *Node) {
 // Records written before a composite index existed get its postings without a new version, and are searchable
 // throughout. The same applies to records written before covering postings.
 func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 150
-		config := testConfig(t.TempDir())
-		config.maxVersion = shard.VersionSameDocument
-		n := startNode(t, config)
+		config := NodeConfig(t.TempDir())
+		config.MaxVersion = shard.VersionSameDocument
+		n := StartNode(t, config)
 		before := map[record.Subject]record.Record{}
 		move := func(from, to int, profile *index.Profile) {
 			for i := from; i < to; i++ {
 				subject := record.Subject(fmt.Sprint("s", i))
-				decide(t, n, subject, record.RequestID{}, putBy(profile, subject, fmt.Sprint("name", i), "york"))
+				Update(t, n, subject, record.RequestID{}, PutBy(profile, subject, fmt.Sprint("name", i), "york"))
 				if i%3 == 0 {
-					decide(t, n, subject, record.RequestID{}, putBy(profile, subject, fmt.Sprint("name", i), "leeds"))
+					Update(t, n, subject, record.RequestID{}, PutBy(profile, subject, fmt.Sprint("name", i), "leeds"))
 				}
 				before[subject] = recordOf(t, n, subject)
 			}
 		}
-		move(0, people/2, testProfile())
-		closeNode(t, n)
+		move(0, people/2, SearchProfile())
+		CloseNode(t, n)
 
 		townToo(&config)
-		n = startNode(t, config)
+		n = StartNode(t, config)
 		move(people/2, people, townProfile())
 		if found := inLeeds(t, n); found != people/3 {
 			t.Errorf("%d are found in Leeds before they have the postings, want %d", found, people/3)
 		}
-		closeNode(t, n)
+		CloseNode(t, n)
 
-		config.maxVersion = shard.VersionNewest
-		n = startNode(t, config)
+		config.MaxVersion = shard.VersionNewest
+		n = StartNode(t, config)
 		awaitReindexed(t, n)
 		found := 0
 		for _, s := range n.Shards()[1:] {
@@ -111,7 +113,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 			}
 			versionsFall(t, n, subject)
 		}
-		closeNode(t, n)
+		CloseNode(t, n)
 		if _, err := storage.CheckStore(config.Dir, storage.CheckOptions{OnFinding: func(f storage.Finding) { t.Error(f) }}); err != nil {
 			t.Error(err)
 		}
@@ -120,11 +122,11 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 
 // A wiped shard still counts as reindexed after a restart, although its leader would not record that again.
 func TestAnEmptiedShardIsReindexed(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
 		townToo(&config)
-		n := startNode(t, config)
-		defer closeNode(t, n)
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
 		awaitReindexed(t, n)
 		if err := n.Wipe(t.Context()); err != nil {
 			t.Fatal(err)
@@ -136,7 +138,7 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 			}
 			note, _, err := v.Get(jobs.Of(s.Local.Load()).CompositesKey())
 			v.Close()
-			if err != nil || !jobs.HasAll(note.Body, n.config.jobs().Added()) {
+			if err != nil || !jobs.HasAll(note.Body, cluster.JobsConfig(n.Config()).Added()) {
 				t.Errorf("shard %d says that it has %v, %v", s.ID, note.Body, err)
 			}
 		}
@@ -146,30 +148,30 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 // A record that would be too large with its new postings blocks reindexing only in its own shard, and only until it
 // shrinks.
 func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
-		config.maxVersion = shard.VersionSameDocument
-		n := startNode(t, config)
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
+		config.MaxVersion = shard.VersionSameDocument
+		n := StartNode(t, config)
 		const large = record.Subject("huge")
 		if n.ShardOf(large).ID != 1 {
 			t.Fatal("the record has to be in the way of another shard")
 		}
 		for i := range 40 {
 			subject := record.Subject(fmt.Sprint("s", i))
-			decide(t, n, subject, record.RequestID{}, put(subject, "ann", "york"))
+			Update(t, n, subject, record.RequestID{}, Put(subject, "ann", "york"))
 		}
-		decide(t, n, large, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			m, err := put(large, "bob", strings.Repeat("x", 300))(v)
+		Update(t, n, large, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			m, err := Put(large, "bob", strings.Repeat("x", 300))(v)
 			m.Writes[0].Body = make([]byte, record.MaxMutationBytes-500) // no space for another 300-byte posting
 			return m, err
 		})
-		closeNode(t, n)
+		CloseNode(t, n)
 
 		townToo(&config)
-		config.maxVersion = shard.VersionNewest
-		n = startNode(t, config)
-		defer closeNode(t, n)
-		until(t, "the other shards are reindexed", func() bool {
+		config.MaxVersion = shard.VersionNewest
+		n = StartNode(t, config)
+		defer CloseNode(t, n)
+		Until(t, "the other shards are reindexed", func() bool {
 			return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
 				return s != n.ShardOf(large) && !jobs.Of(s.Local.Load()).HasAllTerms(t.Context())
 			})
@@ -177,19 +179,19 @@ func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 		if jobs.Of(n.ShardOf(large).Local.Load()).HasAllTerms(t.Context()) {
 			t.Error("the shard is said to be reindexed, and one record is not")
 		}
-		decide(t, n, large, record.RequestID{}, put(large, "bob", "leeds"))
+		Update(t, n, large, record.RequestID{}, Put(large, "bob", "leeds"))
 		awaitReindexed(t, n)
 	})
 }
 
-func recordOf(t testing.TB, n *Node, subject record.Subject) record.Record {
+func recordOf(t testing.TB, n *cluster.Node, subject record.Subject) record.Record {
 	t.Helper()
-	v, err := n.View(t.Context(), subject, Freshness{})
+	v, err := n.View(t.Context(), subject, cluster.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer v.Close()
-	found, ok, err := v.Get(person(subject))
+	found, ok, err := v.Get(PatientKey(subject))
 	if err != nil || !ok {
 		t.Fatalf("%v: found %v, %v", subject, ok, err)
 	}
@@ -197,15 +199,15 @@ func recordOf(t testing.TB, n *Node, subject record.Subject) record.Record {
 }
 
 // versionsFall checks that no version comes twice in a record's history.
-func versionsFall(t testing.TB, n *Node, subject record.Subject) {
+func versionsFall(t testing.TB, n *cluster.Node, subject record.Subject) {
 	t.Helper()
-	v, err := n.View(t.Context(), subject, Freshness{})
+	v, err := n.View(t.Context(), subject, cluster.Freshness{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer v.Close()
 	last := ^uint64(0)
-	for old, err := range v.History(person(subject)) {
+	for old, err := range v.History(PatientKey(subject)) {
 		if err != nil || old.Version >= last {
 			t.Errorf("%v: version %d behind %d, %v", subject, old.Version, last, err)
 		}
@@ -216,20 +218,20 @@ func versionsFall(t testing.TB, n *Node, subject record.Subject) {
 // Searches on every node are complete during reindexing and concurrent updates, and every record ends up with the new
 // postings.
 func TestReindexingBesideChanges(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, func(c *Config) { c.maxVersion = shard.VersionCovers })
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.MaxVersion = shard.VersionCovers })
 		const people = 60
 		for i := range people {
 			subject := record.Subject(fmt.Sprint("s", i))
-			decide(t, nodes[i%3], subject, record.RequestID{}, put(subject, "ann", "york"))
+			Update(t, nodes[i%3], subject, record.RequestID{}, Put(subject, "ann", "york"))
 		}
 		for i := range nodes {
-			closeNode(t, nodes[i])
-			nodes[i] = restart(t, nodes[i], townToo, []*Node{nodes[(i+1)%3]})
+			CloseNode(t, nodes[i])
+			nodes[i] = restart(t, nodes[i], townToo, []*cluster.Node{nodes[(i+1)%3]})
 		}
 		for i := range people {
 			subject := record.Subject(fmt.Sprint("s", i))
-			decide(t, nodes[i%3], subject, record.RequestID{}, putBy(townProfile(), subject, "ann", "leeds"))
+			Update(t, nodes[i%3], subject, record.RequestID{}, PutBy(townProfile(), subject, "ann", "leeds"))
 			if found := inLeeds(t, nodes[(i+1)%3]); found != i+1 {
 				t.Fatalf("%d are found in Leeds after %d moved there", found, i+1)
 			}
@@ -237,7 +239,7 @@ func TestReindexingBesideChanges(t *testing.T) {
 		for _, n := range nodes {
 			awaitReindexed(t, n)
 			if found := inLeeds(t, n); found != people {
-				t.Errorf("%s finds %d in Leeds", n.identity.Node, found)
+				t.Errorf("%s finds %d in Leeds", n.Identity().Node, found)
 			}
 		}
 	})

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"bytes"
@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -14,8 +16,8 @@ import (
 // Subjects with large, many or few records read the same on every node, including nodes without a replica. A typical
 // subject's records arrive with the view.
 func TestRecordsAreReadElsewhere(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 5, func(c *Config) { c.Shards, c.Voters = 1, 3 })
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 5, func(c *cluster.Config) { c.Shards, c.Voters = 1, 3 })
 		sizes := map[record.Subject]map[record.Table][]int{
 			"few":      {1: {900}, 10: {500, 500, 500}},
 			"summary":  {1: {900}, 10: {500, 500, 500}, 20: {50_000}},
@@ -42,7 +44,7 @@ func TestRecordsAreReadElsewhere(t *testing.T) {
 		elsewhere := 0
 		for _, n := range nodes {
 			for subject, tables := range sizes {
-				v, err := n.View(t.Context(), subject, Freshness{})
+				v, err := n.View(t.Context(), subject, cluster.Freshness{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -102,17 +104,17 @@ func (c *polledClock) After(d time.Duration) <-chan time.Time {
 
 // A view requested before the local replica is serving waits for it, even if no other node has the shard.
 func TestAViewWaitsForThisNodeToo(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		clock := &polledClock{}
-		config := testConfig(t.TempDir())
+		config := NodeConfig(t.TempDir())
 		config.Clock = clock
-		n := startNode(t, config)
-		defer closeNode(t, n)
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
 		s := n.ShardOf("s1")
 		replica := s.Local.Swap(nil)
 		back := func() { s.Local.Store(replica) }
 		clock.polled.Store(&back)
-		view, err := n.View(t.Context(), "s1", Freshness{})
+		view, err := n.View(t.Context(), "s1", cluster.Freshness{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -8,14 +8,16 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
 // A search hit is read at the version that matched, even on a remote node and under constant updates.
 func TestAHitIsReadAsItWasFoundElsewhere(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 5, func(c *Config) { c.Shards, c.Voters = 4, 3 })
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 5, func(c *cluster.Config) { c.Shards, c.Voters = 4, 3 })
 		names := []string{"ann", "bea"}
 		stop := make(chan struct{})
 		var writing sync.WaitGroup
@@ -28,25 +30,25 @@ func TestAHitIsReadAsItWasFoundElsewhere(t *testing.T) {
 						return
 					default:
 					}
-					_, err := nodes[k%5].Update(t.Context(), subject, record.RequestID{}, put(subject, names[i%2], "leeds"))
+					_, err := nodes[k%5].Update(t.Context(), subject, record.RequestID{}, Put(subject, names[i%2], "leeds"))
 					// Without a request ID, a leader change leaves the outcome unknown.
-					if err != nil && !errors.Is(err, ErrOutcomeUnknown) && !errors.Is(err, ErrUnavailable) {
+					if err != nil && !errors.Is(err, cluster.ErrOutcomeUnknown) && !errors.Is(err, cluster.ErrUnavailable) {
 						t.Error(err)
 						return
 					}
-					thinkTime(t, time.Millisecond)
+					ThinkTime(t, time.Millisecond)
 				}
 			})
 		}
 		elsewhere := 0
 		for i := range testenv.Size(50, 150) {
 			n, name := nodes[i%5], names[i%2]
-			q, err := testQuery(fmt.Appendf(nil, "%d %d %s", 20, fieldName, name))
+			q, err := ParseQuery(fmt.Appendf(nil, "%d %d %s", 20, FieldName, name))
 			if err != nil {
 				t.Fatal(err)
 			}
-			found, err := n.Search(t.Context(), q, Freshness{})
-			if errors.Is(err, ErrUnavailable) {
+			found, err := n.Search(t.Context(), q, cluster.Freshness{})
+			if errors.Is(err, cluster.ErrUnavailable) {
 				continue // a busy machine changes leaders
 			}
 			if err != nil {
@@ -54,16 +56,16 @@ func TestAHitIsReadAsItWasFoundElsewhere(t *testing.T) {
 			}
 			for _, m := range found.Matches {
 				v, err := n.ViewAtSearch(t.Context(), found, record.Subject(m.Subject))
-				if errors.Is(err, ErrUnavailable) {
+				if errors.Is(err, cluster.ErrUnavailable) {
 					continue
 				}
 				if err != nil {
 					t.Fatal(err)
 				}
-				r, _, err := v.Get(person(record.Subject(m.Subject)))
+				r, _, err := v.Get(PatientKey(record.Subject(m.Subject)))
 				v.Close()
 				if err != nil || !strings.HasPrefix(string(r.Body), name) {
-					t.Fatalf("%s searched for %s and reads %q: %v", n.identity.Node, name, r.Body, err)
+					t.Fatalf("%s searched for %s and reads %q: %v", n.Identity().Node, name, r.Body, err)
 				}
 				if found.Servers[n.ShardOf(record.Subject(m.Subject)).ID] != "" {
 					elsewhere++

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"os"
@@ -8,36 +8,38 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
 // backUpChange writes a record, takes a backup and returns the backup's id.
-func backUpChange(t *testing.T, n *Node, location string, subject record.Subject, name string) string {
+func backUpChange(t *testing.T, n *cluster.Node, location string, subject record.Subject, name string) string {
 	t.Helper()
-	pause(t, time.Second)
-	decide(t, n, subject, record.RequestID{}, put(subject, name, "york"))
-	return takeBackup(t, n, backup.Job{Archive: location, Full: true}).ID
+	Pause(t, time.Second)
+	Update(t, n, subject, record.RequestID{}, Put(subject, name, "york"))
+	return TakeBackup(t, n, backup.Job{Archive: location, Full: true}).ID
 }
 
 // laterChanges restores a backup. It returns the names in the later records that were offered for reapplying, sorted,
 // and the omissions.
 func laterChanges(t *testing.T, location, id string, confirmed ...string) (changes string, omissions []string) {
 	t.Helper()
-	r := restorationOf(t, openArchive(t, location, nil), archive.Choice{Backup: id})
+	r := RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{Backup: id})
 	var err error
-	if r.Later, err = FindLater(t.Context(), r.Archive, r.Moment, false, confirmed); err != nil {
+	if r.Later, err = cluster.FindLater(t.Context(), r.Archive, r.Moment, false, confirmed); err != nil {
 		t.Fatal(err)
 	}
 	var names []string
-	r.Later.Tables = []TableComparison{{Table: record.Demographics, Reapply: func(_ record.Reader, later record.Record) (record.Mutation, error) {
+	r.Later.Tables = []cluster.TableComparison{{Table: record.Demographics, Reapply: func(_ record.Reader, later record.Record) (record.Mutation, error) {
 		names = append(names, strings.TrimSuffix(string(later.Body), "|york"))
 		return record.Mutation{}, nil
 	}}}
-	if err := Restore(t.Context(), r); err != nil {
+	if err := cluster.Restore(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
 	slices.Sort(names)
@@ -45,27 +47,27 @@ func laterChanges(t *testing.T, location, id string, confirmed ...string) (chang
 }
 
 func TestLaterChangesComeFromSuccessors(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		first, location := aloneWithPeople(t, 1), t.TempDir()
+	Simulate(t, func(t *testing.T) {
+		first, location := StartPopulated(t, 1), t.TempDir()
 		early := backUpChange(t, first, location, "a", "replaced")
-		restoreEarly := func() *Node {
-			return restoreAlone(t, restorationOf(t, openArchive(t, location, nil), archive.Choice{Backup: early}), fastBackups)
+		restoreEarly := func() *cluster.Node {
+			return RestoreStandalone(t, RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{Backup: early}), FastBackups)
 		}
 		wanted := backUpChange(t, first, location, "a", "current")
 		trial := restoreEarly()
 		trialBackup := backUpChange(t, trial, location, "b", "trial")
 		backUpChange(t, first, location, "c", "first")
-		closeNode(t, first)
+		CloseNode(t, first)
 
 		second := restoreEarly() // it inherits a version of "a" that is older than the wanted one
 		backUpChange(t, second, location, "d", "second")
-		closeNode(t, second)
-		if err := Recover(t.Context(), second.config.Dir, nil); err != nil {
+		CloseNode(t, second)
+		if err := cluster.Recover(t.Context(), second.Config().Dir, nil); err != nil {
 			t.Fatal(err)
 		}
-		backUpChange(t, startNode(t, second.config), location, "e", "third")
+		backUpChange(t, StartNode(t, second.Config()), location, "e", "third")
 
-		trialID := restorationOf(t, openArchive(t, location, nil), archive.Choice{Backup: trialBackup}).Moment.Backup.Cluster
+		trialID := RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{Backup: trialBackup}).Moment.Backup.Cluster
 		changes, omissions := laterChanges(t, location, wanted)
 		if changes != "first second third" || len(omissions) != 1 || !strings.Contains(omissions[0], trialID) {
 			t.Errorf("changes %q, omissions %q", changes, omissions)
@@ -94,8 +96,8 @@ func archiveFiles(t *testing.T, location string) (files []string) {
 // and a restore of an earlier one must see every later change or report an omission.
 func TestRestoreAroundADamagedObject(t *testing.T) {
 	testenv.RequireLong(t)
-	simulate(t, func(t *testing.T) {
-		n, location := aloneWithPeople(t, 1, func(c *Config) { c.Shards = 1 }), t.TempDir()
+	Simulate(t, func(t *testing.T) {
+		n, location := StartPopulated(t, 1, func(c *cluster.Config) { c.Shards = 1 }), t.TempDir()
 		wanted := backUpChange(t, n, location, "a", "restored")
 		backUpChange(t, n, location, "b", "intact")
 		old := archiveFiles(t, location)
@@ -104,12 +106,12 @@ func TestRestoreAroundADamagedObject(t *testing.T) {
 		if err := n.Backups.SetSchedule(t.Context(), schedule); err != nil {
 			t.Fatal(err)
 		}
-		pause(t, 3*time.Second)
-		decide(t, n, "d", record.RequestID{}, put("d", "newest", "york"))
-		pause(t, 3*time.Second)
-		closeNode(t, n)
+		Pause(t, 3*time.Second)
+		Update(t, n, "d", record.RequestID{}, Put("d", "newest", "york"))
+		Pause(t, 3*time.Second)
+		CloseNode(t, n)
 
-		newest, outcomes := restorationOf(t, openArchive(t, location, nil), archive.Choice{}).Moment, map[string]bool{}
+		newest, outcomes := RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{}).Moment, map[string]bool{}
 		for _, file := range archiveFiles(t, location) {
 			if slices.Contains(old, file) {
 				continue
@@ -125,7 +127,7 @@ func TestRestoreAroundADamagedObject(t *testing.T) {
 				}
 			}
 			flip()
-			a := openArchive(t, location, nil)
+			a := OpenArchive(t, location, nil)
 			intact, found, err := a.Cluster(newest.Backup.Cluster).NewestIntact(t.Context(), time.Time{}, nil)
 			if !found {
 				t.Fatalf("%s: no intact point in time: %v", file, err)
@@ -134,7 +136,7 @@ func TestRestoreAroundADamagedObject(t *testing.T) {
 			if intact.Cut.Time.Equal(intact.Backup.Time) {
 				want = archive.Choice{Backup: intact.Backup.ID}
 			}
-			if err := Restore(t.Context(), restorationOf(t, a, want)); err != nil {
+			if err := cluster.Restore(t.Context(), RestoreOptionsFor(t, a, want)); err != nil {
 				t.Errorf("%s: %v", file, err)
 			}
 			changes, omissions := laterChanges(t, location, wanted)
@@ -151,24 +153,24 @@ func TestRestoreAroundADamagedObject(t *testing.T) {
 }
 
 func TestARestoredClusterReportsTheOldNodes(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		old, location := startCluster(t, 1, fastBackups)[0], t.TempDir()
-		until(t, "the node knows its cluster", func() bool { return hasRegistered(old) })
-		takeBackup(t, old, backup.Job{Archive: location})
-		restored := restoreAlone(t, restorationOf(t, openArchive(t, location, nil), archive.Choice{}), func(c *Config) {
-			c.Network = testNetwork(t)
+	Simulate(t, func(t *testing.T) {
+		old, location := StartCluster(t, 1, FastBackups)[0], t.TempDir()
+		Until(t, "the node knows its cluster", func() bool { return HasRegistered(old) })
+		TakeBackup(t, old, backup.Job{Archive: location})
+		restored := RestoreStandalone(t, RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{}), func(c *cluster.Config) {
+			c.Network = NewNetwork(t)
 			c.Network.Join = []string{old.Connections.Gossip.Address()}
 		})
-		warns := func(n *Node) bool {
+		warns := func(n *cluster.Node) bool {
 			status, _ := n.Status(t.Context())
 			return slices.ContainsFunc(status.Problems, func(p placement.Problem) bool {
 				return p.Severity == placement.Risk && strings.Contains(p.Text, "from which this one was restored")
 			})
 		}
-		pause(t, 2*time.Minute) // longer than gossip remembers a foreign node that it hears only once
+		Pause(t, 2*time.Minute) // longer than gossip remembers a foreign node that it hears only once
 		if !warns(restored) || warns(old) {
 			t.Errorf("the restored cluster warns: %v; the original: %v", warns(restored), warns(old))
 		}
-		everyoneAlive(t, []*Node{old, restored})
+		CheckNoneFailed(t, []*cluster.Node{old, restored})
 	})
 }

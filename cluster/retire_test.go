@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -7,39 +7,41 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
 // The planner balances leaders, so it would hand them back to a retired node that did not announce its state.
 func TestRetiredNodeServesWithoutLeading(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3)
-		leads := func(n *Node) bool {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3)
+		leads := func(n *cluster.Node) bool {
 			return slices.ContainsFunc(n.Shards(), func(s *shard.Shard) bool { return s.LocalLeader() != nil })
 		}
 		var leader int
-		until(t, "a node leads", func() bool { leader = slices.IndexFunc(nodes, leads); return leader >= 0 })
+		Until(t, "a node leads", func() bool { leader = slices.IndexFunc(nodes, leads); return leader >= 0 })
 		n := nodes[leader]
 
 		ctx, cancel := context.WithCancel(t.Context())
 		var retiring sync.WaitGroup
-		retiring.Go(func() { Retire(ctx, n) })
+		retiring.Go(func() { cluster.Retire(ctx, n) })
 		defer retiring.Wait()
 		defer cancel()
 		for _, other := range nodes {
-			until(t, "every node knows", func() bool { return other.Connections.Loads()[n.Server].Stopping })
+			Until(t, "every node knows", func() bool { return other.Connections.Loads()[n.Server].Stopping })
 		}
 		lastLed := time.Now()
-		until(t, "the node has led nothing for ten seconds", func() bool {
+		Until(t, "the node has led nothing for ten seconds", func() bool {
 			if leads(n) {
 				lastLed = time.Now()
 			}
 			return time.Since(lastLed) > 10*time.Second
 		})
 
-		decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
-		if body, _ := get(t, n, "s1", Freshness{}); body != "ann|leeds" {
+		Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "leeds"))
+		if body, _ := Get(t, n, "s1", cluster.Freshness{}); body != "ann|leeds" {
 			t.Errorf("read %q through the retired node", body)
 		}
 	})

@@ -1,9 +1,11 @@
-package cluster
+package cluster_test
 
 import (
 	"fmt"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -11,17 +13,17 @@ import (
 
 // The planner prefers the selective field, but a search does not read all of a value that proves to be common.
 func TestARareNameInALargeTown(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		profile := testProfile()
-		profile.Composites = append(profile.Composites, index.Composite{Number: 2, Parts: []index.Part{{Field: fieldTown}}, Selective: true})
-		config := testConfig(t.TempDir())
+	Simulate(t, func(t *testing.T) {
+		profile := SearchProfile()
+		profile.Composites = append(profile.Composites, index.Composite{Number: 2, Parts: []index.Part{{Field: FieldTown}}, Selective: true})
+		config := NodeConfig(t.TempDir())
 		config.Profiles = map[record.Table]*index.Profile{record.Demographics: profile}
-		n := startNode(t, config)
-		defer closeNode(t, n)
-		writes := []BatchTxn{{Subject: "rare", Rule: putBy(profile, "rare", "quincey", "leeds")}}
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
+		writes := []cluster.BatchTxn{{Subject: "rare", Rule: PutBy(profile, "rare", "quincey", "leeds")}}
 		for i := range shard.WideFrom + 100 {
 			subject := record.Subject(fmt.Sprint("s", i))
-			writes = append(writes, BatchTxn{Subject: subject, Rule: putBy(profile, subject, "smith", "leeds")})
+			writes = append(writes, cluster.BatchTxn{Subject: subject, Rule: PutBy(profile, subject, "smith", "leeds")})
 		}
 		for _, result := range n.UpdateAll(t.Context(), writes) {
 			if result.Err != nil {
@@ -30,7 +32,7 @@ func TestARareNameInALargeTown(t *testing.T) {
 		}
 		q := inTown("quincey", "leeds")
 		q.Profile, q.Any, q.Narrow, q.MaxPostings = profile, q.Narrow, nil, shard.WideFrom+50
-		if found, err := n.Search(t.Context(), q, Freshness{}); err != nil || len(found.Matches) != 1 {
+		if found, err := n.Search(t.Context(), q, cluster.Freshness{}); err != nil || len(found.Matches) != 1 {
 			t.Errorf("found %v, %v; want one match", found.Matches, err)
 		}
 	})

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"fmt"
@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -14,20 +16,20 @@ import (
 // narrowProfile returns a newer profile whose terms narrow a name search by town, and which also indexes names in upper
 // case.
 func narrowProfile() *index.Profile {
-	profile := testProfile()
-	profile.Terms = append(profile.Terms, index.TermSpec{Field: fieldName, Kind: index.TermExact, Since: shard.VersionNarrows})
+	profile := SearchProfile()
+	profile.Terms = append(profile.Terms, index.TermSpec{Field: FieldName, Kind: index.TermExact, Since: shard.VersionNarrows})
 	profile.DocumentVersion = shard.VersionNarrows
 	return profile
 }
 
-func narrowToo(c *Config) {
+func narrowToo(c *cluster.Config) {
 	c.Profiles = map[record.Table]*index.Profile{record.Demographics: narrowProfile()}
 	c.Documents = map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){
 		record.Demographics: func(_ record.Reader, stored record.Record, _ time.Time) (index.Document, error) {
 			name, town, _ := strings.Cut(string(stored.Body), "|")
-			d := index.Document{}.With(fieldName, name).With(fieldTown, town).With(fieldSelf, string(stored.Key.Subject))
+			d := index.Document{}.With(FieldName, name).With(FieldTown, town).With(FieldSelf, string(stored.Key.Subject))
 			if name == "ann" {
-				d = d.With(fieldName, "ANN")
+				d = d.With(FieldName, "ANN")
 			}
 			return d, nil
 		},
@@ -41,10 +43,10 @@ func inTown(name, town string) *index.Query {
 	}
 	return &index.Query{
 		Profile: narrowProfile(), Limit: 50,
-		Any:    [][]index.Criterion{{is(fieldName, name)}},
-		Narrow: [][]index.Criterion{{is(fieldName, name), is(fieldTown, town)}},
+		Any:    [][]index.Criterion{{is(FieldName, name)}},
+		Narrow: [][]index.Criterion{{is(FieldName, name), is(FieldTown, town)}},
 		Check: func(d index.Document) (index.Match, bool) {
-			return index.Match{Subject: d.First(fieldSelf), Score: 1}, d.First(fieldTown) == town
+			return index.Match{Subject: d.First(FieldSelf), Score: 1}, d.First(FieldTown) == town
 		},
 	}
 }
@@ -52,18 +54,18 @@ func inTown(name, town string) *index.Query {
 // Records written with fewer terms stay searchable throughout reindexing. Afterwards, a search too broad for postings
 // uses the new terms, even if the search records are unchanged.
 func TestSearchRecordsAreMadeAgain(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = shard.WideFrom + 100
-		config := testConfig(t.TempDir())
-		config.maxVersion = shard.VersionCompressed
-		n := startNode(t, config)
-		asks := make([]BatchTxn, people)
+		config := NodeConfig(t.TempDir())
+		config.MaxVersion = shard.VersionCompressed
+		n := StartNode(t, config)
+		asks := make([]cluster.BatchTxn, people)
 		for i := range asks {
 			subject, name := record.Subject(fmt.Sprint("s", i)), "smith"
 			if i%100 == 0 {
 				name = "ann"
 			}
-			asks[i] = BatchTxn{Subject: subject, Rule: put(subject, name, fmt.Sprint("town", i))}
+			asks[i] = cluster.BatchTxn{Subject: subject, Rule: Put(subject, name, fmt.Sprint("town", i))}
 		}
 		for _, answer := range n.UpdateAll(t.Context(), asks) {
 			if answer.Err != nil {
@@ -73,11 +75,11 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 		if err := n.Workers.Indexer.Sync(t.Context()); err != nil { // otherwise the new version would index them from the queue
 			t.Fatal(err)
 		}
-		closeNode(t, n)
+		CloseNode(t, n)
 		found := func(says, name, town string, want int, narrowly bool) {
 			t.Helper()
 			before := n.Index.Metrics().Searches
-			found, err := n.Search(t.Context(), inTown(name, town), Freshness{})
+			found, err := n.Search(t.Context(), inTown(name, town), cluster.Freshness{})
 			if err != nil || len(found.Matches) != want {
 				t.Errorf("%s: %d called %s are found in %s, %v; want %d", says, len(found.Matches), name, town, err, want)
 			}
@@ -87,15 +89,15 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 		}
 
 		narrowToo(&config)
-		n = startNode(t, config)
+		n = StartNode(t, config)
 		found("beside an older build", "smith", "town7", 1, false)
 		found("beside an older build", "ANN", "town100", 0, false)
-		closeNode(t, n)
+		CloseNode(t, n)
 
-		config.maxVersion = shard.VersionNewest
-		n = startNode(t, config)
-		defer closeNode(t, n)
-		until(t, "all search records are made again", func() bool {
+		config.MaxVersion = shard.VersionNewest
+		n = StartNode(t, config)
+		defer CloseNode(t, n)
+		Until(t, "all search records are made again", func() bool {
 			return shard.AreAll([]*shard.Replica{n.Shards()[1].Local.Load(), n.Shards()[len(n.Shards())-1].Local.Load()}, func(r *shard.Replica) bool { return r.Jobs.IsReindexed(t.Context()) })
 		})
 		found("made again", "smith", "town7", 1, true)

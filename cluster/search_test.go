@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -14,19 +16,19 @@ import (
 
 // Postings that a pattern such as sm*q rules out still count towards a search's work limit.
 func TestSkippedPostingsCountTowardsLimit(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		profile := &index.Profile{Number: 1, Name: "test", Composites: []index.Composite{
-			{Number: 1, Parts: []index.Part{{Field: fieldName, PrefixLen: 2}, {Field: fieldName}}, Covers: true}}}
-		config := testConfig(t.TempDir())
+			{Number: 1, Parts: []index.Part{{Field: FieldName, PrefixLen: 2}, {Field: FieldName}}, Covers: true}}}
+		config := NodeConfig(t.TempDir())
 		config.Shards, config.Profiles = 1, map[record.Table]*index.Profile{record.Demographics: profile}
-		n := startNode(t, config)
-		defer closeNode(t, n)
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
 		var writing sync.WaitGroup
 		for w := range 16 {
 			writing.Go(func() {
 				for i := range 20 {
 					subject := record.Subject(fmt.Sprint("s", w, "-", i))
-					decide(t, n, subject, record.RequestID{}, putBy(profile, subject, fmt.Sprint("smith", i), "leeds"))
+					Update(t, n, subject, record.RequestID{}, PutBy(profile, subject, fmt.Sprint("smith", i), "leeds"))
 				}
 			})
 		}
@@ -37,7 +39,7 @@ func TestSkippedPostingsCountTowardsLimit(t *testing.T) {
 		}
 		defer view.Close()
 		q := &index.Query{Profile: profile, Limit: 50, Any: [][]index.Criterion{{
-			{Fields: []index.Field{fieldName}, Op: index.Wildcard, Values: []string{"sm*q"}}}}}
+			{Fields: []index.Field{FieldName}, Op: index.Wildcard, Values: []string{"sm*q"}}}}}
 		gone, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := shard.NewSearch(gone, q, true, false).Postings(view); !errors.Is(err, context.Canceled) {
@@ -45,7 +47,7 @@ func TestSkippedPostingsCountTowardsLimit(t *testing.T) {
 		}
 		long := shard.NewSearch(t.Context(), q, true, false)
 		long.Passed = shard.PostingLimit - 300
-		if err := long.Postings(view); !errors.Is(err, ErrTooBroad) {
+		if err := long.Postings(view); !errors.Is(err, cluster.ErrTooBroad) {
 			t.Errorf("past too many: %v", err)
 		}
 	})
@@ -53,17 +55,17 @@ func TestSkippedPostingsCountTowardsLimit(t *testing.T) {
 
 // A hit that is no longer readable fails like any other read, because callers do not recognise storage errors.
 func TestAHitThatIsNotHereIsRefusedAsAnyRead(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n := startNode(t, testConfig(t.TempDir()))
-		made := decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
+	Simulate(t, func(t *testing.T) {
+		n := StartNode(t, NodeConfig(t.TempDir()))
+		made := Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
 		found := shard.SearchResult{Position: made.Position}
 		ahead := made.Position.Of(n.ShardOf("a").ID)
 		ahead.Index += 1000
-		if _, err := n.ViewAtSearch(t.Context(), shard.SearchResult{Position: Position{}.With(ahead)}, "a"); !errors.Is(err, ErrBadPosition) {
+		if _, err := n.ViewAtSearch(t.Context(), shard.SearchResult{Position: cluster.Position{}.With(ahead)}, "a"); !errors.Is(err, cluster.ErrBadPosition) {
 			t.Errorf("at a position that the replica has not reached: %v", err)
 		}
-		closeNode(t, n)
-		if _, err := n.ViewAtSearch(t.Context(), found, "a"); !errors.Is(err, ErrClosed) {
+		CloseNode(t, n)
+		if _, err := n.ViewAtSearch(t.Context(), found, "a"); !errors.Is(err, cluster.ErrClosed) {
 			t.Errorf("at a closed node: %v", err)
 		}
 	})

@@ -1,7 +1,6 @@
-package cluster
+package cluster_test
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,77 +13,25 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/jobs"
-	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
-func oneShard(c *Config) { c.Shards = 1 }
-
-// split splits shards and waits until the new ones are in the placement and have leaders.
-func split(t testing.TB, n *Node, ids ...placement.ShardID) {
-	t.Helper()
-	var splits []placement.Split
-	for _, id := range ids {
-		splits = append(splits, beginSplit(t, n, id))
-	}
-	for _, planned := range splits {
-		awaitSplit(t, n, planned)
-	}
-}
-
-func beginSplit(t testing.TB, n *Node, id placement.ShardID) (planned placement.Split) {
-	t.Helper()
-	beginResize(t, n, func(now placement.Placement) (err error) {
-		if under, begun := now.SplitOf(id); begun {
-			planned = under
-		} else if was, _ := now.Shard(id); planned.New == 0 || was.Generation == planned.Generation { // or else it is done already
-			planned, err = n.SplitShard(t.Context(), id)
-		}
-		return err
-	})
-	return planned
-}
-
-// beginResize retries the start of a split or merge. An attempt that lost its leader may have succeeded, so each
-// attempt receives the current placement to check first.
-func beginResize(t testing.TB, n *Node, try func(now placement.Placement) error) {
-	t.Helper()
-	until(t, "all nodes have said what they know", func() bool { return n.Writes(shard.VersionSplits) && n.Directory.Load().Stored })
-	retryUntilLeader(t, func() error {
-		if err := n.AwaitControl(t.Context()); err != nil {
-			return err
-		}
-		return try(n.Directory.Load().Placement)
-	})
-}
-
-func awaitSplit(t testing.TB, n *Node, planned placement.Split) {
-	t.Helper()
-	defer func() {
-		if status, _ := n.Status(context.Background()); t.Failed() {
-			t.Log(status.Text())
-		}
-	}()
-	until(t, fmt.Sprint("shard ", planned.Shard, " is split"), func() bool {
-		made, known := n.Directory.Load().Placement.Shard(planned.New)
-		return known && !made.Unobserved()
-	})
-}
-
 // awaitSplitCleanup waits until every replica has removed the postings and documents of slots that it no longer owns, and checks
 // the nodes' consistency.
-func awaitSplitCleanup(t testing.TB, nodes ...*Node) {
+func awaitSplitCleanup(t testing.TB, nodes ...*cluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		ready(t, n)
-		until(t, n.identity.Node+" has removed what its shards gave away", func() bool {
+		AwaitReady(t, n)
+		Until(t, n.Identity().Node+" has removed what its shards gave away", func() bool {
 			return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
 				r := s.Local.Load()
 				if r == nil {
@@ -94,10 +41,10 @@ func awaitSplitCleanup(t testing.TB, nodes ...*Node) {
 				return copied || r.State.Bounds().MigratingKeys() || !r.Indexing.Searchable.Load()
 			})
 		})
-		ready(t, n)
-		report, err := n.Check(t.Context(), CheckOptions{OnFinding: func(f string) { t.Error(n.identity.Node, f) }})
+		AwaitReady(t, n)
+		report, err := n.Check(t.Context(), cluster.CheckOptions{OnFinding: func(f string) { t.Error(n.Identity().Node, f) }})
 		if err != nil || report.Indexed > report.Records {
-			t.Errorf("%s: %+v, %v", n.identity.Node, report, err)
+			t.Errorf("%s: %+v, %v", n.Identity().Node, report, err)
 		}
 	}
 }
@@ -106,7 +53,7 @@ func awaitSplitCleanup(t testing.TB, nodes ...*Node) {
 // every response can be checked immediately.
 type traffic struct {
 	t        *testing.T
-	nodes    func() []*Node
+	nodes    func() []*cluster.Node
 	versions [trafficPeople]atomic.Uint64 // last acknowledged
 	rounds   atomic.Int64
 	ended    atomic.Bool
@@ -117,10 +64,10 @@ const trafficPeople, trafficClients = 48, 4
 
 func trafficSubject(i int) record.Subject { return record.Subject(fmt.Sprint("p", i)) }
 
-func beginTraffic(t *testing.T, nodes func() []*Node) *traffic {
+func beginTraffic(t *testing.T, nodes func() []*cluster.Node) *traffic {
 	c := &traffic{t: t, nodes: nodes}
 	for i := range trafficPeople {
-		emit(t, nodes()[0], trafficSubject(i), "1", "m"+fmt.Sprint(i%3))
+		Emit(t, nodes()[0], trafficSubject(i), "1", "m"+fmt.Sprint(i%3))
 		c.versions[i].Store(1)
 	}
 	for client := range trafficClients {
@@ -128,8 +75,8 @@ func beginTraffic(t *testing.T, nodes func() []*Node) *traffic {
 			for !c.ended.Load() && !t.Failed() {
 				c.round(client + trafficClients*rand.N(trafficPeople/trafficClients))
 				c.rounds.Add(1)
-				if simulatedHost(t) != nil {
-					thinkTime(t, testenv.Size(50*time.Millisecond, 20*time.Millisecond))
+				if SimulatedHost(t) != nil {
+					ThinkTime(t, testenv.Size(50*time.Millisecond, 20*time.Millisecond))
 				}
 			}
 		})
@@ -141,7 +88,7 @@ func beginTraffic(t *testing.T, nodes func() []*Node) *traffic {
 func (c *traffic) end() { c.ended.Store(true); c.clients.Wait() }
 
 // do sends a request to any node. It retries only if a shard has lost its leader.
-func (c *traffic) do(what string, request func(*Node) error) {
+func (c *traffic) do(what string, request func(*cluster.Node) error) {
 	for !c.t.Failed() {
 		nodes := c.nodes()
 		began := time.Now()
@@ -152,12 +99,12 @@ func (c *traffic) do(what string, request func(*Node) error) {
 		if err == nil {
 			return
 		}
-		lost := errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)
+		lost := errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrOutcomeUnknown)
 		if !lost || len(nodes) == 1 {
 			c.t.Errorf("%s: %v", what, err)
 		} else {
 			c.t.Logf("%s is made again: %v", what, err)
-			pause(c.t, time.Millisecond)
+			Pause(c.t, time.Millisecond)
 		}
 	}
 }
@@ -166,44 +113,46 @@ func (c *traffic) round(i int) {
 	ctx, subject, next := c.t.Context(), trafficSubject(i), c.versions[i].Load()+1
 	var id record.RequestID
 	binary.LittleEndian.PutUint64(id[:], rand.Uint64())
-	var written TxnResult
-	c.do("write", func(n *Node) (err error) {
+	var written cluster.TxnResult
+	c.do("write", func(n *cluster.Node) (err error) {
 		written, err = n.Update(ctx, subject, id, func(v record.Reader) (record.Mutation, error) {
-			m, err := emitRule(subject, fmt.Sprint(next), "m"+fmt.Sprint(i%3))(v)
+			m, err := EmitRule(subject, fmt.Sprint(next), "m"+fmt.Sprint(i%3))(v)
 			m.Request = id
 			return m, err
 		})
 		return err
 	})
 	c.versions[i].Store(next)
-	read := func(i int, open func(*Node) (*View, error)) {
+	read := func(i int, open func(*cluster.Node) (*cluster.View, error)) {
 		least := c.versions[i].Load()
-		c.do("read", func(n *Node) error {
+		c.do("read", func(n *cluster.Node) error {
 			v, err := open(n)
 			if err != nil {
 				return err
 			}
 			defer v.Close()
-			found, _, err := v.Get(person(trafficSubject(i)))
+			found, _, err := v.Get(PatientKey(trafficSubject(i)))
 			if err == nil && (found.Version < least || found.Version > c.versions[i].Load()+1) {
-				c.t.Errorf("%s reads version %d of person %d, after %d was acknowledged", n.identity.Node, found.Version, i, least)
+				c.t.Errorf("%s reads version %d of person %d, after %d was acknowledged", n.Identity().Node, found.Version, i, least)
 			}
 			return err
 		})
 	}
-	read(i, func(n *Node) (*View, error) {
-		return n.View(ctx, subject, Freshness{Level: Positioned, Position: written.Position})
+	read(i, func(n *cluster.Node) (*cluster.View, error) {
+		return n.View(ctx, subject, cluster.Freshness{Level: cluster.Positioned, Position: written.Position})
 	})
 	other := rand.N(trafficPeople)
-	read(other, func(n *Node) (*View, error) { return n.View(ctx, trafficSubject(other), Freshness{}) })
-	read(other, func(n *Node) (*View, error) { // alternate between postings (name) and bleve (town)
-		q, _ := testQuery([]byte([]string{"100 1 ann", "100 2 leeds"}[next%2]))
-		found, err := n.Search(ctx, q, Freshness{})
+	read(other, func(n *cluster.Node) (*cluster.View, error) {
+		return n.View(ctx, trafficSubject(other), cluster.Freshness{})
+	})
+	read(other, func(n *cluster.Node) (*cluster.View, error) { // alternate between postings (name) and bleve (town)
+		q, _ := ParseQuery([]byte([]string{"100 1 ann", "100 2 leeds"}[next%2]))
+		found, err := n.Search(ctx, q, cluster.Freshness{})
 		if err != nil {
 			return nil, err
 		}
 		if len(found.Matches) != trafficPeople {
-			c.t.Errorf("%s finds %d of %d by %s", n.identity.Node, len(found.Matches), trafficPeople, q.Args)
+			c.t.Errorf("%s finds %d of %d by %s", n.Identity().Node, len(found.Matches), trafficPeople, q.Args)
 		}
 		return n.ViewAtSearch(ctx, found, trafficSubject(other))
 	})
@@ -213,7 +162,7 @@ func (c *traffic) round(i int) {
 func (c *traffic) goOn() {
 	c.t.Helper()
 	enough := c.rounds.Load() + 20
-	until(c.t, "the clients go on", func() bool { return c.rounds.Load() >= enough || c.t.Failed() })
+	Until(c.t, "the clients go on", func() bool { return c.rounds.Load() >= enough || c.t.Failed() })
 }
 
 // verify stops the traffic and checks that versions and mailboxes reflect each acknowledged write once, in order.
@@ -225,8 +174,8 @@ func (c *traffic) verify() {
 		total += int(c.versions[i].Load())
 	}
 	var lines []string
-	until(c.t, "all events have arrived", func() bool {
-		lines = slices.Concat(inbox(c.t, n, "m0"), inbox(c.t, n, "m1"), inbox(c.t, n, "m2"))
+	Until(c.t, "all events have arrived", func() bool {
+		lines = slices.Concat(Inbox(c.t, n, "m0"), Inbox(c.t, n, "m1"), Inbox(c.t, n, "m2"))
 		return len(lines) >= total || c.t.Failed()
 	})
 	for i := range trafficPeople {
@@ -239,7 +188,7 @@ func (c *traffic) verify() {
 		for version := range c.versions[i].Load() {
 			want = append(want, fmt.Sprint(version+1))
 		}
-		if _, version := get(c.t, n, trafficSubject(i), Freshness{}); int(version) != len(want) || !slices.Equal(got, want) {
+		if _, version := Get(c.t, n, trafficSubject(i), cluster.Freshness{}); int(version) != len(want) || !slices.Equal(got, want) {
 			c.t.Errorf("person %d has version %d and the events %v, after %d writes", i, version, got, len(want))
 		}
 	}
@@ -248,50 +197,50 @@ func (c *traffic) verify() {
 // A standalone node splits from one shard to four under traffic without failing a request, and reopens them all.
 func TestSplitOfALoneNode(t *testing.T) {
 	t.Parallel()
-	config := testConfig(t.TempDir())
-	oneShard(&config)
-	withAlarms(&config)
-	newPost().config(&config)
-	n := startNode(t, config)
-	t.Cleanup(func() { closeNode(t, n) })
+	config := NodeConfig(t.TempDir())
+	OneShard(&config)
+	WithAlarms(&config)
+	NewMail().Configure(&config)
+	n := StartNode(t, config)
+	t.Cleanup(func() { CloseNode(t, n) })
 	remembered := func(subject record.Subject) shard.TxnFunc {
 		return func(record.Reader) (record.Mutation, error) {
-			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: pictures}}}}, nil
+			return record.Mutation{Request: record.RequestID{7}, Appends: []record.Append{{Key: record.Key{Subject: subject, Table: Pictures}}}}, nil
 		}
 	}
-	positions := map[record.Subject]Position{}
+	positions := map[record.Subject]cluster.Position{}
 	for i := range 16 {
 		subject := record.Subject(fmt.Sprint("a", i))
-		setAlarm(t, n, alarmKey(subject, "x"), "3600")
-		positions[subject] = decide(t, n, subject, record.RequestID{7}, remembered(subject)).Position
+		SetAlarm(t, n, AlarmKey(subject, "x"), "3600")
+		positions[subject] = Update(t, n, subject, record.RequestID{7}, remembered(subject)).Position
 	}
-	clients := beginTraffic(t, func() []*Node { return []*Node{n} })
-	split(t, n, 1)
-	split(t, n, 1, 2)
+	clients := beginTraffic(t, func() []*cluster.Node { return []*cluster.Node{n} })
+	Split(t, n, 1)
+	Split(t, n, 1, 2)
 	clients.goOn()
 	clients.verify()
 	awaitSplitCleanup(t, n)
-	closeNode(t, n)
+	CloseNode(t, n)
 
-	n = startNode(t, config)
+	n = StartNode(t, config)
 	if fmt.Sprint(n.Claims()) != "[{0 0 4096 4096} {1 2 0 1023} {2 2 2048 3071} {3 2 1024 2047} {4 2 3072 4095}]" {
 		t.Errorf("the shards are %v", n.Claims())
 	}
 	clients.verify()
-	advance(t, n, 2*time.Hour)
+	AdvanceClock(t, n, 2*time.Hour)
 	for subject, position := range positions {
-		if lines := rung(t, n, subject); len(lines) != 1 {
+		if lines := FiredAlarms(t, n, subject); len(lines) != 1 {
 			t.Errorf("a timer from before the splits has fired %d times", len(lines))
 		}
-		get(t, n, subject, Freshness{Level: Positioned, Position: position})
+		Get(t, n, subject, cluster.Freshness{Level: cluster.Positioned, Position: position})
 	}
 	for subject := range positions {
-		if decide(t, n, subject, record.RequestID{7}, remembered(subject)).Replay == nil {
+		if Update(t, n, subject, record.RequestID{7}, remembered(subject)).Replay == nil {
 			t.Error("a request from before the splits is not remembered")
 		}
 	}
-	never := Position{}.With(LogPosition{Shard: n.Shard("a0"), Generation: 3, Index: 1})
-	if _, err := n.View(t.Context(), "a0", Freshness{Level: Positioned, Position: never}); !errors.Is(err, ErrBadPosition) {
+	never := cluster.Position{}.With(cluster.LogPosition{Shard: n.Shard("a0"), Generation: 3, Index: 1})
+	if _, err := n.View(t.Context(), "a0", cluster.Freshness{Level: cluster.Positioned, Position: never}); !errors.Is(err, cluster.ErrBadPosition) {
 		t.Errorf("a position of a generation that there never was: %v", err)
 	}
 }
@@ -299,8 +248,8 @@ func TestSplitOfALoneNode(t *testing.T) {
 // Deliveries queued before a split precede later ones in both halves, wherever their queue ends up, and across a second
 // split. Earlier events can still be replayed.
 func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, p := postNode(t, oneShard)
+	Simulate(t, func(t *testing.T) {
+		n, p := StartMailNode(t, OneShard)
 		mailboxes := make([]string, 2) // one with its queue in each half
 		for i := 0; slices.Contains(mailboxes, ""); i++ {
 			mailboxes[jobs.TargetKey(n.ShardByID(1).Claim(), record.Subject(fmt.Sprint("m", i))).Slot()/(record.Slots/2)] = fmt.Sprint("m", i)
@@ -308,27 +257,27 @@ func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 		const people = 12
 		tellAll := func(text string) {
 			for i := range people {
-				emit(t, n, trafficSubject(i), text, mailboxes...)
+				Emit(t, n, trafficSubject(i), text, mailboxes...)
 			}
 		}
 		shut := func(closed bool) {
 			for _, m := range mailboxes {
-				p.shut(record.Subject(m), closed)
+				p.SetClosed(record.Subject(m), closed)
 			}
 		}
 		began := n.Now()
 		shut(true)
 		tellAll("1")
-		split(t, n, 1)
+		Split(t, n, 1)
 		tellAll("2")
-		split(t, n, 1, 2)
+		Split(t, n, 1, 2)
 		shut(false) // new events could now overtake the queued ones
 		tellAll("3")
 		for _, m := range mailboxes {
 			var lines []string
-			until(t, "all has arrived", func() bool {
-				advance(t, n, time.Hour)
-				lines = inbox(t, n, record.Subject(m))
+			Until(t, "all has arrived", func() bool {
+				AdvanceClock(t, n, time.Hour)
+				lines = Inbox(t, n, record.Subject(m))
 				return len(lines) >= 3*people
 			})
 			for i := range people {
@@ -350,22 +299,22 @@ func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 func TestSplitOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
-		runSimulated(t, fmt.Sprint("leases ", leases), func(t *testing.T) {
-			changes := []func(*Config){oneShard, newPost().config, func(c *Config) { c.ReadLeases = leases }}
-			nodes := startCluster(t, 3, changes...)
-			nodes = append(nodes, follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", changes...)))
-			clients := beginTraffic(t, func() []*Node { return nodes })
-			split(t, nodes[1], 1)
+		RunSimulated(t, fmt.Sprint("leases ", leases), func(t *testing.T) {
+			changes := []func(*cluster.Config){OneShard, NewMail().Configure, func(c *cluster.Config) { c.ReadLeases = leases }}
+			nodes := StartCluster(t, 3, changes...)
+			nodes = append(nodes, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", changes...)))
+			clients := beginTraffic(t, func() []*cluster.Node { return nodes })
+			Split(t, nodes[1], 1)
 			clients.goOn()
-			split(t, nodes[2], 1, 2)
+			Split(t, nodes[2], 1, 2)
 			clients.goOn()
-			retryUntilLeader(t, func() error { return nodes[0].AddNode(t.Context(), "n4") })
-			retryUntilLeader(t, func() error { return nodes[0].SetReplicas(t.Context(), 4, false) })
-			until(t, "the fourth node has all shards", func() bool { return len(holds(nodes[3])) == 4 })
-			settle(t, nodes[0])
+			RetryUntilLeader(t, func() error { return nodes[0].AddNode(t.Context(), "n4") })
+			RetryUntilLeader(t, func() error { return nodes[0].SetReplicas(t.Context(), 4, false) })
+			Until(t, "the fourth node has all shards", func() bool { return len(LocalShards(nodes[3])) == 4 })
+			Settle(t, nodes[0])
 			clients.verify()
 			awaitSplitCleanup(t, nodes...)
-			compareAll(t, nodes[3])
+			CompareAll(t, nodes[3])
 		})
 	}
 }
@@ -374,48 +323,48 @@ func TestSplitOfThreeNodes(t *testing.T) {
 // cluster can then be recovered from its data directory alone.
 func TestSplitWhileANodeIsAway(t *testing.T) {
 	t.Parallel()
-	for name, log := range map[string]func(*Config){"by the log": oneShard, "by copies": compactOften} {
-		runSimulated(t, name, func(t *testing.T) {
+	for name, log := range map[string]func(*cluster.Config){"by the log": OneShard, "by copies": CompactOften} {
+		RunSimulated(t, name, func(t *testing.T) {
 			const people = 60
-			nodes := startCluster(t, 3, log, oneShard)
-			populate(t, nodes[0], people)
-			settle(t, nodes[0])
-			config := nodes[2].config
-			closeNode(t, nodes[2])
-			split(t, nodes[0], 1)
-			populate(t, nodes[0], people)
-			split(t, nodes[0], 2)
-			populate(t, nodes[0], people)
-			config.Network = networkConfig(t, t.TempDir(), "n3", at(t, config.Network.PeerAddress)).Network
-			nodes[2] = follow(t, nodes[0], config)
-			checkAllPatients(t, nodes, people)
-			until(t, "it has all shards", func() bool { return len(holds(nodes[2])) == 3 })
+			nodes := StartCluster(t, 3, log, OneShard)
+			Populate(t, nodes[0], people)
+			Settle(t, nodes[0])
+			config := nodes[2].Config()
+			CloseNode(t, nodes[2])
+			Split(t, nodes[0], 1)
+			Populate(t, nodes[0], people)
+			Split(t, nodes[0], 2)
+			Populate(t, nodes[0], people)
+			config.Network = NetworkConfig(t, t.TempDir(), "n3", ListenAt(t, config.Network.PeerAddress)).Network
+			nodes[2] = StartJoining(t, nodes[0], config)
+			CheckAllPatients(t, nodes, people)
+			Until(t, "it has all shards", func() bool { return len(LocalShards(nodes[2])) == 3 })
 			awaitSplitCleanup(t, nodes...)
-			compareAll(t, nodes[2])
+			CompareAll(t, nodes[2])
 			for _, n := range nodes {
-				closeNode(t, n)
+				CloseNode(t, n)
 			}
-			if err := Recover(t.Context(), config.Dir, nil); err != nil {
+			if err := cluster.Recover(t.Context(), config.Dir, nil); err != nil {
 				t.Fatal(err)
 			}
-			config.Network = networkConfig(t, t.TempDir(), "n3").Network
-			alone := startNode(t, config)
-			defer closeNode(t, alone)
-			split(t, alone, 3)
-			checkAllPatients(t, []*Node{alone}, people)
+			config.Network = NetworkConfig(t, t.TempDir(), "n3").Network
+			alone := StartNode(t, config)
+			defer CloseNode(t, alone)
+			Split(t, alone, 3)
+			CheckAllPatients(t, []*cluster.Node{alone}, people)
 		})
 	}
 }
 
 // After a power loss at any step of a split, the node completes the split and has every acknowledged write.
 func TestSplitSurvivesALossOfPower(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 40
-		config := testConfig(t.TempDir())
-		oneShard(&config)
+		config := NodeConfig(t.TempDir())
+		OneShard(&config)
 		disk := storage.NewCrashableMemFS()
 		config.FS = disk
-		n := startNode(t, config)
+		n := StartNode(t, config)
 		crashes := map[string]*storage.CrashableFS{}
 		crash := func(step string) { // capture the disk before and after a flush
 			crashes[step] = storage.CrashClone(disk, 50, 1)
@@ -424,39 +373,39 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 			}
 			crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
 		}
-		populate(t, n, people)
+		Populate(t, n, people)
 		parent := n.ShardByID(1).Local.Load()
 		parent.Indexing.Searchable.Store(false) // stall the split
-		planned := beginSplit(t, n, 1)
-		until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
+		planned := BeginSplit(t, n, 1)
+		Until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
 		crash("copied")
-		n.holder.mu.Lock() // keep the new shard from opening
+		cluster.ReplicasLock(n).Lock() // keep the new shard from opening
 		parent.Indexing.Searchable.Store(true)
-		until(t, "the split is visible", func() bool { return n.ShardByID(2) != nil })
+		Until(t, "the split is visible", func() bool { return n.ShardByID(2) != nil })
 		crash("split")
 		born, err := n.Store.Replica(2, n.ShardByID(2).Claim().Bounds())
 		if err == nil {
 			err = shard.SeedLog(n.Store, born)
 		}
 		crashes["seeded"] = storage.CrashClone(disk, 0, 1)
-		if n.holder.mu.Unlock(); err != nil {
+		if cluster.ReplicasLock(n).Unlock(); err != nil {
 			t.Fatal(err)
 		}
-		populate(t, n, people)
+		Populate(t, n, people)
 		crash("written to")
-		closeNode(t, n)
+		CloseNode(t, n)
 		for step, disk := range crashes {
 			t.Log("power lost at the step:", step)
 			config.FS = disk
 			if err := os.RemoveAll(config.Dir); err != nil { // the search index is on the real disk
 				t.Fatal(err)
 			}
-			n := startNode(t, config)
-			awaitSplit(t, n, planned)
-			ready(t, n)
-			checkAllPatients(t, []*Node{n}, people)
+			n := StartNode(t, config)
+			AwaitSplit(t, n, planned)
+			AwaitReady(t, n)
+			CheckAllPatients(t, []*cluster.Node{n}, people)
 			awaitSplitCleanup(t, n)
-			closeNode(t, n)
+			CloseNode(t, n)
 		}
 	})
 }
@@ -464,29 +413,29 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 // A backup taken during a split completes the split when restored. After a split, the schedule takes new base backups,
 // which still record the cluster's original shards.
 func TestBackupsAcrossASplit(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const people = 200
-		n, job := aloneWithPeople(t, people), backup.Job{Archive: t.TempDir()}
-		a := openArchive(t, job.Archive, nil)
-		takeBackup(t, n, job)
+		n, job := StartPopulated(t, people), backup.Job{Archive: t.TempDir()}
+		a := OpenArchive(t, job.Archive, nil)
+		TakeBackup(t, n, job)
 		parent := n.ShardByID(1).Local.Load()
 		parent.Indexing.Searchable.Store(false) // stall the split
-		planned := beginSplit(t, n, 1)
-		until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
-		during := takeBackup(t, n, job)
-		retryUntilLeader(t, func() error {
+		planned := BeginSplit(t, n, 1)
+		Until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
+		during := TakeBackup(t, n, job)
+		RetryUntilLeader(t, func() error {
 			return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
 		})
 		parent.Indexing.Searchable.Store(true)
-		awaitSplit(t, n, planned)
-		until(t, "a backup has both halves", func() bool {
+		AwaitSplit(t, n, planned)
+		Until(t, "a backup has both halves", func() bool {
 			m, err := a.Find(t.Context(), archive.Choice{})
 			return err == nil && len(m.Cut.Shards) == 4
 		})
 		for _, want := range []archive.Choice{{Backup: during.ID}, {}} {
-			restored := restoreAlone(t, restorationOf(t, a, want))
-			awaitSplit(t, restored, planned)
-			checkAllPatients(t, []*Node{restored}, people)
+			restored := RestoreStandalone(t, RestoreOptionsFor(t, a, want))
+			AwaitSplit(t, restored, planned)
+			CheckAllPatients(t, []*cluster.Node{restored}, people)
 			awaitSplitCleanup(t, restored)
 			if !slices.Equal(restored.Claims(), n.Claims()) || restored.BootstrapInfo().Shards != 2 {
 				t.Errorf("%+v has %v, and began with %d shards", want, restored.Claims(), restored.BootstrapInfo().Shards)
@@ -496,15 +445,15 @@ func TestBackupsAcrossASplit(t *testing.T) {
 }
 
 func TestInvalidOperatorRequests(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 2, oneShard, func(c *Config) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 2, OneShard, func(c *cluster.Config) {
 			if c.Voters = 2; c.NodeID == "n2" {
-				c.maxVersion = shard.VersionSplits - 1
+				c.MaxVersion = shard.VersionSplits - 1
 			}
 		})
 		n := nodes[0]
-		settle(t, n)
-		until(t, "both have said what they know", func() bool { return n.Writes(shard.VersionSplits - 1) })
+		Settle(t, n)
+		Until(t, "both have said what they know", func() bool { return n.Writes(shard.VersionSplits - 1) })
 		_, split := n.SplitShard(t.Context(), 1)
 		_, merge := n.MergeShards(t.Context(), 1, 1)
 		_, unknown := n.SplitShard(t.Context(), 9)
@@ -521,17 +470,17 @@ func TestInvalidOperatorRequests(t *testing.T) {
 				t.Errorf("%v, want %q", err, want)
 			}
 		}
-		retryUntilLeader(t, func() error { return n.SetReplicas(t.Context(), 1, true) })
-		until(t, "the shard has one replica", func() bool { return len(holds(nodes[0]))+len(holds(nodes[1])) == 1 })
+		RetryUntilLeader(t, func() error { return n.SetReplicas(t.Context(), 1, true) })
+		Until(t, "the shard has one replica", func() bool { return len(LocalShards(nodes[0]))+len(LocalShards(nodes[1])) == 1 })
 	})
 }
 
 // A comparison that begins as soon as a split has made a shard waits until the placement names its replicas.
 func TestComparingRightAfterASplit(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n := startCluster(t, 1, func(c *Config) { c.Shards, c.Voters = 1, 1 })[0]
-		planned := beginSplit(t, n, 1)
-		until(t, "the shard is made", func() bool { return n.ShardByID(ShardID(planned.New)) != nil })
+	Simulate(t, func(t *testing.T) {
+		n := StartCluster(t, 1, func(c *cluster.Config) { c.Shards, c.Voters = 1, 1 })[0]
+		planned := BeginSplit(t, n, 1)
+		Until(t, "the shard is made", func() bool { return n.ShardByID(cluster.ShardID(planned.New)) != nil })
 		err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
 			if c.Err != nil {
 				t.Errorf("shard %d: %v", c.Shard, c.Err)
@@ -546,27 +495,27 @@ func TestComparingRightAfterASplit(t *testing.T) {
 // If a split separates a mutation's two slots between its read and its proposal, the whole mutation is rejected and the
 // transaction is retried.
 func TestSplitPartsAMutation(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
-		oneShard(&config)
-		n := startNode(t, config)
-		t.Cleanup(func() { closeNode(t, n) })
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
+		OneShard(&config)
+		n := StartNode(t, config)
+		t.Cleanup(func() { CloseNode(t, n) })
 		var halves [2]record.Subject
 		for i := 0; halves[0] == "" || halves[1] == ""; i++ {
 			halves[trafficSubject(i).Slot()/(record.Slots/2)] = trafficSubject(i)
 		}
-		emit(t, n, halves[0], "1", "m")
+		Emit(t, n, halves[0], "1", "m")
 		if !n.SameShard(halves[0], halves[1]) {
 			t.Fatal("two subjects of the only shard are not together")
 		}
-		apart, once := errors.New("apart"), sync.OnceFunc(func() { split(t, n, 1) })
+		apart, once := errors.New("apart"), sync.OnceFunc(func() { Split(t, n, 1) })
 		_, err := n.Update(t.Context(), halves[0], record.RequestID{}, func(r record.Reader) (m record.Mutation, _ error) {
-			if !r.(*View).Covers(halves[1]) {
+			if !r.(*cluster.View).Covers(halves[1]) {
 				return m, apart
 			}
 			once()
 			for _, subject := range halves {
-				m.Writes = append(m.Writes, record.Write{Key: record.Key{Subject: subject, Table: pictures}, Version: 1})
+				m.Writes = append(m.Writes, record.Write{Key: record.Key{Subject: subject, Table: Pictures}, Version: 1})
 			}
 			return m, nil
 		})

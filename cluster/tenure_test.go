@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -30,15 +32,15 @@ func (h holdAt) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-func heldNode(t *testing.T) (*Node, holdAt, func()) {
-	config := testConfig(t.TempDir())
+func heldNode(t *testing.T) (*cluster.Node, holdAt, func()) {
+	config := NodeConfig(t.TempDir())
 	config.Shards = 1
-	n := startNode(t, config)
-	decide(t, n, "s1", record.RequestID{}, put("s1", "ann", "leeds"))
-	closeNode(t, n)
+	n := StartNode(t, config)
+	Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "leeds"))
+	CloseNode(t, n)
 	h := holdAt{line: "term established", reached: make(chan struct{}), release: make(chan struct{}), once: &sync.Once{}}
 	config.Logger = slog.New(h)
-	n, err := Start(t.Context(), config)
+	n, err := cluster.Start(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +48,7 @@ func heldNode(t *testing.T) (*Node, holdAt, func()) {
 	release := func() { once.Do(func() { close(h.release) }) }
 	t.Cleanup(func() { release(); _ = n.Close() })
 	for _, s := range n.Shards() { // wait until every group is in the window
-		until(t, "established", func() bool { return s.Local.Load().Established() })
+		Until(t, "established", func() bool { return s.Local.Load().Established() })
 	}
 	return n, h, release
 }
@@ -58,7 +60,7 @@ func TestReadOnlyTransactionInNewTerm(t *testing.T) {
 	n, _, release := heldNode(t)
 	seen := false
 	_, err := n.Update(t.Context(), "s1", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		_, seen, _ = v.Get(person("s1"))
+		_, seen, _ = v.Get(PatientKey("s1"))
 		release()
 		return record.Mutation{}, nil // a read-only result, such as "not found"
 	})

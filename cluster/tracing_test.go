@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -12,6 +12,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 	"go.opentelemetry.io/otel/trace"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -20,17 +22,17 @@ import (
 
 // tracedNodes is a cluster whose nodes record their spans.
 type tracedNodes struct {
-	nodes []*Node
+	nodes []*cluster.Node
 	spans map[string]*tracetest.InMemoryExporter // by node
 }
 
-func startTraced(t *testing.T, count int, change func(*Config)) *tracedNodes {
+func startTraced(t *testing.T, count int, change func(*cluster.Config)) *tracedNodes {
 	t.Helper()
 	c := &tracedNodes{spans: map[string]*tracetest.InMemoryExporter{}}
 	for i := range count {
 		c.spans[fmt.Sprint("n", i+1)] = tracetest.NewInMemoryExporter()
 	}
-	c.nodes = startCluster(t, count, change, func(config *Config) {
+	c.nodes = StartCluster(t, count, change, func(config *cluster.Config) {
 		config.Tracer = sdktrace.NewTracerProvider(sdktrace.WithSyncer(c.spans[config.NodeID])).Tracer("test")
 	})
 	return c
@@ -115,22 +117,22 @@ const secret = "secretsubject"
 
 // place returns a subject with its shard's leader, a follower, and a node without a replica. The leader stays put,
 // because the planner sees most writes coming from it.
-func (c *tracedNodes) place(t *testing.T) (subject record.Subject, leader, holder, outside *Node) {
+func (c *tracedNodes) place(t *testing.T) (subject record.Subject, leader, holder, outside *cluster.Node) {
 	t.Helper()
-	until(t, "a leader that is to stay, beside a holder and a node without the shard", func() bool {
+	Until(t, "a leader that is to stay, beside a holder and a node without the shard", func() bool {
 		subject, leader, holder, outside = c.roles()
 		if leader == nil {
 			return false
 		}
 		s := leader.ShardOf(subject)
-		s.Local.Load().AsLeader.Origins.Count(leader.config.DataCentre, 1000, leader.config.Clock.Now())
-		return leader.Directory.Load().Placement.Leader(placement.ShardID(s.ID)) == leader.config.NodeID
+		s.Local.Load().AsLeader.Origins.Count(leader.Config().DataCentre, 1000, leader.Config().Clock.Now())
+		return leader.Directory.Load().Placement.Leader(placement.ShardID(s.ID)) == leader.Config().NodeID
 	})
 	return subject, leader, holder, outside
 }
 
 // roles is one attempt of place. It returns nil nodes if no subject qualifies.
-func (c *tracedNodes) roles() (subject record.Subject, leader, holder, outside *Node) {
+func (c *tracedNodes) roles() (subject record.Subject, leader, holder, outside *cluster.Node) {
 	for i := range 1000 {
 		subject = record.Subject(fmt.Sprint(secret, i))
 		leader, holder, outside = nil, nil, nil
@@ -154,12 +156,12 @@ func (c *tracedNodes) roles() (subject record.Subject, leader, holder, outside *
 
 // A request's trace includes the work done on other nodes.
 func TestATraceGoesThroughTheCluster(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		c := startTraced(t, 4, func(c *Config) { c.Shards, c.Voters = 4, 3 })
-		settle(t, c.nodes[0])
+	Simulate(t, func(t *testing.T) {
+		c := startTraced(t, 4, func(c *cluster.Config) { c.Shards, c.Voters = 4, 3 })
+		Settle(t, c.nodes[0])
 		subject, leader, holder, outside := c.place(t)
-		decide(t, holder, subject, record.RequestID{}, put(subject, "secretname", "leeds"))
-		until(t, "the holder writes and asks what all nodes know", func() bool { return holder.Directory.Load().Version == shard.VersionNewest })
+		Update(t, holder, subject, record.RequestID{}, Put(subject, "secretname", "leeds"))
+		Until(t, "the holder writes and asks what all nodes know", func() bool { return holder.Directory.Load().Version == shard.VersionNewest })
 		if err := look(t.Context(), holder, subject); err != nil { // catch up and connect to the leader
 			t.Fatal(err)
 		}
@@ -176,16 +178,16 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 				t.Fatal(what, err)
 			}
 			var spans []recordedSpan
-			until(t, "the spans of "+what, func() bool { // a remote span may end after the response
+			Until(t, "the spans of "+what, func() bool { // a remote span may end after the response
 				spans = append(spans, c.taken()...)
 				return len(spans) >= strings.Count(want, "\n")
 			})
 			slices.SortFunc(spans, func(a, b recordedSpan) int { return a.StartTime.Compare(b.StartTime) })
 			all = append(all, spans...)
 			got := tree(t, spans)
-			for role, n := range map[string]*Node{"L": leader, "H": holder, "O": outside} {
-				got = strings.ReplaceAll(got, "dc-"+n.config.NodeID, role)
-				got = strings.ReplaceAll(got, n.config.NodeID+" ", role+" ")
+			for role, n := range map[string]*cluster.Node{"L": leader, "H": holder, "O": outside} {
+				got = strings.ReplaceAll(got, "dc-"+n.Config().NodeID, role)
+				got = strings.ReplaceAll(got, n.Config().NodeID+" ", role+" ")
 			}
 			if got != want {
 				t.Errorf("%s:\n%s\nwant:\n%s", what, got, want)
@@ -197,7 +199,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
     L answer propose H
       L propose
 `, func() error {
-			_, err := holder.Update(ctx, subject, record.RequestID{}, put(subject, "secretname", "york"))
+			_, err := holder.Update(ctx, subject, record.RequestID{}, Put(subject, "secretname", "york"))
 			return err
 		})
 		happens("one that another gets before", `H decide
@@ -217,10 +219,10 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 `, func() error {
 			first := true
 			_, err := holder.Update(ctx, subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-				m, err := put(subject, "secretname", "hull")(v)
+				m, err := Put(subject, "secretname", "hull")(v)
 				if first {
 					first = false
-					decide(t, leader, subject, record.RequestID{}, put(subject, "secretname", "bath"))
+					Update(t, leader, subject, record.RequestID{}, Put(subject, "secretname", "bath"))
 				}
 				return m, err
 			})
@@ -258,8 +260,8 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 	})
 }
 
-func look(ctx context.Context, n *Node, subject record.Subject) error {
-	v, err := n.View(ctx, subject, Freshness{})
+func look(ctx context.Context, n *cluster.Node, subject record.Subject) error {
+	v, err := n.View(ctx, subject, cluster.Freshness{})
 	if err == nil {
 		v.Close()
 	}
@@ -267,15 +269,15 @@ func look(ctx context.Context, n *Node, subject record.Subject) error {
 }
 
 // readsOutside reads and searches on a node without a replica, and checks that some other node serves the requests.
-func (c *tracedNodes) readsOutside(t *testing.T, at *Node, subject record.Subject) (all []recordedSpan) {
+func (c *tracedNodes) readsOutside(t *testing.T, at *cluster.Node, subject record.Subject) (all []recordedSpan) {
 	t.Helper()
 	id := byte(0xd0)
 	for what, do := range map[string]func(context.Context) error{
 		"view": func(ctx context.Context) error { return look(ctx, at, subject) },
 		"search": func(ctx context.Context) error {
-			q, err := testQuery(fmt.Appendf(nil, "5 %d secretname", fieldName))
+			q, err := ParseQuery(fmt.Appendf(nil, "5 %d secretname", FieldName))
 			if err == nil {
-				_, err = at.Search(ctx, q, Freshness{})
+				_, err = at.Search(ctx, q, cluster.Freshness{})
 			}
 			return err
 		},
@@ -285,12 +287,12 @@ func (c *tracedNodes) readsOutside(t *testing.T, at *Node, subject record.Subjec
 			t.Fatal(what, err)
 		}
 		var spans []recordedSpan
-		until(t, "the answer to "+what, func() bool {
+		Until(t, "the answer to "+what, func() bool {
 			spans = append(spans, c.of(id)...)
 			return slices.ContainsFunc(spans, func(s recordedSpan) bool { return s.Name == shard.SpanRPCServer }) && spansConnected(spans)
 		})
 		slices.SortFunc(spans, func(a, b recordedSpan) int { return a.StartTime.Compare(b.StartTime) })
-		self := at.config.NodeID
+		self := at.Config().NodeID
 		if got := tree(t, spans); !strings.HasPrefix(got, self+" "+what+"\n") || !strings.Contains(got, "\n  "+self+" peer "+what+" ") || !strings.Contains(got, " answer "+what+" dc-"+self) {
 			t.Errorf("%s outside:\n%s", what, got)
 		}
@@ -312,9 +314,9 @@ func spansConnected(spans []recordedSpan) bool {
 
 // A snapshot transfer has its own trace.
 func TestASnapshotIsTraced(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		c := startTraced(t, 2, func(c *Config) { c.Shards = 1 })
-		decide(t, c.nodes[0], secret, record.RequestID{}, put(secret, "secretname", "leeds"))
+	Simulate(t, func(t *testing.T) {
+		c := startTraced(t, 2, func(c *cluster.Config) { c.Shards = 1 })
+		Update(t, c.nodes[0], secret, record.RequestID{}, Put(secret, "secretname", "leeds"))
 		var follower *shard.Replica
 		for _, n := range c.nodes {
 			if r := n.ShardOf(secret).Serving(); r != nil && !r.Established() {
@@ -335,7 +337,7 @@ func TestASnapshotIsTraced(t *testing.T) {
 			t.Fatal(err)
 		}
 		all := c.taken()
-		if len(all) != 1 || all[0].Name != SpanSnapshot || all[0].Parent.IsValid() || all[0].attribute("vertebra.bytes") == "" || all[0].attribute("vertebra.shard") != "1" {
+		if len(all) != 1 || all[0].Name != cluster.SpanSnapshot || all[0].Parent.IsValid() || all[0].attribute("vertebra.bytes") == "" || all[0].attribute("vertebra.shard") != "1" {
 			t.Errorf("spans %+v", all)
 		}
 	})
@@ -356,7 +358,7 @@ func TestTracingThatIsOffAllocatesNothing(t *testing.T) {
 		made := testing.AllocsPerRun(100, func() {
 			ctx, hop := s.StartSpan(test.ctx, shard.SpanView)
 			hop.Stages(nil)
-			hop.End(ErrStale)
+			hop.End(cluster.ErrStale)
 			if ctx != test.ctx || hop.On() {
 				t.Error(name, "makes a span")
 			}

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/lab/simnet"
 	"vertebra/storage/record"
@@ -14,8 +16,8 @@ import (
 // Leadership moves from a to b while b's transaction is queued at a, so a's transaction on the same subject queues at
 // b. Each holds its local queue, which must not deadlock.
 func TestTwoNodesDoNotWaitForEachOthersTurn(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3)
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3)
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		subject := record.Subject("s1")
@@ -27,7 +29,7 @@ func TestTwoNodesDoNotWaitForEachOthersTurn(t *testing.T) {
 			}
 			_ = i
 		}
-		ask := func(from *shard.Shard, to *Node, i int) {
+		ask := func(from *shard.Shard, to *cluster.Node, i int) {
 			question := append([]byte{byte(from.ID)}, subject...)
 			_, _ = from.Host.Peers.Call(ctx, to.Server, shard.CallTurn, question) // as TakeTurn does
 			wait <- i
@@ -54,11 +56,11 @@ func (c patientClock) After(d time.Duration) <-chan time.Time {
 
 // A turn in the leader's queue is released if its client has disconnected or the leader has changed.
 func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, func(c *Config) { c.Shards, c.Clock = 1, patientClock{} })
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards, c.Clock = 1, patientClock{} })
+		Settle(t, nodes[0])
 		leader, _ := leading(t, nodes)
-		nodes = slices.DeleteFunc(nodes, func(n *Node) bool { return n == leader })
+		nodes = slices.DeleteFunc(nodes, func(n *cluster.Node) bool { return n == leader })
 		asks, led := nodes[0].Shards()[1], nodes[1].Shards()[1]
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -74,7 +76,7 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 			defer close(asking)
 			(&shard.Txn{Shard: asks, Subject: "s"}).TakeTurn(client)
 		}()
-		until(t, "the turn is waited for", func() bool {
+		Until(t, "the turn is waited for", func() bool {
 			return line.Waiting("s") == 1
 		})
 		hangUp()
@@ -89,7 +91,7 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		command := record.Command{Kind: record.KindMutation, Mutation: record.Mutation{Subject: "s", Writes: []record.Write{{Key: person("s"), Version: 1}}}}
+		command := record.Command{Kind: record.KindMutation, Mutation: record.Mutation{Subject: "s", Writes: []record.Write{{Key: PatientKey("s"), Version: 1}}}}
 		if _, err := asks.Propose(ctx, command, shard.Turn{Server: led.Host.Server, ID: id}); err != nil {
 			t.Fatal(err)
 		}
@@ -103,13 +105,13 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 // Staleness must not decrease when the wall clock is set back. It must increase during a suspend, which only the wall
 // clock shows.
 func TestStalenessUsesBothClocks(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		for by, want := range map[time.Duration]time.Duration{0: time.Minute, -time.Hour: time.Minute, time.Hour: time.Hour + time.Minute} {
 			clock := simnet.NewClock()
 			asked := clock.Now()
 			r := &shard.Replica{Clock: &shard.ClusterClock{Base: clock}, Host: &shard.Host{Started: asked.Add(-time.Minute)}}
 			r.MarkFresh(asked)
-			pause(t, time.Minute)
+			Pause(t, time.Minute)
 			clock.Shift(by)
 			if age, known := r.Age(); !known || age != want {
 				t.Errorf("with a clock put by %v the age is %v, want %v", by, age, want)

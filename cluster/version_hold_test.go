@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"errors"
@@ -6,18 +6,20 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 )
 
-func previousRelease(c *Config) { c.maxVersion = shard.VersionNewest - 1 }
-func holdingVersion(c *Config)  { c.HoldVersion = true }
+func previousRelease(c *cluster.Config) { c.MaxVersion = shard.VersionNewest - 1 }
+func holdingVersion(c *cluster.Config)  { c.HoldVersion = true }
 
 // awaitProblem waits until the node's status has a problem of the given severity that contains text.
-func awaitProblem(t *testing.T, n *Node, severity placement.Severity, text string) {
+func awaitProblem(t *testing.T, n *cluster.Node, severity placement.Severity, text string) {
 	t.Helper()
-	until(t, "the status says "+text, func() bool {
+	Until(t, "the status says "+text, func() bool {
 		status, err := n.Status(t.Context())
 		return err == nil && slices.ContainsFunc(status.Problems, func(p placement.Problem) bool {
 			return p.Severity == severity && strings.Contains(p.Text, text)
@@ -26,18 +28,18 @@ func awaitProblem(t *testing.T, n *Node, severity placement.Severity, text strin
 }
 
 func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const previous = shard.VersionNewest - 1
-		nodes := startCluster(t, 3, previousRelease)
+		nodes := StartCluster(t, 3, previousRelease)
 		untilWriting(t, nodes, previous)
-		replace := func(i int, release func(*Config)) {
-			closeNode(t, nodes[i])
-			nodes[i] = restart(t, nodes[i], release, []*Node{nodes[(i+1)%3]})
-			ready(t, nodes[i])
-			everyoneAlive(t, nodes)
+		replace := func(i int, release func(*cluster.Config)) {
+			CloseNode(t, nodes[i])
+			nodes[i] = restart(t, nodes[i], release, []*cluster.Node{nodes[(i+1)%3]})
+			AwaitReady(t, nodes[i])
+			CheckNoneFailed(t, nodes)
 		}
 		finalise := func() error {
-			_, err := Versions{Control: nodes[0].Control}.Finalise(t.Context())
+			_, err := cluster.Versions{Control: nodes[0].Control}.Finalise(t.Context())
 			return err
 		}
 		for i := range nodes {
@@ -57,12 +59,12 @@ func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
 		untilWriting(t, nodes, previous)
 
 		for range 2 {
-			retryUntilLeader(t, finalise)
+			RetryUntilLeader(t, finalise)
 		}
 		untilWriting(t, nodes, shard.VersionNewest)
 		replace(1, holdingVersion)
 		untilWriting(t, nodes, shard.VersionNewest)
-		closeNode(t, nodes[2])
+		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], previousRelease, nodes)
 		if err := <-nodes[2].Failed(); !errors.Is(err, control.ErrTooOld) {
 			t.Errorf("rolling back after finalising: %v", err)
@@ -71,29 +73,29 @@ func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
 }
 
 func TestFinalisingDoesNotReleaseTheNextUpgrade(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		config := testConfig(t.TempDir())
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
 		config.HoldVersion = true
 		for version := shard.VersionNewest - 2; version <= shard.VersionNewest; version++ {
-			config.maxVersion = version
-			n := startNode(t, config)
+			config.MaxVersion = version
+			n := StartNode(t, config)
 			if version > shard.VersionNewest-2 {
 				awaitProblem(t, n, placement.Note, "the cluster version is held")
-				untilWriting(t, []*Node{n}, version-1)
-				if got, err := (Versions{Control: n.Control}).Finalise(t.Context()); got != version || err != nil {
+				untilWriting(t, []*cluster.Node{n}, version-1)
+				if got, err := (cluster.Versions{Control: n.Control}).Finalise(t.Context()); got != version || err != nil {
 					t.Fatalf("finalised version %d, %v; want %d", got, err, version)
 				}
 			}
-			untilWriting(t, []*Node{n}, version)
-			closeNode(t, n)
+			untilWriting(t, []*cluster.Node{n}, version)
+			CloseNode(t, n)
 		}
 	})
 }
 
 func TestNewClusterIsNotHeld(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, holdingVersion)
-		nodes = append(nodes, follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", holdingVersion)))
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, holdingVersion)
+		nodes = append(nodes, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", holdingVersion)))
 		untilWriting(t, nodes, shard.VersionNewest)
 	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 )
 
@@ -33,7 +35,7 @@ func TestStartReportsWaitReason(t *testing.T) {
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
 		said := make(chan string, 1)
-		config := networkConfig(t, t.TempDir(), "n1", func(c *Config) { c.Clock = hastyClock{} })
+		config := NetworkConfig(t, t.TempDir(), "n1", func(c *cluster.Config) { c.Clock = hastyClock{} })
 		config.Network.Expect = test.expect
 		if test.join != "" {
 			config.Network.Join = []string{test.join}
@@ -48,7 +50,7 @@ func TestStartReportsWaitReason(t *testing.T) {
 			}
 		}
 		time.AfterFunc(time.Minute, cancel)
-		if _, err := Start(ctx, config); err == nil {
+		if _, err := cluster.Start(ctx, config); err == nil {
 			t.Error("started alone")
 		}
 		select {

@@ -1,4 +1,4 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
@@ -8,6 +8,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 )
 
 // stuckLog is a log handler that can block, which stalls raft's main loop.
@@ -53,16 +56,16 @@ func (l *stuckLog) set() (end func()) {
 func TestStalledRaftLoop(t *testing.T) {
 	t.Parallel() // in real time, because raft holds the mutex of its logger while the log is stuck
 	logs := map[string]*stuckLog{}
-	nodes := startCluster(t, 3, func(c *Config) {
+	nodes := StartCluster(t, 3, func(c *cluster.Config) {
 		c.Shards = 3
 		logs[c.NodeID] = &stuckLog{}
 		c.Logger = slog.New(logs[c.NodeID])
 	})
-	populate(t, nodes[0], 30)
-	settle(t, nodes[0])
+	Populate(t, nodes[0], 30)
+	Settle(t, nodes[0])
 	sick, subject := leading(t, nodes)
 	written := writes(nodes, subject)
-	end := logs[sick.identity.Node].set()
+	end := logs[sick.Identity().Node].set()
 	t.Cleanup(end) // before the node is closed
 	for _, s := range sick.Shards() {
 		if r := s.Local.Load(); r != nil && r.Established() {
@@ -71,7 +74,7 @@ func TestStalledRaftLoop(t *testing.T) {
 			cancel()
 		}
 	}
-	until(t, "others lead all shards", func() (all bool) {
+	Until(t, "others lead all shards", func() (all bool) {
 		count := 0
 		for _, n := range nodes {
 			if n != sick {
@@ -80,10 +83,10 @@ func TestStalledRaftLoop(t *testing.T) {
 		}
 		return count == 4
 	})
-	until(t, "the node says that it stands still", func() bool { return errors.Is(sick.CheckStalled(), errRaftStalled) })
+	Until(t, "the node says that it stands still", func() bool { return errors.Is(sick.CheckStalled(), cluster.ErrRaftStalled) })
 	writeWithout(t, nodes, sick, subject)
 	end()
-	until(t, "it goes on", func() bool { return sick.CheckStalled() == nil })
+	Until(t, "it goes on", func() bool { return sick.CheckStalled() == nil })
 	gap, acked, errs := written()
 	t.Logf("longest gap between writes %v, %d written", gap.Round(time.Millisecond), acked)
 	if len(errs) > 0 {

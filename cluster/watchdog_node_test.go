@@ -1,10 +1,9 @@
-package cluster
+package cluster_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/lab/labdisk"
@@ -27,24 +28,24 @@ type faultyDisks struct {
 	disks map[string]*labdisk.Disk
 }
 
-func (s *faultyDisks) config(c *Config) {
+func (s *faultyDisks) config(c *cluster.Config) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	disk := labdisk.New(nil, nil)
 	s.disks[c.NodeID] = disk
 	c.FS, c.Shards = disk.FS, 3
 	c.DiskFloorBytes = 1 << 20
-	c.pace = shard.LatencyThresholds{
+	cluster.SetLatencyThresholds(c, shard.LatencyThresholds{
 		Append: 100 * time.Millisecond, Apply: 10 * time.Second, Stalled: time.Second,
 		Window: 3 * time.Second, Samples: 4,
 		Quarantine: 3 * time.Second, QuarantineMost: 6 * time.Second, Forgotten: time.Minute,
-	}
+	})
 }
 
 // set injects faults into a node's disk, and clears them before the node closes.
-func (s *faultyDisks) set(t testing.TB, n *Node, f labdisk.Faults) {
+func (s *faultyDisks) set(t testing.TB, n *cluster.Node, f labdisk.Faults) {
 	t.Helper()
-	disk := s.disks[n.identity.Node]
+	disk := s.disks[n.Identity().Node]
 	if err := disk.Set(f); err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +53,7 @@ func (s *faultyDisks) set(t testing.TB, n *Node, f labdisk.Faults) {
 }
 
 // led counts the shards that a node leads, the control group too.
-func led(n *Node) (count int) {
+func led(n *cluster.Node) (count int) {
 	for _, s := range n.Shards() {
 		if r := s.Local.Load(); r != nil && r.Established() {
 			count++
@@ -62,9 +63,9 @@ func led(n *Node) (count int) {
 }
 
 // leading returns a node that leads a data shard, and a subject of it.
-func leading(t testing.TB, nodes []*Node) (leader *Node, subject record.Subject) {
+func leading(t testing.TB, nodes []*cluster.Node) (leader *cluster.Node, subject record.Subject) {
 	t.Helper()
-	until(t, "somebody leads", func() bool { // an election may be in progress
+	Until(t, "somebody leads", func() bool { // an election may be in progress
 		for _, leader = range nodes {
 			for i := range 100 {
 				subject = record.Subject(fmt.Sprint("w", i))
@@ -79,7 +80,7 @@ func leading(t testing.TB, nodes []*Node) (leader *Node, subject record.Subject)
 }
 
 // handOversOf returns the number of leadership transfers by a node's watchdog.
-func handOversOf(t testing.TB, n *Node) (sum float64) {
+func handOversOf(t testing.TB, n *cluster.Node) (sum float64) {
 	t.Helper()
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(n.Collector())
@@ -102,7 +103,7 @@ const gapMost = 8 * time.Second
 
 // writes starts a client that writes through each node in turn, up to 20 times a second. The function end stops it and
 // returns the longest time between two acknowledged writes, their number, and the errors.
-func writes(nodes []*Node, subject record.Subject) (end func() (gap time.Duration, acked uint64, errs []error)) {
+func writes(nodes []*cluster.Node, subject record.Subject) (end func() (gap time.Duration, acked uint64, errs []error)) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	var gap time.Duration
@@ -118,16 +119,16 @@ func writes(nodes []*Node, subject record.Subject) (end func() (gap time.Duratio
 				continue
 			}
 			id := record.RequestID{i, byte(acked), byte(acked >> 8), 1}
-			rule := put(subject, fmt.Sprint("v", acked), "york")
+			rule := Put(subject, fmt.Sprint("v", acked), "york")
 			remembered := func(v record.Reader) (record.Mutation, error) {
 				m, err := rule(v)
 				m.Request, m.Outcome = id, record.Outcome{Status: 200, Version: m.Writes[0].Version, Subject: subject}
 				return m, err
 			}
-			deadline, stop := context.WithTimeout(context.Background(), patience)
+			deadline, stop := context.WithTimeout(context.Background(), HangTimeout)
 			_, err := nodes[int(i)%len(nodes)].Update(deadline, subject, id, remembered)
 			stop()
-			if errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown) {
+			if errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrOutcomeUnknown) {
 				i-- // an election can outlast LeaderTimeout: the client makes the same request again
 				continue
 			}
@@ -157,9 +158,9 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
-			nodes := startCluster(t, 3, disks.config)
-			populate(t, nodes[0], 30)
-			settle(t, nodes[0])
+			nodes := StartCluster(t, 3, disks.config)
+			Populate(t, nodes[0], 30)
+			Settle(t, nodes[0])
 			sick, subject := leading(t, nodes)
 			end := writes(nodes, subject)
 			disks.set(t, sick, faults)
@@ -172,12 +173,12 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 				}
 				return sum
 			}
-			until(t, "others lead all shards", func() bool { return others() == 4 })
+			Until(t, "others lead all shards", func() bool { return others() == 4 })
 			handed := time.Since(began)
 			writeWithout(t, nodes, sick, subject)
-			until(t, "the node says that it is slow", func() bool { return sick.watch.slow.Load() })
+			Until(t, "the node says that it is slow", func() bool { return cluster.IsSlow(sick) })
 			disks.set(t, sick, labdisk.Faults{})
-			until(t, "it leads again", func() bool { return !sick.watch.slow.Load() && led(sick) > 0 })
+			Until(t, "it leads again", func() bool { return !cluster.IsSlow(sick) && led(sick) > 0 })
 			gap, acked, errs := end()
 			t.Logf("handed over after %v, longest gap between writes %v, %d written", handed.Round(time.Millisecond), gap.Round(time.Millisecond), acked)
 			if len(errs) > 0 {
@@ -188,8 +189,8 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 				t.Error("the watchdog handed nothing over")
 			}
 			for _, n := range nodes {
-				if _, version := get(t, n, subject, Freshness{}); version != acked {
-					t.Errorf("%s: version %d after %d writes", n.identity.Node, version, acked)
+				if _, version := Get(t, n, subject, cluster.Freshness{}); version != acked {
+					t.Errorf("%s: version %d after %d writes", n.Identity().Node, version, acked)
 				}
 			}
 		})
@@ -197,11 +198,11 @@ func TestASlowLeaderHandsOver(t *testing.T) {
 }
 
 // writeWithout checks that the shard of a subject accepts a write through a healthy node while the sick one is still sick.
-func writeWithout(t testing.TB, nodes []*Node, sick *Node, subject record.Subject) {
+func writeWithout(t testing.TB, nodes []*cluster.Node, sick *cluster.Node, subject record.Subject) {
 	t.Helper()
-	healthy := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n != sick })]
-	decide(t, healthy, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-		return record.Mutation{Appends: []record.Append{{Key: record.Key{Subject: subject, Table: pictures}}}}, nil
+	healthy := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != sick })]
+	Update(t, healthy, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+		return record.Mutation{Appends: []record.Append{{Key: record.Key{Subject: subject, Table: Pictures}}}}, nil
 	})
 }
 
@@ -209,7 +210,7 @@ func writeWithout(t testing.TB, nodes []*Node, sick *Node, subject record.Subjec
 // mutexes, which would stop simulated time, so those faults run in real time.
 func runWithFaults(t *testing.T, name string, faults labdisk.Faults, test func(*testing.T)) {
 	if !faults.Hangs && faults.WriteError == "" {
-		runSimulated(t, name, test)
+		RunSimulated(t, name, test)
 		return
 	}
 	t.Run(name, func(t *testing.T) {
@@ -218,47 +219,40 @@ func runWithFaults(t *testing.T, name string, faults labdisk.Faults, test func(*
 	})
 }
 
-// slow quarantines a node for an hour, as if its disk had been slow.
-func slow(n *Node) {
-	n.watch.mu.Lock()
-	defer n.watch.mu.Unlock()
-	n.watch.pacer.Quarantined, n.watch.pacer.Until = shard.SlowAppend, time.Now().Add(time.Hour)
-}
-
 // A slow node transfers its leaderships, unless all nodes are slow. Every shard keeps a leader and accepts writes.
 func TestAllNodesSlow(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
-		nodes := startCluster(t, 3, disks.config)
-		populate(t, nodes[0], 1)
-		settle(t, nodes[0])
+		nodes := StartCluster(t, 3, disks.config)
+		Populate(t, nodes[0], 1)
+		Settle(t, nodes[0])
 		allLed := func() bool { return led(nodes[0])+led(nodes[1])+led(nodes[2]) == 4 }
 		for range 2 { // one may lose an election before it transfers anything
-			until(t, "all shards are led", allLed)
+			Until(t, "all shards are led", allLed)
 			n, _ := leading(t, nodes)
-			slow(n)
-			until(t, "the slow one leads nothing", func() bool { return led(n) == 0 })
+			cluster.Quarantine(n)
+			Until(t, "the slow one leads nothing", func() bool { return led(n) == 0 })
 		}
 		// Check that the watchdog acted, and not only the planner. The counter increases after the new leader takes
 		// over.
-		until(t, "the watchdog has handed something over", func() bool {
+		Until(t, "the watchdog has handed something over", func() bool {
 			return handOversOf(t, nodes[0])+handOversOf(t, nodes[1])+handOversOf(t, nodes[2]) > 0
 		})
 		for _, n := range nodes {
-			slow(n)
+			cluster.Quarantine(n)
 		}
 		for _, n := range nodes {
-			until(t, "everybody has heard that all are slow", func() bool {
+			Until(t, "everybody has heard that all are slow", func() bool {
 				count := 0
 				for _, load := range n.Peers.Loads() {
 					if load.Slow {
 						count++
 					}
 				}
-				return count == len(nodes) && n.watch.slow.Load()
+				return count == len(nodes) && cluster.IsSlow(n)
 			})
 		}
-		until(t, "all shards are led", allLed)
+		Until(t, "all shards are led", allLed)
 		for _, n := range nodes {
 			for _, s := range n.Shards() {
 				r := s.LocalLeader()
@@ -267,11 +261,11 @@ func TestAllNodesSlow(t *testing.T) {
 				}
 				r.Pace.Mark(true) // not even during a brief stall
 				if to := r.Successor(); to.ID != "" {
-					t.Errorf("%s would hand a shard over to %s, which is as slow", n.identity.Node, to.ID)
+					t.Errorf("%s would hand a shard over to %s, which is as slow", n.Identity().Node, to.ID)
 				}
 			}
 		}
-		decide(t, nodes[0], "s0", record.RequestID{1}, put("s0", "still", "leeds"))
+		Update(t, nodes[0], "s0", record.RequestID{1}, Put("s0", "still", "leeds"))
 	})
 }
 
@@ -282,28 +276,28 @@ func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 	for name, faults := range map[string]labdisk.Faults{"hangs": {Hangs: true}, "full": {AvailableBytes: &little}} {
 		runWithFaults(t, name, faults, func(t *testing.T) {
 			disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
-			nodes := startCluster(t, 3, disks.config)
-			populate(t, nodes[0], 1)
-			settle(t, nodes[0])
+			nodes := StartCluster(t, 3, disks.config)
+			Populate(t, nodes[0], 1)
+			Settle(t, nodes[0])
 			for _, n := range nodes {
-				slow(n)
+				cluster.Quarantine(n)
 			}
-			until(t, "everybody has heard that all are slow", func() bool {
-				return !slices.ContainsFunc(nodes, func(n *Node) bool {
-					return slices.ContainsFunc(nodes, func(of *Node) bool { return !n.Peers.Loads()[of.Server].Slow })
+			Until(t, "everybody has heard that all are slow", func() bool {
+				return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
+					return slices.ContainsFunc(nodes, func(of *cluster.Node) bool { return !n.Peers.Loads()[of.Server].Slow })
 				})
 			})
 			sick, subject := leading(t, nodes)
 			end := writes(nodes, subject)
 			disks.set(t, sick, faults)
-			until(t, "another leads the shard", func() bool {
-				return slices.ContainsFunc(nodes, func(n *Node) bool {
+			Until(t, "another leads the shard", func() bool {
+				return slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
 					r := n.ShardOf(subject).LocalLeader()
 					return n != sick && r != nil && r.Established()
 				})
 			})
 			writeWithout(t, nodes, sick, subject)
-			if gap, _, errs := end(); simulatedHost(t) != nil && gap > gapMost || len(errs) > 0 {
+			if gap, _, errs := end(); SimulatedHost(t) != nil && gap > gapMost || len(errs) > 0 {
 				t.Errorf("no write for %v, errors %v", gap, errs)
 			}
 		})
@@ -312,13 +306,13 @@ func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 
 // A replica prefers a healthy node as its snapshot source, because a quorum may depend on the transfer.
 func TestASlowNodeIsTheLastToGiveItsState(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3)
-		settle(t, nodes[0])
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3)
+		Settle(t, nodes[0])
 		from := &shard.SnapshotSources{Replica: nodes[0].Shards()[1].Local.Load()}
-		near := nodes[slices.IndexFunc(nodes, func(n *Node) bool { return n.Server == from.Servers()[0] })]
-		slow(near)
-		until(t, "it is the last", func() bool {
+		near := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Server == from.Servers()[0] })]
+		cluster.Quarantine(near)
+		Until(t, "it is the last", func() bool {
 			servers := from.Servers()
 			return servers[0] != near.Server && servers[len(servers)-1] == near.Server
 		})
@@ -336,14 +330,14 @@ func TestAFullDisk(t *testing.T) {
 	} {
 		runWithFaults(t, name, faults, func(t *testing.T) {
 			disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
-			nodes := startCluster(t, 3, disks.config)
-			populate(t, nodes[0], 30)
-			settle(t, nodes[0])
+			nodes := StartCluster(t, 3, disks.config)
+			Populate(t, nodes[0], 30)
+			Settle(t, nodes[0])
 			sick, subject := leading(t, nodes)
 			end := writes(nodes, subject)
 			disks.set(t, sick, faults)
 			began := time.Now()
-			until(t, "it is read-only", func() bool { return sick.watch.readOnly.Load() })
+			Until(t, "it is read-only", func() bool { return cluster.IsReadOnly(sick) })
 			others := func() (sum int) {
 				for _, n := range nodes {
 					if n != sick {
@@ -352,30 +346,30 @@ func TestAFullDisk(t *testing.T) {
 				}
 				return sum
 			}
-			until(t, "others lead all shards", func() bool { return others() == 4 })
+			Until(t, "others lead all shards", func() bool { return others() == 4 })
 			handed := time.Since(began)
 			writeWithout(t, nodes, sick, subject)
 			var reads atomic.Int64
 			for i := range 30 {
 				s := record.Subject(fmt.Sprint("s", i))
-				if body, _ := get(t, sick, s, Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
-					t.Errorf("%s reads %q of %v", sick.identity.Node, body, s)
+				if body, _ := Get(t, sick, s, cluster.Freshness{}); body != fmt.Sprintf("name%d|leeds", i) {
+					t.Errorf("%s reads %q of %v", sick.Identity().Node, body, s)
 				}
 				reads.Add(1)
 			}
 			disks.set(t, sick, labdisk.Faults{})
-			until(t, "it takes writes and leads again", func() bool { return !sick.watch.readOnly.Load() && led(sick) > 0 })
+			Until(t, "it takes writes and leads again", func() bool { return !cluster.IsReadOnly(sick) && led(sick) > 0 })
 			gap, acked, errs := end()
 			t.Logf("%s: handed over after %v, longest gap between writes %v, %d written, %d read there", name, handed.Round(time.Millisecond), gap.Round(time.Millisecond), acked, reads.Load())
 			if len(errs) > 0 {
 				t.Errorf("%d writes failed: %v", len(errs), errs[0])
 			}
-			if simulatedHost(t) != nil && gap > gapMost {
+			if SimulatedHost(t) != nil && gap > gapMost {
 				t.Errorf("no write for %v", gap)
 			}
 			for _, n := range nodes {
-				if _, version := get(t, n, subject, Freshness{}); version != acked {
-					t.Errorf("%s: version %d after %d writes", n.identity.Node, version, acked)
+				if _, version := Get(t, n, subject, cluster.Freshness{}); version != acked {
+					t.Errorf("%s: version %d after %d writes", n.Identity().Node, version, acked)
 				}
 			}
 		})
@@ -385,11 +379,11 @@ func TestAFullDisk(t *testing.T) {
 // A leader with a full disk retries a failed transfer at once. Otherwise the shard would reject writes until raft
 // allowed another transfer.
 func TestAFullLeaderTriesAgain(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
-		nodes := startCluster(t, 3, disks.config)
-		populate(t, nodes[0], 1)
-		settle(t, nodes[0])
+		nodes := StartCluster(t, 3, disks.config)
+		Populate(t, nodes[0], 1)
+		Settle(t, nodes[0])
 		sick, subject := leading(t, nodes)
 		for _, s := range sick.Shards() {
 			for _, other := range nodes {
@@ -399,7 +393,7 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 		end := writes(nodes, subject)
 		little := uint64(1 << 19)
 		disks.set(t, sick, labdisk.Faults{AvailableBytes: &little})
-		until(t, "others lead all shards", func() bool { return led(sick) == 0 })
+		Until(t, "others lead all shards", func() bool { return led(sick) == 0 })
 		if gap, _, errs := end(); gap > gapMost || len(errs) > 0 {
 			t.Errorf("no write for %v, errors %v", gap, errs)
 		}
@@ -408,12 +402,12 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 
 // A standalone node's status explains how to add nodes, unless it is configured for one replica.
 func TestALoneNodeSaysHowOthersJoin(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		for voters, want := range map[int]bool{0: true, 1: false} {
-			config := testConfig(t.TempDir())
+			config := NodeConfig(t.TempDir())
 			config.Voters = voters
-			n := startNode(t, config)
-			defer closeNode(t, n)
+			n := StartNode(t, config)
+			defer CloseNode(t, n)
 			s, err := n.Status(t.Context())
 			if told := slices.ContainsFunc(s.Problems, func(p placement.Problem) bool { return strings.Contains(p.Text, "start it again with join") }); err != nil || told != want || !s.Healthy {
 				t.Errorf("%d voters: %+v, %v", voters, s.Problems, err)
@@ -424,31 +418,31 @@ func TestALoneNodeSaysHowOthersJoin(t *testing.T) {
 
 // A standalone node with a full disk reports that, serves reads, and accepts writes again once space is freed.
 func TestAFullDiskOfALoneNode(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
-		config := testConfig(t.TempDir())
+		config := NodeConfig(t.TempDir())
 		disks.config(&config)
-		n := startNode(t, config)
-		defer closeNode(t, n)
-		decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
+		Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
 		little := uint64(1 << 19)
 		disks.set(t, n, labdisk.Faults{AvailableBytes: &little})
-		until(t, "it is read-only", func() bool { return n.watch.readOnly.Load() })
-		until(t, "operators are told", func() bool {
+		Until(t, "it is read-only", func() bool { return cluster.IsReadOnly(n) })
+		Until(t, "operators are told", func() bool {
 			s, err := n.Status(t.Context())
 			return err == nil && slices.ContainsFunc(s.Problems, func(p placement.Problem) bool { return strings.Contains(p.Text, "is read-only") })
 		})
-		_, err := n.Update(t.Context(), "a", record.RequestID{}, put("a", "bob", "york"))
-		var again *RetryError
-		if !errors.Is(err, ErrReadOnly) || !errors.As(err, &again) || again.After <= 0 {
+		_, err := n.Update(t.Context(), "a", record.RequestID{}, Put("a", "bob", "york"))
+		var again *cluster.RetryError
+		if !errors.Is(err, cluster.ErrReadOnly) || !errors.As(err, &again) || again.After <= 0 {
 			t.Fatalf("a write on a full disk: %v", err)
 		}
-		if body, _ := get(t, n, "a", Freshness{}); body != "ann|leeds" {
+		if body, _ := Get(t, n, "a", cluster.Freshness{}); body != "ann|leeds" {
 			t.Errorf("reads %q", body)
 		}
 		disks.set(t, n, labdisk.Faults{})
-		until(t, "it takes writes", func() bool { return !n.watch.readOnly.Load() })
-		decide(t, n, "a", record.RequestID{}, put("a", "bob", "york"))
+		Until(t, "it takes writes", func() bool { return !cluster.IsReadOnly(n) })
+		Update(t, n, "a", record.RequestID{}, Put("a", "bob", "york"))
 	})
 }
 
@@ -457,24 +451,24 @@ func TestClosingOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	much := uint64(1 << 40)
 	disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
-	config := testConfig(t.TempDir())
+	config := NodeConfig(t.TempDir())
 	disks.config(&config)
-	n := startNode(t, config)
-	decide(t, n, "a", record.RequestID{}, put("a", "ann", "leeds"))
+	n := StartNode(t, config)
+	Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
 	disks.set(t, n, labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: &much})
-	go func(n *Node) { _, _ = n.Update(t.Context(), "b", record.RequestID{}, put("b", "bob", "york")) }(n)
-	until(t, "the write waits", n.watch.outOfSpace.Load)
+	go func(n *cluster.Node) { _, _ = n.Update(t.Context(), "b", record.RequestID{}, Put("b", "bob", "york")) }(n)
+	Until(t, "the write waits", func() bool { return cluster.IsOutOfSpace(n) })
 	if err := n.Close(); !errors.Is(err, storage.ErrNoSpace) {
 		t.Errorf("closing: %v", err)
 	}
 	disks.set(t, n, labdisk.Faults{})
-	until(t, "the folder is free", func() bool {
+	Until(t, "the folder is free", func() bool {
 		var err error
-		n, err = Start(t.Context(), config)
+		n, err = cluster.Start(t.Context(), config)
 		return err == nil
 	})
-	defer closeNode(t, n)
-	if body, _ := get(t, n, "a", Freshness{}); body != "ann|leeds" {
+	defer CloseNode(t, n)
+	if body, _ := Get(t, n, "a", cluster.Freshness{}); body != "ann|leeds" {
 		t.Errorf("reads %q", body)
 	}
 }
@@ -482,9 +476,9 @@ func TestClosingOnAFullDisk(t *testing.T) {
 // A node that starts on a full disk waits for space, even if a sync is the first operation to fail.
 func TestStartingOnAFullDisk(t *testing.T) {
 	t.Parallel()
-	disk, config := labdisk.New(nil, nil), testConfig(t.TempDir())
+	disk, config := labdisk.New(nil, nil), NodeConfig(t.TempDir())
 	config.FS = disk.FS
-	closeNode(t, startNode(t, config))
+	CloseNode(t, StartNode(t, config))
 	var removed atomic.Int32 // the checksum file, then one file per probe for space
 	config.FS = probedFS{disk.FS, func() {
 		if removed.Add(1) == 3 {
@@ -494,31 +488,25 @@ func TestStartingOnAFullDisk(t *testing.T) {
 	if err := disk.Set(labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: new(uint64(1 << 40))}); err != nil {
 		t.Fatal(err)
 	}
-	closeNode(t, startNode(t, config))
+	CloseNode(t, StartNode(t, config))
 }
 
 // Appends wait for disk space on leaders and followers, unless the node is closing.
 func TestAppendWaitsForRoom(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		closing, cancel := context.WithCancel(t.Context())
 		cancel()
-		unwatched := watchdog{room: shard.DiskState{Full: true}} // a running watchdog would reset this state
-		if err := unwatched.WaitForLogSpace(closing); !errors.Is(err, errFull) {
+		if err := cluster.FullDiskWatchdog().WaitForLogSpace(closing); !errors.Is(err, cluster.ErrFull) {
 			t.Fatalf("appends to a full disk: %v", err)
 		}
-		n := startNode(t, testConfig(t.TempDir()))
-		defer closeNode(t, n)
+		n := StartNode(t, NodeConfig(t.TempDir()))
+		defer CloseNode(t, n)
 		r := n.Shards()[1].Local.Load()
-		w := &n.watch
-		w.mu.Lock()
-		w.room.Full = true
-		w.mu.Unlock()
+		cluster.SetDiskFull(n)
 		if err := (shard.WatchedLog{Log: discardLog{}, Replica: r}).Append(1, nil); err != nil { // the next watchdog check finds space
 			t.Fatal(err)
 		}
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.room.Full {
+		if cluster.IsDiskFull(n) {
 			t.Error("appended to a full disk")
 		}
 	})
@@ -547,19 +535,17 @@ func TestFreeSpaceIsConfirmedByWriting(t *testing.T) {
 	t.Parallel()
 	much, tries := uint64(1<<40), 0
 	disk := labdisk.New(nil, nil)
-	config := testConfig(t.TempDir())
+	config := NodeConfig(t.TempDir())
 	config.Clock = shard.SystemClock{}
 	config.FS = probedFS{disk.FS, func() {
 		if tries++; tries == 3 {
 			_ = disk.Set(labdisk.Faults{})
 		}
 	}}
-	n := &Node{config: config, Host: shard.Host{Log: slog.New(slog.DiscardHandler), Background: shard.Background{Ctx: t.Context()}}}
-	n.watch.begin(n)
 	if err := disk.Set(labdisk.Faults{WriteError: "ENOSPC", AvailableBytes: &much}); err != nil {
 		t.Fatal(err)
 	}
-	n.watch.awaitSpace()
+	cluster.AwaitSpace(t.Context(), config)
 	if disk.Faults().WriteError != "" {
 		t.Error("it says that there is room, and nothing can be written")
 	}

@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"fmt"
@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -22,7 +24,7 @@ const (
 )
 
 // selective matches each organisation to one event in a hundred.
-func selective(v record.Reader, e Event) (out []Delivery, err error) {
+func selective(v record.Reader, e cluster.Event) (out []cluster.Delivery, err error) {
 	var text string
 	var number int
 	if _, err := fmt.Sscanf(string(e.Body), "%s %d", &text, &number); err != nil {
@@ -30,25 +32,25 @@ func selective(v record.Reader, e Event) (out []Delivery, err error) {
 	}
 	line := fmt.Appendf(nil, "%s %s", string(e.Subject), text)
 	for o := number % killSelectivity; o < killOrganisations; o += killSelectivity {
-		out = append(out, Delivery{To: record.Subject(fmt.Sprint("org/", o)), Body: line})
+		out = append(out, cluster.Delivery{To: record.Subject(fmt.Sprint("org/", o)), Body: line})
 	}
-	return append(out, Delivery{To: "own/" + e.Subject, Body: line}), nil
+	return append(out, cluster.Delivery{To: "own/" + e.Subject, Body: line}), nil
 }
 
 // BenchmarkOutboxUnderKills updates patients while the nodes are killed and restarted in turn, and then checks every
 // mailbox.
 //
-//	go test ./cluster -run '^$' -bench BenchmarkOutboxUnderKills -benchtime 1x -changes 100000
+//	go test ./cluster/jobs -run '^$' -bench BenchmarkOutboxUnderKills -benchtime 1x -changes 100000
 func BenchmarkOutboxUnderKills(b *testing.B) {
 	dir := b.TempDir()
-	var configs []Config
-	p := newPost()
-	nodes := startCluster(b, 3, func(c *Config) {
-		c.Outbox = &Outbox{Match: selective, Deliver: p.deliver}
+	var configs []cluster.Config
+	p := NewMail()
+	nodes := StartCluster(b, 3, func(c *cluster.Config) {
+		c.Outbox = &cluster.Outbox{Match: selective, Deliver: p.Deliver}
 		c.Dir, c.Shards = filepath.Join(dir, c.NodeID), 3
 		configs = append(configs, *c)
 	})
-	slices.SortFunc(configs, func(a, b Config) int { return strings.Compare(a.NodeID, b.NodeID) })
+	slices.SortFunc(configs, func(a, b cluster.Config) int { return strings.Compare(a.NodeID, b.NodeID) })
 	var at [3]killable
 	for i, n := range nodes {
 		at[i].Node = n
@@ -84,7 +86,7 @@ func BenchmarkOutboxUnderKills(b *testing.B) {
 
 // killable is a node that can be killed and restarted while clients use it.
 type killable struct {
-	*Node
+	*cluster.Node
 	calls sync.RWMutex
 }
 
@@ -96,13 +98,13 @@ func (k *killable) decide(b *testing.B, subject record.Subject, id record.Reques
 
 // killAndStart disconnects and restarts the node. It lets requests in progress fail before closing the stores, because
 // they would not survive a real crash.
-func (k *killable) killAndStart(b *testing.B, config Config, other *Node) {
+func (k *killable) killAndStart(b *testing.B, config cluster.Config, other *cluster.Node) {
 	_ = k.Connections.Transport.Close()
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	_ = k.Close()
 	k.Node = startAgain(b, config, other)
-	ready(b, k.Node)
+	AwaitReady(b, k.Node)
 }
 
 // changeAll performs the updates. One client updates each patient, in order.
@@ -127,7 +129,7 @@ func changeOnce(b *testing.B, at *[3]killable, subject record.Subject, event, nu
 	body := fmt.Appendf(nil, "e%d %d", event, number)
 	for try := number; b.Context().Err() == nil; try++ {
 		_, err := at[try%3].decide(b, subject, id, func(v record.Reader) (record.Mutation, error) {
-			m, err := put(subject, "ann", "leeds")(v)
+			m, err := Put(subject, "ann", "leeds")(v)
 			m.Events = []record.Event{{Type: "changed", Subject: subject, Body: body}}
 			m.Request, m.Outcome = id, record.Outcome{Status: 200, Subject: subject}
 			return m, err
@@ -140,7 +142,7 @@ func changeOnce(b *testing.B, at *[3]killable, subject record.Subject, event, nu
 }
 
 // checkAll compares the mailboxes with the updates, allowing time for queued deliveries.
-func checkAll(b *testing.B, n *Node) (deliveries int) {
+func checkAll(b *testing.B, n *cluster.Node) (deliveries int) {
 	b.Helper()
 	want := map[string][]string{}
 	for i := range *changesMade {
@@ -152,8 +154,8 @@ func checkAll(b *testing.B, n *Node) (deliveries int) {
 		}
 	}
 	for mailbox, lines := range want {
-		until(b, mailbox, func() bool { return len(inbox(b, n, record.Subject(mailbox))) >= len(lines) })
-		checkInbox(b, mailbox, inbox(b, n, record.Subject(mailbox)), lines)
+		Until(b, mailbox, func() bool { return len(Inbox(b, n, record.Subject(mailbox))) >= len(lines) })
+		checkInbox(b, mailbox, Inbox(b, n, record.Subject(mailbox)), lines)
 		deliveries += len(lines)
 	}
 	return deliveries

@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"context"
@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/storage/record"
 )
@@ -14,9 +16,9 @@ import (
 // calls is a table whose timers are tasks.
 const calls record.Table = 203
 
-func writeCall(t *testing.T, n *Node, key record.Key, version uint64, due time.Time) {
+func writeCall(t *testing.T, n *cluster.Node, key record.Key, version uint64, due time.Time) {
 	t.Helper()
-	decide(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+	Update(t, n, key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 		return record.Mutation{Writes: []record.Write{{Key: key, Version: version, Postings: []record.Posting{record.Due(due)}}}}, nil
 	})
 }
@@ -28,13 +30,13 @@ func forget(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, erro
 // Rewriting a record while its task runs does not start a second task. If it is due again, it runs after the first
 // finishes.
 func TestARecordsJobsRunOneAtATime(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		var begun atomic.Int64
 		first := make(chan struct{})
-		n := alarmNode(t, func(c *Config) {
-			c.Tasks = map[record.Table]TimerTask{calls: func(record.Reader, record.Key, time.Time) (Job, error) {
+		n := alarmNode(t, func(c *cluster.Config) {
+			c.Tasks = map[record.Table]cluster.TimerTask{calls: func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
 				nth := begun.Add(1)
-				return func(context.Context) TimerFunc {
+				return func(context.Context) cluster.TimerFunc {
 					if nth == 1 {
 						<-first
 					}
@@ -45,18 +47,18 @@ func TestARecordsJobsRunOneAtATime(t *testing.T) {
 		key := record.Key{Subject: "s", Table: calls}
 		due := n.Now().Add(-time.Second)
 		writeCall(t, n, key, 1, due)
-		until(t, "begun", func() bool { return begun.Load() == 1 })
+		Until(t, "begun", func() bool { return begun.Load() == 1 })
 		for i, again := range []time.Time{due, due, due.Add(time.Second)} {
 			writeCall(t, n, key, uint64(i+2), again)
-			setAlarm(t, n, alarmKey("s", fmt.Sprint(i)), "0") // due after the task
-			until(t, "rung", func() bool { return len(rung(t, n, "s")) == i+1 })
+			SetAlarm(t, n, AlarmKey("s", fmt.Sprint(i)), "0") // due after the task
+			Until(t, "rung", func() bool { return len(FiredAlarms(t, n, "s")) == i+1 })
 			if jobs := begun.Load(); jobs != 1 {
 				t.Errorf("write %d: %d jobs at once", i, jobs)
 			}
 		}
 		close(first)
-		until(t, "what came due meanwhile is done", func() bool {
-			v, err := n.View(t.Context(), "s", Freshness{})
+		Until(t, "what came due meanwhile is done", func() bool {
+			v, err := n.View(t.Context(), "s", cluster.Freshness{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -72,34 +74,34 @@ func TestARecordsJobsRunOneAtATime(t *testing.T) {
 
 // A node can close while its busy timer loop has uncollected task results.
 func TestCloseWithUncollectedTasks(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const jobs = jobs.DefaultMaxJobs + jobs.DefaultMaxJobs/2
 		var begun, ended atomic.Int64
 		release := make(chan struct{})
-		config := testConfig(t.TempDir())
+		config := NodeConfig(t.TempDir())
 		config.Shards = 1
-		config.Tasks = map[record.Table]TimerTask{calls: func(record.Reader, record.Key, time.Time) (Job, error) {
+		config.Tasks = map[record.Table]cluster.TimerTask{calls: func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
 			nth := begun.Add(1)
 			for ended.Load() < nth-1 { // wait for a free task slot
-				pause(t, time.Millisecond)
+				Pause(t, time.Millisecond)
 			}
 			if nth == jobs {
 				<-release
 			}
-			return func(context.Context) TimerFunc {
+			return func(context.Context) cluster.TimerFunc {
 				ended.Add(1)
 				return forget
 			}, nil
 		}}
-		n := startNode(t, config)
-		decide(t, n, "s", record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
+		n := StartNode(t, config)
+		Update(t, n, "s", record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
 			for i := range jobs {
 				key := record.Key{Subject: "s", Table: calls, Rest: fmt.Sprint(i)}
 				m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Postings: []record.Posting{record.Due(n.Now())}})
 			}
 			return m, nil
 		})
-		until(t, "all begun", func() bool { return begun.Load() == jobs })
+		Until(t, "all begun", func() bool { return begun.Load() == jobs })
 		closed := make(chan error, 1)
 		go func() { closed <- n.Close() }()
 		<-n.ShardOf("s").Local.Load().Ctx.Done()

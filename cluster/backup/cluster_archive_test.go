@@ -1,6 +1,7 @@
-package cluster
+package backup_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/lab/testenv"
@@ -37,14 +40,14 @@ type testArchive struct {
 
 func newTestArchive(t *testing.T) *testArchive { return &testArchive{t: t, dir: t.TempDir()} }
 
-func (a *testArchive) config(c *Config) {
+func (a *testArchive) config(c *cluster.Config) {
 	c.WrapArchive = func(_ string, s archive.Store) archive.Store { return testStore{a, s} }
 }
 
 func (a *testArchive) inject(fault func(method string) error) { a.fault.Store(&fault) }
 
 func (a *testArchive) request(method string) error {
-	pause(a.t, a.latency)
+	Pause(a.t, a.latency)
 	if fault := a.fault.Load(); fault != nil {
 		return (*fault)(method)
 	}
@@ -79,7 +82,7 @@ func (s testStore) List(ctx context.Context, folder, after string) ([]archive.It
 	if found, ok := s.filler.Load(folder); ok && found.([]archive.Item)[0].Name > after {
 		items = slices.Concat(found.([]archive.Item), items)
 	}
-	pause(s.t, time.Duration(len(items)/1000)*s.latency)
+	Pause(s.t, time.Duration(len(items)/1000)*s.latency)
 	if err := s.request("list"); err != nil {
 		return nil, err
 	}
@@ -106,14 +109,14 @@ func (a *testArchive) glob(pattern string) []string {
 }
 
 // schedule sets a schedule for the archive, and waits until it has shipped.
-func (a *testArchive) schedule(n *Node, changes ...func(*backup.Schedule)) {
+func (a *testArchive) schedule(n *cluster.Node, changes ...func(*backup.Schedule)) {
 	a.t.Helper()
 	s := backup.Schedule{Archive: a.dir, Every: 24 * time.Hour, Keep: 24 * time.Hour}
 	for _, change := range changes {
 		change(&s)
 	}
-	until(a.t, "the cluster version is known", func() bool { return n.Writes(n.config.clusterVersion()) })
-	retryUntilLeader(a.t, func() error { return n.Backups.SetSchedule(a.t.Context(), &s) })
+	Until(a.t, "the cluster version is known", func() bool { return n.Writes(cmp.Or(n.Config().MaxVersion, shard.VersionNewest)) })
+	RetryUntilLeader(a.t, func() error { return n.Backups.SetSchedule(a.t.Context(), &s) })
 	untilRestorable(a.t, n)
 }
 
@@ -123,51 +126,44 @@ func keepBriefly(s *backup.Schedule) { s.Keep = time.Second }
 func (a *testArchive) checkRestores(people int) {
 	a.t.Helper()
 	want := archive.Choice{Cluster: filepath.Base(a.glob("")[0])}
-	restored := restoreAlone(a.t, restorationOf(a.t, openArchive(a.t, a.dir, nil), want))
-	checkAllPatients(a.t, []*Node{restored}, people)
-	closeNode(a.t, restored)
+	restored := RestoreStandalone(a.t, RestoreOptionsFor(a.t, OpenArchive(a.t, a.dir, nil), want))
+	CheckAllPatients(a.t, []*cluster.Node{restored}, people)
+	CloseNode(a.t, restored)
 }
 
 // untilRestorable waits until the cluster reports that everything written so far can be restored.
-func untilRestorable(t *testing.T, n *Node) {
+func untilRestorable(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	now := n.Now()
-	until(t, "the present is restorable", func() bool {
-		r := reportOf(t, n)
+	Until(t, "the present is restorable", func() bool {
+		r := BackupReport(t, n)
 		return r.Job == nil && r.Progress != nil && r.Progress.Restorable.After(now)
 	})
 }
 
-func hasRisk(t *testing.T, n *Node, text string) bool {
+func hasRisk(t *testing.T, n *cluster.Node, text string) bool {
 	status, _ := n.Status(t.Context())
 	return slices.ContainsFunc(status.Problems, func(p placement.Problem) bool {
 		return p.Severity == placement.Risk && strings.Contains(p.Text, text)
 	})
 }
 
-func untilRisk(t *testing.T, n *Node, text string) {
+func untilRisk(t *testing.T, n *cluster.Node, text string) {
 	t.Helper()
-	until(t, "the status shows the risk: "+text, func() bool { return hasRisk(t, n, text) })
+	Until(t, "the status shows the risk: "+text, func() bool { return hasRisk(t, n, text) })
 }
 
-func backupMetric(t *testing.T, n *Node, name string) float64 {
+func backupMetric(t *testing.T, n *cluster.Node, name string) float64 {
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(n.Backups)
 	families, err := registry.Gather()
-	noError(t, err)
+	NoError(t, err)
 	for _, family := range families {
 		if m := family.GetMetric()[0]; family.GetName() == "vertebra_backup_"+name {
 			return m.GetGauge().GetValue() + m.GetCounter().GetValue()
 		}
 	}
 	return 0
-}
-
-func noError(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
 }
 
 func corruptFile(name string) error {
@@ -180,9 +176,9 @@ func corruptFile(name string) error {
 }
 
 func TestArchiveDamageIsReportedAndRepaired(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		a := newTestArchive(t)
-		n := aloneWithPeople(t, 10, a.config)
+		n := StartPopulated(t, 10, a.config)
 		a.schedule(n)
 		for i, c := range []struct {
 			objects string
@@ -192,15 +188,15 @@ func TestArchiveDamageIsReportedAndRepaired(t *testing.T) {
 			{"shards/00001-*/part-000000", corruptFile},
 			{"cuts/*/*", os.Remove},
 		} {
-			populate(t, n, 20+i)
+			Populate(t, n, 20+i)
 			untilRestorable(t, n)
 			for _, name := range a.glob(c.objects) {
-				noError(t, c.harm(name))
+				NoError(t, c.harm(name))
 			}
 			began := time.Now()
 			a.inject(func(method string) error { return map[string]error{"create": errors.New("busy")}[method] })
 			untilRisk(t, n, "cannot be restored")
-			if p := reportOf(t, n).Progress; !p.Restorable.IsZero() || time.Since(began) > 60*n.config.backupPace {
+			if p := BackupReport(t, n).Progress; !p.Restorable.IsZero() || time.Since(began) > 60*n.Config().BackupInterval {
 				t.Errorf("%v after damage to %s: %+v", time.Since(began), c.objects, p)
 			}
 			a.fault.Store(nil)
@@ -208,127 +204,127 @@ func TestArchiveDamageIsReportedAndRepaired(t *testing.T) {
 			a.checkRestores(20 + i)
 		}
 		for _, name := range slices.Concat(a.glob("writers/*"), a.glob("backups/*")) {
-			noError(t, corruptFile(name))
+			NoError(t, corruptFile(name))
 		}
 		untilRestorable(t, n)
 		a.checkRestores(22)
 		if got := backupMetric(t, n, "damage_total"); got != 3 || hasRisk(t, n, "backup") {
-			t.Errorf("damage was counted %v times: %+v", got, reportOf(t, n).Progress)
+			t.Errorf("damage was counted %v times: %+v", got, BackupReport(t, n).Progress)
 		}
 	})
 }
 
 func TestArchiveUnmounted(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		a, n := newTestArchive(t), aloneWithPeople(t, 10)
+	Simulate(t, func(t *testing.T) {
+		a, n := newTestArchive(t), StartPopulated(t, 10)
 		a.schedule(n)
 		link := filepath.Join(t.TempDir(), "link")
-		noError(t, os.Symlink(n.config.Dir, link))
+		NoError(t, os.Symlink(n.Config().Dir, link))
 		for dir, want := range map[string]string{a.dir + "/none": "does not exist", link + "/a": "data directory"} {
 			err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: dir, Every: time.Hour, Keep: time.Hour})
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}
 		}
-		pause(t, time.Second+time.Millisecond) // until nothing is being written
-		noError(t, os.Rename(a.dir, a.dir+"-share"), os.Mkdir(a.dir, 0o700))
+		Pause(t, time.Second+time.Millisecond) // until nothing is being written
+		NoError(t, os.Rename(a.dir, a.dir+"-share"), os.Mkdir(a.dir, 0o700))
 		untilRisk(t, n, "mount it again")
-		closeNode(t, n)
-		n = startNode(t, n.config)
-		populate(t, n, 20)
+		CloseNode(t, n)
+		n = StartNode(t, n.Config())
+		Populate(t, n, 20)
 		untilRisk(t, n, "mount it again")
-		noError(t, os.Remove(a.dir), os.Rename(a.dir+"-share", a.dir)) // fails if anything was written
+		NoError(t, os.Remove(a.dir), os.Rename(a.dir+"-share", a.dir)) // fails if anything was written
 		untilRestorable(t, n)
 		a.checkRestores(20)
 
-		noError(t, n.Backups.SetSchedule(t.Context(), nil))
-		pause(t, time.Second)
-		noError(t, os.RemoveAll(a.glob("")[0]))
+		NoError(t, n.Backups.SetSchedule(t.Context(), nil))
+		Pause(t, time.Second)
+		NoError(t, os.RemoveAll(a.glob("")[0]))
 		a.schedule(n)
 	})
 }
 
 // A clone cannot write, whether or not the live cluster has claimed the archive again since the clone was made.
 func TestArchiveRejectsAClone(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		a, live := newTestArchive(t), aloneWithPeople(t, 10)
+	Simulate(t, func(t *testing.T) {
+		a, live := newTestArchive(t), StartPopulated(t, 10)
 		a.schedule(live)
-		clone := func() Config {
-			pause(t, 5*time.Second+time.Millisecond) // until nothing is being written
-			config := live.config
+		clone := func() cluster.Config {
+			Pause(t, 5*time.Second+time.Millisecond) // until nothing is being written
+			config := live.Config()
 			config.Dir = t.TempDir()
-			noError(t, os.CopyFS(config.Dir, os.DirFS(live.config.Dir)))
+			NoError(t, os.CopyFS(config.Dir, os.DirFS(live.Config().Dir)))
 			return config
 		}
-		closeNode(t, live)
+		CloseNode(t, live)
 		beforeClaim := clone()
-		live = startNode(t, live.config)
+		live = StartNode(t, live.Config())
 		untilRestorable(t, live)
 		afterClaim := clone()
-		for _, config := range []Config{beforeClaim, afterClaim} {
+		for _, config := range []cluster.Config{beforeClaim, afterClaim} {
 			if config.Dir == afterClaim.Dir {
-				populate(t, live, 40)
+				Populate(t, live, 40)
 				untilRestorable(t, live)
 			}
-			n := startNode(t, config)
+			n := StartNode(t, config)
 			untilRisk(t, n, "has written a different history")
-			populate(t, n, 150) // which makes its logs the longer ones
-			if got := outcomeOf(t, n, requestBackup(t, n, backup.Job{Archive: a.dir})); !strings.Contains(got.Error, "another copy") {
+			Populate(t, n, 150) // which makes its logs the longer ones
+			if got := AwaitBackup(t, n, RequestBackup(t, n, backup.Job{Archive: a.dir})); !strings.Contains(got.Error, "another copy") {
 				t.Errorf("the clone's backup: %+v", got)
 			}
-			closeNode(t, n)
+			CloseNode(t, n)
 		}
 		untilRisk(t, live, "tried to write to the archive "+a.dir)
-		if _, err := openArchive(t, a.dir, nil).Find(t.Context(), archive.Choice{}); !errors.Is(err, archive.ErrSeveral) {
+		if _, err := OpenArchive(t, a.dir, nil).Find(t.Context(), archive.Choice{}); !errors.Is(err, archive.ErrSeveral) {
 			t.Errorf("a restore chose a history silently: %v", err)
 		}
 		a.schedule(live)
-		until(t, "the risk is cleared", func() bool { return !hasRisk(t, live, "another copy") })
+		Until(t, "the risk is cleared", func() bool { return !hasRisk(t, live, "another copy") })
 		a.checkRestores(40)
 	})
 }
 
 func TestArchiveIsFull(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		a := newTestArchive(t)
-		n := aloneWithPeople(t, 10, a.config)
+		n := StartPopulated(t, 10, a.config)
 		a.schedule(n)
 		old := a.glob("shards/*")[0]
-		takeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
+		TakeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
 		a.inject(func(method string) error {
 			if method == "create" && slices.Contains(a.glob("shards/*"), old) {
 				return archive.ErrRejected
 			}
 			return nil
 		})
-		closeNode(t, n) // the next leader has no space even for its claim
-		n = startNode(t, n.config)
-		populate(t, n, 20)
+		CloseNode(t, n) // the next leader has no space even for its claim
+		n = StartNode(t, n.Config())
+		Populate(t, n, 20)
 		a.schedule(n, keepBriefly)
 		a.checkRestores(20)
 	})
 }
 
 func TestArchiveIsAppendOnly(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		a := newTestArchive(t)
 		a.inject(func(method string) error { return map[string]error{"remove": archive.ErrRejected}[method] })
-		n := aloneWithPeople(t, 10, a.config)
+		n := StartPopulated(t, 10, a.config)
 		a.schedule(n, keepBriefly)
-		takeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
+		TakeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
 		untilRisk(t, n, "set --append-only")
 
 		a.schedule(n, keepBriefly, func(s *backup.Schedule) { s.AppendOnly, s.VerifyEvery = true, -1 })
-		until(t, "the risk is cleared", func() bool { return !hasRisk(t, n, "archive") })
+		Until(t, "the risk is cleared", func() bool { return !hasRisk(t, n, "archive") })
 		a.fault.Store(nil)
-		noError(t, n.AdvanceClock(t.Context(), 49*time.Hour))
+		NoError(t, n.AdvanceClock(t.Context(), 49*time.Hour))
 		untilRisk(t, n, "run vertebra backup prune")
-		until(t, "the next backup is taken", func() bool { return len(a.glob("backups/*")) == 3 })
+		Until(t, "the next backup is taken", func() bool { return len(a.glob("backups/*")) == 3 })
 		untilRestorable(t, n)
 		if overdue := backupMetric(t, n, "retention_overdue_seconds"); overdue < 48*3600 || a.removed.Load() > 0 {
 			t.Errorf("overdue for %v s, with %d objects deleted", overdue, a.removed.Load())
 		}
-		pruned, err := openArchive(t, a.dir, nil).Cluster(a.glob("")[0]).Prune(t.Context(), archive.Retention{Since: n.Now()})
+		pruned, err := OpenArchive(t, a.dir, nil).Cluster(a.glob("")[0]).Prune(t.Context(), archive.Retention{Since: n.Now()})
 		if err != nil || len(pruned.Backups) != 2 || len(a.glob("shards/*")) != 3 || len(a.glob("jobs/*")) > 0 {
 			t.Errorf("%+v, %v; left %v", pruned, err, a.glob("*/*"))
 		}
@@ -338,9 +334,9 @@ func TestArchiveIsAppendOnly(t *testing.T) {
 
 // The archive fails for ten seconds as a backup starts and again during a base, and no base has to be started again.
 func TestArchiveOutagesDuringABackup(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		a := newTestArchive(t)
-		n := aloneWithPeople(t, 10, a.config, func(c *Config) { c.backupPace = time.Second })
+		n := StartPopulated(t, 10, a.config, func(c *cluster.Config) { c.BackupInterval = time.Second })
 		var writes, recovers atomic.Int64
 		a.inject(func(method string) error {
 			if time.Now().Unix() >= recovers.Load() && method == "create" && slices.Contains([]int64{2, 6}, writes.Add(1)) {
@@ -351,7 +347,7 @@ func TestArchiveOutagesDuringABackup(t *testing.T) {
 			}
 			return nil
 		})
-		takeBackup(t, n, backup.Job{Archive: a.dir})
+		TakeBackup(t, n, backup.Job{Archive: a.dir})
 		if removed := a.removed.Load(); removed != 1 {
 			t.Errorf("%d objects were deleted, want only the job's marker", removed)
 		}
@@ -360,33 +356,33 @@ func TestArchiveOutagesDuringABackup(t *testing.T) {
 }
 
 func TestArchiveIsVerified(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		a, n := newTestArchive(t), aloneWithPeople(t, 10)
+	Simulate(t, func(t *testing.T) {
+		a, n := newTestArchive(t), StartPopulated(t, 10)
 		a.schedule(n, func(s *backup.Schedule) { s.VerifyEvery = time.Hour })
 		verify := func(shard uint16, failed float64) {
 			t.Helper()
-			noError(t, n.AdvanceClock(t.Context(), time.Hour))
+			NoError(t, n.AdvanceClock(t.Context(), time.Hour))
 			began := n.Now().Add(-time.Minute)
-			until(t, "a verification ends", func() bool { v := reportOf(t, n).Verified; return v != nil && v.Time.After(began) })
-			v, fresh := reportOf(t, n).Verified, backupMetric(t, n, "verified_timestamp_seconds") > float64(began.Unix())
+			Until(t, "a verification ends", func() bool { v := BackupReport(t, n).Verified; return v != nil && v.Time.After(began) })
+			v, fresh := BackupReport(t, n).Verified, backupMetric(t, n, "verified_timestamp_seconds") > float64(began.Unix())
 			if v.Shard != shard || backupMetric(t, n, "verify_failed") != failed || fresh != (failed == 0) ||
 				hasRisk(t, n, "trial restore") == fresh {
 				t.Fatalf("got %+v, want shard %d and failed=%v", v, shard, failed)
 			}
-			if _, err := os.Stat(filepath.Join(n.config.Dir, trialDir)); err == nil {
+			if _, err := os.Stat(filepath.Join(n.Config().Dir, "trial-restore")); err == nil {
 				t.Error("the scratch store remains")
 			}
 		}
-		populate(t, n, 20)
+		Populate(t, n, 20)
 		verify(1, 0)
 
 		// A part with a valid checksum and the wrong content is found only by restoring it.
 		dir := a.glob("shards/00002-*")[0]
-		noError(t, os.Remove(dir+"/part-000000"))
-		_, err := openArchive(t, a.dir, nil).Cluster(a.glob("")[0]).Chain(dir).PutPart(t.Context(), 0, []byte("wrong"))
-		noError(t, err)
+		NoError(t, os.Remove(dir+"/part-000000"))
+		_, err := OpenArchive(t, a.dir, nil).Cluster(a.glob("")[0]).Chain(dir).PutPart(t.Context(), 0, []byte("wrong"))
+		NoError(t, err)
 		verify(2, 1)
-		takeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
+		TakeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
 		verify(2, 0)
 		verify(0, 0)
 	})
@@ -394,19 +390,19 @@ func TestArchiveIsVerified(t *testing.T) {
 
 // Until all nodes are upgraded, the archive keeps the format that the previous release reads.
 func TestArchiveAcrossAnUpgrade(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		a, n := newTestArchive(t), aloneWithPeople(t, 10, func(c *Config) { c.maxVersion = shard.VersionJournal - 1 })
+	Simulate(t, func(t *testing.T) {
+		a, n := newTestArchive(t), StartPopulated(t, 10, func(c *cluster.Config) { c.MaxVersion = shard.VersionJournal - 1 })
 		a.schedule(n)
 		usesJournal := func(people int) bool {
-			populate(t, n, people)
+			Populate(t, n, people)
 			untilRestorable(t, n)
 			a.checkRestores(people)
-			return restorationOf(t, openArchive(t, a.dir, nil), archive.Choice{}).Moment.Cut.Shards[1].Journal.Objects > 0
+			return RestoreOptionsFor(t, OpenArchive(t, a.dir, nil), archive.Choice{}).Moment.Cut.Shards[1].Journal.Objects > 0
 		}
-		before, config := usesJournal(20), n.config
-		closeNode(t, n)
-		config.maxVersion = 0
-		n = startNode(t, config)
+		before, config := usesJournal(20), n.Config()
+		CloseNode(t, n)
+		config.MaxVersion = 0
+		n = StartNode(t, config)
 		a.schedule(n)
 		if after := usesJournal(30); before || !after {
 			t.Errorf("journal before the upgrade: %v, after: %v", before, after)
@@ -416,14 +412,14 @@ func TestArchiveAcrossAnUpgrade(t *testing.T) {
 
 // Small entries, an entry too large for the journal, and flushes by size and by age alternate in one chain.
 func TestArchiveJournalIsFlushed(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		a := newTestArchive(t)
-		n := aloneWithPeople(t, 10, a.config, func(c *Config) { c.backupPace = 20 * time.Millisecond })
+		n := StartPopulated(t, 10, a.config, func(c *cluster.Config) { c.BackupInterval = 20 * time.Millisecond })
 		a.schedule(n)
 		before := len(a.glob("shards/*/log-*"))
 		for i, kib := range []int{1, 400, 220, 220, 220, 220, 220, 1} {
-			decide(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-				write := record.Write{Key: record.Key{Subject: "large", Table: pictures}, Version: uint64(i + 1), Body: noise(i, kib<<10)}
+			Update(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				write := record.Write{Key: record.Key{Subject: "large", Table: Pictures}, Version: uint64(i + 1), Body: noise(i, kib<<10)}
 				return record.Mutation{Writes: []record.Write{write}}, nil
 			})
 			untilRestorable(t, n)
@@ -432,42 +428,42 @@ func TestArchiveJournalIsFlushed(t *testing.T) {
 			t.Errorf("got %d segments, want one before the large entry, one with it, and one of 1 MiB", segments)
 		}
 		a.checkRestores(10)
-		m := restorationOf(t, openArchive(t, a.dir, nil), archive.Choice{})
-		pause(t, 620*n.config.backupPace)
-		closeNode(t, n)
-		noError(t, os.RemoveAll(a.glob("cuts")[0]))
-		noFindings(t, restoreAlone(t, m))
+		m := RestoreOptionsFor(t, OpenArchive(t, a.dir, nil), archive.Choice{})
+		Pause(t, 620*n.Config().BackupInterval)
+		CloseNode(t, n)
+		NoError(t, os.RemoveAll(a.glob("cuts")[0]))
+		CheckIntegrity(t, RestoreStandalone(t, m))
 	})
 }
 
 func TestArchiveOfAnIdleCluster(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		a := newTestArchive(t)
-		n := aloneWithPeople(t, 10, a.config, func(c *Config) { c.backupPace = time.Second })
+		n := StartPopulated(t, 10, a.config, func(c *cluster.Config) { c.BackupInterval = time.Second })
 		a.schedule(n)
-		pause(t, testenv.Size(3*time.Minute, 20*time.Minute))
+		Pause(t, testenv.Size(3*time.Minute, 20*time.Minute))
 		idle, before := testenv.Size(4*time.Minute, time.Hour), a.created.Load()
-		pause(t, idle)
+		Pause(t, idle)
 		created := a.created.Load() - before
 		if t.Logf("%d objects in %v", created, idle); created > int64(idle/(4*time.Minute)) {
 			t.Error("too many objects")
 		}
-		restorationOf(t, openArchive(t, a.dir, nil), archive.Choice{At: reportOf(t, n).Progress.Restorable})
+		RestoreOptionsFor(t, OpenArchive(t, a.dir, nil), archive.Choice{At: BackupReport(t, n).Progress.Restorable})
 	})
 }
 
 // Each request takes 50 ms, and every chain and the journal list a day of objects at the previous release's rate.
 func TestArchiveWithADayOfLog(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const perDay = 28_800
 		a, shards := newTestArchive(t), testenv.Size(4, 32)
 		a.latency = 50 * time.Millisecond
-		nodes := startCluster(t, 3, a.config, func(c *Config) { c.Shards, c.CopyBytesPerSecond = shards, -1 })
+		nodes := StartCluster(t, 3, a.config, func(c *cluster.Config) { c.Shards, c.CopyBytesPerSecond = shards, -1 })
 		a.schedule(nodes[0])
 		began, before := time.Now(), a.created.Load()
 		for time.Since(began) < testenv.Size(12*time.Second, time.Minute) {
-			populate(t, nodes[0], 3*shards)
-			pause(t, 2*time.Second)
+			Populate(t, nodes[0], 3*shards)
+			Pause(t, 2*time.Second)
 		}
 		writeRate := float64(a.created.Load()-before) / time.Since(began).Seconds()
 
@@ -482,11 +478,11 @@ func TestArchiveWithADayOfLog(t *testing.T) {
 		}
 		a.filler.Store(a.glob("cuts/*")[0][len(a.dir)+1:], cuts)
 
-		leader := slices.IndexFunc(nodes, func(n *Node) bool { return n.Shards()[0].LocalLeader() != nil })
+		leader := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Shards()[0].LocalLeader() != nil })
 		n := nodes[(leader+1)%3]
 		began = time.Now()
-		closeNode(t, nodes[leader])
-		populate(t, n, 3*shards+1)
+		CloseNode(t, nodes[leader])
+		Populate(t, n, 3*shards+1)
 		untilRestorable(t, n)
 		resumed := time.Since(began)
 		if len(a.glob("backups/*")) != 1 {
@@ -494,12 +490,12 @@ func TestArchiveWithADayOfLog(t *testing.T) {
 		}
 		a.checkRestores(3*shards + 1)
 
-		takeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
+		TakeBackup(t, n, backup.Job{Archive: a.dir, Full: true})
 		began = time.Now()
 		a.schedule(n, keepBriefly)
 		var lag time.Duration
-		until(t, "the expired day is deleted", func() bool {
-			lag = max(lag, n.Now().Sub(reportOf(t, n).Progress.Restorable))
+		Until(t, "the expired day is deleted", func() bool {
+			lag = max(lag, n.Now().Sub(BackupReport(t, n).Progress.Restorable))
 			return a.removed.Load() > int64(len(old)+1)*perDay
 		})
 		pruned := time.Since(began)

@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"sync"
@@ -6,17 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/storage/record"
 )
 
 // Every node lists each dead letter once, at every stage of a merge and of a split.
 func TestDeadLettersAreListedWhileShardsChange(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, twoShards, newPost().config)
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, TwoShards, NewMail().Configure)
 		for _, s := range nodes[0].Shards()[1:] {
-			key := record.Key{Subject: jobs.TargetKey(s.Claim(), "m1").Subject, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(EventID{}, 0)}
-			decide(t, nodes[0], key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+			key := record.Key{Subject: jobs.TargetKey(s.Claim(), "m1").Subject, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 0)}
+			Update(t, nodes[0], key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 				return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: []byte(`{"to":"m1"}`)}}}, nil
 			})
 		}
@@ -26,14 +28,14 @@ func TestDeadLettersAreListedWhileShardsChange(t *testing.T) {
 		defer done.Store(true)
 		for _, n := range nodes {
 			listing.Go(func() {
-				for ; !done.Load(); thinkTime(t, 2*time.Millisecond) {
+				for ; !done.Load(); ThinkTime(t, 2*time.Millisecond) {
 					if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 2 {
-						t.Errorf("%s lists %+v: %v", n.identity.Node, dead, err)
+						t.Errorf("%s lists %+v: %v", n.Identity().Node, dead, err)
 						return
 					}
 				}
 			})
 		}
-		split(t, nodes[0], merge(t, nodes[0], 1, 2))
+		Split(t, nodes[0], Merge(t, nodes[0], 1, 2))
 	})
 }

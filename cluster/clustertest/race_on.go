@@ -1,6 +1,6 @@
 //go:build race
 
-package cluster
+package clustertest
 
 // testsPerCore is how many tests run at once for each core.
 const testsPerCore = 1

@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -58,13 +60,13 @@ func (f *firings) take() []time.Duration {
 }
 
 // fillTimers creates timers in large batches, because creating them is not being measured.
-func fillTimers(b *testing.B, n *Node, name string, count int, due func(i int) time.Time) {
+func fillTimers(b *testing.B, n *cluster.Node, name string, count int, due func(i int) time.Time) {
 	b.Helper()
 	const each = 500
-	subjects := map[ShardID][]int{}
+	subjects := map[cluster.ShardID][]int{}
 	var filling sync.WaitGroup
 	workers := make(chan struct{}, 16)
-	flush := func(id ShardID, numbers []int) {
+	flush := func(id cluster.ShardID, numbers []int) {
 		workers <- struct{}{}
 		filling.Go(func() {
 			defer func() { <-workers }()
@@ -73,7 +75,7 @@ func fillTimers(b *testing.B, n *Node, name string, count int, due func(i int) t
 				at := due(i)
 				subject := record.Subject(fmt.Sprintf("%s%09d", name, i))
 				m.Writes = append(m.Writes, record.Write{
-					Key: alarmKey(subject, "prescription"), Version: 1, Postings: []record.Posting{record.Due(at)},
+					Key: AlarmKey(subject, "prescription"), Version: 1, Postings: []record.Posting{record.Due(at)},
 					Body: fmt.Appendf(nil, "%016d and as much again as a short record has, sixty or so", at.UnixMicro()),
 				})
 			}
@@ -113,17 +115,17 @@ func cpuTime() time.Duration {
 // BenchmarkTimers measures the cost of holding many idle timers, the delay when 1,000 come due per second, and the
 // throughput when 100,000 come due at once.
 //
-//	go test ./cluster -run '^$' -bench BenchmarkTimers -benchtime 1x -timers 10000000 -timeout 30m
+//	go test ./cluster/jobs -run '^$' -bench BenchmarkTimers -benchtime 1x -timers 10000000 -timeout 30m
 func BenchmarkTimers(b *testing.B) {
 	dir := *timersDir
 	if dir == "" {
 		dir = b.TempDir()
 	}
 	var f firings
-	config := testConfig(dir)
+	config := NodeConfig(dir)
 	config.Shards, config.CacheBytes = benchShards, 256<<20
-	config.Timers = map[record.Table]TimerFunc{alarms: f.rule}
-	n := startNode(b, config)
+	config.Timers = map[record.Table]cluster.TimerFunc{Alarms: f.rule}
+	n := StartNode(b, config)
 	began, year := time.Now(), time.Now().Add(365*24*time.Hour)
 	if last := record.Subject(fmt.Sprintf("h%09d", *timersHeld-1)); len(alarmBody(b, n, last)) == 0 {
 		fillTimers(b, n, "h", *timersHeld, func(i int) time.Time { return year.Add(time.Duration(i) * time.Millisecond) })
@@ -132,10 +134,10 @@ func BenchmarkTimers(b *testing.B) {
 	if err := n.Store.Flush(); err != nil {
 		b.Fatal(err)
 	}
-	closeNode(b, n)
+	CloseNode(b, n)
 	began = time.Now()
-	n = startNode(b, config)
-	defer closeNode(b, n)
+	n = StartNode(b, config)
+	defer CloseNode(b, n)
 	b.ReportMetric(time.Since(began).Seconds(), "start-s")
 	held(b, n)
 	perSecond(b, n, &f)
@@ -145,18 +147,18 @@ func BenchmarkTimers(b *testing.B) {
 // BenchmarkMidnight makes many timers due at one instant. It reports the process's CPU time for each, and the latency of
 // the writes and of another table's timers that arrive meanwhile.
 //
-//	go test ./cluster -run '^$' -bench BenchmarkMidnight -benchtime 1x -timers 1000000 -timeout 30m
+//	go test ./cluster/jobs -run '^$' -bench BenchmarkMidnight -benchtime 1x -timers 1000000 -timeout 30m
 func BenchmarkMidnight(b *testing.B) {
 	var fired atomic.Int64
 	otherFired := make(chan struct{}, 1)
-	config := testConfig(b.TempDir())
+	config := NodeConfig(b.TempDir())
 	config.Shards, config.CacheBytes, config.MemTableBytes = 6, 256<<20, 64<<20
-	config.Timers = map[record.Table]TimerFunc{
+	config.Timers = map[record.Table]cluster.TimerFunc{
 		calls: func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 			fired.Add(1)
 			return forget(r, key, now)
 		},
-		alarms: func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+		Alarms: func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 			select {
 			case otherFired <- struct{}{}:
 			default:
@@ -164,8 +166,8 @@ func BenchmarkMidnight(b *testing.B) {
 			return forget(r, key, now)
 		},
 	}
-	n := startNode(b, config)
-	defer closeNode(b, n)
+	n := StartNode(b, config)
+	defer CloseNode(b, n)
 	writeTimers(b, n, calls, *timersHeld, n.Now().Add(time.Hour))
 	began, before := time.Now(), cpuTime()
 	advanced := make(chan error, 1)
@@ -174,12 +176,12 @@ func BenchmarkMidnight(b *testing.B) {
 	for tick := time.Tick(50 * time.Millisecond); len(writes) == 0 || fired.Load() < int64(*timersHeld); <-tick {
 		sent := time.Now()
 		n.Workers.Scheduler.NoteRequest()
-		setAlarm(b, n, alarmKey(record.Subject(fmt.Sprint("s", len(writes))), ""), "0")
+		SetAlarm(b, n, AlarmKey(record.Subject(fmt.Sprint("s", len(writes))), ""), "0")
 		writes = append(writes, time.Since(sent))
 		<-otherFired
 		others = append(others, time.Since(sent))
 	}
-	if err := <-advanced; err != nil && !errors.Is(err, ErrTimersLeft) {
+	if err := <-advanced; err != nil && !errors.Is(err, cluster.ErrTimersLeft) {
 		b.Fatal(err)
 	}
 	b.ReportMetric(float64((cpuTime()-before).Microseconds())/float64(*timersHeld), "cpu-µs/timer")
@@ -190,14 +192,14 @@ func BenchmarkMidnight(b *testing.B) {
 }
 
 // alarmBody returns the body of a stored alarm. It is used to detect a directory that is already filled.
-func alarmBody(b *testing.B, n *Node, subject record.Subject) []byte {
+func alarmBody(b *testing.B, n *cluster.Node, subject record.Subject) []byte {
 	b.Helper()
-	v, err := n.View(b.Context(), subject, Freshness{})
+	v, err := n.View(b.Context(), subject, cluster.Freshness{})
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer v.Close()
-	found, _, err := v.Get(alarmKey(subject, "prescription"))
+	found, _, err := v.Get(AlarmKey(subject, "prescription"))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -205,7 +207,7 @@ func alarmBody(b *testing.B, n *Node, subject record.Subject) []byte {
 }
 
 // held reports the cost of idle timers.
-func held(b *testing.B, n *Node) {
+func held(b *testing.B, n *cluster.Node) {
 	<-time.After(30 * time.Second) // let the initial compactions finish
 	runtime.GC()
 	var m runtime.MemStats
@@ -218,7 +220,7 @@ func held(b *testing.B, n *Node) {
 }
 
 // perSecond fires 1,000 timers per second for twenty seconds.
-func perSecond(b *testing.B, n *Node, f *firings) {
+func perSecond(b *testing.B, n *cluster.Node, f *firings) {
 	const count = 20_000
 	from := time.Now().Add(5 * time.Second)
 	fillTimers(b, n, "r", count, func(i int) time.Time { return from.Add(time.Duration(i) * time.Millisecond) })
@@ -226,7 +228,7 @@ func perSecond(b *testing.B, n *Node, f *firings) {
 		b.Error("filled too slowly")
 	}
 	before := cpuTime()
-	until(b, "fired", func() bool { return f.at.Load() >= count })
+	Until(b, "fired", func() bool { return f.at.Load() >= count })
 	b.ReportMetric(float64(cpuTime()-before)/float64(time.Since(from))*100, "cpu-at-1000/s-%")
 	late := f.take()
 	b.ReportMetric(float64(len(late)), "fired")
@@ -236,12 +238,12 @@ func perSecond(b *testing.B, n *Node, f *firings) {
 }
 
 // atOnce fires 100,000 timers at the same instant.
-func atOnce(b *testing.B, n *Node, f *firings) {
+func atOnce(b *testing.B, n *cluster.Node, f *firings) {
 	const count = 100_000
 	at := time.Now().Add(10 * time.Second)
 	fillTimers(b, n, "o", count, func(int) time.Time { return at })
 	<-time.After(time.Until(at))
-	until(b, "fired", func() bool { return f.at.Load() >= count })
+	Until(b, "fired", func() bool { return f.at.Load() >= count })
 	took := f.take()
 	last := took[len(took)-1]
 	b.ReportMetric(float64(count)/last.Seconds(), "backlog-fired/s")

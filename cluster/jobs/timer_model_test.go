@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"fmt"
@@ -11,6 +11,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -32,7 +34,7 @@ func chime(v record.Reader, key record.Key, now time.Time) (record.Mutation, err
 	steps := strings.Fields(string(old.Body))
 	m := record.Mutation{
 		Writes:  []record.Write{{Key: key, Version: old.Version + 1}},
-		Appends: []record.Append{{Key: record.Key{Subject: key.Subject, Table: alarmLog}, Body: fmt.Appendf(nil, "%s %d %s", key.Rest, old.Version, steps[0])}},
+		Appends: []record.Append{{Key: record.Key{Subject: key.Subject, Table: AlarmLog}, Body: fmt.Appendf(nil, "%s %d %s", key.Rest, old.Version, steps[0])}},
 	}
 	if len(steps) > 1 {
 		m.Writes[0] = chimeWrite(key, old.Version+1, nextSteps(steps))
@@ -91,9 +93,9 @@ func TestTimersDoWhatTheModelSays(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer os.RemoveAll(dir)
-		config := testConfig(dir)
+		config := NodeConfig(dir)
 		config.FS = storage.NewMemFS() // syncs would dominate the startup time
-		config.Shards, config.Clock, config.Timers = 1, stillClock{}, map[record.Table]TimerFunc{chimes: chime}
+		config.Shards, config.Clock, config.Timers = 1, stillClock{}, map[record.Table]cluster.TimerFunc{chimes: chime}
 		w := &chimeWorld{T: t, config: config, model: chimeModel{
 			version: map[record.Key]uint64{}, steps: map[record.Key][]string{}, log: map[record.Subject][]string{},
 		}}
@@ -108,8 +110,8 @@ func TestTimersDoWhatTheModelSays(t *testing.T) {
 
 type chimeWorld struct {
 	*rapid.T
-	config Config
-	node   *Node
+	config cluster.Config
+	node   *cluster.Node
 	model  chimeModel
 }
 
@@ -120,7 +122,7 @@ func (w *chimeWorld) must(err error) {
 }
 
 func (w *chimeWorld) start() {
-	n, err := Start(w.Context(), w.config)
+	n, err := cluster.Start(w.Context(), w.config)
 	w.must(err)
 	w.node = n
 	w.must(n.Ready(w.Context()))
@@ -182,10 +184,10 @@ func (w *chimeWorld) advance() {
 func (w *chimeWorld) compare() {
 	w.must(w.node.RunTimers(w.Context()))
 	for _, subject := range []record.Subject{"s1", "s2", "s3"} {
-		v, err := w.node.View(w.Context(), subject, Freshness{})
+		v, err := w.node.View(w.Context(), subject, cluster.Freshness{})
 		w.must(err)
 		var got []string
-		for r, err := range v.Scan(subject, alarmLog) {
+		for r, err := range v.Scan(subject, AlarmLog) {
 			w.must(err)
 			got = append(got, string(r.Body))
 		}

@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -17,83 +19,79 @@ import (
 
 // An undeliverable message becomes a dead letter without affecting others, and can be listed and resent.
 func TestADeadLetterIsListedAndSentAgain(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, p := postNode(t)
-		p.mu.Lock()
-		p.refuse["s bad"] = true
-		p.mu.Unlock()
+	Simulate(t, func(t *testing.T) {
+		n, p := StartMailNode(t)
+		p.Reject("s bad")
 		for _, text := range []string{"a", "bad", "b", "c"} {
-			emit(t, n, "s", text, "m1")
+			Emit(t, n, "s", text, "m1")
 		}
-		until(t, "the others there", func() bool { return len(inbox(t, n, "m1")) == 3 })
+		Until(t, "the others there", func() bool { return len(Inbox(t, n, "m1")) == 3 })
 		dead, err := n.DeadLetters(t.Context(), 10)
 		if err != nil || len(dead) != 1 || dead[0].To != "m1" || !strings.Contains(dead[0].Reason, "refused") {
 			t.Fatalf("%+v, %v", dead, err)
 		}
-		p.mu.Lock()
-		clear(p.refuse)
-		p.mu.Unlock()
+		p.AcceptAll()
 		if err := n.Resend(t.Context(), dead[0].ID); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "sent again", func() bool { return len(inbox(t, n, "m1")) == 4 })
-		if lines := inbox(t, n, "m1"); !slices.Equal(lines, []string{"s a", "s b", "s c", "s bad"}) {
+		Until(t, "sent again", func() bool { return len(Inbox(t, n, "m1")) == 4 })
+		if lines := Inbox(t, n, "m1"); !slices.Equal(lines, []string{"s a", "s b", "s c", "s bad"}) {
 			t.Errorf("%q", lines)
 		}
 		if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 0 {
 			t.Errorf("still dead: %+v, %v", dead, err)
 		}
-		if err := n.Resend(t.Context(), dead0(n)); !errors.Is(err, ErrNoDeadLetter) {
+		if err := n.Resend(t.Context(), dead0(n)); !errors.Is(err, cluster.ErrNoDeadLetter) {
 			t.Errorf("sent again what there is not: %v", err)
 		}
 	})
 }
 
-func dead0(n *Node) string {
+func dead0(n *cluster.Node) string {
 	return jobs.DeadLetterID(1, record.Key{Subject: jobs.TargetKey(n.Shards()[1].Claim(), "m1").Subject, Rest: "x"})
 }
 
 // A delivery that fails for days becomes a dead letter, but later ones do not.
 func TestDeliveriesAreGivenUpAfterDays(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, p := postNode(t)
-		p.shut("m1", true)
-		emit(t, n, "s", "old", "m1")
-		delivered(t, n)
-		advance(t, n, jobs.MaxRetryAge+time.Hour)
-		until(t, "given up", func() bool {
+	Simulate(t, func(t *testing.T) {
+		n, p := StartMailNode(t)
+		p.SetClosed("m1", true)
+		Emit(t, n, "s", "old", "m1")
+		AwaitDelivered(t, n)
+		AdvanceClock(t, n, jobs.MaxRetryAge+time.Hour)
+		Until(t, "given up", func() bool {
 			dead, err := n.DeadLetters(t.Context(), 10)
 			return err == nil && len(dead) == 1
 		})
-		emit(t, n, "s", "new", "m1")
-		delivered(t, n)
-		p.shut("m1", false)
-		advance(t, n, time.Hour)
-		until(t, "the new one there", func() bool { return slices.Equal(inbox(t, n, "m1"), []string{"s new"}) })
+		Emit(t, n, "s", "new", "m1")
+		AwaitDelivered(t, n)
+		p.SetClosed("m1", false)
+		AdvanceClock(t, n, time.Hour)
+		Until(t, "the new one there", func() bool { return slices.Equal(Inbox(t, n, "m1"), []string{"s new"}) })
 	})
 }
 
 // Deliveries to a nonexistent target are dead-lettered in batches, because its subscription may match every event.
 func TestMissingTargetIsDeadLetteredInBatches(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const all = 3 * jobs.DeliveryCount
 		asked := atomic.Int64{}
-		n, _ := postNode(t, func(c *Config) {
-			c.Outbox.Deliver = func(record.Reader, record.Subject, []Delivery, time.Time) (record.Mutation, error) {
+		n, _ := StartMailNode(t, func(c *cluster.Config) {
+			c.Outbox.Deliver = func(record.Reader, record.Subject, []cluster.Delivery, time.Time) (record.Mutation, error) {
 				asked.Add(1)
-				return record.Mutation{}, ErrNoneDeliverable
+				return record.Mutation{}, cluster.ErrNoneDeliverable
 			}
 		})
 		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
-		rests, waits := make([]string, all), make([]Delivery, all)
+		rests, waits := make([]string, all), make([]cluster.Delivery, all)
 		for i := range all {
 			waits[i].Event.Index = uint64(i + 1)
 			rests[i] = jobs.QueueKeySuffix(waits[i].Event, 0)
 		}
-		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			return jobs.EnqueueMutation(v, key, "m1", n.Now(), 0, rests, waits)
 		})
-		until(t, "all are dead letters", func() bool {
+		Until(t, "all are dead letters", func() bool {
 			dead, err := n.DeadLetters(t.Context(), 2*all)
 			return err == nil && len(dead) == all
 		})
@@ -105,38 +103,38 @@ func TestMissingTargetIsDeadLetteredInBatches(t *testing.T) {
 
 // Undeliverable messages are found by bisection, and the rest are still delivered in batches.
 func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const all, each = 10 * jobs.DeliveryCount, 200
 		asked := atomic.Int64{}
-		n, p := postNode(t, func(c *Config) {
+		n, p := StartMailNode(t, func(c *cluster.Config) {
 			deliver := c.Outbox.Deliver
-			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
+			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (record.Mutation, error) {
 				asked.Add(1)
 				return deliver(v, to, deliveries, now)
 			}
 		})
 		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
-		rests, waits, want := make([]string, all), make([]Delivery, all), []string{}
+		rests, waits, want := make([]string, all), make([]cluster.Delivery, all), []string{}
 		for i := range all {
 			waits[i].Event.Index, waits[i].Body = uint64(i+1), fmt.Append(nil, "e", i)
 			rests[i] = jobs.QueueKeySuffix(waits[i].Event, 0)
 			if i%each == each/2 {
-				p.refuse[string(waits[i].Body)] = true
+				p.Reject(string(waits[i].Body))
 			} else {
 				want = append(want, string(waits[i].Body))
 			}
 		}
-		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			return jobs.EnqueueMutation(v, key, "m1", n.Now(), 0, rests, waits)
 		})
-		until(t, "all are given", func() bool { return len(inbox(t, n, "m1")) == len(want) })
-		if lines := inbox(t, n, "m1"); !slices.Equal(lines, want) {
+		Until(t, "all are given", func() bool { return len(Inbox(t, n, "m1")) == len(want) })
+		if lines := Inbox(t, n, "m1"); !slices.Equal(lines, want) {
 			t.Errorf("%q", lines)
 		}
-		if dead, err := n.DeadLetters(t.Context(), all); err != nil || len(dead) != len(p.refuse) {
+		if dead, err := n.DeadLetters(t.Context(), all); err != nil || len(dead) != p.RejectedCount() {
 			t.Errorf("%d dead letters, %v", len(dead), err)
 		}
-		if most := int64(all/jobs.DeliveryCount + 30*len(p.refuse)); asked.Load() > most {
+		if most := int64(all/jobs.DeliveryCount + 30*p.RejectedCount()); asked.Load() > most {
 			t.Errorf("the target was asked %d times, want %d at most", asked.Load(), most)
 		}
 	})
@@ -144,17 +142,17 @@ func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 
 // A delivery that is replayed while it is in flight stays queued, even if an outbox round is repeated.
 func TestReplayDuringDelivery(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		for _, failed := range []error{nil, ErrUndeliverable} {
-			n, _ := postNode(t)
+	Simulate(t, func(t *testing.T) {
+		for _, failed := range []error{nil, cluster.ErrUndeliverable} {
+			n, _ := StartMailNode(t)
 			key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
 			fill := func(again bool) {
-				decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-					return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []Delivery{{Resent: again}, {Resent: again}})
+				Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+					return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []cluster.Delivery{{Resent: again}, {Resent: again}})
 				})
 			}
 			look := func() (w jobs.QueueBatch) {
-				decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
+				Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
 					w, err = jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
 					return record.Mutation{}, err
 				})
@@ -165,7 +163,7 @@ func TestReplayDuringDelivery(t *testing.T) {
 			given.Keys, given.Deliveries = given.Keys[:1], given.Deliveries[:1]
 			fill(true)
 			fill(false)
-			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 				return jobs.RecordAttempt(v, key, n.Now().Add(time.Hour), given, failed) // keep the queue idle
 			})
 			if waits := look(); len(waits.Keys) != 2 || !waits.Deliveries[0].Resent || !waits.Deliveries[1].Resent {
@@ -177,17 +175,17 @@ func TestReplayDuringDelivery(t *testing.T) {
 
 // Deliveries are never abandoned because the target's shard is unavailable, however long that lasts.
 func TestUnavailableShardCausesNoDeadLetters(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, _ := postNode(t)
+	Simulate(t, func(t *testing.T) {
+		n, _ := StartMailNode(t)
 		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
 		long := n.Now().Add(-2 * jobs.MaxRetryAge)
-		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.EnqueueMutation(v, key, "m1", long, 3*jobs.MaxRetryAge, []string{"first"}, []Delivery{{To: "m1"}})
+		Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return jobs.EnqueueMutation(v, key, "m1", long, 3*jobs.MaxRetryAge, []string{"first"}, []cluster.Delivery{{To: "m1"}})
 		})
 		for failed, givesUp := range map[error]bool{
-			errors.New("closed"): true, shard.Retry(ErrUnavailable, time.Second): false, shard.Retry(ErrReadOnly, time.Second): false,
+			errors.New("closed"): true, shard.Retry(cluster.ErrUnavailable, time.Second): false, shard.Retry(cluster.ErrReadOnly, time.Second): false,
 		} {
-			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+			Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 				first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
 				if err == nil {
 					m, err = jobs.RecordAttempt(v, key, n.Now(), first, failed)
@@ -205,23 +203,23 @@ func TestUnavailableShardCausesNoDeadLetters(t *testing.T) {
 // A delivery that always fails as unavailable, although its shard accepts other writes, does not block the queue for
 // ever.
 func TestAStuckDeliveryIsGivenUp(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, _ := postNode(t, func(c *Config) {
+	Simulate(t, func(t *testing.T) {
+		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			deliver := c.Outbox.Deliver
-			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error) {
-				if slices.ContainsFunc(deliveries, func(d Delivery) bool { return string(d.Body) == "s stuck" }) {
-					return record.Mutation{}, shard.Retry(ErrOverloaded, time.Second)
+			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (record.Mutation, error) {
+				if slices.ContainsFunc(deliveries, func(d cluster.Delivery) bool { return string(d.Body) == "s stuck" }) {
+					return record.Mutation{}, shard.Retry(cluster.ErrOverloaded, time.Second)
 				}
 				return deliver(v, to, deliveries, now)
 			}
 		})
-		emit(t, n, "s", "stuck", "m1")
-		emit(t, n, "s", "behind", "m1")
-		delivered(t, n)
-		advance(t, n, jobs.MaxRetryAge+time.Hour)
+		Emit(t, n, "s", "stuck", "m1")
+		Emit(t, n, "s", "behind", "m1")
+		AwaitDelivered(t, n)
+		AdvanceClock(t, n, jobs.MaxRetryAge+time.Hour)
 		tries := 0
-		for ; tries < 2*jobs.StuckTries && len(inbox(t, n, "m1")) == 0; tries++ {
-			advance(t, n, jobs.MaxShardBackoff)
+		for ; tries < 2*jobs.StuckTries && len(Inbox(t, n, "m1")) == 0; tries++ {
+			AdvanceClock(t, n, jobs.MaxShardBackoff)
 		}
 		if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 1 || tries < jobs.StuckTries/2 {
 			t.Errorf("%d dead letters after %d tries, %v", len(dead), tries, err)
@@ -231,31 +229,29 @@ func TestAStuckDeliveryIsGivenUp(t *testing.T) {
 
 // A shard keeps only as many dead letters per target as operators can list.
 func TestTheOldestDeadLettersGo(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, p := postNode(t)
-		p.mu.Lock()
-		p.refuse["s bad"] = true
-		p.mu.Unlock()
+	Simulate(t, func(t *testing.T) {
+		n, p := StartMailNode(t)
+		p.Reject("s bad")
 		queue := addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
-		emit(t, n, "s", "bad", "m1")
-		var dead []DeadLetter
-		until(t, "it is dead, too", func() (found bool) {
+		Emit(t, n, "s", "bad", "m1")
+		var dead []cluster.DeadLetter
+		Until(t, "it is dead, too", func() (found bool) {
 			var err error
 			dead, err = n.DeadLetters(t.Context(), 2*jobs.MaxDeadLetters)
 			return err == nil && dead[len(dead)-1].Reason != ""
 		})
-		if oldest := jobs.DeadLetterID(n.ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.QueueKeySuffix(EventID{}, 1)}); len(dead) != jobs.MaxDeadLetters || dead[0].ID != oldest {
+		if oldest := jobs.DeadLetterID(n.ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 1)}); len(dead) != jobs.MaxDeadLetters || dead[0].ID != oldest {
 			t.Errorf("%d dead letters, the oldest is %s and not %s", len(dead), dead[0].ID, oldest)
 		}
 	})
 }
 
 // addDeadLetters writes dead letters for mailbox m1 at the given range of positions.
-func addDeadLetters(t *testing.T, n *Node, from, to int) (queue record.Subject) {
+func addDeadLetters(t *testing.T, n *cluster.Node, from, to int) (queue record.Subject) {
 	queue = jobs.TargetKey(n.ShardOf("s").Claim(), "m1").Subject
-	decide(t, n, queue, record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
+	Update(t, n, queue, record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
 		for i := from; i < to; i++ {
-			key := record.Key{Subject: queue, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(EventID{}, i)}
+			key := record.Key{Subject: queue, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(cluster.EventID{}, i)}
 			m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Body: []byte(`{"to":"m1"}`)})
 		}
 		return m, nil
@@ -265,12 +261,12 @@ func addDeadLetters(t *testing.T, n *Node, from, to int) (queue record.Subject) 
 
 // A replayed dead letter can be dead-lettered again, even if it is the oldest.
 func TestTheOldestDeadLetterIsGivenUpAgain(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, _ := postNode(t)
+	Simulate(t, func(t *testing.T) {
+		n, _ := StartMailNode(t)
 		queue := addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
-		again := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(EventID{}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
-		decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.ToDeadLetters(v, queue, again, ErrUndeliverable)
+		again := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
+		Update(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return jobs.ToDeadLetters(v, queue, again, cluster.ErrUndeliverable)
 		})
 		if dead, err := n.DeadLetters(t.Context(), 2*jobs.MaxDeadLetters); err != nil || len(dead) != jobs.MaxDeadLetters || dead[0].Reason == "" {
 			t.Errorf("%d dead letters, %v", len(dead), err)
@@ -280,16 +276,16 @@ func TestTheOldestDeadLetterIsGivenUpAgain(t *testing.T) {
 
 // Older releases kept every dead letter, so trimming them may need several mutations.
 func TestDeadLettersAreTrimmedInBatches(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, _ := postNode(t)
+	Simulate(t, func(t *testing.T) {
+		n, _ := StartMailNode(t)
 		const each, all = 500, 12_000
 		var queue record.Subject
 		for from := 0; from < all; from += each {
 			queue = addDeadLetters(t, n, from, from+each)
 		}
-		next := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(EventID{Index: 1}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
-		decide(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.ToDeadLetters(v, queue, next, ErrUndeliverable)
+		next := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(cluster.EventID{Index: 1}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
+		Update(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			return jobs.ToDeadLetters(v, queue, next, cluster.ErrUndeliverable)
 		})
 		if dead, err := n.DeadLetters(t.Context(), 2*all); err != nil || len(dead) >= all {
 			t.Errorf("%d dead letters, %v", len(dead), err)
@@ -299,23 +295,23 @@ func TestDeadLettersAreTrimmedInBatches(t *testing.T) {
 
 // Replay redelivers the events within the retention period.
 func TestReplayCoversRetainedEvents(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, _ := postNode(t, func(c *Config) { c.Outbox.Keep = time.Hour })
+	Simulate(t, func(t *testing.T) {
+		n, _ := StartMailNode(t, func(c *cluster.Config) { c.Outbox.Keep = time.Hour })
 		for i := range 10 {
-			emit(t, n, record.Subject(fmt.Sprint("s", i)), "old", "m1", "m2")
+			Emit(t, n, record.Subject(fmt.Sprint("s", i)), "old", "m1", "m2")
 		}
-		delivered(t, n)
-		advance(t, n, 2*time.Hour)
+		AwaitDelivered(t, n)
+		AdvanceClock(t, n, 2*time.Hour)
 		since := n.Now()
 		for i := range 10 {
-			emit(t, n, record.Subject(fmt.Sprint("s", i)), "new", "m1", "m2")
+			Emit(t, n, record.Subject(fmt.Sprint("s", i)), "new", "m1", "m2")
 		}
-		delivered(t, n)
+		AwaitDelivered(t, n)
 		if count, err := n.Replay(t.Context(), "m1", since.Add(-time.Second)); err != nil || count != 10 {
 			t.Fatalf("replayed %d, %v", count, err)
 		}
-		until(t, "replayed", func() bool { return len(inbox(t, n, "m1")) == 30 })
-		if lines := inbox(t, n, "m2"); len(lines) != 20 {
+		Until(t, "replayed", func() bool { return len(Inbox(t, n, "m1")) == 30 })
+		if lines := Inbox(t, n, "m2"); len(lines) != 20 {
 			t.Errorf("m2 was replayed to: %d", len(lines))
 		}
 		for _, s := range n.Shards() {
@@ -332,7 +328,7 @@ func TestReplayCoversRetainedEvents(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for e, err := range jobs.EventsAfter(v, s.ID, EventID{}) {
+			for e, err := range jobs.EventsAfter(v, s.ID, cluster.EventID{}) {
 				if err != nil || bytes.HasPrefix(e.Body, []byte("old")) {
 					t.Errorf("shard %d keeps %q, %v", s.ID, e.Body, err)
 				}
@@ -352,26 +348,26 @@ func (c fastClock) Now() time.Time { return c.SystemClock.Now().Add(time.Duratio
 
 // A replay that would outlast a request is done in parts, with each event sent once.
 func TestALongReplayIsMadeInParts(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const all = 3 * jobs.OutboxEvents
 		clock := fastClock{by: &atomic.Int64{}}
-		n, _ := postNode(t, func(c *Config) {
+		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			match := c.Outbox.Match
-			c.Clock, c.Outbox.Match = clock, func(v record.Reader, e Event) ([]Delivery, error) {
+			c.Clock, c.Outbox.Match = clock, func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
 				clock.by.Add(int64(2 * jobs.ReplayTime / jobs.OutboxEvents))
 				return match(v, e)
 			}
 		})
-		decide(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			m, err := put("s", "ann", "leeds")(v)
+		Update(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+			m, err := Put("s", "ann", "leeds")(v)
 			for range all {
 				m.Events = append(m.Events, record.Event{Type: "told", Subject: "s", Body: []byte("x|m1")})
 			}
 			return m, err
 		})
-		delivered(t, n)
+		AwaitDelivered(t, n)
 		replayed, parts := 0, 0
-		for behind := (&EventID{}); behind != nil; parts++ {
+		for behind := (&cluster.EventID{}); behind != nil; parts++ {
 			some, next, err := n.ReplayPart(t.Context(), "m1", time.Unix(0, 0), *behind)
 			if err != nil {
 				t.Fatal(err)
@@ -381,58 +377,58 @@ func TestALongReplayIsMadeInParts(t *testing.T) {
 		if replayed != all || parts < len(n.Shards())+2 {
 			t.Errorf("%d replayed in %d parts", replayed, parts)
 		}
-		until(t, "all are there twice", func() bool { return len(inbox(t, n, "m1")) == 2*all })
+		Until(t, "all are there twice", func() bool { return len(Inbox(t, n, "m1")) == 2*all })
 	})
 }
 
 // A replay while the outbox is lagging does not suppress pending deliveries.
 func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, _ := postNode(t)
+	Simulate(t, func(t *testing.T) {
+		n, _ := StartMailNode(t)
 		cursor := n.ShardOf("s").Claim().InternalSubject("cursor")
 		line := n.ShardOf(cursor).Queue
 		if err := line.Enter(t.Context(), cursor); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 2 { // the second round waits for the cursor of the first
-			emit(t, n, "s", fmt.Sprint("e", i), "m1")
-			until(t, "delivered", func() bool { return len(inbox(t, n, "m1")) == i+1 })
+			Emit(t, n, "s", fmt.Sprint("e", i), "m1")
+			Until(t, "delivered", func() bool { return len(Inbox(t, n, "m1")) == i+1 })
 		}
-		emit(t, n, "s", "late", "m1")
-		pause(t, time.Millisecond) // so that the next event has a later time
+		Emit(t, n, "s", "late", "m1")
+		Pause(t, time.Millisecond) // so that the next event has a later time
 		since := n.Now()
-		emit(t, n, "s", "new", "m1")
+		Emit(t, n, "s", "new", "m1")
 		if count, err := n.Replay(t.Context(), "m1", since); err != nil || count != 1 {
 			t.Fatalf("replayed %d, %v", count, err)
 		}
-		until(t, "replayed", func() bool { return slices.Contains(inbox(t, n, "m1"), "s new") })
+		Until(t, "replayed", func() bool { return slices.Contains(Inbox(t, n, "m1"), "s new") })
 		line.Leave(cursor)
-		delivered(t, n)
-		until(t, "the late one there", func() bool { return slices.Contains(inbox(t, n, "m1"), "s late") })
+		AwaitDelivered(t, n)
+		Until(t, "the late one there", func() bool { return slices.Contains(Inbox(t, n, "m1"), "s late") })
 	})
 }
 
 // A former leader's delayed transaction on an emptied queue must not delete a queue that has since been recreated.
 func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, _ := postNode(t)
+	Simulate(t, func(t *testing.T) {
+		n, _ := StartMailNode(t)
 		s := n.ShardOf("s")
 		key := jobs.TargetKey(s.Claim(), "m1")
 		fill := func(rest string) {
-			decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-				return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{rest}, []Delivery{{To: "m1"}})
+			Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+				return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{rest}, []cluster.Delivery{{To: "m1"}})
 			})
 		}
 		fill("first")
 		var emptying record.Mutation
-		decide(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
+		Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (_ record.Mutation, err error) {
 			first, err := jobs.ReadQueue(v, key, "m1", jobs.DeliveryCount)
 			if err == nil {
 				emptying, err = jobs.RecordAttempt(v, key, n.Now(), first, nil)
 			}
 			return emptying, err
 		})
-		pause(t, time.Millisecond) // a new queue takes its first version from the clock
+		Pause(t, time.Millisecond) // a new queue takes its first version from the clock
 		fill("next")
 		emptying.Subject = key.Subject
 		late, err := s.Propose(t.Context(), record.Command{Kind: record.KindMutation, Mutation: emptying}, shard.Turn{})
@@ -444,35 +440,35 @@ func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
 
 // Queued and resent deliveries are rechecked against records in any shard. Only the withheld ones are dropped.
 func TestQueuedDeliveriesAreRechecked(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		people, of := []record.Subject{"s", "s1", "s2", "s3"}, func(d Delivery) record.Subject { return record.Subject(strings.Fields(string(d.Body))[1]) }
-		n, p := postNode(t, func(c *Config) {
-			c.Outbox.Withheld = func(d Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
-				found, err := get(record.Key{Subject: of(d), Table: followed})
+	Simulate(t, func(t *testing.T) {
+		people, of := []record.Subject{"s", "s1", "s2", "s3"}, func(d cluster.Delivery) record.Subject { return record.Subject(strings.Fields(string(d.Body))[1]) }
+		n, p := StartMailNode(t, func(c *cluster.Config) {
+			c.Outbox.Withheld = func(d cluster.Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
+				found, err := get(record.Key{Subject: of(d), Table: Followed})
 				return string(found.Body) == "hidden", err
 			}
 		})
-		p.shut("m1", true)
+		p.SetClosed("m1", true)
 		for _, person := range people {
-			emit(t, n, "s", string(person), "m1")
+			Emit(t, n, "s", string(person), "m1")
 		}
-		delivered(t, n)
+		AwaitDelivered(t, n)
 		hide := func(person record.Subject) {
-			decide(t, n, person, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
-				return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: person, Table: followed}, Version: 1, Body: []byte("hidden")}}}, nil
+			Update(t, n, person, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{{Key: record.Key{Subject: person, Table: Followed}, Version: 1, Body: []byte("hidden")}}}, nil
 			})
 		}
 		hide("s1")
-		p.shut("m1", false)
-		advance(t, n, time.Hour)
+		p.SetClosed("m1", false)
+		AdvanceClock(t, n, time.Hour)
 		want := []string{"s s", "s s2", "s s3"}
-		until(t, "the others there", func() bool { return slices.Equal(inbox(t, n, "m1"), want) })
+		Until(t, "the others there", func() bool { return slices.Equal(Inbox(t, n, "m1"), want) })
 		hide("s3")
 		if count, err := n.Replay(t.Context(), "m1", time.Unix(0, 0)); err != nil || count != len(people) {
 			t.Fatalf("replayed %d, %v", count, err)
 		}
-		until(t, "the others there again", func() bool { return len(inbox(t, n, "m1")) >= len(want)+2 })
-		if lines := inbox(t, n, "m1"); !slices.Equal(lines, append(want, "s s", "s s2")) {
+		Until(t, "the others there again", func() bool { return len(Inbox(t, n, "m1")) >= len(want)+2 })
+		if lines := Inbox(t, n, "m1"); !slices.Equal(lines, append(want, "s s", "s s2")) {
 			t.Errorf("%q", lines)
 		}
 	})
@@ -480,11 +476,11 @@ func TestQueuedDeliveriesAreRechecked(t *testing.T) {
 
 // Late deliveries are rechecked too. Matching is delayed, for example, while the control group has no leader.
 func TestLateDeliveriesAreRechecked(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		matching, match := make(chan struct{}, 1), make(chan struct{})
-		n, _ := postNode(t, func(c *Config) {
+		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			first := c.Outbox.Match
-			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
+			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
 				matching <- struct{}{}
 				select {
 				case <-match:
@@ -492,18 +488,18 @@ func TestLateDeliveriesAreRechecked(t *testing.T) {
 				}
 				return first(v, e)
 			}
-			c.Outbox.Withheld = func(d Delivery, _ func(record.Key) (record.Record, error)) (bool, error) {
+			c.Outbox.Withheld = func(d cluster.Delivery, _ func(record.Key) (record.Record, error)) (bool, error) {
 				return strings.Contains(string(d.Body), "hidden"), nil
 			}
 		})
 		for _, late := range []time.Duration{0, time.Minute} {
-			emit(t, n, "s", "hidden", "m1")
+			Emit(t, n, "s", "hidden", "m1")
 			<-matching
 			n.Clock.Offset.Add(int64(late))
 			match <- struct{}{}
-			delivered(t, n)
+			AwaitDelivered(t, n)
 		}
-		if lines := inbox(t, n, "m1"); len(lines) != 1 {
+		if lines := Inbox(t, n, "m1"); len(lines) != 1 {
 			t.Errorf("%q, want what was given at once", lines)
 		}
 	})
@@ -511,23 +507,23 @@ func TestLateDeliveriesAreRechecked(t *testing.T) {
 
 // A delivery that Match cannot check, because that needs another shard, is checked even if it is sent immediately.
 func TestCrossShardDeliveriesAreChecked(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		n, _ := postNode(t, func(c *Config) {
+	Simulate(t, func(t *testing.T) {
+		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			match := c.Outbox.Match
-			c.Outbox.Match = func(v record.Reader, e Event) ([]Delivery, error) {
+			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
 				made, err := match(v, e)
 				for i := range made {
 					made[i].NeedsCheck = strings.Contains(string(made[i].Body), "merged")
 				}
 				return made, err
 			}
-			c.Outbox.Withheld = func(Delivery, func(record.Key) (record.Record, error)) (bool, error) { return true, nil }
+			c.Outbox.Withheld = func(cluster.Delivery, func(record.Key) (record.Record, error)) (bool, error) { return true, nil }
 		})
 		for _, text := range []string{"plain", "merged"} {
-			emit(t, n, "s", text, "m1")
-			delivered(t, n)
+			Emit(t, n, "s", text, "m1")
+			AwaitDelivered(t, n)
 		}
-		if lines := inbox(t, n, "m1"); len(lines) != 1 || !strings.Contains(lines[0], "plain") {
+		if lines := Inbox(t, n, "m1"); len(lines) != 1 || !strings.Contains(lines[0], "plain") {
 			t.Errorf("%q", lines)
 		}
 	})

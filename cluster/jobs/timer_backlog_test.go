@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"context"
@@ -12,15 +12,17 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster"
 	"vertebra/cluster/background"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
 
 // writeTimers writes count records of a table, each with a subject of its own, that are all due at one time.
-func writeTimers(t testing.TB, n *Node, table record.Table, count int, due time.Time) {
+func writeTimers(t testing.TB, n *cluster.Node, table record.Table, count int, due time.Time) {
 	t.Helper()
-	byShard := map[ShardID][]record.Write{}
+	byShard := map[cluster.ShardID][]record.Write{}
 	for i := range count {
 		key := record.Key{Subject: record.Subject(fmt.Sprint(table, "/", i)), Table: table}
 		id := n.ShardOf(key.Subject).ID
@@ -28,7 +30,7 @@ func writeTimers(t testing.TB, n *Node, table record.Table, count int, due time.
 	}
 	for _, all := range byShard {
 		for writes := range slices.Chunk(all, 500) {
-			decide(t, n, writes[0].Key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+			Update(t, n, writes[0].Key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 				return record.Mutation{Writes: writes}, nil
 			})
 		}
@@ -36,7 +38,7 @@ func writeTimers(t testing.TB, n *Node, table record.Table, count int, due time.
 }
 
 // backlogOf returns a kind's backlog according to the status, and its size according to the metrics.
-func backlogOf(t *testing.T, n *Node, kind string) (backlog placement.Backlog, gauge float64) {
+func backlogOf(t *testing.T, n *cluster.Node, kind string) (backlog placement.Backlog, gauge float64) {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(n.Backlogs)
@@ -64,42 +66,42 @@ func TestExpensiveJobsDoNotTakeTheNode(t *testing.T) {
 	const expensiveJobs, expensiveTimers, cheapJobs, networkJobs, cheapTimers record.Table = 210, 211, 212, 213, 214
 	const cost, backlog, others = 300 * time.Microsecond, 1200, 100
 	for kind, expensive := range map[string]record.Table{"quality": expensiveJobs, "timer": expensiveTimers} {
-		runSimulated(t, kind, func(t *testing.T) {
+		RunSimulated(t, kind, func(t *testing.T) {
 			cores := make(chan struct{}, 2)
 			compute := func(d time.Duration) {
 				cores <- struct{}{}
-				pause(t, d)
+				Pause(t, d)
 				<-cores
 			}
 			var done [256]atomic.Int64
-			timer := func(d time.Duration) TimerFunc {
+			timer := func(d time.Duration) cluster.TimerFunc {
 				return func(r record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 					compute(d)
 					done[key.Table].Add(1)
 					return forget(r, key, now)
 				}
 			}
-			task := func(work func()) TimerTask {
-				return func(record.Reader, record.Key, time.Time) (Job, error) {
-					return func(context.Context) TimerFunc { work(); return timer(0) }, nil
+			task := func(work func()) cluster.TimerTask {
+				return func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
+					return func(context.Context) cluster.TimerFunc { work(); return timer(0) }, nil
 				}
 			}
-			n := alarmNode(t, func(c *Config) {
+			n := alarmNode(t, func(c *cluster.Config) {
 				c.Cores, c.Shards = cap(cores), 3
-				c.Timers = map[record.Table]TimerFunc{expensiveTimers: timer(1000 * cost), cheapTimers: timer(cost)}
-				c.Tasks = map[record.Table]TimerTask{
+				c.Timers = map[record.Table]cluster.TimerFunc{expensiveTimers: timer(1000 * cost), cheapTimers: timer(cost)}
+				c.Tasks = map[record.Table]cluster.TimerTask{
 					expensiveJobs: task(func() { compute(1000 * cost) }),
 					cheapJobs:     task(func() { compute(cost) }),
-					networkJobs:   task(func() { pause(t, time.Second) }),
+					networkJobs:   task(func() { Pause(t, time.Second) }),
 				}
 				c.TaskWork = map[record.Table]background.Kind{expensiveJobs: background.Quality, cheapJobs: background.Task}
 			})
 			serve := func(d time.Duration) (slowest time.Duration) {
-				for end := time.Now().Add(d); time.Now().Before(end); pause(t, 20*time.Millisecond) {
+				for end := time.Now().Add(d); time.Now().Before(end); Pause(t, 20*time.Millisecond) {
 					began := time.Now()
 					n.Workers.Scheduler.NoteRequest()
 					compute(cost)
-					rung(t, n, "s")
+					FiredAlarms(t, n, "s")
 					slowest = max(slowest, time.Since(began))
 				}
 				return slowest
@@ -131,20 +133,20 @@ func TestExpensiveJobsDoNotTakeTheNode(t *testing.T) {
 
 // The loop handles each timer of a backlog a constant number of times, even if others keep being set for an earlier time.
 func TestBackdatedTimersCauseNoRescan(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const backlog = 1000
 		var handled, done atomic.Int64
-		n := alarmNode(t, func(c *Config) {
+		n := alarmNode(t, func(c *cluster.Config) {
 			c.Shards = 1
-			c.TaskKind = func(record.Key) TaskKind { handled.Add(1); return TaskKind{} }
-			c.Tasks = map[record.Table]TimerTask{calls: func(record.Reader, record.Key, time.Time) (Job, error) {
-				return func(context.Context) TimerFunc { pause(t, 100*time.Millisecond); done.Add(1); return forget }, nil
+			c.TaskKind = func(record.Key) cluster.TaskKind { handled.Add(1); return cluster.TaskKind{} }
+			c.Tasks = map[record.Table]cluster.TimerTask{calls: func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
+				return func(context.Context) cluster.TimerFunc { Pause(t, 100*time.Millisecond); done.Add(1); return forget }, nil
 			}}
 		})
 		writeTimers(t, n, calls, backlog, n.Now())
 		for i := range 50 {
-			setAlarm(t, n, alarmKey("s", fmt.Sprint(i)), "-3600")
-			until(t, "the backdated timer has run", func() bool { return len(rung(t, n, "s")) == i+1 })
+			SetAlarm(t, n, AlarmKey("s", fmt.Sprint(i)), "-3600")
+			Until(t, "the backdated timer has run", func() bool { return len(FiredAlarms(t, n, "s")) == i+1 })
 		}
 		if err := n.RunTimers(t.Context()); err != nil || done.Load() != backlog || handled.Load() > 15*backlog {
 			t.Errorf("%d jobs ran, their timers were handled %d times; error %v", done.Load(), handled.Load(), err)
@@ -153,7 +155,7 @@ func TestBackdatedTimersCauseNoRescan(t *testing.T) {
 }
 
 func TestQueueBacklogIsReportedAcrossARestart(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		const entries = 20
 		head := record.Key{Subject: "queue", Table: calls}
 		var subjects [record.Slots]record.Subject
@@ -162,38 +164,38 @@ func TestQueueBacklogIsReportedAcrossARestart(t *testing.T) {
 			subjects[subject.Slot()] = subject
 		}
 		subjects[head.Slot()] = head.Subject
-		config := testConfig(t.TempDir())
-		config.Queues = []Queue{{Table: calls, Subject: func(slot record.Slot) record.Subject { return subjects[slot] }}}
+		config := NodeConfig(t.TempDir())
+		config.Queues = []cluster.Queue{{Table: calls, Subject: func(slot record.Slot) record.Subject { return subjects[slot] }}}
 		config.TaskWork = map[record.Table]background.Kind{calls: background.Quality}
-		n := startNode(t, config)
-		defer func() { closeNode(t, n) }()
+		n := StartNode(t, config)
+		defer func() { CloseNode(t, n) }()
 		empty := func() bool { b, gauge := backlogOf(t, n, "quality"); return b.Items == 0 && gauge == 0 }
-		until(t, "the queues are known to be empty", empty)
-		decide(t, n, head.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+		Until(t, "the queues are known to be empty", empty)
+		Update(t, n, head.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 			appends := slices.Repeat([]record.Append{{Key: head}}, entries)
 			return record.Mutation{Writes: []record.Write{{Key: head, Version: 1}}, Appends: appends}, nil
 		})
 		if empty() {
 			t.Error("there is no backlog just after entries were added")
 		}
-		closeNode(t, n)
-		n = startNode(t, config)
-		pause(t, 2*time.Second)
+		CloseNode(t, n)
+		n = StartNode(t, config)
+		Pause(t, 2*time.Second)
 		if b, gauge := backlogOf(t, n, "quality"); b.Items != entries || gauge != entries || b.SecondsLeft != 0 {
 			t.Errorf("after a restart the backlog is %+v, and the gauge %v", b, gauge)
 		}
 		for left := entries - 1; left >= 0; left-- {
-			decide(t, n, head.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
+			Update(t, n, head.Subject, record.RequestID{}, func(r record.Reader) (record.Mutation, error) {
 				for entry, err := range r.ScanFrom(head.Subject, calls, "\x00") {
 					return record.Mutation{Writes: []record.Write{{Key: entry.Key}}}, err
 				}
 				return record.Mutation{}, nil
 			})
-			pause(t, time.Second)
+			Pause(t, time.Second)
 			if b, _ := backlogOf(t, n, "quality"); left == 8 && (b.SecondsLeft < 7 || b.SecondsLeft > 12) {
 				t.Errorf("with 8 seconds left the backlog is %+v", b)
 			}
 		}
-		until(t, "the backlog is gone", empty)
+		Until(t, "the backlog is gone", empty)
 	})
 }

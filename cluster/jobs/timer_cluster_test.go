@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -16,7 +18,7 @@ import (
 func leaderChurnPause() time.Duration { return testenv.Size(20*time.Millisecond, 2*time.Millisecond) }
 
 // handOver tries to transfer the leadership of every shard to the next node.
-func handOver(ctx context.Context, nodes []*Node, round int) {
+func handOver(ctx context.Context, nodes []*cluster.Node, round int) {
 	for _, s := range nodes[0].Shards() {
 		for _, n := range nodes {
 			if r := n.Shards()[s.ID].LocalLeader(); r != nil {
@@ -29,32 +31,32 @@ func handOver(ctx context.Context, nodes []*Node, round int) {
 
 // Every timer fires exactly once under constant leader changes. AdvanceClock waits for the timers on all nodes.
 func TestTimersFireOnceHoweverLeadersChange(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, withAlarms, func(c *Config) { c.Shards = 4 })
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, WithAlarms, func(c *cluster.Config) { c.Shards = 4 })
 		subjects, each := testenv.Size(12, 60), 3
 		ctx, stop := context.WithCancel(t.Context())
 		var moving sync.WaitGroup
 		moving.Go(func() {
 			for round := 0; ctx.Err() == nil; round++ {
 				handOver(ctx, nodes, round)
-				thinkTime(t, leaderChurnPause())
+				ThinkTime(t, leaderChurnPause())
 			}
 		})
 		for i := range subjects {
 			for k := range each {
-				key := alarmKey(record.Subject(fmt.Sprint("s", i)), fmt.Sprint("a", k))
-				setAlarm(t, nodes[(i+k)%3], key, fmt.Sprintf("%f", float64(i%10)/10), "0", "3600")
+				key := AlarmKey(record.Subject(fmt.Sprint("s", i)), fmt.Sprint("a", k))
+				SetAlarm(t, nodes[(i+k)%3], key, fmt.Sprintf("%f", float64(i%10)/10), "0", "3600")
 			}
 		}
 		for i := range subjects {
 			subject := record.Subject(fmt.Sprint("s", i))
-			until(t, "rung", func() bool { return len(rung(t, nodes[i%3], subject)) >= 2*each })
+			Until(t, "rung", func() bool { return len(FiredAlarms(t, nodes[i%3], subject)) >= 2*each })
 		}
-		advance(t, nodes[1], time.Hour)
+		AdvanceClock(t, nodes[1], time.Hour)
 		stop()
 		moving.Wait()
 		for i := range subjects {
-			lines := rung(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)))
+			lines := FiredAlarms(t, nodes[i%3], record.Subject(fmt.Sprint("s", i)))
 			slices.Sort(lines)
 			var want []string
 			for k := range each {
@@ -71,15 +73,15 @@ func TestTimersFireOnceHoweverLeadersChange(t *testing.T) {
 
 // No timer is lost when a node stops or restarts.
 func TestTimersOutliveALeader(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, withAlarms)
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, WithAlarms)
 		for i := range 30 {
-			setAlarm(t, nodes[0], alarmKey(record.Subject(fmt.Sprint("s", i)), "a"), "1")
+			SetAlarm(t, nodes[0], AlarmKey(record.Subject(fmt.Sprint("s", i)), "a"), "1")
 		}
-		closeNode(t, nodes[0])
+		CloseNode(t, nodes[0])
 		for i := range 30 {
 			subject := record.Subject(fmt.Sprint("s", i))
-			until(t, "rung", func() bool { return len(rung(t, nodes[1], subject)) == 1 })
+			Until(t, "rung", func() bool { return len(FiredAlarms(t, nodes[1], subject)) == 1 })
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -15,11 +17,11 @@ import (
 // BenchmarkTimersUnderKills fires timers while three nodes are killed and restarted in turn, and checks that each fires
 // exactly once.
 //
-//	go test ./cluster -run '^$' -bench BenchmarkTimersUnderKills -benchtime 1x -timers 20000
+//	go test ./cluster/jobs -run '^$' -bench BenchmarkTimersUnderKills -benchtime 1x -timers 20000
 func BenchmarkTimersUnderKills(b *testing.B) {
 	dir := b.TempDir()
-	var configs []Config
-	nodes := startCluster(b, 3, withAlarms, func(c *Config) {
+	var configs []cluster.Config
+	nodes := StartCluster(b, 3, WithAlarms, func(c *cluster.Config) {
 		c.Dir = filepath.Join(dir, c.NodeID)
 		configs = append(configs, *c)
 	})
@@ -35,14 +37,14 @@ func BenchmarkTimersUnderKills(b *testing.B) {
 		kills++
 		<-time.After(time.Second)
 		nodes[victim] = startAgain(b, configs[victim], nodes[(victim+1)%3])
-		ready(b, nodes[victim])
+		AwaitReady(b, nodes[victim])
 	}
 	if err := nodes[0].RunTimers(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 	missed, twice := 0, 0
 	for i := range *timersHeld {
-		switch lines := rung(b, nodes[0], record.Subject(fmt.Sprintf("k%09d", i))); {
+		switch lines := FiredAlarms(b, nodes[0], record.Subject(fmt.Sprintf("k%09d", i))); {
 		case len(lines) == 0:
 			missed++
 		case len(lines) > 1:
@@ -60,13 +62,13 @@ func BenchmarkTimersUnderKills(b *testing.B) {
 }
 
 // kill disconnects a node before closing it, so that it cannot transfer leadership.
-func kill(n *Node) {
+func kill(n *cluster.Node) {
 	_ = n.Connections.Transport.Close()
 	_ = n.Close()
 }
 
 // startAgain restarts a node at its previous address.
-func startAgain(b *testing.B, config Config, at *Node) *Node {
+func startAgain(b *testing.B, config cluster.Config, at *cluster.Node) *cluster.Node {
 	b.Helper()
 	network := *config.Network
 	peer, err := net.Listen("tcp", network.PeerAddress)
@@ -75,7 +77,7 @@ func startAgain(b *testing.B, config Config, at *Node) *Node {
 	}
 	network.Peer, network.Join, network.OnGossip = peer, []string{at.Connections.Gossip.Address()}, nil
 	config.Network = &network
-	n, err := Start(b.Context(), config)
+	n, err := cluster.Start(b.Context(), config)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -84,12 +86,12 @@ func startAgain(b *testing.B, config Config, at *Node) *Node {
 }
 
 // fillAlarms creates one-shot alarms in batches.
-func fillAlarms(b *testing.B, n *Node, count int, due func(i int) time.Time) {
+func fillAlarms(b *testing.B, n *cluster.Node, count int, due func(i int) time.Time) {
 	b.Helper()
-	byShard := map[ShardID][]record.Write{}
+	byShard := map[cluster.ShardID][]record.Write{}
 	var filling sync.WaitGroup
 	for i := range count {
-		key := alarmKey(record.Subject(fmt.Sprintf("k%09d", i)), "a")
+		key := AlarmKey(record.Subject(fmt.Sprintf("k%09d", i)), "a")
 		id := n.ShardOf(key.Subject).ID
 		byShard[id] = append(byShard[id], record.Write{Key: key, Version: 1, Body: []byte("0"), Postings: []record.Posting{record.Due(due(i))}})
 	}

@@ -1,4 +1,4 @@
-package cluster
+package jobs_test
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
@@ -52,18 +54,18 @@ func areaOf(of string) uint64 {
 	return h.Sum64() % uint64(*outboxOrgs/2)
 }
 
-func (a *areas) match(v record.Reader, e Event) (out []Delivery, err error) {
+func (a *areas) match(v record.Reader, e cluster.Event) (out []cluster.Delivery, err error) {
 	began := time.Now()
 	body := fmt.Appendf(nil, "%d %s", e.Time, e.Body)
-	for r, err := range v.Scan(e.Subject, personals) {
+	for r, err := range v.Scan(e.Subject, Subscriptions) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, Delivery{To: record.Subject(r.Body), Body: body})
+		out = append(out, cluster.Delivery{To: record.Subject(r.Body), Body: body})
 	}
 	a.mu.RLock()
 	for _, to := range a.by[areaOf(string(e.Subject))] {
-		out = append(out, Delivery{To: to, Body: body})
+		out = append(out, cluster.Delivery{To: to, Body: body})
 	}
 	a.mu.RUnlock()
 	a.mu.Lock()
@@ -72,24 +74,24 @@ func (a *areas) match(v record.Reader, e Event) (out []Delivery, err error) {
 	return out, nil
 }
 
-func (a *areas) deliver(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (m record.Mutation, err error) {
+func (a *areas) deliver(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (m record.Mutation, err error) {
 	for _, d := range deliveries {
-		m.Appends = append(m.Appends, record.Append{Key: record.Key{Subject: to, Table: letters}, Body: d.Body})
+		m.Appends = append(m.Appends, record.Append{Key: record.Key{Subject: to, Table: Letters}, Body: d.Body})
 	}
 	return m, nil
 }
 
 // BenchmarkOutbox measures the latency from an update to its mailbox deliveries, on three nodes.
 //
-//	go test ./cluster -run '^$' -bench BenchmarkOutbox -benchtime 1x -outbox-people 1000000 -outbox-organisations 28000 -outbox-time 20s
+//	go test ./cluster/jobs -run '^$' -bench BenchmarkOutbox -benchtime 1x -outbox-people 1000000 -outbox-organisations 28000 -outbox-time 20s
 func BenchmarkOutbox(b *testing.B) {
 	var known []*areas // one for each node
-	nodes := startCluster(b, 3, func(c *Config) {
+	nodes := StartCluster(b, 3, func(c *cluster.Config) {
 		a := &areas{by: map[uint64][]record.Subject{}}
 		known = append(known, a)
 		c.Shards, c.CacheBytes = 3, 256<<20
-		c.Outbox = &Outbox{Match: a.match, Deliver: a.deliver}
-		c.Follow = map[record.Table]TableCache{followed: a}
+		c.Outbox = &cluster.Outbox{Match: a.match, Deliver: a.deliver}
+		c.Follow = map[record.Table]cluster.TableCache{Followed: a}
 	})
 	fillOutbox(b, nodes[0])
 	before := cpuTime()
@@ -114,13 +116,13 @@ func BenchmarkOutbox(b *testing.B) {
 }
 
 // fillOutbox stores the area subscriptions in the control group, and individual ones with their patients.
-func fillOutbox(b *testing.B, n *Node) {
+func fillOutbox(b *testing.B, n *cluster.Node) {
 	b.Helper()
 	fill := func(count int, key func(i int) record.Key, body func(i int) string) {
-		writes := map[ShardID][]record.Write{}
+		writes := map[cluster.ShardID][]record.Write{}
 		var filling sync.WaitGroup
 		workers := make(chan struct{}, 8)
-		flush := func(id ShardID, w []record.Write) {
+		flush := func(id cluster.ShardID, w []record.Write) {
 			workers <- struct{}{}
 			filling.Go(func() {
 				defer func() { <-workers }()
@@ -151,15 +153,15 @@ func fillOutbox(b *testing.B, n *Node) {
 		filling.Wait()
 	}
 	fill(*outboxOrgs, func(i int) record.Key {
-		return record.Key{Subject: record.Subject(fmt.Sprint(record.ControlPrefix, "sub/", i)), Table: followed}
+		return record.Key{Subject: record.Subject(fmt.Sprint(record.ControlPrefix, "sub/", i)), Table: Followed}
 	}, func(i int) string { return fmt.Sprint("mailbox/", i) })
 	fill(*outboxPeople, func(i int) record.Key {
-		return record.Key{Subject: record.Subject(fmt.Sprint("s", i)), Table: personals, Rest: "1"}
+		return record.Key{Subject: record.Subject(fmt.Sprint("s", i)), Table: Subscriptions, Rest: "1"}
 	}, func(i int) string { return fmt.Sprint("mailbox/", rand.IntN(*outboxOrgs)) })
 }
 
 // change updates patients through all nodes at the configured rate.
-func change(b *testing.B, nodes []*Node) {
+func change(b *testing.B, nodes []*cluster.Node) {
 	b.Helper()
 	total := int(outboxTime.Seconds() * float64(*outboxRate))
 	began := time.Now()
@@ -169,7 +171,7 @@ func change(b *testing.B, nodes []*Node) {
 			for i := w; i < total; i += 64 {
 				<-time.After(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(*outboxRate))))
 				subject := record.Subject(fmt.Sprint("s", rand.IntN(*outboxPeople)))
-				if _, err := nodes[i%3].Update(b.Context(), subject, record.RequestID{}, emitRule(subject, fmt.Sprint("e", i))); err != nil {
+				if _, err := nodes[i%3].Update(b.Context(), subject, record.RequestID{}, EmitRule(subject, fmt.Sprint("e", i))); err != nil {
 					b.Error(err)
 				}
 			}
@@ -179,15 +181,15 @@ func change(b *testing.B, nodes []*Node) {
 }
 
 // deliveredLate returns the sorted delivery latencies in milliseconds.
-func deliveredLate(b *testing.B, n *Node) (late []float64) {
+func deliveredLate(b *testing.B, n *cluster.Node) (late []float64) {
 	b.Helper()
 	for i := range *outboxOrgs {
 		mailbox := record.Subject(fmt.Sprint("mailbox/", i))
-		v, err := n.View(b.Context(), mailbox, Freshness{})
+		v, err := n.View(b.Context(), mailbox, cluster.Freshness{})
 		if err != nil {
 			b.Fatal(err)
 		}
-		for r, err := range v.Scan(mailbox, letters) {
+		for r, err := range v.Scan(mailbox, Letters) {
 			if err != nil {
 				b.Fatal(err)
 			}

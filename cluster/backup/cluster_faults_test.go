@@ -1,4 +1,4 @@
-package cluster
+package backup_test
 
 import (
 	"context"
@@ -19,8 +19,10 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/lab/testenv"
@@ -95,18 +97,18 @@ func (s *sequence) subject(write int) record.Subject {
 }
 
 // run writes until ctx is done, retrying each write until it is acknowledged.
-func (s *sequence) run(ctx context.Context, t testing.TB, node func() *Node) {
+func (s *sequence) run(ctx context.Context, t testing.TB, node func() *cluster.Node) {
 	for write := 0; ctx.Err() == nil; write++ {
 		var id record.RequestID
 		binary.LittleEndian.PutUint64(id[copy(id[:], s.name):], uint64(write))
 		s.note(&s.begun)
-		for err := ErrUnavailable; err != nil; {
-			if thinkTime(t, testenv.Size(50*time.Millisecond, 5*time.Millisecond)); ctx.Err() != nil {
+		for err := cluster.ErrUnavailable; err != nil; {
+			if ThinkTime(t, testenv.Size(50*time.Millisecond, 5*time.Millisecond)); ctx.Err() != nil {
 				return
 			}
 			trying, cancel := context.WithTimeout(ctx, 2*time.Second)
 			_, err = node().Update(trying, s.subject(write), id, func(v record.Reader) (record.Mutation, error) {
-				m, err := put(s.subject(write), strconv.Itoa(write), "leeds")(v)
+				m, err := Put(s.subject(write), strconv.Itoa(write), "leeds")(v)
 				m.Request, m.Events = id, []record.Event{{Type: "told", Subject: s.subject(write), Body: fmt.Appendf(nil, "%d|box-%s", write, s.name)}}
 				return m, err
 			})
@@ -133,11 +135,11 @@ func (s *sequence) between(at time.Time) (least, most int) {
 }
 
 // check compares a restored cluster with the client's history.
-func (s *sequence) check(t *testing.T, n *Node, at time.Time) {
+func (s *sequence) check(t *testing.T, n *cluster.Node, at time.Time) {
 	t.Helper()
 	count, versions := 0, make([]int, sequenceSubjects)
 	for i := range versions {
-		body, version := get(t, n, s.subject(i), Freshness{})
+		body, version := Get(t, n, s.subject(i), cluster.Freshness{})
 		if want := fmt.Sprint(i+(int(version)-1)*sequenceSubjects, "|leeds"); version > 0 && body != want {
 			t.Errorf("%s: version %d is %q, want %q", s.name, version, body, want)
 		}
@@ -150,9 +152,9 @@ func (s *sequence) check(t *testing.T, n *Node, at time.Time) {
 		t.Errorf("%s: %d writes are restored; at %s %d were acknowledged and %d begun", s.name, count, archive.Stamp(at), least, most)
 	}
 	// A timer makes the deliveries that were queued at the cut, and Delivered does not wait for it.
-	until(t, "the queued deliveries are given", func() bool { return len(inbox(t, n, record.Subject("box-"+s.name))) >= count })
+	Until(t, "the queued deliveries are given", func() bool { return len(Inbox(t, n, record.Subject("box-"+s.name))) >= count })
 	var events []int
-	for _, line := range inbox(t, n, record.Subject("box-"+s.name)) {
+	for _, line := range Inbox(t, n, record.Subject("box-"+s.name)) {
 		write, _ := strconv.Atoi(line[strings.LastIndexByte(line, ' ')+1:])
 		events = append(events, write)
 	}
@@ -163,7 +165,7 @@ func (s *sequence) check(t *testing.T, n *Node, at time.Time) {
 }
 
 // writeSequences runs clients until the returned function is called.
-func writeSequences(t *testing.T, clients int, node func() *Node) (all []*sequence, stop func()) {
+func writeSequences(t *testing.T, clients int, node func() *cluster.Node) (all []*sequence, stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var writing sync.WaitGroup
 	for i := range clients {
@@ -178,88 +180,88 @@ func writeSequences(t *testing.T, clients int, node func() *Node) (all []*sequen
 // move, replicas are rebuilt, shards split and the archive is unreachable. Each round restores the backup and a random
 // moment, and compares both with the clients' histories.
 func TestRestoresUnderFaults(t *testing.T) {
-	simulate(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		random, location := rand.New(rand.NewPCG(*backupSeed, 0)), t.TempDir()
-		lines := map[string]*cutLine{}
-		with := func(c *Config) {
-			compactOften(c)
-			fastBackups(c)
-			newPost().config(c)
+		lines := map[string]*Link{}
+		with := func(c *cluster.Config) {
+			CompactOften(c)
+			FastBackups(c)
+			NewMail().Configure(c)
 			c.Shards = 3
 		}
-		line := withCuttableLinks(lines)
-		var nodes [3]atomic.Pointer[Node]
-		for i, n := range startCluster(t, 3, with, line) {
+		line := WithCuttableLinks(lines)
+		var nodes [3]atomic.Pointer[cluster.Node]
+		for i, n := range StartCluster(t, 3, with, line) {
 			nodes[i].Store(n)
 		}
-		until(t, "the nodes have told their builds", func() bool { return nodes[0].Load().Writes(shard.VersionBackups) })
-		retryUntilLeader(t, func() error {
+		Until(t, "the nodes have told their builds", func() bool { return nodes[0].Load().Writes(shard.VersionBackups) })
+		RetryUntilLeader(t, func() error {
 			return nodes[0].Load().Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
 		})
-		outcomeOf(t, nodes[0].Load(), requestBackup(t, nodes[0].Load(), backup.Job{Archive: location}))
-		clients, stop := writeSequences(t, 3, func() *Node { return nodes[rand.N(3)].Load() })
+		AwaitBackup(t, nodes[0].Load(), RequestBackup(t, nodes[0].Load(), backup.Job{Archive: location}))
+		clients, stop := writeSequences(t, 3, func() *cluster.Node { return nodes[rand.N(3)].Load() })
 		defer stop()
 		goOn := func() { // until the clients have made some more writes
 			from, _ := clients[0].between(time.Now())
-			until(t, "writes go on", func() bool { now, _ := clients[0].between(time.Now()); return now > from+sequenceSubjects })
+			Until(t, "writes go on", func() bool { now, _ := clients[0].between(time.Now()); return now > from+sequenceSubjects })
 		}
 		faults := []struct {
 			name string
-			do   func(at int, n *Node)
+			do   func(at int, n *cluster.Node)
 		}{
-			{"a node ends", func(i int, n *Node) {
+			{"a node ends", func(i int, n *cluster.Node) {
 				_ = n.Close()
 				goOn()
-				config := networkConfig(t, filepath.Dir(n.config.Dir), n.config.NodeID, with, at(t, n.config.Network.PeerAddress), line)
-				nodes[i].Store(follow(t, nodes[(i+1)%3].Load(), config))
+				config := NetworkConfig(t, filepath.Dir(n.Config().Dir), n.Config().NodeID, with, ListenAt(t, n.Config().Network.PeerAddress), line)
+				nodes[i].Store(StartJoining(t, nodes[(i+1)%3].Load(), config))
 			}},
-			{"a node is cut off", func(_ int, n *Node) {
-				lines[n.config.NodeID].set(true)
+			{"a node is cut off", func(_ int, n *cluster.Node) {
+				lines[n.Config().NodeID].SetCut(true)
 				goOn()
-				lines[n.config.NodeID].set(false)
+				lines[n.Config().NodeID].SetCut(false)
 			}},
-			{"a node takes all leaderships", func(_ int, n *Node) {
+			{"a node takes all leaderships", func(_ int, n *cluster.Node) {
 				for id := range n.Shards() {
-					_ = n.TransferLeader(t.Context(), placement.ShardID(id), n.config.NodeID) // which may be refused
+					_ = n.TransferLeader(t.Context(), placement.ShardID(id), n.Config().NodeID) // which may be refused
 				}
 			}},
-			{"a replica is made anew", func(_ int, n *Node) {
-				_, _ = n.MoveReplica(t.Context(), placement.ShardID(1+random.IntN(3)), n.config.NodeID, "") // which may be refused
+			{"a replica is made anew", func(_ int, n *cluster.Node) {
+				_, _ = n.MoveReplica(t.Context(), placement.ShardID(1+random.IntN(3)), n.Config().NodeID, "") // which may be refused
 				goOn()
-				settle(t, n)
+				Settle(t, n)
 			}},
-			{"a shard is split", func(_ int, n *Node) {
+			{"a shard is split", func(_ int, n *cluster.Node) {
 				if shards := len(n.Shards()); shards < 8 {
-					awaitSplit(t, n, beginSplit(t, n, placement.ShardID(1+random.IntN(shards-1))))
+					AwaitSplit(t, n, BeginSplit(t, n, placement.ShardID(1+random.IntN(shards-1))))
 				}
 			}},
-			{"the archive is away", func(int, *Node) {
+			{"the archive is away", func(int, *cluster.Node) {
 				// A write in progress may recreate the directory.
 				if os.Rename(location, location+"-away") == nil {
-					until(t, "it is a file", func() bool { return errors.Join(os.RemoveAll(location), os.WriteFile(location, nil, 0o600)) == nil })
+					Until(t, "it is a file", func() bool { return errors.Join(os.RemoveAll(location), os.WriteFile(location, nil, 0o600)) == nil })
 					goOn()
-					until(t, "it is back", func() bool { return errors.Join(os.RemoveAll(location), os.Rename(location+"-away", location)) == nil })
+					Until(t, "it is back", func() bool { return errors.Join(os.RemoveAll(location), os.Rename(location+"-away", location)) == nil })
 				}
 			}},
 		}
-		a := openArchive(t, location, nil)
+		a := OpenArchive(t, location, nil)
 		for round := range *backupRounds {
 			began, victim, fault := time.Now(), random.IntN(3), faults[(int(*backupSeed)+round+len(faults)-1)%len(faults)]
 			if random.IntN(2) == 0 { // the node that takes the backups
 				victim = max(0, slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return nodes[i].Load().Shards()[0].LocalLeader() != nil }))
 			}
 			witness := nodes[(victim+1)%3].Load()
-			id := requestBackup(t, witness, backup.Job{Archive: location, Full: random.IntN(2) == 0})
-			pause(t, time.Duration(random.IntN(400))*time.Millisecond) // so that the fault meets each step of the job
+			id := RequestBackup(t, witness, backup.Job{Archive: location, Full: random.IntN(2) == 0})
+			Pause(t, time.Duration(random.IntN(400))*time.Millisecond) // so that the fault meets each step of the job
 			fault.do(victim, nodes[victim].Load())
-			outcome := outcomeOf(t, witness, id)
+			outcome := AwaitBackup(t, witness, id)
 			if outcome.Error != "" && fault.name != "the archive is away" {
 				t.Fatalf("round %d, %s: %s", round, fault.name, outcome.Error)
 			}
 			goOn()
 			ended := time.Now()
-			until(t, "the log is shipped", func() bool {
-				r := reportOf(t, witness)
+			Until(t, "the log is shipped", func() bool {
+				r := BackupReport(t, witness)
 				return r.Progress != nil && r.Progress.Restorable.After(ended)
 			})
 			choices := []archive.Choice{{At: began.Add(time.Duration(random.Float64() * float64(ended.Sub(began))))}}
@@ -267,19 +269,19 @@ func TestRestoresUnderFaults(t *testing.T) {
 				choices = append(choices, archive.Choice{Backup: outcome.ID})
 			}
 			for _, want := range choices {
-				r := restorationOf(t, a, want)
+				r := RestoreOptionsFor(t, a, want)
 				moment := r.Moment.Cut.Time
 				t.Logf("round %d, %s (n%d): %s of %s backup %s", round, fault.name, victim+1, archive.Stamp(moment), r.Moment.Backup.Kind(), r.Moment.Backup.ID)
 				if !want.At.IsZero() && moment.After(want.At) || want.At.IsZero() && moment.Before(began) {
 					t.Errorf("%+v gives the moment %s", want, moment)
 				}
-				restored := restoreAlone(t, r, newPost().config)
-				delivered(t, restored)
+				restored := RestoreStandalone(t, r, NewMail().Configure)
+				AwaitDelivered(t, restored)
 				for _, client := range clients {
 					client.check(t, restored, moment)
 				}
-				noFindings(t, restored)
-				closeNode(t, restored)
+				CheckIntegrity(t, restored)
+				CloseNode(t, restored)
 				if err := os.RemoveAll(r.Dir); err != nil || t.Failed() {
 					t.Fatalf("round %d of seed %d: %v", round, *backupSeed, err)
 				}
@@ -295,7 +297,7 @@ type distant struct {
 }
 
 func (d distant) Write(p []byte) (int, error) {
-	pause(d.t, 40*time.Millisecond)
+	Pause(d.t, 40*time.Millisecond)
 	return d.Conn.Write(p)
 }
 
@@ -303,27 +305,27 @@ func (d distant) Write(p []byte) (int, error) {
 // write without all writes that were acknowledged before it started. As a control, the test reads each shard's visible
 // index without a hold, and expects that cut to be inconsistent.
 func TestACutIsOneMoment(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, fastBackups, func(c *Config) { c.Shards = 3 })
-		settle(t, nodes[0]) // leaders are spread
-		cutter := follow(t, nodes[0], networkConfig(t, t.TempDir(), "n4", func(c *Config) {
-			c.backupPace = 10 * time.Millisecond
-			wrapDialled(c, func(conn net.Conn, address string) net.Conn {
-				if address == nodes[2].config.Network.PeerAddress {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, FastBackups, func(c *cluster.Config) { c.Shards = 3 })
+		Settle(t, nodes[0]) // leaders are spread
+		cutter := StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", func(c *cluster.Config) {
+			c.BackupInterval = 10 * time.Millisecond
+			WrapDialled(c, func(conn net.Conn, address string) net.Conn {
+				if address == nodes[2].Config().Network.PeerAddress {
 					return distant{conn, t}
 				}
 				return conn
 			})
 		}))
 		var mu sync.Mutex
-		var places []LogPosition // of the writes, in their order
+		var places []cluster.LogPosition // of the writes, in their order
 		ctx, stop := context.WithCancel(t.Context())
 		var writing sync.WaitGroup
 		writing.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
-				thinkTime(t, testenv.Size(5*time.Millisecond, 100*time.Microsecond))
+				ThinkTime(t, testenv.Size(5*time.Millisecond, 100*time.Microsecond))
 				subject := record.Subject(fmt.Sprint("s", i%30))
-				if d, err := nodes[i%3].Update(ctx, subject, record.RequestID{}, put(subject, "a", "b")); err == nil {
+				if d, err := nodes[i%3].Update(ctx, subject, record.RequestID{}, Put(subject, "a", "b")); err == nil {
 					mu.Lock()
 					places = append(places, d.Position.Of(nodes[0].Shard(subject)))
 					mu.Unlock()
@@ -336,7 +338,7 @@ func TestACutIsOneMoment(t *testing.T) {
 			return len(places)
 		}
 		var cuts [][]uint64
-		until(t, "cuts are made", func() bool {
+		Until(t, "cuts are made", func() bool {
 			before := written()
 			cut, err := cutter.Backups.Cut(t.Context())
 			if err != nil {
@@ -357,14 +359,14 @@ func TestACutIsOneMoment(t *testing.T) {
 		var unheld []uint64
 		for id := range nodes[0].Shards() {
 			from := written()
-			until(t, "writes go on", func() bool { return written() > from+30 })
-			unheld = append(unheld, nodes[0].visibleOf(ShardID(id)))
+			Until(t, "writes go on", func() bool { return written() > from+30 })
+			unheld = append(unheld, nodes[0].ShardByID(cluster.ShardID(id)).Local.Load().Visible.Load())
 		}
 		stop()
 		writing.Wait()
 		torn := func(cut []uint64) bool {
-			lacks := slices.IndexFunc(places, func(p LogPosition) bool { return p.Index > cut[p.Shard] })
-			return lacks >= 0 && slices.ContainsFunc(places[lacks:], func(p LogPosition) bool { return p.Index <= cut[p.Shard] })
+			lacks := slices.IndexFunc(places, func(p cluster.LogPosition) bool { return p.Index > cut[p.Shard] })
+			return lacks >= 0 && slices.ContainsFunc(places[lacks:], func(p cluster.LogPosition) bool { return p.Index <= cut[p.Shard] })
 		}
 		if at := slices.IndexFunc(cuts, torn); at >= 0 {
 			t.Errorf("the cut %v is of no moment", cuts[at])
@@ -377,10 +379,10 @@ func TestACutIsOneMoment(t *testing.T) {
 
 // During a hold, writes are applied but not acknowledged. A hold is invalid if it expires or its leader is deposed.
 func TestAHold(t *testing.T) {
-	simulate(t, func(t *testing.T) {
-		nodes := startCluster(t, 3, func(c *Config) { c.Shards = 1 })
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 })
 		hold := func(id uint64) (r shard.BackupSource, visible uint64) {
-			until(t, "the leader holds", func() bool {
+			Until(t, "the leader holds", func() bool {
 				for _, n := range nodes {
 					var err error
 					r.Replica = n.ShardByID(1).Local.Load()
@@ -394,21 +396,21 @@ func TestAHold(t *testing.T) {
 		}
 		began := time.Now()
 		r, visible := hold(1)
-		if d := decide(t, nodes[0], "s", record.RequestID{}, put("s", "a", "b")); time.Since(began) < shard.MaxHold && r.Replica.Established() {
+		if d := Update(t, nodes[0], "s", record.RequestID{}, Put("s", "a", "b")); time.Since(began) < shard.MaxHold && r.Replica.Established() {
 			t.Errorf("%v was acknowledged while the leader held at %d", d.Position, visible)
 		}
-		until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.MaxHold && r.Replica.Visible.Load() > visible })
+		Until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.MaxHold && r.Replica.Visible.Load() > visible })
 		if err := r.Release(1)(t.Context()); err == nil {
 			t.Error("a hold counts that had lapsed")
 		}
 		var prove func(context.Context) error
-		until(t, "a hold counts", func() bool {
+		Until(t, "a hold counts", func() bool {
 			r, _ = hold(2)
 			prove = r.Release(2)
 			return prove(t.Context()) == nil
 		})
 		term := r.Replica.Group().Term()
-		until(t, "another node leads", func() bool { return r.Replica.Group().Term() > term || r.Replica.Transfer(t.Context(), "") == nil })
+		Until(t, "another node leads", func() bool { return r.Replica.Group().Term() > term || r.Replica.Transfer(t.Context(), "") == nil })
 		if err := prove(t.Context()); err == nil {
 			t.Error("a hold counts whose leader was deposed")
 		}
