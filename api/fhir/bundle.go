@@ -21,6 +21,8 @@ type Entry struct {
 	Mode string
 	// Score is search.score, at most 1.
 	Score float64
+	// SearchExtensions is search.extension. It requires Mode.
+	SearchExtensions *Value
 	// Resource is the resource as JSON, which is copied unchanged. If Value is set, it is encoded instead.
 	Resource []byte
 	Value    *Value
@@ -97,7 +99,7 @@ func (s *Bundle) size() int {
 	}
 	for i := range s.Entries {
 		e := &s.Entries[i]
-		size += len(e.FullURL) + len(e.Resource) + optionalSize(e.Value) + 64
+		size += len(e.FullURL) + len(e.Resource) + optionalSize(e.Value) + optionalSize(e.SearchExtensions) + 64
 	}
 	return size
 }
@@ -128,7 +130,8 @@ func (e *Entry) appendSearch(b []byte) []byte {
 	if e.Mode == "" && e.Score <= 0 {
 		return b
 	}
-	b = appendText(append(appendName(b, "search"), '{'), "mode", e.Mode)
+	b = appendValue(append(appendName(b, "search"), '{'), "extension", e.SearchExtensions)
+	b = appendText(b, "mode", e.Mode)
 	if e.Score > 0 {
 		b = appendScore(appendName(b, "score"), e.Score)
 	}

@@ -277,6 +277,10 @@ func (g *Control) ReloadControl(state *storage.Shard) error {
 			}
 			follower.Put(found.Key, found.Body)
 		}
+		// A cache with this method hides the reload from its readers until it is complete.
+		if staged, ok := follower.(interface{ Reloaded() }); ok {
+			staged.Reloaded()
+		}
 	}
 	return nil
 }

@@ -237,6 +237,12 @@ const (
 	DeathRegistrations Table = 100
 	// DeathRegistrationIDs identifies the registration on which a patient's recorded death is based. Rest is empty.
 	DeathRegistrationIDs Table = 101
+	// ServiceCapacities holds the capacity that a provider last set for a service. Subject is that of
+	// HealthcareServices; Rest is the service's ID.
+	ServiceCapacities Table = 102
+	// DirectoryPostcodes holds the positions of postcode districts and sectors. Subject is that of
+	// DirectoryOrganisations; Rest is the district or sector.
+	DirectoryPostcodes Table = 103
 	// Traces holds the progress of a mailbox's batch trace. Subject is derived from the mailbox; Rest is empty.
 	Traces Table = 105
 	// TraceParts holds the rows of a batch trace's response. Subject is as in Traces; Rest is the part number.

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/mirror"
 	"vertebra/api/framework/paging"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
@@ -29,6 +30,9 @@ type Env struct {
 	Validation Validation
 	// Pager seals and opens the cursors of lists.
 	Pager *paging.Pager
+	// Mirrored calls fn with a view of the control group that is at most age old, and with the Storage.Mirrors of all
+	// services, which may be ahead of the view. It fails with a temporary error while the node is catching up.
+	Mirrored func(ctx context.Context, age time.Duration, fn func(record.Reader, mirror.Set) error) error
 	// Reserve counts bytes that a handler has added to a response that may grow large. It waits while memory is short, and
 	// fails when the request's time is up. Calls for one request must not be concurrent, or come from a batch.
 	Reserve func(ctx context.Context, bytes int) error

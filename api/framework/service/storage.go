@@ -3,6 +3,7 @@ package service
 import (
 	"time"
 
+	"vertebra/api/framework/mirror"
 	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -20,6 +21,8 @@ type Storage struct {
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
 	// Checks returns the problems of a record, for vertebra check.
 	Checks map[record.Table]func(record.Record) []string
+	// Mirrors returns an empty in-memory index of a table in the control group. A table has at most one.
+	Mirrors map[record.Table]func() mirror.Mirror
 	// Backfills add data that older releases did not write.
 	Backfills []Backfill
 }
