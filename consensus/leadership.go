@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+
+	"vertebra/consensus/pacing"
 )
 
 // leadership determines when this node may serve reads as leader. Raft's own state becomes Leader too early for that,
@@ -85,10 +87,7 @@ func (l *leadership) establish() {
 		entry, err := l.replicate(appendEntry(nil, nil))
 		if err != nil {
 			l.config.Logger.Debug("marker not committed", "error", err)
-			select {
-			case <-l.config.Clock.After(retryPause):
-			case <-l.ctx.Done():
-			}
+			pacing.SleepOn(l.ctx, l.config.Clock, retryPause)
 			continue
 		}
 		l.tenure.set(entry.term, entry.index, false)

@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/pacing"
 )
 
 const (
@@ -179,9 +181,7 @@ func (p *proposer) replicate(data []byte) (*appliedEntry, error) {
 	future := p.raft.Apply(data, 0)
 	err := future.Error()
 	for errors.Is(err, raft.ErrLeadershipTransferInProgress) && p.config.Clock.Now().Before(deadline) {
-		select {
-		case <-p.config.Clock.After(retryPause):
-		case <-p.ctx.Done():
+		if !pacing.SleepOn(p.ctx, p.config.Clock, retryPause) {
 			return nil, p.notLeaderErr()
 		}
 		future = p.raft.Apply(data, 0)

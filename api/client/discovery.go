@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -54,7 +55,7 @@ func (d *discovery) run(ctx context.Context) {
 		select {
 		case <-time.After(refreshInterval/2 + rand.N(refreshInterval)): // jitter spreads the clients out
 		case <-p.routes.failed:
-			sleep(ctx, minRefreshInterval)
+			pacing.Sleep(ctx, minRefreshInterval)
 		case <-ctx.Done():
 			return
 		}

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/test/bufconn"
+
+	"vertebra/consensus/pacing"
 )
 
 // The test certificate is valid for these hosts.
@@ -84,7 +86,7 @@ func (f *fakeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	latency := f.latency[r.Host]
 	f.mu.Unlock()
-	sleep(r.Context(), latency)
+	pacing.Sleep(r.Context(), latency)
 	_ = r.ParseForm()
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,6 +10,8 @@ import (
 	"net/http/httptrace"
 	"sync/atomic"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 const (
@@ -64,7 +66,7 @@ func (p *pool) run(ctx context.Context, c *call) (*Response, error) {
 	deadline, _ := ctx.Deadline()
 	c.notBefore = map[string]time.Time{}
 	endpoint := p.routes.pick(c)
-	for attempts, backoff := 1, minBackoff; ; attempts, backoff = attempts+1, min(2*backoff, maxBackoff) {
+	for attempts, backoff := 1, minBackoff; ; attempts, backoff = attempts+1, pacing.Double(backoff, maxBackoff) {
 		resp, failure, retry := p.attempt(ctx, c, endpoint)
 		if failure == nil {
 			return resp, nil
@@ -80,9 +82,9 @@ func (p *pool) run(ctx context.Context, c *call) (*Response, error) {
 			delay += failure.RetryAfter
 		}
 		c.notBefore[endpoint] = time.Now().Add(failure.RetryAfter)
-		sleep(ctx, delay)
+		pacing.Sleep(ctx, delay)
 		endpoint = p.routes.pick(c)
-		sleep(ctx, time.Until(c.notBefore[endpoint]))
+		pacing.Sleep(ctx, time.Until(c.notBefore[endpoint]))
 		if err := p.stopReason(ctx); err != nil {
 			return nil, c.finish(failure, err)
 		}
@@ -198,12 +200,4 @@ func (p *pool) send(ctx context.Context, endpoint string, req Request,
 		err = errResponseTooLarge
 	}
 	return &Response{Status: resp.StatusCode, Header: resp.Header, Body: body}, sentAt, err
-}
-
-// sleep returns after d, or when ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

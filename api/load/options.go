@@ -3,6 +3,8 @@ package load
 import (
 	"math/rand/v2"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 // Options configures Run. Zero values select the defaults.
@@ -117,10 +119,7 @@ const maxServerWait = time.Minute
 // backoff is how long to wait after the given number of failures in a row, or as long
 // as the server asks for when that is longer.
 func (o Options) backoff(failures int, asked time.Duration) time.Duration {
-	wait := o.BackoffMax
-	if failures < 16 {
-		wait = min(o.BackoffMin<<max(failures-1, 0), o.BackoffMax)
-	}
+	wait := pacing.Backoff(o.BackoffMin, o.BackoffMax, failures-1)
 	wait = max(wait, min(asked, maxServerWait))
 	return wait + time.Duration(o.Jitter()*float64(wait)/2)
 }

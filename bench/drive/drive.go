@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/bench/outcome"
+	"vertebra/consensus/pacing"
 )
 
 // Client is one concurrent client. A single goroutine calls its methods repeatedly, in the order listed.
@@ -135,14 +136,10 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Stats, error) {
 }
 
 func wait(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if !pacing.Sleep(ctx, d) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // arrivals shares a schedule between concurrent clients.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 // NoLimit lets WaitBytes wait for as long as the copy rate requires.
@@ -18,28 +20,10 @@ const (
 	copyDebt = time.Second
 )
 
-// byteLimiter enforces the copy rate, which protects disks and networks and therefore also applies to an idle node.
-type byteLimiter struct {
-	perSecond float64   // unlimited unless positive
-	paid      time.Time // when all bytes taken so far are paid for
-}
-
-// reserve takes bytes from the limiter, and returns how long the caller must wait for them.
-func (l *byteLimiter) reserve(now time.Time, bytes int) time.Duration {
-	if l.perSecond <= 0 {
-		return 0
-	}
-	cost := time.Duration(float64(bytes) / l.perSecond * float64(time.Second))
-	wait := max(l.paid.Sub(now), -copyBurst) + cost
-	l.paid = now.Add(min(wait, max(cost, copyDebt)))
-	return wait
-}
-
-// SetCopyRate limits the bytes per second of all callers of WaitBytes together. Zero or less means no limit.
+// SetCopyRate limits the bytes per second of all callers of WaitBytes together. Zero or less means no limit. The rate
+// protects disks and networks, and therefore also applies to an idle node.
 func (s *Scheduler) SetCopyRate(bytesPerSecond int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.copies.perSecond = float64(bytesPerSecond)
+	s.copies.SetRate(bytesPerSecond)
 }
 
 // WaitBytes waits until both the copy rate and the share allow work on the given number of bytes, but no longer than
@@ -48,15 +32,13 @@ func (s *Scheduler) WaitBytes(ctx context.Context, kind Kind, bytes int, limit t
 	if s == nil || bytes == 0 {
 		return context.Cause(ctx)
 	}
-	s.mu.Lock()
 	began := time.Now()
-	wait := min(s.copies.reserve(began, bytes), limit)
-	s.mu.Unlock()
+	wait := min(s.copies.Reserve(began, bytes), limit)
 	if err := s.SpendWithin(ctx, kind, time.Duration(bytes)*byteCost, limit); err != nil {
 		return err
 	}
 	if wait -= time.Since(began); wait >= time.Millisecond {
-		sleep(ctx, wait)
+		pacing.Sleep(ctx, wait)
 	}
 	return context.Cause(ctx)
 }

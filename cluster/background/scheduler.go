@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 // DefaultShare is the part of the cores that background work gets while requests arrive.
@@ -31,6 +33,7 @@ const (
 //
 // It is safe for concurrent use. Work may report to a nil Scheduler, which never makes it wait.
 type Scheduler struct {
+	copies  *pacing.ByteLimiter
 	cores   int
 	started time.Time
 	// busyUntil is the time since started at which the node becomes idle, unless another request arrives.
@@ -41,7 +44,6 @@ type Scheduler struct {
 	rate     float64   // the share, in cores
 	settled  time.Time // when debts were last paid
 	accounts [kinds]account
-	copies   byteLimiter
 	queues   [kinds]jobQueue
 	// retry calls dispatch at retryAt, for the jobs that wait for time to pass. It is nil until one has done so.
 	retry   *time.Timer
@@ -59,7 +61,7 @@ func (a *account) debt() time.Duration { return a.charged - a.paid }
 // New returns a scheduler for a node with the given number of cores. It has the default share and no copy rate.
 func New(cores int) *Scheduler {
 	now := time.Now()
-	return &Scheduler{cores: cores, started: now, settled: now, rate: DefaultShare * float64(cores)}
+	return &Scheduler{copies: pacing.NewByteLimiter(copyBurst, copyDebt), cores: cores, started: now, settled: now, rate: DefaultShare * float64(cores)}
 }
 
 // Cores returns the number of cores that the node has. GOMAXPROCS may be higher.
@@ -129,7 +131,7 @@ func (s *Scheduler) SpendWithin(ctx context.Context, kind Kind, cost, limit time
 		if wait < time.Microsecond {
 			break
 		}
-		sleep(ctx, wait)
+		pacing.Sleep(ctx, wait)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,12 +214,4 @@ func (s *Scheduler) Usage() []Usage {
 		all[i] = Usage{Kind: Kind(i), Charged: a.charged, Backlog: a.debt(), Waited: a.waited}
 	}
 	return all
-}
-
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -119,7 +120,7 @@ func (f *Folder) Encryption() (EncryptionStatus, error) {
 // resealLoop re-encrypts files with the newest key.
 func (f *Folder) resealLoop(ctx context.Context) {
 	const soon = 250 * time.Millisecond
-	for wait := soon; ; wait = min(2*wait, resealEvery) {
+	for wait := soon; ; wait = pacing.Double(wait, resealEvery) {
 		// A file that is renamed during a pass is skipped, so the remainder is retried soon.
 		if err := f.resealAll(ctx); err != nil && ctx.Err() == nil {
 			f.host.Log.Error("files are not all encrypted with the newest key yet", "error", err)

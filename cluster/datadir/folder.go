@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
@@ -88,9 +89,7 @@ func (f *Folder) StartTasks(changed <-chan struct{}, version func() int) {
 	f.host.Background.Run(func() { // without a scrub, rarely read data could decay on several nodes before it is needed
 		for {
 			f.Scrub(f.host.Background.Ctx)
-			select {
-			case <-f.host.Clock.Base.After(scrubEvery):
-			case <-f.host.Background.Ctx.Done():
+			if !pacing.SleepOn(f.host.Background.Ctx, f.host.Clock.Base, scrubEvery) {
 				return
 			}
 		}

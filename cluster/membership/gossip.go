@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"vertebra/consensus/pacing"
 )
 
 const (
@@ -110,7 +112,7 @@ func (g *Gossip) SetLoad(load Load) {
 // others are retried in the background, since the responder may be this node itself.
 func (g *Gossip) Join(ctx context.Context, addresses []string) error {
 	g.joining.Store(&addresses)
-	for wait := joinBackoffMin; ; wait = min(2*wait, joinBackoffMax) {
+	for wait := joinBackoffMin; ; wait = pacing.Double(wait, joinBackoffMax) {
 		if g.isClosed() {
 			return ErrClosed
 		}

@@ -24,25 +24,25 @@ func largeReplica(t testing.TB, records int) *replica {
 	return r
 }
 
-func TestBucket(t *testing.T) {
+func TestWaitBytes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		b := newBucket(1000, systemClock{})
+		b := newLimiter(1000)
 		start := time.Now()
 		for range 50 {
-			must(t, b.take(t.Context(), 100))
+			must(t, waitBytes(t.Context(), systemClock{}, b, 100))
 		}
 		if took := time.Since(start); took != 4900*time.Millisecond {
 			t.Errorf("5000 bytes at 1000 a second took %v", took)
 		}
 		time.Sleep(time.Hour)
 		start = time.Now()
-		must(t, b.take(t.Context(), 1000))
+		must(t, waitBytes(t.Context(), systemClock{}, b, 1000))
 		if took := time.Since(start); took != 900*time.Millisecond {
 			t.Errorf("what was not used in an hour is used at once: %v", took)
 		}
 		ctx, cancel := context.WithCancelCause(t.Context())
 		time.AfterFunc(time.Second, func() { cancel(ErrReplaced) })
-		if err := b.take(ctx, 1e6); err != ErrReplaced {
+		if err := waitBytes(ctx, systemClock{}, b, 1e6); err != ErrReplaced {
 			t.Errorf("ended with %v", err)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"net"
 	"time"
 
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 )
 
@@ -119,14 +120,11 @@ func (p *pullState) run(ctx context.Context) error {
 		if refused, ok := errors.AsType[*RemoteError](err); ok {
 			wait = max(wait, refused.RetryAfter)
 		}
-		select {
-		case <-p.request.Clock.After(wait):
-		case <-ctx.Done():
-		}
+		pacing.SleepOn(ctx, p.request.Clock, wait)
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
 		}
-		backoff = min(2*backoff, p.request.MaxBackoff)
+		backoff = pacing.Double(backoff, p.request.MaxBackoff)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 )
 
@@ -135,10 +136,7 @@ func (r *receiveSession) fetch(ctx, caller context.Context) error {
 
 // awaitEnd waits a while for the source to end the connection.
 func (r *receiveSession) awaitEnd(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-r.request.Clock.After(r.request.Timing.KeepaliveInterval):
-	}
+	pacing.SleepOn(ctx, r.request.Clock, r.request.Timing.KeepaliveInterval)
 }
 
 func (r *receiveSession) add(part receivedPart) error {

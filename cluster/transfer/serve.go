@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+
+	"vertebra/consensus/pacing"
 )
 
 // serveSession is the source's side of one connection. Five goroutines read requests, build parts, send parts, send
@@ -41,9 +43,7 @@ func (s *serveSession) run(ctx context.Context) error {
 			if since := s.held.reading.Load(); since != 0 && s.held.elapsed()-since > int64(timing.IOTimeout) {
 				return ErrStalled
 			}
-			select {
-			case <-s.source.config.Clock.After(timing.KeepaliveInterval):
-			case <-ctx.Done():
+			if !pacing.SleepOn(ctx, s.source.config.Clock, timing.KeepaliveInterval) {
 				return nil
 			}
 		}
@@ -112,7 +112,7 @@ func (s *serveSession) buildParts(ctx context.Context) error {
 
 // sendParts sends the manifest and then each part as it is built.
 func (s *serveSession) sendParts(ctx context.Context) error {
-	pace := func(bytes int) error { return s.source.sends.take(ctx, bytes) }
+	pace := func(bytes int) error { return waitBytes(ctx, s.source.config.Clock, s.source.sends, bytes) }
 	select {
 	case <-s.held.manifestReady:
 	case <-ctx.Done():

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 )
 
@@ -39,7 +40,7 @@ type SourceConfig struct {
 // for concurrent use.
 type Source struct {
 	config  SourceConfig
-	sends   *bucket
+	sends   *pacing.ByteLimiter
 	ctx     context.Context // cancelled with ErrClosed
 	end     context.CancelCauseFunc
 	working sync.WaitGroup // goroutines that may use a snapshot
@@ -72,9 +73,10 @@ func NewSource(config SourceConfig) *Source {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
 	if config.Pace == nil {
-		config.Pace = newBucket(config.BytesPerSecond, config.Clock).take
+		reads := newLimiter(config.BytesPerSecond)
+		config.Pace = func(ctx context.Context, bytes int) error { return waitBytes(ctx, config.Clock, reads, bytes) }
 	}
-	s := &Source{config: config, sends: newBucket(config.BytesPerSecond, config.Clock), pulls: make(map[pullKey]*pull)}
+	s := &Source{config: config, sends: newLimiter(config.BytesPerSecond), pulls: make(map[pullKey]*pull)}
 	s.ctx, s.end = context.WithCancelCause(context.Background())
 	return s
 }

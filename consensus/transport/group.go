@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/pacing"
 )
 
 // Group is the raft.Transport for one group, with pre-vote support. Closing it, as raft does on shutdown, unregisters
@@ -198,7 +200,7 @@ func (g *Group) AppendEntries(id raft.ServerID, target raft.ServerAddress, args 
 			// Retry here to avoid raft's backoff, as in [awaitSession].
 			select {
 			case <-time.After(opening):
-				opening = min(2*opening, g.node.config.Timing.MaxBackoff)
+				opening = pacing.Double(opening, g.node.config.Timing.MaxBackoff)
 			case <-g.closed:
 				return ErrClosed
 			}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/pacing"
 )
 
 // Node manages the local node's connections to its peers. It is safe for concurrent use.
@@ -116,10 +118,7 @@ func (n *Node) accept() {
 		}
 		if err != nil {
 			n.config.Logger.Warn("cannot accept a peer connection; will retry", "error", err)
-			select {
-			case <-time.After(n.config.Timing.Backoff):
-			case <-n.ctx.Done():
-			}
+			pacing.Sleep(n.ctx, n.config.Timing.Backoff)
 			continue
 		}
 		if n.shakes.begin(conn) {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/pacing"
 )
 
 // peer holds the connection and redial state for a remote node.
@@ -199,7 +201,7 @@ func (p *peer) takeLocked(s *session) (old *session) {
 // failLocked schedules the next dial, using exponential backoff with jitter.
 func (p *peer) failLocked() {
 	t := p.node.config.Timing
-	pause := min(t.Backoff<<min(p.failures, 16), t.MaxBackoff)
+	pause := pacing.Backoff(t.Backoff, t.MaxBackoff, p.failures)
 	p.failures++
 	if p.unreachableSince.IsZero() {
 		p.unreachableSince = time.Now()

@@ -15,6 +15,9 @@ const module = "vertebra"
 // scheduler is the package that paces background work in the cluster and in the services.
 const scheduler = "cluster/background"
 
+// pacing is the package of backoff, sleep and rate limits. Every layer may import it, because it imports no other.
+const pacing = "consensus/pacing"
+
 // imports describes one import. If own is set, to is a directory of this repository.
 type imports struct {
 	from, to  string
@@ -106,6 +109,9 @@ var forbidden = []struct {
 	{"the scheduler is a leaf, so that services can use it", func(i imports) bool {
 		return i.own && i.from == scheduler
 	}},
+	{"pacing is a leaf, so that every layer can use it", func(i imports) bool {
+		return i.from == pacing && (i.own || strings.Contains(i.to, "."))
+	}},
 	{"only storage imports pebble", func(i imports) bool {
 		// bench/peers uses Pebble as its baseline, and labdisk implements Pebble's file system.
 		return within(i.to, "github.com/cockroachdb/pebble", "github.com/cockroachdb/pebble/v2") && !within(i.from, "storage", "lab/labdisk", "bench/peers")
@@ -159,7 +165,7 @@ func importRule(t *tree) (violations []string) {
 				i.to, i.own = rest, true
 			}
 			for _, wall := range forbidden {
-				if wall.is(i) {
+				if i.to != pacing && wall.is(i) {
 					violations = append(violations, fmt.Sprintf("%s imports %s: %s", t.at(spec), to, wall.reason))
 				}
 			}
@@ -207,6 +213,8 @@ func TestImportDiagram(t *testing.T) {
 		{"a service and the edge", importing("api/services/pointers/a.go", "vertebra/api/server/edge"), "does not import the server"},
 		{"a page and a service", importing("api/web/recordview/a.go", "vertebra/api/services/demographics"), "clients of the HTTP interfaces"},
 		{"scheduler", importing("cluster/background/a.go", "vertebra/cluster/shard"), "the scheduler is a leaf"},
+		{"pacing from above", importing("api/client/a.go", "vertebra/consensus/pacing"), ""},
+		{"pacing and raft", importing("consensus/pacing/a.go", "vertebra/consensus"), "pacing is a leaf"},
 		{"pebble", importing("cluster/a.go", "github.com/cockroachdb/pebble/v2/vfs"), "only storage"},
 		{"bleve", importing("storage/a_test.go", "github.com/blevesearch/bleve/v2"), "only index"},
 		{"raft", importing("storage/a.go", "github.com/hashicorp/raft"), "only consensus"},

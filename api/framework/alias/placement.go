@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/txn"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -209,7 +210,7 @@ func (p *Placement) OnResult(replay *record.Outcome, err error) {
 		p.end(replay, nil, true) // the original request used another attempt
 	case errors.Is(err, errHeld):
 		// The holder may abandon the alias, so wait and check again.
-		p.phase, p.wait = phaseTake, min(max(2*p.wait, minBackoff), maxBackoff)
+		p.phase, p.wait = phaseTake, max(pacing.Double(p.wait, maxBackoff), minBackoff)
 	case errors.As(err, &taken) && p.spec.NewID == nil:
 		p.end(nil, err, false)
 	case taken != nil, errors.Is(err, errFenced), errors.Is(err, errHasAlias), errors.Is(err, errOtherShard):

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/cluster/background"
+	"vertebra/consensus/pacing"
 )
 
 // ErrPanic is wrapped by every PanicError.
@@ -76,12 +77,8 @@ func ParallelFor(ctx context.Context, slice time.Duration, n, limit int,
 // Pause waits for d, or returns the context's error if it ends first.
 func Pause(ctx context.Context, d time.Duration) error {
 	defer background.Waiting(ctx).Done()
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if !pacing.Sleep(ctx, d) {
 		return ctx.Err()
 	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/txn"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -155,13 +156,7 @@ func QueueHook(tx *txn.Tx, n Notice, encoded []byte, now time.Time) error {
 
 // hookBackoff returns the backoff after a number of failures.
 func hookBackoff(failures int) time.Duration {
-	wait := hookMinBackoff
-	for range min(failures-1, 20) {
-		if wait *= 2; wait >= hookMaxBackoff {
-			return hookMaxBackoff
-		}
-	}
-	return wait
+	return pacing.Backoff(hookMinBackoff, hookMaxBackoff, failures-1)
 }
 
 // NextHookBatch returns the next batch to send, in which a corrupt entry is a zero Notice. The batch is empty while

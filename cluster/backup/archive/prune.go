@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 // jobMarker is the object that protects the chains of a backup in progress.
@@ -241,7 +243,7 @@ func (c Cluster) Prune(ctx context.Context, r Retention) (p Pruned, err error) {
 
 // confirm repeats a survey, and returns what both found.
 func (c Cluster) confirm(ctx context.Context, r Retention, first Survey) (Survey, error) {
-	sleep(ctx, r.Pause)
+	pacing.Sleep(ctx, r.Pause)
 	s, err := c.Survey(ctx, r.Since)
 	if err == nil && r.Guard != nil {
 		err = r.Guard(ctx)

@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 // Store holds objects under slash-separated names. Implementations are safe for concurrent use, and return when the
@@ -96,7 +98,7 @@ type retrier struct {
 func (r retrier) do(ctx context.Context, what string, request func(context.Context) error) error {
 	var deadline time.Time
 	var last error
-	for timeout, backoff := stallTimeout, minBackoff; ctx.Err() == nil; backoff = min(2*backoff, maxBackoff) {
+	for timeout, backoff := stallTimeout, minBackoff; ctx.Err() == nil; backoff = pacing.Double(backoff, maxBackoff) {
 		err := attempt(ctx, timeout, request)
 		if err == nil || IsDamage(err) || errors.Is(err, ErrExists) || errors.Is(err, ErrRejected) {
 			return err
@@ -112,7 +114,7 @@ func (r retrier) do(ctx context.Context, what string, request func(context.Conte
 		if r.onRetry != nil {
 			r.onRetry(fmt.Errorf("%s: %w", what, err))
 		}
-		sleep(ctx, backoff/2+rand.N(backoff/2))
+		pacing.Sleep(ctx, backoff/2+rand.N(backoff/2))
 	}
 	if last != nil {
 		return fmt.Errorf("%w (%w)", last, context.Cause(ctx))
@@ -131,13 +133,6 @@ func attempt(ctx context.Context, timeout time.Duration, request func(context.Co
 		return fmt.Errorf("%w for %v", errStalled, timeout)
 	}
 	return err
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 func (r retrier) create(ctx context.Context, name string, content []byte) error {

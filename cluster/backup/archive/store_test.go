@@ -15,6 +15,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 // faultyStore replaces those methods of a Store for which it has a function.
@@ -60,7 +62,7 @@ func TestRequestsAreRetried(t *testing.T) {
 	hang := func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
 	trickle := func(ctx context.Context) error {
 		for range 30 {
-			sleep(ctx, 20*time.Second)
+			pacing.Sleep(ctx, 20*time.Second)
 			reportProgress(ctx)
 		}
 		return ctx.Err()

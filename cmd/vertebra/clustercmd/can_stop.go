@@ -14,6 +14,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
+	"vertebra/consensus/pacing"
 )
 
 func (c *Session) canStopCommand() *cobra.Command {
@@ -89,7 +90,7 @@ func (c *Session) untilYes(ask stopQuery) stopQuery {
 				shown = text
 				fmt.Fprint(c.Stderr, text)
 			}
-			if !sleep(ctx, c.Every) {
+			if !pacing.Sleep(ctx, c.Every) {
 				return last, lastErr
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"vertebra/cluster/placement"
+	"vertebra/consensus/pacing"
 )
 
 // BlockedPolls is the number of consecutive polls that must find an operation blocked before --wait fails. One is not
@@ -83,7 +84,7 @@ func (c *Session) WaitFor(ctx context.Context, reached Goal) error {
 		if stuck >= BlockedPolls {
 			return fmt.Errorf("blocked: %s", now.Stuck)
 		}
-		if !sleep(ctx, c.Every) {
+		if !pacing.Sleep(ctx, c.Every) {
 			return c.waitError(ctx, now)
 		}
 	}
@@ -95,18 +96,6 @@ func (c *Session) waitError(ctx context.Context, last WaitProgress) error {
 		reason = fmt.Sprintf("not done after %v", c.Timeout)
 	}
 	return fmt.Errorf("%s; the operation continues in the background. Last seen: %s", reason, cmp.Or(last.Text, last.Stuck))
-}
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // drainGoal returns a goal that is reached when the node has no replicas, leaderships or moves left.
@@ -295,7 +284,7 @@ func (c *Session) watchStatus(ctx context.Context) error {
 			fmt.Fprintln(c.Stdout, text)
 		}
 		shown = text
-		if err == nil && s.Healthy && s.Settled || !sleep(ctx, c.Every) {
+		if err == nil && s.Healthy && s.Settled || !pacing.Sleep(ctx, c.Every) {
 			return nil
 		}
 	}
