@@ -147,6 +147,7 @@ func services(e *Edge) edge.Services {
 	add(recall.Config{Since: cluster.VersionBulk, Records: catalogueOf(all)}.New)
 	add(bulk.Config{
 		Since: cluster.VersionBulk, Records: catalogueOf(all), OptedOut: preferences.OptedOut, Invite: invitations.Decide,
+		AuditsEnabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionChoice) },
 		Domain: func(ctx context.Context, env *service.Env, name string, at people.ViewFunc) (bulk.Pseudonyms, error) {
 			return deidentify.DomainAt(ctx, env, e.config.Domains, name, at)
 		},

@@ -49,12 +49,16 @@ func (w *disclosureRig) exported() (lines string) {
 // bulkSamples returns requests that fail after authorisation, because the rig does not support snapshots.
 func bulkSamples() (all []sample) {
 	const id = "/00000000000000000000000000000000"
+	const audits = "bulk:group+bulk:export:a"
 	for _, s := range [][4]string{
 		{"Export", "GET", "/$export?other=1", "bulk:export bulk:export:a"}, {"ExportGroup", "GET", "/Group" + id + "/$export", "bulk:export bulk:export:a"},
 		{"CallGroup", "POST", "/Group" + id + "/$call", "bulk:call"}, {"ReadJob", "GET", "/jobs" + id, "bulk:export bulk:call"},
 		{"DeleteJob", "DELETE", "/jobs" + id, "bulk:export:a"}, {"ReadFile", "GET", "/files" + id + "/0", "bulk:export"},
 		{"CreateGroup", "POST", "/Group", "bulk:group"}, {"SearchGroups", "GET", "/Group", "bulk:group"},
 		{"ReadGroup", "GET", "/Group" + id, "bulk:group"}, {"DeleteGroup", "DELETE", "/Group" + id, "bulk:group"},
+		{"CreateMeasure", "POST", "/Measure", audits}, {"SearchMeasures", "GET", "/Measure", audits},
+		{"ReadMeasure", "GET", "/Measure" + id, audits}, {"DeleteMeasure", "DELETE", "/Measure" + id, audits},
+		{"EvaluateMeasure", "GET", "/Measure" + id + "/$evaluate-measure", audits},
 	} {
 		all = append(all, sample{table: "bulk", operation: s[0], method: s[1], path: bulkBase + s[2], who: "AP", scopes: s[3]})
 	}

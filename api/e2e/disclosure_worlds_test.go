@@ -16,8 +16,8 @@ import (
 
 // TestRestrictedPlacesDoNotInterfere builds two worlds that differ only in where a restricted patient lives, is
 // registered and was visited. Every caller who may not know that gets the same response to every operation in both, over
-// HTTP and gRPC, and the same from an export, the mailboxes and the retrieval proxy. The texts that the callers write are
-// the same in both worlds, and guess the details of the first.
+// HTTP and gRPC, and the same from an export, an audit, the mailboxes and the retrieval proxy. The texts that the
+// callers write are the same in both worlds, and guess the details of the first.
 //
 // The only exception is a text that another caller wrote, in which the first world strikes the details out.
 func TestRestrictedPlacesDoNotInterfere(t *testing.T) {
@@ -42,6 +42,13 @@ func TestRestrictedPlacesDoNotInterfere(t *testing.T) {
 				t.Parallel()
 				elsewhere := anotherHome(rand.New(rand.NewPCG(seed, uint64(code[0]))))
 				compareStreams(t, retrievals(t, code, number, strings.NewReplacer()), retrievals(t, code, number, elsewhere))
+			})
+			t.Run(fmt.Sprint(code, seed, " audit"), func(t *testing.T) {
+				t.Parallel()
+				s, elsewhere := newSpine(t), anotherHome(rand.New(rand.NewPCG(seed, uint64(code[0]))))
+				first := auditReports(s, code, number, strings.NewReplacer())
+				s.begin(t)
+				compareStreams(t, first, auditReports(s, code, number, elsewhere))
 			})
 			t.Run(fmt.Sprint(code, seed, " operations"), func(t *testing.T) {
 				t.Parallel()

@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/framework/service"
+	"vertebra/storage/record"
 )
 
 // checkOwner checks that a response about n's patient discloses nothing of another patient or identity, and that a
@@ -185,6 +186,30 @@ func (w *lifeWorld) checkExport() {
 		if r.kind.Export.Resources != nil && !r.kind.replaces && r.under.isVisible() && !exported[r] {
 			w.t.Errorf("the export lacks %s, one of the %s of %s", r.mark(), r.kind.Description, r.under.number)
 		}
+	}
+}
+
+// checkAudit checks the true counts of a clinical audit. It must count each living, unrestricted patient without an
+// opt-out once, with the vaccinations under all their numbers.
+func (w *lifeWorld) checkAudit() {
+	has := func(n *lifeNumber, table record.Table) bool {
+		return slices.ContainsFunc(w.kinds, func(k *lifeKind) bool { return k.Table == table && len(w.current(k, n)) > 0 })
+	}
+	var got, want [2]int
+	for _, n := range w.numbers {
+		if n.into == nil && n.isVisible() && !w.isDead(n) && !has(n, record.Preferences) {
+			if want[0]++; has(n, record.Immunisations) {
+				want[1]++
+			}
+		}
+	}
+	const modelled = "Patient?address-postalcode=HX" // proxies live elsewhere
+	_, tally := w.awaitAudit(w.startAudit(auditPeriod, measureGroup{modelled, "Immunization?date=ge1900", "Patient"}))
+	for _, counts := range tally {
+		got[0], got[1] = got[0]+counts[0], got[1]+counts[1]
+	}
+	if got != want {
+		w.t.Errorf("an audit counts %v patients and vaccinated patients, want %v", got, want)
 	}
 }
 

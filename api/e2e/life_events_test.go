@@ -141,6 +141,7 @@ func (w *lifeWorld) happen(e lifeEvent, n *lifeNumber) {
 			w.checkNumber(other)
 		}
 	}
+	w.checkAudit()
 	w.checkLogs()
 	w.checkMail()
 	w.stopAtFailure()

@@ -64,7 +64,8 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 		"/pathology-laboratory-reporting/FHIR/R4": "Bundle create",
 		"/patient-data-manager/FHIR/R4":           "Bundle read; DiagnosticReport search-type",
 		"/invitation-preferences/FHIR/R4":         "Consent read update",
-		bulkBase:                                  "Patient $export; Group create read delete search-type $export $call; system $export",
+		bulkBase: "Patient $export; Group create read delete search-type $export $call; " +
+			"Measure create read delete search-type $evaluate-measure; system $export",
 	}
 	_, _, description := doURL(t, "GET", r.base+"/openapi3.json", "")
 	for path := range gjson.Get(description, "paths").ForEach {

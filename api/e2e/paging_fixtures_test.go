@@ -70,6 +70,7 @@ func pagedLists() map[string]func(*testing.T) pagedList {
 		"SearchOrganisations":     pagedOrganisations,
 		"FindRecipients":          pagedRecall,
 		"ListIssues":              pagedIssues,
+		"SearchMeasures":          pagedMeasures,
 		"ListDeaths":              pagedDeaths,
 	}
 }

@@ -133,7 +133,8 @@ const (
 type sample struct {
 	table, operation, method, path, body string
 	who                                  string
-	// The token needs one of scopes, or the scope of api for its access mode.
+	// The token needs one of scopes, or the scope of api for its access mode. A plus sign joins scopes that it needs
+	// together.
 	scopes, api string
 	// headers holds extra headers. activity is the code that a worker's role must have.
 	headers  string
@@ -317,7 +318,7 @@ func TestRulesEveryModeAndScope(t *testing.T) {
 			}
 			right := []string{apiScopes[mode] + s.api}
 			for _, scope := range strings.Fields(s.scopes) {
-				if refused, answer := r.refused(t, s, callerOf(mode, append(right, scope)...)); refused == may && !ofOtherMode(scope, mode) {
+				if refused, answer := r.refused(t, s, callerOf(mode, append(right, strings.Split(scope, "+")...)...)); refused == may && !ofOtherMode(scope, mode) {
 					t.Errorf("%s %s as %s with %s: %s", s.operation, s.path, mode, scope, answer)
 				}
 			}

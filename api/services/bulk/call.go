@@ -73,7 +73,7 @@ func (s *server) callGroup(ctx context.Context, c call) error {
 	if o.Round, err = parseRound(body); err != nil {
 		return err
 	}
-	g, err := s.groupOf(ctx, c)
+	g, err := groups.requested(ctx, s.env.Store, c)
 	if err != nil {
 		return err
 	}

@@ -71,6 +71,8 @@ func (s *server) readJob(ctx context.Context, c call) error {
 	case j.Expires.IsZero():
 		j.sendProgress(c, s.env.Now())
 		return nil
+	case o.Evaluation != nil:
+		return s.sendReport(ctx, c, j, o)
 	}
 	type item struct {
 		Type     string `json:"type"`
@@ -85,7 +87,7 @@ func (s *server) readJob(ctx context.Context, c call) error {
 		}
 		lists[f.list] = append(lists[f.list], item{f.resourceType, fmt.Sprintf("%s%s/files/%s/%d", c.Request().Origin(), prefix, j.ID, n), f.count, f.bytes})
 	}
-	c.Response().SetHeader("Expires", j.Expires.UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT"))
+	j.setExpires(c)
 	c.Response().Send(200, "application/json", encoded(struct {
 		TransactionTime     string `json:"transactionTime"`
 		Request             string `json:"request"`
@@ -138,22 +140,10 @@ func (s *server) readFile(ctx context.Context, c call) error {
 		out.to = c.Response().Stream(200)
 		return writeParquet(out, lines, columnsOf(files, f.resourceType))
 	}
-	c.Response().SetHeader("Content-Type", ndjsonType)
-	c.Response().SetHeader("Vary", "Accept-Encoding")
-	if !acceptsGzip(c.Request().Header("Accept-Encoding")) {
-		c.Response().SetHeader("Content-Length", strconv.FormatInt(f.bytes, 10))
-		out.to = c.Response().Stream(200)
-		_, err = io.Copy(out, struct{ io.Reader }{lines})
+	return out.send(ndjsonType, f.bytes, func(w io.Writer) error {
+		_, err := io.Copy(w, struct{ io.Reader }{lines})
 		return err
-	}
-	c.Response().SetHeader("Content-Encoding", "gzip")
-	out.to = c.Response().Stream(200)
-	buffered := bufio.NewWriterSize(out, 32<<10)
-	packed, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
-	if _, err = io.Copy(packed, struct{ io.Reader }{lines}); err != nil {
-		return err // omit the trailer, so that the client detects the truncation
-	}
-	return cmp.Or(packed.Close(), buffered.Flush())
+	})
 }
 
 // scope returns the scope that the job required.
@@ -194,6 +184,28 @@ type pacedWriter struct {
 	scheduler *background.Scheduler
 	to        io.Writer
 	since     time.Time
+}
+
+// send streams the body that write produces, compressed if the client accepts that. size is 0 if it is unknown.
+func (p *pacedWriter) send(contentType string, size int64, write func(io.Writer) error) error {
+	resp := p.call.Response()
+	resp.SetHeader("Content-Type", contentType)
+	resp.SetHeader("Vary", "Accept-Encoding")
+	if !acceptsGzip(p.call.Request().Header("Accept-Encoding")) {
+		if size > 0 {
+			resp.SetHeader("Content-Length", strconv.FormatInt(size, 10))
+		}
+		p.to = resp.Stream(200)
+		return write(p)
+	}
+	resp.SetHeader("Content-Encoding", "gzip")
+	p.to = resp.Stream(200)
+	buffered := bufio.NewWriterSize(p, 32<<10)
+	compressed, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
+	if err := write(compressed); err != nil {
+		return err // omit the trailer, so that the client detects the truncation
+	}
+	return cmp.Or(compressed.Close(), buffered.Flush())
 }
 
 // Write implements io.Writer.

@@ -58,6 +58,25 @@ var parameters = map[string]map[string]parameter{
 	},
 }
 
+// dateParameters are the names under which types have a filter on the date of their event.
+var dateParameters = []string{"date", "authoredon", "whenhandedover", "authored", "sent"}
+
+// eventDate returns the parameter that compares the date of a type's event. It returns nil for a Patient.
+func eventDate(resourceType string) parameter {
+	switch resourceType {
+	case "DocumentReference":
+		return date("date")
+	case "DeviceUseStatement":
+		return date("timingPeriod.start")
+	}
+	for _, name := range dateParameters {
+		if p := parameters[resourceType][name]; p != nil {
+			return p
+		}
+	}
+	return nil
+}
+
 // Limits on a filter.
 const maxFilterBytes, maxFilterValues = 4096, 100
 
@@ -74,6 +93,8 @@ type filter struct {
 	byAge, byContent bool
 	// byPractice is set if the filter has the parameter general-practitioner.
 	byPractice bool
+	// byDate is set if the filter has one of dateParameters.
+	byDate bool
 	// If set, view reduces a resource to what the filter may see.
 	view func(service.Resource) service.Resource
 }
@@ -162,6 +183,8 @@ func parseFilter(text string) (f filter, err error) {
 				f.statuses = append(f.statuses, codeOf(value))
 			case name == "age":
 				f.byAge = true
+			case slices.Contains(dateParameters, name):
+				f.byDate = true
 			}
 			any = append(any, t)
 		}
@@ -256,7 +279,8 @@ func britishDay(text string, parsed fhir.Date) string {
 	return text
 }
 
-// age compares the age in whole years on the British day of the export. A partial birth date counts as its first day.
+// age compares the age in whole years on the British day of now. A partial birth date counts as its first day, and a
+// patient who was born later has no age.
 func age(value string) predicate {
 	bound, value := params.CutPrefixFold(value)
 	asked, err := strconv.Atoi(value)
@@ -270,7 +294,7 @@ func age(value string) predicate {
 		if cmp.Or(cmp.Compare(month, born.Time.Month()), cmp.Compare(day, born.Time.Day())) < 0 {
 			years--
 		}
-		return ok && (!bound.Lower() || years >= asked) && (!bound.Upper() || years <= asked)
+		return ok && years >= 0 && (!bound.Lower() || years >= asked) && (!bound.Upper() || years <= asked)
 	}
 }
 

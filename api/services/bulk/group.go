@@ -2,19 +2,18 @@ package bulk
 
 import (
 	"context"
-	"crypto/sha256"
 	"strings"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/txn"
+	"vertebra/api/services/bulk/measure"
 	"vertebra/storage/record"
 )
 
 const (
-	includeURL = "http://hl7.org/fhir/uv/bulkdata/StructureDefinition/member-filter"
-	excludeURL = "urn:vertebra:member-exclude"
-	// The limits of groups.
-	maxGroups, maxGroupFilters, maxNameBytes = 1000, 10, 200
+	includeURL, excludeURL = measure.IncludeURL, measure.ExcludeURL
+	// maxGroupFilters limits a group's filters of each kind.
+	maxGroupFilters = 10
 )
 
 // cohort defines the membership of a group.
@@ -27,20 +26,13 @@ type cohort struct {
 
 // group is a stored group.
 type group struct {
-	ID   string `json:"id"`
-	Name string `json:"name,omitempty"`
+	label
 	cohort
 }
 
-func groupKey(application, rest string) record.Key {
-	sum := sha256.Sum256([]byte(application))
-	return record.Key{Subject: record.Subject(record.ControlPrefix + "groups/" + string(sum[:16])), Table: record.Groups, Rest: rest}
-}
-
-// nameKey returns the key of the record that maps a group's name to its ID.
-func nameKey(application, name string) record.Key {
-	sum := sha256.Sum256([]byte(strings.ToLower(strings.TrimSpace(name))))
-	return groupKey(application, "name/"+string(sum[:]))
+var groups = collection[group]{
+	noun: "group", items: txn.Table[group]{ID: record.Groups},
+	limit: 1000, tooMany: "An application has at most 1,000 groups: delete one",
 }
 
 func parseGroup(v *fhir.Value) (g group, err error) {
@@ -113,51 +105,6 @@ func (g group) resource() *fhir.Value {
 	return v
 }
 
-// The records of an application's groups. Every change updates the count, which therefore guards the others.
-var (
-	groups      = txn.Table[group]{ID: record.Groups}
-	groupNames  = txn.Table[string]{ID: record.Groups}
-	groupCounts = txn.Table[int]{ID: record.Groups}
-)
-
-// countGroups adds to an application's number of groups, and enforces maxGroups.
-func countGroups(tx *txn.Tx, application string, delta int) error {
-	key := groupKey(application, "")
-	count, _, err := groupCounts.Get(tx, key)
-	if count+delta > maxGroups {
-		return errorCodes.Coded(400, "too-costly", "TOO_MANY_RESULTS", "Too many results", "An application has at most 1,000 groups: delete one")
-	}
-	groupCounts.Put(tx, key, count+delta)
-	return err
-}
-
-// insertGroup stores a new group. It does nothing if the ID exists, because the request is then a retry.
-func insertGroup(tx *txn.Tx, application string, g group) error {
-	key, name := groupKey(application, g.ID), nameKey(application, g.Name)
-	switch {
-	case tx.Version(key) != 0:
-		return nil
-	case tx.Version(name) != 0:
-		return errorCodes.Coded(409, "duplicate", "DUPLICATE", "Duplicate", "The application has a group of this name")
-	case g.Name != "":
-		groupNames.Put(tx, name, g.ID)
-	}
-	groups.Put(tx, key, g)
-	return countGroups(tx, application, +1)
-}
-
-// removeGroup deletes a group and frees its name.
-func removeGroup(tx *txn.Tx, application, id string) error {
-	g, err := loadGroup(tx, application, id)
-	if err != nil {
-		return err
-	}
-	if tx.Delete(groupKey(application, id)); g.Name != "" {
-		tx.Delete(nameKey(application, g.Name))
-	}
-	return countGroups(tx, application, -1)
-}
-
 func (s *server) createGroup(ctx context.Context, c call) error {
 	v, raw, err := c.resource("Group")
 	if err != nil {
@@ -170,8 +117,7 @@ func (s *server) createGroup(ctx context.Context, c call) error {
 	if g.ID, err = s.newID(c, raw); err != nil {
 		return err
 	}
-	key := groupKey(c.caller.Application, g.ID)
-	err = s.env.Store.Update(ctx, key.Subject, func(tx *txn.Tx) error { return insertGroup(tx, c.caller.Application, g) })
+	err = groups.create(ctx, s.env.Store, c, g)
 	if err == nil {
 		c.Response().SetHeader("Location", c.Request().Origin()+prefix+"/Group/"+g.ID)
 		c.Response().Send(201, fhirJSON, g.resource().JSON())
@@ -179,30 +125,8 @@ func (s *server) createGroup(ctx context.Context, c call) error {
 	return err
 }
 
-// isID reports whether text has the form of a group or job ID.
-func isID(text string) bool { return len(text) == 32 && strings.Trim(text, "0123456789abcdef") == "" }
-
-func loadGroup(r record.Reader, application, id string) (g group, err error) {
-	if isID(id) {
-		g, _, err = groups.Get(r, groupKey(application, id))
-	}
-	if err == nil && g.ID == "" {
-		err = notFound("group")
-	}
-	return g, err
-}
-
-// groupOf returns the group in the request's path.
-func (s *server) groupOf(ctx context.Context, c call) (g group, err error) {
-	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
-		g, err = loadGroup(r, c.caller.Application, c.Request().Arguments()[0])
-		return err
-	})
-	return g, err
-}
-
 func (s *server) readGroup(ctx context.Context, c call) error {
-	g, err := s.groupOf(ctx, c)
+	g, err := groups.requested(ctx, s.env.Store, c)
 	if err == nil {
 		c.Response().Send(200, fhirJSON, g.resource().JSON())
 	}
@@ -220,42 +144,16 @@ func (s *server) searchGroups(ctx context.Context, c call) error {
 	name := query.Get("name") + query.Get("name:exact")
 	var entries []fhir.Entry
 	add := func(g group) {
+		if name == "" {
+			g.People = nil
+		}
 		entries = append(entries, fhir.Entry{FullURL: c.Request().Origin() + prefix + "/Group/" + g.ID, Value: g.resource(), Mode: "match"})
 	}
 	err := s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
-		if name != "" {
-			id, version, err := groupNames.Get(r, nameKey(application, name))
-			if err != nil || version == 0 {
-				return err
-			}
-			g, err := loadGroup(r, application, id)
-			add(g)
-			return err
-		}
-		for rec, err := range r.Scan(groupKey(application, "").Subject, record.Groups) {
-			if err == nil && isID(rec.Key.Rest) {
-				var g group
-				g, err = loadGroup(r, application, rec.Key.Rest)
-				add(group{ID: g.ID, Name: g.Name, cohort: cohort{Include: g.Include, Exclude: g.Exclude}})
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+		return groups.search(r, application, name, add)
 	})
 	if err == nil {
 		c.Response().Send(200, fhirJSON, fhir.Bundle{Total: len(entries), Entries: entries}.JSON())
-	}
-	return err
-}
-
-func (s *server) deleteGroup(ctx context.Context, c call) error {
-	err := s.env.Store.Update(ctx, groupKey(c.caller.Application, "").Subject, func(tx *txn.Tx) error {
-		return removeGroup(tx, c.caller.Application, c.Request().Arguments()[0])
-	})
-	if err == nil {
-		c.Response().Send(204, "", nil)
 	}
 	return err
 }

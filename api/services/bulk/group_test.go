@@ -26,11 +26,11 @@ func TestGroupNamesAndCount(t *testing.T) {
 		id := strings.Repeat(c.id, 32)
 		status := statusOf(t, apply(shard, func(tx *txn.Tx) error {
 			if c.action == "delete" {
-				return removeGroup(tx, "app", id)
+				return groups.remove(tx, "app", id)
 			}
-			return insertGroup(tx, "app", group{ID: id, Name: c.name})
+			return groups.insert(tx, "app", group{label: label{id, c.name}})
 		}))
-		if count, _, err := groupCounts.Get(shard, groupKey("app", "")); err != nil || status != c.status || count != c.count {
+		if count, _, err := itemCounts.Get(shard, groups.key("app", "")); err != nil || status != c.status || count != c.count {
 			t.Errorf("%+v: status %d, count %d, %v", c, status, count, err)
 		}
 	}

@@ -43,6 +43,13 @@ type jobState struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// Failure is the error message of a failed job.
 	Failure string `json:"failure,omitempty"`
+
+	// AuditDomain is the caller's domain if the job is a clinical audit.
+	AuditDomain string `json:"auditDomain,omitempty"`
+	// Tally has an audit's true counts up to Cursor. ReplacedTally is that of the turn before, which the next turn
+	// removes. They are not among the turns' segments, because clients can download those.
+	Tally         []segment `json:"tally,omitempty"`
+	ReplacedTally []segment `json:"replacedTally,omitempty"`
 }
 
 // checkpoint is passed by value, so that a transaction function that runs again starts from the same state.
@@ -96,6 +103,12 @@ func (s *server) ownJob(r record.Reader, c call) (checkpoint, error) {
 	if err == nil && (own.Version == 0 || own.State.Application != c.caller.Application || expired) {
 		err = notFound("job")
 	}
+	if need := own.State.AuditDomain; err == nil && need != "" {
+		var domain string
+		if domain, err = auditDomain(c.caller); err == nil && domain != need {
+			err = errorCodes.Forbidden("This job requires the scope " + exportScope + ":" + need)
+		}
+	}
 	return *own, err
 }
 
@@ -131,7 +144,7 @@ func (s *server) export(ctx context.Context, c call) (err error) {
 	}
 	var g group
 	if len(c.Request().Arguments()) > 0 {
-		if g, err = s.groupOf(ctx, c); err != nil {
+		if g, err = groups.requested(ctx, s.env.Store, c); err != nil {
 			return err
 		}
 		o.Cohort = &g.cohort
@@ -153,6 +166,9 @@ func (s *server) export(ctx context.Context, c call) (err error) {
 // begin takes a snapshot, creates the job and sends the response.
 func (s *server) begin(ctx context.Context, c call, body []byte, o order, group string) (err error) {
 	j := jobState{Application: c.caller.Application, Organisation: c.caller.Organisation}
+	if o.Evaluation != nil {
+		j.AuditDomain = o.Domain
+	}
 	if j.ID, err = s.newID(c, body); err != nil {
 		return err
 	}
@@ -317,6 +333,11 @@ func (j jobState) sendProgress(c call, now time.Time) {
 	c.Response().SetHeader("X-Progress", progress)
 	c.Response().SetHeader("Retry-After", strconv.Itoa(min(max(int(left.Seconds()/4), 1), 60)))
 	c.Response().Send(202, "", nil)
+}
+
+// setExpires tells the client how long a completed job is kept.
+func (j jobState) setExpires(c call) {
+	c.Response().SetHeader("Expires", j.Expires.UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT"))
 }
 
 func (s *server) deleteJob(ctx context.Context, c call) error {

@@ -37,6 +37,8 @@ type order struct {
 	Cohort *cohort       `json:"cohort,omitempty"`
 	// Round makes the job a call.
 	Round *round `json:"round,omitempty"`
+	// Evaluation makes the job a clinical audit.
+	Evaluation *evaluation `json:"evaluation,omitempty"`
 	// Warnings are reported in the manifest's outcome.
 	Warnings []string `json:"warnings,omitempty"`
 
@@ -159,15 +161,20 @@ func (o *order) parseParameter(name, value string, of int) (err error) {
 	return err
 }
 
-// permit chooses an identified or pseudonymised export from the caller's scopes. It rejects parameters that would
-// defeat pseudonymisation.
-func (o *order) permit(caller access.Caller) error {
-	var domains []string
+// domainsOf returns the domains in which the caller may run pseudonymised exports.
+func domainsOf(caller access.Caller) (domains []string) {
 	for _, scope := range caller.Scopes {
 		if domain, ok := strings.CutPrefix(scope, exportScope+":"); ok && !slices.Contains(domains, domain) {
 			domains = append(domains, domain)
 		}
 	}
+	return domains
+}
+
+// permit chooses an identified or pseudonymised export from the caller's scopes. It rejects parameters that would
+// defeat pseudonymisation.
+func (o *order) permit(caller access.Caller) error {
+	domains := domainsOf(caller)
 	switch named := slices.Contains(caller.Scopes, exportScope); {
 	case named && (o.Purpose == "" || domains == nil):
 		return nil
@@ -210,6 +217,10 @@ func (o *order) auditReason(id string) string {
 		parts = append(parts, "all types")
 	} else {
 		parts = append(parts, strings.Join(o.Types, ","))
+	}
+	if e := o.Evaluation; e != nil {
+		first, last := e.Period.Days()
+		parts = slices.Concat(parts, []string{"measure " + e.Measure + " from " + first + " to " + last}, e.filters())
 	}
 	if parts = append(parts, o.Filters...); o.Cohort != nil {
 		parts = slices.Concat(parts, []string{"group"}, o.Cohort.Include)

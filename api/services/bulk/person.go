@@ -30,6 +30,8 @@ type exporter struct {
 	before *memberReader
 	// invitees are the patients queued for invitation.
 	invitees []fhir.Number
+	// counter is set in the turns of a clinical audit.
+	counter *counter
 }
 
 func (s *server) newExporter(ctx context.Context, j jobState, o order) (x *exporter, err error) {
@@ -224,6 +226,9 @@ func (x *exporter) visit(ctx context.Context, r record.Reader, n fhir.Number) er
 	}
 	if x.Round != nil {
 		return x.visitToCall(ctx, &p)
+	}
+	if x.Evaluation != nil {
+		return x.counter.visit(ctx, &p)
 	}
 	was, err := x.wasMember(ctx, r, &p)
 	if err == nil && !p.member && !was {

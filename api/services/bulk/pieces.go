@@ -25,6 +25,9 @@ const (
 // The lists of a manifest. The names are persisted and must not change.
 const outputList, deletedList, outcomeList = "output", "deleted", "outcome"
 
+// tallyList marks the segment with a clinical audit's counts, which is in no manifest.
+const tallyList = "tally"
+
 // segment describes one turn's output of one resource type. Its concatenated pieces form a zstd stream.
 type segment struct {
 	List    string `json:"list"`

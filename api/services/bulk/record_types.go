@@ -16,7 +16,7 @@ func recordTypes() []service.RecordType {
 		},
 		Visibility: Visibility(), Export: invitations(), Part: invitations().RecordPart(""),
 	}, {
-		Table: record.Groups, Description: "groups",
+		Table: record.Groups, Description: "groups and measures",
 	}, service.InternalTables("the progress and the output of jobs, and the deletions that exports report",
 		record.PinnedMoments, record.BulkJobs, record.BulkPieces, record.BulkNotes, record.BulkMembers, record.Removals)}
 }

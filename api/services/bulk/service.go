@@ -52,6 +52,8 @@ type Pseudonyms interface {
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since int
+	// AuditsEnabled reports whether every node can run clinical audits. An earlier release would run one as an export.
+	AuditsEnabled func() bool
 	// Records lists the record types of the other services.
 	Records service.Catalogue
 	// OptedOut reports whether a number has a national data opt-out in the table record.Preferences.
@@ -80,6 +82,10 @@ func (c Config) New(env *service.Env) service.Module {
 		line("ReadJob", jobs...), line("DeleteJob", jobs...), line("ReadFile", jobs...),
 		line("CreateGroup", groupScope), line("ReadGroup", groupScope), line("SearchGroups", groupScope), line("DeleteGroup", groupScope),
 	}
+	audits := []string{"CreateMeasure", "ReadMeasure", "SearchMeasures", "DeleteMeasure", "EvaluateMeasure"}
+	for _, operation := range audits {
+		table = append(table, line(operation, groupScope))
+	}
 	return service.Module{
 		Name: "bulk", Since: c.Since,
 		Records: own,
@@ -92,6 +98,11 @@ func (c Config) New(env *service.Env) service.Module {
 			Allow: func(operation string, caller access.Caller) error {
 				if l := table.Rule(operation); !l.Allows(caller) {
 					return errorCodes.Forbidden("This takes an application with the scope " + l.Scopes[0])
+				}
+				if slices.Contains(audits, operation) {
+					if _, err := auditDomain(caller); err != nil {
+						return err
+					}
 				}
 				return allowSMART(operation, caller.SMART)
 			},
@@ -115,6 +126,7 @@ func (c Config) New(env *service.Env) service.Module {
 			Tasks:      map[record.Table]service.Task{record.BulkJobs: s.due},
 			TaskWork:   map[record.Table]background.Kind{record.BulkJobs: background.Unmetered}, // each page is metered
 			OnMutation: recordRemovals(s.sources),
+			Seed:       seedMeasures,
 			Metrics:    []prometheus.Collector{s.written},
 		},
 	}
@@ -144,6 +156,14 @@ func (s *server) routes() []service.Route {
 				return caller, func(ctx context.Context) error { return answer(ctx, call{c, caller}) }, err
 			}}
 	}
+	gated := func(handle func(context.Context, call) error) func(context.Context, call) error {
+		return func(ctx context.Context, c call) error {
+			if !s.config.AuditsEnabled() {
+				return service.ErrNotUpgraded
+			}
+			return handle(ctx, c)
+		}
+	}
 	const get, post, del = "GET", "POST", "DELETE"
 	return []service.Route{
 		route("Export", "$export", true, s.export, get, post),
@@ -156,7 +176,12 @@ func (s *server) routes() []service.Route {
 		route("CreateGroup", "Group", true, s.createGroup, post),
 		route("SearchGroups", "Group", false, s.searchGroups, get),
 		route("ReadGroup", "Group/*", false, s.readGroup, get),
-		route("DeleteGroup", "Group/*", true, s.deleteGroup, del),
+		route("DeleteGroup", "Group/*", true, groups.deleter(s.env), del),
+		route("CreateMeasure", "Measure", true, gated(s.createMeasure), post),
+		route("SearchMeasures", "Measure", false, gated(s.searchMeasures), get),
+		route("ReadMeasure", "Measure/*", false, gated(s.readMeasure), get),
+		route("DeleteMeasure", "Measure/*", true, gated(measures.deleter(s.env)), del),
+		route("EvaluateMeasure", "Measure/*/$evaluate-measure", true, gated(s.evaluateMeasure), get),
 	}
 }
 
@@ -183,7 +208,14 @@ func notFound(what string) error { return errorCodes.NotFound("There is no such 
 
 // resource parses the request body, which must have the given resource type. It also returns the raw body.
 func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
-	body, done, err := c.Upload(maxBodyBytes, errorCodes.Coded(413, "too-long", "INVALID_VALUE", "Provided value is invalid", "The body is larger than 1 MiB"))
+	return c.limitedResource(resourceType, maxBodyBytes, "1 MiB")
+}
+
+// limitedResource is like resource, for a body of at most maxBytes. The error message gives that size as limit.
+func (c call) limitedResource(resourceType string, maxBytes int64, limit string) (*fhir.Value, []byte, error) {
+	tooLong := errorCodes.Coded(413, "too-long", "INVALID_VALUE", "Provided value is invalid",
+		"The body is larger than "+limit)
+	body, done, err := c.Upload(maxBytes, tooLong)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -208,7 +240,7 @@ func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
 	return v, raw, nil
 }
 
-// newID returns the ID of a new job or group. A retry with the same X-Request-ID gets the same ID.
+// newID returns the ID of a new job, group or measure. A retry with the same X-Request-ID gets the same ID.
 func (s *server) newID(c call, body []byte) (string, error) {
 	var id [16]byte
 	if request := c.Request().Header("X-Request-ID"); request != "" {
@@ -230,11 +262,13 @@ func capabilities() capability.Details {
 	const standard = "http://hl7.org/fhir/uv/bulkdata/"
 	return capability.Details{
 		Name: "BulkData", Description: "Vertebra bulk data", Instantiates: standard + "CapabilityStatement/bulk-data",
-		Parameters: map[string][]string{"Group": {"name"}},
+		Parameters: map[string][]string{"Group": {"name"}, "Measure": {"name"}},
 		Definitions: map[string]string{
 			"$export":         standard + "OperationDefinition/export",
 			"Patient/$export": standard + "OperationDefinition/patient-export",
 			"Group/*/$export": standard + "OperationDefinition/group-export",
+
+			"Measure/*/$evaluate-measure": "http://hl7.org/fhir/OperationDefinition/Measure-evaluate-measure",
 		},
 	}
 }

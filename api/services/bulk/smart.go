@@ -15,6 +15,8 @@ func allowSMART(operation string, grant *access.SMARTGrant) error {
 	switch operation {
 	case "Export", "ExportGroup", "ReadJob", "DeleteJob", "ReadFile":
 		return nil
+	case "ReadMeasure", "SearchMeasures", "EvaluateMeasure":
+		return nil // auditDomain checks the types
 	case "ReadGroup", "SearchGroups":
 		if grant.CoversType("Group") {
 			return nil

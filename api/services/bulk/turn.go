@@ -67,6 +67,12 @@ func (s *server) turn(ctx context.Context, j jobState, o order, now time.Time) (
 	if err == nil {
 		x.files, err = s.newWriter(j, o)
 	}
+	if err == nil && o.Evaluation != nil {
+		err = s.env.Scheduler.Run(ctx, background.Export, func(ctx context.Context) (err error) {
+			x.counter, err = newCounter(ctx, x)
+			return err
+		})
+	}
 	if err != nil {
 		return nil, next, err
 	}
@@ -86,6 +92,9 @@ func (s *server) turn(ctx context.Context, j jobState, o order, now time.Time) (
 		}
 		return next.Done() || x.files.bytes >= turnBytes, err
 	})
+	if err == nil && o.Evaluation != nil {
+		err = s.env.Scheduler.Run(ctx, background.Export, x.counter.write)
+	}
 	if err == nil && next.Done() && o.Parquet {
 		err = x.warnOfOmittedColumns(ctx)
 	}
@@ -155,7 +164,11 @@ func (x *exporter) page(ctx context.Context, from record.Cursor) (next record.Cu
 // commitTurn records a turn's segments and advances the cursor. It ends the job after the last turn.
 func commitTurn(tx *txn.Tx, c checkpoint, o order, made []segment, next record.Cursor, now time.Time) error {
 	j := &c.State
-	turnSegments.BlindPut(tx, j.turnKey(j.Turns), 1, made)
+	if o.Evaluation != nil {
+		j.Tally, j.ReplacedTally = made, j.Tally
+	} else {
+		turnSegments.BlindPut(tx, j.turnKey(j.Turns), 1, made)
+	}
 	j.Turns, j.Faults, j.Cursor = j.Turns+1, 0, next
 	if !next.Done() {
 		return c.Put(tx, record.Due(now.Add(time.Microsecond)))
@@ -177,6 +190,8 @@ func recordFailure(tx *txn.Tx, c checkpoint, err error, passes bool, now time.Ti
 		j.Failure = "The job has taken more than six hours"
 	case errors.Is(err, record.ErrMomentGone):
 		j.Failure = "The state at the job's time is no longer kept: start it again"
+	case errors.Is(err, errTooManyPractices):
+		j.Failure = "The report would have more than 20,000 practices"
 	case j.Faults >= maxFaults:
 		j.Failure = "The job has failed; the log of the cluster says why, under the job's id"
 	default:
@@ -189,7 +204,10 @@ func recordFailure(tx *txn.Tx, c checkpoint, err error, passes bool, now time.Ti
 func (s *server) sweep(r record.Reader, c checkpoint) (service.Job, error) {
 	j := &c.State
 	var gone []record.Write
-	var segments []segment
+	segments := slices.Concat(j.Tally, j.ReplacedTally)
+	if j.AuditDomain != "" {
+		j.Turns = 0 // its turns have no records
+	}
 	for ; j.Turns > 0 && len(gone) < cleanupBatch; j.Turns-- {
 		made, _, err := turnSegments.Get(r, j.turnKey(j.Turns-1))
 		if err != nil {

@@ -1,6 +1,8 @@
 package bulk
 
 import (
+	"slices"
+
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
@@ -83,7 +85,14 @@ func (x *exporter) pseudonymised(one service.Resource, n fhir.Number) []byte {
 // and only a current one, because it drops the period.
 func (x *exporter) project(rule visibility.Rule, body []byte) *fhir.Value {
 	kept := rule.Pseudonymised.Of(body)
-	if x.Purpose != "planning" || rule.Type == "Patient" && people.CurrentPractice(body, x.Moment.Time) == "" {
+	practices := kept.Get("generalPractitioner")
+	if x.Purpose == "planning" && practices != nil {
+		current := people.CurrentPractice(body, x.Moment.Time)
+		practices.Items = slices.DeleteFunc(practices.Items, func(practice *fhir.Value) bool {
+			return practice.Get("identifier").Get("value").Str() != current
+		})
+	}
+	if x.Purpose != "planning" || len(practices.List()) == 0 {
 		kept.Delete("generalPractitioner")
 	}
 	return kept

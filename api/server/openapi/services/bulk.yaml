@@ -1,7 +1,7 @@
 tags: {Bulk: Bulk data}
 description: >-
-  Point-in-time FHIR Bulk Data exports, identifiable or pseudonymised; groups; and calls, which
-  invite the members of a group.
+  Point-in-time FHIR Bulk Data exports, identifiable or pseudonymised; groups; calls, which
+  invite the members of a group; and clinical audits.
 defaults:
   reads: {types: [application/fhir+json, application/json]}
   answers: {schema: Resource, types: [application/fhir+json]}
@@ -9,6 +9,7 @@ defaults:
   parameters:
     - {name: group, in: path, example: "0123456789abcdef0123456789abcdef"}
     - {name: job, in: path, example: "fedcba9876543210fedcba9876543210", description: The last element of the kick-off's Content-Location.}
+    - {name: measure, in: path, example: "00112233445566778899aabbccddeeff"}
     - {name: file, in: path, example: "0"}
 operations:
   Export:
@@ -38,6 +39,7 @@ operations:
   ReadJob:
     route: GET /bulk-data/FHIR/R4/jobs/{job}
     summary: Read a job's manifest. While the job runs the response is 202, with Retry-After and X-Progress.
+    description: The job of a clinical audit returns a batch-response Bundle with the MeasureReport instead.
     answers: {schema: Manifest, types: [application/json]}
   ReadFile:
     route: GET /bulk-data/FHIR/R4/files/{job}/{file}
@@ -51,6 +53,25 @@ operations:
     parameters: [{name: name, in: query, example: everybody}]
   ReadGroup: {route: "GET /bulk-data/FHIR/R4/Group/{group}", summary: Read a group.}
   DeleteGroup: {route: "DELETE /bulk-data/FHIR/R4/Group/{group}", summary: Delete a group., reads: *begun, answers: *begun}
+  CreateMeasure: {route: POST /bulk-data/FHIR/R4/Measure, summary: Store the criteria of a clinical audit.}
+  SearchMeasures:
+    route: GET /bulk-data/FHIR/R4/Measure
+    summary: Find a Measure by its name, or list all.
+    parameters:
+      - {name: name, in: query, example: Vaccinated}
+      - {name: _count, in: query, description: The page size.}
+      - {name: _after, in: query, description: The cursor of a next link.}
+  ReadMeasure: {route: "GET /bulk-data/FHIR/R4/Measure/{measure}", summary: Read a Measure.}
+  DeleteMeasure: {route: "DELETE /bulk-data/FHIR/R4/Measure/{measure}", summary: Delete a Measure., reads: *begun, answers: *begun}
+  EvaluateMeasure:
+    route: GET /bulk-data/FHIR/R4/Measure/{measure}/$evaluate-measure
+    summary: Start a clinical audit, whose report has rounded counts by practice.
+    answers: *begun
+    headers: *job
+    parameters:
+      - {name: periodStart, in: query, required: true, example: "2025-01-01", description: The first day of a month.}
+      - {name: periodEnd, in: query, required: true, example: "2026-03-31", description: The last day of a month.}
+      - {name: reportType, in: query, description: Only population is supported.}
   SMARTConfiguration:
     route: GET /bulk-data/FHIR/R4/.well-known/smart-configuration
     summary: Read the SMART configuration, which names the token endpoint and the scopes.
@@ -127,3 +148,19 @@ examples:
       {"resourceType":"Parameters","parameter":[{"name":"category","valueCoding":{"system":"urn:screening","code":"check"}},
       {"name":"round","valueString":"first"},{"name":"interval","valueString":"P1Y"}]}
   - {name: delete-group, summary: It is not needed, operation: DeleteGroup, as: "app:bulk", status: 204}
+  - name: create-measure
+    summary: Vaccinations from the age of 65
+    operation: CreateMeasure
+    as: "app:bulk-dars"
+    status: 201
+    gives: {"00112233445566778899aabbccddeeff": id}
+    body: >-
+      {"resourceType":"Measure","status":"active","name":"Vaccinated","scoring":{"coding":[{"code":"proportion"}]},"group":[{"population":[
+      {"code":{"coding":[{"code":"initial-population"}]},"criteria":{"language":"application/x-fhir-query","expression":"Patient"}},
+      {"code":{"coding":[{"code":"denominator"}]},"criteria":{"language":"application/x-fhir-query","expression":"Patient?age=ge65"}},
+      {"code":{"coding":[{"code":"numerator"}]},"criteria":{"language":"application/x-fhir-query","expression":"Immunization"}}],
+      "stratifier":[{"criteria":{"language":"text/fhirpath","expression":"Patient.generalPractitioner"}}]}]}
+  - {name: search-measures, summary: By its name, operation: SearchMeasures, as: "app:bulk-dars"}
+  - {name: read-measure, summary: By its id, operation: ReadMeasure, as: "app:bulk-dars"}
+  - {name: evaluate-measure, summary: For fifteen months, operation: EvaluateMeasure, as: "app:bulk-dars", status: 202}
+  - {name: delete-measure, summary: Its jobs continue, operation: DeleteMeasure, as: "app:bulk-dars", status: 204}
