@@ -4,6 +4,10 @@ import (
 	"testing"
 
 	"vertebra/cluster/clustertest"
+	"vertebra/lab/testenv"
 )
 
-func TestMain(m *testing.M) { clustertest.Main(m) }
+func TestMain(m *testing.M) {
+	testenv.LimitRapidChecks()
+	clustertest.Main(m)
+}

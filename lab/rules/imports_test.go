@@ -18,6 +18,9 @@ const scheduler = "cluster/background"
 // pacing is the package of backoff, sleep and rate limits. Every layer may import it, because it imports no other.
 const pacing = "consensus/pacing"
 
+// clusterFixture is the package that starts nodes for the tests of cluster and the packages below it.
+const clusterFixture = "cluster/clustertest"
+
 // imports describes one import. If own is set, to is a directory of this repository.
 type imports struct {
 	from, to  string
@@ -52,7 +55,7 @@ var forbidden = []struct {
 		return i.own && within(i.to, "bench") && !within(i.from, "bench", "cmd", "lab/simulation", "lab/system") && !(i.test && i.to == "bench/people")
 	}},
 	{"lab injects faults: the command wires it in, and the product imports it in tests only", func(i imports) bool {
-		return i.own && within(i.to, "lab") && !i.test && !within(i.from, "lab", "bench", "cmd")
+		return i.own && within(i.to, "lab") && !i.test && !within(i.from, "lab", "bench", "cmd", clusterFixture)
 	}},
 	{"lab wraps disks and sockets: it may import storage, but not the node", func(i imports) bool {
 		return i.own && within(i.from, "lab") && !i.test && !within(i.to, "lab", "storage")
@@ -73,6 +76,9 @@ var forbidden = []struct {
 	}},
 	{"storage/record/recordtest is a fake shard for tests only", func(i imports) bool {
 		return i.to == "storage/record/recordtest" && !i.test && i.from != "api/server/apitest"
+	}},
+	{"cluster/clustertest is a fixture for tests only", func(i imports) bool {
+		return i.to == clusterFixture && !i.test
 	}},
 	{"storage/record is a leaf: it holds shared types and must not import the layers that use them", func(i imports) bool {
 		return i.own && i.from == "storage/record"
@@ -133,7 +139,7 @@ var forbidden = []struct {
 		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/transfer", "cluster/shard", scheduler)
 	}},
 	{"jobs belong to a shard and must not import the node", func(i imports) bool {
-		return i.own && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs", "cluster/faultpoint", scheduler)
+		return i.own && !i.test && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs", "cluster/faultpoint", scheduler)
 	}},
 	{"control must not import the node that runs it", func(i imports) bool {
 		return i.own && within(i.from, "cluster/control") && (i.to == "cluster" || i.to == "cluster/datadir")
@@ -223,6 +229,8 @@ func TestImportDiagram(t *testing.T) {
 		{"transfer and its links", importing("cluster/transfer/a_test.go", "vertebra/lab/wan"), ""},
 		{"transfer and the transport", importing("cluster/transfer/a.go", "vertebra/consensus/transport"), "may import only storage"},
 		{"jobs and node", importing("cluster/jobs/a.go", "vertebra/cluster"), "jobs belong to a shard"},
+		{"jobs tested on a node", importing("cluster/jobs/a_test.go", "vertebra/cluster/clustertest"), ""},
+		{"the fixture in the product", importing("api/a.go", "vertebra/cluster/clustertest"), "for tests only"},
 		{"jobs and shard", importing("cluster/jobs/a.go", "vertebra/cluster/shard"), ""},
 		{"control and node", importing("cluster/control/a.go", "vertebra/cluster"), "control must not import"},
 		{"folder and node", importing("cluster/datadir/a.go", "vertebra/cluster"), "cluster/datadir is below"},

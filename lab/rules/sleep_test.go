@@ -19,7 +19,7 @@ func sleepRule(t *tree) (violations []string) {
 	packages := map[string]testFunctions{}
 	for _, s := range t.sources {
 		for _, decl := range s.file.Decls {
-			if f, ok := decl.(*ast.FuncDecl); ok && s.test && f.Body != nil {
+			if f, ok := decl.(*ast.FuncDecl); ok && (s.test || s.dir == clusterFixture) && f.Body != nil {
 				if packages[s.dir] == nil {
 					packages[s.dir] = testFunctions{}
 				}
@@ -27,7 +27,12 @@ func sleepRule(t *tree) (violations []string) {
 			}
 		}
 	}
-	for _, functions := range packages {
+	for dir, functions := range packages {
+		if within(dir, "cluster") && dir != clusterFixture { // these tests call the fixture through a dot import
+			for name, shared := range packages[clusterFixture] {
+				functions[name] = append(functions[name], shared...)
+			}
+		}
 		for _, pause := range functions.realPauses() {
 			violations = append(violations, t.at(pause)+": a test sleeps: wait for the condition, or use testing/synctest")
 		}
@@ -256,6 +261,10 @@ func TestNoTestSleeps(t *testing.T) {
 		{"counted loop", test("for i := 0; i < 9; i++ { <-time.After(1) }"), sleeps},
 		{"beside a bubble", test("synctest.Test(t, f)\n<-time.After(1)"), sleeps},
 		{"in another function", file("func TestA() { pause() }\n" + pause), sleeps},
+		{"in the cluster's fixture", map[string]string{
+			"cluster/a_test.go":        "package a\n\nfunc TestA() { Rest() }\n",
+			"cluster/clustertest/a.go": "package a\n\nfunc Rest() { time.Sleep(1) }\n",
+		}, sleeps},
 		{"in a method", file("func TestA() { r.pause() }\nfunc (rig) pause() { time.Sleep(1) }\n"), sleeps},
 	})
 }

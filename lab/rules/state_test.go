@@ -30,6 +30,8 @@ func stateRule(t *tree) (violations []string) {
 var acceptedState = map[string]string{
 	"index.registration": "guards bleve's registry of callbacks, which is itself one map for the whole process",
 	"index.folders":      "bleve's hooks are process-wide, and look up a file's index here",
+
+	"clustertest.simulatedHosts": "attaches a simulated network to a testing.T, which has no room for one",
 }
 
 // errNoImports is returned for every import, since local names resolve without them.

@@ -238,12 +238,12 @@ func plants() []plant {
 		{
 			name: "a cut holds no leader", backups: true, shards: 3,
 			edits: []edit{{"cluster/shard/lease_grants.go", "if g.hold.term == term {", "if false {"}},
-			pkg:   "./cluster", test: "^TestAHold$",
+			pkg:   "./cluster/backup", test: "^TestAHold$",
 		},
 		{
 			name: "a cut counts without a proof", backups: true, shards: 3,
 			edits: []edit{{"cluster/shard/hold.go", "if held == 0 {\n\t\t\treturn ErrNotLeader", "if held >= 0 {\n\t\t\treturn nil"}},
-			pkg:   "./cluster", test: "^TestAHold$",
+			pkg:   "./cluster/backup", test: "^TestAHold$",
 		},
 		{
 			name: "a restore leaves out the last entry", backups: true,
@@ -258,7 +258,7 @@ func plants() []plant {
 		{
 			name: "the log is not held for the archive", backups: true,
 			edits: []edit{{"cluster/shard/hold.go", "return claim.From", "return 0"}},
-			pkg:   "./cluster", test: "^TestScheduledBackups$",
+			pkg:   "./cluster/backup", test: "^TestScheduledBackups$",
 		},
 		{
 			name: "a restored cluster stays in its era", backups: true,
@@ -267,7 +267,7 @@ func plants() []plant {
 		{
 			name: "a restore that is under way leaves no note", backups: true,
 			edits: []edit{{"cluster/datadir/restore.go", "restoreNote: raw, ", ""}},
-			pkg:   "./cluster", test: "^TestRestoreResumes$",
+			pkg:   "./cluster/backup", test: "^TestRestoreResumes$",
 		},
 		{
 			name: "a recovered cluster stays in its era", backups: true,
