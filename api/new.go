@@ -63,6 +63,9 @@ type Config struct {
 	CoreWait func() time.Duration
 	// If set, Tracer creates a span for each request.
 	Tracer trace.Tracer
+
+	// followers is set by Node.Open.
+	followers followers
 }
 
 // Edge serves the services of one node over HTTP (Handler) and gRPC
@@ -89,10 +92,11 @@ func New(c Config) (*Edge, error) {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	c.Limits = c.Limits.WithDefaults()
-	e := &Edge{config: c, Edge: edge.New(edge.Config{
+	e := &Edge{config: c}
+	e.Edge = edge.New(edge.Config{
 		Cluster: c.Cluster, Access: c.Access, Random: c.Random, Limits: c.Limits, Audit: c.Audit, Quotas: c.Quotas,
-		Links: c.Links, Public: c.Public, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer,
-	})}
+		Links: c.Links, Public: c.Public, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer, Mirrors: e.mirrors,
+	})
 	e.cluster = e.AuditedCluster()
 	e.Deliverer = newDeliverer(e)
 	webhooks := e.Deliverer.Init()

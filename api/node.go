@@ -26,15 +26,18 @@ import (
 //
 // It is safe for concurrent use.
 type Node struct {
-	declared edge.Services
-	outbox   *Outbox
-	edge     atomic.Pointer[Edge]
+	declared  edge.Services
+	outbox    *Outbox
+	followers followers
+	edge      atomic.Pointer[Edge]
 }
 
 // NewNode returns the services of a node that has not started.
 func NewNode() *Node { return newNode(declared()) }
 
-func newNode(all edge.Services) *Node { return &Node{declared: all, outbox: newOutbox(all)} }
+func newNode(all edge.Services) *Node {
+	return &Node{declared: all, outbox: newOutbox(all), followers: newFollowers(all)}
+}
 
 // ConfigureSearch adds the services' search definitions to a configuration. That is enough for a node that serves no clients and
 // runs no timers.
@@ -48,11 +51,12 @@ func (n *Node) ConfigureSearch(c cluster.Config) cluster.Config {
 	return c
 }
 
-// Configure adds the services' search definitions, timers, tasks, backfills and event delivery to a configuration.
+// Configure adds the services' search definitions, timers, tasks, backfills, mirrors and event delivery to c.
 func (n *Node) Configure(c cluster.Config) cluster.Config {
 	c = n.ConfigureSearch(c)
 	n.outbox.SetLog(c.Logger)
 	c.Outbox, c.Follow, c.TaskKind = n.outbox.Rules(), n.outbox.Followers(), n.outbox.Kind
+	n.followers.addTo(c.Follow)
 	c.Timers = mergeMaps(c.Timers, tokens.Timers(), archive.Timers())
 	tasks := map[record.Table]func(*Edge) cluster.TimerTask{
 		record.Hooks:        func(e *Edge) cluster.TimerTask { return e.Deliverer.Task },
@@ -99,6 +103,7 @@ func (n *Node) Started(node *cluster.Node) { n.outbox.SetVersionCheck(node.Write
 
 // Open creates the node's Edge. Tasks can run from then on.
 func (n *Node) Open(c Config) (*Edge, error) {
+	c.followers = n.followers
 	e, err := New(c)
 	if err == nil {
 		n.edge.Store(e)

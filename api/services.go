@@ -41,6 +41,7 @@ import (
 	"vertebra/api/services/recall"
 	"vertebra/api/services/recordsearch"
 	"vertebra/api/services/referrals"
+	"vertebra/api/services/referrals/dos"
 	"vertebra/api/services/registration"
 	"vertebra/api/services/results"
 	"vertebra/api/services/retrieval"
@@ -115,6 +116,7 @@ func services(e *Edge) edge.Services {
 			Enabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionOwnRecords) },
 		}}.New),
 		e.Mount(referring.New),
+		e.Mount(dos.Config{Since: cluster.VersionChoice}.New),
 		e.Mount(quality.Config{
 			Since: cluster.VersionQuality, LeavesSince: cluster.VersionIdentity, Index: demographics.Index{},
 		}.New),
@@ -130,7 +132,10 @@ func services(e *Edge) edge.Services {
 			Since:        cluster.VersionOwnRecords,
 			ByNumberSent: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
 		}.New),
-		e.Mount(ods.Config{Since: cluster.VersionDirectory}.New),
+		e.Mount(ods.Config{
+			Since:            cluster.VersionDirectory,
+			AcceptsPostcodes: func() bool { return e.supportsVersion(cluster.VersionChoice) },
+		}.New),
 		e.Mount(sds.Config{
 			Since: cluster.VersionDirectory, IsApplication: e.isApplication, Owner: systems.Organisation,
 			CheckAddress: e.config.Providers.CheckSandboxAddress,

@@ -84,6 +84,14 @@ func (c *Closures) Put(key record.Key, body []byte) {
 	c.byCode[strings.Clone(key.Rest)] = entry
 }
 
+// Closed reports whether an organisation, whose code is in upper case, is inactive on a [Day].
+func (c *Closures) Closed(code, day string) bool {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	entry := c.byCode[code]
+	return entry.MarkedInactive || Passed(entry.Closed, day)
+}
+
 // Recipient is like the function [Recipient]. If c is nil, all organisations are open.
 func (c *Closures) Recipient(code string, now time.Time) string {
 	if c == nil {

@@ -23,14 +23,17 @@ const (
 	RoleSite         = "RO198"
 )
 
-// Format is the layout of one of the files that ODS publishes.
+// Format is the layout of one of the files that ODS publishes, or of a file of postcodes.
 type Format struct {
 	Name string
 	// Columns is the number of published columns. The directory uses none after column LastUsed.
 	Columns, LastUsed int
-	// role is empty for a file of successions.
+	// role is empty for a file of successions or postcodes.
 	role, relationship string
 }
+
+// postcodesFormat names the format whose rows are areas.
+const postcodesFormat = "postcodes"
 
 var formats = []Format{
 	{"epraccur", 27, 26, RoleCostCentre, "RE4"},
@@ -40,6 +43,7 @@ var formats = []Format{
 	{"eccg", 27, 18, RoleCommissioner, ""},
 	{"succ", 5, 4, "", ""},
 	{"succarc", 5, 4, "", ""},
+	{postcodesFormat, 3, 3, "", ""},
 }
 
 // FormatOf returns the format that is one word of a file name, such as "epraccur (1).csv".
@@ -52,6 +56,9 @@ func FormatOf(name string) (Format, error) {
 			named = append(named, f)
 		}
 	}
+	if len(named) == 2 && named[1].Name == postcodesFormat { // as in "epraccur with postcodes.csv"
+		named = named[:1]
+	}
 	if len(named) != 1 {
 		return Format{}, errors.New("the name must contain one of " + strings.Join(names, ", "))
 	}
@@ -62,7 +69,11 @@ func FormatOf(name string) (Format, error) {
 type Row struct {
 	Organisation Details    `json:"organisation,omitzero"`
 	Succession   Succession `json:"succession,omitzero"`
+	Area         Area       `json:"area,omitzero"`
 }
+
+// IsArea reports whether the row is from a file of postcodes.
+func (r Row) IsArea() bool { return r.Area != Area{} }
 
 // MaxLoadRows is the number of rows that one load request may have.
 const MaxLoadRows = 500
@@ -77,6 +88,10 @@ type LoadResult struct {
 func (f Format) parse(cells []string) (Row, error) {
 	if len(cells) != f.Columns {
 		return Row{}, fmt.Errorf("the row has %d columns instead of %d", len(cells), f.Columns)
+	}
+	if f.Name == postcodesFormat {
+		area := parseArea(cells)
+		return Row{Area: area}, area.validate()
 	}
 	text := func(column int) string { return tabular.OneLine(cells[column-1]) }
 	code := func(column int) string { return strings.ToUpper(text(column)) }
@@ -123,6 +138,10 @@ const maxTextBytes = 200
 func (r Row) Validate() error {
 	d, s := r.Organisation, r.Succession
 	switch {
+	case r.IsArea() && (d != Details{} || s != Succession{}):
+		return errors.New("the row has a postcode area together with an organisation or a succession")
+	case r.IsArea():
+		return r.Area.validate()
 	case d == Details{} && s.Old == s.New && s.Old != "":
 		return errors.New("an organisation cannot succeed itself")
 	case d == Details{}:

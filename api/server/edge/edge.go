@@ -20,6 +20,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/mirror"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit/archive"
@@ -52,6 +53,7 @@ type Edge struct {
 	// builders holds a token for each large response that is being built.
 	builders chan struct{}
 	pager    *paging.Pager
+	mirrors  func(context.Context) (mirror.Set, error)
 	// public and links are Config.Public and Config.Links.
 	public   bool
 	links    func() string
@@ -101,6 +103,8 @@ type Config struct {
 	CoreWait func() time.Duration
 	// If set, Tracer creates a span for each request.
 	Tracer trace.Tracer
+	// Mirrors returns the services' mirrors.
+	Mirrors func(context.Context) (mirror.Set, error)
 }
 
 // New returns an Edge without services.
@@ -108,7 +112,7 @@ func New(c Config) *Edge {
 	e := &Edge{
 		cluster: c.Cluster, access: c.Access, random: c.Random, limits: c.Limits.WithDefaults(),
 		log: c.Log, metrics: newMetrics(), tracing: tracing{c.Tracer}, links: c.Links, public: c.Public,
-		faults: newFaultCounts(),
+		faults: newFaultCounts(), mirrors: c.Mirrors,
 	}
 	if e.links == nil {
 		e.links = func() string { return "https://api.service.nhs.uk" }

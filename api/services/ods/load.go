@@ -36,7 +36,7 @@ func (s *server) load(ctx context.Context, _ url.Values, body io.Reader) (any, e
 	if err := service.DecodeOperation(body, &rows); err != nil {
 		return nil, err
 	}
-	if !s.env.Cluster.Enabled() {
+	if !s.env.Cluster.Enabled() || slices.ContainsFunc(rows, directory.Row.IsArea) && !s.acceptsPostcodes() {
 		return nil, service.ErrNotUpgraded
 	}
 	if len(rows) > directory.MaxLoadRows {
@@ -68,15 +68,17 @@ func store(ctx context.Context, update service.UpdateFunc, rows []directory.Row,
 	return result, err
 }
 
-// apply writes the organisations that the rows change, and returns the number of rows that had an effect.
-func apply(tx *txn.Tx, rows []directory.Row, today string) (changed int, _ error) {
+// apply writes the organisations and areas that the rows change, and returns the number of rows that had an effect.
+func apply(tx *txn.Tx, rows []directory.Row, today string) (changed int, err error) {
+	if changed, err = applyAreas(tx, rows); err != nil {
+		return 0, err
+	}
 	edited := map[string]directory.Organisation{} // a transaction does not read its own writes
 	for _, row := range rows {
 		effect := 0
 		for _, code := range [...]string{row.Organisation.Code, row.Succession.Old, row.Succession.New} {
 			o, ok := edited[code]
 			if !ok {
-				var err error
 				if o, err = directory.ReadOrganisation(tx, code); err != nil {
 					return 0, err
 				}
@@ -88,8 +90,8 @@ func apply(tx *txn.Tx, rows []directory.Row, today string) (changed int, _ error
 		}
 		changed += effect
 	}
-	if changed == 0 {
-		return 0, nil
+	if len(edited) == 0 {
+		return changed, nil
 	}
 	return changed, write(tx, edited)
 }

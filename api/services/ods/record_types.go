@@ -10,5 +10,7 @@ func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.DirectoryOrganisations, Description: "organisations in the directory",
 		Auxiliary: []record.Table{record.DirectoryIndexes},
+	}, {
+		Table: record.DirectoryPostcodes, Description: "positions of postcodes",
 	}}
 }

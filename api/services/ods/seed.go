@@ -2,6 +2,7 @@ package ods
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,6 +19,9 @@ var fixtures = []directory.Details{
 	{Code: "RR8", Name: "ASHMERE HOSPITALS NHS TRUST", PrimaryRole: directory.RoleTrust},
 	{Code: "VNE51", Name: "MARKET STREET PHARMACY", PrimaryRole: directory.RolePharmacy},
 }
+
+// fixtureAreas holds rough positions of some city centres.
+const fixtureAreas = "BD1,53.795,-1.753\nHX1,53.721,-1.868\nLS1,53.797,-1.548\nM1,53.478,-2.235\nYO1,53.959,-1.082\n"
 
 // seedDirectory handles seed.directory, which is a list of files or the word "fixtures".
 func seedDirectory(seed service.Seed) (service.SeedFunc, error) {
@@ -42,9 +46,15 @@ func seedDirectory(seed service.Seed) (service.SeedFunc, error) {
 		}
 		rows = append(rows, validRows(format, file.CSV)...)
 	}
+	if len(areasOf(rows)) > directory.MaxAreas {
+		return nil, &service.SeedError{Field: "seed.directory", Reason: tooManyAreas()}
+	}
 	return func(ctx context.Context, update service.UpdateFunc) error {
 		for batch := range slices.Chunk(rows, directory.MaxLoadRows) {
-			if _, err := store(ctx, update, batch, today); err != nil {
+			_, err := store(ctx, update, batch, today)
+			if bad, ok := errors.AsType[*service.BadOperationError](err); ok {
+				return &service.SeedError{Field: "seed.directory", Reason: bad.Reason}
+			} else if err != nil {
 				return service.SeedAt("seed.directory", err)
 			}
 		}
@@ -65,13 +75,19 @@ func validRows(format directory.Format, text string) (rows []directory.Row) {
 
 // addFixtures stores the fixtures whose codes are not in use.
 func addFixtures(tx *txn.Tx, today string) error {
-	var rows []directory.Row
+	postcodes, err := directory.FormatOf("postcodes")
+	if err != nil {
+		return err
+	}
+	rows := slices.DeleteFunc(validRows(postcodes, fixtureAreas), func(row directory.Row) bool {
+		return tx.Version(directory.AreaKey(row.Area.Code)) != 0
+	})
 	for _, d := range fixtures {
 		if tx.Version(directory.OrganisationKey(d.Code)) == 0 {
 			d.Town, d.Postcode, d.Opened = "ASHMERE", "ZZ99 4QT", "1998-04-01"
 			rows = append(rows, directory.Row{Organisation: d})
 		}
 	}
-	_, err := apply(tx, rows, today)
+	_, err = apply(tx, rows, today)
 	return err
 }

@@ -21,16 +21,19 @@ const prefix = "/ORD/2-0-0"
 type Config struct {
 	// Since is the cluster version that introduced the directory.
 	Since int
+	// AcceptsPostcodes reports whether every node supports the positions of postcodes.
+	AcceptsPostcodes func() bool
 }
 
 type server struct {
-	env       *service.Env
-	catalogue *catalogue
+	env              *service.Env
+	catalogue        *catalogue
+	acceptsPostcodes func() bool
 }
 
 // New returns the service's module.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env, newCatalogue()}
+	s := &server{env, newCatalogue(), c.AcceptsPostcodes}
 	routes := []service.Route{
 		s.route("ReadOrganisation", "organisations/*", s.read),
 		s.route("SearchOrganisations", "organisations", s.search),

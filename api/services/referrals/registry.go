@@ -13,12 +13,13 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/txn"
+	"vertebra/api/services/referrals/dos"
 	"vertebra/storage/record"
 )
 
 // The registry holds services and their endpoints.
 const (
-	registrySubject = record.Subject(record.ControlPrefix + "referral-services")
+	registrySubject = dos.RegisterSubject
 
 	// Every node has a copy of the registry, so the size of an entry and the number per organisation are limited.
 	maxEntryBytes             = 16 << 10
@@ -43,7 +44,7 @@ func (s registryKind) key(rest string) record.Key {
 	return record.Key{Subject: registrySubject, Table: s.table, Rest: rest}
 }
 
-func (s registryKind) byID(id string) record.Key { return s.key("id/" + id) }
+func (s registryKind) byID(id string) record.Key { return s.key(dos.ResourcePrefix + id) }
 
 // byIdentifier returns the key of the index record that maps an identifier to an entry's ID.
 func (s registryKind) byIdentifier(system, value string) record.Key {
@@ -120,6 +121,8 @@ func (s registryKind) replace(tx *txn.Tx, id string, next *fhir.Value, now time.
 		next = stamp(next, id, fhir.Object("versionId", strconv.FormatUint(version+1, 10), "lastUpdated", timestamp(now)))
 		validate.DropActiveNarratives(next)
 		write.Version, write.Body = version+1, next.JSON()
+	} else if s == services {
+		dos.DeleteCapacity(tx, id)
 	}
 	tx.BlindWrite(write)
 	before, after := s.indexKeys(old), s.indexKeys(next)

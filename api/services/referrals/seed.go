@@ -9,11 +9,21 @@ import (
 	"vertebra/api/framework/txn"
 )
 
-// seedFixtures registers three sample services if the seed requests the fixture mailboxes.
+// seedFixtures registers three sample services if the seed requests the fixture mailboxes. seed.services adds the
+// examples for searches, which share their endpoints.
 func seedFixtures(seed service.Seed) (service.SeedFunc, error) {
+	var examples string
+	if err := seed.Take("services", &examples); err != nil || examples != "" && examples != "fixtures" {
+		return nil, &service.SeedError{Field: "seed.services", Reason: `must be "fixtures"`}
+	}
 	var mailboxes json.RawMessage
 	err := seed.Take("mailboxes", &mailboxes)
 	return func(ctx context.Context, change service.UpdateFunc) error {
+		if examples != "" {
+			if err := seedExamples(ctx, change, seed.Now); err != nil {
+				return service.SeedAt("seed.services", err)
+			}
+		}
 		if string(mailboxes) != `"fixtures"` {
 			return nil
 		}

@@ -56,6 +56,9 @@ func checkFile(in input, format directory.Format, windows1252 bool, skip func(li
 		if f.kept[key] = (keptRow{line, hash}); len(f.kept) > maxRows {
 			return fmt.Errorf("the file has more than the limit of %d rows: split it", maxRows)
 		}
+		if row.IsArea() && len(f.kept) > directory.MaxAreas {
+			return fmt.Errorf("the file has more than the limit of %d postcode districts and sectors", directory.MaxAreas)
+		}
 		return nil
 	})
 	if err == nil && len(f.kept) == 0 {
@@ -84,7 +87,8 @@ func firstLineNotUTF8(file io.Reader) (first int64, err error) {
 }
 
 func (f *odsFile) key(row directory.Row) uint64 {
-	return maphash.Comparable(f.seed, [...]string{row.Organisation.Code, row.Succession.Old, row.Succession.New})
+	codes := [...]string{row.Organisation.Code, row.Succession.Old, row.Succession.New, row.Area.Code}
+	return maphash.Comparable(f.seed, codes)
 }
 
 func (f *odsFile) read(each func(line int64, row directory.Row, fault error) error) error {

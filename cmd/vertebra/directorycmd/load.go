@@ -33,7 +33,10 @@ const loadHelp = `Load the CSV files of the Organisation Data Service (ODS), in 
 
 A file's name says what it holds: epraccur, etr, ets, edispensary, eccg, succ or succarc. Use --as for
 another name, or for - (standard input). Each row creates or replaces one organisation, and organisations
-that the file does not list are kept. Bad rows are reported and left out. It is safe to load a file again.`
+that the file does not list are kept. Bad rows are reported and left out. It is safe to load a file again.
+
+A file named postcodes gives the positions from which the Directory of Services searches. Each row has a
+postcode district or sector, a latitude and a longitude, such as LS1 6,53.80,-1.55.`
 
 // loader is the command "directory load".
 type loader struct {
