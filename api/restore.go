@@ -6,7 +6,7 @@ import (
 
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster"
+	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
 )
 
@@ -18,7 +18,7 @@ func RestoredKinds() service.Catalogue {
 
 // Comparisons returns the tables of RestoredKinds, in order, with their protections for a restored cluster of the given
 // version.
-func Comparisons(version int) (all []cluster.TableComparison) {
+func Comparisons(version int) (all []recovery.TableComparison) {
 	services := declared()
 	followed := func(protect service.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
 		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
@@ -33,7 +33,7 @@ func Comparisons(version int) (all []cluster.TableComparison) {
 		}
 	}
 	for _, kind := range RestoredKinds() {
-		compared := cluster.TableComparison{Table: kind.Table}
+		compared := recovery.TableComparison{Table: kind.Table}
 		if kind.Reapply != nil {
 			compared.Reapply = followed(kind.Reapply)
 		}

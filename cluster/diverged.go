@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
@@ -66,7 +67,7 @@ func (h *holder) closeDiverged(r *shard.Replica) error {
 			return err
 		}
 	}
-	if has, err := h.holdings(); err != nil || r.Shard.Local.Load() != nil || has[r.ID].How == erasing {
+	if has, err := h.holdings(); err != nil || r.Shard.Local.Load() != nil || has[r.ID].How == datadir.Erasing {
 		return err
 	}
 	return h.folder.KeepDiverged(r.ID, r.State.AppliedIndex())
@@ -88,7 +89,7 @@ func (h *holder) replace(r *shard.Replica) error {
 	if !held || r.Shard.Local.Load() != nil {
 		return nil // the replica has left the node, or a move has reopened it
 	}
-	fresh, err := h.resetReplica(h.control.Host.Background.Ctx, r.Shard, holding{How: added, Move: was.Move, Leader: &leader})
+	fresh, err := h.resetReplica(h.control.Host.Background.Ctx, r.Shard, datadir.Holding{How: datadir.Added, Move: was.Move, Leader: &leader})
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage"
@@ -126,7 +127,7 @@ func TestDivergedReplacementSurvivesRestart(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 })
 		Populate(t, nodes[0], 20)
 		n := nodes[2]
-		if err := cluster.SaveHolding(n, 1, cluster.Holding{How: cluster.Erasing, Leader: &consensus.LogEnd{}}); err != nil {
+		if err := cluster.SaveHolding(n, 1, datadir.Holding{How: datadir.Erasing, Leader: &consensus.LogEnd{}}); err != nil {
 			t.Fatal(err)
 		}
 		CloseNode(t, n)

@@ -25,14 +25,6 @@ func DataDir(n *Node) *datadir.Folder                           { return n.folde
 
 // Opening and erasing replicas.
 
-type Holding = holding
-
-const (
-	Added        = added
-	Erasing      = erasing
-	HoldingsNote = holdingsNote
-)
-
 var (
 	Erase          = (*Node).erase
 	EraseEnded     = (*Node).eraseEnded
@@ -46,17 +38,6 @@ var (
 
 // ReplicasLock returns the lock that a node holds to open or erase a replica.
 func ReplicasLock(n *Node) sync.Locker { return &n.holder.mu }
-
-// Recovery.
-
-const EraBits = eraBits
-
-var (
-	ErrIncomplete = errIncomplete
-	ForceNewGroup = forceNewGroup
-	InspectStore  = inspectStore
-	NextEra       = SurvivingState.nextEra
-)
 
 // The watchdog.
 

@@ -28,7 +28,7 @@ type holder struct {
 	folder          *datadir.Folder
 	standalone      bool                       // the node is standalone
 	externalNotices func() []placement.Problem // Config.Notices; may be nil
-	// mu serialises opening, closing and erasing replicas, and updates to the stored [holdings].
+	// mu serialises opening, closing and erasing replicas, and updates to the stored [datadir.Holdings].
 	mu        condlock.Mutex
 	snapshots *transfer.Source
 	// copyBytesPerSecond is the initial rate limit for sending snapshots.
@@ -37,48 +37,21 @@ type holder struct {
 	opening            sync.Once
 }
 
-// holdings is the durable list of the node's replicas. It is separate from the placement, whose local copy may lag
-// behind a request to open a replica.
-type holdings map[ShardID]holding
-
-// holding records the origin and state of one replica.
-type holding struct {
-	How holdingState `json:"how"`
-	// Move is the ID of the last move that opened the replica. Requests from earlier moves are rejected.
-	Move uint64 `json:"move,omitempty"`
-	// Leader is the end of the leader's log. It is set while a diverged replica is being erased for replacement; see
-	// consensus.SaveDivergedElectionState.
-	Leader *consensus.LogEnd `json:"leader,omitempty"`
-}
-
-type holdingState string
-
-const (
-	// bootstrapped marks a replica created at bootstrap, which knows its group's initial configuration.
-	bootstrapped holdingState = "founded"
-	// added marks a replica that joined an existing group and learns the configuration from the leader.
-	added holdingState = "added"
-	// erasing marks a replica that is being removed and may be partly erased.
-	erasing holdingState = "erasing"
-)
-
-const holdingsNote = "replicas"
-
-func (h *holder) holdings() (holdings, error) {
-	raw, err := h.control.Host.Store.Log(0).Stable(holdingsNote)
+func (h *holder) holdings() (datadir.Holdings, error) {
+	raw, err := h.control.Host.Store.Log(0).Stable(datadir.HoldingsKey)
 	if err != nil || raw == nil {
 		return nil, err
 	}
-	has := holdings{}
+	has := datadir.Holdings{}
 	return has, json.Unmarshal(raw, &has)
 }
 
-func (h *holder) saveHolding(id ShardID, what holding) error {
+func (h *holder) saveHolding(id ShardID, what datadir.Holding) error {
 	has, err := h.holdings()
 	if err != nil {
 		return err
 	}
-	if what == (holding{}) {
+	if what == (datadir.Holding{}) {
 		delete(has, id)
 	} else {
 		has[id] = what
@@ -86,12 +59,12 @@ func (h *holder) saveHolding(id ShardID, what holding) error {
 	return h.saveHoldings(has)
 }
 
-func (h *holder) saveHoldings(has holdings) error {
+func (h *holder) saveHoldings(has datadir.Holdings) error {
 	raw, err := json.Marshal(has)
 	if err != nil {
 		return err
 	}
-	notes := map[string][]byte{holdingsNote: raw}
+	notes := map[string][]byte{datadir.HoldingsKey: raw}
 	if claims := h.control.Table.Claims(); claims != nil {
 		if notes[shard.ClaimsKey], err = json.Marshal(claims); err != nil {
 			return err
@@ -140,10 +113,10 @@ func (h *holder) openReplicas() error {
 		if h.control.Table.ShardByID(id) == nil {
 			return fmt.Errorf("%w: the data directory holds shard %d but not its slot range", datadir.ErrDamaged, id)
 		}
-		if was := has[id]; was.How == erasing {
-			next := holding{}
+		if was := has[id]; was.How == datadir.Erasing {
+			next := datadir.Holding{}
 			if was.Leader != nil {
-				next = holding{How: added, Move: was.Move, Leader: was.Leader}
+				next = datadir.Holding{How: datadir.Added, Move: was.Move, Leader: was.Leader}
 			}
 			if err := h.erase(h.control.Host.Background.Ctx, id, next); err != nil {
 				return fmt.Errorf("cluster: shard %d: %w", id, err)
@@ -172,7 +145,7 @@ func (h *holder) openReplicas() error {
 			continue
 		}
 		var first []raft.Server
-		if has[r.ID].How == bootstrapped {
+		if has[r.ID].How == datadir.Bootstrapped {
 			first = h.control.FirstServers(r.ID)
 		}
 		if err := r.Join(first); err != nil {
@@ -188,14 +161,14 @@ func (h *holder) openReplicas() error {
 // saveInitialHoldings records a new node's replicas. A bootstrap node gets its share of the initial placement, and a joining node
 // gets only an empty replica of the control group. It uses a single write, because a partial list would leave shards
 // without an expected voter.
-func (h *holder) saveInitialHoldings() (holdings, error) {
-	has := holdings{0: {How: added}}
+func (h *holder) saveInitialHoldings() (datadir.Holdings, error) {
+	has := datadir.Holdings{0: {How: datadir.Added}}
 	self, err := placement.ParseServer(h.control.Host.Server)
 	if err != nil {
 		return nil, err
 	}
 	for _, r := range h.control.First.ReplicasOn(self) {
-		has[ShardID(r.Shard)] = holding{How: bootstrapped}
+		has[ShardID(r.Shard)] = datadir.Holding{How: datadir.Bootstrapped}
 	}
 	return has, h.saveHoldings(has)
 }
@@ -268,14 +241,14 @@ func (h *holder) openEmpty(ctx context.Context, q control.OpenRequest) error {
 	case was.Move > q.Move:
 		return &control.RefusedError{Reason: fmt.Sprintf("move %d is over", q.Move)}
 	case open != nil && open.Empty():
-		return h.saveHolding(id, holding{How: added, Move: q.Move})
+		return h.saveHolding(id, datadir.Holding{How: datadir.Added, Move: q.Move})
 	}
-	_, err = h.resetReplica(ctx, s, holding{How: added, Move: q.Move})
+	_, err = h.resetReplica(ctx, s, datadir.Holding{How: datadir.Added, Move: q.Move})
 	return err
 }
 
 // resetReplica erases the node's data for a shard and opens an empty replica. h.mu must be held.
-func (h *holder) resetReplica(ctx context.Context, s *shard.Shard, as holding) (*shard.Replica, error) {
+func (h *holder) resetReplica(ctx context.Context, s *shard.Shard, as datadir.Holding) (*shard.Replica, error) {
 	// A local replica that has not applied a split yet still owns the slots, and may create this shard from them.
 	if claim := s.Claim(); s.IsRetired() || h.awaitsMerge(s.ID) || h.control.Host.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
 		return nil, shard.Retry(ErrUnavailable, time.Second)
@@ -315,8 +288,8 @@ func (h *holder) awaitPlacement(ctx context.Context, version uint64) error {
 
 // erase removes a replica's state, log and search documents, and then records next in its place. It first marks the
 // replica as being erased, so that startup finishes the job after a crash. h.mu must be held.
-func (h *holder) erase(ctx context.Context, id ShardID, next holding) error {
-	if err := h.saveHolding(id, holding{How: erasing, Move: next.Move, Leader: next.Leader}); err != nil {
+func (h *holder) erase(ctx context.Context, id ShardID, next datadir.Holding) error {
+	if err := h.saveHolding(id, datadir.Holding{How: datadir.Erasing, Move: next.Move, Leader: next.Leader}); err != nil {
 		return err
 	}
 	if s := h.control.Table.ShardByID(id); s != nil { // nil if it was merged away before the node started
@@ -393,7 +366,7 @@ func (h *holder) eraseSurplus(ctx context.Context, id ShardID) error {
 		return nil
 	}
 	h.control.Host.Log.Info("erasing a replica that has left the node", "shard", id)
-	return h.erase(ctx, id, holding{})
+	return h.erase(ctx, id, datadir.Holding{})
 }
 
 // surplus returns the local replicas that the placement does not assign to this node.
@@ -412,13 +385,13 @@ func (h *holder) surplus() (ids []ShardID) {
 		if !known || of.Unobserved() {
 			continue // just created by a split
 		}
-		if r := s.Local.Load(); r != nil && r.Group() != nil && r.Group().LastIndex()>>eraBits > of.Configured>>eraBits {
+		if r := s.Local.Load(); r != nil && r.Group() != nil && r.Group().LastIndex()>>datadir.EraBits > of.Configured>>datadir.EraBits {
 			continue // the replica was restored, and the placement predates the restore
 		}
 		if r := s.Local.Load(); h.awaitsMerge(s.ID) || r != nil && !h.control.Host.Store.Has(r.State.ID()) {
 			continue // being merged away
 		}
-		half := has[s.ID].How == erasing // an interrupted erase
+		half := has[s.ID].How == datadir.Erasing // an interrupted erase
 		if (s.Local.Load() != nil || half) && !isAssigned(e.Placement, placement.ShardID(s.ID), self) {
 			ids = append(ids, s.ID)
 		}

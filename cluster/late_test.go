@@ -7,6 +7,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 )
 
@@ -40,7 +41,7 @@ func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
 		s := n.Shards()[1]
 		before := s.Local.Load().Group().Term()
 		cluster.ReplicasLock(n).Lock()
-		err := cluster.Erase(n, t.Context(), s.ID, cluster.Holding{How: cluster.Added})
+		err := cluster.Erase(n, t.Context(), s.ID, datadir.Holding{How: datadir.Added})
 		cluster.ReplicasLock(n).Unlock()
 		if err != nil {
 			t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -244,7 +245,7 @@ func TestMergeWhileANodeIsAway(t *testing.T) {
 			for _, n := range nodes {
 				CloseNode(t, n)
 			}
-			if err := cluster.Recover(t.Context(), config.Dir, nil); err != nil {
+			if err := recovery.Recover(t.Context(), config.Dir, nil); err != nil {
 				t.Fatal(err)
 			}
 			config.Network = NetworkConfig(t, t.TempDir(), "n3").Network
@@ -289,7 +290,7 @@ func TestAMergeThatANodeCannotApply(t *testing.T) {
 		if err := errors.Join(err, to.Append(has+1, entries), store.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if err := cluster.Recover(t.Context(), config.Dir, nil); !errors.Is(err, cluster.ErrIncomplete) {
+		if err := recovery.Recover(t.Context(), config.Dir, nil); !errors.Is(err, recovery.ErrIncomplete) {
 			t.Fatalf("a recovery from its folder: %v", err)
 		}
 
@@ -336,7 +337,7 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 		for _, n := range nodes {
 			CloseNode(t, n)
 		}
-		if err := cluster.Recover(t.Context(), config.Dir, nil); err != nil {
+		if err := recovery.Recover(t.Context(), config.Dir, nil); err != nil {
 			t.Fatal(err)
 		}
 		config.Network = NetworkConfig(t, t.TempDir(), config.NodeID).Network
@@ -389,7 +390,7 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		crash("erased")
 		err = errors.Join(err, n.Store.Log(0).SetStable(shard.ClaimsKey, nil))
 		raw, failed := json.Marshal(has)
-		err = errors.Join(err, failed, n.Store.Log(0).SetStable(cluster.HoldingsNote, raw))
+		err = errors.Join(err, failed, n.Store.Log(0).SetStable(datadir.HoldingsKey, raw))
 		crash("absorbed, and not noted")
 		if cluster.ReplicasLock(n).Unlock(); err != nil {
 			t.Fatal(err)

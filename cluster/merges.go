@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
@@ -67,20 +68,20 @@ func (h *holder) eraseEnded(ctx context.Context, id ShardID) error {
 	}
 	h.control.Host.Log.Info("erasing the remains of a merged shard", "shard", id)
 	defer faultpoint.Reach(ctx, faultpoint.MergeErased)
-	return h.erase(ctx, id, holding{})
+	return h.erase(ctx, id, datadir.Holding{})
 }
 
 // settleMerges cleans up after merges at startup and returns the replicas to open. It erases listed replicas that have
 // no state and whose slots another local shard owns; these were absorbed after the list was written. It also erases
 // shards known to be absorbed, except frozen ones, which eraseAbsorbed handles. h.mu must be held.
-func (h *holder) settleMerges(has holdings) (open []ShardID, err error) {
+func (h *holder) settleMerges(has datadir.Holdings) (open []ShardID, err error) {
 	if _, err := h.control.Host.Store.OpenAllShards(); err != nil {
 		return nil, err
 	}
 	for _, id := range slices.Sorted(maps.Keys(has)) {
 		state, s := h.control.Host.Store.LookupShard(storage.ShardID(id)), h.control.Table.ShardByID(id)
 		switch ended := h.wasAbsorbed(id); {
-		case ended && state != nil && state.Bounds().MergeTarget != 0 && has[id].How != erasing:
+		case ended && state != nil && state.Bounds().MergeTarget != 0 && has[id].How != datadir.Erasing:
 		case ended, state == nil && s != nil && h.control.Host.Store.CheckSlotsFree(storage.ShardID(id), s.Claim().Low, s.Claim().High) != nil:
 			if err := h.eraseEnded(h.control.Host.Background.Ctx, id); err != nil {
 				return nil, fmt.Errorf("cluster: shard %d: %w", id, err)

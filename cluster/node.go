@@ -15,6 +15,7 @@ import (
 	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -88,7 +89,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	n.folder.StartTasks(formats, n.Places.Version)
 	n.StartLoops()
 	n.Background.Run(func() {
-		_ = trialRestorer{config: &n.config}.clean() // the next trial restore reports a failure
+		_ = n.trialRestore().Clean() // the next trial restore reports a failure
 		n.Backups.Run(n.Background.Ctx)
 	})
 	if config.Network != nil {
@@ -139,8 +140,17 @@ func (n *Node) initHost() {
 	n.holder.control = n.Control
 	n.Backups = backup.New(n.Control, backup.Config{
 		Keys: c.Keys, Pace: c.BackupInterval, DataDir: c.Dir, WrapStore: c.WrapArchive,
-		TrialRestore: trialRestorer{&n.config, n.watch.awaitSpace}.restore,
+		TrialRestore: n.trialRestore().Restore,
 	})
+}
+
+// trialRestore configures the trial restores with which the node verifies backups.
+func (n *Node) trialRestore() recovery.Trial {
+	c := &n.config
+	return recovery.Trial{
+		NodeID: c.NodeID, Dir: c.Dir, FS: c.FS, Keys: c.Keys,
+		Thresholds: shard.DiskThresholds{Floor: c.DiskFloorBytes}, WaitForSpace: n.watch.awaitSpace,
+	}
 }
 
 // Failed returns a channel that receives the node's first fatal error, such as a failure to write the log or apply an

@@ -6,6 +6,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/recovery"
 )
 
 // Every disk is replaced in turn, as soon as the previous node is ready.
@@ -36,7 +37,7 @@ func TestReplacingDisksInTurnKeepsTheMajority(t *testing.T) {
 func TestCheckAcceptsALogThatStartsAfterMembershipChanges(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		last, _ := LoseTwo(t, 10)
-		if err := cluster.Recover(t.Context(), last.Config().Dir, nil); err != nil { // new replicas now need a snapshot
+		if err := recovery.Recover(t.Context(), last.Config().Dir, nil); err != nil { // new replicas now need a snapshot
 			t.Fatal(err)
 		}
 		first, gaps := MustResume(t, last), 0

@@ -19,6 +19,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/jobs"
+	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
@@ -344,7 +345,7 @@ func TestSplitWhileANodeIsAway(t *testing.T) {
 			for _, n := range nodes {
 				CloseNode(t, n)
 			}
-			if err := cluster.Recover(t.Context(), config.Dir, nil); err != nil {
+			if err := recovery.Recover(t.Context(), config.Dir, nil); err != nil {
 				t.Fatal(err)
 			}
 			config.Network = NetworkConfig(t, t.TempDir(), "n3").Network

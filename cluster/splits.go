@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -83,7 +84,7 @@ func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, 
 			}
 		case !slices.ContainsFunc(h.control.Host.Places.Replicas(s.ID), named):
 		case proved:
-			if _, err := h.resetReplica(ctx, s, holding{How: added}); err != nil {
+			if _, err := h.resetReplica(ctx, s, datadir.Holding{How: datadir.Added}); err != nil {
 				return false, err
 			}
 		default:
@@ -108,7 +109,7 @@ func (h *holder) inherit(s *shard.Shard) error {
 	}
 	if err = shard.SeedLog(h.control.Host.Store, r.State); err == nil {
 		faultpoint.Reach(h.control.Host.Background.Ctx, faultpoint.SplitOpening)
-		err = h.saveHolding(s.ID, holding{How: added})
+		err = h.saveHolding(s.ID, datadir.Holding{How: datadir.Added})
 	}
 	if err == nil {
 		s.Local.Store(r)

@@ -17,6 +17,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -63,7 +64,7 @@ func TestBackupAndRestore(t *testing.T) {
 
 		r := RestoreOptionsFor(t, a, archive.Choice{})
 		r.Keys = OpenKeyring(t, &KeySource{Versions: []int{7}})
-		if err := cluster.Restore(t.Context(), r); err != nil {
+		if err := recovery.Restore(t.Context(), r); err != nil {
 			t.Fatal(err)
 		}
 		one := StartNode(t, NetworkConfig(t, filepath.Dir(r.Dir), "r1", func(c *cluster.Config) { c.Keys, c.Shards = r.Keys, 6 }))
@@ -313,15 +314,15 @@ func TestRestoreResumes(t *testing.T) {
 		r := RestoreOptionsFor(t, a, archive.Choice{})
 		disk := &crashing{CrashableFS: storage.NewCrashableMemFS()}
 		r.FS = disk
-		if err := cluster.Restore(t.Context(), r); err != nil {
+		if err := recovery.Restore(t.Context(), r); err != nil {
 			t.Fatal(err)
 		}
-		if err := cluster.Restore(t.Context(), r); err == nil || !strings.Contains(err.Error(), "not empty") {
+		if err := recovery.Restore(t.Context(), r); err == nil || !strings.Contains(err.Error(), "not empty") {
 			t.Errorf("into a data folder: %v", err)
 		}
 		other := RestoreOptionsFor(t, a, archive.Choice{Backup: early.ID})
 		other.Dir, other.FS = r.Dir, storage.CrashClone(disk.crashes[len(disk.crashes)/2], 100, 1)
-		if err := cluster.Restore(t.Context(), other); err == nil || !strings.Contains(err.Error(), "has a part of") {
+		if err := recovery.Restore(t.Context(), other); err == nil || !strings.Contains(err.Error(), "has a part of") {
 			t.Errorf("another moment into the same folder: %v", err)
 		}
 		refused := 0

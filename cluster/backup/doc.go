@@ -6,6 +6,6 @@
 //
 // Operators' requests are stored in one record of the control group, the [Plan]. The leader of the control group
 // carries it out (run.go) and asks other replicas to write the bulk of the data (source.go). It reads all other state
-// from the archive, so another node can take over at any time. Package archive defines the format, and package cluster
+// from the archive, so another node can take over at any time. Package archive defines the format, and package recovery
 // restores it. DESIGN.md lists the invariants.
 package backup

@@ -9,6 +9,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
 	"vertebra/storage/sealed"
 )
@@ -91,19 +92,19 @@ func TakeBackup(t testing.TB, n *cluster.Node, job backup.Job) backup.Outcome {
 }
 
 // RestoreOptionsFor returns the options that restore a moment of an archive to a new directory, as node r1.
-func RestoreOptionsFor(t testing.TB, a *archive.Archive, want archive.Choice) cluster.RestoreOptions {
+func RestoreOptionsFor(t testing.TB, a *archive.Archive, want archive.Choice) recovery.RestoreOptions {
 	t.Helper()
 	m, err := a.Find(t.Context(), want)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return cluster.RestoreOptions{Archive: a, Moment: m, Dir: filepath.Join(t.TempDir(), "r1"), NodeID: "r1", DataCentre: "dc-r1"}
+	return recovery.RestoreOptions{Archive: a, Moment: m, Dir: filepath.Join(t.TempDir(), "r1"), NodeID: "r1", DataCentre: "dc-r1"}
 }
 
 // RestoreStandalone restores, and starts the node without a network.
-func RestoreStandalone(t testing.TB, r cluster.RestoreOptions, changes ...func(*cluster.Config)) *cluster.Node {
+func RestoreStandalone(t testing.TB, r recovery.RestoreOptions, changes ...func(*cluster.Config)) *cluster.Node {
 	t.Helper()
-	if err := cluster.Restore(t.Context(), r); err != nil {
+	if err := recovery.Restore(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
 	config := NodeConfig(r.Dir)

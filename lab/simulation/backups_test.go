@@ -14,6 +14,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
 )
 
@@ -115,7 +116,7 @@ func (b *backups) work(w *world, ready func()) {
 			return fmt.Errorf("its newest moment, %s, lacks %+v", archive.Stamp(newest.Cut.Time), b.Writes[at])
 		}
 		if err == nil {
-			_, err = cluster.RestoreBytes(w.ctx, w.openArchive(), newest)
+			_, err = recovery.RestoreBytes(w.ctx, w.openArchive(), newest)
 		}
 		return err
 	})

@@ -18,6 +18,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/faultpoint"
+	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
 	"vertebra/lab/labdisk"
 )
@@ -57,7 +58,7 @@ func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 		for at := of.Time; !at.IsZero(); {
 			m := archive.Moment{Backup: of}
 			if m.Cut, at, err = a.Cluster(of.Cluster).Around(w.ctx, of, at); err == nil {
-				_, err = cluster.RestoreBytes(w.ctx, a, m)
+				_, err = recovery.RestoreBytes(w.ctx, a, m)
 			}
 			if errors.Is(err, archive.ErrMissing) && w.store.objectsLost.Load() {
 				continue // the newest point in time is restored below, and has no such excuse
@@ -105,7 +106,7 @@ func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment ar
 	w.logf("SUCCESSOR %s", s.Name)
 	m.emptyDisk()
 	err := m.withLossOfPower(d, "power while restoring", func(ctx context.Context, again bool) error {
-		err := cluster.Restore(ctx, cluster.RestoreOptions{
+		err := recovery.Restore(ctx, recovery.RestoreOptions{
 			Archive: w.openArchive(), Moment: moment, Dir: m.dir, FS: m.faultyDisk.FS, NodeID: m.name, DataCentre: w.plan.Shape.centreOf(m.number),
 		})
 		if again && err != nil && (strings.Contains(err.Error(), "already") || strings.Contains(err.Error(), "not empty")) {
@@ -131,14 +132,14 @@ func (b *backups) recover(w *world, d *rand.Rand, machines []*machine, from surv
 	if _, missing := os.Stat(from.index); missing == nil {
 		w.check(os.Rename(from.index, m.indexPath()))
 	}
-	remains, err := cluster.InspectOn(m.faultyDisk.FS, m.dir, nil)
+	remains, err := recovery.InspectOn(m.faultyDisk.FS, m.dir, nil)
 	if err == nil {
 		w.logf("it has %+v", remains.Shards)
 		err = m.withLossOfPower(d, "power while recovering", func(ctx context.Context, _ bool) error {
-			return cluster.RecoverOn(ctx, m.faultyDisk.FS, m.dir, nil, accessFolder)
+			return recovery.RecoverOn(ctx, m.faultyDisk.FS, m.dir, nil, accessFolder)
 		})
 	}
-	if lacks := slices.ContainsFunc(remains.Shards, func(s cluster.SurvivingShard) bool { return s.Missing }); lacks && err != nil {
+	if lacks := slices.ContainsFunc(remains.Shards, func(s recovery.SurvivingShard) bool { return s.Missing }); lacks && err != nil {
 		w.count("recovery refused")
 		return false
 	} else if lacks || err != nil {

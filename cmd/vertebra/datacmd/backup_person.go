@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"vertebra/api/fhir"
-	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/recovery"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage"
@@ -56,7 +56,7 @@ func personAsOfCommand(p *cli.Program) *cobra.Command {
 			}
 			defer os.RemoveAll(dir)
 			key := record.Key{Subject: record.Subject(number), Table: record.Demographics}
-			return cluster.ReadAsOf(ctx, a, m, key.Subject, dir, keys, func(view *storage.View) error {
+			return recovery.ReadAsOf(ctx, a, m, key.Subject, dir, keys, func(view *storage.View) error {
 				was, found, err := view.Get(key)
 				if err != nil {
 					return err

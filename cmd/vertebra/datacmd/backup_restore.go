@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/datadir"
+	"vertebra/cluster/recovery"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage/sealed"
@@ -63,7 +64,7 @@ func (f momentFlags) find(ctx context.Context, a *archive.Archive) (archive.Mome
 // restoreOptions holds the options of `backup restore`.
 type restoreOptions struct {
 	*cli.Program
-	cluster.RestoreOptions
+	recovery.RestoreOptions
 	moment          momentFlags
 	newKeys         string
 	shard           uint16
@@ -193,7 +194,7 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 		return err
 	}
 	m := r.Moment
-	bytes, err := cluster.RestoreBytes(ctx, r.Archive, m)
+	bytes, err := recovery.RestoreBytes(ctx, r.Archive, m)
 	if err != nil {
 		return err
 	}
@@ -219,7 +220,7 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 		}
 	}
 	r.Drop, r.Set = api.AfterRestore()
-	if err := cluster.Restore(ctx, r.RestoreOptions); err != nil {
+	if err := recovery.Restore(ctx, r.RestoreOptions); err != nil {
 		return err
 	}
 	known := m.Cut.Time
@@ -238,11 +239,11 @@ No backups are taken until: vertebra backup schedule
 
 // findLater finds and prints the sources of later protections, and sets Later if there are any. A resumed restore
 // reapplies protections only if its first attempt did.
-func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.RestoreSource) (*cluster.LaterChanges, error) {
+func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.RestoreSource) (*recovery.LaterChanges, error) {
 	if r.exactly {
-		return &cluster.LaterChanges{}, nil
+		return &recovery.LaterChanges{}, nil
 	}
-	later, err := cluster.FindLater(ctx, r.Archive, r.Moment, r.moment.at+r.moment.backup == "", r.successors)
+	later, err := recovery.FindLater(ctx, r.Archive, r.Moment, r.moment.at+r.moment.backup == "", r.successors)
 	if err != nil {
 		return nil, err
 	}
@@ -254,7 +255,7 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 	}
 	for _, source := range later.Sources {
 		m := source.Moment
-		bytes, err := cluster.RestoreBytes(ctx, r.Archive, m)
+		bytes, err := recovery.RestoreBytes(ctx, r.Archive, m)
 		size := "up to " + bytesText(bytes) + " more to read"
 		if archive.IsDamage(err) {
 			size = "only in part, because of " + err.Error()
@@ -267,14 +268,14 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 	return later, nil
 }
 
-func printOmissions(out io.Writer, later *cluster.LaterChanges) {
+func printOmissions(out io.Writer, later *recovery.LaterChanges) {
 	for _, omission := range later.Omissions {
 		fmt.Fprintln(out, "WARNING: restrictions, opt-outs and revocations are not reapplied from", omission)
 	}
 }
 
 // printUndone prints how many records of each kind changed after the restored point in time. It identifies no patient.
-func printUndone(out io.Writer, compared []cluster.TableComparison) {
+func printUndone(out io.Writer, compared []recovery.TableComparison) {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "RECORDS OF\tCHANGES UNDONE\tREAPPLIED")
 	for i, kind := range api.RestoredKinds() {
@@ -295,7 +296,7 @@ func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
 	}
 	m := r.Moment
 	fmt.Fprintf(r.Stdout, "shard %d as it was at %s, from backup %s\n", r.shard, archive.Stamp(m.Cut.Time), m.Backup.ID)
-	err = cluster.RestoreShard(ctx, cluster.ShardRestoreOptions{
+	err = recovery.RestoreShard(ctx, recovery.ShardRestoreOptions{
 		Archive: r.Archive, Moment: m, Shard: cluster.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys,
 		DryRun: r.dryRun, DiscardNewer: r.exactly,
 	})

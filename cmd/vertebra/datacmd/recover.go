@@ -16,6 +16,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/node"
 )
@@ -42,7 +43,7 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return cli.UsageError(err)
 		}
-		remains, err := cluster.Inspect(data, keys)
+		remains, err := recovery.Inspect(data, keys)
 		if err != nil {
 			return fmt.Errorf("recover: %w", err)
 		}
@@ -74,9 +75,9 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 		done := " is the whole cluster now. Start it, then add nodes with empty data folders."
 		if len(ids) > 0 {
 			done = " is the only voter of these shards now. Start it: the cluster gives them further voters. Recover them on no other node."
-			err = cluster.RecoverShards(ctx, data, keys, ids, lost)
+			err = recovery.RecoverShards(ctx, data, keys, ids, lost)
 		} else {
-			err = cluster.Recover(ctx, data, keys, node.AuditDir)
+			err = recovery.Recover(ctx, data, keys, node.AuditDir)
 		}
 		if err != nil {
 			return fmt.Errorf("recover: %w", err)
@@ -96,7 +97,7 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 }
 
 // printSurvivingShards prints how complete each selected shard is.
-func printSurvivingShards(out io.Writer, r cluster.SurvivingState, only []cluster.ShardID) error {
+func printSurvivingShards(out io.Writer, r recovery.SurvivingState, only []cluster.ShardID) error {
 	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "SHARD\tLAST ENTRY\tTERM\tCOMPLETE TO\tVOTERS")
 	missing := 0

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/recovery"
 	"vertebra/storage/sealed"
 )
 
@@ -30,7 +31,7 @@ func (c *archiveCheck) flags(flags *pflag.FlagSet) {
 
 // compare returns an error if an archive has entries that the data directory lacks. For every other archive it prints
 // the result, or a warning if the archive was not read.
-func (c archiveCheck) compare(ctx context.Context, out io.Writer, r cluster.SurvivingState, only []cluster.ShardID, keys *sealed.Keyring) error {
+func (c archiveCheck) compare(ctx context.Context, out io.Writer, r recovery.SurvivingState, only []cluster.ShardID, keys *sealed.Keyring) error {
 	locations := r.Archives
 	if c.location != "" {
 		locations = []string{c.location}

@@ -1,4 +1,4 @@
-package cluster_test
+package recovery_test
 
 import (
 	"os"
@@ -13,6 +13,7 @@ import (
 	"vertebra/cluster/backup/archive"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -31,15 +32,15 @@ func laterChanges(t *testing.T, location, id string, confirmed ...string) (chang
 	t.Helper()
 	r := RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{Backup: id})
 	var err error
-	if r.Later, err = cluster.FindLater(t.Context(), r.Archive, r.Moment, false, confirmed); err != nil {
+	if r.Later, err = recovery.FindLater(t.Context(), r.Archive, r.Moment, false, confirmed); err != nil {
 		t.Fatal(err)
 	}
 	var names []string
-	r.Later.Tables = []cluster.TableComparison{{Table: record.Demographics, Reapply: func(_ record.Reader, later record.Record) (record.Mutation, error) {
+	r.Later.Tables = []recovery.TableComparison{{Table: record.Demographics, Reapply: func(_ record.Reader, later record.Record) (record.Mutation, error) {
 		names = append(names, strings.TrimSuffix(string(later.Body), "|york"))
 		return record.Mutation{}, nil
 	}}}
-	if err := cluster.Restore(t.Context(), r); err != nil {
+	if err := recovery.Restore(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
 	slices.Sort(names)
@@ -62,7 +63,7 @@ func TestLaterChangesComeFromSuccessors(t *testing.T) {
 		second := restoreEarly() // it inherits a version of "a" that is older than the wanted one
 		backUpChange(t, second, location, "d", "second")
 		CloseNode(t, second)
-		if err := cluster.Recover(t.Context(), second.Config().Dir, nil); err != nil {
+		if err := recovery.Recover(t.Context(), second.Config().Dir, nil); err != nil {
 			t.Fatal(err)
 		}
 		backUpChange(t, StartNode(t, second.Config()), location, "e", "third")
@@ -136,7 +137,7 @@ func TestRestoreAroundADamagedObject(t *testing.T) {
 			if intact.Cut.Time.Equal(intact.Backup.Time) {
 				want = archive.Choice{Backup: intact.Backup.ID}
 			}
-			if err := cluster.Restore(t.Context(), RestoreOptionsFor(t, a, want)); err != nil {
+			if err := recovery.Restore(t.Context(), RestoreOptionsFor(t, a, want)); err != nil {
 				t.Errorf("%s: %v", file, err)
 			}
 			changes, omissions := laterChanges(t, location, wanted)

@@ -1,4 +1,4 @@
-package cluster_test
+package recovery_test
 
 import (
 	"slices"
@@ -10,6 +10,7 @@ import (
 	"vertebra/cluster/backup/archive"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
 )
 
@@ -51,7 +52,7 @@ func TestRestoreShard(t *testing.T) {
 		moment := RestoreOptionsFor(t, a, archive.Choice{}).Moment
 		restore := func(id cluster.ShardID, m archive.Moment, refusal string) {
 			t.Helper()
-			err := cluster.RestoreShard(t.Context(), cluster.ShardRestoreOptions{Archive: a, Moment: m, Shard: id, Dir: host.Config().Dir})
+			err := recovery.RestoreShard(t.Context(), recovery.ShardRestoreOptions{Archive: a, Moment: m, Shard: id, Dir: host.Config().Dir})
 			if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
 				t.Fatalf("shard %d: %v, want %q", id, err, refusal)
 			}
@@ -66,9 +67,9 @@ func TestRestoreShard(t *testing.T) {
 			return of.State == placement.Removed
 		})
 		CloseNode(t, host)
-		strange := moment
-		strange.Backup.Cluster = "1"
-		restore(id, strange, "belongs to another")
+		foreign := moment
+		foreign.Backup.Cluster = "1"
+		restore(id, foreign, "belongs to another")
 		restore(0, moment, "the control group")
 		restore(9, moment, "has no shard 9")
 		for _, id := range append(gone, id) { // one of them twice, as after a crash

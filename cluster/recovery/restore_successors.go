@@ -1,4 +1,4 @@
-package cluster
+package recovery
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
+	"vertebra/cluster/datadir"
 	"vertebra/storage"
 )
 
@@ -74,7 +75,7 @@ func (l *LaterChanges) candidates(ctx context.Context, a *archive.Archive, m arc
 	}
 	seen := map[string]bool{m.Backup.Cluster: true}
 	for _, b := range backups {
-		laterEra := b.Shards[0].Index>>eraBits > m.Cut.Shards[0].Index>>eraBits
+		laterEra := b.Shards[0].Index>>datadir.EraBits > m.Cut.Shards[0].Index>>datadir.EraBits
 		if !seen[b.Cluster] && (laterEra || slices.Contains(confirmed, b.Cluster)) {
 			oldest = append(oldest, b)
 		}

@@ -1,4 +1,4 @@
-package cluster_test
+package recovery_test
 
 import (
 	"errors"
@@ -13,6 +13,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
 	"vertebra/storage"
 )
 
@@ -22,14 +23,14 @@ func TestRecover(t *testing.T) {
 		const people = 60
 		last, before := LoseTwo(t, people)
 		dir := last.Config().Dir
-		remains, err := cluster.Inspect(dir, nil)
+		surviving, err := recovery.Inspect(dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(remains.Shards) != 5 || len(remains.Others) != 2 || remains.Others[0].ID != "n2" {
-			t.Errorf("it has %+v", remains)
+		if len(surviving.Shards) != 5 || len(surviving.Others) != 2 || surviving.Others[0].ID != "n2" {
+			t.Errorf("it has %+v", surviving)
 		}
-		for _, s := range remains.Shards {
+		for _, s := range surviving.Shards {
 			if s.Missing || s.Last == 0 || s.Term == 0 || s.CompleteTo.IsZero() {
 				t.Errorf("of a shard it has %+v", s)
 			}
@@ -38,7 +39,7 @@ func TestRecover(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 { // a second recovery only starts another era
-			if err := cluster.Recover(t.Context(), dir, nil, "beside"); err != nil {
+			if err := recovery.Recover(t.Context(), dir, nil, "beside"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -72,7 +73,7 @@ func TestRecover(t *testing.T) {
 func TestRecoverRemovesTheLost(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		last, _ := LoseTwo(t, 5)
-		if err := cluster.Recover(t.Context(), last.Config().Dir, nil); err != nil {
+		if err := recovery.Recover(t.Context(), last.Config().Dir, nil); err != nil {
 			t.Fatal(err)
 		}
 		config := last.Config()
@@ -96,15 +97,15 @@ func TestRecoverResumes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		remains, err := cluster.InspectStore(store)
+		surviving, err := recovery.InspectStore(store)
 		if err != nil {
 			t.Fatal(err)
 		}
-		goal, err := datadir.BeginRecovery(store, last.Config().Dir, remains.Identity, cluster.NextEra(remains))
+		goal, err := datadir.BeginRecovery(store, last.Config().Dir, surviving.Identity, recovery.NextEra(surviving))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(cluster.ForceNewGroup(store, 1, goal), store.Close()); err != nil {
+		if err := errors.Join(recovery.ForceNewGroup(store, 1, goal), store.Close()); err != nil {
 			t.Fatal(err)
 		}
 		config := last.Config()
@@ -112,7 +113,7 @@ func TestRecoverResumes(t *testing.T) {
 		if _, err := cluster.Start(t.Context(), config); !errors.Is(err, datadir.ErrRecovering) {
 			t.Fatalf("a half recovered folder: %v", err)
 		}
-		if err := cluster.Recover(t.Context(), last.Config().Dir, nil); err != nil {
+		if err := recovery.Recover(t.Context(), last.Config().Dir, nil); err != nil {
 			t.Fatal(err)
 		}
 		one := StartNode(t, config)
@@ -126,7 +127,7 @@ func TestRecoverResumes(t *testing.T) {
 
 func TestRecoverRefuses(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		if err := cluster.Recover(t.Context(), t.TempDir(), nil); !errors.Is(err, cluster.ErrNoNode) {
+		if err := recovery.Recover(t.Context(), t.TempDir(), nil); !errors.Is(err, cluster.ErrNoNode) {
 			t.Errorf("an empty folder: %v", err)
 		}
 		last, _ := LoseTwo(t, 5)
@@ -137,7 +138,7 @@ func TestRecoverRefuses(t *testing.T) {
 		if err := errors.Join(store.DropShard(2), store.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if err := cluster.Recover(t.Context(), last.Config().Dir, nil); !errors.Is(err, cluster.ErrIncomplete) || !strings.Contains(err.Error(), "shard 2") {
+		if err := recovery.Recover(t.Context(), last.Config().Dir, nil); !errors.Is(err, recovery.ErrIncomplete) || !strings.Contains(err.Error(), "shard 2") {
 			t.Errorf("a folder without a shard: %v", err)
 		}
 	})
@@ -152,9 +153,9 @@ func TestInspectAcrossEras(t *testing.T) {
 		r, disk := RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{}), storage.NewCrashableMemFS()
 		r.FS = disk
 		Populate(t, RestoreStandalone(t, r), 10)
-		remains, err := cluster.InspectOn(storage.CrashClone(disk, 100, 1), r.Dir, nil)
-		if err != nil || remains.Shards[0].Last < 1<<cluster.EraBits {
-			t.Errorf("%+v, %v", remains, err)
+		surviving, err := recovery.InspectOn(storage.CrashClone(disk, 100, 1), r.Dir, nil)
+		if err != nil || surviving.Shards[0].Last < 1<<datadir.EraBits {
+			t.Errorf("%+v, %v", surviving, err)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package recovery
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/sealed"
@@ -24,40 +25,40 @@ import (
 // group can remove them itself.
 //
 // Each shard changes atomically, and the store is copied first, as in Recover. The call can be repeated after a crash.
-func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []ShardID, lost []string) (err error) {
+func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []shard.ShardID, lost []string) (err error) {
 	store, err := datadir.OpenStopped(dir, keys)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	remains, err := inspectStore(store)
+	surviving, err := inspectStore(store)
 	if err != nil {
 		return err
 	}
-	if err := remains.MayRecover(ids, lost); err != nil {
+	if err := surviving.MayRecover(ids, lost); err != nil {
 		return err
 	}
 	log := store.Log(0)
 	if by, err := log.Stable(control.BarredStableKey); err != nil || len(by) > 0 {
-		return errors.Join(err, ErrRemoved)
+		return errors.Join(err, control.ErrRemoved)
 	}
-	has := holdings{}
-	raw, err := log.Stable(holdingsNote)
+	holdings := datadir.Holdings{}
+	raw, err := log.Stable(datadir.HoldingsKey)
 	if err == nil {
-		err = json.Unmarshal(raw, &has)
+		err = json.Unmarshal(raw, &holdings)
 	}
 	if err != nil {
 		return err
 	}
-	goal := datadir.Recovery{Self: remains.Identity, Era: remains.nextEra()}
+	goal := datadir.Recovery{Self: surviving.Identity, Era: surviving.nextEra()}
 	if err := store.Copy(datadir.BeforeRecovery(dir, goal.Era)); err != nil {
 		return err
 	}
-	if _, err := forceNewGroups(store, goal, append([]ShardID{}, ids...)); err != nil {
+	if _, err := forceNewGroups(store, goal, append([]shard.ShardID{}, ids...)); err != nil {
 		return err
 	}
 	for _, id := range ids {
-		has[id] = holding{How: added, Move: has[id].Move}
+		holdings[id] = datadir.Holding{How: datadir.Added, Move: holdings[id].Move}
 	}
 	if slices.Contains(ids, 0) {
 		err := changeControl(ctx, store, goal.Self, func(v *storage.View) (record.Mutation, error) { return control.RemoveLostNodes(v, lost) })
@@ -65,14 +66,14 @@ func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []
 			return fmt.Errorf("cluster: the control group: %w", err)
 		}
 	}
-	if raw, err = json.Marshal(has); err != nil {
+	if raw, err = json.Marshal(holdings); err != nil {
 		return err
 	}
-	return log.SetStable(holdingsNote, raw)
+	return log.SetStable(datadir.HoldingsKey, raw)
 }
 
 // MayRecover returns the error with which RecoverShards would reject its arguments, or nil.
-func (r SurvivingState) MayRecover(ids []ShardID, lost []string) error {
+func (r SurvivingState) MayRecover(ids []shard.ShardID, lost []string) error {
 	if len(lost) > 0 && !slices.Contains(ids, 0) {
 		return errors.New("--lost needs --shard control: while the control group works, use `vertebra cluster remove --lost`")
 	}
@@ -88,7 +89,7 @@ func (r SurvivingState) MayRecover(ids []ShardID, lost []string) error {
 		}
 		s := r.Shards[at]
 		if s.Missing {
-			return fmt.Errorf("%w: shard %d is missing or incomplete", errIncomplete, id)
+			return fmt.Errorf("%w: shard %d is missing or incomplete", ErrIncomplete, id)
 		}
 		if s.BeforeSplit {
 			return fmt.Errorf("this copy of shard %d is from before a split or a merge, and its slots have changed since: use another node's replica", id)
@@ -102,10 +103,10 @@ func (r SurvivingState) MayRecover(ids []ShardID, lost []string) error {
 }
 
 // lostMajority returns an error if a shard's remaining voters still form a majority.
-func lostMajority(id ShardID, left []string, seats int) error {
-	if 2*len(left) <= seats {
+func lostMajority(id shard.ShardID, left []string, voters int) error {
+	if 2*len(left) <= voters {
 		return nil
 	}
 	return fmt.Errorf("shard %d has not lost its majority: %d of its %d voters still belong to the cluster (%s). Start them, or remove them first",
-		id, len(left), seats, strings.Join(left, ", "))
+		id, len(left), voters, strings.Join(left, ", "))
 }

@@ -1,4 +1,4 @@
-package cluster_test
+package recovery_test
 
 import (
 	"errors"
@@ -14,11 +14,12 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
 	"vertebra/consensus"
 )
 
-// ends waits until a node fails with ErrRemoved.
-func ends(t *testing.T, n *cluster.Node) {
+// awaitRemoval waits until a node fails with ErrRemoved.
+func awaitRemoval(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	select {
 	case err := <-n.Failed():
@@ -51,13 +52,13 @@ func TestTheFormerClusterIsBarred(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := cluster.Recover(t.Context(), nodes[0].Config().Dir, nil); err != nil {
+		if err := recovery.Recover(t.Context(), nodes[0].Config().Dir, nil); err != nil {
 			t.Fatal(err)
 		}
 		one := MustResume(t, nodes[0])
 		AwaitReady(t, one)
 		for _, was := range nodes[1:] {
-			ends(t, MustResume(t, was, one))
+			awaitRemoval(t, MustResume(t, was, one))
 			if _, err := Resume(t, was); !errors.Is(err, cluster.ErrRemoved) {
 				t.Errorf("%s starts again: %v", was.Identity().Node, err)
 			}
@@ -94,19 +95,19 @@ func TestRecoverShards(t *testing.T) {
 				}
 				return all
 			}
-			goOn := func(id cluster.ShardID, givenUp []string, refusal string) {
+			recoverShard := func(id cluster.ShardID, givenUp []string, refusal string) {
 				t.Helper()
 				n := byID[left[id]]
 				_ = n.Close()
-				err := cluster.RecoverShards(t.Context(), n.Config().Dir, nil, []cluster.ShardID{id}, givenUp)
+				err := recovery.RecoverShards(t.Context(), n.Config().Dir, nil, []cluster.ShardID{id}, givenUp)
 				if (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
 					t.Fatalf("shard %d: %v, want %q", id, err, refusal)
 				}
 				byID[left[id]] = MustResume(t, n, slices.DeleteFunc(living(), func(of *cluster.Node) bool { return of == n })...)
 			}
 			if control {
-				goOn(0, lost[:1], "has not lost its majority")
-				goOn(0, lost, "")
+				recoverShard(0, lost[:1], "has not lost its majority")
+				recoverShard(0, lost, "")
 			} else {
 				for _, id := range lost {
 					Until(t, "the node is removed", func() bool { return living()[0].RemoveNode(t.Context(), id, true) == nil })
@@ -122,7 +123,7 @@ func TestRecoverShards(t *testing.T) {
 						return slices.Contains(lost, of.ID) && of.State != placement.Removed
 					})
 				})
-				goOn(id, nil, "")
+				recoverShard(id, nil, "")
 			}
 			for _, n := range living() {
 				AwaitReady(t, n)
@@ -131,8 +132,8 @@ func TestRecoverShards(t *testing.T) {
 			Populate(t, living()[0], 2*people)
 			first := MustResume(t, byID[lost[0]], living()...)
 			second := MustResume(t, byID[lost[1]], append(living(), first)...)
-			ends(t, first)
-			ends(t, second)
+			awaitRemoval(t, first)
+			awaitRemoval(t, second)
 			Settle(t, living()[0])
 			CheckAllPatients(t, living(), 2*people)
 			CompareAll(t, living()[0])
@@ -177,7 +178,7 @@ func TestAnEarlierHistoryIsRejected(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(cluster.ForceNewGroup(store, 1, datadir.Recovery{Self: nodes[0].Identity(), Era: 1}), store.Close()); err != nil {
+		if err := errors.Join(recovery.ForceNewGroup(store, 1, datadir.Recovery{Self: nodes[0].Identity(), Era: 1}), store.Close()); err != nil {
 			t.Fatal(err)
 		}
 		config := NetworkConfig(t, filepath.Dir(nodes[0].Config().Dir), "n1", CompactOften, oneShard, ListenAt(t, nodes[0].Config().Network.PeerAddress))
@@ -192,7 +193,7 @@ func TestAnEarlierHistoryIsRejected(t *testing.T) {
 		Until(t, "the others follow the new history", func() bool {
 			return !slices.ContainsFunc(nodes[1:], func(n *cluster.Node) bool {
 				r := n.ShardByID(1).Local.Load()
-				return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<cluster.EraBits
+				return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<datadir.EraBits
 			})
 		})
 		for _, g := range former {

@@ -1,4 +1,4 @@
-package cluster
+package recovery
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
@@ -21,7 +22,7 @@ import (
 type ShardRestoreOptions struct {
 	Archive *archive.Archive
 	Moment  archive.Moment
-	Shard   ShardID
+	Shard   shard.ShardID
 	// Dir is the data directory. Keys is nil if it is unencrypted.
 	Dir  string
 	Keys *sealed.Keyring
@@ -40,11 +41,11 @@ func RestoreShard(ctx context.Context, r ShardRestoreOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	remains, err := inspectStore(store)
+	surviving, err := inspectStore(store)
 	if err != nil {
 		return err
 	}
-	chain, cut, err := r.check(ctx, store, remains)
+	chain, cut, err := r.check(ctx, store, surviving)
 	if err != nil || r.DryRun {
 		return err
 	}
@@ -52,21 +53,21 @@ func RestoreShard(ctx context.Context, r ShardRestoreOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	era = max(era, remains.nextEra())
-	log, has := store.Log(0), holdings{}
-	note := func(what holdingState) error {
-		has[r.Shard] = holding{How: what, Move: has[r.Shard].Move}
-		raw, err := json.Marshal(has)
-		return errors.Join(err, log.SetStable(holdingsNote, raw))
+	era = max(era, surviving.nextEra())
+	log, holdings := store.Log(0), datadir.Holdings{}
+	note := func(what datadir.HoldingState) error {
+		holdings[r.Shard] = datadir.Holding{How: what, Move: holdings[r.Shard].Move}
+		raw, err := json.Marshal(holdings)
+		return errors.Join(err, log.SetStable(datadir.HoldingsKey, raw))
 	}
-	raw, err := log.Stable(holdingsNote)
-	if err = errors.Join(err, json.Unmarshal(raw, &has)); err == nil && has[r.Shard].How != erasing { // otherwise an earlier attempt made the copy
+	raw, err := log.Stable(datadir.HoldingsKey)
+	if err = errors.Join(err, json.Unmarshal(raw, &holdings)); err == nil && holdings[r.Shard].How != datadir.Erasing { // otherwise an earlier attempt made the copy
 		err = store.Copy(datadir.BeforeRecovery(r.Dir, era))
 	}
 	if err != nil {
 		return err
 	}
-	if err := note(erasing); err != nil {
+	if err := note(datadir.Erasing); err != nil {
 		return err
 	}
 	if err := store.DropShard(storage.ShardID(r.Shard)); err != nil {
@@ -76,22 +77,22 @@ func RestoreShard(ctx context.Context, r ShardRestoreOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := startEra(store, state, remains.Identity, era); err != nil {
+	if err := startEra(store, state, surviving.Identity, era); err != nil {
 		return err
 	}
-	return note(added)
+	return note(datadir.Added)
 }
 
 // check validates the request, and returns the shard's chain and cut.
-func (r ShardRestoreOptions) check(ctx context.Context, store *storage.Store, remains SurvivingState) (chain archive.Contents, cut archive.ShardCut, err error) {
+func (r ShardRestoreOptions) check(ctx context.Context, store *storage.Store, surviving SurvivingState) (chain archive.Contents, cut archive.ShardCut, err error) {
 	log := store.Log(0)
 	if by, err := log.Stable(control.BarredStableKey); err != nil || len(by) > 0 {
-		return chain, cut, errors.Join(err, ErrRemoved)
+		return chain, cut, errors.Join(err, control.ErrRemoved)
 	}
-	if r.Shard == 0 || remains.Shards[0].Missing {
+	if r.Shard == 0 || surviving.Shards[0].Missing {
 		return chain, cut, errors.New("the control group cannot be restored alone, and must be present in the data directory")
 	}
-	if remains.Cluster != r.Moment.Backup.Cluster {
+	if surviving.Cluster != r.Moment.Backup.Cluster {
 		return chain, cut, fmt.Errorf("the backup is from cluster %s, but the directory belongs to another", r.Moment.Backup.Cluster)
 	}
 	known, err := controlIn(log, store.LookupShard(0))
@@ -102,25 +103,25 @@ func (r ShardRestoreOptions) check(ctx context.Context, store *storage.Store, re
 	if !placed {
 		return chain, cut, fmt.Errorf("the cluster has no shard %d", r.Shard)
 	}
-	seats, left := 0, []string(nil)
+	voters, left := 0, []string(nil)
 	for _, replica := range known.Placement.ReplicasOf(now.ID) {
 		if replica.Role != placement.Voter {
 			continue
 		}
-		seats++
+		voters++
 		if of, _ := known.Node(replica.Server.Node); of.Server() == replica.Server && of.State != placement.Removed {
 			left = append(left, of.ID)
 		}
 	}
-	if err := lostMajority(r.Shard, left, seats); err != nil {
+	if err := lostMajority(r.Shard, left, voters); err != nil {
 		return chain, cut, err
 	}
 	otherSlots := fmt.Errorf("shard %d was split or merged since that moment, or was about to be: take a later one, or restore the whole cluster", r.Shard)
-	at := slices.IndexFunc(r.Moment.Cut.Shards, func(s archive.ShardCut) bool { return ShardID(s.Shard) == r.Shard })
+	at := slices.IndexFunc(r.Moment.Cut.Shards, func(s archive.ShardCut) bool { return shard.ShardID(s.Shard) == r.Shard })
 	if at < 0 {
 		return chain, cut, otherSlots
 	}
-	for _, s := range remains.Shards {
+	for _, s := range surviving.Shards {
 		if s.isAhead(r.Moment.Cut.Shards[at]) && !r.DiscardNewer {
 			return chain, cut, fmt.Errorf("the data directory has newer entries of shard %d than the archive, up to %s: "+
 				"keep them with `vertebra recover --shard %[1]d`, or discard them with --exactly", r.Shard, archive.Stamp(s.CompleteTo))
@@ -140,7 +141,7 @@ func (r ShardRestoreOptions) check(ctx context.Context, store *storage.Store, re
 func startEra(store *storage.Store, state *storage.Shard, self datadir.Identity, era uint64) error {
 	id := uint32(state.ID())
 	group := consensus.Config{Group: id, ServerID: self.String(), Address: self.String(), Log: store.Log(id), Machine: offline{state}}
-	if err := consensus.BootstrapFromState(group, era<<eraBits); err != nil {
+	if err := consensus.BootstrapFromState(group, era<<datadir.EraBits); err != nil {
 		return fmt.Errorf("shard %d: %w", id, err)
 	}
 	return nil

@@ -1,4 +1,4 @@
-package cluster
+package recovery
 
 import (
 	"context"
@@ -53,7 +53,7 @@ type RestoreOptions struct {
 	// If Later is nil, the cluster is restored exactly as it was.
 	Later *LaterChanges
 	// If set, OnShardLoaded is called for each loaded shard, possibly concurrently.
-	OnShardLoaded func(ShardID)
+	OnShardLoaded func(shard.ShardID)
 }
 
 // Restore restores a point in time from an archive. It checks the listings for missing objects before it writes
@@ -88,7 +88,7 @@ func Restore(ctx context.Context, r RestoreOptions) (err error) {
 	for i, chain := range chains {
 		loading.Go(func() (err error) {
 			if states[i], err = loadShard(loadCtx, store, chain, cut.Shards[i]); err == nil && r.OnShardLoaded != nil {
-				r.OnShardLoaded(ShardID(cut.Shards[i].Shard))
+				r.OnShardLoaded(shard.ShardID(cut.Shards[i].Shard))
 			}
 			return err
 		})
@@ -108,15 +108,15 @@ func Restore(ctx context.Context, r RestoreOptions) (err error) {
 		return fmt.Errorf("the control group: %w", err)
 	}
 	faultpoint.Reach(ctx, faultpoint.RestoreAdopted)
-	has := holdings{}
+	holdings := datadir.Holdings{}
 	for _, state := range states {
 		if err := startEra(store, state, goal.Self, goal.Era); err != nil {
 			return err
 		}
 		faultpoint.Reach(ctx, faultpoint.RestoreShardFounded)
-		has[ShardID(state.ID())] = holding{How: added}
+		holdings[shard.ShardID(state.ID())] = datadir.Holding{How: datadir.Added}
 	}
-	if notes[holdingsNote], err = json.Marshal(has); err != nil {
+	if notes[datadir.HoldingsKey], err = json.Marshal(holdings); err != nil {
 		return err
 	}
 	return goal.End(r.FS, store, r.Dir, notes)
@@ -127,7 +127,7 @@ func eraAfter(ctx context.Context, a *archive.Archive, cut archive.Cut) (era uin
 	backups, _, err := a.Backups(ctx)
 	for _, b := range append(backups, archive.Backup{Cut: cut}) {
 		for _, s := range b.Shards {
-			era = max(era, s.Index>>eraBits+1)
+			era = max(era, s.Index>>datadir.EraBits+1)
 		}
 	}
 	return era, err
@@ -199,16 +199,16 @@ func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents
 	return state, state.Flush()
 }
 
-// applyAfterCut applies the mutation that decide returns to a restored state, and reports whether there was one. The
+// applyAfterCut applies the mutation that rule returns to a restored state, and reports whether there was one. The
 // mutation gets an index after the cut and bypasses the log, which is safe because other nodes receive this state as a
 // snapshot.
-func applyAfterCut(state *storage.Shard, cut archive.ShardCut, decide func(*storage.View) (record.Mutation, error)) (bool, error) {
+func applyAfterCut(state *storage.Shard, cut archive.ShardCut, rule func(*storage.View) (record.Mutation, error)) (bool, error) {
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {
 		return false, err
 	}
 	defer view.Close()
-	m, err := decide(view)
+	m, err := rule(view)
 	if err != nil || m.IsZero() {
 		return false, err
 	}
@@ -225,9 +225,9 @@ const dropBatchSize = 1024
 
 // adopt rewrites the control group for the new cluster, and returns the notes to store in the data directory.
 func (r RestoreOptions) adopt(store *storage.Store, states []*storage.Shard, goal datadir.Restore) (notes map[string][]byte, err error) {
-	change := func(decide func(*storage.View) (record.Mutation, error)) (bool, error) {
+	change := func(rule func(*storage.View) (record.Mutation, error)) (bool, error) {
 		return applyAfterCut(states[0], r.Moment.Cut.Shards[0], func(v *storage.View) (record.Mutation, error) {
-			m, err := decide(v)
+			m, err := rule(v)
 			if !m.IsZero() {
 				m.Subject = backup.PlanKey().Subject
 			}
@@ -253,25 +253,25 @@ func (r RestoreOptions) adopt(store *storage.Store, states []*storage.Shard, goa
 	self := placement.Node{ID: goal.Self.Node, Incarnation: goal.Self.Incarnation, DataCentre: r.DataCentre, State: placement.Active, Since: time.Now().UTC()}
 	self.Addresses.Peer = goal.Self.String() // a placeholder until the node starts and registers its addresses
 	_, err = change(func(v *storage.View) (record.Mutation, error) {
-		lone, err := control.ResetMembers(v, self, r.Moment.Cut.Version)
+		changes, err := control.ResetMembers(v, self, r.Moment.Cut.Version)
 		if err != nil {
 			return record.Mutation{}, err
 		}
 		// Drop the schedule: a trial restore must not write to the original's archive or delete from it.
-		writes := append(lone.Change.Writes, record.Write{Key: backup.PlanKey()})
+		writes := append(changes.Change.Writes, record.Write{Key: backup.PlanKey()})
 		for key, body := range r.Set {
 			old, _, failed := v.Get(key)
 			writes, err = append(writes, record.Write{Key: key, Version: old.Version + 1, Body: body}), errors.Join(err, failed)
 		}
-		return record.Mutation{Writes: writes}, errors.Join(err, store.Log(0).SetStables(lone.Notes))
+		return record.Mutation{Writes: writes}, errors.Join(err, store.Log(0).SetStables(changes.Notes))
 	})
 	if err != nil {
 		return nil, err
 	}
 	_, err = change(func(v *storage.View) (record.Mutation, error) {
-		lone, err := control.MakeSoleNode(v, store.Log(0), placement.Server(goal.Self), goal.Cluster, states)
-		notes = lone.Notes
-		return lone.Change, err
+		changes, err := control.MakeSoleNode(v, store.Log(0), placement.Server(goal.Self), goal.Cluster, states)
+		notes = changes.Notes
+		return changes.Change, err
 	})
 	return notes, err
 }

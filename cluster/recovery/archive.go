@@ -1,4 +1,4 @@
-package cluster
+package recovery
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
+	"vertebra/cluster/datadir"
+	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -56,7 +58,7 @@ func settingIn(log *storage.Log, state *storage.Shard, key record.Key) ([]byte, 
 
 // BehindArchive returns the cluster's newest point in time in an archive, and the shards for which it has entries that
 // the data directory lacks. If only is not empty, it compares just those shards.
-func (r SurvivingState) BehindArchive(ctx context.Context, a *archive.Archive, only []ShardID) (archive.Moment, []ShardID, error) {
+func (r SurvivingState) BehindArchive(ctx context.Context, a *archive.Archive, only []shard.ShardID) (archive.Moment, []shard.ShardID, error) {
 	if r.Cluster == "" {
 		return archive.Moment{}, nil, errors.New("the data directory does not record its cluster's id")
 	}
@@ -64,7 +66,7 @@ func (r SurvivingState) BehindArchive(ctx context.Context, a *archive.Archive, o
 	if err == nil && newest.Cut.Time.IsZero() {
 		err = archive.ErrDamaged
 	}
-	var behind []ShardID
+	var behind []shard.ShardID
 	for _, s := range r.Shards {
 		if !s.Missing && (len(only) == 0 || slices.Contains(only, s.Shard)) && s.isBehind(newest.Cut) {
 			behind = append(behind, s.Shard)
@@ -77,7 +79,7 @@ func (r SurvivingState) BehindArchive(ctx context.Context, a *archive.Archive, o
 // entries that were never committed. A shard that is not in the cut was either created after it or merged before it.
 func (s SurvivingShard) isBehind(cut archive.Cut) bool {
 	for _, archived := range cut.Shards {
-		if ShardID(archived.Shard) == s.Shard {
+		if shard.ShardID(archived.Shard) == s.Shard {
 			return archived.Term > s.Term || archived.Index > s.Last
 		}
 	}
@@ -87,6 +89,6 @@ func (s SurvivingShard) isBehind(cut archive.Cut) bool {
 // isAhead reports whether the replica could be recovered with entries that follow an archived one. A replica at the
 // first index of an era has just been restored, and has no entries of its own.
 func (s SurvivingShard) isAhead(archived archive.ShardCut) bool {
-	return ShardID(archived.Shard) == s.Shard && !s.Missing && !s.BeforeSplit &&
-		s.Term >= archived.Term && s.Last > archived.Index && s.Last%(1<<eraBits) != 0
+	return shard.ShardID(archived.Shard) == s.Shard && !s.Missing && !s.BeforeSplit &&
+		s.Term >= archived.Term && s.Last > archived.Index && s.Last%(1<<datadir.EraBits) != 0
 }

@@ -1,0 +1,9 @@
+package recovery_test
+
+import (
+	"testing"
+
+	"vertebra/cluster/clustertest"
+)
+
+func TestMain(m *testing.M) { clustertest.Main(m) }
