@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 
 	"vertebra/lab/freeport"
 	"vertebra/lab/labdisk"
+	"vertebra/lab/launch"
 )
 
 // ReadyTimeout is how long a node may take to be ready on a busy machine.
@@ -30,7 +30,7 @@ type Node struct {
 	// Dir holds the node's data and log. disk is the file that the process polls for disk faults.
 	Dir, disk string
 	Binary    string
-	// If set, words carries the process's log so that log faults can be injected. Otherwise the process writes to the
+	// If set, logPipe carries the process's log so that log faults can be injected. Otherwise the process writes to the
 	// file directly.
 	logPipe *logPipe
 
@@ -46,10 +46,7 @@ type Node struct {
 
 // process is one execution of a node's binary.
 type process struct {
-	command *exec.Cmd
-	log     *os.File
-	done    chan struct{}
-	err     error // valid once done is closed
+	*launch.Process
 	// killed is set if the harness caused or allowed the exit.
 	killed bool
 }
@@ -120,7 +117,7 @@ func (n *Node) ProcessID() int {
 	if !n.running() {
 		return 0
 	}
-	return n.process.command.Process.Pid
+	return n.process.PID()
 }
 
 func (n *Node) logPath() string { return filepath.Join(n.Dir, "log") }
@@ -137,17 +134,14 @@ func (n *Node) Start() error {
 	if err != nil {
 		return err
 	}
-	p := &process{command: exec.Command(n.Binary, n.arguments...), log: log, done: make(chan struct{})}
-	p.command.Stdout, p.command.Stderr = log, log
-	if err := p.command.Start(); err != nil {
-		return errors.Join(err, log.Close())
+	defer log.Close()
+	cmd := exec.Command(n.Binary, n.arguments...)
+	cmd.Stdout, cmd.Stderr = log, log
+	p, err := launch.Start(cmd)
+	if err != nil {
+		return err
 	}
-	go func() {
-		err := p.command.Wait()
-		p.err = errors.Join(err, log.Close())
-		close(p.done)
-	}()
-	n.process, n.paused = p, false
+	n.process, n.paused = &process{Process: p}, false
 	return nil
 }
 
@@ -160,39 +154,25 @@ func (n *Node) openLog() (*os.File, error) {
 }
 
 // running reports whether the process is alive. The caller holds n.mu.
-func (n *Node) running() bool {
-	if n.process == nil {
-		return false
-	}
-	select {
-	case <-n.process.done:
-		return false
-	default:
-		return true
-	}
-}
+func (n *Node) running() bool { return n.process != nil && n.process.Running() }
 
 // Kill sends SIGKILL and waits for the process to exit.
 func (n *Node) Kill() {
-	n.mu.Lock()
-	p := n.process
-	if n.running() {
-		p.killed = true
-		_ = p.command.Process.Kill() // it may already have exited
-	}
-	n.mu.Unlock()
-	if p != nil {
-		<-p.done
+	if p := n.allowExit(); p != nil {
+		p.Kill()
 	}
 }
 
-// allowExit allows the current process to exit without causing a finding.
-func (n *Node) allowExit() {
+// allowExit allows the running process to exit without causing a finding, and returns it. It returns nil if there is
+// none.
+func (n *Node) allowExit() *process {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.running() {
-		n.process.killed = true
+	if !n.running() {
+		return nil
 	}
+	n.process.killed = true
+	return n.process
 }
 
 // Pause suspends the process with SIGSTOP.
@@ -208,7 +188,7 @@ func (n *Node) signal(s syscall.Signal, paused bool) error {
 		return nil
 	}
 	n.paused = paused
-	return n.process.command.Process.Signal(s)
+	return n.process.Signal(s)
 }
 
 // responsive reports whether the process is running and not paused.
@@ -218,19 +198,19 @@ func (n *Node) responsive() bool {
 	return n.running() && !n.paused
 }
 
-// exitError returns an CrashError if the last process exited unexpectedly.
+// exitError returns a CrashError if the last process exited unexpectedly.
 func (n *Node) exitError() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.crash()
 }
 
-// crash is like ended, but the caller holds n.mu.
+// crash is like exitError, but the caller holds n.mu.
 func (n *Node) crash() error {
 	if n.process == nil || n.running() || n.process.killed {
 		return nil
 	}
-	return &CrashError{Node: n.ID, Log: n.logPath(), Err: n.process.err}
+	return &CrashError{Node: n.ID, Log: n.logPath(), Err: n.process.Err()}
 }
 
 // noteCrash records an unexpected exit before the process is replaced. The caller holds n.mu.
@@ -254,24 +234,12 @@ const stopTimeout = 15 * time.Second
 
 // Stop sends SIGTERM, and kills the process if it does not exit in time.
 func (n *Node) Stop() error {
-	n.mu.Lock()
-	p := n.process
-	if p == nil || !n.running() {
-		n.mu.Unlock()
-		return nil
+	if p := n.allowExit(); p != nil {
+		if err := p.Stop(stopTimeout); err != nil {
+			return fmt.Errorf("faults: stop node %s: %w", n.ID, err)
+		}
 	}
-	p.killed = true // the exit is expected
-	err := p.command.Process.Signal(syscall.SIGTERM)
-	n.mu.Unlock()
-	limit := time.NewTimer(stopTimeout)
-	defer limit.Stop()
-	select {
-	case <-p.done:
-		return err
-	case <-limit.C:
-		n.Kill()
-		return fmt.Errorf("faults: node %s did not stop within %v of SIGTERM", n.ID, stopTimeout)
-	}
+	return nil
 }
 
 // WaitReady waits until /readyz returns 200.
@@ -295,17 +263,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 func (n *Node) Ready(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTP+"/readyz", nil)
-	if err != nil {
-		return false
-	}
-	request.Close = true // no connection outlives a process
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return false
-	}
-	_ = response.Body.Close()
-	return response.StatusCode == http.StatusOK
+	return launch.Ready(ctx, "http://"+n.HTTP)
 }
 
 // Sleep sleeps for d, or returns the context's error if it is done first.

@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"vertebra/lab/freeport"
+	"vertebra/lab/launch"
 )
 
 // The server's credentials and its only bucket.
@@ -38,12 +39,7 @@ func Start(t *testing.T) (endpoint string) {
 	}
 	t.Cleanup(func() { _ = ports.Close() })
 	identities := fmt.Appendf(nil, `{"identities":[{"name":"test","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin","Read","Write","List"]}]}`, accessKey, secretKey)
-	log, err := os.Create(filepath.Join(dir, "log"))
-	if err == nil {
-		defer log.Close()
-		err = os.WriteFile(filepath.Join(dir, "s3.json"), identities, 0o600)
-	}
-	if err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "s3.json"), identities, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	server := exec.Command(program, "-logtostderr", "server", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-dir=.", "-master.volumeSizeLimitMB=64",
@@ -52,14 +48,13 @@ func Start(t *testing.T) (endpoint string) {
 		_, port, _ := net.SplitHostPort(ports.Addresses()[i])
 		server.Args = append(server.Args, "-"+name+"="+port)
 	}
-	server.Dir, server.Env, server.Stdout, server.Stderr = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}, log, log
-	if err := server.Start(); err != nil {
+	server.Dir, server.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}
+	log := filepath.Join(dir, "log")
+	process, err := launch.StartLogged(server, log)
+	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		_ = server.Process.Kill()
-		_ = server.Wait()
-	})
+	t.Cleanup(process.Kill)
 	for name, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID": accessKey, "AWS_SECRET_ACCESS_KEY": secretKey, "AWS_SESSION_TOKEN": "", "AWS_REGION": "",
 		"AWS_SHARED_CREDENTIALS_FILE": filepath.Join(dir, "none"),
@@ -85,8 +80,8 @@ func Start(t *testing.T) (endpoint string) {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			said, _ := os.ReadFile(log.Name())
-			t.Fatalf("the S3 server does not start: %v\n%s", err, said)
+			output, _ := os.ReadFile(log)
+			t.Fatalf("the S3 server does not start: %v\n%s", err, output)
 		}
 	}
 }

@@ -118,7 +118,7 @@ func TestABucketWithASchedule(t *testing.T) {
 	w.shipped()
 	w.must("load", file, "--grpc", node.grpc, "--application", "test")
 	checkPatient()
-	node.kill()
+	node.Kill()
 	w.admin = startServe(t, w.binary, data).admin
 	checkPatient()
 	w.must("backup", "create", bucket, "--full")

@@ -55,7 +55,7 @@ func TestARestoreKeepsLaterProtections(t *testing.T) {
 	change(strings.Replace(restrictedPerson, "Quincey", "Mistake", 1), "another",
 		"remove gone", "app newcomer", "app narrowed --scope eps:dispensing --scope vertebra:load", "permission narrowed A83008"+types+"736253002",
 		"org add RR8 --asid 200000000901")
-	node.kill()
+	node.Kill()
 
 	for _, c := range []struct {
 		flag, security            string

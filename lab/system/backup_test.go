@@ -168,7 +168,7 @@ func TestBackupPages(t *testing.T) {
 			w.shipped()
 		case strings.Contains(command, "backup restore"):
 			awaitLong(t, "the live cluster has sent its signals", func() bool { return signals.Load() >= 2 })
-			node.kill()
+			node.Kill()
 			before = signals.Load()
 		case strings.Contains(command, "n1.yaml"):
 			node = startServe(t, w.binary, data, "--dc", "leeds", "--gossip", gossip, "--join", gossip, "--replicas", "2")

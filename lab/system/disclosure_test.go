@@ -238,7 +238,7 @@ func TestAdminDisclosure(t *testing.T) {
 	}
 	run("check")
 	run("recover")
-	for what, text := range map[string]string{"the log": running.log.String(), "the output": running.out.String(), "the command line": fmt.Sprint(running.command.Args)} {
+	for what, text := range map[string]string{"the log": running.log.String(), "the output": running.out.String(), "the command line": fmt.Sprint(running.Args())} {
 		if detail := hiddenDetail(text); detail != "" {
 			t.Errorf("%s tells %s: %s", what, detail, text)
 		}

@@ -16,6 +16,7 @@ import (
 	"vertebra/cmd/vertebra/logs"
 	"vertebra/cmd/vertebra/node"
 	"vertebra/cmd/vertebra/servecmd"
+	"vertebra/lab/launch"
 	"vertebra/lab/testenv"
 	"vertebra/lab/wan"
 )
@@ -92,7 +93,7 @@ func TestFaults(t *testing.T) {
 	}
 	awaitLong(t, "two of three read", func() bool { return reads(0) && reads(1) })
 	must(1, `{"node":"n3","kind":"start"}`)
-	if !isReady(t.Context(), base(2)) {
+	if !launch.Ready(t.Context(), base(2)) {
 		t.Error("n3 was started, and is not ready when that is answered")
 	}
 	awaitLong(t, "n3 reads again", func() bool { return reads(2) })
@@ -129,7 +130,7 @@ func TestFaults(t *testing.T) {
 	}
 	// A node responds before it stops itself, and another node can restart it.
 	must(0, `{"node":"n1","kind":"stop"}`)
-	awaitLong(t, "n1 is gone", func() bool { return !isReady(t.Context(), base(0)) })
+	awaitLong(t, "n1 is gone", func() bool { return !launch.Ready(t.Context(), base(0)) })
 	must(1, `{"node":"n1","kind":"start"}`)
 	awaitLong(t, "n1 reads again", func() bool { return reads(0) })
 	if took, err := p.stop(); err != nil || took > 6*time.Second {

@@ -61,7 +61,7 @@ func TestGoClientSurvivesTheLossOfEachNode(t *testing.T) {
 	updates := startUpdates(t, cmd)
 	updates.awaitMore(t)
 	for _, n := range nodes {
-		n.kill()
+		n.Kill()
 		updates.awaitMore(t)
 		awaitLong(t, "package leaders reads without "+n.id, func() bool {
 			_, err := locator.Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{
@@ -135,9 +135,9 @@ func (n *secureNode) restart(t *testing.T) {
 	t.Helper()
 	old := n.process
 	n.process = &process{
-		t: t, http: old.http, grpc: old.grpc, admin: old.admin, temp: old.temp, done: make(chan struct{}),
+		t: t, http: old.http, grpc: old.grpc, admin: old.admin, temp: old.temp,
 	}
-	n.start(t, old.command.Path, old.command.Args[1:])
+	n.start(t, old.Args()[0], old.Args()[1:])
 	n.awaitReady(t)
 }
 

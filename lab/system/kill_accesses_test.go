@@ -37,7 +37,7 @@ func TestAccessesOutliveKill9(t *testing.T) {
 	for range testenv.Size(1, 2) {
 		load := startAccessLoad(t, p, answered, ledger)
 		load.waitFor(testenv.Size[int64](100, 300))
-		p.kill()
+		p.Kill()
 		load.workers.Wait()
 		p = startServe(t, binary, data)
 	}

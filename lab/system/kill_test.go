@@ -52,7 +52,7 @@ func TestKill9(t *testing.T) {
 		load.waitProven(p)
 		after := moments.IntN(testenv.Size(500, 3000))
 		load.waitSent(p, after)
-		p.kill()
+		p.Kill()
 		load.wait()
 		began := time.Now()
 		p = startServe(t, binary, data)
@@ -309,11 +309,11 @@ func (l *killLoad) waitProven(p *process) {
 	for kind, seen := range l.proven {
 		select {
 		case <-seen:
-		case <-p.done:
+		case <-p.Done():
 			l.wait()
-			l.t.Fatalf("the node ended by itself: %v\n%s", p.err, p.log.String())
+			l.t.Fatalf("the node ended by itself: %v\n%s", p.Err(), p.log.String())
 		case <-limit:
-			p.kill()
+			p.Kill()
 			l.wait()
 			l.t.Fatalf("nothing of kind %d was acknowledged\n%s", kind, p.log.String())
 		}

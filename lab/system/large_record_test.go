@@ -67,7 +67,7 @@ func TestLargeRecordsStayWithinTheMemoryBudget(t *testing.T) {
 	if total != resources {
 		t.Fatalf("the record has %d resources, want %d", total, resources)
 	}
-	before := meter.PeakMemory(p.command.Process.Pid)
+	before := meter.PeakMemory(p.PID())
 	statuses := make([]int, 100)
 	var readers sync.WaitGroup
 	for i := range statuses {
@@ -78,7 +78,7 @@ func TestLargeRecordsStayWithinTheMemoryBudget(t *testing.T) {
 	for _, status := range statuses {
 		counts[status]++
 	}
-	peak := meter.PeakMemory(p.command.Process.Pid)
+	peak := meter.PeakMemory(p.PID())
 	t.Logf("responses of %d MiB, by status: %v; peak memory %d MiB, and %d MiB before", size>>20, counts, peak>>20, before>>20)
 	// A slow machine may run out of time for some, and then asks their clients to retry.
 	if peak > budget || counts[200] == 0 || counts[200]+counts[429]+counts[503] != len(statuses) {

@@ -2,7 +2,6 @@ package system
 
 import (
 	"bufio"
-	"context"
 	"net/http"
 	"os"
 	"os/exec"
@@ -13,6 +12,7 @@ import (
 
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/lab/freeport"
+	"vertebra/lab/launch"
 	"vertebra/lab/testenv"
 )
 
@@ -27,13 +27,11 @@ func builtBinary(t *testing.T) string {
 
 // process is a running vertebra. Its addresses are chosen before it starts.
 type process struct {
+	*launch.Process
 	t                 *testing.T
-	command           *exec.Cmd
 	http, grpc, admin string
 	temp              string
 	out, log          cmdtest.LockedBuffer
-	done              chan struct{}
-	err               error
 }
 
 // startProcess runs a subcommand on free loopback ports with its own temporary directory, and waits until it is ready.
@@ -46,46 +44,48 @@ func startProcess(t *testing.T, binary string, arguments ...string) *process {
 // startAt is startProcess on ports of the caller's choice.
 func startAt(t *testing.T, binary, http, grpc, admin string, arguments ...string) *process {
 	t.Helper()
-	p := &process{t: t, http: http, grpc: grpc, admin: admin, temp: t.TempDir(), done: make(chan struct{})}
+	p := &process{t: t, http: http, grpc: grpc, admin: admin, temp: t.TempDir()}
 	arguments = append(arguments, "--http", p.http, "--grpc", p.grpc, "--admin", p.admin)
-	p.command = exec.Command(binary, arguments...)
-	p.command.Env = append(os.Environ(), "TMPDIR="+p.temp)
+	cmd := exec.Command(binary, arguments...)
+	cmd.Env = append(os.Environ(), "TMPDIR="+p.temp)
 	if arguments[0] == "dev" { // tests search the log for leaks, and print it when they fail
-		p.command.Env = append(p.command.Env, "VERTEBRA_LOG_LEVEL=info")
+		cmd.Env = append(cmd.Env, "VERTEBRA_LOG_LEVEL=info")
 	}
-	p.command.Stdout, p.command.Stderr = &p.out, &p.log
-	if err := p.command.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() { p.err = p.command.Wait(); close(p.done) }()
-	t.Cleanup(p.kill)
+	p.launch(cmd)
 	p.waitReady()
 	return p
 }
 
-// kill sends SIGKILL, unless the process has exited, and waits for it.
-func (p *process) kill() {
-	_ = p.command.Process.Kill()
-	<-p.done
+// launch starts the process without waiting for it, and kills it when the test ends. The log goes to p.log unless the
+// command has another destination for it.
+func (p *process) launch(cmd *exec.Cmd) {
+	p.t.Helper()
+	cmd.Stdout = &p.out
+	if cmd.Stderr == nil {
+		cmd.Stderr = &p.log
+	}
+	var err error
+	if p.Process, err = launch.Start(cmd); err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(p.Kill)
 }
 
 // stop sends SIGTERM and returns how long the process took to exit, and its exit error.
 func (p *process) stop() (time.Duration, error) {
 	began := time.Now()
-	if err := p.command.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := p.Signal(syscall.SIGTERM); err != nil {
 		return 0, err
 	}
 	p.awaitExit()
-	return time.Since(began), p.err
+	return time.Since(began), p.Err()
 }
 
 // awaitExit waits until the process has exited, and fails the test if it hangs.
 func (p *process) awaitExit() {
 	p.t.Helper()
-	select {
-	case <-p.done:
-	case <-time.After(testenv.HangTimeout):
-		p.t.Fatalf("the process does not exit:\n%s", p.log.String())
+	if err := p.AwaitExit(testenv.HangTimeout); err != nil {
+		p.t.Fatalf("%v:\n%s", err, p.log.String())
 	}
 }
 
@@ -102,7 +102,7 @@ func (p *process) waitReady() {
 	}()
 	testenv.Eventually(p.t, "the process is ready", func() bool {
 		p.checkRunning()
-		ready = isReady(p.t.Context(), p.base())
+		ready = launch.Ready(p.t.Context(), p.base())
 		return ready
 	})
 }
@@ -110,24 +110,9 @@ func (p *process) waitReady() {
 // checkRunning fails the test if the process has exited.
 func (p *process) checkRunning() {
 	p.t.Helper()
-	select {
-	case <-p.done:
-		p.t.Fatalf("the process exited: %v\n%s", p.err, p.log.String())
-	default:
+	if !p.Running() {
+		p.t.Fatalf("the process exited: %v\n%s", p.Err(), p.log.String())
 	}
-}
-
-func isReady(ctx context.Context, base string) bool {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/readyz", nil)
-	if err != nil {
-		return false
-	}
-	response, err := plainClient.Do(request)
-	if err != nil {
-		return false
-	}
-	_ = response.Body.Close()
-	return response.StatusCode == http.StatusOK
 }
 
 // plainClient keeps no connection, so that none outlives a killed process.

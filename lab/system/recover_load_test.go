@@ -64,13 +64,13 @@ func TestRecoveryUnderLoad(t *testing.T) {
 			}
 			more(50 + dice.IntN(200))
 			if round%2 == 0 {
-				if err := last.command.Process.Signal(syscall.SIGSTOP); err != nil {
+				if err := last.Signal(syscall.SIGSTOP); err != nil {
 					t.Fatal(err)
 				}
 				more(10 + dice.IntN(50))
 			}
 			for _, n := range append(lost, last) {
-				n.kill()
+				n.Kill()
 			}
 			stop()
 			writers.Wait()

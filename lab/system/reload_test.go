@@ -35,7 +35,7 @@ func TestReloadOfAProcess(t *testing.T) {
 	write("log-level: info\ncopy-rate: 4\nread-leases: true")
 	reload(0, "n1: copy-rate: 32 -> 4\nn1: log-level: error -> info\nn1: waits for a restart: read-leases\n")
 	write("log-level: info\naudit-local: 1h")
-	if err := node.command.Process.Signal(syscall.SIGHUP); err != nil {
+	if err := node.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
 	awaitLong(t, "the signal is logged", func() bool { return strings.Contains(node.log.String(), `level=INFO msg="SIGHUP: reloaded`) })

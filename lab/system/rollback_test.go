@@ -47,17 +47,13 @@ type rollingCluster struct {
 // start starts a node without waiting for it. As in the runbook, the hold is a variable, which older releases ignore.
 func (c *rollingCluster) start(i int, program string) {
 	ports := c.ports[i]
-	p := &process{t: c.t, http: ports[0], admin: ports[2], done: make(chan struct{})}
-	p.command = exec.Command(program, "serve", "--node-id", fmt.Sprint("n", i+1), "--dc", fmt.Sprint("dc", i+1),
+	p := &process{t: c.t, http: ports[0], admin: ports[2]}
+	cmd := exec.Command(program, "serve", "--node-id", fmt.Sprint("n", i+1), "--dc", fmt.Sprint("dc", i+1),
 		"--data", filepath.Join(c.dir, fmt.Sprint(i)), "--access", "gateway", "--shards", "2", "--election-timeout", "2s",
 		"--http", ports[0], "--grpc", ports[1], "--admin", ports[2], "--peer", ports[3], "--gossip", ports[4],
 		"--bootstrap-expect", "3", "--join", c.ports[0][4]+","+c.ports[1][4]+","+c.ports[2][4])
-	p.command.Env, p.command.Stderr = append(os.Environ(), "VERTEBRA_HOLD_VERSION=true"), &p.log
-	if err := p.command.Start(); err != nil {
-		c.t.Fatal(err)
-	}
-	go func() { p.err = p.command.Wait(); close(p.done) }()
-	c.t.Cleanup(p.kill)
+	cmd.Env = append(os.Environ(), "VERTEBRA_HOLD_VERSION=true")
+	p.launch(cmd)
 	c.nodes[i] = p
 }
 
@@ -164,7 +160,7 @@ func TestRollbackOfARollingUpgrade(t *testing.T) {
 	c.await(current, "finalise", "the upgrade is finalised")
 	c.stop(2)
 	c.start(2, previous)
-	if c.nodes[2].awaitExit(); c.nodes[2].err == nil {
+	if c.nodes[2].awaitExit(); c.nodes[2].Err() == nil {
 		t.Error("the previous release exits without an error after the upgrade was finalised")
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"vertebra/cmd/vertebra/node"
+	"vertebra/lab/launch"
 )
 
 // Stopping a node while it waits for its peers is not a failure.
@@ -48,15 +49,15 @@ func TestNotReadyWhileUnhealthy(t *testing.T) {
 		})
 	}()
 	admin := <-at
-	if <-ready; !isReady(t.Context(), admin) {
+	if <-ready; !launch.Ready(t.Context(), admin) {
 		t.Error("it was said to be ready, and does not say so")
 	}
 	full.Store(true)
-	if isReady(t.Context(), admin) {
+	if launch.Ready(t.Context(), admin) {
 		t.Error("it says that it is ready, and answers nobody")
 	}
 	full.Store(false)
-	if !isReady(t.Context(), admin) {
+	if !launch.Ready(t.Context(), admin) {
 		t.Error("it can answer again, and does not say so")
 	}
 	cancel()

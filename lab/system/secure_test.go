@@ -34,6 +34,7 @@ import (
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/node"
 	"vertebra/consensus/transport"
+	"vertebra/lab/launch"
 	"vertebra/lab/testenv"
 )
 
@@ -55,7 +56,7 @@ func newSecureNode(t *testing.T, id string) *secureNode {
 func serveProcess(t *testing.T, binary string, n *secureNode, arguments ...string) {
 	t.Helper()
 	ports := freeAddresses(t, 3)
-	n.process = &process{t: t, http: ports[0], grpc: ports[1], admin: ports[2], temp: t.TempDir(), done: make(chan struct{})}
+	n.process = &process{t: t, http: ports[0], grpc: ports[1], admin: ports[2], temp: t.TempDir()}
 	arguments = append([]string{"serve", "--node-id", n.id, "--dc", "dc-" + n.id, "--data", filepath.Join(n.temp, "data"), "--shards", "1",
 		"--access", "gateway", "--peer", n.peer, "--gossip", n.gossip, "--http", n.http, "--grpc", n.grpc, "--admin", n.admin}, arguments...)
 	n.start(t, binary, arguments)
@@ -63,17 +64,11 @@ func serveProcess(t *testing.T, binary string, n *secureNode, arguments ...strin
 
 func (n *secureNode) start(t *testing.T, binary string, arguments []string) {
 	t.Helper()
-	n.command = exec.Command(binary, arguments...)
-	n.command.Stdout, n.command.Stderr = &n.out, &n.log
+	cmd := exec.Command(binary, arguments...)
 	if n.stderr != nil {
-		n.command.Stderr = n.stderr
+		cmd.Stderr = n.stderr
 	}
-	if err := n.command.Start(); err != nil {
-		t.Fatal(err)
-	}
-	p := n.process
-	go func() { p.err = p.command.Wait(); close(p.done) }()
-	t.Cleanup(p.kill)
+	n.launch(cmd)
 }
 
 // serveThree runs a cluster of three and waits until all are ready.
@@ -92,7 +87,7 @@ func (n *secureNode) awaitReady(t *testing.T) {
 	t.Helper()
 	awaitLong(t, n.id+" is ready", func() bool {
 		n.checkRunning()
-		return isReady(t.Context(), "http://"+n.admin)
+		return launch.Ready(t.Context(), "http://"+n.admin)
 	})
 }
 
@@ -311,7 +306,7 @@ func keysRotate(t *testing.T, dir string, nodes []*secureNode) {
 	for round, keys := range []string{string(first) + second, second + "\n" + string(first), second} {
 		cmdtest.ReplaceFile(t, path, keys)
 		for _, n := range nodes {
-			if err := n.command.Process.Signal(syscall.SIGHUP); err != nil {
+			if err := n.Signal(syscall.SIGHUP); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -405,7 +400,7 @@ func checkNoSecrets(t *testing.T, binary, dir string, nodes []*secureNode) {
 		}
 	}
 	for _, n := range nodes {
-		shown := map[string]string{"the log": n.log.String(), "the output": n.out.String(), "the command line": strings.Join(n.command.Args, " ")}
+		shown := map[string]string{"the log": n.log.String(), "the output": n.out.String(), "the command line": strings.Join(n.Args(), " ")}
 		for _, page := range []string{"/metrics", "/debug/pprof/goroutine?debug=2", "/debug/pprof/cmdline", "/cluster/v1/status", "/admin/v1/mailboxes", "/admin/v1/limits"} {
 			_, shown[page] = get(t, "http://"+n.admin+page)
 		}
@@ -479,10 +474,10 @@ func startRefuses(t *testing.T, binary, dir string) {
 		test.spoil(spoilt)
 		n := newSecureNode(t, "n1")
 		serveProcess(t, binary, n, "--certs", spoilt)
-		<-n.done
+		<-n.Done()
 		var status *exec.ExitError
-		if !errors.As(n.err, &status) || status.ExitCode() != cli.ExitFailed || !strings.Contains(n.log.String(), test.says) {
-			t.Errorf("%s: %v\n%s", name, n.err, n.log.String())
+		if !errors.As(n.Err(), &status) || status.ExitCode() != cli.ExitFailed || !strings.Contains(n.log.String(), test.says) {
+			t.Errorf("%s: %v\n%s", name, n.Err(), n.log.String())
 		}
 	}
 }

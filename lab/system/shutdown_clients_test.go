@@ -14,6 +14,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	"vertebra/cmd/vertebra/certs"
+	"vertebra/lab/launch"
 )
 
 // A node exits cleanly whatever clients do on any of its ports: silent connections, half a handshake, a request body
@@ -35,7 +36,7 @@ func TestShutdownWithMisbehavingClients(t *testing.T) {
 				arguments = append(arguments, "--certs", made)
 			}
 			serveProcess(t, binary, n, arguments...)
-			awaitLong(t, "the node is ready", func() bool { return isReady(t.Context(), "http://"+n.admin) })
+			awaitLong(t, "the node is ready", func() bool { return launch.Ready(t.Context(), "http://"+n.admin) })
 			for _, address := range []string{n.http, n.grpc, n.admin, n.peer, n.gossip} {
 				hold(t, address, "")
 				hold(t, address, "\x16\x03\x01\x02\x00\x01") // a truncated TLS record

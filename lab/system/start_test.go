@@ -128,7 +128,7 @@ func TestNodeExitsWithoutDataDirectory(t *testing.T) {
 	}
 	p.awaitExit()
 	log := p.log.String()
-	if status := p.command.ProcessState.ExitCode(); status != cli.ExitUsage || !strings.Contains(log, "data folder was deleted") || len(log) > 64<<10 {
+	if status := p.ExitCode(); status != cli.ExitUsage || !strings.Contains(log, "data folder was deleted") || len(log) > 64<<10 {
 		t.Errorf("status %d, %d bytes logged, the last: %s", status, len(log), log[max(0, len(log)-1000):])
 	}
 }

@@ -16,7 +16,7 @@ import (
 func TestTimerSlack(t *testing.T) {
 	t.Parallel()
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
-	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", p.command.Process.Pid))
+	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", p.PID()))
 	if err != nil || len(threads) == 0 {
 		t.Fatalf("threads: %v, %v", threads, err)
 	}

@@ -20,7 +20,7 @@ func TestUnreachablePeersLogFewLines(t *testing.T) {
 	log := nodes[0].log.String
 	for _, n := range nodes[1:] {
 		before := len(log())
-		n.kill()
+		n.Kill()
 		awaitLong(t, "the log says that "+n.id+" is away", func() bool {
 			return strings.Contains(log()[before:], `msg="peer is unreachable" peer=`+n.id+"@")
 		})

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"vertebra/bench/people"
+	"vertebra/lab/launch"
 	"vertebra/lab/testenv"
 )
 
@@ -122,14 +123,14 @@ func TestNodeExitsWithBlockedLog(t *testing.T) {
 			n := newSecureNode(t, "n1")
 			unreadLog(t, n)
 			serveProcess(t, binary, n, "--replicas", "1", "--bootstrap-expect", "1")
-			awaitLong(t, "the node is ready", func() bool { return isReady(t.Context(), "http://"+n.admin) })
+			awaitLong(t, "the node is ready", func() bool { return launch.Ready(t.Context(), "http://"+n.admin) })
 			fill(t, n.stderr)
 			began := time.Now()
-			if err := n.command.Process.Signal(by); err != nil {
+			if err := n.Signal(by); err != nil {
 				t.Fatal(err)
 			}
 			n.awaitExit()
-			t.Logf("ended after %v: %v", time.Since(began).Round(time.Millisecond), n.err)
+			t.Logf("ended after %v: %v", time.Since(began).Round(time.Millisecond), n.Err())
 		})
 	}
 }
