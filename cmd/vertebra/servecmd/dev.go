@@ -133,7 +133,8 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 
 // seedFixtures gives a new sandbox the mailboxes, systems and permissions that the examples use.
 func seedFixtures(ctx context.Context, address string) error {
-	const seed = `{"seed":{"mailboxes":"fixtures","directory":"fixtures","systems":"fixtures","services":"fixtures","measures":"fixtures"}}`
+	const seed = `{"seed":{"mailboxes":"fixtures","directory":"fixtures","systems":"fixtures",` +
+		`"services":"fixtures","measures":"fixtures"}}`
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+sandbox.Prefix+"seed", strings.NewReader(seed))
 	if err != nil {
 		return err
