@@ -40,7 +40,7 @@ func TestDistributionsOfRanks(t *testing.T) {
 }
 
 // Intervals achieve their nominal coverage under skewed noise with outliers.
-func TestIntervalsHoldTheTruth(t *testing.T) {
+func TestConfidenceIntervalCoverage(t *testing.T) {
 	dice := rand.New(rand.NewPCG(1, 2))
 	noise := func() float64 {
 		e := dice.NormFloat64() * 0.02

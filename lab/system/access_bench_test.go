@@ -127,15 +127,15 @@ func (r *benchReader) turn(b *testing.B) float64 {
 				return err
 			}
 			request.Header = r.headers
-			answer, err := r.transport.RoundTrip(request)
+			resp, err := r.transport.RoundTrip(request)
 			if err != nil {
 				return err
 			}
-			defer answer.Body.Close()
-			if answer.StatusCode != http.StatusOK && answer.StatusCode != http.StatusNotFound { // some are merged away
-				return errors.New(answer.Status)
+			defer resp.Body.Close()
+			if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusNotFound { // some are merged away
+				return errors.New(resp.Status)
 			}
-			_, err = io.Copy(io.Discard, answer.Body)
+			_, err = io.Copy(io.Discard, resp.Body)
 			return err
 		})
 	}

@@ -28,9 +28,9 @@ func TestAccessCommands(t *testing.T) {
 	}
 	const signIn = " --key DIR/key --url BASE"
 	for _, step := range []struct {
-		command string
-		status  int
-		says    string // a pattern
+		command  string
+		status   int
+		wantText string // a pattern
 	}{
 		{"access permission behind-gateway RR8 --flag allow-all-pointer-types", 0, `^$`},
 		{"access org add A83008", 0, ``},
@@ -68,8 +68,8 @@ func TestAccessCommands(t *testing.T) {
 	} {
 		p := newTestProgram("VERTEBRA_OPERATOR_ADMIN="+node.admin, "VERTEBRA_GRPC="+node.grpc)
 		status := p.Run(t.Context(), strings.Fields(strings.NewReplacer("DIR", dir, "BASE", node.base()).Replace(step.command)))
-		if said := p.err.String() + p.out.String(); status != step.status || !regexp.MustCompile(step.says).MatchString(said) {
-			t.Errorf("%s: status %d, want %d and %s:\n%s", step.command, status, step.status, step.says, said)
+		if output := p.err.String() + p.out.String(); status != step.status || !regexp.MustCompile(step.wantText).MatchString(output) {
+			t.Errorf("%s: status %d, want %d and %s:\n%s", step.command, status, step.status, step.wantText, output)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 	for _, c := range []struct {
 		data, key string
 		status    int
-		says      string
+		wantText  string
 	}{
 		{encrypted, "", cli.ExitUsage, "the data directory is encrypted: give --encryption-key-file"},
 		{encrypted, wrong, cli.ExitUsage, "wrong encryption key"},
@@ -75,15 +75,15 @@ func TestVerifyOfAnEncryptedNode(t *testing.T) {
 		if c.key != "" {
 			arguments = append(arguments, "--encryption-key-file", c.key)
 		}
-		if status := p.Run(t.Context(), arguments); status != c.status || !strings.Contains(p.out.String()+p.err.String(), c.says) {
-			t.Errorf("%q: status %d, want %d: %s%s", c.says, status, c.status, p.out.String(), p.err.String())
+		if status := p.Run(t.Context(), arguments); status != c.status || !strings.Contains(p.out.String()+p.err.String(), c.wantText) {
+			t.Errorf("%q: status %d, want %d: %s%s", c.wantText, status, c.status, p.out.String(), p.err.String())
 		}
 	}
 }
 
 // A response that is not a list of audit entries is never printed as one.
 func TestAuditRejectsUnexpectedResponse(t *testing.T) {
-	for name, answer := range map[string]http.HandlerFunc{
+	for name, resp := range map[string]http.HandlerFunc{
 		"too much": func(w http.ResponseWriter, _ *http.Request) { // as older releases respond
 			w.Header().Set("Content-Type", "application/fhir+json")
 			_, _ = io.WriteString(w, `{"resourceType":"OperationOutcome","issue":[{"severity":"information","diagnostics":"Too many"}]}`)
@@ -95,7 +95,7 @@ func TestAuditRejectsUnexpectedResponse(t *testing.T) {
 			panic(http.ErrAbortHandler)
 		},
 	} {
-		node := httptest.NewServer(answer)
+		node := httptest.NewServer(resp)
 		defer node.Close()
 		p := newTestProgram()
 		p.Stdin = strings.NewReader("9000000009\n")

@@ -20,7 +20,7 @@ import (
 	"vertebra/lab/labbucket"
 )
 
-func TestBackupScheduleChangesOnlyWhatIsGiven(t *testing.T) {
+func TestBackupScheduleKeepsOmittedSettings(t *testing.T) {
 	t.Parallel()
 	current := backup.Schedule{Archive: "/backups", Every: 2 * datacmd.Day, Keep: 365 * datacmd.Day, Rate: 1 << 20, VerifyEvery: 7 * datacmd.Day}
 	var posted atomic.Pointer[backup.Schedule]

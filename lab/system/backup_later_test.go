@@ -14,7 +14,7 @@ import (
 
 // After a backup, a patient is restricted and opts out, and applications lose some rights and gain others. A restore
 // keeps the restrictions and revocations unless it is exact, and never keeps the grants.
-func TestARestoreKeepsLaterProtections(t *testing.T) {
+func TestRestoreKeepsLaterProtections(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -65,9 +65,9 @@ func TestARestoreKeepsLaterProtections(t *testing.T) {
 		{"--exactly", "U", 0, 200, []string{"gone", "eps:prescribing", "736373009", "200000000902"}, []string{"newcomer", "vertebra:load"}},
 		{"--exactly=false", "R", 1, 403, []string{"eps:dispensing", "736253002", "200000000901"}, []string{"gone", "eps:prescribing", "736373009", "200000000902", "newcomer", "vertebra:load"}},
 	} {
-		said := w.must("backup", "restore", folder, "--backup", before, "--data", filepath.Join(dir, c.flag), "--node-id", "n1", "--dc", "dc1", c.flag)
-		if told := regexp.MustCompile(`(?s)people +1 +restrictions: 1\n.*opt-outs: 1\n.*applications +3 +keys and rights taken away: 2\n`).MatchString(said); told != (c.optOuts == 1) || strings.Contains(said, "9990000042") {
-			t.Errorf("%s says\n%s", c.flag, said)
+		output := w.must("backup", "restore", folder, "--backup", before, "--data", filepath.Join(dir, c.flag), "--node-id", "n1", "--dc", "dc1", c.flag)
+		if reported := regexp.MustCompile(`(?s)people +1 +restrictions: 1\n.*opt-outs: 1\n.*applications +3 +keys and rights taken away: 2\n`).MatchString(output); reported != (c.optOuts == 1) || strings.Contains(output, "9990000042") {
+			t.Errorf("%s says\n%s", c.flag, output)
 		}
 		start(c.flag)
 		player.runSteps(t, fmt.Sprintf("> GET /Patient/9990000042\n< 200\nmeta.security.0.code = %q\nname.0.family = \"Quincey\"\n"+

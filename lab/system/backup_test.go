@@ -38,11 +38,11 @@ type pageWalk struct {
 }
 
 func (w *pageWalk) run(stdin string, arguments ...string) (status int, out string) {
-	var said cmdtest.LockedBuffer
-	p := &app.Application{Runner: node.Runner{Program: cli.Program{Stdout: &said, Stderr: &said, Stdin: strings.NewReader(stdin), Environ: []string{"VERTEBRA_ADMIN=" + w.admin}}}}
+	var output cmdtest.LockedBuffer
+	p := &app.Application{Runner: node.Runner{Program: cli.Program{Stdout: &output, Stderr: &output, Stdin: strings.NewReader(stdin), Environ: []string{"VERTEBRA_ADMIN=" + w.admin}}}}
 	ctx, cancel := context.WithTimeout(w.t.Context(), 3*time.Minute) // --wait has no timeout
 	defer cancel()
-	return p.Run(ctx, arguments), said.String()
+	return p.Run(ctx, arguments), output.String()
 }
 
 func (w *pageWalk) must(arguments ...string) string {
@@ -128,10 +128,10 @@ func TestBackupPages(t *testing.T) {
 	w.must("events", "webhook", "add", "--criteria", "eventType=pds-record-change-2", "--url", receiver.URL)
 	change := func(version int, to string) {
 		t.Helper()
-		answer, err := newKillClient(t, node).send(&killWrite{method: http.MethodPatch, path: "/Patient/" + number, id: uuid.NewString(), etag: fmt.Sprintf(`W/"%d"`, version),
+		resp, err := newKillClient(t, node).send(&killWrite{method: http.MethodPatch, path: "/Patient/" + number, id: uuid.NewString(), etag: fmt.Sprintf(`W/"%d"`, version),
 			body: fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/telecom/0/id","value":"3"},{"op":"replace","path":"/telecom/0/value","value":%q}]}`, to)})
-		if err != nil || answer.status != http.StatusOK {
-			t.Fatalf("version %d: %+v, %v", version, answer, err)
+		if err != nil || resp.status != http.StatusOK {
+			t.Fatalf("version %d: %+v, %v", version, resp, err)
 		}
 	}
 

@@ -96,7 +96,7 @@ func TestBenchFiles(t *testing.T) {
 	for _, test := range []struct {
 		arguments []string
 		status    int
-		says      string
+		wantText  string
 	}{
 		{[]string{"compare", same, same}, 0, "cannot tell"},
 		{[]string{"compare", same, slower}, cli.ExitFindings, "slower"},
@@ -106,8 +106,8 @@ func TestBenchFiles(t *testing.T) {
 		{[]string{"report", "--html", page, same, slower}, 0, "patient-read"},
 	} {
 		p := newTestProgram()
-		if status := p.Run(t.Context(), append([]string{"bench"}, test.arguments...)); status != test.status || !strings.Contains(p.out.String(), test.says) {
-			t.Errorf("%s: status %d, want %d with %q\n%s%s", test.arguments[0], status, test.status, test.says, p.out.String(), p.err.String())
+		if status := p.Run(t.Context(), append([]string{"bench"}, test.arguments...)); status != test.status || !strings.Contains(p.out.String(), test.wantText) {
+			t.Errorf("%s: status %d, want %d with %q\n%s%s", test.arguments[0], status, test.status, test.wantText, p.out.String(), p.err.String())
 		}
 	}
 	text, err := os.ReadFile(page)
@@ -123,9 +123,9 @@ func TestBenchRunFailsWithItsOperations(t *testing.T) {
 			{Unsent: unsent, Operations: []outcome.Operation{{Count: 10, Errors: map[string]int64{"timeout": wrong}}}}}}
 	}
 	for _, test := range []struct {
-		run   outcome.Run
-		rates bool
-		says  string
+		run      outcome.Run
+		rates    bool
+		wantText string
 	}{
 		{run(0, 0, ""), false, ""},
 		{run(3, 0, ""), false, "3 operations failed or returned an incorrect response"},
@@ -135,8 +135,8 @@ func TestBenchRunFailsWithItsOperations(t *testing.T) {
 	} {
 		err := benchcmd.RunError(test.run, test.rates)
 		var status *cli.StatusError
-		if test.says == "" && err != nil || test.says != "" && (!errors.As(err, &status) || status.Status != cli.ExitFindings || !strings.Contains(err.Error(), test.says)) {
-			t.Errorf("%+v: %v, want %q", test.run.Phases, err, test.says)
+		if test.wantText == "" && err != nil || test.wantText != "" && (!errors.As(err, &status) || status.Status != cli.ExitFindings || !strings.Contains(err.Error(), test.wantText)) {
+			t.Errorf("%+v: %v, want %q", test.run.Phases, err, test.wantText)
 		}
 	}
 	address := startReads(t, 40)

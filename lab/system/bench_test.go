@@ -63,7 +63,7 @@ func startReads(t *testing.T, patients int) (address string) {
 	return server.Listener.Addr().String()
 }
 
-func TestBenchPrintsAndKeepsWhatItMeasured(t *testing.T) {
+func TestBenchPrintsAndSavesResults(t *testing.T) {
 	address := startReads(t, 40)
 	file := filepath.Join(t.TempDir(), "report.json")
 	p := newTestProgram()

@@ -33,20 +33,20 @@ func (s *clusterStage) post(t *testing.T, path, body string, header ...string) (
 	if len(header) == 2 {
 		request.Header.Set(header[0], header[1])
 	}
-	answer, err := plainClient.Do(request)
+	resp, err := plainClient.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return answer, string(text)
+	return resp, string(text)
 }
 
 // A rejected request gets a status and an error code, and has no effect.
-func TestClusterCallsThatAreRefused(t *testing.T) {
+func TestClusterRejectedRequests(t *testing.T) {
 	for _, test := range []struct {
 		path, body string
 		event      string
@@ -62,18 +62,18 @@ func TestClusterCallsThatAreRefused(t *testing.T) {
 		if test.event != "" {
 			stage.cluster.happen(t, test.event)
 		}
-		answer, text := stage.post(t, test.path, test.body)
-		if got := gjson.Get(text, "code").String(); answer.StatusCode != test.status || got != test.code || gjson.Get(text, "error").String() == "" {
-			t.Errorf("%s %s: %d %s", test.path, test.body, answer.StatusCode, text)
+		resp, text := stage.post(t, test.path, test.body)
+		if got := gjson.Get(text, "code").String(); resp.StatusCode != test.status || got != test.code || gjson.Get(text, "error").String() == "" {
+			t.Errorf("%s %s: %d %s", test.path, test.body, resp.StatusCode, text)
 		}
-		if len(stage.cluster.asked) != 1 {
-			t.Errorf("%s: asked %q", test.path, stage.cluster.asked)
+		if len(stage.cluster.requests) != 1 {
+			t.Errorf("%s: asked %q", test.path, stage.cluster.requests)
 		}
 	}
 }
 
 // A malformed request does not reach the cluster.
-func TestClusterCallsThatAreNotUnderstood(t *testing.T) {
+func TestClusterMalformedRequests(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 3, "leeds", "london", "exeter"))
 	for _, test := range [][2]string{
 		{"nodes/N1/drain", "{}"},
@@ -92,13 +92,13 @@ func TestClusterCallsThatAreNotUnderstood(t *testing.T) {
 		{"explain", `{"subject":"control/` + strings.Repeat("x", 200) + `"}`},
 		{"nodes/n1/drain", `{` + strings.Repeat(" ", adminapi.MaxClusterBytes) + `}`},
 	} {
-		answer, text := stage.post(t, test[0], test[1])
-		if answer.StatusCode != http.StatusBadRequest || gjson.Get(text, "code").String() != adminapi.CodeBad {
-			t.Errorf("%s %.50s: %d %s", test[0], test[1], answer.StatusCode, text)
+		resp, text := stage.post(t, test[0], test[1])
+		if resp.StatusCode != http.StatusBadRequest || gjson.Get(text, "code").String() != adminapi.CodeBad {
+			t.Errorf("%s %.50s: %d %s", test[0], test[1], resp.StatusCode, text)
 		}
 	}
-	if len(stage.cluster.asked) > 0 {
-		t.Errorf("asked %q", stage.cluster.asked)
+	if len(stage.cluster.requests) > 0 {
+		t.Errorf("asked %q", stage.cluster.requests)
 	}
 }
 
@@ -107,33 +107,33 @@ func TestClusterRemoveRequiresForce(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	stage.cluster.happen(t, "down n2")
 	stage.cluster.happen(t, "down n3")
-	answer, text := stage.post(t, "nodes/n2/remove", `{"lost":true}`)
-	if answer.StatusCode != http.StatusConflict || gjson.Get(text, "code").String() != adminapi.CodeStopsShards || len(stage.cluster.asked) > 0 {
-		t.Errorf("%d %s, asked %q", answer.StatusCode, text, stage.cluster.asked)
+	resp, text := stage.post(t, "nodes/n2/remove", `{"lost":true}`)
+	if resp.StatusCode != http.StatusConflict || gjson.Get(text, "code").String() != adminapi.CodeStopsShards || len(stage.cluster.requests) > 0 {
+		t.Errorf("%d %s, asked %q", resp.StatusCode, text, stage.cluster.requests)
 	}
-	answer, text = stage.post(t, "nodes/n2/remove", `{"lost":true,"force":true}`)
-	if answer.StatusCode != http.StatusOK || !slices.Equal(stage.cluster.asked, []string{"remove n2 lost=true"}) {
-		t.Errorf("%d %s, asked %q", answer.StatusCode, text, stage.cluster.asked)
+	resp, text = stage.post(t, "nodes/n2/remove", `{"lost":true,"force":true}`)
+	if resp.StatusCode != http.StatusOK || !slices.Equal(stage.cluster.requests, []string{"remove n2 lost=true"}) {
+		t.Errorf("%d %s, asked %q", resp.StatusCode, text, stage.cluster.requests)
 	}
 }
 
 // A cross-origin request from an operator's browser must not move shards or register applications.
-func TestClusterCallsOfOtherOrigins(t *testing.T) {
+func TestClusterRejectsCrossOriginRequests(t *testing.T) {
 	stage := openStage(t, newFakeCluster(t, 1, "leeds", "london", "exeter"))
 	stage.admin.Mux.HandleFunc("/admin/v1/", func(http.ResponseWriter, *http.Request) { t.Error("a node's own call is made") })
 	for _, header := range [][2]string{{"Origin", "https://example.org"}, {"Sec-Fetch-Site", "cross-site"}} {
-		if answer, _ := stage.post(t, "nodes/n1/drain", "{}", header[0], header[1]); answer.StatusCode != http.StatusForbidden {
-			t.Errorf("%v: %d", header, answer.StatusCode)
+		if resp, _ := stage.post(t, "nodes/n1/drain", "{}", header[0], header[1]); resp.StatusCode != http.StatusForbidden {
+			t.Errorf("%v: %d", header, resp.StatusCode)
 		}
 		request := httptest.NewRequest(http.MethodPost, "http://"+stage.admin.Address()+"/admin/v1/applications", strings.NewReader("{}"))
 		request.Header.Set(header[0], header[1])
-		answer := httptest.NewRecorder()
-		if stage.admin.Server.Handler.ServeHTTP(answer, request); answer.Code != http.StatusForbidden {
-			t.Errorf("of the node's own, %v: %d", header, answer.Code)
+		resp := httptest.NewRecorder()
+		if stage.admin.Server.Handler.ServeHTTP(resp, request); resp.Code != http.StatusForbidden {
+			t.Errorf("of the node's own, %v: %d", header, resp.Code)
 		}
 	}
-	if len(stage.cluster.asked) > 0 {
-		t.Errorf("asked %q", stage.cluster.asked)
+	if len(stage.cluster.requests) > 0 {
+		t.Errorf("asked %q", stage.cluster.requests)
 	}
 }
 
@@ -148,9 +148,9 @@ func TestAdminRejectsDNSRebinding(t *testing.T) {
 		request.Host = host
 		request.Header.Set("Origin", "http://"+host)
 		request.Header.Set("Sec-Fetch-Site", "same-origin")
-		answer := httptest.NewRecorder()
-		if stage.admin.Server.Handler.ServeHTTP(answer, request); answer.Code != want {
-			t.Errorf("%q: %d, want %d", host, answer.Code, want)
+		resp := httptest.NewRecorder()
+		if stage.admin.Server.Handler.ServeHTTP(resp, request); resp.Code != want {
+			t.Errorf("%q: %d, want %d", host, resp.Code, want)
 		}
 	}
 }
@@ -160,24 +160,24 @@ func TestClusterExplainOmitsSubject(t *testing.T) {
 	var logged bytes.Buffer
 	admin := openAdmin(t, slog.New(slog.NewTextHandler(&logged, nil)))
 	stage := &clusterStage{newFakeCluster(t, 1, "leeds"), admin}
-	var told strings.Builder
-	ask := func(body string) {
+	var reported strings.Builder
+	call := func(body string) {
 		_, text := stage.post(t, "explain", body)
-		told.WriteString(text)
+		reported.WriteString(text)
 	}
-	ask(`{"subject":"9434765919"}`)
+	call(`{"subject":"9434765919"}`)
 	admin.Cluster.Attach(stage.cluster)
 	for _, body := range []string{`{"subject":"9434765919"}`, `{"subject":"943 476 5918"}`, `{"subject":9434765919}`, `{"9434765919":1}`, `9434765919`} {
-		ask(body)
+		call(body)
 	}
 	stage.cluster.happen(t, "fails no leader")
-	ask(`{"subject":"9434765919"}`)
-	if !strings.Contains(logged.String(), "/cluster/v1/explain") || !strings.Contains(told.String(), `"slot":1462`) {
-		t.Errorf("nothing was told: %s\n%s", logged.String(), told.String())
+	call(`{"subject":"9434765919"}`)
+	if !strings.Contains(logged.String(), "/cluster/v1/explain") || !strings.Contains(reported.String(), `"slot":1462`) {
+		t.Errorf("nothing was told: %s\n%s", logged.String(), reported.String())
 	}
 	for _, part := range []string{"94347659", "476 591"} {
-		if strings.Contains(logged.String()+told.String(), part) {
-			t.Errorf("%s\n%s", logged.String(), told.String())
+		if strings.Contains(logged.String()+reported.String(), part) {
+			t.Errorf("%s\n%s", logged.String(), reported.String())
 		}
 	}
 }
@@ -204,8 +204,8 @@ func TestClusterErrorResponses(t *testing.T) {
 	}
 	stage := openStage(t, newFakeCluster(t, 1, "leeds"))
 	stage.cluster.fails = &cluster.RetryError{Err: cluster.ErrUnavailable, After: 1500 * time.Millisecond}
-	if answer, _ := stage.post(t, "nodes/n1/drain", ""); answer.Header.Get("Retry-After") != "2" {
-		t.Errorf("%v", answer.Header)
+	if resp, _ := stage.post(t, "nodes/n1/drain", ""); resp.Header.Get("Retry-After") != "2" {
+		t.Errorf("%v", resp.Header)
 	}
 }
 
@@ -244,8 +244,8 @@ func TestClusterCheckStopsOnDisconnect(t *testing.T) {
 		})
 	}()
 	<-slow.begun
-	if answer, text := stage.post(t, "check", ""); answer.StatusCode != http.StatusConflict {
-		t.Errorf("a second check: %d %s", answer.StatusCode, text)
+	if resp, text := stage.post(t, "check", ""); resp.StatusCode != http.StatusConflict {
+		t.Errorf("a second check: %d %s", resp.StatusCode, text)
 	}
 	cancel()
 	if err := <-slow.ended; err == nil {

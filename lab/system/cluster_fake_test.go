@@ -28,7 +28,7 @@ type fakeCluster struct {
 	fails     error                // returned by every call
 	compared  []cluster.Comparison // the results of a comparison
 	breaks    error                // the error that ends a comparison
-	asked     []string             // the mutating calls received
+	requests  []string             // the mutating calls received
 }
 
 func newFakeCluster(t *testing.T, shards int, centres ...string) *fakeCluster {
@@ -81,7 +81,7 @@ func (f *fakeCluster) node(id string) (*placement.Node, error) {
 func (f *fakeCluster) enter(ctx context.Context, call string) error {
 	f.mu.Lock()
 	if call != "" {
-		f.asked = append(f.asked, call)
+		f.requests = append(f.requests, call)
 	}
 	return cmp.Or(ctx.Err(), f.fails)
 }
@@ -95,7 +95,7 @@ func (f *fakeCluster) Status(ctx context.Context) (placement.Status, error) {
 		f.now = f.now.Add(10 * time.Second)
 		f.round()
 	}
-	s := placement.Describe(f.placement, f.nodes, f.told(), f.settings(), f.now)
+	s := placement.Describe(f.placement, f.nodes, f.reported(), f.settings(), f.now)
 	s.From = f.nodes[0].ID
 	return s, nil
 }
@@ -151,7 +151,7 @@ func (f *fakeCluster) SetReplicas(ctx context.Context, voters int, force bool) e
 	return f.enter(ctx, fmt.Sprint("replicas ", voters, force))
 }
 
-func (f *fakeCluster) told() (groups []placement.Group) {
+func (f *fakeCluster) reported() (groups []placement.Group) {
 	for _, g := range f.groups {
 		groups = append(groups, *g)
 	}
@@ -163,7 +163,7 @@ func (f *fakeCluster) Explain(ctx context.Context, subject record.Subject) (plac
 	if err := f.enter(ctx, ""); err != nil {
 		return placement.Route{}, err
 	}
-	r, ok := placement.Explain(f.placement, f.nodes, f.told(), uint16(subject.Slot()), f.nodes[0].ID)
+	r, ok := placement.Explain(f.placement, f.nodes, f.reported(), uint16(subject.Slot()), f.nodes[0].ID)
 	if !ok {
 		return r, cluster.ErrNoSuchShard
 	}
@@ -211,7 +211,7 @@ func (f *fakeCluster) RemoveNode(ctx context.Context, id string, lost bool) erro
 	if err != nil {
 		return err
 	}
-	held := placement.Describe(f.placement, f.nodes, f.told(), f.settings(), f.now).ShardsToDrain(id)
+	held := placement.Describe(f.placement, f.nodes, f.reported(), f.settings(), f.now).ShardsToDrain(id)
 	switch {
 	case lost && !n.Down:
 		return &cluster.RefusedError{Reason: id + " was heard from a moment ago"}

@@ -170,7 +170,7 @@ func (w *markedWriter) Write(p []byte) (int, error) {
 }
 
 // The first healthy address is used, and the error for a wrong address explains the mistake.
-func TestClusterAsksTheFirstThatAnswers(t *testing.T) {
+func TestClusterUsesFirstHealthyAddress(t *testing.T) {
 	nobody := freeAddresses(t, 1)[0]
 	clients := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNotFound)
@@ -204,23 +204,23 @@ func TestClusterAsksTheFirstThatAnswers(t *testing.T) {
 }
 
 // The cluster API works on a node that is not ready and may never be.
-func TestClusterIsAskedBeforeTheNodeIsReady(t *testing.T) {
+func TestClusterAPIWorksBeforeNodeIsReady(t *testing.T) {
 	address := freeAddresses(t, 1)[0]
-	ask := func(command ...string) string {
+	call := func(command ...string) string {
 		operator := newTestProgram("VERTEBRA_ADMIN=" + address)
 		operator.Run(t.Context(), command)
 		return operator.out.String() + operator.err.String()
 	}
 	p := newTestProgram()
 	p.StartNode = func(_ context.Context, _ node.Settings, with node.Deps) (*node.Running, error) {
-		if text := ask("cluster", "status"); !strings.Contains(text, "the node is starting") {
+		if text := call("cluster", "status"); !strings.Contains(text, "the node is starting") {
 			t.Errorf("before there is a node: %s", text)
 		}
-		if text := ask("mailbox", "list"); !strings.Contains(text, "the node is starting") {
+		if text := call("mailbox", "list"); !strings.Contains(text, "the node is starting") {
 			t.Errorf("a call to its services, before there is a node: %s", text)
 		}
 		with.Attach(newFakeCluster(t, 1, "leeds"))
-		if text := ask("cluster", "status"); !strings.Contains(text, "as n1 sees it: healthy") {
+		if text := call("cluster", "status"); !strings.Contains(text, "as n1 sees it: healthy") {
 			t.Errorf("before it is ready: %s", text)
 		}
 		return nil, fmt.Errorf("no majority")
@@ -245,7 +245,7 @@ func TestClusterDoesNotCallTwice(t *testing.T) {
 	defer dying.Close()
 	p := newTestProgram()
 	status := p.Run(t.Context(), []string{"cluster", "drain", "n1", "--admin", dying.Listener.Addr().String() + "," + stage.admin.Address()})
-	if status != cli.ExitFailed || len(stage.cluster.asked) > 0 {
-		t.Errorf("status %d, asked %q: %s", status, stage.cluster.asked, p.err.String())
+	if status != cli.ExitFailed || len(stage.cluster.requests) > 0 {
+		t.Errorf("status %d, asked %q: %s", status, stage.cluster.requests, p.err.String())
 	}
 }

@@ -40,25 +40,25 @@ func TestConcurrentPatches(t *testing.T) {
 // patchAtOnce sends four concurrent PATCHes of one version, each with a different name, and returns the winning name.
 func patchAtOnce(t *testing.T, client *killClient, number, nameID string, version uint64) (given string) {
 	t.Helper()
-	answers := make([]*killResponse, 4)
+	responses := make([]*killResponse, 4)
 	name := func(i int) string { return "Racer" + strings.Repeat("abcd"[i:i+1], int(version)) }
 	var senders sync.WaitGroup
-	for i := range answers {
+	for i := range responses {
 		senders.Go(func() {
-			answer, err := client.send(&killWrite{
+			resp, err := client.send(&killWrite{
 				method: http.MethodPatch, path: "/Patient/" + number, etag: fmt.Sprintf(`W/"%d"`, version), id: uuid.NewString(),
 				body: fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/name/0/id","value":%q},{"op":"replace","path":"/name/0/family","value":%q}]}`, nameID, name(i)),
 			})
 			if err != nil {
 				t.Error(err)
-				answer = &killResponse{}
+				resp = &killResponse{}
 			}
-			answers[i] = answer
+			responses[i] = resp
 		})
 	}
 	senders.Wait()
 	succeeded := 0
-	for i, a := range answers {
+	for i, a := range responses {
 		code := gjson.Get(a.body, "issue.0.details.coding.0.code").String()
 		switch {
 		case a.status == http.StatusOK && a.etag == fmt.Sprintf(`W/"%d"`, version+1):
@@ -69,7 +69,7 @@ func patchAtOnce(t *testing.T, client *killClient, number, nameID string, versio
 		}
 	}
 	if succeeded != 1 {
-		t.Errorf("version %d: %d of %d succeeded", version, succeeded, len(answers))
+		t.Errorf("version %d: %d of %d succeeded", version, succeeded, len(responses))
 	}
 	return given
 }

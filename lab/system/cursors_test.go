@@ -28,7 +28,7 @@ func TestCursorsOutliveNodesAndShards(t *testing.T) {
 		t.Helper()
 		status, response, id := 0, "", uuid.NewString()
 		awaitLong(t, "a node is available", func() bool {
-			status, response = nodes[node].ask(t, method, path, body, "Authorization", "Bearer "+token, "X-Request-ID", id)
+			status, response = nodes[node].call(t, method, path, body, "Authorization", "Bearer "+token, "X-Request-ID", id)
 			return status != 503
 		})
 		if status != 200 {

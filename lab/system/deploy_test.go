@@ -54,8 +54,8 @@ func nodeSettingsOf(environ []string, arguments ...string) (node.Settings, error
 		return node.Settings{}, err
 	}
 	s, err := servecmd.NodeSettings(&p.Runner, cmd.Flags(), false)
-	if said := p.err.String(); err == nil && said != "" {
-		err = fmt.Errorf("serve warns: %s", said)
+	if output := p.err.String(); err == nil && output != "" {
+		err = fmt.Errorf("serve warns: %s", output)
 	}
 	return s, err
 }

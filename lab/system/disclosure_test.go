@@ -167,12 +167,12 @@ func TestAdminDisclosure(t *testing.T) {
 	write(wrong, strings.Replace(restrictedPerson, `"female"`, `"Secret Street"`, 1)+"\n")
 	running := startProcess(t, binary, "dev", "--patients", "0", "--load", people, "--data", data, "--log-level", "debug")
 	post := func(url, body string) string {
-		answer, err := http.Post(url, "application/json", strings.NewReader(body))
+		resp, err := http.Post(url, "application/json", strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		text, err := io.ReadAll(answer.Body)
+		defer resp.Body.Close()
+		text, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +188,7 @@ func TestAdminDisclosure(t *testing.T) {
 			t.Errorf("%s: it is not known what it prints of restricted people", words)
 			return
 		}
-		arguments, refused := strings.CutPrefix(arguments, "!")
+		arguments, rejected := strings.CutPrefix(arguments, "!")
 		var out cmdtest.LockedBuffer
 		p := app.Application{
 			Runner: node.Runner{
@@ -198,10 +198,10 @@ func TestAdminDisclosure(t *testing.T) {
 			Check: node.CheckData,
 		}
 		status := p.Run(t.Context(), append(strings.Fields(words), strings.Fields(arguments)...))
-		if (status != 0) != refused {
+		if (status != 0) != rejected {
 			t.Errorf("%s %s: status %d: %s", words, arguments, status, out.String())
 		}
-		if refused {
+		if rejected {
 			t.Logf("%s: %s", words, out.String())
 		}
 		if detail := hiddenDetail(out.String()); (detail != "") != printsWholeRecord(words) {
@@ -220,17 +220,17 @@ func TestAdminDisclosure(t *testing.T) {
 	for _, page := range all {
 		method, path, _ := strings.Cut(page, " ")
 		url := "http://" + running.admin + strings.ReplaceAll(path, "{id}", "n9")
-		answer := ""
+		resp := ""
 		switch {
 		case method == http.MethodPost:
-			answer = post(url, `{}`)
+			resp = post(url, `{}`)
 		case strings.HasSuffix(path, "/profile"), strings.HasSuffix(path, "/trace"):
-			_, answer = get(t, url+"?seconds=1")
+			_, resp = get(t, url+"?seconds=1")
 		default:
-			_, answer = get(t, url)
+			_, resp = get(t, url)
 		}
-		if detail := hiddenDetail(answer); detail != "" || answer == "" {
-			t.Errorf("%s tells %q: %.2000s", page, detail, answer)
+		if detail := hiddenDetail(resp); detail != "" || resp == "" {
+			t.Errorf("%s tells %q: %.2000s", page, detail, resp)
 		}
 	}
 	if _, err := running.stop(); err != nil {

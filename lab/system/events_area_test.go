@@ -12,7 +12,7 @@ import (
 
 // A subscription by local authority warns until a postcode file has been loaded, and then receives the events of
 // patients at the file's postcodes.
-func TestAPostcodeFileMakesSubscriptionsByAreaWork(t *testing.T) {
+func TestPostcodeFileEnablesAreaSubscriptions(t *testing.T) {
 	t.Parallel()
 	const subscribe = `
 > POST //nems/STU3/Subscription

@@ -69,7 +69,7 @@ func TestEveryOperationIsInThePersonsLog(t *testing.T) {
 		for _, c := range cases {
 			name, steps, _ := strings.Cut(c, "\n")
 			if !strings.Contains(name, " of nobody") {
-				t.Run(transport+" "+name, func(t *testing.T) { a.ask(t, steps) })
+				t.Run(transport+" "+name, func(t *testing.T) { a.call(t, steps) })
 			}
 		}
 		a.check(t)
@@ -108,8 +108,8 @@ type accessPlayer struct {
 	expected map[string]string // descriptions by request ID
 }
 
-// ask runs a case and repeats its request as an unauthorised caller.
-func (a *accessPlayer) ask(t *testing.T, steps string) {
+// call runs a case and repeats its request as an unauthorised caller.
+func (a *accessPlayer) call(t *testing.T, steps string) {
 	a.names["id"] = path.Base(a.names["pointer"])
 	if strings.Contains(steps, "{message}") && a.names["message"] == "" {
 		a.awaitMessage(t)
@@ -186,15 +186,15 @@ func (n *nativeCalls) do(r *http.Request, native bool) (int, http.Header, []byte
 		}
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	answer, err := plainClient.Do(r)
+	resp, err := plainClient.Do(r)
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	if body, err = io.ReadAll(answer.Body); err != nil {
+	defer resp.Body.Close()
+	if body, err = io.ReadAll(resp.Body); err != nil {
 		n.t.Fatal(err)
 	}
-	return answer.StatusCode, answer.Header, body
+	return resp.StatusCode, resp.Header, body
 }
 
 func messageOf(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {

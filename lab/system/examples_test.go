@@ -110,13 +110,13 @@ func (s exampleSandbox) keeps(t *testing.T, file string) {
 	if err := json.Unmarshal(body, &sent); err != nil {
 		t.Fatal(err)
 	}
-	if status, answer := s.ask(t, "POST", "/sandbox/v1/seed", fmt.Sprintf(`{"seed":{"patients":[{"resource":%s}]}}`, body)); status != 200 {
-		t.Errorf("%s is refused: %s", file, answer)
+	if status, resp := s.call(t, "POST", "/sandbox/v1/seed", fmt.Sprintf(`{"seed":{"patients":[{"resource":%s}]}}`, body)); status != 200 {
+		t.Errorf("%s is refused: %s", file, resp)
 		return
 	}
-	_, answer := s.ask(t, "GET", fmt.Sprint("/personal-demographics/FHIR/R4/Patient/", sent["id"]), "")
-	if err := json.Unmarshal([]byte(answer), &read); err != nil || !reflect.DeepEqual(sent, read) {
-		t.Errorf("%s is read as %s", file, answer)
+	_, resp := s.call(t, "GET", fmt.Sprint("/personal-demographics/FHIR/R4/Patient/", sent["id"]), "")
+	if err := json.Unmarshal([]byte(resp), &read); err != nil || !reflect.DeepEqual(sent, read) {
+		t.Errorf("%s is read as %s", file, resp)
 	}
 }
 
@@ -128,25 +128,25 @@ func (s exampleSandbox) accepts(t *testing.T, e exampleRequest, file string) {
 	}
 	const named = `{"resourceType":"Patient","id":%q,"meta":{"versionId":"2"},"birthDate":"1975-06-07","gender":"female","name":[{"id":"n1","use":"usual","family":"Hart"}]}`
 	people := fmt.Sprintf(`{"resource":%s},{"resource":%s}`, fmt.Sprintf(named, "9995000180"), cmp.Or(e.patient, fmt.Sprintf(named, "9000000009")))
-	if status, answer := s.ask(t, "POST", "/sandbox/v1/seed", `{"reset":true,"seed":{"patients":[`+people+`]}}`); status != 200 {
-		t.Fatal(answer)
+	if status, resp := s.call(t, "POST", "/sandbox/v1/seed", `{"reset":true,"seed":{"patients":[`+people+`]}}`); status != 200 {
+		t.Fatal(resp)
 	}
 	method, header := "POST", append([]string{"Content-Type", cmp.Or(e.form, "application/fhir+json"), "NHSD-Session-URID", "555254240100"}, e.header...)
 	if e.form == "application/json-patch+json" {
 		method, header = "PATCH", append(header, "If-Match", `W/"2"`)
 	}
 	if e.as != "" {
-		_, answer := s.ask(t, "POST", "/sandbox/v1/token", fmt.Sprintf(`{"persona":%q%s}`, e.as, allEvents(e.as)))
+		_, resp := s.call(t, "POST", "/sandbox/v1/token", fmt.Sprintf(`{"persona":%q%s}`, e.as, allEvents(e.as)))
 		var token struct {
 			Access string `json:"access_token"`
 		}
-		if err := json.Unmarshal([]byte(answer), &token); err != nil {
-			t.Fatal(answer)
+		if err := json.Unmarshal([]byte(resp), &token); err != nil {
+			t.Fatal(resp)
 		}
 		header = append(header, "Authorization", "Bearer "+token.Access)
 	}
-	if status, answer := s.ask(t, method, e.path, string(body), header...); status != e.status {
-		t.Errorf("%s: %d %s", file, status, answer)
+	if status, resp := s.call(t, method, e.path, string(body), header...); status != e.status {
+		t.Errorf("%s: %d %s", file, status, resp)
 	}
 }
 
@@ -162,7 +162,7 @@ func allEvents(persona string) string {
 	return `,"scopes":[` + strings.Join(scopes, ",") + `]`
 }
 
-func (s exampleSandbox) ask(t *testing.T, method, path, body string, header ...string) (int, string) {
+func (s exampleSandbox) call(t *testing.T, method, path, body string, header ...string) (int, string) {
 	t.Helper()
 	request, err := http.NewRequestWithContext(t.Context(), method, s.base()+path, strings.NewReader(body))
 	if err != nil {
@@ -178,9 +178,9 @@ func (s exampleSandbox) ask(t *testing.T, method, path, body string, header ...s
 		t.Fatal(err)
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(response.Body)
+	resp, err := io.ReadAll(response.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return response.StatusCode, string(answer)
+	return response.StatusCode, string(resp)
 }

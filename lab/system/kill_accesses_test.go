@@ -25,23 +25,23 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// TestAccessesOutliveKill9 kills a node during HTTP reads, streamed reads and creates. Every response that a client
+// TestAuditLogSurvivesKill9 kills a node during HTTP reads, streamed reads and creates. Every response that a client
 // received must appear exactly once in the audit log, and later in the shards. audit verify must pass, and then detect
 // one changed byte.
-func TestAccessesOutliveKill9(t *testing.T) {
+func TestAuditLogSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	binary, data := builtBinary(t), t.TempDir()
-	answered := &completedRequests{http: map[string]bool{}, streams: map[string]int{}}
+	responded := &completedRequests{http: map[string]bool{}, streams: map[string]int{}}
 	ledger := &killLedger{made: people.New(7), names: rand.New(rand.NewPCG(7, 11))}
 	p := startServe(t, binary, data)
 	for range testenv.Size(1, 2) {
-		load := startAccessLoad(t, p, answered, ledger)
+		load := startAccessLoad(t, p, responded, ledger)
 		load.waitFor(testenv.Size[int64](100, 300))
 		p.Kill()
 		load.workers.Wait()
 		p = startServe(t, binary, data)
 	}
-	export := answered.waitShipped(t, p)
+	export := responded.waitShipped(t, p)
 	file := filepath.Join(t.TempDir(), "export.ndjson")
 	if err := os.WriteFile(file, export, 0o600); err != nil {
 		t.Fatal(err)
@@ -91,16 +91,16 @@ type completedRequests struct {
 
 // accessLoad is the workload that runs while the node is killed.
 type accessLoad struct {
-	t        *testing.T
-	process  *process
-	client   *killClient
-	answered *completedRequests
-	counts   [3]atomic.Int64 // reads, stream results and creates
-	workers  sync.WaitGroup
+	t         *testing.T
+	process   *process
+	client    *killClient
+	responded *completedRequests
+	counts    [3]atomic.Int64 // reads, stream results and creates
+	workers   sync.WaitGroup
 }
 
-func startAccessLoad(t *testing.T, p *process, answered *completedRequests, ledger *killLedger) *accessLoad {
-	l := &accessLoad{t: t, process: p, client: newKillClient(t, p), answered: answered}
+func startAccessLoad(t *testing.T, p *process, responded *completedRequests, ledger *killLedger) *accessLoad {
+	l := &accessLoad{t: t, process: p, client: newKillClient(t, p), responded: responded}
 	number := string(ledger.made.Number(1))
 	for range 4 {
 		l.workers.Go(func() {
@@ -118,16 +118,16 @@ func startAccessLoad(t *testing.T, p *process, answered *completedRequests, ledg
 
 // call sends one HTTP request and reports whether it got a response.
 func (l *accessLoad) call(kind int, w *killWrite) bool {
-	answer, err := l.client.send(w)
+	resp, err := l.client.send(w)
 	if err != nil {
 		return false
 	}
-	if answer.status == http.StatusServiceUnavailable {
+	if resp.status == http.StatusServiceUnavailable {
 		return true // a request in progress during the kill may fail this way
 	}
-	l.answered.mu.Lock()
-	l.answered.http[w.id] = true
-	l.answered.mu.Unlock()
+	l.responded.mu.Lock()
+	l.responded.http[w.id] = true
+	l.responded.mu.Unlock()
 	l.counts[kind].Add(1)
 	return true
 }
@@ -144,14 +144,14 @@ func (l *accessLoad) stream(number string) {
 		batch.Operations = append(batch.Operations, &vertebrav1.Operation{Operation: &vertebrav1.Operation_Get{Get: &vertebrav1.Selection{NhsNumber: number}}})
 	}
 	for stream.Send(batch) == nil {
-		answer, err := stream.Recv()
+		resp, err := stream.Recv()
 		if err != nil {
 			return
 		}
-		l.answered.mu.Lock()
-		l.answered.streams[id] += len(answer.GetResults())
-		l.answered.mu.Unlock()
-		l.counts[1].Add(int64(len(answer.GetResults())))
+		l.responded.mu.Lock()
+		l.responded.streams[id] += len(resp.GetResults())
+		l.responded.mu.Unlock()
+		l.counts[1].Add(int64(len(resp.GetResults())))
 	}
 }
 
@@ -190,14 +190,14 @@ func exportAccesses(t *testing.T, p *process) []byte {
 		request.Header.Set(name, value)
 	}
 	request.Header.Set("NHSD-Scopes", "vertebra:audit")
-	answer, err := plainClient.Do(request)
+	resp, err := plainClient.Do(request)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil || answer.StatusCode != http.StatusOK {
-		t.Fatalf("%d %v %s", answer.StatusCode, err, text)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("%d %v %s", resp.StatusCode, err, text)
 	}
 	return text
 }

@@ -84,15 +84,15 @@ func forEach[T any](list []T, look func(T)) {
 func (a *killAuditor) audit(round int) (c killCounts) {
 	sent := a.ledger.people[round:]
 	acked, open := partition(sent, func(p *killPerson) bool { return p.acked })
-	answered, unanswered := partition(a.ledger.writes, func(w *killWrite) bool { return w.answer != nil })
+	responded, pending := partition(a.ledger.writes, func(w *killWrite) bool { return w.resp != nil })
 	settled, unsettled := partition(acked, func(p *killPerson) bool {
-		return !slices.ContainsFunc(unanswered, func(w *killWrite) bool { return w.person == p })
+		return !slices.ContainsFunc(pending, func(w *killWrite) bool { return w.person == p })
 	})
 	a.contents(slices.DeleteFunc(slices.Clone(settled), a.isMerged))
 	forEach(settled, a.traced)
-	forEach(answered, a.born)
-	c.people, c.openPeople, c.writes, c.openWrites = len(acked), len(open), len(answered), len(unanswered)
-	c.writesThere, c.peopleThere = a.settleWrites(unanswered), a.settlePeople(open)
+	forEach(responded, a.born)
+	c.people, c.openPeople, c.writes, c.openWrites = len(acked), len(open), len(responded), len(pending)
+	c.writesThere, c.peopleThere = a.settleWrites(pending), a.settlePeople(open)
 	forEach(unsettled, a.traced)
 	forEach(a.ledger.writes, a.retried)
 	a.contents(sent)
@@ -125,12 +125,12 @@ func (a *killAuditor) settleWrites(open []*killWrite) (there int) {
 		if happened {
 			there++
 		}
-		answer, err := a.client.send(w)
-		if err != nil || answer.status != w.wanted() {
-			a.fault("an open %s, sent again (it had happened: %v): %v %+v", w.method, happened, err, answer)
+		resp, err := a.client.send(w)
+		if err != nil || resp.status != w.wanted() {
+			a.fault("an open %s, sent again (it had happened: %v): %v %+v", w.method, happened, err, resp)
 			continue
 		}
-		a.ledger.acknowledge(w, answer)
+		a.ledger.acknowledge(w, resp)
 	}
 	return there
 }
@@ -286,12 +286,12 @@ func codeOf(r *vertebrav1.Result) string {
 
 // read reads a Patient over HTTP.
 func (a *killAuditor) read(number string) map[string]any {
-	answer, err := a.client.send(&killWrite{method: http.MethodGet, path: "/Patient/" + number, id: uuid.NewString()})
-	if err != nil || answer.status != http.StatusOK {
-		a.fault("read: %v %+v", err, answer)
+	resp, err := a.client.send(&killWrite{method: http.MethodGet, path: "/Patient/" + number, id: uuid.NewString()})
+	if err != nil || resp.status != http.StatusOK {
+		a.fault("read: %v %+v", err, resp)
 		return nil
 	}
-	return a.patient([]byte(answer.body))
+	return a.patient([]byte(resp.body))
 }
 
 func (a *killAuditor) patient(text []byte) (patient map[string]any) {
@@ -351,12 +351,12 @@ func killTraces(p people.Person) map[string]url.Values {
 // trace returns the numbers that a search finds.
 func (a *killAuditor) trace(query url.Values) (numbers []string) {
 	a.searches.Add(1)
-	answer, err := a.client.send(&killWrite{method: http.MethodGet, path: "/Patient?" + query.Encode(), id: uuid.NewString()})
-	if err != nil || answer.status != http.StatusOK || gjson.Get(answer.body, "resourceType").String() != "Bundle" {
-		a.fault("search: %v %+v", err, answer)
+	resp, err := a.client.send(&killWrite{method: http.MethodGet, path: "/Patient?" + query.Encode(), id: uuid.NewString()})
+	if err != nil || resp.status != http.StatusOK || gjson.Get(resp.body, "resourceType").String() != "Bundle" {
+		a.fault("search: %v %+v", err, resp)
 		return nil
 	}
-	for _, id := range gjson.Get(answer.body, "entry.#.resource.id").Array() {
+	for _, id := range gjson.Get(resp.body, "entry.#.resource.id").Array() {
 		numbers = append(numbers, id.String())
 	}
 	return numbers
@@ -364,27 +364,27 @@ func (a *killAuditor) trace(query url.Values) (numbers []string) {
 
 // retried checks that repeating a write returns the original response.
 func (a *killAuditor) retried(w *killWrite) {
-	if w.answer == nil {
+	if w.resp == nil {
 		return // settleWrites has reported the failure
 	}
 	again, err := a.client.send(w)
-	if err != nil || *again != *w.answer {
-		a.fault("%s again: %v %+v, first %+v", w.method, err, again, w.answer)
+	if err != nil || *again != *w.resp {
+		a.fault("%s again: %v %+v, first %+v", w.method, err, again, w.resp)
 	}
 }
 
 // born checks that an acknowledged POST created exactly one patient, matching its response.
 func (a *killAuditor) born(w *killWrite) {
-	if w.person != nil || w.answer == nil {
+	if w.person != nil || w.resp == nil {
 		return
 	}
-	number := gjson.Get(w.answer.body, "id").String()
+	number := gjson.Get(w.resp.body, "id").String()
 	for way, query := range killTraces(people.Person{Family: w.family, Given: []string{"Nova"}, Gender: "female", BirthDate: w.birthDate}) {
 		if ids := a.trace(query); !slices.Contains(ids, number) || way == "exact" && len(ids) != 1 {
 			a.fault("a POST made one person, and %d are found: %s", len(ids), way)
 		}
 	}
-	if got, want := a.read(number), a.patient([]byte(w.answer.body)); !reflect.DeepEqual(got, want) {
+	if got, want := a.read(number), a.patient([]byte(w.resp.body)); !reflect.DeepEqual(got, want) {
 		a.fault("a POST made\n%v\nbut answered\n%v", got, want)
 	}
 }

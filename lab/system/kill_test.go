@@ -99,8 +99,8 @@ type killWrite struct {
 	// A PATCH renames person to family. A POST creates a patient with family and birthDate.
 	person            *killPerson
 	family, birthDate string
-	// answer is nil while the outcome is unknown.
-	answer *killResponse
+	// resp is nil while the outcome is unknown.
+	resp *killResponse
 }
 
 // killResponse is a response as the client sees it.
@@ -170,7 +170,7 @@ func (l *killLedger) newborn() *killWrite {
 func (l *killLedger) acknowledge(w *killWrite, a *killResponse) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w.answer = a
+	w.resp = a
 	if w.person != nil {
 		w.person.version++
 		w.person.family = w.family
@@ -216,9 +216,9 @@ func (c *killClient) send(w *killWrite) (*killResponse, error) {
 	pace := time.NewTicker(50 * time.Millisecond)
 	defer pace.Stop()
 	for deadline := time.Now().Add(testenv.HangTimeout); ; <-pace.C {
-		answer, err := c.sendOnce(w)
-		if err != nil || answer.status != http.StatusTooManyRequests || time.Now().After(deadline) {
-			return answer, err
+		resp, err := c.sendOnce(w)
+		if err != nil || resp.status != http.StatusTooManyRequests || time.Now().After(deadline) {
+			return resp, err
 		}
 	}
 }
@@ -416,20 +416,20 @@ func (l *killLoad) patch() {
 
 // write sends a write, records the response and reports whether the write succeeded.
 func (l *killLoad) write(w *killWrite, kind int) bool {
-	answer, err := l.client.send(w)
-	for err == nil && answer.status == http.StatusServiceUnavailable { // until the node recovers or is killed
-		answer, err = l.client.send(w)
+	resp, err := l.client.send(w)
+	for err == nil && resp.status == http.StatusServiceUnavailable { // until the node recovers or is killed
+		resp, err = l.client.send(w)
 	}
 	if err != nil {
 		return false
 	}
-	switch answer.status {
+	switch resp.status {
 	case w.wanted():
-		l.ledger.acknowledge(w, answer)
+		l.ledger.acknowledge(w, resp)
 		l.seen(kind)
 		return true
 	default:
-		l.t.Errorf("%s %s: %d %s", w.method, w.path, answer.status, answer.body)
+		l.t.Errorf("%s %s: %d %s", w.method, w.path, resp.status, resp.body)
 	}
 	return false
 }

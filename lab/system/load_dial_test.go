@@ -58,8 +58,8 @@ func TestLoadStopsOnPermanentError(t *testing.T) {
 	}
 	people := cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n")
 	for name, test := range map[string]struct {
-		args []string
-		says string
+		args     []string
+		wantText string
 	}{
 		"TLS to a node without":     {[]string{"--grpc", plain, "--certs", dir}, "omit --certs"},
 		"none to a node with":       {[]string{"--grpc", secure}, "use --certs"},
@@ -71,7 +71,7 @@ func TestLoadStopsOnPermanentError(t *testing.T) {
 			p := newTestProgram()
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
-			if status := p.Run(ctx, append([]string{"load", people}, test.args...)); status != cli.ExitFailed || !strings.Contains(p.err.String(), test.says) {
+			if status := p.Run(ctx, append([]string{"load", people}, test.args...)); status != cli.ExitFailed || !strings.Contains(p.err.String(), test.wantText) {
 				t.Errorf("status %d: %s", status, p.err.String())
 			}
 		})

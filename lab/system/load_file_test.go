@@ -27,9 +27,9 @@ func TestLoadTable(t *testing.T) {
 
 	dry := newTestProgram()
 	status := dry.Run(t.Context(), []string{"load", file, "--dry-run", "--grpc", server.GRPCAddress})
-	if said := dry.out.String(); status != cli.ExitFindings || len(fake.people) != 0 || !strings.Contains(said, "separated by semicolons, with its header in line 3; 3/4/1975 is 3 April") ||
-		!strings.Contains(said, "Forename  first names") || !strings.Contains(said, "would load 2 people and leave out 1") {
-		t.Errorf("dry run: status %d, %d people\n%s", status, len(fake.people), said)
+	if output := dry.out.String(); status != cli.ExitFindings || len(fake.people) != 0 || !strings.Contains(output, "separated by semicolons, with its header in line 3; 3/4/1975 is 3 April") ||
+		!strings.Contains(output, "Forename  first names") || !strings.Contains(output, "would load 2 people and leave out 1") {
+		t.Errorf("dry run: status %d, %d people\n%s", status, len(fake.people), output)
 	}
 	p := newTestProgram()
 	if status := p.Run(t.Context(), []string{"load", file, "--grpc", server.GRPCAddress}); status != cli.ExitFindings || len(fake.people) != 2 {
@@ -38,9 +38,9 @@ func TestLoadTable(t *testing.T) {
 	if born := gjson.Get(fake.people["9990000018"], "birthDate").String(); born != "1980-05-06" {
 		t.Errorf("born on %q", born)
 	}
-	for name, said := range map[string]string{"dry run": dry.err.String(), "load": p.err.String()} {
-		if !strings.Contains(said, left) || !strings.Contains(said, ward) || strings.Contains(said, "Secret") {
-			t.Errorf("%s: %s", name, said)
+	for name, output := range map[string]string{"dry run": dry.err.String(), "load": p.err.String()} {
+		if !strings.Contains(output, left) || !strings.Contains(output, ward) || strings.Contains(output, "Secret") {
+			t.Errorf("%s: %s", name, output)
 		}
 	}
 }
@@ -54,9 +54,9 @@ func TestDryRunChecksAsANodeDoes(t *testing.T) {
 		!strings.Contains(p.out.String(), "would load 1 people") {
 		t.Errorf("status %d\n%s%s", status, p.out.String(), p.err.String())
 	}
-	for input, says := range map[string]string{"PK\x03\x04xl/": "an Excel workbook: save it as CSV", "NHS no,Surname,DOB\n9990000018,A,3/4/1975\n": "--dates dmy", `[{"resourceType":"Encounter"}]`: "is a file of Encounter"} {
+	for input, wantText := range map[string]string{"PK\x03\x04xl/": "an Excel workbook: save it as CSV", "NHS no,Surname,DOB\n9990000018,A,3/4/1975\n": "--dates dmy", `[{"resourceType":"Encounter"}]`: "is a file of Encounter"} {
 		p := newTestProgram()
-		if status := p.Run(t.Context(), []string{"load", cmdtest.WriteFile(t, input)}); status != cli.ExitUsage || !strings.Contains(p.err.String(), says) || strings.Contains(p.err.String(), "load: input") {
+		if status := p.Run(t.Context(), []string{"load", cmdtest.WriteFile(t, input)}); status != cli.ExitUsage || !strings.Contains(p.err.String(), wantText) || strings.Contains(p.err.String(), "load: input") {
 			t.Errorf("%q: status %d, %s", input, status, p.err.String())
 		}
 	}
@@ -76,15 +76,15 @@ func TestLoadSynthea(t *testing.T) {
 		{"resource":{"resourceType":"Encounter","subject":{"reference":"urn:uuid:` + id + `"}}}]}`
 	for name, text := range map[string]string{"a transaction": bundle, "a bulk export": patient + "\n" + `{"resourceType":"Patient"}` + "\n"} {
 		file := cmdtest.WriteFile(t, text)
-		refused := newTestProgram()
-		if status := refused.Run(t.Context(), []string{"load", file, "--grpc", server.GRPCAddress}); status != cli.ExitUsage || !strings.Contains(refused.err.String(), "--test-numbers") {
-			t.Errorf("%s: status %d\n%s", name, status, refused.err.String())
+		rejected := newTestProgram()
+		if status := rejected.Run(t.Context(), []string{"load", file, "--grpc", server.GRPCAddress}); status != cli.ExitUsage || !strings.Contains(rejected.err.String(), "--test-numbers") {
+			t.Errorf("%s: status %d\n%s", name, status, rejected.err.String())
 		}
 		p := newTestProgram()
 		_ = p.Run(t.Context(), []string{"load", file, "--test-numbers", "--grpc", server.GRPCAddress})
-		said := p.err.String()
-		if !strings.Contains(said, "given test numbers: 1") || strings.Contains(said, ":2: left out: it has neither an NHS number nor an id") != (name == "a bulk export") {
-			t.Errorf("%s: %s", name, said)
+		output := p.err.String()
+		if !strings.Contains(output, "given test numbers: 1") || strings.Contains(output, ":2: left out: it has neither an NHS number nor an id") != (name == "a bulk export") {
+			t.Errorf("%s: %s", name, output)
 		}
 		if len(fake.people) != 1 || gjson.Get(fake.people["9630278022"], "name.0.family").Str != "Walker122" {
 			t.Errorf("%s: %v", name, fake.people)

@@ -74,7 +74,7 @@ func TestMailboxCommands(t *testing.T) {
 
 // A compressed bulk check file that is truncated at a row boundary must be rejected, because the missing patients would
 // appear to have opted out.
-func TestBulkCheckRefusesAFileThatWasCutOff(t *testing.T) {
+func TestBulkCheckRejectsTruncatedFile(t *testing.T) {
 	t.Parallel()
 	var file bytes.Buffer
 	compressed := gzip.NewWriter(&file)

@@ -79,7 +79,7 @@ func get(t *testing.T, url string) (int, string) {
 	return response.StatusCode, string(body)
 }
 
-func TestDevFillsPrintsServesAndEnds(t *testing.T) {
+func TestDevLifecycle(t *testing.T) {
 	p := newTestProgram()
 	end := startDev(t, p, "--patients", "30")
 	if len(p.node.people) != 30 || !p.node.settings.Sandbox || p.node.settings.Shards != servecmd.DevShards {
@@ -140,7 +140,7 @@ curl -i -H 'X-Request-ID: UUID' -X PATCH -H 'If-Match: W/"3"' -H 'Content-Type: 
 }
 
 // Most services require a token, so dev prints how to get one. fleet_test.go uses that request.
-func TestDevSaysHowToGetAToken(t *testing.T) {
+func TestDevPrintsTokenInstructions(t *testing.T) {
 	p := newTestProgram()
 	startDev(t, p)()
 	if got := p.out.String(); !regexp.MustCompile(`(?m)^  token +curl -d '{"persona":"user:clinician"}' http://[^ ]+/sandbox/v1/token$`).MatchString(got) {
@@ -148,7 +148,7 @@ func TestDevSaysHowToGetAToken(t *testing.T) {
 	}
 }
 
-func TestDevWithoutPeopleSaysHowToMakeOne(t *testing.T) {
+func TestEmptyDevPrintsCreateExample(t *testing.T) {
 	p := newTestProgram()
 	startDev(t, p, "--patients", "0")()
 	if got := p.out.String(); strings.Count(got, "curl -i ") != 3 || !strings.Contains(got, "/sandbox/v1/seed") {
@@ -156,7 +156,7 @@ func TestDevWithoutPeopleSaysHowToMakeOne(t *testing.T) {
 	}
 }
 
-func TestDevKeepsAFolderThatWasGiven(t *testing.T) {
+func TestDevKeepsExplicitDataDirectory(t *testing.T) {
 	p := newTestProgram()
 	dir := t.TempDir()
 	file := cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000000"}`+"\n"+`broken`+"\n")
@@ -185,9 +185,9 @@ func TestDevLoadsSyntheticPatientsOnce(t *testing.T) {
 	}
 }
 
-func TestANodeThatCannotStartOrFails(t *testing.T) {
+func TestNodeFailureExitStatus(t *testing.T) {
 	p := newTestProgram()
-	p.node.refuse = errors.New("disk is read-only")
+	p.node.startErr = errors.New("disk is read-only")
 	if status := p.Run(t.Context(), devPorts()); status != cli.ExitFailed || !strings.Contains(p.err.String(), "disk is read-only") {
 		t.Errorf("status %d: %s", status, p.err.String())
 	}
@@ -222,9 +222,9 @@ func TestPrescriberTrustSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	for file, want := range map[string]struct {
-		status int
-		known  bool
-		says   string
+		status   int
+		known    bool
+		wantText string
 	}{
 		"":                                    {0, false, "not checked against a CA"},
 		filepath.Join(made, "clients-ca.pem"): {0, true, "not checked for revocation"},
@@ -235,9 +235,9 @@ func TestPrescriberTrustSettings(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		status := p.Run(ctx, append([]string{"serve"}, cmdtest.ServeArgs("--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--prescribers-ca", file)...))
-		said := p.err.String()
-		if status != want.status || (p.node.settings.Prescribers != nil) != want.known || !strings.Contains(said, want.says) || want.known && strings.Contains(said, "anybody") {
-			t.Errorf("%q: status %d: %s", filepath.Base(file), status, said)
+		output := p.err.String()
+		if status != want.status || (p.node.settings.Prescribers != nil) != want.known || !strings.Contains(output, want.wantText) || want.known && strings.Contains(output, "anybody") {
+			t.Errorf("%q: status %d: %s", filepath.Base(file), status, output)
 		}
 	}
 }
@@ -277,18 +277,18 @@ func TestLoadCommand(t *testing.T) {
 
 // If the node requires credentials, the error names the flags to use.
 func TestLoadWithoutCredentials(t *testing.T) {
-	for _, refusal := range []codes.Code{codes.Unauthenticated, codes.PermissionDenied} {
+	for _, rejection := range []codes.Code{codes.Unauthenticated, codes.PermissionDenied} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
-		server := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return status.Error(refusal, "ACCESS_DENIED") }))
+		server := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return status.Error(rejection, "ACCESS_DENIED") }))
 		defer server.Stop()
 		go func() { _ = server.Serve(listener) }()
 		p := newTestProgram()
 		ended := p.Run(t.Context(), []string{"load", cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000000"}`), "--grpc", listener.Addr().String()})
 		if ended != cli.ExitFailed || !strings.Contains(p.err.String(), "--application") {
-			t.Errorf("%v: status %d: %s", refusal, ended, p.err.String())
+			t.Errorf("%v: status %d: %s", rejection, ended, p.err.String())
 		}
 	}
 }
@@ -375,11 +375,11 @@ func TestLoadOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	node, said := &fakeNode{people: map[string]string{}}, make(chan metadata.MD, 1)
+	node, output := &fakeNode{people: map[string]string{}}, make(chan metadata.MD, 1)
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(folder.Server("h2"))), grpc.StreamInterceptor(
 		func(to any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 			md, _ := metadata.FromIncomingContext(stream.Context())
-			said <- md
+			output <- md
 			return handle(to, stream)
 		}))
 	vertebrav1.RegisterLocatorServer(server, node)
@@ -393,7 +393,7 @@ func TestLoadOverTLS(t *testing.T) {
 	if status != 0 || len(node.people) != 1 {
 		t.Fatalf("status %d, %d people: %s", status, len(node.people), p.err.String())
 	}
-	md := <-said
+	md := <-output
 	for name, want := range map[string]string{"nhsd-access-mode": "application-restricted", "nhsd-application-id": "first-load", "nhsd-scopes": "vertebra:load"} {
 		if got := md.Get(name); len(got) != 1 || got[0] != want {
 			t.Errorf("%s: %q", name, got)

@@ -35,11 +35,11 @@ type describedExample struct {
 func TestDescribedExamplesWork(t *testing.T) {
 	t.Parallel()
 	s := exampleSandbox{process: startProcess(t, builtBinary(t), "dev", "--patients", "10")}
-	_, text := s.ask(t, "GET", "/openapi3.json", "")
+	_, text := s.call(t, "GET", "/openapi3.json", "")
 	document := gjson.Parse(text)
 	for i, round := range describedRounds(t, document) {
 		if i > 0 {
-			s.ask(t, "POST", "/sandbox/v1/seed", `{"reset":true,"seed":{"patients":["9993997404"]}}`)
+			s.call(t, "POST", "/sandbox/v1/seed", `{"reset":true,"seed":{"patients":["9993997404"]}}`)
 		}
 		chosen := map[string]string{}
 		for _, e := range round {
@@ -122,7 +122,7 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 			t.Fatal(err)
 		}
 		jwk, kid := access.PublicJWK(&key.PublicKey)
-		s.ask(t, "POST", "/sandbox/v1/applications", fmt.Sprintf(`{"apiKey":"a","keys":[%s]}`, jwk))
+		s.call(t, "POST", "/sandbox/v1/applications", fmt.Sprintf(`{"apiKey":"a","keys":[%s]}`, jwk))
 		signed, err := access.SignTokenRequest(key, kid, "a", s.base()+at, time.Now())
 		if err != nil {
 			t.Fatal(err)
@@ -130,8 +130,8 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 		form.Set("client_assertion", signed.Get("client_assertion"))
 		body = form.Encode()
 	default:
-		_, answer := s.ask(t, "POST", "/sandbox/v1/token", fmt.Sprintf(`{"persona":%q}`, persona))
-		header.Set("Authorization", "Bearer "+gjson.Get(answer, "access_token").Str)
+		_, resp := s.call(t, "POST", "/sandbox/v1/token", fmt.Sprintf(`{"persona":%q}`, persona))
+		header.Set("Authorization", "Bearer "+gjson.Get(resp, "access_token").Str)
 	}
 	if (e.step.Get("persona").Str == "" || e.step.Get("persona").Str == "assertion") != (e.operation.Get("security.#").Int() == 0) {
 		t.Errorf("%s: its persona does not fit the operation's security", name)
@@ -149,33 +149,33 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 		if mailbox != "" {
 			request.Header.Set("Authorization", mailboxes.Sign(mailboxes.Mailbox{ID: mailbox, Password: "password", SharedKey: "TestKey"}, rand.Text(), "0", time.Now()))
 		}
-		answer, err := plainClient.Do(request)
+		resp, err := plainClient.Do(request)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		said, err := io.ReadAll(answer.Body)
+		defer resp.Body.Close()
+		output, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		described := e.operation.Get(fmt.Sprintf("responses.%d.content", answer.StatusCode)).Map()
-		if answer.StatusCode/100 == 4 {
+		described := e.operation.Get(fmt.Sprintf("responses.%d.content", resp.StatusCode)).Map()
+		if resp.StatusCode/100 == 4 {
 			described = e.operation.Get("responses.4XX.content").Map()
 		}
-		got, _, _ := mime.ParseMediaType(answer.Header.Get("Content-Type"))
-		if len(said) == 0 && len(described) > 0 || len(said) > 0 && !described[got].Exists() && !described["*/*"].Exists() {
-			t.Errorf("%s: %d with %d bytes of %q, and described is %v", name, answer.StatusCode, len(said), got, described)
+		got, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
+		if len(output) == 0 && len(described) > 0 || len(output) > 0 && !described[got].Exists() && !described["*/*"].Exists() {
+			t.Errorf("%s: %d with %d bytes of %q, and described is %v", name, resp.StatusCode, len(output), got, described)
 		}
-		return answer, string(said)
+		return resp, string(output)
 	}
 	for deadline := time.Now().Add(time.Minute); name == "read-job" && time.Now().Before(deadline); { // a job takes a moment
-		if status, _ := s.ask(t, "GET", at, "", "Authorization", header.Get("Authorization")); status != http.StatusAccepted {
+		if status, _ := s.call(t, "GET", at, "", "Authorization", header.Get("Authorization")); status != http.StatusAccepted {
 			break
 		}
 	}
 	for _, other := range types[min(1, len(types)):] {
-		if answer, said := send("{}", other.Str); answer.StatusCode == http.StatusUnsupportedMediaType {
-			t.Errorf("%s does not take %s: %s", name, other.Str, said)
+		if resp, output := send("{}", other.Str); resp.StatusCode == http.StatusUnsupportedMediaType {
+			t.Errorf("%s does not take %s: %s", name, other.Str, output)
 		}
 	}
 	if e.before != nil {
@@ -186,20 +186,20 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 			return response.StatusCode, text
 		})
 	}
-	answer, said := send(body, e.operation.Get("requestBody.content.@keys.0").Str)
-	if answer.StatusCode != int(e.step.Get("status").Int()) {
-		t.Errorf("%s at %s: %d %.600s", name, at, answer.StatusCode, said)
+	resp, output := send(body, e.operation.Get("requestBody.content.@keys.0").Str)
+	if resp.StatusCode != int(e.step.Get("status").Int()) {
+		t.Errorf("%s at %s: %d %.600s", name, at, resp.StatusCode, output)
 		return
 	}
-	for described := range e.operation.Get(fmt.Sprintf("responses.%d.headers", answer.StatusCode)).ForEach {
-		if answer.Header.Get(described.Str) == "" {
+	for described := range e.operation.Get(fmt.Sprintf("responses.%d.headers", resp.StatusCode)).ForEach {
+		if resp.Header.Get(described.Str) == "" {
 			t.Errorf("%s: the answer has no %s", name, described.Str)
 		}
 	}
 	for sample, place := range e.step.Get("gives").ForEach {
-		value := gjson.Get(said, place.Str).Str
+		value := gjson.Get(output, place.Str).Str
 		if from, isHeader := strings.CutPrefix(place.Str, "header:"); isHeader {
-			if value = answer.Header.Get(from); strings.HasSuffix(from, "Location") {
+			if value = resp.Header.Get(from); strings.HasSuffix(from, "Location") {
 				value = path.Base(value)
 			}
 		}

@@ -55,11 +55,11 @@ func TestOperatorCalls(t *testing.T) {
 		if err := flags.Parse(test.flags); err != nil {
 			t.Fatal(err)
 		}
-		var answer struct{ Mailboxes []string }
-		if err := o.Call(t.Context(), http.MethodGet, "mailboxes", nil, &answer); err != nil || len(answer.Mailboxes) != 1 {
-			t.Errorf("%v %v: %v, %v", test.flags, test.environ, answer, err)
+		var resp struct{ Mailboxes []string }
+		if err := o.Call(t.Context(), http.MethodGet, "mailboxes", nil, &resp); err != nil || len(resp.Mailboxes) != 1 {
+			t.Errorf("%v %v: %v, %v", test.flags, test.environ, resp, err)
 		}
-		err := o.Call(t.Context(), http.MethodPost, "events/stage", struct{}{}, &answer)
+		err := o.Call(t.Context(), http.MethodPost, "events/stage", struct{}{}, &resp)
 		wrong, ok := errors.AsType[*cli.StatusError](err)
 		if !ok || wrong.Status != cli.ExitUsage || wrong.Error() != "event is not known" {
 			t.Errorf("%v: %v", test.flags, err)
@@ -81,20 +81,20 @@ func TestAuditQueryCredentials(t *testing.T) {
 	if err := os.WriteFile(token, []byte("abc1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ask := func(flags ...string) int {
+	call := func(flags ...string) int {
 		authorization, caller = "", access.Caller{}
 		return newTestProgram().Run(t.Context(), append([]string{"audit", "export", "--admin", node.Listener.Addr().String()}, flags...))
 	}
-	if status := ask("--token-file", token); status != 0 || authorization != "Bearer abc1" || caller.Application != "" {
+	if status := call("--token-file", token); status != 0 || authorization != "Bearer abc1" || caller.Application != "" {
 		t.Errorf("with a token: %d, %q, %+v", status, authorization, caller)
 	}
-	if status := ask("--application", "complaints"); status != 0 || authorization != "" || caller.Application != "complaints" || !slices.Contains(caller.Scopes, access.AuditScope) {
+	if status := call("--application", "complaints"); status != 0 || authorization != "" || caller.Application != "complaints" || !slices.Contains(caller.Scopes, access.AuditScope) {
 		t.Errorf("as an application: %d, %q, %+v", status, authorization, caller)
 	}
-	if status := ask("--application", "complaints", "--token-file", token); status != cli.ExitUsage {
+	if status := call("--application", "complaints", "--token-file", token); status != cli.ExitUsage {
 		t.Errorf("with both: %d", status)
 	}
-	if status := ask(); status != cli.ExitUsage {
+	if status := call(); status != cli.ExitUsage {
 		t.Errorf("as nobody: %d", status)
 	}
 }
@@ -105,8 +105,8 @@ func TestAdminOverTLS(t *testing.T) {
 	if err := certs.Make(dir, certs.Options{Nodes: []string{"n1"}, Operators: true, Validity: time.Hour, Now: time.Now(), Random: rand.Reader}); err != nil {
 		t.Fatal(err)
 	}
-	var said cmdtest.LockedBuffer
-	log := slog.New(slog.NewTextHandler(&said, nil))
+	var output cmdtest.LockedBuffer
+	log := slog.New(slog.NewTextHandler(&output, nil))
 	folder, err := certs.Open(dir, "n1", time.Now, log)
 	if err != nil {
 		t.Fatal(err)
@@ -128,7 +128,7 @@ func TestAdminOverTLS(t *testing.T) {
 	}
 	for name, test := range map[string]struct {
 		flags, environ []string
-		answered       bool
+		responded      bool
 	}{
 		"with a certificate":         {[]string{"--certs", dir}, nil, true},
 		"which the variable names":   {nil, []string{"VERTEBRA_OPERATOR_CERTS=" + dir}, true},
@@ -148,12 +148,12 @@ func TestAdminOverTLS(t *testing.T) {
 		}
 		err = client.Call(t.Context(), http.MethodPost, "nodes/n1/drain", struct{}{}, &struct{}{})
 		failed, ok := errors.AsType[*adminapi.CallError](err) // an authorised client gets 503, because no node is attached
-		if answered := ok && failed.Status == http.StatusServiceUnavailable; answered != test.answered {
+		if responded := ok && failed.Status == http.StatusServiceUnavailable; responded != test.responded {
 			t.Errorf("%s: %v", name, err)
 		}
 		client.Close()
 	}
-	if !strings.Contains(said.String(), "path=/cluster/v1/nodes/n1/drain by=operator") {
-		t.Error("who called is not logged:", said.String())
+	if !strings.Contains(output.String(), "path=/cluster/v1/nodes/n1/drain by=operator") {
+		t.Error("who called is not logged:", output.String())
 	}
 }

@@ -69,24 +69,24 @@ func (v *visitor) open(link string, form ...string) *visitor {
 	for i := 0; i < len(form); i += 2 {
 		values.Set(form[i], form[i+1])
 	}
-	var answer *http.Response
+	var resp *http.Response
 	if len(form) > 0 {
-		answer, err = v.client.PostForm(target.String(), values)
+		resp, err = v.client.PostForm(target.String(), values)
 	} else {
-		answer, err = v.client.Get(target.String())
+		resp, err = v.client.Get(target.String())
 	}
 	if err != nil {
 		v.Fatal(err)
 	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		v.Fatal(err)
 	}
-	v.url, v.status, v.html = answer.Request.URL, answer.StatusCode, string(body)
+	v.url, v.status, v.html = resp.Request.URL, resp.StatusCode, string(body)
 	v.text = strings.Join(strings.Fields(html.UnescapeString(anyTag.ReplaceAllString(inlineTag.ReplaceAllString(v.html, ""), " "))), " ")
-	if !strings.HasPrefix(answer.Header.Get("Content-Security-Policy"), "default-src 'none'") || answer.Header.Get("Cache-Control") != "no-store" || len(body) > 250_000 {
-		v.Errorf("%s: %d bytes with the headers %v", v.url.Path, len(body), answer.Header)
+	if !strings.HasPrefix(resp.Header.Get("Content-Security-Policy"), "default-src 'none'") || resp.Header.Get("Cache-Control") != "no-store" || len(body) > 250_000 {
+		v.Errorf("%s: %d bytes with the headers %v", v.url.Path, len(body), resp.Header)
 	}
 	for _, named := range append(v.all(`(?:href|action)="([^"]*)"`), append(v.all(`<title>([^<]*)`), v.url.String())...) {
 		if personInURL.MatchString(named) {

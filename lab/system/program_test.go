@@ -85,15 +85,15 @@ type fakeNode struct {
 	settings node.Settings
 	failed   chan error
 	stopped  bool
-	refuse   error
+	startErr error
 
 	mu     sync.Mutex
 	people map[string]string
 }
 
 func (f *fakeNode) start(_ context.Context, s node.Settings, parts node.Deps) (*node.Running, error) {
-	if f.refuse != nil {
-		return nil, f.refuse
+	if f.startErr != nil {
+		return nil, f.startErr
 	}
 	f.settings = s
 	f.failed = make(chan error, 1)

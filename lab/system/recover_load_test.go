@@ -30,10 +30,10 @@ func TestRecoveryUnderLoad(t *testing.T) {
 	binary := builtBinary(t)
 	for round := range *recoveries {
 		t.Run("", func(t *testing.T) {
-			dice := rand.New(rand.NewPCG(uint64(round), 0))
+			rng := rand.New(rand.NewPCG(uint64(round), 0))
 			nodes := threeNodes(t)
 			serveThree(t, binary, nodes)
-			dice.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+			rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 			last, lost := nodes[0], nodes[1:]
 
 			ledger := &killLedger{made: people.New(1), names: rand.New(rand.NewPCG(1, 1))}
@@ -54,20 +54,20 @@ func TestRecoveryUnderLoad(t *testing.T) {
 				client.ctx = ctx
 				writers.Go(func() {
 					for ctx.Err() == nil {
-						if answer, err := client.send(ledger.newborn()); err == nil && answer.status == http.StatusCreated {
+						if resp, err := client.send(ledger.newborn()); err == nil && resp.status == http.StatusCreated {
 							mu.Lock()
-							acknowledged[gjson.Get(answer.body, "id").Str] = time.Now()
+							acknowledged[gjson.Get(resp.body, "id").Str] = time.Now()
 							mu.Unlock()
 						}
 					}
 				})
 			}
-			more(50 + dice.IntN(200))
+			more(50 + rng.IntN(200))
 			if round%2 == 0 {
 				if err := last.Signal(syscall.SIGSTOP); err != nil {
 					t.Fatal(err)
 				}
-				more(10 + dice.IntN(50))
+				more(10 + rng.IntN(50))
 			}
 			for _, n := range append(lost, last) {
 				n.Kill()
@@ -76,10 +76,10 @@ func TestRecoveryUnderLoad(t *testing.T) {
 			writers.Wait()
 
 			began, data := time.Now(), filepath.Join(last.temp, "data")
-			said := (&pageWalk{t: t}).must("recover", "--data", data, "--yes")
-			row := regexp.MustCompile(`(?m)^1 +\d+ +\d+ +(.* UTC) +3 of 3: n1 n2 n3$`).FindStringSubmatch(said)
+			output := (&pageWalk{t: t}).must("recover", "--data", data, "--yes")
+			row := regexp.MustCompile(`(?m)^1 +\d+ +\d+ +(.* UTC) +3 of 3: n1 n2 n3$`).FindStringSubmatch(output)
 			if row == nil {
-				t.Fatal(said)
+				t.Fatal(output)
 			}
 			completeTo, err := time.Parse("2006-01-02 15:04:05.000 MST", row[1])
 			if err != nil {
@@ -88,21 +88,21 @@ func TestRecoveryUnderLoad(t *testing.T) {
 			serveProcess(t, binary, last, "--data", data, "--bootstrap-expect", "3", "--join", nodes[0].gossip)
 			last.waitReady()
 			client := newKillClient(t, last.process)
-			if answer, err := client.send(ledger.newborn()); err != nil || answer.status != http.StatusCreated {
-				t.Fatalf("a write after the recovery: %+v, %v", answer, err)
+			if resp, err := client.send(ledger.newborn()); err != nil || resp.status != http.StatusCreated {
+				t.Fatalf("a write after the recovery: %+v, %v", resp, err)
 			}
 			took, promised, missing := time.Since(began), 0, 0
 			for number, at := range acknowledged {
 				if at.Before(completeTo) {
 					promised++
 				}
-				answer, err := client.send(&killWrite{method: http.MethodGet, path: "/Patient/" + number, id: uuid.NewString()})
+				resp, err := client.send(&killWrite{method: http.MethodGet, path: "/Patient/" + number, id: uuid.NewString()})
 				switch {
-				case err == nil && answer.status == http.StatusOK:
-				case err == nil && answer.status == http.StatusNotFound && !at.Before(completeTo):
+				case err == nil && resp.status == http.StatusOK:
+				case err == nil && resp.status == http.StatusNotFound && !at.Before(completeTo):
 					missing++
 				default:
-					t.Errorf("acknowledged %v before the time that was printed: %+v, %v", completeTo.Sub(at), answer, err)
+					t.Errorf("acknowledged %v before the time that was printed: %+v, %v", completeTo.Sub(at), resp, err)
 				}
 			}
 			t.Logf("a write %v after the command; of %d people it vouched for %d, and %d of the others are missing", took.Round(time.Millisecond), len(acknowledged), promised, missing)

@@ -34,8 +34,8 @@ type retryingClient struct {
 	nodes []string
 }
 
-// ask sends a request, starting at the given node. header returns name-value pairs for each attempt.
-func (c retryingClient) ask(node int, method, path, body string, header func() []string) (status int, answered http.Header, answer string) {
+// call sends a request, starting at the given node. header returns name-value pairs for each attempt.
+func (c retryingClient) call(node int, method, path, body string, header func() []string) (status int, respHeader http.Header, resp string) {
 	id, tick := uuid.NewString(), time.NewTicker(100*time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(3 * time.Minute); time.Now().Before(deadline) && !c.t.Failed(); node++ {
@@ -49,14 +49,14 @@ func (c retryingClient) ask(node int, method, path, body string, header func() [
 		if response, err := plainClient.Do(request); err == nil {
 			text, err := io.ReadAll(response.Body)
 			_ = response.Body.Close()
-			status, answered, answer = response.StatusCode, response.Header, string(text)
+			status, respHeader, resp = response.StatusCode, response.Header, string(text)
 			if err == nil && status < 500 && response.Header.Get("Retry-After") == "" {
-				return status, answered, answer
+				return status, respHeader, resp
 			}
 		}
 		<-tick.C
 	}
-	c.t.Errorf("%s %s has no outcome: %d %s", method, path, status, answer)
+	c.t.Errorf("%s %s has no outcome: %d %s", method, path, status, resp)
 	return 0, nil, ""
 }
 
@@ -74,11 +74,11 @@ func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 		c.nodes = append(c.nodes, fmt.Sprintf("http://%s:%d", host, first+k))
 	}
 	must := func(node int, method, path, body string, header func() []string) string {
-		status, _, answer := c.ask(node, method, path, body, header)
+		status, _, resp := c.call(node, method, path, body, header)
 		if status != http.StatusOK {
-			t.Errorf("%s %s: %d %.500s", method, path, status, answer)
+			t.Errorf("%s %s: %d %.500s", method, path, status, resp)
 		}
-		return answer
+		return resp
 	}
 	plain := func() []string { return []string{"Content-Type", "application/json"} }
 	people := []string{"9990000018", "9990000026", "9990000034"}
@@ -131,10 +131,10 @@ func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 			var clients sync.WaitGroup
 			for i := range won {
 				clients.Go(func() {
-					status, _, answer := c.ask(i, "POST", bars+"/Appointment", `{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/`+slot+`"}],`+times+
+					status, _, resp := c.call(i, "POST", bars+"/Appointment", `{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/`+slot+`"}],`+times+
 						`,"participant":[{"actor":{"reference":"Patient/`+people[i%3]+`"},"status":"accepted"}]}`, booker)
-					if won[i] = gjson.Get(answer, "id").Str; status != http.StatusOK && status != http.StatusConflict {
-						t.Errorf("round %d: %d %s", round, status, answer)
+					if won[i] = gjson.Get(resp, "id").Str; status != http.StatusOK && status != http.StatusConflict {
+						t.Errorf("round %d: %d %s", round, status, resp)
 					}
 				})
 			}
@@ -166,7 +166,7 @@ func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 	var arrived []string
 	awaitLong(t, "all messages arrive", func() bool {
 		for _, id := range gjson.Get(must(0, "GET", inbox, "", mailbox), "messages").Array() {
-			_, header, bundle := c.ask(0, "GET", inbox+"/"+id.Str, "", mailbox)
+			_, header, bundle := c.call(0, "GET", inbox+"/"+id.Str, "", mailbox)
 			if arrived = append(arrived, header.Get("Mex-LocalID")); gjson.Get(bundle, "id").Str != header.Get("Mex-LocalID") || !strings.HasPrefix(header.Get("Mex-Subject"), "servicerequest-request|") {
 				t.Errorf("%v %.200s", header, bundle)
 			}

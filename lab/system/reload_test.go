@@ -19,10 +19,10 @@ func TestReloadOfAProcess(t *testing.T) {
 	}
 	write("log-level: error")
 	node := startProcess(t, builtBinary(t), "serve", "--config", file, "--data", t.TempDir())
-	reload := func(want int, says string) {
+	reload := func(want int, wantText string) {
 		t.Helper()
 		p := newTestProgram()
-		if status := p.Run(t.Context(), []string{"cluster", "reload", "--admin", node.admin}); status != want || !strings.Contains(p.out.String()+p.err.String(), says) {
+		if status := p.Run(t.Context(), []string{"cluster", "reload", "--admin", node.admin}); status != want || !strings.Contains(p.out.String()+p.err.String(), wantText) {
 			t.Fatalf("status %d: %s%s", status, p.out.String(), p.err.String())
 		}
 	}

@@ -114,7 +114,7 @@ func TestServeOverTLS(t *testing.T) {
 	clientsNeedCertificates(t, dir, nodes[0])
 	peersNeedCertificates(t, dir, nodes[0])
 	gossipNeedsTheKey(t, nodes[0])
-	startRefuses(t, binary, dir)
+	checkStartErrors(t, binary, dir)
 	keysRotate(t, dir, nodes)
 	quotasHoldOverAll(t, binary, dir, nodes)
 	checkNoSecrets(t, binary, dir, nodes)
@@ -232,14 +232,14 @@ func peersNeedCertificates(t *testing.T, dir string, n *secureNode) {
 	if err := callPeer(t, n, "n2", shows(keyPair(t, dir, "n2"))); err != nil {
 		t.Fatalf("a node with its own certificate is refused, so the rest proves nothing: %v", err)
 	}
-	refused := func() float64 {
+	rejected := func() float64 {
 		return metricOf(t, n, `vertebra_transport_refused_connections{reason="handshake"}`) +
 			metricOf(t, n, `vertebra_transport_refused_connections{reason="wrong_peer"}`)
 	}
 	for name, test := range map[string]struct {
-		self string
-		show *transport.TLS
-		says string
+		self     string
+		show     *transport.TLS
+		wantText string
 	}{
 		"another node's":      {"n3", shows(keyPair(t, dir, "n2")), "certificate names another node"},
 		"another authority's": {"n2", shows(keyPair(t, other, "n2")), "unknown authority"},
@@ -247,15 +247,15 @@ func peersNeedCertificates(t *testing.T, dir string, n *secureNode) {
 		"expired":             {"n2", shows(expired(t, dir, "n2")), "expired"},
 		"none":                {"n2", nil, "first record does not look like a TLS handshake"},
 	} {
-		before, counted := len(n.log.String()), refused()
+		before, counted := len(n.log.String()), rejected()
 		if err := callPeer(t, n, test.self, test.show); err == nil {
 			t.Errorf("%s certificate is taken", name)
 		}
 		awaitLong(t, name+": the refusal is logged", func() bool {
-			said := n.log.String()[before:]
-			return strings.Contains(said, "rejected a peer connection") && strings.Contains(said, test.says)
+			output := n.log.String()[before:]
+			return strings.Contains(output, "rejected a peer connection") && strings.Contains(output, test.wantText)
 		})
-		if refused() <= counted {
+		if rejected() <= counted {
 			t.Errorf("%s: not counted", name)
 		}
 	}
@@ -358,12 +358,12 @@ func quotasHoldOverAll(t *testing.T, binary, dir string, nodes []*secureNode) {
 		q.Header.Set("NHSD-Access-Mode", "application-restricted")
 		q.Header.Set("NHSD-Application-ID", "supplier")
 		q.Header.Set("X-Request-ID", "60E0B220-8136-4CA5-AE46-1D97EF59D068")
-		answer, err := web.Do(q)
+		resp, err := web.Do(q)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = answer.Body.Close()
-		remaining, err := strconv.Atoi(answer.Header.Get("RateLimit-Remaining"))
+		_ = resp.Body.Close()
+		remaining, err := strconv.Atoi(resp.Header.Get("RateLimit-Remaining"))
 		if err != nil {
 			return 1000 // the node has not heard of the limit yet
 		}
@@ -384,8 +384,8 @@ func checkNoSecrets(t *testing.T, binary, dir string, nodes []*secureNode) {
 	const password, sharedKey = "a-password-of-a-mailbox", "a-key-that-two-share"
 	add := exec.Command(binary, "mailbox", "add", "X26ABC1", "--ods", "A83008", "--admin", nodes[0].admin)
 	add.Stdin = strings.NewReader(password + "\n" + sharedKey + "\n")
-	if said, err := add.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, said)
+	if output, err := add.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, output)
 	}
 	secrets := map[string]string{"a mailbox's password": password, "a mailbox's key": sharedKey, "an NHS number": "9000000009"}
 	for _, name := range []string{"gossip.keys", "n1.key", "n2.key", "n3.key", "n1-server.key", "nodes-ca.key"} {
@@ -418,9 +418,9 @@ func checkNoSecrets(t *testing.T, binary, dir string, nodes []*secureNode) {
 // revokedIsCutOff checks that running nodes disconnect a revoked node and do not reconnect.
 func revokedIsCutOff(t *testing.T, binary, dir string, nodes []*secureNode) {
 	t.Helper()
-	said, err := exec.Command(binary, "certs", "revoke", "n3", "--certs", dir).CombinedOutput()
+	output, err := exec.Command(binary, "certs", "revoke", "n3", "--certs", dir).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v: %s", err, said)
+		t.Fatalf("%v: %s", err, output)
 	}
 	awaitLong(t, "n3 is cut off", func() bool {
 		return metricOf(t, nodes[0], `vertebra_transport_refused_connections{reason="distrusted"}`)+
@@ -449,12 +449,12 @@ func metricOf(t *testing.T, n *secureNode, name string) (value float64) {
 	return value
 }
 
-// startRefuses checks that a node with an unacceptable certificate fails to start and reports why.
-func startRefuses(t *testing.T, binary, dir string) {
+// checkStartErrors checks that a node with an unacceptable certificate fails to start and reports why.
+func checkStartErrors(t *testing.T, binary, dir string) {
 	t.Helper()
 	for name, test := range map[string]struct {
-		spoil func(dir string)
-		says  string
+		spoil    func(dir string)
+		wantText string
 	}{
 		"another node's": {func(dir string) {
 			_ = os.Rename(filepath.Join(dir, "n2.pem"), filepath.Join(dir, "n1.pem"))
@@ -476,7 +476,7 @@ func startRefuses(t *testing.T, binary, dir string) {
 		serveProcess(t, binary, n, "--certs", spoilt)
 		<-n.Done()
 		var status *exec.ExitError
-		if !errors.As(n.Err(), &status) || status.ExitCode() != cli.ExitFailed || !strings.Contains(n.log.String(), test.says) {
+		if !errors.As(n.Err(), &status) || status.ExitCode() != cli.ExitFailed || !strings.Contains(n.log.String(), test.wantText) {
 			t.Errorf("%s: %v\n%s", name, n.Err(), n.log.String())
 		}
 	}

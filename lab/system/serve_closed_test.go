@@ -19,16 +19,16 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-// TestServeIsClosed calls every HTTP and gRPC operation of a strict node with no token, an unknown token, and gateway
+// TestServeRequiresAuthentication calls every HTTP and gRPC operation of a strict node with no token, an unknown token, and gateway
 // and sandbox credentials. All must be rejected, and the sandbox API must be absent.
-func TestServeIsClosed(t *testing.T) {
+func TestServeRequiresAuthentication(t *testing.T) {
 	t.Parallel()
 	binary := builtBinary(t)
 	ports := freeAddresses(t, 2)
 	p := startProcess(t, binary, "serve", "--node-id", "n1", "--dc", "dc1", "--data", t.TempDir(), "--shards", "2", "--replicas", "1",
 		"--bootstrap-expect", "1", "--access", "strict", "--peer", ports[0], "--gossip", ports[1])
-	asked := 0
-	ask := func(method, path string, headers ...string) (int, string) {
+	requests := 0
+	send := func(method, path string, headers ...string) (int, string) {
 		t.Helper()
 		request, err := http.NewRequestWithContext(t.Context(), method, p.base()+path, strings.NewReader("{}"))
 		if err != nil {
@@ -48,18 +48,18 @@ func TestServeIsClosed(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		asked++
+		requests++
 		return response.StatusCode, string(text)
 	}
 	for _, call := range []string{"seed", "clock", "token", "applications", "patients", "fault", ""} {
 		for _, method := range []string{"GET", "POST"} {
-			if got, text := ask(method, "/sandbox/v1/"+call); got != http.StatusNotFound {
+			if got, text := send(method, "/sandbox/v1/"+call); got != http.StatusNotFound {
 				t.Errorf("%s /sandbox/v1/%s: %d %s", method, call, got, text)
 			}
 		}
 	}
 	for _, path := range []string{"/admin/v1/applications?apiKey=x", "/admin/v1/issuers?issuer=x", "/cluster/v1/status", "/metrics", "/debug/pprof/"} {
-		if got, text := ask("GET", path); got != http.StatusNotFound {
+		if got, text := send("GET", path); got != http.StatusNotFound {
 			t.Errorf("%s where clients call: %d %s", path, got, text)
 		}
 	}
@@ -80,20 +80,20 @@ func TestServeIsClosed(t *testing.T) {
 				{"NHSD-Access-Mode", "user-restricted", "NHSD-Application-ID", "a", "NHSD-Correlation-Id", "x", "NHSD-Client-RP-Details", `{"developer.app.name":"a","developer.app.id":"a"}`,
 					"NHSD-Connection-Metadata", `{"nrl.ods-code":"A83008","nrl.app-id":"a","nrl.permissions":["allow-all-pointer-types"]}`},
 			} {
-				if got, text := ask(strings.ToUpper(method), paths.Replace(path), headers...); got < 400 || got > 499 || got == 404 || strings.Contains(text, "9000000009") {
+				if got, text := send(strings.ToUpper(method), paths.Replace(path), headers...); got < 400 || got > 499 || got == 404 || strings.Contains(text, "9000000009") {
 					t.Errorf("%s %s %v: %d %s", method, path, headers, got, text)
 				}
 			}
 		}
 	}
-	if asked < 150 {
-		t.Error("asked only", asked)
+	if requests < 150 {
+		t.Error("asked only", requests)
 	}
-	p.refusesCalls(t)
+	p.rejectsCalls(t)
 }
 
-// refusesCalls checks that every gRPC method rejects the caller.
-func (p *process) refusesCalls(t *testing.T) {
+// rejectsCalls checks that every gRPC method rejects the caller.
+func (p *process) rejectsCalls(t *testing.T) {
 	t.Helper()
 	conn, err := grpc.NewClient(p.grpc, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {

@@ -84,7 +84,7 @@ func TestServeHasNoSandbox(t *testing.T) {
 }
 
 // Checking or starting a node in a data directory that is in use gives a clear error.
-func TestFolderInUse(t *testing.T) {
+func TestDataDirectoryInUse(t *testing.T) {
 	t.Parallel()
 	binary, data := builtBinary(t), t.TempDir()
 	startServe(t, binary, data)

@@ -29,9 +29,9 @@ func TestTemporaryStartupErrorsAllowRestart(t *testing.T) {
 	good := folder(func(*certs.Options) {})
 	halfCopied := folder(func(*certs.Options) {}) // the operator CA has not been copied yet
 	for name, test := range map[string]struct {
-		args   []string
-		status int
-		says   string
+		args     []string
+		status   int
+		wantText string
 	}{
 		"the settings":                    {[]string{"--config", later}, cli.ExitFailed, "no such file"},
 		"certificates":                    {[]string{"--certs", later}, cli.ExitFailed, "--certs: "},
@@ -50,7 +50,7 @@ func TestTemporaryStartupErrorsAllowRestart(t *testing.T) {
 			p.StartNode = node.Start
 			args := []string{"serve", "--data", filepath.Join(t.TempDir(), "data"), "--node-id", "n1", "--dc", "leeds", "--access", "gateway",
 				"--http", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--peer", "127.0.0.1:0", "--gossip", "127.0.0.1:0"}
-			if status := p.Run(t.Context(), append(args, test.args...)); status != test.status || !strings.Contains(p.err.String(), test.says) {
+			if status := p.Run(t.Context(), append(args, test.args...)); status != test.status || !strings.Contains(p.err.String(), test.wantText) {
 				t.Errorf("status %d: %s", status, p.err.String())
 			}
 		})

@@ -195,11 +195,11 @@ func (p *strictProxy) watch(r *http.Response) error {
 	if r.Request.URL.Path != "/sandbox/v1/clock" {
 		return nil
 	}
-	var answer struct{ Now time.Time }
-	if json.Unmarshal(body, &answer) == nil && !answer.Now.IsZero() {
+	var resp struct{ Now time.Time }
+	if json.Unmarshal(body, &resp) == nil && !resp.Now.IsZero() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.ahead = time.Until(answer.Now)
+		p.ahead = time.Until(resp.Now)
 		clear(p.tokens)
 	}
 	return nil
@@ -261,16 +261,16 @@ func isSandboxWord(word string) bool {
 
 // asApplication converts the gateway headers of a pointer request to the application's own credentials.
 func (p *strictProxy) asApplication(r *http.Request) error {
-	var said struct {
+	var claims struct {
 		ODS         string   `json:"nrl.ods-code"`
 		Extension   string   `json:"nrl.ods-code-extension"`
 		Application string   `json:"nrl.app-id"`
 		Permissions []string `json:"nrl.permissions"`
 	}
-	if json.Unmarshal([]byte(r.Header.Get("NHSD-Connection-Metadata")), &said) != nil || said.ODS == "" || said.Application == "" || r.Header.Get("NHSD-Client-RP-Details") == "" {
+	if json.Unmarshal([]byte(r.Header.Get("NHSD-Connection-Metadata")), &claims) != nil || claims.ODS == "" || claims.Application == "" || r.Header.Get("NHSD-Client-RP-Details") == "" {
 		return nil // leave the request unauthenticated
 	}
-	token, err := p.token(access.Caller{Mode: access.Application, Application: said.Application})
+	token, err := p.token(access.Caller{Mode: access.Application, Application: claims.Application})
 	if err != nil {
 		return err
 	}
@@ -278,13 +278,13 @@ func (p *strictProxy) asApplication(r *http.Request) error {
 		r.Header.Del(name)
 	}
 	r.Header.Set("Authorization", "Bearer "+token)
-	r.Header.Set("NHSD-End-User-Organisation-ODS", said.ODS)
-	organisation := said.ODS
-	if said.Extension != "" {
-		r.Header.Set("NHSD-End-User-Organisation", said.Extension)
-		organisation += "." + said.Extension
+	r.Header.Set("NHSD-End-User-Organisation-ODS", claims.ODS)
+	organisation := claims.ODS
+	if claims.Extension != "" {
+		r.Header.Set("NHSD-End-User-Organisation", claims.Extension)
+		organisation += "." + claims.Extension
 	}
-	return p.grant(said.Application, organisation, said.Permissions)
+	return p.grant(claims.Application, organisation, claims.Permissions)
 }
 
 // grant registers the permissions that gateway headers would have conveyed.
@@ -358,11 +358,11 @@ func (p *strictProxy) obtain(c access.Caller, now time.Time) (string, error) {
 	} else {
 		p.asserted++
 	}
-	var answer struct {
+	var resp struct {
 		Token string `json:"access_token"`
 	}
-	err = p.postForm(form, &answer)
-	return answer.Token, err
+	err = p.postForm(form, &resp)
+	return resp.Token, err
 }
 
 func (p *strictProxy) postForm(form url.Values, into any) error {

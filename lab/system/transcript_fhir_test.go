@@ -83,7 +83,7 @@ func invalidFHIR(path string, header http.Header, body []byte) error {
 	return nil
 }
 
-func TestInvalidResponsesAreNoticed(t *testing.T) {
+func TestInvalidResponsesAreDetected(t *testing.T) {
 	const good, bad = `{"resourceType":"Patient","gender":"male"}`, `{"resourceType":"Patient","gender":"m"}`
 	for _, c := range []struct {
 		contentType, body string

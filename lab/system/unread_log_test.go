@@ -53,12 +53,12 @@ func TestWritesContinueWithBlockedLog(t *testing.T) {
 		sent, write := time.Now(), ledger.newborn()
 		try := written
 		awaitLong(t, "a write succeeds", func() bool { // an election may take longer than one request
-			answer, err := through[try%len(through)].send(write)
-			if err != nil || answer.status != write.wanted() && answer.status != http.StatusServiceUnavailable {
-				t.Fatalf("write %d: %v %+v", written, err, answer)
+			resp, err := through[try%len(through)].send(write)
+			if err != nil || resp.status != write.wanted() && resp.status != http.StatusServiceUnavailable {
+				t.Fatalf("write %d: %v %+v", written, err, resp)
 			}
 			try++
-			return answer.status == write.wanted()
+			return resp.status == write.wanted()
 		})
 		again += try - written - 1
 		longest = max(longest, time.Since(sent))
@@ -67,9 +67,9 @@ func TestWritesContinueWithBlockedLog(t *testing.T) {
 		t.Logf("n1 led %v shards at the end", metricOf(t, nodes[0], "vertebra_consensus_leading_shards"))
 	}
 	missing := metricOf(t, nodes[0], "vertebra_log_dropped_lines_total")
-	lines, told := readLog(t, nodes[0], log)
-	if float64(told) < missing { // more may have been dropped since the scrape
-		t.Errorf("%v lines are missing, and the log says %d", missing, told)
+	lines, reported := readLog(t, nodes[0], log)
+	if float64(reported) < missing { // more may have been dropped since the scrape
+		t.Errorf("%v lines are missing, and the log says %d", missing, reported)
 	}
 	t.Logf("%d writes in %v, %d times sent again, the longest took %v; %d lines came and %v are missing", written, time.Since(began).Round(time.Second), again, longest.Round(time.Millisecond), lines, missing)
 }
@@ -92,13 +92,13 @@ func readLog(t *testing.T, n *secureNode, log *os.File) (lines, missing int) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		says := regexp.MustCompile(`msg="dropped log lines.* lines=(\d+)`)
+		wantText := regexp.MustCompile(`msg="dropped log lines.* lines=(\d+)`)
 		for scanner := bufio.NewScanner(log); scanner.Scan(); {
 			if scanner.Text() == "" { // padding from fill
 				continue
 			}
 			lines++
-			if found := says.FindStringSubmatch(scanner.Text()); found != nil {
+			if found := wantText.FindStringSubmatch(scanner.Text()); found != nil {
 				count, _ := strconv.Atoi(found[1])
 				missing += count
 			}

@@ -67,7 +67,7 @@ func TestOverrideHoldsForEveryWrite(t *testing.T) {
 		return gjson.Get(admin("/admin/v1/validation/faults"), `faults.#(rule=="white-space")`)
 	}
 
-	_, text := s.ask(t, "GET", "/openapi3.json", "")
+	_, text := s.call(t, "GET", "/openapi3.json", "")
 	document, chosen := withUntidyWrites(t, text), map[string]string{}
 	run(0, "warn", "bystander", "white-space")
 	var sender string

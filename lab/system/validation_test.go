@@ -27,7 +27,7 @@ func TestDamagedWritesAreRejected(t *testing.T) {
 	t.Parallel()
 	const seed = 1
 	s := exampleSandbox{process: startProcess(t, builtBinary(t), "dev", "--patients", "10")}
-	_, text := s.ask(t, "GET", "/openapi3.json", "")
+	_, text := s.call(t, "GET", "/openapi3.json", "")
 	document, chosen := gjson.Parse(text), map[string]string{}
 	var last []func()
 	tried, invalid := 0, 0

@@ -11,7 +11,7 @@ import (
 )
 
 // Rewriting the --wan file partitions and reconnects running processes.
-func TestServeFollowsCuts(t *testing.T) {
+func TestServeAppliesWANPartitions(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()
 	binary := builtBinary(t)
