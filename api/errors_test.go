@@ -48,6 +48,7 @@ func TestEveryErrorIsMapped(t *testing.T) {
 		"services/identity":      "identity",
 		"services/batchtrace":    "batchtrace",
 		"services/referrals":     "referrals",
+		"services/referrals/dos": "dos",
 		"services/proxies":       "proxies",
 		"services/quality":       "quality",
 		"services/recall":        "recall",

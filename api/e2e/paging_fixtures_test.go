@@ -64,6 +64,7 @@ func pagedLists() map[string]func(*testing.T) pagedList {
 		"SearchReferrals":         pagedReferrals,
 		"SearchAppointments":      pagedAppointments,
 		"SearchSlots":             pagedSlots,
+		"FindServices":            pagedServices,
 		"SearchWorkflow":          pagedWorkflow,
 		"ListInbox":               pagedInbox,
 		"ListSignals":             pagedSubscriptions,

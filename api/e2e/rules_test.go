@@ -26,7 +26,7 @@ var tableOf = map[string]string{
 	"Safeguarding": "safeguarding", "Deidentify": "deidentify", "EventMessages": "events", "EventSignals": "events", "Prescriptions": "prescriptions",
 	"Locator": "locator", "AccessRecord": "audit", "Proxies": "proxies", "PatientPrescriptions": "patientprescriptions",
 	"PracticeRegistration": "registration", "Implants": "implants", "Pathology": "pathology", "LaboratoryResults": "results",
-	"InvitationPreferences": "invitations",
+	"InvitationPreferences": "invitations", "ServiceDirectory": "servicedirectory",
 
 	"Immunisations": "immunisations",
 	"Deaths":        "deaths",
@@ -149,7 +149,8 @@ func samples() []sample {
 	const demo, sum, loc, ndo, cp = "personal-demographics-service", "summary-care-record", "record-locator", "national-data-opt-out", "cpis"
 	patient := pds + "/Patient"
 	system := "https://fhir.nhs.uk/Id/nhs-number|"
-	return append(slices.Concat(referralSamples(), proxySamples(), bulkSamples(), identitySamples(), registrySamples()), []sample{
+	return append(slices.Concat(referralSamples(), proxySamples(), bulkSamples(), identitySamples(), registrySamples(),
+		serviceDirectorySamples()), []sample{
 		{"demographics", "SearchPatients", "GET", patient + "?family=x&birthdate=1970-01-01&gender=male", "", "WAP", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + self, "", "WAPS", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + someone, "", "WAP", "", demo, "", ""},

@@ -10,6 +10,9 @@ import (
 // or with the reason why the row cannot be loaded. It returns the first error of each or of the input.
 func (f Format) ReadFile(file io.Reader, each func(line int64, row Row, fault error) error) error {
 	in := tabular.NewReader(file)
+	if f.Name == postcodesFormat {
+		in.ExpectDecimals()
+	}
 	width := tabular.UsualWidth(in.Sample(), f.Columns)
 	for {
 		next, err := in.Next()

@@ -70,9 +70,11 @@ type Reader struct {
 	// separator is 0 until the first rows have been read. detected is false if they have only one column.
 	separator rune
 	detected  bool
-	lines     []line
-	rows      []Row
-	err       error
+	// decimals is set by ExpectDecimals.
+	decimals bool
+	lines    []line
+	rows     []Row
+	err      error
 	// read and offset count the text that has been read and returned, in the unit of Offset.
 	read, offset int64
 	// parsed is the buffer that encoding/csv reads from.
@@ -94,6 +96,10 @@ func NewMailboxReader(file io.Reader, maxBytes int64) *Reader {
 	r.maxBytes = maxBytes
 	return r
 }
+
+// ExpectDecimals tells a new Reader that cells may have decimal commas, as in "a;1,5;2,5". It then prefers any other
+// separator that splits the rows as well as a comma does.
+func (r *Reader) ExpectDecimals() { r.decimals = true }
 
 func (r *Reader) isMailbox() bool { return r.maxBytes > 0 }
 
@@ -194,6 +200,9 @@ func (r *Reader) Separator() (separator rune, detected bool) {
 	candidates, rows := ",;\t|", 50
 	if r.isMailbox() {
 		candidates, rows = ",;\t", 1
+	}
+	if r.decimals {
+		candidates = candidates[1:] + ","
 	}
 	first, err := r.line(0)
 	for err == nil && first.fault == nil && !hasContent(string(first.text)) {

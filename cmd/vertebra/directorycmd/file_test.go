@@ -174,3 +174,16 @@ func FuzzReadRows(f *testing.F) {
 		}
 	})
 }
+
+func TestAFileOfTooManyPostcodesIsRejectedWhole(t *testing.T) {
+	format, _ := directory.FormatOf("postcodes.csv")
+	var text strings.Builder
+	for i := range directory.MaxAreas {
+		fmt.Fprintf(&text, "%c%d %d,53,-1\n", 'A'+i/1000, i/10%100, i%10)
+	}
+	for last, fits := range map[string]bool{"a1 1,54,-1\n": true, "ZE1,60,-1\n": false} {
+		if _, err := checkFile(inputOf(text.String()+last), format, false, func(int64, string) {}); (err == nil) != fits {
+			t.Errorf("with the last row %q: %v", last, err)
+		}
+	}
+}

@@ -1,0 +1,19 @@
+tags: {ServiceDirectory: Directory of Services}
+defaults:
+  reads: {types: [application/fhir+json, application/json]}
+examples:
+  - name: find-services
+    summary: Find the nearest open minor injuries unit for a child
+    operation: FindServices
+    as: user:clinician
+    parameters: {service-type: minor-injuries, postcode: LS1 6AE, age: "9", open-at: now}
+  - name: set-capacity
+    summary: Report that the unit is busy for two hours
+    operation: SetCapacity
+    as: app:bars:X26
+    parameters: {id: "2000100003"}
+    body: |
+      {
+        "resourceType": "Parameters",
+        "parameter": [{"name": "status", "valueCode": "amber"}, {"name": "minutes", "valueInteger": 120}]
+      }
