@@ -129,7 +129,8 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 		p.Prescriptions = readPrescriptions(client, answers[1], p.Number())
 		p.Vaccinations = panelOf(answers[3], "Immunization", readVaccination)
 		p.Pointers = panelOf(answers[2], "DocumentReference", readPointer)
-		p.Referrals, p.Issues = pointedReferrals(client, p.Pointers, p.Number()), readIssues(answers[4])
+		p.Referrals = withEReferrals(client, pointedReferrals(client, p.Pointers, p.Number()), p.Number())
+		p.Issues = readIssues(answers[4])
 		p.Content = searchContent(client, p.Number(), words, p.Summary)
 		if v.Operator != nil {
 			p.operatorPanels = v.readOperatorPanels(r, p.Number())

@@ -22,8 +22,21 @@ func readReferral(r gjson.Result) referral {
 	if r.Get("resourceType").Str == "Appointment" {
 		return referral{"Booking", r.Get("status").Str, r.Get("start").Str, r.Get("description").Str}
 	}
+	if reference := bookingReference(r); reference != "" {
+		status := r.Get("status").Str
+		if state := r.Get(`extension.#(url=="urn:vertebra:e-referral").valueCode`).Str; state != "" && status != "completed" {
+			status = strings.ToLower(strings.NewReplacer("_", " ", "APPT", "appointment").Replace(state))
+		}
+		return referral{"E-referral", status, r.Get("authoredOn").Str, web.Join(", ", web.Concept(r.Get("code")),
+			r.Get("priority").Str, r.Get("performer.0.display").Str, "booking reference "+reference)}
+	}
 	return referral{"Referral", r.Get("status").Str, cmp.Or(r.Get("authoredOn").Str, r.Get("meta.lastUpdated").Str),
 		cmp.Or(web.Concept(r.Get("reasonCode.0")), web.Join(", ", web.Texts(r.Get("category.#.coding.#.display|@flatten"))...))}
+}
+
+// bookingReference returns the UBRN of an e-referral, or "".
+func bookingReference(r gjson.Result) string {
+	return r.Get(`identifier.#(system=="https://fhir.nhs.uk/Id/UBRN").value`).Str
 }
 
 func referralsRequest(target string) web.Request {
@@ -74,5 +87,31 @@ func pointedReferrals(client web.Client, pointers panel[pointer], number string)
 		}
 	}
 	p.Calls = append(p.Calls, failed...)
+	return p
+}
+
+// withEReferrals adds e-referrals and their bookings to a healthcare worker's panel. They have no pointers, so they come
+// from the whole record. If only one of the two sources can be read, the panel is marked as incomplete.
+func withEReferrals(client web.Client, p panel[referral], number string) panel[referral] {
+	response := client.Do(web.Request{Target: wholeRecordPath + number + "/$everything?_type=ServiceRequest,Appointment"})
+	var items []referral
+	references := map[string]bool{}
+	for _, r := range response.Resources("ServiceRequest") {
+		if bookingReference(r) != "" {
+			items, references["ServiceRequest/"+r.Get("id").Str] = append(items, readReferral(r)), true
+		}
+	}
+	for _, r := range response.Resources("Appointment") {
+		if bookingReference(r) != "" || references[r.Get("basedOn.0.reference").Str] {
+			items = append(items, readReferral(r))
+		}
+	}
+	omits := response.Get(`entry.#(resource.resourceType=="OperationOutcome")`).Exists()
+	p.Truncated = p.Truncated || !response.OK() || omits || p.Failed() != nil && items != nil
+	if response.OK() && items != nil {
+		p.Calls, p.Items = append(p.Calls, response), append(p.Items, items...)
+	} else { // the last call still decides whether the panel has failed
+		p.Calls = slices.Insert(p.Calls, 0, response)
+	}
 	return p
 }

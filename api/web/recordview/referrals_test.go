@@ -32,3 +32,40 @@ func TestUnreadReferralsDoNotLookAbsent(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkersSeeEReferrals(t *testing.T) {
+	const record = `{"resourceType":"Bundle","entry":[
+		{"resource":{"resourceType":"ServiceRequest","id":"pointed"}},
+		{"resource":{"resourceType":"ServiceRequest","id":"e","code":{"text":"Dermatology"},"priority":"urgent",
+			"identifier":[{"system":"https://fhir.nhs.uk/Id/UBRN","value":"000000070000"}],
+			"extension":[{"url":"urn:vertebra:e-referral","valueCode":"DID_NOT_ATTEND"}]}},
+		{"resource":{"resourceType":"Appointment","basedOn":[{"reference":"ServiceRequest/pointed"}]}},
+		{"resource":{"resourceType":"Appointment","status":"noshow","basedOn":[{"reference":"ServiceRequest/e"}]}}]}`
+	both := []referral{
+		{"E-referral", "did not attend", "", "Dermatology, urgent, booking reference 000000070000"},
+		{Kind: "Booking", Status: "noshow"},
+	}
+	for _, c := range []struct {
+		pointers, status  int
+		body              string
+		want              []referral
+		failed, truncated bool
+	}{
+		{200, 200, record, both, false, false},
+		{403, 200, record, both, false, true},
+		{200, 503, "{}", nil, false, true},
+		{503, 200, "{}", nil, true, false},
+	} {
+		client := web.Client{
+			Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.WriteHeader(c.status)
+				_, _ = w.Write([]byte(c.body))
+			}),
+			Browser: httptest.NewRequest(http.MethodGet, "/", nil),
+		}
+		p := withEReferrals(client, panel[referral]{Calls: []web.Response{{Status: c.pointers}}}, "9000000009")
+		if failed := p.Failed() != nil; failed != c.failed || p.Truncated != c.truncated || !slices.Equal(p.Items, c.want) {
+			t.Errorf("%d and %d: %v, failed = %v, truncated = %v", c.pointers, c.status, p.Items, failed, p.Truncated)
+		}
+	}
+}
