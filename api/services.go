@@ -66,7 +66,7 @@ func services(e *Edge) edge.Services {
 	acceptsUnidentified := func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionUnidentified) }
 	referring := referrals.Config{
 		Since: cluster.VersionReferrals, Pointers: pointers.Registrar{}, Post: messages.Post{},
-		AcceptsUnidentified: acceptsUnidentified,
+		AcceptsUnidentified: acceptsUnidentified, EReferralsSince: cluster.VersionChoice,
 	}
 	packs := operations.ProductLotBackfill(operations.PacksBackfill, cluster.VersionBulk)
 	prescribing := operations.Config{Signatures: e.config.Signatures, Version: edge.Version(),
@@ -116,6 +116,7 @@ func services(e *Edge) edge.Services {
 			Enabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionOwnRecords) },
 		}}.New),
 		e.Mount(referring.New),
+		e.Mount(referring.NewEReferrals),
 		e.Mount(dos.Config{Since: cluster.VersionChoice}.New),
 		e.Mount(quality.Config{
 			Since: cluster.VersionQuality, LeavesSince: cluster.VersionIdentity, Index: demographics.Index{},
@@ -134,7 +135,7 @@ func services(e *Edge) edge.Services {
 		}.New),
 		e.Mount(ods.Config{
 			Since:            cluster.VersionDirectory,
-			AcceptsPostcodes: func() bool { return e.supportsVersion(cluster.VersionChoice) },
+			AcceptsPostcodes: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionChoice) },
 		}.New),
 		e.Mount(sds.Config{
 			Since: cluster.VersionDirectory, IsApplication: e.isApplication, Owner: systems.Organisation,

@@ -12,6 +12,9 @@ import (
 type Parties struct {
 	// Organisation is an ODS code. Its workers and its applications are parties.
 	Organisation string
+	// Carers are the ODS codes of the organisations that share a record which has no pointer. Their workers and
+	// applications are parties, and need no pointer to see it.
+	Carers [2]string
 	// Systems are ODS codes. Their applications are parties, but their workers are not.
 	Systems [2]string
 	// Application is a party unless it acts for a user.
@@ -35,11 +38,23 @@ func (p Parties) include(r reader) bool {
 		return true
 	case r.mode == access.Patient:
 		return p.Patient
+	case p.HasCarer(r.organisation):
+		return true
 	case r.mode == access.HealthcareWorker:
 		return inOrganisation(p.Organisation)
 	}
 	return inOrganisation(p.Organisation) || inOrganisation(p.Systems[0]) || inOrganisation(p.Systems[1]) ||
 		p.Application != "" && p.Application == r.application
+}
+
+// HasCarer reports whether an organisation is one of the Carers.
+func (p Parties) HasCarer(code string) bool {
+	return code != "" && (strings.EqualFold(code, p.Carers[0]) || strings.EqualFold(code, p.Carers[1]))
+}
+
+// IsForThirdParty reports whether c redacts for a reader who is neither the patient nor one of the record's [Parties].
+func (c *Redaction) IsForThirdParty() bool {
+	return c != nil && c.reader.mode != access.Patient && !c.parties.include(c.reader)
 }
 
 // ReadBy is like [Redaction.For], but makes no exception for privileged applications.

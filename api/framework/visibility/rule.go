@@ -40,13 +40,16 @@ type Rule struct {
 	// If set, Redact removes the elements of this type that reveal where a restricted patient is. It runs after the
 	// redaction that is common to all types (people.Redaction.Apply), and must be idempotent.
 	Redact func(resource *fhir.Value)
+	// If set, RedactForThirdParties is like Redact, but spares the patient and the record's parties. It runs before the
+	// common redaction.
+	RedactForThirdParties func(resource *fhir.Value)
 	// If set, Parties returns the writer that a resource of this type names. A service that stores the writer elsewhere
 	// passes it to people.Redaction.WithParties.
 	Parties func(resource *fhir.Value) people.Parties
 	// OwnRecord marks the patient's own record. Its service redacts it while reading, and Show does not redact it again.
 	OwnRecord bool
 	// NeedsPointer limits the record search, and a healthcare worker's view of the whole record, to resources that a
-	// record pointer visible to the caller leads to.
+	// record pointer visible to the caller leads to, or whose people.Parties.Carers include the caller.
 	NeedsPointer bool
 
 	// Pseudonymised lists the elements of a pseudonymised export, apart from the id and the reference to the patient.
@@ -124,6 +127,9 @@ func (r Rule) Apply(hidden *people.Redaction, resource *fhir.Value) {
 	}
 	if r.Parties != nil {
 		hidden = hidden.WithParties(r.Parties(resource))
+	}
+	if r.RedactForThirdParties != nil && hidden.IsForThirdParty() {
+		r.RedactForThirdParties(resource)
 	}
 	hidden.Apply(resource)
 	if r.Redact != nil && resource.Get("resourceType").Str() == r.Type {

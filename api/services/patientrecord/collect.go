@@ -192,7 +192,9 @@ func (k *collector) readPart(ctx context.Context, q service.RecordQuery, part Pa
 		}
 	}
 	return part.Read(ctx, q, func(one service.Resource) (err error) {
-		if !slices.Contains(types, one.Type) || needsPointer(one.Type) && !pointedTo.Has(one.Type, one.ID) {
+		reachable := !needsPointer(one.Type) || pointedTo.Has(one.Type, one.ID) ||
+			one.Parties.HasCarer(k.query.Call.Caller().Organisation)
+		if !slices.Contains(types, one.Type) || !reachable {
 			return ctx.Err()
 		}
 		rule := policy.Rule(one.Type)

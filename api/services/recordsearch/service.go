@@ -259,7 +259,7 @@ func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reade
 	}
 	return s.read(ctx, c, r, n, section, func(t service.Text) error {
 		rule, visible := rules[t.Type]
-		if !visible || rule.NeedsPointer && !pointedTo.Has(t.Type, t.ID) {
+		if !visible || rule.NeedsPointer && !pointedTo.Has(t.Type, t.ID) && !t.Parties.HasCarer(c.Caller().Organisation) {
 			return nil
 		}
 		return found(t, rule)

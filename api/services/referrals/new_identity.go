@@ -68,10 +68,15 @@ func (s *server) carryRecord(ctx context.Context, store service.Store, c *carry.
 	if err != nil {
 		return err
 	}
-	c.Rewrite(schema.R4, content)
+	if !old.hasChoice() { // a shortlist holds only entries of the registry
+		c.Rewrite(schema.R4, content)
+	}
 	content.Delete("id")
 	if basis := content.Get("basedOn").At(0); next.BasedOn != "" && basis != nil {
 		basis.Set("reference", fhir.NewString(referral+"/"+next.BasedOn))
+		if old.EReferral {
+			basis.Delete("identifier")
+		}
 	}
 	body := rest.CopyJSON(content)
 	if key := old.slotKey(); old.hasSlot() {
@@ -82,6 +87,11 @@ func (s *server) carryRecord(ctx context.Context, store service.Store, c *carry.
 	return store.Update(ctx, next.person(), func(tx *txn.Tx) error {
 		if tx.Version(stateKey(tx.Subject(), next.ID)) != 0 {
 			return nil
+		}
+		if old.hasChoice() {
+			if next.Choice.UBRN, err = addUBRN(tx, c.Hash("ubrn", old.ID)); err != nil {
+				return err
+			}
 		}
 		tx.Put(record.Write{Key: stateKey(tx.Subject(), "")})
 		tx.BlindWrite(record.Write{Key: next.contentKey(), Version: 1, Body: body})
@@ -106,10 +116,15 @@ func (n Config) copyOf(c *carry.Carrier, old state) (next state, err error) {
 	if next.ID, err = newID(old.ID); err == nil && old.BasedOn != "" {
 		next.BasedOn, err = newID(old.BasedOn)
 	}
-	if err == nil && old.current() {
+	if err == nil && old.Choice.Booking != "" {
+		next.Choice.Booking, err = newID(old.Choice.Booking)
+	}
+	if err == nil && old.current() && !old.EReferral {
 		next.Pointer, err = n.Pointers.NewID(c.Random("referral pointer", old.ID), old.Receiver.Organisation, to)
 	}
-	if old.Kind == referral {
+	if d := &next.Choice.Decision; old.hasChoice() {
+		d.Reason, d.Comments = c.Label("ReferralRequest.reason", d.Reason), c.Text("ReferralRequest.comments", d.Comments)
+	} else if old.Kind == referral {
 		next.Request, next.FirstRequest = next.ID, next.ID
 	} else {
 		next.Slot, next.HeldSlot = c.UUID(old.Slot), old.slotKey().Rest
@@ -142,6 +157,13 @@ func releaseRecords(ctx context.Context, store service.Store, n fhir.Number, app
 			if err != nil || s.Version == 0 {
 				return err
 			}
+			if d, withheld := &s.Choice.Decision, s.Choice.Decision; s.hasChoice() {
+				if d.Reason, d.Comments = approved.Text(d.Reason), approved.Text(d.Comments); *d != withheld {
+					s.Version++
+					tx.Put(s.write())
+				}
+				return nil
+			}
 			content, err := s.content(tx.Untracked())
 			if err == nil && approved.Apply(content) {
 				s.Version, s.Content = s.Version+1, s.Version+1
@@ -157,6 +179,9 @@ func releaseRecords(ctx context.Context, store service.Store, n fhir.Number, app
 // copies, and the parties are not notified.
 func (n Config) retire(tx *txn.Tx, now time.Time) (more bool, err error) {
 	return false, eachToEnd(tx, now, func(old, next state) error {
+		if old.hasChoice() {
+			next.cancel(decision{By: sender}, now)
+		}
 		return n.save(tx, state{Version: old.Version}, &next, now)
 	})
 }

@@ -56,12 +56,15 @@ func (s *server) readByID(ctx context.Context, name, kind, id string) (*httpbody
 			return fhir.Response{}, err
 		case resource == nil || p.Invalidated:
 			return fhir.Response{}, notFound(kind)
-		case application && !found.involves(c.organisation), p.OtherPatient:
+		case application && c.sidesOf(found) == 0, p.OtherPatient:
 			return fhir.Response{}, forbidden("The " + kind + " is another organisation's, or another person's")
 		case !application && found.unidentified(): // it has no pointer that could lead a user to it
 			return fhir.Response{}, forbidden("Only its two organisations may read a " + kind + " without an NHS number")
-		case application && !found.between(c.target.party):
+		case application && !c.targets(found):
 			return fhir.Response{}, notFound(kind + " at the target service")
+		case !application && found.EReferral:
+			p.Restrictions = p.Restrictions.WithParties(found.parties())
+			c.Redact(careRule, p.Holder)
 		}
 		return fhir.Response{Status: 200, Version: found.Version, Body: resource.JSON()}, nil
 	})
@@ -123,7 +126,7 @@ func (s *server) findOfPerson(ctx context.Context, c *call, kind string, n fhir.
 	own := c.Caller().Mode == access.Patient
 	p, err := c.personOf(ctx, c.View, n, func(r record.Reader, _ fhir.Number, states []state) error {
 		for _, one := range states {
-			if one.Kind != kind || !own && !(one.involves(c.organisation) && one.between(c.target.party)) {
+			if one.Kind != kind || !own && (c.sidesOf(one) == 0 || !c.targets(one)) {
 				continue
 			}
 			total++

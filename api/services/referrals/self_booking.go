@@ -78,13 +78,14 @@ func countSelfBooked(states []state, at party, now time.Time) (n int) {
 	return n
 }
 
-// checkProxyUpdate rejects a proxy's change to a booking, unless the patient or a proxy made that booking.
+// checkProxyUpdate rejects a proxy's change to a booking, unless the patient or a proxy made that booking, or it is
+// that of an e-referral.
 func (c *call) checkProxyUpdate(ctx context.Context, id string) error {
 	if !c.Caller().IsProxy() {
 		return nil
 	}
 	p, err := c.personOf(ctx, c.current, fhir.Number(c.Caller().Patient), nil)
-	if err == nil && !p.state(appointment, id).SelfBooked {
+	if booking := p.state(appointment, id); err == nil && !booking.SelfBooked && !booking.EReferral {
 		err = forbidden("A proxy may cancel only a booking that the patient or a proxy has made")
 	}
 	return err

@@ -29,6 +29,8 @@ const (
 type Config struct {
 	// Since is the cluster version that introduced the service.
 	Since int
+	// EReferralsSince is the cluster version that introduced e-referrals.
+	EReferralsSince int
 	// Pointers keeps the record locator's pointers to referrals and bookings.
 	Pointers service.Pointers
 	// Post looks up the owners of mailboxes.
@@ -100,8 +102,10 @@ type server struct {
 // call is an authorised request.
 type call struct {
 	service.Call
-	// organisation is an application's ODS code. It is empty for a user.
+	// organisation is an application's ODS code. It is empty for a user, except a worker who uses e-referrals.
 	organisation string
+	// actsFor lists the organisation and the closed ones whose e-referrals it has taken over. See findPredecessors.
+	actsFor []string
 	// target is the service that the caller addresses. It is zero for registry operations, and for users unless they book.
 	target provider
 	// request identifies retries.

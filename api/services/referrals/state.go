@@ -71,6 +71,10 @@ type state struct {
 	HeldSlot string `json:"heldSlot,omitempty"`
 	// SelfBooked marks a booking that the patient or a proxy made.
 	SelfBooked bool `json:"selfBooked,omitempty"`
+
+	// EReferral marks an e-referral and its bookings. Choice is set for the referral itself.
+	EReferral bool   `json:"eReferral,omitempty"`
+	Choice    choice `json:"choice,omitzero"`
 }
 
 func (s state) person() record.Subject { return record.Subject(s.Number) }
@@ -110,11 +114,27 @@ func (s state) hasSlot() bool {
 // slotKey returns the key of a booking's slot.
 func (s state) slotKey() record.Key { return slotKey(s.Receiver, cmp.Or(s.HeldSlot, s.Slot)) }
 
-func (s state) involves(organisation string) bool {
-	return organisation == s.Sender.Organisation || organisation == s.Receiver.Organisation
+// sidesOf returns the sides of a record for which the caller's organisation acts.
+func (c *call) sidesOf(s state) (sides side) {
+	actsFor := func(code string) bool {
+		return code != "" && code == c.organisation || s.EReferral && slices.Contains(c.actsFor, code)
+	}
+	if actsFor(s.Sender.Organisation) {
+		sides |= sender
+	}
+	if actsFor(s.Receiver.Organisation) {
+		sides |= receiver
+	}
+	return sides
 }
 
-func (s state) between(service party) bool { return s.Sender.is(service) || s.Receiver.is(service) }
+// targets reports whether the target service is one of a record's. For the referrer of an e-referral, that includes its
+// own services and the shortlist.
+func (c *call) targets(s state) bool {
+	target := c.target.party
+	return s.Sender.is(target) || s.Receiver.is(target) || s.EReferral && c.sidesOf(s)&sender != 0 &&
+		(target.Organisation == c.organisation || slices.ContainsFunc(s.Choice.Shortlist, target.is))
+}
 
 // loadState reads a state. It returns the zero state if there is none.
 func loadState(r record.Reader, person record.Subject, id string) (state, error) {
@@ -170,6 +190,9 @@ func (s state) content(r record.Reader) (*fhir.Value, error) {
 
 // applyTo returns the content with the state's ID, version and status.
 func (s state) applyTo(content *fhir.Value) *fhir.Value {
+	if s.hasChoice() {
+		content = s.serviceRequest(content)
+	}
 	resource := stamp(content, s.ID, fhir.Object("versionId", strconv.FormatUint(s.Version, 10), "lastUpdated", s.LastUpdated))
 	resource.Set("status", fhir.NewString(s.Status))
 	return resource
@@ -204,7 +227,9 @@ func (n Config) save(tx *txn.Tx, old state, next *state, now time.Time) error {
 // write returns the write that stores the state, with its search postings and its expiry.
 func (s state) write() record.Write {
 	write := record.Write{Key: stateKey(s.person(), s.ID), Version: s.Version, Body: encode(s)}
-	if s.current() {
+	if s.hasChoice() {
+		write.Document, write.Postings = s.worklistEntry()
+	} else if s.current() {
 		document := index.Document(nil).With(fieldParty, s.Sender.name()).With(fieldParty, s.Receiver.name()).With(fieldID, s.ID)
 		if s.Kind == appointment {
 			document = document.With(fieldEnd, timestamp(s.End))
@@ -214,7 +239,9 @@ func (s state) write() record.Write {
 		}
 		write.Document = document
 	}
-	if s.Kind == appointment || !s.current() { // a booking that no client has closed ends with its time
+	if until := s.Choice.ListedUntil; !until.IsZero() {
+		write.Postings = append(write.Postings, record.Due(until))
+	} else if s.Kind == appointment || !s.current() { // a booking that no client has closed ends with its time
 		ended := slices.MaxFunc([]time.Time{s.Changed, s.End}, time.Time.Compare)
 		write.Postings = append(write.Postings, record.Due(ended.AddDate(yearsKept, 0, 0)))
 	}
@@ -222,9 +249,18 @@ func (s state) write() record.Write {
 }
 
 // expire is the timer that removes a referral or booking, with its contents and messages, after the retention period.
+// Before that, it takes a cancelled e-referral off its worklist.
 func (n Config) expire(tx *txn.Tx, key record.Key, now time.Time) error {
-	tx.BlindDelete(key)
 	s, err := loadState(tx, key.Subject, key.Rest)
+	if err == nil && !s.Choice.ListedUntil.IsZero() {
+		s.Version, s.Choice.ListedUntil = s.Version+1, time.Time{}
+		tx.Put(s.write())
+		return nil
+	}
+	tx.BlindDelete(key)
+	if err == nil && s.hasChoice() {
+		err = alias.Remove(tx, ubrnName(s.Choice.UBRN), alias.Attempt{})
+	}
 	if err == nil && s.Pointer != "" {
 		err = n.Pointers.Remove(tx, key.Subject, s.Pointer)
 	}
@@ -263,6 +299,7 @@ func (p party) name() string { return p.Organisation + "/" + p.Service }
 func openProfile() *index.Profile {
 	return &index.Profile{Number: uint8(record.Referrals), Name: "referrals", Composites: []index.Composite{
 		{Number: 100 * uint16(record.Referrals), Parts: []index.Part{{Field: fieldParty}}},
+		{Number: 8701, Parts: []index.Part{{Field: fieldList}, {Field: fieldOrder}}, Covers: true},
 	}}
 }
 
@@ -288,6 +325,9 @@ func openAt(args []byte) (*index.Query, error) {
 
 // parties returns the systems that sent and received the record.
 func (s state) parties() people.Parties {
+	if s.EReferral {
+		return people.Parties{Carers: [2]string{s.Sender.Organisation, s.Receiver.Organisation}}
+	}
 	return people.Parties{Systems: [2]string{s.Sender.Organisation, s.Receiver.Organisation}}
 }
 
@@ -328,6 +368,9 @@ func (c *call) readPerson(ctx context.Context, in people.ViewFunc, n fhir.Number
 		}
 		return more(r, holder.Number, states)
 	})
+	if err == nil && slices.ContainsFunc(p.states, func(s state) bool { return s.EReferral }) {
+		err = c.findPredecessors(ctx)
+	}
 	if p.Patient = resolved; err != nil || !p.Invalidated {
 		return p, err
 	}

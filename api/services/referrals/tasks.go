@@ -88,7 +88,11 @@ func (n Config) endAtDeath(tx *txn.Tx, now time.Time) (more bool, err error) {
 		}
 	}
 	return false, eachToEnd(tx, now, func(old, next state) error {
-		tx.Emit(record.Event{Type: eventEnded, Subject: tx.Subject(), Body: []byte(old.ID)})
+		if old.hasChoice() { // the referrer learns of it from the worklist
+			next.cancel(decision{Reason: "PATIENT_DIED"}, now)
+		} else {
+			tx.Emit(record.Event{Type: eventEnded, Subject: tx.Subject(), Body: []byte(old.ID)})
+		}
 		return n.save(tx, old, &next, now)
 	})
 }

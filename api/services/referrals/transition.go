@@ -204,17 +204,22 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 	slot := t.next.slotKey()
 	switch {
 	case books:
-		booked, unsettled := true, error(nil)
-		if err != nil || !bytes.Contains(answer.Body, []byte(t.next.ID)) { // failed, or replayed another attempt
-			booked, unsettled = s.settle(ctx, t.next.person(), t.next.ID)
-		}
-		if unsettled == nil {
-			_ = c.Store().Update(ctx, slot.Subject, endHold(slot, t.next.ID, booked))
-		}
+		s.finishHold(ctx, c, t.next, answer, err)
 	case err == nil && made.Kind == appointment && !made.hasSlot():
 		_ = c.Store().Update(ctx, slot.Subject, endHold(slot, made.ID, false))
 	}
 	return answer, err
+}
+
+// finishHold books or frees a held slot, given the result of the transaction that was to create its booking.
+func (s *server) finishHold(ctx context.Context, c *call, booking state, resp fhir.Response, err error) {
+	booked, unsettled := true, error(nil)
+	if err != nil || !bytes.Contains(resp.Body, []byte(booking.ID)) { // failed, or replayed another attempt
+		booked, unsettled = s.settle(ctx, booking.person(), booking.ID)
+	}
+	if slot := booking.slotKey(); unsettled == nil {
+		_ = c.Store().Update(ctx, slot.Subject, endHold(slot, booking.ID, booked))
+	}
 }
 
 // checkNotClosed rejects a new record for a service whose organisation has closed. It is not redirected, because the
@@ -233,7 +238,7 @@ func (s *server) assignIDs(next *state) error {
 		return nil
 	}
 	id, err := alias.NewIDInSlot(s.env.Random, idName("").Kind, "", next.person())
-	if next.ID = id.ID; err == nil {
+	if next.ID = id.ID; err == nil && !next.EReferral {
 		next.Pointer, err = s.Pointers.NewID(s.env.Random, next.Receiver.Organisation, next.person())
 	}
 	return err
@@ -379,7 +384,7 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 	if next.Status = t.status; next.LastUpdated == "" {
 		next.touch(c.now)
 	}
-	if t.event == referralRequest {
+	if t.event == referralRequest && t.sent != nil {
 		if next.Request = t.sent.bundle.Get("id").Str(); t.creates() {
 			next.FirstRequest = next.Request
 		}
@@ -424,6 +429,11 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 	if err := s.save(tx, old, &next, c.now); err != nil {
 		return next, nil, err
 	}
+	if old.EReferral {
+		if err := s.followBooking(tx, next, t.by, c.now); err != nil {
+			return next, nil, err
+		}
+	}
 	for _, l := range t.messages {
 		l.send(tx)
 	}
@@ -436,7 +446,7 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 }
 
 // create adds the alias of a new record. If the record has an NHS number, it also adds the pointer and, for a referral,
-// the encounter.
+// the encounter. E-referrals have neither.
 func (s *server) create(tx *txn.Tx, c *call, t *transition) error {
 	next, person := t.next, t.next.person()
 	// Reading the Patient makes a concurrent death or merge either visible here, or later than the new record.
@@ -461,10 +471,10 @@ func (s *server) create(tx *txn.Tx, c *call, t *transition) error {
 		if tx.Version(fenceKey(person, next.ID)) != 0 {
 			err = staleRequest()
 		}
-	} else if !next.unidentified() {
+	} else if !next.unidentified() && !next.EReferral {
 		err = t.noteEncounter(tx, c.now)
 	}
-	if err != nil || next.unidentified() {
+	if err != nil || next.Pointer == "" {
 		return err
 	}
 	return s.Pointers.Add(tx, s.pointerTo(next), c.now)

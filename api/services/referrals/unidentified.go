@@ -183,7 +183,7 @@ func (s *server) findBasis(ctx context.Context, c *call, t *transition) error {
 	subject := record.Subject(placeholderOf(id))
 	return c.current(ctx, subject, func(r record.Reader) error {
 		basis, err := loadState(r, subject, strings.ToLower(id))
-		if basis.Kind == referral && basis.Owner == "" && basis.involves(c.organisation) {
+		if basis.Kind == referral && basis.Owner == "" && c.sidesOf(basis) != 0 {
 			t.person.states = append(t.person.states, basis)
 		}
 		return err

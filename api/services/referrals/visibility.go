@@ -1,6 +1,8 @@
 package referrals
 
 import (
+	"slices"
+
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/visibility"
@@ -17,6 +19,8 @@ var careRule = visibility.Rule{
 	VeryRestricted: visibility.Read | visibility.RecordSearch | visibility.WholeRecord,
 	NeedsPointer:   true,
 	Parties:        bookingPatient,
+
+	RedactForThirdParties: redactChoice,
 }
 
 // Visibility returns the visibility rules of referrals and bookings.
@@ -49,6 +53,37 @@ func Visibility() []visibility.Rule {
 		"created":         visibility.DateTime,
 	}}
 	return []visibility.Rule{referrals, bookings}
+}
+
+// redactChoice removes the service, the slot and the referrer from an e-referral or its booking, because a patient
+// chooses near home. It lists what stays, since a provider can add any element to a booking. The times are masked, as
+// they would identify the slot in a service's diary.
+func redactChoice(resource *fhir.Value) {
+	marks := resource.Get("extension").List()
+	i := slices.IndexFunc(marks, isEReferralMark)
+	if i < 0 {
+		return
+	}
+	resource.Properties = slices.DeleteFunc(resource.Properties, func(p fhir.Property) bool {
+		return !among("resourceType id meta extension identifier basedOn status intent priority code subject authoredOn "+
+			"participant", p.Name)
+	})
+	meta := resource.Get("meta")
+	resource.Set("meta", fhir.Object("versionId", meta.Get("versionId"), "lastUpdated", meta.Get("lastUpdated")))
+	resource.Set("extension", fhir.Array(marks[i]))
+	if resource.Get("resourceType").Str() != appointment {
+		return
+	}
+	actor := people.Masked()
+	for _, reference := range patientReferences(resource) {
+		if isPatientReference(reference) {
+			actor = fhir.Object("reference", reference.Get("reference"))
+		}
+	}
+	resource.Delete("identifier")
+	resource.Set("participant", fhir.Array(fhir.Object("actor", actor, "status", "accepted")))
+	resource.Set("_start", people.Masked())
+	resource.Set("_end", people.Masked())
 }
 
 // bookingPatient makes the patient a party to a booking that they made.

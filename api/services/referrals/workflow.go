@@ -136,9 +136,11 @@ func (t *transition) findRecord(c *call) error {
 		return badContent("required", "An update must have the id of the answer in "+t.kind+".id")
 	case s.Version == 0:
 		return notFound(t.kind)
+	case s.hasChoice():
+		return forbidden("An e-referral is changed through " + ersPrefix)
 	case c.organisation == "" && t.person.isCaller(c):
 		t.by = patient
-	case !s.involves(c.organisation):
+	case c.sidesOf(s) == 0:
 		return forbidden("The " + t.kind + " is another organisation's, or another person's")
 	case t.sent != nil:
 		if s.Sender.is(t.source.party) && s.Receiver.is(c.target.party) {
@@ -147,15 +149,10 @@ func (t *transition) findRecord(c *call) error {
 		if s.Receiver.is(t.source.party) && s.Sender.is(c.target.party) {
 			t.by |= receiver
 		}
-	case !s.between(c.target.party):
+	case !c.targets(s):
 		return notFound(t.kind + " at the target service")
 	default:
-		if s.Sender.Organisation == c.organisation {
-			t.by |= sender
-		}
-		if s.Receiver.Organisation == c.organisation {
-			t.by |= receiver
-		}
+		t.by = c.sidesOf(s)
 	}
 	return nil
 }
@@ -237,6 +234,10 @@ func (t *transition) checkBooking() error {
 	t.next.Slot, t.next.Start, t.next.End = slot, start, end
 	t.content.Get("slot").At(0).Set("reference", fhir.NewString("Slot/"+slot))
 
+	if t.next.EReferral { // an update cannot detach the booking
+		markBooking(t.content, t.person.state(referral, t.next.BasedOn))
+		return nil
+	}
 	reference := t.focus.Get("basedOn").At(0).Get("reference").Str()
 	if !strings.Contains(reference, referral+"/") {
 		t.next.BasedOn = ""
@@ -246,6 +247,8 @@ func (t *transition) checkBooking() error {
 	case t.next.BasedOn != "" && strings.EqualFold(lastPart(reference), t.next.BasedOn): // it was active when first named
 	case basis.Version == 0:
 		return notFound("ServiceRequest of the person as basedOn names")
+	case basis.EReferral:
+		return badContent("invariant", "basedOn names an e-referral, which is booked through "+ersPrefix)
 	case !basis.Receiver.is(t.next.Receiver):
 		return badContent("invariant", "basedOn must name a referral to the service that is booked")
 	case basis.Status != "active":
