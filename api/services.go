@@ -228,8 +228,7 @@ func newDeliverer(e *Edge) *delivery.Deliverer {
 
 // supportsVersion reports whether every node supports a cluster version.
 func (e *Edge) supportsVersion(version int) bool {
-	c, ok := e.config.Cluster.(backend.Versioned)
-	return ok && c.Writes(version)
+	return e.config.Cluster.Supports(version)
 }
 
 // declared constructs the services without a node. Only their declarations may be used.

@@ -61,8 +61,8 @@ func peopleIn(t *testing.T, n *cluster.Node, town string) int {
 func untilBackfilled(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	Until(t, "all shards are backfilled", func() bool {
-		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
-			v, err := s.Local.Load().View(t.Context())
+		return !slices.ContainsFunc(n.Table().Shards()[1:], func(s *shard.Shard) bool {
+			v, err := s.Local().View(t.Context())
 			if err != nil {
 				return true
 			}
@@ -118,7 +118,7 @@ func TestABackfillThatEndsDuringASplit(t *testing.T) {
 		n := StartNode(t, config)
 		defer CloseNode(t, n)
 		untilBackfilled(t, n)
-		key := record.Key{Subject: n.Shards()[1].Claim().InternalSubject("backfill/towns"), Table: record.ShardComposites}
+		key := record.Key{Subject: n.Table().Shards()[1].Claim().InternalSubject("backfill/towns"), Table: record.ShardComposites}
 		_, err := n.Update(t.Context(), key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			note, _, err := v.Get(key)
 			return record.Mutation{Writes: []record.Write{{Key: key, Version: note.Version + 1, Body: []byte("begun")}}}, err

@@ -83,12 +83,12 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 		}
 		term := replicaOf(nodes[0], 1).Group().Term()
 		leader, _ := leading(t, nodes)
-		before := leader.Shards()[1].Local.Load().Group().LastIndex()
+		before := leader.Table().Shards()[1].Local().Group().LastIndex()
 		for i := range 300 {
 			subject := record.Subject(fmt.Sprint("s", i%60))
 			Update(t, leader, subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i%60), "leeds"))
 		}
-		written := leader.Shards()[1].Local.Load().Group().LastIndex() - before
+		written := leader.Table().Shards()[1].Local().Group().LastIndex() - before
 		close(disk.open)
 		leaders := 0 // each new leader may send another snapshot
 		Until(t, "it votes", func() bool {
@@ -103,7 +103,7 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 		if counted.count < 1 || counted.count > leaders || written < 300 {
 			t.Errorf("the state came %d times from %d leaders while %d entries were written", counted.count, leaders, written)
 		}
-		first, last, err := leader.Store.Log(1).Bounds()
+		first, last, err := leader.Host().Store.Log(1).Bounds()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -112,7 +112,7 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 				t.Fatalf("the log still has %d to %d", first, last)
 			}
 			Update(t, leader, "s1", record.RequestID{}, Put("s1", "name1", "leeds"))
-			if first, last, err = leader.Store.Log(1).Bounds(); err != nil {
+			if first, last, err = leader.Host().Store.Log(1).Bounds(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -145,7 +145,7 @@ func TestAReplicaThatComesBackIsEmpty(t *testing.T) {
 			t.Fatal("no state is sent")
 		}
 		leader, _ := leading(t, nodes)
-		raw, err := leader.Control.HandleRPC(t.Context(), shard.CallGroups, nil)
+		raw, err := leader.Control().HandleRPC(t.Context(), shard.CallGroups, nil)
 		var says struct{ Leads []placement.Group }
 		if err = errors.Join(err, json.Unmarshal(raw, &says)); err != nil || len(says.Leads) == 0 {
 			t.Fatalf("%s, %v", raw, err)

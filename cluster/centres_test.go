@@ -28,8 +28,8 @@ func inCentres(centres ...string) func(*cluster.Config) {
 // changeCentres makes a change, and waits until the moves that it causes have finished.
 func changeCentres(t *testing.T, n *cluster.Node, intent placement.Intent) (s placement.Status) {
 	t.Helper()
-	RetryUntilLeader(t, func() error { return cluster.Centres{Control: n.Control}.ChangeCentres(t.Context(), intent) })
-	RetryUntilLeader(t, func() error { return n.AwaitControl(t.Context()) })
+	RetryUntilLeader(t, func() error { return cluster.Centres{Control: n.Control()}.ChangeCentres(t.Context(), intent) })
+	RetryUntilLeader(t, func() error { return n.Table().AwaitControl(t.Context()) })
 	Until(t, "the moves have finished", func() bool {
 		Pause(t, 100*time.Millisecond)
 		s, _ = n.Status(t.Context())
@@ -125,7 +125,7 @@ func TestReadOnlyDataCentreFailsNoRequest(t *testing.T) {
 			t.Errorf("the read-only node has %d voters and %d learners", n.Votes, n.Learns)
 		}
 		Until(t, "it serves every shard locally", func() bool {
-			return !slices.ContainsFunc(reader.Shards(), func(s *shard.Shard) bool { return s.Serving() == nil })
+			return !slices.ContainsFunc(reader.Table().Shards(), func(s *shard.Shard) bool { return s.Serving() == nil })
 		})
 		CheckAllPatients(t, []*cluster.Node{reader}, 30)
 		changeCentres(t, nodes[0], placement.Intent{Verb: "drain", DataCentre: "r"})
@@ -146,17 +146,17 @@ func TestLostNodeIsReplacedAfterGraceAndMaintenance(t *testing.T) {
 		advance := func() {
 			RetryUntilLeader(t, func() error { return n.AdvanceClock(t.Context(), time.Hour) })
 		}
-		first := n.Directory.Load().Placement.NextMove
+		first := n.Control().Directory.Load().Placement.NextMove
 		expectNoMove := func(when string) {
 			Pause(t, 3*time.Second)
-			if moves := n.Directory.Load().Placement.NextMove - first; moves > 0 {
+			if moves := n.Control().Directory.Load().Placement.NextMove - first; moves > 0 {
 				t.Fatalf("%d moves began %s", moves, when)
 			}
 		}
 		advance()
 		CloseNode(t, nodes[3])
 		Until(t, "the node is lost", func() bool {
-			of, _ := n.Directory.Load().Node("n4")
+			of, _ := n.Control().Directory.Load().Node("n4")
 			return of.State == placement.Lost
 		})
 		expectNoMove("in the grace period")

@@ -44,10 +44,10 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 		o.OnFinding = func(string) {}
 	}
 	var dismissed uint64
-	stored, err := n.Store.Check(storage.CheckOptions{
+	stored, err := n.host.Store.Check(storage.CheckOptions{
 		MaxFindings: o.MaxFindings,
 		OnFinding: func(f storage.Finding) {
-			if f.Problem == storage.ProblemLogShort && n.snapshotCoversGap(f) {
+			if f.Problem == storage.ProblemLogShort && n.replicas.snapshotCoversGap(f) {
 				dismissed++
 				return
 			}
@@ -59,7 +59,7 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 	if err != nil {
 		return report, err
 	}
-	if err := n.Workers.Indexer.Sync(ctx); err != nil {
+	if err := n.host.Workers.Indexer.Sync(ctx); err != nil {
 		return report, err
 	}
 	c := &indexCheck{options: o, report: &report, expected: map[indexedID]index.TermDigest{}}
@@ -73,8 +73,8 @@ func (n *Node) Check(ctx context.Context, o CheckOptions) (CheckReport, error) {
 // snapshotCoversGap reports whether the entries between a finding's applied index and the start of the log are covered
 // by the raft snapshot. Membership changes do not advance the applied index, so a new replica of an idle shard can
 // have such a gap. It lacks no command, because an open group has restored the state that its snapshot requires.
-func (h *holder) snapshotCoversGap(f storage.Finding) bool {
-	r := h.replica(uint32(f.Shard))
+func (rs *replicaSet) snapshotCoversGap(f storage.Finding) bool {
+	r := rs.replica(uint32(f.Shard))
 	if r == nil || r.Group() == nil {
 		return false
 	}
@@ -87,13 +87,13 @@ type RecordChecks map[record.Table]func(record.Record) []string
 
 // CheckRecords validates the records of every local replica at its visible index, calls found for each problem, and returns
 // the number of records checked. It is safe to run while the node serves requests.
-func (n *Node) CheckRecords(ctx context.Context, audits RecordChecks, found func(string)) (records uint64, err error) {
-	for _, s := range n.Shards() {
-		r := s.Local.Load()
+func (n *Node) CheckRecords(ctx context.Context, checks RecordChecks, found func(string)) (records uint64, err error) {
+	for _, s := range n.table.Shards() {
+		r := s.Local()
 		if r == nil {
 			continue
 		}
-		count, err := audits.of(ctx, r, found)
+		count, err := checks.of(ctx, r, found)
 		if records += count; err != nil {
 			return records, err
 		}
@@ -101,21 +101,21 @@ func (n *Node) CheckRecords(ctx context.Context, audits RecordChecks, found func
 	return records, nil
 }
 
-func (audits RecordChecks) of(ctx context.Context, r *shard.Replica, found func(string)) (records uint64, err error) {
+func (checks RecordChecks) of(ctx context.Context, r *shard.Replica, found func(string)) (records uint64, err error) {
 	view, _, err := r.StateView(ctx)
 	if err != nil {
 		return 0, r.NoReplicaIfClosed(shard.AsNoReplica(err))
 	}
 	defer view.Close()
 	low, high := r.State.Slots()
-	for table, audit := range audits {
+	for table, check := range checks {
 		for held, err := range view.Records(table, low, high) {
 			if err != nil || ctx.Err() != nil {
 				return records, cmp.Or(err, ctx.Err())
 			}
 			records++
-			for _, wrong := range audit(held) {
-				found(fmt.Sprintf("shard %d, table %d, %v: %s", r.ID, table, held.Key.Subject, wrong))
+			for _, problem := range check(held) {
+				found(fmt.Sprintf("shard %d, table %d, %v: %s", r.ID, table, held.Key.Subject, problem))
 			}
 		}
 	}
@@ -138,8 +138,8 @@ type indexCheck struct {
 }
 
 func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
-	for _, s := range n.Shards()[1:] {
-		r := s.Local.Load()
+	for _, s := range n.table.Shards()[1:] {
+		r := s.Local()
 		if r == nil {
 			continue
 		}
@@ -147,7 +147,7 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 			return err
 		}
 	}
-	err := n.Index.Digests(ctx, func(slot uint16, profile uint8, id string, digest index.TermDigest) bool {
+	err := n.host.Index.Digests(ctx, func(slot uint16, profile uint8, id string, digest index.TermDigest) bool {
 		c.report.Indexed++
 		at := indexedID{slot, profile, id}
 		want, found := c.expected[at]
@@ -168,8 +168,8 @@ func (n *Node) compareIndex(ctx context.Context, c *indexCheck) error {
 
 // holds reports whether the node has a replica of a slot's shard.
 func (n *Node) holds(slot record.Slot) bool {
-	return slices.ContainsFunc(n.Shards(), func(s *shard.Shard) bool {
-		r := s.Local.Load()
+	return slices.ContainsFunc(n.table.Shards(), func(s *shard.Shard) bool {
+		r := s.Local()
 		return r != nil && r.State.Bounds().Owns(slot) && r.State.Bounds().MergeTarget == 0
 	})
 }

@@ -50,14 +50,14 @@ func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 	t.Parallel()
 	for problem, plant := range map[string]func(n *cluster.Node, r *shard.Replica) error{
 		"lacks a document": func(n *cluster.Node, r *shard.Replica) error {
-			return n.Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: shard.DocumentID(PatientKey("s1")), Profile: 1}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
+			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: shard.DocumentID(PatientKey("s1")), Profile: 1}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 		"not in the store": func(n *cluster.Node, r *shard.Replica) error {
-			return n.Index.Append([]index.Update{{Slot: uint16(PatientKey("nobody").Slot()), ID: shard.DocumentID(PatientKey("nobody")), Profile: 1,
+			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("nobody").Slot()), ID: shard.DocumentID(PatientKey("nobody")), Profile: 1,
 				Document: index.Document{}.With(FieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 		"terms differ": func(n *cluster.Node, r *shard.Replica) error {
-			return n.Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: shard.DocumentID(PatientKey("s1")), Profile: 1,
+			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: shard.DocumentID(PatientKey("s1")), Profile: 1,
 				Document: index.Document{}.With(FieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 	} {
@@ -65,7 +65,7 @@ func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
 			n := StartNode(t, NodeConfig(t.TempDir()))
 			defer CloseNode(t, n)
 			Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "leeds"))
-			if err := errors.Join(n.Workers.Indexer.Sync(t.Context()), plant(n, n.ShardOf("s1").Local.Load())); err != nil {
+			if err := errors.Join(n.Host().Workers.Indexer.Sync(t.Context()), plant(n, n.Table().ShardOf("s1").Local())); err != nil {
 				t.Fatal(err)
 			}
 			report, lines := checked(t, n)
@@ -85,7 +85,7 @@ func TestARemovedIndexIsRebuilt(t *testing.T) {
 			subject := record.Subject(fmt.Sprint("s", i))
 			Update(t, n, subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i), "leeds"))
 		}
-		if err := n.Workers.Indexer.Sync(t.Context()); err != nil { // so that the store's queue is dropped
+		if err := n.Host().Workers.Indexer.Sync(t.Context()); err != nil { // so that the store's queue is dropped
 			t.Fatal(err)
 		}
 		CloseNode(t, n)

@@ -27,8 +27,8 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 				Update(t, nodes[i%3], subject, record.RequestID{}, Put(subject, fmt.Sprint(when, i), "leeds"))
 			}
 			for _, n := range nodes {
-				for _, s := range n.Shards() {
-					if at := time.UnixMicro(s.Local.Load().State.Time()); time.Until(at) > shard.ClockTolerance {
+				for _, s := range n.Table().Shards() {
+					if at := time.UnixMicro(s.Local().State.Time()); time.Until(at) > shard.ClockTolerance {
 						t.Fatalf("%s: the time of shard %d is %v", when, s.ID, at)
 					}
 				}
@@ -39,7 +39,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 			t.Helper()
 			Until(t, "everybody is told", func() bool {
 				for _, asked := range nodes {
-					if load := asked.Peers.Loads()[n.Server]; load.ClockAhead != ahead || load.ClockBehind != behind {
+					if load := asked.Host().Peers.Loads()[n.Host().Server]; load.ClockAhead != ahead || load.ClockBehind != behind {
 						return false
 					}
 				}
@@ -51,7 +51,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 		told(nodes[0], false, false)
 		Until(t, "everybody has heard that all agree", func() bool { // two wrong clocks would be a majority
 			for _, n := range nodes {
-				others := n.Clock.Others.Load()
+				others := n.Host().Clock.Peers()
 				if others.Late.Sub(others.Early) > shard.ClockTolerance {
 					return false
 				}
@@ -63,7 +63,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 		clock := clocks[leader.Identity().Node]
 		clock.Shift(day)
 		check("set while it leads")
-		leader.Clock.Others.Store(nil)
+		leader.Host().Clock.ObservePeers(nil)
 		check("before it has heard anybody")
 
 		clock.Shift(-2 * day)

@@ -24,7 +24,7 @@ func untilWriting(t testing.TB, nodes []*cluster.Node, version int) {
 	t.Helper()
 	Until(t, "all know what may be written", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
-			e := n.Directory.Load()
+			e := n.Control().Directory.Load()
 			return e.Version != version || len(e.NodeVersions) < len(nodes)
 		})
 	})
@@ -34,8 +34,8 @@ func untilWriting(t testing.TB, nodes []*cluster.Node, version int) {
 func logged(t testing.TB, n *cluster.Node, size int) (most int) {
 	t.Helper()
 	const subject = "large"
-	shard := n.ShardOf(subject)
-	log := n.Store.Log(uint32(shard.ID))
+	shard := n.Table().ShardOf(subject)
+	log := n.Host().Store.Log(uint32(shard.ID))
 	_, before, err := log.Bounds()
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +104,7 @@ func TestMixedBuilds(t *testing.T) {
 		}
 
 		config := NetworkConfig(t, t.TempDir(), "n4", olderBuild)
-		config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
+		config.Network.Join = []string{nodes[0].Control().Connections.Gossip.Address()}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		if n, err := cluster.Start(ctx, config); err == nil || !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
@@ -196,7 +196,7 @@ func TestPostingsCoverWhenAllKnowHow(t *testing.T) {
 			if of, _ := Find(t, n, FieldName, "ann", 5); !slices.Equal(of, []string{"a"}) {
 				t.Errorf("%v are found by name", of)
 			}
-			state, _, err := n.ShardOf("a").Local.Load().StateView(t.Context())
+			state, _, err := n.Table().ShardOf("a").Local().StateView(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -215,10 +215,10 @@ func TestServingNodeKnowsTheClusterVersion(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartPopulated(t, 1, func(*cluster.Config) {})
 		began := time.Now()
-		if err := cluster.AwaitServing(t.Context(), n); err != nil {
+		if err := n.AwaitServing(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := n.Directory.Version(), cluster.ClusterVersion(n.Config()); got != want || time.Since(began) > time.Second {
+		if got, want := n.Control().Directory.Version(), cluster.ClusterVersion(n.Config()); got != want || time.Since(began) > time.Second {
 			t.Errorf("after %v the cluster version is %d, want %d", time.Since(began), got, want)
 		}
 	})

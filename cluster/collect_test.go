@@ -38,8 +38,8 @@ func TestCollectionIsInvisible(t *testing.T) {
 			v.Close()
 		}
 	}()
-	for _, s := range n.Shards()[1:] {
-		r := jobs.Of(s.Local.Load())
+	for _, s := range n.Table().Shards()[1:] {
+		r := jobs.Of(s.Local())
 		for range 20 {
 			if err := r.Collect(t.Context(), r.Replica.Visible.Load()); err != nil {
 				t.Fatal(err)
@@ -74,7 +74,7 @@ func TestACollectionGoesInSmallSteps(t *testing.T) {
 		for i := range 200 {
 			Update(t, n, "s", record.RequestID{}, Put("s", fmt.Sprint("name", i), "leeds"))
 		}
-		r := jobs.Of(n.ShardOf("s").Local.Load())
+		r := jobs.Of(n.Table().ShardOf("s").Local())
 		floor := r.Replica.Visible.Load()
 		if err := r.Collect(t.Context(), floor); err != nil {
 			t.Fatal(err)
@@ -104,7 +104,7 @@ func TestReadOfRemovedReplicaIsRetried(t *testing.T) {
 			t.Errorf("a read: %v, want %v", err, cluster.ErrUnavailable)
 		}
 		for _, heard := range []bool{true, false} {
-			d := shard.Txn{Shard: n.ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {
+			d := shard.Txn{Shard: n.Table().ShardOf("s"), Subject: "s", Rule: func(v record.Reader) (record.Mutation, error) {
 				_, _, err := v.Get(record.Key{})
 				if !heard {
 					err = nil

@@ -63,7 +63,7 @@ func restart(t testing.TB, was *cluster.Node, with func(*cluster.Config), others
 	t.Helper()
 	for range 3 {
 		config := NetworkConfig(t, filepath.Dir(was.Config().Dir), was.Config().NodeID, with, ListenAt(t, was.Config().Network.PeerAddress))
-		config.Network.Join = []string{others[0].Connections.Gossip.Address()}
+		config.Network.Join = []string{others[0].Control().Connections.Gossip.Address()}
 		config.Network.Expect = 3
 		n, err := cluster.Start(t.Context(), config)
 		if errors.Is(err, datadir.ErrDamaged) {
@@ -120,7 +120,7 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 			Populate(t, nodes[0], people)
 			for _, kind := range changed {
 				last := nodes[2]
-				if err := errors.Join(last.Store.RollLogs(), last.Workers.Indexer.Sync(t.Context()), last.Close()); err != nil {
+				if err := errors.Join(last.Host().Store.RollLogs(), last.Host().Workers.Indexer.Sync(t.Context()), last.Close()); err != nil {
 					t.Fatal(err)
 				}
 				flip(t, last.Config().Dir, kinds[kind], r)
@@ -128,8 +128,8 @@ func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
 				AwaitReady(t, nodes[2])
 				Settle(t, nodes[0])
 				Until(t, "it holds all shards", func() bool { return len(LocalShards(nodes[2])) == 4 })
-				Until(t, "it follows the control group", func() bool { return nodes[2].Shards()[0].Serving() != nil })
-				Until(t, "it is searched", func() bool { here, away := nodes[2].Searchers(); return len(here) == 4 && len(away) == 0 })
+				Until(t, "it follows the control group", func() bool { return nodes[2].Table().Shards()[0].Serving() != nil })
+				Until(t, "it is searched", func() bool { here, away := nodes[2].Table().Searchers(); return len(here) == 4 && len(away) == 0 })
 				CheckAllPatients(t, nodes[2:], people)
 				CompareAll(t, nodes[0])
 			}
@@ -260,10 +260,10 @@ func TestUnreadSearchIndex(t *testing.T) {
 		Settle(t, nodes[0])
 		last := nodes[2]
 		searched := func(n *cluster.Node) func() bool {
-			return func() bool { _, away := n.Searchers(); return len(away) == 0 }
+			return func() bool { _, away := n.Table().Searchers(); return len(away) == 0 }
 		}
 		Until(t, "it is searched", searched(last))
-		if err := last.Workers.Indexer.Sync(t.Context()); err != nil {
+		if err := last.Host().Workers.Indexer.Sync(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		files, err := filepath.Glob(filepath.Join(last.Config().Dir, "index", "*.zap"))
@@ -281,7 +281,7 @@ func TestUnreadSearchIndex(t *testing.T) {
 		if err := <-last.Failed(); !errors.Is(err, datadir.ErrDamaged) {
 			t.Fatalf("the node goes on: %v", err)
 		}
-		cluster.OnGroupFailure(last, nil, errors.New("applying")) // a raft group may report the corruption first
+		cluster.OnGroupFailure(cluster.Replicas(last), nil, errors.New("applying")) // a raft group may report the corruption first
 		if err := <-last.Failed(); !errors.Is(err, datadir.ErrDamaged) {
 			t.Errorf("the group's failure does not name the damage: %v", err)
 		}
@@ -308,7 +308,7 @@ func TestEncryptedDirectoryHasNoPlaintext(t *testing.T) {
 				subject := record.Subject(fmt.Sprintf("9990000%03d", i))
 				Update(t, n, subject, record.RequestID{}, Put(subject, fmt.Sprintf("Zebedee%03d", i), "wolverhampton"))
 			}
-			if err := errors.Join(n.Store.RollLogs(), n.Workers.Indexer.Sync(t.Context())); err != nil {
+			if err := errors.Join(n.Host().Store.RollLogs(), n.Host().Workers.Indexer.Sync(t.Context())); err != nil {
 				t.Fatal(err)
 			}
 			for i := range 20 { // put some in the current WAL as well as in sstables

@@ -33,7 +33,7 @@ func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
 				{Subject: subject(0), Rule: Put(subject(0), "bea", "york")},
 				{Subject: subject(4), Rule: Put(subject(5), "of another shard, or subject", "")},
 			}
-			if n.ShardOf(subject(4)) == n.ShardOf(subject(5)) {
+			if n.Table().ShardOf(subject(4)) == n.Table().ShardOf(subject(5)) {
 				asks = asks[:5]
 			}
 			for round := range 2 {

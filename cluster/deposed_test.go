@@ -40,7 +40,7 @@ func TestDeposedLeaderKeepsDeliveryOrder(t *testing.T) {
 		Settle(t, nodes[0])
 		leader, _ := leading(t, nodes)
 		n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
-		deposed.Store(&n.Host)
+		deposed.Store(n.Host())
 		p.SetClosed("x", true)
 		var want []string
 		Update(t, n, "s", record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
@@ -53,10 +53,9 @@ func TestDeposedLeaderKeepsDeliveryOrder(t *testing.T) {
 			return m, err
 		})
 		Get(t, n, "s", cluster.Freshness{})
-		r := n.Shards()[1].Local.Load()
-		r.Feed.Stall.Lock() // nothing becomes visible here
-		resume := sync.OnceFunc(r.Feed.Stall.Unlock)
-		defer resume() // or a failing test would hang
+		r := n.Table().Shards()[1].Local()
+		resume := sync.OnceFunc(r.StallApply()) // nothing becomes visible here
+		defer resume()                          // or a failing test would hang
 		run := &jobs.OutboxRun{Jobs: jobs.Of(r)}
 		Until(t, "a round is left to wait", func() bool { // on a busy machine leaders change
 			_, _, err := run.Round(t.Context())
@@ -93,20 +92,20 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 		leader, _ := leading(t, nodes)
 		n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
 		Get(t, n, "s", cluster.Freshness{})
-		r, collection := n.Shards()[1].Local.Load(), record.Command{Kind: record.KindCollect}
+		r, collection := n.Table().Shards()[1].Local(), record.Command{Kind: record.KindCollect}
 		collection.Floor = r.Visible.Load()
 		RetryUntilLeader(t, func() error {
 			_, err := r.Shard.Propose(t.Context(), collection, shard.Turn{})
 			return err
 		})
 		Get(t, n, "s", cluster.Freshness{})
-		r.Feed.Stall.Lock() // nothing becomes visible here
-		defer r.Feed.Stall.Unlock()
-		before := leader.Shards()[1].Local.Load().Visible.Load()
+		resume := r.StallApply() // nothing becomes visible here
+		defer resume()
+		before := leader.Table().Shards()[1].Local().Visible.Load()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		RetryUntilLeader(t, func() error { return jobs.Of(r).Collect(ctx, collection.Floor) }) // must not block the next shard
-		if made := leader.Shards()[1].Local.Load().Visible.Load() - before; made > 20 {        // an election has entries, too
+		if made := leader.Table().Shards()[1].Local().Visible.Load() - before; made > 20 {     // an election has entries, too
 			t.Errorf("%d collections", made)
 		}
 	})
@@ -123,7 +122,7 @@ func TestDeposedLeaderDoesNotCompleteScan(t *testing.T) {
 	healthy := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != sick })]
 	disks.set(t, sick, labdisk.Faults{FsyncDelay: labdisk.Duration(time.Hour)})
 	Update(t, healthy, "s", record.RequestID{}, Put("s", "ann", "leeds"))
-	r := sick.Shards()[1].Local.Load()
+	r := sick.Table().Shards()[1].Local()
 	if !r.Established() {
 		t.Fatal("it knows that it was deposed: the test shows nothing")
 	}

@@ -58,7 +58,7 @@ func TestALoneNodeWithoutItsStateDoesNotStart(t *testing.T) {
 		crashed := config
 		crashed.Dir += ".crashed"
 		Until(t, "the log is compacted", func() bool {
-			first, _, err := n.Store.Log(1).Bounds()
+			first, _, err := n.Host().Store.Log(1).Bounds()
 			return err == nil && first > 1
 		})
 		if err := os.CopyFS(crashed.Dir, os.DirFS(config.Dir)); err != nil {

@@ -21,7 +21,7 @@ import (
 func comeBack(t testing.TB, was *cluster.Node, other *cluster.Node) *cluster.Node {
 	t.Helper()
 	config := NetworkConfig(t, filepath.Dir(was.Config().Dir), was.Config().NodeID, func(c *cluster.Config) { c.Shards = 1 }, ListenAt(t, was.Config().Network.PeerAddress))
-	config.Network.Join = []string{other.Config().Network.Gossip, other.Connections.Gossip.Address()}
+	config.Network.Join = []string{other.Config().Network.Gossip, other.Control().Connections.Gossip.Address()}
 	config.Network.Expect = 3
 	n, err := cluster.Start(t.Context(), config)
 	if err != nil {
@@ -49,7 +49,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 		for i := range 10 {
 			Update(t, n1, record.Subject(fmt.Sprint("lost", i)), record.RequestID{}, Put(record.Subject(fmt.Sprint("lost", i)), "ann", "york"))
 		}
-		if _, err := n1.Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // the control group may have had no writes
+		if _, err := n1.Table().Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // the control group may have had no writes
 			t.Fatal(err)
 		}
 		CloseNode(t, n1)
@@ -68,7 +68,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 		AwaitReady(t, n1)
 		Until(t, "n1 has replaced both replicas", func() bool {
 			copies := cluster.Notices(n1)
-			return len(copies) == 1 && len(copies[0].Shards) == 2 && n1.Shards()[1].Serving() != nil && n1.Shards()[0].Serving() != nil
+			return len(copies) == 1 && len(copies[0].Shards) == 2 && n1.Table().Shards()[1].Serving() != nil && n1.Table().Shards()[0].Serving() != nil
 		})
 		CompareAll(t, n2)
 		CheckAllPatients(t, []*cluster.Node{n1, n2, n3}, 30)
@@ -82,7 +82,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		shard, err := kept.Shard(1, n1.Shards()[1].Slots.Low, n1.Shards()[1].Slots.High)
+		shard, err := kept.Shard(1, n1.Table().Shards()[1].Slots.Low, n1.Table().Shards()[1].Slots.High)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,13 +127,13 @@ func TestDivergedReplacementSurvivesRestart(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 })
 		Populate(t, nodes[0], 20)
 		n := nodes[2]
-		if err := cluster.SaveHolding(n, 1, datadir.Holding{How: datadir.Erasing, Leader: &consensus.LogEnd{}}); err != nil {
+		if err := cluster.SaveHolding(cluster.Replicas(n), 1, datadir.Holding{How: datadir.Erasing, Leader: &consensus.LogEnd{}}); err != nil {
 			t.Fatal(err)
 		}
 		CloseNode(t, n)
 		n = comeBack(t, n, nodes[0])
 		AwaitReady(t, n)
-		Until(t, "it has its replica again", func() bool { return n.Shards()[1].Serving() != nil })
+		Until(t, "it has its replica again", func() bool { return n.Table().Shards()[1].Serving() != nil })
 		CompareAll(t, n)
 	})
 }

@@ -31,7 +31,7 @@ func BenchmarkEncryption(b *testing.B) {
 		for i := range people {
 			Update(b, n, subject(i), record.RequestID{}, Put(subject(i), fmt.Sprint("name", i), fmt.Sprint("town", i)))
 		}
-		if err := errors.Join(n.Store.RollLogs(), n.Workers.Indexer.Sync(b.Context())); err != nil {
+		if err := errors.Join(n.Host().Store.RollLogs(), n.Host().Workers.Indexer.Sync(b.Context())); err != nil {
 			b.Fatal(err)
 		}
 		nodes[how], costs[how+"-disk-B/person"] = n, []float64{float64(bytesOf(b, config.Dir)) / people}

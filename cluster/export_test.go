@@ -21,23 +21,25 @@ var (
 
 func SetSkipLogSync(c *Config, skip bool)                       { c.unsafeSkipLogSync = skip }
 func SetLatencyThresholds(c *Config, t shard.LatencyThresholds) { c.pace = t }
-func DataDir(n *Node) *datadir.Folder                           { return n.folder }
+func DataDir(n *Node) *datadir.Dir                              { return n.dir }
 
 // Opening and erasing replicas.
 
 var (
-	Erase          = (*Node).erase
-	EraseEnded     = (*Node).eraseEnded
-	Holdings       = (*Node).holdings
+	Erase          = (*replicaSet).erase
+	EraseEnded     = (*replicaSet).eraseEnded
+	Holdings       = (*replicaSet).holdings
 	Notices        = (*Node).notices
-	OnGroupFailure = (*Node).onGroupFailure
-	OpenEmpty      = (*Node).openEmpty
+	OnGroupFailure = (*replicaSet).onGroupFailure
+	OpenEmpty      = (*replicaSet).openEmpty
 	OpenReplica    = (*Node).openReplica
-	SaveHolding    = (*Node).saveHolding
+	SaveHolding    = (*replicaSet).saveHolding
 )
 
+func Replicas(n *Node) *replicaSet { return n.replicas }
+
 // ReplicasLock returns the lock that a node holds to open or erase a replica.
-func ReplicasLock(n *Node) sync.Locker { return &n.holder.mu }
+func ReplicasLock(n *Node) sync.Locker { return &n.replicas.mu }
 
 // The watchdog.
 
@@ -46,39 +48,35 @@ var (
 	ErrRaftStalled = errRaftStalled
 )
 
-func IsSlow(n *Node) bool       { return n.watch.slow.Load() }
-func IsReadOnly(n *Node) bool   { return n.watch.readOnly.Load() }
-func IsOutOfSpace(n *Node) bool { return n.watch.outOfSpace.Load() }
+func IsSlow(n *Node) bool       { return n.watchdog.isSlow() }
+func IsReadOnly(n *Node) bool   { return n.disk.readOnly.Load() }
+func IsOutOfSpace(n *Node) bool { return n.disk.outOfSpace.Load() }
 
 // Quarantine quarantines a node for an hour, as if its disk had been slow.
 func Quarantine(n *Node) {
-	n.watch.mu.Lock()
-	defer n.watch.mu.Unlock()
-	n.watch.pacer.Quarantined, n.watch.pacer.Until = shard.SlowAppend, time.Now().Add(time.Hour)
+	n.disk.mu.Lock()
+	defer n.disk.mu.Unlock()
+	n.disk.detector.Quarantined, n.disk.detector.Until = shard.SlowAppend, time.Now().Add(time.Hour)
 }
 
 // SetDiskFull marks a node's disk as full until the watchdog's next check.
 func SetDiskFull(n *Node) {
-	n.watch.mu.Lock()
-	defer n.watch.mu.Unlock()
-	n.watch.room.Full = true
+	n.disk.mu.Lock()
+	defer n.disk.mu.Unlock()
+	n.disk.state.Full = true
 }
 
 func IsDiskFull(n *Node) bool {
-	n.watch.mu.Lock()
-	defer n.watch.mu.Unlock()
-	return n.watch.room.Full
+	n.disk.mu.Lock()
+	defer n.disk.mu.Unlock()
+	return n.disk.state.Full
 }
 
-// FullDiskWatchdog returns a watchdog that does not run, so that its disk stays full.
-func FullDiskWatchdog() *watchdog { return &watchdog{room: shard.DiskState{Full: true}} }
+// FullDisk returns a disk monitor without a watchdog, so that its disk stays full.
+func FullDisk() shard.Disk { return &diskMonitor{state: shard.DiskState{Full: true}} }
 
 // AwaitSpace waits for disk space as a node with this configuration would, without starting one.
 func AwaitSpace(ctx context.Context, config Config) {
-	n := &Node{
-		config: config,
-		Host:   shard.Host{Log: slog.New(slog.DiscardHandler), Background: shard.Background{Ctx: ctx}},
-	}
-	n.watch.begin(n)
-	n.watch.awaitSpace()
+	config.Logger = slog.New(slog.DiscardHandler)
+	newDiskMonitor(&config, func() bool { return ctx.Err() != nil }).awaitSpace()
 }

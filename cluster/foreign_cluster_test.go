@@ -17,11 +17,11 @@ func TestAnotherClusterIsLeftAlone(t *testing.T) {
 		}
 		CloseNode(t, other)
 		other = restart(t, other, func(*cluster.Config) {}, nodes)
-		Until(t, "it is noted as a stranger", func() bool { return len(nodes[0].Connections.Gossip.ForeignNodes()) > 0 })
+		Until(t, "it is noted as a stranger", func() bool { return len(nodes[0].Control().Connections.Gossip.ForeignNodes()) > 0 })
 		AwaitReady(t, other)
 		CheckNoneFailed(t, append(nodes, other))
 		// Gossip may briefly hold metadata from before a node knew its cluster ID.
-		Until(t, "it takes nobody for a member", func() bool { return len(other.Connections.Gossip.Members()) == 1 })
-		Until(t, "it is taken for no member", func() bool { return len(nodes[0].Connections.Gossip.Members()) == 3 })
+		Until(t, "it takes nobody for a member", func() bool { return len(other.Control().Connections.Gossip.Members()) == 1 })
+		Until(t, "it is taken for no member", func() bool { return len(nodes[0].Control().Connections.Gossip.Members()) == 3 })
 	})
 }

@@ -27,7 +27,7 @@ func TestWipedNodeDoesNotBootstrapAgain(t *testing.T) {
 
 		again := NetworkConfig(t, t.TempDir(), "n1", func(c *cluster.Config) { c.Clock = hastyClock{} }, ListenAt(t, founder.Config().Network.PeerAddress))
 		again.Network.Expect, again.Network.Listen = 1, 0
-		GossipAt(t, founder.Connections.Gossip.Address())(&again)
+		GossipAt(t, founder.Control().Connections.Gossip.Address())(&again)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		again.Network.OnWaiting = func(why string) {
@@ -51,7 +51,7 @@ func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 2, func(c *cluster.Config) { c.Shards = 1 })
 		config := NetworkConfig(t, t.TempDir(), "n3")
-		config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
+		config.Network.Join = []string{nodes[0].Control().Connections.Gossip.Address()}
 		early := datadir.Identity{Node: "n3", Incarnation: "early"}
 		store, err := storage.Open(config.Dir, storage.Options{})
 		if err != nil {
@@ -69,13 +69,13 @@ func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 		if err := store.Close(); err != nil {
 			t.Fatal(err)
 		}
-		Until(t, "the control group knows its nodes", func() bool { return nodes[0].Directory.Load().Stored })
+		Until(t, "the control group knows its nodes", func() bool { return nodes[0].Control().Directory.Load().Stored })
 		asks := placement.Node{ID: early.Node, Incarnation: early.Incarnation, State: placement.Joining}
 		question, err := json.Marshal(map[string]any{"node": asks, "knows": shard.VersionNewest})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answer, err := nodes[0].Control.HandleRPC(t.Context(), shard.CallJoin, question); err != nil || strings.Contains(string(answer), "refused") {
+		if answer, err := nodes[0].Control().HandleRPC(t.Context(), shard.CallJoin, question); err != nil || strings.Contains(string(answer), "refused") {
 			t.Fatalf("%s, %v", answer, err)
 		}
 		if err := nodes[0].RemoveNode(t.Context(), "n3", true); err != nil {

@@ -20,7 +20,7 @@ func TestAddedNodesWaitForTheFirst(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		first := StartCluster(t, 1)[0]
 		Update(t, first, "a", record.RequestID{}, Put("a", "ann", "leeds"))
-		firstAddress := first.Connections.Gossip.Address()
+		firstAddress := first.Control().Connections.Gossip.Address()
 		CloseNode(t, first)
 
 		added, waiting := make([]*cluster.Node, 2), make(chan string, 100)

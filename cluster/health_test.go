@@ -46,7 +46,7 @@ func degrade(t testing.TB, from, to *cluster.Node, c simnet.Conditions) (restore
 func restartOnHost(t testing.TB, was, peer *cluster.Node) *cluster.Node {
 	t.Helper()
 	config := NetworkConfig(t, filepath.Dir(was.Config().Dir), was.Config().NodeID, onOwnHost(t, was.Config().Shards))
-	config.Network.Join = []string{peer.Connections.Gossip.Address()}
+	config.Network.Join = []string{peer.Control().Connections.Gossip.Address()}
 	n, err := cluster.Start(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +94,7 @@ func checkServes(t testing.TB, n *cluster.Node) {
 func controlLeaderFirst(t testing.TB, nodes []*cluster.Node) []*cluster.Node {
 	at := -1
 	Until(t, "the control group has a leader", func() bool {
-		at = slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.ShardByID(0).LocalLeader() != nil })
+		at = slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().ShardByID(0).LocalLeader() != nil })
 		return at >= 0
 	})
 	return slices.Concat(nodes[at:], nodes[:at])
@@ -126,8 +126,8 @@ func TestEveryNodeServesAcrossACutLink(t *testing.T) {
 				checkServes(t, n)
 				s := currentStatus(t, n)
 				if !mentions(s, placement.Risk, "link", a.Identity().Node, b.Identity().Node) || mentions(s, placement.Risk, "lost") ||
-					s.CanStop(third.Identity().Node).CanStop || !s.CanStop(a.Identity().Node).CanStop || n.Monitor.CheckReady() != nil {
-					t.Errorf("ready: %v\n%s", n.Monitor.CheckReady(), s.Text())
+					s.CanStop(third.Identity().Node).CanStop || !s.CanStop(a.Identity().Node).CanStop || n.Control().Monitor.CheckReady() != nil {
+					t.Errorf("ready: %v\n%s", n.Control().Monitor.CheckReady(), s.Text())
 				}
 			}
 			for _, restore := range restores {
@@ -150,7 +150,7 @@ func TestRequestsAreRelayedIfNoLeaderReachesAll(t *testing.T) {
 		ready := 0
 		for _, n := range nodes {
 			checkServes(t, n)
-			if n.Monitor.CheckReady() == nil {
+			if n.Control().Monitor.CheckReady() == nil {
 				ready++
 			}
 		}
@@ -192,17 +192,17 @@ func TestRestartedNodeIsNotReadyWhileBehind(t *testing.T) {
 		n3 := restartOnHost(t, nodes[2], nodes[0])
 		starting, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
-		if err := cluster.AwaitServing(starting, n3); !errors.Is(err, cluster.ErrCatchingUp) {
+		if err := n3.AwaitServing(starting); !errors.Is(err, cluster.ErrCatchingUp) {
 			t.Fatalf("the start ends with %v\n%s", err, currentStatus(t, n3).Text())
 		}
 		Pause(t, 30*time.Second)
-		if s := currentStatus(t, nodes[0]); n3.Monitor.CheckReady() == nil || s.Healthy || s.CanStop("n2").CanStop {
-			t.Fatalf("ready: %v\n%s", n3.Monitor.CheckReady(), s.Text())
+		if s := currentStatus(t, nodes[0]); n3.Control().Monitor.CheckReady() == nil || s.Healthy || s.CanStop("n2").CanStop {
+			t.Fatalf("ready: %v\n%s", n3.Control().Monitor.CheckReady(), s.Text())
 		}
 		for _, restore := range restores {
 			restore()
 		}
-		Until(t, "n3 is ready", func() bool { return n3.Monitor.CheckReady() == nil })
+		Until(t, "n3 is ready", func() bool { return n3.Control().Monitor.CheckReady() == nil })
 		Until(t, "n2 can be stopped", func() bool { return currentStatus(t, nodes[0]).CanStop("n2").CanStop })
 	})
 }
@@ -213,12 +213,11 @@ func TestStalledVoterIsARisk(t *testing.T) {
 		Settle(t, nodes[0])
 		leader, subject := leading(t, nodes)
 		stalled := nodes[(slices.Index(nodes, leader)+1)%3]
-		stall := &stalled.ShardOf(subject).Local.Load().Feed.Stall
-		stall.Lock()
+		resume := stalled.Table().ShardOf(subject).Local().StallApply()
 		Update(t, leader, subject, record.RequestID{}, Put(subject, "ann", "leeds"))
 		Pause(t, 30*time.Second)
 		s := currentStatus(t, leader)
-		stall.Unlock()
+		resume()
 		if !mentions(s, placement.Risk, stalled.Identity().Node, "disk") || s.CanStop(leader.Identity().Node).CanStop {
 			t.Error(s.Text())
 		}

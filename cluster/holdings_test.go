@@ -37,7 +37,7 @@ func TestANodeStartsBeforeItsStateIsThere(t *testing.T) {
 		for _, n := range nodes {
 			AwaitReady(t, n)
 		}
-		Until(t, "it has its state", func() bool { here, away := nodes[2].Searchers(); return len(here) == 4 && len(away) == 0 })
+		Until(t, "it has its state", func() bool { here, away := nodes[2].Table().Searchers(); return len(here) == 4 && len(away) == 0 })
 		CheckAllPatients(t, nodes[2:], people)
 		CompareAll(t, nodes[0])
 	})

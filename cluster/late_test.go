@@ -16,16 +16,16 @@ func TestALateOpenErasesNoVoter(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3)
 		Populate(t, nodes[0], 20)
-		Until(t, "stored", func() bool { return nodes[0].Directory.Load().Stored })
-		version := nodes[0].Directory.Load().Placement.Version
+		Until(t, "stored", func() bool { return nodes[0].Control().Directory.Load().Stored })
+		version := nodes[0].Control().Directory.Load().Placement.Version
 		for _, n := range nodes {
-			r := n.Shards()[1].Local.Load()
+			r := n.Table().Shards()[1].Local()
 			if r.Established() {
 				continue
 			}
 			before, term := r.Group().LastIndex(), r.Group().Term()
-			err := cluster.OpenEmpty(n, t.Context(), control.OpenRequest{Shard: 1, Version: version})
-			if now := n.Shards()[1].Local.Load(); now != r {
+			err := cluster.OpenEmpty(cluster.Replicas(n), t.Context(), control.OpenRequest{Shard: 1, Version: version})
+			if now := n.Table().Shards()[1].Local(); now != r {
 				t.Fatalf("%v: a voter with a log up to %d in term %d was erased; it has %d, term %d", err, before, term, now.Group().LastIndex(), now.Group().Term())
 			}
 			return
@@ -38,10 +38,10 @@ func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
-		s := n.Shards()[1]
-		before := s.Local.Load().Group().Term()
+		s := n.Table().Shards()[1]
+		before := s.Local().Group().Term()
 		cluster.ReplicasLock(n).Lock()
-		err := cluster.Erase(n, t.Context(), s.ID, datadir.Holding{How: datadir.Added})
+		err := cluster.Erase(cluster.Replicas(n), t.Context(), s.ID, datadir.Holding{How: datadir.Added})
 		cluster.ReplicasLock(n).Unlock()
 		if err != nil {
 			t.Fatal(err)
@@ -50,7 +50,7 @@ func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Local.Store(back)
+		s.Attach(back)
 		if err := back.Join(nil); err != nil {
 			t.Fatal(err)
 		}

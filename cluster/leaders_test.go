@@ -28,8 +28,8 @@ func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
 				}
 				var want []cluster.LeaderRange
 				for id := placement.ShardID(1); id <= 8; id++ {
-					of, _ := at.Directory.Load().Placement.Shard(id)
-					leads := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Shards()[id].LocalLeader() != nil })
+					of, _ := at.Control().Directory.Load().Placement.Shard(id)
+					leads := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().Shards()[id].LocalLeader() != nil })
 					if leads < 0 {
 						return false
 					}

@@ -42,9 +42,9 @@ func (c counters) load(before counters, cores int) membership.Load {
 
 // differs reports whether the load has changed enough to gossip. Any change of a health flag counts. A number must
 // change by a fifth and by a minimum amount.
-func differs(now, told membership.Load) bool {
-	if now.ReadOnly != told.ReadOnly || now.Slow != told.Slow || now.Serving != told.Serving || now.LinkCut != told.LinkCut ||
-		now.ClockAhead != told.ClockAhead || now.ClockBehind != told.ClockBehind || now.Stopping != told.Stopping {
+func differs(now, published membership.Load) bool {
+	if now.ReadOnly != published.ReadOnly || now.Slow != published.Slow || now.Serving != published.Serving || now.LinkCut != published.LinkCut ||
+		now.ClockAhead != published.ClockAhead || now.ClockBehind != published.ClockBehind || now.Stopping != published.Stopping {
 		return true
 	}
 	far := func(a, b, little uint64) bool {
@@ -52,9 +52,9 @@ func differs(now, told membership.Load) bool {
 		return most-least > max(little, most/5)
 	}
 	const room = 256 << 20
-	return far(now.WritesPerSecond, told.WritesPerSecond, 10) || far(now.ReadsPerSecond, told.ReadsPerSecond, 10) ||
-		far(now.CPUPermille, told.CPUPermille, 50) ||
-		far(now.DiskFreeBytes, told.DiskFreeBytes, room) || far(now.DiskUsedBytes, told.DiskUsedBytes, room)
+	return far(now.WritesPerSecond, published.WritesPerSecond, 10) || far(now.ReadsPerSecond, published.ReadsPerSecond, 10) ||
+		far(now.CPUPermille, published.CPUPermille, 50) ||
+		far(now.DiskFreeBytes, published.DiskFreeBytes, room) || far(now.DiskUsedBytes, published.DiskUsedBytes, room)
 }
 
 // loadPublisher decides when to gossip the node's load.

@@ -33,15 +33,15 @@ func awaitMergeCleanup(t testing.TB, nodes ...*cluster.Node) {
 		Until(t, n.Identity().Node+" has erased the shards that ended", func() bool {
 			cluster.ReplicasLock(n).Lock()
 			defer cluster.ReplicasLock(n).Unlock()
-			has, _ := cluster.Holdings(n)
-			return len(has) == len(LocalShards(n))+1 && len(n.Store.ShardIDs()) == len(has)
+			has, _ := cluster.Holdings(cluster.Replicas(n))
+			return len(has) == len(LocalShards(n))+1 && len(n.Host().Store.ShardIDs()) == len(has)
 		})
 	}
 	awaitSplitCleanup(t, nodes...)
 }
 
 func replicaOf(n *cluster.Node, id placement.ShardID) *shard.Replica {
-	return n.ShardByID(cluster.ShardID(id)).Local.Load()
+	return n.Table().ShardByID(cluster.ShardID(id)).Local()
 }
 
 // holdAtFreeze starts merging shards 1 and 2, and pauses after the freeze until release is called. It does so by
@@ -56,10 +56,10 @@ func holdAtFreeze(t *testing.T, p *Mail, nodes ...*cluster.Node) (planned placem
 			return record.Mutation{Events: m.Events}, err // write no searchable record
 		})
 	}
-	RetryUntilLeader(t, func() error { return nodes[0].WaitDelivered(t.Context()) })
+	RetryUntilLeader(t, func() error { return nodes[0].Jobs().WaitDelivered(t.Context()) })
 	var leave []func()
 	for _, n := range nodes {
-		for _, s := range n.Shards()[1:] {
+		for _, s := range n.Table().Shards()[1:] {
 			queue := jobs.TargetKey(s.Claim(), "held").Subject
 			if err := s.Queue.Enter(t.Context(), queue); err != nil {
 				t.Fatal(err)
@@ -69,7 +69,7 @@ func holdAtFreeze(t *testing.T, p *Mail, nodes ...*cluster.Node) (planned placem
 	}
 	planned = BeginMerge(t, nodes[0], 1, 2)
 	for _, n := range nodes {
-		Until(t, "the freeze is visible", func() bool { return shard.Merger{Replica: replicaOf(n, planned.Into)}.FrozenNeighbour() != nil })
+		Until(t, "the freeze is visible", func() bool { return replicaOf(n, planned.Into).FrozenNeighbour() != nil })
 	}
 	return planned, func() {
 		for _, each := range leave {
@@ -120,8 +120,8 @@ func TestMergeOfALoneNode(t *testing.T) {
 	CloseNode(t, n)
 
 	n = StartNode(t, config)
-	if fmt.Sprint(n.Claims()) != fmt.Sprintf("[{0 0 4096 4096} {%d 5 0 4095}]", last) {
-		t.Errorf("the shards are %v", n.Claims())
+	if fmt.Sprint(n.Table().Claims()) != fmt.Sprintf("[{0 0 4096 4096} {%d 5 0 4095}]", last) {
+		t.Errorf("the shards are %v", n.Table().Claims())
 	}
 	clients.verify()
 	for subject, position := range positions {
@@ -165,7 +165,7 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 		began := n.Now()
 		shut(true)
 		tellAll("1")
-		RetryUntilLeader(t, func() error { return n.WaitDelivered(t.Context()) })
+		RetryUntilLeader(t, func() error { return n.Jobs().WaitDelivered(t.Context()) })
 		for range 8 { // increase the queues' backoff
 			AdvanceClock(t, n, time.Hour)
 		}
@@ -190,7 +190,7 @@ func TestMergeKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 				}
 			}
 		}
-		if again, err := n.Replay(t.Context(), "both", began); again != 3*people || err != nil {
+		if again, err := n.Jobs().Replay(t.Context(), "both", began); again != 3*people || err != nil {
 			t.Errorf("%d are replayed: %v", again, err)
 		}
 	})
@@ -253,8 +253,8 @@ func TestMergeWhileANodeIsAway(t *testing.T) {
 			defer CloseNode(t, alone)
 			Split(t, alone, last)
 			CheckAllPatients(t, []*cluster.Node{alone}, people)
-			if alone.ShardByID(4) == nil || alone.BootstrapInfo().Shards != 2 {
-				t.Errorf("the shards are %v, and were %d", alone.Claims(), alone.BootstrapInfo().Shards)
+			if alone.Table().ShardByID(4) == nil || alone.BootstrapInfo().Shards != 2 {
+				t.Errorf("the shards are %v, and were %d", alone.Table().Claims(), alone.BootstrapInfo().Shards)
 			}
 		})
 	}
@@ -279,7 +279,7 @@ func TestAMergeThatANodeCannotApply(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		from, to := nodes[0].Store.Log(uint32(last)), store.Log(uint32(last))
+		from, to := nodes[0].Host().Store.Log(uint32(last)), store.Log(uint32(last))
 		_, has, err := to.Bounds()
 		var entries [][]byte
 		for index := has + 1; index <= replicaOf(nodes[0], last).State.Bounds().Since && err == nil; index++ {
@@ -324,7 +324,7 @@ func TestMergeOutlivesItsLeader(t *testing.T) {
 		into := replicaOf(nodes[0], planned.Into)
 		voters := []raft.Server{{ID: raft.ServerID(into.Server)}, {ID: "n8@1"}, {ID: "n9@1"}}
 		frozen := shard.MergeRequest{Shard: cluster.ShardID(planned.Shard), Into: into.ID, Frozen: replicaOf(nodes[0], planned.Shard).State.Bounds().FrozenAt}
-		if err := (shard.Merger{Replica: into}).Ready(t.Context(), voters, frozen); err == nil || !strings.Contains(err.Error(), "no majority") {
+		if err := into.CheckMergeReady(t.Context(), voters, frozen); err == nil || !strings.Contains(err.Error(), "no majority") {
 			t.Errorf("with the frozen state on one of three voters: %v", err)
 		}
 		lost := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return replicaOf(n, planned.Into).Established() })
@@ -362,7 +362,7 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		crashes := map[string]*storage.CrashableFS{}
 		crash := func(step string) { // capture the disk before and after a flush
 			crashes[step] = storage.CrashClone(disk, 50, 1)
-			if err := n.Store.Flush(); err != nil {
+			if err := n.Host().Store.Flush(); err != nil {
 				t.Fatal(err)
 			}
 			crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
@@ -372,25 +372,26 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		crash("frozen")
 		cluster.ReplicasLock(n).Lock() // keep the absorbed shard from being erased
 		release()
-		Until(t, "the merge is visible", n.ShardByID(cluster.ShardID(planned.Shard)).IsRetired)
+		Until(t, "the merge is visible", n.Table().ShardByID(cluster.ShardID(planned.Shard)).IsRetired)
 		Populate(t, n, people)
 		crashes["absorbed"] = storage.CrashClone(disk, 50, 1)
-		has, err := cluster.Holdings(n)
+		has, err := cluster.Holdings(cluster.Replicas(n))
 		ends, erased := replicaOf(n, planned.Shard), make(chan error)
-		ends.Work.Add(1) // keep it from closing
-		go func() { erased <- cluster.EraseEnded(n, t.Context(), ends.ID) }()
+		mayClose := make(chan struct{})
+		ends.Go(func() { <-mayClose }) // keep it from closing
+		go func() { erased <- cluster.EraseEnded(cluster.Replicas(n), t.Context(), ends.ID) }()
 		<-ends.Ctx.Done()
 		if merged := replicaOf(n, planned.Into).State; merged.DurableIndex() < merged.Bounds().Since {
 			t.Error("the shard is noted as being erased while the disk has it frozen") // after a crash, the node would never become ready
 		} else {
 			crashes["being erased"] = storage.CrashClone(disk, 0, 1)
 		}
-		ends.Work.Done()
+		close(mayClose)
 		err = errors.Join(err, <-erased)
 		crash("erased")
-		err = errors.Join(err, n.Store.Log(0).SetStable(shard.ClaimsKey, nil))
+		err = errors.Join(err, n.Host().Store.Log(0).SetStable(shard.ClaimsKey, nil))
 		raw, failed := json.Marshal(has)
-		err = errors.Join(err, failed, n.Store.Log(0).SetStable(datadir.HoldingsKey, raw))
+		err = errors.Join(err, failed, n.Host().Store.Log(0).SetStable(datadir.HoldingsKey, raw))
 		crash("absorbed, and not noted")
 		if cluster.ReplicasLock(n).Unlock(); err != nil {
 			t.Fatal(err)
@@ -423,7 +424,7 @@ func TestBackupsAcrossAMerge(t *testing.T) {
 		planned, release := holdAtFreeze(t, p, n)
 		during := TakeBackup(t, n, job)
 		RetryUntilLeader(t, func() error {
-			return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
+			return n.Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
 		})
 		release()
 		AwaitMerge(t, n, planned)
@@ -452,7 +453,7 @@ func TestMergesThatAreRefused(t *testing.T) {
 		config.Shards = 4
 		n := StartNode(t, config)
 		defer CloseNode(t, n)
-		replicaOf(n, 4).Indexing.Searchable.Store(false) // stall the merge
+		replicaOf(n, 4).StallResize()
 		BeginMerge(t, n, 3, 4)
 		for shards, want := range map[[2]placement.ShardID]string{
 			{0, 4}: "control group", {1, 1}: "two shards", {1, 3}: "only neighbours", {1, 9}: "no such shard", {2, 3}: "merge of shard 3 is under way",

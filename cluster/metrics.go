@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"slices"
 	"strconv"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,10 +10,11 @@ import (
 	"vertebra/storage"
 )
 
-// nodeMetrics collects a node's metrics. Gauges are computed on each scrape.
+// nodeMetrics collects a node's metrics. It has no mutable state: gauges are computed on each scrape.
 type nodeMetrics struct {
-	node       *Node
-	background *backgroundMetrics
+	host    *shard.Host
+	table   *shard.Table
+	sources metricSources
 
 	visible, applied *prometheus.Desc
 	queuedPayloads   *prometheus.Desc
@@ -31,7 +31,6 @@ type nodeMetrics struct {
 	indexDisk        *prometheus.Desc
 	indexRemaining   *prometheus.Desc
 	indexRefused     *prometheus.Desc
-	handOvers        *prometheus.CounterVec
 	readOnly, slow   *prometheus.Desc
 	clockAhead       *prometheus.Desc
 	diskFree         *prometheus.Desc
@@ -41,15 +40,22 @@ type nodeMetrics struct {
 	sealedNewest     *prometheus.Desc
 }
 
-func newNodeMetrics(n *Node) *nodeMetrics {
+// metricSources lists the parts that [nodeMetrics] reads, besides the host and the replicas.
+type metricSources struct {
+	watchdog    *watchdog
+	directory   *control.Directory
+	connections *control.Connections
+	encryption  func() (EncryptionStatus, error)
+	// collectors belong to the parts that have metrics of their own.
+	collectors []prometheus.Collector
+}
+
+func newNodeMetrics(table *shard.Table, sources metricSources) *nodeMetrics {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(name, help, labels, nil)
 	}
-	m := &nodeMetrics{
-		node: n, background: newBackgroundMetrics(n),
-		handOvers: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "vertebra_cluster_watchdog_handovers_total", Help: "Leaderships handed over because this node is slow, stuck or full, or its clock is behind.",
-		}, []string{"cause"}),
+	return &nodeMetrics{
+		host: table.Host, table: table, sources: sources,
 		sealedFiles:    desc("vertebra_storage_encrypted_files", "Files by encryption key version; 0 means unencrypted. A version that no node reports can be destroyed.", "version"),
 		sealedNewest:   desc("vertebra_storage_key_version", "Key version that encrypts new files; absent without encryption."),
 		readOnly:       desc("vertebra_cluster_read_only", "1 while the node rejects writes because disk space is low."),
@@ -76,10 +82,6 @@ func newNodeMetrics(n *Node) *nodeMetrics {
 		indexRefused:   desc("vertebra_index_refused_writes", "Always 0: no write waits for the search index."),
 		indexRemaining: desc("vertebra_index_remaining_seconds", "Estimated time until the search index catches up; 0 if it is keeping up."),
 	}
-	for _, cause := range shard.Causes() {
-		m.handOvers.WithLabelValues(string(cause)) // increase() misses the first event of a series that starts at 1
-	}
-	return m
 }
 
 // Collector returns the node's Prometheus collector. No label identifies a patient.
@@ -87,7 +89,7 @@ func (n *Node) Collector() prometheus.Collector { return n.metrics }
 
 // Describe implements prometheus.Collector.
 func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
-	for _, c := range m.collectors() {
+	for _, c := range m.sources.collectors {
 		c.Describe(to)
 	}
 	for _, d := range []*prometheus.Desc{
@@ -100,22 +102,17 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 	}
 }
 
-func (m *nodeMetrics) collectors() []prometheus.Collector {
-	own := append(m.node.Counts.Collectors(), m.node.Supervisor.Collector(), m.handOvers, m.background, m.node.Backups)
-	return slices.Concat(own, m.node.folder.Collectors(), control.Collectors(m.node.Control))
-}
-
 // Collect implements prometheus.Collector.
 func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
-	for _, c := range m.collectors() {
+	for _, c := range m.sources.collectors {
 		c.Collect(to)
 	}
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	leading := 0
-	for _, s := range m.node.Shards() {
-		r := s.Local.Load()
+	for _, s := range m.table.Shards() {
+		r := s.Local()
 		if r == nil {
 			continue
 		}
@@ -127,20 +124,20 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 		}
 		if r.Established() {
 			leading++
-			if m.node.ReadLeases.Begun.Load() {
-				gauge(m.leases, float64(r.AsLeader.Grants.Count(m.node.config.Clock.Now())), shard)
+			if m.host.ReadLeases.Honoured() {
+				gauge(m.leases, float64(r.GrantedLeases(m.host.Clock.Base.Now())), shard)
 			}
 		}
 	}
 	gauge(m.leading, float64(leading))
 	m.collectWatch(gauge)
-	stored := m.node.Store.Metrics()
+	stored := m.host.Store.Metrics()
 	for name, s := range map[string]storage.DatabaseMetrics{"state": stored.State, "log": stored.Log} {
 		gauge(m.diskBytes, float64(s.DiskBytes), name)
 		gauge(m.written, float64(s.BytesWritten), name)
 		gauge(m.readAmp, float64(s.ReadAmp), name)
 	}
-	if t := m.node.Connections.Transport; t != nil {
+	if t := m.sources.connections.Transport; t != nil {
 		peers := t.Metrics()
 		for reason, count := range map[string]int64{
 			"handshake": peers.HandshakeFailures, "wrong_peer": peers.WrongPeers, "distrusted": peers.Distrusted,
@@ -149,15 +146,15 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstMetric(m.peersRejected, prometheus.CounterValue, float64(count), reason)
 		}
 	}
-	indexed := m.node.Index.Metrics()
+	indexed := m.host.Index.Metrics()
 	gauge(m.indexQueue, float64(indexed.Lag.Queued))
 	gauge(m.indexLag, indexed.Lag.Age.Seconds())
 	gauge(m.indexDocuments, float64(indexed.Documents))
 	gauge(m.indexSegments, float64(indexed.Segments))
 	gauge(m.indexDisk, float64(indexed.DiskBytes))
 	gauge(m.indexRefused, 0)
-	gauge(m.indexRemaining, m.node.Workers.Indexer.Remaining().Seconds())
-	s, err := m.node.Encryption()
+	gauge(m.indexRemaining, m.host.Workers.Indexer.Remaining().Seconds())
+	s, err := m.sources.encryption()
 	if err != nil || !s.On {
 		return // omit the encryption metrics
 	}

@@ -1,18 +1,22 @@
 package cluster
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/cluster/shard"
+)
 
 // backgroundMetrics reports the scheduler's accounts and the store's write stalls.
 type backgroundMetrics struct {
-	node                             *Node
+	host                             *shard.Host
 	charged, waited, backlog, pacing *prometheus.Desc
 	stalls, stallTime                *prometheus.Desc
 }
 
-func newBackgroundMetrics(n *Node) *backgroundMetrics {
+func newBackgroundMetrics(host *shard.Host) *backgroundMetrics {
 	kind := []string{"kind"}
 	return &backgroundMetrics{
-		node: n,
+		host: host,
 		charged: prometheus.NewDesc("vertebra_background_charged_seconds_total",
 			"CPU time, measured or estimated, that background work drew from its share while requests arrived.", kind, nil),
 		waited: prometheus.NewDesc("vertebra_background_waited_seconds_total",
@@ -37,16 +41,16 @@ func (m *backgroundMetrics) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (m *backgroundMetrics) Collect(to chan<- prometheus.Metric) {
-	for _, u := range m.node.Workers.Scheduler.Usage() {
+	for _, u := range m.host.Workers.Scheduler.Usage() {
 		to <- prometheus.MustNewConstMetric(m.charged, prometheus.CounterValue, u.Charged.Seconds(), u.Kind.String())
 		to <- prometheus.MustNewConstMetric(m.waited, prometheus.CounterValue, u.Waited.Seconds(), u.Kind.String())
 		to <- prometheus.MustNewConstMetric(m.backlog, prometheus.GaugeValue, u.Backlog.Seconds(), u.Kind.String())
 	}
 	pacing := 0.0
-	if m.node.Workers.Scheduler.Pacing() {
+	if m.host.Workers.Scheduler.Pacing() {
 		pacing = 1
 	}
 	to <- prometheus.MustNewConstMetric(m.pacing, prometheus.GaugeValue, pacing)
-	to <- prometheus.MustNewConstMetric(m.stalls, prometheus.CounterValue, float64(m.node.Store.Stalls()))
-	to <- prometheus.MustNewConstMetric(m.stallTime, prometheus.CounterValue, m.node.Store.StallTime().Seconds())
+	to <- prometheus.MustNewConstMetric(m.stalls, prometheus.CounterValue, float64(m.host.Store.Stalls()))
+	to <- prometheus.MustNewConstMetric(m.stallTime, prometheus.CounterValue, m.host.Store.StallTime().Seconds())
 }

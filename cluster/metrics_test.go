@@ -24,9 +24,9 @@ func TestFollowersHaveTheSeriesOfLeaders(t *testing.T) {
 				series[f.GetName()] = len(f.GetMetric())
 			}
 			for name, want := range map[string]int{
-				"vertebra_cluster_timer_overdue_seconds":        len(n.Shards()),
-				"vertebra_cluster_outbox_behind_seconds":        len(n.Shards()),
-				"vertebra_cluster_follower_lag_entries":         2 * len(n.Shards()),
+				"vertebra_cluster_timer_overdue_seconds":        len(n.Table().Shards()),
+				"vertebra_cluster_outbox_behind_seconds":        len(n.Table().Shards()),
+				"vertebra_cluster_follower_lag_entries":         2 * len(n.Table().Shards()),
 				"vertebra_cluster_watchdog_handovers_total":     len(shard.Causes()),
 				"vertebra_transport_rejected_connections_total": 3,
 			} {

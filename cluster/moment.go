@@ -18,7 +18,7 @@ const momentTries = 4
 // ViewSnapshot and Walk read the data at that point.
 func (n *Node) Moment(ctx context.Context) (m record.Moment, err error) {
 	for range momentTries {
-		cut, failed := n.Backups.Cut(ctx)
+		cut, failed := n.backups.Cut(ctx)
 		if err = failed; err != nil {
 			continue
 		}

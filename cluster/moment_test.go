@@ -94,9 +94,9 @@ func TestKeptMoments(t *testing.T) {
 			return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: body}}}, err
 		})
 		Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "hull"))
-		r := n.ShardOf("s1").Local.Load()
+		r := n.Table().ShardOf("s1").Local()
 		low, high := r.State.Slots()
-		kept, err := n.OldestRetainedIndex(t.Context(), low, high)
+		kept, err := n.Table().OldestRetainedIndex(t.Context(), low, high)
 		if err != nil || kept != m.SpanOf(low).Index {
 			t.Fatalf("kept from %d, %v; want %d", kept, err, m.SpanOf(low).Index)
 		}

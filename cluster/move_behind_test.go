@@ -67,7 +67,7 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 		Until(t, "who plans reaches both", func() bool {
 			for _, n := range []*cluster.Node{leaves, free} {
 				_ = leader.TransferLeader(t.Context(), 0, n.Identity().Node) // fails for a non-voter
-				if n.Shards()[0].Local.Load().Established() && leader.Shards()[1].Local.Load().Established() {
+				if n.Table().Shards()[0].Local().Established() && leader.Table().Shards()[1].Local().Established() {
 					return true
 				}
 			}
@@ -86,7 +86,7 @@ func TestAShardOutlivesItsLeaderWhileAVoterIsBehind(t *testing.T) {
 		Until(t, "the move is over, or waits", func() bool {
 			status, err := leaves.Status(t.Context())
 			at := slices.IndexFunc(status.Moves, func(m placement.MoveStatus) bool { return m.Shard == 1 })
-			known := leaves.Directory.Load().Placement.NextMove > move.ID
+			known := leaves.Control().Directory.Load().Placement.NextMove > move.ID
 			return err == nil && known && (at < 0 || status.Moves[at].Step.Kind == placement.Hold)
 		})
 		for _, n := range nodes { // fail without transferring leadership

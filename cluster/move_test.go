@@ -38,10 +38,10 @@ func TestANewReplicaGetsTheState(t *testing.T) {
 			t.Fatal(err)
 		}
 		Until(t, "the new node has the shard", func() bool {
-			r := n.Shards()[1].Local.Load()
-			return r != nil && r.AsFollower.Current.Load()
+			r := n.Table().Shards()[1].Local()
+			return r != nil && r.IsCurrent()
 		})
-		if first, _, err := n.Store.Log(1).Bounds(); err != nil || first == 1 {
+		if first, _, err := n.Host().Store.Log(1).Bounds(); err != nil || first == 1 {
 			t.Errorf("its log begins at %d: %v", first, err)
 		}
 	})
@@ -130,17 +130,17 @@ func TestAReplicaThatOpensIsWaitedFor(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) {
 			c.Clock = openingClock{open: func() { opens() }}
 		})
-		var held *atomic.Pointer[shard.Replica]
+		var held *shard.Shard
 		opens = func() {
 			if r := closed.Swap(nil); r != nil {
-				held.Store(r)
+				held.Attach(r)
 			}
 		}
 		Populate(t, nodes[0], 10)
 		Settle(t, nodes[0])
-		follows := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Shards()[1].LocalLeader() == nil }) // without a leader nothing is compared
-		held = &nodes[follows].Shards()[1].Local
-		closed.Store(held.Swap(nil))
+		follows := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().Shards()[1].LocalLeader() == nil }) // without a leader nothing is compared
+		held = nodes[follows].Table().Shards()[1]
+		closed.Store(held.Detach())
 		CompareAll(t, nodes[0])
 		if closed.Load() != nil {
 			t.Error("the comparison did not wait")
@@ -153,11 +153,11 @@ func TestInactiveNodeIsNotCompared(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartCluster(t, 1)[0]
 		joins := StartJoining(t, n, NetworkConfig(t, t.TempDir(), "n2"))
-		Until(t, "it follows the control group", func() bool { return len(n.Directory.Load().Placement.ReplicasOf(0)) == 2 })
+		Until(t, "it follows the control group", func() bool { return len(n.Control().Directory.Load().Placement.ReplicasOf(0)) == 2 })
 		if err := joins.Close(); err != nil {
 			t.Fatal(err)
 		}
-		Until(t, "it is missed", func() bool { return !n.Peers.Alive(placement.Server(joins.Identity())) })
+		Until(t, "it is missed", func() bool { return !n.Host().Peers.Alive(placement.Server(joins.Identity())) })
 		if err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
 			if c.Err != nil || len(c.Replicas) != 1 {
 				t.Errorf("shard %d: %v, replicas %v", c.Shard, c.Err, c.Replicas)
@@ -176,8 +176,8 @@ func TestASilentReplicaIsNotWaitedFor(t *testing.T) {
 		if err := nodes[2].Close(); err != nil {
 			t.Fatal(err)
 		}
-		Until(t, "it is missed", func() bool { return !n.Peers.Alive(leaves) })
-		for _, s := range n.Shards() {
+		Until(t, "it is missed", func() bool { return !n.Host().Peers.Alive(leaves) })
+		for _, s := range n.Table().Shards() {
 			Until(t, "others lead", func() bool { _, err := s.VisibleNow(t.Context()); return err == nil })
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -189,7 +189,7 @@ func TestASilentReplicaIsNotWaitedFor(t *testing.T) {
 				t.Errorf("shard %d: %+v", c.Shard, c)
 			}
 		})
-		if err != nil || len(named) != len(n.Shards()) || slices.Contains(slices.Collect(maps.Values(named)), false) {
+		if err != nil || len(named) != len(n.Table().Shards()) || slices.Contains(slices.Collect(maps.Values(named)), false) {
 			t.Errorf("named for %v: %v", named, err)
 		}
 	})
@@ -215,7 +215,7 @@ func TestAnEmptiedNodeComesBack(t *testing.T) {
 		}
 		Settle(t, nodes[0])
 		Until(t, "it holds all shards", func() bool { return len(LocalShards(back)) == 4 })
-		Until(t, "it is searched", func() bool { here, away := back.Searchers(); return len(here) == 4 && len(away) == 0 })
+		Until(t, "it is searched", func() bool { here, away := back.Table().Searchers(); return len(here) == 4 && len(away) == 0 })
 		CheckAllPatients(t, []*cluster.Node{back}, people)
 		CompareAll(t, back)
 	})
@@ -254,7 +254,7 @@ func TestCrashDuringBootstrap(t *testing.T) {
 		if back.Identity() != nodes[2].Identity() {
 			t.Fatal("not the same server")
 		}
-		Until(t, "it has the shard", func() bool { r := back.Shards()[1].Local.Load(); return r != nil && r.AsFollower.Current.Load() })
+		Until(t, "it has the shard", func() bool { r := back.Table().Shards()[1].Local(); return r != nil && r.IsCurrent() })
 		Settle(t, nodes[0])
 	})
 }
@@ -269,7 +269,7 @@ func TestARemovedNodeComesBack(t *testing.T) {
 		Settle(t, nodes[0])
 		// Replace the leader, which would otherwise keep contacting the removed node for a minute.
 		for i, n := range nodes[:3] {
-			if n.Shards()[0].Local.Load().Established() {
+			if n.Table().Shards()[0].Local().Established() {
 				CloseNode(t, n)
 				nodes[i] = restart(t, n, func(c *cluster.Config) { c.Shards = 1 }, []*cluster.Node{nodes[(i+1)%3]})
 				break
@@ -287,7 +287,7 @@ func TestACopiedFolderIsRefused(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3)
 		config := NetworkConfig(t, t.TempDir(), "n3")
-		config.Network.Join = []string{nodes[0].Connections.Gossip.Address()}
+		config.Network.Join = []string{nodes[0].Control().Connections.Gossip.Address()}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		n, err := cluster.Start(ctx, config)
@@ -318,7 +318,7 @@ func TestPartitionedNodeDiscoversRemoval(t *testing.T) {
 		Until(t, "it is removed", func() bool { return nodes[0].RemoveNode(t.Context(), "n4", true) == nil })
 		Settle(t, nodes[0])
 		to := "n1"
-		if nodes[0].Shards()[0].LocalLeader() != nil {
+		if nodes[0].Table().Shards()[0].LocalLeader() != nil {
 			to = "n2"
 		}
 		if err := nodes[0].TransferLeader(t.Context(), 0, to); err != nil {

@@ -11,9 +11,9 @@ import (
 
 // Types of package shard that services use.
 type (
-	// BatchTxn is one transaction in a batch; see Node.UpdateAll.
+	// BatchTxn is one transaction in a batch; see [Node.UpdateAll].
 	BatchTxn = shard.BatchTxn
-	// BatchResult is the result of an [BatchTxn].
+	// BatchResult is the result of a [BatchTxn].
 	BatchResult = shard.BatchResult
 	// TxnResult is the result of a transaction.
 	TxnResult = shard.TxnResult

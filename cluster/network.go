@@ -16,42 +16,34 @@ import (
 )
 
 // configureTransport sets the transport's callbacks, limits and timing.
-func (n *Node) configureTransport(c *transport.Config) {
-	c.Term, c.WhileFollowing, c.ScreenVoteRequest, c.OnMatched, c.OnVisible = n.termOf, n.whileFollowing, n.checkVoteRequest, n.onMatched, n.onVisible
-	c.Admits = n.admits
-	c.OnCall, c.OnStream = n.handlePeer, n.serveStream
+func (p *peerServer) configureTransport(c *transport.Config) {
+	c.Term = p.termOf
+	c.Admits = p.admits
+	c.WhileFollowing = p.whileFollowing
+	c.ScreenVoteRequest = p.checkVoteRequest
+	c.OnMatched = p.onMatched
+	c.OnVisible = p.onVisible
+	c.OnCall = p.handle
+	c.OnStream = p.serveStream
 	c.Limits = transport.Limits{CallBytes: shard.MaxCallBytes}
 	// Heartbeats of all groups are batched. Raft sends them every tenth to fifth of the election timeout, and the tick
 	// is slightly longer. With the default timeout, it coincides with the node's other periodic work.
 	c.Timing = transport.Timing{HeartbeatLinger: 20 * time.Millisecond, HeartbeatTick: shard.Tick}
-	if timeout := n.config.ElectionTimeout; timeout != 0 {
+	if timeout := p.host.ElectionTimeout; timeout != 0 {
 		c.Timing.HeartbeatLinger, c.Timing.HeartbeatTick = min(c.Timing.HeartbeatLinger, timeout/30), timeout*5/24
 	}
 }
 
-// replica returns the local replica of a group, or nil if none is open.
-func (h *holder) replica(group uint32) *shard.Replica {
-	select {
-	case <-h.opened:
-	default:
-		return nil
-	}
-	if s := h.control.Table.ShardByID(ShardID(min(group, maxShards+1))); s != nil {
-		return s.Local.Load()
-	}
-	return nil
-}
-
 // onMatched records a follower's match index in a group that this node leads.
-func (h *holder) onMatched(group uint32, peer raft.ServerID, term, index uint64) {
-	if r := h.replica(group); r != nil {
+func (p *peerServer) onMatched(group uint32, peer raft.ServerID, term, index uint64) {
+	if r := p.replicas.replica(group); r != nil {
 		r.Matched(peer, term, index)
 	}
 }
 
 // termOf returns the local replica's term, for a peer that is confirming its leadership.
-func (h *holder) termOf(group uint32) (uint64, bool) {
-	r := h.replica(group)
+func (p *peerServer) termOf(group uint32) (uint64, bool) {
+	r := p.replicas.replica(group)
 	if r == nil || r.Group() == nil {
 		return 0, false
 	}
@@ -60,25 +52,25 @@ func (h *holder) termOf(group uint32) (uint64, bool) {
 
 // admits reports whether the local replica accepts a request in the given term. It returns false while the replica is
 // opening, and the sender retries.
-func (h *holder) admits(group uint32, term uint64) bool {
-	r := h.replica(group)
+func (p *peerServer) admits(group uint32, term uint64) bool {
+	r := p.replicas.replica(group)
 	return r != nil && r.Group() != nil && r.Group().Admits(term)
 }
 
 // whileFollowing calls do while the local replica is a follower in the given term, and reports whether it did.
-func (h *holder) whileFollowing(group uint32, term uint64, do func()) bool {
-	r := h.replica(group)
+func (p *peerServer) whileFollowing(group uint32, term uint64, do func()) bool {
+	r := p.replicas.replica(group)
 	return r != nil && r.Group() != nil && r.Group().WhileFollowing(term, do)
 }
 
 // checkVoteRequest lets the local replica inspect a vote request, and the candidate's log history, before raft handles it.
-func (h *holder) checkVoteRequest(group uint32, request any) {
-	r := h.replica(group)
+func (p *peerServer) checkVoteRequest(group uint32, request any) {
+	r := p.replicas.replica(group)
 	if r == nil || r.Group() == nil {
 		return
 	}
 	var tail func(string, uint64) (consensus.Tail, error)
-	if h.control.Directory.Load().Version >= shard.VersionHistory {
+	if p.host.Places.Version() >= shard.VersionHistory {
 		tail = func(candidate string, upTo uint64) (consensus.Tail, error) {
 			ctx, cancel := context.WithTimeout(r.Ctx, shard.CandidateTimeout)
 			defer cancel()
@@ -89,68 +81,54 @@ func (h *holder) checkVoteRequest(group uint32, request any) {
 }
 
 // onVisible applies the visible indexes that a leader announces, and notifies raft at once that they are committed.
-func (h *holder) onVisible(from raft.ServerID, all []transport.VisibleIndex) {
+func (p *peerServer) onVisible(from raft.ServerID, all []transport.VisibleIndex) {
 	for _, v := range all {
-		r := h.replica(v.Group)
+		r := p.replicas.replica(v.Group)
 		if r == nil {
 			continue
 		}
 		r.Announce(v.Index)
-		if link := r.Link.Load(); link != nil && !r.Lacks(v.PrevIndex) {
-			link.Nudge(from, v)
-		}
+		r.NotifyCommit(from, v)
 	}
 }
 
 // newSnapshotSource returns the server that sends snapshots of local replicas to other nodes.
-func (h *holder) newSnapshotSource() *transfer.Source {
+func newSnapshotSource(host *shard.Host, replicas *replicaSet, bytesPerSecond int64) *transfer.Source {
 	return transfer.NewSource(transfer.SourceConfig{
 		Open: func(id storage.ShardID) (*storage.Snapshot, error) {
-			if r := h.replica(uint32(id)); r != nil {
+			if r := replicas.replica(uint32(id)); r != nil {
 				return r.State.Snapshot()
 			}
 			return nil, transfer.ErrNoShard
 		},
 		Pace: func(ctx context.Context, bytes int) error {
-			return h.control.Host.Workers.Scheduler.WaitBytes(ctx, background.Copy, bytes, background.NoLimit)
+			return host.Workers.Scheduler.WaitBytes(ctx, background.Copy, bytes, background.NoLimit)
 		},
-		BytesPerSecond: max(h.copyBytesPerSecond, 0), Clock: h.control.Host.Clock.Base, Logger: h.control.Host.Log,
+		BytesPerSecond: max(bytesPerSecond, 0), Clock: host.Clock.Base, Logger: host.Log,
 	})
 }
 
-// SetCopyRate changes Config.CopyBytesPerSecond, including for transfers in progress. The node must have been started
-// with a limit.
-func (h *holder) SetCopyRate(bytesPerSecond int64) {
-	h.control.Host.Workers.Scheduler.SetCopyRate(bytesPerSecond)
-	h.snapshots.SetRate(bytesPerSecond)
-}
-
 // serveStream handles a stream opened by another node.
-func (h *holder) serveStream(ctx context.Context, from transport.Peer, kind byte, head []byte, conn net.Conn) {
-	select {
-	case <-h.opened:
-	case <-ctx.Done():
+func (p *peerServer) serveStream(ctx context.Context, from transport.Peer, kind byte, head []byte, conn net.Conn) {
+	if !p.replicas.awaitOpen(ctx) || kind != shard.StreamSnapshot {
 		return
 	}
-	if kind != shard.StreamSnapshot {
-		return
-	}
-	if err := h.snapshots.Serve(ctx, string(from.ServerID()), head, conn); err != nil {
-		h.control.Host.Log.Info("snapshot transfer was interrupted", "to", from.Node, "error", err)
+	if err := p.handlers.snapshot(ctx, string(from.ServerID()), head, conn); err != nil {
+		p.host.Log.Info("snapshot transfer was interrupted", "to", from.Node, "error", err)
 	}
 }
 
-// pullLoop periodically refreshes each replica's knowledge of its staleness, until ctx is done.
-func (h *holder) pullLoop(ctx context.Context) {
+// refreshLoop periodically refreshes the list of live peers and each replica's staleness bound, until ctx is done.
+func refreshLoop(ctx context.Context, table *shard.Table, refreshLiveness func()) {
 	for {
 		select {
-		case <-shard.OnTick(h.control.Host.Clock.Base, shard.RefreshInterval):
+		case <-shard.OnTick(table.Host.Clock.Base, shard.RefreshInterval):
 		case <-ctx.Done():
 			return
 		}
-		h.control.Connections.RefreshLiveness()
-		for _, s := range h.control.Table.Shards() {
-			if r := s.Local.Load(); r != nil && r.Group() != nil {
+		refreshLiveness()
+		for _, s := range table.Shards() {
+			if r := s.Local(); r != nil && r.Group() != nil {
 				r.RefreshAsync()
 			}
 		}

@@ -125,7 +125,7 @@ func TestADecisionWhoseReplicaIsGoneIsTakenElsewhere(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		t.Cleanup(func() { _ = n.Close() })
-		if err := n.Store.DropShard(storage.ShardID(n.ShardOf("s").ID)); err != nil {
+		if err := n.Host().Store.DropShard(storage.ShardID(n.Table().ShardOf("s").ID)); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -152,7 +152,7 @@ func TestDecideDoesNotForgetAnUnknownOutcome(t *testing.T) {
 			context.DeadlineExceeded:               cluster.ErrOutcomeUnknown,
 			refusal:                                refusal,
 		} {
-			d := &shard.Txn{Shard: n.ShardOf("s"), Subject: "s", Request: record.RequestID{7}, Idempotent: true,
+			d := &shard.Txn{Shard: n.Table().ShardOf("s"), Subject: "s", Request: record.RequestID{7}, Idempotent: true,
 				Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, last }}
 			decided, err := d.ProposalResult(record.Result{}, cluster.ErrOutcomeUnknown)
 			if _, err = d.RetryUntilFinal(t.Context(), decided, err); !errors.Is(err, want) {
@@ -191,7 +191,7 @@ func TestViewRefusesAPositionFromElsewhere(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
 		d := Update(t, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
-		place := d.Position.Of(n.ShardOf("s").Local.Load().ID)
+		place := d.Position.Of(n.Table().ShardOf("s").Local().ID)
 		for _, bad := range []cluster.LogPosition{{Shard: place.Shard, Generation: place.Generation, Index: place.Index + 1_000_000}, {Shard: place.Shard, Generation: 9, Index: place.Index}} {
 			_, err := n.View(t.Context(), "s", cluster.Freshness{Level: cluster.Positioned, Position: cluster.Position{}.With(bad)})
 			if !errors.Is(err, cluster.ErrBadPosition) {

@@ -19,12 +19,12 @@ func TestATransferHolds(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartCluster(t, 3)[0]
 		Settle(t, n)
-		for _, s := range n.Shards()[1:] {
+		for _, s := range n.Table().Shards()[1:] {
 			Until(t, "it leads the shard", func() bool { return n.TransferLeader(t.Context(), placement.ShardID(s.ID), "n1") == nil })
 		}
 		var e *control.ClusterState
 		Until(t, "no node counts as slow", func() bool { // a slow node is not given leadership
-			e = n.Directory.Load()
+			e = n.Control().Directory.Load()
 			return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool { return of.Load.Slow })
 		})
 		settings := e.Settings
@@ -37,7 +37,7 @@ func TestATransferHolds(t *testing.T) {
 			}
 			return count
 		}
-		if all := len(n.Shards()) - 1; led(0) != all || led(time.Hour) == all {
+		if all := len(n.Table().Shards()) - 1; led(0) != all || led(time.Hour) == all {
 			t.Errorf("n1 is to lead %d of %d shards, and %d later", led(0), all, led(time.Hour))
 		}
 	})
@@ -52,7 +52,7 @@ func TestAHungNodeIsRemoved(t *testing.T) {
 		t.Cleanup(func() { lines["n3"].SetCut(false) })
 		lines["n3"].SetCut(true)
 		Until(t, "it is lost", func() bool {
-			n, _ := nodes[0].Directory.Load().Node("n3")
+			n, _ := nodes[0].Control().Directory.Load().Node("n3")
 			return n.State == placement.Lost
 		})
 		refused := func(err error, want string) {
@@ -80,14 +80,14 @@ func TestLaggingNodeCannotRemoveReplicaHolder(t *testing.T) {
 		if err := nodes[0].DrainNode(t.Context(), "n3"); err != nil {
 			t.Fatal(err)
 		}
-		before := nodes[0].Directory.Load().Placement
+		before := nodes[0].Control().Directory.Load().Placement
 		before.Replicas = slices.DeleteFunc(slices.Clone(before.Replicas), func(r placement.Replica) bool { return r.Server.Node == "n3" })
 		body, err := placement.EncodePlacement(before)
 		if err != nil {
 			t.Fatal(err)
 		}
 		key := record.Key{Subject: record.ControlPrefix + placement.PlacementKey, Table: record.Settings}
-		nodes[0].ApplyControl(&record.Mutation{Writes: []record.Write{{Key: key, Body: body}}})
+		nodes[0].Control().ApplyControl(&record.Mutation{Writes: []record.Write{{Key: key, Body: body}}})
 		if err := nodes[0].RemoveNode(t.Context(), "n3", false); !errors.As(err, new(*control.RefusedError)) || !strings.Contains(err.Error(), "still holds replicas") {
 			t.Errorf("%v, want a refusal since it holds replicas", err)
 		}

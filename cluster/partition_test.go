@@ -70,7 +70,7 @@ func TestReadsWhereANodeIsCutOff(t *testing.T) {
 				for ctx.Err() == nil {
 					leaderless = max(leaderless, time.Since(led))
 					for _, n := range nodes {
-						if r := n.ShardOf(subject).Local.Load(); n != gone && r.Established() {
+						if r := n.Table().ShardOf(subject).Local(); n != gone && r.Established() {
 							led = time.Now()
 						}
 					}

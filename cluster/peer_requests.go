@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"runtime/debug"
-	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
@@ -17,74 +17,99 @@ import (
 	"vertebra/storage/record"
 )
 
+// peerServer dispatches the requests, streams and raft events that arrive from other nodes. It has no mutable state,
+// and runs on the transport's goroutines.
+type peerServer struct {
+	host     *shard.Host
+	table    *shard.Table
+	replicas *replicaSet
+	handlers peerHandlers
+}
+
+// peerHandlers serves the requests that package shard does not.
+type peerHandlers struct {
+	clock       func() []byte
+	control     func(ctx context.Context, kind byte, body []byte) ([]byte, error)
+	backup      func(ctx context.Context, body []byte) ([]byte, error)
+	outbox      func(context.Context, jobs.OutboxRequest) (jobs.OutboxResponse, error)
+	drainOutbox func(context.Context, *shard.Shard) ([]byte, error)
+	drainTimers func(ctx context.Context, s *shard.Shard, to int64) ([]byte, error)
+	snapshot    func(ctx context.Context, to string, head []byte, conn net.Conn) error
+	ready       func(context.Context) error
+}
+
+func newPeerServer(table *shard.Table, replicas *replicaSet, handlers peerHandlers) *peerServer {
+	return &peerServer{host: table.Host, table: table, replicas: replicas, handlers: handlers}
+}
+
 // errPanicked means that the handler of a peer request panicked.
 var errPanicked = errors.New("cluster: panic")
 
-// handlePeer handles a request from another node. Ordinary failures are encoded in the response. It returns an error
+// handle handles a request from another node. Ordinary failures are encoded in the response. It returns an error
 // only for a malformed request or a panic, which it recovers so that one request cannot crash the node.
-func (n *Node) handlePeer(ctx context.Context, from transport.Peer, kind byte, body []byte) (answer []byte, err error) {
-	ctx, hop := n.StartSpanKind(ctx, shard.SpanRPCServer, trace.SpanKindServer)
-	if hop.On() {
-		hop.Call(kind, n.Places.Centre(from.Node))
+func (p *peerServer) handle(ctx context.Context, from transport.Peer, kind byte, body []byte) (resp []byte, err error) {
+	ctx, span := p.host.StartSpanKind(ctx, shard.SpanRPCServer, trace.SpanKindServer)
+	if span.On() {
+		span.Call(kind, p.host.Places.Centre(from.Node))
 	}
 	defer func() {
-		if p := recover(); p != nil { // the value is not logged, because it may hold patient data
-			n.Log.Error("panic while handling a peer request", "call", shard.CallName(kind), "type", fmt.Sprintf("%T", p), "stack", string(debug.Stack()))
-			answer, err = nil, errPanicked
+		if v := recover(); v != nil { // the value is not logged, because it may hold patient data
+			p.host.Log.Error("panic while handling a peer request", "call", shard.CallName(kind), "type", fmt.Sprintf("%T", v), "stack", string(debug.Stack()))
+			resp, err = nil, errPanicked
 			if kind == shard.CallProposeAll { // an error would imply that nothing was proposed
-				answer, err = shard.EncodeResponse(nil, ErrOutcomeUnknown)
+				resp, err = shard.EncodeResponse(nil, ErrOutcomeUnknown)
 			}
 		}
-		hop.EndCall(answer, err)
+		span.EndCall(resp, err)
 	}()
-	return n.dispatchPeer(ctx, from, kind, body)
+	return p.dispatch(ctx, from, kind, body)
 }
 
-func (n *Node) dispatchPeer(ctx context.Context, from transport.Peer, kind byte, body []byte) ([]byte, error) {
+func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byte, body []byte) ([]byte, error) {
 	if kind == shard.CallClock {
-		return shard.EncodeResponse(n.HandleClock(), nil) // served during startup too, because leaders may be waiting for it
+		return shard.EncodeResponse(p.handlers.clock(), nil) // served during startup too, because leaders may be waiting for it
 	}
-	select {
-	case <-n.opened:
-	default:
+	if !p.replicas.isOpen() {
 		return []byte{byte(shard.StatusUnavailable)}, nil
 	}
 	switch kind {
 	case shard.CallVisible:
-		return n.handleVisible(string(from.ServerID()), body), nil
+		return p.handleVisible(string(from.ServerID()), body), nil
 	case shard.CallSearch:
-		return shard.EncodeResponse(n.HandleSearch(ctx, body))
+		return shard.EncodeResponse(p.table.HandleSearch(ctx, body))
 	case shard.CallExchange, shard.CallJoin, shard.CallGroups, shard.CallOpen, shard.CallStep, shard.CallChecksum, shard.CallSplit, shard.CallMerge:
-		return shard.EncodeResponse(n.Control.HandleRPC(ctx, kind, body))
+		return shard.EncodeResponse(p.handlers.control(ctx, kind, body))
 	case shard.CallHealth, shard.CallRelay:
-		return shard.EncodeResponse(n.Control.HandleRPC(ctx, kind, body))
+		return shard.EncodeResponse(p.handlers.control(ctx, kind, body))
 	case shard.CallOutbox:
-		return shard.EncodeResponse(shard.HandleJSON(body, func(q jobs.OutboxRequest) (jobs.OutboxResponse, error) { return n.HandleOutbox(ctx, q) }))
+		return shard.EncodeResponse(shard.HandleJSON(body, func(req jobs.OutboxRequest) (jobs.OutboxResponse, error) {
+			return p.handlers.outbox(ctx, req)
+		}))
 	case shard.CallBackup:
-		return shard.EncodeResponse(n.Backups.Handle(ctx, body))
+		return shard.EncodeResponse(p.handlers.backup(ctx, body))
 	case shard.CallHistory:
-		return shard.EncodeResponse(shard.HandleJSON(body, n.handleHistory))
+		return shard.EncodeResponse(shard.HandleJSON(body, p.handleHistory))
 	}
 	id, size := binary.Uvarint(body)
 	if size <= 0 || id > maxShards {
 		return nil, fmt.Errorf("%w: call %d", shard.ErrPeerCodec, kind)
 	}
-	s, body := n.ShardByID(ShardID(id)), body[size:]
+	s, body := p.table.ShardByID(ShardID(id)), body[size:]
 	if s == nil { // created by a split that this node has not seen, so there is no local replica
-		s = &shard.Shard{ID: ShardID(id), Host: &n.Host}
+		s = &shard.Shard{ID: ShardID(id), Host: p.host}
 	}
 	if s.IsRetired() {
 		return shard.EncodeResponse(nil, shard.ErrMoved)
 	}
 	switch kind {
 	case shard.CallSettle:
-		return shard.EncodeResponse(nil, n.Ready(ctx))
+		return shard.EncodeResponse(nil, p.handlers.ready(ctx))
 	case shard.CallProve:
 		return s.HandleProve(ctx)
 	case shard.CallPropose:
-		return s.HandlePropose(ctx, n.Places.Centre(from.Node), body)
+		return s.HandlePropose(ctx, p.host.Places.Centre(from.Node), body)
 	case shard.CallProposeAll:
-		return s.HandleProposeAll(ctx, n.Places.Centre(from.Node), body)
+		return s.HandleProposeAll(ctx, p.host.Places.Centre(from.Node), body)
 	case shard.CallTurn:
 		if s.LocalLeader() == nil {
 			return s.NotLeaderResponse(), nil
@@ -100,9 +125,9 @@ func (n *Node) dispatchPeer(ctx context.Context, from transport.Peer, kind byte,
 		if size <= 0 {
 			return nil, shard.ErrPeerCodec
 		}
-		return n.HandleDrainTimers(ctx, s, to)
+		return p.handlers.drainTimers(ctx, s, to)
 	case shard.CallDeliver:
-		return n.HandleDrainOutbox(ctx, s)
+		return p.handlers.drainOutbox(ctx, s)
 	case shard.CallView:
 		return shard.EncodeResponse(s.HandleView(ctx, body))
 	case shard.CallWalk:
@@ -113,39 +138,15 @@ func (n *Node) dispatchPeer(ctx context.Context, from transport.Peer, kind byte,
 	return nil, fmt.Errorf("%w: call %d", shard.ErrPeerCodec, kind)
 }
 
-// Settle waits until all writes acknowledged so far are visible on every live node.
-func (n *Node) Settle(ctx context.Context) error {
-	if err := n.Ready(ctx); err != nil {
-		return err
-	}
-	for _, at := range n.Directory.Load().Nodes {
-		server := at.Server().String()
-		if server == n.Server || !n.Peers.Alive(at.Server()) {
-			continue
-		}
-		if _, err := n.CallAt(ctx, server, shard.CallSettle, binary.AppendUvarint(nil, 0)); err != nil {
-			return errors.Join(shard.Retry(ErrUnavailable, time.Second), err)
-		}
-	}
-	return nil
-}
-
-func (n *Node) visibleOf(id ShardID) uint64 {
-	if r := n.ShardByID(id).Local.Load(); r != nil {
-		return r.Visible.Load()
-	}
-	return 0
-}
-
 // handleVisible returns the visible index of each requested shard that this node leads, and records the progress of the
 // caller's replicas.
-func (n *Node) handleVisible(from string, body []byte) []byte {
+func (p *peerServer) handleVisible(from string, body []byte) []byte {
 	count, size := binary.Uvarint(body)
 	if size <= 0 || count > maxShards+1 {
 		return nil
 	}
 	body = body[size:]
-	answer := make([]byte, 0, 16*count)
+	resp := make([]byte, 0, 16*count)
 	for range count {
 		id, size := binary.Uvarint(body)
 		if size <= 0 {
@@ -156,22 +157,22 @@ func (n *Node) handleVisible(from string, body []byte) []byte {
 			return nil
 		}
 		body = body[size+width:]
-		says := shard.VisibleReport{Verdict: shard.StatusNotLeader}
-		if r := n.replica(uint32(min(id&^shard.LeaseRequested, maxShards+1))); r != nil {
-			says = r.ReportVisible(from, seen, id&shard.LeaseRequested != 0)
+		report := shard.VisibleReport{Verdict: shard.StatusNotLeader}
+		if r := p.replicas.replica(uint32(min(id&^shard.LeaseRequested, maxShards+1))); r != nil {
+			report = r.ReportVisible(from, seen, id&shard.LeaseRequested != 0)
 		}
-		answer = shard.AppendVisibleReport(answer, says)
+		resp = shard.AppendVisibleReport(resp, report)
 	}
-	return answer
+	return resp
 }
 
-func (n *Node) handleHistory(q shard.HistoryRequest) (tail consensus.Tail, err error) {
-	s := n.ShardByID(q.Shard)
+func (p *peerServer) handleHistory(req shard.HistoryRequest) (tail consensus.Tail, err error) {
+	s := p.table.ShardByID(req.Shard)
 	if s == nil {
 		return tail, shard.ErrPeerCodec
 	}
-	if r := s.Local.Load(); q.Candidate && r != nil && r.Group() != nil {
-		return r.Group().History.Tail(r.Group().Term(), q.UpTo)
+	if r := s.Local(); req.Candidate && r != nil && r.Group() != nil {
+		return r.Group().History.Tail(r.Group().Term(), req.UpTo)
 	}
 	r := s.LocalLeader()
 	if r == nil {
@@ -181,5 +182,5 @@ func (n *Node) handleHistory(q shard.HistoryRequest) (tail consensus.Tail, err e
 	if !leading {
 		return tail, shard.ErrNotLeader
 	}
-	return r.Group().History.Tail(term, q.UpTo)
+	return r.Group().History.Tail(term, req.UpTo)
 }

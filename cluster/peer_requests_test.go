@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"log/slog"
 	"testing"
 
 	"vertebra/cluster/shard"
@@ -21,9 +20,13 @@ func (panicking) Centre(node string) string {
 
 // A panic in a peer request is recovered. For a proposal, the response must report an unknown outcome.
 func TestPeerRequestPanicIsRecovered(t *testing.T) {
-	n := &Node{holder: &holder{opened: make(chan struct{})}, Host: shard.Host{Log: slog.New(slog.DiscardHandler), Places: panicking{}}}
-	close(n.opened)
-	n.InitRoutes(&n.Host, 1)
+	host := shard.NewHost(t.Context(), shard.HostConfig{})
+	host.Places = panicking{}
+	table := shard.NewTable(host)
+	table.InitRoutes(1)
+	replicas := newReplicaSet(table, nil, replicaSetConfig{})
+	replicas.markOpened()
+	server := newPeerServer(table, replicas, peerHandlers{})
 	command, err := (&record.Command{Kind: record.KindWipe}).AppendBinary(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -37,9 +40,9 @@ func TestPeerRequestPanicIsRecovered(t *testing.T) {
 		{shard.CallProposeAll, nil, shard.ErrPeerCodec},
 		{shard.CallProposeAll, record.AppendBytes(nil, command), nil},
 	} {
-		answer, err := n.handlePeer(t.Context(), transport.Peer{Node: string(c.body)}, c.kind, append([]byte{0}, c.body...))
-		if err != c.want || err == nil && shard.RPCStatus(answer[0]) != shard.StatusOutcomeUnknown {
-			t.Errorf("%s with %d bytes is answered with %v, %v", shard.CallName(c.kind), len(c.body), answer, err)
+		resp, err := server.handle(t.Context(), transport.Peer{Node: string(c.body)}, c.kind, append([]byte{0}, c.body...))
+		if err != c.want || err == nil && shard.RPCStatus(resp[0]) != shard.StatusOutcomeUnknown {
+			t.Errorf("%s with %d bytes: got %v, %v", shard.CallName(c.kind), len(c.body), resp, err)
 		}
 	}
 }

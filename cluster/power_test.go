@@ -73,7 +73,7 @@ func losePower(t *testing.T, seed uint64, dir string, skipSync bool) (*storage.C
 	}
 	<-plug
 	if random.IntN(3) == 0 {
-		if err := n.Store.Flush(); err != nil { // a flush of the state at a bad moment
+		if err := n.Host().Store.Flush(); err != nil { // a flush of the state at a bad moment
 			t.Error(err)
 		}
 	}

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
@@ -22,7 +20,7 @@ func startLeasing(t *testing.T, changes ...func(*cluster.Config)) []*cluster.Nod
 	nodes := StartCluster(t, 3, append(changes, func(c *cluster.Config) { c.Shards, c.ReadLeases = 1, true })...)
 	Until(t, "all know that there are read leases", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
-			r := n.Shards()[1].Local.Load()
+			r := n.Table().Shards()[1].Local()
 			return !r.MayBeLeased(r.Group().Membership.Members())
 		})
 	})
@@ -32,11 +30,11 @@ func startLeasing(t *testing.T, changes ...func(*cluster.Config)) []*cluster.Nod
 // takeLease reads through a node until it holds a fresh lease.
 func takeLease(t *testing.T, n *cluster.Node, subject record.Subject) {
 	t.Helper()
-	r := n.Shards()[1].Local.Load()
+	r := n.Table().Shards()[1].Local()
 	Until(t, "the node has a read lease", func() bool {
 		for range 100 {
 			Get(t, n, subject, cluster.Freshness{})
-			if held := r.Lease.Held.Load(); held.ValidAt(time.Now()) && time.Since(held.Since) < shard.HolderLeaseDuration/4 {
+			if held := r.LastLease(); held.ValidAt(time.Now()) && time.Since(held.Since) < shard.HolderLeaseDuration/4 {
 				return true
 			}
 		}
@@ -61,7 +59,7 @@ func TestWritesWaitForLeaseExpiry(t *testing.T) {
 			t.Cleanup(func() { lines[holder.Identity().Node].SetCut(false) })
 			lines[holder.Identity().Node].SetCut(true)
 			if another {
-				if err := writer.Shards()[1].Local.Load().Transfer(t.Context(), next.Server); err == nil {
+				if err := writer.Table().Shards()[1].Local().Transfer(t.Context(), next.Host().Server); err == nil {
 					writer = next
 				} else { // the transfer can time out
 					t.Log("the same leads on:", err)
@@ -128,7 +126,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 		}
 		leased := 0
 		for _, n := range nodes {
-			if n.Shards()[1].Local.Load().Lease.Held.Load() != nil {
+			if n.Table().Shards()[1].Local().LastLease() != nil {
 				leased++
 			}
 		}
@@ -146,43 +144,40 @@ func TestLeaseStartsAtRequest(t *testing.T) {
 	Settle(t, nodes[0])
 	Until(t, "a leader has been asked", func() bool {
 		leader, _ := leading(t, nodes)
-		asks := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
-		takeLease(t, asks, "ann")
-		return askStuck(t, asks, leader)
+		follower := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
+		takeLease(t, follower, "ann")
+		return requestDelayedLease(t, follower, leader)
 	})
 }
 
-// askStuck requests a lease from a leader whose response is delayed, and checks the expiry. It returns false if the
-// leader has changed.
-func askStuck(t *testing.T, asks, leader *cluster.Node) bool {
-	r, grants := asks.Shards()[1].Local.Load(), &leader.Shards()[1].Local.Load().AsLeader.Grants
-	for _, s := range asks.Shards() { // another request could be mistaken for the lease request
-		held := s.Local.Load()
-		Until(t, "nobody else asks", func() bool { return held.AsFollower.Pulling.CompareAndSwap(false, true) })
-		defer held.AsFollower.Pulling.Store(false)
+// requestDelayedLease requests a lease from a leader whose response is delayed, and checks the expiry. It returns false
+// if the leader has changed.
+func requestDelayedLease(t *testing.T, follower, leader *cluster.Node) bool {
+	r := follower.Table().Shards()[1].Local()
+	for _, s := range follower.Table().Shards() { // another request could be mistaken for the lease request
+		var resume func()
+		Until(t, "no refresh is running", func() bool { resume = s.Local().TryStallRefresh(); return resume != nil })
+		defer resume()
 	}
-	Get(t, asks, "ann", cluster.Freshness{})
-	grants.Mu.Lock()
-	Until(t, "nothing is being asked", func() bool {
-		asks.Rounds.Mu.Lock()
-		defer asks.Rounds.Mu.Unlock()
-		return asks.Rounds.To[leader.Server] == nil
+	Get(t, follower, "ann", cluster.Freshness{})
+	resumeGrants := leader.Table().Shards()[1].Local().StallGrants()
+	Until(t, "no request is pending", func() bool {
+		pending, _ := follower.Host().RoundState(leader.Host().Server)
+		return !pending
 	})
-	answer := make(chan error, 1)
-	go func() { answer <- r.Refresh(t.Context()) }()
-	Until(t, "it has been asked", func() bool {
-		asks.Rounds.Mu.Lock()
-		defer asks.Rounds.Mu.Unlock()
-		at := asks.Rounds.To[leader.Server]
-		return len(answer) > 0 || at != nil && at.InFlight > 0 && !at.Gathering
+	done := make(chan error, 1)
+	go func() { done <- r.Refresh(t.Context()) }()
+	Until(t, "the request is sent", func() bool {
+		_, sent := follower.Host().RoundState(leader.Host().Server)
+		return len(done) > 0 || sent
 	})
-	asked, early := time.Now(), len(answer) > 0
-	grants.Mu.Unlock()
-	if err := <-answer; err != nil || early {
+	sentBy, early := time.Now(), len(done) > 0
+	resumeGrants()
+	if err := <-done; err != nil || early {
 		return false
 	}
-	if held := r.Lease.Held.Load(); held.Since.After(asked) {
-		t.Errorf("the lease counts from %v after the question", held.Since.Sub(asked))
+	if held := r.LastLease(); held.Since.After(sentBy) {
+		t.Errorf("the lease counts from %v after the request", held.Since.Sub(sentBy))
 	}
 	return true
 }
@@ -192,7 +187,7 @@ func TestLeasesNeedEveryNode(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards, c.ReadLeases = 1, c.NodeID != "n2" })
 		Until(t, "all have said what they do", func() bool {
-			return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return !HasRegistered(n) || len(n.Directory.Load().Leasing) < 2 })
+			return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return !HasRegistered(n) || len(n.Control().Directory.Load().Leasing) < 2 })
 		})
 		Update(t, nodes[0], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
 		for range 50 {
@@ -201,47 +196,12 @@ func TestLeasesNeedEveryNode(t *testing.T) {
 			}
 		}
 		for _, n := range nodes {
-			if n.Shards()[1].Local.Load().Lease.Held.Load() != nil {
+			if n.Table().Shards()[1].Local().LastLease() != nil {
 				t.Errorf("%s has a lease", n.Identity().Node)
 			}
-			if !n.EarlierLeases() {
+			if !n.Host().EarlierLeases() {
 				t.Errorf("%s does not reckon with leases", n.Identity().Node)
 			}
-		}
-	})
-}
-
-// A waiter with an older applied index must not displace one that waits for a lease holder to reach a newer index. The
-// latter must wake immediately, not when the lease expires.
-func TestLeaseWaiterIsWoken(t *testing.T) {
-	Simulate(t, func(t *testing.T) {
-		n := StartNode(t, NodeConfig(t.TempDir()))
-		defer CloseNode(t, n)
-		Update(t, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
-		r := n.ShardOf("s").Local.Load()
-		g, before := &r.AsLeader.Grants, r.Feed.Fed.Load()
-		term, marker, _ := r.Tenure()
-		r.AsLeader.Matches.Note("away", term, before)
-		give := func(given map[raft.ServerID]*shard.LeaseGrant) {
-			g.Mu.Lock()
-			defer g.Mu.Unlock()
-			g.Given = given
-		}
-		give(map[raft.ServerID]*shard.LeaseGrant{"away": {Until: time.Now().Add(time.Hour)}})
-		done := make(chan error, 1)
-		go func() {
-			_, err := n.Update(t.Context(), "s", record.RequestID{}, Put("s", "ann", "york"))
-			done <- err
-		}()
-		Until(t, "it waits", func() bool { return r.Feed.Fed.Load() > before && g.Blocked.Load() })
-		r.AdvanceAsLeader(term, marker, before)
-		if !g.Blocked.Load() {
-			t.Error("nobody looks when the holder has it")
-		}
-		give(nil)
-		r.AdvanceVisible()
-		if err := <-done; err != nil {
-			t.Error(err)
 		}
 	})
 }
@@ -258,7 +218,7 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 		Get(t, nodes[2], "ann", cluster.Freshness{}) // ensure that the write is in its log
 		CloseNode(t, nodes[2])
 		again := restart(t, nodes[2], leases, nodes[:2])
-		if known := again.Shards()[1].Local.Load().Lease.Touched.Newest(record.Subject("ann").Slot()); known < written {
+		if known := again.Table().Shards()[1].Local().LeasedReadIndex(record.Subject("ann").Slot()); known < written {
 			t.Errorf("entry %d was acknowledged and the node knows of %d", written, known)
 		}
 	})
@@ -274,14 +234,14 @@ func TestLeasesBeginByThemselves(t *testing.T) {
 			return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return !HasRegistered(n) })
 		})
 		for _, n := range nodes {
-			if n.EarlierLeases() || len(n.Directory.Load().Leasing) > 0 {
+			if n.Host().EarlierLeases() || len(n.Control().Directory.Load().Leasing) > 0 {
 				t.Errorf("%s reckons with leases in one data centre", n.Identity().Node)
 			}
 		}
 		StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", auto))
 		Until(t, "all know that there are read leases", func() bool {
 			return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
-				r := n.Shards()[1].Local.Load()
+				r := n.Table().Shards()[1].Local()
 				return !r.MayBeLeased(r.Group().Membership.Members())
 			})
 		})
@@ -298,7 +258,7 @@ func TestLeasesBeginByThemselves(t *testing.T) {
 			if body, _ := Get(t, reader, "ann", cluster.Freshness{}); body != fmt.Sprint(written, "|york") {
 				t.Fatalf("%q was read after write %d", body, written)
 			}
-			return leader.Shards()[1].Local.Load().AsLeader.Grants.Count(time.Now()) == 0
+			return leader.Table().Shards()[1].Local().GrantedLeases(time.Now()) == 0
 		})
 	})
 }

@@ -25,8 +25,8 @@ func TestSearchDuringIndexRebuild(t *testing.T) {
 		n := StartNode(t, config)
 		t.Cleanup(func() { CloseNode(t, n) })
 		Populate(t, n, 100)
-		r := n.Shards()[1].Local.Load()
-		if err := n.Workers.Indexer.Discard(r); err != nil {
+		r := n.Table().Shards()[1].Local()
+		if err := n.Host().Workers.Indexer.Discard(r); err != nil {
 			t.Fatal(err)
 		}
 		Update(t, n, "late", record.RequestID{}, Put("late", "zoe", "leeds"))
@@ -37,8 +37,8 @@ func TestSearchDuringIndexRebuild(t *testing.T) {
 		if found, _ := Find(t, n, FieldName, "zoe", 5); len(found) != 1 {
 			t.Errorf("%d are found by a posting", len(found))
 		}
-		n.Workers.Indexer.Resume(r)
-		Until(t, "rebuilt", r.Indexing.Searchable.Load)
+		n.Host().Workers.Indexer.Resume(r)
+		Until(t, "rebuilt", r.IsSearchable)
 		if found, _ := Find(t, n, FieldTown, "leeds", 200); len(found) != 101 {
 			t.Errorf("finds %d of 101", len(found))
 		}
@@ -54,20 +54,20 @@ func TestRebuildCoversEntriesThatAreNotYetVisible(t *testing.T) {
 		t.Cleanup(func() { CloseNode(t, n) })
 		Populate(t, n, 3)
 		Pause(t, 10*time.Second) // so that the entry which stalls is the test's own
-		r := n.Shards()[1].Local.Load()
-		r.Feed.Stall.Lock()
+		r := n.Table().Shards()[1].Local()
+		resume := r.StallApply()
 		done := make(chan error, 1)
 		go func() {
 			_, err := n.Update(t.Context(), "late", record.RequestID{}, Put("late", "zoe", "leeds"))
 			done <- err
 		}()
-		Until(t, "applied", func() bool { return r.State.AppliedIndex() > r.Feed.Fed.Load() })
-		err := errors.Join(n.Workers.Indexer.Discard(r), r.State.DropQueue(r.State.AppliedIndex()))
-		n.Workers.Indexer.Resume(r)
+		Until(t, "applied", func() bool { return r.State.AppliedIndex() > r.FedIndex() })
+		err := errors.Join(n.Host().Workers.Indexer.Discard(r), r.State.DropQueue(r.State.AppliedIndex()))
+		n.Host().Workers.Indexer.Resume(r)
 		Pause(t, time.Second)
-		r.Feed.Stall.Unlock()
+		resume()
 		NoError(t, err, <-done)
-		Until(t, "rebuilt", r.Indexing.Searchable.Load)
+		Until(t, "rebuilt", r.IsSearchable)
 		if found, _ := Find(t, n, FieldTown, "leeds", 10); len(found) != 4 {
 			t.Errorf("found %d of 4", len(found))
 		}
@@ -88,9 +88,9 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 			asks[i] = cluster.BatchTxn{Subject: subject, Rule: Put(subject, "smith", fmt.Sprint("town", i))}
 		}
 		n.UpdateAll(t.Context(), asks)
-		r := n.Shards()[1].Local.Load()
+		r := n.Table().Shards()[1].Local()
 		Until(t, "made", func() bool { return r.Jobs.IsReindexed(t.Context()) })
-		if err := n.Workers.Indexer.Discard(r); err != nil {
+		if err := n.Host().Workers.Indexer.Discard(r); err != nil {
 			t.Fatal(err)
 		}
 		if found, err := n.Search(t.Context(), inTown("smith", "town7"), cluster.Freshness{}); err != nil || len(found.Matches) != 1 {
@@ -142,14 +142,14 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 			}
 		}
 		settle := func() {
-			if err := n.Workers.Indexer.Sync(t.Context()); err != nil {
+			if err := n.Host().Workers.Indexer.Sync(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		give(0, 40, "bad")
 		recalled("at once")
 		settle()
-		indexed := n.Index.Metrics().Indexed
+		indexed := n.Host().Index.Metrics().Indexed
 		give(0, 5, "good")
 		recalled("corrected")
 		give(5, 10, "good")
@@ -160,7 +160,7 @@ func TestRecalledRecordsAreFound(t *testing.T) {
 		recalled("after a merge")
 		settle()
 		recalled("from bleve")
-		if again := n.Index.Metrics().Indexed - indexed; again >= 40 {
+		if again := n.Host().Index.Metrics().Indexed - indexed; again >= 40 {
 			t.Errorf("%d documents were indexed for 15 changes", again)
 		}
 		CloseNode(t, n)

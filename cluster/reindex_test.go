@@ -46,7 +46,7 @@ func inLeeds(t testing.TB, n *cluster.Node) int {
 func awaitReindexed(t testing.TB, n *cluster.Node) {
 	t.Helper()
 	Until(t, "all shards are reindexed", func() bool {
-		return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool { return !jobs.Of(s.Local.Load()).HasAllTerms(t.Context()) })
+		return !slices.ContainsFunc(n.Table().Shards()[1:], func(s *shard.Shard) bool { return !jobs.Of(s.Local()).HasAllTerms(t.Context()) })
 	})
 }
 
@@ -84,8 +84,8 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 		n = StartNode(t, config)
 		awaitReindexed(t, n)
 		found := 0
-		for _, s := range n.Shards()[1:] {
-			view, _, err := s.Local.Load().StateView(t.Context())
+		for _, s := range n.Table().Shards()[1:] {
+			view, _, err := s.Local().StateView(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -131,12 +131,12 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 		if err := n.Wipe(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		for _, s := range n.Shards()[1:] {
-			v, err := s.Local.Load().View(t.Context())
+		for _, s := range n.Table().Shards()[1:] {
+			v, err := s.Local().View(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
-			note, _, err := v.Get(jobs.Of(s.Local.Load()).CompositesKey())
+			note, _, err := v.Get(jobs.Of(s.Local()).CompositesKey())
 			v.Close()
 			if err != nil || !jobs.HasAll(note.Body, cluster.JobsConfig(n.Config()).Added()) {
 				t.Errorf("shard %d says that it has %v, %v", s.ID, note.Body, err)
@@ -153,7 +153,7 @@ func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 		config.MaxVersion = shard.VersionSameDocument
 		n := StartNode(t, config)
 		const large = record.Subject("huge")
-		if n.ShardOf(large).ID != 1 {
+		if n.Table().ShardOf(large).ID != 1 {
 			t.Fatal("the record has to be in the way of another shard")
 		}
 		for i := range 40 {
@@ -172,11 +172,11 @@ func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 		n = StartNode(t, config)
 		defer CloseNode(t, n)
 		Until(t, "the other shards are reindexed", func() bool {
-			return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
-				return s != n.ShardOf(large) && !jobs.Of(s.Local.Load()).HasAllTerms(t.Context())
+			return !slices.ContainsFunc(n.Table().Shards()[1:], func(s *shard.Shard) bool {
+				return s != n.Table().ShardOf(large) && !jobs.Of(s.Local()).HasAllTerms(t.Context())
 			})
 		})
-		if jobs.Of(n.ShardOf(large).Local.Load()).HasAllTerms(t.Context()) {
+		if jobs.Of(n.Table().ShardOf(large).Local()).HasAllTerms(t.Context()) {
 			t.Error("the shard is said to be reindexed, and one record is not")
 		}
 		Update(t, n, large, record.RequestID{}, Put(large, "bob", "leeds"))

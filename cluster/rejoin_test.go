@@ -20,8 +20,8 @@ func TestReplacingDisksInTurnKeepsTheMajority(t *testing.T) {
 			CloseNode(t, old)
 			n := StartJoining(t, nodes[(i+1)%3], NetworkConfig(t, t.TempDir(), old.Config().NodeID, CompactOften))
 			Until(t, "the node has rejoined", func() bool { return n.Rejoining() == nil })
-			for _, s := range n.Shards() {
-				if r := s.Local.Load(); r == nil || !r.Votes() {
+			for _, s := range n.Table().Shards() {
+				if r := s.Local(); r == nil || !r.Votes() {
 					t.Fatalf("%s is ready, but does not vote in shard %d", old.Config().NodeID, s.ID)
 				}
 			}
@@ -50,8 +50,8 @@ func TestCheckAcceptsALogThatStartsAfterMembershipChanges(t *testing.T) {
 		Pause(t, 5*time.Second) // for the search indexes
 		for _, n := range joined {
 			CheckIntegrity(t, n)
-			for _, s := range n.Shards() {
-				if log := s.Local.Load().Group().Stats(); log.FirstIndex > log.AppliedIndex+1 {
+			for _, s := range n.Table().Shards() {
+				if log := s.Local().Group().Stats(); log.FirstIndex > log.AppliedIndex+1 {
 					gaps++
 				}
 			}

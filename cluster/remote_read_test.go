@@ -110,9 +110,9 @@ func TestAViewWaitsForThisNodeToo(t *testing.T) {
 		config.Clock = clock
 		n := StartNode(t, config)
 		defer CloseNode(t, n)
-		s := n.ShardOf("s1")
-		replica := s.Local.Swap(nil)
-		back := func() { s.Local.Store(replica) }
+		s := n.Table().ShardOf("s1")
+		replica := s.Detach()
+		back := func() { s.Attach(replica) }
 		clock.polled.Store(&back)
 		view, err := n.View(t.Context(), "s1", cluster.Freshness{})
 		if err != nil {

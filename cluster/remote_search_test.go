@@ -67,7 +67,7 @@ func TestAHitIsReadAsItWasFoundElsewhere(t *testing.T) {
 				if err != nil || !strings.HasPrefix(string(r.Body), name) {
 					t.Fatalf("%s searched for %s and reads %q: %v", n.Identity().Node, name, r.Body, err)
 				}
-				if found.Servers[n.ShardOf(record.Subject(m.Subject)).ID] != "" {
+				if found.Servers[n.Table().ShardOf(record.Subject(m.Subject)).ID] != "" {
 					elsewhere++
 				}
 			}

@@ -18,7 +18,7 @@ func TestRetiredNodeServesWithoutLeading(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3)
 		leads := func(n *cluster.Node) bool {
-			return slices.ContainsFunc(n.Shards(), func(s *shard.Shard) bool { return s.LocalLeader() != nil })
+			return slices.ContainsFunc(n.Table().Shards(), func(s *shard.Shard) bool { return s.LocalLeader() != nil })
 		}
 		var leader int
 		Until(t, "a node leads", func() bool { leader = slices.IndexFunc(nodes, leads); return leader >= 0 })
@@ -26,11 +26,11 @@ func TestRetiredNodeServesWithoutLeading(t *testing.T) {
 
 		ctx, cancel := context.WithCancel(t.Context())
 		var retiring sync.WaitGroup
-		retiring.Go(func() { cluster.Retire(ctx, n) })
+		retiring.Go(func() { n.Retire(ctx) })
 		defer retiring.Wait()
 		defer cancel()
 		for _, other := range nodes {
-			Until(t, "every node knows", func() bool { return other.Connections.Loads()[n.Server].Stopping })
+			Until(t, "every node knows", func() bool { return other.Control().Connections.Loads()[n.Host().Server].Stopping })
 		}
 		lastLed := time.Now()
 		Until(t, "the node has led nothing for ten seconds", func() bool {

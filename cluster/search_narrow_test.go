@@ -72,18 +72,18 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 				t.Fatal(answer.Err)
 			}
 		}
-		if err := n.Workers.Indexer.Sync(t.Context()); err != nil { // otherwise the new version would index them from the queue
+		if err := n.Host().Workers.Indexer.Sync(t.Context()); err != nil { // otherwise the new version would index them from the queue
 			t.Fatal(err)
 		}
 		CloseNode(t, n)
 		found := func(says, name, town string, want int, narrowly bool) {
 			t.Helper()
-			before := n.Index.Metrics().Searches
+			before := n.Host().Index.Metrics().Searches
 			found, err := n.Search(t.Context(), inTown(name, town), cluster.Freshness{})
 			if err != nil || len(found.Matches) != want {
 				t.Errorf("%s: %d called %s are found in %s, %v; want %d", says, len(found.Matches), name, town, err, want)
 			}
-			if asked := n.Index.Metrics().Searches != before; asked != narrowly {
+			if asked := n.Host().Index.Metrics().Searches != before; asked != narrowly {
 				t.Errorf("%s: the engine was asked: %v, want %v", says, asked, narrowly)
 			}
 		}
@@ -98,7 +98,7 @@ func TestSearchRecordsAreMadeAgain(t *testing.T) {
 		n = StartNode(t, config)
 		defer CloseNode(t, n)
 		Until(t, "all search records are made again", func() bool {
-			return shard.AreAll([]*shard.Replica{n.Shards()[1].Local.Load(), n.Shards()[len(n.Shards())-1].Local.Load()}, func(r *shard.Replica) bool { return r.Jobs.IsReindexed(t.Context()) })
+			return shard.AreAll([]*shard.Replica{n.Table().Shards()[1].Local(), n.Table().Shards()[len(n.Table().Shards())-1].Local()}, func(r *shard.Replica) bool { return r.Jobs.IsReindexed(t.Context()) })
 		})
 		found("made again", "smith", "town7", 1, true)
 		found("made again", "smith", "nowhere", 0, true)

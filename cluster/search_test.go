@@ -33,7 +33,7 @@ func TestSkippedPostingsCountTowardsLimit(t *testing.T) {
 			})
 		}
 		writing.Wait()
-		view, _, err := n.Shards()[1].Serving().StateView(t.Context())
+		view, _, err := n.Table().Shards()[1].Serving().StateView(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,7 +59,7 @@ func TestAHitThatIsNotHereIsRefusedAsAnyRead(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		made := Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
 		found := shard.SearchResult{Position: made.Position}
-		ahead := made.Position.Of(n.ShardOf("a").ID)
+		ahead := made.Position.Of(n.Table().ShardOf("a").ID)
 		ahead.Index += 1000
 		if _, err := n.ViewAtSearch(t.Context(), shard.SearchResult{Position: cluster.Position{}.With(ahead)}, "a"); !errors.Is(err, cluster.ErrBadPosition) {
 			t.Errorf("at a position that the replica has not reached: %v", err)

@@ -33,13 +33,13 @@ func awaitSplitCleanup(t testing.TB, nodes ...*cluster.Node) {
 	for _, n := range nodes {
 		AwaitReady(t, n)
 		Until(t, n.Identity().Node+" has removed what its shards gave away", func() bool {
-			return !slices.ContainsFunc(n.Shards()[1:], func(s *shard.Shard) bool {
-				r := s.Local.Load()
+			return !slices.ContainsFunc(n.Table().Shards()[1:], func(s *shard.Shard) bool {
+				r := s.Local()
 				if r == nil {
 					return false
 				}
 				copied := r.Group() == nil || r.Group().LastIndex() < r.State.AppliedIndex() // a snapshot may briefly be ahead of the log
-				return copied || r.State.Bounds().MigratingKeys() || !r.Indexing.Searchable.Load()
+				return copied || r.State.Bounds().MigratingKeys() || !r.IsSearchable()
 			})
 		})
 		AwaitReady(t, n)
@@ -224,8 +224,8 @@ func TestSplitOfALoneNode(t *testing.T) {
 	CloseNode(t, n)
 
 	n = StartNode(t, config)
-	if fmt.Sprint(n.Claims()) != "[{0 0 4096 4096} {1 2 0 1023} {2 2 2048 3071} {3 2 1024 2047} {4 2 3072 4095}]" {
-		t.Errorf("the shards are %v", n.Claims())
+	if fmt.Sprint(n.Table().Claims()) != "[{0 0 4096 4096} {1 2 0 1023} {2 2 2048 3071} {3 2 1024 2047} {4 2 3072 4095}]" {
+		t.Errorf("the shards are %v", n.Table().Claims())
 	}
 	clients.verify()
 	AdvanceClock(t, n, 2*time.Hour)
@@ -253,7 +253,7 @@ func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 		n, p := StartMailNode(t, OneShard)
 		mailboxes := make([]string, 2) // one with its queue in each half
 		for i := 0; slices.Contains(mailboxes, ""); i++ {
-			mailboxes[jobs.TargetKey(n.ShardByID(1).Claim(), record.Subject(fmt.Sprint("m", i))).Slot()/(record.Slots/2)] = fmt.Sprint("m", i)
+			mailboxes[jobs.TargetKey(n.Table().ShardByID(1).Claim(), record.Subject(fmt.Sprint("m", i))).Slot()/(record.Slots/2)] = fmt.Sprint("m", i)
 		}
 		const people = 12
 		tellAll := func(text string) {
@@ -289,7 +289,7 @@ func TestSplitKeepsTheOrderOfWaitingDeliveries(t *testing.T) {
 				}
 			}
 		}
-		if again, err := n.Replay(t.Context(), record.Subject(mailboxes[0]), began); again != 3*people || err != nil {
+		if again, err := n.Jobs().Replay(t.Context(), record.Subject(mailboxes[0]), began); again != 3*people || err != nil {
 			t.Errorf("%d are replayed: %v", again, err)
 		}
 	})
@@ -369,24 +369,24 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 		crashes := map[string]*storage.CrashableFS{}
 		crash := func(step string) { // capture the disk before and after a flush
 			crashes[step] = storage.CrashClone(disk, 50, 1)
-			if err := n.Store.Flush(); err != nil {
+			if err := n.Host().Store.Flush(); err != nil {
 				t.Fatal(err)
 			}
 			crashes[step+", flushed"] = storage.CrashClone(disk, 0, 1)
 		}
 		Populate(t, n, people)
-		parent := n.ShardByID(1).Local.Load()
-		parent.Indexing.Searchable.Store(false) // stall the split
+		parent := n.Table().ShardByID(1).Local()
+		resume := parent.StallResize()
 		planned := BeginSplit(t, n, 1)
 		Until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
 		crash("copied")
 		cluster.ReplicasLock(n).Lock() // keep the new shard from opening
-		parent.Indexing.Searchable.Store(true)
-		Until(t, "the split is visible", func() bool { return n.ShardByID(2) != nil })
+		resume()
+		Until(t, "the split is visible", func() bool { return n.Table().ShardByID(2) != nil })
 		crash("split")
-		born, err := n.Store.Replica(2, n.ShardByID(2).Claim().Bounds())
+		born, err := n.Host().Store.Replica(2, n.Table().ShardByID(2).Claim().Bounds())
 		if err == nil {
-			err = shard.SeedLog(n.Store, born)
+			err = shard.SeedLog(n.Host().Store, born)
 		}
 		crashes["seeded"] = storage.CrashClone(disk, 0, 1)
 		if cluster.ReplicasLock(n).Unlock(); err != nil {
@@ -419,15 +419,15 @@ func TestBackupsAcrossASplit(t *testing.T) {
 		n, job := StartPopulated(t, people), backup.Job{Archive: t.TempDir()}
 		a := OpenArchive(t, job.Archive, nil)
 		TakeBackup(t, n, job)
-		parent := n.ShardByID(1).Local.Load()
-		parent.Indexing.Searchable.Store(false) // stall the split
+		parent := n.Table().ShardByID(1).Local()
+		resume := parent.StallResize()
 		planned := BeginSplit(t, n, 1)
 		Until(t, "the keys are copied", func() bool { return parent.State.Bounds().PendingChild != 0 && !parent.State.Bounds().MigratingKeys() })
 		during := TakeBackup(t, n, job)
 		RetryUntilLeader(t, func() error {
-			return n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
+			return n.Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: job.Archive, Every: time.Hour, Keep: time.Hour})
 		})
-		parent.Indexing.Searchable.Store(true)
+		resume()
 		AwaitSplit(t, n, planned)
 		Until(t, "a backup has both halves", func() bool {
 			m, err := a.Find(t.Context(), archive.Choice{})
@@ -438,8 +438,8 @@ func TestBackupsAcrossASplit(t *testing.T) {
 			AwaitSplit(t, restored, planned)
 			CheckAllPatients(t, []*cluster.Node{restored}, people)
 			awaitSplitCleanup(t, restored)
-			if !slices.Equal(restored.Claims(), n.Claims()) || restored.BootstrapInfo().Shards != 2 {
-				t.Errorf("%+v has %v, and began with %d shards", want, restored.Claims(), restored.BootstrapInfo().Shards)
+			if !slices.Equal(restored.Table().Claims(), n.Table().Claims()) || restored.BootstrapInfo().Shards != 2 {
+				t.Errorf("%+v has %v, and began with %d shards", want, restored.Table().Claims(), restored.BootstrapInfo().Shards)
 			}
 		}
 	})
@@ -481,7 +481,7 @@ func TestComparingRightAfterASplit(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartCluster(t, 1, func(c *cluster.Config) { c.Shards, c.Voters = 1, 1 })[0]
 		planned := BeginSplit(t, n, 1)
-		Until(t, "the shard is made", func() bool { return n.ShardByID(cluster.ShardID(planned.New)) != nil })
+		Until(t, "the shard is made", func() bool { return n.Table().ShardByID(cluster.ShardID(planned.New)) != nil })
 		err := n.CompareReplicas(t.Context(), func(c control.Comparison) {
 			if c.Err != nil {
 				t.Errorf("shard %d: %v", c.Shard, c.Err)

@@ -19,17 +19,17 @@ import (
 // node, the node opens an empty replica that has never voted, and the leader fills it.
 
 // resizeLoop opens shards created by splits and erases shards absorbed by merges, until ctx is done.
-func (h *holder) resizeLoop(ctx context.Context, split, placed <-chan struct{}) {
+func (rs *replicaSet) resizeLoop(ctx context.Context, split, placed <-chan struct{}) {
 	for ctx.Err() == nil {
 		var again <-chan time.Time
-		if h.control.Table.Claims() != nil {
-			if err := h.eraseAbsorbed(ctx); err != nil && ctx.Err() == nil {
-				h.control.Host.Log.Warn("cannot erase a merged shard; will retry", "error", err)
+		if rs.table.Claims() != nil {
+			if err := rs.eraseAbsorbed(ctx); err != nil && ctx.Err() == nil {
+				rs.host.Log.Warn("cannot erase a merged shard; will retry", "error", err)
 			}
-			if err := h.holdNewShards(ctx); err != nil && ctx.Err() == nil {
-				h.control.Host.Log.Warn("cannot open a shard created by a split; will retry", "error", err)
+			if err := rs.adoptNewShards(ctx); err != nil && ctx.Err() == nil {
+				rs.host.Log.Warn("cannot open a shard created by a split; will retry", "error", err)
 			}
-			again = h.control.Host.Clock.Base.After(tidyEvery)
+			again = rs.host.Clock.Base.After(tidyEvery)
 		}
 		select {
 		case <-split:
@@ -40,87 +40,87 @@ func (h *holder) resizeLoop(ctx context.Context, split, placed <-chan struct{}) 
 	}
 }
 
-// holdNewShards opens this node's replicas of shards created by splits.
-func (h *holder) holdNewShards(ctx context.Context) error {
-	lacking, err := h.openNewShards(ctx, false)
-	if err != nil || !lacking {
+// adoptNewShards opens this node's replicas of shards created by splits.
+func (rs *replicaSet) adoptNewShards(ctx context.Context) error {
+	missing, err := rs.openNewShards(ctx, false)
+	if err != nil || !missing {
 		return err
 	}
 	// Confirm that the placement is current. A stale one may list a replica that the node has since erased.
-	proving, cancel := context.WithTimeout(ctx, shard.LeaderTimeout)
+	bounded, cancel := context.WithTimeout(ctx, shard.LeaderTimeout)
 	defer cancel()
-	if h.control.Table.AwaitControl(proving) != nil {
+	if rs.table.AwaitControl(bounded) != nil {
 		return nil // resizeLoop will retry
 	}
-	_, err = h.openNewShards(ctx, true)
+	_, err = rs.openNewShards(ctx, true)
 	return err
 }
 
 // openNewShards opens the shards whose state a local split has created. If the placement assigns the node other new
-// shards, it opens them empty when proved is true, and sets lacking otherwise.
-func (h *holder) openNewShards(ctx context.Context, proved bool) (lacking bool, err error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	has, err := h.holdings()
-	self, malformed := placement.ParseServer(h.control.Host.Server)
+// shards, it opens them empty when confirmed is true, and sets missing otherwise.
+func (rs *replicaSet) openNewShards(ctx context.Context, confirmed bool) (missing bool, err error) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	list, err := rs.holdings()
+	self, malformed := placement.ParseServer(rs.host.Server)
 	if err := errors.Join(err, malformed); err != nil {
 		return false, err
 	}
-	for _, s := range h.control.Table.Shards()[1:] {
+	for _, s := range rs.table.Shards()[1:] {
 		claim := s.Claim()
 		// A replica that still owns the slots may apply the split at any time, so check this before Store.Has.
-		if _, noted := has[s.ID]; noted || claim.Generation == 0 || h.control.Host.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
+		if _, listed := list[s.ID]; listed || claim.Generation == 0 || rs.host.Store.CheckSlotsFree(storage.ShardID(s.ID), claim.Low, claim.High) != nil {
 			continue
 		}
 		named := func(r placement.Replica) bool { return r.Server == self }
 		switch {
-		case h.control.Host.Store.Has(storage.ShardID(s.ID)):
-			if err := h.inherit(s); err != nil {
+		case rs.host.Store.Has(storage.ShardID(s.ID)):
+			if err := rs.inherit(s); err != nil {
 				err = fmt.Errorf("cluster: shard %d: %w", s.ID, err)
 				if ctx.Err() == nil {
-					h.control.Fail(err) // as for any replica that cannot be opened
+					rs.config.fail(err) // as for any replica that cannot be opened
 				}
 				return false, err
 			}
-		case !slices.ContainsFunc(h.control.Host.Places.Replicas(s.ID), named):
-		case proved:
-			if _, err := h.resetReplica(ctx, s, datadir.Holding{How: datadir.Added}); err != nil {
+		case !slices.ContainsFunc(rs.host.Places.Replicas(s.ID), named):
+		case confirmed:
+			if _, err := rs.resetReplica(ctx, s, datadir.Holding{How: datadir.Added}); err != nil {
 				return false, err
 			}
 		default:
-			lacking = true
+			missing = true
 		}
 	}
-	return lacking, nil
+	return missing, nil
 }
 
 // inherit opens a shard whose state a local split has created. It records the replica after its state and log are
-// durable, and before it can vote. h.mu must be held.
-func (h *holder) inherit(s *shard.Shard) error {
+// durable, and before it can vote. rs.mu must be held.
+func (rs *replicaSet) inherit(s *shard.Shard) error {
 	var parent *shard.Replica
-	for _, other := range h.control.Table.Shards() {
-		if r := other.Local.Load(); r != nil && ShardID(r.State.Bounds().SplitChild) == s.ID {
+	for _, other := range rs.table.Shards() {
+		if r := other.Local(); r != nil && ShardID(r.State.Bounds().SplitChild) == s.ID {
 			parent = r
 		}
 	}
-	r, err := h.openReplica(s)
+	r, err := rs.config.open(s)
 	if err != nil {
 		return err
 	}
-	if err = shard.SeedLog(h.control.Host.Store, r.State); err == nil {
-		faultpoint.Reach(h.control.Host.Background.Ctx, faultpoint.SplitOpening)
-		err = h.saveHolding(s.ID, datadir.Holding{How: datadir.Added})
+	if err = shard.SeedLog(rs.host.Store, r.State); err == nil {
+		faultpoint.Reach(rs.host.Background.Ctx, faultpoint.SplitOpening)
+		err = rs.saveHolding(s.ID, datadir.Holding{How: datadir.Added})
 	}
 	if err == nil {
-		s.Local.Store(r)
+		s.Attach(r)
 		err = r.Join(nil)
 	}
 	if err != nil {
-		s.Local.Store(nil)
+		s.Detach()
 		return errors.Join(err, r.Close())
 	}
 	if parent != nil && parent.Established() {
-		h.control.Host.Background.Run(shard.Splitter{Replica: r}.Campaign)
+		rs.host.Background.Run(r.Campaign)
 	}
 	return nil
 }

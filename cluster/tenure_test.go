@@ -47,8 +47,8 @@ func heldNode(t *testing.T) (*cluster.Node, holdAt, func()) {
 	var once sync.Once
 	release := func() { once.Do(func() { close(h.release) }) }
 	t.Cleanup(func() { release(); _ = n.Close() })
-	for _, s := range n.Shards() { // wait until every group is in the window
-		Until(t, "established", func() bool { return s.Local.Load().Established() })
+	for _, s := range n.Table().Shards() { // wait until every group is in the window
+		Until(t, "established", func() bool { return s.Local().Established() })
 	}
 	return n, h, release
 }
@@ -77,7 +77,7 @@ func TestReadOnlyTransactionInNewTerm(t *testing.T) {
 func TestALeaderShowsNothingBelowItsMarker(t *testing.T) {
 	t.Parallel()
 	n, _, _ := heldNode(t)
-	r := n.Shards()[1].Local.Load()
+	r := n.Table().Shards()[1].Local()
 	_, marker, _ := r.Tenure()
 	if s := r.ReportVisible("n2@x", 0, false); s.Verdict == shard.StatusOK && s.Visible < marker {
 		t.Errorf("says that it shows %d of term %d, whose marker is %d", s.Visible, s.Term, marker)

@@ -124,9 +124,9 @@ func (c *tracedNodes) place(t *testing.T) (subject record.Subject, leader, holde
 		if leader == nil {
 			return false
 		}
-		s := leader.ShardOf(subject)
-		s.Local.Load().AsLeader.Origins.Count(leader.Config().DataCentre, 1000, leader.Config().Clock.Now())
-		return leader.Directory.Load().Placement.Leader(placement.ShardID(s.ID)) == leader.Config().NodeID
+		s := leader.Table().ShardOf(subject)
+		s.Local().AsLeader.Origins.Count(leader.Config().DataCentre, 1000, leader.Config().Clock.Now())
+		return leader.Control().Directory.Load().Placement.Leader(placement.ShardID(s.ID)) == leader.Config().NodeID
 	})
 	return subject, leader, holder, outside
 }
@@ -137,11 +137,11 @@ func (c *tracedNodes) roles() (subject record.Subject, leader, holder, outside *
 		subject = record.Subject(fmt.Sprint(secret, i))
 		leader, holder, outside = nil, nil, nil
 		for _, n := range c.nodes {
-			switch s := n.ShardOf(subject); {
-			case s.Local.Load() == nil:
+			switch s := n.Table().ShardOf(subject); {
+			case s.Local() == nil:
 				outside = n
 			case s.Serving() == nil:
-			case s.Local.Load().Established():
+			case s.Local().Established():
 				leader = n
 			default:
 				holder = n
@@ -161,7 +161,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 		Settle(t, c.nodes[0])
 		subject, leader, holder, outside := c.place(t)
 		Update(t, holder, subject, record.RequestID{}, Put(subject, "secretname", "leeds"))
-		Until(t, "the holder writes and asks what all nodes know", func() bool { return holder.Directory.Load().Version == shard.VersionNewest })
+		Until(t, "the holder writes and asks what all nodes know", func() bool { return holder.Control().Directory.Load().Version == shard.VersionNewest })
 		if err := look(t.Context(), holder, subject); err != nil { // catch up and connect to the leader
 			t.Fatal(err)
 		}
@@ -319,7 +319,7 @@ func TestASnapshotIsTraced(t *testing.T) {
 		Update(t, c.nodes[0], secret, record.RequestID{}, Put(secret, "secretname", "leeds"))
 		var follower *shard.Replica
 		for _, n := range c.nodes {
-			if r := n.ShardOf(secret).Serving(); r != nil && !r.Established() {
+			if r := n.Table().ShardOf(secret).Serving(); r != nil && !r.Established() {
 				follower = r
 			}
 		}

@@ -22,7 +22,7 @@ func TestTwoNodesDoNotWaitForEachOthersTurn(t *testing.T) {
 		defer cancel()
 		subject := record.Subject("s1")
 		wait := make(chan int, 2)
-		sa, sb := nodes[0].ShardOf(subject), nodes[1].ShardOf(subject)
+		sa, sb := nodes[0].Table().ShardOf(subject), nodes[1].Table().ShardOf(subject)
 		for i, s := range []*shard.Shard{sa, sb} {
 			if err := s.Queue.Enter(ctx, subject); err != nil { // as Decide does
 				t.Fatal(err)
@@ -31,7 +31,7 @@ func TestTwoNodesDoNotWaitForEachOthersTurn(t *testing.T) {
 		}
 		ask := func(from *shard.Shard, to *cluster.Node, i int) {
 			question := append([]byte{byte(from.ID)}, subject...)
-			_, _ = from.Host.Peers.Call(ctx, to.Server, shard.CallTurn, question) // as TakeTurn does
+			_, _ = from.Host.Peers.Call(ctx, to.Host().Server, shard.CallTurn, question) // as TakeTurn does
 			wait <- i
 		}
 		go ask(sa, nodes[1], 0)
@@ -61,11 +61,11 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 		Settle(t, nodes[0])
 		leader, _ := leading(t, nodes)
 		nodes = slices.DeleteFunc(nodes, func(n *cluster.Node) bool { return n == leader })
-		asks, led := nodes[0].Shards()[1], nodes[1].Shards()[1]
+		asks, led := nodes[0].Table().Shards()[1], nodes[1].Table().Shards()[1]
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 
-		line := leader.Shards()[1].Queue
+		line := leader.Table().Shards()[1].Queue
 		if err := line.Enter(ctx, "s"); err != nil { // another transaction on the same subject
 			t.Fatal(err)
 		}

@@ -15,20 +15,20 @@ func TestVisibilityWaitsForConsumers(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
 		Update(t, n, "s1", record.RequestID{}, Put("s1", "ann", "leeds"))
-		r := n.ShardOf("s1").Local.Load()
-		r.Feed.Stall.Lock()
+		r := n.Table().ShardOf("s1").Local()
+		resume := r.StallApply()
 		done := make(chan error, 1)
 		go func() {
 			_, err := n.Update(t.Context(), "s1", record.RequestID{}, Put("s1", "ann", "hull"))
 			done <- err
 		}()
-		Until(t, "applied", func() bool { return r.State.AppliedIndex() > r.Feed.Fed.Load() })
+		Until(t, "applied", func() bool { return r.State.AppliedIndex() > r.FedIndex() })
 		r.Announce(r.State.AppliedIndex())
 		r.AdvanceVisible()
-		visible, fed := r.Visible.Load(), r.Feed.Fed.Load()
+		visible, fed := r.Visible.Load(), r.FedIndex()
 		body, _ := Get(t, n, "s1", cluster.Freshness{})
 		found, _ := Find(t, n, FieldTown, "leeds", 5)
-		r.Feed.Stall.Unlock()
+		resume()
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"log/slog"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,16 +20,13 @@ func TestWatchdogTellsBusyCoresFromASlowDisk(t *testing.T) {
 		{"both", 30 * time.Millisecond, 900 * time.Millisecond, shard.SlowAppend},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := &Node{config: Config{Clock: shard.SystemClock{}}, Host: shard.Host{Log: slog.New(slog.DiscardHandler), Started: time.Now()}}
-			n.watch.begin(n)
-			var appending atomic.Int64
+			d := newDiskMonitor(&Config{Logger: slog.New(slog.DiscardHandler)}, nil)
 			for range 10 {
-				n.Contention.NoteCoreWait(test.coreWait)
-				began := n.watch.Starts(&appending)
+				d.recordCoreWait(test.coreWait)
 				time.Sleep(test.took)
-				n.watch.Ends(&appending, began, func(p *shard.SlowDetector) *shard.Latencies { return &p.Appends })
+				d.RecordAppend(time.Now(), test.took)
 			}
-			if got, _ := n.watch.pacer.Check(time.Now()); got != test.want {
+			if got := d.assess(time.Now(), waits{}); got != test.want {
 				t.Errorf("%s: the cause is %q, want %q", test.name, got, test.want)
 			}
 		})

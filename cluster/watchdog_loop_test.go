@@ -67,8 +67,8 @@ func TestStalledRaftLoop(t *testing.T) {
 	written := writes(nodes, subject)
 	end := logs[sick.Identity().Node].set()
 	t.Cleanup(end) // before the node is closed
-	for _, s := range sick.Shards() {
-		if r := s.Local.Load(); r != nil && r.Established() {
+	for _, s := range sick.Table().Shards() {
+		if r := s.Local(); r != nil && r.Established() {
 			asking, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 			_ = r.Group().Membership.Transfer(asking, string(r.Successor().ID)) // makes the raft loop log a message
 			cancel()

@@ -54,8 +54,8 @@ func (s *faultyDisks) set(t testing.TB, n *cluster.Node, f labdisk.Faults) {
 
 // led counts the shards that a node leads, the control group too.
 func led(n *cluster.Node) (count int) {
-	for _, s := range n.Shards() {
-		if r := s.Local.Load(); r != nil && r.Established() {
+	for _, s := range n.Table().Shards() {
+		if r := s.Local(); r != nil && r.Established() {
 			count++
 		}
 	}
@@ -69,7 +69,7 @@ func leading(t testing.TB, nodes []*cluster.Node) (leader *cluster.Node, subject
 		for _, leader = range nodes {
 			for i := range 100 {
 				subject = record.Subject(fmt.Sprint("w", i))
-				if r := leader.ShardOf(subject).LocalLeader(); r != nil && r.Established() {
+				if r := leader.Table().ShardOf(subject).LocalLeader(); r != nil && r.Established() {
 					return true
 				}
 			}
@@ -244,7 +244,7 @@ func TestAllNodesSlow(t *testing.T) {
 		for _, n := range nodes {
 			Until(t, "everybody has heard that all are slow", func() bool {
 				count := 0
-				for _, load := range n.Peers.Loads() {
+				for _, load := range n.Host().Peers.Loads() {
 					if load.Slow {
 						count++
 					}
@@ -254,12 +254,12 @@ func TestAllNodesSlow(t *testing.T) {
 		}
 		Until(t, "all shards are led", allLed)
 		for _, n := range nodes {
-			for _, s := range n.Shards() {
+			for _, s := range n.Table().Shards() {
 				r := s.LocalLeader()
 				if r == nil {
 					continue
 				}
-				r.Pace.Mark(true) // not even during a brief stall
+				r.MarkStuck(true) // not even during a brief stall
 				if to := r.Successor(); to.ID != "" {
 					t.Errorf("%s would hand a shard over to %s, which is as slow", n.Identity().Node, to.ID)
 				}
@@ -284,7 +284,7 @@ func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 			}
 			Until(t, "everybody has heard that all are slow", func() bool {
 				return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
-					return slices.ContainsFunc(nodes, func(of *cluster.Node) bool { return !n.Peers.Loads()[of.Server].Slow })
+					return slices.ContainsFunc(nodes, func(of *cluster.Node) bool { return !n.Host().Peers.Loads()[of.Host().Server].Slow })
 				})
 			})
 			sick, subject := leading(t, nodes)
@@ -292,7 +292,7 @@ func TestASlowNodeLeadsForOneThatCannotWrite(t *testing.T) {
 			disks.set(t, sick, faults)
 			Until(t, "another leads the shard", func() bool {
 				return slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
-					r := n.ShardOf(subject).LocalLeader()
+					r := n.Table().ShardOf(subject).LocalLeader()
 					return n != sick && r != nil && r.Established()
 				})
 			})
@@ -309,12 +309,12 @@ func TestASlowNodeIsTheLastToGiveItsState(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3)
 		Settle(t, nodes[0])
-		from := &shard.SnapshotSources{Replica: nodes[0].Shards()[1].Local.Load()}
-		near := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Server == from.Servers()[0] })]
+		from := &shard.SnapshotSources{Replica: nodes[0].Table().Shards()[1].Local()}
+		near := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Host().Server == from.Servers()[0] })]
 		cluster.Quarantine(near)
 		Until(t, "it is the last", func() bool {
 			servers := from.Servers()
-			return servers[0] != near.Server && servers[len(servers)-1] == near.Server
+			return servers[0] != near.Host().Server && servers[len(servers)-1] == near.Host().Server
 		})
 	})
 }
@@ -385,9 +385,9 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 		Populate(t, nodes[0], 1)
 		Settle(t, nodes[0])
 		sick, subject := leading(t, nodes)
-		for _, s := range sick.Shards() {
+		for _, s := range sick.Table().Shards() {
 			for _, other := range nodes {
-				s.Local.Load().AsLeader.Transfers.Note(other.Server, time.Now())
+				s.Local().AsLeader.Transfers.Note(other.Host().Server, time.Now())
 			}
 		}
 		end := writes(nodes, subject)
@@ -496,12 +496,12 @@ func TestAppendWaitsForRoom(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		closing, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := cluster.FullDiskWatchdog().WaitForLogSpace(closing); !errors.Is(err, cluster.ErrFull) {
+		if err := cluster.FullDisk().WaitForLogSpace(closing); !errors.Is(err, cluster.ErrFull) {
 			t.Fatalf("appends to a full disk: %v", err)
 		}
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
-		r := n.Shards()[1].Local.Load()
+		r := n.Table().Shards()[1].Local()
 		cluster.SetDiskFull(n)
 		if err := (shard.WatchedLog{Log: discardLog{}, Replica: r}).Append(1, nil); err != nil { // the next watchdog check finds space
 			t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/server/apitest"
+	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -105,6 +106,8 @@ type deadLetterCluster struct {
 	*apitest.Cluster
 	w *disclosureRig
 }
+
+func (p deadLetterCluster) Outbox() backend.Outbox { return p }
 
 func (p deadLetterCluster) DeadLetters(context.Context, int) ([]cluster.DeadLetter, error) {
 	return p.w.letters, nil

@@ -32,7 +32,7 @@ func TestRecallOfPeopleThatEarlierBuildsStored(t *testing.T) {
 		})
 	}
 	note := func(stands string) {
-		for _, shard := range s.Shards()[1:] {
+		for _, shard := range s.Table().Shards()[1:] {
 			key := record.Key{Subject: shard.Claim().InternalSubject("backfill/" + people.UnusualBackfill), Table: record.ShardComposites}
 			s.change(string(key.Subject), func(r record.Reader) (record.Mutation, error) {
 				was, _, err := r.Get(key)

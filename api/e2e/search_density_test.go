@@ -18,7 +18,7 @@ import (
 // awaitReindexed waits until searches may use every plan.
 func (s *spine) awaitReindexed() {
 	s.await("reindexed shards", func() bool {
-		local, _ := s.Searchers()
+		local, _ := s.Table().Searchers()
 		return shard.AreAll(local, func(r *shard.Replica) bool { return r.Jobs.IsReindexed(s.t.Context()) })
 	})
 }
@@ -68,7 +68,7 @@ func TestDenseSearchesEqualAScan(t *testing.T) {
 	for i := range population {
 		store(i)
 	}
-	matches, engineSearches := 0, s.Index.Metrics().Searches
+	matches, engineSearches := 0, s.Host().Index.Metrics().Searches
 	for range 150 {
 		store(rng.IntN(population))
 		d := draw(0)
@@ -94,7 +94,7 @@ func TestDenseSearchesEqualAScan(t *testing.T) {
 			}
 		}
 	}
-	if used := s.Index.Metrics().Searches - engineSearches; matches < 500 || used > 0 {
+	if used := s.Host().Index.Metrics().Searches - engineSearches; matches < 500 || used > 0 {
 		t.Errorf("%d matches were found, and the search index was used %d times", matches, used)
 	}
 }

@@ -100,7 +100,7 @@ func (s *spine) intercept(around func(subject record.Subject, decide func(contex
 	s.around = around
 }
 
-func (s *spine) Writes(version int) bool {
+func (s *spine) Supports(version int) bool {
 	return s.Node.Writes(version) && !(s.older.Load() && version >= cluster.VersionMatching)
 }
 

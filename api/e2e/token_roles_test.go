@@ -153,7 +153,7 @@ type mixedVersionCluster struct {
 	version int
 }
 
-func (u *mixedVersionCluster) Writes(version int) bool { return version <= u.version }
+func (u *mixedVersionCluster) Supports(version int) bool { return version <= u.version }
 
 // No token without roles is issued during an upgrade, because an older node would mistake it for a gateway's caller.
 func TestStatedRolesBeginWithTheCluster(t *testing.T) {

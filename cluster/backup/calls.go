@@ -167,11 +167,11 @@ func nodeOf(server string) string {
 }
 
 // replicas returns this node's open replicas.
-func (s *Service) replicas() map[uint16]shard.BackupSource {
-	held := map[uint16]shard.BackupSource{}
+func (s *Service) replicas() map[uint16]*shard.Replica {
+	held := map[uint16]*shard.Replica{}
 	for _, of := range s.node.Table.Shards() {
-		if r := of.Local.Load(); r != nil && r.Group() != nil {
-			held[uint16(r.ID)] = shard.BackupSource{Replica: r}
+		if r := of.Local(); r != nil && r.Group() != nil {
+			held[uint16(r.ID)] = r
 		}
 	}
 	return held

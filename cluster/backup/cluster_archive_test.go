@@ -116,7 +116,7 @@ func (a *testArchive) schedule(n *cluster.Node, changes ...func(*backup.Schedule
 		change(&s)
 	}
 	Until(a.t, "the cluster version is known", func() bool { return n.Writes(cmp.Or(n.Config().MaxVersion, shard.VersionNewest)) })
-	RetryUntilLeader(a.t, func() error { return n.Backups.SetSchedule(a.t.Context(), &s) })
+	RetryUntilLeader(a.t, func() error { return n.Backups().SetSchedule(a.t.Context(), &s) })
 	untilRestorable(a.t, n)
 }
 
@@ -155,7 +155,7 @@ func untilRisk(t *testing.T, n *cluster.Node, text string) {
 
 func backupMetric(t *testing.T, n *cluster.Node, name string) float64 {
 	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(n.Backups)
+	registry.MustRegister(n.Backups())
 	families, err := registry.Gather()
 	NoError(t, err)
 	for _, family := range families {
@@ -221,7 +221,7 @@ func TestArchiveUnmounted(t *testing.T) {
 		link := filepath.Join(t.TempDir(), "link")
 		NoError(t, os.Symlink(n.Config().Dir, link))
 		for dir, want := range map[string]string{a.dir + "/none": "does not exist", link + "/a": "data directory"} {
-			err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: dir, Every: time.Hour, Keep: time.Hour})
+			err := n.Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: dir, Every: time.Hour, Keep: time.Hour})
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}
@@ -237,7 +237,7 @@ func TestArchiveUnmounted(t *testing.T) {
 		untilRestorable(t, n)
 		a.checkRestores(20)
 
-		NoError(t, n.Backups.SetSchedule(t.Context(), nil))
+		NoError(t, n.Backups().SetSchedule(t.Context(), nil))
 		Pause(t, time.Second)
 		NoError(t, os.RemoveAll(a.glob("")[0]))
 		a.schedule(n)
@@ -478,7 +478,7 @@ func TestArchiveWithADayOfLog(t *testing.T) {
 		}
 		a.filler.Store(a.glob("cuts/*")[0][len(a.dir)+1:], cuts)
 
-		leader := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Shards()[0].LocalLeader() != nil })
+		leader := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().Shards()[0].LocalLeader() != nil })
 		n := nodes[(leader+1)%3]
 		began = time.Now()
 		CloseNode(t, nodes[leader])

@@ -196,7 +196,7 @@ func TestRestoresUnderFaults(t *testing.T) {
 		}
 		Until(t, "the nodes have told their builds", func() bool { return nodes[0].Load().Writes(shard.VersionBackups) })
 		RetryUntilLeader(t, func() error {
-			return nodes[0].Load().Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
+			return nodes[0].Load().Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
 		})
 		AwaitBackup(t, nodes[0].Load(), RequestBackup(t, nodes[0].Load(), backup.Job{Archive: location}))
 		clients, stop := writeSequences(t, 3, func() *cluster.Node { return nodes[rand.N(3)].Load() })
@@ -221,7 +221,7 @@ func TestRestoresUnderFaults(t *testing.T) {
 				lines[n.Config().NodeID].SetCut(false)
 			}},
 			{"a node takes all leaderships", func(_ int, n *cluster.Node) {
-				for id := range n.Shards() {
+				for id := range n.Table().Shards() {
 					_ = n.TransferLeader(t.Context(), placement.ShardID(id), n.Config().NodeID) // which may be refused
 				}
 			}},
@@ -231,7 +231,7 @@ func TestRestoresUnderFaults(t *testing.T) {
 				Settle(t, n)
 			}},
 			{"a shard is split", func(_ int, n *cluster.Node) {
-				if shards := len(n.Shards()); shards < 8 {
+				if shards := len(n.Table().Shards()); shards < 8 {
 					AwaitSplit(t, n, BeginSplit(t, n, placement.ShardID(1+random.IntN(shards-1))))
 				}
 			}},
@@ -248,7 +248,7 @@ func TestRestoresUnderFaults(t *testing.T) {
 		for round := range *backupRounds {
 			began, victim, fault := time.Now(), random.IntN(3), faults[(int(*backupSeed)+round+len(faults)-1)%len(faults)]
 			if random.IntN(2) == 0 { // the node that takes the backups
-				victim = max(0, slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return nodes[i].Load().Shards()[0].LocalLeader() != nil }))
+				victim = max(0, slices.IndexFunc([]int{0, 1, 2}, func(i int) bool { return nodes[i].Load().Table().Shards()[0].LocalLeader() != nil }))
 			}
 			witness := nodes[(victim+1)%3].Load()
 			id := RequestBackup(t, witness, backup.Job{Archive: location, Full: random.IntN(2) == 0})
@@ -340,7 +340,7 @@ func TestACutIsOneMoment(t *testing.T) {
 		var cuts [][]uint64
 		Until(t, "cuts are made", func() bool {
 			before := written()
-			cut, err := cutter.Backups.Cut(t.Context())
+			cut, err := cutter.Backups().Cut(t.Context())
 			if err != nil {
 				return false
 			}
@@ -357,10 +357,10 @@ func TestACutIsOneMoment(t *testing.T) {
 			return len(cuts) >= 10**backupRounds
 		})
 		var unheld []uint64
-		for id := range nodes[0].Shards() {
+		for id := range nodes[0].Table().Shards() {
 			from := written()
 			Until(t, "writes go on", func() bool { return written() > from+30 })
-			unheld = append(unheld, nodes[0].ShardByID(cluster.ShardID(id)).Local.Load().Visible.Load())
+			unheld = append(unheld, nodes[0].Table().ShardByID(cluster.ShardID(id)).Local().Visible.Load())
 		}
 		stop()
 		writing.Wait()
@@ -381,12 +381,12 @@ func TestACutIsOneMoment(t *testing.T) {
 func TestAHold(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 })
-		hold := func(id uint64) (r shard.BackupSource, visible uint64) {
+		hold := func(id uint64) (r *shard.Replica, visible uint64) {
 			Until(t, "the leader holds", func() bool {
 				for _, n := range nodes {
 					var err error
-					r.Replica = n.ShardByID(1).Local.Load()
-					if _, visible, err = r.Hold(id); err == nil {
+					r = n.Table().ShardByID(1).Local()
+					if _, visible, err = r.HoldVisible(id); err == nil {
 						return true
 					}
 				}
@@ -396,21 +396,21 @@ func TestAHold(t *testing.T) {
 		}
 		began := time.Now()
 		r, visible := hold(1)
-		if d := Update(t, nodes[0], "s", record.RequestID{}, Put("s", "a", "b")); time.Since(began) < shard.MaxHold && r.Replica.Established() {
+		if d := Update(t, nodes[0], "s", record.RequestID{}, Put("s", "a", "b")); time.Since(began) < shard.MaxHold && r.Established() {
 			t.Errorf("%v was acknowledged while the leader held at %d", d.Position, visible)
 		}
-		Until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.MaxHold && r.Replica.Visible.Load() > visible })
-		if err := r.Release(1)(t.Context()); err == nil {
+		Until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.MaxHold && r.Visible.Load() > visible })
+		if err := r.ReleaseVisible(1)(t.Context()); err == nil {
 			t.Error("a hold counts that had lapsed")
 		}
 		var prove func(context.Context) error
 		Until(t, "a hold counts", func() bool {
 			r, _ = hold(2)
-			prove = r.Release(2)
+			prove = r.ReleaseVisible(2)
 			return prove(t.Context()) == nil
 		})
-		term := r.Replica.Group().Term()
-		Until(t, "another node leads", func() bool { return r.Replica.Group().Term() > term || r.Replica.Transfer(t.Context(), "") == nil })
+		term := r.Group().Term()
+		Until(t, "another node leads", func() bool { return r.Group().Term() > term || r.Transfer(t.Context(), "") == nil })
 		if err := prove(t.Context()); err == nil {
 			t.Error("a hold counts whose leader was deposed")
 		}

@@ -49,7 +49,7 @@ func TestBackupAndRestore(t *testing.T) {
 		if _, err := OpenArchive(t, location, nil).Find(t.Context(), archive.Choice{}); !errors.Is(err, archive.ErrKey) {
 			t.Errorf("without keys: %v", err)
 		}
-		oldID, _ := nodes[0].ClusterID(t.Context())
+		oldID, _ := nodes[0].Control().ClusterID(t.Context())
 		for _, n := range nodes {
 			CloseNode(t, n)
 		}
@@ -72,8 +72,8 @@ func TestBackupAndRestore(t *testing.T) {
 		if body, _ := Get(t, one, "later", cluster.Freshness{Level: cluster.Positioned, Position: position}); body != "later|york" {
 			t.Errorf("at a position of the old cluster the second backup has %q", body)
 		}
-		if id, err := one.ClusterID(t.Context()); err != nil || id == oldID || len(one.Directory.Load().Nodes) != 1 || BackupReport(t, one).Last != nil {
-			t.Errorf("cluster %s (%v) after %s, with %+v", id, err, oldID, one.Directory.Load().Nodes)
+		if id, err := one.Control().ClusterID(t.Context()); err != nil || id == oldID || len(one.Control().Directory.Load().Nodes) != 1 || BackupReport(t, one).Last != nil {
+			t.Errorf("cluster %s (%v) after %s, with %+v", id, err, oldID, one.Control().Directory.Load().Nodes)
 		}
 		restored := []*cluster.Node{one}
 		for _, id := range []string{"n1", "n2"} { // names that the old cluster had
@@ -127,16 +127,16 @@ func TestABackupTakesNewBases(t *testing.T) {
 		bases("a new key", 1, 2)
 
 		Until(t, "the run is over", func() bool { // and renews no claim
-			n.ShardByID(1).Unarchived.Store(nil)
+			n.Table().ShardByID(1).RetainLog(nil)
 			Pause(t, 3*n.Config().BackupInterval)
-			return n.ShardByID(1).Unarchived.Load() == nil
+			return n.Table().ShardByID(1).RetainLog(nil) == nil
 		})
 		for range 10 {
-			if _, err := n.ShardByID(1).Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
+			if _, err := n.Table().ShardByID(1).Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := n.ShardByID(1).Local.Load().Group().Compactor.Snapshot(); err != nil {
+		if err := n.Table().ShardByID(1).Local().Group().Compactor.Snapshot(); err != nil {
 			t.Fatal(err)
 		}
 		bases("the log was compacted", 1)
@@ -161,13 +161,13 @@ func TestBackupsThatAreRefused(t *testing.T) {
 			if got := AwaitBackup(t, nodes[0], RequestBackup(t, nodes[0], backup.Job{Archive: location})); !strings.Contains(got.Error, want) {
 				t.Errorf("%+v, want %q", got, want)
 			}
-			err := nodes[1].Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
+			err := nodes[1].Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
 			if !errors.As(err, new(*cluster.RefusedError)) || !strings.Contains(err.Error(), want) {
 				t.Errorf("a schedule: %v, want %q", err, want)
 			}
 		}
 		for _, job := range []backup.Job{{Archive: "relative"}, {Archive: "ftp://host/a"}, {Archive: "/a", Rate: 1}} {
-			if _, err := nodes[0].Backups.Create(t.Context(), job); !errors.As(err, new(*cluster.RefusedError)) {
+			if _, err := nodes[0].Backups().Create(t.Context(), job); !errors.As(err, new(*cluster.RefusedError)) {
 				t.Errorf("%+v: %v", job, err)
 			}
 		}
@@ -178,7 +178,7 @@ func TestNoBackupWithAnOlderBuild(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartPopulated(t, 1, func(c *cluster.Config) { c.MaxVersion = shard.VersionBackups - 1 })
 		Until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups - 1) })
-		if _, err := n.Backups.Create(t.Context(), backup.Job{Archive: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "n1 runs a build") {
+		if _, err := n.Backups().Create(t.Context(), backup.Job{Archive: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "n1 runs a build") {
 			t.Error(err)
 		}
 	})
@@ -228,10 +228,10 @@ func TestABackupIsCancelled(t *testing.T) {
 			r := BackupReport(t, n)
 			return r.Progress != nil && r.Progress.Job != nil && r.Progress.Job.Shards > 0
 		})
-		if _, err := n.Backups.Create(t.Context(), job); err == nil || !strings.Contains(err.Error(), id+" is being taken") {
+		if _, err := n.Backups().Create(t.Context(), job); err == nil || !strings.Contains(err.Error(), id+" is being taken") {
 			t.Errorf("a second one: %v", err)
 		}
-		if got, err := n.Backups.Cancel(t.Context()); got != id || err != nil || AwaitBackup(t, n, id).Error != "it was cancelled" {
+		if got, err := n.Backups().Cancel(t.Context()); got != id || err != nil || AwaitBackup(t, n, id).Error != "it was cancelled" {
 			t.Fatal(got, err)
 		}
 		if markers, _ := filepath.Glob(filepath.Join(job.Archive, "*", "jobs", "*")); len(markers) > 0 {
@@ -246,7 +246,7 @@ func TestScheduledBackups(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, location := StartPopulated(t, 10), t.TempDir()
 		Until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
-		if err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: 90 * time.Minute}); err != nil {
+		if err := n.Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: 90 * time.Minute}); err != nil {
 			t.Fatal(err)
 		}
 		a, last := OpenArchive(t, location, nil), ""
@@ -357,7 +357,7 @@ func TestShippingFollowsABackupThatCameLate(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, location := StartPopulated(t, 10), t.TempDir()
 		Until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
-		if err := n.Backups.SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}); err != nil {
+		if err := n.Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}); err != nil {
 			t.Fatal(err)
 		}
 		a := OpenArchive(t, location, nil)

@@ -160,12 +160,12 @@ func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
 		s.claim(q, replicas)
 	}
 	for id, r := range replicas {
-		term, visible, err := r.Hold(q.ID)
+		term, visible, err := r.HoldVisible(q.ID)
 		if err != nil {
 			continue
 		}
 		of := archive.ShardCut{Shard: id, EntryID: consensus.EntryID{Index: visible, Term: term}}
-		b := r.Replica.State.Bounds()
+		b := r.State.Bounds()
 		if of.Low, of.High = b.Low, b.High; visible < b.Since {
 			continue // it had different slots at that index
 		}
@@ -182,7 +182,7 @@ func (s *Service) release(ctx context.Context, id uint64) (proved []archive.Shar
 	var mu sync.Mutex
 	var proving sync.WaitGroup
 	for of, r := range s.replicas() {
-		prove := r.Release(id)
+		prove := r.ReleaseVisible(id)
 		proving.Go(func() {
 			if prove(ctx) == nil {
 				mu.Lock()

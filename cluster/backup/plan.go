@@ -111,7 +111,7 @@ func readRecord[T any](v getter, key record.Key) (p T, version uint64, err error
 
 // plan reads the plan from the local replica, which may be stale.
 func (s *Service) plan() (Plan, error) {
-	r := s.node.Table.ShardByID(0).Local.Load()
+	r := s.node.Table.ShardByID(0).Local()
 	if r == nil || r.State.AppliedIndex() == 0 {
 		return Plan{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}

@@ -50,7 +50,7 @@ type JobProgress struct {
 // progress returns the status of this node's runs, or nil if it does not lead the control group.
 func (s *Service) progress() *Progress {
 	p, err := s.plan()
-	if r := s.replicas()[0]; err != nil || r.Replica == nil || !r.Replica.Established() {
+	if r := s.replicas()[0]; err != nil || r == nil || !r.Established() {
 		return nil
 	}
 	standing := func(location string) (of Progress) {

@@ -264,10 +264,10 @@ func sameSlots(a, b archive.ShardCut) bool {
 // not, and a cluster restored from that cut would not open the new shard.
 func (r *run) isPlaced(cut archive.Cut) error {
 	replica := r.service.replicas()[0]
-	if replica.Replica == nil {
+	if replica == nil {
 		return shard.ErrNoReplica
 	}
-	view, err := replica.Replica.State.View(cut.Shards[0].Index)
+	view, err := replica.State.View(cut.Shards[0].Index)
 	if err != nil {
 		return err
 	}

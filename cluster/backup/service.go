@@ -66,7 +66,7 @@ func New(node *control.Control, config Config) *Service {
 func (s *Service) Run(ctx context.Context) {
 	for s.wait(ctx, s.pace) {
 		var wanted []string
-		if r := s.node.Table.ShardByID(0).Local.Load(); r != nil && r.Established() {
+		if r := s.node.Table.ShardByID(0).Local(); r != nil && r.Established() {
 			p, err := s.plan()
 			if err != nil {
 				continue

@@ -40,11 +40,11 @@ const (
 )
 
 // claim makes the local replicas keep their logs for an archive, in addition to the claims of other archives.
-func (s *Service) claim(q holdRequest, replicas map[uint16]shard.BackupSource) {
+func (s *Service) claim(q holdRequest, replicas map[uint16]*shard.Replica) {
 	now := s.now().Now()
 	renewed := claims{map[uint16]uint64{}, now.Add(logClaimTTL)}
 	for id, r := range replicas {
-		if renewed.from[id] = max(r.Replica.Visible.Load(), 1); q.Keep[id] != 0 {
+		if renewed.from[id] = max(r.Visible.Load(), 1); q.Keep[id] != 0 {
 			renewed.from[id] = min(renewed.from[id], q.Keep[id])
 		}
 	}
@@ -63,7 +63,7 @@ func (s *Service) claim(q holdRequest, replicas map[uint16]shard.BackupSource) {
 				claim.From = min(claim.From, from)
 			}
 		}
-		r.Replica.Shard.Unarchived.Store(&claim)
+		r.Shard.RetainLog(&claim)
 	}
 }
 
@@ -200,15 +200,15 @@ func (s *Service) base(ctx context.Context, q baseRequest) (*baseProgress, error
 		return nil, nil
 	}
 	r := s.replicas()[q.Shard]
-	if r.Replica == nil || r.Replica.State.AppliedIndex() < q.AtLeast {
+	if r == nil || r.State.AppliedIndex() < q.AtLeast {
 		return nil, nil
 	}
-	snapshot, err := r.Replica.State.Snapshot()
+	snapshot, err := r.State.Snapshot()
 	if err != nil {
 		return nil, err
 	}
 	chain := at.NewChain(q.Shard, q.Job)
-	writing, stop := context.WithCancelCause(r.Replica.Ctx)
+	writing, stop := context.WithCancelCause(r.Ctx)
 	w = &baseWriter{job: q.Job, stop: stop, asked: s.now().Now()}
 	w.progress.ShardCut = archive.ShardCut{Shard: q.Shard, Chain: chain.Name, EntryID: consensus.EntryID{Index: snapshot.Index(), Term: snapshot.Term()}}
 	w.progress.Low, w.progress.High = snapshot.Slots()

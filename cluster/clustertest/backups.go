@@ -34,13 +34,13 @@ func RequestBackup(t testing.TB, n *cluster.Node, job backup.Job) string {
 	t.Helper()
 	Until(t, "the nodes have registered their versions", func() bool { return n.Writes(shard.VersionBackups) })
 	RetryUntilLeader(t, func() error {
-		_, err := n.Backups.Create(t.Context(), job)
+		_, err := n.Backups().Create(t.Context(), job)
 		if errors.As(err, new(*cluster.RefusedError)) { // an earlier attempt or the schedule has started one
 			return nil
 		}
 		return err
 	})
-	RetryUntilLeader(t, func() error { return n.AwaitControl(t.Context()) })
+	RetryUntilLeader(t, func() error { return n.Table().AwaitControl(t.Context()) })
 	r := BackupReport(t, n)
 	if r.Job != nil {
 		return r.Job.ID
@@ -54,7 +54,7 @@ func RequestBackup(t testing.TB, n *cluster.Node, job backup.Job) string {
 func BackupReport(t testing.TB, n *cluster.Node) (r backup.Report) {
 	t.Helper()
 	RetryUntilLeader(t, func() (err error) {
-		r, err = n.Backups.Report(t.Context())
+		r, err = n.Backups().Report(t.Context())
 		return err
 	})
 	return r

@@ -195,5 +195,5 @@ func Inbox(t testing.TB, n *cluster.Node, mailbox record.Subject) (lines []strin
 // AwaitDelivered waits until the outboxes have processed the events committed so far.
 func AwaitDelivered(t testing.TB, n *cluster.Node) {
 	t.Helper()
-	RetryUntilLeader(t, func() error { return n.WaitDelivered(t.Context()) })
+	RetryUntilLeader(t, func() error { return n.Jobs().WaitDelivered(t.Context()) })
 }

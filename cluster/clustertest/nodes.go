@@ -85,7 +85,7 @@ func StartPopulated(t *testing.T, people int, changes ...func(*cluster.Config)) 
 // StartJoining starts a node that joins a cluster.
 func StartJoining(t testing.TB, member *cluster.Node, config cluster.Config) *cluster.Node {
 	t.Helper()
-	config.Network.Join = []string{member.Connections.Gossip.Address()}
+	config.Network.Join = []string{member.Control().Connections.Gossip.Address()}
 	n, err := cluster.Start(t.Context(), config)
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func Resume(t *testing.T, old *cluster.Node, join ...*cluster.Node) (*cluster.No
 	t.Helper()
 	config := NetworkConfig(t, filepath.Dir(old.Config().Dir), old.Config().NodeID, CompactOften, ListenAt(t, old.Config().Network.PeerAddress))
 	for _, n := range join {
-		config.Network.Join = append(config.Network.Join, n.Connections.Gossip.Address())
+		config.Network.Join = append(config.Network.Join, n.Control().Connections.Gossip.Address())
 	}
 	n, err := cluster.Start(t.Context(), config)
 	if err == nil {
@@ -136,9 +136,9 @@ func LoseTwo(t *testing.T, people int) (last *cluster.Node, before datadir.Ident
 	Settle(t, nodes[0])
 	// A write is acknowledged once two nodes have it, which may be the two that are lost.
 	for _, other := range nodes[1:] {
-		for i, s := range other.Shards() {
-			has := s.Local.Load().Visible.Load()
-			Until(t, "the survivor has every write", func() bool { return nodes[0].Shards()[i].Local.Load().Visible.Load() >= has })
+		for i, s := range other.Table().Shards() {
+			has := s.Local().Visible.Load()
+			Until(t, "the survivor has every write", func() bool { return nodes[0].Table().Shards()[i].Local().Visible.Load() >= has })
 		}
 	}
 	var err error

@@ -13,8 +13,8 @@ import (
 
 // LocalShards lists the data shards that a node holds.
 func LocalShards(n *cluster.Node) (ids []cluster.ShardID) {
-	for _, s := range n.Shards()[1:] {
-		if s.Local.Load() != nil {
+	for _, s := range n.Table().Shards()[1:] {
+		if s.Local() != nil {
 			ids = append(ids, s.ID)
 		}
 	}
@@ -27,8 +27,8 @@ func LocalShards(n *cluster.Node) (ids []cluster.ShardID) {
 func CompareAll(t testing.TB, n *cluster.Node) {
 	t.Helper()
 	Until(t, "gossip reports every replica as alive", func() bool { // a node not yet seen in gossip would be skipped
-		for _, s := range n.Shards() {
-			if slices.ContainsFunc(n.Places.Replicas(s.ID), func(r placement.Replica) bool { return !n.Peers.Alive(r.Server) }) {
+		for _, s := range n.Table().Shards() {
+			if slices.ContainsFunc(n.Host().Places.Replicas(s.ID), func(r placement.Replica) bool { return !n.Host().Peers.Alive(r.Server) }) {
 				return false
 			}
 		}
@@ -53,7 +53,7 @@ func CompareAll(t testing.TB, n *cluster.Node) {
 			t.Errorf("shard %d at %d: %v, replicas %v", c.Shard, c.At, c.Err, c.Replicas)
 		}
 	}
-	if len(shards) != len(n.Shards()) {
+	if len(shards) != len(n.Table().Shards()) {
 		t.Errorf("compared %v", shards)
 	}
 }

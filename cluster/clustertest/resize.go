@@ -45,7 +45,7 @@ func AwaitSplit(t testing.TB, n *cluster.Node, planned placement.Split) {
 		}
 	}()
 	Until(t, fmt.Sprint("shard ", planned.Shard, " is split"), func() bool {
-		created, known := n.Directory.Load().Placement.Shard(planned.New)
+		created, known := n.Control().Directory.Load().Placement.Shard(planned.New)
 		return known && !created.Unobserved()
 	})
 }
@@ -81,7 +81,7 @@ func AwaitMerge(t testing.TB, n *cluster.Node, planned placement.Merge) {
 		}
 	}()
 	Until(t, fmt.Sprint("shard ", planned.Shard, " is merged"), func() bool {
-		e := n.Directory.Load()
+		e := n.Control().Directory.Load()
 		_, known := e.Placement.Shard(planned.Shard)
 		return e.Stored && !known
 	})
@@ -91,11 +91,11 @@ func AwaitMerge(t testing.TB, n *cluster.Node, planned placement.Merge) {
 // attempt receives the current placement to check first.
 func beginResize(t testing.TB, n *cluster.Node, try func(now placement.Placement) error) {
 	t.Helper()
-	Until(t, "all nodes have registered their versions", func() bool { return n.Writes(shard.VersionSplits) && n.Directory.Load().Stored })
+	Until(t, "all nodes have registered their versions", func() bool { return n.Writes(shard.VersionSplits) && n.Control().Directory.Load().Stored })
 	RetryUntilLeader(t, func() error {
-		if err := n.AwaitControl(t.Context()); err != nil {
+		if err := n.Table().AwaitControl(t.Context()); err != nil {
 			return err
 		}
-		return try(n.Directory.Load().Placement)
+		return try(n.Control().Directory.Load().Placement)
 	})
 }

@@ -61,7 +61,7 @@ func AwaitReady(t testing.TB, n *cluster.Node) {
 func IsSettled(t testing.TB, n *cluster.Node) bool {
 	t.Helper()
 	status, err := n.Status(t.Context())
-	e := n.Directory.Load()
+	e := n.Control().Directory.Load()
 	unregistered := slices.ContainsFunc(e.Nodes, func(node placement.Node) bool { return node.State == placement.Active && e.NodeVersions[node.ID] == 0 })
 	// A new cluster is healthy before its placement is stored and its nodes have registered their versions.
 	return err == nil && status.Healthy && len(status.Moves) == 0 && e.Stored && !unregistered
@@ -81,7 +81,7 @@ func Settle(t testing.TB, n *cluster.Node) {
 
 // HasRegistered reports whether a node has completed registration, whose last step stores the cluster ID.
 func HasRegistered(n *cluster.Node) bool {
-	formed, err := n.Store.Log(0).Stable("formation")
+	formed, err := n.Host().Store.Log(0).Stable("formation")
 	return err == nil && strings.Contains(string(formed), `"cluster":`)
 }
 

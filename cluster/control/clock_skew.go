@@ -57,10 +57,9 @@ func (g clockWatch) clockLoop(ctx context.Context) {
 				}
 			}
 			others := summarize(now, shown)
-			g.control.Host.Clock.Others.Store(others)
 			was := g.control.Host.Clock.IsAhead() || g.control.Host.Clock.IsBehind()
-			ahead := others.Ahead(now)
-			g.control.Host.Clock.Ahead.Store(int64(ahead))
+			g.control.Host.Clock.ObservePeers(others)
+			ahead := g.control.Host.Clock.Skew()
 			if is := g.control.Host.Clock.IsAhead() || g.control.Host.Clock.IsBehind(); is != was {
 				g.control.Host.Log.Warn("clock skew against most peers crossed the five-minute limit; check time synchronisation", "differ", is, "ahead_seconds", ahead.Seconds())
 			}

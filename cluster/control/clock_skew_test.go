@@ -46,12 +46,12 @@ func TestClockSkewCorrection(t *testing.T) {
 		for _, off := range test.others {
 			shown = append(shown, asked.Round(0).Add(off-test.off))
 		}
-		clock.Others.Store(summarize(asked, shown))
+		clock.ObservePeers(summarize(asked, shown))
 		now := clock.Now()
 		if off := time.Until(now.Round(0)).Round(time.Minute); off != test.want {
 			t.Errorf("%s: off by %v, want %v", test.name, off, test.want)
 		}
-		if ahead := clock.Others.Load().Ahead(clock.Base.Now()).Round(time.Minute); ahead != test.wantAhead {
+		if ahead := clock.Peers().Ahead(clock.Base.Now()).Round(time.Minute); ahead != test.wantAhead {
 			t.Errorf("%s: ahead by %v, want %v", test.name, ahead, test.wantAhead)
 		}
 	}

@@ -228,7 +228,7 @@ func (g Comparer) checksums(ctx context.Context, q checksumRequest) (checksumRes
 	if s == nil {
 		return checksumResponse{}, shard.ErrNoReplica
 	}
-	r := s.Local.Load()
+	r := s.Local()
 	if r == nil || r.Group() == nil {
 		return checksumResponse{}, shard.ErrNoReplica
 	}

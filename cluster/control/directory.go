@@ -171,7 +171,7 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 	var err error
 	switch {
 	case key == clockKey():
-		g.Host.Clock.Offset.Store(int64(clockOffset(body)))
+		g.Host.Clock.SetOffset(time.Duration(clockOffset(body)))
 		g.Jobs.WakeTimers()
 	case key == placementKey():
 		var p placement.Placement

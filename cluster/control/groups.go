@@ -50,7 +50,7 @@ func (g *Control) groups() (says groupsResponse) {
 		says.Backlogs = append(says.Backlogs, placement.Backlog(backlog))
 	}
 	for _, s := range g.Table.Shards() {
-		r := s.Local.Load()
+		r := s.Local()
 		if r == nil || r.Group() == nil {
 			continue
 		}
@@ -59,7 +59,7 @@ func (g *Control) groups() (says groupsResponse) {
 		}
 		term, marker, leading := r.Tenure()
 		members := r.Group().Membership.Members()
-		if !leading || !members.Committed || r.Pace.IsStuck.Load() {
+		if !leading || !members.Committed || r.IsStuck() {
 			continue
 		}
 		led := placement.Group{Shard: placement.ShardID(s.ID), Index: members.Index, Leader: self}

@@ -11,9 +11,10 @@ import (
 
 // A release that reports no health is not blamed for it, and its leader's knowledge of who has caught up is used.
 func TestReportsOfAnEarlierRelease(t *testing.T) {
-	g := &Control{Host: &shard.Host{}, Table: &shard.Table{}}
+	h := shard.NewHost(t.Context(), shard.HostConfig{})
+	g := &Control{Host: h, Table: shard.NewTable(h)}
 	g.Host.Clock.Base = shard.SystemClock{}
-	g.Table.InitRoutes(g.Host, 1)
+	g.Table.InitRoutes(1)
 	var nodes []placement.Node
 	for _, id := range []string{"n1", "n2", "n3"} {
 		nodes = append(nodes, placement.Node{ID: id, Incarnation: "a", DataCentre: id, State: placement.Active})

@@ -32,7 +32,7 @@ func (g *Control) honoursLeases() bool {
 	if g.Connections.Transport == nil {
 		return false
 	}
-	if g.Host.ReadLeases.Begun.Load() || (registration{g}).leasesAreDue() || !g.registered.Load() {
+	if g.Host.ReadLeases.Honoured() || (registration{g}).leasesAreDue() || !g.registered.Load() {
 		return true
 	}
 	e := g.Directory.Load()
@@ -46,18 +46,18 @@ func (g *Control) honoursLeases() bool {
 
 // leasesAreDue reports whether automatic mode should now enable leases because there are several data centres.
 func (g registration) leasesAreDue() bool {
-	return g.control.Host.ReadLeases.Auto && !g.control.Host.ReadLeases.Begun.Load() && slices.ContainsFunc(g.control.Directory.Load().Nodes, func(of placement.Node) bool {
+	return g.control.Host.ReadLeases.Auto && !g.control.Host.ReadLeases.Honoured() && slices.ContainsFunc(g.control.Directory.Load().Nodes, func(of placement.Node) bool {
 		return of.State != placement.Removed && of.DataCentre != g.control.Host.DataCentre
 	})
 }
 
 // PrepareShutdown prepares for shutdown by transferring all leadership and waiting for read leases to expire.
 func (g *Control) PrepareShutdown() {
-	g.Host.Retiring.Store(true)
+	g.Host.ReadLeases.Retire()
 	g.handOverAll()
 	// Keep replicating until the leases that this node holds or granted have expired, or writes would stall until then.
 	// If the planner hands leadership back during the wait, transfer it again to avoid an election.
-	if !g.Host.ReadLeases.Begun.Load() || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
+	if !g.Host.ReadLeases.Honoured() || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
 		return
 	}
 	leads := func() bool {
@@ -78,7 +78,7 @@ func (g *Control) PrepareShutdown() {
 // Retire stops the node from requesting or granting read leases, and transfers its leaderships until ctx is done. It
 // repeats the transfers because one may fail, and because the node may still win an election.
 func Retire(ctx context.Context, g *Control) {
-	g.Host.Retiring.Store(true)
+	g.Host.ReadLeases.Retire()
 	for {
 		g.handOverAll()
 		select {

@@ -97,8 +97,8 @@ func (m *Monitor) checkLinks() {
 		return
 	}
 	for _, s := range m.table.Shards() {
-		if r := s.Local.Load(); r != nil && s.Follows("") {
-			r.AsFollower.Current.Store(false)
+		if r := s.Local(); r != nil && s.Follows("") {
+			r.MarkStale()
 		}
 	}
 }
@@ -106,7 +106,7 @@ func (m *Monitor) checkLinks() {
 func (m *Monitor) sampleLogs() {
 	led := map[placement.ShardID]health.LogEnd{}
 	for _, s := range m.table.Shards() {
-		if r := s.Local.Load(); r != nil {
+		if r := s.Local(); r != nil {
 			if term, marker, leading := r.Tenure(); leading {
 				led[placement.ShardID(s.ID)] = health.LogEnd{Term: term, Marker: marker, Last: r.Group().LastIndex()}
 			}

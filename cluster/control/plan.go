@@ -48,7 +48,7 @@ func (g *Control) planLoop(ctx context.Context) {
 			g.Fail(ErrRemoved)
 			return
 		}
-		if control := g.Table.ShardByID(0).Local.Load(); control == nil || !control.Established() {
+		if control := g.Table.ShardByID(0).Local(); control == nil || !control.Established() {
 			continue
 		}
 		looking, cancel := context.WithTimeout(ctx, planTimeout)

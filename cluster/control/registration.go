@@ -151,9 +151,9 @@ func (g registration) learnCluster(ctx context.Context) error {
 // visible locally.
 func (g registration) storeLeaseSetting(ctx context.Context) error {
 	if g.leasesAreDue() {
-		g.control.Host.ReadLeases.Begun.Store(true) // before any other node can rely on it
+		g.control.Host.ReadLeases.Honour() // before any other node can rely on it
 	}
-	heeds := g.control.Host.ReadLeases.Begun.Load()
+	heeds := g.control.Host.ReadLeases.Honoured()
 	err := g.control.setRecord(ctx, controlKey("read-leases/"+g.control.identity.Node), func(old []byte) ([]byte, error) {
 		switch said := string(old) == "on"; {
 		case said == heeds:

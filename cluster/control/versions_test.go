@@ -1,14 +1,10 @@
 package control
 
 import (
-	"context"
 	"errors"
-	"log/slog"
 	"runtime"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
@@ -17,15 +13,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// idleDisk is a fake healthy disk.
-type idleDisk struct{}
-
-func (idleDisk) Starts(*atomic.Int64) time.Duration                                            { return 0 }
-func (idleDisk) Ends(*atomic.Int64, time.Duration, func(*shard.SlowDetector) *shard.Latencies) {}
-func (idleDisk) WaitForLogSpace(context.Context) error                                         { return nil }
-func (idleDisk) IsReadOnly() bool                                                              { return false }
-func (idleDisk) Hangs() bool                                                                   { return false }
-
 // alone returns the control group of a one-server cluster, running without a Node.
 func alone(t *testing.T) *Control {
 	t.Helper()
@@ -33,11 +20,10 @@ func alone(t *testing.T) *Control {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &shard.Host{Log: slog.New(slog.DiscardHandler), Store: store, Disk: idleDisk{}, Counts: shard.NewMetrics()}
-	h.Rounds.Host, h.Clock.Base = h, shard.SystemClock{}
-	h.Background.Ctx, h.Background.Stop = context.WithCancel(t.Context())
-	table := &shard.Table{}
-	table.InitRoutes(h, 1)
+	h := shard.NewHost(t.Context(), shard.HostConfig{})
+	h.Store = store
+	table := shard.NewTable(h)
+	table.InitRoutes(1)
 	all := jobs.New(table, h, jobs.Config{})
 	g := New(h, table, &all, Config{Knows: shard.VersionNewest, Shards: 1, Notices: func() []placement.Problem { return nil }})
 	if err := g.Connect(t.Context(), placement.Server{Node: "n1", Incarnation: "a"}, true); err != nil {
@@ -45,7 +31,7 @@ func alone(t *testing.T) *Control {
 	}
 	r, err := table.Shards()[0].OpenReplica(all.Begin, g)
 	if err == nil {
-		table.Shards()[0].Local.Store(r)
+		table.Shards()[0].Attach(r)
 		err = r.Join(g.FirstServers(0))
 	}
 	if err != nil {
@@ -56,7 +42,7 @@ func alone(t *testing.T) *Control {
 		if err := errors.Join(r.Close(), store.Close()); err != nil {
 			t.Error(err)
 		}
-		h.Background.Work.Wait()
+		h.Background.Wait()
 	})
 	for !r.Established() || !g.Directory.Load().Stored {
 		_ = g.Table.AwaitControl(t.Context())

@@ -19,11 +19,11 @@ import (
 // acknowledged writes. The copy covers the whole store, because a disk that is rolled back affects all shards at once.
 // The cluster status reports the copy until an operator removes it.
 
-// divergedFolder holds the latest copy, under damagedFolder. Earlier copies are renamed with the time at which they
+// divergedDir holds the latest copy, under damagedDir. Earlier copies are renamed with the time at which they
 // were superseded. The file divergedNote in each copy describes it.
 const (
-	divergedFolder = "diverged"
-	divergedNote   = "diverged.json"
+	divergedDir  = "diverged"
+	divergedNote = "diverged.json"
 )
 
 // sameDivergence is how long after a copy is made further divergences are assumed to have the same cause, and so to be
@@ -38,20 +38,20 @@ type divergence struct {
 }
 
 // DivergedCopies returns a status problem for each copy of diverged replicas.
-func (f *Folder) DivergedCopies() (notices []placement.Problem) {
-	folders, err := f.below.List(filepath.Join(f.config.Dir, damagedFolder))
+func (d *Dir) DivergedCopies() (notices []placement.Problem) {
+	subdirs, err := d.below.List(filepath.Join(d.config.Dir, damagedDir))
 	if err != nil {
 		return nil // the directory was never created
 	}
-	slices.Sort(folders)
-	for _, folder := range folders {
-		d := f.divergence(folder)
-		if !strings.HasPrefix(folder, divergedFolder) || len(d.Shards) == 0 {
+	slices.Sort(subdirs)
+	for _, subdir := range subdirs {
+		saved := d.divergence(subdir)
+		if !strings.HasPrefix(subdir, divergedDir) || len(saved.Shards) == 0 {
 			continue
 		}
 		notice := placement.Problem{Severity: placement.Risk, Text: "shards continued without writes that it had: other nodes' disks were rolled back to an earlier " +
-			"state. Its data is kept in damaged/" + folder + " in its data directory: see the runbook. Delete that copy to clear this message"}
-		for _, id := range slices.Sorted(maps.Keys(d.Shards)) {
+			"state. Its data is kept in damaged/" + subdir + " in its data directory: see the runbook. Delete that copy to clear this message"}
+		for _, id := range slices.Sorted(maps.Keys(saved.Shards)) {
 			notice.Shards = append(notice.Shards, placement.ShardID(id))
 		}
 		notices = append(notices, notice)
@@ -60,44 +60,44 @@ func (f *Folder) DivergedCopies() (notices []placement.Problem) {
 }
 
 // CopyPath returns the path of the latest copy.
-func (f *Folder) CopyPath() string {
-	return filepath.Join(f.config.Dir, damagedFolder, divergedFolder)
+func (d *Dir) CopyPath() string {
+	return filepath.Join(d.config.Dir, damagedDir, divergedDir)
 }
 
 // divergence returns the description of the copy in a directory, or the zero value if there is none.
-func (f *Folder) divergence(folder string) (d divergence) {
-	raw, err := storage.ReadFile(f.below, filepath.Join(f.config.Dir, damagedFolder, folder, divergedNote))
+func (d *Dir) divergence(subdir string) (saved divergence) {
+	raw, err := storage.ReadFile(d.below, filepath.Join(d.config.Dir, damagedDir, subdir, divergedNote))
 	if err == nil {
-		err = json.Unmarshal(raw, &d)
+		err = json.Unmarshal(raw, &saved)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		f.host.Log.Error("cannot read the metadata of the saved copy of diverged replicas", "error", err)
+		d.host.Log.Error("cannot read the metadata of the saved copy of diverged replicas", "error", err)
 	}
-	return d
+	return saved
 }
 
 // KeepDiverged copies the store, unless the latest copy already has the replica's data.
-func (f *Folder) KeepDiverged(id shard.ShardID, applied uint64) error {
-	now := f.host.Clock.Base.Now()
-	d := f.divergence(divergedFolder)
-	before, again := d.Shards[id]
-	if len(d.Shards) == 0 || now.Sub(d.At) > sameDivergence || again && before != applied {
-		earlier := f.CopyPath() + now.UTC().Format("-20060102T150405.000Z")
-		if err := f.below.Rename(f.CopyPath(), earlier); err != nil && !errors.Is(err, os.ErrNotExist) {
+func (d *Dir) KeepDiverged(id shard.ShardID, applied uint64) error {
+	now := d.host.Clock.Base.Now()
+	saved := d.divergence(divergedDir)
+	before, again := saved.Shards[id]
+	if len(saved.Shards) == 0 || now.Sub(saved.At) > sameDivergence || again && before != applied {
+		earlier := d.CopyPath() + now.UTC().Format("-20060102T150405.000Z")
+		if err := d.below.Rename(d.CopyPath(), earlier); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
-		if err := f.host.Store.Copy(f.CopyPath()); err != nil {
+		if err := d.host.Store.Copy(d.CopyPath()); err != nil {
 			return err
 		}
-		if err := storage.SyncDirs(f.below, f.config.Dir); err != nil {
+		if err := storage.SyncDirs(d.below, d.config.Dir); err != nil {
 			return err
 		}
-		d = divergence{At: now, Shards: map[shard.ShardID]uint64{}}
+		saved = divergence{At: now, Shards: map[shard.ShardID]uint64{}}
 	}
-	d.Shards[id] = applied
-	raw, err := json.Marshal(d)
+	saved.Shards[id] = applied
+	raw, err := json.Marshal(saved)
 	if err != nil {
 		return err
 	}
-	return storage.WriteFile(f.below, filepath.Join(f.CopyPath(), divergedNote), raw)
+	return storage.WriteFile(d.below, filepath.Join(d.CopyPath(), divergedNote), raw)
 }

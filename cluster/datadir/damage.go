@@ -30,12 +30,12 @@ import (
 // ErrDamaged means that a file in the data directory is corrupt.
 var ErrDamaged = errors.New("cluster: the data folder is damaged")
 
-// indexFolder holds the search index, and damagedFolder the data that was moved aside. damageNote is the file in which
+// indexDir holds the search index, and damagedDir the data that was moved aside. damageNote is the file in which
 // a node records corruption before it exits.
 const (
-	indexFolder   = "index"
-	damagedFolder = "damaged"
-	damageNote    = "damage.json"
+	indexDir   = "index"
+	damagedDir = "damaged"
+	damageNote = "damage.json"
 )
 
 // damage describes detected corruption.
@@ -47,35 +47,35 @@ type damage struct {
 }
 
 // ReportDamage records corruption and stops the node. It does not block, because it is called from database callbacks.
-func (f *Folder) ReportDamage(folder, file, reason string) {
-	d := damage{folder, file, reason, f.host.Clock.Base.Now()}
-	if !f.damaged.CompareAndSwap(nil, &d) {
+func (d *Dir) ReportDamage(subdir, file, reason string) {
+	corrupt := damage{subdir, file, reason, d.host.Clock.Base.Now()}
+	if !d.damaged.CompareAndSwap(nil, &corrupt) {
 		return
 	}
-	f.host.Background.Run(func() {
-		raw, err := json.Marshal(d)
+	d.host.Background.Run(func() {
+		raw, err := json.Marshal(corrupt)
 		if err == nil {
-			err = storage.WriteFile(f.below, filepath.Join(f.config.Dir, damageNote), raw)
+			err = storage.WriteFile(d.below, filepath.Join(d.config.Dir, damageNote), raw)
 		}
 		if err != nil {
-			f.host.Log.Error("cannot record the corruption", "error", err)
+			d.host.Log.Error("cannot record the corruption", "error", err)
 		}
-		f.config.Fail(fmt.Errorf("%w: %s: %s", ErrDamaged, file, reason))
+		d.config.Fail(fmt.Errorf("%w: %s: %s", ErrDamaged, file, reason))
 	})
 }
 
 // WrapIfDamaged wraps err in ErrDamaged if corruption has been detected.
-func (f *Folder) WrapIfDamaged(err error) error {
-	if d := f.damaged.Load(); d != nil {
-		return fmt.Errorf("%w: %s: %s: %w", ErrDamaged, d.File, d.Reason, err)
+func (d *Dir) WrapIfDamaged(err error) error {
+	if corrupt := d.damaged.Load(); corrupt != nil {
+		return fmt.Errorf("%w: %s: %s: %w", ErrDamaged, corrupt.File, corrupt.Reason, err)
 	}
 	return err
 }
 
 // readDamageNote returns the corruption that an earlier process recorded. If the record cannot be parsed, the location is
 // unknown, so it reports the log, which causes everything to be moved aside.
-func (f *Folder) readDamageNote() (*storage.DamageError, error) {
-	note, err := f.below.Open(filepath.Join(f.config.Dir, damageNote))
+func (d *Dir) readDamageNote() (*storage.DamageError, error) {
+	note, err := d.below.Open(filepath.Join(d.config.Dir, damageNote))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -86,20 +86,20 @@ func (f *Folder) readDamageNote() (*storage.DamageError, error) {
 	if err := errors.Join(err, note.Close()); err != nil {
 		return nil, err
 	}
-	var d damage
-	if err := json.Unmarshal(raw, &d); err != nil {
-		d = damage{Folder: storage.LogDir, File: damageNote, Reason: "the record of corruption is itself corrupt"}
+	var corrupt damage
+	if err := json.Unmarshal(raw, &corrupt); err != nil {
+		corrupt = damage{Folder: storage.LogDir, File: damageNote, Reason: "the record of corruption is itself corrupt"}
 	}
-	return &storage.DamageError{Folder: d.Folder, File: d.File, Reason: d.Reason}, nil
+	return &storage.DamageError{Folder: corrupt.Folder, File: corrupt.File, Reason: corrupt.Reason}, nil
 }
 
 // openStore moves any corrupt data aside and opens the store.
-func (f *Folder) openStore() error {
-	found, err := f.openDisk()
+func (d *Dir) openStore() error {
+	found, err := d.openDisk()
 	if err != nil {
 		return err
 	}
-	noted, err := f.readDamageNote()
+	noted, err := d.readDamageNote()
 	if err != nil {
 		return err
 	}
@@ -107,26 +107,26 @@ func (f *Folder) openStore() error {
 		found = noted
 	}
 	if found != nil { // the process that found it may still have the files open
-		if err := storage.CheckNotInUse(f.below, f.config.Dir); err != nil {
+		if err := storage.CheckNotInUse(d.below, d.config.Dir); err != nil {
 			return fmt.Errorf("cluster: %w", err)
 		}
 	}
 	for tries := 0; tries < 3; tries++ { // first the state may turn out corrupt, then the log
 		if found != nil {
-			if err := f.quarantine(found); err != nil {
+			if err := d.quarantine(found); err != nil {
 				return err
 			}
 		}
 		var err error
-		f.host.Store, err = storage.Open(f.config.Dir, storage.Options{
-			FS: f.disk, CacheBytes: f.config.CacheBytes, MemTableBytes: f.config.MemTableBytes,
-			Logger: f.host.Log, Pacing: f.storePacing(),
-			UnsafeSkipLogSync: f.config.UnsafeSkipLogSync, WaitForSpace: f.config.WaitForSpace,
-			Events: storage.Events{Damaged: func(d *storage.DamageError) { f.ReportDamage(d.Folder, d.File, d.Reason) }},
+		d.host.Store, err = storage.Open(d.config.Dir, storage.Options{
+			FS: d.disk, CacheBytes: d.config.CacheBytes, MemTableBytes: d.config.MemTableBytes,
+			Logger: d.host.Log, Pacing: d.storePacing(),
+			UnsafeSkipLogSync: d.config.UnsafeSkipLogSync, WaitForSpace: d.config.WaitForSpace,
+			Events: storage.Events{Damaged: func(corrupt *storage.DamageError) { d.ReportDamage(corrupt.Folder, corrupt.File, corrupt.Reason) }},
 		})
 		found = nil
-		if errors.Is(err, syscall.ENOSPC) && f.config.WaitForSpace != nil { // a failed sync cannot be retried: reopen
-			f.config.WaitForSpace()
+		if errors.Is(err, syscall.ENOSPC) && d.config.WaitForSpace != nil { // a failed sync cannot be retried: reopen
+			d.config.WaitForSpace()
 			tries--
 			continue
 		}
@@ -138,53 +138,53 @@ func (f *Folder) openStore() error {
 }
 
 // quarantine moves the corrupt part aside, with everything that depends on it.
-func (f *Folder) quarantine(d *storage.DamageError) error {
-	f.host.Log.Error("damage on disk", "file", d.File, "reason", d.Reason, "part", d.Folder)
-	f.CountDamage(d.Folder)
-	if d.Folder != indexFolder && f.config.Standalone {
-		return fmt.Errorf("%w: %w: no other node has the data: restore the folder from a backup", ErrDamaged, d)
+func (d *Dir) quarantine(corrupt *storage.DamageError) error {
+	d.host.Log.Error("damage on disk", "file", corrupt.File, "reason", corrupt.Reason, "part", corrupt.Folder)
+	d.CountDamage(corrupt.Folder)
+	if corrupt.Folder != indexDir && d.config.Standalone {
+		return fmt.Errorf("%w: %w: no other node has the data: restore the folder from a backup", ErrDamaged, corrupt)
 	}
-	folders := []string{storage.ImportDir, storage.StateDir}
-	switch d.Folder {
-	case indexFolder:
-		folders = nil
+	subdirs := []string{storage.ImportDir, storage.StateDir}
+	switch corrupt.Folder {
+	case indexDir:
+		subdirs = nil
 	case storage.LogDir:
 		// The directories in Config.ExtraDirs belong to the former raft server too. The audit log cannot be opened under a
 		// new identity, and would keep the node from starting.
-		folders = append(append(folders, f.config.Beside...), storage.LogDir)
+		subdirs = append(append(subdirs, d.config.Beside...), storage.LogDir)
 	}
-	if err := f.moveAside(folders); err != nil {
+	if err := d.moveAside(subdirs); err != nil {
 		return fmt.Errorf("cluster: moving corrupt data aside: %w", err)
 	}
 	// The search index would be ahead of the rebuilt state.
-	if err := os.RemoveAll(filepath.Join(f.config.Dir, indexFolder)); err != nil {
+	if err := os.RemoveAll(filepath.Join(d.config.Dir, indexDir)); err != nil {
 		return err
 	}
-	err := f.below.Remove(filepath.Join(f.config.Dir, damageNote))
+	err := d.below.Remove(filepath.Join(d.config.Dir, damageNote))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	f.host.Log.Warn("moved corrupt data aside; rebuilding it", "part", d.Folder, "into", filepath.Join(f.config.Dir, damagedFolder))
+	d.host.Log.Warn("moved corrupt data aside; rebuilding it", "part", corrupt.Folder, "into", filepath.Join(d.config.Dir, damagedDir))
 	return nil
 }
 
-// moveAside moves directories into damagedFolder for later diagnosis, replacing earlier ones. The log must come last:
+// moveAside moves directories into damagedDir for later diagnosis, replacing earlier ones. The log must come last:
 // while it is in place the votes are kept, and the next start detects an interrupted move.
-func (f *Folder) moveAside(folders []string) error {
-	if len(folders) == 0 {
+func (d *Dir) moveAside(subdirs []string) error {
+	if len(subdirs) == 0 {
 		return nil
 	}
-	fs, root := f.below, filepath.Join(f.config.Dir, damagedFolder)
+	fs, root := d.below, filepath.Join(d.config.Dir, damagedDir)
 	if err := storage.MakeDir(fs, root); err != nil {
 		return err
 	}
-	for _, folder := range folders {
-		from, to := filepath.Join(f.config.Dir, folder), filepath.Join(root, folder)
+	for _, subdir := range subdirs {
+		from, to := filepath.Join(d.config.Dir, subdir), filepath.Join(root, subdir)
 		if _, err := fs.Stat(from); errors.Is(err, os.ErrNotExist) {
-			if folder != storage.LogDir {
+			if subdir != storage.LogDir {
 				continue
 			}
-			if err := storage.MakeDir(fs, to); err != nil { // [MayBootstrap] looks for it
+			if err := storage.MakeDir(fs, to); err != nil { // [Dir.MayBootstrap] looks for it
 				return err
 			}
 			continue
@@ -197,16 +197,16 @@ func (f *Folder) moveAside(folders []string) error {
 		}
 	}
 	// The checksums written at a clean shutdown describe files that have just been moved.
-	if err := fs.Remove(filepath.Join(f.config.Dir, "sums")); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := fs.Remove(filepath.Join(d.config.Dir, "sums")); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return storage.SyncDirs(fs, root, f.config.Dir)
+	return storage.SyncDirs(fs, root, d.config.Dir)
 }
 
 // MayBootstrap reports whether the node may bootstrap a cluster. It may not if its log was moved aside: if that happened on
 // every node, they would form an empty cluster.
-func (f *Folder) MayBootstrap() (bool, error) {
-	_, err := f.below.Stat(filepath.Join(f.config.Dir, damagedFolder, storage.LogDir))
+func (d *Dir) MayBootstrap() (bool, error) {
+	_, err := d.below.Stat(filepath.Join(d.config.Dir, damagedDir, storage.LogDir))
 	if errors.Is(err, os.ErrNotExist) {
 		return true, nil
 	}
@@ -215,34 +215,34 @@ func (f *Folder) MayBootstrap() (bool, error) {
 
 // openIndex opens the search index. If the index is corrupt, outdated or wrongly encrypted, it is deleted and later
 // rebuilt from the state.
-func (f *Folder) openIndex(o index.Options) error {
-	err := f.tryOpenIndex(o)
+func (d *Dir) openIndex(o index.Options) error {
+	err := d.tryOpenIndex(o)
 	if err == nil {
 		return nil
 	}
 	if errors.Is(err, index.ErrOutdated) {
-		f.host.Log.Info("the search index has an old format; rebuilding it in the background")
+		d.host.Log.Info("the search index has an old format; rebuilding it in the background")
 	} else {
-		f.host.Log.Error("rebuilding the search index", "error", err)
-		f.CountDamage(indexFolder)
+		d.host.Log.Error("rebuilding the search index", "error", err)
+		d.CountDamage(indexDir)
 	}
 	if err := os.RemoveAll(o.Dir); err != nil {
 		return err
 	}
-	return f.tryOpenIndex(o)
+	return d.tryOpenIndex(o)
 }
 
 // tryOpenIndex opens the search index, which reads all of its files. It recovers from the panics that corrupt data
 // can cause in bleve.
-func (f *Folder) tryOpenIndex(o index.Options) (err error) {
+func (d *Dir) tryOpenIndex(o index.Options) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("%w: %v", index.ErrDamaged, r)
 		}
 	}()
-	o.Pace = func(int) error { return f.host.Background.Ctx.Err() }
-	o.OnBroken = func(err error) { f.ReportDamage(indexFolder, indexFolder, err.Error()) }
-	f.host.Index, err = index.Open(o)
+	o.Pace = func(int) error { return d.host.Background.Ctx.Err() }
+	o.OnBroken = func(err error) { d.ReportDamage(indexDir, indexDir, err.Error()) }
+	d.host.Index, err = index.Open(o)
 	return err
 }
 
@@ -250,29 +250,29 @@ func (f *Folder) tryOpenIndex(o index.Options) (err error) {
 const scrubEvery = 24 * time.Hour
 
 // Scrub reads all data on disk and records any corruption.
-func (f *Folder) Scrub(ctx context.Context) {
-	began := f.host.Clock.Base.Now()
+func (d *Dir) Scrub(ctx context.Context) {
+	began := d.host.Clock.Base.Now()
 	pace := func(ctx context.Context, bytes int) error {
-		return f.host.Workers.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
+		return d.host.Workers.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
 	}
-	err := f.host.Store.Scrub(ctx, pace)
-	if d := (*storage.DamageError)(nil); errors.As(err, &d) {
-		f.ReportDamage(d.Folder, d.File, d.Reason)
+	err := d.host.Store.Scrub(ctx, pace)
+	if corrupt := (*storage.DamageError)(nil); errors.As(err, &corrupt) {
+		d.ReportDamage(corrupt.Folder, corrupt.File, corrupt.Reason)
 		return
 	}
 	if err == nil {
-		err = f.host.Index.Verify(ctx, pace)
+		err = d.host.Index.Verify(ctx, pace)
 		if errors.Is(err, index.ErrDamaged) {
-			f.ReportDamage(indexFolder, err.Error(), "checksum mismatch")
+			d.ReportDamage(indexDir, err.Error(), "checksum mismatch")
 			return
 		}
 	}
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		f.host.Log.Error("the scrub could not read all data", "error", err)
+		d.host.Log.Error("the scrub could not read all data", "error", err)
 	default:
-		f.scrubbed.SetToCurrentTime()
-		f.host.Log.Debug("the scrub found no corruption", "seconds", f.host.Clock.Base.Now().Sub(began).Seconds())
+		d.scrubbed.SetToCurrentTime()
+		d.host.Log.Debug("the scrub found no corruption", "seconds", d.host.Clock.Base.Now().Sub(began).Seconds())
 	}
 }

@@ -8,13 +8,13 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// keptFolders returns the store's directories and those of Config.ExtraDirs.
-func (f *Folder) keptFolders() []string {
-	folders := storeFolders(f.config.Dir)
-	for _, name := range f.config.Beside {
-		folders = append(folders, filepath.Join(f.config.Dir, name))
+// keptDirs returns the store's directories and those of Config.ExtraDirs.
+func (d *Dir) keptDirs() []string {
+	subdirs := storeDirs(d.config.Dir)
+	for _, name := range d.config.Beside {
+		subdirs = append(subdirs, filepath.Join(d.config.Dir, name))
 	}
-	return folders
+	return subdirs
 }
 
 // directoryCheckInterval is how often a node checks that its data directory is still in place.
@@ -22,16 +22,16 @@ const directoryCheckInterval = time.Second
 
 // watchDirectory stops the node if its data directory is deleted or unmounted, since it would acknowledge writes that vanish
 // when it exits. Two checks in a row must fail, because a symbolic link may be in the middle of being replaced.
-func (f *Folder) watchDirectory(ctx context.Context) {
+func (d *Dir) watchDirectory(ctx context.Context) {
 	for missed := false; ; {
 		select {
-		case <-shard.OnTick(f.host.Clock.Base, directoryCheckInterval):
+		case <-shard.OnTick(d.host.Clock.Base, directoryCheckInterval):
 		case <-ctx.Done():
 			return
 		}
-		err := f.host.Store.CheckDirs()
+		err := d.host.Store.CheckDirs()
 		if err != nil && missed {
-			f.config.Fail(err)
+			d.config.Fail(err)
 			return
 		}
 		missed = err != nil

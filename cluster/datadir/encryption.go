@@ -29,29 +29,29 @@ type EncryptionStatus struct {
 	Files map[uint32]int `json:"files,omitempty"`
 }
 
-// storeFolders returns the store's subdirectories of a data directory.
-func storeFolders(dir string) (folders []string) {
-	for _, folder := range []string{storage.StateDir, storage.LogDir, storage.ImportDir} {
-		folders = append(folders, filepath.Join(dir, folder))
+// storeDirs returns the store's subdirectories of a data directory.
+func storeDirs(dir string) (subdirs []string) {
+	for _, subdir := range []string{storage.StateDir, storage.LogDir, storage.ImportDir} {
+		subdirs = append(subdirs, filepath.Join(dir, subdir))
 	}
-	return folders
+	return subdirs
 }
 
 // openDisk sets up the store's file system, with encryption if there are keys. It fails without changing anything if
 // the keys do not match the directory. damaged reports a file whose encryption header is missing.
-func (f *Folder) openDisk() (damaged *storage.DamageError, err error) {
-	f.disk = f.config.FS
-	if f.disk == nil {
-		f.disk = storage.OSFS()
+func (d *Dir) openDisk() (damaged *storage.DamageError, err error) {
+	d.disk = d.config.FS
+	if d.disk == nil {
+		d.disk = storage.OSFS()
 	}
-	f.below = f.disk
-	found, err := sealed.Check(f.below, f.config.Keys, f.config.EncryptExisting, storeFolders(f.config.Dir)...)
+	d.below = d.disk
+	found, err := sealed.Check(d.below, d.config.Keys, d.config.EncryptExisting, storeDirs(d.config.Dir)...)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
-	if f.config.Keys != nil {
-		f.sealed = sealed.New(f.below, f.config.Keys, sealed.Options{AllowUnencrypted: f.config.EncryptExisting})
-		f.disk = f.sealed
+	if d.config.Keys != nil {
+		d.sealed = sealed.New(d.below, d.config.Keys, sealed.Options{AllowUnencrypted: d.config.EncryptExisting})
+		d.disk = d.sealed
 	}
 	if len(found) > 0 {
 		part := storage.StateDir
@@ -64,11 +64,11 @@ func (f *Folder) openDisk() (damaged *storage.DamageError, err error) {
 }
 
 // ReloadKeys reloads the keys and starts re-encrypting files with the newest version.
-func (f *Folder) ReloadKeys(ctx context.Context) error {
-	if f.config.Keys == nil {
+func (d *Dir) ReloadKeys(ctx context.Context) error {
+	if d.config.Keys == nil {
 		return nil
 	}
-	status, err := f.Encryption()
+	status, err := d.Encryption()
 	if err != nil {
 		return err
 	}
@@ -78,24 +78,24 @@ func (f *Folder) ReloadKeys(ctx context.Context) error {
 			needed = append(needed, sealed.Version(v))
 		}
 	}
-	if err := f.config.Keys.Reload(ctx, needed); err != nil {
+	if err := d.config.Keys.Reload(ctx, needed); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	f.host.Log.Info("reloaded the encryption keys", "versions", f.config.Keys.String())
+	d.host.Log.Info("reloaded the encryption keys", "versions", d.config.Keys.String())
 	select {
-	case f.reseal <- struct{}{}:
+	case d.reseal <- struct{}{}:
 	default:
 	}
 	return nil
 }
 
 // Encryption returns the current encryption status.
-func (f *Folder) Encryption() (EncryptionStatus, error) {
-	if f.sealed == nil {
+func (d *Dir) Encryption() (EncryptionStatus, error) {
+	if d.sealed == nil {
 		return EncryptionStatus{}, nil
 	}
-	s := EncryptionStatus{On: true, Newest: uint32(f.config.Keys.Newest()), Files: map[uint32]int{}}
-	used, err := f.sealed.Usage(f.keptFolders()...)
+	s := EncryptionStatus{On: true, Newest: uint32(d.config.Keys.Newest()), Files: map[uint32]int{}}
+	used, err := d.sealed.Usage(d.keptDirs()...)
 	if err != nil {
 		return s, fmt.Errorf("cluster: encryption: %w", err)
 	}
@@ -105,7 +105,7 @@ func (f *Folder) Encryption() (EncryptionStatus, error) {
 	if used.Plain > 0 {
 		s.Files[0] += used.Plain
 	}
-	ids, err := f.host.Index.FileIDs()
+	ids, err := d.host.Index.FileIDs()
 	if err != nil {
 		return s, shard.FromIndex(err)
 	}
@@ -118,47 +118,47 @@ func (f *Folder) Encryption() (EncryptionStatus, error) {
 }
 
 // resealLoop re-encrypts files with the newest key.
-func (f *Folder) resealLoop(ctx context.Context) {
+func (d *Dir) resealLoop(ctx context.Context) {
 	const soon = 250 * time.Millisecond
 	for wait := soon; ; wait = pacing.Double(wait, resealEvery) {
 		// A file that is renamed during a pass is skipped, so the remainder is retried soon.
-		if err := f.resealAll(ctx); err != nil && ctx.Err() == nil {
-			f.host.Log.Error("files are not all encrypted with the newest key yet", "error", err)
+		if err := d.resealAll(ctx); err != nil && ctx.Err() == nil {
+			d.host.Log.Error("files are not all encrypted with the newest key yet", "error", err)
 			wait = resealEvery
-		} else if left, _ := f.Encryption(); left.older() == 0 {
+		} else if left, _ := d.Encryption(); left.older() == 0 {
 			wait = resealEvery
 		}
 		select {
-		case <-f.reseal:
+		case <-d.reseal:
 			wait = soon
-		case <-f.host.Clock.Base.After(wait):
+		case <-d.host.Clock.Base.After(wait):
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (f *Folder) resealAll(ctx context.Context) error {
-	before, err := f.Encryption()
+func (d *Dir) resealAll(ctx context.Context) error {
+	before, err := d.Encryption()
 	if err != nil || before.older() == 0 {
 		return err
 	}
-	f.host.Log.Info("encrypting files with the newest key", "files", before.older(), "version", before.Newest)
-	if err := f.host.Store.RollLogs(); err != nil {
+	d.host.Log.Info("encrypting files with the newest key", "files", before.older(), "version", before.Newest)
+	if err := d.host.Store.RollLogs(); err != nil {
 		return err
 	}
-	_, err = f.sealed.Reseal(ctx, sealed.ResealOptions{
-		Dirs: f.keptFolders(), TempPath: filepath.Join(f.config.Dir, "reseal.draft"),
+	_, err = d.sealed.Reseal(ctx, sealed.ResealOptions{
+		Dirs: d.keptDirs(), TempPath: filepath.Join(d.config.Dir, "reseal.draft"),
 		Pace: func(ctx context.Context, bytes int) error {
-			return f.host.Workers.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
+			return d.host.Workers.Scheduler.WaitBytes(ctx, background.Scrub, bytes, background.NoLimit)
 		},
 	})
-	if err := errors.Join(err, f.resealIndex(before.Newest)); err != nil {
+	if err := errors.Join(err, d.resealIndex(before.Newest)); err != nil {
 		return err
 	}
-	after, err := f.Encryption()
+	after, err := d.Encryption()
 	if err == nil && after.older() == 0 {
-		f.host.Log.Info("no file needs an older key", "version", after.Newest)
+		d.host.Log.Info("no file needs an older key", "version", after.Newest)
 	}
 	return err
 }
@@ -173,8 +173,8 @@ func (s EncryptionStatus) older() (count int) {
 	return count
 }
 
-func (f *Folder) resealIndex(newest uint32) error {
-	ids, err := f.host.Index.FileIDs()
+func (d *Dir) resealIndex(newest uint32) error {
+	ids, err := d.host.Index.FileIDs()
 	if err != nil {
 		return shard.FromIndex(err)
 	}
@@ -184,5 +184,5 @@ func (f *Folder) resealIndex(newest uint32) error {
 			old = append(old, id)
 		}
 	}
-	return shard.FromIndex(f.host.Index.Reseal(f.host.Background.Ctx, old))
+	return shard.FromIndex(d.host.Index.Reseal(d.host.Background.Ctx, old))
 }

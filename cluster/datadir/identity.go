@@ -77,7 +77,7 @@ func read(dir string, keys *sealed.Keyring, read func(*storage.Store) error) err
 
 // ReadOn is like Read on the given file system.
 func ReadOn(fs storage.FS, dir string, keys *sealed.Keyring, read func(*storage.Store) error) (err error) {
-	if _, err := sealed.Check(fs, keys, false, storeFolders(dir)...); err != nil {
+	if _, err := sealed.Check(fs, keys, false, storeDirs(dir)...); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	if keys != nil {
@@ -96,26 +96,26 @@ func ReadOn(fs storage.FS, dir string, keys *sealed.Keyring, read func(*storage.
 
 // identify reads the directory's identity, or creates one on first use. It rejects another node's directory, and one
 // with an unfinished restore or recovery.
-func (f *Folder) identify() (Identity, error) {
-	log := f.host.Store.Log(0)
+func (d *Dir) identify() (Identity, error) {
+	log := d.host.Store.Log(0)
 	raw, err := log.Stable(identityKey)
 	if err != nil {
 		return Identity{}, err
 	}
 	if raw == nil {
-		if _, err := f.below.Stat(filepath.Join(f.config.Dir, restoreMarker)); err == nil {
+		if _, err := d.below.Stat(filepath.Join(d.config.Dir, restoreMarker)); err == nil {
 			return Identity{}, ErrRestoring
 		}
 		var random [8]byte
 		if _, err := rand.Read(random[:]); err != nil {
 			return Identity{}, err
 		}
-		made := Identity{Node: f.config.NodeID, Incarnation: hex.EncodeToString(random[:])}
+		made := Identity{Node: d.config.NodeID, Incarnation: hex.EncodeToString(random[:])}
 		encoded, err := json.Marshal(made)
 		if err != nil {
 			return Identity{}, err
 		}
-		return made, f.host.Store.Log(0).SetStable(identityKey, encoded)
+		return made, d.host.Store.Log(0).SetStable(identityKey, encoded)
 	}
 	if under, err := log.Stable(recoveryNote); err != nil || len(under) > 0 {
 		return Identity{}, cmp.Or(err, ErrRecovering)
@@ -127,8 +127,8 @@ func (f *Folder) identify() (Identity, error) {
 	if err := json.Unmarshal(raw, &found); err != nil {
 		return Identity{}, fmt.Errorf("cluster: identity of the data folder: %w", err)
 	}
-	if found.Node != f.config.NodeID {
-		return Identity{}, fmt.Errorf("cluster: the data folder belongs to node %q, not to %q", found.Node, f.config.NodeID)
+	if found.Node != d.config.NodeID {
+		return Identity{}, fmt.Errorf("cluster: the data folder belongs to node %q, not to %q", found.Node, d.config.NodeID)
 	}
 	return found, nil
 }

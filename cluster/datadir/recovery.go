@@ -55,7 +55,7 @@ func OpenStoppedOn(fs storage.FS, dir string, keys *sealed.Keyring) (*storage.St
 
 // BeforeRecovery returns the subdirectory that keeps the data from before the recovery into an era.
 func BeforeRecovery(dir string, era uint64) string {
-	return filepath.Join(dir, damagedFolder, fmt.Sprintf("before-recovery-%d", era))
+	return filepath.Join(dir, damagedDir, fmt.Sprintf("before-recovery-%d", era))
 }
 
 // BeginRecovery copies the store with hard links and records a recovery into an era. If one is already in progress, it

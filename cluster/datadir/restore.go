@@ -75,7 +75,7 @@ func BeginRestore(fs storage.FS, dir string, keys *sealed.Keyring, want Restore)
 	if err := storage.MakeDir(fs, filepath.Join(dir, restoreMarker)); err != nil {
 		return nil, r, err
 	}
-	if _, err := sealed.Check(fs, keys, false, storeFolders(dir)...); err != nil {
+	if _, err := sealed.Check(fs, keys, false, storeDirs(dir)...); err != nil {
 		return nil, r, err
 	}
 	if keys != nil {

@@ -65,7 +65,7 @@ func (b *Backlogs) noteDone(name string, items int) {
 // led returns the jobs of the shards that this node leads.
 func (b *Backlogs) led() (all []*jobs) {
 	for _, s := range b.table.Shards() {
-		if r := s.Local.Load(); r != nil && r.Established() {
+		if r := s.Local(); r != nil && r.Established() {
 			all = append(all, Of(r))
 		}
 	}

@@ -72,7 +72,7 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 			return
 		}
 		for _, s := range a.Shards() {
-			r := s.Local.Load()
+			r := s.Local()
 			if r == nil || !r.Established() {
 				continue
 			}
@@ -92,7 +92,7 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 				}
 				everywhere = min(everywhere, kept)
 			}
-			floor := collectors[s.ID].floor(now, r.Visible.Load(), everywhere, r.Changes.Load())
+			floor := collectors[s.ID].floor(now, r.Visible.Load(), everywhere, r.AppliedMutations())
 			if err := Of(r).Collect(ctx, floor); err != nil && ctx.Err() == nil {
 				a.Host.Log.Warn("garbage collection failed; will retry", "shard", r.ID, "error", err)
 			}

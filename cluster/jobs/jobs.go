@@ -91,10 +91,10 @@ func Of(r *shard.Replica) *jobs { return r.Jobs.(*jobs) }
 // Begin starts the loops; they end with the replica.
 func (j *jobs) Begin() {
 	j.Wake()
-	j.Replica.Work.Go(j.timerLoop)
-	j.Replica.Work.Go(j.absorbLoop)
+	j.Replica.Go(j.timerLoop)
+	j.Replica.Go(j.absorbLoop)
 	if j.all.config.Outbox != nil {
-		j.Replica.Work.Go(j.outboxLoop)
+		j.Replica.Go(j.outboxLoop)
 	}
 }
 

@@ -33,7 +33,7 @@ func (c jobsCollector) Collect(to chan<- prometheus.Metric) {
 		one.Collect(to)
 	}
 	for _, s := range c.all.Shards() {
-		r := s.Local.Load()
+		r := s.Local()
 		if r == nil {
 			continue
 		}

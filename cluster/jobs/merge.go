@@ -68,7 +68,7 @@ func (j *jobs) freezeStep(ctx context.Context, planned shard.PlannedMerge) error
 	if err := j.all.AwaitControl(ctx); err != nil || j.Replica.Host.Places.Merge(j.Replica.ID) != planned {
 		return err
 	}
-	err := shard.Merger{Replica: j.Replica}.Ready(ctx, members.Servers, shard.MergeRequest{
+	err := j.Replica.CheckMergeReady(ctx, members.Servers, shard.MergeRequest{
 		Shard: j.Replica.ID, Into: planned.Into, Generation: planned.Generation, IntoGeneration: planned.IntoGeneration,
 		Above: j.Replica.State.AppliedIndex() + freezeLead,
 	})
@@ -138,7 +138,7 @@ func (j *jobs) absorbLoop() {
 			return
 		}
 		for j.Replica.Established() && j.Replica.Ctx.Err() == nil {
-			frozen := shard.Merger{Replica: j.Replica}.FrozenNeighbour()
+			frozen := j.Replica.FrozenNeighbour()
 			if frozen == nil {
 				break
 			}
@@ -162,11 +162,11 @@ func (j *jobs) absorbLoop() {
 func (j *jobs) absorb(frozen *jobs) error {
 	ctx, cancel := context.WithTimeout(j.Replica.Ctx, splitStepTimeout)
 	defer cancel()
-	merger, members, at := shard.Merger{Replica: j.Replica}, j.Replica.Group().Membership.Members(), frozen.Replica.State.Bounds().FrozenAt
-	if err := merger.Ready(ctx, members.Servers, shard.MergeRequest{Shard: frozen.Replica.ID, Into: j.Replica.ID, Frozen: at}); err != nil {
+	members, at := j.Replica.Group().Membership.Members(), frozen.Replica.State.Bounds().FrozenAt
+	if err := j.Replica.CheckMergeReady(ctx, members.Servers, shard.MergeRequest{Shard: frozen.Replica.ID, Into: j.Replica.ID, Frozen: at}); err != nil {
 		return err
 	}
-	if err := merger.RaiseLog(ctx, at); err != nil {
+	if err := j.Replica.RaiseLog(ctx, at); err != nil {
 		return err
 	}
 	theirs, _, err := frozen.Replica.StateView(ctx)

@@ -98,7 +98,7 @@ func BenchmarkOutbox(b *testing.B) {
 	began := time.Now()
 	change(b, nodes)
 	took := time.Since(began)
-	if err := nodes[0].WaitDelivered(b.Context()); err != nil {
+	if err := nodes[0].Jobs().WaitDelivered(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 	b.ReportMetric(float64((cpuTime()-before)/time.Microsecond)/float64(time.Since(began)/time.Microsecond)*100, "cpu-%")
@@ -128,7 +128,7 @@ func fillOutbox(b *testing.B, n *cluster.Node) {
 				defer func() { <-workers }()
 				m := record.Mutation{Subject: w[0].Key.Subject, Writes: w}
 				for range 20 {
-					if _, err := n.Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err == nil {
+					if _, err := n.Table().Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err == nil {
 						return
 					}
 					<-time.After(time.Second)
@@ -138,7 +138,7 @@ func fillOutbox(b *testing.B, n *cluster.Node) {
 		}
 		for i := range count {
 			k := key(i)
-			id := n.ShardOf(k.Subject).ID
+			id := n.Table().ShardOf(k.Subject).ID
 			writes[id] = append(writes[id], record.Write{Key: k, Version: 1, Body: []byte(body(i))})
 			if len(writes[id]) == 500 {
 				flush(id, writes[id])

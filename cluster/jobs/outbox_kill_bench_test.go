@@ -73,7 +73,7 @@ func BenchmarkOutboxUnderKills(b *testing.B) {
 	}
 	b.ReportMetric(float64(*changesMade)/time.Since(began).Seconds(), "changes/s")
 	n := at[0].Node
-	if err := n.WaitDelivered(b.Context()); err != nil {
+	if err := n.Jobs().WaitDelivered(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 	count := checkAll(b, n)
@@ -99,7 +99,7 @@ func (k *killable) decide(b *testing.B, subject record.Subject, id record.Reques
 // killAndStart disconnects and restarts the node. It lets requests in progress fail before closing the stores, because
 // they would not survive a real crash.
 func (k *killable) killAndStart(b *testing.B, config cluster.Config, other *cluster.Node) {
-	_ = k.Connections.Transport.Close()
+	_ = k.Control().Connections.Transport.Close()
 	k.calls.Lock()
 	defer k.calls.Unlock()
 	_ = k.Close()

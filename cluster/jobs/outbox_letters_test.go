@@ -26,29 +26,29 @@ func TestADeadLetterIsListedAndSentAgain(t *testing.T) {
 			Emit(t, n, "s", text, "m1")
 		}
 		Until(t, "the others there", func() bool { return len(Inbox(t, n, "m1")) == 3 })
-		dead, err := n.DeadLetters(t.Context(), 10)
+		dead, err := n.Jobs().DeadLetters(t.Context(), 10)
 		if err != nil || len(dead) != 1 || dead[0].To != "m1" || !strings.Contains(dead[0].Reason, "refused") {
 			t.Fatalf("%+v, %v", dead, err)
 		}
 		p.AcceptAll()
-		if err := n.Resend(t.Context(), dead[0].ID); err != nil {
+		if err := n.Jobs().Resend(t.Context(), dead[0].ID); err != nil {
 			t.Fatal(err)
 		}
 		Until(t, "sent again", func() bool { return len(Inbox(t, n, "m1")) == 4 })
 		if lines := Inbox(t, n, "m1"); !slices.Equal(lines, []string{"s a", "s b", "s c", "s bad"}) {
 			t.Errorf("%q", lines)
 		}
-		if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 0 {
+		if dead, err := n.Jobs().DeadLetters(t.Context(), 10); err != nil || len(dead) != 0 {
 			t.Errorf("still dead: %+v, %v", dead, err)
 		}
-		if err := n.Resend(t.Context(), dead0(n)); !errors.Is(err, cluster.ErrNoDeadLetter) {
+		if err := n.Jobs().Resend(t.Context(), dead0(n)); !errors.Is(err, cluster.ErrNoDeadLetter) {
 			t.Errorf("sent again what there is not: %v", err)
 		}
 	})
 }
 
 func dead0(n *cluster.Node) string {
-	return jobs.DeadLetterID(1, record.Key{Subject: jobs.TargetKey(n.Shards()[1].Claim(), "m1").Subject, Rest: "x"})
+	return jobs.DeadLetterID(1, record.Key{Subject: jobs.TargetKey(n.Table().Shards()[1].Claim(), "m1").Subject, Rest: "x"})
 }
 
 // A delivery that fails for days becomes a dead letter, but later ones do not.
@@ -60,7 +60,7 @@ func TestDeliveriesAreGivenUpAfterDays(t *testing.T) {
 		AwaitDelivered(t, n)
 		AdvanceClock(t, n, jobs.MaxRetryAge+time.Hour)
 		Until(t, "given up", func() bool {
-			dead, err := n.DeadLetters(t.Context(), 10)
+			dead, err := n.Jobs().DeadLetters(t.Context(), 10)
 			return err == nil && len(dead) == 1
 		})
 		Emit(t, n, "s", "new", "m1")
@@ -82,7 +82,7 @@ func TestMissingTargetIsDeadLetteredInBatches(t *testing.T) {
 				return record.Mutation{}, cluster.ErrNoneDeliverable
 			}
 		})
-		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
+		key := jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1")
 		rests, waits := make([]string, all), make([]cluster.Delivery, all)
 		for i := range all {
 			waits[i].Event.Index = uint64(i + 1)
@@ -92,7 +92,7 @@ func TestMissingTargetIsDeadLetteredInBatches(t *testing.T) {
 			return jobs.EnqueueMutation(v, key, "m1", n.Now(), 0, rests, waits)
 		})
 		Until(t, "all are dead letters", func() bool {
-			dead, err := n.DeadLetters(t.Context(), 2*all)
+			dead, err := n.Jobs().DeadLetters(t.Context(), 2*all)
 			return err == nil && len(dead) == all
 		})
 		if asked.Load() > 6 { // allow for retried transactions
@@ -113,7 +113,7 @@ func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 				return deliver(v, to, deliveries, now)
 			}
 		})
-		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
+		key := jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1")
 		rests, waits, want := make([]string, all), make([]cluster.Delivery, all), []string{}
 		for i := range all {
 			waits[i].Event.Index, waits[i].Body = uint64(i+1), fmt.Append(nil, "e", i)
@@ -131,7 +131,7 @@ func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 		if lines := Inbox(t, n, "m1"); !slices.Equal(lines, want) {
 			t.Errorf("%q", lines)
 		}
-		if dead, err := n.DeadLetters(t.Context(), all); err != nil || len(dead) != p.RejectedCount() {
+		if dead, err := n.Jobs().DeadLetters(t.Context(), all); err != nil || len(dead) != p.RejectedCount() {
 			t.Errorf("%d dead letters, %v", len(dead), err)
 		}
 		if most := int64(all/jobs.DeliveryCount + 30*p.RejectedCount()); asked.Load() > most {
@@ -145,7 +145,7 @@ func TestReplayDuringDelivery(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		for _, failed := range []error{nil, cluster.ErrUndeliverable} {
 			n, _ := StartMailNode(t)
-			key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
+			key := jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1")
 			fill := func(again bool) {
 				Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 					return jobs.EnqueueMutation(v, key, "m1", n.Now(), time.Hour, []string{"1", "2"}, []cluster.Delivery{{Resent: again}, {Resent: again}})
@@ -177,7 +177,7 @@ func TestReplayDuringDelivery(t *testing.T) {
 func TestUnavailableShardCausesNoDeadLetters(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t)
-		key := jobs.TargetKey(n.ShardOf("s").Claim(), "m1")
+		key := jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1")
 		long := n.Now().Add(-2 * jobs.MaxRetryAge)
 		Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			return jobs.EnqueueMutation(v, key, "m1", long, 3*jobs.MaxRetryAge, []string{"first"}, []cluster.Delivery{{To: "m1"}})
@@ -221,7 +221,7 @@ func TestAStuckDeliveryIsGivenUp(t *testing.T) {
 		for ; tries < 2*jobs.StuckTries && len(Inbox(t, n, "m1")) == 0; tries++ {
 			AdvanceClock(t, n, jobs.MaxShardBackoff)
 		}
-		if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 1 || tries < jobs.StuckTries/2 {
+		if dead, err := n.Jobs().DeadLetters(t.Context(), 10); err != nil || len(dead) != 1 || tries < jobs.StuckTries/2 {
 			t.Errorf("%d dead letters after %d tries, %v", len(dead), tries, err)
 		}
 	})
@@ -237,10 +237,10 @@ func TestTheOldestDeadLettersGo(t *testing.T) {
 		var dead []cluster.DeadLetter
 		Until(t, "it is dead, too", func() (found bool) {
 			var err error
-			dead, err = n.DeadLetters(t.Context(), 2*jobs.MaxDeadLetters)
+			dead, err = n.Jobs().DeadLetters(t.Context(), 2*jobs.MaxDeadLetters)
 			return err == nil && dead[len(dead)-1].Reason != ""
 		})
-		if oldest := jobs.DeadLetterID(n.ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 1)}); len(dead) != jobs.MaxDeadLetters || dead[0].ID != oldest {
+		if oldest := jobs.DeadLetterID(n.Table().ShardOf("s").ID, record.Key{Subject: queue, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 1)}); len(dead) != jobs.MaxDeadLetters || dead[0].ID != oldest {
 			t.Errorf("%d dead letters, the oldest is %s and not %s", len(dead), dead[0].ID, oldest)
 		}
 	})
@@ -248,7 +248,7 @@ func TestTheOldestDeadLettersGo(t *testing.T) {
 
 // addDeadLetters writes dead letters for mailbox m1 at the given range of positions.
 func addDeadLetters(t *testing.T, n *cluster.Node, from, to int) (queue record.Subject) {
-	queue = jobs.TargetKey(n.ShardOf("s").Claim(), "m1").Subject
+	queue = jobs.TargetKey(n.Table().ShardOf("s").Claim(), "m1").Subject
 	Update(t, n, queue, record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
 		for i := from; i < to; i++ {
 			key := record.Key{Subject: queue, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(cluster.EventID{}, i)}
@@ -268,7 +268,7 @@ func TestTheOldestDeadLetterIsGivenUpAgain(t *testing.T) {
 		Update(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			return jobs.ToDeadLetters(v, queue, again, cluster.ErrUndeliverable)
 		})
-		if dead, err := n.DeadLetters(t.Context(), 2*jobs.MaxDeadLetters); err != nil || len(dead) != jobs.MaxDeadLetters || dead[0].Reason == "" {
+		if dead, err := n.Jobs().DeadLetters(t.Context(), 2*jobs.MaxDeadLetters); err != nil || len(dead) != jobs.MaxDeadLetters || dead[0].Reason == "" {
 			t.Errorf("%d dead letters, %v", len(dead), err)
 		}
 	})
@@ -287,7 +287,7 @@ func TestDeadLettersAreTrimmedInBatches(t *testing.T) {
 		Update(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 			return jobs.ToDeadLetters(v, queue, next, cluster.ErrUndeliverable)
 		})
-		if dead, err := n.DeadLetters(t.Context(), 2*all); err != nil || len(dead) >= all {
+		if dead, err := n.Jobs().DeadLetters(t.Context(), 2*all); err != nil || len(dead) >= all {
 			t.Errorf("%d dead letters, %v", len(dead), err)
 		}
 	})
@@ -307,15 +307,15 @@ func TestReplayCoversRetainedEvents(t *testing.T) {
 			Emit(t, n, record.Subject(fmt.Sprint("s", i)), "new", "m1", "m2")
 		}
 		AwaitDelivered(t, n)
-		if count, err := n.Replay(t.Context(), "m1", since.Add(-time.Second)); err != nil || count != 10 {
+		if count, err := n.Jobs().Replay(t.Context(), "m1", since.Add(-time.Second)); err != nil || count != 10 {
 			t.Fatalf("replayed %d, %v", count, err)
 		}
 		Until(t, "replayed", func() bool { return len(Inbox(t, n, "m1")) == 30 })
 		if lines := Inbox(t, n, "m2"); len(lines) != 20 {
 			t.Errorf("m2 was replayed to: %d", len(lines))
 		}
-		for _, s := range n.Shards() {
-			run := &jobs.OutboxRun{Jobs: jobs.Of(s.Local.Load())}
+		for _, s := range n.Table().Shards() {
+			run := &jobs.OutboxRun{Jobs: jobs.Of(s.Local())}
 			v, err := run.Jobs.Replica.View(t.Context())
 			if err != nil {
 				t.Fatal(err)
@@ -368,13 +368,13 @@ func TestALongReplayIsMadeInParts(t *testing.T) {
 		AwaitDelivered(t, n)
 		replayed, parts := 0, 0
 		for behind := (&cluster.EventID{}); behind != nil; parts++ {
-			some, next, err := n.ReplayPart(t.Context(), "m1", time.Unix(0, 0), *behind)
+			some, next, err := n.Jobs().ReplayPart(t.Context(), "m1", time.Unix(0, 0), *behind)
 			if err != nil {
 				t.Fatal(err)
 			}
 			replayed, behind = replayed+some, next
 		}
-		if replayed != all || parts < len(n.Shards())+2 {
+		if replayed != all || parts < len(n.Table().Shards())+2 {
 			t.Errorf("%d replayed in %d parts", replayed, parts)
 		}
 		Until(t, "all are there twice", func() bool { return len(Inbox(t, n, "m1")) == 2*all })
@@ -385,8 +385,8 @@ func TestALongReplayIsMadeInParts(t *testing.T) {
 func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t)
-		cursor := n.ShardOf("s").Claim().InternalSubject("cursor")
-		line := n.ShardOf(cursor).Queue
+		cursor := n.Table().ShardOf("s").Claim().InternalSubject("cursor")
+		line := n.Table().ShardOf(cursor).Queue
 		if err := line.Enter(t.Context(), cursor); err != nil {
 			t.Fatal(err)
 		}
@@ -398,7 +398,7 @@ func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
 		Pause(t, time.Millisecond) // so that the next event has a later time
 		since := n.Now()
 		Emit(t, n, "s", "new", "m1")
-		if count, err := n.Replay(t.Context(), "m1", since); err != nil || count != 1 {
+		if count, err := n.Jobs().Replay(t.Context(), "m1", since); err != nil || count != 1 {
 			t.Fatalf("replayed %d, %v", count, err)
 		}
 		Until(t, "replayed", func() bool { return slices.Contains(Inbox(t, n, "m1"), "s new") })
@@ -412,7 +412,7 @@ func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
 func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t)
-		s := n.ShardOf("s")
+		s := n.Table().ShardOf("s")
 		key := jobs.TargetKey(s.Claim(), "m1")
 		fill := func(rest string) {
 			Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
@@ -464,7 +464,7 @@ func TestQueuedDeliveriesAreRechecked(t *testing.T) {
 		want := []string{"s s", "s s2", "s s3"}
 		Until(t, "the others there", func() bool { return slices.Equal(Inbox(t, n, "m1"), want) })
 		hide("s3")
-		if count, err := n.Replay(t.Context(), "m1", time.Unix(0, 0)); err != nil || count != len(people) {
+		if count, err := n.Jobs().Replay(t.Context(), "m1", time.Unix(0, 0)); err != nil || count != len(people) {
 			t.Fatalf("replayed %d, %v", count, err)
 		}
 		Until(t, "the others there again", func() bool { return len(Inbox(t, n, "m1")) >= len(want)+2 })
@@ -495,7 +495,7 @@ func TestLateDeliveriesAreRechecked(t *testing.T) {
 		for _, late := range []time.Duration{0, time.Minute} {
 			Emit(t, n, "s", "hidden", "m1")
 			<-matching
-			n.Clock.Offset.Add(int64(late))
+			n.Host().Clock.SetOffset(late)
 			match <- struct{}{}
 			AwaitDelivered(t, n)
 		}

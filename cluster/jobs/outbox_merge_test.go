@@ -16,7 +16,7 @@ import (
 func TestDeadLettersAreListedWhileShardsChange(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, TwoShards, NewMail().Configure)
-		for _, s := range nodes[0].Shards()[1:] {
+		for _, s := range nodes[0].Table().Shards()[1:] {
 			key := record.Key{Subject: jobs.TargetKey(s.Claim(), "m1").Subject, Table: record.DeadLetters, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 0)}
 			Update(t, nodes[0], key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 				return record.Mutation{Writes: []record.Write{{Key: key, Version: 1, Body: []byte(`{"to":"m1"}`)}}}, nil
@@ -29,7 +29,7 @@ func TestDeadLettersAreListedWhileShardsChange(t *testing.T) {
 		for _, n := range nodes {
 			listing.Go(func() {
 				for ; !done.Load(); ThinkTime(t, 2*time.Millisecond) {
-					if dead, err := n.DeadLetters(t.Context(), 10); err != nil || len(dead) != 2 {
+					if dead, err := n.Jobs().DeadLetters(t.Context(), 10); err != nil || len(dead) != 2 {
 						t.Errorf("%s lists %+v: %v", n.Identity().Node, dead, err)
 						return
 					}

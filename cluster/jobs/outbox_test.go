@@ -47,7 +47,7 @@ func TestDeliveriesBypassSubjectQueue(t *testing.T) {
 		n, _ := StartMailNode(t)
 		Emit(t, n, "s", "e0", "m")
 		AwaitDelivered(t, n)
-		s := n.ShardOf("s")
+		s := n.Table().ShardOf("s")
 		cursor := record.Key{Subject: s.Claim().InternalSubject("cursor"), Table: record.OutboxCursors}
 		Until(t, "the cursor's record has moved", func() bool { // otherwise it would block the second round
 			v, err := n.View(t.Context(), cursor.Subject, cluster.Freshness{})
@@ -59,7 +59,7 @@ func TestDeliveriesBypassSubjectQueue(t *testing.T) {
 			return found && err == nil
 		})
 		for _, subject := range []record.Subject{"m", cursor.Subject} {
-			line := n.ShardOf(subject).Queue
+			line := n.Table().ShardOf(subject).Queue
 			if err := line.Enter(t.Context(), subject); err != nil {
 				t.Fatal(err)
 			}
@@ -76,7 +76,7 @@ func TestDeliveriesBypassSubjectQueue(t *testing.T) {
 func TestCursorUpdatesAreBatched(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t)
-		cursor := record.Key{Subject: n.ShardOf("s").Claim().InternalSubject("cursor"), Table: record.OutboxCursors}
+		cursor := record.Key{Subject: n.Table().ShardOf("s").Claim().InternalSubject("cursor"), Table: record.OutboxCursors}
 		moves := func() uint64 {
 			v, err := n.View(t.Context(), cursor.Subject, cluster.Freshness{})
 			if err != nil {
@@ -196,7 +196,7 @@ func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
 		})
 		for i, n := range nodes {
 			mailbox := record.Subject(fmt.Sprint("m", i))
-			from := n.Shards()[1]
+			from := n.Table().Shards()[1]
 			key := jobs.TargetKey(from.Claim(), mailbox)
 			Update(t, n, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 				waits := []cluster.Delivery{{To: mailbox, Event: cluster.EventID{Shard: from.ID, Index: 1, Ordinal: 0}, Body: []byte("hello")}}
@@ -210,7 +210,7 @@ func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			job, err := jobs.Of(n.ShardOf(key.Subject).Local.Load()).RetryQueued(v, key, n.Now())
+			job, err := jobs.Of(n.Table().ShardOf(key.Subject).Local()).RetryQueued(v, key, n.Now())
 			v.Close()
 			if err != nil {
 				t.Fatal(err)
@@ -297,7 +297,7 @@ func TestASlowTargetHasTheRestQueued(t *testing.T) {
 		Emit(t, n, "s", "e", slices.Repeat([]string{"m1"}, 3*jobs.DeliveryCount)...)
 		Until(t, "all there", func() bool { return len(Inbox(t, n, "m1")) == 3*jobs.DeliveryCount })
 		registry := prometheus.NewRegistry()
-		registry.MustRegister(n.Outbox.Queued)
+		registry.MustRegister(n.Jobs().Outbox.Queued)
 		if seen, err := registry.Gather(); err != nil || seen[0].GetMetric()[0].GetCounter().GetValue() != 2*jobs.DeliveryCount {
 			t.Errorf("queued: %v, %v", seen, err)
 		}
@@ -331,7 +331,7 @@ func TestEveryNodeListsTheRecentEventsOfASubject(t *testing.T) {
 		for i, n := range nodes {
 			var recent []cluster.RecentEvent
 			RetryUntilLeader(t, func() (err error) {
-				recent, err = n.RecentEvents(t.Context(), "s")
+				recent, err = n.Jobs().RecentEvents(t.Context(), "s")
 				return err
 			})
 			if len(recent) != 1 || recent[0].Type != "told" {

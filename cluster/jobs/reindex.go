@@ -52,12 +52,12 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 		}
 		next := reindexEvery
 		for _, s := range a.Shards()[1:] {
-			r := s.Local.Load()
+			r := s.Local()
 			if r == nil || !r.Established() {
 				continue
 			}
 			j := Of(r)
-			if j.isFrozen() || (shard.Merger{Replica: r}).FrozenNeighbour() != nil {
+			if j.isFrozen() || r.FrozenNeighbour() != nil {
 				continue // keep both shards' markers equal until the merge
 			}
 			// A failed backfill resumes where it stopped.

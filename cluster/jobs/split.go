@@ -50,7 +50,7 @@ func (a *Supervisor) SplitLoop(ctx context.Context, changed, reshaped <-chan str
 		busy := false
 		for _, s := range a.Shards()[1:] {
 			planned, merge := a.Host.Places.Split(s.ID), a.Host.Places.Merge(s.ID)
-			r := s.Local.Load()
+			r := s.Local()
 			if r == nil || planned.New == 0 && merge.Into == 0 && !r.State.Bounds().MigratingKeys() {
 				continue
 			}
@@ -129,7 +129,7 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 		return false, j.SplitWaits()
 	}
 	members := j.Replica.Group().Membership.Members()
-	if err := (shard.Splitter{Replica: j.Replica}).AllReady(ctx, members.Servers, planned.New); err != nil {
+	if err := j.Replica.CheckSplitReady(ctx, members.Servers, planned.New); err != nil {
 		return false, err
 	}
 	if split.Servers, err = json.Marshal(members.Servers); err != nil {
@@ -167,7 +167,7 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 	term, _, _ := j.Replica.Tenure()
 	holding, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
-	context.AfterFunc(holding, shard.Splitter{Replica: j.Replica}.HoldEvents())
+	context.AfterFunc(holding, j.Replica.HoldEvents())
 	j.splitting.rested = j.Replica.Clock.Base.Now().Add(holdCooldown)
 	for holding.Err() == nil {
 		// The marker is a barrier for proposals made before the pause.

@@ -25,7 +25,7 @@ func writeTimers(t testing.TB, n *cluster.Node, table record.Table, count int, d
 	byShard := map[cluster.ShardID][]record.Write{}
 	for i := range count {
 		key := record.Key{Subject: record.Subject(fmt.Sprint(table, "/", i)), Table: table}
-		id := n.ShardOf(key.Subject).ID
+		id := n.Table().ShardOf(key.Subject).ID
 		byShard[id] = append(byShard[id], record.Write{Key: key, Version: 1, Postings: []record.Posting{record.Due(due)}})
 	}
 	for _, all := range byShard {
@@ -41,7 +41,7 @@ func writeTimers(t testing.TB, n *cluster.Node, table record.Table, count int, d
 func backlogOf(t *testing.T, n *cluster.Node, kind string) (backlog placement.Backlog, gauge float64) {
 	t.Helper()
 	registry := prometheus.NewPedanticRegistry()
-	registry.MustRegister(n.Backlogs)
+	registry.MustRegister(n.Jobs().Backlogs)
 	families, gatherErr := registry.Gather()
 	status, err := n.Status(t.Context())
 	if err := errors.Join(err, gatherErr); err != nil {
@@ -99,7 +99,7 @@ func TestExpensiveJobsDoNotTakeTheNode(t *testing.T) {
 			serve := func(d time.Duration) (slowest time.Duration) {
 				for end := time.Now().Add(d); time.Now().Before(end); Pause(t, 20*time.Millisecond) {
 					began := time.Now()
-					n.Workers.Scheduler.NoteRequest()
+					n.Scheduler().NoteRequest()
 					compute(cost)
 					FiredAlarms(t, n, "s")
 					slowest = max(slowest, time.Since(began))

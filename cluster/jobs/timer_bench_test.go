@@ -81,7 +81,7 @@ func fillTimers(b *testing.B, n *cluster.Node, name string, count int, due func(
 			}
 			m.Subject = m.Writes[0].Key.Subject
 			for {
-				_, err := n.Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{})
+				_, err := n.Table().Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{})
 				if err == nil {
 					return
 				}
@@ -91,7 +91,7 @@ func fillTimers(b *testing.B, n *cluster.Node, name string, count int, due func(
 		})
 	}
 	for i := range count {
-		id := n.ShardOf(record.Subject(fmt.Sprintf("%s%09d", name, i))).ID
+		id := n.Table().ShardOf(record.Subject(fmt.Sprintf("%s%09d", name, i))).ID
 		subjects[id] = append(subjects[id], i)
 		if len(subjects[id]) == each {
 			flush(id, subjects[id])
@@ -131,7 +131,7 @@ func BenchmarkTimers(b *testing.B) {
 		fillTimers(b, n, "h", *timersHeld, func(i int) time.Time { return year.Add(time.Duration(i) * time.Millisecond) })
 		b.ReportMetric(float64(*timersHeld)/time.Since(began).Seconds(), "written/s")
 	}
-	if err := n.Store.Flush(); err != nil {
+	if err := n.Host().Store.Flush(); err != nil {
 		b.Fatal(err)
 	}
 	CloseNode(b, n)
@@ -175,7 +175,7 @@ func BenchmarkMidnight(b *testing.B) {
 	var writes, others []time.Duration
 	for tick := time.Tick(50 * time.Millisecond); len(writes) == 0 || fired.Load() < int64(*timersHeld); <-tick {
 		sent := time.Now()
-		n.Workers.Scheduler.NoteRequest()
+		n.Scheduler().NoteRequest()
 		SetAlarm(b, n, AlarmKey(record.Subject(fmt.Sprint("s", len(writes))), ""), "0")
 		writes = append(writes, time.Since(sent))
 		<-otherFired
@@ -213,7 +213,7 @@ func held(b *testing.B, n *cluster.Node) {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	b.ReportMetric(float64(m.HeapAlloc)/(1<<20), "heap-MiB")
-	b.ReportMetric(float64(n.Store.Metrics().State.DiskBytes)/float64(*timersHeld), "disk-B/timer")
+	b.ReportMetric(float64(n.Host().Store.Metrics().State.DiskBytes)/float64(*timersHeld), "disk-B/timer")
 	before := cpuTime()
 	<-time.After(10 * time.Second)
 	b.ReportMetric(float64(cpuTime()-before)/float64(10*time.Second)*100, "idle-cpu-%")

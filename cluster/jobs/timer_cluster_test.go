@@ -19,11 +19,11 @@ func leaderChurnPause() time.Duration { return testenv.Size(20*time.Millisecond,
 
 // handOver tries to transfer the leadership of every shard to the next node.
 func handOver(ctx context.Context, nodes []*cluster.Node, round int) {
-	for _, s := range nodes[0].Shards() {
+	for _, s := range nodes[0].Table().Shards() {
 		for _, n := range nodes {
-			if r := n.Shards()[s.ID].LocalLeader(); r != nil {
+			if r := n.Table().Shards()[s.ID].LocalLeader(); r != nil {
 				to := nodes[(round+int(s.ID))%len(nodes)]
-				_ = r.Transfer(ctx, to.Server)
+				_ = r.Transfer(ctx, to.Host().Server)
 			}
 		}
 	}

@@ -117,7 +117,7 @@ func handleDrain(s *shard.Shard, here func(*jobs) (bool, error)) ([]byte, error)
 // WakeTimers wakes every timer loop. Call it after the cluster clock changes.
 func (a *Supervisor) WakeTimers() {
 	for _, s := range a.Shards() {
-		if r := s.Local.Load(); r != nil {
+		if r := s.Local(); r != nil {
 			Of(r).timers.wake()
 		}
 	}

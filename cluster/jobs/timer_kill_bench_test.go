@@ -63,7 +63,7 @@ func BenchmarkTimersUnderKills(b *testing.B) {
 
 // kill disconnects a node before closing it, so that it cannot transfer leadership.
 func kill(n *cluster.Node) {
-	_ = n.Connections.Transport.Close()
+	_ = n.Control().Connections.Transport.Close()
 	_ = n.Close()
 }
 
@@ -75,7 +75,7 @@ func startAgain(b *testing.B, config cluster.Config, at *cluster.Node) *cluster.
 	if err != nil {
 		b.Fatal(err)
 	}
-	network.Peer, network.Join, network.OnGossip = peer, []string{at.Connections.Gossip.Address()}, nil
+	network.Peer, network.Join, network.OnGossip = peer, []string{at.Control().Connections.Gossip.Address()}, nil
 	config.Network = &network
 	n, err := cluster.Start(b.Context(), config)
 	if err != nil {
@@ -92,7 +92,7 @@ func fillAlarms(b *testing.B, n *cluster.Node, count int, due func(i int) time.T
 	var filling sync.WaitGroup
 	for i := range count {
 		key := AlarmKey(record.Subject(fmt.Sprintf("k%09d", i)), "a")
-		id := n.ShardOf(key.Subject).ID
+		id := n.Table().ShardOf(key.Subject).ID
 		byShard[id] = append(byShard[id], record.Write{Key: key, Version: 1, Body: []byte("0"), Postings: []record.Posting{record.Due(due(i))}})
 	}
 	for id, writes := range byShard {
@@ -100,7 +100,7 @@ func fillAlarms(b *testing.B, n *cluster.Node, count int, due func(i int) time.T
 			for len(writes) > 0 {
 				some := writes[:min(len(writes), 500)]
 				m := record.Mutation{Subject: some[0].Key.Subject, Writes: some}
-				if _, err := n.Shards()[id].Propose(b.Context(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err != nil {
+				if _, err := n.Table().Shards()[id].Propose(b.Context(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err != nil {
 					b.Error(err)
 				}
 				writes = writes[len(some):]

@@ -104,7 +104,7 @@ func TestCloseWithUncollectedTasks(t *testing.T) {
 		Until(t, "all begun", func() bool { return begun.Load() == jobs })
 		closed := make(chan error, 1)
 		go func() { closed <- n.Close() }()
-		<-n.ShardOf("s").Local.Load().Ctx.Done()
+		<-n.Table().ShardOf("s").Local().Ctx.Done()
 		close(release)
 		select {
 		case err := <-closed:

@@ -42,7 +42,7 @@ func TestTheFormerClusterIsBarred(t *testing.T) {
 		Populate(t, nodes[0], 10)
 		for _, n := range nodes {
 			Until(t, "the node knows its cluster", func() bool {
-				formed, _ := n.Store.Log(0).Stable("formation")
+				formed, _ := n.Host().Store.Log(0).Stable("formation")
 				return strings.Contains(string(formed), `"cluster":`)
 			})
 		}
@@ -78,7 +78,7 @@ func TestRecoverShards(t *testing.T) {
 			Populate(t, nodes[0], people)
 			Settle(t, nodes[0])
 			CheckAllPatients(t, nodes, people)
-			placed := nodes[0].Directory.Load().Placement
+			placed := nodes[0].Control().Directory.Load().Placement
 			lost, left := fatalPair(t, placed, control)
 			byID := map[string]*cluster.Node{}
 			for _, n := range nodes {
@@ -118,7 +118,7 @@ func TestRecoverShards(t *testing.T) {
 					continue
 				}
 				Until(t, "the node has heard of the removal", func() bool {
-					e := byID[left[id]].Directory.Load()
+					e := byID[left[id]].Control().Directory.Load()
 					return !slices.ContainsFunc(e.Nodes, func(of placement.Node) bool {
 						return slices.Contains(lost, of.ID) && of.State != placement.Removed
 					})
@@ -172,7 +172,7 @@ func TestAnEarlierHistoryIsRejected(t *testing.T) {
 		nodes := StartCluster(t, 3, CompactOften, oneShard)
 		Populate(t, nodes[0], 10)
 		Settle(t, nodes[0])
-		former := []*consensus.Group{nodes[1].ShardByID(1).Local.Load().Group(), nodes[2].ShardByID(1).Local.Load().Group()}
+		former := []*consensus.Group{nodes[1].Table().ShardByID(1).Local().Group(), nodes[2].Table().ShardByID(1).Local().Group()}
 		_ = nodes[0].Close()
 		store, err := datadir.OpenStopped(nodes[0].Config().Dir, nil)
 		if err != nil {
@@ -182,9 +182,9 @@ func TestAnEarlierHistoryIsRejected(t *testing.T) {
 			t.Fatal(err)
 		}
 		config := NetworkConfig(t, filepath.Dir(nodes[0].Config().Dir), "n1", CompactOften, oneShard, ListenAt(t, nodes[0].Config().Network.PeerAddress))
-		config.Network.Join = []string{nodes[1].Connections.Gossip.Address()}
+		config.Network.Join = []string{nodes[1].Control().Connections.Gossip.Address()}
 		one := StartNode(t, config)
-		group := func() *consensus.Group { return one.ShardByID(1).Local.Load().Group() }
+		group := func() *consensus.Group { return one.Table().ShardByID(1).Local().Group() }
 		if err := group().Leadership.AwaitLeadership(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -192,7 +192,7 @@ func TestAnEarlierHistoryIsRejected(t *testing.T) {
 		// this node.
 		Until(t, "the others follow the new history", func() bool {
 			return !slices.ContainsFunc(nodes[1:], func(n *cluster.Node) bool {
-				r := n.ShardByID(1).Local.Load()
+				r := n.Table().ShardByID(1).Local()
 				return r == nil || r.Group() == nil || r.Group().LastIndex() < 1<<datadir.EraBits
 			})
 		})

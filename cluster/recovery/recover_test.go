@@ -81,7 +81,7 @@ func TestRecoverRemovesTheLost(t *testing.T) {
 		alone := StartNode(t, config)
 		AwaitReady(t, alone)
 		for _, id := range []string{"n2", "n3"} {
-			if node, known := alone.Directory.Load().Node(id); !known || node.State != placement.Removed {
+			if node, known := alone.Control().Directory.Load().Node(id); !known || node.State != placement.Removed {
 				t.Errorf("%s is %q", id, node.State)
 			}
 		}

@@ -104,7 +104,7 @@ func TestRestoreAroundADamagedObject(t *testing.T) {
 		old := archiveFiles(t, location)
 		backUpChange(t, n, location, "c", "newer")
 		schedule := &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}
-		if err := n.Backups.SetSchedule(t.Context(), schedule); err != nil {
+		if err := n.Backups().SetSchedule(t.Context(), schedule); err != nil {
 			t.Fatal(err)
 		}
 		Pause(t, 3*time.Second)
@@ -160,7 +160,7 @@ func TestARestoredClusterReportsTheOldNodes(t *testing.T) {
 		TakeBackup(t, old, backup.Job{Archive: location})
 		restored := RestoreStandalone(t, RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{}), func(c *cluster.Config) {
 			c.Network = NewNetwork(t)
-			c.Network.Join = []string{old.Connections.Gossip.Address()}
+			c.Network.Join = []string{old.Control().Connections.Gossip.Address()}
 		})
 		warns := func(n *cluster.Node) bool {
 			status, _ := n.Status(t.Context())

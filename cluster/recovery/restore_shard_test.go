@@ -24,7 +24,7 @@ func TestRestoreShard(t *testing.T) {
 		Populate(t, nodes[0], people)
 		Settle(t, nodes[0])
 		TakeBackup(t, nodes[0], backup.Job{Archive: location})
-		placed := nodes[0].Directory.Load().Placement
+		placed := nodes[0].Control().Directory.Load().Placement
 		voter := func(id cluster.ShardID) *cluster.Node {
 			replicas := placed.ReplicasOf(placement.ShardID(id))
 			of := replicas[slices.IndexFunc(replicas, func(r placement.Replica) bool { return r.Role == placement.Voter })]
@@ -37,7 +37,7 @@ func TestRestoreShard(t *testing.T) {
 		lost, witness := voter(id), voter(0)
 		host := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != lost && n != witness })]
 		var gone []cluster.ShardID
-		for other := range cluster.ShardID(len(witness.Shards())) {
+		for other := range cluster.ShardID(len(witness.Table().Shards())) {
 			if voter(other) == lost {
 				gone = append(gone, other)
 			}
@@ -63,7 +63,7 @@ func TestRestoreShard(t *testing.T) {
 		_ = lost.Close()
 		Until(t, "the node is removed", func() bool { return witness.RemoveNode(t.Context(), lost.Identity().Node, true) == nil })
 		Until(t, "the host has heard of it", func() bool {
-			of, _ := host.Directory.Load().Node(lost.Identity().Node)
+			of, _ := host.Control().Directory.Load().Node(lost.Identity().Node)
 			return of.State == placement.Removed
 		})
 		CloseNode(t, host)

@@ -15,26 +15,30 @@ var errStuck = errors.New("cluster: the replica is stalled")
 
 // activity tracks a replica's operations in progress so that the watchdog can detect stalls.
 type activity struct {
-	// Appending and Applying hold the uptime at which the current operation began, or 0 if idle.
-	Appending, Applying atomic.Int64
-	IsStuck             atomic.Bool
-	// Noting tracks term and vote writes and log truncations, which also block raft's loop.
-	Noting busyTimer
-	Loop   mainLoop
+	appending, applying operation
+	// metadata tracks term and vote writes and log truncations, which also block raft's loop.
+	metadata  busyTimer
+	probe     operation     // the outstanding probe of the raft loop
+	lastProbe time.Duration // an uptime; owned by the caller of ProbeRaftLoop
+	stuck     atomic.Bool   // written under mu
 
 	mu     sync.Mutex
 	moving context.Context // cancelled when the replica gets stuck
 	end    context.CancelFunc
 }
 
-// Mark records whether the replica's raft loop or apply loop is stuck on the disk.
-func (p *activity) Mark(stuck bool) {
-	if p.IsStuck.Load() == stuck {
+// IsStuck reports whether the replica is marked as stuck. Requests then go to other replicas.
+func (r *Replica) IsStuck() bool { return r.activity.stuck.Load() }
+
+// MarkStuck records whether the replica's raft loop or apply loop is stuck on the disk.
+func (r *Replica) MarkStuck(stuck bool) {
+	p := &r.activity
+	if p.stuck.Load() == stuck {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.IsStuck.Store(stuck)
+	p.stuck.Store(stuck)
 	if stuck && p.moving != nil {
 		p.end()
 	}
@@ -44,11 +48,12 @@ func (p *activity) Mark(stuck bool) {
 }
 
 // UntilStuck returns a context that is also cancelled when the replica gets stuck, so that callers can fail over.
-func (p *activity) UntilStuck(ctx context.Context) (context.Context, context.CancelFunc) {
+func (r *Replica) UntilStuck(ctx context.Context) (context.Context, context.CancelFunc) {
+	p := &r.activity
 	p.mu.Lock()
 	if p.moving == nil {
 		p.moving, p.end = context.WithCancel(context.Background())
-		if p.IsStuck.Load() {
+		if p.stuck.Load() {
 			p.end()
 		}
 	}
@@ -59,10 +64,59 @@ func (p *activity) UntilStuck(ctx context.Context) (context.Context, context.Can
 	return bound, func() { stop(); cancel() }
 }
 
-// mainLoop tracks liveness probes of a replica's raft loop.
-type mainLoop struct {
-	Asked atomic.Int64  // uptime of the outstanding probe, or 0
-	Last  time.Duration // uptime of the last probe; owned by the watchdog
+// DiskWaits returns how long the replica's current log write and apply have been running, or 0 if there is none.
+func (r *Replica) DiskWaits(now time.Time) (appending, applying time.Duration) {
+	p, uptime := &r.activity, r.Host.Uptime(now)
+	return max(p.appending.age(uptime), p.metadata.age(now)), p.applying.age(uptime)
+}
+
+// loopProbeInterval is the interval between probes of a leader's raft loop.
+const loopProbeInterval = 500 * time.Millisecond
+
+// ProbeRaftLoop probes a leader's raft loop periodically and returns the age of the outstanding probe, if any.
+// Followers are not probed, because they block legitimately while installing a snapshot or waiting for disk space. Only
+// one goroutine may call it.
+func (r *Replica) ProbeRaftLoop(now time.Time) time.Duration {
+	group, p, uptime := r.Group(), &r.activity, r.Host.Uptime(now)
+	if group == nil || !group.IsLeader() {
+		return 0
+	}
+	if p.probe.began.Load() != 0 {
+		return p.probe.age(uptime)
+	}
+	if uptime-p.lastProbe >= loopProbeInterval {
+		p.lastProbe = p.probe.begin(r.Host)
+		group.PingMainLoop(func() { p.probe.began.Store(0) })
+	}
+	return 0
+}
+
+// operation times an operation of which only one runs at a time.
+type operation struct {
+	began atomic.Int64 // an uptime, or 0 if idle
+}
+
+// begin marks the operation as running and returns the uptime.
+func (o *operation) begin(h *Host) time.Duration {
+	at := max(h.Uptime(h.Clock.Base.Now()), 1)
+	o.began.Store(int64(at))
+	return at
+}
+
+// end marks the operation as finished, and returns the time and its duration.
+func (o *operation) end(h *Host, began time.Duration) (now time.Time, took time.Duration) {
+	now = h.Clock.Base.Now()
+	o.began.Store(0)
+	return now, h.Uptime(now) - began
+}
+
+// age returns how long the operation has been running, or 0 if it is idle.
+func (o *operation) age(uptime time.Duration) time.Duration {
+	began := o.began.Load()
+	if began == 0 {
+		return 0
+	}
+	return max(uptime-time.Duration(began), 0)
 }
 
 const (
@@ -89,18 +143,18 @@ func (r *Replica) awaitLog(ctx context.Context, visible uint64) error {
 	if r.Visible.Load() >= visible {
 		return nil
 	}
-	moving, done := r.Pace.UntilStuck(ctx)
+	moving, done := r.UntilStuck(ctx)
 	defer done()
-	patient, cancel := context.WithTimeout(moving, logWaitTimeout)
+	bounded, cancel := context.WithTimeout(moving, logWaitTimeout)
 	defer cancel()
-	if r.Visible.Wait(patient, visible) == nil {
+	if r.Visible.Wait(bounded, visible) == nil {
 		return nil
 	}
 	if ctx.Err() != nil {
 		return Retry(ErrUnavailable, time.Second)
 	}
-	r.AsFollower.lag.until.Store(r.Host.Clock.Base.Now().Add(lagLasts).UnixNano())
-	r.AsFollower.lag.want.Store(visible)
+	r.asFollower.lag.until.Store(r.Host.Clock.Base.Now().Add(lagLasts).UnixNano())
+	r.asFollower.lag.want.Store(visible)
 	return errors.Join(errStuck, Retry(ErrUnavailable, time.Second))
 }
 
@@ -126,7 +180,7 @@ func (o *busyTimer) end() {
 	o.count--
 }
 
-func (o *busyTimer) Since(now time.Time) time.Duration {
+func (o *busyTimer) age(now time.Time) time.Duration {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.count == 0 {
@@ -144,10 +198,10 @@ type WatchedLog struct {
 // Append implements consensus.Log.
 func (l WatchedLog) Append(first uint64, entries [][]byte) error {
 	l.Replica.throttleCatchUp(entries)
-	w, under := l.Replica.Host.Disk, &l.Replica.Pace.Appending
-	began := w.Starts(under)
-	defer func() { w.Ends(under, began, appendsOf) }()
-	if err := w.WaitForLogSpace(l.Replica.Ctx); err != nil {
+	h, appending := l.Replica.Host, &l.Replica.activity.appending
+	began := appending.begin(h)
+	defer func() { h.Disk.RecordAppend(appending.end(h, began)) }()
+	if err := h.Disk.WaitForLogSpace(l.Replica.Ctx); err != nil {
 		return err
 	}
 	return l.Log.Append(first, entries)
@@ -155,25 +209,21 @@ func (l WatchedLog) Append(first uint64, entries [][]byte) error {
 
 // SetStable implements consensus.Log. Stable values are small, so it does not wait for disk space.
 func (l WatchedLog) SetStable(key string, value []byte) error {
-	l.Replica.Pace.Noting.begin(l.Replica.Host.Clock.Base.Now())
-	defer l.Replica.Pace.Noting.end()
+	l.Replica.activity.metadata.begin(l.Replica.Host.Clock.Base.Now())
+	defer l.Replica.activity.metadata.end()
 	return l.Log.SetStable(key, value)
 }
 
 // SetStables implements consensus.Log, as SetStable does.
 func (l WatchedLog) SetStables(values map[string][]byte) error {
-	l.Replica.Pace.Noting.begin(l.Replica.Host.Clock.Base.Now())
-	defer l.Replica.Pace.Noting.end()
+	l.Replica.activity.metadata.begin(l.Replica.Host.Clock.Base.Now())
+	defer l.Replica.activity.metadata.end()
 	return l.Log.SetStables(values)
 }
 
 // DeleteRange implements consensus.Log. It frees disk space, so it does not wait for any.
 func (l WatchedLog) DeleteRange(first, last uint64) error {
-	l.Replica.Pace.Noting.begin(l.Replica.Host.Clock.Base.Now())
-	defer l.Replica.Pace.Noting.end()
+	l.Replica.activity.metadata.begin(l.Replica.Host.Clock.Base.Now())
+	defer l.Replica.activity.metadata.end()
 	return l.Log.DeleteRange(first, last)
 }
-
-func appendsOf(p *SlowDetector) *Latencies { return &p.Appends }
-
-func appliesOf(p *SlowDetector) *Latencies { return &p.Apply }

@@ -17,24 +17,24 @@ type applyTimer struct {
 	stalled time.Duration
 }
 
-func (m Machine) startApply() applyTimer {
-	return applyTimer{time.Now(), m.Replica.Host.Store.StallTime()}
+func (m machine) startApply() applyTimer {
+	return applyTimer{time.Now(), m.replica.Host.Store.StallTime()}
 }
 
 // endApply charges the part of a batch that background work proposed to the scheduler, and reports a slow batch.
-func (m Machine) endApply(timer applyTimer, batch []storage.Entry) {
+func (m machine) endApply(timer applyTimer, batch []storage.Entry) {
 	took := time.Since(timer.began)
-	if took < longApply && !m.Replica.Host.Workers.Scheduler.Pacing() {
+	if took < longApply && !m.replica.Host.Workers.Scheduler.Pacing() {
 		return
 	}
-	stalled, mix := m.Replica.Host.Store.StallTime()-timer.stalled, commandMixOf(batch)
+	stalled, mix := m.replica.Host.Store.StallTime()-timer.stalled, commandMixOf(batch)
 	if mix.background > 0 {
-		m.Replica.Host.Workers.Scheduler.Charge(background.Apply, (took-stalled)*time.Duration(mix.background)/time.Duration(mix.all))
+		m.replica.Host.Workers.Scheduler.Charge(background.Apply, (took-stalled)*time.Duration(mix.background)/time.Duration(mix.all))
 	}
 	if took >= longApply {
-		cause := slowApplyCause(took, stalled, m.Replica.Host.Contention.CPUDelay(), mix)
-		m.Replica.Host.Counts.slowApplies.WithLabelValues(cause).Inc()
-		m.Replica.Host.Log.Warn("applying the log was slow", "shard", m.Replica.ID, "cause", cause, "took", took, "stalled", stalled,
+		cause := slowApplyCause(took, stalled, m.replica.Host.Disk.CPUDelay(), mix)
+		m.replica.Host.Counts.slowApplies.WithLabelValues(cause).Inc()
+		m.replica.Host.Log.Warn("applying the log was slow", "shard", m.replica.ID, "cause", cause, "took", took, "stalled", stalled,
 			"commands", mix.all)
 	}
 }

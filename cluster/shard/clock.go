@@ -42,26 +42,43 @@ func passed(from, to time.Time) time.Duration {
 // is far ahead, plus an offset stored in the control group. Only the sandbox sets the offset.
 type ClusterClock struct {
 	Base   Clock
-	Offset atomic.Int64 // nanoseconds
-	// Others is nil until a peer has reported its time.
-	Others atomic.Pointer[OtherClocks]
-	// Ahead is the last measured lead of the local clock over most peers, in nanoseconds.
-	Ahead atomic.Int64
+	offset atomic.Int64 // nanoseconds
+	// others is nil until a peer has reported its time.
+	others atomic.Pointer[OtherClocks]
+	skew   atomic.Int64 // nanoseconds
 }
 
+// SetOffset applies the offset that is stored in the control group.
+func (c *ClusterClock) SetOffset(offset time.Duration) { c.offset.Store(int64(offset)) }
+
+// ObservePeers corrects the clock by a new reading of the peers' clocks, and measures the skew. With nil, it forgets the
+// last reading.
+func (c *ClusterClock) ObservePeers(others *OtherClocks) {
+	c.others.Store(others)
+	if others != nil {
+		c.skew.Store(int64(others.Ahead(others.At)))
+	}
+}
+
+// Peers returns the last reading of the peers' clocks, or nil.
+func (c *ClusterClock) Peers() *OtherClocks { return c.others.Load() }
+
+// Skew returns the last measured lead of the local clock over most peers. It is negative if the clock is behind.
+func (c *ClusterClock) Skew() time.Duration { return time.Duration(c.skew.Load()) }
+
 // IsAhead reports whether the local clock was last measured more than ClockTolerance ahead of most peers.
-func (c *ClusterClock) IsAhead() bool { return c.Ahead.Load() > int64(ClockTolerance) }
+func (c *ClusterClock) IsAhead() bool { return c.Skew() > ClockTolerance }
 
 // IsBehind reports whether the local clock was last measured more than ClockTolerance behind most peers.
-func (c *ClusterClock) IsBehind() bool { return c.Ahead.Load() < -int64(ClockTolerance) }
+func (c *ClusterClock) IsBehind() bool { return c.Skew() < -ClockTolerance }
 
 // Now returns the cluster time.
 func (c *ClusterClock) Now() time.Time {
 	now := c.Base.Now()
-	if ahead := c.Others.Load().Ahead(now); ahead > ClockTolerance {
+	if ahead := c.others.Load().Ahead(now); ahead > ClockTolerance {
 		now = now.Round(0).Add(-ahead) // only the wall clock is wrong, so drop the monotonic reading
 	}
-	return now.Add(time.Duration(c.Offset.Load())).UTC()
+	return now.Add(time.Duration(c.offset.Load())).UTC()
 }
 
 // ClockTolerance is how far a node's clock may differ from most others. Synchronised clocks differ by milliseconds.

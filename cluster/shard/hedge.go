@@ -9,7 +9,7 @@ import (
 // hedge sends a duplicate request to a second replica when the first is slow. It allows one duplicate per hedgeEvery
 // requests, in bursts of up to hedgeBurst, so that it does not double the load on a slow data centre.
 type hedge struct {
-	Host *Host
+	host *Host
 
 	mu     sync.Mutex
 	credit int // one per request; a duplicate costs hedgeEvery
@@ -50,37 +50,37 @@ type hedgeResult struct {
 
 // call sends a request to first and, if that is slow, to also, which may be nil. It returns the first success. The
 // request must be read-only, since it may run twice.
-func (h *hedge) call(ctx context.Context, first remoteReplica, also *remoteReplica, kind byte, question []byte) ([]byte, string, error) {
+func (h *hedge) call(ctx context.Context, first remoteReplica, also *remoteReplica, kind byte, req []byte) ([]byte, string, error) {
 	h.earn()
 	if also == nil {
-		body, err := h.Host.CallAt(ctx, first.server, kind, question)
+		body, err := h.host.CallAt(ctx, first.server, kind, req)
 		return body, first.server, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan hedgeResult, 2)
+	responses := make(chan hedgeResult, 2)
 	ask := func(server string) {
-		body, err := h.Host.CallAt(ctx, server, kind, question)
-		answers <- hedgeResult{body, server, err}
+		body, err := h.host.CallAt(ctx, server, kind, req)
+		responses <- hedgeResult{body, server, err}
 	}
 	go ask(first.server)
 	select {
-	case a := <-answers:
+	case a := <-responses:
 		return a.body, a.server, a.err
-	case <-h.Host.Clock.Base.After(max(minHedgeDelay, hedgeTrips*first.roundTrip)):
+	case <-h.host.Clock.Base.After(max(minHedgeDelay, hedgeTrips*first.roundTrip)):
 	case <-ctx.Done():
 		return nil, "", ctx.Err()
 	}
 	if !h.spend() {
-		a := <-answers
+		a := <-responses
 		return a.body, a.server, a.err
 	}
-	h.Host.Counts.hedged.Inc()
-	h.Host.Counts.hedgedTotal.Inc()
+	h.host.Counts.hedged.Inc()
+	h.host.Counts.hedgedTotal.Inc()
 	go ask(also.server)
-	a := <-answers
+	a := <-responses
 	if a.err != nil {
-		a = <-answers
+		a = <-responses
 	}
 	return a.body, a.server, a.err
 }

@@ -31,7 +31,7 @@ const CandidateTimeout = 500 * time.Millisecond
 func (r *Replica) checkDivergence(ctx context.Context, leader string) error {
 	g := r.Group()
 	now := leaderTerm{leader, g.Term()}
-	last := r.AsFollower.met.Load()
+	last := r.asFollower.met.Load()
 	if last != nil && *last == now || r.Host.Places.Version() < VersionHistory {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (r *Replica) checkDivergence(ctx context.Context, leader string) error {
 	} else if err != nil {
 		return err
 	}
-	r.AsFollower.met.Store(&now)
+	r.asFollower.met.Store(&now)
 	return nil
 }
 

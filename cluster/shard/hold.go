@@ -11,31 +11,28 @@ import (
 // MaxHold is the time after which an unreleased hold expires.
 const MaxHold = 500 * time.Millisecond
 
-// BackupSource exposes the backup operations of a replica.
-type BackupSource struct{ Replica *Replica }
-
-// hold is a leader's promise not to advance the visible index. It is guarded by leaseGrants.Mu. The zero value means no
+// hold is a leader's promise not to advance the visible index. It is guarded by leaseGrants.mu. The zero value means no
 // hold.
 type hold struct{ id, term uint64 }
 
-// Hold stops the leader's visible index from advancing until Release is called or MaxHold has passed. Appends, applies
+// HoldVisible stops the leader's visible index from advancing until ReleaseVisible is called or MaxHold has passed. Appends, applies
 // and reads continue, but writes are not acknowledged. id must not be 0, and a new hold replaces any earlier one.
 //
-// Hold returns the term and the visible index, whose entry belongs to that term. It returns ErrNotLeader unless the
+// HoldVisible returns the term and the visible index, whose entry belongs to that term. It returns ErrNotLeader unless the
 // replica is the leader and all entries of earlier terms are visible.
-func (r BackupSource) Hold(id uint64) (term, visible uint64, err error) {
-	term, marker, leading := r.Replica.Tenure()
-	g := &r.Replica.AsLeader.Grants
-	g.Mu.Lock()
-	defer g.Mu.Unlock()
-	if visible = r.Replica.Visible.Load(); !leading || visible < marker || g.term != term {
+func (r *Replica) HoldVisible(id uint64) (term, visible uint64, err error) {
+	term, marker, leading := r.Tenure()
+	g := &r.AsLeader.grants
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if visible = r.Visible.Load(); !leading || visible < marker || g.term != term {
 		return 0, 0, ErrNotLeader
 	}
-	lapse := r.Replica.Clock.Base.After(MaxHold)
-	if !r.Replica.Host.Background.Run(func() {
+	lapse := r.Clock.Base.After(MaxHold)
+	if !r.Host.Background.Run(func() {
 		select {
 		case <-lapse:
-		case <-r.Replica.Ctx.Done():
+		case <-r.Ctx.Done():
 		}
 		r.endHold(id)
 	}) {
@@ -46,28 +43,28 @@ func (r BackupSource) Hold(id uint64) (term, visible uint64, err error) {
 }
 
 // endHold ends a hold and returns its term, or 0 if it had already ended.
-func (r BackupSource) endHold(id uint64) (term uint64) {
-	g := &r.Replica.AsLeader.Grants
-	g.Mu.Lock()
+func (r *Replica) endHold(id uint64) (term uint64) {
+	g := &r.AsLeader.grants
+	g.mu.Lock()
 	if g.hold.id == id {
 		term, g.hold = g.hold.term, hold{}
 	}
-	g.Mu.Unlock()
+	g.mu.Unlock()
 	if term != 0 {
-		r.Replica.AdvanceVisible()
+		r.AdvanceVisible()
 	}
 	return term
 }
 
-// Release ends a hold immediately. The returned function returns nil if the hold had not expired and the replica
+// ReleaseVisible ends a hold immediately. The returned function returns nil if the hold had not expired and the replica
 // confirms that it still leads the same term, which shows that no other leader made anything visible during the hold.
-func (r BackupSource) Release(id uint64) (prove func(context.Context) error) {
+func (r *Replica) ReleaseVisible(id uint64) (confirm func(context.Context) error) {
 	held := r.endHold(id)
 	return func(ctx context.Context) error {
 		if held == 0 {
 			return ErrNotLeader
 		}
-		term, err := r.Replica.Group().Leadership.ConfirmLeadership(ctx)
+		term, err := r.Group().Leadership.ConfirmLeadership(ctx)
 		if err == nil && term != held {
 			return ErrNotLeader
 		}
@@ -81,11 +78,14 @@ type LogClaim struct {
 	Until time.Time
 }
 
+// RetainLog replaces the claim on the shard's local log, and returns the previous one. A nil claim releases the log.
+func (s *Shard) RetainLog(claim *LogClaim) (previous *LogClaim) { return s.unarchived.Swap(claim) }
+
 // keepForArchive returns the lowest log index that the archive still needs, or 0 if there is none or the disk is short
 // of space.
-func (r BackupSource) keepForArchive() uint64 {
-	claim := r.Replica.Shard.Unarchived.Load()
-	if claim == nil || r.Replica.Clock.Base.Now().After(claim.Until) || r.Replica.Host.Disk.IsReadOnly() {
+func (r *Replica) keepForArchive() uint64 {
+	claim := r.Shard.unarchived.Load()
+	if claim == nil || r.Clock.Base.Now().After(claim.Until) || r.Host.Disk.IsReadOnly() {
 		return 0
 	}
 	return claim.From

@@ -1,12 +1,12 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
 	"net"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,46 +21,99 @@ import (
 	"vertebra/storage/record"
 )
 
-// Host holds the node's resources and configuration, which all of its shards and replicas share.
-type Host struct {
-	Server     string // the node's raft server id
-	DataCentre string
-	Started    time.Time
-	Profiles   map[record.Table]*index.Profile
-	Queries    map[string]index.QueryMaker
-	Log        *slog.Logger
-	Tracer     trace.Tracer // nil disables tracing
-
-	Clock      ClusterClock
-	Store      *storage.Store
-	Index      *index.Engine
-	Workers    BackgroundWork
-	Peers      Peers
-	Places     ClusterMap
-	Disk       Disk
-	Contention Contention
-	Counts     Metrics
-	Rounds     roundBatcher
-	Hedge      hedge
+// HostConfig configures a [Host].
+type HostConfig struct {
+	DataCentre  string
+	Profiles    map[record.Table]*index.Profile
+	Queries     map[string]index.QueryMaker
+	RecallIndex RecallIndexing
+	Log         *slog.Logger          // nil discards the log
+	Tracer      trace.Tracer          // nil disables tracing
+	Clock       Clock                 // nil means the system clock
+	Disk        Disk                  // nil means a disk that is always healthy
+	Scheduler   *background.Scheduler // paces background work
 
 	ElectionTimeout time.Duration
 	Limits          consensus.Limits
+	// AlwaysLease and AutoLease become the fields of [LeaseSetting].
+	AlwaysLease, AutoLease bool
 	// Failed is called when a replica's raft group fails permanently.
 	Failed func(*Replica, error)
+}
 
-	// ReadLeases controls when local replicas request read leases.
+// Host holds the node's resources and configuration, which all of its shards and replicas share. No field is assigned
+// once a replica is open, and each part synchronises its own state.
+type Host struct {
+	DataCentre      string
+	Started         time.Time
+	Profiles        map[record.Table]*index.Profile
+	Queries         map[string]index.QueryMaker
+	Log             *slog.Logger
+	Tracer          trace.Tracer // nil disables tracing
+	ElectionTimeout time.Duration
+	Limits          consensus.Limits
+
+	Clock      ClusterClock
+	Workers    BackgroundWork
+	Disk       Disk
+	Counts     Metrics
 	ReadLeases LeaseSetting
+	Background Background
+
+	// Store and Index are set when the data directory is opened.
+	Store *storage.Store
+	Index *index.Engine
+
+	// The control plane sets these fields as the node enters its cluster.
+	Server string // the node's raft server id
+	Peers  Peers
+	Places ClusterMap
 	// EarlierLeases reports whether a previous leader of a data shard may have granted leases that are still valid.
 	EarlierLeases func() bool
-	// Retiring is set during shutdown, when the node neither requests nor grants read leases.
-	Retiring   atomic.Bool
-	Background Background
+
+	rounds roundBatcher
+	hedge  hedge
+	failed func(*Replica, error)
+}
+
+// NewHost returns a host that has no stores or peers yet. Its background work runs in a child of ctx.
+func NewHost(ctx context.Context, c HostConfig) *Host {
+	if c.Clock == nil {
+		c.Clock = SystemClock{}
+	}
+	if c.Disk == nil {
+		c.Disk = healthyDisk{}
+	}
+	ctx, stop := context.WithCancel(ctx)
+	h := &Host{
+		DataCentre:      c.DataCentre,
+		Started:         c.Clock.Now(),
+		Profiles:        c.Profiles,
+		Queries:         c.Queries,
+		Log:             cmp.Or(c.Log, slog.New(slog.DiscardHandler)),
+		Tracer:          c.Tracer,
+		ElectionTimeout: c.ElectionTimeout,
+		Limits:          c.Limits,
+		Clock:           ClusterClock{Base: c.Clock},
+		Disk:            c.Disk,
+		Counts:          newMetrics(),
+		ReadLeases:      LeaseSetting{Always: c.AlwaysLease, Auto: c.AutoLease},
+		Background:      Background{Ctx: ctx, stop: stop},
+		failed:          c.Failed,
+	}
+	h.Workers = BackgroundWork{Scheduler: c.Scheduler, Indexer: newIndexer(h), Recalled: c.RecallIndex}
+	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
+	h.hedge = hedge{host: h}
+	if c.AlwaysLease {
+		h.ReadLeases.Honour()
+	}
+	return h
 }
 
 // BackgroundWork groups the work that runs off the write path.
 type BackgroundWork struct {
 	Scheduler *background.Scheduler
-	Indexer   Indexer
+	Indexer   *Indexer
 	Recalled  RecallIndexing
 	searches  searchGate
 }
@@ -69,10 +122,10 @@ type BackgroundWork struct {
 type Peers interface {
 	consensus.TermPeers
 	// Call sends an RPC. After an error, the peer may or may not have received it.
-	Call(ctx context.Context, server string, kind byte, question []byte) ([]byte, error)
+	Call(ctx context.Context, server string, kind byte, req []byte) ([]byte, error)
 	// CallUnless is like Call, but stops waiting if the server is unresponsive and elsewhere reports that there is an
 	// alternative.
-	CallUnless(ctx context.Context, server string, kind byte, question []byte, elsewhere func() bool) ([]byte, error)
+	CallUnless(ctx context.Context, server string, kind byte, req []byte, elsewhere func() bool) ([]byte, error)
 	Stream(ctx context.Context, server string, kind byte, head []byte) (net.Conn, error)
 	// Group returns a shard's raft transport, or nil on a standalone node.
 	Group(id ShardID) (*transport.Group, error)
@@ -105,9 +158,11 @@ type ClusterMap interface {
 
 // Disk monitors the latency of disk operations and the free space.
 type Disk interface {
-	// Starts records the start time of an operation in under. Ends clears it and records the latency.
-	Starts(under *atomic.Int64) time.Duration
-	Ends(under *atomic.Int64, began time.Duration, of func(*SlowDetector) *Latencies)
+	// RecordAppend and RecordApply record the latency of an operation that finished at now.
+	RecordAppend(now time.Time, took time.Duration)
+	RecordApply(now time.Time, took time.Duration)
+	// CPUDelay returns how much of an operation's duration busy cores can explain.
+	CPUDelay() time.Duration
 	// WaitForLogSpace blocks until there is enough disk space to append to the log.
 	WaitForLogSpace(ctx context.Context) error
 	// IsReadOnly reports whether there is too little disk space to accept writes.
@@ -116,11 +171,21 @@ type Disk interface {
 	Hangs() bool
 }
 
+// healthyDisk is the [Disk] of a host whose disk is not monitored.
+type healthyDisk struct{}
+
+func (healthyDisk) RecordAppend(time.Time, time.Duration) {}
+func (healthyDisk) RecordApply(time.Time, time.Duration)  {}
+func (healthyDisk) CPUDelay() time.Duration               { return 0 }
+func (healthyDisk) WaitForLogSpace(context.Context) error { return nil }
+func (healthyDisk) IsReadOnly() bool                      { return false }
+func (healthyDisk) Hangs() bool                           { return false }
+
 // Background tracks the goroutines that the node waits for when it closes.
 type Background struct {
 	Ctx     context.Context // cancelled when the node closes
-	Stop    context.CancelFunc
-	Work    sync.WaitGroup
+	stop    context.CancelFunc
+	work    sync.WaitGroup
 	running sync.RWMutex // orders Run against End
 }
 
@@ -131,7 +196,7 @@ func (b *Background) Run(task func()) bool {
 	if b.Ctx.Err() != nil {
 		return false
 	}
-	b.Work.Go(task)
+	b.work.Go(task)
 	return true
 }
 
@@ -139,8 +204,11 @@ func (b *Background) Run(task func()) bool {
 func (b *Background) End() {
 	b.running.Lock()
 	defer b.running.Unlock()
-	b.Stop()
+	b.stop()
 }
+
+// Wait waits for the tasks that Run has started. Call End first.
+func (b *Background) Wait() { b.work.Wait() }
 
 // Uptime returns the monotonic time from the node's start to at.
 func (h *Host) Uptime(at time.Time) time.Duration { return at.Sub(h.Started) }
@@ -155,20 +223,20 @@ func (h *Host) CentreOfServer(server string) string {
 }
 
 // CallAt sends an RPC and converts the response's status byte to an error.
-func (h *Host) CallAt(ctx context.Context, server string, kind byte, question []byte) ([]byte, error) {
-	answer, err := h.Peers.Call(ctx, server, kind, question)
-	if err != nil || len(answer) == 0 {
+func (h *Host) CallAt(ctx context.Context, server string, kind byte, req []byte) ([]byte, error) {
+	resp, err := h.Peers.Call(ctx, server, kind, req)
+	if err != nil || len(resp) == 0 {
 		return nil, ErrNoReplica
 	}
-	if err := RPCStatus(answer[0]).err(); err != nil {
+	if err := RPCStatus(resp[0]).err(); err != nil {
 		return nil, err
 	}
-	return answer[1:], nil
+	return resp[1:], nil
 }
 
 // CallJSON is like CallAt, but encodes the request and response as JSON.
-func (h *Host) CallJSON(ctx context.Context, server string, kind byte, question, answer any) error {
-	body, err := json.Marshal(question)
+func (h *Host) CallJSON(ctx context.Context, server string, kind byte, req, resp any) error {
+	body, err := json.Marshal(req)
 	if err != nil {
 		return err
 	}
@@ -176,16 +244,16 @@ func (h *Host) CallJSON(ctx context.Context, server string, kind byte, question,
 	if err != nil {
 		return err
 	}
-	return json.Unmarshal(raw, answer)
+	return json.Unmarshal(raw, resp)
 }
 
 // HandleJSON decodes a JSON request from [Host.CallJSON], calls the handler and encodes its result.
-func HandleJSON[Q, A any](question []byte, answer func(Q) (A, error)) ([]byte, error) {
+func HandleJSON[Q, A any](req []byte, handle func(Q) (A, error)) ([]byte, error) {
 	var q Q
-	if err := json.Unmarshal(question, &q); err != nil {
+	if err := json.Unmarshal(req, &q); err != nil {
 		return nil, ErrPeerCodec
 	}
-	a, err := answer(q)
+	a, err := handle(q)
 	if err != nil {
 		return nil, err
 	}

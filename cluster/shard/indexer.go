@@ -35,7 +35,7 @@ type Indexer struct {
 	mu sync.Mutex
 	// replicas holds the data shards' replicas. The map is copied on write, under mu.
 	replicas atomic.Pointer[map[ShardID]*Replica]
-	// noting makes reading QueueBaseName and setting Searchable atomic.
+	// noting makes reading QueueBaseName and setting searchable atomic.
 	noting sync.Mutex
 	// damaged is set when a search cannot read the index. The node then exits, and until it does, other nodes serve the
 	// searches.
@@ -44,9 +44,9 @@ type Indexer struct {
 
 // indexed is a replica's indexing state.
 type indexed struct {
-	// Searchable means that the index and the queue together cover the shard. lagging means that the queue is too long
+	// searchable means that the index and the queue together cover the shard. lagging means that the queue is too long
 	// for a search to process.
-	Searchable, lagging atomic.Bool
+	searchable, lagging atomic.Bool
 	// epoch increases whenever the shard's documents are removed. A search from an earlier epoch must not use the
 	// index.
 	epoch atomic.Uint64
@@ -91,11 +91,14 @@ const (
 // droppedNote is the local key that records how far the index queue has been truncated.
 const droppedNote = "index.dropped"
 
-// Begin initialises the indexer. It must be called before any other method.
-func (x *Indexer) Begin(h *Host) {
-	x.host, x.kick = h, make(chan struct{}, 1)
+func newIndexer(h *Host) *Indexer {
+	x := &Indexer{host: h, kick: make(chan struct{}, 1)}
 	x.replicas.Store(&map[ShardID]*Replica{})
+	return x
 }
+
+// IsSearchable reports whether the search index and its queue together cover the replica's records.
+func (r *Replica) IsSearchable() bool { return r.indexing.searchable.Load() }
 
 // Profiles returns the profiles of all indexed documents.
 func (x *Indexer) Profiles() []*index.Profile {
@@ -119,7 +122,7 @@ func (x *Indexer) open(r *Replica) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	engine, applied, b := x.host.Index, r.State.AppliedIndex(), r.State.Bounds()
-	r.Indexing.queuedAfter = applied
+	r.indexing.queuedAfter = applied
 	note, err := r.State.Local(droppedNote)
 	dropped, _ := binary.Uvarint(note)
 	switch has := engine.Indexed(uint16(r.ID)); {
@@ -130,8 +133,8 @@ func (x *Indexer) open(r *Replica) error {
 		err = r.State.SetQueueBaseName("", b.Generation)
 	default:
 		// Index replayed entries again: an older version of a record may arrive from a queue that a merge had emptied.
-		r.Indexing.ahead = has
-		r.Indexing.followed.Store(min(has, applied))
+		r.indexing.ahead = has
+		r.indexing.followed.Store(min(has, applied))
 	}
 	if err != nil {
 		return err
@@ -149,29 +152,29 @@ func (x *Indexer) close(r *Replica) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.Indexing.paused = true
+	r.indexing.paused = true
 	if replicas := maps.Clone(*x.replicas.Load()); replicas[r.ID] == r {
 		delete(replicas, r.ID)
 		x.replicas.Store(&replicas)
 	}
 }
 
-// updateSearchable sets Searchable from the store's QueueBaseName value. Call it whenever that value changes.
+// updateSearchable sets searchable from the store's QueueBaseName value. Call it whenever that value changes.
 func (x *Indexer) updateSearchable(r *Replica) error {
 	x.noting.Lock()
 	defer x.noting.Unlock()
 	name, err := r.State.QueueBaseName()
 	if name != x.host.Index.Name() {
-		r.Indexing.epoch.Add(1)
+		r.indexing.epoch.Add(1)
 	}
-	r.Indexing.Searchable.Store(name == x.host.Index.Name())
+	r.indexing.searchable.Store(name == x.host.Index.Name())
 	x.wake()
 	return err
 }
 
 // isIndexed reports whether searches can use the index for this replica.
 func (r *Replica) isIndexed() bool {
-	return r.Indexing.Searchable.Load() && !r.Indexing.lagging.Load() && !r.Host.Workers.Indexer.damaged.Load()
+	return r.indexing.searchable.Load() && !r.indexing.lagging.Load() && !r.Host.Workers.Indexer.damaged.Load()
 }
 
 // wake signals the loop that there may be work.
@@ -213,10 +216,10 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 			r, began := replicas[id], time.Now()
 			left, failed := x.follow(r)
 			walked := 0
-			if failed == nil && !r.Indexing.Searchable.Load() {
+			if failed == nil && !r.indexing.searchable.Load() {
 				var goesOn bool
 				walked, goesOn, failed = x.rebuild(ctx, r)
-				left, whole = left || goesOn, whole && r.Indexing.Searchable.Load()
+				left, whole = left || goesOn, whole && r.indexing.searchable.Load()
 			}
 			if more = more || left; !errors.Is(failed, storage.ErrDropped) {
 				err = errors.Join(err, failed)
@@ -262,7 +265,7 @@ func (x *Indexer) Sync(ctx context.Context) error {
 func (x *Indexer) Remaining() (longest time.Duration) {
 	for _, r := range *x.replicas.Load() {
 		if !r.isIndexed() {
-			longest = max(longest, time.Duration(r.Indexing.remaining.Load()))
+			longest = max(longest, time.Duration(r.indexing.remaining.Load()))
 		}
 	}
 	return longest
@@ -274,15 +277,15 @@ func (x *Indexer) follow(r *Replica) (more bool, err error) {
 	defer x.mu.Unlock()
 	visible, now := r.Visible.Load(), x.host.Clock.Base.Now()
 	if more, err = x.feedBatch(r, visible); !more {
-		r.Indexing.backlog = progress{}
-		r.Indexing.lagging.Store(r.Indexing.lagging.Load() && err != nil)
+		r.indexing.backlog = progress{}
+		r.indexing.lagging.Store(r.indexing.lagging.Load() && err != nil)
 		return false, err
 	}
-	if r.Indexing.backlog.began.IsZero() {
-		r.Indexing.backlog = progress{now, r.Indexing.followed.Load()}
+	if r.indexing.backlog.began.IsZero() {
+		r.indexing.backlog = progress{now, r.indexing.followed.Load()}
 	}
-	if r.Indexing.Searchable.Load() {
-		r.Indexing.remaining.Store(r.Indexing.backlog.remaining(now, r.Indexing.followed.Load(), visible))
+	if r.indexing.searchable.Load() {
+		r.indexing.remaining.Store(r.indexing.backlog.remaining(now, r.indexing.followed.Load(), visible))
 	}
 	return true, nil
 }
@@ -292,17 +295,17 @@ func (x *Indexer) follow(r *Replica) (more bool, err error) {
 func (x *Indexer) catchUp(r *Replica, epoch uint64, view *storage.View) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if !r.isIndexed() || r.Indexing.epoch.Load() != epoch || r.Indexing.paused || view.At() < r.Indexing.ahead {
+	if !r.isIndexed() || r.indexing.epoch.Load() != epoch || r.indexing.paused || view.At() < r.indexing.ahead {
 		return errNotIndexed
 	}
-	for portions := 0; r.Indexing.followed.Load() < view.At(); portions++ {
+	for portions := 0; r.indexing.followed.Load() < view.At(); portions++ {
 		if portions == maxSearchBatches || x.host.Index.Lag().Queued > maxWaiting {
-			r.Indexing.lagging.Store(true)
+			r.indexing.lagging.Store(true)
 			x.wake()
 			return errNotIndexed
 		}
-		before := r.Indexing.followed.Load()
-		if _, err := x.feedBatch(r, view.At()); err != nil || r.Indexing.followed.Load() == before {
+		before := r.indexing.followed.Load()
+		if _, err := x.feedBatch(r, view.At()); err != nil || r.indexing.followed.Load() == before {
 			return errNotIndexed
 		}
 	}
@@ -315,8 +318,8 @@ func (x *Indexer) catchUp(r *Replica, epoch uint64, view *storage.View) error {
 // feedBatch feeds the engine one batch of the queue, up to the visible index to, and reports whether more remains. The
 // caller must hold mu.
 func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
-	from := r.Indexing.followed.Load()
-	if from >= to || r.Indexing.paused || r.State.Bounds().MergeTarget != 0 { // a frozen shard's queue passes to the surviving shard
+	from := r.indexing.followed.Load()
+	if from >= to || r.indexing.paused || r.State.Bounds().MergeTarget != 0 { // a frozen shard's queue passes to the surviving shard
 		return false, nil
 	}
 	var updates []index.Update
@@ -373,7 +376,7 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 			return false, FromIndex(err)
 		}
 	}
-	r.Indexing.followed.Store(reached.Index)
+	r.indexing.followed.Store(reached.Index)
 	return more, nil
 }
 
@@ -385,7 +388,7 @@ func (x *Indexer) Persisted(id uint16, upTo uint64) {
 	}
 	r.life.RLock()
 	defer r.life.RUnlock()
-	if upTo = min(upTo, r.Indexing.followed.Load()); r.Ctx.Err() != nil || upTo == 0 { // the notification may be for an earlier replica
+	if upTo = min(upTo, r.indexing.followed.Load()); r.Ctx.Err() != nil || upTo == 0 { // the notification may be for an earlier replica
 		return
 	}
 	// Record the truncation first. A crash in between then only makes the check at startup stricter than necessary.

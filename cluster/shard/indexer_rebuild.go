@@ -34,10 +34,10 @@ func (x *Indexer) rebuild(ctx context.Context, r *Replica) (documents int, more 
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if r.Indexing.walk != w || r.Indexing.paused {
-		return documents, !r.Indexing.paused, nil
+	if r.indexing.walk != w || r.indexing.paused {
+		return documents, !r.indexing.paused, nil
 	}
-	r.Indexing.walk = nil
+	r.indexing.walk = nil
 	x.host.Log.Info("rebuilt the search index of a shard", "shard", r.ID, "seconds", x.host.Clock.Base.Now().Sub(w.began).Seconds())
 	return documents, true, errors.Join(r.State.SetQueueBaseName(x.host.Index.Name(), w.generation), x.updateSearchable(r))
 }
@@ -48,7 +48,7 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	at, now := r.Visible.Load(), x.host.Clock.Base.Now()
-	if r.Indexing.paused || r.Indexing.Searchable.Load() || at == 0 || at < r.Indexing.queuedAfter {
+	if r.indexing.paused || r.indexing.searchable.Load() || at == 0 || at < r.indexing.queuedAfter {
 		return nil, 0, false, nil
 	}
 	view, err := r.State.View(at)
@@ -62,29 +62,29 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 	if at < b.Since || b.MergeTarget != 0 {
 		return nil, 0, false, nil
 	}
-	if r.Indexing.walk == nil || r.Indexing.walk.generation != b.Generation {
+	if r.indexing.walk == nil || r.indexing.walk.generation != b.Generation {
 		if err := x.host.Index.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(r.ID), Index: at}); err != nil {
 			return nil, 0, false, FromIndex(err)
 		}
-		r.Indexing.walk, r.Indexing.ahead = &walk{b.Generation, b.Low, progress{now, uint64(b.Low)}}, 0
-		r.Indexing.followed.Store(at)
+		r.indexing.walk, r.indexing.ahead = &walk{b.Generation, b.Low, progress{now, uint64(b.Low)}}, 0
+		r.indexing.followed.Store(at)
 	}
 	var updates []index.Update
-	for first := r.Indexing.walk.next; r.Indexing.walk.next <= b.High && len(updates) < indexBatchSize; r.Indexing.walk.next++ {
-		some, err := x.Documents(view, r.Indexing.walk.next)
+	for first := r.indexing.walk.next; r.indexing.walk.next <= b.High && len(updates) < indexBatchSize; r.indexing.walk.next++ {
+		some, err := x.Documents(view, r.indexing.walk.next)
 		if err != nil {
-			r.Indexing.walk.next = first
+			r.indexing.walk.next = first
 			return nil, 0, false, err
 		}
 		updates = append(updates, some...)
 	}
-	if err := x.host.Index.Append(updates, index.Position{Shard: uint16(r.ID), Index: r.Indexing.followed.Load()}); err != nil {
-		r.Indexing.walk = nil
+	if err := x.host.Index.Append(updates, index.Position{Shard: uint16(r.ID), Index: r.indexing.followed.Load()}); err != nil {
+		r.indexing.walk = nil
 		return nil, 0, false, FromIndex(err)
 	}
-	r.Indexing.remaining.Store(r.Indexing.walk.remaining(now, uint64(r.Indexing.walk.next), uint64(b.High)+1))
-	if r.Indexing.walk.next > b.High {
-		ended = r.Indexing.walk
+	r.indexing.remaining.Store(r.indexing.walk.remaining(now, uint64(r.indexing.walk.next), uint64(b.High)+1))
+	if r.indexing.walk.next > b.High {
+		ended = r.indexing.walk
 	}
 	return ended, len(updates), true, nil
 }
@@ -121,9 +121,9 @@ func (x *Indexer) Discard(r *Replica) error {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.Indexing.followed.Store(0)
+	r.indexing.followed.Store(0)
 	err := x.discard(r.State)
-	r.Indexing.paused, r.Indexing.walk = err == nil, nil
+	r.indexing.paused, r.indexing.walk = err == nil, nil
 	return errors.Join(err, x.updateSearchable(r))
 }
 
@@ -131,7 +131,7 @@ func (x *Indexer) Discard(r *Replica) error {
 func (x *Indexer) Resume(r *Replica) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	r.Indexing.paused, r.Indexing.queuedAfter = r.Ctx.Err() != nil, r.State.AppliedIndex()
+	r.indexing.paused, r.indexing.queuedAfter = r.Ctx.Err() != nil, r.State.AppliedIndex()
 	x.wake()
 }
 

@@ -16,7 +16,7 @@ import (
 var ErrNotLeader = errors.New("cluster: not the shard's leader")
 
 // errNoResponse means that the presumed leader did not respond. The request is safe to retry.
-var errNoResponse = fmt.Errorf("%w: no answer", ErrNotLeader)
+var errNoResponse = fmt.Errorf("%w: no response", ErrNotLeader)
 
 const (
 	// LeaderTimeout is how long a request waits for a leader. It allows for one failed election round and fits within
@@ -87,17 +87,17 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 
 // hint returns the leader named by the last redirect, unless it is this node or the server just tried.
 func (s *Shard) hint(asked string) string {
-	told := s.leaderHint.Load()
-	if asked == "" || told == nil || *told == asked || *told == s.Host.Server {
+	leader := s.leaderHint.Load()
+	if asked == "" || leader == nil || *leader == asked || *leader == s.Host.Server {
 		return ""
 	}
-	return *told
+	return *leader
 }
 
 // Ready returns nil once the shard has a confirmed leader and the local replica has caught up with it. A replica that
 // is still receiving a snapshot need not catch up.
 func (s *Shard) Ready(ctx context.Context) error {
-	r := s.Local.Load()
+	r := s.Local()
 	if r == nil || r.Group() == nil || r.restoring.Load() {
 		return s.AtLeader(ctx,
 			func(r *Replica) error { return r.ReadBarrier(ctx) },
@@ -113,19 +113,19 @@ func (s *Shard) Ready(ctx context.Context) error {
 // confirms the leader's term and waits for the leader's visible index, for at most ConfirmTimeout.
 func (r *Replica) ReadBarrier(ctx context.Context) error {
 	began := r.Clock.Base.Now()
-	if r.Established() && !r.Pace.IsStuck.Load() { // fast path, which allocates no closure
+	if r.Established() && !r.IsStuck() { // fast path, which allocates no closure
 		if _, err := r.ConfirmLeadership(ctx); !errors.Is(err, ErrNotLeader) {
 			return err
 		}
 	}
-	patient, cancel := context.WithTimeout(ctx, ConfirmTimeout-r.Clock.Base.Now().Sub(began))
+	bounded, cancel := context.WithTimeout(ctx, ConfirmTimeout-r.Clock.Base.Now().Sub(began))
 	defer cancel()
-	return r.Shard.AtLeader(patient,
+	return r.Shard.AtLeader(bounded,
 		func(r *Replica) error {
-			_, err := r.ConfirmLeadership(patient)
+			_, err := r.ConfirmLeadership(bounded)
 			return err
 		},
-		func(leader string) error { return r.followerBarrier(patient, leader) })
+		func(leader string) error { return r.followerBarrier(bounded, leader) })
 }
 
 // followerBarrier is the read barrier on a follower.
@@ -142,7 +142,7 @@ func (r *Replica) followerBarrier(ctx context.Context, leader string) error {
 // ConfirmLeadership is the read barrier on the leader. It confirms leadership, by lease or by quorum, and returns the term once
 // all previously acknowledged writes are visible.
 func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
-	if held := r.Lease.Held.Load(); held.ValidAt(r.Clock.Base.Now()) && r.leads(held) {
+	if held := r.lease.held.Load(); held.ValidAt(r.Clock.Base.Now()) && r.leads(held) {
 		return held.term, nil
 	}
 	return r.confirmWithQuorum(ctx)
@@ -166,7 +166,7 @@ func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
 		}
 	}
 	if err == nil {
-		r.AsFollower.Current.Store(true)
+		r.asFollower.current.Store(true)
 		r.takeLeaderLease(asked, term)
 	}
 	err = fromConsensus(err)
@@ -226,7 +226,7 @@ func failing(n int, err error) []proposalResult {
 func (r *Replica) proposeLocal(ctx context.Context, commands []record.Command, from string) []proposalResult {
 	ctx, hop := r.Shard.StartSpan(ctx, SpanPropose)
 	r.AsLeader.Origins.Count(from, len(commands), r.Clock.Base.Now())
-	ctx, done := r.Pace.UntilStuck(ctx)
+	ctx, done := r.UntilStuck(ctx)
 	defer done()
 	if held := r.AsLeader.eventsHeld.Load(); held != nil && slices.ContainsFunc(commands, isHeld) {
 		<-*held // a second at most
@@ -243,9 +243,9 @@ func (r *Replica) proposeLocal(ctx context.Context, commands []record.Command, f
 		p.Measure = hop.On() && len(proposals) == 0
 		proposals, places = append(proposals, p), append(places, i)
 	}
-	for i, answer := range r.Group().ProposeAll(ctx, proposals) {
-		hop.Stages(answer.Stages)
-		made[places[i]] = r.awaitResult(ctx, answer)
+	for i, resp := range r.Group().ProposeAll(ctx, proposals) {
+		hop.Stages(resp.Stages)
+		made[places[i]] = r.awaitResult(ctx, resp)
 	}
 	hop.End(made[0].err)
 	return made
@@ -274,12 +274,12 @@ func (r *Replica) proposal(command *record.Command) (p consensus.Proposal, err e
 }
 
 // awaitResult waits until a proposal is visible and returns its result.
-func (r *Replica) awaitResult(ctx context.Context, answer consensus.ProposalResult) proposalResult {
-	if answer.Err != nil {
-		return proposalResult{err: r.redirectIfStuck(fromConsensus(answer.Err))}
+func (r *Replica) awaitResult(ctx context.Context, resp consensus.ProposalResult) proposalResult {
+	if resp.Err != nil {
+		return proposalResult{err: r.redirectIfStuck(fromConsensus(resp.Err))}
 	}
-	r.AsLeader.Led.Add(1)
-	result := answer.Result.(record.Result)
+	r.AsLeader.led.Add(1)
+	result := resp.Result.(record.Result)
 	if err := r.Visible.Wait(ctx, max(result.Index, result.ReplayIndex)); err != nil {
 		return proposalResult{err: errors.Join(ErrOutcomeUnknown, err)}
 	}
@@ -294,7 +294,7 @@ func (r *Replica) checkAccepting(kind record.Kind) error {
 	switch {
 	case kind != record.KindMutation:
 		return nil
-	case r.Clock.Others.Load() == nil && !r.Group().Leadership.IsSoleVoter():
+	case r.Clock.others.Load() == nil && !r.Group().Leadership.IsSoleVoter():
 		return ErrNotLeader // the local clock is unverified; the caller retries
 	case r.ID == 0, !r.Host.Disk.IsReadOnly():
 		return nil
@@ -310,7 +310,7 @@ func (r *Replica) redirectIfStuck(err error) error {
 	if errors.Is(r.NoReplicaIfClosed(err), ErrNoReplica) && !errors.Is(err, ErrOutcomeUnknown) {
 		return ErrNotLeader
 	}
-	if r.Pace.IsStuck.Load() && !errors.Is(err, ErrOutcomeUnknown) && errors.Is(err, context.Canceled) {
+	if r.IsStuck() && !errors.Is(err, ErrOutcomeUnknown) && errors.Is(err, context.Canceled) {
 		return ErrNotLeader
 	}
 	return err

@@ -81,7 +81,7 @@ const CaughtUpBy = 64
 func (r *Replica) Successor() (best raft.Server) {
 	loads := r.Host.Peers.Loads()
 	term := r.Group().Term()
-	slowToo := r.Pace.IsStuck.Load() && r.Host.Disk.Hangs() || r.Host.Disk.IsReadOnly()
+	slowToo := r.IsStuck() && r.Host.Disk.Hangs() || r.Host.Disk.IsReadOnly()
 	most, slow := uint64(0), false
 	for _, of := range r.Group().Membership.Members().Servers {
 		server, err := placement.ParseServer(string(of.ID))

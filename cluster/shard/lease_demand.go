@@ -14,9 +14,18 @@ type LeaseSetting struct {
 	// Always requests leases for every replica that is being read. Auto requests them only in a cluster with several
 	// data centres, while reads outweigh writes.
 	Always, Auto bool
-	// Begun means that the node honours leases and advertises this to the control group. It is never cleared.
-	Begun atomic.Bool
+
+	honoured, retiring atomic.Bool // neither is ever cleared
 }
+
+// Honour makes the node honour leases until it exits. Call it before advertising that to the control group.
+func (l *LeaseSetting) Honour() { l.honoured.Store(true) }
+
+// Honoured reports whether the node honours leases.
+func (l *LeaseSetting) Honoured() bool { return l.honoured.Load() }
+
+// Retire stops a node that is shutting down from requesting or granting leases. It still honours existing ones.
+func (l *LeaseSetting) Retire() { l.retiring.Store(true) }
 
 // leaseDemand weighs a replica's linearizable reads against its shard's writes. A lease saves each read a round trip to
 // the leader and costs each write at most one, so it is worthwhile while reads dominate.

@@ -14,16 +14,16 @@ import (
 // leaseGrants is the leader's side of read leases. It ensures that no entry becomes visible until every possible lease
 // holder has it in its log.
 type leaseGrants struct {
-	// Mu serialises advancing the visible index with granting leases.
-	Mu sync.Mutex
+	// mu serialises advancing the visible index with granting leases.
+	mu sync.Mutex
 	// term is the term to which the other fields apply.
 	term uint64
 	// earlier is the latest expiry of any lease from a previous leader, or zero if there is none.
 	earlier time.Time
-	Given   map[raft.ServerID]*LeaseGrant
-	// Blocked means that applied entries are waiting for lease holders, so each acknowledgement must retry advancing
+	holders map[raft.ServerID]*leaseGrant
+	// blocked means that applied entries are waiting for lease holders, so each acknowledgement must retry advancing
 	// the visible index.
-	Blocked atomic.Bool
+	blocked atomic.Bool
 	// timing means that the latency of an entry is being measured, so acknowledgements must be inspected.
 	timing atomic.Bool
 	// waking means that a timer is set for the next lease expiry.
@@ -32,8 +32,8 @@ type leaseGrants struct {
 	hold hold
 }
 
-// LeaseGrant tracks one server's lease and replication progress.
-type LeaseGrant struct {
+// leaseGrant tracks one server's lease and replication progress.
+type leaseGrant struct {
 	Until time.Time
 	has   uint64    // match index
 	moved time.Time // when the server last advanced or was up to date
@@ -56,12 +56,12 @@ const (
 	maxLeaseSuspension = 5 * time.Minute
 )
 
-// AdvanceAsLeader advances the leader's visible index towards applied, as far as all lease holders have the log. first reports
+// advanceAsLeader advances the leader's visible index towards applied, as far as all lease holders have the log. first reports
 // whether this call made the term's marker visible.
-func (r *Replica) AdvanceAsLeader(term, marker, applied uint64) (visible uint64, raised, first bool) {
-	g := &r.AsLeader.Grants
-	g.Mu.Lock()
-	defer g.Mu.Unlock()
+func (r *Replica) advanceAsLeader(term, marker, applied uint64) (visible uint64, raised, first bool) {
+	g := &r.AsLeader.grants
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	before := r.Visible.Load()
 	if !g.begin(r, term) {
 		return before, false, false // this node already leads a later term
@@ -80,7 +80,7 @@ func (g *leaseGrants) begin(r *Replica, term uint64) bool {
 	if g.term >= term {
 		return g.term == term
 	}
-	g.term, g.Given, g.earlier = term, nil, time.Time{}
+	g.term, g.holders, g.earlier = term, nil, time.Time{}
 	// Term 1 has no leader, so the first leader after a split has no predecessor and need not keep requests waiting.
 	if term == 2 && r.State.Bounds().Generation > 0 {
 		return true
@@ -93,11 +93,11 @@ func (g *leaseGrants) begin(r *Replica, term uint64) bool {
 
 // free returns the highest index, up to to, that the leases allow to become visible.
 func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
-	if g.earlier.IsZero() && len(g.Given) == 0 {
+	if g.earlier.IsZero() && len(g.holders) == 0 {
 		return to
 	}
 	// Set the flag before reading the match indexes, so that a concurrent acknowledgement is not missed.
-	g.Blocked.Store(true)
+	g.blocked.Store(true)
 	now := r.Clock.Base.Now()
 	free, next := to, time.Duration(LeaderLeaseDuration)
 	wait := func(has uint64, until time.Time) {
@@ -112,16 +112,16 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	}
 	g.timing.Store(true) // set first, for the same reason
 	timing := false
-	for server, given := range g.Given {
+	for server, grant := range g.holders {
 		has := r.AsLeader.Matches.In(g.term, server)
-		if now.Before(given.Until) {
-			wait(has, given.Until)
+		if now.Before(grant.Until) {
+			wait(has, grant.Until)
 		}
-		timing = given.time(has, to, now) || timing
+		timing = grant.time(has, to, now) || timing
 	}
 	g.timing.Store(timing)
 	if free == to {
-		g.Blocked.Store(to < r.Feed.Fed.Load()) // a call with a higher index may already be blocked
+		g.blocked.Store(to < r.feed.fed.Load()) // a call with a higher index may already be blocked
 	} else {
 		g.lookAgain(r, next)
 	}
@@ -135,16 +135,16 @@ func (r *Replica) minMatchIndex(now time.Time) uint64 {
 	if now.Sub(members.Removed) < LeaderLeaseDuration {
 		return 0
 	}
-	had := r.Feed.Fed.Load()
+	had := r.feed.fed.Load()
 	for _, s := range members.Servers {
 		if string(s.ID) != r.Server {
-			had = min(had, r.AsLeader.Matches.In(r.AsLeader.Grants.term, s.ID))
+			had = min(had, r.AsLeader.Matches.In(r.AsLeader.grants.term, s.ID))
 		}
 	}
 	return had
 }
 
-// lookAgain schedules another attempt to advance the visible index. The caller must hold g.Mu.
+// lookAgain schedules another attempt to advance the visible index. The caller must hold g.mu.
 func (g *leaseGrants) lookAgain(r *Replica, after time.Duration) {
 	if g.waking {
 		return
@@ -154,9 +154,9 @@ func (g *leaseGrants) lookAgain(r *Replica, after time.Duration) {
 		case <-r.Clock.Base.After(after):
 		case <-r.Ctx.Done():
 		}
-		g.Mu.Lock()
+		g.mu.Lock()
 		g.waking = false
-		g.Mu.Unlock()
+		g.mu.Unlock()
 		r.AdvanceVisible()
 	})
 }
@@ -164,16 +164,16 @@ func (g *leaseGrants) lookAgain(r *Replica, after time.Duration) {
 // grant gives a read lease to a server that is keeping up. The caller must read the visible index afterwards, since the
 // holder has to reach that index first.
 func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members) bool {
-	if !r.MayBeLeased(members) || !hasServer(members.Servers, string(to)) || r.Host.Retiring.Load() {
+	if !r.MayBeLeased(members) || !hasServer(members.Servers, string(to)) || r.Host.ReadLeases.retiring.Load() {
 		return false
 	}
 	roundTrip, measured := r.Host.Peers.RoundTrip(string(to))
 	if !measured {
 		roundTrip = leaseSlow
 	}
-	g := &r.AsLeader.Grants
-	g.Mu.Lock()
-	defer g.Mu.Unlock()
+	g := &r.AsLeader.grants
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if !g.begin(r, term) {
 		return false
 	}
@@ -181,11 +181,11 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	at := g.of(to)
 	at.asked, at.lateness.allowed = now, roundTrip+lateSlack
 	g.timing.Store(true) // until the visible index next advances
-	has, all, shunned := r.AsLeader.Matches.In(term, to), r.Feed.Fed.Load(), at.suspendedUntil
+	has, all, suspended := r.AsLeader.Matches.In(term, to), r.feed.fed.Load(), at.suspendedUntil
 	at.time(has, all, now)
 	if !at.keepsUp(has, all, now) {
-		if at.suspendedUntil != shunned {
-			r.Host.Counts.shunned.Inc()
+		if at.suspendedUntil != suspended {
+			r.Host.Counts.suspended.Inc()
 		}
 		return false
 	}
@@ -198,7 +198,7 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 
 // time starts timing an applied entry that the server lacks, unless one is already being timed. It reports whether a
 // measurement is in progress.
-func (at *LeaseGrant) time(has, applied uint64, now time.Time) bool {
+func (at *leaseGrant) time(has, applied uint64, now time.Time) bool {
 	if now.Sub(at.asked) > leaseSuspension {
 		at.lateness.index = 0
 	} else if at.lateness.begin(has, applied, now) {
@@ -212,37 +212,37 @@ func (g *leaseGrants) acknowledged(r *Replica, server raft.ServerID, term, has u
 	if !g.timing.Load() {
 		return
 	}
-	g.Mu.Lock()
-	defer g.Mu.Unlock()
-	if at := g.Given[server]; at != nil && term == g.term {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if at := g.holders[server]; at != nil && term == g.term {
 		now := r.Clock.Base.Now()
 		if at.lateness.end(has, now) && now.Before(at.Until) {
-			r.Host.Counts.shunned.Inc()
+			r.Host.Counts.suspended.Inc()
 		}
 	}
 }
 
-// of returns a server's entry, creating it if necessary. The caller must hold g.Mu.
-func (g *leaseGrants) of(server raft.ServerID) *LeaseGrant {
-	at := g.Given[server]
+// of returns a server's entry, creating it if necessary. The caller must hold g.mu.
+func (g *leaseGrants) of(server raft.ServerID) *leaseGrant {
+	at := g.holders[server]
 	if at == nil {
-		at = &LeaseGrant{NextSuspension: leaseSuspension}
-		if g.Given == nil {
-			g.Given = map[raft.ServerID]*LeaseGrant{}
+		at = &leaseGrant{NextSuspension: leaseSuspension}
+		if g.holders == nil {
+			g.holders = map[raft.ServerID]*leaseGrant{}
 		}
-		g.Given[server] = at
+		g.holders[server] = at
 	}
 	return at
 }
 
 // EndLease suspends a server from leases and waits for its current lease to expire.
 func (r *Replica) EndLease(ctx context.Context, of raft.ServerID) {
-	g, now := &r.AsLeader.Grants, r.Clock.Base.Now()
-	g.Mu.Lock()
+	g, now := &r.AsLeader.grants, r.Clock.Base.Now()
+	g.mu.Lock()
 	at := g.of(of)
 	at.suspendedUntil = now.Add(leaseSuspension)
 	lasts := at.Until.Sub(now)
-	g.Mu.Unlock()
+	g.mu.Unlock()
 	if lasts > 0 {
 		select {
 		case <-r.Clock.Base.After(lasts):
@@ -251,21 +251,22 @@ func (r *Replica) EndLease(ctx context.Context, of raft.ServerID) {
 	}
 }
 
-// Count returns the number of unexpired leases.
-func (g *leaseGrants) Count(now time.Time) (lasting int) {
-	g.Mu.Lock()
-	defer g.Mu.Unlock()
-	for _, at := range g.Given {
+// GrantedLeases returns the number of unexpired leases that the replica has granted.
+func (r *Replica) GrantedLeases(now time.Time) (count int) {
+	g := &r.AsLeader.grants
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, at := range g.holders {
 		if now.Before(at.Until) {
-			lasting++
+			count++
 		}
 	}
-	return lasting
+	return count
 }
 
 // keepsUp reports whether a server with match index has may hold a lease, given the leader's index all. It suspends a
 // holder that is stuck.
-func (at *LeaseGrant) keepsUp(has, all uint64, now time.Time) bool {
+func (at *leaseGrant) keepsUp(has, all uint64, now time.Time) bool {
 	if has >= all || has > at.has || !now.Before(at.Until) {
 		at.has, at.moved = has, now
 	}

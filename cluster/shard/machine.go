@@ -14,74 +14,75 @@ import (
 	"vertebra/storage/record"
 )
 
-// Machine is a replica's raft state machine. It applies entries mechanically and contains no policy.
-type Machine struct{ Replica *Replica }
+// machine is a replica's raft state machine. It applies entries mechanically and contains no policy.
+type machine struct{ replica *Replica }
 
 // Apply implements consensus.StateMachine.
 //
 // It puts the commands of all entries into one batch of the store.
-func (m Machine) Apply(entries []consensus.Entry) ([][]any, error) {
+func (m machine) Apply(entries []consensus.Entry) ([][]any, error) {
 	batch, err := DecodeEntries(entries)
 	if err != nil {
-		return nil, fmt.Errorf("cluster: shard %d: %w", m.Replica.ID, err)
+		return nil, fmt.Errorf("cluster: shard %d: %w", m.replica.ID, err)
 	}
 	if !slices.ContainsFunc(batch, func(e storage.Entry) bool { _, absorbs := e.Absorption(); return absorbs }) {
 		return m.apply(batch)
 	}
-	var answers [][]any
+	var responses [][]any
 	for i := range batch {
 		var some [][]any
 		if merge, absorbs := batch[i].Absorption(); absorbs {
-			some, err = Merger(m).absorb(batch[i], merge)
+			some, err = m.replica.absorb(batch[i], merge)
 		} else {
 			some, err = m.apply(batch[i : i+1])
 		}
-		if answers = append(answers, some...); err != nil {
+		if responses = append(responses, some...); err != nil {
 			break
 		}
 	}
-	return answers, err
+	return responses, err
 }
 
 // apply applies a batch and makes it visible. It waits only for the disk, never for another shard.
-func (m Machine) apply(batch []storage.Entry) ([][]any, error) {
-	began := m.Replica.Host.Disk.Starts(&m.Replica.Pace.Applying)
-	defer func() { m.Replica.Host.Disk.Ends(&m.Replica.Pace.Applying, began, appliesOf) }()
-	generation := m.Replica.State.Bounds().Generation
+func (m machine) apply(batch []storage.Entry) ([][]any, error) {
+	h, applying := m.replica.Host, &m.replica.activity.applying
+	began := applying.begin(h)
+	defer func() { h.Disk.RecordApply(applying.end(h, began)) }()
+	generation := m.replica.State.Bounds().Generation
 	timer := m.startApply()
-	results, err := m.Replica.State.ApplyBatch(batch)
+	results, err := m.replica.State.ApplyBatch(batch)
 	m.endApply(timer, batch)
 	if err != nil {
 		return nil, err
 	}
-	m.Replica.reshaping.wantsCopy.Store(false)
+	m.replica.reshaping.wantsCopy.Store(false)
 	if Asserts {
-		m.Replica.Clock.Base.Now() // a yield point for the simulator before Fed advances
+		m.replica.Clock.Base.Now() // a yield point for the simulator before fed advances
 	}
-	answers := make([][]any, len(batch))
+	responses := make([][]any, len(batch))
 	for i, entry := range batch {
-		answers[i] = make([]any, len(entry.Commands))
+		responses[i] = make([]any, len(entry.Commands))
 		for j := range entry.Commands {
-			answers[i][j] = results[i][j]
+			responses[i][j] = results[i][j]
 			m.effects(&entry.Commands[j], results[i][j])
 		}
 	}
-	if m.Replica.settings != nil && (hasWipe(batch) || m.Replica.ReloadPending.CompareAndSwap(true, false)) {
-		if err := m.Replica.settings.ReloadControl(m.Replica.State); err != nil {
+	if m.replica.settings != nil && (hasWipe(batch) || m.replica.reloadPending.CompareAndSwap(true, false)) {
+		if err := m.replica.settings.ReloadControl(m.replica.State); err != nil {
 			return nil, err
 		}
 	}
-	if m.Replica.State.Bounds().Generation != generation {
-		if err := m.Replica.Host.Workers.Indexer.updateSearchable(m.Replica); err != nil {
+	if m.replica.State.Bounds().Generation != generation {
+		if err := m.replica.Host.Workers.Indexer.updateSearchable(m.replica); err != nil {
 			return nil, err
 		}
 	}
-	m.Replica.Feed.Stall.Lock()
-	m.Replica.Feed.Fed.Store(batch[len(batch)-1].Index)
-	m.Replica.Feed.Stall.Unlock()
-	m.Replica.Jobs.OnApplied(batch, results)
-	m.Replica.AdvanceVisible()
-	return answers, nil
+	m.replica.feed.stall.Lock()
+	m.replica.feed.fed.Store(batch[len(batch)-1].Index)
+	m.replica.feed.stall.Unlock()
+	m.replica.Jobs.OnApplied(batch, results)
+	m.replica.AdvanceVisible()
+	return responses, nil
 }
 
 // DecodeEntries decodes raft entries into storage entries.
@@ -106,7 +107,7 @@ func DecodeEntries(entries []consensus.Entry) ([]storage.Entry, error) {
 // It blocks raft's loop before the append, which applies backpressure to the leader. Throttling only the apply would
 // let the whole log arrive at once and saturate both nodes.
 func (r *Replica) throttleCatchUp(entries [][]byte) {
-	if r.AsFollower.Current.Load() || r.Votes() {
+	if r.asFollower.current.Load() || r.Votes() {
 		return
 	}
 	size := 0
@@ -114,7 +115,7 @@ func (r *Replica) throttleCatchUp(entries [][]byte) {
 		size += len(entry)
 	}
 	atMost := maxCatchUpDelay
-	if growth := r.AsFollower.headway.note(r.Clock.Base.Now(), r.AsFollower.announced.Load()); growth > 0 {
+	if growth := r.asFollower.headway.note(r.Clock.Base.Now(), r.asFollower.announced.Load()); growth > 0 {
 		atMost = min(atMost, time.Duration(float64(len(entries))/(catchUpBy*growth)*float64(time.Second)))
 	}
 	_ = r.Host.Workers.Scheduler.WaitBytes(r.Ctx, background.Copy, size, atMost) // fails only if the replica closes
@@ -139,28 +140,28 @@ func (r *Replica) Votes() bool {
 }
 
 // effects updates the in-memory state after a command is applied.
-func (m Machine) effects(c *record.Command, result record.Result) {
+func (m machine) effects(c *record.Command, result record.Result) {
 	if c.Kind == record.KindMutation && result.Conflict == nil && result.Replay == nil {
-		m.Replica.Changes.Add(1)
-		m.Replica.Lease.demand.countWrite(&c.Mutation)
-		if m.Replica.settings != nil {
-			m.Replica.settings.ApplyControl(&c.Mutation)
+		m.replica.changes.Add(1)
+		m.replica.lease.demand.countWrite(&c.Mutation)
+		if m.replica.settings != nil {
+			m.replica.settings.ApplyControl(&c.Mutation)
 		}
 	}
 }
 
 // AppliedIndex implements consensus.StateMachine.
-func (m Machine) AppliedIndex() uint64 { return m.Replica.State.AppliedIndex() }
+func (m machine) AppliedIndex() uint64 { return m.replica.State.AppliedIndex() }
 
 // AppliedTerm implements consensus.StateMachine.
-func (m Machine) AppliedTerm() uint64 { return m.Replica.State.AppliedTerm() }
+func (m machine) AppliedTerm() uint64 { return m.replica.State.AppliedTerm() }
 
 // Flush implements consensus.StateMachine. It makes the applied state durable so that the log can be truncated.
-func (m Machine) Flush() error { return m.Replica.State.Flush() }
+func (m machine) Flush() error { return m.replica.State.Flush() }
 
 // SnapshotMeta implements consensus.StateMachine. A raft snapshot carries only the applied index, and the receiver
 // pulls the state separately.
-func (m Machine) SnapshotMeta() ([]byte, error) { return SnapshotMeta(m.Replica.State) }
+func (m machine) SnapshotMeta() ([]byte, error) { return SnapshotMeta(m.replica.State) }
 
 // SnapshotMeta returns the raft snapshot payload for state, which is its applied index.
 func SnapshotMeta(state *storage.Shard) ([]byte, error) {
@@ -169,12 +170,12 @@ func SnapshotMeta(state *storage.Shard) ([]byte, error) {
 
 // Restore implements consensus.StateMachine. It pulls the state from the nearest replica, at or beyond the index in
 // meta.
-func (m Machine) Restore(meta []byte) error {
+func (m machine) Restore(meta []byte) error {
 	atLeast, n := binary.Uvarint(meta)
 	if n <= 0 {
-		return fmt.Errorf("%w: snapshot of shard %d", ErrPeerCodec, m.Replica.ID)
+		return fmt.Errorf("%w: snapshot of shard %d", ErrPeerCodec, m.replica.ID)
 	}
-	return m.Replica.ReplaceState(atLeast)
+	return m.replica.ReplaceState(atLeast)
 }
 
 // hasWipe reports whether any of the entries empties the shard.

@@ -60,15 +60,15 @@ func (r *Replica) Matched(peer raft.ServerID, term, index uint64) {
 	if visible := r.Visible.Load(); leading && leads == term && before < visible && index > before {
 		r.spreadTo(peer, term, marker, visible)
 	}
-	r.AsLeader.Grants.acknowledged(r, peer, term, index)
-	if r.AsLeader.Grants.Blocked.Load() {
+	r.AsLeader.grants.acknowledged(r, peer, term, index)
+	if r.AsLeader.grants.blocked.Load() {
 		r.AdvanceVisible()
 	}
 }
 
 // spread sends the leader's visible index to all other replicas.
 func (r *Replica) spread(term, marker, visible uint64) {
-	if r.Link.Load() == nil {
+	if r.link.Load() == nil {
 		return // standalone node
 	}
 	for _, server := range r.Group().Membership.Members().Servers {
@@ -101,13 +101,13 @@ func (r *Replica) Lacks(entry uint64) bool {
 func EachLag(r *Replica, tell func(peer string, entries uint64)) {
 	leads := r.Established()
 	term, last := r.Group().Term(), r.Group().LastIndex()
-	told := map[string]bool{}
+	seen := map[string]bool{}
 	for _, of := range r.Group().Membership.Members().Servers {
 		server, err := placement.ParseServer(string(of.ID))
-		if err != nil || string(of.ID) == r.Server || told[server.Node] {
+		if err != nil || string(of.ID) == r.Server || seen[server.Node] {
 			continue
 		}
-		told[server.Node] = true
+		seen[server.Node] = true
 		lag := uint64(0)
 		if leads {
 			lag = last - min(r.AsLeader.Matches.In(term, of.ID), last)

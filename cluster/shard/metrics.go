@@ -15,16 +15,16 @@ type Metrics struct {
 	by                      *prometheus.CounterVec
 	here, near, far, hedged prometheus.Counter
 	hedgedTotal             prometheus.Counter
-	leased, shunned         prometheus.Counter
+	leased, suspended       prometheus.Counter
 	slowApplies             *prometheus.CounterVec
 	pulledBytes             *prometheus.GaugeVec
 	fsync, apply, proof     *prometheus.HistogramVec
 	pack                    *prometheus.HistogramVec
-	Views                   atomic.Uint64 // views opened locally
+	views                   atomic.Uint64 // views opened locally
 }
 
-// NewMetrics creates the metrics without registering them.
-func NewMetrics() Metrics {
+// newMetrics creates the metrics without registering them.
+func newMetrics() Metrics {
 	// The buckets range from 0.1 ms, an fsync on a fast disk, to half a minute on a failing one.
 	seconds := prometheus.ExponentialBuckets(0.0001, 2.5, 15)
 	histogram := func(name, help string, buckets []float64) *prometheus.HistogramVec {
@@ -44,7 +44,7 @@ func NewMetrics() Metrics {
 		leased: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "vertebra_cluster_leased_readings_total", Help: "Linearizable reads and shard searches served under a read lease, without contacting another node.",
 		}),
-		shunned: prometheus.NewCounter(prometheus.CounterOpts{
+		suspended: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "vertebra_cluster_leases_withdrawn_total", Help: "Times that a replica lost its read lease because it delayed writes.",
 		}),
 		pulledBytes: prometheus.NewGaugeVec(prometheus.GaugeOpts{
@@ -60,9 +60,12 @@ func NewMetrics() Metrics {
 	}
 }
 
+// LocalViews returns the number of views that have been opened on local replicas.
+func (c *Metrics) LocalViews() uint64 { return c.views.Load() }
+
 // Collectors returns the metrics for registration.
 func (c *Metrics) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.hedgedTotal, c.leased, c.shunned, c.pulledBytes, c.slowApplies}
+	return []prometheus.Collector{c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.hedgedTotal, c.leased, c.suspended, c.pulledBytes, c.slowApplies}
 }
 
 // countRemote counts a read served by another node.

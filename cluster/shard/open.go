@@ -11,27 +11,50 @@ import (
 	"vertebra/storage/record"
 )
 
-// OpenReplica opens the shard's local state. Call [Replica.Join] next to start raft. leading creates the replica's
+// OpenReplica opens the shard's local state. Call [Replica.Join] next to start raft. newJobs creates the replica's
 // leader jobs, and control is nil except for the control group.
-func (s *Shard) OpenReplica(leading func(*Replica) Jobs, control settings) (*Replica, error) {
+func (s *Shard) OpenReplica(newJobs func(*Replica) Jobs, control settings) (*Replica, error) {
 	h := s.Host
 	state, err := h.Store.Replica(storage.ShardID(s.ID), s.Claim().Bounds())
 	if err != nil {
 		return nil, err
 	}
-	r := &Replica{Shard: s, Host: h, ID: s.ID, State: state, Server: h.Server, Clock: &h.Clock, settings: control}
-	r.Jobs = leading(r)
-	r.Ctx, r.end = context.WithCancel(h.Background.Ctx)
-	r.Visible.over = r.Ctx.Done()
-	r.Feed.Fed.Store(state.AppliedIndex()) // nothing is applied before the group is joined
+	r := newReplica(s, state, control)
+	r.Jobs = newJobs(r)
 	if control != nil {
 		return r, control.ReloadControl(state)
 	}
 	if h.ReadLeases.Always || h.ReadLeases.Auto {
-		r.Lease.Touched = newSlotTracker(SlotRange{0, record.Slots - 1}) // a merge may add any slot
+		r.lease.touched = newSlotTracker(SlotRange{0, record.Slots - 1}) // a merge may add any slot
 	}
 	return r, h.Workers.Indexer.open(r)
 }
+
+func newReplica(s *Shard, state *storage.Shard, control settings) *Replica {
+	ctx, end := context.WithCancel(s.Host.Background.Ctx)
+	r := &Replica{
+		Shard:    s,
+		Host:     s.Host,
+		ID:       s.ID,
+		Server:   s.Host.Server,
+		Clock:    &s.Host.Clock,
+		State:    state,
+		Visible:  visibleIndex{over: ctx.Done()},
+		settings: control,
+		Ctx:      ctx,
+		end:      end,
+	}
+	r.feed.fed.Store(state.AppliedIndex()) // nothing is applied before the group is joined
+	return r
+}
+
+// RestorePending reports whether the replica must fetch a snapshot before it can use its log.
+func (r *Replica) RestorePending() (bool, error) {
+	return consensus.RestorePending(r.Host.Store.Log(uint32(r.ID)), machine{r})
+}
+
+// Go runs task in a goroutine for which Close waits. The task must return once r.Ctx is done.
+func (r *Replica) Go(task func()) { r.work.Go(task) }
 
 // Join starts the replica's raft group. If there is no log, servers is the bootstrap configuration. With no servers,
 // the replica waits for a leader to add it.
@@ -39,11 +62,11 @@ func (r *Replica) Join(servers []raft.Server) error {
 	h := r.Host
 	config := consensus.Config{
 		Group: uint32(r.ID), ServerID: r.Server, Address: r.Server,
-		Log: WatchedLog{h.Store.Log(uint32(r.ID)), r}, Machine: Machine{r}, Bootstrap: servers,
+		Log: WatchedLog{h.Store.Log(uint32(r.ID)), r}, Machine: machine{r}, Bootstrap: servers,
 		ElectionTimeout: h.ElectionTimeout, Limits: h.Limits, Logger: h.Log,
 		OnLeadership:   func(bool, uint64) { r.AdvanceVisible(); r.Jobs.Wake() },
-		OnFailure:      func(err error) { h.Failed(r, err) },
-		KeepForArchive: BackupSource{r}.keepForArchive,
+		OnFailure:      func(err error) { h.failed(r, err) },
+		KeepForArchive: r.keepForArchive,
 		Observers:      h.Counts.observers(r.ID),
 		CanCompress:    func() bool { return h.Places.Version() >= VersionCompressed },
 	}
@@ -58,12 +81,12 @@ func (r *Replica) Join(servers []raft.Server) error {
 		return err
 	}
 	if group != nil {
-		r.Link.Store(group)
+		r.link.Store(group)
 		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), link{group, &r.AsLeader.fills}, h.Peers
 		config.KeepFrom = r.keepLogFrom
 	}
-	if r.Lease.Touched != nil {
-		config.LogHooks = r.Lease.Touched.Hooks()
+	if r.lease.touched != nil {
+		config.LogHooks = r.lease.touched.Hooks()
 	}
 	applied := r.State.AppliedIndex()
 	opened, err := consensus.Open(config)
@@ -73,8 +96,8 @@ func (r *Replica) Join(servers []raft.Server) error {
 		}
 		return err
 	}
-	if Asserts && r.Lease.Touched != nil {
-		Assert(r.Lease.Touched.all.Load() >= applied, "entries from before the start count as touching every slot")
+	if Asserts && r.lease.touched != nil {
+		Assert(r.lease.touched.all.Load() >= applied, "entries from before the start count as touching every slot")
 	}
 	r.raft.Store(opened)
 	r.AdvanceVisible() // catch up on events from before the group was published
@@ -93,14 +116,14 @@ func (r *Replica) Close() error {
 	r.end()
 	r.life.Unlock()
 	r.Host.Workers.Indexer.close(r)
-	if link := r.Link.Load(); link != nil {
+	if link := r.link.Load(); link != nil {
 		_ = link.Close()
 	}
 	var err error
 	if g := r.Group(); g != nil {
 		err = g.Close(context.Background())
 	}
-	r.Work.Wait()
+	r.work.Wait()
 	return err
 }
 

@@ -16,27 +16,27 @@ func FuzzPeerCodec(f *testing.F) {
 	f.Add(appendViewRequest(nil, id, Freshness{Level: Bounded, MaxAge: 5}, key.Subject, record.RequestID{1})[1:])
 	f.Add(appendBundle([]byte{1, 2, 3}, bundle{Complete: true, Records: []record.Record{{Key: key, Version: 1, Body: []byte("{}")}}}))
 	f.Add(appendSearchResult(nil, SearchResult{TooMany: true, Position: Position{}.With(LogPosition{id, 1, 2})}))
-	f.Fuzz(func(t *testing.T, said []byte) {
-		_, _, _, _ = decodeViewResponse(said, id, key.Subject)
-		_, _ = decodeSearchResult(said)
-		_, _, _ = decodeVisibleReport(said)
-		_ = decodeProposalResult(said)
-		if result, err := decodeResult(said); err == nil {
+	f.Fuzz(func(t *testing.T, resp []byte) {
+		_, _, _, _ = decodeViewResponse(resp, id, key.Subject)
+		_, _ = decodeSearchResult(resp)
+		_, _, _ = decodeVisibleReport(resp)
+		_ = decodeProposalResult(resp)
+		if result, err := decodeResult(resp); err == nil {
 			once := appendResult(nil, result)
 			if again, err := decodeResult(once); err != nil || !bytes.Equal(appendResult(nil, again), once) {
-				t.Errorf("%x is %x", said, once)
+				t.Errorf("%x is %x", resp, once)
 			}
 		}
-		if at, what, of, skip, err := decodeReadRequest(said); err == nil {
+		if at, what, of, skip, err := decodeReadRequest(resp); err == nil {
 			once := appendReadRequest(nil, id, at, what, of, skip)[1:]
 			if a, w, o, s, err := decodeReadRequest(once); err != nil || a != at || w != what || o != of || s != skip {
-				t.Errorf("%x is %x", said, once)
+				t.Errorf("%x is %x", resp, once)
 			}
 		}
-		if fresh, subject, request, err := decodeViewRequest(said, id); err == nil {
+		if fresh, subject, request, err := decodeViewRequest(resp, id); err == nil {
 			once := appendViewRequest(nil, id, fresh, subject, request)[1:]
 			if _, s, r, err := decodeViewRequest(once, id); err != nil || s != subject || r != request {
-				t.Errorf("%x is %x", said, once)
+				t.Errorf("%x is %x", resp, once)
 			}
 		}
 	})

@@ -19,7 +19,7 @@ func drawPosition(t *rapid.T) Position {
 	return p
 }
 
-func TestPositionSurvivesItsHeader(t *testing.T) {
+func TestPositionRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := drawPosition(t)
 		back, err := ParsePosition(p.String())

@@ -13,23 +13,23 @@ import (
 // proposeRemote sends a command to a remote leader. The command carries its preconditions, so the leader needs neither
 // the original request nor the caller's identity.
 func (s *Shard) proposeRemote(ctx context.Context, leader string, command record.Command, turn uint64) (record.Result, error) {
-	question := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.ID)), turn)
-	question, err := command.AppendBinary(question)
+	req := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.ID)), turn)
+	req, err := command.AppendBinary(req)
 	if err != nil {
 		return record.Result{}, err
 	}
-	answer, err := s.Host.Peers.CallUnless(ctx, leader, CallPropose, question, func() bool { return s.leaderChanged(leader) })
+	resp, err := s.Host.Peers.CallUnless(ctx, leader, CallPropose, req, func() bool { return s.leaderChanged(leader) })
 	if errors.Is(err, transport.ErrPeerDown) || errors.Is(err, transport.ErrPeerBusy) {
 		s.SetLeaderHint("")
 		return record.Result{}, ErrNotLeader // nothing was sent, so a retry is safe
 	}
-	if err != nil || len(answer) == 0 {
+	if err != nil || len(resp) == 0 {
 		return record.Result{}, errors.Join(ErrOutcomeUnknown, err)
 	}
-	if err := s.ResponseError(answer); err != nil {
+	if err := s.ResponseError(resp); err != nil {
 		return record.Result{}, err
 	}
-	made := decodeProposalResult(answer)
+	made := decodeProposalResult(resp)
 	return made.result, made.err
 }
 
@@ -59,7 +59,7 @@ func (s *Shard) HandlePropose(ctx context.Context, from string, body []byte) ([]
 func (s *Shard) proposeAllRemote(ctx context.Context, leader string, commands []record.Command) []proposalResult {
 	all := make([]proposalResult, len(commands))
 	sent := make([]*proposalResult, 0, len(commands))
-	question := binary.AppendUvarint(nil, uint64(s.ID))
+	req := binary.AppendUvarint(nil, uint64(s.ID))
 	var encoded []byte
 	for i := range commands {
 		var err error
@@ -67,38 +67,38 @@ func (s *Shard) proposeAllRemote(ctx context.Context, leader string, commands []
 			all[i].err = err
 			continue
 		}
-		if len(question)+len(encoded)+binary.MaxVarintLen64 > MaxCallBytes { // send the rest separately
+		if len(req)+len(encoded)+binary.MaxVarintLen64 > MaxCallBytes { // send the rest separately
 			var rest []proposalResult
 			var sending sync.WaitGroup
 			sending.Go(func() { rest = s.proposeAllRemote(ctx, leader, commands[i:]) })
-			s.sendProposals(ctx, leader, question, sent)
+			s.sendProposals(ctx, leader, req, sent)
 			sending.Wait()
 			copy(all[i:], rest)
 			return all
 		}
-		question = record.AppendBytes(question, encoded)
+		req = record.AppendBytes(req, encoded)
 		sent = append(sent, &all[i])
 	}
-	s.sendProposals(ctx, leader, question, sent)
+	s.sendProposals(ctx, leader, req, sent)
 	return all
 }
 
 // sendProposals sends one CallProposeAll message and stores each command's result in sent.
-func (s *Shard) sendProposals(ctx context.Context, leader string, question []byte, sent []*proposalResult) {
+func (s *Shard) sendProposals(ctx context.Context, leader string, req []byte, sent []*proposalResult) {
 	if len(sent) == 0 {
 		return // none of the commands could be encoded
 	}
-	answer, err := s.Host.Peers.CallUnless(ctx, leader, CallProposeAll, question, func() bool { return s.leaderChanged(leader) })
+	resp, err := s.Host.Peers.CallUnless(ctx, leader, CallProposeAll, req, func() bool { return s.leaderChanged(leader) })
 	switch {
 	case errors.Is(err, transport.ErrPeerDown), errors.Is(err, transport.ErrPeerBusy):
 		s.SetLeaderHint("")
 		err = ErrNotLeader // nothing was sent
 	case errors.Is(err, transport.ErrRemote):
 		err = ErrNotLeader // an older release without this RPC
-	case err != nil || len(answer) == 0:
+	case err != nil || len(resp) == 0:
 		err = errors.Join(ErrOutcomeUnknown, err)
 	default:
-		err = s.ResponseError(answer)
+		err = s.ResponseError(resp)
 	}
 	if err != nil {
 		for _, p := range sent {
@@ -106,7 +106,7 @@ func (s *Shard) sendProposals(ctx context.Context, leader string, question []byt
 		}
 		return
 	}
-	c := record.Decoder{Rest: answer[1:]}
+	c := record.Decoder{Rest: resp[1:]}
 	for _, p := range sent {
 		*p = decodeProposalResult(c.Bytes())
 	}
@@ -144,10 +144,10 @@ func (s *Shard) HandleProposeAll(ctx context.Context, from string, body []byte) 
 	if r == nil {
 		return s.NotLeaderResponse(), nil
 	}
-	answer := []byte{byte(StatusOK)}
+	resp := []byte{byte(StatusOK)}
 	for _, made := range r.proposeLocal(ctx, commands, from) {
-		said, _ := EncodeResponse(appendResult(nil, made.result), made.err)
-		answer = record.AppendBytes(answer, said)
+		encoded, _ := EncodeResponse(appendResult(nil, made.result), made.err)
+		resp = record.AppendBytes(resp, encoded)
 	}
-	return answer, nil
+	return resp, nil
 }

@@ -39,9 +39,9 @@ const (
 
 // lease is a replica's read lease.
 type lease struct {
-	// Touched is nil if leases are disabled.
-	Touched *SlotTracker
-	Held    atomic.Pointer[HeldLease]
+	// touched is nil if leases are disabled.
+	touched *SlotTracker
+	held    atomic.Pointer[HeldLease]
 	// With LeaseSetting.Always, asked is the uptime of the last linearizable read, and wanted is the uptime until which
 	// to request leases.
 	asked, wanted atomic.Int64
@@ -63,8 +63,8 @@ func (h *HeldLease) ValidAt(now time.Time) bool {
 
 // hold stores a lease that was requested at since, unless a newer one is held.
 func (l *lease) hold(since time.Time, term uint64) {
-	if have := l.Held.Load(); have == nil || have.Since.Before(since) {
-		l.Held.Store(&HeldLease{since, term})
+	if have := l.held.Load(); have == nil || have.Since.Before(since) {
+		l.held.Store(&HeldLease{since, term})
 	}
 }
 
@@ -76,12 +76,12 @@ const wholeShard record.Slot = record.ControlSlot
 // The guarantee only has to hold at one instant during the request. It is therefore safe for the lease to expire, or
 // for the process to pause, before the state is read.
 func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
-	if !r.Lease.isTaken(r.Host) {
+	if !r.lease.isTaken(r.Host) {
 		return false
 	}
 	now := r.Clock.Base.Now()
-	r.Lease.countRead(r.Host, now)
-	held := r.Lease.Held.Load()
+	r.lease.countRead(r.Host, now)
+	held := r.lease.held.Load()
 	if !held.ValidAt(now) {
 		return false
 	}
@@ -91,17 +91,17 @@ func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
 	if held.term != 0 {
 		return r.leads(held)
 	}
-	need := r.Lease.Touched.Newest(slot)
+	need := r.lease.touched.Newest(slot)
 	if r.Visible.Load() >= need {
 		return true
 	}
-	patient, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
+	bounded, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
 	defer cancel()
-	return r.Visible.Wait(patient, need) == nil
+	return r.Visible.Wait(bounded, need) == nil
 }
 
 // isTaken reports whether leases are enabled for the replica.
-func (l *lease) isTaken(h *Host) bool { return l.Touched != nil && h.ReadLeases.Begun.Load() }
+func (l *lease) isTaken(h *Host) bool { return l.touched != nil && h.ReadLeases.Honoured() }
 
 // countRead records a linearizable read.
 func (l *lease) countRead(h *Host, now time.Time) {
@@ -122,7 +122,7 @@ func (l *lease) countRead(h *Host, now time.Time) {
 // regular poll completes, it waits until renewal is due and returns true. This lets a distant replica keep its lease
 // between reads.
 func (l *lease) awaitRenewal(r *Replica, began time.Time) bool {
-	held := l.Held.Load()
+	held := l.held.Load()
 	if held == nil || held.Since.Before(began) {
 		return false
 	}
@@ -148,19 +148,19 @@ func (r *Replica) leads(held *HeldLease) bool {
 
 // covers reports whether the lease lets a replica at the given visible index serve any read without waiting.
 func (l *lease) covers(now time.Time, visible uint64) bool {
-	return l.Touched != nil && l.Held.Load().ValidAt(now) && visible >= l.Touched.Last.Load()
+	return l.touched != nil && l.held.Load().ValidAt(now) && visible >= l.touched.last.Load()
 }
 
 // wantsLease reports whether to request a lease. A restarted replica waits until it has received entries, because raft
 // may still be backing off from it, and its lease would then block writes.
 func (r *Replica) wantsLease(now time.Time) bool {
-	if !r.Lease.isTaken(r.Host) || !r.Lease.Touched.follows.Load() || r.Host.Retiring.Load() {
+	if !r.lease.isTaken(r.Host) || !r.lease.touched.follows.Load() || r.Host.ReadLeases.retiring.Load() {
 		return false
 	}
 	uptime := r.Host.Uptime(now)
-	wanted := uptime < time.Duration(r.Lease.wanted.Load())
+	wanted := uptime < time.Duration(r.lease.wanted.Load())
 	if !r.Host.ReadLeases.Always {
-		wanted = r.Lease.demand.pays(uptime, r.Established())
+		wanted = r.lease.demand.pays(uptime, r.Established())
 	}
 	return wanted && r.MayBeLeased(r.Group().Membership.Members())
 }
@@ -179,7 +179,7 @@ func (r *Replica) takeLeaderLease(asked time.Time, term uint64) {
 	}
 	// Check membership after the confirmation, so that a removed server gets no lease.
 	if members := r.Group().Membership.Members(); r.MayBeLeased(members) && hasServer(members.Servers, r.Server) {
-		r.Lease.hold(asked, term)
+		r.lease.hold(asked, term)
 	}
 }
 

@@ -33,7 +33,7 @@ func TestLeaseExpiry(t *testing.T) {
 
 // A holder that does not keep up loses the lease, for longer each time.
 func TestSlowHolderIsSuspended(t *testing.T) {
-	at, now := &LeaseGrant{NextSuspension: leaseSuspension}, time.Now()
+	at, now := &leaseGrant{NextSuspension: leaseSuspension}, time.Now()
 	ask := func(after time.Duration, has, all uint64) bool {
 		now = now.Add(after)
 		given := at.keepsUp(has, all, now)
@@ -74,7 +74,7 @@ func TestSlotTracker(t *testing.T) {
 	touched := newSlotTracker(slots)
 	expect := func(what string, of10, of11, last uint64) {
 		t.Helper()
-		if a, b, c := touched.Newest(10), touched.Newest(11), touched.Last.Load(); a != of10 || b != of11 || c != last {
+		if a, b, c := touched.Newest(10), touched.Newest(11), touched.last.Load(); a != of10 || b != of11 || c != last {
 			t.Errorf("%s: %d %d %d, want %d %d %d", what, a, b, c, of10, of11, last)
 		}
 	}
@@ -100,9 +100,9 @@ func TestSlotTracker(t *testing.T) {
 }
 
 // A holder that rarely renews is not considered stuck because it lacks a brand-new entry.
-func TestAHolderThatAsksSeldomKeepsItsLease(t *testing.T) {
+func TestInfrequentRenewalsKeepTheLease(t *testing.T) {
 	now := time.Now()
-	at := &LeaseGrant{NextSuspension: leaseSuspension, asked: now, Until: now.Add(LeaderLeaseDuration)}
+	at := &leaseGrant{NextSuspension: leaseSuspension, asked: now, Until: now.Add(LeaderLeaseDuration)}
 	at.keepsUp(5, 5, now)
 	now = now.Add(RefreshInterval)
 	at.time(5, 6, now.Add(-time.Millisecond))

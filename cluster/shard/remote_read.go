@@ -55,13 +55,13 @@ func (s *Shard) viewRemote(ctx context.Context, subject record.Subject, f Freshn
 	if request != nil {
 		asked = *request
 	}
-	question := appendViewRequest(nil, s.ID, f, subject, asked)
+	req := appendViewRequest(nil, s.ID, f, subject, asked)
 	began := s.Host.Clock.Base.Now()
-	answer, server, err := s.callNearest(ctx, CallView, question)
+	resp, server, err := s.callNearest(ctx, CallView, req)
 	if err != nil {
 		return nil, err
 	}
-	place, age, b, err := decodeViewResponse(answer, s.ID, subject)
+	place, age, b, err := decodeViewResponse(resp, s.ID, subject)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ var errServedHere = errors.New("cluster: the shard is served here now")
 // callNearest sends a request to the remote replicas, nearest first, and retries until one succeeds or the timeout expires.
 // It returns errServedHere if the local replica starts serving, which is the only way forward for a single node that is
 // starting up.
-func (s *Shard) callNearest(ctx context.Context, kind byte, question []byte) (answer []byte, server string, err error) {
+func (s *Shard) callNearest(ctx context.Context, kind byte, req []byte) (resp []byte, server string, err error) {
 	defer background.Waiting(ctx).Done()
 	ctx, cancel := context.WithTimeout(ctx, remoteReadTimeout)
 	defer cancel()
@@ -101,10 +101,10 @@ func (s *Shard) callNearest(ctx context.Context, kind byte, question []byte) (an
 			if i+1 < len(away) {
 				also = &away[i+1]
 			}
-			answer, server, err = s.Host.Hedge.call(ctx, at, also, kind, question)
+			resp, server, err = s.Host.hedge.call(ctx, at, also, kind, req)
 			if err == nil {
 				s.Host.countRemote(server)
-				return answer, server, nil
+				return resp, server, nil
 			}
 			if final(err) {
 				return nil, "", err
@@ -214,17 +214,17 @@ func (r *RemoteRead) Outcome(subject record.Subject, request record.RequestID) (
 // index.
 func (r *RemoteRead) ask(what byte, key record.Key, skip int) (bundle, error) {
 	defer background.Waiting(r.ctx).Done()
-	question := appendReadRequest(nil, r.shard.ID, r.at, what, key, skip)
-	answer, err := []byte(nil), ErrNoReplica
+	req := appendReadRequest(nil, r.shard.ID, r.at, what, key, skip)
+	resp, err := []byte(nil), ErrNoReplica
 	if r.server != "" {
-		answer, err = r.shard.Host.CallAt(r.ctx, r.server, CallRead, question)
+		resp, err = r.shard.Host.CallAt(r.ctx, r.server, CallRead, req)
 	}
 	if err != nil && !final(err) && !r.shard.IsRetired() && r.shard.Serving() != nil {
-		_, size := binary.Uvarint(question)
-		answer, err = r.shard.HandleRead(r.ctx, question[size:])
+		_, size := binary.Uvarint(req)
+		resp, err = r.shard.HandleRead(r.ctx, req[size:])
 	}
 	if err != nil && !final(err) {
-		answer, _, err = r.shard.callNearest(r.ctx, CallRead, question)
+		resp, _, err = r.shard.callNearest(r.ctx, CallRead, req)
 	}
 	if errors.Is(err, ErrMoved) { // the slot's new owner has the old versions too
 		if r.shard, err = r.shard.follow(r.ctx, key.Subject, &r.moved); err != nil {
@@ -241,7 +241,7 @@ func (r *RemoteRead) ask(what byte, key record.Key, skip int) (bundle, error) {
 	if err != nil {
 		return bundle{}, err
 	}
-	return decodeBundle(answer, key.Subject)
+	return decodeBundle(resp, key.Subject)
 }
 
 // The operations of CallRead.
@@ -257,11 +257,11 @@ func (s *Shard) HandleView(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := s.Local.Load()
+	r := s.Local()
 	if r == nil || r.Group() == nil {
 		return nil, ErrNoReplica
 	}
-	if r.Pace.IsStuck.Load() || r.behind() {
+	if r.IsStuck() || r.behind() {
 		return nil, ErrNoReplica // another replica can respond without catching up
 	}
 	view, err := r.viewAs(ctx, f, subject.Slot())
@@ -276,10 +276,10 @@ func (s *Shard) HandleView(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer := binary.AppendUvarint(nil, uint64(view.Place.Generation))
-	answer = binary.AppendUvarint(answer, view.Place.Index)
-	answer = binary.AppendVarint(answer, int64(view.age))
-	return appendBundle(answer, b), nil
+	resp := binary.AppendUvarint(nil, uint64(view.Place.Generation))
+	resp = binary.AppendUvarint(resp, view.Place.Index)
+	resp = binary.AppendVarint(resp, int64(view.age))
+	return appendBundle(resp, b), nil
 }
 
 // AsNoReplica converts the errors of a dropped or stuck replica to ErrNoReplica, so that the caller tries another replica.
@@ -348,7 +348,7 @@ func (s *Shard) HandleRead(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := s.Local.Load()
+	r := s.Local()
 	if r == nil || r.Group() == nil {
 		return nil, ErrNoReplica
 	}

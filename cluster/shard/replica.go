@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"vertebra/consensus"
 	"vertebra/consensus/condlock"
 	"vertebra/consensus/transport"
@@ -21,16 +23,16 @@ import (
 // A log entry goes through these steps:
 //
 //  1. Raft stores it (WatchedLog). If read leases are enabled, [SlotTracker] records its slots.
-//  2. Once it is committed, Machine.Apply writes it to the state as part of a batch.
-//  3. In-memory state derived from it is updated, and [Fed] advances.
-//  4. [AdvanceVisible] advances the visible index: on the leader as far as leases allow, and on a follower as far as the
+//  2. Once it is committed, machine.Apply writes it to the state as part of a batch.
+//  3. In-memory state derived from it is updated, and the fed index advances.
+//  4. [Replica.AdvanceVisible] advances the visible index: on the leader as far as leases allow, and on a follower as far as the
 //     leader has announced.
 //  5. Waiting readers and writers resume, and the other replicas, the jobs and the indexer are notified.
 //
 // Only the group's apply loop performs steps 2 and 3 or installs a snapshot. Step 4 is repeated whenever a limit on the
 // visible index may have changed.
 //
-// The lock order is life, then Grants.Mu or fills.mu, then the locks of Visible and Matches. No other lock is held
+// The lock order is life, then grants.mu or fills.mu, then the locks of Visible and Matches. No other lock is held
 // while acquiring one of these.
 type Replica struct {
 	Shard  *Shard
@@ -41,56 +43,56 @@ type Replica struct {
 	State  *storage.Shard
 	// raft is nil until consensus.Open returns. Entries may be applied before then.
 	raft atomic.Pointer[consensus.Group]
-	// Link is the group's raft transport, or nil on a standalone node.
-	Link    atomic.Pointer[transport.Group]
-	Feed    feeding
+	// link is the group's raft transport, or nil on a standalone node.
+	link    atomic.Pointer[transport.Group]
+	feed    feeding
 	Visible visibleIndex
-	// Lease allows linearizable reads without contacting other nodes.
-	Lease      lease
+	// lease allows linearizable reads without contacting other nodes.
+	lease      lease
 	AsLeader   asLeader
-	AsFollower asFollower
-	Indexing   indexed
+	asFollower asFollower
+	indexing   indexed
 	// restoring is set while a snapshot is being pulled from another node.
 	restoring atomic.Bool
 	reshaping reshaping
-	// Pace exposes the operations in progress to the watchdog.
-	Pace activity
-	// Changes counts the mutations applied since the start.
-	Changes atomic.Uint64
+	// activity exposes the operations in progress to the watchdog.
+	activity activity
+	// changes counts the mutations applied since the start.
+	changes atomic.Uint64
 	// Jobs is the background work that runs while this replica is the leader.
 	Jobs Jobs
 	// settings is the node's cache of the control group's state. It is nil for data shards.
 	settings settings
-	// ReloadPending requests a full reload of that cache when the next entry is applied.
-	ReloadPending atomic.Bool
+	// reloadPending requests a full reload of that cache when the next entry is applied.
+	reloadPending atomic.Bool
 
 	// life is write-locked to close the replica, after which the visible index never advances.
 	life sync.RWMutex
-	// Closing the replica cancels Ctx and waits for Work.
+	// Closing the replica cancels Ctx and waits for work.
 	Ctx  context.Context
 	end  context.CancelFunc
-	Work sync.WaitGroup
+	work sync.WaitGroup
 }
 
 // feeding tracks step 3 in the description of [Replica].
 type feeding struct {
-	// Fed is the index up to which in-memory state is current. It trails the store's applied index briefly, or for as
-	// long as a test holds Stall.
-	Fed   atomic.Uint64
-	Stall condlock.Mutex
+	// fed is the index up to which in-memory state is current. It trails the store's applied index briefly, or for as
+	// long as a test holds stall.
+	fed   atomic.Uint64
+	stall condlock.Mutex
 }
 
 // asLeader is the state that a replica uses while it is the leader.
 type asLeader struct {
-	Grants  leaseGrants    // followers' read leases
+	grants  leaseGrants    // followers' read leases
 	Matches matches        // followers' match indexes
 	Reports reports        // followers' visible indexes
 	fills   snapshotOffers // followers receiving a snapshot
 	// Transfers records failed leadership transfers.
 	Transfers transfers
-	// Origins counts recent writes by data centre, and Led counts the commands committed through this replica.
+	// Origins counts recent writes by data centre, and led counts the commands committed through this replica.
 	Origins origins
-	Led     atomic.Uint64
+	led     atomic.Uint64
 	// eventsHeld is non-nil while mutations with events are paused, and is closed to resume them.
 	eventsHeld atomic.Pointer[chan struct{}]
 }
@@ -101,13 +103,13 @@ type asFollower struct {
 	announced atomic.Uint64
 	// freshAt is the send time of the latest poll whose result is visible locally, or nil if there is none.
 	freshAt atomic.Pointer[time.Time]
-	// Current means that the replica has caught up with its leader since it started or installed a snapshot. Until
+	// current means that the replica has caught up with its leader since it started or installed a snapshot. Until
 	// then, other replicas serve its reads.
-	Current atomic.Bool
+	current atomic.Bool
 	// met is the leader against which the log was last checked for divergence, or nil.
 	met atomic.Pointer[leaderTerm]
-	// Pulling is set while a poll of the leader is in flight.
-	Pulling atomic.Bool
+	// pulling is set while a poll of the leader is in flight.
+	pulling atomic.Bool
 	lag     lag
 	headway growthRate // growth rate of the leader's log
 }
@@ -138,13 +140,13 @@ const maxServingLag = 4096
 
 // behind reports whether reads should go to another replica.
 func (r *Replica) behind() bool {
-	if r.Link.Load() != nil && (r.Pace.IsStuck.Load() || r.AsFollower.lag.holds(r.Visible.Load(), r.Host.Clock.Base)) {
+	if r.link.Load() != nil && (r.IsStuck() || r.asFollower.lag.holds(r.Visible.Load(), r.Host.Clock.Base)) {
 		return true
 	}
-	if !r.AsFollower.Current.Load() {
+	if !r.asFollower.current.Load() {
 		return !r.Established()
 	}
-	return r.AsFollower.announced.Load() > r.Feed.Fed.Load()+maxServingLag
+	return r.asFollower.announced.Load() > r.feed.fed.Load()+maxServingLag
 }
 
 // Established reports whether this node leads the shard and has applied all writes acknowledged by earlier leaders.
@@ -166,7 +168,7 @@ func (r *Replica) Tenure() (term, marker uint64, leading bool) {
 // replica as far as the leader has announced. It is called after an apply, when leadership is established, and when a
 // lease stops blocking.
 //
-// The upper bound is [Fed] rather than the store's applied index, so that no setting becomes visible before the node
+// The upper bound is the fed index rather than the store's applied index, so that no setting becomes visible before the node
 // enforces it. The term is read after that index, so that a deposed leader cannot expose a later term's entries under
 // its old term.
 func (r *Replica) AdvanceVisible() {
@@ -175,50 +177,92 @@ func (r *Replica) AdvanceVisible() {
 	if r.Ctx.Err() != nil {
 		return
 	}
-	to := r.Feed.Fed.Load()
+	to := r.feed.fed.Load()
 	term, marker, leading := r.Tenure()
 	if leading {
 		raised, first := false, false
-		if to, raised, first = r.AdvanceAsLeader(term, marker, to); raised {
+		if to, raised, first = r.advanceAsLeader(term, marker, to); raised {
 			r.spread(term, marker, to)
 		}
 		if first { // jobs start once all earlier terms are visible
 			r.Jobs.Wake()
 		}
 	} else {
-		to = min(to, r.AsFollower.announced.Load())
+		to = min(to, r.asFollower.announced.Load())
 		r.Visible.raise(to)
 	}
 	if Asserts {
-		Assert(r.Visible.Load() <= r.Feed.Fed.Load(), "V is raised to what is fed")
-		Assert(r.Feed.Fed.Load() <= r.State.AppliedIndex(), "only what is applied is fed")
+		Assert(r.Visible.Load() <= r.feed.fed.Load(), "the visible index does not exceed the fed index")
+		Assert(r.feed.fed.Load() <= r.State.AppliedIndex(), "the fed index does not exceed the applied index")
 	}
 	r.Host.Workers.Indexer.wake()
-	Splitter{r}.showSplit(to)
-	Merger{r}.showFrozen(to)
+	r.showSplit(to)
+	r.showFrozen(to)
 	r.Jobs.OnVisible(to)
 }
 
 // Announce records a visible index received from the leader.
 func (r *Replica) Announce(visible uint64) {
 	for {
-		have := r.AsFollower.announced.Load()
+		have := r.asFollower.announced.Load()
 		if have >= visible {
 			return
 		}
-		if r.AsFollower.announced.CompareAndSwap(have, visible) {
+		if r.asFollower.announced.CompareAndSwap(have, visible) {
 			r.AdvanceVisible()
 			return
 		}
 	}
 }
 
+// NotifyCommit tells raft at once that the index which a leader has announced is committed, if the log reaches it.
+func (r *Replica) NotifyCommit(from raft.ServerID, v transport.VisibleIndex) {
+	if link := r.link.Load(); link != nil && !r.Lacks(v.PrevIndex) {
+		link.Nudge(from, v)
+	}
+}
+
+// AppliedMutations returns the number of mutations that the replica has applied since it was opened.
+func (r *Replica) AppliedMutations() uint64 { return r.changes.Load() }
+
+// CommittedAsLeader returns the number of commands that were committed through this replica since it was opened.
+func (r *Replica) CommittedAsLeader() uint64 { return r.AsLeader.led.Load() }
+
+// IsCurrent reports whether the replica has caught up with its leader since it started, installed a snapshot or was
+// marked as stale.
+func (r *Replica) IsCurrent() bool { return r.asFollower.current.Load() }
+
+// MarkStale sends a follower's reads to other replicas until it has caught up with its leader again.
+func (r *Replica) MarkStale() { r.asFollower.current.Store(false) }
+
+// ReloadSettings waits until a replica of the control group is current, and then has its apply loop rebuild the node's
+// cache of that group. It returns when the reload has begun or the replica closes.
+func (r *Replica) ReloadSettings() {
+	for !r.IsCurrent() {
+		select {
+		case <-r.Clock.Base.After(RefreshInterval):
+		case <-r.Ctx.Done():
+			return
+		}
+	}
+	r.reloadPending.Store(true) // takes effect with the next entry; the marker below ensures that there is one
+	for r.reloadPending.Load() && r.Ctx.Err() == nil {
+		if _, err := r.Shard.Propose(r.Ctx, record.Command{Kind: record.KindMarker}, Turn{}); err != nil {
+			r.Host.Log.Info("cannot reload the control group's records; will retry", "error", err)
+		}
+		select {
+		case <-r.Clock.Base.After(RefreshInterval):
+		case <-r.Ctx.Done():
+		}
+	}
+}
+
 // MarkFresh records that the replica has caught up with the leader's visible index as of the time asked.
 func (r *Replica) MarkFresh(asked time.Time) {
-	r.AsFollower.Current.Store(true)
+	r.asFollower.current.Store(true)
 	for {
-		have := r.AsFollower.freshAt.Load()
-		if have != nil && !have.Before(asked) || r.AsFollower.freshAt.CompareAndSwap(have, &asked) {
+		have := r.asFollower.freshAt.Load()
+		if have != nil && !have.Before(asked) || r.asFollower.freshAt.CompareAndSwap(have, &asked) {
 			return
 		}
 	}

@@ -85,8 +85,8 @@ const maxPromotionLag = 1024
 func (r *reports) CaughtUp(server string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	said, told := r.of[server]
-	return told && said.lacks <= maxPromotionLag
+	latest, known := r.of[server]
+	return known && latest.lacks <= maxPromotionLag
 }
 
 // Least returns the lowest visible index of the servers other than self. It returns false unless all have reported
@@ -99,8 +99,8 @@ func (r *reports) Least(servers []raft.Server, self string, since time.Time) (vi
 		if string(s.ID) == self {
 			continue
 		}
-		has, told := r.of[string(s.ID)]
-		if !told || has.at.Before(since) {
+		has, known := r.of[string(s.ID)]
+		if !known || has.at.Before(since) {
 			return 0, false
 		}
 		visible = min(visible, has.visible)

@@ -22,7 +22,7 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	if r.Host.Disk.IsReadOnly() {
 		return ErrReadOnly // the leader will offer the snapshot again
 	}
-	r.AsFollower.Current.Store(false)
+	r.asFollower.current.Store(false)
 	r.restoring.Store(true)
 	defer r.restoring.Store(false)
 	if t := r.Shard.table; !r.reshaping.wantsCopy.Swap(true) && t != nil {
@@ -52,10 +52,10 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 	}
 	r.reshaping.wantsCopy.Store(false)
-	if r.Lease.Touched != nil {
-		r.Lease.Touched.cover(r.State.AppliedIndex())
+	if r.lease.touched != nil {
+		r.lease.touched.cover(r.State.AppliedIndex())
 	}
-	r.Feed.Fed.Store(r.State.AppliedIndex())
+	r.feed.fed.Store(r.State.AppliedIndex())
 	if r.settings != nil {
 		if err := r.settings.ReloadControl(r.State); err != nil {
 			return err

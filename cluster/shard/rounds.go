@@ -26,27 +26,26 @@ type VisibleReport struct {
 // roundBatcher batches requests for leaders' visible indexes. One round is one message to a node on behalf of all waiting
 // readers and shards. A read that arrives while the maximum number of rounds is in flight joins the next round.
 type roundBatcher struct {
-	Host *Host
-	// Visible returns a shard's local visible index, or 0 if there is no local replica.
-	Visible func(ShardID) uint64
+	host *Host
 
-	Mu sync.Mutex
-	To map[string]*rounds
+	mu    sync.Mutex // guards peers and its values
+	peers map[string]*rounds
 }
 
 // rounds holds the state of the rounds to one node.
 type rounds struct {
 	server   string
-	InFlight int
+	inFlight int
 	next     *round
 	// took estimates the minimum duration of a round, or is 0 if unknown.
 	took time.Duration
-	// Gathering means that a goroutine is about to send next. Readers can still join it.
-	Gathering bool
+	// gathering means that a goroutine is about to send next. Readers can still join it.
+	gathering bool
 }
 
 // round is one request and its response.
 type round struct {
+	table   *Table // supplies the local visible indexes, which the request reports
 	shards  map[ShardID]VisibleReport
 	sent    time.Time
 	done    chan struct{}
@@ -66,8 +65,8 @@ const (
 
 // ask returns the server's report for a shard, from a round sent after the call began, and the time at which it was
 // sent. It optionally requests a read lease.
-func (q *roundBatcher) ask(ctx context.Context, server string, id ShardID, lease bool) (VisibleReport, time.Time, error) {
-	r := q.join(server, id, lease)
+func (q *roundBatcher) ask(ctx context.Context, server string, s *Shard, lease bool) (VisibleReport, time.Time, error) {
+	r := q.join(server, s, lease)
 	select {
 	case <-r.done:
 	case <-ctx.Done():
@@ -76,25 +75,22 @@ func (q *roundBatcher) ask(ctx context.Context, server string, id ShardID, lease
 	if r.failure != nil {
 		return VisibleReport{}, time.Time{}, r.failure
 	}
-	return r.shards[id], r.sent, nil
+	return r.shards[s.ID], r.sent, nil
 }
 
-func (q *roundBatcher) join(server string, id ShardID, lease bool) *round {
-	q.Mu.Lock()
-	defer q.Mu.Unlock()
-	if q.To == nil {
-		q.To = map[string]*rounds{}
-	}
-	at := q.To[server]
+func (q *roundBatcher) join(server string, s *Shard, lease bool) *round {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	at := q.peers[server]
 	if at == nil {
 		at = &rounds{server: server}
-		q.To[server] = at
+		q.peers[server] = at
 	}
 	if at.next == nil {
-		at.next = &round{shards: map[ShardID]VisibleReport{}, done: make(chan struct{})}
+		at.next = &round{table: s.table, shards: map[ShardID]VisibleReport{}, done: make(chan struct{})}
 	}
 	joined := at.next
-	joined.shards[id] = VisibleReport{lease: lease || joined.shards[id].lease}
+	joined.shards[s.ID] = VisibleReport{lease: lease || joined.shards[s.ID].lease}
 	q.launch(at)
 	return joined
 }
@@ -103,24 +99,24 @@ func (q *roundBatcher) join(server string, id ShardID, lease bool) *round {
 // runnable readers can join.
 func (q *roundBatcher) take(at *rounds) *round {
 	runtime.Gosched()
-	q.Mu.Lock()
-	defer q.Mu.Unlock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	r := at.next
-	at.next, at.Gathering = nil, false
+	at.next, at.gathering = nil, false
 	return r
 }
 
-// launch sends the next round if the limit allows. The caller must hold q.Mu.
+// launch sends the next round if the limit allows. The caller must hold q.mu.
 func (q *roundBatcher) launch(at *rounds) {
 	most := maxRoundsInFlight
 	if at.took > 0 && at.took < roundFar {
 		most = 1
 	}
-	if at.next == nil || at.Gathering || at.InFlight >= most {
+	if at.next == nil || at.gathering || at.inFlight >= most {
 		return
 	}
-	at.InFlight++
-	at.Gathering = true
+	at.inFlight++
+	at.gathering = true
 	// This goroutine is untracked. It exits when the node closes the transport.
 	go func() {
 		r := q.take(at)
@@ -128,12 +124,12 @@ func (q *roundBatcher) launch(at *rounds) {
 			q.send(r, at.server)
 			close(r.done)
 		}
-		q.Mu.Lock()
-		defer q.Mu.Unlock()
-		at.InFlight--
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		at.inFlight--
 		if r != nil && r.failure == nil {
 			// Track the recent minimum. Let it rise only slowly, because CPU contention delays most rounds.
-			took := q.Host.Clock.Base.Now().Sub(r.sent)
+			took := q.host.Clock.Base.Now().Sub(r.sent)
 			if at.took == 0 {
 				at.took = took
 			}
@@ -146,35 +142,35 @@ func (q *roundBatcher) launch(at *rounds) {
 			at.next = nil
 		}
 		q.launch(at)
-		if at.InFlight == 0 && at.next == nil {
-			delete(q.To, at.server) // do not accumulate departed servers
+		if at.inFlight == 0 && at.next == nil {
+			delete(q.peers, at.server) // do not accumulate departed servers
 		}
 	}()
 }
 
 func (q *roundBatcher) send(r *round, server string) {
-	ctx, cancel := context.WithTimeout(q.Host.Background.Ctx, roundTimeout)
+	ctx, cancel := context.WithTimeout(q.host.Background.Ctx, roundTimeout)
 	defer cancel()
 	ids := make([]ShardID, 0, len(r.shards))
-	question := binary.AppendUvarint(nil, uint64(len(r.shards)))
+	req := binary.AppendUvarint(nil, uint64(len(r.shards)))
 	for id, asked := range r.shards {
 		ids = append(ids, id)
 		what := uint64(id)
 		if asked.lease {
 			what |= LeaseRequested
 		}
-		question = binary.AppendUvarint(question, what)
-		question = binary.AppendUvarint(question, q.Visible(id))
+		req = binary.AppendUvarint(req, what)
+		req = binary.AppendUvarint(req, r.table.localVisible(id))
 	}
-	r.sent = q.Host.Clock.Base.Now()
-	answer, err := q.Host.Peers.Call(ctx, server, CallVisible, question)
+	r.sent = q.host.Clock.Base.Now()
+	resp, err := q.host.Peers.Call(ctx, server, CallVisible, req)
 	if err != nil {
 		r.failure = errNoResponse // safe to retry, possibly at another leader
 		return
 	}
 	for _, id := range ids {
 		var s VisibleReport
-		if s, answer, err = decodeVisibleReport(answer); err != nil {
+		if s, resp, err = decodeVisibleReport(resp); err != nil {
 			r.failure = err
 			return
 		}
@@ -249,14 +245,14 @@ func (r *Replica) catchUp(ctx context.Context, leader string) error {
 	if err := r.awaitLog(ctx, visible); err != nil {
 		return err
 	}
-	if r.AsFollower.met.Load() == nil { // check for divergence before serving the first read
+	if r.asFollower.met.Load() == nil { // check for divergence before serving the first read
 		if err := r.checkDivergence(ctx, leader); err != nil {
 			return err
 		}
 	}
 	r.MarkFresh(sent)
 	if lease {
-		r.Lease.hold(sent, 0)
+		r.lease.hold(sent, 0)
 	}
 	return nil
 }
@@ -273,7 +269,7 @@ func (r *Replica) confirmedVisible(ctx context.Context, leader string) (visible 
 	members := r.Group().Membership.Members() // may be newer than voters
 	sent = r.Clock.Base.Now()
 	others := r.askTerms(ctx, voters, leader)
-	s, _, err := r.Host.Rounds.ask(ctx, leader, r.ID, r.wantsLease(sent))
+	s, _, err := r.Host.rounds.ask(ctx, leader, r.Shard, r.wantsLease(sent))
 	if errors.Is(err, errNoResponse) {
 		return 0, sent, false, err
 	}
@@ -293,10 +289,10 @@ func (r *Replica) confirmedVisible(ctx context.Context, leader string) (visible 
 
 // termVotes collects the current terms of the voters.
 type termVotes struct {
-	needed  int  // in addition to the leader
-	self    bool // this node is a voter
-	asked   int
-	answers chan uint64
+	needed    int  // in addition to the leader
+	self      bool // this node is a voter
+	asked     int
+	responses chan uint64
 }
 
 // askTerms asks the other voters for their term, if the leader and this node are not a
@@ -309,7 +305,7 @@ func (r *Replica) askTerms(ctx context.Context, voters []raft.ServerID, leader s
 	if len(voters) == 0 || v.needed == 0 || v.needed == 1 && v.self {
 		return v
 	}
-	v.answers = make(chan uint64, len(voters))
+	v.responses = make(chan uint64, len(voters))
 	for _, id := range voters {
 		if string(id) == r.Server || string(id) == leader {
 			continue
@@ -320,7 +316,7 @@ func (r *Replica) askTerms(ctx context.Context, voters []raft.ServerID, leader s
 			if err != nil {
 				term = 0
 			}
-			v.answers <- term
+			v.responses <- term
 		}()
 	}
 	return v
@@ -337,8 +333,8 @@ func (v *termVotes) confirm(ctx context.Context, own, term uint64) bool {
 			return true
 		}
 		select {
-		case said := <-v.answers:
-			if said == term {
+		case resp := <-v.responses:
+			if resp == term {
 				needed--
 			}
 		case <-ctx.Done():
@@ -350,14 +346,14 @@ func (v *termVotes) confirm(ctx context.Context, own, term uint64) bool {
 
 // fetchReadIndex has the leader confirm its leadership and return its visible index.
 func (s *Shard) fetchReadIndex(ctx context.Context, leader string) (uint64, error) {
-	answer, err := s.Host.Peers.Call(ctx, leader, CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
-	if err != nil || len(answer) == 0 {
+	resp, err := s.Host.Peers.Call(ctx, leader, CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
+	if err != nil || len(resp) == 0 {
 		return 0, ErrNotLeader // safe to retry, possibly at another leader
 	}
-	if err := s.ResponseError(answer); err != nil {
+	if err := s.ResponseError(resp); err != nil {
 		return 0, err
 	}
-	visible, n := binary.Uvarint(answer[1:])
+	visible, n := binary.Uvarint(resp[1:])
 	if n <= 0 {
 		return 0, ErrPeerCodec
 	}
@@ -365,10 +361,10 @@ func (s *Shard) fetchReadIndex(ctx context.Context, leader string) (uint64, erro
 }
 
 // ResponseError converts a response's status byte to an error, and records the leader hint that comes with ErrNotLeader.
-func (s *Shard) ResponseError(answer []byte) error {
-	err := RPCStatus(answer[0]).err()
+func (s *Shard) ResponseError(resp []byte) error {
+	err := RPCStatus(resp[0]).err()
 	if errors.Is(err, ErrNotLeader) {
-		s.SetLeaderHint(string(answer[1:]))
+		s.SetLeaderHint(string(resp[1:]))
 	}
 	return err
 }
@@ -378,19 +374,19 @@ const RefreshInterval = 250 * time.Millisecond
 
 // RefreshAsync starts a background [Replica.Refresh] unless one is running.
 func (r *Replica) RefreshAsync() {
-	if r.AsFollower.Pulling.Load() || !r.AsFollower.Pulling.CompareAndSwap(false, true) { // the load avoids contention on a hot path
+	if r.asFollower.pulling.Load() || !r.asFollower.pulling.CompareAndSwap(false, true) { // the load avoids contention on a hot path
 		return
 	}
 	begun := r.Host.Background.Run(func() {
-		defer r.AsFollower.Pulling.Store(false)
+		defer r.asFollower.pulling.Store(false)
 		for again := true; again; {
 			began := r.Clock.Base.Now()
 			// After a failure, staleness grows until the next regular poll.
-			again = r.Refresh(r.Ctx) == nil && r.Lease.awaitRenewal(r, began)
+			again = r.Refresh(r.Ctx) == nil && r.lease.awaitRenewal(r, began)
 		}
 	})
 	if !begun {
-		r.AsFollower.Pulling.Store(false)
+		r.asFollower.pulling.Store(false)
 	}
 }
 

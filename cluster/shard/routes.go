@@ -65,8 +65,7 @@ func (r *routes) fresh(f Freshness) Freshness {
 }
 
 // InitRoutes initialises the table with the cluster's original shards. It must be called before the table is used.
-func (t *Table) InitRoutes(h *Host, shards int) {
-	t.Host = h
+func (t *Table) InitRoutes(shards int) {
 	t.routes.Store(t.routesOf(&routes{first: shards}, FirstClaims(shards)))
 }
 
@@ -222,7 +221,7 @@ func (s *Shard) follow(ctx context.Context, subject record.Subject, since *time.
 	} else if now.Sub(*since) > LeaderTimeout {
 		return s, Retry(ErrUnavailable, time.Second)
 	}
-	if r := s.Local.Load(); first && r != nil && r.State.Bounds().Generation < s.Claim().Generation {
+	if r := s.Local(); first && r != nil && r.State.Bounds().Generation < s.Claim().Generation {
 		return s.table.ShardOf(subject), nil
 	}
 	err := s.awaitRoutes(ctx, func(asked int) bool {
@@ -246,10 +245,10 @@ func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) err
 	defer cancel()
 	for attempt, wait := 0, leaderSoon; !known(attempt); attempt, wait = attempt+1, min(2*wait, LeaderPoll) {
 		if away := s.RemoteReplicas(); len(away) > 0 {
-			asking, cancel := context.WithTimeout(ctx, claimsTimeout)
-			var said SplitResponse
-			if s.Host.CallJSON(asking, away[attempt%len(away)].server, CallSplit, SplitRequest{}, &said) == nil {
-				s.table.ApplyClaims(said.Claims...)
+			wg, cancel := context.WithTimeout(ctx, claimsTimeout)
+			var resp SplitResponse
+			if s.Host.CallJSON(wg, away[attempt%len(away)].server, CallSplit, SplitRequest{}, &resp) == nil {
+				s.table.ApplyClaims(resp.Claims...)
 			}
 			if cancel(); known(attempt + 1) {
 				break

@@ -74,7 +74,7 @@ func (f *SearchResult) add(part SearchResult, limit int) {
 func (t *Table) ViewAtSearch(ctx context.Context, found SearchResult, subject record.Subject) (*View, error) {
 	s := cmp.Or(found.routes, t.routes.Load()).shardOf(subject)
 	at := found.Position.Of(s.ID)
-	if r := s.Local.Load(); r != nil && found.Servers[s.ID] == "" {
+	if r := s.Local(); r != nil && found.Servers[s.ID] == "" {
 		if v, err := r.State.View(at.Index); err == nil && !v.Bounds().Owns(subject.Slot()) {
 			v.Close()
 			return &View{Reading: &RemoteRead{ctx: ctx, shard: s, at: at.Index}, Place: at, age: found.Age}, nil
@@ -257,7 +257,7 @@ func (s *search) searchIn(h *Host, in []*Replica, ticket *searchTicket) (at Posi
 	// Open the index reader before the views, so that it contains nothing newer than they do.
 	epochs := make([]uint64, len(in))
 	for i, r := range in {
-		if epochs[i] = r.Indexing.epoch.Load(); !r.isIndexed() {
+		if epochs[i] = r.indexing.epoch.Load(); !r.isIndexed() {
 			return at, errNotIndexed
 		}
 	}

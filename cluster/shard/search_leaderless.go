@@ -114,8 +114,8 @@ func (s *Shard) isLeaderless() bool {
 	if p := s.probe.Load(); p == nil || !p.leaderless.Load() {
 		return false
 	}
-	r := s.Local.Load()
-	if r == nil || r.Group() == nil || r.Pace.IsStuck.Load() {
+	r := s.Local()
+	if r == nil || r.Group() == nil || r.IsStuck() {
 		return true
 	}
 	leader, _ := r.Group().Leader()

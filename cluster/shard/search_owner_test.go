@@ -22,13 +22,13 @@ func TestPostedIsTheIntersection(t *testing.T) {
 	}
 	// Field n has one subject in n, and field 1 all; the last has none.
 	const fields, people = 12, 200
-	dice, entry := rand.New(rand.NewPCG(1, 2)), storage.Entry{Index: 1, Term: 1}
+	rng, entry := rand.New(rand.NewPCG(1, 2)), storage.Entry{Index: 1, Term: 1}
 	var all []record.Subject
 	has := map[uint16][]record.Subject{}
 	for i := range people {
 		w := record.Write{Key: record.Key{Subject: record.Subject(fmt.Sprint(1000 + i)), Table: record.Demographics}, Version: 1}
 		for field := uint16(1); field < fields; field++ {
-			if dice.IntN(int(field)) == 0 {
+			if rng.IntN(int(field)) == 0 {
 				w.Postings, has[field] = append(w.Postings, record.Posting{Field: field, Value: []byte(w.Key.Subject)}), append(has[field], w.Key.Subject)
 			}
 		}
@@ -45,7 +45,7 @@ func TestPostedIsTheIntersection(t *testing.T) {
 	defer view.Close()
 	for field := uint16(1); field <= fields; field++ {
 		for oneIn := 1; oneIn < people; oneIn *= 2 {
-			asked := slices.DeleteFunc(slices.Clone(all), func(record.Subject) bool { return dice.IntN(oneIn) != 0 })
+			asked := slices.DeleteFunc(slices.Clone(all), func(record.Subject) bool { return rng.IntN(oneIn) != 0 })
 			want := slices.DeleteFunc(slices.Clone(asked), func(s record.Subject) bool { return !slices.Contains(has[field], s) })
 			if got, err := posted(view, field, asked); err != nil || !slices.Equal(got, want) {
 				t.Fatalf("field %d, one in %d: %d subjects, want %d: %v", field, oneIn, len(got), len(want), err)

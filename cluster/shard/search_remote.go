@@ -107,21 +107,21 @@ func (t *Table) searchRemote(ctx context.Context, q *index.Query, f Freshness, a
 // searchCover searches the shards on a covering set of nodes, and returns the shards that could not be searched.
 func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, away []*Shard, failing map[string]bool, found *SearchResult) (left []*Shard, err error) {
 	parts, left := cover(away, failing)
-	type answer struct {
+	type resp struct {
 		part SearchResult
 		err  error
 	}
-	answers := make([]answer, len(parts))
+	responses := make([]resp, len(parts))
 	var searching errgroup.Group
 	for i, p := range parts {
 		searching.Go(func() error {
-			answers[i].part, answers[i].err = t.searchAt(ctx, p, q, f)
+			responses[i].part, responses[i].err = t.searchAt(ctx, p, q, f)
 			return nil
 		})
 	}
 	_ = searching.Wait()
 	for i, p := range parts {
-		switch a := answers[i]; {
+		switch a := responses[i]; {
 		case a.err == nil:
 			t.Host.countRemote(p.server)
 			found.add(a.part, q.Limit)
@@ -187,17 +187,17 @@ func bestHolder(holders [][]remoteReplica) (best string) {
 // searchAt has a node search its part.
 func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Freshness) (SearchResult, error) {
 	began := t.Host.Clock.Base.Now()
-	question := record.AppendBytes(record.AppendBytes(nil, q.Name), q.Args)
-	question = binary.AppendUvarint(question, uint64(len(p.shards)))
+	req := record.AppendBytes(record.AppendBytes(nil, q.Name), q.Args)
+	req = binary.AppendUvarint(req, uint64(len(p.shards)))
 	for _, s := range p.shards {
-		question = binary.AppendUvarint(question, uint64(s.ID))
-		question = appendFreshness(question, s.ID, f)
+		req = binary.AppendUvarint(req, uint64(s.ID))
+		req = appendFreshness(req, s.ID, f)
 	}
-	answer, err := t.Host.CallAt(ctx, p.server, CallSearch, question)
+	resp, err := t.Host.CallAt(ctx, p.server, CallSearch, req)
 	if err != nil {
 		return SearchResult{}, err
 	}
-	found, err := decodeSearchResult(answer)
+	found, err := decodeSearchResult(resp)
 	if found.Age > 0 {
 		found.Age += t.Host.Clock.Base.Now().Sub(began)
 	}

@@ -21,19 +21,28 @@ type Shard struct {
 	parent *Shard
 	// generation comes from the shard's last claim in the routes.
 	generation atomic.Uint32
-	// Local is the local replica, or nil.
-	Local atomic.Pointer[Replica]
+	// local is the local replica, or nil.
+	local atomic.Pointer[Replica]
 	// leaderHint is the latest leader hint, used when no local replica knows the leader.
 	leaderHint atomic.Pointer[string]
 	// probe is set while the node checks whether the shard has a leader.
 	probe atomic.Pointer[leaderProbe]
-	// Unarchived, if set, is the part of the local log that backups still need.
-	Unarchived atomic.Pointer[LogClaim]
+	// unarchived, if set, is the part of the local log that backups still need.
+	unarchived atomic.Pointer[LogClaim]
 }
+
+// Local returns the local replica, or nil. Its raft group may not be open yet.
+func (s *Shard) Local() *Replica { return s.local.Load() }
+
+// Attach makes r the local replica, so that requests can reach it. The caller serialises Attach and Detach.
+func (s *Shard) Attach(r *Replica) { s.local.Store(r) }
+
+// Detach stops routing requests to the local replica and returns it, or nil if there is none. It does not close it.
+func (s *Shard) Detach() *Replica { return s.local.Swap(nil) }
 
 // Serving returns the local replica if it can serve reads, and nil otherwise.
 func (s *Shard) Serving() *Replica {
-	r := s.Local.Load()
+	r := s.Local()
 	if r == nil || r.Group() == nil || r.behind() {
 		return nil
 	}
@@ -42,8 +51,8 @@ func (s *Shard) Serving() *Replica {
 
 // LocalLeader returns the local replica if it believes itself to be the leader, and nil otherwise.
 func (s *Shard) LocalLeader() *Replica {
-	r := s.Local.Load()
-	if r == nil || r.Group() == nil || r.Pace.IsStuck.Load() {
+	r := s.Local()
+	if r == nil || r.Group() == nil || r.IsStuck() {
 		return nil // a stuck replica cannot serve, and its view of leadership may be stale
 	}
 	if leader, _ := r.Group().Leader(); leader != s.Host.Server {
@@ -54,35 +63,35 @@ func (s *Shard) LocalLeader() *Replica {
 
 // Follows reports whether the local replica regards leader as the leader. It returns true if there is no local replica.
 func (s *Shard) Follows(leader string) bool {
-	r := s.Local.Load()
+	r := s.Local()
 	if r == nil || r.Group() == nil {
 		return true
 	}
-	heard, _ := r.Group().Leader()
-	return heard == leader
+	known, _ := r.Group().Leader()
+	return known == leader
 }
 
 // leaderChanged reports whether the local replica knows of a leader other than the given one. Outstanding proposals to the
 // old leader may have committed, so only those with a request ID are retried.
 func (s *Shard) leaderChanged(leader string) bool {
-	r := s.Local.Load()
+	r := s.Local()
 	if r == nil || r.Group() == nil {
 		return false
 	}
-	heard, _ := r.Group().Leader()
-	return heard != "" && heard != leader
+	known, _ := r.Group().Leader()
+	return known != "" && known != leader
 }
 
 // Leader returns the probable leader, or "". It consults the local replica, the last hint and the placement, in that
 // order.
 func (s *Shard) Leader() string {
-	if r := s.Local.Load(); r != nil && r.Group() != nil && !r.Pace.IsStuck.Load() {
+	if r := s.Local(); r != nil && r.Group() != nil && !r.IsStuck() {
 		if leader, _ := r.Group().Leader(); leader != "" {
 			return leader
 		}
 	}
-	if told := s.leaderHint.Load(); told != nil {
-		return *told
+	if hint := s.leaderHint.Load(); hint != nil {
+		return *hint
 	}
 	return s.Host.Places.Leader(s.ID)
 }
@@ -152,7 +161,7 @@ func (s *Shard) RemoteReplicas() []remoteReplica {
 // NotLeaderResponse returns a "not leader" RPC response, with a leader hint if one is known.
 func (s *Shard) NotLeaderResponse() []byte {
 	leader := ""
-	if r := s.Local.Load(); r != nil && r.Group() != nil {
+	if r := s.Local(); r != nil && r.Group() != nil {
 		leader, _ = r.Group().Leader()
 	}
 	return append([]byte{byte(StatusNotLeader)}, leader...)

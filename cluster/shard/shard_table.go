@@ -21,6 +21,17 @@ type Table struct {
 	watchers []chan struct{}
 }
 
+// NewTable returns a table without routes. [Table.InitRoutes] adds them once the number of shards is known.
+func NewTable(h *Host) *Table { return &Table{Host: h} }
+
+// localVisible returns a shard's local visible index, or 0 if there is no local replica.
+func (t *Table) localVisible(id ShardID) uint64 {
+	if r := t.ShardByID(id).Local(); r != nil {
+		return r.Visible.Load()
+	}
+	return 0
+}
+
 // ShardOf returns the shard that owns a subject according to the current routes.
 func (t *Table) ShardOf(subject record.Subject) *Shard { return t.routes.Load().shardOf(subject) }
 
@@ -50,7 +61,7 @@ func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (
 //
 // ErrOverloaded, ErrUnavailable, ErrReadOnly, ErrContended, ErrClosed, record.ErrTooLarge and context errors mean that
 // nothing changed. ErrOutcomeUnknown means that the mutation may have committed.
-func (t *Table) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule TxnFunc) (decided TxnResult, err error) {
+func (t *Table) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule TxnFunc) (res TxnResult, err error) {
 	s := t.ShardOf(subject)
 	ctx, hop := s.StartSpan(ctx, spanUpdate)
 	defer func() { hop.End(err) }()
@@ -60,30 +71,30 @@ func (t *Table) Update(ctx context.Context, subject record.Subject, request reco
 	}
 	defer s.Queue.Leave(subject)
 	d := &Txn{Shard: s, Subject: subject, Request: request, Rule: rule}
-	decided, err = d.attempt(ctx, false)
-	return d.RetryUntilFinal(ctx, decided, err)
+	res, err = d.attempt(ctx, false)
+	return d.RetryUntilFinal(ctx, res, err)
 }
 
 // UpdateAll runs a batch of transactions in no particular order, each with the semantics of [Table.Update].
 // Transactions on the same shard share the view, the message to the leader and the wait for the log.
-func (t *Table) UpdateAll(ctx context.Context, asks []BatchTxn) []BatchResult {
-	answers := make([]BatchResult, len(asks))
+func (t *Table) UpdateAll(ctx context.Context, txns []BatchTxn) []BatchResult {
+	responses := make([]BatchResult, len(txns))
 	var first *Shard
 	shards := map[*Shard][]*batchedTxn{}
-	for i, ask := range asks {
-		s := t.ShardOf(ask.Subject)
+	for i, txn := range txns {
+		s := t.ShardOf(txn.Subject)
 		if first == nil {
 			first = s
 		}
-		d := Txn{Shard: s, Subject: ask.Subject, Request: ask.Request, Rule: ask.Rule}
-		shards[s] = append(shards[s], &batchedTxn{Txn: d, answer: &answers[i]})
+		d := Txn{Shard: s, Subject: txn.Subject, Request: txn.Request, Rule: txn.Rule}
+		shards[s] = append(shards[s], &batchedTxn{Txn: d, resp: &responses[i]})
 	}
 	var others sync.WaitGroup
-	for s, decisions := range shards {
+	for s, batch := range shards {
 		if s != first {
 			others.Go(func() {
 				defer background.Working(ctx).Done()
-				s.updateAll(ctx, decisions)
+				s.updateAll(ctx, batch)
 			})
 		}
 	}
@@ -92,30 +103,30 @@ func (t *Table) UpdateAll(ctx context.Context, asks []BatchTxn) []BatchResult {
 	}
 	defer background.Waiting(ctx).Done()
 	others.Wait()
-	return answers
+	return responses
 }
 
 // AwaitControl blocks until all previously acknowledged control group writes are visible locally.
 func (t *Table) AwaitControl(ctx context.Context) error {
-	control := t.ShardByID(0).Local.Load()
+	control := t.ShardByID(0).Local()
 	if control == nil || control.Group() == nil {
 		return Retry(ErrUnavailable, 50*time.Millisecond)
 	}
 	return control.ReadBarrier(ctx)
 }
 
-// ForEachShard calls ask for all shards concurrently and reports whether any call returned true. It starts over if a shard is
+// ForEachShard calls visit for all shards concurrently and reports whether any call returned true. It starts over if a shard is
 // absorbed during the calls.
-func (t *Table) ForEachShard(ask func(*Shard) (bool, error)) (any bool, err error) {
+func (t *Table) ForEachShard(visit func(*Shard) (bool, error)) (any bool, err error) {
 	shards := t.Shards()
 	yes, errs := make([]bool, len(shards)), make([]error, len(shards))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, s := range shards {
-		asking.Go(func() { yes[i], errs[i] = ask(s) })
+		wg.Go(func() { yes[i], errs[i] = visit(s) })
 	}
-	asking.Wait()
+	wg.Wait()
 	if slices.ContainsFunc(shards, (*Shard).IsRetired) {
-		any, err = t.ForEachShard(ask)
+		any, err = t.ForEachShard(visit)
 		return any || slices.Contains(yes, true), err
 	}
 	return slices.Contains(yes, true), errors.Join(errs...)

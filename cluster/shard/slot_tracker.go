@@ -13,8 +13,8 @@ import (
 type SlotTracker struct {
 	low   record.Slot
 	slots []atomic.Uint64
-	// all is the newest entry that may write any slot, and Last is the newest entry overall.
-	all, Last atomic.Uint64
+	// all is the newest entry that may write any slot, and last is the newest entry overall.
+	all, last atomic.Uint64
 	// follows is set once an entry has been stored since startup.
 	follows atomic.Bool
 }
@@ -33,7 +33,7 @@ func (t *SlotTracker) Hooks() consensus.LogHooks {
 // all slots.
 func (t *SlotTracker) Newest(slot record.Slot) uint64 {
 	if slot < t.low || int(slot-t.low) >= len(t.slots) {
-		return t.Last.Load()
+		return t.last.Load()
 	}
 	return max(t.all.Load(), t.slots[slot-t.low].Load())
 }
@@ -42,7 +42,7 @@ func (t *SlotTracker) Newest(slot record.Slot) uint64 {
 // snapshot.
 func (t *SlotTracker) cover(index uint64) {
 	raise(&t.all, index)
-	raise(&t.Last, index)
+	raise(&t.last, index)
 }
 
 func (t *SlotTracker) store(index uint64, f consensus.Footprint) {
@@ -57,14 +57,14 @@ func (t *SlotTracker) store(index uint64, f consensus.Footprint) {
 			raise(&t.slots[at], index)
 		}
 	}
-	raise(&t.Last, index)
+	raise(&t.last, index)
 }
 
 // truncate forgets the entries from index from on, so that no read waits for an index that may never arrive. The
 // previous entry for each slot is unknown, so it assumes from-1.
 func (t *SlotTracker) truncate(from uint64) {
 	lower(&t.all, from)
-	lower(&t.Last, from)
+	lower(&t.last, from)
 	for i := range t.slots {
 		lower(&t.slots[i], from)
 	}

@@ -10,7 +10,7 @@ import (
 func TestSlotsAreDividedEvenlyAndWhole(t *testing.T) {
 	for _, shards := range []int{1, 2, 3, 6, 7, 100, 1024} {
 		var routed Table
-		routed.InitRoutes(nil, shards)
+		routed.InitRoutes(shards)
 		table := routed.routes.Load().bySlot
 		held := make([]int, shards+1)
 		for slot, shard := range table {
@@ -33,8 +33,8 @@ func TestSlotsAreDividedEvenlyAndWhole(t *testing.T) {
 // Routes accept splits in any order, always cover every slot, and keep FirstShard stable.
 func TestRoutesLearnSplits(t *testing.T) {
 	var table, first Table
-	table.InitRoutes(nil, 3)
-	first.InitRoutes(nil, 3)
+	table.InitRoutes(3)
+	first.InitRoutes(3)
 	one := []Claim{{1, 1, 0, 681}, {4, 1, 682, 1364}}
 	two := []Claim{{1, 2, 0, 340}, {6, 2, 341, 681}}
 	for _, step := range []struct {

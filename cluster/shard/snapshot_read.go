@@ -100,11 +100,11 @@ type walkRequest struct {
 // walkRemote implements Walk on a remote replica. Records of the requested tables are prefetched, and any other read
 // costs an RPC.
 func (s *Shard) walkRemote(ctx context.Context, q walkRequest, visit func(record.Subject, record.Reader) error) (record.Cursor, error) {
-	question, err := json.Marshal(q)
+	req, err := json.Marshal(q)
 	if err != nil {
 		return q.From, err
 	}
-	answer, server, err := s.callNearest(ctx, CallWalk, append(binary.AppendUvarint(nil, uint64(s.ID)), question...))
+	resp, server, err := s.callNearest(ctx, CallWalk, append(binary.AppendUvarint(nil, uint64(s.ID)), req...))
 	if err != nil {
 		return q.From, fromMoment(err)
 	}
@@ -114,7 +114,7 @@ func (s *Shard) walkRemote(ctx context.Context, q walkRequest, visit func(record
 			others = append(others, byte(table))
 		}
 	}
-	c := decoder{record.Decoder{Rest: answer}}
+	c := decoder{record.Decoder{Rest: resp}}
 	next := record.Cursor{Slot: record.Slot(c.Uvarint()), After: string(c.Bytes())}
 	for len(c.Rest) > 0 && !c.Bad {
 		subject := record.Subject(c.Bytes())

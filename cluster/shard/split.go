@@ -16,9 +16,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// Splitter exposes the split operations of a replica. The leader drives a split from package jobs, and storage applies
-// it.
-type Splitter struct{ Replica *Replica }
+// The leader drives a split from package jobs, and storage applies it.
 
 // PlannedSplit is the placement's plan to split a shard. The zero value means that there is none.
 type PlannedSplit struct {
@@ -46,39 +44,39 @@ type SplitResponse struct {
 // is fully indexed; without the last, both halves would be reindexed. A ready replica flushes its state to shorten the
 // flush that must precede opening the new shard.
 func (t *Table) HandleSplit(q SplitRequest) (SplitResponse, error) {
-	answer := SplitResponse{Claims: t.Claims()}
+	resp := SplitResponse{Claims: t.Claims()}
 	s := t.ShardByID(q.Shard)
 	if q.New == 0 || s == nil {
-		return answer, nil
+		return resp, nil
 	}
 	r := s.Serving()
 	if r == nil {
-		return answer, nil
+		return resp, nil
 	}
 	b := r.State.Bounds()
-	if answer.Ready = ShardID(b.PendingChild) == q.New && !b.MigratingKeys() && r.Indexing.Searchable.Load() && !t.Host.Store.CompactionBacklogged(); !answer.Ready {
-		return answer, nil
+	if resp.Ready = ShardID(b.PendingChild) == q.New && !b.MigratingKeys() && r.indexing.searchable.Load() && !t.Host.Store.CompactionBacklogged(); !resp.Ready {
+		return resp, nil
 	}
-	return answer, r.State.Flush()
+	return resp, r.State.Flush()
 }
 
-// AllReady returns nil if all reachable servers are ready to split off the shard makes. The others apply the split when
+// CheckSplitReady returns nil if all reachable servers are ready to split off the shard child. The others apply the split when
 // they return, or receive snapshots of both halves.
-func (r Splitter) AllReady(ctx context.Context, servers []raft.Server, makes ShardID) error {
+func (r *Replica) CheckSplitReady(ctx context.Context, servers []raft.Server, child ShardID) error {
 	for _, of := range servers {
 		server, err := placement.ParseServer(string(of.ID))
-		q, said := SplitRequest{Shard: r.Replica.ID, New: makes}, SplitResponse{}
+		q, resp := SplitRequest{Shard: r.ID, New: child}, SplitResponse{}
 		switch {
 		case err != nil:
 			return err
-		case string(of.ID) == r.Replica.Server:
-			said, err = r.Replica.Shard.table.HandleSplit(q)
-		case r.Replica.Host.Peers.Alive(server):
-			err = r.Replica.Host.CallJSON(ctx, string(of.ID), CallSplit, q, &said)
+		case string(of.ID) == r.Server:
+			resp, err = r.Shard.table.HandleSplit(q)
+		case r.Host.Peers.Alive(server):
+			err = r.Host.CallJSON(ctx, string(of.ID), CallSplit, q, &resp)
 		default:
 			continue
 		}
-		if err != nil || !said.Ready {
+		if err != nil || !resp.Ready {
 			return fmt.Errorf("the replica on %s is not ready", server.Node)
 		}
 	}
@@ -86,29 +84,29 @@ func (r Splitter) AllReady(ctx context.Context, servers []raft.Server, makes Sha
 }
 
 // showSplit adds the replica's last split or merge to the routes once it is visible.
-func (r Splitter) showSplit(visible uint64) {
-	b, t := r.Replica.State.Bounds(), r.Replica.Shard.table
-	if b.Generation == r.Replica.reshaping.shownGeneration.Load() || b.Since == 0 || visible < b.Since || t == nil {
+func (r *Replica) showSplit(visible uint64) {
+	b, t := r.State.Bounds(), r.Shard.table
+	if b.Generation == r.reshaping.shownGeneration.Load() || b.Since == 0 || visible < b.Since || t == nil {
 		return
 	}
-	r.Replica.reshaping.shownGeneration.Store(b.Generation)
+	r.reshaping.shownGeneration.Store(b.Generation)
 	if b.SplitChild != 0 {
-		t.ApplyClaims(ClaimOf(r.Replica.ID, b), Claim{ShardID(b.SplitChild), b.Generation, b.High + 1, b.SplitChildHigh})
+		t.ApplyClaims(ClaimOf(r.ID, b), Claim{ShardID(b.SplitChild), b.Generation, b.High + 1, b.SplitChildHigh})
 	}
 	if b.Absorbed != 0 {
-		Merger(r).learn(b)
+		r.routeMerge(b)
 	}
 	t.notify() // even if the routes had it, the new shard can only now be opened
-	r.Replica.Jobs.Wake()
+	r.Jobs.Wake()
 }
 
 // HoldEvents pauses mutations that emit events until release is called, so that the outbox can drain. Deliveries are
 // exempt, because the outbox waits for them.
-func (r Splitter) HoldEvents() (release func()) {
+func (r *Replica) HoldEvents() (release func()) {
 	released := make(chan struct{})
-	r.Replica.AsLeader.eventsHeld.Store(&released)
+	r.AsLeader.eventsHeld.Store(&released)
 	return func() {
-		r.Replica.AsLeader.eventsHeld.Store(nil)
+		r.AsLeader.eventsHeld.Store(nil)
 		close(released)
 	}
 }
@@ -139,23 +137,23 @@ func SeedLog(store *storage.Store, state *storage.Shard) error {
 
 // Campaign starts an election in a newly split shard as soon as a quorum has opened it. Otherwise requests would wait for
 // an election timeout.
-func (r Splitter) Campaign() {
-	ctx, cancel := context.WithTimeout(r.Replica.Ctx, LeaderTimeout)
+func (r *Replica) Campaign() {
+	ctx, cancel := context.WithTimeout(r.Ctx, LeaderTimeout)
 	defer cancel()
-	g := r.Replica.Group()
-	if r.Replica.Link.Load() == nil || !r.Replica.Votes() {
+	g := r.Group()
+	if r.link.Load() == nil || !r.Votes() {
 		return // a standalone node leads immediately
 	}
 	voters, _ := g.Membership.Voters()
 	open := make(chan struct{}, len(voters))
 	for _, id := range voters { // concurrently, in case one hangs
-		r.Replica.Host.Background.Run(func() {
-			for string(id) != r.Replica.Server {
-				if _, err := r.Replica.Host.Peers.CurrentTerm(ctx, uint32(r.Replica.ID), string(id), ""); err == nil {
+		r.Host.Background.Run(func() {
+			for string(id) != r.Server {
+				if _, err := r.Host.Peers.CurrentTerm(ctx, uint32(r.ID), string(id), ""); err == nil {
 					break
 				}
 				select {
-				case <-r.Replica.Clock.Base.After(5 * time.Millisecond):
+				case <-r.Clock.Base.After(5 * time.Millisecond):
 				case <-ctx.Done():
 					return
 				}
@@ -171,6 +169,6 @@ func (r Splitter) Campaign() {
 		}
 	}
 	if g.Term() == 1 {
-		_ = g.Membership.TriggerElection(ctx, r.Replica.Server) // the election timeout is the fallback
+		_ = g.Membership.TriggerElection(ctx, r.Server) // the election timeout is the fallback
 	}
 }

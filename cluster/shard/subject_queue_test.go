@@ -15,7 +15,7 @@ import (
 
 // With many callers on few subjects and some cancellations, each subject is held exclusively, every remaining caller is
 // served, and no state leaks.
-func TestSubjectQueueLetsOneInAtATime(t *testing.T) {
+func TestSubjectQueueIsExclusive(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))

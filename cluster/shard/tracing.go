@@ -129,9 +129,9 @@ func (h Span) End(err error) {
 }
 
 // EndCall ends an RPC's span with err, or else with the response's status.
-func (h Span) EndCall(answer []byte, err error) {
-	if h.On() && err == nil && len(answer) > 0 {
-		err = RPCStatus(answer[0]).err()
+func (h Span) EndCall(resp []byte, err error) {
+	if h.On() && err == nil && len(resp) > 0 {
+		err = RPCStatus(resp[0]).err()
 	}
 	h.End(err)
 }

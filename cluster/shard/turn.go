@@ -114,12 +114,12 @@ func (d *Txn) TakeTurn(ctx context.Context) {
 func (s *Shard) askTurn(within trace.Span, leader string, subject record.Subject) Turn {
 	ctx, cancel := context.WithTimeout(trace.ContextWithSpan(s.Host.Background.Ctx, within), 2*TurnTime)
 	defer cancel()
-	question := append(binary.AppendUvarint(nil, uint64(s.ID)), subject...)
-	answer, err := s.Host.Peers.Call(ctx, leader, CallTurn, question)
-	if err != nil || len(answer) == 0 || RPCStatus(answer[0]) != StatusOK {
+	req := append(binary.AppendUvarint(nil, uint64(s.ID)), subject...)
+	resp, err := s.Host.Peers.Call(ctx, leader, CallTurn, req)
+	if err != nil || len(resp) == 0 || RPCStatus(resp[0]) != StatusOK {
 		return Turn{}
 	}
-	id, n := binary.Uvarint(answer[1:])
+	id, n := binary.Uvarint(resp[1:])
 	if n <= 0 {
 		return Turn{}
 	}
@@ -134,7 +134,7 @@ func (s *Shard) endTurn(t Turn) {
 	s.Host.Background.Run(func() {
 		ctx, cancel := context.WithTimeout(s.Host.Background.Ctx, TurnTime)
 		defer cancel()
-		question := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.ID)), t.ID)
-		_, _ = s.Host.Peers.Call(ctx, t.Server, CallTurnEnd, question)
+		req := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.ID)), t.ID)
+		_, _ = s.Host.Peers.Call(ctx, t.Server, CallTurnEnd, req)
 	})
 }

@@ -44,12 +44,12 @@ func (s *Shard) Update(ctx context.Context, subject record.Subject, request reco
 	}
 	defer s.Queue.Leave(subject)
 	d := &Txn{Shard: s, Subject: subject, Request: request, Rule: rule}
-	decided, err := d.attempt(ctx, false)
-	return d.RetryUntilFinal(ctx, decided, err)
+	res, err := d.attempt(ctx, false)
+	return d.RetryUntilFinal(ctx, res, err)
 }
 
-// RetryUntilFinal retries the transaction until it has a final result. decided and err are the result of the first attempt.
-func (d *Txn) RetryUntilFinal(ctx context.Context, decided TxnResult, err error) (TxnResult, error) {
+// RetryUntilFinal retries the transaction until it has a final result. res and err are the result of the first attempt.
+func (d *Txn) RetryUntilFinal(ctx context.Context, res TxnResult, err error) (TxnResult, error) {
 	defer func() { d.Shard.endTurn(d.turn) }()
 	wait, moved := minTxnBackoff, time.Time{}
 	for attempt := 1; d.shouldRetry(ctx, err); attempt++ {
@@ -78,9 +78,9 @@ func (d *Txn) RetryUntilFinal(ctx context.Context, decided TxnResult, err error)
 			}
 		}
 		d.TakeTurn(ctx)
-		decided, err = d.attempt(ctx, true)
+		res, err = d.attempt(ctx, true)
 	}
-	return decided, d.failure(err)
+	return res, d.failure(err)
 }
 
 // shouldRetry reports whether the transaction should be retried after err.
@@ -92,11 +92,11 @@ func (d *Txn) shouldRetry(ctx context.Context, err error) bool {
 // transactions that rarely conflict, which the queue would limit to one per log entry.
 func (s *Shard) UpdateUnqueued(ctx context.Context, subject record.Subject, rule TxnFunc) (TxnResult, error) {
 	d := &Txn{Shard: s, Subject: subject, Rule: rule}
-	decided, err := d.attempt(ctx, false)
+	res, err := d.attempt(ctx, false)
 	if errors.Is(err, ErrRetryTxn) || errors.Is(err, ErrMoved) {
 		return s.Update(ctx, subject, record.RequestID{}, rule)
 	}
-	return decided, err
+	return res, err
 }
 
 // enter waits in the subject's queue.
@@ -109,7 +109,7 @@ func (s *Shard) enter(ctx context.Context, subject record.Subject) error {
 
 // ErrRetryTxn means that the transaction must be retried on a fresher view. Either its read set changed before it was
 // applied, or it produced no mutation on a view that may have been stale.
-var ErrRetryTxn = errors.New("cluster: decide again")
+var ErrRetryTxn = errors.New("cluster: retry the transaction")
 
 // Txn is an optimistic transaction. It commits the result of a [TxnFunc] in these steps:
 //
@@ -173,24 +173,24 @@ func (d *Txn) attempt(ctx context.Context, fresh bool) (TxnResult, error) {
 			view.Close()
 		}
 	}()
-	mutation, decided, refusal := d.Evaluate(view)
+	mutation, res, ruleErr := d.Evaluate(view)
 	consulted = true
 	view.Close()
-	if !mutation.IsZero() && refusal == nil {
+	if !mutation.IsZero() && ruleErr == nil {
 		result, err := d.Shard.Propose(ctx, d.command(mutation), d.turn)
 		d.turn = Turn{} // the proposal released it
 		return d.ProposalResult(result, err)
 	}
-	return d.finishReadOnly(decided, refusal, func() bool { return proof(ctx) })
+	return d.finishReadOnly(res, ruleErr, func() bool { return proof(ctx) })
 }
 
 // finishReadOnly completes a transaction that produced no mutation. This is a linearizable read, so the view must be
 // confirmed as current unless the result is a replayed outcome.
-func (d *Txn) finishReadOnly(decided TxnResult, refusal error, proof func() bool) (TxnResult, error) {
-	if decided.Replay == nil && !errors.Is(refusal, ErrMoved) && !proof() {
+func (d *Txn) finishReadOnly(res TxnResult, ruleErr error, proof func() bool) (TxnResult, error) {
+	if res.Replay == nil && !errors.Is(ruleErr, ErrMoved) && !proof() {
 		return TxnResult{}, ErrRetryTxn
 	}
-	return decided, refusal
+	return res, ruleErr
 }
 
 // view opens the transaction's view, and returns a function that reports whether the view was current.
@@ -231,26 +231,26 @@ func (r *Replica) firstView(ctx context.Context) (*View, func(context.Context) b
 
 // Evaluate returns the request's stored outcome if there is one, and otherwise runs the transaction function on view. If
 // there is no mutation, the result stands once the view is confirmed as current.
-func (d *Txn) Evaluate(view *View) (mutation record.Mutation, decided TxnResult, refusal error) {
+func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, ruleErr error) {
 	if !view.Holds(d.Subject) {
 		return record.Mutation{}, TxnResult{}, ErrMoved
 	}
-	decided.Position = view.Position()
+	res.Position = view.Position()
 	if !d.Request.IsZero() {
 		outcome, _, found, err := view.Reading.Outcome(d.Subject, d.Request)
 		if err = view.readError(err); err != nil {
 			return record.Mutation{}, TxnResult{}, view.retryIfUnreadable(err)
 		}
 		if found {
-			decided.Replay = &outcome
-			return record.Mutation{}, decided, nil
+			res.Replay = &outcome
+			return record.Mutation{}, res, nil
 		}
 	}
 	version := d.Shard.Host.Places.Version()
 	view.shares = version >= VersionSameDocument
-	mutation, refusal = d.Rule(view)
-	if refusal == nil && view.shares {
-		refusal = view.shareDocuments(&mutation)
+	mutation, ruleErr = d.Rule(view)
+	if ruleErr == nil && view.shares {
+		ruleErr = view.shareDocuments(&mutation)
 	}
 	d.spread = view.spreads(d.Subject, &mutation)
 	if version < VersionCovers {
@@ -264,7 +264,7 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, decided TxnResult,
 		}
 		mutation.Writes = writes
 	}
-	return mutation, decided, view.retryIfUnreadable(refusal)
+	return mutation, res, view.retryIfUnreadable(ruleErr)
 }
 
 // spreads reports whether m writes outside the subject's slot but only within the view's slots.

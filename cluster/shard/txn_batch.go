@@ -23,7 +23,7 @@ type BatchResult struct {
 // batchedTxn is a transaction whose first attempt is part of a batch.
 type batchedTxn struct {
 	Txn
-	answer   *BatchResult
+	resp     *BatchResult
 	mutation record.Mutation
 }
 
@@ -41,20 +41,20 @@ func (s *Shard) updateAll(ctx context.Context, decisions []*batchedTxn) {
 			together = append(together, d)
 			continue
 		}
-		alone.Go(func() { d.answer.TxnResult, d.answer.Err = s.Update(ctx, d.Subject, d.Request, d.Rule) })
+		alone.Go(func() { d.resp.TxnResult, d.resp.Err = s.Update(ctx, d.Subject, d.Request, d.Rule) })
 	}
 	if len(together) == 0 {
 		return
 	}
 	s.attemptAll(ctx, r, together)
 	for _, d := range together {
-		if !d.shouldRetry(ctx, d.answer.Err) {
+		if !d.shouldRetry(ctx, d.resp.Err) {
 			s.Queue.Leave(d.Subject)
 			continue
 		}
 		alone.Go(func() {
 			defer s.Queue.Leave(d.Subject)
-			d.answer.TxnResult, d.answer.Err = d.RetryUntilFinal(ctx, d.answer.TxnResult, d.answer.Err)
+			d.resp.TxnResult, d.resp.Err = d.RetryUntilFinal(ctx, d.resp.TxnResult, d.resp.Err)
 		})
 	}
 }
@@ -65,23 +65,23 @@ func (s *Shard) attemptAll(ctx context.Context, r *Replica, decisions []*batched
 	view, proof, err := r.firstView(ctx)
 	if err != nil {
 		for _, d := range decisions {
-			d.answer.Err = ErrRetryTxn // retry individually, with a write's timeout
+			d.resp.Err = ErrRetryTxn // retry individually, with a write's timeout
 		}
 		return
 	}
 	var changing []*batchedTxn
 	var commands []record.Command
 	for _, d := range decisions {
-		d.mutation, d.answer.TxnResult, d.answer.Err = d.Evaluate(view)
-		if d.answer.Err == nil && !d.mutation.IsZero() {
+		d.mutation, d.resp.TxnResult, d.resp.Err = d.Evaluate(view)
+		if d.resp.Err == nil && !d.mutation.IsZero() {
 			changing, commands = append(changing, d), append(commands, d.command(d.mutation))
 		}
 	}
 	view.Close()
 	proved := sync.OnceValue(func() bool { return proof(ctx) })
 	for _, d := range decisions {
-		if d.answer.Err != nil || d.mutation.IsZero() {
-			d.answer.TxnResult, d.answer.Err = d.finishReadOnly(d.answer.TxnResult, d.answer.Err, proved)
+		if d.resp.Err != nil || d.mutation.IsZero() {
+			d.resp.TxnResult, d.resp.Err = d.finishReadOnly(d.resp.TxnResult, d.resp.Err, proved)
 		}
 	}
 	if len(commands) == 0 {
@@ -89,6 +89,6 @@ func (s *Shard) attemptAll(ctx context.Context, r *Replica, decisions []*batched
 	}
 	for i, p := range s.proposeAll(ctx, commands) {
 		d := changing[i]
-		d.answer.TxnResult, d.answer.Err = d.ProposalResult(p.result, p.err)
+		d.resp.TxnResult, d.resp.Err = d.ProposalResult(p.result, p.err)
 	}
 }

@@ -108,10 +108,10 @@ func (v *View) Covers(subject record.Subject) bool {
 	switch {
 	case v.Of == nil || !v.Holds(subject):
 		return false
-	case slot == v.slot || v.Of.Lease.Held.Load() == nil: // without a lease, the barrier covered the whole shard
+	case slot == v.slot || v.Of.lease.held.Load() == nil: // without a lease, the barrier covered the whole shard
 		return true
 	}
-	return v.Of.Lease.Touched.Newest(slot) <= v.Place.Index
+	return v.Of.lease.touched.Newest(slot) <= v.Place.Index
 }
 
 // Holds reports whether the view owns the subject's slot. It returns true for a remote view, where the remote node
@@ -151,7 +151,7 @@ func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, r
 		v, err := r.viewAs(ctx, f, subject.Slot())
 		if err == nil {
 			s.Host.Counts.here.Inc()
-			s.Host.Counts.Views.Add(1)
+			s.Host.Counts.views.Add(1)
 		}
 		if err = r.NoReplicaIfClosed(err); !errors.Is(err, ErrNoReplica) && !errors.Is(err, storage.ErrDropped) && !errors.Is(err, errStuck) {
 			return v, err
@@ -230,7 +230,7 @@ func (r *Replica) isFresh(f Freshness) bool {
 		return false
 	}
 	if f.Level == Linearizable {
-		return r.Lease.covers(r.Clock.Base.Now(), r.Visible.Load())
+		return r.lease.covers(r.Clock.Base.Now(), r.Visible.Load())
 	}
 	age, known := r.Age()
 	return f.Level == Positioned || f.Level == Bounded && known && age <= f.MaxAge
@@ -238,7 +238,7 @@ func (r *Replica) isFresh(f Freshness) bool {
 
 // Age returns an upper bound on the replica's staleness. It is unknown until the first successful poll.
 func (r *Replica) Age() (age time.Duration, known bool) {
-	at := r.AsFollower.freshAt.Load()
+	at := r.asFollower.freshAt.Load()
 	if at == nil {
 		return 0, false
 	}
@@ -262,8 +262,8 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 				return v, LogPosition{r.ID, b.Generation, at}, nil
 			}
 			v.Close()
-			patient, cancel := context.WithTimeout(ctx, ConfirmTimeout)
-			err := r.Visible.Wait(patient, b.Since)
+			bounded, cancel := context.WithTimeout(ctx, ConfirmTimeout)
+			err := r.Visible.Wait(bounded, b.Since)
 			if cancel(); err != nil {
 				return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
 			}
@@ -291,7 +291,7 @@ func (r *Replica) View(ctx context.Context) (*View, error) {
 		return nil, err
 	}
 	if Asserts {
-		Assert(place.Index <= r.Visible.Load(), "nothing above V leaves a shard")
+		Assert(place.Index <= r.Visible.Load(), "no view is above the visible index")
 	}
 	return &View{Reading: v, Place: place, Of: r}, nil
 }

@@ -30,7 +30,7 @@ func backupFaults() []faultKind {
 			job := backup.Job{Archive: b.w.archive, Full: b.rng.IntN(2) == 0, Rate: oneOf[int64](b.rng, 0, 64<<10)}
 			return b.operate(2*time.Second, func(ctx context.Context, node *cluster.Node) error {
 				at := trueTime()
-				created, err := node.Backups.Create(ctx, job)
+				created, err := node.Backups().Create(ctx, job)
 				b.w.mu.Lock()
 				defer b.w.mu.Unlock()
 				b.w.asked[created.ID] = at // even after an error, the backup may still be taken

@@ -105,7 +105,7 @@ func (b *backups) work(w *world, ready func()) {
 	schedule := backup.Schedule{Archive: w.archive, Every: oneOf(c.rng, time.Minute, 2*time.Minute), Keep: oneOf(c.rng, time.Minute, time.Hour, time.Hour)}
 	c.until("a schedule", func(m *machine) error {
 		return m.ask(func(ctx context.Context, node *cluster.Node) error {
-			return node.Backups.SetSchedule(ctx, new(schedule))
+			return node.Backups().SetSchedule(ctx, new(schedule))
 		})
 	})
 	ready()

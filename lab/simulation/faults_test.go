@@ -217,7 +217,7 @@ func operatorFaults() []faultKind {
 		{name: "replica moved", weight: 6, fits: hasSpare, run: func(b injection) bool {
 			return b.operate(3*time.Second, func(ctx context.Context, node *cluster.Node) error {
 				votes := func(m *machine) bool {
-					return slices.ContainsFunc(node.Directory.Load().Placement.ReplicasOf(b.shard()), func(r placement.Replica) bool {
+					return slices.ContainsFunc(node.Control().Directory.Load().Placement.ReplicasOf(b.shard()), func(r placement.Replica) bool {
 						return r.Server.Node == m.name && r.Role == placement.Voter
 					})
 				}
@@ -249,7 +249,7 @@ func operatorFaults() []faultKind {
 		}},
 		{name: shardSplit, run: func(b injection) bool {
 			return b.operate(3*time.Second, func(ctx context.Context, node *cluster.Node) error {
-				now := node.Directory.Load().Placement
+				now := node.Control().Directory.Load().Placement
 				if len(now.Shards) < 2 || len(now.Shards)+len(now.Splits) > maxShards {
 					return errors.New("there are enough shards, or none")
 				}
@@ -259,7 +259,7 @@ func operatorFaults() []faultKind {
 		}},
 		{name: shardMerge, run: func(b injection) bool {
 			return b.operate(3*time.Second, func(ctx context.Context, node *cluster.Node) error {
-				shards := slices.Clone(node.Directory.Load().Placement.Shards)
+				shards := slices.Clone(node.Control().Directory.Load().Placement.Shards)
 				if len(shards) < 3 {
 					return errors.New("there are no two shards")
 				}

@@ -246,7 +246,7 @@ func (c *identityCase) state() string {
 func (c *identityCase) interrupt(delay time.Duration, serving bool, want string) bool {
 	w, before := c.w, c.state()
 	subject := record.Subject(oneOf(c.rng, c.patient, c.other).number())
-	at := slices.IndexFunc(w.machines, func(m *machine) bool { return m.running().ShardOf(subject).LocalLeader() != nil })
+	at := slices.IndexFunc(w.machines, func(m *machine) bool { return m.running().Table().ShardOf(subject).LocalLeader() != nil })
 	if at < 0 {
 		w.fatalf("a shard of a healthy cluster has no leader")
 	}

@@ -31,8 +31,8 @@ func (w *world) inspect() {
 		for id := range shard.ShardID(numbers) {
 			replicas = replicas[:0]
 			for _, m := range w.machines {
-				if node := m.running(); node != nil && node.ShardByID(id) != nil {
-					if r := node.ShardByID(id).Local.Load(); r != nil && r.Group() != nil {
+				if node := m.running(); node != nil && node.Table().ShardByID(id) != nil {
+					if r := node.Table().ShardByID(id).Local(); r != nil && r.Group() != nil {
 						replicas = append(replicas, r)
 					}
 				}
@@ -59,9 +59,9 @@ func (in inspector) shard(replicas []*shard.Replica) {
 	}
 	for _, r := range replicas {
 		// A lease holder has every entry that is visible on any replica.
-		held := r.Lease.Held.Load()
+		held := r.LastLease()
 		if held != nil && held.ValidAt(r.Clock.Base.(*simnet.Clock).Peek()) {
-			if has := max(r.Group().LastIndex(), r.Feed.Fed.Load()); has < shown {
+			if has := max(r.Group().LastIndex(), r.FedIndex()); has < shown {
 				in.report("shown behind a lease", "shard %d shows %d, and %s holds a lease with %d", r.ID, shown, r.Server, has)
 			}
 		}
@@ -84,8 +84,8 @@ func (in inspector) shard(replicas []*shard.Replica) {
 		without := 0
 		for _, m := range in.machines {
 			m.mu.RLock()
-			if node := m.running(); node != nil && isAmong(voters, node.Server) {
-				vote, err := node.Store.Log(uint32(r.ID)).Stable("raft/LastVoteTerm")
+			if node := m.running(); node != nil && isAmong(voters, node.Host().Server) {
+				vote, err := node.Host().Store.Log(uint32(r.ID)).Stable("raft/LastVoteTerm")
 				if err == nil && (len(vote) != 8 || binary.LittleEndian.Uint64(vote) < term) {
 					without++
 				}
@@ -112,23 +112,19 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 		return
 	}
 	in.latest[r.ID] = term
-	if !r.AsLeader.Grants.Mu.TryLock() { // its holder may be stalled
-		return
-	}
-	defer r.AsLeader.Grants.Mu.Unlock()
 	for _, holder := range replicas {
-		given := lookUp(r.AsLeader.Grants.Given, holder.Server)
-		if given == nil || given.Until.IsZero() || holder == r || holder.Group().Term() != term {
+		if holder == r {
 			continue
 		}
-		if over := r.Clock.Base.(*simnet.Clock).Peek().Sub(given.Until); over > 0 && holder.Lease.Held.Load().ValidAt(holder.Clock.Base.(*simnet.Clock).Peek()) {
-			in.report("lease outlasts its grant", "shard %d: %s uses a lease that ended %v ago at %s", r.ID, holder.Server, over, r.Server)
-		}
+		r.InspectGrant(holder.Server, func(until time.Time) {
+			over, now := r.Clock.Base.(*simnet.Clock).Peek().Sub(until), holder.Clock.Base.(*simnet.Clock).Peek()
+			if over > 0 && holder.Group().Term() == term && holder.LastLease().ValidAt(now) {
+				in.report("lease outlasts its grant", "shard %d: %s uses a lease that ended %v ago at %s",
+					r.ID, holder.Server, over, r.Server)
+			}
+		})
 	}
 }
 
 // isAmong reports whether ids contains server.
 func isAmong[ID ~string](ids []ID, server string) bool { return slices.Contains(ids, ID(server)) }
-
-// lookUp returns a server's entry in a map keyed by raft ids.
-func lookUp[ID ~string, V any](by map[ID]V, server string) V { return by[ID(server)] }

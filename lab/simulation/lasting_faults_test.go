@@ -112,7 +112,7 @@ func (b injection) checkStopping() {
 // checkWritable reports a finding unless a machine's node can commit an entry to every shard.
 func (w *world) checkWritable(kind string, m *machine, during string) {
 	write := func(ctx context.Context, node *cluster.Node) error {
-		for _, s := range node.Shards() {
+		for _, s := range node.Table().Shards() {
 			if _, err := s.Propose(ctx, record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
 				return fmt.Errorf("shard %d: %w", s.ID, err)
 			}

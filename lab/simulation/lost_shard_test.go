@@ -88,7 +88,7 @@ type outage struct {
 func newOutage(t *testing.T, w *world) *outage {
 	o := &outage{t: t, clinic: w.client("clinic", clinician()), pharmacy: w.client("pharmacy", prescribing.Caller()),
 		released: map[string]int{}, reads: map[patient][]string{}}
-	replicas := w.machines[0].running().Directory.Load().Placement.Replicas
+	replicas := w.machines[0].running().Control().Directory.Load().Placement.Replicas
 	for i, a := range w.machines {
 		for _, b := range w.machines[:i] {
 			margin, lost := map[cluster.ShardID]int{}, map[cluster.ShardID]bool{}
@@ -119,7 +119,7 @@ func newOutage(t *testing.T, w *world) *outage {
 }
 
 func (o *outage) isLost(subject string) bool {
-	return o.lost[o.server.running().ShardOf(record.Subject(subject)).ID]
+	return o.lost[o.server.running().Table().ShardOf(record.Subject(subject)).ID]
 }
 
 func (o *outage) send(c *client, port int, r call.Request) call.Response {

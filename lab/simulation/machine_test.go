@@ -160,7 +160,7 @@ func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 		m.world.noteLoss(m, unsyncedFor)
 	}
 	if node := m.node.Load(); node != nil {
-		node.Background.Stop() // without transferring leadership
+		node.Host().Background.End() // without transferring leadership
 	}
 	m.breakDisk(labdisk.Faults{})
 	m.off()

@@ -97,7 +97,7 @@ func (w *world) injectFaults() {
 		b := injection{fault: f, w: w, m: w.machines[max(f.Machine-1, 0)], rng: newRand(f.Seed, f.Kind)}
 		for _, m := range w.machines {
 			if node := m.running(); f.Machine == 0 && node != nil {
-				if shards := node.Shards(); shards[f.Shard%len(shards)].LocalLeader() != nil { // merges leave fewer
+				if shards := node.Table().Shards(); shards[f.Shard%len(shards)].LocalLeader() != nil { // merges leave fewer
 					b.m = m
 				}
 			}

@@ -9,8 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
@@ -27,7 +29,7 @@ type Cluster struct {
 	Leaderless bool
 	// If set, Before is called with the name of each method, and can make it fail.
 	Before func(ctx context.Context, name string) error
-	// If set, Applied is called after each mutation. Decide returns its error, although the mutation was applied.
+	// If set, Applied is called after each mutation. Update returns its error, although the mutation was applied.
 	Applied func(m record.Mutation) error
 
 	mu    sync.Mutex
@@ -57,6 +59,33 @@ func (c *Cluster) Now() time.Time { return c.Time }
 
 // Shard implements backend.Cluster.
 func (c *Cluster) Shard(record.Subject) cluster.ShardID { return 1 }
+
+// FirstShard implements backend.Cluster.
+func (c *Cluster) FirstShard(subject record.Subject) cluster.ShardID { return c.Shard(subject) }
+
+// SameShard implements backend.Cluster. It reports false, so that callers take the path that works across shards.
+func (c *Cluster) SameShard(_, _ record.Subject) bool { return false }
+
+// Supports implements backend.Cluster. The cluster has the newest version.
+func (c *Cluster) Supports(int) bool { return true }
+
+// Members implements backend.Cluster. The cluster has no nodes.
+func (c *Cluster) Members() []backend.Member { return []backend.Member{} }
+
+// RemoteRoundTrip implements backend.Cluster.
+func (c *Cluster) RemoteRoundTrip() time.Duration { return 0 }
+
+// Backfilled implements backend.Cluster. The cluster has no records from earlier releases.
+func (c *Cluster) Backfilled(context.Context, string) (bool, error) { return true, nil }
+
+// Snapshots implements backend.Cluster. Tests of snapshots need a node.
+func (c *Cluster) Snapshots() service.Snapshots { return nil }
+
+// Outbox implements backend.Cluster. The cluster delivers no events.
+func (c *Cluster) Outbox() backend.Outbox { return nil }
+
+// Scheduler implements backend.Cluster. Background work is not paced.
+func (c *Cluster) Scheduler() *background.Scheduler { return nil }
 
 // Leaders implements backend.Cluster.
 func (c *Cluster) Leaders() []cluster.LeaderRange { return nil }

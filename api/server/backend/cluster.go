@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster"
+	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -15,6 +17,8 @@ import (
 // Cluster is implemented by a node and by apitest.Cluster. It is safe for concurrent use, and returns the errors of
 // package cluster or of the context.
 type Cluster interface {
+	Topology
+
 	// View returns a consistent view of the subject's shard that is as fresh as asked for.
 	View(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, error)
 	// Update runs rule in the subject's queue, applies its mutation, and returns when that is visible. The rule must be
@@ -24,19 +28,58 @@ type Cluster interface {
 	// setting Mutation.Request. An error from the rule is returned unchanged. Both an error and an empty mutation count
 	// as a linearizable read.
 	Update(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (Commit, error)
-	// UpdateAll is a cheaper Decide for many transactions on different subjects. A rule may run in any goroutine.
-	UpdateAll(ctx context.Context, asks []Transaction) []TransactionResult
+	// UpdateAll is a cheaper [Cluster.Update] for many transactions on different subjects. A rule may run in any goroutine.
+	UpdateAll(ctx context.Context, txns []Transaction) []TransactionResult
 	// Search returns the matches of the query, each checked at the visible index at which
-	// Found.View reads.
+	// [SearchResult.View] reads.
 	Search(ctx context.Context, q *index.Query, f cluster.Freshness) (SearchResult, error)
 	// ControlRecords linearizably reads all records of a table in the control group.
 	ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error)
-	// Shard returns the shard that holds a subject.
-	Shard(subject record.Subject) cluster.ShardID
-	// Leaders returns the slot ranges that are led in this data centre, in order, with their leaders.
-	Leaders() []cluster.LeaderRange
 	// Now returns the cluster's time, which records and timers use.
 	Now() time.Time
+	// Backfilled reports whether a backfill has finished in every shard.
+	Backfilled(ctx context.Context, name string) (bool, error)
+
+	// Snapshots returns the reader of cluster-wide snapshots. Only a test cluster returns nil.
+	Snapshots() service.Snapshots
+	// Outbox returns the operator's access to event delivery. Only a test cluster returns nil.
+	Outbox() Outbox
+	// Scheduler returns the scheduler of background work. A nil scheduler never waits.
+	Scheduler() *background.Scheduler
+}
+
+// Topology describes a cluster's nodes and shards from local knowledge. No method waits for another node.
+type Topology interface {
+	// Supports reports whether every node supports a cluster version.
+	Supports(version int) bool
+	// Members returns the nodes that have not been removed. The result is not nil.
+	Members() []Member
+	// RemoteRoundTrip returns the longest round trip to another data centre, or 0 if there is none.
+	RemoteRoundTrip() time.Duration
+	// Shard returns the shard that holds a subject.
+	Shard(subject record.Subject) cluster.ShardID
+	// FirstShard returns the shard that held a subject when the cluster was formed. No split or merge changes it.
+	FirstShard(subject record.Subject) cluster.ShardID
+	// SameShard reports whether two subjects are known to be in one shard that this node serves.
+	SameShard(a, b record.Subject) bool
+	// Leaders returns the slot ranges that are led in this data centre, in order, with their leaders.
+	Leaders() []cluster.LeaderRange
+}
+
+// Outbox lets an operator inspect and repeat the delivery of events.
+type Outbox interface {
+	// DeadLetters returns up to limit deliveries that have failed permanently.
+	DeadLetters(ctx context.Context, limit int) ([]cluster.DeadLetter, error)
+	// Resend moves a dead letter back into its target's queue.
+	Resend(ctx context.Context, id string) error
+	// RecentEvents lists the newest events about a subject.
+	RecentEvents(ctx context.Context, about record.Subject) ([]cluster.RecentEvent, error)
+	// Replay queues a target's deliveries of the events since a time again, and returns their number.
+	Replay(ctx context.Context, to record.Subject, since time.Time) (int, error)
+	// ReplayPart replays one page of events. It also returns the next cursor, or nil after the last page.
+	ReplayPart(
+		ctx context.Context, to record.Subject, since time.Time, after cluster.EventID,
+	) (int, *cluster.EventID, error)
 }
 
 // View is one shard at one visible index. It is used by one goroutine and must
@@ -59,9 +102,9 @@ type ViewInfo interface {
 
 // The arguments and results of transactions.
 type (
-	// Transaction holds the arguments of Decide.
+	// Transaction holds the arguments of [Cluster.Update].
 	Transaction = cluster.BatchTxn
-	// TransactionResult holds the results of Decide.
+	// TransactionResult holds the results of [Cluster.Update].
 	TransactionResult = cluster.BatchResult
 	// Commit is the result of a successful transaction.
 	Commit = cluster.TxnResult
@@ -109,25 +152,8 @@ func ViewFunc(c Cluster, f cluster.Freshness) people.ViewFunc {
 	}
 }
 
-// FirstShard returns the shard that had a subject when the cluster was formed: unlike Cluster.Shard, no split changes it.
-func FirstShard(c Cluster, subject record.Subject) cluster.ShardID {
-	if w, ok := c.(interface{ Unwatched() Cluster }); ok {
-		c = w.Unwatched()
-	}
-	if node, ok := c.(splitter); ok {
-		return node.FirstShard(subject)
-	}
-	return c.Shard(subject)
-}
-
 // HasOlder reports whether any node does not yet support a cluster version.
-func HasOlder(c Cluster, version int) bool {
-	if w, ok := c.(interface{ Unwatched() Cluster }); ok {
-		c = w.Unwatched()
-	}
-	node, ok := c.(Versioned)
-	return ok && !node.Writes(version)
-}
+func HasOlder(c Cluster, version int) bool { return !c.Supports(version) }
 
 // Update runs a transaction on the server's own records. It does not run the services' OnMutation hooks.
 func Update(ctx context.Context, c Cluster, subject record.Subject, fn txn.Func) error {

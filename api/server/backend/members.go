@@ -18,17 +18,13 @@ type Member struct {
 	Leads [][2]uint16 `json:"leads,omitempty"`
 }
 
-// Members returns the nodes of the cluster behind c, from local knowledge only. It is empty for a test cluster.
-func Members(c Cluster) []Member {
-	node, ok := c.(Node)
-	if !ok {
-		return []Member{}
-	}
+// Members implements Topology.
+func (n Node) Members() []Member {
 	leaders := map[placement.ShardID]string{}
-	for _, s := range node.Shards()[1:] {
+	for _, s := range n.Table().Shards()[1:] {
 		leaders[placement.ShardID(s.ID)] = s.Leader()
 	}
-	state := node.Directory.Load()
+	state := n.Control().Directory.Load()
 	return membersOf(state.Nodes, state.Placement, leaders)
 }
 

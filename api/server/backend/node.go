@@ -2,44 +2,17 @@ package backend
 
 import (
 	"context"
-	"time"
 
 	"vertebra/api/framework/service"
 	"vertebra/cluster"
-	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
-// Node is a running node.
+// Node adapts a running node to [Cluster].
 type Node struct{ *cluster.Node }
 
-// Optional methods of a Cluster, which a test cluster may omit.
-type (
-	// Versioned reports whether every node supports a cluster version.
-	Versioned interface{ Writes(version int) bool }
-	// Colocator reports whether two subjects are in one local shard.
-	Colocator interface {
-		SameShard(a, b record.Subject) bool
-	}
-	// Backfiller reports whether a backfill has finished in every shard.
-	Backfiller interface {
-		Backfilled(ctx context.Context, name string) (bool, error)
-	}
-	splitter interface {
-		FirstShard(record.Subject) cluster.ShardID
-	}
-)
-
-// Callers fall back silently if an optional method is missing, so check that a real node has them all.
-var (
-	_ Cluster           = Node{}
-	_ Versioned         = Node{}
-	_ Colocator         = Node{}
-	_ Backfiller        = Node{}
-	_ splitter          = Node{}
-	_ service.Snapshots = Node{}
-)
+var _ Cluster = Node{}
 
 // View implements Cluster.
 func (n Node) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, error) {
@@ -76,21 +49,11 @@ func (n Node) ControlRecords(ctx context.Context, table record.Table) ([]record.
 	return view.ControlRecords(table)
 }
 
-// Scheduler returns the node's scheduler of background work.
-func (n Node) Scheduler() *background.Scheduler { return n.Node.Workers.Scheduler }
+// Supports implements Topology.
+func (n Node) Supports(version int) bool { return n.Writes(version) }
 
-// SchedulerOf returns the scheduler of the node behind c. If there is no node, it returns nil, which never waits.
-func SchedulerOf(c Cluster) *background.Scheduler {
-	if node, ok := c.(interface{ Scheduler() *background.Scheduler }); ok {
-		return node.Scheduler()
-	}
-	return nil
-}
+// Snapshots implements Cluster.
+func (n Node) Snapshots() service.Snapshots { return n.Node }
 
-// RemoteRoundTrip returns the longest round trip from the node behind c to another data centre, or 0 if there is none.
-func RemoteRoundTrip(c Cluster) time.Duration {
-	if node, ok := c.(interface{ RemoteRoundTrip() time.Duration }); ok {
-		return node.RemoteRoundTrip()
-	}
-	return 0
-}
+// Outbox implements Cluster.
+func (n Node) Outbox() Outbox { return n.Jobs() }

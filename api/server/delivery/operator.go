@@ -16,15 +16,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// outboxAdmin is the operator interface of a cluster's outbox.
-type outboxAdmin interface {
-	DeadLetters(ctx context.Context, limit int) ([]cluster.DeadLetter, error)
-	Resend(ctx context.Context, id string) error
-	RecentEvents(ctx context.Context, about record.Subject) ([]cluster.RecentEvent, error)
-	Replay(ctx context.Context, to record.Subject, since time.Time) (int, error)
-	ReplayPart(ctx context.Context, to record.Subject, since time.Time, behind cluster.EventID) (int, *cluster.EventID, error)
-}
-
 // maxDeadLetters limits the dead letters in one response.
 const maxDeadLetters = 1000
 
@@ -154,13 +145,9 @@ func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Response, er
 // badOperation returns the error for an invalid operator request.
 func badOperation(reason string) error { return &service.BadOperationError{Reason: reason} }
 
-func (d *Deliverer) outbox() (outboxAdmin, error) {
-	c := d.Cluster
-	if w, ok := c.(interface{ Unwatched() backend.Cluster }); ok {
-		c = w.Unwatched()
-	}
-	if l, ok := c.(outboxAdmin); ok {
-		return l, nil
+func (d *Deliverer) outbox() (backend.Outbox, error) {
+	if outbox := d.Cluster.Outbox(); outbox != nil {
+		return outbox, nil
 	}
 	return nil, d.NoOutbox
 }

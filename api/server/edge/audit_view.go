@@ -113,10 +113,7 @@ func (v auditedReader) noted(records iter.Seq2[record.Record, error]) iter.Seq2[
 	}
 }
 
-// Unwatched returns the underlying cluster.
-func (w auditedCluster) Unwatched() Cluster { return w.Cluster }
-
-// rawCluster returns the underlying cluster, which may have methods beyond those of Cluster.
+// rawCluster returns the cluster without auditing, for reads that do not belong in the request's audit entry.
 func (e *Edge) rawCluster() Cluster {
 	if w, ok := e.cluster.(auditedCluster); ok {
 		return w.Cluster

@@ -127,14 +127,14 @@ func New(c Config) *Edge {
 		c.CoreWait = newCoreWait().since
 	}
 	e.gate = newGate(e.limits, c.CoreWait, e.metrics.adjusted)
-	e.members = func() []backend.Member { return backend.Members(c.Cluster) }
-	e.scheduler = backend.SchedulerOf(c.Cluster)
+	e.members = c.Cluster.Members
+	e.scheduler = c.Cluster.Scheduler()
 	e.loadGroups = make(chan struct{}, max(2, e.scheduler.Cores()))
 	e.builders = make(chan struct{}, max(2, e.scheduler.Cores()))
 	e.pager = paging.New(func(ctx context.Context) ([]byte, error) { return archive.Secret(ctx, c.Cluster, c.Random) },
 		func() bool { return e.supports(cluster.VersionIdentity) })
 	e.gate.writes.cores = e.scheduler.Cores()
-	e.gate.writes.roundTrip = func() time.Duration { return backend.RemoteRoundTrip(c.Cluster) }
+	e.gate.writes.roundTrip = c.Cluster.RemoteRoundTrip
 	e.credentials, e.responses = newCredentialCache(), newResponseBudget(e.limits, e.metrics.answerBytes)
 	e.rates = &rates{edge: e, ledger: c.Quotas, owns: map[string]*cached[applicationLimit]{}}
 	e.rates.limits.Store(&cached[quota.Limits]{})

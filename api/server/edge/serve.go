@@ -234,8 +234,7 @@ func (s *serviceHost) unrouted(ctx context.Context, x *Exchange, rest string, me
 
 // SameShard implements service.Cluster.
 func (s *serviceHost) SameShard(a, b record.Subject) bool {
-	node, ok := s.edge.rawCluster().(backend.Colocator)
-	return ok && node.SameShard(a, b)
+	return s.edge.cluster.SameShard(a, b)
 }
 
 // Correlate implements service.Server.
@@ -265,8 +264,7 @@ func (e *Edge) supports(version int) bool {
 
 // Snapshots implements service.Cluster. It returns nil for a test cluster without snapshots.
 func (s *serviceHost) Snapshots() service.Snapshots {
-	moments, _ := s.edge.rawCluster().(service.Snapshots)
-	return moments
+	return s.edge.cluster.Snapshots()
 }
 
 // AuditRead implements service.Server.
@@ -304,13 +302,9 @@ func (s *serviceHost) account(operation string, does effect, caller access.Calle
 // BaseURL implements service.Server.
 func (s *serviceHost) BaseURL() string { return s.edge.links() }
 
-// Backfilled implements service.Cluster. It reports true for a test cluster without backfills.
+// Backfilled implements service.Cluster.
 func (s *serviceHost) Backfilled(ctx context.Context, name string) (bool, error) {
-	node, has := s.edge.rawCluster().(backend.Backfiller)
-	if !has {
-		return true, nil
-	}
-	return node.Backfilled(ctx, name)
+	return s.edge.cluster.Backfilled(ctx, name)
 }
 
 // correlate returns the request's correlation ID. If there is none, it generates one for the response.

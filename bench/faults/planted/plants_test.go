@@ -67,7 +67,7 @@ func plants() []plant {
 		},
 		{
 			name: "a follower shows what is applied", leases: true,
-			edits: []edit{{"cluster/shard/replica.go", "to = min(to, r.AsFollower.announced.Load())", "marker = r.AsFollower.announced.Load()"}},
+			edits: []edit{{"cluster/shard/replica.go", "to = min(to, r.asFollower.announced.Load())", "marker = r.asFollower.announced.Load()"}},
 			slow: []edit{{
 				"cluster/shard/replica.go", "\tterm, marker, leading := r.Tenure()\n\tif leading {\n",
 				"\tterm, marker, leading := r.Tenure()\n\tif leading {\n\t\ttime.Sleep(300 * time.Millisecond)\n",
@@ -81,7 +81,7 @@ func plants() []plant {
 		},
 		{
 			name: "writes wait for no read lease", leases: true,
-			edits: []edit{{"cluster/shard/lease_grants.go", "if g.earlier.IsZero() && len(g.Given) == 0 {", "if g.term > 0 {"}},
+			edits: []edit{{"cluster/shard/lease_grants.go", "if g.earlier.IsZero() && len(g.holders) == 0 {", "if g.term > 0 {"}},
 			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
 		},
 		{
@@ -96,7 +96,7 @@ func plants() []plant {
 		},
 		{
 			name: "a leased search does not wait for what the log has", leases: true,
-			edits: []edit{{"cluster/shard/slot_tracker.go", "return t.Last.Load()", "return t.all.Load()"}},
+			edits: []edit{{"cluster/shard/slot_tracker.go", "return t.last.Load()", "return t.all.Load()"}},
 			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
 		},
 		{
@@ -106,7 +106,7 @@ func plants() []plant {
 		},
 		{
 			name: "a read lease counts from its answer", leases: true,
-			edits: []edit{{"cluster/shard/rounds.go", "r.Lease.hold(sent, 0)", "r.Lease.hold(r.Clock.Base.Now(), 0)"}},
+			edits: []edit{{"cluster/shard/rounds.go", "r.lease.hold(sent, 0)", "r.lease.hold(r.Clock.Base.Now(), 0)"}},
 			pkg:   "./cluster", test: "^TestLeaseStartsAtRequest$",
 		},
 		{
@@ -219,7 +219,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a shard is erased before its merge is on disk",
-			edits: []edit{{"cluster/merges.go", "err := h.control.Host.Store.Flush(); err", "err := error(nil); err"}},
+			edits: []edit{{"cluster/merges.go", "err := rs.host.Store.Flush(); err", "err := error(nil); err"}},
 			pkg:   "./cluster", test: "^TestMergeSurvivesALossOfPower$",
 			splits: true,
 		},
@@ -288,7 +288,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a search does not wait for the index to catch up",
-			edits: []edit{{"cluster/shard/indexer.go", "r.Indexing.followed.Load() < view.At(); portions++", "portions < 0; portions++"}},
+			edits: []edit{{"cluster/shard/indexer.go", "r.indexing.followed.Load() < view.At(); portions++", "portions < 0; portions++"}},
 		},
 		{
 			name: "a delivery that its target does not take is dropped", shards: 3,

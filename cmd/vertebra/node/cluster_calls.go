@@ -337,7 +337,7 @@ func operatorOf(n *cluster.Node) ClusterOperator {
 		nodeOperator
 		cluster.Centres
 		cluster.Versions
-	}{n, cluster.Centres{Control: n.Control}, cluster.Versions{Control: n.Control}}
+	}{n, cluster.Centres{Control: n.Control()}, cluster.Versions{Control: n.Control()}}
 }
 
 // nodeOperator is the part of ClusterOperator that cluster.Node implements.

@@ -96,22 +96,22 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	ports.services.SetBaseURL(s.links(ports.http.Addr()))
 	return &Running{
 		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
-		Shards:  func(ctx context.Context) error { return cluster.AwaitServing(ctx, node) },
+		Shards:  node.AwaitServing,
 		Handler: ports.httpServer.Handler, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
 		Status: node.Status,
 		Retire: func(ctx context.Context) {
 			ports.draining.Store(true)
-			cluster.Retire(ctx, node)
+			node.Retire(ctx)
 		},
 		ApplySettings: func(now Settings) {
-			node.Workers.Scheduler.SetShare(now.BulkShare)
+			node.Scheduler().SetShare(now.BulkShare)
 			node.SetCopyRate(int64(now.CopyRate) << 20)
 			if ports.accesses != nil {
 				ports.accesses.shipper.Retain(now.AuditRetention, now.AuditLocal)
 			}
 		},
 		CheckHealth: func() error {
-			return errors.Join(ports.accesses.checkWritable(), node.CheckStalled(), node.Rejoining(), node.Monitor.CheckReady())
+			return errors.Join(ports.accesses.checkWritable(), node.CheckReady())
 		},
 	}, nil
 }
@@ -185,7 +185,7 @@ func (p *ports) open(s Settings, with Deps) error {
 		return err
 	}
 	p.tokens = tokens
-	p.operator = withDataCheck(p.node, edge.Operator(backupCalls(p.node.Backups)...))
+	p.operator = withDataCheck(p.node, edge.Operator(backupCalls(p.node.Backups())...))
 	services, err := edge.Handler()
 	if err != nil {
 		return err

@@ -126,7 +126,7 @@ func (a *Archive) blocksWithin(ctx context.Context, q *audit.Query, from, to tim
 	defer cancel()
 	query := q.BlockSearch(from, to, maxSearchBlocks)
 	if q.Person != "" {
-		query.ShardOf = string(homeOf(a.Cluster, backend.FirstShard(a.Cluster, q.Person)))
+		query.ShardOf = string(homeOf(a.Cluster, a.Cluster.FirstShard(q.Person)))
 	}
 	found, err := a.Cluster.Search(ctx, query, cluster.Freshness{})
 	if err == nil && found.TooMany {

@@ -34,7 +34,7 @@ var errIndexChanged = errors.New("archive: the audit log's index was changed mea
 // cluster's original shards, so after a split its blocks and their index stay together in one part.
 func homeOf(c backend.Cluster, shard cluster.ShardID) record.Subject {
 	for n := 0; ; n++ {
-		if name := record.Subject("audit/" + strconv.Itoa(n)); backend.FirstShard(c, name) == shard {
+		if name := record.Subject("audit/" + strconv.Itoa(n)); c.FirstShard(name) == shard {
 			return name
 		}
 	}
@@ -179,7 +179,7 @@ type indexResult struct {
 func (a *Archive) indexedBlocks(ctx context.Context, q *audit.Query, own int) (of indexResult, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	home := homeOf(a.Cluster, backend.FirstShard(a.Cluster, q.Person))
+	home := homeOf(a.Cluster, a.Cluster.FirstShard(q.Person))
 	view, err := a.Cluster.View(ctx, home, cluster.Freshness{})
 	if err != nil {
 		return of, err

@@ -236,7 +236,7 @@ func (s *Shipper) anchorAndTrim(ctx context.Context) error {
 // name.
 func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (map[cluster.ShardID][]addressedBlock, error) {
 	by := map[cluster.ShardID][]audit.Line{}
-	nobody := backend.FirstShard(s.Cluster, record.Subject("audit/"+s.Log.Name()))
+	nobody := s.Cluster.FirstShard(record.Subject("audit/" + s.Log.Name()))
 	var people []record.Subject
 	for _, line := range lines {
 		people = line.AppendSubjects(people[:0])
@@ -244,13 +244,13 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (map[cluster
 		case 0:
 			by[nobody] = append(by[nobody], line)
 		case 1: // nearly all
-			shard := backend.FirstShard(s.Cluster, people[0])
+			shard := s.Cluster.FirstShard(people[0])
 			by[shard] = append(by[shard], line)
 		default:
 			// Each shard gets a copy of the entry with only its own patients.
 			parts := map[cluster.ShardID][]record.Subject{}
 			for _, subject := range people {
-				shard := backend.FirstShard(s.Cluster, subject)
+				shard := s.Cluster.FirstShard(subject)
 				parts[shard] = append(parts[shard], subject)
 			}
 			for shard, held := range parts {

@@ -144,6 +144,8 @@ func (c manyShards) Shard(s record.Subject) cluster.ShardID {
 	return cluster.ShardID(1 + int(s.Slot())*c.shards/record.Slots)
 }
 
+func (c manyShards) FirstShard(s record.Subject) cluster.ShardID { return c.Shard(s) }
+
 // Shipping writes a bounded number of raft entries per second, and its delay is proportional to the number of shards.
 func TestShippingToManyShards(t *testing.T) {
 	for _, c := range []struct {

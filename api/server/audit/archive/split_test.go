@@ -47,7 +47,7 @@ func TestAccessesAreFoundAcrossASplit(t *testing.T) {
 	}
 	access()
 	until(func() bool { _, err := node.SplitShard(t.Context(), 1); return err == nil })
-	until(func() bool { return len(node.Shards()) == 3 && node.Ready(t.Context()) == nil })
+	until(func() bool { return len(node.Table().Shards()) == 3 && node.Ready(t.Context()) == nil })
 	access()
 	halves := map[cluster.ShardID]bool{}
 	for i, person := range people {

@@ -1,4 +1,4 @@
-package shard
+package cluster
 
 import (
 	"slices"
@@ -14,20 +14,20 @@ const (
 	maxCPUDelay = 2 * time.Second
 )
 
-// Contention estimates how much busy cores delay disk operations, so that the watchdog does not blame the disk for it.
+// contention estimates how much busy cores delay disk operations, so that the watchdog does not blame the disk for it.
 // Handing leadership over does not help with busy cores, because the load moves with it.
-type Contention struct {
-	recent [16]time.Duration // owned by the caller of NoteCoreWait
+type contention struct {
+	recent [16]time.Duration // owned by the caller of noteCoreWait
 	next   int
 	delay  atomic.Int64
 }
 
-// NoteCoreWait records how long goroutines waited for a core in the last Tick. Only one goroutine may call it.
-func (c *Contention) NoteCoreWait(wait time.Duration) {
+// noteCoreWait records how long goroutines waited for a core in the last shard.Tick. Only one goroutine may call it.
+func (c *contention) noteCoreWait(wait time.Duration) {
 	c.recent[c.next] = wait
 	c.next = (c.next + 1) % len(c.recent)
 	c.delay.Store(int64(min(coreWaitsPerOperation*slices.Max(c.recent[:]), maxCPUDelay)))
 }
 
-// CPUDelay returns how much of an operation's duration busy cores can explain.
-func (c *Contention) CPUDelay() time.Duration { return time.Duration(c.delay.Load()) }
+// cpuDelay returns how much of an operation's duration busy cores can explain.
+func (c *contention) cpuDelay() time.Duration { return time.Duration(c.delay.Load()) }

@@ -33,8 +33,8 @@ type Config struct {
 	WaitForSpace func()
 }
 
-// Folder is a node's data directory.
-type Folder struct {
+// Dir is a node's data directory.
+type Dir struct {
 	host   *shard.Host // Open sets its Store and Index
 	config Config
 	// below is the configured file system. disk is the one that the store uses: sealed if there are keys, and otherwise
@@ -49,9 +49,9 @@ type Folder struct {
 	scrubbed prometheus.Gauge
 }
 
-// New returns an unopened Folder.
-func New(h *shard.Host, c Config) *Folder {
-	return &Folder{
+// New returns an unopened Dir.
+func New(h *shard.Host, c Config) *Dir {
+	return &Dir{
 		host: h, config: c, reseal: make(chan struct{}, 1),
 		found: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "vertebra_storage_damage_total", Help: "Corruption found on disk, by the part that was moved aside: state, log, index, or a diverged replica.",
@@ -63,64 +63,64 @@ func New(h *shard.Host, c Config) *Folder {
 }
 
 // Open moves any corrupt data aside, opens the stores and returns the directory's identity.
-func (f *Folder) Open() (Identity, error) {
-	if err := f.openStore(); err != nil {
+func (d *Dir) Open() (Identity, error) {
+	if err := d.openStore(); err != nil {
 		return Identity{}, err
 	}
-	identity, err := f.identify()
+	identity, err := d.identify()
 	if err != nil {
 		return Identity{}, err
 	}
-	options := index.Options{Dir: filepath.Join(f.config.Dir, indexFolder), Profiles: f.host.Workers.Indexer.Profiles(), Logger: f.host.Log, OnPersisted: f.host.Workers.Indexer.Persisted}
+	options := index.Options{Dir: filepath.Join(d.config.Dir, indexDir), Profiles: d.host.Workers.Indexer.Profiles(), Logger: d.host.Log, OnPersisted: d.host.Workers.Indexer.Persisted}
 	// Bleve keeps every term of a batch on the heap, so a node with little memory needs smaller batches.
-	options.BatchDocuments = int(min(max(f.config.CacheBytes/(100<<10), 500), 10_000))
+	options.BatchDocuments = int(min(max(d.config.CacheBytes/(100<<10), 500), 10_000))
 	options.Spend = func(worked time.Duration) {
-		_ = f.host.Workers.Scheduler.Spend(f.host.Background.Ctx, background.Index, worked)
+		_ = d.host.Workers.Scheduler.Spend(d.host.Background.Ctx, background.Index, worked)
 	}
-	if f.config.Keys != nil { // avoid a non-nil interface that holds a nil pointer
-		options.Sealer = f.config.Keys
+	if d.config.Keys != nil { // avoid a non-nil interface that holds a nil pointer
+		options.Sealer = d.config.Keys
 	}
-	return identity, f.openIndex(options)
+	return identity, d.openIndex(options)
 }
 
 // StartTasks starts the background tasks, which run until the node closes. changed signals that the cluster version may have
 // changed.
-func (f *Folder) StartTasks(changed <-chan struct{}, version func() int) {
-	f.host.Background.Run(func() { // without a scrub, rarely read data could decay on several nodes before it is needed
+func (d *Dir) StartTasks(changed <-chan struct{}, version func() int) {
+	d.host.Background.Run(func() { // without a scrub, rarely read data could decay on several nodes before it is needed
 		for {
-			f.Scrub(f.host.Background.Ctx)
-			if !pacing.SleepOn(f.host.Background.Ctx, f.host.Clock.Base, scrubEvery) {
+			d.Scrub(d.host.Background.Ctx)
+			if !pacing.SleepOn(d.host.Background.Ctx, d.host.Clock.Base, scrubEvery) {
 				return
 			}
 		}
 	})
-	f.host.Background.Run(func() { f.formatLoop(f.host.Background.Ctx, changed, version) })
-	f.host.Background.Run(func() { f.watchDirectory(f.host.Background.Ctx) })
-	if f.sealed != nil {
-		f.host.Background.Run(func() { f.resealLoop(f.host.Background.Ctx) })
+	d.host.Background.Run(func() { d.formatLoop(d.host.Background.Ctx, changed, version) })
+	d.host.Background.Run(func() { d.watchDirectory(d.host.Background.Ctx) })
+	if d.sealed != nil {
+		d.host.Background.Run(func() { d.resealLoop(d.host.Background.Ctx) })
 	}
 }
 
 // FS returns the file system of the data, which encrypts if there are keys.
-func (f *Folder) FS() storage.FS { return f.disk }
+func (d *Dir) FS() storage.FS { return d.disk }
 
 // CountDamage increments the corruption metric for a part.
-func (f *Folder) CountDamage(part string) { f.found.WithLabelValues(part).Inc() }
+func (d *Dir) CountDamage(part string) { d.found.WithLabelValues(part).Inc() }
 
 // Collectors returns the metrics for registration.
-func (f *Folder) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{f.found, f.scrubbed}
+func (d *Dir) Collectors() []prometheus.Collector {
+	return []prometheus.Collector{d.found, d.scrubbed}
 }
 
 // storePacing returns the functions through which the store draws on the node's scheduler.
-func (f *Folder) storePacing() *storage.Pacing {
+func (d *Dir) storePacing() *storage.Pacing {
 	return &storage.Pacing{
-		Flushed: func(worked time.Duration) { f.host.Workers.Scheduler.Charge(background.Flush, worked) },
+		Flushed: func(worked time.Duration) { d.host.Workers.Scheduler.Charge(background.Flush, worked) },
 		Compacted: func(worked time.Duration, urgent bool) {
 			if urgent {
-				f.host.Workers.Scheduler.Charge(background.Compaction, worked)
+				d.host.Workers.Scheduler.Charge(background.Compaction, worked)
 			} else {
-				_ = f.host.Workers.Scheduler.Spend(f.host.Background.Ctx, background.Compaction, worked) // a closing node finishes at full speed
+				_ = d.host.Workers.Scheduler.Spend(d.host.Background.Ctx, background.Compaction, worked) // a closing node finishes at full speed
 			}
 		},
 	}

@@ -1,0 +1,173 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/cluster/background"
+	"vertebra/cluster/backup"
+	"vertebra/cluster/control"
+	"vertebra/cluster/datadir"
+	"vertebra/cluster/faultpoint"
+	"vertebra/cluster/jobs"
+	"vertebra/cluster/membership"
+	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
+	"vertebra/cluster/shard"
+	"vertebra/consensus/transport"
+)
+
+// newNode constructs a node's parts, each after those that it depends on. Calls in the other direction go through
+// closures, none of which runs before newNode returns.
+func newNode(config Config) *Node {
+	n := &Node{config: config}
+	c := &n.config
+	n.disk = newDiskMonitor(c, func() bool { return n.host.Background.Ctx.Err() != nil })
+	n.host = newHost(c, n.disk, func(r *shard.Replica, err error) { n.replicas.onGroupFailure(r, err) })
+	n.table = shard.NewTable(n.host)
+	supervisor := jobs.New(n.table, n.host, c.jobs())
+	n.jobs = &supervisor
+	n.control = control.New(n.host, n.table, n.jobs, n.controlConfig())
+	n.dir = datadir.New(n.host, n.dirConfig())
+	n.replicas = newReplicaSet(n.table, n.dir, replicaSetConfig{
+		standalone:   c.Network == nil,
+		directory:    &n.control.Directory,
+		open:         n.openReplica,
+		firstServers: n.control.FirstServers,
+		fail:         n.control.Fail,
+	})
+	n.snapshots = newSnapshotSource(n.host, n.replicas, c.CopyBytesPerSecond)
+	n.backups = backup.New(n.control, backup.Config{
+		Keys: c.Keys, Pace: c.BackupInterval, DataDir: c.Dir, WrapStore: c.WrapArchive,
+		TrialRestore: n.trialRestore().Restore,
+	})
+	n.watchdog = newWatchdog(n.table, n.disk, watchdogConfig{
+		nodeID: c.NodeID, cores: c.Cores, coreWait: c.CoreWait, hasCutLink: n.control.Monitor.HasCutLink,
+	})
+	n.peers = newPeerServer(n.table, n.replicas, peerHandlers{
+		clock:       n.control.HandleClock,
+		control:     n.control.HandleRPC,
+		backup:      n.backups.Handle,
+		outbox:      n.jobs.HandleOutbox,
+		drainOutbox: n.jobs.HandleDrainOutbox,
+		drainTimers: n.jobs.HandleDrainTimers,
+		snapshot:    n.snapshots.Serve,
+		ready:       n.Ready,
+	})
+	n.metrics = newNodeMetrics(n.table, metricSources{
+		watchdog:    n.watchdog,
+		directory:   &n.control.Directory,
+		connections: &n.control.Connections,
+		encryption:  n.dir.Encryption,
+		collectors: slices.Concat(n.host.Counts.Collectors(), n.dir.Collectors(), control.Collectors(n.control),
+			[]prometheus.Collector{n.jobs.Collector(), n.backups, n.watchdog.handOvers, newBackgroundMetrics(n.host)}),
+	})
+	return n
+}
+
+func newHost(c *Config, disk shard.Disk, failed func(*shard.Replica, error)) *shard.Host {
+	scheduler := background.New(c.Cores)
+	scheduler.SetShare(c.BulkShare)
+	scheduler.SetCopyRate(c.CopyBytesPerSecond)
+	return shard.NewHost(faultpoint.With(context.Background(), c.OnFaultPoint), shard.HostConfig{
+		DataCentre:      c.DataCentre,
+		Profiles:        c.Profiles,
+		Queries:         c.Queries,
+		RecallIndex:     c.RecallIndex,
+		Log:             c.Logger,
+		Tracer:          c.Tracer,
+		Clock:           c.Clock,
+		Disk:            disk,
+		Scheduler:       scheduler,
+		ElectionTimeout: c.ElectionTimeout,
+		Limits:          c.RaftLimits,
+		AlwaysLease:     c.Network != nil && c.ReadLeases,
+		AutoLease:       c.Network != nil && c.AutoLeases,
+		Failed:          failed,
+	})
+}
+
+func (n *Node) controlConfig() control.Config {
+	c := &n.config
+	return control.Config{
+		Version:     c.Version,
+		Knows:       c.clusterVersion(),
+		HoldVersion: c.HoldVersion,
+		Shards:      c.Shards,
+		Asked:       c.shardsAsked,
+		Settings:    placement.Settings{Voters: c.Voters, ReadingCentres: c.ReadingCentres, Grace: c.Grace},
+		Network:     c.Network,
+		Exchange:    c.Exchange,
+		Follow:      c.Follow,
+		Stalled:     n.disk.stalledFor,
+		Notices:     n.notices,
+
+		Load: func() membership.Load { return n.watchdog.latest() },
+		Open: func(ctx context.Context, req control.OpenRequest) error { return n.replicas.openEmpty(ctx, req) },
+
+		ConfigureTransport: func(c *transport.Config) { n.peers.configureTransport(c) },
+	}
+}
+
+func (n *Node) dirConfig() datadir.Config {
+	c := &n.config
+	return datadir.Config{
+		NodeID:            c.NodeID,
+		Dir:               c.Dir,
+		FS:                c.FS,
+		Beside:            c.ExtraDirs,
+		Keys:              c.Keys,
+		EncryptExisting:   c.EncryptExisting,
+		CacheBytes:        c.CacheBytes,
+		MemTableBytes:     c.MemTableBytes,
+		Standalone:        c.Network == nil,
+		UnsafeSkipLogSync: c.unsafeSkipLogSync,
+		Fail:              n.control.Fail,
+		WaitForSpace:      n.disk.awaitSpace,
+	}
+}
+
+// trialRestore configures the trial restores with which the node verifies backups.
+func (n *Node) trialRestore() recovery.Trial {
+	c := &n.config
+	return recovery.Trial{
+		NodeID: c.NodeID, Dir: c.Dir, FS: c.FS, Keys: c.Keys,
+		Thresholds: shard.DiskThresholds{Floor: c.DiskFloorBytes}, WaitForSpace: n.disk.awaitSpace,
+	}
+}
+
+// openReplica opens a shard's local state with its jobs. The control group's replica also feeds the control plane.
+func (n *Node) openReplica(s *shard.Shard) (*shard.Replica, error) {
+	if s.ID == 0 {
+		return s.OpenReplica(n.jobs.Begin, n.control)
+	}
+	return s.OpenReplica(n.jobs.Begin, nil)
+}
+
+// notices returns the problems from [Config.Notices] and those about saved copies of diverged replicas.
+func (n *Node) notices() (notices []placement.Problem) {
+	if n.config.Notices != nil {
+		notices = n.config.Notices()
+	}
+	return append(notices, n.dir.DivergedCopies()...)
+}
+
+// Backups returns the service that takes the cluster's backups while this node leads the control group.
+func (n *Node) Backups() *backup.Service { return n.backups }
+
+// Control returns the control plane, which knows the cluster's nodes, data centres, placement and version.
+func (n *Node) Control() *control.Control { return n.control }
+
+// Jobs returns the supervisor of timers and event delivery, which also lists and resends dead letters.
+func (n *Node) Jobs() *jobs.Supervisor { return n.jobs }
+
+// Table returns the routing table, which leads to individual shards and their local replicas.
+func (n *Node) Table() *shard.Table { return n.table }
+
+// Host returns the resources that the node's shards share, such as its stores and its peer transport.
+func (n *Node) Host() *shard.Host { return n.host }
+
+// Scheduler returns the scheduler that paces all of the node's background work.
+func (n *Node) Scheduler() *background.Scheduler { return n.host.Workers.Scheduler }

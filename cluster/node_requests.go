@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/index"
+	"vertebra/storage/record"
+)
+
+// The methods in this file serve the requests of services.
+
+// View opens a view of the subject's shard that satisfies f; see [shard.Table.View].
+func (n *Node) View(ctx context.Context, subject record.Subject, f Freshness) (*View, error) {
+	return n.table.View(ctx, subject, f)
+}
+
+// Update runs a transaction on a subject, and returns once its mutation is visible; see [shard.Table.Update].
+func (n *Node) Update(
+	ctx context.Context, subject record.Subject, request record.RequestID, rule shard.TxnFunc,
+) (TxnResult, error) {
+	return n.table.Update(ctx, subject, request, rule)
+}
+
+// UpdateAll runs a batch of independent transactions; see [shard.Table.UpdateAll].
+func (n *Node) UpdateAll(ctx context.Context, txns []BatchTxn) []BatchResult {
+	return n.table.UpdateAll(ctx, txns)
+}
+
+// Search finds the subjects that match a query in all shards; see [shard.Table.Search].
+func (n *Node) Search(ctx context.Context, q *index.Query, f Freshness) (shard.SearchResult, error) {
+	return n.table.Search(ctx, q, f)
+}
+
+// ViewAtSearch opens a view of the subject's shard at the position at which it was searched.
+func (n *Node) ViewAtSearch(ctx context.Context, found shard.SearchResult, subject record.Subject) (*View, error) {
+	return n.table.ViewAtSearch(ctx, found, subject)
+}
+
+// ViewSnapshot calls read with the subject's shard as it was at a [Node.Moment].
+func (n *Node) ViewSnapshot(
+	ctx context.Context, m record.Moment, subject record.Subject, read func(record.Reader) error,
+) error {
+	return n.table.ViewSnapshot(ctx, m, subject, read)
+}
+
+// Walk visits the next page of subjects that may have records in the tables at m, and returns the next cursor.
+func (n *Node) Walk(
+	ctx context.Context, m record.Moment, from record.Cursor, tables []record.Table,
+	visit func(record.Subject, record.Reader) error,
+) (record.Cursor, error) {
+	return n.table.Walk(ctx, m, from, tables, visit)
+}
+
+// Now returns the cluster time, the source of all record timestamps. Never compare it with the system clock.
+func (n *Node) Now() time.Time { return n.host.Clock.Now() }
+
+// Writes reports whether all nodes support a cluster version, so that its formats may be written.
+func (n *Node) Writes(version int) bool { return n.control.Writes(version) }
+
+// Backfilled reports whether the named backfill is complete on every data shard.
+func (n *Node) Backfilled(ctx context.Context, name string) (bool, error) {
+	return n.jobs.Backfilled(ctx, name)
+}
+
+// RemoteRoundTrip returns the longest round trip to a live node in another data centre, or 0 if there is none.
+func (n *Node) RemoteRoundTrip() time.Duration { return n.host.RemoteRoundTrip() }
+
+// FirstShard returns the shard that held a subject when the cluster was created. No split or merge changes it.
+func (n *Node) FirstShard(subject record.Subject) ShardID { return n.table.FirstShard(subject) }
+
+// Shard returns the ID of the shard that holds a subject.
+func (n *Node) Shard(subject record.Subject) ShardID { return n.table.ShardOf(subject).ID }
+
+// SameShard reports whether two subjects are in the same shard and this node serves it. A split may change that at any
+// time.
+func (n *Node) SameShard(a, b record.Subject) bool {
+	s := n.table.ShardOf(a)
+	return s == n.table.ShardOf(b) && s.Serving() != nil
+}
+
+// LeaderRange maps a range of slots to the address of its leader.
+type LeaderRange struct {
+	// First and Last are the inclusive bounds of the range.
+	First, Last record.Slot
+	// GRPC is the leader's address for clients.
+	GRPC string
+}
+
+// Leaders returns the slot ranges led in this node's data centre, in slot order, from local knowledge only. It omits
+// leaders that advertise no client address or a wildcard one.
+//
+// Clients send writes for other ranges to this node. Forwarding them is no slower, and it shows the leader which data
+// centre they come from, so that leadership can move there.
+func (n *Node) Leaders() (all []LeaderRange) {
+	e := n.control.Directory.Load()
+	for _, s := range n.table.Shards()[1:] {
+		of, placed := e.Placement.Shard(placement.ShardID(s.ID))
+		leader, err := placement.ParseServer(s.Leader())
+		at, known := e.Node(leader.Node)
+		if !placed || err != nil || !known || at.DataCentre != n.config.DataCentre {
+			continue
+		}
+		if at.Addresses.GRPC != "" && !placement.IsWildcardAddress(at.Addresses.GRPC) {
+			all = append(all, LeaderRange{record.Slot(of.Low), record.Slot(of.High), at.Addresses.GRPC})
+		}
+	}
+	slices.SortFunc(all, func(a, b LeaderRange) int { return int(a.First) - int(b.First) })
+	return all
+}

@@ -1,0 +1,69 @@
+package shard
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"vertebra/storage/record"
+)
+
+// Tests of whole nodes and the simulator use these methods to observe a replica, or to stop it at a chosen point. A
+// running node calls none of them.
+
+// StallApply stops the apply loop between writing a batch and making it visible, until resume is called.
+func (r *Replica) StallApply() (resume func()) {
+	r.feed.stall.Lock()
+	return r.feed.stall.Unlock
+}
+
+// FedIndex returns the log index up to which the replica's in-memory state is current.
+func (r *Replica) FedIndex() uint64 { return r.feed.fed.Load() }
+
+// StallResize makes a searchable replica report that it is not, which delays splits and merges until resume is called.
+func (r *Replica) StallResize() (resume func()) {
+	r.indexing.searchable.Store(false)
+	return func() { r.indexing.searchable.Store(true) }
+}
+
+// StallGrants blocks a leader's lease grants and its visible index until resume is called. Simulated time stops while
+// either is blocked.
+func (r *Replica) StallGrants() (resume func()) {
+	r.AsLeader.grants.mu.Lock()
+	return r.AsLeader.grants.mu.Unlock
+}
+
+// TryStallRefresh suppresses [Replica.RefreshAsync] until resume is called. It returns nil if a refresh is running.
+func (r *Replica) TryStallRefresh() (resume func()) {
+	if !r.asFollower.pulling.CompareAndSwap(false, true) {
+		return nil
+	}
+	return func() { r.asFollower.pulling.Store(false) }
+}
+
+// LastLease returns the replica's latest read lease, which may have expired, or nil if it never had one.
+func (r *Replica) LastLease() *HeldLease { return r.lease.held.Load() }
+
+// LeasedReadIndex returns the log index for which a leased read of slot would wait. Leases must be enabled.
+func (r *Replica) LeasedReadIndex(slot record.Slot) uint64 { return r.lease.touched.Newest(slot) }
+
+// InspectGrant calls inspect with the expiry of the last lease granted to server, which cannot be renewed meanwhile. It
+// never blocks, and does nothing if there is no such lease or the grants are in use.
+func (r *Replica) InspectGrant(server string, inspect func(until time.Time)) {
+	g := &r.AsLeader.grants
+	if !g.mu.TryLock() {
+		return
+	}
+	defer g.mu.Unlock()
+	if grant := g.holders[raft.ServerID(server)]; grant != nil && !grant.Until.IsZero() {
+		inspect(grant.Until)
+	}
+}
+
+// RoundState reports whether a request for visible indexes is pending for server, and whether it has been sent.
+func (h *Host) RoundState(server string) (pending, sent bool) {
+	h.rounds.mu.Lock()
+	defer h.rounds.mu.Unlock()
+	at := h.rounds.peers[server]
+	return at != nil, at != nil && at.inFlight > 0 && !at.gathering
+}
