@@ -11,11 +11,13 @@ import (
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"vertebra/lab/launch"
 )
 
 // bare is the baseline: a Pebble store behind net/http that syncs every write. It runs this program with bareFlag.
 type bare struct {
-	server  *process
+	server  *launch.Process
 	address string
 }
 
@@ -37,8 +39,8 @@ func (b *bare) start(ctx context.Context, dir string, addresses []string) error 
 	return await(ctx, func(ctx context.Context) error { return isReady(ctx, "http://"+b.address+"/readyz") })
 }
 
-func (b *bare) processes() []int { return pidsOf([]*process{b.server}) }
-func (b *bare) stop() error      { return stopAll([]*process{b.server}) }
+func (b *bare) processes() []int { return pidsOf([]*launch.Process{b.server}) }
+func (b *bare) stop() error      { return stopAll([]*launch.Process{b.server}) }
 
 func (b *bare) connect(_ context.Context, _ clientKind, n int) (clients []client, closeAll func(), err error) {
 	transport := &http.Transport{MaxIdleConnsPerHost: n, DisableCompression: true}

@@ -11,11 +11,13 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"vertebra/lab/launch"
 )
 
 // etcd is three members of the version that go.mod names, built from its module.
 type etcd struct {
-	members   []*process
+	members   []*launch.Process
 	endpoints []string
 	// If leads is set, clients send their writes to the leader.
 	leads bool

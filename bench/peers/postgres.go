@@ -14,11 +14,13 @@ import (
 	"syscall"
 
 	"github.com/jackc/pgx/v5"
+
+	"vertebra/lab/launch"
 )
 
 // postgres is a primary with one synchronous standby. It stores jsonb keyed by NHS number.
 type postgres struct {
-	servers []*process
+	servers []*launch.Process
 	port    string
 }
 
@@ -157,9 +159,9 @@ func (p *postgres) processes() []int { return pidsOf(p.servers) }
 
 // stop ends the standby first: the primary waits for it.
 func (p *postgres) stop() error {
-	var all []*process
+	var all []*launch.Process
 	for _, server := range p.servers {
-		all = append([]*process{server}, all...)
+		all = append([]*launch.Process{server}, all...)
 	}
 	return stopAll(all)
 }

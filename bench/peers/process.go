@@ -11,63 +11,40 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"vertebra/lab/launch"
 )
 
 // patience is how long a system may take to start on a busy machine.
 const patience = time.Minute
 
-// process is a server that runs until stop.
-type process struct {
-	command *exec.Cmd
-	log     *os.File
-	done    chan error
+// run starts a server with its output redirected to a file. The server is killed if this program exits.
+func run(logPath string, user *syscall.Credential, program string, arguments ...string) (*launch.Process, error) {
+	cmd := exec.Command(program, arguments...)
+	cmd.Dir = filepath.Dir(logPath)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: user, Pdeathsig: syscall.SIGKILL}
+	return launch.StartLogged(cmd, logPath)
 }
 
-// run starts a program with its output redirected to a file.
-func run(logPath string, user *syscall.Credential, program string, arguments ...string) (*process, error) {
-	log, err := os.Create(logPath)
-	if err != nil {
-		return nil, err
-	}
-	p := &process{command: exec.Command(program, arguments...), log: log, done: make(chan error, 1)}
-	p.command.Stdout, p.command.Stderr, p.command.Dir = log, log, filepath.Dir(logPath)
-	p.command.SysProcAttr = &syscall.SysProcAttr{Credential: user, Pdeathsig: syscall.SIGKILL}
-	if err := p.command.Start(); err != nil {
-		return nil, errors.Join(err, log.Close())
-	}
-	go func() { p.done <- p.command.Wait() }()
-	return p, nil
-}
-
-func (p *process) pid() int { return p.command.Process.Pid }
-
-// stop sends SIGTERM, then kills the process if it does not exit.
-func (p *process) stop() error {
-	_ = p.command.Process.Signal(syscall.SIGTERM) // it may have ended
-	select {
-	case <-p.done:
-	case <-time.After(10 * time.Second):
-		_ = p.command.Process.Kill() // as above
-		<-p.done
-	}
-	return p.log.Close()
-}
-
-// stopAll stops processes; a nil one was never started.
-func stopAll(processes []*process) (err error) {
+// stopAll stops processes; a nil one was never started. It is not an error if one has exited or must be killed.
+func stopAll(processes []*launch.Process) (err error) {
 	for _, p := range processes {
-		if p != nil {
-			err = errors.Join(err, p.stop())
+		if p == nil {
+			continue
+		}
+		stopErr := p.Stop(10 * time.Second)
+		if !errors.Is(stopErr, os.ErrProcessDone) && !errors.Is(stopErr, launch.ErrTimeout) {
+			err = errors.Join(err, stopErr)
 		}
 	}
 	return err
 }
 
 // pidsOf returns the ids of processes and of all that they started.
-func pidsOf(processes []*process) (pids []int) {
+func pidsOf(processes []*launch.Process) (pids []int) {
 	for _, p := range processes {
 		if p != nil {
-			pids = append(pids, family(p.pid())...)
+			pids = append(pids, family(p.PID())...)
 		}
 	}
 	return pids

@@ -8,12 +8,14 @@ import (
 	"path/filepath"
 
 	goredis "github.com/redis/go-redis/v9"
+
+	"vertebra/lab/launch"
 )
 
 // redis is a single server that syncs each write before responding. It has no replica, since Redis would not wait for
 // the replica's sync.
 type redis struct {
-	server  *process
+	server  *launch.Process
 	address string
 }
 
@@ -39,8 +41,8 @@ func (r *redis) start(ctx context.Context, dir string, addresses []string) error
 	return await(ctx, func(ctx context.Context) error { return c.Ping(ctx).Err() })
 }
 
-func (r *redis) processes() []int { return pidsOf([]*process{r.server}) }
-func (r *redis) stop() error      { return stopAll([]*process{r.server}) }
+func (r *redis) processes() []int { return pidsOf([]*launch.Process{r.server}) }
+func (r *redis) stop() error      { return stopAll([]*launch.Process{r.server}) }
 
 func (r *redis) connect(_ context.Context, _ clientKind, n int) (clients []client, closeAll func(), err error) {
 	c := goredis.NewClient(&goredis.Options{Addr: r.address, PoolSize: n, MinIdleConns: n})

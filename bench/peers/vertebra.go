@@ -19,6 +19,7 @@ import (
 	"vertebra/api/leaders"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/meter"
+	"vertebra/lab/launch"
 )
 
 // voters is how many copies every replicated system keeps.
@@ -35,7 +36,7 @@ type vertebra struct {
 	versions []uint64
 	// If leads is set, clients send writes directly to the shard's leader.
 	leads bool
-	nodes []*process
+	nodes []*launch.Process
 	http  []string
 	grpc  []string
 	admin []meter.Server

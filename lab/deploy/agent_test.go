@@ -59,17 +59,7 @@ func (r *prober) run(p *pod, probe *core.Probe) (failed bool) {
 	return r.failures >= int(probe.FailureThreshold)
 }
 
-func (p *boundPod) running() bool {
-	if p == nil || p.process == nil {
-		return false
-	}
-	select {
-	case <-p.done:
-		return false
-	default:
-		return true
-	}
-}
+func (p *boundPod) running() bool { return p != nil && p.process != nil && p.Running() }
 
 // serving reports whether the pod is ready and not terminating.
 func (p *boundPod) serving() bool {
@@ -83,7 +73,7 @@ func (a *agent) sync() {
 	for name, p := range a.pods {
 		if !slices.ContainsFunc(list.Items, func(m core.Pod) bool { return m.UID == p.manifest.UID }) {
 			if p.running() {
-				p.kill()
+				p.Kill()
 			}
 			a.network.names.Delete(p.dnsName + ".")
 			delete(a.pods, name)
@@ -122,7 +112,7 @@ func (a *agent) keepRunning(p *boundPod) {
 		}
 		if container.LivenessProbe != nil && p.liveness.run(p.pod, container.LivenessProbe) {
 			a.t.Errorf("%s failed its liveness probe", p.name)
-			p.kill()
+			p.Kill()
 		}
 		return
 	}
@@ -149,9 +139,9 @@ func (a *agent) terminate(p *boundPod) {
 	case p.terminated.IsZero():
 		a.t.Logf("%s receives SIGTERM", p.name)
 		p.terminated = time.Now()
-		_ = p.cmd.Process.Signal(syscall.SIGTERM) // it may have exited
+		_ = p.Signal(syscall.SIGTERM) // it may have exited
 	case time.Now().After(p.manifest.DeletionTimestamp.Time):
-		p.kill()
+		p.Kill()
 	}
 }
 
@@ -162,7 +152,7 @@ func (a *agent) report(p *boundPod) {
 	case p.process == nil:
 		phase = core.PodPending
 	case p.running() || p.spec.RestartPolicy == core.RestartPolicyAlways:
-	case p.err == nil:
+	case p.Err() == nil:
 		phase = core.PodSucceeded
 	default:
 		phase = core.PodFailed

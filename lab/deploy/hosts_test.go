@@ -186,7 +186,7 @@ func (c *cluster) readLocally() {
 func (c *cluster) restartOneByOne() {
 	check(c.t, errors.Join(c.during(func() {
 		for _, p := range c.pods {
-			check(c.t, p.cmd.Process.Signal(syscall.SIGTERM))
+			check(c.t, p.Signal(syscall.SIGTERM))
 			p.wait(c.t)
 			c.start(p)
 			p.await(c.t, p.name+" is ready", p.ready)
@@ -228,14 +228,14 @@ func (c *cluster) cutOffDataCentre() {
 // wrong. The first stop is graceful, and the others are crashes. Two nodes must serve before the third starts.
 func (c *cluster) restartInEveryOrder() {
 	for _, p := range c.pods {
-		check(c.t, p.cmd.Process.Signal(syscall.SIGTERM))
+		check(c.t, p.Signal(syscall.SIGTERM))
 	}
 	for _, p := range c.pods {
 		p.wait(c.t)
 	}
 	for _, order := range [][3]int{{2, 1, 0}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {0, 1, 2}} {
 		for _, p := range c.pods {
-			p.kill()
+			p.Kill()
 		}
 		c.kubelet.network.names.Clear()
 		for i, dc := range order {
@@ -258,7 +258,7 @@ func (c *cluster) restartInEveryOrder() {
 // while gossip still considers it alive at the previous one.
 func (c *cluster) serveWhileDraining() {
 	p, _ := c.busiestLeader()
-	check(c.t, p.cmd.Process.Signal(syscall.SIGTERM))
+	check(c.t, p.Signal(syscall.SIGTERM))
 	p.await(c.t, p.name+" is unready and leads nothing", func() error {
 		if err, leads := p.ready(), c.leaderships(p); !errors.Is(err, errUnavailable) || leads > 0 {
 			return fmt.Errorf("it leads %d shards, and its probe returns %v", leads, err)
@@ -270,7 +270,7 @@ func (c *cluster) serveWhileDraining() {
 	if check(c.t, err); !response.Close {
 		c.t.Error("a draining node does not ask its clients to reconnect")
 	}
-	p.kill()
+	p.Kill()
 	c.start(p)
 	c.kubelet.publish(p)
 	c.awaitServing(p)
@@ -280,10 +280,10 @@ func (c *cluster) serveWhileDraining() {
 func (c *cluster) scheduleBackups() {
 	for range 10 {
 		c.kubelet.start(c.backupJob)
-		if <-c.backupJob.done; c.backupJob.err == nil {
+		if <-c.backupJob.Done(); c.backupJob.Err() == nil {
 			break
 		}
 	}
-	check(c.t, c.backupJob.err)
+	check(c.t, c.backupJob.Err())
 	c.awaitAdmin(c.pods[1], "/admin/v1/backup", "/archive")
 }

@@ -60,7 +60,7 @@ func readAndStop(t *testing.T, node *process, url, token, family string) {
 		}
 		return err
 	})
-	check(t, node.cmd.Process.Signal(syscall.SIGTERM))
+	check(t, node.Signal(syscall.SIGTERM))
 	node.wait(t)
 }
 

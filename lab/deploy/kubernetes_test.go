@@ -165,14 +165,14 @@ func (o *operator) command(args ...string) (string, error) {
 	p := start(o.t, strings.Join(args, " "), args...)
 	o.await(strings.Join(args, " ")+" exits", func() error {
 		select {
-		case <-p.done:
+		case <-p.Done():
 			return nil
 		default:
 			return errors.New(p.output())
 		}
 	})
-	if p.err != nil {
-		return p.output(), fmt.Errorf("%s: %w\n%s", p.cmd, p.err, p.output())
+	if p.Err() != nil {
+		return p.output(), fmt.Errorf("%s: %w\n%s", p.Args(), p.Err(), p.output())
 	}
 	return p.output(), nil
 }
@@ -260,7 +260,7 @@ func (o *operator) awaitPending(name string) {
 // crash kills a pod's process, and keeps it from starting until repair is called.
 func (o *operator) crash(name string) (repair func()) {
 	o.agent.broken[name] = true
-	o.agent.pods[name].kill()
+	o.agent.pods[name].Kill()
 	o.agent.sync()
 	return func() { delete(o.agent.broken, name) }
 }
@@ -424,7 +424,7 @@ func (o *operator) restore() {
 				if p.spec.Subdomain != "" {
 					return errors.New(name + " exists")
 				}
-				if p.process != nil && !p.running() && p.err == nil && strings.Join(p.spec.Containers[0].Args, ",") == args {
+				if p.process != nil && !p.running() && p.Err() == nil && strings.Join(p.spec.Containers[0].Args, ",") == args {
 					job = p.output()
 				}
 			}

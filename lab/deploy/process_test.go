@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"vertebra/lab/launch"
 )
 
 const (
@@ -67,29 +69,22 @@ func run(t *testing.T, args ...string) string {
 
 // process is a command that runs in the background.
 type process struct {
-	cmd  *exec.Cmd
-	log  string
-	done chan struct{}
-	err  error // valid once done is closed
+	*launch.Process
+	log string
 }
 
 // start starts a command in an empty directory. It is killed when the test ends, and its last lines are printed if the
 // test has failed.
 func start(t *testing.T, name string, args ...string) *process {
 	t.Helper()
-	dir := t.TempDir()
-	p := &process{cmd: exec.Command(args[0], args[1:]...), log: filepath.Join(dir, "log"), done: make(chan struct{})}
-	log, err := os.Create(p.log)
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Dir = t.TempDir()
+	log := filepath.Join(cmd.Dir, "log")
+	started, err := launch.StartLogged(cmd, log)
 	check(t, err)
-	defer log.Close()
-	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, log, log
-	check(t, p.cmd.Start())
-	go func() {
-		p.err = p.cmd.Wait()
-		close(p.done)
-	}()
+	p := &process{started, log}
 	t.Cleanup(func() {
-		p.kill()
+		p.Kill()
 		if lines := strings.Split(p.output(), "\n"); t.Failed() {
 			t.Logf("output of %s:\n%s", name, strings.Join(lines[max(0, len(lines)-60):], "\n"))
 		}
@@ -102,30 +97,21 @@ func (p *process) output() string {
 	return string(text)
 }
 
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // it may have exited
-	<-p.done
-}
-
 // wait waits for the process to exit with status 0.
 func (p *process) wait(t *testing.T) {
 	t.Helper()
-	select {
-	case <-p.done:
-		check(t, p.err)
-	case <-time.After(hangTimeout):
-		t.Fatalf("%s has not exited", p.cmd)
+	if err := p.AwaitExit(hangTimeout); err != nil {
+		t.Fatalf("%s: %v", p.Args(), err)
 	}
+	check(t, p.Err())
 }
 
 // await is like eventually, but fails at once if the process exits.
 func (p *process) await(t *testing.T, description string, try func() error) {
 	t.Helper()
 	eventually(t, description, func() error {
-		select {
-		case <-p.done:
-			t.Fatalf("the process exited before %s: %v", description, p.err)
-		default:
+		if !p.Running() {
+			t.Fatalf("the process exited before %s: %v", description, p.Err())
 		}
 		return try()
 	})
