@@ -26,7 +26,7 @@ import (
 type PrescriptionSettings struct {
 	// HTTP is the node's host:port.
 	HTTP string
-	// The node holds the first [Held] prescriptions of Series.
+	// The node holds the first Held prescriptions of Series.
 	Series prescribing.Series
 	Held   int
 	// Released is the index of the first unreleased prescription.

@@ -14,7 +14,7 @@ import (
 //
 //   - The leader tries to overwrite locally committed entries with entries of another term. The log store rejects this.
 //   - The group reuses a term, so that different entries have the same index and term, and raft does not notice. A
-//     follower therefore compares its latest entries' contents with the leader's; see [CheckDivergence].
+//     follower therefore compares its latest entries' contents with the leader's; see [history.CheckDivergence].
 //
 // In both cases the replica stops with a DivergedError, and its log and state are left intact.
 

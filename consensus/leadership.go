@@ -158,7 +158,7 @@ func (l *leadership) awaitTenure(ctx context.Context) (uint64, error) {
 }
 
 // ConfirmLeadership confirms that this node was the leader at some instant after the call began, and returns the term. It
-// requires that the term is established (see [Tenure]), and that a majority of voters, including this node, reported
+// requires that the term is established (see [leadership.Tenure]), and that a majority of voters, including this node, reported
 // exactly that term after the call began. A later leader would first have needed a majority to persist a higher term.
 //
 // A sole voter sends no messages. Otherwise concurrent callers share rounds, and one that arrives while the maximum

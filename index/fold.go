@@ -9,7 +9,7 @@ import (
 )
 
 // The results of Fold and [NormalisePunctuation] are stored in search documents, postings and terms. Changing them requires raising
-// each profile's [DocumentVersion], which regenerates the stored documents in the background (see cluster/jobs/reindex.go).
+// each profile's DocumentVersion, which regenerates the stored documents in the background (see cluster/jobs/reindex.go).
 
 // NormaliseInput normalises user input for storage. It applies NFC, replaces typographic apostrophes and dashes with their ASCII
 // forms, and collapses and trims white space. Letters and joining characters are preserved. It is idempotent.

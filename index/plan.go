@@ -79,7 +79,7 @@ func (p *Profile) plan(all []Criterion) plan {
 type plan struct {
 	scans []Scan
 	// score scores the plan's selectivity: 2 for each equality, 1 for a prefix or range, and 1 if the composite is
-	// marked [Selective]. It is 0 if there is no plan.
+	// marked [Composite.Selective]. It is 0 if there is no plan.
 	score int
 	few   bool
 }

@@ -31,7 +31,7 @@ type Bounds struct {
 	// merge since the last split.
 	Absorbed                  ShardID `json:"Took"`
 	absorbedLow, absorbedHigh record.Slot
-	// base is the result of Home when [Absorbed] is nonzero.
+	// base is the result of Home when [Bounds.Absorbed] is nonzero.
 	base BaseBounds
 }
 

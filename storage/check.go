@@ -21,7 +21,7 @@ type CheckOptions struct {
 	FS FS
 	// CacheBytes is the size of the block cache. Zero means DefaultCacheBytes.
 	CacheBytes int64
-	// MaxFindings limits the calls to [OnFinding], but not the count in the report. Zero means DefaultFindings.
+	// MaxFindings limits the calls to OnFinding, but not the count in the report. Zero means DefaultFindings.
 	MaxFindings int
 	// OnFinding, if set, is called for each finding.
 	OnFinding func(Finding)

@@ -26,7 +26,7 @@ type Shard struct {
 	queued                        atomic.Uint64 // index up to which the queue was dropped since Open
 	collected, expired            atomic.Uint64 // indexes up to which garbage and expiry markers were removed since Open
 	dropped                       atomic.Bool   // DropShard was called
-	absorbed, released            atomic.Bool   // see [AbsorbedShard]
+	absorbed, released            atomic.Bool   // see [Shard.AbsorbedShard]
 	taken                         atomic.Pointer[Shard]
 	failed                        error        // permanent error from Apply
 	heads                         headCache    // used only by Apply

@@ -47,7 +47,7 @@ type Stats struct {
 // faultPause keeps a closed loop from spinning while no node responds.
 const faultPause = 10 * time.Millisecond
 
-// Run runs the clients for d and waits for operations in flight. An error comes from [Prepare] or ctx.
+// Run runs the clients for d and waits for operations in flight. An error comes from [Client.Prepare] or ctx.
 func Run(ctx context.Context, clients []Client, p Pacing, d time.Duration) (Stats, error) {
 	if p.Rate == nil {
 		return Stats{Lateness: outcome.NewHistogram()}, closed(ctx, clients, d)

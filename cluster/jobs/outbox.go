@@ -26,7 +26,7 @@ type Outbox struct {
 	// several batches, some may be repeated, and Deliver must detect that.
 	Deliver func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error)
 	// If set, Withheld reports whether a delivery must be dropped. It is called for delayed and resent deliveries,
-	// whose match may be days old, and for those marked [NeedsCheck]. get reads a record from any shard and returns the
+	// whose match may be days old, and for those marked [Delivery.NeedsCheck]. get reads a record from any shard and returns the
 	// zero Record if there is none. The read is linearizable for a marked delivery, and otherwise at most a second old.
 	Withheld func(d Delivery, get func(record.Key) (record.Record, error)) (bool, error)
 	// Keep is how long events are retained for replay, in cluster time; 0 means seven days.

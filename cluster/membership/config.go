@@ -52,7 +52,7 @@ type Config struct {
 	// Transport replaces sockets.
 	Transport memberlist.Transport
 	// Keys holds the encryption keys. The first encrypts, and all are tried for decryption. It is required unless
-	// [Insecure] is set.
+	// [Config.Insecure] is set.
 	Keys [][]byte
 	// Insecure lets a node gossip without encryption, on loopback.
 	Insecure bool

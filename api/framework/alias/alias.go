@@ -99,7 +99,7 @@ func take(tx *txn.Tx, n Name, ours Alias, refused Attempt) (held *Alias, err err
 }
 
 // Remove deletes the alias if it names the given attempt. To delete a record and its alias in one transaction, n must
-// be [InSlotOf] with the patient.
+// be [Name.InSlotOf] with the patient.
 func Remove(tx *txn.Tx, n Name, gone Attempt) error {
 	old, found, err := Locate(tx, n)
 	if found && old.Attempt == gone {

@@ -24,9 +24,9 @@ var ErrContended = errors.New("alias: the id is contended")
 
 // CreateSpec describes a record to create under a unique ID.
 type CreateSpec struct {
-	// Name is the ID that the client chose. It is ignored if [NewID] is set.
+	// Name is the ID that the client chose. It is ignored if [CreateSpec.NewID] is set.
 	Name Name
-	// If set, [NewID] generates an ID in the patient's slot, so that one transaction writes both the alias and the
+	// If set, NewID generates an ID in the patient's slot, so that one transaction writes both the alias and the
 	// record.
 	NewID func() (Name, error)
 	// Person is the subject of the record.
@@ -63,7 +63,7 @@ type Placement struct {
 	fenced Attempt
 	wait   time.Duration
 	tries  int
-	// createErr is the error from the last run of [Create].
+	// createErr is the error from the last run of [CreateSpec.Create].
 	createErr error
 
 	replay  *record.Outcome
@@ -106,7 +106,7 @@ func (p *Placement) Name() Name { return p.name }
 
 // Result returns the result of a finished placement. Both values are nil if the record was created. replay is the
 // outcome of an earlier request with the same ID. err is a *TakenError, ErrContended, ErrTooManyRefusals, or an error
-// from [Create] or from the store.
+// from [CreateSpec.Create] or from the store.
 func (p *Placement) Result() (replay *record.Outcome, err error) { return p.replay, p.err }
 
 // Ended reports whether the result is available. Any remaining steps only clean up.

@@ -42,8 +42,8 @@ func NewIDInSlot(random io.Reader, kind, prefix string, subject record.Subject) 
 	return Name{}, fmt.Errorf("alias: no ID hashed to the subject's slot in %d tries", tries)
 }
 
-// Add creates an alias in the transaction that creates its record. n must be [InSlotOf] with the subject. The alias has
-// the zero Attempt. Add returns ErrContended if the ID already has an alias.
+// Add creates an alias in the transaction that creates its record. n must be [Name.InSlotOf] with the subject. The
+// alias has the zero Attempt. Add returns ErrContended if the ID already has an alias.
 func Add(tx *txn.Tx, n Name, subject record.Subject) error {
 	return AddAttempt(tx, n, subject, Attempt{})
 }

@@ -53,7 +53,7 @@ func (c *Redaction) Apply(resource *fhir.Value) {
 	}
 }
 
-// redactor is the state of one call of [Apply].
+// redactor is the state of one call of [Redaction.Apply].
 type redactor struct {
 	// named is set if the patient's own record shows the name, date of birth, gender and death.
 	named bool

@@ -32,7 +32,7 @@ type Batch struct {
 	Response func([]*vertebrav1.Result, *vertebrav1.Position) any
 }
 
-// BatchTask is one operation of a batch. It fails with [Err], runs Do, or loads a resource.
+// BatchTask is one operation of a batch. It fails with [BatchTask.Err], runs Do, or loads a resource.
 type BatchTask struct {
 	// Name and Writes are as in Operation.
 	Name    string

@@ -19,7 +19,7 @@ type RecordKind struct {
 	Operation string
 	// Respond returns the records of the patient whose surviving number is n. r is a view of that patient.
 	Respond func(ctx context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error)
-	// If set, Read replaces [Respond] and starts a read for one request. An *fhir.Issue denies the caller these records.
+	// If set, Read replaces Respond and starts a read for one request. An *fhir.Issue denies the caller these records.
 	Read func(context.Context, Call) (KindReader, error)
 	// Rule is applied to the records that Read returns. Without a rule, the locator does not return them.
 	Rule visibility.Rule
@@ -63,7 +63,7 @@ type LoadSpec struct {
 	Subject record.Subject
 	Rule    WriteFunc
 	// If set, Around runs additional transactions around once, which runs Rule. In a batch it is guaranteed to run only
-	// if [Unbatched] is set or Rule returns ErrNotBatchable.
+	// if Unbatched is set or Rule returns ErrNotBatchable.
 	Around    func(ctx context.Context, once func() error) error
 	Unbatched bool
 	Do        func(context.Context, Call) (fhir.Response, error)

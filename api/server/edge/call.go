@@ -91,7 +91,7 @@ func (c *call) ReadPatient(ctx context.Context, n fhir.Number, rule func(record.
 	return fhir.Response{}, people.ErrCircle
 }
 
-// Write implements service.Call. It inlines Edge.Rule and auditedCluster.Decide, to keep the stack of a write shallow.
+// Write implements service.Call. It inlines Edge.Rule and auditedCluster.Update, to keep the stack of a write shallow.
 func (c *call) Write(ctx context.Context, subject record.Subject, request record.RequestID, fn service.WriteFunc,
 	replay service.ReplayFunc) (fhir.Response, error) {
 	node := c.edge.rawCluster()

@@ -39,7 +39,7 @@ type Notice struct {
 	// LocalID and Subject set the message headers of the same names.
 	LocalID string `json:"localId,omitempty"`
 	Subject string `json:"subject,omitempty"`
-	// If set, [OrderingGroup] names an ordering group: messages to a mailbox that stay in order even if some need a transfer.
+	// If set, OrderingGroup names an ordering group: messages to a mailbox that stay in order even if some need a transfer.
 	OrderingGroup string `json:"line,omitempty"`
 	// Hook is the ID of a webhook.
 	Hook string `json:"hook,omitempty"`
@@ -57,7 +57,7 @@ type Notice struct {
 	Body   []byte `json:"-"`
 	// FailureReason is the reason why the notification failed after it left the outbox.
 	FailureReason string `json:"givenUp,omitempty"`
-	// RecheckPatients lists the patients that [ShouldWithhold] checks.
+	// RecheckPatients lists the patients that [Notice.ShouldWithhold] checks.
 	RecheckPatients []string `json:"about,omitempty"`
 	// AuditPatients lists the patients for the audit entry of a download.
 	AuditPatients []string `json:"of,omitempty"`

@@ -89,7 +89,7 @@ type Message struct {
 	Ended   int64 `json:"ended,omitempty"`
 
 	State State `json:"state,omitempty"`
-	// Chunks is the total number of chunks. [ChunksReceived] and Size are the number and bytes of those received.
+	// Chunks is the total number of chunks. ChunksReceived and Size are the number and bytes of those received.
 	Chunks         int   `json:"chunks,omitempty"`
 	ChunksReceived int   `json:"here,omitempty"`
 	Size           int64 `json:"size,omitempty"`
@@ -140,8 +140,8 @@ func messageKey(id string) (record.Key, bool) {
 	return record.Key{Subject: Subject(to), Table: record.Messages, Rest: id}, ok
 }
 
-// ContentSubject returns the subject of a message's chunks, once [WithContentSubject] has chosen it. It is in the mailbox's slot,
-// but has its own transaction queue.
+// ContentSubject returns the subject of a message's chunks, once [Message.WithContentSubject] has chosen it. It is in
+// the mailbox's slot, but has its own transaction queue.
 func (m Message) ContentSubject() record.Subject {
 	return record.Subject("mailbox-content/" + m.Content)
 }
