@@ -25,7 +25,7 @@ func checked(t *testing.T, n *cluster.Node) (cluster.CheckReport, []string) {
 	return report, lines
 }
 
-func TestCheckAgreesWithASoundNode(t *testing.T) {
+func TestCheckPassesOnHealthyNode(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		n := StartNode(t, NodeConfig(dir))
@@ -46,7 +46,7 @@ func TestCheckAgreesWithASoundNode(t *testing.T) {
 }
 
 // Check detects each kind of injected difference between bleve and the store.
-func TestCheckFindsWhatIsWrongInTheIndex(t *testing.T) {
+func TestCheckFindsIndexErrors(t *testing.T) {
 	t.Parallel()
 	for problem, plant := range map[string]func(n *cluster.Node, r *shard.Replica) error{
 		"lacks a document": func(n *cluster.Node, r *shard.Replica) error {

@@ -177,7 +177,7 @@ func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 }
 
 // Covering postings are written only if every node supports them. Search results are the same either way.
-func TestPostingsCoverWhenAllKnowHow(t *testing.T) {
+func TestCoveringPostingsWaitForClusterVersion(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name   string

@@ -67,7 +67,7 @@ func TestCollectionIsInvisible(t *testing.T) {
 	}
 }
 
-func TestACollectionGoesInSmallSteps(t *testing.T) {
+func TestCollectionRunsInSmallSteps(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)

@@ -100,7 +100,7 @@ func changedSeed(t testing.TB) uint64 {
 }
 
 // A corrupt byte in any file is detected, never affects a result, and is repaired from other replicas.
-func TestAChangedByteIsNoticedAndRepaired(t *testing.T) {
+func TestCorruptionIsDetectedAndRepaired(t *testing.T) {
 	t.Parallel()
 	order := rand.New(rand.NewPCG(changedSeed(t), 1)).Perm(len(kinds))
 	order = order[:testenv.Size(4, len(order))]
@@ -215,7 +215,7 @@ func TestALogThatLacksEntriesIsRepaired(t *testing.T) {
 }
 
 // A standalone node cannot repair corruption, so it does not start.
-func TestAChangedByteOfALoneNodeIsRefused(t *testing.T) {
+func TestStandaloneNodeRejectsCorruption(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		n := StartNode(t, NodeConfig(dir))
@@ -348,7 +348,7 @@ func TestEncryptedDirectoryHasNoPlaintext(t *testing.T) {
 }
 
 // Wrong, missing and outdated keys are reported at startup, and no file is changed.
-func TestKeysOfAFolder(t *testing.T) {
+func TestDataDirectoryKeys(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		with := func(versions ...int) cluster.Config {

@@ -34,7 +34,7 @@ func TestALateOpenErasesNoVoter(t *testing.T) {
 }
 
 // A replica that is erased and re-added keeps its term and vote, because other servers may still count it as a voter.
-func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
+func TestErasedReplicaKeepsTermAndVote(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
@@ -62,7 +62,7 @@ func TestAnErasedReplicaKeepsItsPromises(t *testing.T) {
 
 // The planner does not wait for a joining node that dies before it follows the control group. Its move would block the
 // group's repair.
-func TestADeadJoinerHoldsNothingUp(t *testing.T) {
+func TestDeadJoinerDoesNotBlockRepair(t *testing.T) {
 	now := time.Now()
 	node := func(id string, s placement.State) placement.Node {
 		return placement.Node{ID: id, Incarnation: "1", DataCentre: id, State: s, Since: now}

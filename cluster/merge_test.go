@@ -447,7 +447,7 @@ func TestBackupsAcrossAMerge(t *testing.T) {
 	})
 }
 
-func TestMergesThatAreRefused(t *testing.T) {
+func TestRejectedMerges(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		config := NodeConfig(t.TempDir())
 		config.Shards = 4

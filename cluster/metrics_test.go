@@ -10,7 +10,7 @@ import (
 )
 
 // A series that came and went with the leadership would leave alerts without a value on most nodes.
-func TestFollowersHaveTheSeriesOfLeaders(t *testing.T) {
+func TestFollowersExportLeaderMetrics(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		for k, n := range StartCluster(t, 3) {
 			registry := prometheus.NewRegistry()

@@ -283,7 +283,7 @@ func TestARemovedNodeComesBack(t *testing.T) {
 }
 
 // A node cannot run from a copy of a running node's data directory.
-func TestACopiedFolderIsRefused(t *testing.T) {
+func TestCopiedDataDirectoryIsRejected(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3)
 		config := NetworkConfig(t, t.TempDir(), "n3")

@@ -67,7 +67,7 @@ func TestSearchIsAsFreshAsARead(t *testing.T) {
 	})
 }
 
-func TestDecideAnswersARetryWithTheFirstOutcome(t *testing.T) {
+func TestUpdateReplaysFirstOutcome(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
@@ -93,7 +93,7 @@ func TestDecideAnswersARetryWithTheFirstOutcome(t *testing.T) {
 	})
 }
 
-func TestDecideReturnsTheRulesErrorAndChangesNothing(t *testing.T) {
+func TestFailedUpdateChangesNothing(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
@@ -108,7 +108,7 @@ func TestDecideReturnsTheRulesErrorAndChangesNothing(t *testing.T) {
 	})
 }
 
-func TestARuleThatPanicsLeavesNothingBehind(t *testing.T) {
+func TestPanickingTransactionReleasesResources(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		func() {
@@ -121,7 +121,7 @@ func TestARuleThatPanicsLeavesNothingBehind(t *testing.T) {
 }
 
 // If the local replica is removed just before a transaction reads it, the transaction uses another node.
-func TestADecisionWhoseReplicaIsGoneIsTakenElsewhere(t *testing.T) {
+func TestUpdateOnRemovedReplicaIsRetried(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		t.Cleanup(func() { _ = n.Close() })
@@ -139,7 +139,7 @@ func TestADecisionWhoseReplicaIsGoneIsTakenElsewhere(t *testing.T) {
 
 // If one attempt has an unknown outcome, a later failure must not imply that nothing was written, unless the error
 // comes from the transaction function.
-func TestDecideDoesNotForgetAnUnknownOutcome(t *testing.T) {
+func TestUpdatePreservesUnknownOutcome(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
@@ -163,7 +163,7 @@ func TestDecideDoesNotForgetAnUnknownOutcome(t *testing.T) {
 }
 
 // With many writers on few subjects, the versions equal the number of acknowledged writes.
-func TestDecideLosesNoUpdate(t *testing.T) {
+func TestUpdateLosesNoWrite(t *testing.T) {
 	t.Parallel()
 	n := StartNode(t, NodeConfig(t.TempDir()))
 	defer CloseNode(t, n)
@@ -186,7 +186,7 @@ func TestDecideLosesNoUpdate(t *testing.T) {
 	}
 }
 
-func TestViewRefusesAPositionFromElsewhere(t *testing.T) {
+func TestViewRejectsForeignPosition(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
@@ -201,7 +201,7 @@ func TestViewRefusesAPositionFromElsewhere(t *testing.T) {
 	})
 }
 
-func TestWipeEmptiesEverythingButWhatIsKept(t *testing.T) {
+func TestWipeKeepsOnlyListedTables(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartNode(t, NodeConfig(t.TempDir()))
 		defer CloseNode(t, n)
@@ -236,7 +236,7 @@ func TestWipeEmptiesEverythingButWhatIsKept(t *testing.T) {
 	})
 }
 
-func TestTheClusterClockMovesAndIsRemembered(t *testing.T) {
+func TestClusterClockOffsetSurvivesRestart(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		n := StartNode(t, NodeConfig(dir))
@@ -258,7 +258,7 @@ func TestTheClusterClockMovesAndIsRemembered(t *testing.T) {
 	})
 }
 
-func TestStartRefusesAnotherNodesFolder(t *testing.T) {
+func TestStartRejectsAnotherNodesDirectory(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		CloseNode(t, StartNode(t, NodeConfig(dir)))

@@ -226,7 +226,7 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 
 // With AutoLeases, leases start when a second data centre joins. A follower takes one when it serves reads, but not
 // under a write-only load.
-func TestLeasesBeginByThemselves(t *testing.T) {
+func TestLeasesStartAutomatically(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		auto := func(c *cluster.Config) { c.Shards, c.ReadLeases, c.AutoLeases = 1, false, true }
 		nodes := StartCluster(t, 3, auto, func(c *cluster.Config) { c.DataCentre = "leeds" })

@@ -53,7 +53,7 @@ func inTown(name, town string) *index.Query {
 
 // Records written with fewer terms stay searchable throughout reindexing. Afterwards, a search too broad for postings
 // uses the new terms, even if the search records are unchanged.
-func TestSearchRecordsAreMadeAgain(t *testing.T) {
+func TestSearchRecordsAreRebuilt(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const people = shard.WideFrom + 100
 		config := NodeConfig(t.TempDir())

@@ -15,7 +15,7 @@ import (
 )
 
 // A write acknowledged by one node is immediately readable and searchable on every node.
-func TestThreeNodesAnswerAsOne(t *testing.T) {
+func TestWritesAreVisibleOnEveryNode(t *testing.T) {
 	t.Parallel()
 	nodes := StartCluster(t, 3)
 	for i := range 60 {

@@ -401,7 +401,7 @@ func TestAFullLeaderTriesAgain(t *testing.T) {
 }
 
 // A standalone node's status explains how to add nodes, unless it is configured for one replica.
-func TestALoneNodeSaysHowOthersJoin(t *testing.T) {
+func TestStandaloneNodeExplainsHowToJoin(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		for voters, want := range map[int]bool{0: true, 1: false} {
 			config := NodeConfig(t.TempDir())

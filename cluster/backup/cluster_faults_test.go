@@ -304,7 +304,7 @@ func (d distant) Write(p []byte) (int, error) {
 // A client writes to the shards in turn, and one leader receives each hold later than the others. No cut may contain a
 // write without all writes that were acknowledged before it started. As a control, the test reads each shard's visible
 // index without a hold, and expects that cut to be inconsistent.
-func TestACutIsOneMoment(t *testing.T) {
+func TestCutIsConsistentAcrossShards(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, FastBackups, func(c *cluster.Config) { c.Shards = 3 })
 		Settle(t, nodes[0]) // leaders are spread
@@ -378,7 +378,7 @@ func TestACutIsOneMoment(t *testing.T) {
 }
 
 // During a hold, writes are applied but not acknowledged. A hold is invalid if it expires or its leader is deposed.
-func TestAHold(t *testing.T) {
+func TestHoldDelaysAcknowledgements(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards = 1 })
 		hold := func(id uint64) (r *shard.Replica, visible uint64) {

@@ -87,7 +87,7 @@ func TestBackupAndRestore(t *testing.T) {
 }
 
 // A shard gets a new base when its log no longer reaches back, its key is old, or its chain is damaged.
-func TestABackupTakesNewBases(t *testing.T) {
+func TestBackupTakesNewBases(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		versions := &KeySource{Versions: []int{1}}
 		keys, job := OpenKeyring(t, versions), backup.Job{Archive: t.TempDir()}
@@ -147,7 +147,7 @@ func TestABackupTakesNewBases(t *testing.T) {
 	})
 }
 
-func TestBackupsThatAreRefused(t *testing.T) {
+func TestRejectedBackups(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 2, FastBackups, func(c *cluster.Config) {
 			c.Shards, c.Voters = 1, 2
@@ -217,7 +217,7 @@ func TestBackupResumes(t *testing.T) {
 }
 
 // A cancelled backup leaves no marker that would prevent pruning.
-func TestABackupIsCancelled(t *testing.T) {
+func TestBackupCancellation(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, job := StartPopulated(t, 1, func(c *cluster.Config) { c.CopyBytesPerSecond = 32 }), backup.Job{Archive: t.TempDir()}
 		Update(t, n, "large", record.RequestID{}, func(record.Reader) (record.Mutation, error) { // hours at this rate
@@ -325,7 +325,7 @@ func TestRestoreResumes(t *testing.T) {
 		if err := recovery.Restore(t.Context(), other); err == nil || !strings.Contains(err.Error(), "has a part of") {
 			t.Errorf("another moment into the same folder: %v", err)
 		}
-		refused := 0
+		rejected := 0
 		for i := 0; i < len(disk.crashes); i += 1 + len(disk.crashes)/(4**backupRounds) {
 			r.FS = disk.crashes[i]
 			config := NodeConfig(r.Dir)
@@ -334,7 +334,7 @@ func TestRestoreResumes(t *testing.T) {
 				CheckAllPatients(t, []*cluster.Node{done}, people)
 				CloseNode(t, done)
 				continue
-			} else if refused++; !errors.Is(err, datadir.ErrRestoring) {
+			} else if rejected++; !errors.Is(err, datadir.ErrRestoring) {
 				t.Fatalf("crash %d: %v", i, err)
 			}
 			restored := RestoreStandalone(t, r)
@@ -345,7 +345,7 @@ func TestRestoreResumes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if refused == 0 {
+		if rejected == 0 {
 			t.Errorf("none of %d crashes was in the middle", len(disk.crashes))
 		}
 	})
@@ -353,7 +353,7 @@ func TestRestoreResumes(t *testing.T) {
 
 // A deposed leader finishes its backup after the next leader has read the archive. Shipping then continues from that
 // backup.
-func TestShippingFollowsABackupThatCameLate(t *testing.T) {
+func TestShippingContinuesFromLateBackup(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, location := StartPopulated(t, 10), t.TempDir()
 		Until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })

@@ -18,7 +18,7 @@ import (
 )
 
 // An undeliverable message becomes a dead letter without affecting others, and can be listed and resent.
-func TestADeadLetterIsListedAndSentAgain(t *testing.T) {
+func TestDeadLetterIsListedAndResent(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, p := StartMailNode(t)
 		p.Reject("s bad")
@@ -52,7 +52,7 @@ func dead0(n *cluster.Node) string {
 }
 
 // A delivery that fails for days becomes a dead letter, but later ones do not.
-func TestDeliveriesAreGivenUpAfterDays(t *testing.T) {
+func TestFailingDeliveriesBecomeDeadLetters(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, p := StartMailNode(t)
 		p.SetClosed("m1", true)
@@ -75,10 +75,10 @@ func TestDeliveriesAreGivenUpAfterDays(t *testing.T) {
 func TestMissingTargetIsDeadLetteredInBatches(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const all = 3 * jobs.DeliveryCount
-		asked := atomic.Int64{}
+		attempts := atomic.Int64{}
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			c.Outbox.Deliver = func(record.Reader, record.Subject, []cluster.Delivery, time.Time) (record.Mutation, error) {
-				asked.Add(1)
+				attempts.Add(1)
 				return record.Mutation{}, cluster.ErrNoneDeliverable
 			}
 		})
@@ -95,21 +95,21 @@ func TestMissingTargetIsDeadLetteredInBatches(t *testing.T) {
 			dead, err := n.Jobs().DeadLetters(t.Context(), 2*all)
 			return err == nil && len(dead) == all
 		})
-		if asked.Load() > 6 { // allow for retried transactions
-			t.Errorf("the target was asked %d times", asked.Load())
+		if attempts.Load() > 6 { // allow for retried transactions
+			t.Errorf("the target was asked %d times", attempts.Load())
 		}
 	})
 }
 
 // Undeliverable messages are found by bisection, and the rest are still delivered in batches.
-func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
+func TestDeadLetterDoesNotSlowItsTarget(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const all, each = 10 * jobs.DeliveryCount, 200
-		asked := atomic.Int64{}
+		attempts := atomic.Int64{}
 		n, p := StartMailNode(t, func(c *cluster.Config) {
 			deliver := c.Outbox.Deliver
 			c.Outbox.Deliver = func(v record.Reader, to record.Subject, deliveries []cluster.Delivery, now time.Time) (record.Mutation, error) {
-				asked.Add(1)
+				attempts.Add(1)
 				return deliver(v, to, deliveries, now)
 			}
 		})
@@ -134,8 +134,8 @@ func TestADeadLetterDoesNotSlowItsTarget(t *testing.T) {
 		if dead, err := n.Jobs().DeadLetters(t.Context(), all); err != nil || len(dead) != p.RejectedCount() {
 			t.Errorf("%d dead letters, %v", len(dead), err)
 		}
-		if most := int64(all/jobs.DeliveryCount + 30*p.RejectedCount()); asked.Load() > most {
-			t.Errorf("the target was asked %d times, want %d at most", asked.Load(), most)
+		if most := int64(all/jobs.DeliveryCount + 30*p.RejectedCount()); attempts.Load() > most {
+			t.Errorf("the target was asked %d times, want %d at most", attempts.Load(), most)
 		}
 	})
 }
@@ -202,7 +202,7 @@ func TestUnavailableShardCausesNoDeadLetters(t *testing.T) {
 
 // A delivery that always fails as unavailable, although its shard accepts other writes, does not block the queue for
 // ever.
-func TestAStuckDeliveryIsGivenUp(t *testing.T) {
+func TestStuckDeliveryBecomesDeadLetter(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
 			deliver := c.Outbox.Deliver
@@ -228,7 +228,7 @@ func TestAStuckDeliveryIsGivenUp(t *testing.T) {
 }
 
 // A shard keeps only as many dead letters per target as operators can list.
-func TestTheOldestDeadLettersGo(t *testing.T) {
+func TestOldestDeadLettersAreDropped(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, p := StartMailNode(t)
 		p.Reject("s bad")
@@ -260,7 +260,7 @@ func addDeadLetters(t *testing.T, n *cluster.Node, from, to int) (queue record.S
 }
 
 // A replayed dead letter can be dead-lettered again, even if it is the oldest.
-func TestTheOldestDeadLetterIsGivenUpAgain(t *testing.T) {
+func TestOldestDeadLetterCanFailAgain(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t)
 		queue := addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
@@ -347,7 +347,7 @@ type fastClock struct {
 func (c fastClock) Now() time.Time { return c.SystemClock.Now().Add(time.Duration(c.by.Load())) }
 
 // A replay that would outlast a request is done in parts, with each event sent once.
-func TestALongReplayIsMadeInParts(t *testing.T) {
+func TestLongReplayRunsInBatches(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const all = 3 * jobs.OutboxEvents
 		clock := fastClock{by: &atomic.Int64{}}
@@ -382,7 +382,7 @@ func TestALongReplayIsMadeInParts(t *testing.T) {
 }
 
 // A replay while the outbox is lagging does not suppress pending deliveries.
-func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
+func TestReplayWhileOutboxLags(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t)
 		cursor := n.Table().ShardOf("s").Claim().InternalSubject("cursor")
@@ -409,7 +409,7 @@ func TestReplayBeforeTheOutboxIsThere(t *testing.T) {
 }
 
 // A former leader's delayed transaction on an emptied queue must not delete a queue that has since been recreated.
-func TestALateDecisionOnAQueueLeavesTheNextAlone(t *testing.T) {
+func TestStaleTransactionKeepsRecreatedQueue(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t)
 		s := n.Table().ShardOf("s")

@@ -102,7 +102,7 @@ func TestCursorUpdatesAreBatched(t *testing.T) {
 }
 
 // Delivered also waits for the events that deliveries emit.
-func TestDeliveriesMakeEvents(t *testing.T) {
+func TestDeliveriesEmitEvents(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, _ := StartMailNode(t)
 		for i := range 10 {
@@ -157,7 +157,7 @@ func (l lagging) Put(key record.Key, body []byte) {
 }
 
 // Acknowledged subscriptions match even if the shard's leader lags behind the control group.
-func TestALateNodeMatchesWithWhatWasAcknowledged(t *testing.T) {
+func TestLaggingNodeMatchesAcknowledgedSubscriptions(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) {
 			p := NewMail()
@@ -180,7 +180,7 @@ func TestALateNodeMatchesWithWhatWasAcknowledged(t *testing.T) {
 }
 
 // A lagging node must not dead-letter queued deliveries because it has not seen their mailbox yet.
-func TestALateNodeKnowsTheTargetsOfItsQueues(t *testing.T) {
+func TestLaggingNodeKeepsQueuedDeliveries(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) {
 			p := NewMail()
@@ -284,7 +284,7 @@ type forwardClock struct {
 func (c *forwardClock) Now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 
 // A round spends limited time on a slow target and queues the rest.
-func TestASlowTargetHasTheRestQueued(t *testing.T) {
+func TestDeliveriesToSlowTargetAreQueued(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		clock := &forwardClock{}
 		n, _ := StartMailNode(t, func(c *cluster.Config) {
@@ -305,7 +305,7 @@ func TestASlowTargetHasTheRestQueued(t *testing.T) {
 }
 
 // Deliveries that exceed the mutation size limit together are sent in smaller batches.
-func TestDeliveriesThatAreTooLargeTogetherAreGivenAlone(t *testing.T) {
+func TestOversizedDeliveryBatchIsSplit(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, p := StartMailNode(t)
 		p.SetClosed("m1", true)
@@ -343,7 +343,7 @@ func TestEveryNodeListsTheRecentEventsOfASubject(t *testing.T) {
 
 // No event is lost under constant leader changes, mailbox failures and the loss of a node. BenchmarkOutboxUnderKills is
 // the large version.
-func TestNoEventIsLostHoweverLeadersChange(t *testing.T) {
+func TestNoEventIsLostAcrossLeaderChanges(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		p := NewMail()
 		nodes := StartCluster(t, 3, p.Configure, func(c *cluster.Config) { c.Shards = 4 })

@@ -62,7 +62,7 @@ func backlogOf(t *testing.T, n *cluster.Node, kind string) (backlog placement.Ba
 
 // One kind of work costs a thousand times as much as usual, and has a backlog in every shard. Requests, jobs that
 // compute, jobs that wait for the network and plain timers all keep their pace on a simulated machine with two cores.
-func TestExpensiveJobsDoNotTakeTheNode(t *testing.T) {
+func TestExpensiveJobsDoNotStarveOtherWork(t *testing.T) {
 	const expensiveJobs, expensiveTimers, cheapJobs, networkJobs, cheapTimers record.Table = 210, 211, 212, 213, 214
 	const cost, backlog, others = 300 * time.Microsecond, 1200, 100
 	for kind, expensive := range map[string]record.Table{"quality": expensiveJobs, "timer": expensiveTimers} {

@@ -30,7 +30,7 @@ func handOver(ctx context.Context, nodes []*cluster.Node, round int) {
 }
 
 // Every timer fires exactly once under constant leader changes. AdvanceClock waits for the timers on all nodes.
-func TestTimersFireOnceHoweverLeadersChange(t *testing.T) {
+func TestTimersFireOnceAcrossLeaderChanges(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, WithAlarms, func(c *cluster.Config) { c.Shards = 4 })
 		subjects, each := testenv.Size(12, 60), 3
@@ -72,7 +72,7 @@ func TestTimersFireOnceHoweverLeadersChange(t *testing.T) {
 }
 
 // No timer is lost when a node stops or restarts.
-func TestTimersOutliveALeader(t *testing.T) {
+func TestTimersSurviveLeaderLoss(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, WithAlarms)
 		for i := range 30 {

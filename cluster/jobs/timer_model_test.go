@@ -85,7 +85,7 @@ func (m *chimeModel) run() {
 }
 
 // Under random writes, deletes, clock changes and restarts, exactly the due timers fire, once each.
-func TestTimersDoWhatTheModelSays(t *testing.T) {
+func TestTimersMatchModel(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		dir, err := os.MkdirTemp("", "chimes")

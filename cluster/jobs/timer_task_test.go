@@ -29,7 +29,7 @@ func forget(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, erro
 
 // Rewriting a record while its task runs does not start a second task. If it is due again, it runs after the first
 // finishes.
-func TestARecordsJobsRunOneAtATime(t *testing.T) {
+func TestJobsOfOneRecordRunSerially(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		var begun atomic.Int64
 		first := make(chan struct{})

@@ -55,7 +55,7 @@ func TestAdvanceClockRunsDueTimers(t *testing.T) {
 }
 
 // A timer fires on time without AdvanceClock, even if it is set for earlier than the loop's next wake-up.
-func TestATimerFiresByItself(t *testing.T) {
+func TestTimerFiresWhenDue(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := alarmNode(t)
 		SetAlarm(t, n, AlarmKey("s", "late"), "3600")
@@ -69,7 +69,7 @@ func TestATimerFiresByItself(t *testing.T) {
 }
 
 // Rewriting or deleting a record cancels its previous timer.
-func TestAChangedRecordsTimerIsOver(t *testing.T) {
+func TestChangingRecordCancelsTimer(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := alarmNode(t)
 		SetAlarm(t, n, AlarmKey("s", "later"), "60")
@@ -129,12 +129,12 @@ func TestFailingTimerDoesNotBlockOthers(t *testing.T) {
 	for name, fails := range rules {
 		RunSimulated(t, name, func(t *testing.T) {
 			var mu sync.Mutex
-			asked, healthy := 0, false
+			attempts, healthy := 0, false
 			n := alarmNode(t, func(c *cluster.Config) {
 				c.Timers[sick] = func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 					mu.Lock()
 					defer mu.Unlock()
-					asked++
+					attempts++
 					if healthy {
 						return record.Mutation{Writes: []record.Write{{Key: key}}}, nil
 					}
@@ -150,8 +150,8 @@ func TestFailingTimerDoesNotBlockOthers(t *testing.T) {
 			Until(t, "the other rung", func() bool { return len(FiredAlarms(t, n, "s")) == 1 })
 			AdvanceClock(t, n, time.Second)
 			mu.Lock()
-			if asked == 0 || asked > 20 {
-				t.Errorf("asked %d times", asked)
+			if attempts == 0 || attempts > 20 {
+				t.Errorf("asked %d times", attempts)
 			}
 			healthy = true
 			mu.Unlock()
@@ -234,7 +234,7 @@ func TestTaskResultIsStoredOnce(t *testing.T) {
 }
 
 // Slow tasks do not use the slots of another kind of task, in the same table or another.
-func TestAKindOfJobHoldsUpNoOther(t *testing.T) {
+func TestJobKindsDoNotBlockEachOther(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const others record.Table = 204
 		var mu sync.Mutex

@@ -238,12 +238,12 @@ func plants() []plant {
 		{
 			name: "a cut holds no leader", backups: true, shards: 3,
 			edits: []edit{{"cluster/shard/lease_grants.go", "if g.hold.term == term {", "if false {"}},
-			pkg:   "./cluster/backup", test: "^TestAHold$",
+			pkg:   "./cluster/backup", test: "^TestHoldDelaysAcknowledgements$",
 		},
 		{
 			name: "a cut counts without a proof", backups: true, shards: 3,
 			edits: []edit{{"cluster/shard/hold.go", "if held == 0 {\n\t\t\treturn ErrNotLeader", "if held >= 0 {\n\t\t\treturn nil"}},
-			pkg:   "./cluster/backup", test: "^TestAHold$",
+			pkg:   "./cluster/backup", test: "^TestHoldDelaysAcknowledgements$",
 		},
 		{
 			name: "a restore leaves out the last entry", backups: true,

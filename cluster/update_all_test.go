@@ -13,7 +13,7 @@ import (
 )
 
 // UpdateAll returns the same results as Decide on every node, including for repeated subjects and failing transactions.
-func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
+func TestUpdateAllMatchesUpdate(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3)
 		refused := errors.New("no")
@@ -59,7 +59,7 @@ func TestDecideAllAnswersAsDecideDoes(t *testing.T) {
 }
 
 // Concurrent batches from several nodes lose no update. Conflicting transactions are retried individually.
-func TestDecideAllLosesNoUpdate(t *testing.T) {
+func TestUpdateAllLosesNoWrite(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3)
 		const people, rounds = 20, 8
@@ -90,7 +90,7 @@ func TestDecideAllLosesNoUpdate(t *testing.T) {
 }
 
 // Every node rejects an oversized mutation, even if it is alone in its batch.
-func TestDecideAllRefusesWhatIsTooLarge(t *testing.T) {
+func TestUpdateAllRejectsOversizedMutation(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3)
 		large := func(record.Reader) (record.Mutation, error) {
