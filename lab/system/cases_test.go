@@ -22,7 +22,7 @@ func TestSharedCases(t *testing.T) {
 	for _, name := range []string{
 		"demographics-and-pointers", "services", "clients", "clients-2", "clients-3", "clients-4", "own-records",
 		"bulk-data", "immunisations", "referrals-and-booking", "deaths-and-data-quality",
-		"registration-and-registries", "retrieval-and-directory",
+		"registration-and-registries", "retrieval-and-directory", "choice-and-audits",
 	} {
 		args = append(args, filepath.Join(cases, name+".json"))
 	}

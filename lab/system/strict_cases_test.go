@@ -38,7 +38,8 @@ func TestSharedCasesStrict(t *testing.T) {
 		"--data", data, "--encryption-key-file", key, "--otlp", address, "--log-level", "debug")
 	proxy.serve(t, node)
 	out, _ := exec.Command(python, filepath.Join(cases, "run"), "--base", server.URL,
-		filepath.Join(cases, "demographics-and-pointers.json"), filepath.Join(cases, "services.json")).CombinedOutput() // the sandboxOnly cases make it exit with 1
+		filepath.Join(cases, "demographics-and-pointers.json"), filepath.Join(cases, "services.json"),
+		filepath.Join(cases, "choice-and-audits.json")).CombinedOutput() // the sandboxOnly cases make it exit with 1
 	lines := strings.Split(strings.TrimSpace(string(out)), "\n")
 	failed := map[string]bool{}
 	why := ""
