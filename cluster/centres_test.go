@@ -28,7 +28,7 @@ func inCentres(centres ...string) func(*cluster.Config) {
 // changeCentres makes a change, and waits until the moves that it causes have finished.
 func changeCentres(t *testing.T, n *cluster.Node, intent placement.Intent) (s placement.Status) {
 	t.Helper()
-	RetryUntilLeader(t, func() error { return cluster.Centres{Control: n.Control()}.ChangeCentres(t.Context(), intent) })
+	RetryUntilLeader(t, func() error { return n.Control().Centres.ChangeCentres(t.Context(), intent) })
 	RetryUntilLeader(t, func() error { return n.Table().AwaitControl(t.Context()) })
 	Until(t, "the moves have finished", func() bool {
 		Pause(t, 100*time.Millisecond)

@@ -6,6 +6,7 @@ import (
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
+	"vertebra/consensus/pacing"
 )
 
 // A replica has diverged if it has applied entries that its group no longer has (consensus.DivergedError). This happens
@@ -40,9 +41,7 @@ func (rs *replicaSet) replaceDiverged(r *shard.Replica, why *consensus.DivergedE
 			return
 		}
 		rs.host.Log.Error("cannot replace a diverged replica; will retry", "shard", r.ID, "error", err)
-		select {
-		case <-rs.host.Clock.Base.After(restoreRetryDelay):
-		case <-rs.host.Background.Ctx.Done():
+		if !pacing.SleepOn(rs.host.Background.Ctx, rs.host.Clock.Base, restoreRetryDelay) {
 			return
 		}
 	}

@@ -78,7 +78,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	}
 	n.table.InitRoutes(n.BootstrapInfo().Shards)
 	defer n.control.ContactPeers()()
-	if err := n.replicas.openReplicas(n.control.First); err != nil {
+	if err := n.replicas.openReplicas(n.control.InitialPlacement()); err != nil {
 		return nil, err
 	}
 	ctx, run := n.host.Background.Ctx, n.host.Background.Run
@@ -150,7 +150,7 @@ func (n *Node) AwaitServing(ctx context.Context) error {
 	if err == nil {
 		err = control.AwaitVersions(ctx, n.control)
 	}
-	return errors.Join(err, n.control.Monitor.AwaitCatchUp(ctx, n.control.Operator.Status))
+	return errors.Join(err, n.control.Monitor.AwaitCatchUp(ctx, n.control.Status))
 }
 
 // ErrCatchingUp means that a starting node does not yet store what its shards have committed.

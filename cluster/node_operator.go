@@ -16,7 +16,7 @@ import (
 
 // Status returns the cluster status, including the age of the last backup.
 func (n *Node) Status(ctx context.Context) (placement.Status, error) {
-	status, err := n.control.Operator.Status(ctx)
+	status, err := n.control.Status(ctx)
 	if report, unknown := n.backups.Report(ctx); err == nil && unknown == nil {
 		report.Describe(&status)
 	}
@@ -25,12 +25,12 @@ func (n *Node) Status(ctx context.Context) (placement.Status, error) {
 
 // Explain returns a subject's shard and the route that requests take to it from this node.
 func (n *Node) Explain(ctx context.Context, subject record.Subject) (placement.Route, error) {
-	return n.control.Operator.Explain(ctx, subject)
+	return n.control.Explain(ctx, subject)
 }
 
 // Preview returns the expected result of a change, or the reason for rejecting it, without making the change.
 func (n *Node) Preview(intent placement.Intent) (placement.Forecast, error) {
-	return n.control.Operator.Preview(intent)
+	return n.control.Preview(intent)
 }
 
 // AddNode makes a joining or draining node active.

@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/consensus/condlock"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 )
 
@@ -251,10 +252,7 @@ func (rs *replicaSet) rejoin(r *shard.Replica) {
 			return
 		}
 		rs.host.Log.Warn("cannot complete a shard's snapshot transfer; will retry", "shard", r.ID, "error", err)
-		select {
-		case <-rs.host.Clock.Base.After(restoreRetryDelay):
-		case <-r.Ctx.Done():
-		}
+		pacing.SleepOn(r.Ctx, rs.host.Clock.Base, restoreRetryDelay)
 	}
 }
 

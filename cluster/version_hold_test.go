@@ -39,7 +39,7 @@ func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
 			CheckNoneFailed(t, nodes)
 		}
 		finalise := func() error {
-			_, err := cluster.Versions{Control: nodes[0].Control()}.Finalise(t.Context())
+			_, err := nodes[0].Control().Versions.Finalise(t.Context())
 			return err
 		}
 		for i := range nodes {
@@ -82,7 +82,7 @@ func TestFinalisingDoesNotReleaseTheNextUpgrade(t *testing.T) {
 			if version > shard.VersionNewest-2 {
 				awaitProblem(t, n, placement.Note, "the cluster version is held")
 				untilWriting(t, []*cluster.Node{n}, version-1)
-				if got, err := (cluster.Versions{Control: n.Control()}).Finalise(t.Context()); got != version || err != nil {
+				if got, err := n.Control().Versions.Finalise(t.Context()); got != version || err != nil {
 					t.Fatalf("finalised version %d, %v; want %d", got, err, version)
 				}
 			}

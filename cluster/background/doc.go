@@ -15,5 +15,5 @@
 //
 // Workers sleep instead of yielding, because Go polls the network promptly only when a processor is idle.
 //
-// The package imports nothing else from this repository, so services may use it.
+// The package imports only package pacing from this repository, so services may use it.
 package background

@@ -111,53 +111,53 @@ var errUnreachable = errors.New("does not answer")
 const callTimeout = 20 * time.Second
 
 // send sends a request to a node, which may be this one. Its errors name the node.
-func (s *Service) send(ctx context.Context, server string, q request) (a response, err error) {
+func (s *Service) send(ctx context.Context, server string, req request) (resp response, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if server == s.node.Host.Server {
-		a = s.handle(ctx, q)
-	} else if s.node.Host.CallJSON(ctx, server, shard.CallBackup, q, &a) != nil {
+	if server == s.host.Server {
+		resp = s.handle(ctx, req)
+	} else if s.host.CallJSON(ctx, server, shard.CallBackup, req, &resp) != nil {
 		return response{}, fmt.Errorf("%s %w", nodeOf(server), errUnreachable)
 	}
-	if a.Error != "" {
-		return a, fmt.Errorf("%s: %s", nodeOf(server), a.Error)
+	if resp.Error != "" {
+		return resp, fmt.Errorf("%s: %s", nodeOf(server), resp.Error)
 	}
-	return a, nil
+	return resp, nil
 }
 
 // Handle handles a shard.CallBackup.
 func (s *Service) Handle(ctx context.Context, body []byte) ([]byte, error) {
-	return shard.HandleJSON(body, func(q request) (response, error) {
+	return shard.HandleJSON(body, func(req request) (response, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		return s.handle(ctx, q), nil
+		return s.handle(ctx, req), nil
 	})
 }
 
-func (s *Service) handle(ctx context.Context, q request) (a response) {
+func (s *Service) handle(ctx context.Context, req request) (resp response) {
 	var err error
 	switch {
-	case q.Hold != nil:
-		a.Held = s.hold(*q.Hold)
-	case q.Release != 0:
-		a.Held = s.release(ctx, q.Release)
-	case q.Probe != nil:
-		_, err = s.reach(ctx, *q.Probe)
-	case q.Base != nil:
-		a.Base, err = s.base(ctx, *q.Base)
-	case q.Ship != nil:
-		a.Shipped, err = s.ship(ctx, *q.Ship)
-	case q.Fetch != nil:
-		a.Fetched, err = s.readFragment(*q.Fetch)
-	case q.Progress:
-		a.Progress = s.progress()
+	case req.Hold != nil:
+		resp.Held = s.source.hold(*req.Hold)
+	case req.Release != 0:
+		resp.Held = s.source.release(ctx, req.Release)
+	case req.Probe != nil:
+		_, err = s.source.reach(ctx, *req.Probe)
+	case req.Base != nil:
+		resp.Base, err = s.source.base(ctx, *req.Base)
+	case req.Ship != nil:
+		resp.Shipped, err = s.source.ship(ctx, *req.Ship)
+	case req.Fetch != nil:
+		resp.Fetched, err = s.source.readFragment(*req.Fetch)
+	case req.Progress:
+		resp.Progress = s.progress()
 	default:
 		err = shard.ErrPeerCodec
 	}
 	if err != nil {
 		return response{Error: err.Error(), Temporary: ctx.Err() != nil}
 	}
-	return a
+	return resp
 }
 
 // nodeOf returns the node ID in a server name.
@@ -169,7 +169,7 @@ func nodeOf(server string) string {
 // replicas returns this node's open replicas.
 func (s *Service) replicas() map[uint16]*shard.Replica {
 	held := map[uint16]*shard.Replica{}
-	for _, of := range s.node.Table.Shards() {
+	for _, of := range s.table.Shards() {
 		if r := of.Local(); r != nil && r.Group() != nil {
 			held[uint16(r.ID)] = r
 		}

@@ -74,31 +74,31 @@ func (r *run) checkMounted(ctx context.Context) error {
 
 // readChain finds the end of a chain. It returns archive.ErrMissing if the base is incomplete.
 func readChain(ctx context.Context, from archive.Chain) (*chain, error) {
-	has, err := from.Contents(ctx)
+	contents, err := from.Contents(ctx)
 	if err != nil {
 		return nil, err
 	}
-	end, err := endOf(ctx, has)
+	end, err := endOf(ctx, contents)
 	return &chain{ShardCut: end}, err
 }
 
 // endOf returns the last entry in a chain's segments.
-func endOf(ctx context.Context, has archive.Contents) (archive.ShardCut, error) {
-	last, err := has.Tail(ctx)
-	m := &has.Manifest
-	return archive.ShardCut{Shard: uint16(m.Shard), Low: m.Low, High: m.High, EntryID: last, Chain: has.Name}, err
+func endOf(ctx context.Context, contents archive.Contents) (archive.ShardCut, error) {
+	last, err := contents.Tail(ctx)
+	m := &contents.Manifest
+	return archive.ShardCut{Shard: uint16(m.Shard), Low: m.Low, High: m.High, EntryID: last, Chain: contents.Name}, err
 }
 
 // sources returns the servers from which a shard can be copied. Followers that are slow or short of disk space come
 // last among the followers.
 func (s *Service) sources(id uint16) (followers []string, leader string) {
-	for _, of := range s.node.Table.Shards() {
+	for _, of := range s.table.Shards() {
 		if uint16(of.ID) == id {
 			leader = of.Leader()
 		}
 	}
-	up, loads := s.up(), s.node.Host.Peers.Loads()
-	for _, r := range s.node.Directory.Load().Placement.ReplicasOf(placement.ShardID(id)) {
+	up, loads := s.up(), s.host.Peers.Loads()
+	for _, r := range s.directory.Load().Placement.ReplicasOf(placement.ShardID(id)) {
 		if server := r.Server.String(); server != leader && slices.Contains(up, server) {
 			followers = append(followers, server)
 		}
@@ -119,7 +119,7 @@ func (s *Service) logSources(id uint16, preferred string) []string {
 	if leader != "" {
 		servers = append(servers, leader)
 	}
-	if at := slices.Index(servers, preferred); at > 0 && (preferred != leader || preferred == s.node.Host.Server) {
+	if at := slices.Index(servers, preferred); at > 0 && (preferred != leader || preferred == s.host.Server) {
 		servers[0], servers[at] = servers[at], servers[0]
 	}
 	return servers
@@ -143,14 +143,14 @@ func (r *run) extend(ctx context.Context, at address, c *chain, to archive.Shard
 		var failed error
 		from, gap := c.Index, false
 		for i := 0; i < len(servers) && c.Index == from; i++ {
-			a, err := r.service.send(ctx, servers[i], request{Ship: &shipRequest{at, c.Shard, c.Chain, c.EntryID, to.EntryID}})
+			resp, err := r.service.send(ctx, servers[i], request{Ship: &shipRequest{at, c.Shard, c.Chain, c.EntryID, to.EntryID}})
 			switch {
-			case err != nil || a.Shipped == nil:
+			case err != nil || resp.Shipped == nil:
 				failed = cmp.Or(failed, err)
-			case a.Shipped.Last.Index > from:
-				c.EntryID, c.shipper = a.Shipped.Last, servers[i]
+			case resp.Shipped.Last.Index > from:
+				c.EntryID, c.shipper = resp.Shipped.Last, servers[i]
 			default:
-				gap = gap || a.Shipped.Gap
+				gap = gap || resp.Shipped.Gap
 			}
 		}
 		if c.Index > from {

@@ -15,6 +15,7 @@ import (
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -28,13 +29,45 @@ import (
 // At the recorded time, no shard had therefore exposed anything beyond its index in the cut. Timestamps cannot
 // guarantee this: leaders' clocks differ, so a cut by timestamp could contain a delivery without its event.
 
-// cutter serialises the cuts of a node.
+// messenger lists the live servers, including this one, and sends requests to them concurrently.
+type messenger interface {
+	up() []string
+	send(ctx context.Context, server string, req request) (response, error)
+}
+
+// cutter makes cuts, one at a time. It is safe for concurrent use.
 type cutter struct {
-	// turn is held during a cut, and guards the other fields.
+	nodes       messenger
+	version     func() int // the cluster version
+	clock       *shard.ClusterClock
+	tasks       *shard.Background
+	pace        time.Duration
+	observeHold func(seconds float64)
+
+	// turn is held during a cut, and guards the fields below.
 	turn chan struct{}
-	// rested is the earliest time for the next hold.
-	rested time.Time
-	last   time.Time // of the last cut
+	// nextHold is the earliest time for the next hold.
+	nextHold time.Time
+	last     time.Time // of the last cut
+}
+
+func newCutter(
+	nodes messenger,
+	version func() int,
+	clock *shard.ClusterClock,
+	tasks *shard.Background,
+	pace time.Duration,
+	observeHold func(seconds float64),
+) *cutter {
+	return &cutter{
+		nodes:       nodes,
+		version:     version,
+		clock:       clock,
+		tasks:       tasks,
+		pace:        pace,
+		observeHold: observeHold,
+		turn:        make(chan struct{}, 1),
+	}
 }
 
 const (
@@ -48,49 +81,50 @@ const (
 // Cut returns a consistent point in time across all shards. It includes every write that was acknowledged before the
 // call, and no effect of a write that it excludes. Acknowledgements wait for about one round trip to the farthest
 // leader. Cut fails while any shard has no leader.
-func (s *Service) Cut(ctx context.Context) (archive.Cut, error) { return s.cut(ctx, holdRequest{}) }
+func (s *Service) Cut(ctx context.Context) (archive.Cut, error) {
+	return s.cutter.cut(ctx, holdRequest{})
+}
 
-func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err error) {
-	c := &s.cutter
+func (c *cutter) cut(ctx context.Context, req holdRequest) (cut archive.Cut, err error) {
 	select {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()
 	case <-ctx.Done():
 		return cut, ctx.Err()
 	}
-	if !s.wait(ctx, c.rested.Sub(s.now().Now())) {
+	if !pacing.SleepOn(ctx, c.clock.Base, c.nextHold.Sub(c.clock.Base.Now())) || ctx.Err() != nil {
 		return cut, ctx.Err()
 	}
-	q.ID, cut.Version = rand.Uint64()|1, s.node.Host.Places.Version()
+	req.ID, cut.Version = rand.Uint64()|1, c.version()
 	type held struct {
 		server string
 		shards []archive.ShardCut
 	}
-	servers, began := s.up(), s.now().Now()
-	answers, released := make(chan held, len(servers)), make(chan struct{})
+	servers, began := c.nodes.up(), c.clock.Base.Now()
+	holds, released := make(chan held, len(servers)), make(chan struct{})
 	proofs := make(chan held, len(servers))
 	for _, server := range servers {
 		// A node is released only after it has responded, however late, so that a release cannot overtake its hold.
-		s.node.Host.Background.Run(func() {
-			ctx, cancel := context.WithTimeout(s.node.Host.Background.Ctx, shard.ConfirmTimeout)
+		c.tasks.Run(func() {
+			ctx, cancel := context.WithTimeout(c.tasks.Ctx, shard.ConfirmTimeout)
 			defer cancel()
-			a, _ := s.send(ctx, server, request{Hold: &q}) // an unreachable node contributes no shards
-			if answers <- (held{server, a.Held}); len(a.Held) > 0 {
+			resp, _ := c.nodes.send(ctx, server, request{Hold: &req}) // an unreachable node contributes no shards
+			if holds <- (held{server, resp.Held}); len(resp.Held) > 0 {
 				<-released
-				a, _ = s.send(ctx, server, request{Release: q.ID})
+				resp, _ = c.nodes.send(ctx, server, request{Release: req.ID})
 			}
-			proofs <- held{server, a.Held}
+			proofs <- held{server, resp.Held}
 		})
 	}
 
 	shards, leaders := map[uint16]archive.ShardCut{}, map[uint16]string{}
-	late := s.now().After(holdTimeout)
+	late := c.clock.Base.After(holdTimeout)
 	for waiting := len(servers); waiting > 0 && covers(shards) != nil; waiting-- {
 		select {
-		case a := <-answers:
-			for _, of := range a.shards {
+		case resp := <-holds:
+			for _, of := range resp.shards {
 				if of.Term > shards[of.Shard].Term { // a deposed leader may answer too
-					shards[of.Shard], leaders[of.Shard] = of, a.server
+					shards[of.Shard], leaders[of.Shard] = of, resp.server
 				}
 			}
 		case <-late:
@@ -99,25 +133,25 @@ func (s *Service) cut(ctx context.Context, q holdRequest) (cut archive.Cut, err 
 	}
 	faultpoint.Reach(ctx, faultpoint.CutHeld)
 	// Round up, so that the printed time selects this cut.
-	cut.Time = s.node.Now().Add(time.Millisecond).Truncate(time.Millisecond)
+	cut.Time = c.clock.Now().Add(time.Millisecond).Truncate(time.Millisecond)
 	close(released)
-	took := s.now().Now().Sub(began)
-	c.rested = s.now().Now().Add(min(restFactor*took, maxRestPaces*s.pace))
-	s.metrics.holds.Observe(took.Seconds())
+	took := c.clock.Base.Now().Sub(began)
+	c.nextHold = c.clock.Base.Now().Add(min(restFactor*took, maxRestPaces*c.pace))
+	c.observeHold(took.Seconds())
 	if err := covers(shards); err != nil {
 		return cut, err
 	}
 
 	for len(leaders) > 0 {
 		select {
-		case a := <-proofs:
-			for _, of := range a.shards {
-				if leaders[of.Shard] == a.server {
+		case resp := <-proofs:
+			for _, of := range resp.shards {
+				if leaders[of.Shard] == resp.server {
 					delete(leaders, of.Shard)
 				}
 			}
 			for id, server := range leaders {
-				if server == a.server {
+				if server == resp.server {
 					return cut, fmt.Errorf("%s did not confirm that it led shard %d during the cut", nodeOf(server), id)
 				}
 			}
@@ -154,13 +188,13 @@ func covers(shards map[uint16]archive.ShardCut) error {
 }
 
 // hold freezes the visible index of the shards that this node leads, and makes all its replicas keep their logs.
-func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
+func (s *source) hold(req holdRequest) (held []archive.ShardCut) {
 	replicas := s.replicas()
-	if q.Archive != "" {
-		s.claim(q, replicas)
+	if req.Archive != "" {
+		s.claim(req, replicas)
 	}
 	for id, r := range replicas {
-		term, visible, err := r.HoldVisible(q.ID)
+		term, visible, err := r.HoldVisible(req.ID)
 		if err != nil {
 			continue
 		}
@@ -169,7 +203,7 @@ func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
 		if of.Low, of.High = b.Low, b.High; visible < b.Since {
 			continue // it had different slots at that index
 		}
-		if entry, found, _ := consensus.ReadEntry(s.node.Host.Store.Log(uint32(id)), visible); found { // otherwise Sum is unknown
+		if entry, found, _ := consensus.ReadEntry(s.host.Store.Log(uint32(id)), visible); found { // otherwise Sum is unknown
 			of.Sum = entry.ID().Sum
 		}
 		held = append(held, of)
@@ -178,12 +212,12 @@ func (s *Service) hold(q holdRequest) (held []archive.ShardCut) {
 }
 
 // release ends a hold, and returns the shards for which it was valid.
-func (s *Service) release(ctx context.Context, id uint64) (proved []archive.ShardCut) {
+func (s *source) release(ctx context.Context, id uint64) (proved []archive.ShardCut) {
 	var mu sync.Mutex
-	var proving sync.WaitGroup
+	var wg sync.WaitGroup
 	for of, r := range s.replicas() {
 		prove := r.ReleaseVisible(id)
-		proving.Go(func() {
+		wg.Go(func() {
 			if prove(ctx) == nil {
 				mu.Lock()
 				defer mu.Unlock()
@@ -191,6 +225,6 @@ func (s *Service) release(ctx context.Context, id uint64) (proved []archive.Shar
 			}
 		})
 	}
-	proving.Wait()
+	wg.Wait()
 	return proved
 }

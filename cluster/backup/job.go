@@ -91,7 +91,7 @@ func (r *run) follow(requested *Job) {
 		r.pruneNow.Store(true)
 	}
 	if r.job == nil && requested != nil {
-		r.job = &job{Job: *requested, lastSuccess: r.service.now().Now(), readers: make(chan struct{}, maxReaders)}
+		r.job = &job{Job: *requested, lastSuccess: r.service.clock.Now(), readers: make(chan struct{}, maxReaders)}
 		r.job.life, r.job.stop = context.WithCancel(r.life)
 	}
 }
@@ -191,26 +191,26 @@ func (r *run) prepare(ctx context.Context, j *job) error {
 		return nil
 	})
 	if err == nil {
-		j.prepared = r.service.now().Now()
+		j.prepared = r.service.clock.Now()
 	}
 	return err
 }
 
 // advanceBase starts a shard's base, polls its writer, or has it read back.
 func (r *run) advanceBase(ctx context.Context, j *job, t *task, to archive.ShardCut) error {
-	q := baseRequest{address: r.at.address(r.at.JobName(j.ID)), Job: j.ID, Rate: j.Rate, Shard: to.Shard, AtLeast: to.Index}
+	req := baseRequest{address: r.at.address(r.at.JobName(j.ID)), Job: j.ID, Rate: j.Rate, Shard: to.Shard, AtLeast: to.Index}
 	c := t.chain
 	if c == nil {
-		return r.startBase(ctx, t, q)
+		return r.startBase(ctx, t, req)
 	}
 	if c.writer != "" {
-		q.Chain = c.Chain
-		a, err := r.service.send(ctx, c.writer, request{Base: &q})
+		req.Chain = c.Chain
+		resp, err := r.service.send(ctx, c.writer, request{Base: &req})
 		if errors.Is(err, errUnreachable) && slices.Contains(r.service.up(), c.writer) {
 			return err
 		}
-		if a.Base != nil {
-			c.progress = *a.Base
+		if resp.Base != nil {
+			c.progress = *resp.Base
 			return nil
 		}
 		if _, missing := r.at.Chain(c.Chain).Contents(ctx); archive.IsUnreadable(missing) {
@@ -229,15 +229,15 @@ func (r *run) advanceBase(ctx context.Context, j *job, t *task, to archive.Shard
 	return r.readBackFailed(ctx, t, t.check.err)
 }
 
-func (r *run) startBase(ctx context.Context, t *task, q baseRequest) (failed error) {
-	servers, leader := r.service.sources(q.Shard)
+func (r *run) startBase(ctx context.Context, t *task, req baseRequest) (failed error) {
+	servers, leader := r.service.sources(req.Shard)
 	if leader != "" && len(servers) == 0 {
 		servers = append(servers, leader)
 	}
 	for _, server := range servers {
-		a, err := r.service.send(ctx, server, request{Base: &q})
-		if failed = cmp.Or(failed, err); a.Base != nil {
-			t.chain, t.extended = &chain{ShardCut: a.Base.ShardCut, writer: server, progress: *a.Base}, r.service.now().Now()
+		resp, err := r.service.send(ctx, server, request{Base: &req})
+		if failed = cmp.Or(failed, err); resp.Base != nil {
+			t.chain, t.extended = &chain{ShardCut: resp.Base.ShardCut, writer: server, progress: *resp.Base}, r.service.clock.Now()
 			return nil
 		}
 	}
@@ -277,14 +277,14 @@ func (r *run) readBackFailed(ctx context.Context, t *task, err error) error {
 // then keeps reading new segments, which leaves few for commit.
 func (r *run) startReadBack(j *job, name string, reused bool) *readBack {
 	ctx, from, check := j.life, r.service.paced(r.at, readBackCost).Chain(name), &readBack{}
-	r.service.node.Host.Background.Run(func() {
+	r.service.host.Background.Run(func() {
 		j.readers <- struct{}{}
 		check.err = r.readWholeChain(ctx, from, reused, check)
 		<-j.readers
 		check.done.Store(true)
 		for check.err == nil && r.service.wait(ctx, extendPaces*r.service.pace) {
-			if has, err := from.Contents(ctx); err == nil {
-				_ = check.readRest(ctx, has) // commit meets the same error
+			if contents, err := from.Contents(ctx); err == nil {
+				_ = check.readRest(ctx, contents) // commit meets the same error
 			}
 		}
 	})
@@ -292,33 +292,33 @@ func (r *run) startReadBack(j *job, name string, reused bool) *readBack {
 }
 
 func (r *run) readWholeChain(ctx context.Context, from archive.Chain, reused bool, check *readBack) error {
-	has, err := from.Contents(ctx)
+	contents, err := from.Contents(ctx)
 	if err != nil {
 		return err
 	}
 	// A restore reads at most one and a half times the state, and no chain keeps an old key in use.
-	if reused && (has.LogBytes > has.BaseBytes/2 || has.Segments() > maxSegments || has.Key != has.KeyVersion() ||
-		r.service.node.Now().Sub(has.Created()) > maxBaseAge) {
+	if reused && (contents.LogBytes > contents.BaseBytes/2 || contents.Segments() > maxSegments || contents.Key != contents.KeyVersion() ||
+		r.service.host.Clock.Now().Sub(contents.Created()) > maxBaseAge) {
 		return errOutgrown
 	}
-	end, err := endOf(ctx, has)
+	end, err := endOf(ctx, contents)
 	if err != nil {
 		return err
 	}
-	check.bytes = has.BaseBytes + has.LogBytes
+	check.bytes = contents.BaseBytes + contents.LogBytes
 	check.through.Store(end.Index)
-	return has.ReadBack(ctx, end)
+	return contents.ReadBack(ctx, end)
 }
 
-func (b *readBack) readRest(ctx context.Context, has archive.Contents) error {
-	through, err := has.ReadBackAfter(ctx, b.through.Load())
+func (b *readBack) readRest(ctx context.Context, contents archive.Contents) error {
+	through, err := contents.ReadBackAfter(ctx, b.through.Load())
 	b.through.Store(through)
 	return err
 }
 
 // advanceLog extends a chain to a cut if this is the job's final step or the chain has fallen far behind.
 func (r *run) advanceLog(ctx context.Context, j *job, t *task, to archive.ShardCut, final bool) error {
-	c, now := t.chain, r.service.now().Now()
+	c, now := t.chain, r.service.clock.Now()
 	if c.Index > to.Index && c.Sum == 0 && !t.reused {
 		return nil // a follower may have applied more than is visible
 	}
@@ -333,7 +333,7 @@ func (r *run) advanceLog(ctx context.Context, j *job, t *task, to archive.ShardC
 		err = r.extend(ctx, r.at.address(r.at.JobName(j.ID)), c, to)
 	}
 	if errors.Is(err, errGap) {
-		r.service.node.Host.Log.Info("starting a new base: the shard's log no longer reaches back to the archive", "shard", to.Shard)
+		r.service.host.Log.Info("starting a new base: the shard's log no longer reaches back to the archive", "shard", to.Shard)
 		return nil
 	} else if err == nil {
 		t.extended = now
@@ -351,18 +351,18 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 	var mu sync.Mutex
 	err := each(b.Shards, func(to archive.ShardCut) error {
 		t := j.tasks[to.Shard]
-		has, err := r.at.Chain(to.Chain).Contents(ctx)
+		contents, err := r.at.Chain(to.Chain).Contents(ctx)
 		if err == nil {
-			err = cmp.Or(has.Reaches(to), t.check.readRest(ctx, has))
+			err = cmp.Or(contents.Reaches(to), t.check.readRest(ctx, contents))
 		}
 		if archive.IsUnreadable(err) {
 			return cmp.Or(r.readBackFailed(ctx, t, err), err)
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		b.Bytes += has.BaseBytes + has.LogBytes
-		b.Added += has.BaseBytes + has.LogBytes
-		b.Key = min(cmp.Or(b.Key, has.Key), has.Key)
+		b.Bytes += contents.BaseBytes + contents.LogBytes
+		b.Added += contents.BaseBytes + contents.LogBytes
+		b.Key = min(cmp.Or(b.Key, contents.Key), contents.Key)
 		if t.reused {
 			b.Added -= t.check.bytes
 		} else {
@@ -389,9 +389,9 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 		return errReplaced // a deposed leader, or an attempt that seemed to fail, wrote it with another cut
 	}
 	faultpoint.Reach(ctx, faultpoint.BackupCommitted)
-	r.backup, r.chains, r.written, r.heard = &b, chains, b.Cut, b.Time
-	r.health.wrote(archive.Moment{Backup: b, Cut: b.Cut}, b.Time, r.service.now().Now())
-	r.health.trust(b.ID, r.service.now().Now(), trustPaces*r.service.pace)
+	r.backup, r.chains, r.written, r.lastSeen = &b, chains, b.Cut, b.Time
+	r.health.wrote(archive.Moment{Backup: b, Cut: b.Cut}, b.Time, r.service.clock.Now())
+	r.health.trust(b.ID, r.service.clock.Now(), trustPaces*r.service.pace)
 	r.checkNow.Store(true)
 	r.forget(b.Time)
 	return nil
@@ -401,7 +401,7 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 func (r *run) conclude(ctx context.Context, p Plan) error {
 	b := r.backup
 	r.cleanUp(ctx, p)
-	r.service.node.Host.Log.Info("a backup was taken", "backup", b.ID, "archive", r.location, "kind", b.Kind(),
+	r.service.host.Log.Info("a backup was taken", "backup", b.ID, "archive", r.location, "kind", b.Kind(),
 		"bytes", b.Bytes, "added", b.Added)
 	return r.service.change(ctx, func(p *Plan) error {
 		p.Last = &Outcome{ID: b.ID, Archive: r.location, Time: b.Time, Kind: b.Kind(), Bytes: b.Bytes, Added: b.Added}
@@ -425,13 +425,13 @@ func (r *run) cleanUp(ctx context.Context, p Plan) {
 		err = r.prune(ctx, time.Time{}, 0)
 	}
 	if err != nil {
-		r.service.node.Host.Log.Warn("unused objects remain in the archive; vertebra backup prune deletes them", "error", err)
+		r.service.host.Log.Warn("unused objects remain in the archive; vertebra backup prune deletes them", "error", err)
 	}
 }
 
-// failIfHopeless ends the job if the error of its last step is permanent, or if its steps have failed for too long.
-func (r *run) failIfHopeless(p Plan, err error) {
-	j, now := r.job, r.service.now().Now()
+// failIfStuck ends the job if the error of its last step is permanent, or if its steps have failed for too long.
+func (r *run) failIfStuck(p Plan, err error) {
+	j, now := r.job, r.service.clock.Now()
 	if err == nil {
 		j.lastSuccess = now
 	}
@@ -439,13 +439,13 @@ func (r *run) failIfHopeless(p Plan, err error) {
 	if err == nil || r.life.Err() != nil || !permanent && now.Sub(j.lastSuccess) < stallPaces*r.service.pace {
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.service.node.Host.Background.Ctx, callTimeout) // the run may end with its job
+	ctx, cancel := context.WithTimeout(r.service.host.Background.Ctx, callTimeout) // the run may end with its job
 	defer cancel()
-	r.service.node.Host.Log.Error("a backup has failed", "backup", j.ID, "archive", r.location, "error", err)
+	r.service.host.Log.Error("a backup has failed", "backup", j.ID, "archive", r.location, "error", err)
 	r.service.metrics.failures.Inc()
 	unrecorded := r.service.change(ctx, func(p *Plan) error {
 		if p.Job != nil && p.Job.ID == j.ID {
-			p.Job, p.Failed = nil, &Outcome{ID: j.ID, Archive: r.location, Time: r.service.node.Now(), Error: err.Error()}
+			p.Job, p.Failed = nil, &Outcome{ID: j.ID, Archive: r.location, Time: r.service.host.Clock.Now(), Error: err.Error()}
 		}
 		return nil
 	})

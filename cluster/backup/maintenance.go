@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/faultpoint"
+	"vertebra/consensus/pacing"
 )
 
 // The schedule's archive is maintained by three loops, each on its own goroutine so that none delays shipping or the
@@ -39,7 +40,7 @@ const (
 // paced returns a view of the archive whose reads yield to foreground work.
 func (s *Service) paced(at place, cost float64) archive.Cluster {
 	return at.archive.WithPace(func(ctx context.Context, bytes int) error {
-		return s.node.Host.Workers.Scheduler.WaitBytes(ctx, background.Backup, int(cost*float64(bytes)), background.NoLimit)
+		return s.host.Workers.Scheduler.WaitBytes(ctx, background.Backup, int(cost*float64(bytes)), background.NoLimit)
 	}).Cluster(at.ID)
 }
 
@@ -57,7 +58,7 @@ func (r *run) monitorLoop() {
 	var monitor archive.Monitor
 	var next time.Time
 	r.whileScheduled(func(ctx context.Context, p Plan) {
-		began := r.service.now().Now()
+		began := r.service.clock.Now()
 		if !r.checkNow.Swap(false) && began.Before(next) {
 			return
 		}
@@ -68,7 +69,7 @@ func (r *run) monitorLoop() {
 		}
 		damage, err := monitor.Check(ctx, r.at.Cluster, newest)
 		err = cmp.Or(err, r.reportDamage(ctx, newest.Backup.ID, damage))
-		now := r.service.now().Now()
+		now := r.service.clock.Now()
 		if latest, _ := r.health.current(); latest.Backup.ID != newest.Backup.ID {
 			r.checkNow.Store(true) // the checked backup has been replaced, and may have expired
 			return
@@ -96,9 +97,9 @@ func (r *run) reportDamage(ctx context.Context, backup string, damage archive.Da
 	if _, err := r.at.Backup(ctx, backup); err != nil {
 		return err
 	}
-	if r.health.addDamage(damage, r.service.now().Now()) {
+	if r.health.addDamage(damage, r.service.clock.Now()) {
 		r.service.metrics.damage.Inc()
-		r.service.node.Host.Log.Error("the archive has lost or corrupted an object; writing the data again",
+		r.service.host.Log.Error("the archive has lost or corrupted an object; writing the data again",
 			"archive", r.location, "error", damage.Err())
 	}
 	return nil
@@ -125,7 +126,7 @@ func (r *run) verifyLoop() {
 		}
 		newest, damage := r.health.current()
 		shards := newest.Cut.Shards
-		if every == 0 || r.service.node.Now().Sub(last.Time) < every || p.Job != nil || len(shards) == 0 || len(damage) > 0 {
+		if every == 0 || r.service.host.Clock.Now().Sub(last.Time) < every || p.Job != nil || len(shards) == 0 || len(damage) > 0 {
 			return
 		}
 		// Shards take turns. A failed one is tried again, so that another shard's success cannot hide the failure.
@@ -136,10 +137,10 @@ func (r *run) verifyLoop() {
 		if now, _ := r.health.current(); ctx.Err() != nil || archive.IsDamage(err) && now.Backup.ID != newest.Backup.ID {
 			return // the backup may have expired meanwhile
 		}
-		result := Verification{Time: r.service.node.Now(), Backup: newest.Backup.ID, Shard: of.Shard, Succeeded: r.service.node.Now()}
+		result := Verification{Time: r.service.host.Clock.Now(), Backup: newest.Backup.ID, Shard: of.Shard, Succeeded: r.service.host.Clock.Now()}
 		if err != nil {
 			result.Error, result.Succeeded = err.Error(), last.Succeeded
-			r.service.node.Host.Log.Error("backup verification failed", "backup", result.Backup, "shard", of.Shard, "error", err)
+			r.service.host.Log.Error("backup verification failed", "backup", result.Backup, "shard", of.Shard, "error", err)
 		}
 		if r.service.change(ctx, func(p *Plan) error { p.Verified = &result; return nil }) != nil {
 			r.service.wait(ctx, retryAfter*r.service.pace)
@@ -154,9 +155,9 @@ func (r *run) verify(ctx context.Context, m archive.Moment, trial archive.ShardC
 	}
 	r.service.trial.Lock()
 	defer r.service.trial.Unlock()
-	has, err := r.service.paced(r.at, restoreCost).Chain(trial.Chain).Contents(ctx)
+	contents, err := r.service.paced(r.at, restoreCost).Chain(trial.Chain).Contents(ctx)
 	if err == nil {
-		err = r.service.config.TrialRestore(ctx, has, trial)
+		err = r.service.config.TrialRestore(ctx, contents, trial)
 	}
 	if err != nil {
 		return fmt.Errorf("trial restore of shard %d: %w", trial.Shard, err)
@@ -171,10 +172,10 @@ func (r *run) pruneLoop() {
 	var next, expiry time.Time
 	backoff := time.Duration(retryAfter)
 	r.whileScheduled(func(ctx context.Context, p Plan) {
-		since := r.service.node.Now().Add(-p.Schedule.Keep)
+		since := r.service.host.Clock.Now().Add(-p.Schedule.Keep)
 		changed := !p.Schedule.Since.Equal(schedule.Since) || p.Schedule.Keep != schedule.Keep
 		expired := !expiry.IsZero() && !expiry.After(since)
-		if !r.pruneNow.Swap(false) && !changed && !expired && r.service.now().Now().Before(next) {
+		if !r.pruneNow.Swap(false) && !changed && !expired && r.service.clock.Now().Before(next) {
 			return
 		}
 		schedule = *p.Schedule
@@ -191,15 +192,15 @@ func (r *run) pruneLoop() {
 		if err == nil {
 			backoff = retryAfter
 		} else if ctx.Err() == nil {
-			r.service.node.Host.Log.Warn("cannot prune the archive; will retry", "archive", r.location, "error", err)
-			paces, backoff = backoff, min(2*backoff, 6*prunePaces) // each attempt may read a whole backup
+			r.service.host.Log.Warn("cannot prune the archive; will retry", "archive", r.location, "error", err)
+			paces, backoff = backoff, pacing.Double(backoff, 6*prunePaces) // each attempt may read a whole backup
 			if errors.Is(err, archive.ErrRejected) && len(survey.Expired) > 0 {
 				risk = "cannot delete expired backups from the archive: " + err.Error() +
 					"; allow the nodes to delete, or set --append-only and run vertebra backup prune elsewhere"
 			}
 		}
 		r.health.setRisk(riskRetention, risk)
-		next = r.service.now().Now().Add(paces * r.service.pace)
+		next = r.service.clock.Now().Add(paces * r.service.pace)
 	})
 }
 
@@ -209,7 +210,7 @@ func (r *run) survey(ctx context.Context, schedule Schedule, since time.Time) (a
 	if err != nil {
 		return s, err
 	}
-	overdue := r.service.node.Now()
+	overdue := r.service.host.Clock.Now()
 	if len(s.Expired) > 0 && !s.Expiry.IsZero() && s.Expiry.Before(since) { // this survives a change of leader
 		overdue = slices.MaxFunc([]time.Time{s.Expiry.Add(schedule.Keep), schedule.Since}, time.Time.Compare)
 	}
@@ -228,7 +229,7 @@ func (r *run) survey(ctx context.Context, schedule Schedule, since time.Time) (a
 func (r *run) prune(ctx context.Context, since time.Time, keep time.Duration) error {
 	guard := func(ctx context.Context) error {
 		faultpoint.Reach(ctx, faultpoint.BackupPruning)
-		if _, err := r.service.checkOwner(ctx, r.at, false); err != nil || keep == 0 {
+		if _, err := r.service.owner.checkOwner(ctx, r.at, false); err != nil || keep == 0 {
 			return err
 		}
 		p, err := r.service.plan()
@@ -239,10 +240,10 @@ func (r *run) prune(ctx context.Context, since time.Time, keep time.Duration) er
 	}
 	pruned, err := r.service.paced(r.at, readBackCost).Prune(ctx, archive.Retention{Since: since, Pause: r.service.pace, Guard: guard})
 	for _, id := range pruned.Backups {
-		r.service.node.Host.Log.Info("deleted an expired backup", "backup", id)
+		r.service.host.Log.Info("deleted an expired backup", "backup", id)
 	}
 	if warning := r.at.archive.VersioningWarning(); warning != "" && pruned.Bytes > 0 {
-		r.service.node.Host.Log.Warn(warning, "archive", r.location)
+		r.service.host.Log.Warn(warning, "archive", r.location)
 	}
 	return err
 }

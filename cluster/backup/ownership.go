@@ -41,10 +41,26 @@ func (o *ownership) issued(w archive.WriteClaim) bool {
 	return w.Token == "" || w.Serial+maxTokens <= o.Serial || o.Tokens[w.Serial] == w.Token
 }
 
+// archiveOwner decides whether this copy of the cluster may write to an archive. Its state is the ownership record, so
+// it is immutable and safe for concurrent use.
+type archiveOwner struct {
+	update updateFunc
+	cut    func(context.Context) (archive.Cut, error)
+	nodeID func() string
+}
+
+func newArchiveOwner(
+	update updateFunc,
+	cut func(context.Context) (archive.Cut, error),
+	nodeID func() string,
+) *archiveOwner {
+	return &archiveOwner{update: update, cut: cut, nodeID: nodeID}
+}
+
 // updateOwnership applies a change, which may do nothing, and returns the current record.
-func (s *Service) updateOwnership(ctx context.Context, change func(*ownership)) (result ownership, err error) {
+func (s *archiveOwner) updateOwnership(ctx context.Context, change func(*ownership)) (result ownership, err error) {
 	key := record.Key{Subject: record.ControlPrefix + "backup-writers", Table: record.Settings}
-	err = updateRecord(ctx, s.node, key, func(o *ownership) error {
+	err = updateRecord(ctx, s.update, key, func(o *ownership) error {
 		change(o)
 		result = *o
 		return nil
@@ -54,10 +70,10 @@ func (s *Service) updateOwnership(ctx context.Context, change func(*ownership)) 
 
 // checkOwner returns the archive's valid claim, or errForeign if another copy of the cluster made it. For the
 // schedule's archive it returns errUnmarked if earlier claims have disappeared.
-func (s *Service) checkOwner(ctx context.Context, at place, scheduled bool) (archive.WriteClaim, error) {
+func (s *archiveOwner) checkOwner(ctx context.Context, at place, scheduled bool) (archive.WriteClaim, error) {
 	current, err := at.Writer(ctx)
 	if err != nil {
-		return current, fmt.Errorf("%s cannot read the archive: %w", nodeOf(s.node.Host.Server), err)
+		return current, fmt.Errorf("%s cannot read the archive: %w", s.nodeID(), err)
 	}
 	o, err := s.updateOwnership(ctx, func(*ownership) {}) // read second: a token is recorded before it is written
 	switch {
@@ -81,8 +97,10 @@ func (at place) cannotWrite(reason error) error {
 
 // checkNotBehind returns errForeign if the archive has entries that this cluster lacks. This stops a clone from taking
 // the archive from a live cluster whose leader has not changed since the clone was made.
-func (s *Service) checkNotBehind(ctx context.Context, at place, current archive.WriteClaim, archived archive.Cut) error {
-	own, err := s.Cut(ctx)
+func (s *archiveOwner) checkNotBehind(
+	ctx context.Context, at place, current archive.WriteClaim, archived archive.Cut,
+) error {
+	own, err := s.cut(ctx)
 	if err != nil {
 		return err
 	}
@@ -99,24 +117,30 @@ func (s *Service) checkNotBehind(ctx context.Context, at place, current archive.
 	return nil
 }
 
+// issueClaim records a new token, and returns the claim to write to the archive.
+func (s *archiveOwner) issueClaim(ctx context.Context, epoch uint64) (archive.WriteClaim, error) {
+	token := rand.Text()[:16]
+	o, err := s.updateOwnership(ctx, func(o *ownership) {
+		if o.Serial++; o.Tokens == nil {
+			o.Tokens = map[uint64]string{}
+		}
+		o.Tokens[o.Serial] = token
+		delete(o.Tokens, o.Serial-maxTokens)
+	})
+	return archive.WriteClaim{Epoch: epoch, Serial: o.Serial, Token: token}, err
+}
+
 // claimArchive makes the run the archive's only writer.
 func (r *run) claimArchive(ctx context.Context, current archive.WriteClaim) error {
 	if current.Epoch != 0 && current == r.writer {
 		return nil
 	}
 	if r.writer.Epoch != current.Epoch+1 { // otherwise repeat the attempt that failed
-		token := rand.Text()[:16]
-		o, err := r.service.updateOwnership(ctx, func(o *ownership) {
-			if o.Serial++; o.Tokens == nil {
-				o.Tokens = map[uint64]string{}
-			}
-			o.Tokens[o.Serial] = token
-			delete(o.Tokens, o.Serial-maxTokens)
-		})
+		claim, err := r.service.owner.issueClaim(ctx, current.Epoch+1)
 		if err != nil {
 			return err
 		}
-		r.writer = archive.WriteClaim{Epoch: current.Epoch + 1, Serial: o.Serial, Token: token}
+		r.writer = claim
 	}
 	return r.at.Claim(ctx, r.writer)
 }

@@ -111,7 +111,7 @@ func readRecord[T any](v getter, key record.Key) (p T, version uint64, err error
 
 // plan reads the plan from the local replica, which may be stale.
 func (s *Service) plan() (Plan, error) {
-	r := s.node.Table.ShardByID(0).Local()
+	r := s.table.ShardByID(0).Local()
 	if r == nil || r.State.AppliedIndex() == 0 {
 		return Plan{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}
@@ -126,12 +126,15 @@ func (s *Service) plan() (Plan, error) {
 
 // change updates the plan. It may call the function more than once.
 func (s *Service) change(ctx context.Context, change func(*Plan) error) error {
-	return updateRecord(ctx, s.node, PlanKey(), change)
+	return updateRecord(ctx, s.table.Update, PlanKey(), change)
 }
 
+// updateFunc runs a transaction; see [shard.Table.Update].
+type updateFunc func(context.Context, record.Subject, record.RequestID, shard.TxnFunc) (shard.TxnResult, error)
+
 // updateRecord changes a JSON record of the control group. If the value stays the same, it is a linearizable read.
-func updateRecord[T any](ctx context.Context, node *control.Control, key record.Key, change func(*T) error) error {
-	_, err := node.Table.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+func updateRecord[T any](ctx context.Context, update updateFunc, key record.Key, change func(*T) error) error {
+	_, err := update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		value, version, err := readRecord[T](v, key)
 		if err != nil {
 			return m, err
@@ -166,12 +169,12 @@ func (s *Service) admit(ctx context.Context, location *string, rate int64) (err 
 	if rate != 0 && rate < minRate {
 		return reject("the rate must be at least %d KiB per second", minRate>>10)
 	}
-	if err := s.node.Table.AwaitControl(ctx); err != nil {
+	if err := s.table.AwaitControl(ctx); err != nil {
 		return err
 	}
-	if e := s.node.Directory.Load(); e.Version < shard.VersionBackups {
+	if e := s.directory.Load(); e.Version < shard.VersionBackups {
 		for _, n := range s.members() {
-			if known, said := e.NodeVersions[n.ID]; said && known < shard.VersionBackups {
+			if known, recorded := e.NodeVersions[n.ID]; recorded && known < shard.VersionBackups {
 				return reject("%s runs a build that does not support backups: upgrade it first", n.ID)
 			}
 		}
@@ -207,7 +210,7 @@ func (s *Service) checkDirectory(location string, mustExist bool) error {
 		case isInside(location, s.config.DataDir):
 			result <- reject("the archive must be outside the node's data directory, or it would be lost with the node")
 		case mustExist && errors.Is(err, fs.ErrNotExist):
-			result <- reject("%s does not exist on %s: mount or create it first", location, nodeOf(s.node.Host.Server))
+			result <- reject("%s does not exist on %s: mount or create it first", location, nodeOf(s.host.Server))
 		default:
 			result <- nil
 		}
@@ -215,7 +218,7 @@ func (s *Service) checkDirectory(location string, mustExist bool) error {
 	select {
 	case err := <-result:
 		return err
-	case <-s.now().After(probeTimeout):
+	case <-s.clock.After(probeTimeout):
 		return nil
 	}
 }
@@ -238,7 +241,7 @@ func (s *Service) Create(ctx context.Context, job Job) (Job, error) {
 			return job, err
 		}
 	}
-	job.ID = archive.NewID(s.node.Now())
+	job.ID = archive.NewID(s.host.Clock.Now())
 	return job, s.change(ctx, func(p *Plan) error {
 		if p.Job != nil && p.Job.ID != job.ID {
 			return reject("backup %s is being taken: wait for it, or cancel it", p.Job.ID)
@@ -256,7 +259,7 @@ func (s *Service) Cancel(ctx context.Context) (id string, err error) {
 			return reject("no backup is being taken")
 		}
 		id, location, appendOnly = p.Job.ID, p.Job.Archive, p.appendOnly(p.Job.Archive)
-		p.Job, p.Failed = nil, &Outcome{ID: id, Archive: p.Job.Archive, Time: s.node.Now(), Error: "it was cancelled"}
+		p.Job, p.Failed = nil, &Outcome{ID: id, Archive: p.Job.Archive, Time: s.host.Clock.Now(), Error: "it was cancelled"}
 		return nil
 	})
 	if err != nil {
@@ -280,10 +283,10 @@ func (s *Service) SetSchedule(ctx context.Context, to *Schedule) error {
 		if err := s.admit(ctx, &to.Archive, to.Rate); err != nil {
 			return err
 		}
-		if (to.AppendOnly || to.VerifyEvery != 0) && s.node.Directory.Load().Version < shard.VersionJournal {
+		if (to.AppendOnly || to.VerifyEvery != 0) && s.directory.Load().Version < shard.VersionJournal {
 			return reject("upgrade all nodes before you set --append-only or --verify-every")
 		}
-		to.Since = s.node.Now()
+		to.Since = s.host.Clock.Now()
 		p, err := s.plan()
 		if err == nil && !p.schedules(to.Archive) { // the settings of a full or unreachable archive can still be changed
 			err = s.tryArchive(ctx, *to)
@@ -320,14 +323,14 @@ func (s *Service) tryArchive(ctx context.Context, to Schedule) error {
 		_ = at.EndJob(ending, trial) // otherwise it is pruned later
 	}
 	if err == nil {
-		if _, failed := s.checkOwner(probing, at, false); errors.Is(failed, errForeign) {
+		if _, failed := s.owner.checkOwner(probing, at, false); errors.Is(failed, errForeign) {
 			err = failed
 		}
 	}
 	if err != nil {
 		return reject("%v", err)
 	}
-	_, err = s.updateOwnership(ctx, func(o *ownership) {
+	_, err = s.owner.updateOwnership(ctx, func(o *ownership) {
 		if o.Archive == to.Archive { // the operator may have emptied it on purpose
 			o.Archive, o.Cluster = "", ""
 		}
@@ -346,7 +349,7 @@ func (s *Service) CountExpired(ctx context.Context, under Schedule) (int, error)
 	if err != nil {
 		return 0, err
 	}
-	count, err := at.CountExpired(ctx, s.node.Now().Add(-under.Keep))
+	count, err := at.CountExpired(ctx, s.host.Clock.Now().Add(-under.Keep))
 	if err != nil {
 		return 0, reject("cannot list the archive: %v", err)
 	}

@@ -49,7 +49,7 @@ type run struct {
 	written        archive.Cut
 	journalObjects int       // the number that this run has written
 	shipped        time.Time // when the log was last shipped
-	heard          time.Time // the time of the last backup that the run wrote or looked for
+	lastSeen       time.Time // the time of the last backup that the run wrote or looked for
 	job            *job
 
 	mu sync.Mutex
@@ -84,7 +84,7 @@ func (r *run) loop() {
 		err := r.openAndStep()
 		if problem := r.publish(err); problem != logged && r.life.Err() == nil {
 			if logged = problem; problem != "" {
-				r.service.node.Host.Log.Warn("backups cannot make progress; will retry", "archive", r.location, "error", problem)
+				r.service.host.Log.Warn("backups cannot make progress; will retry", "archive", r.location, "error", problem)
 			}
 		}
 		if r.job != nil && err == nil {
@@ -108,16 +108,16 @@ func (r *run) openAndStep() error {
 		r.follow(nil)
 	}
 	// A deposed leader may finish its backup after this one has read the archive.
-	if last := r.lastIn(p); !r.opened || last.After(r.heard) {
+	if last := r.lastIn(p); !r.opened || last.After(r.lastSeen) {
 		err := r.reopen(ctx, p)
 		if r.opened = err == nil; !r.opened {
 			r.openFailed(ctx, p, err)
 			return err
 		}
-		r.heard, r.openedAt = last, r.service.now().Now()
+		r.lastSeen, r.openedAt = last, r.service.clock.Now()
 	}
 	if scheduled := p.schedules(r.location); scheduled && !p.Schedule.Since.Equal(r.marked) {
-		if _, err := r.service.updateOwnership(ctx, func(o *ownership) { o.Archive, o.Cluster = r.location, r.at.ID }); err != nil {
+		if _, err := r.service.owner.updateOwnership(ctx, func(o *ownership) { o.Archive, o.Cluster = r.location, r.at.ID }); err != nil {
 			return err
 		}
 		r.marked = p.Schedule.Since
@@ -147,7 +147,7 @@ func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 			return err
 		}
 	}
-	current, err := r.service.checkOwner(ctx, r.at, p.schedules(r.location))
+	current, err := r.service.owner.checkOwner(ctx, r.at, p.schedules(r.location))
 	if err != nil {
 		return err
 	}
@@ -162,7 +162,7 @@ func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 			written, journalDamage, err = backup.Cut, err, nil
 		}
 		if err == nil && current.Token != "" && current != r.writer {
-			err = r.service.checkNotBehind(ctx, r.at, current, written)
+			err = r.service.owner.checkNotBehind(ctx, r.at, current, written)
 		}
 		if err != nil {
 			return err
@@ -170,7 +170,8 @@ func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 	}
 	r.health.setRisk(riskOwnership, "")
 	if !r.once.maintenance { // before the claim, for which a full archive has no space
-		r.once.maintenance = r.service.node.Host.Background.Run(r.monitorLoop) && r.service.node.Host.Background.Run(r.verifyLoop) && r.service.node.Host.Background.Run(r.pruneLoop)
+		start := r.service.host.Background.Run
+		r.once.maintenance = start(r.monitorLoop) && start(r.verifyLoop) && start(r.pruneLoop)
 	}
 	if err := r.claimArchive(ctx, current); err != nil {
 		return err
@@ -179,7 +180,7 @@ func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 		return err
 	}
 	// An earlier cut would have told the replicas that the archive needs none of their logs.
-	r.once.cuts = r.once.cuts || r.service.node.Host.Background.Run(func() { r.cutLoop(r.life) })
+	r.once.cuts = r.once.cuts || r.service.host.Background.Run(func() { r.cutLoop(r.life) })
 	return nil
 }
 
@@ -197,7 +198,7 @@ func (r *run) resume(ctx context.Context, backup *archive.Backup, written archiv
 	if r.job != nil {
 		r.job.prepared = time.Time{} // its tasks refer to the previous chains
 	}
-	if now := r.service.now().Now(); backup != nil {
+	if now := r.service.clock.Now(); backup != nil {
 		upTo := written.Time
 		if written.Idle {
 			upTo = time.Time{} // unknown until the next cut; an old time would look like a delay
@@ -218,21 +219,21 @@ func (r *run) openFailed(ctx context.Context, p Plan, err error) {
 	}
 	if errors.Is(err, errForeign) {
 		r.chains = nil // lets the replicas compact their logs
-		r.once.conflict = r.once.conflict || r.at.PutConflict(ctx, r.service.node.Now()) == nil
+		r.once.conflict = r.once.conflict || r.at.PutConflict(ctx, r.service.host.Clock.Now()) == nil
 	}
 	if r.job != nil {
-		r.failIfHopeless(p, err)
+		r.failIfStuck(p, err)
 	}
 }
 
 func (r *run) cutLoop(ctx context.Context) {
 	var placed []archive.ShardCut // the shards last compared with the placement
 	for ctx.Err() == nil {
-		began, next := r.service.now().Now(), r.service.now().After(r.service.pace)
+		began, next := r.service.clock.Now(), r.service.clock.After(r.service.pace)
 		r.mu.Lock()
-		q := holdRequest{Archive: r.location, Keep: r.keep}
+		req := holdRequest{Archive: r.location, Keep: r.keep}
 		r.mu.Unlock()
-		cut, err := r.service.cut(ctx, q)
+		cut, err := r.service.cutter.cut(ctx, req)
 		if err == nil && !slices.EqualFunc(cut.Shards, placed, sameSlots) {
 			if err = r.isPlaced(cut); err == nil {
 				placed = cut.Shards
@@ -295,7 +296,7 @@ func (r *run) step(ctx context.Context, p Plan) (err error) {
 	scheduled := p.schedules(r.location)
 	ships := scheduled && r.backup != nil && len(cuts) > 0
 	// The cuts before a job's final one belong to the previous backup.
-	if now := r.service.now().Now(); ships && (r.job != nil && r.job.ready || now.Sub(r.shipped) >= shipEvery*r.service.pace) {
+	if now := r.service.clock.Now(); ships && (r.job != nil && r.job.ready || now.Sub(r.shipped) >= shipEvery*r.service.pace) {
 		err = r.ship(ctx, cuts, damage[archive.JournalDamage] != nil)
 		if mustReopen(err) {
 			return err
@@ -312,14 +313,14 @@ func (r *run) step(ctx context.Context, p Plan) (err error) {
 		if len(cuts) > 0 {
 			failed = cmp.Or(r.advance(ctx, p, cuts[len(cuts)-1]), cutErr)
 		}
-		r.failIfHopeless(p, failed)
+		r.failIfStuck(p, failed)
 		if errors.Is(err, errGap) {
 			return failed // the job closes the gap
 		}
 		return cmp.Or(failed, err)
 	case scheduled && p.Job == nil && r.isDue(p):
 		if _, err := r.service.Create(ctx, Job{Archive: r.location, Rate: p.Schedule.Rate}); err != nil {
-			r.service.node.Host.Log.Info("cannot start the scheduled backup yet", "error", err)
+			r.service.host.Log.Info("cannot start the scheduled backup yet", "error", err)
 			return err
 		}
 	}
@@ -328,7 +329,7 @@ func (r *run) step(ctx context.Context, p Plan) (err error) {
 
 // isDue reports whether the schedule needs a backup, because of its interval or because shipping cannot continue.
 func (r *run) isDue(p Plan) bool {
-	now := r.service.node.Now()
+	now := r.service.host.Clock.Now()
 	if p.Failed != nil && p.Failed.Archive == r.location && now.Sub(p.Failed.Time) < retryAfter*r.service.pace {
 		return false
 	}
@@ -355,8 +356,8 @@ func each[T any](shards []T, do func(T) error) error {
 		group.Go(func() error { errs[i] = do(of); return nil })
 	}
 	_ = group.Wait() // the errors are in errs
-	if grave := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, errGap) || errors.As(err, new(permanentError)) }); grave >= 0 {
-		return errs[grave]
+	if i := slices.IndexFunc(errs, func(err error) bool { return errors.Is(err, errGap) || errors.As(err, new(permanentError)) }); i >= 0 {
+		return errs[i]
 	}
 	return cmp.Or(errs...)
 }

@@ -13,18 +13,25 @@ import (
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/sealed"
 )
 
 // Service is a node's backup service. It is safe for concurrent use.
 type Service struct {
-	node   *control.Control
+	host      *shard.Host
+	table     *shard.Table
+	directory *control.Directory
+	clusterID func(context.Context) (string, error)
+	// clock is the machine's clock, which measures intervals.
+	clock  shard.Clock
 	config Config
 	// pace is the time between cuts; all other intervals of a run are multiples of it.
 	pace time.Duration
 
-	cutter  cutter
-	source  source
+	cutter  *cutter
+	source  *source
+	owner   *archiveOwner
 	metrics metrics
 	// trial is held during a trial restore.
 	trial sync.Mutex
@@ -53,12 +60,23 @@ type Config struct {
 
 // New returns the backup service of a node.
 func New(node *control.Control, config Config) *Service {
-	return &Service{
-		node: node, config: config, pace: cmp.Or(config.Pace, time.Second), metrics: newMetrics(),
-		cutter:   cutter{turn: make(chan struct{}, 1)},
-		source:   source{claims: map[string]claims{}},
-		archives: map[string]*archive.Archive{}, runs: map[string]*run{},
+	h := node.Host
+	s := &Service{
+		host:      h,
+		table:     node.Table,
+		directory: &node.Directory,
+		clusterID: node.ClusterID,
+		clock:     h.Clock.Base,
+		config:    config,
+		pace:      cmp.Or(config.Pace, time.Second),
+		metrics:   newMetrics(),
+		archives:  map[string]*archive.Archive{},
+		runs:      map[string]*run{},
 	}
+	s.cutter = newCutter(s, s.directory.Version, &h.Clock, &h.Background, s.pace, s.metrics.holds.Observe)
+	s.source = newSource(h, s.replicas, s.archiveAt, s.plan, s.metrics.written)
+	s.owner = newArchiveOwner(s.table.Update, s.Cut, func() string { return nodeOf(h.Server) })
+	return s
 }
 
 // Run keeps a run going for each archive in the plan while this node leads the control group. It returns when ctx is
@@ -66,7 +84,7 @@ func New(node *control.Control, config Config) *Service {
 func (s *Service) Run(ctx context.Context) {
 	for s.wait(ctx, s.pace) {
 		var wanted []string
-		if r := s.node.Table.ShardByID(0).Local(); r != nil && r.Established() {
+		if r := s.table.ShardByID(0).Local(); r != nil && r.Established() {
 			p, err := s.plan()
 			if err != nil {
 				continue
@@ -90,25 +108,17 @@ func (s *Service) Run(ctx context.Context) {
 				r := &run{service: s, location: location}
 				r.life, r.stop = context.WithCancel(ctx)
 				s.runs[location] = r
-				s.node.Host.Background.Run(r.loop)
+				s.host.Background.Run(r.loop)
 			}
 		}
 		s.mu.Unlock()
 	}
 }
 
-// wait sleeps for d. It returns false if ctx is done first.
+// wait sleeps for d. It returns false if ctx is done by then.
 func (s *Service) wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-s.now().After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
+	return pacing.SleepOn(ctx, s.clock, d) && ctx.Err() == nil
 }
-
-// now returns the machine's clock, which measures intervals.
-func (s *Service) now() shard.Clock { return s.node.Host.Clock.Base }
 
 // maxArchives limits the number of cached archives.
 const maxArchives = 8
@@ -142,9 +152,9 @@ func (s *Service) noteRetry(location string, err error) {
 	if r := s.runs[location]; r != nil {
 		r.health.update(func(h *health) { h.progress.Problem = err.Error() })
 	}
-	if now := s.now().Now(); now.Sub(s.retryLogged) >= time.Minute {
+	if now := s.clock.Now(); now.Sub(s.retryLogged) >= time.Minute {
 		s.retryLogged = now
-		s.node.Host.Log.Warn("archive request failed; will retry", "archive", location, "error", err)
+		s.host.Log.Warn("archive request failed; will retry", "archive", location, "error", err)
 	}
 }
 
@@ -156,7 +166,7 @@ type place struct {
 }
 
 func (s *Service) open(ctx context.Context, location string) (at place, err error) {
-	id, err := s.node.ClusterID(ctx)
+	id, err := s.clusterID(ctx)
 	if err != nil {
 		return at, err
 	}
@@ -172,13 +182,13 @@ func (at place) address(probe string) address { return address{at.location, at.I
 
 // members returns the nodes that have not been removed.
 func (s *Service) members() []placement.Node {
-	return slices.DeleteFunc(slices.Clone(s.node.Directory.Load().Nodes), func(n placement.Node) bool { return n.State == placement.Removed })
+	return slices.DeleteFunc(slices.Clone(s.directory.Load().Nodes), func(n placement.Node) bool { return n.State == placement.Removed })
 }
 
 // up returns the server names of the members that are believed to be alive.
 func (s *Service) up() (servers []string) {
 	for _, n := range s.members() {
-		if server := n.Server(); server.String() == s.node.Host.Server || s.node.Host.Peers.Alive(server) {
+		if server := n.Server(); server.String() == s.host.Server || s.host.Peers.Alive(server) {
 			servers = append(servers, server.String())
 		}
 	}
@@ -188,23 +198,23 @@ func (s *Service) up() (servers []string) {
 // probeAll writes a job's marker and makes every live node read it. This rejects a directory that is local to each
 // node, and keys that differ between nodes. A node that does not respond is checked when it is asked to write.
 func (s *Service) probeAll(ctx context.Context, at place, job string) error {
-	if err := at.PutJob(ctx, job, s.now().Now()); err != nil {
-		return fmt.Errorf("%s cannot write to the archive: %w", nodeOf(s.node.Host.Server), err)
+	if err := at.PutJob(ctx, job, s.clock.Now()); err != nil {
+		return fmt.Errorf("%s cannot write to the archive: %w", nodeOf(s.host.Server), err)
 	}
 	servers, probe := s.up(), at.address(at.JobName(job))
 	errs := make([]error, len(servers))
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, server := range servers {
-		asking.Go(func() {
+		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 			defer cancel()
-			a, err := s.send(ctx, server, request{Probe: &probe})
-			if err != nil && !errors.Is(err, errUnreachable) && !a.Temporary {
+			resp, err := s.send(ctx, server, request{Probe: &probe})
+			if err != nil && !errors.Is(err, errUnreachable) && !resp.Temporary {
 				errs[i] = permanentError{err}
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return cmp.Or(errs...)
 }
 

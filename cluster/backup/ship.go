@@ -56,7 +56,7 @@ func (r *run) ship(ctx context.Context, cuts []timedCut, repair bool) error {
 		}
 	}
 	if sameEntries(last.Cut, r.written) {
-		r.health.wrote(archive.Moment{Backup: *r.backup, Cut: r.written}, last.Time, r.service.now().Now())
+		r.health.wrote(archive.Moment{Backup: *r.backup, Cut: r.written}, last.Time, r.service.clock.Now())
 	}
 	r.forget(last.Time)
 	return nil
@@ -93,7 +93,7 @@ func (r *run) checkShippable(ctx context.Context, to archive.Cut) error {
 // of objects does not grow with the number of shards.
 func (r *run) flushDue(ctx context.Context, shards []archive.ShardCut, all bool) error {
 	var oldest *chain
-	before := r.service.now().Now().Add(-flushPaces * r.service.pace)
+	before := r.service.clock.Now().Add(-flushPaces * r.service.pace)
 	for _, of := range shards {
 		if c := r.chains[of.Shard]; len(c.journalled.entries) > 0 && c.journalled.since.Before(before) {
 			oldest, before = c, c.journalled.since
@@ -109,7 +109,7 @@ func (r *run) flushDue(ctx context.Context, shards []archive.ShardCut, all bool)
 
 // writeBatch writes cuts, and the log up to the last of them, and sets their journal ranges.
 func (r *run) writeBatch(ctx context.Context, batch []archive.Cut) error {
-	last, name, now := batch[len(batch)-1], batch[0].JournalName(), r.service.now().Now()
+	last, name, now := batch[len(batch)-1], batch[0].JournalName(), r.service.clock.Now()
 	limit := min(maxFragmentBytes, maxJournalBytes/len(last.Shards))
 	var mu sync.Mutex
 	fragments, next := map[string][]byte{}, map[uint16]journalled{}
@@ -165,14 +165,14 @@ func (r *run) writeBatch(ctx context.Context, batch []archive.Cut) error {
 // fetch gets the entries between the end of a chain and a cut from a replica. It returns nil if they exceed limit bytes
 // or no replica provides them.
 func (r *run) fetch(ctx context.Context, c *chain, to archive.ShardCut, limit int) ([]byte, []consensus.RawEntry) {
-	q := fetchRequest{Shard: c.Shard, After: c.EntryID, Through: to.EntryID, Limit: limit}
-	for _, server := range r.service.logSources(c.Shard, r.service.node.Host.Server) {
-		a, _ := r.service.send(ctx, server, request{Fetch: &q}) // extend reports the error if all replicas fail
-		if a.Fetched == nil {
+	req := fetchRequest{Shard: c.Shard, After: c.EntryID, Through: to.EntryID, Limit: limit}
+	for _, server := range r.service.logSources(c.Shard, r.service.host.Server) {
+		resp, _ := r.service.send(ctx, server, request{Fetch: &req}) // extend reports the error if all replicas fail
+		if resp.Fetched == nil {
 			continue
 		}
-		if _, entries, err := archive.DecodeSegment(a.Fetched.Segment); err == nil {
-			return a.Fetched.Segment, entries
+		if _, entries, err := archive.DecodeSegment(resp.Fetched.Segment); err == nil {
+			return resp.Fetched.Segment, entries
 		}
 		break
 	}

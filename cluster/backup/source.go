@@ -8,22 +8,49 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"vertebra/cluster/background"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
-// source is the state of a node that backups are copied from. None of it needs to survive a restart.
+// source serves the leader's requests to hold and copy this node's replicas. It is safe for concurrent use, and none of
+// its state needs to survive a restart.
 type source struct {
-	mu sync.Mutex
+	host      *shard.Host
+	replicas  func() map[uint16]*shard.Replica
+	archiveAt func(location string) (*archive.Archive, error)
+	plan      func() (Plan, error)
+	written   *prometheus.CounterVec
+
+	mu sync.Mutex // guards the fields below
 	// claims records, for each archive, the log entries that it still needs.
 	claims map[string]claims
 	// writing is the current or most recent base. A node writes one at a time.
 	writing *baseWriter
+}
+
+func newSource(
+	host *shard.Host,
+	replicas func() map[uint16]*shard.Replica,
+	archiveAt func(location string) (*archive.Archive, error),
+	plan func() (Plan, error),
+	written *prometheus.CounterVec,
+) *source {
+	return &source{
+		host:      host,
+		replicas:  replicas,
+		archiveAt: archiveAt,
+		plan:      plan,
+		written:   written,
+		claims:    map[string]claims{},
+	}
 }
 
 type claims struct {
@@ -40,25 +67,25 @@ const (
 )
 
 // claim makes the local replicas keep their logs for an archive, in addition to the claims of other archives.
-func (s *Service) claim(q holdRequest, replicas map[uint16]*shard.Replica) {
-	now := s.now().Now()
+func (s *source) claim(req holdRequest, replicas map[uint16]*shard.Replica) {
+	now := s.host.Clock.Base.Now()
 	renewed := claims{map[uint16]uint64{}, now.Add(logClaimTTL)}
 	for id, r := range replicas {
-		if renewed.from[id] = max(r.Visible.Load(), 1); q.Keep[id] != 0 {
-			renewed.from[id] = min(renewed.from[id], q.Keep[id])
+		if renewed.from[id] = max(r.Visible.Load(), 1); req.Keep[id] != 0 {
+			renewed.from[id] = min(renewed.from[id], req.Keep[id])
 		}
 	}
-	s.source.mu.Lock()
-	defer s.source.mu.Unlock()
-	s.source.claims[q.Archive] = renewed
-	for location, other := range s.source.claims {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.claims[req.Archive] = renewed
+	for location, other := range s.claims {
 		if now.After(other.until) {
-			delete(s.source.claims, location)
+			delete(s.claims, location)
 		}
 	}
 	for id, r := range replicas {
 		claim := shard.LogClaim{From: renewed.from[id], Until: renewed.until}
-		for _, other := range s.source.claims {
+		for _, other := range s.claims {
 			if from := other.from[id]; from != 0 {
 				claim.From = min(claim.From, from)
 			}
@@ -68,7 +95,7 @@ func (s *Service) claim(q holdRequest, replicas map[uint16]*shard.Replica) {
 }
 
 // reach opens the archive at an address, and checks that this node can read the requesting node's probe object.
-func (s *Service) reach(ctx context.Context, at address) (place, error) {
+func (s *source) reach(ctx context.Context, at address) (place, error) {
 	a, err := s.archiveAt(at.Archive)
 	if err != nil {
 		return place{}, err
@@ -86,8 +113,8 @@ func (s *Service) reach(ctx context.Context, at address) (place, error) {
 }
 
 // ship writes one segment.
-func (s *Service) ship(ctx context.Context, q shipRequest) (*shipped, error) {
-	entries, err := consensus.ReadRange(s.node.Host.Store.Log(uint32(q.Shard)), q.After, q.Through, archive.SegmentBytes)
+func (s *source) ship(ctx context.Context, req shipRequest) (*shipped, error) {
+	entries, err := consensus.ReadRange(s.host.Store.Log(uint32(req.Shard)), req.After, req.Through, archive.SegmentBytes)
 	if err == nil {
 		_, err = Decode(entries)
 	}
@@ -101,35 +128,35 @@ func (s *Service) ship(ctx context.Context, q shipRequest) (*shipped, error) {
 	case len(entries) == 0:
 		return nil, shard.ErrPeerCodec
 	}
-	at, err := s.reach(ctx, q.address)
+	at, err := s.reach(ctx, req.address)
 	if err != nil {
 		return nil, err
 	}
-	bytes, err := at.Chain(q.Chain).PutSegment(ctx, q.After, entries)
-	s.metrics.written.WithLabelValues("log").Add(float64(bytes))
+	bytes, err := at.Chain(req.Chain).PutSegment(ctx, req.After, entries)
+	s.written.WithLabelValues("log").Add(float64(bytes))
 	if errors.Is(err, archive.ErrExists) {
 		return &shipped{Gap: true}, nil
 	}
-	if err == nil && filepath.IsAbs(q.Archive) {
-		_, err = s.reach(ctx, q.address) // if the share was just unmounted, the segment went to the local disk
+	if err == nil && filepath.IsAbs(req.Archive) {
+		_, err = s.reach(ctx, req.address) // if the share was just unmounted, the segment went to the local disk
 	}
 	return &shipped{Last: entries[len(entries)-1].ID(), Bytes: bytes}, err
 }
 
 // readFragment returns entries for the leader to write to the journal.
-func (s *Service) readFragment(q fetchRequest) (*fetched, error) {
-	limit := min(q.Limit, maxFragmentBytes)
-	entries, err := consensus.ReadRange(s.node.Host.Store.Log(uint32(q.Shard)), q.After, q.Through, limit)
+func (s *source) readFragment(req fetchRequest) (*fetched, error) {
+	limit := min(req.Limit, maxFragmentBytes)
+	entries, err := consensus.ReadRange(s.host.Store.Log(uint32(req.Shard)), req.After, req.Through, limit)
 	if err != nil {
 		return nil, err
 	}
-	if n := len(entries); n == 0 || entries[n-1].Index < q.Through.Index || len(entries[n-1].Data) > limit {
+	if n := len(entries); n == 0 || entries[n-1].Index < req.Through.Index || len(entries[n-1].Data) > limit {
 		return &fetched{}, nil
 	}
 	if _, err := Decode(entries); err != nil {
 		return nil, err
 	}
-	segment, err := archive.EncodeSegment(q.After, entries)
+	segment, err := archive.EncodeSegment(req.After, entries)
 	return &fetched{segment}, err
 }
 
@@ -169,77 +196,79 @@ type baseWriter struct {
 	stop context.CancelCauseFunc
 
 	progress baseProgress
-	asked    time.Time
-	over     bool
+	polled   time.Time
+	done     bool
 	err      error
 }
 
 // base starts a base or returns its progress. It returns nil if the node is not writing it, because it has finished, is
 // busy with another, or has not applied enough of the log.
-func (s *Service) base(ctx context.Context, q baseRequest) (*baseProgress, error) {
+func (s *source) base(ctx context.Context, req baseRequest) (*baseProgress, error) {
 	var at place
 	var err error
-	if q.Chain == "" {
-		if at, err = s.reach(ctx, q.address); err != nil {
+	if req.Chain == "" {
+		if at, err = s.reach(ctx, req.address); err != nil {
 			return nil, err
 		}
 	}
-	s.source.mu.Lock()
-	defer s.source.mu.Unlock()
-	w := s.source.writing
-	switch running := w != nil && !w.over; {
-	case running && w.job != q.Job:
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	w := s.writing
+	switch running := w != nil && !w.done; {
+	case running && w.job != req.Job:
 		w.stop(errors.New("another backup is being taken"))
 		return nil, nil
-	case running && w.progress.Shard == q.Shard && (q.Chain == "" || q.Chain == w.progress.Chain):
-		w.asked = s.now().Now()
+	case running && w.progress.Shard == req.Shard && (req.Chain == "" || req.Chain == w.progress.Chain):
+		w.polled = s.host.Clock.Base.Now()
 		return new(w.progress), nil
-	case w != nil && q.Chain == w.progress.Chain:
+	case w != nil && req.Chain == w.progress.Chain:
 		return nil, w.err
-	case running || q.Chain != "":
+	case running || req.Chain != "":
 		return nil, nil
 	}
-	r := s.replicas()[q.Shard]
-	if r == nil || r.State.AppliedIndex() < q.AtLeast {
+	r := s.replicas()[req.Shard]
+	if r == nil || r.State.AppliedIndex() < req.AtLeast {
 		return nil, nil
 	}
 	snapshot, err := r.State.Snapshot()
 	if err != nil {
 		return nil, err
 	}
-	chain := at.NewChain(q.Shard, q.Job)
+	chain := at.NewChain(req.Shard, req.Job)
 	writing, stop := context.WithCancelCause(r.Ctx)
-	w = &baseWriter{job: q.Job, stop: stop, asked: s.now().Now()}
-	w.progress.ShardCut = archive.ShardCut{Shard: q.Shard, Chain: chain.Name, EntryID: consensus.EntryID{Index: snapshot.Index(), Term: snapshot.Term()}}
+	w = &baseWriter{job: req.Job, stop: stop, polled: s.host.Clock.Base.Now()}
+	w.progress.ShardCut = archive.ShardCut{Shard: req.Shard, Chain: chain.Name, EntryID: consensus.EntryID{Index: snapshot.Index(), Term: snapshot.Term()}}
 	w.progress.Low, w.progress.High = snapshot.Slots()
-	if !s.node.Host.Background.Run(func() {
+	if !s.host.Background.Run(func() {
 		defer stop(nil)
-		err := errors.Join(s.writeBase(writing, w, snapshot, chain, q.Rate), snapshot.Close())
-		s.source.mu.Lock()
-		defer s.source.mu.Unlock()
-		w.over, w.err = true, err
+		err := errors.Join(s.writeBase(writing, w, snapshot, chain, req.Rate), snapshot.Close())
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		w.done, w.err = true, err
 	}) {
 		stop(nil)
 		return nil, errors.Join(shard.ErrClosed, snapshot.Close())
 	}
-	s.source.writing = w
+	s.writing = w
 	return new(w.progress), nil
 }
 
 // writeBase reads the shard twice, paced by the scheduler: once for the manifest and once for the parts. The snapshot
 // pins obsolete files, so it is abandoned when disk space runs low.
-func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storage.Snapshot, to archive.Chain, rate int64) error {
+func (s *source) writeBase(
+	ctx context.Context, w *baseWriter, snapshot *storage.Snapshot, to archive.Chain, rate int64,
+) error {
 	snapshot.Pace = func(bytes int) error {
-		s.source.mu.Lock()
-		asked := w.asked
-		s.source.mu.Unlock()
+		s.mu.Lock()
+		polled := w.polled
+		s.mu.Unlock()
 		switch {
-		case s.abandoned(w.job, s.now().Now().Sub(asked)):
+		case s.abandoned(w.job, s.host.Clock.Base.Now().Sub(polled)):
 			return errors.New("the leader has stopped asking about the base")
-		case s.node.Host.Disk.IsReadOnly():
+		case s.host.Disk.IsReadOnly():
 			return errors.New("its disk has too little space to keep a snapshot")
 		}
-		return s.node.Host.Workers.Scheduler.WaitBytes(ctx, background.Backup, bytes, background.NoLimit)
+		return s.host.Workers.Scheduler.WaitBytes(ctx, background.Backup, bytes, background.NoLimit)
 	}
 	manifest, err := snapshot.Manifest()
 	if err != nil {
@@ -251,17 +280,21 @@ func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storag
 		if err != nil {
 			return err
 		}
-		began := s.now().Now()
+		began := s.host.Clock.Base.Now()
 		bytes, err := to.PutPart(ctx, number, part)
 		if err != nil {
 			return err
 		}
 		faultpoint.Reach(ctx, faultpoint.BackupPartWritten)
-		s.metrics.written.WithLabelValues("base").Add(float64(bytes))
-		s.source.mu.Lock()
+		s.written.WithLabelValues("base").Add(float64(bytes))
+		s.mu.Lock()
 		w.progress.Bytes, w.progress.Total = w.progress.Bytes+info.Bytes, manifest.Bytes()
-		s.source.mu.Unlock()
-		if rate > 0 && !s.wait(ctx, time.Duration(bytes)*time.Second/time.Duration(rate)-s.now().Now().Sub(began)) {
+		s.mu.Unlock()
+		if rate <= 0 {
+			continue
+		}
+		wait := time.Duration(bytes)*time.Second/time.Duration(rate) - s.host.Clock.Base.Now().Sub(began)
+		if !pacing.SleepOn(ctx, s.host.Clock.Base, wait) || ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -270,7 +303,7 @@ func (s *Service) writeBase(ctx context.Context, w *baseWriter, snapshot *storag
 
 // abandoned reports whether a base that no leader has asked about for the given time should be stopped. While its job
 // is still in the plan, the leader may just be waiting for the archive.
-func (s *Service) abandoned(job string, silence time.Duration) bool {
+func (s *source) abandoned(job string, silence time.Duration) bool {
 	if silence <= basePollTimeout {
 		return false
 	}

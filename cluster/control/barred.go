@@ -37,20 +37,20 @@ func bar(m *record.Mutation, v record.Reader, names ...uint64) error {
 }
 
 // gossipBarred publishes the stored list through gossip.
-func (g startup) gossipBarred(body []byte) error {
+func (s *startup) gossipBarred(body []byte) error {
 	var names []uint64
 	if err := json.Unmarshal(body, &names); err != nil {
 		return err
 	}
-	if g.control.Connections.Gossip != nil {
-		g.control.Connections.Gossip.SetBarred(names)
+	if s.peers.Gossip != nil {
+		s.peers.Gossip.SetBarred(names)
 	}
 	return nil
 }
 
 // stopBarred stops the node and persists the bar, so that it holds even if the node restarts while partitioned.
-func (g startup) stopBarred(by membership.Member) {
-	g.control.Fail(errors.Join(barredBy(by.ID), g.control.Host.Store.Log(0).SetStable(BarredStableKey, []byte(by.ID))))
+func (s *startup) stopBarred(by membership.Member) {
+	s.fatal.report(errors.Join(barredBy(by.ID), s.host.Store.Log(0).SetStable(BarredStableKey, []byte(by.ID))))
 }
 
 func barredBy(node string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/consensus/transport"
 )
 
@@ -25,105 +27,135 @@ const (
 	clockKept    = time.Hour
 )
 
-func summarize(at time.Time, shown []time.Time) *shard.OtherClocks {
+func summarize(at time.Time, times []time.Time) *shard.OtherClocks {
 	c := &shard.OtherClocks{At: at}
-	if count := len(shown); count > 0 {
-		slices.SortFunc(shown, time.Time.Compare)
-		c.Early, c.Late = shown[(count-1)/2], shown[count/2]
+	if count := len(times); count > 0 {
+		slices.SortFunc(times, time.Time.Compare)
+		c.Early, c.Late = times[(count-1)/2], times[count/2]
 	}
 	return c
 }
 
-// clockSample is a sample of a peer's clock, taken at local time at. showed is zero if the peer's release lacks the
+// clockSample is a sample of a peer's clock, taken at local time at. peerTime is zero if the peer's release lacks the
 // RPC.
-type clockSample struct{ at, showed time.Time }
+type clockSample struct{ at, peerTime time.Time }
 
-// clockWatch compares the local clock with the peers' clocks.
-type clockWatch struct{ control *Control }
+// clockPeers is the part of [Connections] that a clockWatch uses.
+type clockPeers interface {
+	members() []membership.Member
+	Call(ctx context.Context, server string, kind byte, body []byte) ([]byte, error)
+}
 
-// clockLoop polls the peers' clocks until ctx is done.
-func (g clockWatch) clockLoop(ctx context.Context) {
-	answers := map[string]clockSample{} // by node
+// clockWatch compares the local clock with the peers' clocks. The goroutine that calls run owns the samples, and
+// publishes their summary through the cluster clock.
+type clockWatch struct {
+	self      string // the node ID
+	clock     *shard.ClusterClock
+	peers     clockPeers
+	directory *Directory
+	log       *slog.Logger
+
+	samples map[string]clockSample // by node ID
+}
+
+func newClockWatch(
+	self string,
+	clock *shard.ClusterClock,
+	peers clockPeers,
+	directory *Directory,
+	log *slog.Logger,
+) *clockWatch {
+	return &clockWatch{
+		self:      self,
+		clock:     clock,
+		peers:     peers,
+		directory: directory,
+		log:       log,
+		samples:   map[string]clockSample{},
+	}
+}
+
+// run polls the peers' clocks until ctx is done.
+func (w *clockWatch) run(ctx context.Context) {
 	for {
-		g.askClocks(ctx, answers)
+		w.poll(ctx)
 		wait := clockSoon
-		if len(answers) > 0 {
+		if len(w.samples) > 0 {
 			// Compare this machine's clock with the others'.
-			now := g.control.Host.Clock.Base.Now()
-			var shown []time.Time
-			for _, a := range answers {
-				if !a.showed.IsZero() {
-					shown = append(shown, a.showed.Add(now.Sub(a.at)))
+			now := w.clock.Base.Now()
+			var times []time.Time
+			for _, a := range w.samples {
+				if !a.peerTime.IsZero() {
+					times = append(times, a.peerTime.Add(now.Sub(a.at)))
 				}
 			}
-			others := summarize(now, shown)
-			was := g.control.Host.Clock.IsAhead() || g.control.Host.Clock.IsBehind()
-			g.control.Host.Clock.ObservePeers(others)
-			ahead := g.control.Host.Clock.Skew()
-			if is := g.control.Host.Clock.IsAhead() || g.control.Host.Clock.IsBehind(); is != was {
-				g.control.Host.Log.Warn("clock skew against most peers crossed the five-minute limit; check time synchronisation", "differ", is, "ahead_seconds", ahead.Seconds())
+			others := summarize(now, times)
+			was := w.clock.IsAhead() || w.clock.IsBehind()
+			w.clock.ObservePeers(others)
+			ahead := w.clock.Skew()
+			if is := w.clock.IsAhead() || w.clock.IsBehind(); is != was {
+				w.log.Warn("clock skew against most peers crossed the five-minute limit; check time synchronisation",
+					"differ", is, "ahead_seconds", ahead.Seconds())
 			}
 			wait = clockEvery
 		}
-		select {
-		case <-g.control.Host.Clock.Base.After(wait):
-		case <-ctx.Done():
+		if !pacing.SleepOn(ctx, w.clock.Base, wait) {
 			return
 		}
 	}
 }
 
-// askClocks polls all peers concurrently.
-func (g clockWatch) askClocks(ctx context.Context, answers map[string]clockSample) {
+// poll polls all peers concurrently.
+func (w *clockWatch) poll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, clockTimeout)
 	defer cancel()
 	servers := map[string]string{} // by node
-	for _, m := range g.control.Connections.Gossip.Members() {
+	for _, m := range w.peers.members() {
 		if m.Liveness == membership.Alive {
 			servers[m.ID] = placement.Server{Node: m.ID, Incarnation: m.Incarnation}.String()
 		}
 	}
-	if len(answers) == 0 { // the transport may reach peers that gossip cannot
-		for _, of := range g.control.Directory.Load().Nodes {
+	if len(w.samples) == 0 { // the transport may reach peers that gossip cannot
+		for _, of := range w.directory.Load().Nodes {
 			if of.State != placement.Removed {
 				servers[of.ID] = of.Server().String()
 			}
 		}
 	}
-	delete(servers, g.control.identity.Node)
+	delete(servers, w.self)
 	var mu sync.Mutex
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for id, server := range servers {
-		asking.Go(func() {
-			if answer, err := g.askClock(ctx, server); err == nil {
+		wg.Go(func() {
+			if sample, err := w.sample(ctx, server); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				answers[id] = answer
+				w.samples[id] = sample
 			}
 		})
 	}
-	asking.Wait()
-	now := g.control.Host.Clock.Base.Now()
-	maps.DeleteFunc(answers, func(_ string, a clockSample) bool { return now.Sub(a.at) > clockKept })
+	wg.Wait()
+	now := w.clock.Base.Now()
+	maps.DeleteFunc(w.samples, func(_ string, a clockSample) bool { return now.Sub(a.at) > clockKept })
 }
 
-func (g clockWatch) askClock(ctx context.Context, server string) (a clockSample, err error) {
-	answer, err := g.control.Connections.Call(ctx, server, shard.CallClock, nil)
-	a.at = g.control.Host.Clock.Base.Now()
+func (w *clockWatch) sample(ctx context.Context, server string) (a clockSample, err error) {
+	resp, err := w.peers.Call(ctx, server, shard.CallClock, nil)
+	a.at = w.clock.Base.Now()
 	if errors.Is(err, transport.ErrRemote) {
 		return a, nil
 	}
 	if err != nil {
 		return a, err
 	}
-	if len(answer) == 0 || shard.RPCStatus(answer[0]) != shard.StatusOK {
+	if len(resp) == 0 || shard.RPCStatus(resp[0]) != shard.StatusOK {
 		return a, shard.ErrPeerCodec // an older release that is still starting
 	}
-	micros, size := binary.Varint(answer[1:])
+	micros, size := binary.Varint(resp[1:])
 	if size <= 0 {
 		return a, shard.ErrPeerCodec
 	}
-	a.showed = time.UnixMicro(micros)
+	a.peerTime = time.UnixMicro(micros)
 	return a, nil
 }
 

@@ -74,8 +74,8 @@ type Network struct {
 	Listen time.Duration
 }
 
-// PeriodicExchange configures a periodic exchange in which each node fetches a payload, such as usage counts, from every peer.
-// It uses the peer transport and is neither stored nor reliable. Use a record for data that must arrive.
+// PeriodicExchange configures a periodic exchange in which each node fetches a payload, such as usage counts, from
+// every peer. It uses the peer transport and is neither stored nor reliable. Use a record for data that must arrive.
 type PeriodicExchange struct {
 	// Every is the interval between rounds.
 	Every time.Duration
@@ -83,7 +83,7 @@ type PeriodicExchange struct {
 	Payload func() []byte
 	Idle    func() bool
 	// OnReceive receives a peer's payload with its server ID.
-	OnReceive func(server string, told []byte)
+	OnReceive func(server string, payload []byte)
 	// AfterRound is called after each round.
 	AfterRound func()
 }

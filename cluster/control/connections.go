@@ -2,9 +2,7 @@ package control
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"slices"
@@ -36,89 +34,12 @@ type Connections struct {
 	live atomic.Pointer[map[string]bool]
 }
 
-// openGossip starts gossip. A node that already belongs to a cluster takes no part in bootstrapping.
-func (g startup) openGossip(c *Network, belongs bool) (err error) {
-	expect := c.Expect
-	if belongs {
-		expect = 0
+// members returns the nodes that gossip knows, or nil on a standalone node.
+func (w *Connections) members() []membership.Member {
+	if w.Gossip == nil {
+		return nil
 	}
-	profile := membership.WAN // also for a custom transport, which simulates latency
-	if len(c.Keys) == 0 && c.GossipTransport == nil {
-		profile = membership.Loopback
-	}
-	// Bootstrap nodes must agree on these, because each computes the initial placement independently.
-	terms, _ := json.Marshal(formation{Shards: g.control.config.Shards, Settings: g.control.config.Settings}) // cannot fail
-	g.control.Connections.Gossip, err = membership.Start(membership.Config{
-		Node: membership.Node{
-			ID: g.control.identity.Node, Incarnation: g.control.identity.Incarnation, DataCentre: g.control.Host.DataCentre,
-			HTTP: c.HTTP, GRPC: c.GRPC, Peer: c.PeerAddress, Version: g.control.config.Version,
-		},
-		Expect: expect, BootstrapSettings: string(terms), Bind: c.Gossip, Advertise: c.GossipAdvertise, BootstrapDelay: c.Listen,
-		Transport: c.GossipTransport, Keys: c.Keys, Insecure: len(c.Keys) == 0, Cluster: c.Cluster,
-		Profile: profile, OnEvent: g.onGossipEvent, ShouldReconnect: g.shouldReconnect, Logger: g.control.Host.Log,
-	})
-	close(g.control.Connections.gossiping)
-	if err == nil && c.OnGossip != nil {
-		c.OnGossip(g.control.Connections.Gossip.Address())
-	}
-	return err
-}
-
-// shouldReconnect reports whether gossip should try to reconnect to a node, which it does unless the node was removed.
-func (g startup) shouldReconnect(node string) bool {
-	known, found := g.control.Directory.Load().Node(node)
-	return !found || known.State != placement.Removed
-}
-
-// onNewIncarnation handles an incarnation mismatch found by the transport. If called is set, the peer expected a previous
-// incarnation of this node. Otherwise the peer has a new incarnation that gossip may not know yet.
-func (g startup) onNewIncarnation(other transport.Peer, called bool) {
-	if called {
-		g.control.Connections.Gossip.SuspendBootstrap(other.Node)
-		return
-	}
-	g.control.Connections.Gossip.Seek(other.Node, other.Incarnation)
-}
-
-// ErrDuplicateNode means that an older process is running with this node's ID, for example from a copy of its data directory.
-var ErrDuplicateNode = errors.New("cluster: another process is this node")
-
-// onGossipEvent handles a gossip event. It stops this process if it is barred, or is the later of two with the same ID, which
-// could otherwise vote twice.
-func (g startup) onGossipEvent(e membership.Event) {
-	<-g.control.Connections.gossiping // events can arrive before Start returns
-	g.control.Host.Log.Info("gossip", "event", string(e.Kind), "peer", e.Member.ID, "incarnation", e.Member.Incarnation)
-	if e.Kind == membership.Foreign {
-		g.control.Host.Log.Error("a node of a second cluster is running: clients that use both clusters see different data",
-			"peer", e.Member.ID, "address", e.Member.Address, "cluster", fmt.Sprintf("%x", e.Member.Cluster))
-	}
-	if e.Kind == membership.Barred {
-		g.stopBarred(e.Member)
-	}
-	if e.MustStop() {
-		g.control.Fail(fmt.Errorf("%w: it gossips at %s, and each node needs a node-id and a data folder of its own", ErrDuplicateNode, e.WasAddress))
-	}
-	g.control.Connections.RefreshLiveness()
-	g.control.Directory.nudge()
-}
-
-func (g startup) openTransport(c *Network) (err error) {
-	dial := c.Dial
-	if dial == nil {
-		dial = func(ctx context.Context, address string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", address)
-		}
-	}
-	config := transport.Config{
-		Cluster: c.Cluster, Self: transport.Peer{Node: g.control.identity.Node, Incarnation: g.control.identity.Incarnation},
-		Address: c.PeerAddress, Listener: c.Peer, Dial: dial, TLS: c.TLS, Insecure: c.TLS == nil,
-		Resolve: g.control.Connections.addressOf, OnIncarnationMismatch: g.onNewIncarnation, Logger: g.control.Host.Log,
-	}
-	g.control.config.ConfigureTransport(&config)
-	g.control.Connections.Transport, err = transport.Open(config)
-	g.control.Connections.connectable.Store(err == nil)
-	return err
+	return w.Gossip.Members()
 }
 
 // addressOf resolves a server ID to its current peer address.
@@ -145,8 +66,8 @@ func (w *Connections) Alive(s placement.Server) bool {
 	return live != nil && (*live)[s.String()]
 }
 
-// RefreshLiveness refreshes the cache of live servers. Every remote read checks liveness, so querying gossip each time would be
-// too expensive.
+// RefreshLiveness refreshes the cache of live servers. Every remote read checks liveness, so querying gossip each time
+// would be too expensive.
 func (w *Connections) RefreshLiveness() {
 	if w.Gossip == nil {
 		return
@@ -188,12 +109,12 @@ func (w *Connections) Loads() map[string]placement.Load {
 	return loads
 }
 
-func loadOf(said membership.Load) placement.Load {
+func loadOf(load membership.Load) placement.Load {
 	return placement.Load{
-		WritesPerSecond: float64(said.WritesPerSecond), ReadsPerSecond: float64(said.ReadsPerSecond),
-		CPU: float64(said.CPUPermille) / 1000, DiskUsedBytes: said.DiskUsedBytes,
-		DiskFreeBytes: said.DiskFreeBytes, ReadOnly: said.ReadOnly, Slow: said.Slow,
-		ClockAhead: said.ClockAhead, ClockBehind: said.ClockBehind, Stopping: said.Stopping, LinkCut: said.LinkCut,
+		WritesPerSecond: float64(load.WritesPerSecond), ReadsPerSecond: float64(load.ReadsPerSecond),
+		CPU: float64(load.CPUPermille) / 1000, DiskUsedBytes: load.DiskUsedBytes,
+		DiskFreeBytes: load.DiskFreeBytes, ReadOnly: load.ReadOnly, Slow: load.Slow,
+		ClockAhead: load.ClockAhead, ClockBehind: load.ClockBehind, Stopping: load.Stopping, LinkCut: load.LinkCut,
 	}
 }
 
@@ -224,7 +145,9 @@ func failoverOf(kind byte) func() bool {
 func anywhere() bool { return true }
 
 // CallUnless implements shard.Peers.
-func (w *Connections) CallUnless(ctx context.Context, server string, kind byte, body []byte, elsewhere func() bool) ([]byte, error) {
+func (w *Connections) CallUnless(
+	ctx context.Context, server string, kind byte, body []byte, elsewhere func() bool,
+) ([]byte, error) {
 	if w.Transport == nil {
 		return nil, transport.ErrPeerDown
 	}
@@ -232,15 +155,15 @@ func (w *Connections) CallUnless(ctx context.Context, server string, kind byte, 
 	if hop.On() {
 		hop.Call(kind, w.host.CentreOfServer(server))
 	}
-	var answer []byte
+	var resp []byte
 	var err error
 	if via := w.relayFor(server); via != "" && isRelayable(kind) {
-		answer, err = w.relay(ctx, via, server, kind, body, elsewhere)
+		resp, err = w.relay(ctx, via, server, kind, body, elsewhere)
 	} else {
-		answer, err = w.Transport.CallWithFailover(ctx, raft.ServerID(server), kind, body, elsewhere)
+		resp, err = w.Transport.CallWithFailover(ctx, raft.ServerID(server), kind, body, elsewhere)
 	}
-	hop.EndCall(answer, err)
-	return answer, err
+	hop.EndCall(resp, err)
+	return resp, err
 }
 
 // Stream opens a stream to a server.
@@ -276,29 +199,6 @@ func (w *Connections) Close() error {
 		errs = append(errs, w.Gossip.Close())
 	}
 	return errors.Join(errs...)
-}
-
-// rejoinGossip rejoins gossip in the background, using both the configured addresses and those in the control group.
-func (g startup) rejoinGossip(ctx context.Context) {
-	addresses := append([]string(nil), g.control.config.Network.Join...)
-	for _, known := range g.control.Directory.Load().Nodes {
-		if known.ID != g.control.identity.Node && known.State != placement.Removed && known.Addresses.Gossip != "" {
-			addresses = append(addresses, known.Addresses.Gossip)
-		}
-	}
-	if len(addresses) == 0 {
-		return
-	}
-	g.control.Host.Background.Run(func() {
-		late := time.AfterFunc(waitsQuietly, func() {
-			if len(g.others()) > 0 {
-				return // Join is only waiting for an outdated address
-			}
-			g.control.Host.Log.Warn("no gossip peer is reachable yet; check the join addresses", "waiting", g.joinWaitReason())
-		})
-		defer late.Stop()
-		_ = g.control.Connections.Gossip.Join(ctx, addresses) // retries until it succeeds or ctx is done
-	})
 }
 
 // RotateGossipKeys replaces the gossip keys at run time; see membership.Gossip.Rotate. It does nothing on a standalone

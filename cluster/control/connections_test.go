@@ -15,8 +15,8 @@ func TestLaterDuplicateStops(t *testing.T) {
 	stops := func(began time.Time, self, other membership.Node) bool {
 		g := New(&shard.Host{Started: began, Log: slog.New(slog.DiscardHandler)}, nil, nil, Config{})
 		close(g.Connections.gossiping)
-		startup{g}.onGossipEvent(membership.Event{Kind: membership.Conflict, Self: true, Member: membership.Member{Node: self}, Was: other})
-		return len(g.failed) > 0
+		g.startup.onGossipEvent(membership.Event{Kind: membership.Conflict, Self: true, Member: membership.Member{Node: self}, Was: other})
+		return len(g.fatal.first) > 0
 	}
 	if stops(began, first, second) || !stops(began.Add(time.Second), second, first) {
 		t.Error("not the later one alone")

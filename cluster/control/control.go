@@ -3,62 +3,82 @@ package control
 import (
 	"context"
 	"encoding/binary"
-	"sync/atomic"
 	"time"
 
 	"vertebra/cluster/jobs"
-	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
-// Control is a node's control plane. It bootstraps or joins the cluster, tracks the control group's state, and executes
-// operator commands.
+// Control is a node's control plane. It assembles the parts, runs their loops and dispatches RPCs to them. It also does
+// the work that needs most of them: following the control group, admitting nodes and describing the cluster. No part
+// holds the Control, and each guards its own state.
 type Control struct {
 	Host  *shard.Host
 	Table *shard.Table
 	Jobs  *jobs.Supervisor
 
-	// These parts execute operator commands. They have no state of their own.
-	Operator Operator
-	Sizing   Sizing
-	Comparer Comparer
+	// These parts execute operator commands.
+	Operator *Operator
+	Sizing   *Sizing
+	Centres  *Centres
+	Versions *Versions
+	Comparer *Comparer
 
 	Connections Connections
 	Directory   Directory
 	Monitor     *Monitor
-	First       placement.Placement // the initial placement, on bootstrap nodes
-	config      Config
-	changed     <-chan struct{}  // wakes planLoop when the directory changes
-	identity    placement.Server // this node
-	formed      formation
-	// registered is set once this node's lease setting is stored in the control group and all earlier writes are
-	// visible locally.
-	registered atomic.Bool
-	failed     chan error
+
+	config       Config
+	records      recordStore
+	checksums    replicaChecksums
+	fatal        *fatalError
+	startup      *startup
+	registration *registration
+	poller       *poller
+	steps        *stepRunner
+	planner      *planner
+	changed      <-chan struct{} // wakes planLoop when the directory changes
 }
 
-// New creates a Control and installs its peer transport and directory in h. Call Connect next.
+// New creates a Control. The caller passes Connections, Directory and HonoursLeases to [shard.Host.SetCluster], and
+// then calls Connect.
 func New(h *shard.Host, t *shard.Table, all *jobs.Supervisor, c Config) *Control {
-	g := &Control{Host: h, Table: t, Jobs: all, config: c, failed: make(chan error, 1)}
-	g.Connections.host, g.Connections.gossiping = h, make(chan struct{})
-	g.Monitor = newMonitor(h, t, &g.Directory, &g.Connections, c.Stalled)
-	g.Connections.directory, g.Connections.relayFor = &g.Directory, g.Monitor.links.Relay
-	g.Operator, g.Sizing, g.Comparer = Operator{g}, Sizing{g}, Comparer{g}
-	g.changed = g.Directory.Watch()
-	h.Peers, h.Places, h.EarlierLeases = &g.Connections, &g.Directory, g.honoursLeases
+	g := &Control{
+		Host: h, Table: t, Jobs: all,
+		config: c, records: recordStore{t}, checksums: replicaChecksums{h, t}, fatal: newFatalError(h.Log),
+	}
+	directory, peers, now := &g.Directory, &g.Connections, h.Clock.Now
+	visible := func(ctx context.Context, id shard.ShardID) (uint64, error) { return t.ShardByID(id).VisibleNow(ctx) }
+	g.changed = directory.Watch()
+	g.Monitor = newMonitor(h, t, directory, peers, c.Stalled)
+	*peers = Connections{host: h, directory: directory, relayFor: g.Monitor.links.Relay, gossiping: make(chan struct{})}
+
+	g.startup = newStartup(h, directory, peers, c, g.fatal)
+	g.Versions = newVersions(g.records, directory, peers, h.Clock.Base, c.Knows, c.HoldVersion)
+	g.registration = newRegistration(t, directory, peers, g.startup, g.Versions, &h.ReadLeases, h.DataCentre, g.fatal)
+
+	g.poller = newPoller(h, t, directory, peers, g.groups, c.Load)
+	g.steps = newStepRunner(h, t, c.Open)
+	g.planner = newPlanner(g.records, directory, now, peers, g.poller, g.steps, t.Claims, h.Log)
+
+	g.Operator = newOperator(g.records, directory, now, peers.Alive, g.steps.transfer)
+	g.Sizing = newSizing(g.records, directory, now, visible, g.BootstrapInfo)
+	g.Centres = newCentres(g.records, directory, now)
+	g.Comparer = newComparer(g.checksums, directory, peers.Alive, h.Clock.Base)
 	return g
 }
 
-// ContactPeers starts contacting peers, and keeps trying until end is called. Call it before opening replicas: a leader needs
-// the peers' clocks, and a replica whose corrupt state was discarded needs peers in order to open.
+// ContactPeers starts contacting peers, and keeps trying until end is called. Call it before opening replicas: a leader
+// needs the peers' clocks, and a replica whose corrupt state was discarded needs peers in order to open.
 func (g *Control) ContactPeers() (end func()) {
 	if g.config.Network == nil {
 		return func() {}
 	}
-	g.Host.Background.Run(func() { clockWatch{g}.clockLoop(g.Host.Background.Ctx) })
+	clocks := newClockWatch(g.startup.identity.Node, &g.Host.Clock, &g.Connections, &g.Directory, g.Host.Log)
+	g.Host.Background.Run(func() { clocks.run(g.Host.Background.Ctx) })
 	opening, end := context.WithCancel(g.Host.Background.Ctx)
-	startup{g}.rejoinGossip(opening)
+	g.startup.rejoinGossip(opening)
 	return end
 }
 
@@ -68,7 +88,7 @@ func (g *Control) StartLoops() {
 	if g.config.Network == nil {
 		return
 	}
-	startup{g}.rejoinGossip(g.Host.Background.Ctx) // now including the addresses in the control group
+	g.startup.rejoinGossip(g.Host.Background.Ctx) // now including the addresses in the control group
 	g.Monitor.start()
 	if g.config.Exchange != nil {
 		g.Host.Background.Run(func() { g.exchangeLoop(g.Host.Background.Ctx, g.config.Exchange) })
@@ -76,16 +96,10 @@ func (g *Control) StartLoops() {
 }
 
 // Failed returns a channel that receives the node's first fatal error.
-func (g *Control) Failed() <-chan error { return g.failed }
+func (g *Control) Failed() <-chan error { return g.fatal.first }
 
 // Fail reports a fatal error.
-func (g *Control) Fail(err error) {
-	g.Host.Log.Error("fatal error; stopping the node", "error", err)
-	select {
-	case g.failed <- err:
-	default:
-	}
-}
+func (g *Control) Fail(err error) { g.fatal.report(err) }
 
 // Now returns the cluster time, the source of all record timestamps. Never compare it with the system clock.
 func (g *Control) Now() time.Time { return g.Host.Clock.Now() }
@@ -105,34 +119,9 @@ func (g *Control) ResetClock(ctx context.Context) error {
 }
 
 func (g *Control) setClock(ctx context.Context, next func(time.Duration) time.Duration) error {
-	return g.setRecord(ctx, clockKey(), func(old []byte) ([]byte, error) {
+	return g.records.set(ctx, clockKey(), func(old []byte) ([]byte, error) {
 		return binary.AppendVarint(nil, int64(next(time.Duration(clockOffset(old))))), nil
 	})
-}
-
-// setRecord updates a control group record in a transaction. change may be called more than once, and returns nil to
-// leave the record unchanged.
-func (g *Control) setRecord(ctx context.Context, key record.Key, change func(old []byte) ([]byte, error)) error {
-	_, err := g.Table.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-		err = changeRecord(&m, v, key, change)
-		return m, err
-	})
-	return err
-}
-
-// changeRecord adds a conditional update of one record to m. change is as for setRecord.
-func changeRecord(m *record.Mutation, v record.Reader, key record.Key, change func(old []byte) ([]byte, error)) error {
-	old, _, err := v.Get(key)
-	if err != nil {
-		return err
-	}
-	body, err := change(old.Body)
-	if err != nil || body == nil {
-		return err
-	}
-	m.Reads = append(m.Reads, record.Read{Key: key, Version: old.Version})
-	m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, Body: body})
-	return nil
 }
 
 // Wipe deletes all data except the tables in keep, including postings, outcomes, events and the search index, and

@@ -39,7 +39,7 @@ type ClusterState struct {
 	ancestors    []Ancestor
 	holds        map[string]versionHold
 	finalised    int // the highest cluster version that the operator has permitted
-	kept         map[shard.ShardID]pinnedLeader
+	pinned       map[shard.ShardID]pinnedLeader
 	Stored       bool // the placement was read from the control group, not computed at bootstrap
 }
 
@@ -185,7 +185,7 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 			g.Directory.update(func(e *ClusterState) { e.ancestors = all })
 		}
 	case key == barredKey():
-		err = startup{g}.gossipBarred(body)
+		err = g.startup.gossipBarred(body)
 	case key == settingsKey():
 		var s placement.Settings
 		if s, err = placement.DecodeSettings(body); err == nil {
@@ -229,18 +229,13 @@ func (g *Control) followRecord(key record.Key, body []byte) {
 // ErrRemoved means that this node was removed from the cluster. It can rejoin only with an empty data directory.
 var ErrRemoved = errors.New("cluster: this node was removed; it can join as a new one, with an empty data folder")
 
-// isRemoved reports whether the record marks this server as removed.
-func (g *Control) isRemoved(of placement.Node) bool {
-	return of.State == placement.Removed && of.Server().String() == g.Host.Server
-}
-
 // removedTime is how long a removed node keeps running, so that it can respond to the request that removed it.
 const removedTime = 3 * time.Second
 
-// stopIfRemoved stops this node if it was removed. It no longer receives control group updates, and would otherwise serve
-// stale state.
+// stopIfRemoved stops this node if it was removed. It no longer receives control group updates, and would otherwise
+// serve stale state.
 func (g *Control) stopIfRemoved(of placement.Node) {
-	if !g.isRemoved(of) {
+	if !g.startup.isRemoved(of) {
 		return
 	}
 	g.Host.Background.Run(func() {

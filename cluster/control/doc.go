@@ -4,4 +4,5 @@
 //
 // [Directory] caches the group's state, and [Connections] provides gossip and the peer transport. The package depends
 // on its node only through shard.Host and [Config], so tests and simulations can run it without a node.
+// [New] shows the parts and what each depends on.
 package control

@@ -18,8 +18,8 @@ func (g *Control) exchangeLoop(ctx context.Context, t *PeriodicExchange) {
 		if t.Idle() {
 			continue
 		}
-		asking, cancel := context.WithTimeout(ctx, 4*t.Every)
-		g.fetchPayloads(asking, t)
+		round, cancel := context.WithTimeout(ctx, 4*t.Every)
+		g.fetchPayloads(round, t)
 		cancel()
 		t.AfterRound()
 	}
@@ -31,16 +31,16 @@ func (g *Control) fetchPayloads(ctx context.Context, t *PeriodicExchange) {
 	if live == nil {
 		return
 	}
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for server := range *live {
 		if server == g.Host.Server {
 			continue
 		}
-		asking.Go(func() {
-			if told, err := g.Host.CallAt(ctx, server, shard.CallExchange, nil); err == nil {
-				t.OnReceive(server, told)
+		wg.Go(func() {
+			if payload, err := g.Host.CallAt(ctx, server, shard.CallExchange, nil); err == nil {
+				t.OnReceive(server, payload)
 			}
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 }

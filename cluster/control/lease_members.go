@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -26,16 +27,16 @@ const leasingSubjects = record.ControlPrefix + "read-leases/"
 
 func isLeasingKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), leasingSubjects) }
 
-// honoursLeases reports whether this node must allow for existing read leases when it becomes a data shard's leader. The
-// control group never uses leases, because it holds the lease settings.
-func (g *Control) honoursLeases() bool {
-	if g.Connections.Transport == nil {
+// honoursLeases reports whether this node must allow for existing read leases when it becomes a data shard's leader.
+// The control group never uses leases, because it holds the lease settings.
+func (r *registration) honoursLeases() bool {
+	if r.peers.Transport == nil {
 		return false
 	}
-	if g.Host.ReadLeases.Honoured() || (registration{g}).leasesAreDue() || !g.registered.Load() {
+	if r.leases.Honoured() || r.leasesAreDue() || !r.registered.Load() {
 		return true
 	}
-	e := g.Directory.Load()
+	e := r.directory.Load()
 	for _, of := range e.Nodes {
 		if of.State != placement.Removed && e.Leasing[of.ID] {
 			return true
@@ -44,11 +45,15 @@ func (g *Control) honoursLeases() bool {
 	return false
 }
 
+// HonoursLeases implements shard.Host.EarlierLeases.
+func (g *Control) HonoursLeases() bool { return g.registration.honoursLeases() }
+
 // leasesAreDue reports whether automatic mode should now enable leases because there are several data centres.
-func (g registration) leasesAreDue() bool {
-	return g.control.Host.ReadLeases.Auto && !g.control.Host.ReadLeases.Honoured() && slices.ContainsFunc(g.control.Directory.Load().Nodes, func(of placement.Node) bool {
-		return of.State != placement.Removed && of.DataCentre != g.control.Host.DataCentre
-	})
+func (r *registration) leasesAreDue() bool {
+	return r.leases.Auto && !r.leases.Honoured() &&
+		slices.ContainsFunc(r.directory.Load().Nodes, func(of placement.Node) bool {
+			return of.State != placement.Removed && of.DataCentre != r.dataCentre
+		})
 }
 
 // PrepareShutdown prepares for shutdown by transferring all leadership and waiting for read leases to expire.
@@ -64,12 +69,12 @@ func (g *Control) PrepareShutdown() {
 		return slices.ContainsFunc(g.Table.Shards(), func(s *shard.Shard) bool { return s.LocalLeader() != nil })
 	}
 	for range 3 {
-		inVain := leads() // the last transfer failed, so try only once more
+		lastAttempt := leads() // the last transfer failed, so try only once more
 		<-g.Host.Clock.Base.After(shard.LeaderLeaseDuration)
 		if !leads() {
 			return
 		}
-		if g.handOverAll(); inVain {
+		if g.handOverAll(); lastAttempt {
 			return
 		}
 	}
@@ -81,9 +86,7 @@ func Retire(ctx context.Context, g *Control) {
 	g.Host.ReadLeases.Retire()
 	for {
 		g.handOverAll()
-		select {
-		case <-g.Host.Clock.Base.After(retireTime):
-		case <-ctx.Done():
+		if !pacing.SleepOn(ctx, g.Host.Clock.Base, retireTime) {
 			return
 		}
 	}
@@ -96,19 +99,19 @@ const retireTime = time.Second
 func (g *Control) handOverAll() {
 	ctx, cancel := context.WithTimeout(context.Background(), retireTime)
 	defer cancel()
-	var handing sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, s := range g.Table.Shards() {
 		r := s.LocalLeader()
 		if r == nil {
 			continue
 		}
 		if voters, _ := r.Group().Membership.Voters(); len(voters) > 1 {
-			handing.Go(func() {
+			wg.Go(func() {
 				if err := r.Transfer(ctx, ""); err != nil {
 					g.Host.Log.Info("leadership was not handed over", "shard", s.ID, "error", err)
 				}
 			})
 		}
 	}
-	handing.Wait()
+	wg.Wait()
 }

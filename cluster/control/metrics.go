@@ -10,7 +10,7 @@ func Collectors(g *Control) []prometheus.Collector {
 	return []prometheus.Collector{
 		gauge("vertebra_cluster_version", "Cluster version, which determines the formats that may be stored.", g.Directory.Version),
 		gauge("vertebra_cluster_version_holders", "Nodes that hold the cluster version until the operator finalises the upgrade.",
-			func() int { return len(Versions{g}.holders(g.Directory.Load())) }),
+			func() int { return len(g.Versions.holders(g.Directory.Load())) }),
 		gauge("vertebra_cluster_foreign_nodes", "Nodes of another cluster that this node has met in the last minute.", func() int {
 			if g.Connections.Gossip == nil {
 				return 0

@@ -10,6 +10,7 @@ import (
 	"vertebra/cluster/health"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 )
 
 const (
@@ -39,7 +40,9 @@ type Monitor struct {
 	catchingUp sync.Once
 }
 
-func newMonitor(h *shard.Host, t *shard.Table, d *Directory, network health.Network, stalled func() time.Duration) *Monitor {
+func newMonitor(
+	h *shard.Host, t *shard.Table, d *Directory, network health.Network, stalled func() time.Duration,
+) *Monitor {
 	m := &Monitor{
 		host: h, table: t, directory: d, stalled: stalled,
 		links: health.NewLinks(network, h.Log), lags: health.NewLags(), catchUp: health.NewCatchUp(),
@@ -141,9 +144,7 @@ func (m *Monitor) AwaitCatchUp(ctx context.Context, status func(context.Context)
 				if s, err := status(background); err == nil && m.catchUp.Update(m.withLocalView(s)) {
 					return true
 				}
-				select {
-				case <-m.host.Clock.Base.After(interval):
-				case <-until.Done():
+				if !pacing.SleepOn(until, m.host.Clock.Base, interval) {
 					return false
 				}
 			}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -28,115 +27,56 @@ func (e *RefusedError) Error() string { return e.Reason }
 
 func refuse(format string, args ...any) error { return &RefusedError{fmt.Sprintf(format, args...)} }
 
-// Operator implements the commands that inspect and change the placement of nodes, replicas and leaders.
-type Operator struct{ control *Control }
-
-// Status returns this node's view of the cluster. It works without a quorum, which is when operators need it most.
-func (g Operator) Status(ctx context.Context) (placement.Status, error) {
-	nodes := g.control.nodes()
-	polled := g.control.pollNodes(ctx, nodes)
-	g.control.pollIndirectly(ctx, nodes, polled)
-	groups, settings, reports := g.control.combineReports(nodes, polled)
-	s := placement.Describe(g.control.Directory.Load().Placement, nodes, groups, settings, g.control.Now())
-	s.From = g.control.identity.Node
-	s.AddHealth(reports.health)
-	s.AddProblems(reports.notices...)
-	s.AddProblems(upgradeProblems(nodes, g.control.supportedVersions())...)
-	s.AddProblems(Versions{g.control}.problems()...)
-	s.AddBacklogs(reports.backlogs...)
-	if gossip := g.control.Connections.Gossip; gossip != nil {
-		members := gossip.Members()
-		risks, foreign := ancestorNodes(gossip.ForeignNodes(), g.control.Directory.Load().ancestors)
-		s.AddProblems(append(risks, secondClusterProblems(foreign)...)...)
-		s.Problems = append(s.Problems, unreachableProblems(members, nodes, s.At)...) // notes come last
-		s.Problems = append(s.Problems, foreignNodeProblems(members, nodes, g.control.Host.Clock.Base.Now())...)
-	} else if settings.Voters != 1 { // more replicas are wanted, but a joining node would wait forever
-		s.Problems = append(s.Problems, placement.Problem{Severity: placement.Note, Node: s.From, Text: fmt.Sprintf(
-			"%s was started to stand alone, and no node can join it: start it again with join, which may name its own gossip address", s.From)})
-	}
-	return s, nil
+// Operator implements the commands that change the placement of nodes, replicas and leaders.
+// Its state is in the control group, so it is immutable and safe for concurrent use.
+type Operator struct {
+	records   recordStore
+	directory *Directory
+	now       func() time.Time
+	alive     func(placement.Server) bool
+	// transfer makes a voter its shard's leader.
+	transfer func(context.Context, shard.ShardID, placement.Server) error
 }
 
-// foreignAfter is how long an unknown node in gossip is assumed to be joining.
-const foreignAfter = 10 * time.Second
-
-// missedWithin is how long gossip across data centres may take to detect a failure. Detection relies on confirmation by
-// peers, and is slowest when two of three data centres fail together.
-const missedWithin = 3 * time.Minute
-
-// unreachableProblems reports lost nodes that still gossip, which means that they are running but unreachable at their peer
-// address.
-func unreachableProblems(members []membership.Member, nodes []placement.Node, now time.Time) (found []placement.Problem) {
-	for _, of := range nodes {
-		gossips := slices.ContainsFunc(members, func(m membership.Member) bool {
-			return m.ID == of.ID && m.Incarnation == of.Incarnation && m.Liveness == membership.Alive
-		})
-		if !gossips || of.State != placement.Lost || now.Sub(of.Since) < missedWithin {
-			continue
-		}
-		found = append(found, placement.Problem{Severity: placement.Note, Node: of.ID, Text: fmt.Sprintf(
-			"%s (%s) gossips, and does not answer at %s: it hangs, or advertise-peer or a firewall is wrong",
-			of.ID, of.DataCentre, of.Addresses.Peer)})
-	}
-	return found
-}
-
-// foreignNodeProblems reports nodes that gossip with this cluster without belonging to it. Typically such a node first started
-// without a join address and formed its own cluster. It then serves its own data, and clients see no error.
-func foreignNodeProblems(members []membership.Member, nodes []placement.Node, now time.Time) (found []placement.Problem) {
-	for _, m := range members {
-		known := slices.ContainsFunc(nodes, func(of placement.Node) bool { return of.ID == m.ID && of.Incarnation == m.Incarnation })
-		if known || m.Liveness != membership.Alive || now.Sub(m.Since) < foreignAfter {
-			continue
-		}
-		found = append(found, placement.Problem{Severity: placement.Note, Node: m.ID, Text: fmt.Sprintf(
-			// Do not advise emptying a data directory: on the wrong node, that would lose all data.
-			"%s (%s) gossips here from %s and is not of this cluster: was a node started without join, and formed one of its own?",
-			m.ID, m.DataCentre, m.Address)})
-	}
-	return found
-}
-
-// Explain returns the route from this node to a subject's shard.
-func (g Operator) Explain(ctx context.Context, subject record.Subject) (placement.Route, error) {
-	nodes := g.control.nodes()
-	groups, _, _ := g.control.gatherGroups(ctx, nodes)
-	route, ok := placement.Explain(g.control.Directory.Load().Placement, nodes, groups, uint16(subject.Slot()), g.control.identity.Node)
-	if !ok {
-		return route, ErrNoSuchShard
-	}
-	return route, nil
+func newOperator(
+	records recordStore,
+	directory *Directory,
+	now func() time.Time,
+	alive func(placement.Server) bool,
+	transfer func(context.Context, shard.ShardID, placement.Server) error,
+) *Operator {
+	return &Operator{records: records, directory: directory, now: now, alive: alive, transfer: transfer}
 }
 
 // AddNode activates a joining or draining node, so that it receives shards.
-func (g Operator) AddNode(ctx context.Context, id string) error {
-	return g.control.setNode(ctx, id, g.added)
+func (o *Operator) AddNode(ctx context.Context, id string) error {
+	return o.records.setNode(ctx, id, o.added)
 }
 
 // added returns the node in the active state, or an error if that transition is not allowed.
-func (g Operator) added(now placement.Node) (placement.Node, error) {
+func (o *Operator) added(now placement.Node) (placement.Node, error) {
 	switch now.State {
 	case placement.Active:
 		return now, nil
 	case placement.Joining, placement.Draining:
-		now.State, now.Since = placement.Active, g.control.Now()
+		now.State, now.Since = placement.Active, o.now()
 		return now, nil
 	}
 	return now, refuseState(now)
 }
 
 // DrainNode starts moving all replicas off a node.
-func (g Operator) DrainNode(ctx context.Context, id string) error {
-	return g.control.setNode(ctx, id, g.draining)
+func (o *Operator) DrainNode(ctx context.Context, id string) error {
+	return o.records.setNode(ctx, id, o.draining)
 }
 
 // draining returns the node in the draining state, or an error if that transition is not allowed.
-func (g Operator) draining(now placement.Node) (placement.Node, error) {
+func (o *Operator) draining(now placement.Node) (placement.Node, error) {
 	switch now.State {
 	case placement.Draining:
 		return now, nil
 	case placement.Active, placement.Joining:
-		now.State, now.Since = placement.Draining, g.control.Now()
+		now.State, now.Since = placement.Draining, o.now()
 		return now, nil
 	}
 	return now, refuseState(now)
@@ -154,8 +94,8 @@ func refuseState(of placement.Node) error {
 }
 
 // RemoveNode permanently removes a node. The node must be fully drained or, if lost is set, unreachable.
-func (g Operator) RemoveNode(ctx context.Context, id string, lost bool) error {
-	_, err := g.control.Table.Update(ctx, nodeKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+func (o *Operator) RemoveNode(ctx context.Context, id string, lost bool) error {
+	_, err := o.records.Update(ctx, nodeKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		// Read the placement in the transaction, because the cached one may lack replicas that the node has just
 		// received.
 		stored, _, err := v.Get(placementKey())
@@ -170,7 +110,7 @@ func (g Operator) RemoveNode(ctx context.Context, id string, lost bool) error {
 			switch {
 			case now.State == placement.Removed:
 				return now, nil
-			case lost && now.State != placement.Lost && g.control.Connections.Alive(now.Server()): // a hung node may still gossip
+			case lost && now.State != placement.Lost && o.alive(now.Server()): // a hung node may still gossip
 				return now, refuse("node %s was heard from a moment ago: drain it, or wait some seconds if it has just died", now.ID)
 			case lost:
 			case now.State == placement.Lost:
@@ -180,7 +120,7 @@ func (g Operator) RemoveNode(ctx context.Context, id string, lost bool) error {
 			case holdsReplicas(held, now):
 				return now, refuse("node %s still holds replicas: wait until the status says that it is drained", now.ID)
 			}
-			now.State, now.Since = placement.Removed, g.control.Now()
+			now.State, now.Since = placement.Removed, o.now()
 			return now, nil
 		}))
 		if err == nil && len(m.Writes) > 0 {
@@ -200,17 +140,19 @@ func holdsReplicas(p placement.Placement, n placement.Node) bool {
 
 // MoveReplica starts a move. If to is empty it only removes a replica, and if from is empty it only adds one. The
 // planner may then restore the configured replica count.
-func (g Operator) MoveReplica(ctx context.Context, shard placement.ShardID, from, to string) (move placement.Move, err error) {
-	remove, add, err := g.control.Directory.Load().moveEndpoints(from, to)
+func (o *Operator) MoveReplica(
+	ctx context.Context, shard placement.ShardID, from, to string,
+) (move placement.Move, err error) {
+	remove, add, err := o.directory.Load().moveEndpoints(from, to)
 	if err != nil {
 		return move, err
 	}
 	var refused error
-	_, err = g.control.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
+	_, err = o.records.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
 		if move, refused = buildMove(now, shard, remove, add); refused != nil {
 			return now, false
 		}
-		move.ID, move.Started = now.NextMove, g.control.Now()
+		move.ID, move.Started = now.NextMove, o.now()
 		now.NextMove++
 		now.Moves = append(slices.Clone(now.Moves), move)
 		return now, true

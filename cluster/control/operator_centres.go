@@ -17,21 +17,30 @@ import (
 const maxWindow = 72 * time.Hour
 
 // Centres implements the operator commands for whole data centres and for maintenance windows.
-type Centres struct{ Control *Control }
+// Its state is in the control group, so it is immutable and safe for concurrent use.
+type Centres struct {
+	records   recordStore
+	directory *Directory
+	now       func() time.Time
+}
+
+func newCentres(records recordStore, directory *Directory, now func() time.Time) *Centres {
+	return &Centres{records: records, directory: directory, now: now}
+}
 
 // ChangeCentres adds, drains or removes a data centre, or sets the maintenance window. It uses one transaction, so it
 // changes all nodes of the data centre or none. Repeating a change has no further effect, except to renew a window.
-func (c Centres) ChangeCentres(ctx context.Context, intent placement.Intent) error {
-	if err := c.Control.Table.AwaitControl(ctx); err != nil { // the directory must list every node that has joined
+func (c *Centres) ChangeCentres(ctx context.Context, intent placement.Intent) error {
+	if err := c.records.AwaitControl(ctx); err != nil { // the directory must list every node that has joined
 		return err
 	}
-	_, err := c.Control.Table.Update(ctx, settingsKey().Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	_, err := c.records.Update(ctx, settingsKey().Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		tx := &stateTxn{reader: v, stored: map[record.Key]record.Record{}}
-		e, err := tx.load(*c.Control.Directory.Load())
+		e, err := tx.load(*c.directory.Load())
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		if err := e.changeCentres(intent, c.Control.Now()); err != nil {
+		if err := e.changeCentres(intent, c.now()); err != nil {
 			return record.Mutation{}, err
 		}
 		return tx.store(e)

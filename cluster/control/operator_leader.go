@@ -29,9 +29,9 @@ const pinnedSubjects = record.ControlPrefix + "kept-leader/"
 
 func isPinnedKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), pinnedSubjects) }
 
-func (g Operator) pinLeader(ctx context.Context, shard placement.ShardID, at string) error {
-	return g.control.setRecord(ctx, controlKey("kept-leader/"+strconv.Itoa(int(shard))), func([]byte) ([]byte, error) {
-		return json.Marshal(pinnedLeader{at, g.control.Now().Add(leaderPinDuration)})
+func (o *Operator) pinLeader(ctx context.Context, shard placement.ShardID, at string) error {
+	return o.records.set(ctx, controlKey("kept-leader/"+strconv.Itoa(int(shard))), func([]byte) ([]byte, error) {
+		return json.Marshal(pinnedLeader{at, o.now().Add(leaderPinDuration)})
 	})
 }
 
@@ -40,29 +40,29 @@ func (g *Control) applyPinned(key record.Key, body []byte) error {
 	if err != nil {
 		return err
 	}
-	var kept pinnedLeader
-	if err := json.Unmarshal(body, &kept); err != nil {
+	var pinned pinnedLeader
+	if err := json.Unmarshal(body, &pinned); err != nil {
 		return err
 	}
 	g.Directory.update(func(e *ClusterState) {
-		e.kept = maps.Clone(e.kept)
-		if e.kept == nil {
-			e.kept = map[shard.ShardID]pinnedLeader{}
+		e.pinned = maps.Clone(e.pinned)
+		if e.pinned == nil {
+			e.pinned = map[shard.ShardID]pinnedLeader{}
 		}
-		e.kept[shard.ShardID(id)] = kept
+		e.pinned[shard.ShardID(id)] = pinned
 	})
 	return nil
 }
 
 // PinnedAt returns the leaders that are pinned at the given time.
 func (e *ClusterState) PinnedAt(now time.Time) map[placement.ShardID]string {
-	kept := map[placement.ShardID]string{}
-	for id, leader := range e.kept {
+	pinned := map[placement.ShardID]string{}
+	for id, leader := range e.pinned {
 		if now.Before(leader.Until) {
-			kept[placement.ShardID(id)] = leader.Node
+			pinned[placement.ShardID(id)] = leader.Node
 		}
 	}
-	return kept
+	return pinned
 }
 
 // voter returns a node's server, or an error if it is not a voter of the shard.
@@ -81,15 +81,15 @@ func (e *ClusterState) voter(of placement.ShardID, node string) (placement.Serve
 }
 
 // TransferLeader transfers a shard's leadership to a voter and pins it there for leaderPinDuration.
-func (g Operator) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
-	server, err := g.control.Directory.Load().voter(of, to)
+func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
+	server, err := o.directory.Load().voter(of, to)
 	if err != nil {
 		return err
 	}
-	if err := g.pinLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
+	if err := o.pinLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
 		return err
 	}
-	_, err = g.control.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
+	_, err = o.records.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
 		leaders := slices.DeleteFunc(slices.Clone(now.Leaders), func(l placement.Leader) bool { return l.Shard == of })
 		now.Leaders = append(leaders, placement.Leader{Shard: of, Node: to})
 		slices.SortFunc(now.Leaders, func(a, b placement.Leader) int { return int(a.Shard) - int(b.Shard) })
@@ -98,19 +98,5 @@ func (g Operator) TransferLeader(ctx context.Context, of placement.ShardID, to s
 	if err != nil {
 		return err
 	}
-	s := g.control.Table.ShardByID(shard.ShardID(of))
-	request := stepRequest{Shard: s.ID, Kind: placement.HandOver, Server: server.String()}
-	return s.AtLeader(ctx,
-		func(r *shard.Replica) error {
-			if g.control.Host.Server == request.Server {
-				return nil
-			}
-			return g.control.stepAt(ctx, g.control.Host.Server, request)
-		},
-		func(leader string) error {
-			if leader == request.Server {
-				return nil
-			}
-			return g.control.stepAt(ctx, leader, request)
-		})
+	return o.transfer(ctx, shard.ShardID(of), server)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
@@ -11,23 +12,41 @@ import (
 )
 
 // Sizing implements the operator commands that change the numbers of shards and replicas.
-type Sizing struct{ control *Control }
+// Its state is in the control group, so it is immutable and safe for concurrent use.
+type Sizing struct {
+	records   recordStore
+	directory *Directory
+	now       func() time.Time
+	// visible returns a shard's current visible index.
+	visible   func(context.Context, shard.ShardID) (uint64, error)
+	bootstrap func() BootstrapInfo
+}
+
+func newSizing(
+	records recordStore,
+	directory *Directory,
+	now func() time.Time,
+	visible func(context.Context, shard.ShardID) (uint64, error),
+	bootstrap func() BootstrapInfo,
+) *Sizing {
+	return &Sizing{records: records, directory: directory, now: now, visible: visible, bootstrap: bootstrap}
+}
 
 // SetReplicas sets the number of voters for every shard, including the control group. The planner then adds or removes
 // voters one at a time. Reducing the number to one, which tolerates no failure, requires force.
-func (s Sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
+func (s *Sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
 	return s.setSettings(ctx, func(now *placement.Settings) error {
-		may := 0
-		for _, of := range s.control.Directory.Load().Nodes {
+		eligible := 0
+		for _, of := range s.directory.Load().Nodes {
 			if of.State == placement.Active && !slices.Contains(now.ReadingCentres, of.DataCentre) {
-				may++
+				eligible++
 			}
 		}
 		switch was := now.Replicas(); {
 		case voters < 1:
 			return refuse("a shard has at least one replica")
-		case voters > may && voters > was:
-			return refuse("%d replicas need as many active nodes that may vote, and there are %d: add nodes first", voters, may)
+		case voters > eligible && voters > was:
+			return refuse("%d replicas need as many active nodes that may vote, and there are %d: add nodes first", voters, eligible)
 		case voters == 1 && was > 1 && !force:
 			return refuse("with one replica, one lost disk loses data; nothing was done. If that is meant: --yes")
 		}
@@ -37,7 +56,7 @@ func (s Sizing) SetReplicas(ctx context.Context, voters int, force bool) error {
 }
 
 // SetAutoSplit enables or disables automatic splits.
-func (s Sizing) SetAutoSplit(ctx context.Context, on bool) error {
+func (s *Sizing) SetAutoSplit(ctx context.Context, on bool) error {
 	return s.setSettings(ctx, func(now *placement.Settings) error {
 		if now.AutoSplit = on; on {
 			return s.refuseSplits()
@@ -47,8 +66,8 @@ func (s Sizing) SetAutoSplit(ctx context.Context, on bool) error {
 }
 
 // setSettings changes the settings in the control group.
-func (s Sizing) setSettings(ctx context.Context, change func(*placement.Settings) error) error {
-	return s.control.setRecord(ctx, settingsKey(), func(old []byte) ([]byte, error) {
+func (s *Sizing) setSettings(ctx context.Context, change func(*placement.Settings) error) error {
+	return s.records.set(ctx, settingsKey(), func(old []byte) ([]byte, error) {
 		if old == nil {
 			return nil, fmt.Errorf("%w: the cluster has only just formed", shard.ErrUnavailable)
 		}
@@ -65,8 +84,8 @@ func (s Sizing) setSettings(ctx context.Context, change func(*placement.Settings
 
 // refuseSplits returns an error that names the nodes whose releases do not support splits and merges, or nil if there
 // are none.
-func (s Sizing) refuseSplits() error {
-	e := s.control.Directory.Load()
+func (s *Sizing) refuseSplits() error {
+	e := s.directory.Load()
 	if e.Version >= shard.VersionSplits {
 		return nil
 	}
@@ -74,8 +93,8 @@ func (s Sizing) refuseSplits() error {
 }
 
 // SplitShard starts a split. The shard's leader completes it independently of this call and this node.
-func (s Sizing) SplitShard(ctx context.Context, id placement.ShardID) (split placement.Split, err error) {
-	err = s.control.setRecord(ctx, placementKey(), func(old []byte) ([]byte, error) {
+func (s *Sizing) SplitShard(ctx context.Context, id placement.ShardID) (split placement.Split, err error) {
+	err = s.records.set(ctx, placementKey(), func(old []byte) ([]byte, error) {
 		now, err := placementIn(old)
 		if err != nil {
 			return nil, err
@@ -90,14 +109,16 @@ func (s Sizing) SplitShard(ctx context.Context, id placement.ShardID) (split pla
 }
 
 // withSplit validates an operator's split and adds it to p.
-func (s Sizing) withSplit(p placement.Placement, id placement.ShardID) (_ placement.Placement, split placement.Split, err error) {
+func (s *Sizing) withSplit(
+	p placement.Placement, id placement.ShardID,
+) (_ placement.Placement, split placement.Split, err error) {
 	if _, known := p.Shard(id); !known {
 		return p, split, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
 	}
 	if err := s.refuseSplits(); err != nil {
 		return p, split, err
 	}
-	if p, split, err = p.WithSplit(id, "asked for", s.control.Now()); err != nil {
+	if p, split, err = p.WithSplit(id, "asked for", s.now()); err != nil {
 		return p, split, &RefusedError{err.Error()}
 	}
 	return p, split, nil
@@ -105,20 +126,20 @@ func (s Sizing) withSplit(p placement.Placement, id placement.ShardID) (_ placem
 
 // MergeShards starts a merge of two adjacent shards. Their leaders complete it independently of this call and this
 // node.
-func (s Sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge placement.Merge, err error) {
-	if _, merge, err = s.withMerge(s.control.Directory.Load().Placement, a, b); err != nil {
+func (s *Sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge placement.Merge, err error) {
+	if _, merge, err = s.withMerge(s.directory.Load().Placement, a, b); err != nil {
 		return merge, err
 	}
 	var visible [2]uint64
 	for i, id := range []placement.ShardID{a, b} {
-		if visible[i], err = s.control.Table.ShardByID(shard.ShardID(id)).VisibleNow(ctx); err != nil {
+		if visible[i], err = s.visible(ctx, shard.ShardID(id)); err != nil {
 			return merge, err
 		}
 	}
 	if visible[1] > visible[0] {
 		a, b = b, a
 	}
-	err = s.control.setRecord(ctx, placementKey(), func(old []byte) ([]byte, error) {
+	err = s.records.set(ctx, placementKey(), func(old []byte) ([]byte, error) {
 		now, err := placementIn(old)
 		if err != nil {
 			return nil, err
@@ -133,8 +154,10 @@ func (s Sizing) MergeShards(ctx context.Context, a, b placement.ShardID) (merge 
 }
 
 // withMerge validates an operator's merge and adds it to p.
-func (s Sizing) withMerge(p placement.Placement, into, ends placement.ShardID) (_ placement.Placement, merge placement.Merge, err error) {
-	for _, id := range []placement.ShardID{into, ends} {
+func (s *Sizing) withMerge(
+	p placement.Placement, into, absorbed placement.ShardID,
+) (_ placement.Placement, merge placement.Merge, err error) {
+	for _, id := range []placement.ShardID{into, absorbed} {
 		if _, known := p.Shard(id); !known {
 			return p, merge, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
 		}
@@ -142,11 +165,11 @@ func (s Sizing) withMerge(p placement.Placement, into, ends placement.ShardID) (
 	if err := s.refuseSplits(); err != nil {
 		return p, merge, err
 	}
-	merge = placement.Merge{Shard: ends, Into: into, Started: s.control.Now()}
+	merge = placement.Merge{Shard: absorbed, Into: into, Started: s.now()}
 	if p, err = p.WithMerge(merge); err != nil {
 		return p, merge, &RefusedError{err.Error()}
 	}
-	p.Formed = s.control.BootstrapInfo().Shards
+	p.Formed = s.bootstrap().Shards
 	return p, merge, nil
 }
 
@@ -179,12 +202,12 @@ func (d *Directory) Split(id shard.ShardID) shard.PlannedSplit {
 // Merge returns the pending merge that will absorb the shard.
 func (d *Directory) Merge(id shard.ShardID) shard.PlannedMerge {
 	now := d.Load().Placement
-	merge, under := now.MergeOf(placement.ShardID(id))
-	if !under || merge.Shard != placement.ShardID(id) {
+	merge, pending := now.MergeOf(placement.ShardID(id))
+	if !pending || merge.Shard != placement.ShardID(id) {
 		return shard.PlannedMerge{}
 	}
-	ends, _ := now.Shard(merge.Shard)
+	absorbed, _ := now.Shard(merge.Shard)
 	into, _ := now.Shard(merge.Into)
 	moving := slices.ContainsFunc(now.Moves, func(m placement.Move) bool { return m.Shard == merge.Shard || m.Shard == merge.Into })
-	return shard.PlannedMerge{Generation: ends.Generation, IntoGeneration: into.Generation, Into: shard.ShardID(merge.Into), Moving: moving}
+	return shard.PlannedMerge{Generation: absorbed.Generation, IntoGeneration: into.Generation, Into: shard.ShardID(merge.Into), Moving: moving}
 }

@@ -36,7 +36,7 @@ func TestBuildMove(t *testing.T) {
 }
 
 // Removing the last voter is rejected, since the move could never finish and would block all others.
-func TestTheLastVoterIsNotTakenAway(t *testing.T) {
+func TestRemovingLastVoterIsRejected(t *testing.T) {
 	t.Parallel()
 	only, other := placement.Server{Node: "n1", Incarnation: "a"}, placement.Server{Node: "n2", Incarnation: "a"}
 	now := placement.Placement{Shards: []placement.Shard{{ID: 1}}, Replicas: []placement.Replica{{Shard: 1, Server: only, Role: placement.Voter}}}

@@ -3,14 +3,13 @@ package control
 import (
 	"context"
 	"errors"
-	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/storage/record"
 )
 
 const (
@@ -26,7 +25,6 @@ const (
 // planLoop registers this node and, while it leads the control group, reconciles the cluster: it marks lost nodes,
 // plans moves and executes their steps. Each round starts from stored state, so any node can take over at any time.
 func (g *Control) planLoop(ctx context.Context) {
-	p := &planner{node: g, handed: map[shard.ShardID]time.Time{}, silent: map[placement.Server]int{}}
 	registered := false
 	for wait := planSoon; ; {
 		select {
@@ -40,19 +38,19 @@ func (g *Control) planLoop(ctx context.Context) {
 			return
 		}
 		wait = planEvery
-		if !registered || (registration{g}).leasesAreDue() || (Versions{g}).raiseIsDue() {
-			if registered = (registration{g}).tryRegister(ctx); !registered {
+		if !registered || g.registration.leasesAreDue() || g.Versions.raiseIsDue(g.startup.identity.Node) {
+			if registered = g.registration.tryRegister(ctx); !registered {
 				wait = planSoon // the cluster version cannot rise until this succeeds
 			}
-		} else if (registration{g}).wasRemoved(ctx) {
+		} else if g.registration.wasRemoved(ctx) {
 			g.Fail(ErrRemoved)
 			return
 		}
 		if control := g.Table.ShardByID(0).Local(); control == nil || !control.Established() {
 			continue
 		}
-		looking, cancel := context.WithTimeout(ctx, planTimeout)
-		busy, err := p.reconcile(looking)
+		round, cancel := context.WithTimeout(ctx, planTimeout)
+		busy, err := g.planner.reconcile(round)
 		cancel()
 		if err != nil && ctx.Err() == nil {
 			g.Host.Log.Warn("placement round failed; will retry", "error", err)
@@ -63,32 +61,65 @@ func (g *Control) planLoop(ctx context.Context) {
 	}
 }
 
-// planner holds the loop's soft state, which is safe to lose.
+// planner reconciles the cluster while this node leads the control group. planLoop's goroutine owns its state, which is
+// safe to lose.
 type planner struct {
-	node   *Control
-	handed map[shard.ShardID]time.Time
-	// silent counts each node's consecutive missed polls.
-	silent map[placement.Server]int
+	records   recordStore
+	directory *Directory
+	now       func() time.Time
+	peers     *Connections
+	poller    *poller
+	steps     *stepRunner
+	claims    func() []shard.Claim
+	log       *slog.Logger
+
+	// handedOver holds the time of each shard's last leadership transfer.
+	handedOver map[shard.ShardID]time.Time
+	// missed counts each node's consecutive missed polls.
+	missed map[placement.Server]int
 }
 
-// maxMissedPolls is the number of consecutive missed polls after which a node counts as down. Gossip across data centres
-// would take half a minute.
+func newPlanner(
+	records recordStore,
+	directory *Directory,
+	now func() time.Time,
+	peers *Connections,
+	poller *poller,
+	steps *stepRunner,
+	claims func() []shard.Claim,
+	log *slog.Logger,
+) *planner {
+	return &planner{
+		records:    records,
+		directory:  directory,
+		now:        now,
+		peers:      peers,
+		poller:     poller,
+		steps:      steps,
+		claims:     claims,
+		log:        log,
+		handedOver: map[shard.ShardID]time.Time{},
+		missed:     map[placement.Server]int{},
+	}
+}
+
+// maxMissedPolls is the number of consecutive missed polls after which a node counts as down. Gossip across data
+// centres would take half a minute.
 const maxMissedPolls = 3
 
 // reconcile runs one planning round. busy reports whether the next should follow soon.
 func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
-	n := p.node
-	if !n.Directory.Load().Stored {
-		return true, n.storeFirst(ctx)
+	if !p.directory.Load().Stored {
+		return true, p.storeFirst(ctx)
 	}
-	nodes := n.nodes()
-	groups, gathered, _ := n.gatherGroups(ctx, nodes)
+	nodes := p.poller.nodes()
+	groups, gathered, _ := p.poller.gatherGroups(ctx, nodes)
 	p.recordPolls(nodes)
 	if err := p.storeLiveness(ctx); err != nil {
 		return false, err
 	}
 	// Take the states and the settings from one snapshot, or a new read-only data centre could be given votes.
-	state := n.Directory.Load()
+	state := p.directory.Load()
 	settings := state.Settings
 	settings.Origins, settings.PinnedLeaders = gathered.Origins, gathered.PinnedLeaders
 	for i := range nodes {
@@ -96,9 +127,9 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 			nodes[i].State, nodes[i].Since = stored.State, stored.Since
 		}
 	}
-	changed, err := n.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
+	changed, err := p.records.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
 		earlier := now.Moves
-		now, changed := now.ObserveSlots(shardsOf(n.Table.Claims()))
+		now, changed := now.ObserveSlots(shardsOf(p.claims()))
 		for _, g := range groups {
 			next, differs := now.Observe(g, nodes)
 			now, changed = next, changed || differs
@@ -108,14 +139,14 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 			now, changed = next, changed || differs
 		}
 		now, turned := now.SwapMergeDirections(groups)
-		decision := placement.Plan(now, nodes, settings, n.Now())
-		now, begun := decision.Placement.WithDueSplit(groups, nodes, settings, n.Now())
+		decision := placement.Plan(now, nodes, settings, p.now())
+		now, begun := decision.Placement.WithDueSplit(groups, nodes, settings, p.now())
 		return now, changed || turned || decision.Changed || begun
 	})
 	if err != nil {
 		return false, err
 	}
-	now := n.Directory.Load().Placement
+	now := p.directory.Load().Placement
 	led := len(groups)
 	groups = slices.DeleteFunc(groups, p.hasSuspect) // skip them until the next regular round
 	var errs []error
@@ -139,23 +170,23 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 func (p *planner) recordPolls(nodes []placement.Node) {
 	for i, of := range nodes {
 		if !of.Down {
-			delete(p.silent, of.Server())
+			delete(p.missed, of.Server())
 			continue
 		}
-		p.silent[of.Server()]++
+		p.missed[of.Server()]++
 		nodes[i].Down = p.down(of.Server())
 	}
 }
 
 func (p *planner) down(server placement.Server) bool {
-	return !p.node.Connections.Alive(server) || p.silent[server] >= maxMissedPolls
+	return !p.peers.Alive(server) || p.missed[server] >= maxMissedPolls
 }
 
-// hasSuspect reports whether a server of the group has missed a poll but is not yet considered down. A move treats dead and
-// live voters differently, and a wrong guess reduces fault tolerance.
+// hasSuspect reports whether a server of the group has missed a poll but is not yet considered down. A move treats dead
+// and live voters differently, and a wrong guess reduces fault tolerance.
 func (p *planner) hasSuspect(g placement.Group) bool {
 	return slices.ContainsFunc(g.Servers, func(r placement.Replica) bool {
-		return p.silent[r.Server] > 0 && !p.down(r.Server)
+		return p.missed[r.Server] > 0 && !p.down(r.Server)
 	})
 }
 
@@ -163,21 +194,20 @@ func (p *planner) hasSuspect(g placement.Group) bool {
 // reactivate a hung node before it has polled it often enough.
 func (p *planner) withLiveness(of placement.Node) (_ placement.Node, changed bool) {
 	down := p.down(of.Server())
-	if !down && p.silent[of.Server()] > 0 {
+	if !down && p.missed[of.Server()] > 0 {
 		return of, false
 	}
-	return of.WithLiveness(down, p.node.Now())
+	return of.WithLiveness(down, p.now())
 }
 
 // storeLiveness stores the transitions of nodes between active and lost.
 func (p *planner) storeLiveness(ctx context.Context) error {
-	n := p.node
-	n.Connections.RefreshLiveness()
-	for _, of := range n.Directory.Load().Nodes {
+	p.peers.RefreshLiveness()
+	for _, of := range p.directory.Load().Nodes {
 		if _, changed := p.withLiveness(of); !changed {
 			continue
 		}
-		err := n.setNode(ctx, of.ID, func(now placement.Node) (placement.Node, error) {
+		err := p.records.setNode(ctx, of.ID, func(now placement.Node) (placement.Node, error) {
 			now, _ = p.withLiveness(now)
 			return now, nil
 		})
@@ -188,96 +218,10 @@ func (p *planner) storeLiveness(ctx context.Context) error {
 	return nil
 }
 
-// nodes returns the stored nodes with their current liveness and load.
-func (g *Control) nodes() []placement.Node {
-	nodes := slices.Clone(g.Directory.Load().Nodes)
-	loads := g.Connections.Loads()
-	if g.Connections.Gossip == nil { // a standalone node still shows its load in the status
-		loads[g.Host.Server] = loadOf(g.config.Load())
-	}
-	for i := range nodes {
-		server := nodes[i].Server()
-		nodes[i].Down = !g.Connections.Alive(server)
-		nodes[i].Load = loads[server.String()]
-	}
-	return nodes
-}
-
-// setPlacement changes the placement in the control group.
-func (g *Control) setPlacement(ctx context.Context, change func(placement.Placement) (placement.Placement, bool)) (changed bool, err error) {
-	err = g.setRecord(ctx, placementKey(), func(old []byte) ([]byte, error) {
-		now, err := placementIn(old)
-		if err != nil {
-			return nil, err
-		}
-		next, differs := change(now)
-		if changed = differs; !differs {
-			return nil, nil
-		}
-		next.Version = now.Version + 1
-		return placement.EncodePlacement(next)
-	})
-	return changed, err
-}
-
-// placementIn decodes the placement record. The record is briefly missing in a new cluster, which is reported as a
-// retryable error.
-func placementIn(body []byte) (placement.Placement, error) {
-	if body == nil {
-		return placement.Placement{}, fmt.Errorf("%w: the cluster has only just formed", shard.ErrUnavailable)
-	}
-	return placement.DecodePlacement(body)
-}
-
-// setNode changes a node's record in the control group.
-func (g *Control) setNode(ctx context.Context, id string, change func(placement.Node) (placement.Node, error)) error {
-	return g.setRecord(ctx, nodeKey(id), nodeChange(id, change))
-}
-
-// nodeChange adapts an update of a node to an update of its encoded record.
-func nodeChange(id string, change func(placement.Node) (placement.Node, error)) func(old []byte) ([]byte, error) {
-	return func(old []byte) ([]byte, error) {
-		if old == nil {
-			return nil, fmt.Errorf("%w: %s", shard.ErrNoSuchNode, id)
-		}
-		was, err := placement.DecodeNode(old)
-		if err != nil {
-			return nil, err
-		}
-		next, err := change(was)
-		if err != nil || next == was {
-			return nil, err
-		}
-		return placement.EncodeNode(next)
-	}
-}
-
-// OpenRequest asks a node to open an empty replica of a shard for a move.
-type OpenRequest struct {
-	Shard shard.ShardID `json:"shard"`
-	// Version is the placement version that contains the move, and Move is its ID.
-	Version uint64 `json:"version"`
-	Move    uint64 `json:"move"`
-}
-
-// The messages of shard.CallStep, which runs a step of a move on the shard's leader.
-type (
-	stepRequest struct {
-		Shard   shard.ShardID      `json:"shard"`
-		Kind    placement.StepKind `json:"kind"`
-		Server  string             `json:"server"`
-		Address string             `json:"address,omitempty"`
-		// Index identifies the raft configuration on which the step is conditional.
-		Index uint64 `json:"index"`
-	}
-	stepResponse struct {
-		// Failed, if set, is the step's error.
-		Failed string `json:"failed,omitempty"`
-	}
-)
-
 // runStep executes a move's next step, unless that step is a wait.
-func (p *planner) runStep(ctx context.Context, now placement.Placement, m placement.Move, g placement.Group, nodes []placement.Node) error {
+func (p *planner) runStep(
+	ctx context.Context, now placement.Placement, m placement.Move, g placement.Group, nodes []placement.Node,
+) error {
 	step := m.Next(g, nodes)
 	request := stepRequest{Shard: shard.ShardID(m.Shard), Kind: step.Kind, Server: step.Server.String(), Index: g.Index}
 	switch step.Kind {
@@ -289,7 +233,7 @@ func (p *planner) runStep(ctx context.Context, now placement.Placement, m placem
 		// Raft rejects duplicate addresses, and a wiped node shares its address with its previous incarnation, which
 		// may still be a voter. The transport ignores the suffix.
 		request.Address = nodes[at].Addresses.Peer + "#" + nodes[at].Incarnation
-		if err := p.node.openAt(ctx, request.Server, OpenRequest{request.Shard, now.Version, m.ID}); err != nil {
+		if err := p.steps.openAt(ctx, request.Server, OpenRequest{request.Shard, now.Version, m.ID}); err != nil {
 			return err
 		}
 	case placement.HandOver:
@@ -301,70 +245,45 @@ func (p *planner) runStep(ctx context.Context, now placement.Placement, m placem
 	default:
 		return nil // waiting for a replica or a node
 	}
-	p.node.Host.Log.Info("executing a step of a move", "move", m.ID, "shard", m.Shard, "step", string(step.Kind), "server", step.Server.String())
-	return p.node.stepAt(ctx, g.Leader.String(), request)
+	p.log.Info("executing a step of a move", "move", m.ID, "shard", m.Shard, "step", string(step.Kind), "server", step.Server.String())
+	return p.steps.stepAt(ctx, g.Leader.String(), request)
 }
 
 // handOver transfers a shard's leadership to its preferred node.
-func (p *planner) handOver(ctx context.Context, now placement.Placement, g placement.Group, nodes []placement.Node) error {
+func (p *planner) handOver(
+	ctx context.Context, now placement.Placement, g placement.Group, nodes []placement.Node,
+) error {
 	id := shard.ShardID(g.Shard)
 	to, wanted := now.HandOver(g, nodes)
-	if _, moving := now.MoveOf(g.Shard); !wanted || moving || p.node.Now().Sub(p.handed[id]) < handOverEvery {
+	if _, moving := now.MoveOf(g.Shard); !wanted || moving || p.now().Sub(p.handedOver[id]) < handOverEvery {
 		return nil
 	}
-	p.handed[id] = p.node.Now()
-	return p.node.stepAt(ctx, g.Leader.String(), stepRequest{Shard: id, Kind: placement.HandOver, Server: to.String()})
+	p.handedOver[id] = p.now()
+	return p.steps.stepAt(ctx, g.Leader.String(), stepRequest{Shard: id, Kind: placement.HandOver, Server: to.String()})
 }
 
-func (g *Control) openAt(ctx context.Context, server string, q OpenRequest) error {
-	if server == g.Host.Server {
-		return g.config.Open(ctx, q)
-	}
-	var opened struct{}
-	return g.Host.CallJSON(ctx, server, shard.CallOpen, q, &opened)
-}
-
-func (g *Control) stepAt(ctx context.Context, server string, q stepRequest) (err error) {
-	var answer stepResponse
-	if server == g.Host.Server {
-		answer, err = g.step(ctx, q)
-	} else {
-		err = g.Host.CallJSON(ctx, server, shard.CallStep, q, &answer)
-	}
-	if err == nil && answer.Failed != "" {
-		err = errors.Join(shard.ErrStep, errors.New(answer.Failed))
-	}
+// storeFirst writes the first placement into the control group, once.
+func (p *planner) storeFirst(ctx context.Context) error {
+	e := p.directory.Load()
+	_, err := p.records.Update(ctx, placementKey().Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+		if _, found, err := v.Get(placementKey()); found || err != nil {
+			return m, err
+		}
+		write := func(key record.Key, body []byte, failed error) {
+			err = errors.Join(err, failed)
+			m.Reads = append(m.Reads, record.Read{Key: key})
+			m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Body: body})
+		}
+		body, failed := placement.EncodePlacement(e.Placement)
+		write(placementKey(), body, failed)
+		body, failed = placement.EncodeSettings(e.Settings)
+		write(settingsKey(), body, failed)
+		for _, of := range e.Nodes {
+			of.Since = p.now()
+			body, failed = placement.EncodeNode(of)
+			write(nodeKey(of.ID), body, failed)
+		}
+		return m, err
+	})
 	return err
-}
-
-// step executes a step of a move on the local leader.
-func (g *Control) step(ctx context.Context, q stepRequest) (stepResponse, error) {
-	s := g.Table.ShardByID(q.Shard)
-	if s == nil {
-		return stepResponse{}, shard.ErrPeerCodec
-	}
-	r := s.LocalLeader()
-	if r == nil {
-		return stepResponse{}, shard.ErrNotLeader
-	}
-	var err error
-	switch q.Kind {
-	case placement.AddLearner:
-		err = r.AddLearner(ctx, q.Server, q.Address, q.Index)
-	case placement.Promote:
-		err = r.Promote(ctx, q.Server, q.Index)
-	case placement.Demote:
-		err = r.Group().Membership.Demote(ctx, q.Server, q.Index)
-	case placement.Remove:
-		r.EndLease(ctx, raft.ServerID(q.Server)) // otherwise writes would wait for a server that receives no log
-		err = r.Group().Membership.RemoveServer(ctx, q.Server, q.Index)
-	case placement.HandOver:
-		err = r.Transfer(ctx, q.Server)
-	default:
-		return stepResponse{}, shard.ErrPeerCodec
-	}
-	if err != nil {
-		return stepResponse{Failed: err.Error()}, nil
-	}
-	return stepResponse{}, nil
 }

@@ -2,16 +2,14 @@ package control
 
 import (
 	"testing"
-	"vertebra/cluster/membership"
+
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 )
 
 // One missed poll makes a node suspect: moves of its shards wait, and a lost node stays lost.
 func TestMovesWaitForSuspectNode(t *testing.T) {
 	t.Parallel()
-	g := &Control{Host: &shard.Host{}, config: Config{Load: func() membership.Load { return membership.Load{} }}}
-	g.Connections.host, g.Host.Clock.Base = g.Host, shard.SystemClock{}
+	g := unconnected()
 	live := map[string]bool{}
 	g.Directory.update(func(e *ClusterState) {
 		for _, id := range []string{"n1", "n2"} {
@@ -21,13 +19,13 @@ func TestMovesWaitForSuspectNode(t *testing.T) {
 		}
 	})
 	g.Connections.live.Store(&live)
-	p := &planner{node: g, silent: map[placement.Server]int{}}
+	p := g.planner
 	for look, c := range []struct{ silent, down, doubts bool }{
 		{true, false, true}, {false, false, false},
 		{true, false, true}, {true, false, true}, {true, true, false}, {true, true, false},
 		{false, false, false},
 	} {
-		nodes := g.nodes()
+		nodes := g.poller.nodes()
 		other := &nodes[1]
 		other.Down = c.silent // as gatherGroups does
 		p.recordPolls(nodes)

@@ -10,15 +10,15 @@ import (
 
 // Preview returns the moves that a change would cause, or the error that would reject it. It modifies nothing and
 // contacts no other node.
-func (g Operator) Preview(intent placement.Intent) (placement.Forecast, error) {
-	e, nodes := g.control.Directory.Load(), g.control.nodes()
+func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
+	e, nodes := g.Directory.Load(), g.poller.nodes()
 	var asked []placement.Move
 	var err error
 	switch at := slices.IndexFunc(nodes, func(n placement.Node) bool { return n.ID == intent.Node }); {
 	case intent.DataCentre != "" || intent.Verb == "maintenance":
 		next := *e
 		next.Nodes = nodes
-		if err := next.changeCentres(intent, g.control.Now()); err != nil {
+		if err := next.changeCentres(intent, g.Now()); err != nil {
 			return placement.Forecast{}, err
 		}
 		e = &next
@@ -26,14 +26,14 @@ func (g Operator) Preview(intent placement.Intent) (placement.Forecast, error) {
 		_, err = e.voter(intent.Shard, intent.To)
 		return placement.Forecast{}, err
 	case intent.Verb == "split":
-		_, split, err := g.control.Sizing.withSplit(e.Placement, intent.Shard)
+		_, split, err := g.Sizing.withSplit(e.Placement, intent.Shard)
 		return placement.Forecast{Split: split}, err
 	case intent.Verb == "merge": // the survivor is chosen later, but the number of moves is the same
-		p, merge, err := g.control.Sizing.withMerge(e.Placement, intent.Shard, intent.With)
+		p, merge, err := g.Sizing.withMerge(e.Placement, intent.Shard, intent.With)
 		if err != nil {
 			return placement.Forecast{}, err
 		}
-		outlook := placement.Simulate(p, nodes, e.Settings, g.control.Now())
+		outlook := placement.Simulate(p, nodes, e.Settings, g.Now())
 		outlook.Moves = slices.DeleteFunc(outlook.Moves, func(m placement.Move) bool { return m.Shard != merge.Shard })
 		outlook.Merge = merge
 		return outlook, nil
@@ -50,14 +50,14 @@ func (g Operator) Preview(intent placement.Intent) (placement.Forecast, error) {
 	case at < 0:
 		err = fmt.Errorf("%w: %s", shard.ErrNoSuchNode, intent.Node)
 	case intent.Verb == "add":
-		nodes[at], err = g.added(nodes[at])
+		nodes[at], err = g.Operator.added(nodes[at])
 	case intent.Verb == "drain":
-		nodes[at], err = g.draining(nodes[at])
+		nodes[at], err = g.Operator.draining(nodes[at])
 	default:
 		err = refuse("there is no dry run of that change")
 	}
 	if err != nil {
 		return placement.Forecast{}, err
 	}
-	return placement.Simulate(e.Placement, nodes, e.Settings, g.control.Now(), asked...), nil
+	return placement.Simulate(e.Placement, nodes, e.Settings, g.Now(), asked...), nil
 }

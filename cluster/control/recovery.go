@@ -23,11 +23,13 @@ type SoleNodeChanges struct {
 	Notes map[string][]byte
 }
 
-// MakeSoleNode returns the changes that make self the only server of its cluster. v and log belong to the control group. All
-// other nodes are marked as removed, so they cannot rejoin with their data. cluster is the new cluster ID, which
-// separates the two clusters in gossip if the others restart. states must hold every shard, none of them frozen;
+// MakeSoleNode returns the changes that make self the only server of its cluster. v and log belong to the control
+// group. All other nodes are marked as removed, so they cannot rejoin with their data. cluster is the new cluster ID,
+// which separates the two clusters in gossip if the others restart. states must hold every shard, none of them frozen;
 // pending merges are dropped.
-func MakeSoleNode(v *storage.View, log *storage.Log, self placement.Server, cluster uint64, states []*storage.Shard) (l SoleNodeChanges, err error) {
+func MakeSoleNode(
+	v *storage.View, log *storage.Log, self placement.Server, cluster uint64, states []*storage.Shard,
+) (l SoleNodeChanges, err error) {
 	raw, err := log.Stable(formationNote)
 	if err != nil {
 		return l, err
@@ -110,8 +112,8 @@ func placed(states []*storage.Shard) (_ []placement.Shard, splits []placement.Sp
 	return shardsOf(shard.ClaimsOf(states)), splits
 }
 
-// BarPreviousCluster bars the previous cluster, so that its nodes exit on contact with the new one. Use it for a recovery, but not
-// for a clone, which must leave the original running. v is the view passed to [MakeSoleNode].
+// BarPreviousCluster bars the previous cluster, so that its nodes exit on contact with the new one. Use it for a
+// recovery, but not for a clone, which must leave the original running. v is the view passed to [MakeSoleNode].
 func (l *SoleNodeChanges) BarPreviousCluster(v *storage.View, cluster uint64) error {
 	l.Notes[BarredStableKey] = nil
 	id, found, err := v.Get(ClusterIDKey())
@@ -128,9 +130,9 @@ func (l *SoleNodeChanges) BarPreviousCluster(v *storage.View, cluster uint64) er
 // missedChanges exceeds the number of placement versions and moves that a stale control group replica can have missed.
 const missedChanges = 1 << 20
 
-// RemoveLostNodes returns the first mutation of a control group that is recovered from one replica while other nodes keep
-// running. It removes and bars the lost nodes. It also skips ahead in placement versions and move IDs, since the other
-// nodes may have seen later ones.
+// RemoveLostNodes returns the first mutation of a control group that is recovered from one replica while other nodes
+// keep running. It removes and bars the lost nodes. It also skips ahead in placement versions and move IDs, since the
+// other nodes may have seen later ones.
 func RemoveLostNodes(v *storage.View, lost []string) (m record.Mutation, err error) {
 	m.Subject = placementKey().Subject
 	var names []uint64
@@ -187,8 +189,8 @@ func nodes(v *storage.View) ([]placement.Node, error) {
 	return slices.DeleteFunc(e.Nodes, func(of placement.Node) bool { return of.State == placement.Removed }), err
 }
 
-// InitialShardCount returns the initial number of data shards stored in a data directory, or 0 if the node has not joined a
-// cluster.
+// InitialShardCount returns the initial number of data shards stored in a data directory, or 0 if the node has not
+// joined a cluster.
 func InitialShardCount(log *storage.Log) (int, error) {
 	raw, err := log.Stable(formationNote)
 	if err != nil || raw == nil {

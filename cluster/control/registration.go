@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"vertebra/cluster/placement"
@@ -13,30 +14,68 @@ import (
 	"vertebra/storage/record"
 )
 
-// registration groups the methods that register this node with the control group and detect its removal.
-type registration struct{ control *Control }
+// registration registers this node with the control group and detects its removal. Only planLoop's goroutine registers;
+// leasesAreDue and honoursLeases may be called concurrently.
+type registration struct {
+	table      *shard.Table
+	directory  *Directory
+	peers      *Connections
+	startup    *startup
+	versions   *Versions
+	leases     *shard.LeaseSetting
+	dataCentre string
+	fatal      *fatalError
+
+	records recordStore
+	// registered is set once this node's lease setting is stored in the control group and all earlier writes are
+	// visible locally.
+	registered atomic.Bool
+}
+
+func newRegistration(
+	table *shard.Table,
+	directory *Directory,
+	peers *Connections,
+	startup *startup,
+	versions *Versions,
+	leases *shard.LeaseSetting,
+	dataCentre string,
+	fatal *fatalError,
+) *registration {
+	return &registration{
+		table:      table,
+		directory:  directory,
+		peers:      peers,
+		startup:    startup,
+		versions:   versions,
+		leases:     leases,
+		dataCentre: dataCentre,
+		fatal:      fatal,
+		records:    recordStore{table},
+	}
+}
 
 // tryRegister makes one attempt to register and reports whether it succeeded.
-func (g registration) tryRegister(ctx context.Context) bool {
-	registering, cancel := context.WithTimeout(ctx, planTimeout)
+func (r *registration) tryRegister(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
-	return g.register(registering) == nil
+	return r.register(ctx) == nil
 }
 
 // wasRemoved reports whether this node was removed without being notified. A removed node receives no control group
 // log, so a node that sees no leader must check with its peers.
-func (g registration) wasRemoved(ctx context.Context) bool {
-	asking, cancel := context.WithTimeout(ctx, planTimeout)
+func (r *registration) wasRemoved(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
-	return g.control.Table.ShardByID(0).Follows("") && errors.Is(g.checkMembership(asking), ErrRemoved)
+	return r.table.ShardByID(0).Follows("") && errors.Is(r.checkMembership(ctx), ErrRemoved)
 }
 
 // checkMembership returns ErrRemoved if this node has been removed, for example while it was down.
-func (g registration) checkMembership(ctx context.Context) error {
-	key := nodeKey(g.control.identity.Node)
-	v, err := g.control.Table.View(ctx, key.Subject, shard.Freshness{}) // the local replica of a removed node is stale
+func (r *registration) checkMembership(ctx context.Context) error {
+	key := nodeKey(r.startup.identity.Node)
+	v, err := r.table.View(ctx, key.Subject, shard.Freshness{}) // the local replica of a removed node is stale
 	if err != nil {
-		return cmp.Or(g.askAdmitted(ctx), err)
+		return cmp.Or(r.checkAdmitted(ctx), err)
 	}
 	defer v.Close()
 	var self placement.Node
@@ -47,31 +86,31 @@ func (g registration) checkMembership(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if g.control.isRemoved(self) {
+	if r.startup.isRemoved(self) {
 		return ErrRemoved
 	}
-	if err := g.control.Table.AwaitControl(ctx); err != nil {
+	if err := r.records.AwaitControl(ctx); err != nil {
 		return err
 	}
-	if !g.control.Directory.Load().Stored {
+	if !r.directory.Load().Stored {
 		return shard.Retry(shard.ErrUnavailable, time.Second)
 	}
 	return nil
 }
 
-// askAdmitted sends a join request to a gossip peer and returns ErrRemoved if it is rejected for that reason. This is
+// checkAdmitted sends a join request to a gossip peer and returns ErrRemoved if it is rejected for that reason. This is
 // the fallback for a node that knows no live member of the control group, such as one removed soon after joining. A
 // bootstrap node without a cluster ID skips it, because the peer might belong to another cluster and admit it.
-func (g registration) askAdmitted(ctx context.Context) error {
-	if len(g.control.Table.ShardByID(0).RemoteReplicas()) > 0 || g.control.formed.Cluster == 0 && len(g.control.formed.Founders) > 0 {
+func (r *registration) checkAdmitted(ctx context.Context) error {
+	if len(r.table.ShardByID(0).RemoteReplicas()) > 0 || r.startup.formed.Cluster == 0 && len(r.startup.formed.Founders) > 0 {
 		return nil
 	}
-	for _, server := range g.control.Connections.Others() {
-		var answer joinResponse
-		if err := g.control.Host.CallJSON(ctx, server, shard.CallJoin, joinRequest{g.control.self(placement.Joining), g.control.config.Knows}, &answer); err != nil {
+	for _, server := range r.peers.Others() {
+		resp, err := r.startup.requestJoin(ctx, server)
+		if err != nil {
 			continue
 		}
-		if answer.Refused == refusedRemoved {
+		if resp.Refused == refusedRemoved {
 			return ErrRemoved
 		}
 		return nil
@@ -80,30 +119,30 @@ func (g registration) askAdmitted(ctx context.Context) error {
 }
 
 // register stores this node's current version, lease setting and addresses in the control group.
-func (g registration) register(ctx context.Context) error {
-	err := g.checkMembership(ctx)
+func (r *registration) register(ctx context.Context) error {
+	err := r.checkMembership(ctx)
 	if err == nil {
 		// This fails with ErrTooOld if the release does not support the cluster version.
-		id := g.control.identity.Node
-		_, err = g.control.Table.Update(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-			err = Versions{g.control}.register(&m, v)
+		id := r.startup.identity.Node
+		_, err = r.records.Update(ctx, versionKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+			err = r.versions.register(&m, v, id)
 			return m, err
 		})
 	}
 	if errors.Is(err, ErrRemoved) || errors.Is(err, ErrTooOld) {
-		g.control.Fail(err)
+		r.fatal.report(err)
 		return nil
 	}
-	if err != nil || g.control.config.Network == nil {
+	if err != nil || r.startup.config.Network == nil {
 		return err
 	}
-	if err := g.storeLeaseSetting(ctx); err != nil {
+	if err := r.storeLeaseSetting(ctx); err != nil {
 		return err
 	}
-	if err := g.learnCluster(ctx); err != nil {
+	if err := r.learnCluster(ctx); err != nil {
 		return err
 	}
-	return g.control.setRecord(ctx, nodeKey(g.control.identity.Node), func(old []byte) ([]byte, error) {
+	return r.records.set(ctx, nodeKey(r.startup.identity.Node), func(old []byte) ([]byte, error) {
 		if old == nil {
 			return nil, nil // storeFirst creates the record
 		}
@@ -111,7 +150,7 @@ func (g registration) register(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
-		next := g.control.self(was.State)
+		next := r.startup.self(was.State)
 		next.Since, next.Capacity = was.Since, was.Capacity
 		if was.Incarnation != next.Incarnation || was == next {
 			return nil, nil
@@ -122,50 +161,45 @@ func (g registration) register(ctx context.Context) error {
 
 // learnCluster reads the cluster ID, which gossip uses to reject foreign nodes. It creates the ID if there is none,
 // which also covers clusters formed by older releases.
-func (g registration) learnCluster(ctx context.Context) error {
-	formed := g.control.formed
-	if formed.Cluster != 0 {
+func (r *registration) learnCluster(ctx context.Context) error {
+	id := r.startup.formed.Cluster
+	if id != 0 {
 		return nil
 	}
-	made := rand.Uint64() | 1 // never 0
-	err := g.control.setRecord(ctx, ClusterIDKey(), func(old []byte) (_ []byte, err error) {
+	proposed := rand.Uint64() | 1 // never 0
+	err := r.records.set(ctx, ClusterIDKey(), func(old []byte) (_ []byte, err error) {
 		if old != nil {
-			formed.Cluster, err = strconv.ParseUint(string(old), 16, 64)
+			id, err = strconv.ParseUint(string(old), 16, 64)
 			return nil, err
 		}
-		formed.Cluster = made
-		return strconv.AppendUint(nil, made, 16), nil
+		id = proposed
+		return strconv.AppendUint(nil, proposed, 16), nil
 	})
 	if err != nil {
 		return err
 	}
-	if err := startup(g).saveFormation(formed); err != nil {
-		return err
-	}
-	g.control.formed.Cluster = formed.Cluster // only this goroutine reads the field
-	g.control.Connections.Gossip.SetCluster(formed.Cluster)
-	return nil
+	return r.startup.setClusterID(id)
 }
 
 // storeLeaseSetting stores whether this node honours read leases, then waits until all earlier control group writes are
 // visible locally.
-func (g registration) storeLeaseSetting(ctx context.Context) error {
-	if g.leasesAreDue() {
-		g.control.Host.ReadLeases.Honour() // before any other node can rely on it
+func (r *registration) storeLeaseSetting(ctx context.Context) error {
+	if r.leasesAreDue() {
+		r.leases.Honour() // before any other node can rely on it
 	}
-	heeds := g.control.Host.ReadLeases.Honoured()
-	err := g.control.setRecord(ctx, controlKey("read-leases/"+g.control.identity.Node), func(old []byte) ([]byte, error) {
-		switch said := string(old) == "on"; {
-		case said == heeds:
+	honoured := r.leases.Honoured()
+	err := r.records.set(ctx, controlKey("read-leases/"+r.startup.identity.Node), func(old []byte) ([]byte, error) {
+		switch stored := string(old) == "on"; {
+		case stored == honoured:
 			return nil, nil
-		case heeds:
+		case honoured:
 			return []byte("on"), nil
 		}
 		return []byte("off"), nil
 	})
 	if err == nil {
-		err = g.control.Table.AwaitControl(ctx)
+		err = r.records.AwaitControl(ctx)
 	}
-	g.control.registered.Store(err == nil)
+	r.registered.Store(err == nil)
 	return err
 }

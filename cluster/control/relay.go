@@ -22,7 +22,9 @@ func isRelayable(kind byte) bool {
 
 // relay sends an RPC to a server through another. As for a direct call, transport.ErrPeerDown and transport.ErrPeerBusy
 // guarantee that the server did not receive it.
-func (w *Connections) relay(ctx context.Context, via, server string, kind byte, body []byte, elsewhere func() bool) ([]byte, error) {
+func (w *Connections) relay(
+	ctx context.Context, via, server string, kind byte, body []byte, elsewhere func() bool,
+) ([]byte, error) {
 	req := append(record.AppendBytes([]byte{kind}, server), body...)
 	resp, err := w.Transport.CallWithFailover(ctx, raft.ServerID(via), shard.CallRelay, req, elsewhere)
 	switch {

@@ -19,7 +19,7 @@ import (
 // ClusterID returns the cluster ID in hexadecimal, creating it if necessary, as on a standalone node.
 func (g *Control) ClusterID(ctx context.Context) (id string, err error) {
 	made := strconv.FormatUint(rand.Uint64()|1, 16) // never 0
-	err = g.setRecord(ctx, ClusterIDKey(), func(old []byte) ([]byte, error) {
+	err = g.records.set(ctx, ClusterIDKey(), func(old []byte) ([]byte, error) {
 		if old != nil {
 			id = string(old)
 			return nil, nil
@@ -33,8 +33,8 @@ func (g *Control) ClusterID(ctx context.Context) (id string, err error) {
 // ClusterIDKey returns the key of the cluster ID record.
 func ClusterIDKey() record.Key { return controlKey("cluster-id") }
 
-// ResetMembers returns the changes that replace all nodes in a restored control group with self, in preparation for [MakeSoleNode].
-// The node is registered with the backup's cluster version, so that older releases cannot join.
+// ResetMembers returns the changes that replace all nodes in a restored control group with self, in preparation for
+// [MakeSoleNode]. The node is registered with the backup's cluster version, so that older releases cannot join.
 func ResetMembers(v *storage.View, self placement.Node, version int) (l SoleNodeChanges, err error) {
 	formed := formation{Founders: []placement.Node{self}, Restored: true}
 	l.Change.Subject = placementKey().Subject

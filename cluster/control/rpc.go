@@ -17,27 +17,27 @@ func (g *Control) HandleRPC(ctx context.Context, kind byte, body []byte) ([]byte
 		}
 		return g.config.Exchange.Payload(), nil
 	case shard.CallJoin:
-		return shard.HandleJSON(body, func(q joinRequest) (joinResponse, error) { return g.admitNode(ctx, q) })
+		return shard.HandleJSON(body, func(req joinRequest) (joinResponse, error) { return g.admitNode(ctx, req) })
 	case shard.CallGroups:
-		says := g.groups()
+		report := g.groups()
 		if g.Directory.Load().Version < shard.VersionNotices {
-			says.Notices = nil
+			report.Notices = nil
 		}
-		return json.Marshal(says)
+		return json.Marshal(report)
 	case shard.CallHealth:
 		return json.Marshal(g.Monitor.report())
 	case shard.CallRelay:
 		return g.Connections.handleRelay(ctx, body)
 	case shard.CallOpen:
-		return shard.HandleJSON(body, func(q OpenRequest) (struct{}, error) { return struct{}{}, g.config.Open(ctx, q) })
+		return shard.HandleJSON(body, func(req OpenRequest) (struct{}, error) { return struct{}{}, g.config.Open(ctx, req) })
 	case shard.CallStep:
-		return shard.HandleJSON(body, func(q stepRequest) (stepResponse, error) { return g.step(ctx, q) })
+		return shard.HandleJSON(body, func(req stepRequest) (stepResponse, error) { return g.steps.step(ctx, req) })
 	case shard.CallSplit:
 		return shard.HandleJSON(body, g.Table.HandleSplit)
 	case shard.CallMerge:
-		return shard.HandleJSON(body, func(q shard.MergeRequest) (bool, error) { return g.Table.HandleMerge(ctx, q) })
+		return shard.HandleJSON(body, func(req shard.MergeRequest) (bool, error) { return g.Table.HandleMerge(ctx, req) })
 	case shard.CallChecksum:
-		return shard.HandleJSON(body, func(q checksumRequest) (checksumResponse, error) { return g.Comparer.checksums(ctx, q) })
+		return shard.HandleJSON(body, func(req checksumRequest) (checksumResponse, error) { return g.checksums.local(ctx, req) })
 	}
 	return nil, fmt.Errorf("%w: call %d", shard.ErrPeerCodec, kind)
 }

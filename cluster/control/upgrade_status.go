@@ -9,10 +9,10 @@ import (
 )
 
 // supportedVersions returns the newest cluster version that each node supports, even if it holds the version back.
-func (g *Control) supportedVersions() map[string]int {
-	e, supported := g.Directory.Load(), map[string]int{}
+func (c *Versions) supportedVersions() map[string]int {
+	e, supported := c.directory.Load(), map[string]int{}
 	maps.Copy(supported, e.NodeVersions)
-	maps.Copy(supported, Versions{g}.holders(e))
+	maps.Copy(supported, c.holders(e))
 	return supported
 }
 

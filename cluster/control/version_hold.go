@@ -11,6 +11,8 @@ import (
 
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -22,7 +24,40 @@ import (
 //
 // Finalise only stores a permission. Each node then raises its own registration, so the cluster version never exceeds
 // what a running release supports, even if a node is rolled back at the same moment.
-type Versions struct{ Control *Control }
+//
+// Its state is in the control group, so it is immutable and safe for concurrent use.
+type Versions struct {
+	records   recordStore
+	directory *Directory
+	peers     livePeers
+	clock     shard.Clock
+	supports  int  // Config.Knows
+	hold      bool // Config.HoldVersion
+}
+
+func newVersions(
+	records recordStore,
+	directory *Directory,
+	peers livePeers,
+	clock shard.Clock,
+	supports int,
+	hold bool,
+) *Versions {
+	return &Versions{
+		records:   records,
+		directory: directory,
+		peers:     peers,
+		clock:     clock,
+		supports:  supports,
+		hold:      hold,
+	}
+}
+
+// livePeers is the part of [Connections] that knows which processes are running.
+type livePeers interface {
+	members() []membership.Member
+	Alive(placement.Server) bool
+}
 
 // versionHold is the record of a node that has registered a lower version than its release supports.
 type versionHold struct {
@@ -55,29 +90,28 @@ func (d *Directory) applyHold(key record.Key, body []byte) error {
 }
 
 // register adds this node's version to m. It returns ErrTooOld if the release does not support the cluster version.
-func (c Versions) register(m *record.Mutation, v record.Reader) error {
-	g := c.Control
-	id, version := g.identity.Node, g.config.Knows
-	if g.config.HoldVersion {
+func (c *Versions) register(m *record.Mutation, v record.Reader, id string) error {
+	version := c.supports
+	if c.hold {
 		limit, err := c.heldAt(v)
 		if err != nil {
 			return err
 		}
 		version = min(version, limit)
 	}
-	if err := g.changeVersion(m, v, id, version); err != nil || version == g.config.Knows {
+	if err := c.changeVersion(m, v, id, version); err != nil || version == c.supports {
 		return err
 	}
 	return changeRecord(m, v, holdKey(id), func([]byte) ([]byte, error) {
-		return json.Marshal(versionHold{Supports: g.config.Knows, Started: startOf(c.members(), id)})
+		return json.Marshal(versionHold{Supports: c.supports, Started: startOf(c.peers.members(), id)})
 	})
 }
 
 // heldAt returns the highest version that a holding node may register. It ignores nodes that have never registered, so
 // that a new cluster starts at its release's version.
-func (c Versions) heldAt(v record.Reader) (int, error) {
-	lowest := c.Control.config.Knows
-	for _, n := range c.Control.Directory.Load().Nodes {
+func (c *Versions) heldAt(v record.Reader) (int, error) {
+	lowest := c.supports
+	for _, n := range c.directory.Load().Nodes {
 		stored, found, err := v.Get(versionKey(n.ID))
 		if err != nil {
 			return 0, err
@@ -91,17 +125,9 @@ func (c Versions) heldAt(v record.Reader) (int, error) {
 }
 
 // raiseIsDue reports whether the operator has permitted a higher version than this node has registered.
-func (c Versions) raiseIsDue() bool {
-	g, e := c.Control, c.Control.Directory.Load()
-	return g.config.HoldVersion && e.NodeVersions[g.identity.Node] < min(e.finalised, g.config.Knows)
-}
-
-// members returns the nodes that gossip knows, or nil on a standalone node.
-func (c Versions) members() []membership.Member {
-	if gossip := c.Control.Connections.Gossip; gossip != nil {
-		return gossip.Members()
-	}
-	return nil
+func (c *Versions) raiseIsDue(id string) bool {
+	e := c.directory.Load()
+	return c.hold && e.NodeVersions[id] < min(e.finalised, c.supports)
 }
 
 // startOf returns the start time of a node's latest known process, or 0.
@@ -113,8 +139,8 @@ func startOf(members []membership.Member, id string) int64 {
 }
 
 // holders returns the version that each holding node supports, by node ID.
-func (c Versions) holders(e *ClusterState) map[string]int {
-	supports, members := map[string]int{}, c.members()
+func (c *Versions) holders(e *ClusterState) map[string]int {
+	supports, members := map[string]int{}, c.peers.members()
 	for id, hold := range e.holds {
 		n, known := e.Node(id)
 		if known && n.State != placement.Removed && hold.Supports > e.NodeVersions[id] && hold.Started == startOf(members, id) {
@@ -125,8 +151,8 @@ func (c Versions) holders(e *ClusterState) map[string]int {
 }
 
 // problems returns a note if the cluster version is held.
-func (c Versions) problems() []placement.Problem {
-	e := c.Control.Directory.Load()
+func (c *Versions) problems() []placement.Problem {
+	e := c.directory.Load()
 	holders := c.holders(e)
 	if len(holders) == 0 {
 		return nil
@@ -138,19 +164,18 @@ func (c Versions) problems() []placement.Problem {
 
 // Finalise ends the rollback window, and returns the cluster version once it has risen. It returns a [RefusedError]
 // unless every node runs the newest of the cluster's releases. Repeating it has no further effect.
-func (c Versions) Finalise(ctx context.Context) (int, error) {
-	g := c.Control
-	if err := g.Table.AwaitControl(ctx); err != nil {
+func (c *Versions) Finalise(ctx context.Context) (int, error) {
+	if err := c.records.AwaitControl(ctx); err != nil {
 		return 0, err
 	}
-	e := g.Directory.Load()
-	holders, target := c.holders(e), g.config.Knows
+	e := c.directory.Load()
+	holders, target := c.holders(e), c.supports
 	for _, supports := range holders {
 		target = max(target, supports)
 	}
 	var behind []string
 	for _, n := range e.Nodes {
-		ready := e.NodeVersions[n.ID] >= target || holders[n.ID] >= target && g.Connections.Alive(n.Server())
+		ready := e.NodeVersions[n.ID] >= target || holders[n.ID] >= target && c.peers.Alive(n.Server())
 		if n.State != placement.Removed && !ready {
 			behind = append(behind, n.ID)
 		}
@@ -158,15 +183,13 @@ func (c Versions) Finalise(ctx context.Context) (int, error) {
 	if len(behind) > 0 {
 		return 0, refuse("every node must be running the new release: upgrade, start or remove %s first", strings.Join(behind, ", "))
 	}
-	err := g.setRecord(ctx, finalisedKey(), func(old []byte) ([]byte, error) {
+	err := c.records.set(ctx, finalisedKey(), func(old []byte) ([]byte, error) {
 		return setVersion(max(target, decodeVersion(old)))(old)
 	})
-	for err == nil && g.Directory.Version() < target {
-		select {
-		case <-g.Host.Clock.Base.After(planSoon):
-		case <-ctx.Done():
+	for err == nil && c.directory.Version() < target {
+		if !pacing.SleepOn(ctx, c.clock, planSoon) {
 			err = errors.Join(ctx.Err(), fmt.Errorf("the upgrade is finalised, and takes effect when these nodes respond: %s",
-				g.Directory.Load().nodesBefore(target)))
+				c.directory.Load().nodesBefore(target)))
 		}
 	}
 	return target, err

@@ -52,10 +52,10 @@ func (e *ClusterState) nodesBefore(version int) string {
 }
 
 // versionOf returns the highest cluster version that all nodes support, ignoring removed ones.
-func versionOf(nodes []placement.Node, knows map[string]int) int {
+func versionOf(nodes []placement.Node, supported map[string]int) int {
 	version := 0
 	for _, n := range nodes {
-		if known := max(knows[n.ID], shard.VersionFirst); n.State != placement.Removed && (version == 0 || known < version) {
+		if known := max(supported[n.ID], shard.VersionFirst); n.State != placement.Removed && (version == 0 || known < version) {
 			version = known
 		}
 	}
@@ -73,9 +73,9 @@ func isVersionKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject
 // changeVersion adds a node's supported version to m. It returns ErrTooOld if that would lower the cluster version,
 // that is, unless some node is at that version or below. That node joins the read set, since it may be upgraded or
 // removed concurrently.
-func (g *Control) changeVersion(m *record.Mutation, v record.Reader, id string, knows int) error {
-	knows = max(knows, shard.VersionFirst)
-	for _, of := range g.Directory.Load().Nodes {
+func (c *Versions) changeVersion(m *record.Mutation, v record.Reader, id string, supported int) error {
+	supported = max(supported, shard.VersionFirst)
+	for _, of := range c.directory.Load().Nodes {
 		node, _, failed := v.Get(nodeKey(of.ID))
 		version, _, err := v.Get(versionKey(of.ID))
 		if err := errors.Join(failed, err); err != nil {
@@ -84,21 +84,21 @@ func (g *Control) changeVersion(m *record.Mutation, v record.Reader, id string, 
 		if now, err := placement.DecodeNode(node.Body); err == nil { // otherwise a newer release wrote it
 			of = now
 		}
-		if of.State != placement.Removed && decodeVersion(version.Body) <= knows {
+		if of.State != placement.Removed && decodeVersion(version.Body) <= supported {
 			m.Reads = append(m.Reads,
 				record.Read{Key: nodeKey(of.ID), Version: node.Version},
 				record.Read{Key: versionKey(of.ID), Version: version.Version})
-			return changeRecord(m, v, versionKey(id), setVersion(knows))
+			return changeRecord(m, v, versionKey(id), setVersion(supported))
 		}
 	}
-	return fmt.Errorf("%w: it knows version %d, the cluster writes a newer one", ErrTooOld, knows)
+	return fmt.Errorf("%w: it knows version %d, the cluster writes a newer one", ErrTooOld, supported)
 }
 
 // setVersion returns an update that sets a version record.
 func setVersion(version int) func(old []byte) ([]byte, error) {
 	return func(old []byte) ([]byte, error) {
-		if knows := strconv.Itoa(version); knows != string(old) {
-			return []byte(knows), nil
+		if supported := strconv.Itoa(version); supported != string(old) {
+			return []byte(supported), nil
 		}
 		return nil, nil
 	}
@@ -106,9 +106,9 @@ func setVersion(version int) func(old []byte) ([]byte, error) {
 
 // decodeVersion decodes a version record.
 func decodeVersion(body []byte) int {
-	knows, err := strconv.Atoi(string(body))
+	supported, err := strconv.Atoi(string(body))
 	if err != nil {
 		return shard.VersionFirst // when in doubt, enable nothing
 	}
-	return knows
+	return supported
 }

@@ -26,6 +26,7 @@ func alone(t *testing.T) *Control {
 	table.InitRoutes(1)
 	all := jobs.New(table, h, jobs.Config{})
 	g := New(h, table, &all, Config{Knows: shard.VersionNewest, Shards: 1, Notices: func() []placement.Problem { return nil }})
+	h.SetCluster(&g.Connections, &g.Directory, g.HonoursLeases)
 	if err := g.Connect(t.Context(), placement.Server{Node: "n1", Incarnation: "a"}, true); err != nil {
 		t.Fatal(err)
 	}
@@ -46,9 +47,9 @@ func alone(t *testing.T) *Control {
 	})
 	for !r.Established() || !g.Directory.Load().Stored {
 		_ = g.Table.AwaitControl(t.Context())
-		_ = g.storeFirst(t.Context()) // succeeds once it leads
+		_ = g.planner.storeFirst(t.Context()) // succeeds once it leads
 	}
-	if err := (registration{g}).register(t.Context()); err != nil {
+	if err := g.registration.register(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return g
@@ -59,18 +60,18 @@ func TestAdmissionKeepsTheVersion(t *testing.T) {
 	t.Parallel()
 	g := alone(t)
 	for _, c := range []struct {
-		id      string
-		knows   int
-		refused bool
+		id        string
+		supported int
+		refused   bool
 	}{
 		{"n2", shard.VersionNewest, false},
 		{"n3", shard.VersionNewest - 1, true},
 		{"n1", shard.VersionNewest + 1, true}, // the ID is taken, so its version record must not change
 	} {
-		asks := placement.Node{ID: c.id, Incarnation: "x", DataCentre: "d", State: placement.Joining}
-		answer, err := g.admitNode(t.Context(), joinRequest{asks, c.knows})
-		if err != nil || (answer.Refused != "") != c.refused {
-			t.Errorf("%s: refused %q, %v", c.id, answer.Refused, err)
+		candidate := placement.Node{ID: c.id, Incarnation: "x", DataCentre: "d", State: placement.Joining}
+		resp, err := g.admitNode(t.Context(), joinRequest{candidate, c.supported})
+		if err != nil || (resp.Refused != "") != c.refused {
+			t.Errorf("%s: refused %q, %v", c.id, resp.Refused, err)
 		}
 		if e := g.Directory.Load(); e.Version != shard.VersionNewest || e.NodeVersions["n1"] != shard.VersionNewest {
 			t.Errorf("%s: the cluster writes version %d, n1 knows %d", c.id, e.Version, e.NodeVersions["n1"])
@@ -85,12 +86,12 @@ func lastOlder(t *testing.T, g *Control) (upgrade func() error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	knows := func(version int) error { return g.setRecord(t.Context(), versionKey("n2"), setVersion(version)) }
+	supported := func(version int) error { return g.records.set(t.Context(), versionKey("n2"), setVersion(version)) }
 	node := func([]byte) ([]byte, error) { return raw, nil }
-	if err := errors.Join(knows(shard.VersionFirst), g.setRecord(t.Context(), nodeKey("n2"), node)); err != nil {
+	if err := errors.Join(supported(shard.VersionFirst), g.records.set(t.Context(), nodeKey("n2"), node)); err != nil {
 		t.Fatal(err)
 	}
-	return func() error { return knows(shard.VersionNewest) }
+	return func() error { return supported(shard.VersionNewest) }
 }
 
 // An old node is rejected if the last equally old node is upgraded while its join request is pending.
@@ -98,18 +99,18 @@ func TestOldJoinRacesWithLastUpgrade(t *testing.T) {
 	t.Parallel()
 	g := alone(t)
 	upgrade := lastOlder(t, g)
-	asks := placement.Node{ID: "n3", Incarnation: "x", DataCentre: "d", State: placement.Joining}
-	queue, line := g.Table.Shards()[0].Queue, nodeKey(asks.ID).Subject
+	candidate := placement.Node{ID: "n3", Incarnation: "x", DataCentre: "d", State: placement.Joining}
+	queue, line := g.Table.Shards()[0].Queue, nodeKey(candidate.ID).Subject
 	if err := queue.Enter(t.Context(), line); err != nil {
 		t.Fatal(err)
 	}
 	refused := make(chan string, 1)
 	go func() {
-		answer, err := g.admitNode(t.Context(), joinRequest{asks, shard.VersionFirst})
+		resp, err := g.admitNode(t.Context(), joinRequest{candidate, shard.VersionFirst})
 		if err != nil {
-			answer.Refused = err.Error()
+			resp.Refused = err.Error()
 		}
-		refused <- answer.Refused
+		refused <- resp.Refused
 	}()
 	for waiting := 0; waiting == 0; runtime.Gosched() {
 		waiting = queue.Waiting(line)
@@ -130,7 +131,7 @@ func TestDowngradeRacesWithLastUpgrade(t *testing.T) {
 	g := alone(t)
 	upgrade := lastOlder(t, g)
 	_, err := g.Table.Update(t.Context(), versionKey("n3").Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-		err = g.changeVersion(&m, v, "n3", shard.VersionFirst)
+		err = g.Versions.changeVersion(&m, v, "n3", shard.VersionFirst)
 		return m, errors.Join(err, upgrade())
 	})
 	if !errors.Is(err, ErrTooOld) {

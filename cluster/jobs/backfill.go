@@ -89,8 +89,8 @@ func (j *jobs) backfillSome(ctx context.Context, b Backfill, walk *backfillProgr
 	})
 	for len(asks) > 0 && err == nil {
 		some := asks[:min(len(asks), reindexAtOnce)]
-		for _, answer := range j.all.UpdateAll(ctx, some) {
-			err = errors.Join(err, answer.Err)
+		for _, resp := range j.all.UpdateAll(ctx, some) {
+			err = errors.Join(err, resp.Err)
 		}
 		err = errors.Join(err, background.Yield(ctx))
 		asks, walk.owed = asks[len(some):], walk.owed+len(some)

@@ -7,6 +7,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -66,9 +67,7 @@ func (c *collector) floor(now time.Time, visible, everywhere, changes uint64) ui
 func (a *Supervisor) CollectLoop(ctx context.Context) {
 	collectors := map[shard.ShardID]*collector{}
 	for {
-		select {
-		case <-a.Host.Clock.Base.After(collectEvery):
-		case <-ctx.Done():
+		if !pacing.SleepOn(ctx, a.Host.Clock.Base, collectEvery) {
 			return
 		}
 		for _, s := range a.Shards() {

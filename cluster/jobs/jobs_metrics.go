@@ -5,16 +5,26 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/cluster/shard"
 )
 
 // Collector returns the collector for the jobs' metrics.
-func (a *Supervisor) Collector() prometheus.Collector { return jobsCollector{a} }
+func (a *Supervisor) Collector() prometheus.Collector {
+	return jobsCollector{shards: a.Shards, timers: &a.timers, outbox: &a.Outbox, backlogs: a.Backlogs}
+}
 
-type jobsCollector struct{ all *Supervisor }
+// jobsCollector exports the metrics that the loops update. It is immutable, and reads only atomic values.
+type jobsCollector struct {
+	shards   func() []*shard.Shard
+	timers   *timerMetrics
+	outbox   *outboxMetrics
+	backlogs *Backlogs
+}
 
 func (c jobsCollector) collectors() []prometheus.Collector {
-	o := &c.all.Outbox
-	return []prometheus.Collector{o.latency, o.given, o.Queued, o.failures, c.all.timers.failed, c.all.timers.lateness, c.all.Backlogs}
+	o := c.outbox
+	return []prometheus.Collector{o.latency, o.given, o.Queued, o.failures, c.timers.failed, c.timers.lateness, c.backlogs}
 }
 
 // Describe implements prometheus.Collector.
@@ -22,8 +32,8 @@ func (c jobsCollector) Describe(to chan<- *prometheus.Desc) {
 	for _, one := range c.collectors() {
 		one.Describe(to)
 	}
-	to <- c.all.timers.overdue
-	to <- c.all.Outbox.behind
+	to <- c.timers.overdue
+	to <- c.outbox.behind
 }
 
 // Collect implements prometheus.Collector. Followers report 0, so that series do not appear and disappear with
@@ -32,7 +42,7 @@ func (c jobsCollector) Collect(to chan<- prometheus.Metric) {
 	for _, one := range c.collectors() {
 		one.Collect(to)
 	}
-	for _, s := range c.all.Shards() {
+	for _, s := range c.shards() {
 		r := s.Local()
 		if r == nil {
 			continue
@@ -43,7 +53,7 @@ func (c jobsCollector) Collect(to chan<- prometheus.Metric) {
 			overdue, behind = time.Duration(j.timers.overdue.Load())*time.Microsecond, time.Duration(j.outbox.behind.Load())*time.Microsecond
 		}
 		id := strconv.Itoa(int(r.ID))
-		to <- prometheus.MustNewConstMetric(c.all.timers.overdue, prometheus.GaugeValue, overdue.Seconds(), id)
-		to <- prometheus.MustNewConstMetric(c.all.Outbox.behind, prometheus.GaugeValue, behind.Seconds(), id)
+		to <- prometheus.MustNewConstMetric(c.timers.overdue, prometheus.GaugeValue, overdue.Seconds(), id)
+		to <- prometheus.MustNewConstMetric(c.outbox.behind, prometheus.GaugeValue, behind.Seconds(), id)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -150,10 +151,7 @@ func (j *jobs) absorbLoop() {
 				said = err.Error()
 				j.Replica.Host.Log.Warn("cannot merge a frozen shard yet; its requests are waiting", "shard", frozen.ID, "into", j.Replica.ID, "error", err)
 			}
-			select {
-			case <-j.Replica.Clock.Base.After(shard.LeaderPoll):
-			case <-j.Replica.Ctx.Done():
-			}
+			pacing.SleepOn(j.Replica.Ctx, j.Replica.Clock.Base, shard.LeaderPoll)
 		}
 	}
 }

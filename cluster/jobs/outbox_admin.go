@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -73,9 +74,7 @@ func (a *Supervisor) DeadLetters(ctx context.Context, limit int) ([]DeadLetter, 
 			return all, err
 		}
 		// An absorbed replica closes, and its successor serves, before the new routes reach every node.
-		select {
-		case <-clock.After(shard.LeaderPoll):
-		case <-ctx.Done():
+		if !pacing.SleepOn(ctx, clock, shard.LeaderPoll) {
 			return nil, err
 		}
 	}
@@ -123,12 +122,12 @@ func (a *Supervisor) ReplayPart(ctx context.Context, to record.Subject, since ti
 	} else if at < 0 {
 		return 0, nil, nil
 	}
-	answer, err := callOutbox(ctx, shards[at],
+	resp, err := callOutbox(ctx, shards[at],
 		OutboxRequest{Shard: behind.Shard, Replay: string(to), Since: since.UnixMicro(), Behind: &behind})
-	if next = answer.Behind; next == nil && at+1 < len(shards) {
+	if next = resp.Behind; next == nil && at+1 < len(shards) {
 		next = &EventID{Shard: shards[at+1].ID}
 	}
-	return answer.Replayed, next, err
+	return resp.Replayed, next, err
 }
 
 // Resend moves a dead letter back into its target's queue.
@@ -188,24 +187,24 @@ func (a *Supervisor) parseDeadLetterID(id string) (*shard.Shard, record.Key, err
 }
 
 // callOutbox runs q on the shard's leader.
-func callOutbox(ctx context.Context, s *shard.Shard, q OutboxRequest) (answer OutboxResponse, err error) {
+func callOutbox(ctx context.Context, s *shard.Shard, q OutboxRequest) (resp OutboxResponse, err error) {
 	err = s.AtLeader(ctx,
 		func(r *shard.Replica) error {
-			answer, err = Of(r).runOutboxRequest(ctx, q)
+			resp, err = Of(r).runOutboxRequest(ctx, q)
 			return err
 		},
 		func(leader string) error {
-			answer = OutboxResponse{}
-			if err := s.Host.CallJSON(ctx, leader, shard.CallOutbox, q, &answer); err != nil {
+			resp = OutboxResponse{}
+			if err := s.Host.CallJSON(ctx, leader, shard.CallOutbox, q, &resp); err != nil {
 				s.SetLeaderHint("")
 				return shard.ErrNotLeader
 			}
-			if answer.NotLeading {
+			if resp.NotLeading {
 				return shard.ErrNotLeader
 			}
 			return nil
 		})
-	return answer, err
+	return resp, err
 }
 
 // HandleOutbox handles shard.CallOutbox.
@@ -221,19 +220,19 @@ func (a *Supervisor) HandleOutbox(ctx context.Context, q OutboxRequest) (OutboxR
 	return Of(r).runOutboxRequest(ctx, q)
 }
 
-func (j *jobs) runOutboxRequest(ctx context.Context, q OutboxRequest) (answer OutboxResponse, err error) {
+func (j *jobs) runOutboxRequest(ctx context.Context, q OutboxRequest) (resp OutboxResponse, err error) {
 	if _, err := j.Replica.ConfirmLeadership(ctx); err != nil {
-		return answer, err
+		return resp, err
 	}
 	switch {
 	case q.Replay != "":
-		answer.Replayed, answer.Behind, err = j.replay(ctx, record.Subject(q.Replay), q.Since, q.Behind)
+		resp.Replayed, resp.Behind, err = j.replay(ctx, record.Subject(q.Replay), q.Since, q.Behind)
 	case q.About != "":
-		answer.Events, err = j.recentEvents(ctx, record.Subject(q.About))
+		resp.Events, err = j.recentEvents(ctx, record.Subject(q.About))
 	default:
-		answer, err = j.deadLetters(ctx, q.Limit)
+		resp, err = j.deadLetters(ctx, q.Limit)
 	}
-	return answer, err
+	return resp, err
 }
 
 func (j *jobs) deadLetters(ctx context.Context, limit int) (resp OutboxResponse, err error) {
@@ -274,7 +273,7 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 		}
 		if view.State().Bounds().Folding() { // the absorbed shard's events are still being merged in
 			view.Close()
-			if run.rest(ctx, splitEvery); ctx.Err() != nil || behind != nil && j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime {
+			if pacing.SleepOn(ctx, run.Jobs.Replica.Clock.Base, splitEvery); ctx.Err() != nil || behind != nil && j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime {
 				return replayed, &at, ctx.Err()
 			}
 			continue

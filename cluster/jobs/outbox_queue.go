@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -256,7 +257,7 @@ func (j *jobs) awaitEarlier(earlier record.Key) Job {
 				return record.Mutation{}, err
 			}
 			of.Tries++
-			of.Due = now.Add(min(minTargetBackoff<<min(of.Tries-1, 16), MaxShardBackoff)).UnixMicro()
+			of.Due = now.Add(pacing.Backoff(minTargetBackoff, MaxShardBackoff, of.Tries-1)).UnixMicro()
 			if gone {
 				of.Behind = slices.DeleteFunc(of.Behind, func(queue string) bool { return queue == string(earlier.Subject) })
 				of.Tries, of.Due = 0, now.UnixMicro()+1
@@ -324,7 +325,7 @@ func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBa
 	if isShardFailure(failed) {
 		most = MaxShardBackoff
 	}
-	of.Due = now.Add(min(minTargetBackoff<<min(of.Tries-1, 16), most)).UnixMicro()
+	of.Due = now.Add(pacing.Backoff(minTargetBackoff, most, of.Tries-1)).UnixMicro()
 	if over {
 		of.Tries, of.Stuck, of.Due = 0, 0, now.UnixMicro()+1
 	}

@@ -22,8 +22,8 @@ type RecentEvent struct {
 // RecentEvents lists the newest events about a subject, in their order: up to 100, of the last 5,000 entries of its shard.
 func (a *Supervisor) RecentEvents(ctx context.Context, about record.Subject) ([]RecentEvent, error) {
 	s := a.ShardOf(about)
-	answer, err := callOutbox(ctx, s, OutboxRequest{Shard: s.ID, About: string(about)})
-	return answer.Events, err
+	resp, err := callOutbox(ctx, s, OutboxRequest{Shard: s.ID, About: string(about)})
+	return resp.Events, err
 }
 
 func (j *jobs) recentEvents(ctx context.Context, about record.Subject) (all []RecentEvent, err error) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -85,8 +86,8 @@ func (o *OutboxRun) loop(ctx context.Context) {
 		switch {
 		case err != nil && ctx.Err() == nil:
 			o.fail(err)
-			o.rest(ctx, rest)
-			rest = min(2*rest, maxOutboxBackoff)
+			pacing.SleepOn(ctx, o.Jobs.Replica.Clock.Base, rest)
+			rest = pacing.Double(rest, maxOutboxBackoff)
 		case err == nil && !more:
 			rest = minOutboxBackoff
 			j.outbox.behind.Store(0)
@@ -102,13 +103,6 @@ func (o *OutboxRun) fail(err error) {
 	j.all.Outbox.failures.Inc()
 	j.Replica.Host.Log.Warn("outbox round failed; will retry", "shard", j.Replica.ID, "error", err)
 	o.CursorLoaded = false
-}
-
-func (o *OutboxRun) rest(ctx context.Context, d time.Duration) {
-	select {
-	case <-o.Jobs.Replica.Clock.Base.After(d):
-	case <-ctx.Done():
-	}
 }
 
 // sleep waits for new events, a change of leadership, or the time to trim events or save the cursor.
@@ -134,7 +128,7 @@ func (o *OutboxRun) sleep(ctx context.Context) {
 	case err := <-o.moving:
 		if o.moving = nil; err != nil && ctx.Err() == nil {
 			o.fail(err)
-			o.rest(ctx, minOutboxBackoff)
+			pacing.SleepOn(ctx, o.Jobs.Replica.Clock.Base, minOutboxBackoff)
 		}
 	case <-due:
 	case <-ctx.Done():

@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -76,7 +77,7 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 			}
 			if failed != nil && !errors.Is(failed, errLeaderChanged) && ctx.Err() == nil {
 				a.Host.Log.Warn("reindex or backfill failed; will retry", "shard", r.ID, "error", failed)
-				next = min(2*wait, reindexPause)
+				next = pacing.Double(wait, reindexPause)
 			}
 		}
 		wait = next
@@ -393,9 +394,9 @@ func (j *jobs) reindexAll(ctx context.Context, to reindexSpec, keys []record.Key
 		for i, key := range some {
 			asks[i] = shard.BatchTxn{Subject: key.Subject, Rule: to.rule(key)}
 		}
-		for i, answer := range j.all.UpdateAll(ctx, asks) {
-			if answer.Err != nil {
-				return fmt.Errorf("%v in table %d: %w", some[i].Subject, some[i].Table, answer.Err)
+		for i, resp := range j.all.UpdateAll(ctx, asks) {
+			if resp.Err != nil {
+				return fmt.Errorf("%v in table %d: %w", some[i].Subject, some[i].Table, resp.Err)
 			}
 		}
 	}

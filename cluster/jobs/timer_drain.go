@@ -67,22 +67,22 @@ func (j *jobs) drainTimers(ctx context.Context, to int64) (ran bool, err error) 
 }
 
 // drainAt runs a drain on the shard's leader, locally or by RPC, and reports whether it did any work.
-func drainAt(ctx context.Context, s *shard.Shard, kind byte, question []byte, here func(*jobs) (bool, error)) (yes bool, err error) {
+func drainAt(ctx context.Context, s *shard.Shard, kind byte, req []byte, here func(*jobs) (bool, error)) (yes bool, err error) {
 	err = s.AtLeader(ctx,
 		func(r *shard.Replica) error {
 			yes, err = here(Of(r))
 			return err
 		},
 		func(leader string) error {
-			answer, err := s.Host.Peers.Call(ctx, leader, kind, append(binary.AppendUvarint(nil, uint64(s.ID)), question...))
-			if err != nil || len(answer) == 0 {
+			resp, err := s.Host.Peers.Call(ctx, leader, kind, append(binary.AppendUvarint(nil, uint64(s.ID)), req...))
+			if err != nil || len(resp) == 0 {
 				s.SetLeaderHint("")
 				return shard.ErrNotLeader // retried, possibly at a new leader
 			}
-			if err := s.ResponseError(answer); err != nil {
+			if err := s.ResponseError(resp); err != nil {
 				return err
 			}
-			yes = len(answer) > 1 && answer[1] == 1
+			yes = len(resp) > 1 && resp[1] == 1
 			return nil
 		})
 	return yes, err

@@ -3,7 +3,9 @@ package jobs
 import (
 	"cmp"
 	"slices"
+	"time"
 
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -109,9 +111,9 @@ func (p *parkedTimers) park(t timer, now int64) {
 		p.next = min(p.next, p.passedAt)
 		return
 	}
-	rest := min(minTimerBackoff<<min(tries-1, 16), maxTimerBackoff)
-	p.by[t.key] = parking{due: t.due, tries: tries, until: now + int64(rest)}
-	p.next = min(p.next, now+int64(rest))
+	rest := pacing.Backoff(minTimerBackoff*time.Microsecond, maxTimerBackoff*time.Microsecond, tries-1).Microseconds()
+	p.by[t.key] = parking{due: t.due, tries: tries, until: now + rest}
+	p.next = min(p.next, now+rest)
 }
 
 // ready returns up to most timers whose retry time has come, in order of due time. They stay parked so that the scan

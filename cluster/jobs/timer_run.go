@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -73,10 +74,7 @@ func (t *timerRun) loop(ctx context.Context) {
 		now := j.Replica.Clock.Now().UnixMicro()
 		if err := t.find(ctx, now); err != nil {
 			j.Replica.Host.Log.Warn("timer run failed; will retry", "shard", j.Replica.ID, "error", err)
-			select {
-			case <-j.Replica.Clock.Base.After(timerAgain):
-			case <-ctx.Done():
-			}
+			pacing.SleepOn(ctx, j.Replica.Clock.Base, timerAgain)
 			continue
 		}
 		t.start(ctx)

@@ -58,7 +58,9 @@ func settingIn(log *storage.Log, state *storage.Shard, key record.Key) ([]byte, 
 
 // BehindArchive returns the cluster's newest point in time in an archive, and the shards for which it has entries that
 // the data directory lacks. If only is not empty, it compares just those shards.
-func (r SurvivingState) BehindArchive(ctx context.Context, a *archive.Archive, only []shard.ShardID) (archive.Moment, []shard.ShardID, error) {
+func (r SurvivingState) BehindArchive(
+	ctx context.Context, a *archive.Archive, only []shard.ShardID,
+) (archive.Moment, []shard.ShardID, error) {
 	if r.Cluster == "" {
 		return archive.Moment{}, nil, errors.New("the data directory does not record its cluster's id")
 	}

@@ -188,8 +188,8 @@ func statesIn(store *storage.Store) ([]*storage.Shard, error) {
 	return states, nil
 }
 
-// unappliableMerges returns the shards whose logs contain a merge that this store cannot apply, because the node missed the
-// freeze and had not yet received a snapshot of the merged shard.
+// unappliableMerges returns the shards whose logs contain a merge that this store cannot apply, because the node missed
+// the freeze and had not yet received a snapshot of the merged shard.
 func unappliableMerges(store *storage.Store, states []*storage.Shard) (map[shard.ShardID]bool, error) {
 	frozen, absorbs := map[record.Merge]bool{}, map[record.Merge]shard.ShardID{}
 	for _, s := range states {
@@ -235,8 +235,8 @@ func loggedCommands(log *storage.Log, index uint64) ([]record.Command, error) {
 	return entries[0].Commands, nil
 }
 
-// unappliedSettings returns the unapplied writes to control records in the control group's log. The state may still belong
-// to the era before the log's.
+// unappliedSettings returns the unapplied writes to control records in the control group's log. The state may still
+// belong to the era before the log's.
 func unappliedSettings(log *storage.Log, state *storage.Shard) (later []record.Write, err error) {
 	first, last, err := log.Bounds()
 	for index := max(first, state.AppliedIndex()+1); index <= last && err == nil; index++ {

@@ -105,9 +105,9 @@ func RecoverOn(ctx context.Context, fs storage.FS, dir string, keys *sealed.Keyr
 	return goal.End(fs, store, dir, notes, beside...)
 }
 
-// forceNewGroups starts a new history for the given shards, or for all if only is nil, and returns the resulting states. It
-// makes several passes: an unapplied split creates another shard, and an unapplied merge must wait until the absorbed
-// shard's log has been applied.
+// forceNewGroups starts a new history for the given shards, or for all if only is nil, and returns the resulting
+// states. It makes several passes: an unapplied split creates another shard, and an unapplied merge must wait until the
+// absorbed shard's log has been applied.
 func forceNewGroups(store *storage.Store, goal datadir.Recovery, only []shard.ShardID) ([]*storage.Shard, error) {
 	done := map[storage.ShardID]bool{}
 	for {
@@ -147,7 +147,9 @@ func thaw(states []*storage.Shard) error {
 }
 
 // offlineGroup returns the raft configuration and the state of a stopped node's shard, with self as the only server.
-func offlineGroup(store *storage.Store, id shard.ShardID, self datadir.Identity) (consensus.Config, *storage.Shard, error) {
+func offlineGroup(
+	store *storage.Store, id shard.ShardID, self datadir.Identity,
+) (consensus.Config, *storage.Shard, error) {
 	states, err := statesIn(store)
 	at := slices.IndexFunc(states, func(s *storage.Shard) bool { return shard.ShardID(s.ID()) == id })
 	if err != nil || at < 0 {
@@ -176,7 +178,9 @@ func forceNewGroup(store *storage.Store, id shard.ShardID, goal datadir.Recovery
 }
 
 // changeControl commits a mutation through the log of a control group whose new history has just started.
-func changeControl(ctx context.Context, store *storage.Store, self datadir.Identity, rule func(*storage.View) (record.Mutation, error)) (err error) {
+func changeControl(
+	ctx context.Context, store *storage.Store, self datadir.Identity, rule func(*storage.View) (record.Mutation, error),
+) (err error) {
 	config, state, err := offlineGroup(store, 0, self)
 	if err != nil {
 		return err

@@ -25,7 +25,9 @@ import (
 // group can remove them itself.
 //
 // Each shard changes atomically, and the store is copied first, as in Recover. The call can be repeated after a crash.
-func RecoverShards(ctx context.Context, dir string, keys *sealed.Keyring, ids []shard.ShardID, lost []string) (err error) {
+func RecoverShards(
+	ctx context.Context, dir string, keys *sealed.Keyring, ids []shard.ShardID, lost []string,
+) (err error) {
 	store, err := datadir.OpenStopped(dir, keys)
 	if err != nil {
 		return err

@@ -144,7 +144,9 @@ func RestoreBytes(ctx context.Context, a *archive.Archive, m archive.Moment) (by
 }
 
 // chainsOf lists the chains of the given shards and checks that they reach m.
-func chainsOf(ctx context.Context, a *archive.Archive, m archive.Moment, shards []archive.ShardCut) (chains []archive.Contents, err error) {
+func chainsOf(
+	ctx context.Context, a *archive.Archive, m archive.Moment, shards []archive.ShardCut,
+) (chains []archive.Contents, err error) {
 	if m.Cut.Version > shard.VersionNewest {
 		return nil, fmt.Errorf("%w: the backup is of cluster version %d, and this build knows %d", archive.ErrNewer, m.Cut.Version, shard.VersionNewest)
 	}
@@ -162,7 +164,9 @@ func chainsOf(ctx context.Context, a *archive.Archive, m archive.Moment, shards 
 }
 
 // loadShard loads a shard into a store up to a cut. It resumes where an earlier attempt stopped.
-func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents, to archive.ShardCut) (*storage.Shard, error) {
+func loadShard(
+	ctx context.Context, store *storage.Store, chain archive.Contents, to archive.ShardCut,
+) (*storage.Shard, error) {
 	state, err := store.Shard(storage.ShardID(to.Shard), to.Low, to.High)
 	if err != nil {
 		return nil, err
@@ -202,7 +206,9 @@ func loadShard(ctx context.Context, store *storage.Store, chain archive.Contents
 // applyAfterCut applies the mutation that rule returns to a restored state, and reports whether there was one. The
 // mutation gets an index after the cut and bypasses the log, which is safe because other nodes receive this state as a
 // snapshot.
-func applyAfterCut(state *storage.Shard, cut archive.ShardCut, rule func(*storage.View) (record.Mutation, error)) (bool, error) {
+func applyAfterCut(
+	state *storage.Shard, cut archive.ShardCut, rule func(*storage.View) (record.Mutation, error),
+) (bool, error) {
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {
 		return false, err
@@ -224,7 +230,9 @@ func applyAfterCut(state *storage.Shard, cut archive.ShardCut, rule func(*storag
 const dropBatchSize = 1024
 
 // adopt rewrites the control group for the new cluster, and returns the notes to store in the data directory.
-func (r RestoreOptions) adopt(store *storage.Store, states []*storage.Shard, goal datadir.Restore) (notes map[string][]byte, err error) {
+func (r RestoreOptions) adopt(
+	store *storage.Store, states []*storage.Shard, goal datadir.Restore,
+) (notes map[string][]byte, err error) {
 	change := func(rule func(*storage.View) (record.Mutation, error)) (bool, error) {
 		return applyAfterCut(states[0], r.Moment.Cut.Shards[0], func(v *storage.View) (record.Mutation, error) {
 			m, err := rule(v)
@@ -278,7 +286,9 @@ func (r RestoreOptions) adopt(store *storage.Store, states []*storage.Shard, goa
 
 // ReadAsOf calls read with a view of a subject's shard at m. It restores the shard into dir, encrypted with keys. The
 // caller creates and removes dir.
-func ReadAsOf(ctx context.Context, a *archive.Archive, m archive.Moment, subject record.Subject, dir string, keys *sealed.Keyring, read func(*storage.View) error) (err error) {
+func ReadAsOf(
+	ctx context.Context, a *archive.Archive, m archive.Moment, subject record.Subject, dir string, keys *sealed.Keyring, read func(*storage.View) error,
+) (err error) {
 	at := slices.IndexFunc(m.Cut.Shards, func(s archive.ShardCut) bool { return s.Low <= subject.Slot() && subject.Slot() <= s.High })
 	if at < 0 {
 		return fmt.Errorf("%w: the cut has no shard with slot %d", archive.ErrDamaged, subject.Slot())
@@ -296,7 +306,9 @@ func ReadAsOf(ctx context.Context, a *archive.Archive, m archive.Moment, subject
 }
 
 // readShard loads a shard into a store and calls read with a view of it.
-func readShard(ctx context.Context, store *storage.Store, chain archive.Contents, to archive.ShardCut, read func(*storage.View) error) error {
+func readShard(
+	ctx context.Context, store *storage.Store, chain archive.Contents, to archive.ShardCut, read func(*storage.View) error,
+) error {
 	state, err := loadShard(ctx, store, chain, to)
 	if err != nil {
 		return err

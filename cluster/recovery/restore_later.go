@@ -15,9 +15,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// LaterChanges configures how a restore treats the changes after its point in time. The later shards are loaded one at a time
-// into a scratch store and compared with the restored ones. Reading only the log would be cheaper, but the log contains
-// rejected changes, and has gaps where a shard got a new base.
+// LaterChanges configures how a restore treats the changes after its point in time. The later shards are loaded one at
+// a time into a scratch store and compared with the restored ones. Reading only the log would be cheaper, but the log
+// contains rejected changes, and has gaps where a shard got a new base.
 type LaterChanges struct {
 	// Sources are compared in order: first the restored cluster itself, then its successors.
 	Sources []LaterSource
@@ -90,7 +90,9 @@ func (l *LaterChanges) omit(format string, args ...any) {
 func sharesSlots(a, b archive.ShardCut) bool { return a.Low <= b.High && b.Low <= a.High }
 
 // compareSlots loads each shard of a source that has some of the slots, and compares the records in those slots.
-func (r RestoreOptions) compareSlots(ctx context.Context, source LaterSource, slots archive.ShardCut, states []*storage.Shard) error {
+func (r RestoreOptions) compareSlots(
+	ctx context.Context, source LaterSource, slots archive.ShardCut, states []*storage.Shard,
+) error {
 	for _, s := range source.Moment.Cut.Shards {
 		if !sharesSlots(s, slots) {
 			continue

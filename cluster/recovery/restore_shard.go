@@ -84,7 +84,9 @@ func RestoreShard(ctx context.Context, r ShardRestoreOptions) (err error) {
 }
 
 // check validates the request, and returns the shard's chain and cut.
-func (r ShardRestoreOptions) check(ctx context.Context, store *storage.Store, surviving SurvivingState) (chain archive.Contents, cut archive.ShardCut, err error) {
+func (r ShardRestoreOptions) check(
+	ctx context.Context, store *storage.Store, surviving SurvivingState,
+) (chain archive.Contents, cut archive.ShardCut, err error) {
 	log := store.Log(0)
 	if by, err := log.Stable(control.BarredStableKey); err != nil || len(by) > 0 {
 		return chain, cut, errors.Join(err, control.ErrRemoved)

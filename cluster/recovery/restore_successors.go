@@ -21,7 +21,9 @@ import (
 //
 // A descendant that ran alongside its ancestor is probably a test copy, whose passwords and revocations must not reach
 // production. It is listed as an omission, unless its id is among the confirmed successors.
-func FindLater(ctx context.Context, a *archive.Archive, m archive.Moment, isNewest bool, confirmed []string) (*LaterChanges, error) {
+func FindLater(
+	ctx context.Context, a *archive.Archive, m archive.Moment, isNewest bool, confirmed []string,
+) (*LaterChanges, error) {
 	later, end := &LaterChanges{}, m.Cut.Time
 	if !isNewest {
 		newest, err := later.newestOf(ctx, a, m.Backup.Cluster)
@@ -68,7 +70,9 @@ const forkTolerance = 5 * time.Minute
 
 // candidates returns the oldest backup of each cluster that may descend from m's, in order of time. Every restore and
 // recovery starts a later era, which rules out most other clusters without reading their data.
-func (l *LaterChanges) candidates(ctx context.Context, a *archive.Archive, m archive.Moment, confirmed []string) (oldest []archive.Backup, _ error) {
+func (l *LaterChanges) candidates(
+	ctx context.Context, a *archive.Archive, m archive.Moment, confirmed []string,
+) (oldest []archive.Backup, _ error) {
 	backups, unreadable, err := a.Backups(ctx)
 	if err != nil {
 		return nil, err
@@ -108,7 +112,9 @@ func (l *LaterChanges) newestOf(ctx context.Context, a *archive.Archive, cluster
 
 // descent reports whether the cluster of a backup descends from another, and when it was created if that is known. It
 // loads the backup's control group, which holds no patient records, into memory.
-func descent(ctx context.Context, a *archive.Archive, b archive.Backup, from string) (created time.Time, descends bool, err error) {
+func descent(
+	ctx context.Context, a *archive.Archive, b archive.Backup, from string,
+) (created time.Time, descends bool, err error) {
 	chains, err := chainsOf(ctx, a, archive.Moment{Backup: b, Cut: b.Cut}, b.Shards[:1])
 	if err != nil {
 		return created, false, err

@@ -64,7 +64,7 @@ type Host struct {
 	Store *storage.Store
 	Index *index.Engine
 
-	// The control plane sets these fields as the node enters its cluster.
+	// Server is set as the node enters its cluster, and the other fields by SetCluster.
 	Server string // the node's raft server id
 	Peers  Peers
 	Places ClusterMap
@@ -108,6 +108,11 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 		h.ReadLeases.Honour()
 	}
 	return h
+}
+
+// SetCluster gives the shards their view of the rest of the cluster. It must be called before a replica is opened.
+func (h *Host) SetCluster(peers Peers, places ClusterMap, earlierLeases func() bool) {
+	h.Peers, h.Places, h.EarlierLeases = peers, places, earlierLeases
 }
 
 // BackgroundWork groups the work that runs off the write path.

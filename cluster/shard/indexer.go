@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -197,10 +198,7 @@ func (x *Indexer) Run(ctx context.Context) {
 			x.host.Log.Error("cannot update the search index; will retry", "error", err)
 			x.wake()
 		}
-		select {
-		case <-x.host.Clock.Base.After(followEvery):
-		case <-ctx.Done():
-		}
+		pacing.SleepOn(ctx, x.host.Clock.Base, followEvery)
 	}
 }
 
@@ -236,10 +234,7 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 // awaitRoom blocks until the engine's buffer is below the loop's limit.
 func (x *Indexer) awaitRoom(ctx context.Context) error {
 	for ctx.Err() == nil && x.host.Index.Lag().Queued > maxWaiting*2/3 {
-		select {
-		case <-x.host.Clock.Base.After(20 * time.Millisecond):
-		case <-ctx.Done():
-		}
+		pacing.SleepOn(ctx, x.host.Clock.Base, 20*time.Millisecond)
 	}
 	return ctx.Err()
 }
@@ -254,10 +249,7 @@ func (x *Indexer) Sync(ctx context.Context) error {
 		if whole || err != nil {
 			return err
 		}
-		select {
-		case <-x.host.Clock.Base.After(LeaderPoll):
-		case <-ctx.Done():
-		}
+		pacing.SleepOn(ctx, x.host.Clock.Base, LeaderPoll)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/consensus"
+	"vertebra/consensus/pacing"
 )
 
 // leaseGrants is the leader's side of read leases. It ensures that no entry becomes visible until every possible lease
@@ -150,10 +151,7 @@ func (g *leaseGrants) lookAgain(r *Replica, after time.Duration) {
 		return
 	}
 	g.waking = r.Host.Background.Run(func() {
-		select {
-		case <-r.Clock.Base.After(after):
-		case <-r.Ctx.Done():
-		}
+		pacing.SleepOn(r.Ctx, r.Clock.Base, after)
 		g.mu.Lock()
 		g.waking = false
 		g.mu.Unlock()
@@ -244,10 +242,7 @@ func (r *Replica) EndLease(ctx context.Context, of raft.ServerID) {
 	lasts := at.Until.Sub(now)
 	g.mu.Unlock()
 	if lasts > 0 {
-		select {
-		case <-r.Clock.Base.After(lasts):
-		case <-ctx.Done():
-		}
+		pacing.SleepOn(ctx, r.Clock.Base, lasts)
 	}
 }
 
@@ -280,7 +275,7 @@ func (at *leaseGrant) keepsUp(has, all uint64, now time.Time) bool {
 			at.NextSuspension = leaseSuspension
 		}
 		at.suspendedUntil = now.Add(at.NextSuspension)
-		at.NextSuspension = min(2*at.NextSuspension, maxLeaseSuspension)
+		at.NextSuspension = pacing.Double(at.NextSuspension, maxLeaseSuspension)
 		return false
 	}
 	return true

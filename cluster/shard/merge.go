@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/consensus"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -177,9 +178,7 @@ func (r *Replica) awaitFrozen(merge record.Merge) {
 		if held := other.Local(); held == nil || held.feed.fed.Load() >= merge.Frozen {
 			return
 		}
-		select {
-		case <-r.Clock.Base.After(LeaderPoll):
-		case <-r.Ctx.Done():
+		if !pacing.SleepOn(r.Ctx, r.Clock.Base, LeaderPoll) {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -113,9 +114,7 @@ func (s *Shard) callNearest(ctx context.Context, kind byte, req []byte) (resp []
 		if err == nil || errors.Is(err, ErrNoReplica) || ctx.Err() != nil {
 			err = Retry(ErrUnavailable, time.Second)
 		}
-		select {
-		case <-s.Host.Clock.Base.After(LeaderPoll):
-		case <-ctx.Done():
+		if !pacing.SleepOn(ctx, s.Host.Clock.Base, LeaderPoll) {
 			return nil, "", err
 		}
 		if mayTurnUp && s.Serving() != nil {

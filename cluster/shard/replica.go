@@ -11,6 +11,7 @@ import (
 
 	"vertebra/consensus"
 	"vertebra/consensus/condlock"
+	"vertebra/consensus/pacing"
 	"vertebra/consensus/transport"
 	"vertebra/index"
 	"vertebra/storage"
@@ -239,9 +240,7 @@ func (r *Replica) MarkStale() { r.asFollower.current.Store(false) }
 // cache of that group. It returns when the reload has begun or the replica closes.
 func (r *Replica) ReloadSettings() {
 	for !r.IsCurrent() {
-		select {
-		case <-r.Clock.Base.After(RefreshInterval):
-		case <-r.Ctx.Done():
+		if !pacing.SleepOn(r.Ctx, r.Clock.Base, RefreshInterval) {
 			return
 		}
 	}
@@ -250,10 +249,7 @@ func (r *Replica) ReloadSettings() {
 		if _, err := r.Shard.Propose(r.Ctx, record.Command{Kind: record.KindMarker}, Turn{}); err != nil {
 			r.Host.Log.Info("cannot reload the control group's records; will retry", "error", err)
 		}
-		select {
-		case <-r.Clock.Base.After(RefreshInterval):
-		case <-r.Ctx.Done():
-		}
+		pacing.SleepOn(r.Ctx, r.Clock.Base, RefreshInterval)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -243,20 +244,18 @@ func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) err
 	defer background.Waiting(ctx).Done()
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
-	for attempt, wait := 0, leaderSoon; !known(attempt); attempt, wait = attempt+1, min(2*wait, LeaderPoll) {
+	for attempt, wait := 0, leaderSoon; !known(attempt); attempt, wait = attempt+1, pacing.Double(wait, LeaderPoll) {
 		if away := s.RemoteReplicas(); len(away) > 0 {
-			wg, cancel := context.WithTimeout(ctx, claimsTimeout)
+			callCtx, cancel := context.WithTimeout(ctx, claimsTimeout)
 			var resp SplitResponse
-			if s.Host.CallJSON(wg, away[attempt%len(away)].server, CallSplit, SplitRequest{}, &resp) == nil {
+			if s.Host.CallJSON(callCtx, away[attempt%len(away)].server, CallSplit, SplitRequest{}, &resp) == nil {
 				s.table.ApplyClaims(resp.Claims...)
 			}
 			if cancel(); known(attempt + 1) {
 				break
 			}
 		}
-		select {
-		case <-s.Host.Clock.Base.After(wait):
-		case <-ctx.Done():
+		if !pacing.SleepOn(ctx, s.Host.Clock.Base, wait) {
 			return Retry(ErrUnavailable, time.Second)
 		}
 	}

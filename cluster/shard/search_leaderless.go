@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -61,9 +62,7 @@ func (p *leaderProbe) run(s *Shard, since time.Time) {
 			p.leaderless.Store(true)
 			decide()
 		}
-		select {
-		case <-clock.After(LeaderPoll):
-		case <-ctx.Done():
+		if !pacing.SleepOn(ctx, clock, LeaderPoll) {
 			return
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/consensus"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -152,9 +153,7 @@ func (r *Replica) Campaign() {
 				if _, err := r.Host.Peers.CurrentTerm(ctx, uint32(r.ID), string(id), ""); err == nil {
 					break
 				}
-				select {
-				case <-r.Clock.Base.After(5 * time.Millisecond):
-				case <-ctx.Done():
+				if !pacing.SleepOn(ctx, r.Clock.Base, 5*time.Millisecond) {
 					return
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -71,7 +72,7 @@ func (d *Txn) RetryUntilFinal(ctx context.Context, res TxnResult, err error) (Tx
 			select {
 			case <-d.Shard.Host.Clock.Base.After(rand.N(wait)):
 				backoff.Done()
-				wait = min(2*wait, maxTxnBackoff)
+				wait = pacing.Double(wait, maxTxnBackoff)
 			case <-ctx.Done():
 				backoff.Done()
 				return TxnResult{}, d.failure(Retry(ErrContended, time.Second))

@@ -3,6 +3,8 @@ package shard
 import (
 	"slices"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 // QuarantineCause is the reason why a node is temporarily barred from leading. It is empty if the node may lead.
@@ -121,7 +123,7 @@ func (p *SlowDetector) Check(now time.Time) (why QuarantineCause, began bool) {
 		if p.Length == 0 || now.Sub(p.ended) > p.Rules.Forgotten {
 			p.Length = p.Rules.Quarantine
 		} else {
-			p.Length = min(2*p.Length, p.Rules.QuarantineMost)
+			p.Length = pacing.Double(p.Length, p.Rules.QuarantineMost)
 		}
 		p.Quarantined, p.Until = why, now.Add(p.Length)
 		return why, true

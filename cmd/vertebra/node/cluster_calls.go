@@ -335,9 +335,9 @@ type ClusterOperator interface {
 func operatorOf(n *cluster.Node) ClusterOperator {
 	return struct {
 		nodeOperator
-		cluster.Centres
-		cluster.Versions
-	}{n, cluster.Centres{Control: n.Control()}, cluster.Versions{Control: n.Control()}}
+		*cluster.Centres
+		*cluster.Versions
+	}{n, n.Control().Centres, n.Control().Versions}
 }
 
 // nodeOperator is the part of ClusterOperator that cluster.Node implements.

@@ -1,0 +1,173 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"vertebra/cluster/membership"
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+)
+
+// poller collects the nodes' reports for the planner and the status. It is immutable and safe for concurrent use.
+type poller struct {
+	host      *shard.Host
+	table     *shard.Table
+	directory *Directory
+	peers     *Connections
+	// report and load describe this node.
+	report func() groupsResponse
+	load   func() membership.Load
+}
+
+func newPoller(
+	host *shard.Host,
+	table *shard.Table,
+	directory *Directory,
+	peers *Connections,
+	report func() groupsResponse,
+	load func() membership.Load,
+) *poller {
+	return &poller{host: host, table: table, directory: directory, peers: peers, report: report, load: load}
+}
+
+// nodeReports holds the parts of all nodes' reports that only the status shows.
+type nodeReports struct {
+	notices  []placement.Problem
+	backlogs []placement.Backlog
+	health   map[string]*placement.Health // by node ID
+}
+
+// nodes returns the stored nodes with their current liveness and load.
+func (p *poller) nodes() []placement.Node {
+	nodes := slices.Clone(p.directory.Load().Nodes)
+	loads := p.peers.Loads()
+	if p.peers.Gossip == nil { // a standalone node still shows its load in the status
+		loads[p.host.Server] = loadOf(p.load())
+	}
+	for i := range nodes {
+		server := nodes[i].Server()
+		nodes[i].Down = !p.peers.Alive(server)
+		nodes[i].Load = loads[server.String()]
+	}
+	return nodes
+}
+
+// gatherGroups collects reports from all live nodes. It returns the groups, the settings with write origins filled in,
+// and the nodes' problems and backlogs. It sets Down on each element of nodes that does not respond.
+func (p *poller) gatherGroups(
+	ctx context.Context, nodes []placement.Node,
+) ([]placement.Group, placement.Settings, nodeReports) {
+	return p.combineReports(nodes, p.pollNodes(ctx, nodes))
+}
+
+// pollTimeout is the timeout for a node's report.
+const pollTimeout = time.Second
+
+// pollNodes returns the report of each node, and sets Down on those that do not respond.
+func (p *poller) pollNodes(ctx context.Context, nodes []placement.Node) []groupsResponse {
+	polled := make([]groupsResponse, len(nodes))
+	var wg sync.WaitGroup
+	for i, of := range nodes {
+		server := of.Server().String()
+		switch {
+		case server == p.host.Server:
+			polled[i] = p.report()
+		case !of.Down:
+			wg.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+				defer cancel()
+				if p.host.CallJSON(ctx, server, shard.CallGroups, struct{}{}, &polled[i]) != nil {
+					polled[i], nodes[i].Down = groupsResponse{}, true // the next round retries
+				}
+			})
+		}
+	}
+	wg.Wait()
+	return polled
+}
+
+// pollIndirectly fetches the missing reports through nodes that reach their authors, and clears Down on success. Every
+// node then gives the same status, even if its own link to another is cut or congested.
+func (p *poller) pollIndirectly(ctx context.Context, nodes []placement.Node, polled []groupsResponse) {
+	relays := map[int]string{}
+	for i, target := range nodes {
+		for j, via := range nodes {
+			if server := via.Server().String(); target.Down && server != p.host.Server && polled[j].Health.Reaches(target.Server()) {
+				relays[i] = server
+			}
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for i, via := range relays {
+		wg.Go(func() {
+			var report groupsResponse
+			if p.peers.relayJSON(ctx, via, nodes[i].Server().String(), shard.CallGroups, &report) == nil {
+				polled[i], nodes[i].Down = report, false
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// lagOfEarlierRelease derives the lag of a group whose leader does not measure it. A voter that has not caught up is
+// briefly behind, which keeps it from being relied on but never makes the status unhealthy.
+func lagOfEarlierRelease(g placement.Group) map[placement.Server]time.Duration {
+	lag := map[placement.Server]time.Duration{}
+	for _, r := range g.Servers {
+		if r.Role == placement.Voter && !slices.Contains(g.CaughtUp, r.Server) {
+			lag[r.Server] = placement.BriefLag
+		}
+	}
+	return lag
+}
+
+// combineReports turns the reports of the nodes into the results of gatherGroups.
+func (p *poller) combineReports(
+	nodes []placement.Node, polled []groupsResponse,
+) ([]placement.Group, placement.Settings, nodeReports) {
+	e := p.directory.Load()
+	settings := e.Settings
+	settings.PinnedLeaders = e.PinnedAt(p.host.Clock.Now())
+	settings.Origins = map[placement.ShardID]map[string]float64{}
+	byShard := map[placement.ShardID]placement.Group{}
+	holding := map[placement.ShardID][]placement.Server{}
+	reports := nodeReports{health: map[string]*placement.Health{}}
+	for i, report := range polled {
+		p.table.ApplyClaims(report.Claims...)
+		for _, notice := range report.Notices {
+			notice.Node = nodes[i].ID
+			notice.Text = fmt.Sprintf("%s (%s): %s", nodes[i].ID, nodes[i].DataCentre, notice.Text)
+			reports.notices = append(reports.notices, notice)
+		}
+		reports.backlogs = append(reports.backlogs, report.Backlogs...)
+		reports.health[nodes[i].ID] = report.Health
+		for _, g := range report.Leads {
+			if report.Health == nil {
+				g.Lag = lagOfEarlierRelease(g)
+			}
+			if has, known := byShard[g.Shard]; !known || has.Index < g.Index {
+				byShard[g.Shard] = g // if two nodes claim to lead, the newer configuration wins
+			}
+		}
+		for _, id := range report.Holding {
+			holding[placement.ShardID(id)] = append(holding[placement.ShardID(id)], nodes[i].Server())
+		}
+		for id, from := range report.Origins {
+			settings.Origins[placement.ShardID(id)] = from
+		}
+	}
+	groups := make([]placement.Group, 0, len(byShard))
+	for _, id := range slices.Sorted(maps.Keys(byShard)) {
+		g := byShard[id]
+		g.Holding = holding[id]
+		groups = append(groups, g)
+	}
+	return groups, settings, reports
+}

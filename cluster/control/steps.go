@@ -1,0 +1,118 @@
+package control
+
+import (
+	"context"
+	"errors"
+
+	"github.com/hashicorp/raft"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+)
+
+// OpenRequest asks a node to open an empty replica of a shard for a move.
+type OpenRequest struct {
+	Shard shard.ShardID `json:"shard"`
+	// Version is the placement version that contains the move, and Move is its ID.
+	Version uint64 `json:"version"`
+	Move    uint64 `json:"move"`
+}
+
+// The messages of shard.CallStep, which runs a step of a move on the shard's leader.
+type (
+	stepRequest struct {
+		Shard   shard.ShardID      `json:"shard"`
+		Kind    placement.StepKind `json:"kind"`
+		Server  string             `json:"server"`
+		Address string             `json:"address,omitempty"`
+		// Index identifies the raft configuration on which the step is conditional.
+		Index uint64 `json:"index"`
+	}
+	stepResponse struct {
+		// Failed, if set, is the step's error.
+		Failed string `json:"failed,omitempty"`
+	}
+)
+
+// stepRunner executes the steps of moves, on this node or by RPC. It is immutable and safe for concurrent use.
+type stepRunner struct {
+	host  *shard.Host
+	table *shard.Table
+	open  func(context.Context, OpenRequest) error // Config.Open
+}
+
+func newStepRunner(host *shard.Host, table *shard.Table, open func(context.Context, OpenRequest) error) *stepRunner {
+	return &stepRunner{host: host, table: table, open: open}
+}
+
+func (x *stepRunner) openAt(ctx context.Context, server string, req OpenRequest) error {
+	if server == x.host.Server {
+		return x.open(ctx, req)
+	}
+	var opened struct{}
+	return x.host.CallJSON(ctx, server, shard.CallOpen, req, &opened)
+}
+
+func (x *stepRunner) stepAt(ctx context.Context, server string, req stepRequest) (err error) {
+	var resp stepResponse
+	if server == x.host.Server {
+		resp, err = x.step(ctx, req)
+	} else {
+		err = x.host.CallJSON(ctx, server, shard.CallStep, req, &resp)
+	}
+	if err == nil && resp.Failed != "" {
+		err = errors.Join(shard.ErrStep, errors.New(resp.Failed))
+	}
+	return err
+}
+
+// step executes a step of a move on the local leader.
+func (x *stepRunner) step(ctx context.Context, req stepRequest) (stepResponse, error) {
+	s := x.table.ShardByID(req.Shard)
+	if s == nil {
+		return stepResponse{}, shard.ErrPeerCodec
+	}
+	r := s.LocalLeader()
+	if r == nil {
+		return stepResponse{}, shard.ErrNotLeader
+	}
+	var err error
+	switch req.Kind {
+	case placement.AddLearner:
+		err = r.AddLearner(ctx, req.Server, req.Address, req.Index)
+	case placement.Promote:
+		err = r.Promote(ctx, req.Server, req.Index)
+	case placement.Demote:
+		err = r.Group().Membership.Demote(ctx, req.Server, req.Index)
+	case placement.Remove:
+		r.EndLease(ctx, raft.ServerID(req.Server)) // otherwise writes would wait for a server that receives no log
+		err = r.Group().Membership.RemoveServer(ctx, req.Server, req.Index)
+	case placement.HandOver:
+		err = r.Transfer(ctx, req.Server)
+	default:
+		return stepResponse{}, shard.ErrPeerCodec
+	}
+	if err != nil {
+		return stepResponse{Failed: err.Error()}, nil
+	}
+	return stepResponse{}, nil
+}
+
+// transfer asks a shard's leader to hand over to a server, unless that server already leads.
+func (x *stepRunner) transfer(ctx context.Context, id shard.ShardID, server placement.Server) error {
+	s := x.table.ShardByID(id)
+	request := stepRequest{Shard: s.ID, Kind: placement.HandOver, Server: server.String()}
+	return s.AtLeader(ctx,
+		func(r *shard.Replica) error {
+			if x.host.Server == request.Server {
+				return nil
+			}
+			return x.stepAt(ctx, x.host.Server, request)
+		},
+		func(leader string) error {
+			if leader == request.Server {
+				return nil
+			}
+			return x.stepAt(ctx, leader, request)
+		})
+}
