@@ -354,7 +354,7 @@ func TestDataDirectoryKeys(t *testing.T) {
 		with := func(versions ...int) cluster.Config {
 			config := NodeConfig(dir)
 			if len(versions) > 0 {
-				config.Keys = OpenKeyring(t, &KeySource{versions})
+				config.Keys = OpenKeyring(t, &KeySource{Versions: versions})
 			}
 			return config
 		}
