@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"vertebra/consensus/pacing"
 	"vertebra/lab/freeport"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/launch"
@@ -268,12 +269,8 @@ func (n *Node) Ready(ctx context.Context) bool {
 
 // Sleep sleeps for d, or returns the context's error if it is done first.
 func Sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if !pacing.Sleep(ctx, d) {
 		return ctx.Err()
 	}
+	return nil
 }

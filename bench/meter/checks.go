@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 // AwaitDuplicateChecks waits until nodes have checked the patients that were just loaded for duplicates. It reports
@@ -45,9 +47,7 @@ func watchChecks(ctx context.Context, patience time.Duration, read func() checkS
 	defer cancel()
 	started = sync.OnceFunc(started)
 	for began, before, quiet := time.Now(), read(), 0; quiet < quietPolls; {
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !pacing.Sleep(ctx, time.Second) {
 			return false
 		}
 		now := read()

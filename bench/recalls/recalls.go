@@ -19,6 +19,7 @@ import (
 	"vertebra/bench/call"
 	"vertebra/bench/care"
 	"vertebra/bench/people"
+	"vertebra/consensus/pacing"
 )
 
 // ErrWrong means that a recall omitted or wrongly included a patient.
@@ -154,9 +155,7 @@ func (r *run) awaitIndex(ctx context.Context) error {
 		case !waited:
 			fmt.Fprintln(r.out, "the node answers no recall yet: waiting")
 		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if !pacing.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}
@@ -315,9 +314,7 @@ func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, wr
 		if max(due, time.Since(began)) >= r.Measure {
 			return nil
 		}
-		select {
-		case <-time.After(time.Until(began.Add(due))):
-		case <-ctx.Done():
+		if !pacing.Sleep(ctx, time.Until(began.Add(due))) {
 			return ctx.Err()
 		}
 		v := care.Vaccination{Number: r.listed[(r.Nonce/1000+uint64(nth)*7919)%uint64(len(r.listed))],

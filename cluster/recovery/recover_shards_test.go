@@ -36,7 +36,7 @@ func awaitRemoval(t *testing.T, n *cluster.Node) {
 
 // The lost majority returns with its disks. Its nodes exit when they meet the recovered cluster, and never start again,
 // even without contact to it.
-func TestTheFormerClusterIsBarred(t *testing.T) {
+func TestFormerClusterIsBarred(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, CompactOften)
 		Populate(t, nodes[0], 10)
@@ -166,7 +166,7 @@ func fatalPair(t *testing.T, placed placement.Placement, control bool) (lost []s
 
 // A shard is recovered under its old server id, and the two other voters return. They are a majority of the former
 // group, but must not overwrite the writes acknowledged since.
-func TestAnEarlierHistoryIsRejected(t *testing.T) {
+func TestEarlierHistoryIsRejected(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		oneShard := func(c *cluster.Config) { c.Shards = 1 }
 		nodes := StartCluster(t, 3, CompactOften, oneShard)

@@ -70,7 +70,7 @@ func TestRecover(t *testing.T) {
 }
 
 // The lost nodes are marked as removed, so they cannot rejoin with their old data.
-func TestRecoverRemovesTheLost(t *testing.T) {
+func TestRecoverRemovesLostNodes(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		last, _ := LoseTwo(t, 5)
 		if err := recovery.Recover(t.Context(), last.Config().Dir, nil); err != nil {
@@ -125,7 +125,7 @@ func TestRecoverResumes(t *testing.T) {
 	})
 }
 
-func TestRecoverRefuses(t *testing.T) {
+func TestRecoverRejectsIncompleteDirectory(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		if err := recovery.Recover(t.Context(), t.TempDir(), nil); !errors.Is(err, cluster.ErrNoNode) {
 			t.Errorf("an empty folder: %v", err)

@@ -153,7 +153,7 @@ func TestRestoreAroundADamagedObject(t *testing.T) {
 	})
 }
 
-func TestARestoredClusterReportsTheOldNodes(t *testing.T) {
+func TestRestoredClusterReportsFormerNodes(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		old, location := StartCluster(t, 1, FastBackups)[0], t.TempDir()
 		Until(t, "the node knows its cluster", func() bool { return HasRegistered(old) })

@@ -21,6 +21,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -139,7 +140,7 @@ func (b *hookTracker) begin(id string) (end func(hookAttempt) (rest time.Duratio
 			return 0, changed
 		}
 		s.slow++
-		return min(minSlowBackoff<<min(s.slow-1, 10), maxSlowBackoff), changed
+		return pacing.Backoff(minSlowBackoff, maxSlowBackoff, s.slow-1), changed
 	}, true
 }
 

@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -116,7 +117,7 @@ func (n *creation) claim(ctx context.Context) (Claim, error) {
 		if err := service.Pause(ctx, wait); err != nil {
 			return Claim{}, err
 		}
-		wait = min(2*wait, claimWaitMost)
+		wait = pacing.Double(wait, claimWaitMost)
 	}
 }
 

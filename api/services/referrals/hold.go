@@ -10,6 +10,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -128,7 +129,7 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 		return nil
 	}
 	began := time.Now()
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
+	for pause := 10 * time.Millisecond; ; pause = pacing.Double(pause, 250*time.Millisecond) {
 		// Try on a view first. Transactions on a slot are queued, so those of waiting requests would delay the
 		// holder's.
 		err := c.current(ctx, key.Subject, func(r record.Reader) error {

@@ -21,6 +21,7 @@ import (
 	"vertebra/cluster/backup/archive"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
+	"vertebra/consensus/pacing"
 )
 
 // BackupCommand returns the backup command.
@@ -97,9 +98,7 @@ func createBackupCommand(p *cli.Program) *cobra.Command {
 			case time.Since(heard) > backupSilence:
 				return errors.Join(fmt.Errorf("the outcome of backup %s is unknown: see vertebra backup status and vertebra backup list", job.ID), err)
 			}
-			select {
-			case <-time.After(poll):
-			case <-ctx.Done():
+			if !pacing.Sleep(ctx, poll) {
 				return fmt.Errorf("backup %s continues: vertebra backup status shows it, and vertebra backup cancel ends it", job.ID)
 			}
 		}

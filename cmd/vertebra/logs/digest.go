@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 const (
@@ -113,6 +115,6 @@ func (k *digestKinds) summarise(key digestKey) {
 		_ = kind.to.Handle(context.Background(), kind.newest) // there is nowhere to report an error
 		kind.leftOut, kind.newest, kind.to = 0, slog.Record{}, nil
 	}
-	kind.every = min(2*kind.every, digestMost)
+	kind.every = pacing.Double(kind.every, digestMost)
 	time.AfterFunc(kind.every, func() { k.summarise(key) })
 }

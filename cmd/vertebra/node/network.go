@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
+	"vertebra/consensus/pacing"
 	"vertebra/lab/gossipwan"
 )
 
@@ -111,9 +112,7 @@ func awaitDNS(ctx context.Context, address string, resolve func(context.Context,
 		if !errors.As(err, new(*net.DNSError)) {
 			return resolved, err
 		}
-		select {
-		case <-time.After(dnsRetryInterval):
-		case <-ctx.Done():
+		if !pacing.Sleep(ctx, dnsRetryInterval) {
 			return "", err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/placement"
+	"vertebra/consensus/pacing"
 )
 
 const (
@@ -40,9 +41,7 @@ func (r *Running) awaitSafeStop(ctx context.Context, limit time.Duration, log *s
 				logged = reason
 				log.Warn("not stopping yet, because a shard needs this node; a second signal kills it", "reason", reason)
 			}
-			select {
-			case <-time.After(stopPollInterval):
-			case <-ctx.Done():
+			if !pacing.Sleep(ctx, stopPollInterval) {
 				log.Error("stop-wait has ended; stopping although a shard needs this node", "reason", reason)
 				return nil
 			}

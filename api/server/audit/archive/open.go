@@ -10,6 +10,7 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/consensus/pacing"
 )
 
 // OpenLog opens a node's audit log with the cluster's secret and anchor. It retries while the disk is full, and while
@@ -40,9 +41,7 @@ func OpenLog(ctx context.Context, c backend.Cluster, o audit.Options) (*audit.Lo
 			}
 			warned = true
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !pacing.Sleep(ctx, pause) {
 			return nil, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/audit"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -38,10 +39,8 @@ func (a *Archive) Writer(ctx context.Context, patient record.Subject, operation 
 		if found := first.Time != 0; found || poll == shippingPolls || a.Cluster.Now().Sub(at) > recentWrite {
 			return access.Caller{Application: first.Application, Organisation: first.Organisation}, found, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !pacing.Sleep(ctx, shippingPoll) {
 			return access.Caller{}, false, ctx.Err()
-		case <-time.After(shippingPoll):
 		}
 	}
 }
