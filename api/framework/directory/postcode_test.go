@@ -25,7 +25,8 @@ func readAreas(file string) (areas []Area, err error) {
 
 func TestPostcodesAsPeopleSaveThem(t *testing.T) {
 	want := []Area{{"LS1 6", Position{53.8, -1.55}}, {"LS16", Position{53.85, -1.6}}, {"SW1A 1", Position{51.5, 0}}}
-	if got := tabulartest.Run(t, "LS1 6,53.80,-1.55\nLS16,53.85,-1.6\nSW1A 1,51.5,0\n", readAreas); !slices.Equal(got, want) {
+	got := tabulartest.Run(t, "LS1 6,53.80,-1.55\nLS16,53.85,-1.6\nSW1A 1,51.5,0\n", readAreas)
+	if !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	got, err := readAreas("ls1\u00a0 6;53,80;\u22121,55\n ls16 ;53,85;-1,6\nSW1A1;51,5;0,0\n")

@@ -17,7 +17,7 @@ func tooManyAreas() string {
 	return fmt.Sprintf("the directory is limited to %d postcode districts and sectors", directory.MaxAreas)
 }
 
-// applyAreas writes the postcode areas among the rows, and returns the number that changed. The last row of an area wins.
+// applyAreas writes the areas among the rows, and returns the number that changed. The last row of an area wins.
 func applyAreas(tx *txn.Tx, rows []directory.Row) (changed int, _ error) {
 	areas, added := areasOf(rows), 0
 	for _, code := range slices.Sorted(maps.Keys(areas)) {

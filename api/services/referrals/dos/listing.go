@@ -23,7 +23,7 @@ const (
 	publicExtension   = "urn:vertebra:public"
 )
 
-// listing holds the fields of a service that a search compares. It is immutable, and shares no memory with the resource.
+// listing holds the fields that a search compares. It is immutable, and shares no memory with the resource.
 type listing struct {
 	id, number, provider string
 	types, specialties   []Code

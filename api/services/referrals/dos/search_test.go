@@ -198,7 +198,9 @@ func (w world) compare(t *testing.T, q Query, models map[int]model) int {
 			want = append(want, m)
 		}
 	}
-	slices.SortFunc(want, func(a, b model) int { return cmp.Or(cmp.Compare(a.km(q.From), b.km(q.From)), a.number-b.number) })
+	slices.SortFunc(want, func(a, b model) int {
+		return cmp.Or(cmp.Compare(a.km(q.From), b.km(q.From)), a.number-b.number)
+	})
 	same := func(got Match, m model) bool {
 		km := m.km(q.From)
 		return got.Number == strconv.Itoa(m.number) && (got.Capacity == "red") == m.red &&
@@ -218,7 +220,8 @@ func (w world) compare(t *testing.T, q Query, models map[int]model) int {
 func TestSearchVisitsOnlyNearbyServicesWithItsRarestCode(t *testing.T) {
 	w, common, rare := newWorld(), AnyOf{{Code: "common"}}, AnyOf{{Code: "rare"}}
 	for i := range 400 {
-		m := model{number: i, types: common, at: &directory.Position{Latitude: float64(40 + i/20), Longitude: float64(i % 20)}}
+		m := model{number: i, types: common}
+		m.at = &directory.Position{Latitude: float64(40 + i/20), Longitude: float64(i % 20)}
 		if i == 7 {
 			m.specialties = rare
 		}
@@ -237,7 +240,8 @@ func TestSearchVisitsOnlyNearbyServicesWithItsRarestCode(t *testing.T) {
 func TestAMirrorAheadOfTheViewYieldsNoFalseMatch(t *testing.T) {
 	here, types := &directory.Position{Latitude: 53}, AnyOf{{Code: "a"}}
 	for name, visible := range map[string][]byte{
-		"created": nil, "activated": model{types: types, at: here, inactive: true}.json(), "moved": model{types: types}.json(),
+		"created": nil, "activated": model{types: types, at: here, inactive: true}.json(),
+		"moved": model{types: types}.json(),
 	} {
 		w := newWorld()
 		w.put(serviceKey("1"), model{types: types, at: here}.json())
