@@ -26,7 +26,7 @@ import (
 // Limits on the depth of Vertebra's own stack frames, including generated code, when a PATCH starts its transaction
 // function and when a GET reads its record. Shallow stacks keep a request easy to follow.
 const (
-	maxFramesToTransaction = 12
+	maxFramesToTransaction = 13
 	maxFramesToRead        = 10
 )
 

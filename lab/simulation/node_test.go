@@ -71,7 +71,7 @@ func (m *machine) run(ctx context.Context) error {
 		return err
 	}
 	services.Started(node)
-	m.node.Host().Store(node)
+	m.node.Store(node)
 	serving, stop := context.WithCancelCause(ctx)
 	go func() {
 		select {
@@ -83,7 +83,7 @@ func (m *machine) run(ctx context.Context) error {
 	}()
 	stop(m.serve(serving, node, services, log))
 	m.mu.Lock()
-	m.node.Host().Store(nil)
+	m.node.Store(nil)
 	m.mu.Unlock()
 	if err := node.Close(); err != nil && ctx.Err() != nil && !m.host.IsOff() {
 		w.report("not closed", "%s: %v", m.name, err)
