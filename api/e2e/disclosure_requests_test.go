@@ -347,6 +347,7 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 		},
 	}
 	maps.Copy(all, referralRequests())
+	maps.Copy(all, eReferralRequests())
 	maps.Copy(all, serviceDirectoryRequests())
 	maps.Copy(all, registryRequests())
 	maps.Copy(all, identityRequests())

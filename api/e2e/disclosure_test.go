@@ -161,6 +161,7 @@ type disclosureRig struct {
 	ids, written       int    // prescriptions and patients created; messages sent
 	deaths             int    // death registrations sent
 	referred           int    // referrals created
+	ubrn               string // the latest e-referral
 	child              string // the number of the person's newborn
 	release            string
 	// elsewhere moves the patient and their relative. If set, visit is the street of a home visit in their records.

@@ -126,7 +126,7 @@ var (
 	// So does the log position, because a random ID that falls into the patient's slot saves a transaction.
 	perWorld = regexp.MustCompile(`(?i:Vertebra-Position):\[[^\]]*\]|token: *"AQ[\w-]*"|` +
 		`Content-Length:\[\d+\] ?|Date:\[[^\]]*\]|127\.0\.0\.1:\d+|n1\.ab\.\d+|[\w+/=-]{40,}|` +
-		`"[0-9A-F]{8}\\?"|"R-\w{4}-\w{4}|"code\\?":\\?"[0-9A-Z]{10}\\?"`)
+		`\b\d{12}\b|"[0-9A-F]{8}\\?"|"R-\w{4}-\w{4}|"code\\?":\\?"[0-9A-Z]{10}\\?"`)
 )
 
 // comparableResponse removes random values from a response, and sorts its objects, whose order may follow random ids.

@@ -43,6 +43,8 @@ type lifeDriver struct {
 	limit int
 	// openStatus is the status of a resource that a death must end.
 	openStatus string
+	// If set, other drives the records that another API stores in the same table.
+	other *lifeDriver
 }
 
 const lifeMailbox = "A83008GP"
@@ -251,7 +253,7 @@ func clinicalDrivers() map[record.Table]lifeDriver {
 				"NHSD-Session-URID", "555254240100"),
 		},
 		record.Referrals: {
-			single: true, openStatus: "active",
+			single: true, openStatus: "active", other: eReferralDriver(),
 			read:     readingAt(helpline, bars+"/ServiceRequest"+ofPatient+"NUMBER", barsHeaders("X27", centre)...),
 			readByID: readingID(helpline, bars+"/ServiceRequest/", barsHeaders("X27", centre)...),
 			write: func(w *lifeWorld, r *lifeRecord) error {

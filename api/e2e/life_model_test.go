@@ -31,7 +31,9 @@ func TestLifeEventsAgainstAModel(t *testing.T) {
 		if !found {
 			t.Fatalf("%s have no entry in lifeDrivers", declared.Description)
 		}
-		kinds = append(kinds, &lifeKind{declared.RecordType, driver})
+		for d := &driver; d != nil; d = d.other {
+			kinds = append(kinds, &lifeKind{declared.RecordType, *d})
+		}
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

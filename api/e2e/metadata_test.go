@@ -57,6 +57,9 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 		"/booking-and-referral/FHIR/R4": "ServiceRequest read search-type; Appointment create read update search-type; Slot create delete search-type; " +
 			"Encounter create search-type; MessageDefinition search-type; HealthcareService create read update delete search-type; " +
 			"Endpoint create read update delete search-type; system $process-message",
+		ersBase: "ReferralRequest read vread; Slot search-type; Appointment create; " +
+			"system $ers.searchHealthcareServicesForPatient $ers.createReferral $ers.fetchworklist $ers.acceptReferral " +
+			"$ers.rejectReferral $ers.cancelReferral",
 		"/register-with-a-gp-surgery/FHIR/R4": "Task create read update search-type",
 		"/identity/FHIR/R4": "Patient $merge $unmerge $restrict $invalidate $new-identity $not-duplicate $review-list $review " +
 			"$identity-link",

@@ -45,6 +45,8 @@ func pagedLists() map[string]func(*testing.T) pagedList {
 		"SearchImmunizations": posted(pagedVaccinations, "", "", ""),
 		"SearchImmunizationsByForm": posted(pagedVaccinations, "app:imms", imms+"/_search", vaccinationPages,
 			"Content-Type", "application/x-www-form-urlencoded"),
+		"FetchWorklist":           pagedWorklist,
+		"SearchEReferralSlots":    pagedEReferralSlots,
 		"SearchOwnPointers":       posted(own, "", "", ""),
 		"SearchPointers":          posted(all, "", "", ""),
 		"SearchOwnPointersByBody": posted(own, "user:clinician", producer+"/_search", pointerSearch, asPractice...),

@@ -75,6 +75,7 @@ func unpagedLists() map[string]string {
 		"SearchHealthcareServices": "an organisation has at most 2,000 services, and the response has all",
 		"SearchImplants":           "a patient has at most 500 implants, and the response has all",
 		"SearchEndpoints":          "the response has all matches",
+		"SearchServicesForPatient": "it lists the nearest 100 services, and notes if there are more",
 		"SearchDevices":            "the response has all matches",
 		"Lookup":                   "the response has all of the organisation's mailboxes",
 		"SyncOrganisations":        "the response streams all matches",

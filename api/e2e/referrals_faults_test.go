@@ -118,35 +118,8 @@ func TestOneBookingForASlot(t *testing.T) {
 			}
 		}
 
-		var mu sync.Mutex // guards the variables below
-		random := rand.New(rand.NewPCG(uint64(round), 0))
-		var late []func()
-		dead, kept := map[<-chan struct{}]bool{}, map[string]bool{}
-		r.stepped.fault = func(ctx context.Context, apply func()) error {
-			mu.Lock()
-			slow := random.IntN(8) == 0 && ctx.Done() != t.Context().Done() // timers have the test's context
-			mu.Unlock()
-			if slow && r.stepped.ahead.Load() < int64(20*time.Hour) {
-				r.advance(time.Minute)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if len(late) > 0 && random.IntN(6) == 0 {
-				late[0]()
-				late = late[1:]
-			}
-			switch fate := random.IntN(15); {
-			case dead[ctx.Done()], fate == 0:
-			case fate == 1:
-				apply()
-			case fate == 2:
-				late = append(late, apply)
-			default:
-				return nil
-			}
-			dead[ctx.Done()] = ctx.Done() != t.Context().Done() && (dead[ctx.Done()] || random.IntN(2) == 0)
-			return cluster.ErrOutcomeUnknown
-		}
+		var mu sync.Mutex // guards kept
+		kept := map[string]bool{}
 		// ask sends a request until its outcome is known; some clients give up sooner.
 		ask := func(tries int, method, path, body string) (answer personaResponse) {
 			request := []string{"X-Request-Id", uuid.NewString(), "If-Match", `W/"1"`}
@@ -157,39 +130,19 @@ func TestOneBookingForASlot(t *testing.T) {
 			}
 			return answer
 		}
-		var clients, timers sync.WaitGroup
-		for i := range *bookingClients {
-			clients.Go(func() {
-				answer := ask(1+i%3*4, "POST", "/Appointment", appointmentBody([]string{self, someone}[i%2], slot))
-				switch id := answer.get("id"); {
-				case answer.Code == 200 && (i+round)%2 == 0:
-					ask(3, "PUT", "/Appointment/"+id, `{"resourceType":"Appointment","status":"cancelled"}`)
-				case answer.Code == 200:
-					mu.Lock()
-					defer mu.Unlock()
-					kept[id] = true
-				case answer.Code != 409 && answer.Code != 503 && answer.Code != 504:
-					t.Errorf("round %d: %d %s", round, answer.Code, answer.Body)
-				}
-			})
-		}
-		running, stop := context.WithCancel(t.Context())
-		timers.Go(func() {
-			tick := time.NewTicker(time.Millisecond)
-			defer tick.Stop()
-			for ; running.Err() == nil && r.stepped.ahead.Load() < int64(20*time.Hour); <-tick.C {
-				r.advance(20 * time.Second)
+		r.underFaults(uint64(round), func(i int) {
+			answer := ask(1+i%3*4, "POST", "/Appointment", appointmentBody([]string{self, someone}[i%2], slot))
+			switch id := answer.get("id"); {
+			case answer.Code == 200 && (i+round)%2 == 0:
+				ask(3, "PUT", "/Appointment/"+id, `{"resourceType":"Appointment","status":"cancelled"}`)
+			case answer.Code == 200:
+				mu.Lock()
+				defer mu.Unlock()
+				kept[id] = true
+			case answer.Code != 409 && answer.Code != 503 && answer.Code != 504:
+				t.Errorf("round %d: %d %s", round, answer.Code, answer.Body)
 			}
 		})
-		clients.Wait()
-		stop()
-		timers.Wait()
-
-		r.stepped.fault = nil
-		for _, apply := range late {
-			apply()
-		}
-		r.advance(time.Minute)
 		for id := range kept {
 			if !booked[id] {
 				t.Errorf("round %d: a booking that was answered 200 is gone", round)
@@ -212,4 +165,58 @@ func TestOneBookingForASlot(t *testing.T) {
 	if t.Log(ended); *bookingRounds >= 40 && (ended["busy 1"] == 0 || ended["changes"] <= *bookingRounds) {
 		t.Errorf("the rounds try too little: %v", ended)
 	}
+}
+
+// underFaults runs concurrent clients while mutations fail and the clock jumps, and then lets all holds settle.
+func (r *barsRig) underFaults(seed uint64, client func(i int)) {
+	var mu sync.Mutex // guards the variables below
+	random := rand.New(rand.NewPCG(seed, 0))
+	var late []func()
+	dead := map[<-chan struct{}]bool{}
+	r.stepped.fault = func(ctx context.Context, apply func()) error {
+		mu.Lock()
+		slow := random.IntN(8) == 0 && ctx.Done() != r.Context().Done() // timers have the test's context
+		mu.Unlock()
+		if slow && r.stepped.ahead.Load() < int64(20*time.Hour) {
+			r.advance(time.Minute)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		if len(late) > 0 && random.IntN(6) == 0 {
+			late[0]()
+			late = late[1:]
+		}
+		switch fate := random.IntN(15); {
+		case dead[ctx.Done()], fate == 0:
+		case fate == 1:
+			apply()
+		case fate == 2:
+			late = append(late, apply)
+		default:
+			return nil
+		}
+		dead[ctx.Done()] = ctx.Done() != r.Context().Done() && (dead[ctx.Done()] || random.IntN(2) == 0)
+		return cluster.ErrOutcomeUnknown
+	}
+	var clients, timers sync.WaitGroup
+	for i := range *bookingClients {
+		clients.Go(func() { client(i) })
+	}
+	running, stop := context.WithCancel(r.Context())
+	timers.Go(func() {
+		tick := time.NewTicker(time.Millisecond)
+		defer tick.Stop()
+		for ; running.Err() == nil && r.stepped.ahead.Load() < int64(20*time.Hour); <-tick.C {
+			r.advance(20 * time.Second)
+		}
+	})
+	clients.Wait()
+	stop()
+	timers.Wait()
+
+	r.stepped.fault = nil
+	for _, apply := range late {
+		apply()
+	}
+	r.advance(time.Minute)
 }

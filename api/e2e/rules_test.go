@@ -31,6 +31,7 @@ var tableOf = map[string]string{
 	"Immunisations": "immunisations",
 	"Deaths":        "deaths",
 	"Identity":      "identity",
+	"EReferrals":    "e-referrals",
 	"Referrals":     "referrals",
 	"Quality":       "quality",
 	"Recall":        "recall",
@@ -149,7 +150,8 @@ func samples() []sample {
 	const demo, sum, loc, ndo, cp = "personal-demographics-service", "summary-care-record", "record-locator", "national-data-opt-out", "cpis"
 	patient := pds + "/Patient"
 	system := "https://fhir.nhs.uk/Id/nhs-number|"
-	return append(slices.Concat(referralSamples(), proxySamples(), bulkSamples(), identitySamples(), registrySamples(),
+	return append(slices.Concat(referralSamples(), eReferralSamples(),
+		proxySamples(), bulkSamples(), identitySamples(), registrySamples(),
 		serviceDirectorySamples()), []sample{
 		{"demographics", "SearchPatients", "GET", patient + "?family=x&birthdate=1970-01-01&gender=male", "", "WAP", "", demo, "", ""},
 		{"demographics", "ReadPatient", "GET", patient + "/" + self, "", "WAPS", "", demo, "", ""},

@@ -105,6 +105,9 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 	for sample, value := range chosen {
 		if sample, own := strings.CutPrefix(sample, tag); own {
 			body = strings.ReplaceAll(body, `"`+sample+`"`, `"`+value+`"`)
+			if strings.HasPrefix(sample, "THE-") { // a placeholder may also be a segment of a reference
+				body = strings.NewReplacer("/"+sample+`"`, "/"+value+`"`, "/"+sample+"/", "/"+value+"/").Replace(body)
+			}
 		}
 	}
 	form := url.Values{}

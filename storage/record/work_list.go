@@ -5,10 +5,12 @@ package record
 const (
 	FieldPharmacyList     uint16 = 3000
 	FieldRegistrationList uint16 = 3400
+	FieldReferralList     uint16 = 8701
 	FieldDeathList        uint16 = 10000
 )
 
 // IsWorkList reports whether a posting field is a work list. The result affects only speed.
 func IsWorkList(field uint16) bool {
-	return field == FieldPharmacyList || field == FieldRegistrationList || field == FieldDeathList
+	return field == FieldPharmacyList || field == FieldRegistrationList || field == FieldReferralList ||
+		field == FieldDeathList
 }

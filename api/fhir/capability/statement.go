@@ -140,6 +140,9 @@ func (s Statement) classify() (system *resource, types []*resource, others []str
 // rest returns the statement's only rest element.
 func (s Statement) rest() *fhir.Value {
 	system, types, others := s.classify()
+	if s.FHIRVersion == STU3 { // it requires an interaction for each type
+		types = slices.DeleteFunc(types, func(r *resource) bool { return r.interactions == nil })
+	}
 	var documentation *fhir.Value
 	if others != nil {
 		documentation = fhir.NewString("Further routes: " + strings.Join(others, ", "))

@@ -187,7 +187,10 @@ func (k *collector) readPart(ctx context.Context, q service.RecordQuery, part Pa
 	needsPointer := func(name string) bool { return !isPatient && policy.Rule(name).NeedsPointer }
 	var pointedTo visibility.PointerTargets
 	if slices.ContainsFunc(types, needsPointer) {
-		if pointedTo, err = k.pointerTargets(ctx); err != nil {
+		pointedTo, err = k.pointerTargets(ctx)
+		if issue, ok := errors.AsType[*fhir.Issue](err); ok && issue.Status < 500 { // a carer still sees its own
+			pointedTo, k.withheld = nil, append(k.withheld, types...)
+		} else if err != nil {
 			return err
 		}
 	}

@@ -17,7 +17,8 @@ import (
 )
 
 // BookEReferral implements vertebrav1.EReferralsServer. It follows the booking protocol of DESIGN.md.
-func (s *ersServer) BookEReferral(ctx context.Context, r *vertebrav1.EReferralsBodyRequest) (*httpbody.HttpBody, error) {
+func (s *ersServer) BookEReferral(ctx context.Context,
+	r *vertebrav1.EReferralsBodyRequest) (*httpbody.HttpBody, error) {
 	book := operation{name: "BookEReferral", writes: true, body: service.Body(r.GetBody())}
 	return s.serve(ctx, book, func(ctx context.Context, c ersCall) (resp fhir.Response, err error) {
 		wanted, err := parseSlotChoice(c.body)

@@ -13,7 +13,8 @@ import (
 )
 
 // AcceptEReferral implements vertebrav1.EReferralsServer.
-func (s *ersServer) AcceptEReferral(ctx context.Context, r *vertebrav1.ReadEReferralRequest) (*httpbody.HttpBody, error) {
+func (s *ersServer) AcceptEReferral(ctx context.Context,
+	r *vertebrav1.ReadEReferralRequest) (*httpbody.HttpBody, error) {
 	accept := operation{name: "AcceptEReferral", writes: true, id: r.GetUbrn()}
 	return s.change(ctx, accept, ersView.response, func(_ context.Context, _ ersCall, next *state) error {
 		err := next.checkUnderReview()
@@ -23,7 +24,8 @@ func (s *ersServer) AcceptEReferral(ctx context.Context, r *vertebrav1.ReadERefe
 }
 
 // RejectEReferral implements vertebrav1.EReferralsServer.
-func (s *ersServer) RejectEReferral(ctx context.Context, r *vertebrav1.ChangeEReferralRequest) (*httpbody.HttpBody, error) {
+func (s *ersServer) RejectEReferral(ctx context.Context,
+	r *vertebrav1.ChangeEReferralRequest) (*httpbody.HttpBody, error) {
 	rejection := operation{name: "RejectEReferral", writes: true, id: r.GetUbrn(), body: service.Body(r.GetBody())}
 	return s.change(ctx, rejection, ersView.response, func(ctx context.Context, c ersCall, next *state) error {
 		d, err := parseDecision(c.body, "rejection", c.as)
@@ -43,7 +45,8 @@ func (s *ersServer) RejectEReferral(ctx context.Context, r *vertebrav1.ChangeERe
 }
 
 // CancelEReferral implements vertebrav1.EReferralsServer.
-func (s *ersServer) CancelEReferral(ctx context.Context, r *vertebrav1.ChangeEReferralRequest) (*httpbody.HttpBody, error) {
+func (s *ersServer) CancelEReferral(ctx context.Context,
+	r *vertebrav1.ChangeEReferralRequest) (*httpbody.HttpBody, error) {
 	cancel := operation{name: "CancelEReferral", writes: true, id: r.GetUbrn(), body: service.Body(r.GetBody())}
 	return s.change(ctx, cancel, ersView.cancellation, func(_ context.Context, c ersCall, next *state) error {
 		d, err := parseDecision(c.body, "cancellation", c.as)

@@ -16,7 +16,8 @@ import (
 )
 
 // CreateEReferral implements vertebrav1.EReferralsServer.
-func (s *ersServer) CreateEReferral(ctx context.Context, r *vertebrav1.EReferralsBodyRequest) (*httpbody.HttpBody, error) {
+func (s *ersServer) CreateEReferral(ctx context.Context,
+	r *vertebrav1.EReferralsBodyRequest) (*httpbody.HttpBody, error) {
 	create := operation{name: "CreateEReferral", writes: true, body: service.Body(r.GetBody())}
 	return s.serve(ctx, create, func(ctx context.Context, c ersCall) (fhir.Response, error) {
 		n, chosen, err := parseNewReferral(c.body)

@@ -117,7 +117,8 @@ func (v ersView) response(e episode) fhir.Response {
 func (v ersView) cancellation(e episode) fhir.Response {
 	updated := fhir.Array(fhir.Object("name", "updatedReferralRequest", "resource", v.referralRequest(e)))
 	if e.Released {
-		updated.Items = append(updated.Items, fhir.Object("name", "updatedAppointment", "resource", e.appointment(e.Booking.ID)))
+		updated.Items = append(updated.Items,
+			fhir.Object("name", "updatedAppointment", "resource", e.appointment(e.Booking.ID)))
 	}
 	body := fhir.Object("resourceType", "Parameters", "meta", ersMeta("CancelReferral-Response-Parameters", 0),
 		"parameter", updated)

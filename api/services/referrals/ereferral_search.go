@@ -54,7 +54,8 @@ func parseServiceSearch(body []byte) (s serviceSearch, err error) {
 	}
 	q := &s.query
 	q.EReferral, q.Count = true, maxServicesListed
-	if q.Specialties, q.Types = codes("specialty"), codes("clinicType", "clinicalTerm"); len(q.Specialties)+len(q.Types) == 0 {
+	q.Specialties, q.Types = codes("specialty"), codes("clinicType", "clinicalTerm")
+	if len(q.Specialties)+len(q.Types) == 0 {
 		f.fail(fieldError("required", "MISSING_VALUE", "searchCriteria", "must have specialty, clinicType or clinicalTerm"))
 	}
 	if p := f.take(args, "organisation"); p != nil {

@@ -45,7 +45,8 @@ func parseSlotPage(sent parameters) (slotPage, error) {
 // SearchEReferralSlots implements vertebrav1.EReferralsServer.
 func (s *ersServer) SearchEReferralSlots(ctx context.Context,
 	r *vertebrav1.SearchEReferralSlotsRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, operation{name: "SearchEReferralSlots"}, func(ctx context.Context, c ersCall) (fhir.Response, error) {
+	search := operation{name: "SearchEReferralSlots"}
+	return s.serve(ctx, search, func(ctx context.Context, c ersCall) (fhir.Response, error) {
 		query := url.Values(service.Parameters(r))
 		wanted, err := parseSlotPage(parameters(query))
 		if err == nil && c.as == patient {

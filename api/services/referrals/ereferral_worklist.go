@@ -220,8 +220,9 @@ func (s *ersServer) readWorklist(ctx context.Context, c ersCall, w worklistFilte
 func (c ersCall) readListed(ctx context.Context, w worklistFilter, position string) (s state, err error) {
 	_, rest, _ := strings.Cut(position, " ")
 	id, number, _ := strings.Cut(rest, " ")
-	p, err := people.Resolve(ctx, c.current, c.Caller(), fhir.Number(number), func(r record.Reader, h people.Holder) (err error) {
-		if string(h.Number) == number {
+	n := fhir.Number(number)
+	p, err := people.Resolve(ctx, c.current, c.Caller(), n, func(r record.Reader, h people.Holder) (err error) {
+		if h.Number == n {
 			s, err = loadState(r, record.Subject(number), id)
 		}
 		return err

@@ -299,7 +299,7 @@ func (p party) name() string { return p.Organisation + "/" + p.Service }
 func openProfile() *index.Profile {
 	return &index.Profile{Number: uint8(record.Referrals), Name: "referrals", Composites: []index.Composite{
 		{Number: 100 * uint16(record.Referrals), Parts: []index.Part{{Field: fieldParty}}},
-		{Number: 8701, Parts: []index.Part{{Field: fieldList}, {Field: fieldOrder}}, Covers: true},
+		{Number: record.FieldReferralList, Parts: []index.Part{{Field: fieldList}, {Field: fieldOrder}}, Covers: true},
 	}}
 }
 

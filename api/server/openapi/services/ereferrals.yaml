@@ -11,8 +11,6 @@ defaults:
       example: REFERRING_CLINICIAN
       description: Starts with REFERRING_ or SERVICE_PROVIDER_, to suit the operation. Required of healthcare workers.
 operations:
-  FetchWorklist:
-    headers: {Link: "The URL of the next page, if there is one."}
   AcceptEReferral: &versioned
     headers: {ETag: The new version.}
     parameters:
