@@ -9,7 +9,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-func TestWatchdogTellsBusyCoresFromASlowDisk(t *testing.T) {
+func TestWatchdogDistinguishesBusyCoresFromASlowDisk(t *testing.T) {
 	for _, test := range []struct {
 		name           string
 		coreWait, took time.Duration

@@ -105,7 +105,7 @@ type fetched struct {
 }
 
 // errUnreachable means that a node is unreachable or not ready.
-var errUnreachable = errors.New("does not answer")
+var errUnreachable = errors.New("does not respond")
 
 // callTimeout is the timeout of a request, which writes at most one segment.
 const callTimeout = 20 * time.Second

@@ -123,7 +123,7 @@ func (c *cutter) cut(ctx context.Context, req holdRequest) (cut archive.Cut, err
 		select {
 		case resp := <-holds:
 			for _, of := range resp.shards {
-				if of.Term > shards[of.Shard].Term { // a deposed leader may answer too
+				if of.Term > shards[of.Shard].Term { // a deposed leader may respond too
 					shards[of.Shard], leaders[of.Shard] = of, resp.server
 				}
 			}
@@ -180,9 +180,9 @@ func covers(shards map[uint16]archive.ShardCut) error {
 	}
 	switch {
 	case next < record.ControlSlot:
-		return fmt.Errorf("the shard with slot %d has no leader that answers in time", next)
+		return fmt.Errorf("the shard with slot %d has no leader that responds in time", next)
 	case next == record.ControlSlot:
-		return errors.New("the control group has no leader that answers in time")
+		return errors.New("the control group has no leader that responds in time")
 	}
 	return nil
 }

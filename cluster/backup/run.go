@@ -179,7 +179,7 @@ func (r *run) reopen(ctx context.Context, p Plan) (err error) {
 	if err := r.resume(ctx, backup, written, journalDamage); err != nil {
 		return err
 	}
-	// An earlier cut would have told the replicas that the archive needs none of their logs.
+	// An earlier cut would have informed the replicas that the archive needs none of their logs.
 	r.once.cuts = r.once.cuts || r.service.host.Background.Run(func() { r.cutLoop(r.life) })
 	return nil
 }

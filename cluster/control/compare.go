@@ -153,7 +153,7 @@ func (c *Comparer) compareShard(ctx context.Context, s comparedShard, last bool,
 		} // ignore absent learners of the control group, which may be nodes that were never added
 	}
 	if result.At, result.Err = s.VisibleNow(ctx); result.Err == nil && len(result.Replicas) == 0 {
-		result.Err = errors.New("no replica answers")
+		result.Err = errors.New("no replica responds")
 	}
 	slots := s.Claim()
 	if s.IsRetired() || errors.Is(result.Err, shard.ErrMoved) && !last {

@@ -77,8 +77,8 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 			}
 			Of(r).splitting.size.Store(&size{r.State.Bounds().Generation, r.State.DiskBytes()})
 			now := a.Host.Clock.Base.Now()
-			everywhere, told := r.AsLeader.Reports.Least(r.Group().Membership.Members().Servers, r.Server, now.Add(-collectEvery))
-			if !told {
+			everywhere, allReported := r.AsLeader.Reports.Least(r.Group().Membership.Members().Servers, r.Server, now.Add(-collectEvery))
+			if !allReported {
 				continue // an unreachable replica may still be serving older positions
 			}
 			if collectors[s.ID] == nil {

@@ -132,7 +132,7 @@ func (j *jobs) mayMerge(ctx context.Context, other *jobs) error {
 // absorbLoop performs steps 3 and 4 whenever this node is the leader and has a frozen neighbour. It has its own
 // goroutine because requests are blocked until it finishes.
 func (j *jobs) absorbLoop() {
-	for said := ""; ; {
+	for logged := ""; ; {
 		select {
 		case <-j.absorbing:
 		case <-j.Replica.Ctx.Done():
@@ -147,8 +147,8 @@ func (j *jobs) absorbLoop() {
 			if j.splitting.waits.Store(&err); err == nil {
 				break
 			}
-			if err.Error() != said && j.Replica.Ctx.Err() == nil {
-				said = err.Error()
+			if err.Error() != logged && j.Replica.Ctx.Err() == nil {
+				logged = err.Error()
 				j.Replica.Host.Log.Warn("cannot merge a frozen shard yet; its requests are waiting", "shard", frozen.ID, "into", j.Replica.ID, "error", err)
 			}
 			pacing.SleepOn(j.Replica.Ctx, j.Replica.Clock.Base, shard.LeaderPoll)

@@ -67,7 +67,7 @@ func TestLoadIsSpread(t *testing.T) {
 	})
 }
 
-func TestDeadAndLeavingNodesAreToldApart(t *testing.T) {
+func TestDeadAndLeavingNodesAreDistinguished(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		n := newNetwork()
 		nodes, watchers := three(t, n)

@@ -39,7 +39,7 @@ func (r *Replica) Transfer(ctx context.Context, to string) error {
 	has := r.AsLeader.Matches.In(r.Group().Term(), raft.ServerID(to))
 	switch {
 	case !connected || !r.Host.Peers.Alive(server):
-		return fmt.Errorf("%w: %s does not answer", ErrStep, server.Node)
+		return fmt.Errorf("%w: %s does not respond", ErrStep, server.Node)
 	case has+CaughtUpBy < r.Group().LastIndex():
 		return fmt.Errorf("%w: %s has not caught up", ErrStep, server.Node)
 	case !r.AsLeader.Transfers.May(to, r.Clock.Base.Now()):

@@ -31,7 +31,7 @@ func mergeCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, er
 		return nil, err
 	}
 	if body.With == nil {
-		return nil, badCall("with which shard is not said")
+		return nil, badCall("the shard to merge with is missing")
 	}
 	return o.MergeShards(ctx, shard, *body.With)
 }
