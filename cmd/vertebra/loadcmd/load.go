@@ -241,6 +241,9 @@ func OpenPeople(p *cli.Program, path string, o peoplefile.Options) (*openFile, e
 		f.Name, f.Close, raw.from = path, file.Close, file
 		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
 			f.Size, whole = info.Size(), file
+		} else if err == nil && info.IsDir() {
+			_ = f.Close() // nothing was written
+			return nil, f.usageError(errors.New("is a directory: name a file, or use vertebra dev --load for Synthea's output"))
 		}
 	}
 	var err error

@@ -36,6 +36,9 @@ type resources struct {
 	entries int64
 	// into is true if the next value is the current entry's resource.
 	into bool
+	// allTypes includes the resources that a load skips. kind is the type of the last resource read.
+	allTypes bool
+	kind     string
 }
 
 func (f *File) splitJSON(input *bufio.Reader) func() (load.Record, error) {
@@ -65,6 +68,9 @@ func (r *resources) next() (load.Record, error) {
 	for {
 		c, err := r.peek()
 		if errors.Is(err, io.EOF) && len(r.open) == 0 {
+			if r.allTypes {
+				return load.Record{}, io.EOF
+			}
 			return load.Record{}, r.file.endError()
 		}
 		if err != nil {
@@ -132,13 +138,15 @@ func (r *resources) element(c byte) (record load.Record, found bool, err error) 
 		text = []byte(resource.Raw) // an entry outside of its Bundle
 	}
 	kind := gjson.GetBytes(text, "resourceType").String()
+	r.kind = kind
 	if kind == "Bundle" && !gjson.GetBytes(text, "entry").Exists() {
 		return record, false, nil
 	}
 	// Other servers use these types differently. A DocumentReference is a pointer only if its subject is an NHS number,
 	// and an Immunization is a vaccination record only if it contains its Patient.
 	vaccination := kind == "Immunization" && gjson.GetBytes(text, `contained.#(resourceType=="Patient")`).Exists()
-	if isUnsupported(kind) && !vaccination || kind == "DocumentReference" && gjson.GetBytes(text, "subject.identifier.system").Str != nhsNumberSystem {
+	document := kind == "DocumentReference" && gjson.GetBytes(text, "subject.identifier.system").Str != nhsNumberSystem
+	if !r.allTypes && (isUnsupported(kind) && !vaccination || document) {
 		passed := &r.file.counts
 		if passed.kinds == nil {
 			passed.kinds = map[string]int64{}

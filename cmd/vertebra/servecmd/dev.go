@@ -43,7 +43,7 @@ func DevCommand(p *node.Runner) *cobra.Command {
 	flags.String("data", "", "data directory (default a temporary directory, removed at exit)")
 	flags.Int("patients", 1000, "number of synthetic patients to load")
 	flags.Uint64("seed", 1, "random seed for the synthetic patients")
-	flags.String("load", "", "patient file to load at startup; patients without an NHS number get a test number")
+	flags.String("load", "", "patient file or Synthea folder to load; patients without an NHS number get a test number")
 	flags.String("wan", "", "simulated network between data centres: uk, wide, or a file name")
 	flags.StringSlice("public-url", nil, "base URL that clients use when the node is behind a proxy; repeatable")
 	flags.Int("shards", DevShards, "number of data shards at the first start")
@@ -111,7 +111,7 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 	}
 	if s.Patients > 0 {
 		if _, err := os.Stat(filepath.Join(s.Data, syntheticMarkerFile)); err != nil && s.Access == node.AccessSandbox {
-			if err := seedFixtures(ctx, running.HTTPAddress); err != nil {
+			if err := postSeed(ctx, running.HTTPAddress, fixturesSeed); err != nil {
 				return fmt.Errorf("example mailboxes and permissions: %w", err)
 			}
 		}
@@ -120,6 +120,15 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 		}
 	}
 	if s.Load == "" {
+		return nil
+	}
+	if info, err := os.Stat(s.Load); err == nil && info.IsDir() {
+		if err := postSeed(ctx, running.HTTPAddress, loadcmd.FolderSeed); err != nil {
+			return fmt.Errorf("--load: register mailboxes: %w", err)
+		}
+		if err := loadcmd.LoadFolder(ctx, &f.runner.Program, s.Load, running.HTTPAddress, into); err != nil {
+			return fmt.Errorf("--load %s: %w", s.Load, err)
+		}
 		return nil
 	}
 	file, err := loadcmd.OpenPeople(&f.runner.Program, s.Load, peoplefile.Options{TestNumbers: true})
@@ -131,10 +140,12 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 	return fill(ctx, f.runner, file.Source, into, f.runner.Stderr)
 }
 
-// seedFixtures gives a new sandbox the mailboxes, systems and permissions that the examples use.
-func seedFixtures(ctx context.Context, address string) error {
-	const seed = `{"seed":{"mailboxes":"fixtures","directory":"fixtures","systems":"fixtures",` +
-		`"services":"fixtures","measures":"fixtures"}}`
+// fixturesSeed gives a new sandbox the mailboxes, systems and permissions that the examples use.
+const fixturesSeed = `{"seed":{"mailboxes":"fixtures","directory":"fixtures","systems":"fixtures",` +
+	`"services":"fixtures","measures":"fixtures"}}`
+
+// postSeed sends a seed to the sandbox at address.
+func postSeed(ctx context.Context, address, seed string) error {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+address+sandbox.Prefix+"seed", strings.NewReader(seed))
 	if err != nil {
 		return err
