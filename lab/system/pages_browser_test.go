@@ -24,7 +24,7 @@ func TestPagesInABrowser(t *testing.T) {
 		t.Skip("there is no Node.js in PATH")
 	}
 	if _, err := os.Stat(filepath.Join(folder, "node_modules")); err != nil {
-		t.Skip("playwright-core and axe-core are not installed: npm ci --prefix cmd/vertebra/" + folder)
+		t.Skip("playwright-core and axe-core are not installed: npm ci --prefix lab/system/" + folder)
 	}
 	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "4")
 	fillForPages(t, node)

@@ -158,7 +158,8 @@ func TestExampleRecordFillsEveryPanel(t *testing.T) {
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "0") // the example needs no fixtures
 	v := newVisitor(t, node.base()).open("/records/example", "", "").sees(200,
 		"Dose One tablet twice a day for 10 days; do not take with other paracetamol products Quantity 20 tablet",
-		"Total knee replacement", "INR 2.6", "swollen left wrist", "Practice was none now Y12345")
+		"Total knee replacement", "INR 2.6", "swollen left wrist", "Practice was none now Y12345",
+		"CARDIOLOGY, routine, booking reference", "E-referral Current status: not booked")
 	if empty := v.all(`class="(?:none|broken)">(.*)`); len(empty) > 0 {
 		t.Errorf("empty or failed panels: %q", empty)
 	}

@@ -51,6 +51,7 @@ func exampleSteps() []exampleStep {
 		"fromASID": "200000000902", "toASID": "999999999999",
 		"InteractionID": "urn:nhs:names:services:clinicals-sync:SubscriptionsApiPost",
 	}
+	eReferralHeaders := map[string]string{"NHSD-eRS-Business-Function": "REFERRING_CLINICIAN"}
 	const referrer = "app:bars:" + sampleTrust
 	return []exampleStep{
 		{"person", clinicianPersona, "", "/sandbox/v1/seed", nil},
@@ -66,6 +67,8 @@ func exampleSteps() []exampleStep {
 		{"endpoint", referrer, http.MethodPut, referralsPath + "/Endpoint/example", referralHeaders},
 		{"clinic", referrer, http.MethodPut, referralsPath + "/HealthcareService/example", referralHeaders},
 		{"referral", referrer, "", referralsPath + "/$process-message", referralHeaders},
+		{"cardiology", referrer, http.MethodPut, referralsPath + "/HealthcareService/example-cardiology", referralHeaders},
+		{"e-referral", clinicianPersona, "", "/referrals/FHIR/STU3/ReferralRequest/$ers.createReferral", eReferralHeaders},
 		{"subscription", "nems:" + sampleTrust, "", "/nems/STU3/Subscription", subscriptionHeaders},
 	}
 }

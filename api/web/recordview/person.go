@@ -182,6 +182,11 @@ func (p personPage) timeline() (all []timelineEntry) {
 	for _, one := range p.Pointers.Items {
 		add(one.Date, one.Type, "Held by "+one.Custodian)
 	}
+	for _, one := range p.Referrals.Items {
+		if one.Kind == eReferralKind { // other referrals appear through their pointers
+			add(one.Date, one.Kind, "Current status: "+one.Status)
+		}
+	}
 	for _, one := range p.Vaccinations.Items {
 		add(one.Date, one.Name, one.Status)
 	}

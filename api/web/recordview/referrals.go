@@ -15,6 +15,8 @@ import (
 
 const referralsPath = "/booking-and-referral/FHIR/R4"
 
+const eReferralKind = "E-referral"
+
 // referral is a ServiceRequest or an Appointment. Date is that of the booked time, or when the referral was last changed.
 type referral struct{ Kind, Status, Date, Detail string }
 
@@ -27,7 +29,7 @@ func readReferral(r gjson.Result) referral {
 		if state := r.Get(`extension.#(url=="urn:vertebra:e-referral").valueCode`).Str; state != "" && status != "completed" {
 			status = strings.ToLower(strings.NewReplacer("_", " ", "APPT", "appointment").Replace(state))
 		}
-		return referral{"E-referral", status, r.Get("authoredOn").Str, web.Join(", ", web.Concept(r.Get("code")),
+		return referral{eReferralKind, status, r.Get("authoredOn").Str, web.Join(", ", web.Concept(r.Get("code")),
 			r.Get("priority").Str, r.Get("performer.0.display").Str, "booking reference "+reference)}
 	}
 	return referral{"Referral", r.Get("status").Str, cmp.Or(r.Get("authoredOn").Str, r.Get("meta.lastUpdated").Str),

@@ -151,6 +151,15 @@ test("a death is marked in the search, above the name, after scrolling and on pa
   assert.equal(await strip.evaluate((e) => getComputedStyle(e).color), "rgb(0, 0, 0)", "printers omit backgrounds");
 });
 
+test("the full record shows an e-referral, no failed panel and no jargon", async () => {
+  const page = await open(CLIENTS);
+  await press(page, "open a full record");
+  await shows(page, /cardiology, routine, booking reference \d{12}/i, "#referrals");
+  assert.deepEqual(await page.locator(".panel :is(.none, .broken), .dose .absent").allTextContents(), []);
+  assert.doesNotMatch(await page.locator("main").innerText(), /pointer|may be incomplete/i);
+  await inspect(page, "person-example");
+});
+
 test("a clinician opens the care plan, and the patient sees that access", async () => {
   const page = await open(CLIENTS);
   await find(page, "margaret okafor 14 3 62");
