@@ -50,15 +50,17 @@ const (
 	bundleRecordBytes = 16 << 10
 )
 
-// viewRemote opens a view on the nearest available remote replica, hedging to a second if the first is slow.
-func (s *Shard) viewRemote(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
+// viewRemote opens a view on the nearest available remote replica, hedging to a second if the first is slow. tried
+// is as for callNearest.
+func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.Subject, f Freshness,
+	request *record.RequestID) (*View, error) {
 	var asked record.RequestID
 	if request != nil {
 		asked = *request
 	}
 	req := appendViewRequest(nil, s.ID, f, subject, asked)
 	began := s.Host.Clock.Base.Now()
-	resp, server, err := s.callNearest(ctx, CallView, req)
+	resp, server, err := s.callNearest(ctx, tried, CallView, req)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +74,7 @@ func (s *Shard) viewRemote(ctx context.Context, subject record.Subject, f Freshn
 		age += s.Host.Clock.Base.Now().Sub(began)
 	}
 	if f.Level == Bounded && age > f.MaxAge {
-		return s.viewRemote(ctx, subject, Freshness{Position: f.Position}, request)
+		return s.viewRemote(ctx, tried, subject, Freshness{Position: f.Position}, request)
 	}
 	reading := &RemoteRead{ctx: ctx, shard: s, server: server, at: place.Index, subject: subject, Bundle: b}
 	return &View{Reading: reading, Place: place, age: age}, nil
@@ -85,13 +87,15 @@ const remoteReadTimeout = ConfirmTimeout + 500*time.Millisecond
 var errServedHere = errors.New("cluster: the shard is served here now")
 
 // callNearest sends a request to the remote replicas, nearest first, and retries until one succeeds or the timeout expires.
-// It returns errServedHere if the local replica starts serving, which is the only way forward for a single node that is
-// starting up.
-func (s *Shard) callNearest(ctx context.Context, kind byte, req []byte) (resp []byte, server string, err error) {
+//
+// tried is the local replica that the caller found serving but could not use, or nil. callNearest returns errServedHere
+// once any other local replica serves, even one that began to just before the call. For a single node that is starting
+// or has just split a shard, that is the only way forward.
+func (s *Shard) callNearest(ctx context.Context, tried *Replica, kind byte,
+	req []byte) (resp []byte, server string, err error) {
 	defer background.Waiting(ctx).Done()
 	ctx, cancel := context.WithTimeout(ctx, remoteReadTimeout)
 	defer cancel()
-	mayTurnUp := s.Serving() == nil
 	for attempt := 0; ; attempt++ {
 		if s.IsRetired() {
 			return nil, "", ErrMoved
@@ -117,7 +121,7 @@ func (s *Shard) callNearest(ctx context.Context, kind byte, req []byte) (resp []
 		if !pacing.SleepOn(ctx, s.Host.Clock.Base, LeaderPoll) {
 			return nil, "", err
 		}
-		if mayTurnUp && s.Serving() != nil {
+		if r := s.Serving(); r != nil && r != tried {
 			return nil, "", errServedHere
 		}
 	}
@@ -218,12 +222,13 @@ func (r *RemoteRead) ask(what byte, key record.Key, skip int) (bundle, error) {
 	if r.server != "" {
 		resp, err = r.shard.Host.CallAt(r.ctx, r.server, CallRead, req)
 	}
-	if err != nil && !final(err) && !r.shard.IsRetired() && r.shard.Serving() != nil {
+	local := r.shard.Serving()
+	if err != nil && !final(err) && !r.shard.IsRetired() && local != nil {
 		_, size := binary.Uvarint(req)
 		resp, err = r.shard.HandleRead(r.ctx, req[size:])
 	}
 	if err != nil && !final(err) {
-		resp, _, err = r.shard.callNearest(r.ctx, CallRead, req)
+		resp, _, err = r.shard.callNearest(r.ctx, local, CallRead, req)
 	}
 	if errors.Is(err, ErrMoved) { // the slot's new owner has the old versions too
 		if r.shard, err = r.shard.follow(r.ctx, key.Subject, &r.moved); err != nil {

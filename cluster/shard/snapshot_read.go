@@ -43,9 +43,10 @@ func (t *Table) Walk(ctx context.Context, m record.Moment, from record.Cursor, t
 		return from, Retry(ErrUnavailable, time.Second)
 	}
 	s := t.Shards()[at]
+	local := s.Serving()
 	state, err := s.stateAt(ctx, span.Index, from.Slot)
 	if errors.Is(err, ErrNoReplica) {
-		return s.walkRemote(ctx, walkRequest{span, from, tables}, visit)
+		return s.walkRemote(ctx, local, walkRequest{span, from, tables}, visit)
 	} else if err != nil {
 		return from, fromMoment(err)
 	}
@@ -98,13 +99,14 @@ type walkRequest struct {
 }
 
 // walkRemote implements Walk on a remote replica. Records of the requested tables are prefetched, and any other read
-// costs an RPC.
-func (s *Shard) walkRemote(ctx context.Context, q walkRequest, visit func(record.Subject, record.Reader) error) (record.Cursor, error) {
+// costs an RPC. tried is as for callNearest.
+func (s *Shard) walkRemote(ctx context.Context, tried *Replica, q walkRequest,
+	visit func(record.Subject, record.Reader) error) (record.Cursor, error) {
 	req, err := json.Marshal(q)
 	if err != nil {
 		return q.From, err
 	}
-	resp, server, err := s.callNearest(ctx, CallWalk, append(binary.AppendUvarint(nil, uint64(s.ID)), req...))
+	resp, server, err := s.callNearest(ctx, tried, CallWalk, append(binary.AppendUvarint(nil, uint64(s.ID)), req...))
 	if err != nil {
 		return q.From, fromMoment(err)
 	}

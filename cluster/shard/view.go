@@ -147,7 +147,8 @@ func (s *Shard) View(ctx context.Context, subject record.Subject, f Freshness, r
 }
 
 func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
-	if r := s.Serving(); r != nil {
+	r := s.Serving()
+	if r != nil {
 		v, err := r.viewAs(ctx, f, subject.Slot())
 		if err == nil {
 			s.Host.Counts.here.Inc()
@@ -157,7 +158,7 @@ func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, r
 			return v, err
 		}
 	}
-	v, err := s.viewRemote(ctx, subject, f, request)
+	v, err := s.viewRemote(ctx, r, subject, f, request)
 	if errors.Is(err, errServedHere) {
 		return s.open(ctx, subject, f, request)
 	}
