@@ -10,7 +10,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
-	"vertebra/api/server/backend"
 	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/registry"
@@ -60,10 +59,10 @@ func services(e *Edge) edge.Services {
 		Numbers: e.config.Numbers, Sandbox: sandbox,
 		MergesSince: cluster.VersionMerges, RestrictionsSince: cluster.VersionRestrictions,
 		NormalisedSince: cluster.VersionNormalisedPatients, UnusualSince: cluster.VersionUnusual,
-		StoresUnderMerged: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+		StoresUnderMerged: e.supports(cluster.VersionIdentity),
 	}.New)
 	patients.Unrouted = demographicsUnrouted
-	acceptsUnidentified := func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionUnidentified) }
+	acceptsUnidentified := e.supports(cluster.VersionUnidentified)
 	referring := referrals.Config{
 		Since: cluster.VersionReferrals, Pointers: pointers.Registrar{}, Post: messages.Post{},
 		AcceptsUnidentified: acceptsUnidentified, EReferralsSince: cluster.VersionChoice,
@@ -83,13 +82,13 @@ func services(e *Edge) edge.Services {
 		e.Mount(events.MessagesConfig{
 			Owner:               mailboxes.Owner,
 			PublishHooks:        func() []service.PublishHook { return e.services.PublishHooks() },
-			OptionalServiceType: func() bool { return e.supportsVersion(cluster.VersionPostcodeSectors) },
+			OptionalServiceType: e.supports(cluster.VersionPostcodeSectors),
 		}.New),
-		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox, AcceptsV1: func() bool { return e.supportsVersion(cluster.VersionFirstSignals) }}.New),
+		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox, AcceptsV1: e.supports(cluster.VersionFirstSignals)}.New),
 		e.Mount(func(env *service.Env) service.Module {
 			e.mailboxes = messages.NewServer(env, messages.Config{
-				Wait: e.config.Limits.Wait, StoresPositions: func() bool { return e.supportsVersion(cluster.VersionMessagePlaces) },
-				IndexesWorkflows: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+				Wait: e.config.Limits.Wait, StoresPositions: e.supports(cluster.VersionMessagePlaces),
+				IndexesWorkflows: e.supports(cluster.VersionIdentity),
 				Inbox:            func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
 				Notifier:         func(workflow string) string { return e.services.Notifier(workflow) },
 			})
@@ -101,7 +100,7 @@ func services(e *Edge) edge.Services {
 		e.Mount(immunisations.Config{Since: cluster.VersionImmunisations, AcceptsUnidentified: acceptsUnidentified}.New),
 		e.Mount(newborn.Config{
 			Since: cluster.VersionOwnRecords, FindSender: e.accesses.Writer,
-			KeysByOrganisation: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+			KeysByOrganisation: e.supports(cluster.VersionIdentity),
 		}.New),
 		e.Mount(deaths.Config{Since: cluster.VersionMatching, People: deaths.People{
 			Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
@@ -113,7 +112,7 @@ func services(e *Edge) edge.Services {
 		e.Mount(batchtrace.Config{Since: cluster.VersionMatching, Index: demographics.Index{}}.New),
 		e.Mount(submissions.Config{Since: cluster.VersionBulk, Index: demographics.Index{}, Research: submissions.Research{
 			OptedOut: preferences.OptedOut, IsOptOut: preferences.IsOptOut,
-			Enabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionOwnRecords) },
+			Enabled: e.supports(cluster.VersionOwnRecords),
 		}}.New),
 		e.Mount(referring.New),
 		e.Mount(referring.NewEReferrals),
@@ -124,18 +123,18 @@ func services(e *Edge) edge.Services {
 		e.Mount(registration.Config{
 			Since: cluster.VersionOwnRecords, Mailboxes: mailboxes.Receivers,
 			CheckAddress: demographics.CheckHomeAddress, ChangePractice: demographics.ChangePractice,
-			StoresUnderMerged: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+			StoresUnderMerged: e.supports(cluster.VersionIdentity),
 		}.New),
 		e.Mount(implants.Config{Since: cluster.VersionOwnRecords}.New),
 		e.Mount(results.Config{Since: cluster.VersionOwnRecords, FindSender: e.accesses.Writer}.NewReporting),
 		e.Mount(results.Config{Since: cluster.VersionOwnRecords}.NewReading),
 		e.Mount(invitations.Config{
 			Since:        cluster.VersionOwnRecords,
-			ByNumberSent: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+			ByNumberSent: e.supports(cluster.VersionIdentity),
 		}.New),
 		e.Mount(ods.Config{
 			Since:            cluster.VersionDirectory,
-			AcceptsPostcodes: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionChoice) },
+			AcceptsPostcodes: e.supports(cluster.VersionChoice),
 		}.New),
 		e.Mount(sds.Config{
 			Since: cluster.VersionDirectory, IsApplication: e.isApplication, Owner: systems.Organisation,
@@ -153,7 +152,7 @@ func services(e *Edge) edge.Services {
 	add(recall.Config{Since: cluster.VersionBulk, Records: catalogueOf(all)}.New)
 	add(bulk.Config{
 		Since: cluster.VersionBulk, Records: catalogueOf(all), OptedOut: preferences.OptedOut, Invite: invitations.Decide,
-		AuditsEnabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionChoice) },
+		AuditsEnabled: e.supports(cluster.VersionChoice),
 		Domain: func(ctx context.Context, env *service.Env, name string, at people.ViewFunc) (bulk.Pseudonyms, error) {
 			return deidentify.DomainAt(ctx, env, e.config.Domains, name, at)
 		},
@@ -163,7 +162,7 @@ func services(e *Edge) edge.Services {
 	add(locator.Config{Records: catalogueOf(all)}.New)
 	identities := identity.Config{
 		Since: cluster.VersionIdentity, Records: catalogueOf(all), Patients: demographics.BackOffice{}, Numbers: e.config.Numbers,
-		Enabled: func() bool { return !backend.HasOlder(e.config.Cluster, cluster.VersionIdentity) },
+		Enabled: e.supports(cluster.VersionIdentity),
 	}
 	add(identities.NewCoordinator)
 	add(identities.New)
@@ -226,10 +225,16 @@ func newDeliverer(e *Edge) *delivery.Deliverer {
 		}}
 }
 
-// supportsVersion reports whether every node supports a cluster version.
+// supportsVersion reports whether every node supports a cluster version. Without a cluster, as in a restore, no node
+// is older.
 func (e *Edge) supportsVersion(version int) bool {
-	return e.config.Cluster.Supports(version)
+	return e.config.Cluster == nil || e.config.Cluster.Supports(version)
 }
 
-// declared constructs the services without a node. Only their declarations may be used.
+// supports returns supportsVersion for one version.
+func (e *Edge) supports(version int) func() bool {
+	return func() bool { return e.supportsVersion(version) }
+}
+
+// declared constructs the services without a node. Only their declarations and hooks may be used.
 func declared() edge.Services { return services(&Edge{Edge: &edge.Edge{}}) }
