@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/edge"
@@ -350,20 +351,26 @@ func TestRoutesAreDescribed(t *testing.T) {
 	if err := json.Unmarshal([]byte(vertebrav1.OpenAPI()), &description); err != nil {
 		t.Fatal(err)
 	}
-	base := newRig(t, edge.Limits{}).serve(t).URL
+	r := newRig(t, edge.Limits{})
+	r.tokens[access.TokenID("worker")] = access.Caller{Mode: access.HealthcareWorker, Application: "app-1", Organisation: "RR801"}
+	base := r.serve(t).URL
 	count := 0
 	for path, operations := range description.Paths {
 		target := base + strings.ReplaceAll(path, "{nhsNumber}", "9000000009")
 		for _, method := range []string{"GET", "POST", "PUT", "PATCH", "DELETE"} {
 			_, described := operations[strings.ToLower(method)]
-			code, _, body := doURL(t, method, target, "", "X-Request-ID", "not a UUID", "If-Match", `W/"1"`, "Content-Type", "application/json")
+			headers := []string{"X-Request-ID", "not a UUID", "If-Match", `W/"1"`, "Content-Type", "application/json"}
+			if strings.HasPrefix(path, "/referrals/") { // e-referrals check the token before the request ID
+				headers = append(headers, "Authorization", "Bearer worker")
+			}
+			code, _, body := doURL(t, method, target, "", headers...)
 			// Recognise a routed request by its first check: the request ID, the correlation ID for pointers, or the
 			// token for signals and referrals. An operation name also matches an {id} path segment.
 			reached := strings.Contains(body, "X-Request-ID") || strings.Contains(body, "NHSD-Correlation-Id") || strings.Contains(body, "Invalid Access Token") ||
 				strings.Contains(body, "The request has no access token") || code == 200 && strings.Contains(path, "/.well-known/")
 			named := method == "GET" && strings.Contains(path, "$") || strings.Contains(path, "/_")
 			if reached != described && (described || !named) {
-				t.Errorf("%s %s: described %v, answered %s", method, path, described, body)
+				t.Errorf("%s %s: described %v, response %s", method, path, described, body)
 			}
 			if described {
 				count++
