@@ -125,9 +125,10 @@ func Checks() (all cluster.RecordChecks) {
 	return all
 }
 
-// Seeders returns the services' Seed hooks.
-func Seeders() (all []service.Seeder) {
-	for _, s := range declared() {
+// Seeders returns the services' Seed hooks, which store only what every node of a cluster supports. If c is nil, they
+// store everything.
+func Seeders(c edge.Cluster) (all []service.Seeder) {
+	for _, s := range services(&Edge{Edge: &edge.Edge{}, config: Config{Cluster: c}}) {
 		if s.Hooks.Seed != nil {
 			all = append(all, s.Hooks.Seed)
 		}

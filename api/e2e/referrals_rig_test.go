@@ -191,7 +191,7 @@ func newBarsRig(t *testing.T) *barsRig {
 		}
 		return value.(interface{ UnmarshalJSON([]byte) error }).UnmarshalJSON([]byte(`"fixtures"`))
 	}}
-	for _, seeder := range api.Seeders() {
+	for _, seeder := range api.Seeders(nil) {
 		store, err := seeder(seed)
 		if err == nil {
 			err = store(t.Context(), func(ctx context.Context, of record.Subject, fn txn.Func) error {

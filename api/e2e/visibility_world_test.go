@@ -248,7 +248,7 @@ func (w *secretWorld) register() {
 		}
 		return value.(interface{ UnmarshalJSON([]byte) error }).UnmarshalJSON([]byte(`"fixtures"`))
 	}}
-	for _, seeder := range api.Seeders() {
+	for _, seeder := range api.Seeders(nil) {
 		store, err := seeder(seed)
 		if err == nil {
 			err = store(w.t.Context(), func(_ context.Context, of record.Subject, fn txn.Func) error {

@@ -54,7 +54,7 @@ func (c clock) Now() time.Time                                   { return c.now 
 func newWorld() (*world, http.Handler) {
 	w := &world{tokens: map[string]access.Caller{}}
 	return w, sandbox.Handler(sandbox.Config{
-		Cluster: &w.cluster, Seeders: api.Seeders(), Store: w, Clock: clock{w}, Tokens: w, Random: rand.Reader,
+		Cluster: &w.cluster, Seeders: api.Seeders(nil), Store: w, Clock: clock{w}, Tokens: w, Random: rand.Reader,
 		Adult: func(n fhir.Number) []byte {
 			return fmt.Appendf(nil, `{"resourceType":"Patient","id":%q,"name":[{"use":"usual","family":"Made","given":["Up"]}],"birthDate":"1980-01-01"}`, n)
 		},

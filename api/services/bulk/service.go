@@ -126,7 +126,7 @@ func (c Config) New(env *service.Env) service.Module {
 			Tasks:      map[record.Table]service.Task{record.BulkJobs: s.due},
 			TaskWork:   map[record.Table]background.Kind{record.BulkJobs: background.Unmetered}, // each page is metered
 			OnMutation: recordRemovals(s.sources),
-			Seed:       seedMeasures,
+			Seed:       s.seedMeasures,
 			Metrics:    []prometheus.Collector{s.written},
 		},
 	}

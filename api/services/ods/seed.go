@@ -24,11 +24,11 @@ var fixtures = []directory.Details{
 const fixtureAreas = "BD1,53.795,-1.753\nHX1,53.721,-1.868\nLS1,53.797,-1.548\nM1,53.478,-2.235\nYO1,53.959,-1.082\n"
 
 // seedDirectory handles seed.directory, which is a list of files or the word "fixtures".
-func seedDirectory(seed service.Seed) (service.SeedFunc, error) {
+func (s *server) seedDirectory(seed service.Seed) (service.SeedFunc, error) {
 	today := directory.Day(seed.Now)
 	if seed.WantsFixtures("directory") {
 		return func(ctx context.Context, update service.UpdateFunc) error {
-			return update(ctx, directory.Subject, func(tx *txn.Tx) error { return addFixtures(tx, today) })
+			return update(ctx, directory.Subject, func(tx *txn.Tx) error { return s.addFixtures(tx, today) })
 		}, nil
 	}
 	var files []struct {
@@ -46,8 +46,11 @@ func seedDirectory(seed service.Seed) (service.SeedFunc, error) {
 		}
 		rows = append(rows, validRows(format, file.CSV)...)
 	}
-	if len(areasOf(rows)) > directory.MaxAreas {
+	switch areas := len(areasOf(rows)); {
+	case areas > directory.MaxAreas:
 		return nil, &service.SeedError{Field: "seed.directory", Reason: tooManyAreas()}
+	case areas > 0 && !s.acceptsPostcodes():
+		return nil, &service.SeedError{Field: "seed.directory", Reason: "postcodes need a finalised upgrade"}
 	}
 	return func(ctx context.Context, update service.UpdateFunc) error {
 		for batch := range slices.Chunk(rows, directory.MaxLoadRows) {
@@ -73,14 +76,14 @@ func validRows(format directory.Format, text string) (rows []directory.Row) {
 	return rows
 }
 
-// addFixtures stores the fixtures whose codes are not in use.
-func addFixtures(tx *txn.Tx, today string) error {
+// addFixtures stores the fixtures whose codes are not in use. It omits the areas until every node supports them.
+func (s *server) addFixtures(tx *txn.Tx, today string) error {
 	postcodes, err := directory.FormatOf("postcodes")
 	if err != nil {
 		return err
 	}
 	rows := slices.DeleteFunc(validRows(postcodes, fixtureAreas), func(row directory.Row) bool {
-		return tx.Version(directory.AreaKey(row.Area.Code)) != 0
+		return !s.acceptsPostcodes() || tx.Version(directory.AreaKey(row.Area.Code)) != 0
 	})
 	for _, d := range fixtures {
 		if tx.Version(directory.OrganisationKey(d.Code)) == 0 {

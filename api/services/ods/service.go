@@ -52,7 +52,7 @@ func (c Config) New(env *service.Env) service.Module {
 		API:     service.API{Prefix: prefix, Routes: routes},
 		Access:  service.Access{Policy: policy},
 		Errors:  service.ErrorFormat{Render: renderError, RenderRoute: renderError, Unrouted: unrouted},
-		Hooks: service.Hooks{Seed: seedDirectory, Admin: []service.AdminCall{
+		Hooks: service.Hooks{Seed: s.seedDirectory, Admin: []service.AdminCall{
 			{Pattern: "POST /admin/v1/directory/organisations", MaxBodyBytes: 8 << 20, Handle: s.load},
 		}},
 	}

@@ -30,7 +30,7 @@ func sandboxHandler(node *cluster.Node, over edge.Cluster, newRule func(record.S
 		tokens = nil // in strict mode, only /oauth2/token issues tokens
 	}
 	calls := sandbox.Handler(sandbox.Config{
-		Cluster: over, NewRule: newRule, Seeders: api.Seeders(), Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
+		Cluster: over, NewRule: newRule, Seeders: api.Seeders(over), Store: sandboxStore{node}, Clock: sandboxClock{node}, Tokens: tokens, Random: random,
 		Applications: sandboxRecords{over},
 		Remember:     sandboxRecords{over}.remember,
 		CheckAddress: s.InternalPorts.checkProvider,
