@@ -22,12 +22,12 @@ import (
 // The only exception is a text that another caller wrote, in which the first world strikes the details out.
 func TestRestrictedPlacesDoNotInterfere(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(1)
+	seeds, patients := uint64(1), map[string]string{"R": "9990000042"}
 	if testenv.Long() {
-		seeds = 3
+		seeds, patients["V"] = 3, "9990000026"
 	}
 	for seed := range seeds {
-		for code, number := range map[string]string{"R": "9990000042", "V": "9990000026"} {
+		for code, number := range patients {
 			worlds := func(t *testing.T) (first, second *disclosureRig) {
 				rng := rand.New(rand.NewPCG(seed, uint64(code[0])))
 				return newDisclosureWorld(t, code, number, strings.NewReplacer(), randomStreet(rng)),

@@ -24,10 +24,9 @@ import (
 // request, the operation then leaves either no trace or exactly what an undisturbed one leaves: the same versions,
 // copies, events and notices. After a retry it is complete.
 func TestIdentityOperationsSurviveLostLeaders(t *testing.T) {
-	moments := 2
-	if testenv.Long() {
-		moments = 12
-	}
+	// TestInterruptedIdentityOperationsCompleteOnce in api/e2e interrupts the same operations by default.
+	testenv.RequireLong(t)
+	const moments = 12
 	// The distance makes each transaction take time.
 	apart := shape{Nodes: 3, Shards: 3, Voters: 3, Centres: 3, Distance: 5 * time.Millisecond, Rest: 1}
 	inWorld(t, plan{Seed: 1, Shape: apart}, io.Discard, func(w *world) {
