@@ -38,7 +38,7 @@ func (r *replica) until(other *replica) {
 		}
 		<-time.After(10 * time.Millisecond)
 	}
-	r.net.t.Fatalf("%s has applied %d, %s %d", r.name, r.group.AppliedIndex(), other.name, other.group.AppliedIndex())
+	r.net.t.Fatalf("%s is behind %s (%v):\n%+v\n%+v", r.name, other.name, r.group.closedErr(), r.group.Stats(), other.group.Stats())
 }
 
 // Node a holds an uncommitted entry, installs a snapshot past it and becomes leader. It must not replicate that entry

@@ -97,10 +97,33 @@ func (r *replica) start() {
 	r.net.rewire()
 }
 
-// link is an in-memory transport that acknowledges unneeded snapshots, as Config.Transport requires.
+// link is an in-memory transport that acknowledges unneeded snapshots and caps commit indexes, as
+// Config.Transport requires.
 type link struct {
 	*raft.InmemTransport
 	net *network
+}
+
+// capCommit returns a copy of an append whose commit index is at most its last entry.
+func capCommit(args *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	capped := *args
+	capped.LeaderCommitIndex = min(args.LeaderCommitIndex, args.PrevLogEntry+uint64(len(args.Entries)))
+	return &capped
+}
+
+func (l link) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	return l.InmemTransport.AppendEntries(id, at, capCommit(args), resp)
+}
+
+func (l link) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := l.InmemTransport.AppendEntriesPipeline(id, at)
+	return cappedPipeline{p}, err
+}
+
+type cappedPipeline struct{ raft.AppendPipeline }
+
+func (p cappedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	return p.AppendPipeline.AppendEntries(capCommit(args), resp)
 }
 
 // RequestVote passes the request through the voter's [ScreenVoteRequest].

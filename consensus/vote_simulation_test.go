@@ -172,7 +172,7 @@ func (l lossy) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.Ap
 }
 
 func (l lossy) AppendEntries(id raft.ServerID, at raft.ServerAddress, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) error {
-	return l.carry(id, func() error { return l.InmemTransport.AppendEntries(id, at, q, a) })
+	return l.carry(id, func() error { return l.InmemTransport.AppendEntries(id, at, capCommit(q), a) })
 }
 
 func (l lossy) RequestVote(id raft.ServerID, at raft.ServerAddress, q *raft.RequestVoteRequest, a *raft.RequestVoteResponse) error {
