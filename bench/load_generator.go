@@ -32,6 +32,9 @@ type LoadSettings struct {
 	Uniform bool
 	// NationalDensity reports whether the patients are generated at national density.
 	NationalDensity bool
+	// Generators is the number of programs that generate load together, and Generator is this one's index, from 0. They
+	// change disjoint sets of patients. Zero means one.
+	Generator, Generators int `json:",omitempty"`
 	// If set, Listed holds the patients to read and search for instead of generated ones. Its length must be People.
 	Listed []people.Person `json:"-"`
 }

@@ -3,6 +3,7 @@ package outcome
 import (
 	"encoding/json"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -49,6 +50,23 @@ func (h Histogram) At(percentile float64) time.Duration {
 		return 0
 	}
 	return time.Duration(h.hdr.ValueAtPercentile(percentile))
+}
+
+// minTail is the number of values that must lie above a percentile. With fewer, it is little more than the maximum.
+const minTail = 5
+
+// Supports reports whether h has enough values to estimate a percentile: 10 for the median, 500 for p99 and 5,000 for
+// p99.9.
+func (h Histogram) Supports(percentile float64) bool {
+	return float64(h.Count()) >= math.Round(minTail*100/(100-percentile))
+}
+
+// Estimate returns the value at a percentile, or 0 if h has too few values to support it.
+func (h Histogram) Estimate(percentile float64) time.Duration {
+	if !h.Supports(percentile) {
+		return 0
+	}
+	return h.At(percentile)
 }
 
 // Max returns the largest value, or 0 if h is empty.

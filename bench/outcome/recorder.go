@@ -97,9 +97,9 @@ type Counter struct {
 
 // counts are those of one phase.
 type counts struct {
-	latency, age          Histogram
-	right, tooMany, stale int64
-	errors                map[string]int64
+	latency, age                   Histogram
+	right, tooMany, stale, retries int64
+	errors                         map[string]int64
 }
 
 func newCounts() counts {
@@ -142,6 +142,13 @@ func (c *Counter) CountTooManyMatches() {
 	c.phase.tooMany++
 }
 
+// Retry counts repeated attempts.
+func (c *Counter) Retry(attempts int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.phase.retries += attempts
+}
+
 // Age records a response's age and whether it exceeded the allowed staleness.
 func (c *Counter) Age(age time.Duration, tooOld bool) {
 	c.mu.Lock()
@@ -179,7 +186,10 @@ func (c *Counter) take() Operation {
 	defer c.mu.Unlock()
 	p := c.phase
 	c.phase = newCounts()
-	o := Operation{Name: c.name, Kind: c.kind, DataCentre: c.dataCentre, Count: p.right, TooMany: p.tooMany, Errors: p.errors, Latency: p.latency, Stale: p.stale}
+	o := Operation{
+		Name: c.name, Kind: c.kind, DataCentre: c.dataCentre, Count: p.right, TooMany: p.tooMany, Errors: p.errors,
+		Retries: p.retries, Latency: p.latency, Stale: p.stale,
+	}
 	if p.age.Count() > 0 {
 		o.Age = &p.age
 	}

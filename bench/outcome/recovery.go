@@ -122,11 +122,12 @@ func WriteRecoveries(w io.Writer, r Run) error {
 		return nil
 	}
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(out, "\nwhat was done\tfrom s\tto s\tto clients in\tkind\terrors\tseconds without an answer\tusual p99 ms\tworst p99 ms\tnormal after s")
+	fmt.Fprintln(out, "\nfault\tfrom s\tto s\tclients in\tkind\terrors\tseconds without a response\t"+
+		"usual p99 ms\tworst p99 ms\trecovered after s")
 	for _, one := range all {
 		back := fmt.Sprintf("%.0f", one.Normal)
 		if !one.Recovered {
-			back = "not before the end"
+			back = "not recovered"
 		}
 		fmt.Fprintf(out, "%s\t%.1f\t%.1f\t%s\t%s\t%d\t%d\t%.1f\t%.1f\t%s\n", one.Mark.Text, one.Mark.At, one.Mark.Until, one.DataCentre, one.Kind,
 			one.Errors, one.Silent, one.Usual/1000, one.Worst/1000, back)

@@ -1,6 +1,9 @@
 package outcome
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Format is the version of the file format.
 const Format = 1
@@ -120,6 +123,14 @@ func (p Phase) Wrong() (n int64) {
 	return n
 }
 
+// Retries returns the number of repeated attempts.
+func (p Phase) Retries() (n int64) {
+	for _, o := range p.Operations {
+		n += o.Retries
+	}
+	return n
+}
+
 // Latency returns the combined histogram of all operations, including the waits of unsent arrivals.
 func (p Phase) Latency() Histogram {
 	all := NewHistogram()
@@ -162,7 +173,9 @@ type Operation struct {
 	// Count counts successes, and Errors counts failures by kind.
 	Count  int64            `json:"count"`
 	Errors map[string]int64 `json:"errors,omitempty"`
-	// CountTooManyMatches counts TOO_MANY_MATCHES responses, which are included in Count.
+	// Retries counts the attempts after each request's first. A request's latency includes them.
+	Retries int64 `json:"retries,omitempty"`
+	// TooMany counts TOO_MANY_MATCHES responses, which are included in Count.
 	TooMany int64 `json:"too_many,omitempty"`
 	// Latency covers successful requests only.
 	Latency Histogram `json:"latency_ns"`
@@ -229,4 +242,13 @@ type FaultMarker struct {
 	What  string `json:"what"`
 	Where string `json:"where,omitempty"`
 	Text  string `json:"text"`
+}
+
+// DescribeFailure returns the wording that reports use for a key of [Operation.Errors]. The keys keep the spelling of
+// older result files.
+func DescribeFailure(kind string) string {
+	return strings.NewReplacer(
+		"no answer", "no response", "other answer", "incorrect response", "person missing", "patient not found",
+		"older version", "stale read",
+	).Replace(kind)
 }

@@ -38,7 +38,7 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 	mixed := slices.ContainsFunc(runs, func(r outcome.Run) bool { return measured(r) != measured(runs[0]) })
 	for i, r := range runs {
 		if i == 0 && mixed {
-			b.WriteString("These runs are not of one build on one day: compare within a table only.\n")
+			b.WriteString("These runs differ in build, date or machine: compare only within a table.\n")
 		} else if i == 0 {
 			b.WriteString(measured(r) + "\n")
 		}
@@ -56,13 +56,13 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 		}
 		fmt.Fprintf(&b, "%s.\n\n", resultOf(r))
 		if differ(r.Phases) {
-			b.WriteString("| phase | offered/s | answered/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
+			b.WriteString("| phase | offered/s | completed/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
 			for _, p := range r.Phases {
 				one := resultOf(outcome.Run{Phases: []outcome.Phase{p}})
 				line(p.Name, offered(p), one.Answered, one.P50, one.P99, fmt.Sprint(one.Failed))
 			}
 		} else {
-			b.WriteString("| operation | in | answered/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
+			b.WriteString("| operation | in | completed/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
 			for _, o := range rows(r.Phases, len(r.Settings.Links) > 0) {
 				line(o.Operation, cmp.Or(o.DataCentre, "all"), number(roughly(o.PerSecond)), o.P50, o.P99, fmt.Sprint(o.Wrong))
 			}

@@ -58,7 +58,7 @@ func show(i int, r outcome.Run) shownRun {
 		s.DataCentres = rows(r.Phases, true)
 	}
 	s.Facts = [][2]string{
-		{"version", r.Environment.Version + ", " + r.Environment.Go + ", " + r.Environment.System}, {"cores, shared with the servers", fmt.Sprint(r.Environment.CPUs)},
+		{"version", r.Environment.Version + ", " + r.Environment.Go + ", " + r.Environment.System}, {"cores of the generator's machine", fmt.Sprint(r.Environment.CPUs)},
 		{"seed", fmt.Sprint(r.Settings.Seed)}, {"shards, replicas", fmt.Sprintf("%d, %d", r.Settings.Shards, r.Settings.Replicas)},
 		{"warm-up, measured", fmt.Sprintf("%g s, %g s", r.Settings.WarmUp, r.Settings.Measure)},
 		{"server CPU", costText(r.Phases)},
@@ -68,7 +68,7 @@ func show(i int, r outcome.Run) shownRun {
 	}
 	for _, p := range r.Phases {
 		all := p.Latency()
-		s.Phases = append(s.Phases, [7]string{p.Name, offered(p), fmt.Sprintf("%.0f", perSecond(p)), milliseconds(all.At(50)), milliseconds(all.At(99)),
+		s.Phases = append(s.Phases, [7]string{p.Name, offered(p), fmt.Sprintf("%.0f", perSecond(p)), percentile(all, 50), percentile(all, 99),
 			fmt.Sprintf("%.1f", outcome.CPUPerOperation(p)), fmt.Sprint(p.Unsent)})
 	}
 	s.Servers = serverRows(r)
@@ -113,7 +113,7 @@ func serverRows(r outcome.Run) (all [][6]string) {
 
 // percentilePlot draws one line per operation and run, on an axis that stretches the tail.
 func percentilePlot(runs []outcome.Run) template.HTML {
-	p := plot{title: "Latency by percentile", y: axis{label: "ms", logarithmic: true}, x: axis{label: "share of operations that took no longer", low: 0, high: 5}}
+	p := plot{title: "Latency by percentile", y: axis{label: "ms", logarithmic: true}, x: axis{label: "percentile", low: 0, high: 5}}
 	for nines, text := range []string{"0", "90 %", "99 %", "99.9 %", "99.99 %", "99.999 %"} {
 		p.x.ticks = append(p.x.ticks, tick{float64(nines), text})
 	}
@@ -134,10 +134,10 @@ func percentilePlot(runs []outcome.Run) template.HTML {
 			if len(runs) > 1 {
 				l.name = fmt.Sprintf("%d. %s", i+1, name)
 			}
-			// With n samples, the highest meaningful quantile is 1 - 1/n.
-			end := math.Log10(float64(max(byName[name].Count(), 1)))
-			for x := 0.0; x <= min(end, 5); x += 0.05 {
-				l.points = append(l.points, point{x, float64(byName[name].At(100*(1-math.Pow(10, -x)))) / 1e6})
+			for x := 0.0; x <= 5; x += 0.05 {
+				if latency := byName[name].Estimate(100 * (1 - math.Pow(10, -x))); latency > 0 {
+					l.points = append(l.points, point{x, float64(latency) / 1e6})
+				}
 			}
 			p.lines = append(p.lines, l)
 		}
@@ -147,7 +147,7 @@ func percentilePlot(runs []outcome.Run) template.HTML {
 
 // ratePlot is throughput against latency, where a run has steps.
 func ratePlot(runs []outcome.Run) (template.HTML, bool) {
-	p := plot{title: "Latency against throughput", x: axis{label: "operations a second"}, y: axis{label: "ms", logarithmic: true}}
+	p := plot{title: "Latency against throughput", x: axis{label: "operations per second"}, y: axis{label: "ms", logarithmic: true}}
 	for i, r := range runs {
 		if len(r.Phases) < 2 || !differ(r.Phases) {
 			continue
@@ -155,7 +155,7 @@ func ratePlot(runs []outcome.Run) (template.HTML, bool) {
 		for _, percentile := range []float64{50, 99, 99.9} {
 			l := line{name: fmt.Sprintf("%d. %s p%g", i+1, r.Settings.System, percentile), dots: true}
 			for _, phase := range slices.SortedFunc(slices.Values(r.Phases), func(a, b outcome.Phase) int { return cmp.Compare(perSecond(a), perSecond(b)) }) {
-				l.points = append(l.points, point{perSecond(phase), float64(phase.Latency().At(percentile)) / 1e6})
+				l.points = append(l.points, point{perSecond(phase), float64(phase.Latency().Estimate(percentile)) / 1e6})
 			}
 			p.lines = append(p.lines, l)
 		}
@@ -169,8 +169,8 @@ func timelinePlots(r outcome.Run) (plots []template.HTML) {
 	for _, m := range r.Marks {
 		bands = append(bands, band{m.At, m.Until, m.Text})
 	}
-	answered, wrong := plot{title: "Answered each second", x: axis{label: "seconds"}, bands: bands, height: 160}, plot{title: "Wrong or not answered each second", x: axis{label: "seconds"}, bands: bands, height: 90}
-	latency := plot{title: "p99 of each second, of the slowest operation and data centre", x: axis{label: "seconds"}, y: axis{label: "ms", logarithmic: true}, bands: bands, height: 200}
+	answered, wrong := plot{title: "Completed per second", x: axis{label: "seconds"}, bands: bands, height: 160}, plot{title: "Failures per second", x: axis{label: "seconds"}, bands: bands, height: 90}
+	latency := plot{title: "Tail latency by second: p99 of the slowest operation, or its maximum at low rates", x: axis{label: "seconds"}, y: axis{label: "ms", logarithmic: true}, bands: bands, height: 200}
 	failed := false
 	for _, kind := range []outcome.Kind{outcome.KindRead, outcome.KindSearch, outcome.KindWrite} {
 		name := map[outcome.Kind]string{outcome.KindRead: "reads", outcome.KindSearch: "searches", outcome.KindWrite: "writes"}[kind]
@@ -183,7 +183,7 @@ func timelinePlots(r outcome.Run) (plots []template.HTML) {
 				}
 				count.points[i].y += float64(s.Count[i])
 				errors.points[i].y += float64(s.Errors[i])
-				p99.points[i].y = max(p99.points[i].y, s.P99[i]/1000) // 0, without an answer, is a gap on a logarithmic axis
+				p99.points[i].y = max(p99.points[i].y, s.P99[i]/1000) // 0, without a response, is a gap on a logarithmic axis
 				failed = failed || s.Errors[i] > 0
 			}
 		}
@@ -195,7 +195,7 @@ func timelinePlots(r outcome.Run) (plots []template.HTML) {
 	if failed {
 		plots = append(plots, wrong.svg())
 	}
-	if cpu := (plot{title: "CPU of the servers", x: axis{label: "seconds"}, y: axis{label: "cores"}, bands: bands, height: 110}); len(r.Timeline.Servers) > 0 {
+	if cpu := (plot{title: "Server CPU", x: axis{label: "seconds"}, y: axis{label: "cores"}, bands: bands, height: 110}); len(r.Timeline.Servers) > 0 {
 		for _, s := range r.Timeline.Servers {
 			l := line{name: s.Name}
 			for i, cores := range s.CPU {

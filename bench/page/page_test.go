@@ -63,8 +63,8 @@ func TestPageNeedsNothingButItself(t *testing.T) {
 func TestPageShowsWhatIsInTheRun(t *testing.T) {
 	text := written(t, twoCentres(100, 200))
 	for _, want := range []string{
-		"Latency by percentile", "Latency against throughput", "p99 of each second", "CPU of the servers", "By data centre of the clients",
-		"<td>dc2</td>", "a client was &lt;i&gt;late&lt;/i&gt;", `n1 &amp; &lt;b&gt;&#34;killed&#34;&lt;/b&gt;`, "&lt;script&gt;", "timeout: 4", "2,468", "link dc1 to dc2", "Wrong or not answered",
+		"Latency by percentile", "Latency against throughput", "Tail latency by second", "Server CPU", "By client data centre",
+		"<td>dc2</td>", "a client was &lt;i&gt;late&lt;/i&gt;", `n1 &amp; &lt;b&gt;&#34;killed&#34;&lt;/b&gt;`, "&lt;script&gt;", "timeout: 4", "2,468", "link dc1 to dc2", "Failures per second",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in the page", want)
@@ -107,7 +107,7 @@ func TestTable(t *testing.T) {
 	if err := WriteText(&b, twoCentres(100, 200)); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"vertebra: reads over http, 4 clients, 100 people, data centres apart", "offered/s", "timeout: 2", "50.0 µs an operation", "! a client was <i>late</i>"} {
+	for _, want := range []string{"vertebra: reads over http, 4 clients, 100 patients, simulated delays", "offered/s", "timeout: 2", "50.0 µs per operation", "! a client was <i>late</i>"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("%q is not in\n%s", want, b.String())
 		}
@@ -115,15 +115,15 @@ func TestTable(t *testing.T) {
 }
 
 // Unknown CPU time is not shown as zero.
-func TestCPUThatIsNotTold(t *testing.T) {
+func TestUnknownCPU(t *testing.T) {
 	run := twoCentres(0)
 	run.Phases[0].Servers = []outcome.Process{{Name: "n1"}}
 	var b strings.Builder
-	if err := WriteText(&b, run); err != nil || !strings.Contains(b.String(), "servers do not tell their CPU; clients") {
+	if err := WriteText(&b, run); err != nil || !strings.Contains(b.String(), "server CPU not measured; clients") {
 		t.Errorf("%v in\n%s", err, b.String())
 	}
-	if !strings.Contains(written(t, run), "not told") {
-		t.Error("the page has a figure for what was not told")
+	if !strings.Contains(written(t, run), "not measured") {
+		t.Error("the page has a figure for what was not measured")
 	}
 }
 
@@ -140,9 +140,9 @@ func TestResultComesFirst(t *testing.T) {
 	searched := twoCentres(100, 200)
 	searched.Phases[1].Unsent = 7
 	for want, run := range map[string]outcome.Run{
-		"2,000/s answered of 2,002/s offered, p50 2.00 ms, p99 21.0 ms, server CPU 50.0 µs an operation, 4 failed\n": twoCentres(100, 100),
-		"2,000/s answered in a closed loop, ": twoCentres(0),
-		"2,000/s answered of 2,006/s offered": searched,
+		"2,000/s completed of 2,002/s offered, p50 2.00 ms, p99 21.0 ms, server CPU 50.0 µs per operation, 0 retries, 4 failed\n": twoCentres(100, 100),
+		"2,000/s completed in a closed loop, ": twoCentres(0),
+		"2,000/s completed of 2,006/s offered": searched,
 	} {
 		var b strings.Builder
 		if err := WriteText(&b, run); err != nil || !strings.HasPrefix(b.String(), want) {
@@ -175,7 +175,7 @@ func TestMarkdown(t *testing.T) {
 	}{
 		{[]outcome.Run{twoCentres(0), twoCentres(0)}, []string{"Measured on 2026-11-20 with v1, go1, linux/amd64, 2 cores.\n\n## ", "vertebra bench '<script>'\n",
 			"| patient-read | dc2 | 1,000 | ", `- a client was \<i\>late\</i\>`}},
-		{[]outcome.Run{twoCentres(0), later}, []string{"not of one build on one day", "with v2", "| step | 200 | 2,000 | "}},
+		{[]outcome.Run{twoCentres(0), later}, []string{"differ in build", "with v2", "| step | 200 | 2,000 | "}},
 	} {
 		var b strings.Builder
 		err := WriteMarkdown(&b, test.runs)
@@ -184,5 +184,32 @@ func TestMarkdown(t *testing.T) {
 				t.Errorf("%v: %q is not in\n%s", err, want, b.String())
 			}
 		}
+	}
+}
+
+func TestPercentilesNeedEnoughRequests(t *testing.T) {
+	for requests, want := range map[int]string{
+		9: "- - -", 10: "1.00 - -", 499: "1.00 - -", 500: "1.00 1.00 -", 4999: "1.00 1.00 -", 5000: "1.00 1.00 1.00",
+	} {
+		latency := outcome.NewHistogram()
+		for range requests {
+			latency.Record(time.Millisecond)
+		}
+		run := outcome.Run{Phases: []outcome.Phase{{Operations: []outcome.Operation{{Latency: latency}}}}}
+		r, total := rows(run.Phases, false)[0], resultOf(run)
+		if got := r.P50 + " " + r.P99 + " " + r.P999; got != want || total.P50 != r.P50 || total.P99 != r.P99 {
+			t.Errorf("%d requests: got %q and %v, want %q", requests, got, total, want)
+		}
+	}
+}
+
+func TestRetriesAreReported(t *testing.T) {
+	run := twoCentres(100, 100)
+	run.Phases[0].Operations[0].Retries, run.Phases[1].Operations[1].Retries = 700, 77
+	if line := resultOf(run).String(); !strings.Contains(line, "777 retries") {
+		t.Error(line)
+	}
+	if n := strings.Count(written(t, run), "<td>777</td>"); n != 2 {
+		t.Errorf("the page shows the retries %d times, want in the result and in the operation's row", n)
 	}
 }

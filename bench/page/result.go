@@ -1,7 +1,6 @@
 package page
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 
@@ -13,6 +12,8 @@ type result struct {
 	Offered, Answered, P50, P99, CPU string
 	// Failed counts failed and unsent operations.
 	Failed int64
+	// Retries counts repeated attempts.
+	Retries int64
 }
 
 // closedLoop is shown instead of an offered rate.
@@ -20,15 +21,16 @@ const closedLoop = "closed loop"
 
 func resultOf(r outcome.Run) result {
 	var seconds, rates float64
-	var right, failed int64
+	var right, failed, retries int64
 	latency := outcome.NewHistogram()
 	for _, p := range r.Phases {
 		seconds, rates, right, failed = seconds+p.Seconds, rates+p.Rate, right+p.Successes(), failed+p.Wrong()+p.Unsent
+		retries += p.Retries()
 		latency.Add(p.Latency())
 	}
 	rate := func(n int64) string { return number(roughly(float64(n) / max(seconds, 1e-9))) }
 	all := result{Offered: closedLoop, Answered: rate(right), Failed: failed, CPU: costText(r.Phases),
-		P50: cmp.Or(milliseconds(latency.At(50)), "-"), P99: cmp.Or(milliseconds(latency.At(99)), "-")}
+		P50: percentile(latency, 50), P99: percentile(latency, 99), Retries: retries}
 	if rates > 0 { // count arrivals, since the configured rate may be a daily peak
 		all.Offered = rate(right + failed)
 	}
@@ -41,7 +43,8 @@ func (r result) String() string {
 	if r.Offered == closedLoop {
 		offered = "in a " + closedLoop
 	}
-	return fmt.Sprintf("%s/s answered %s, p50 %s ms, p99 %s ms, server CPU %s, %d failed", r.Answered, offered, r.P50, r.P99, r.CPU, r.Failed)
+	return fmt.Sprintf("%s/s completed %s, p50 %s ms, p99 %s ms, server CPU %s, %d retries, %d failed",
+		r.Answered, offered, r.P50, r.P99, r.CPU, r.Retries, r.Failed)
 }
 
 // roughly rounds a rate, and keeps a rare operation from looking like none.

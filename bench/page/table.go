@@ -15,7 +15,7 @@ import (
 // of a run, or over one.
 type row struct {
 	Operation, DataCentre string
-	Count, Wrong          int64
+	Count, Wrong, Retries int64
 	PerSecond             float64
 	P50, P90, P99, P999   string
 	Max                   string
@@ -42,6 +42,7 @@ func rows(phases []outcome.Phase, apart bool) (all []row) {
 			}
 			sum := sums[k]
 			sum.Count, sum.TooMany, sum.Stale = sum.Count+o.Count, sum.TooMany+o.TooMany, sum.Stale+o.Stale
+			sum.Retries += o.Retries
 			sum.Latency.Add(o.Latency)
 			for kind, n := range o.Errors {
 				sum.Errors[kind] += n
@@ -59,18 +60,18 @@ func rows(phases []outcome.Phase, apart bool) (all []row) {
 	for _, k := range order {
 		o := *sums[k]
 		r := row{Operation: o.Name, DataCentre: o.DataCentre, Count: o.Count, Wrong: o.Wrong(), PerSecond: float64(o.Count) / max(seconds, 1e-9),
-			P50: milliseconds(o.Latency.At(50)), P90: milliseconds(o.Latency.At(90)), P99: milliseconds(o.Latency.At(99)),
-			P999: milliseconds(o.Latency.At(99.9)), Max: milliseconds(o.Latency.Max()), Stale: o.Stale}
+			P50: percentile(o.Latency, 50), P90: percentile(o.Latency, 90), P99: percentile(o.Latency, 99),
+			P999: percentile(o.Latency, 99.9), Max: milliseconds(o.Latency.Max()), Stale: o.Stale, Retries: o.Retries}
 		if o.Age != nil {
-			r.Age = milliseconds(o.Age.At(99))
+			r.Age = percentile(*o.Age, 99)
 		}
 		var kinds []string
 		for kind, n := range o.Errors {
-			kinds = append(kinds, fmt.Sprintf("%s: %d", kind, n))
+			kinds = append(kinds, fmt.Sprintf("%s: %d", outcome.DescribeFailure(kind), n))
 		}
 		slices.Sort(kinds)
 		if o.TooMany > 0 { // not an error, but faster than a full result
-			kinds = append(kinds, fmt.Sprintf("right, but too many match: %d", o.TooMany))
+			kinds = append(kinds, fmt.Sprintf("too many matches (not a failure): %d", o.TooMany))
 		}
 		r.Errors = strings.Join(kinds, ", ")
 		all = append(all, r)
@@ -78,7 +79,15 @@ func rows(phases []outcome.Phase, apart bool) (all []row) {
 	return all
 }
 
-// milliseconds has three figures.
+// tooFew replaces a percentile that rests on too few requests.
+const tooFew = "-"
+
+// percentile formats a percentile in milliseconds, or returns tooFew.
+func percentile(h outcome.Histogram, p float64) string {
+	return cmp.Or(milliseconds(h.Estimate(p)), tooFew)
+}
+
+// milliseconds formats d with three significant digits.
 func milliseconds(d time.Duration) string {
 	v := float64(d) / float64(time.Millisecond)
 	switch {
@@ -102,12 +111,14 @@ func WriteText(w io.Writer, r outcome.Run) error {
 		fmt.Fprintf(&b, "%-12s %10s %10s %9s %9s %10s %8s\n", "", "offered/s", "ops/s", "p50 ms", "p99 ms", "CPU µs/op", "unsent")
 		for _, p := range r.Phases {
 			all := p.Latency()
-			fmt.Fprintf(&b, "%-12s %10s %10.0f %9s %9s %10.1f %8d\n", p.Name, offered(p), perSecond(p), milliseconds(all.At(50)), milliseconds(all.At(99)), outcome.CPUPerOperation(p), p.Unsent)
+			fmt.Fprintf(&b, "%-12s %10s %10.0f %9s %9s %10.1f %8d\n", p.Name, offered(p), perSecond(p), percentile(all, 50), percentile(all, 99), outcome.CPUPerOperation(p), p.Unsent)
 		}
 	}
-	fmt.Fprintf(&b, "%-24s %-5s %10s %9s %9s %9s %9s %9s %6s\n", "operation", "in", "count", "ops/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "wrong")
+	fmt.Fprintf(&b, "%-24s %-5s %10s %9s %9s %9s %9s %9s %7s %6s\n",
+		"operation", "in", "count", "ops/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "retries", "failed")
 	for _, row := range rows(r.Phases, len(r.Settings.Links) > 0) { // split by data centre only with simulated links
-		fmt.Fprintf(&b, "%-24s %-5s %10d %9.0f %9s %9s %9s %9s %6d  %s\n", row.Operation, cmp.Or(row.DataCentre, "all"), row.Count, row.PerSecond, row.P50, row.P99, row.P999, row.Max, row.Wrong, row.Errors)
+		fmt.Fprintf(&b, "%-24s %-5s %10d %9.0f %9s %9s %9s %9s %7d %6d  %s\n", row.Operation, cmp.Or(row.DataCentre, "all"),
+			row.Count, row.PerSecond, row.P50, row.P99, row.P999, row.Max, row.Retries, row.Wrong, row.Errors)
 	}
 	cpu, clients, seconds := 0.0, 0.0, 0.0
 	for _, p := range r.Phases {
@@ -117,11 +128,11 @@ func WriteText(w io.Writer, r outcome.Run) error {
 		clients, seconds = clients+p.ClientCPU, seconds+p.Seconds
 	}
 	if seconds > 0 {
-		servers := "servers do not tell their CPU"
+		servers := "server CPU not measured"
 		if cpu > 0 {
 			servers = fmt.Sprintf("servers %.2f cores, %s", cpu/1e6/seconds, costText(r.Phases))
 		}
-		fmt.Fprintf(&b, "%s; clients %.2f cores; of %d\n", servers, clients/1e6/seconds, r.Environment.CPUs)
+		fmt.Fprintf(&b, "%s; clients %.2f cores; this machine has %d\n", servers, clients/1e6/seconds, r.Environment.CPUs)
 	}
 	if cpu > 0 && r.DeferredCPU > 0 {
 		fmt.Fprintf(&b, "%.1f µs per operation with deferred work\n", outcome.CPUPerOperation(r.Phases...)*(1+r.DeferredCPU/cpu))
@@ -150,9 +161,9 @@ func perSecond(p outcome.Phase) float64 { return float64(p.Successes()) / max(p.
 // costText formats the server CPU time per operation.
 func costText(phases []outcome.Phase) string {
 	if cost := outcome.CPUPerOperation(phases...); cost > 0 {
-		return fmt.Sprintf("%.1f µs an operation", cost)
+		return fmt.Sprintf("%.1f µs per operation", cost)
 	}
-	return "not told"
+	return "not measured"
 }
 
 // describe summarises a run's settings in one line.
@@ -162,7 +173,7 @@ func describe(r outcome.Run) string {
 	if s.Rate > 0 {
 		text += fmt.Sprintf(", %.0f/s offered", s.Rate)
 	}
-	text += fmt.Sprintf(", %d people", s.People)
+	text += fmt.Sprintf(", %d patients", s.People)
 	if s.NationalDensity {
 		text += " at national density"
 	}
@@ -173,7 +184,7 @@ func describe(r outcome.Run) string {
 		text += ", " + s.Freshness
 	}
 	if len(s.Links) > 0 {
-		text += ", data centres apart"
+		text += ", simulated delays between data centres"
 	}
 	return text
 }
