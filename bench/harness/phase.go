@@ -45,11 +45,12 @@ func (s *Stage) RunTurns(ctx context.Context, turns int) error {
 // Calibrate measures the capacity in a closed loop of length d, and sets the rate of [Stage.RunTurns] to a share of
 // it. It returns that rate. The closed loop is not added to the run's phases.
 func (s *Stage) Calibrate(ctx context.Context, share float64, d time.Duration) (float64, error) {
+	earlier := s.run.Phases
 	phase, err := s.runInterval(ctx, interval{names: []string{"capacity"}, length: d, warm: true})
+	s.run.Phases = earlier
 	if err != nil {
 		return 0, err
 	}
-	s.run.Phases = s.run.Phases[:len(s.run.Phases)-1]
 	if phase.Successes() == 0 {
 		return 0, errors.New("harness: cannot measure the capacity: no request succeeded")
 	}
@@ -101,6 +102,9 @@ func (s *Stage) runInterval(ctx context.Context, in interval) (outcome.Phase, er
 	stop()
 	observers.Wait()
 	if err != nil {
+		if s.plan.Load.Generators > 1 { // the other generators' results include this load
+			s.endPhase(ctx, in.names[0], in.rate, start)
+		}
 		return outcome.Phase{}, errors.Join(err, stopFaults())
 	}
 	s.endPhase(ctx, in.names[0], in.rate, start)

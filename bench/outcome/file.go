@@ -1,18 +1,22 @@
 package outcome
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // maxFileBytes limits a result file. An hour's timeline takes a few hundred kilobytes.
 const maxFileBytes = 256 << 20
 
 // ErrFormat means that a file is malformed or has an unsupported version.
-var ErrFormat = errors.New("outcome: the file does not hold a run of this form")
+var ErrFormat = errors.New("the file has no valid benchmark results")
 
 // Write writes the run as JSON.
 func (r Run) Write(w io.Writer) error {
@@ -22,15 +26,51 @@ func (r Run) Write(w io.Writer) error {
 	return e.Encode(r)
 }
 
-// read parses the output of Write, or returns ErrFormat.
+// linePrefix precedes the results in a log.
+const linePrefix = "results: "
+
+// WriteLine writes the run as one line, which ReadFile finds among the other lines of a log.
+func (r Run) WriteLine(w io.Writer) error {
+	r.Format = Format
+	text, err := json.Marshal(r)
+	if err == nil {
+		_, err = fmt.Fprintf(w, "%s%s\n", linePrefix, text)
+	}
+	return err
+}
+
+// read parses the output of Write or a log with the output of WriteLine, or returns ErrFormat.
 func read(from io.Reader) (r Run, err error) {
-	if err := json.NewDecoder(io.LimitReader(from, maxFileBytes)).Decode(&r); err != nil {
+	// PowerShell saves redirected output as UTF-16.
+	text, err := io.ReadAll(transform.NewReader(io.LimitReader(from, maxFileBytes), unicode.BOMOverride(transform.Nop)))
+	if err != nil {
+		return Run{}, err
+	}
+	marker := []byte(linePrefix + `{"format":`)
+	if n := bytes.Count(text, marker); n > 1 {
+		return Run{}, fmt.Errorf("%w: it has the output of %d runs; save each in its own file", ErrFormat, n)
+	} else if n == 1 {
+		text = text[bytes.Index(text, marker)+len(linePrefix):]
+	}
+	if err := json.NewDecoder(bytes.NewReader(text)).Decode(&r); err != nil {
 		return Run{}, fmt.Errorf("%w: %w", ErrFormat, err)
 	}
-	if r.Format != Format {
-		return Run{}, fmt.Errorf("%w: it says form %d, not %d", ErrFormat, r.Format, Format)
+	if err := r.validate(); err != nil {
+		return Run{}, fmt.Errorf("%w: %w", ErrFormat, err)
 	}
 	return r, nil
+}
+
+func (r Run) validate() error {
+	switch g := r.Generator; {
+	case r.Format != Format:
+		return fmt.Errorf("its format is %d, not %d", r.Format, Format)
+	case g != nil && (g.Index < 0 || g.Index >= g.Count || g.Count > MaxGenerators):
+		return fmt.Errorf("there is no generator %d of %d", g.Index, g.Count)
+	case r.Seconds() < 0:
+		return errors.New("its length is negative")
+	}
+	return nil
 }
 
 // ReadFile reads a run from a file.

@@ -23,6 +23,18 @@ type Run struct {
 	Marks []FaultMarker `json:"marks,omitempty"`
 	// Findings lists warnings about the run's validity, such as an overloaded client or a crashed server.
 	Findings []string `json:"findings,omitempty"`
+	// If set, Generator identifies these results as one part of a larger run.
+	Generator *Generator `json:"generator,omitempty"`
+	// Parts is set by Merge, and has an entry for each generator.
+	Parts []Part `json:"-"`
+}
+
+// Seconds returns the measured time.
+func (r Run) Seconds() (seconds float64) {
+	for _, p := range r.Phases {
+		seconds += p.Seconds
+	}
+	return seconds
 }
 
 // Environment is where a run was made.
@@ -94,7 +106,7 @@ type Phase struct {
 	// Rate is the offered operations per second, or 0 for a closed loop.
 	Rate    float64 `json:"rate_per_s,omitempty"`
 	Clients int     `json:"clients"`
-	// Operations are counted by name and data centre.
+	// Operations are counted by name and data centre, and in a merged run also by generator.
 	Operations []Operation `json:"operations"`
 	// Servers are the system's processes.
 	Servers []Process `json:"servers,omitempty"`

@@ -55,6 +55,14 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 			b.WriteString(measured(r) + " ")
 		}
 		fmt.Fprintf(&b, "%s.\n\n", resultOf(r))
+		if table := generatorTable(r); table != nil {
+			line(table[0]...)
+			b.WriteString(strings.Repeat("|---", len(table[0])) + "|\n")
+			for _, row := range table[1:] {
+				line(row...)
+			}
+			b.WriteString("\n")
+		}
 		if differ(r.Phases) {
 			b.WriteString("| phase | offered/s | completed/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
 			for _, p := range r.Phases {

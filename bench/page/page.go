@@ -43,6 +43,7 @@ type shownRun struct {
 	Result         result
 	Facts          [][2]string
 	Findings       []string
+	Generators     [][]string
 	Rows           []row
 	DataCentres    []row
 	Phases         [][7]string
@@ -53,7 +54,7 @@ type shownRun struct {
 
 func show(i int, r outcome.Run) shownRun {
 	s := shownRun{Title: fmt.Sprintf("%d. %s", i+1, describe(r)), Started: r.Environment.Started.Format(time.RFC3339), Findings: r.Findings, Result: resultOf(r),
-		Rows: rows(r.Phases, false), Command: r.Settings.Command}
+		Rows: rows(r.Phases, false), Command: r.Settings.Command, Generators: generatorTable(r)}
 	if several(r) {
 		s.DataCentres = rows(r.Phases, true)
 	}

@@ -107,6 +107,7 @@ func milliseconds(d time.Duration) string {
 func WriteText(w io.Writer, r outcome.Run) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n%s\n", resultOf(r), describe(r))
+	writeGenerators(&b, r)
 	if len(r.Phases) > 1 && differ(r.Phases) {
 		fmt.Fprintf(&b, "%-12s %10s %10s %9s %9s %10s %8s\n", "", "offered/s", "ops/s", "p50 ms", "p99 ms", "CPU µs/op", "unsent")
 		for _, p := range r.Phases {
@@ -127,7 +128,7 @@ func WriteText(w io.Writer, r outcome.Run) error {
 		}
 		clients, seconds = clients+p.ClientCPU, seconds+p.Seconds
 	}
-	if seconds > 0 {
+	if seconds > 0 && r.Parts == nil {
 		servers := "server CPU not measured"
 		if cpu > 0 {
 			servers = fmt.Sprintf("servers %.2f cores, %s", cpu/1e6/seconds, costText(r.Phases))
@@ -170,6 +171,9 @@ func costText(phases []outcome.Phase) string {
 func describe(r outcome.Run) string {
 	s := r.Settings
 	text := fmt.Sprintf("%s: %s over %s, %d clients", s.System, s.Workload, s.Client, s.Clients)
+	if r.Parts != nil {
+		text += fmt.Sprintf(", %d generators", len(r.Parts))
+	}
 	if s.Rate > 0 {
 		text += fmt.Sprintf(", %.0f/s offered", s.Rate)
 	}

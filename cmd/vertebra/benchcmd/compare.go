@@ -20,24 +20,6 @@ import (
 	"vertebra/cmd/vertebra/textfile"
 )
 
-func (p *benchProgram) benchReportCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "report FILE...",
-		Short: "Print benchmark results as a table, or write a self-contained HTML report",
-		Args:  cobra.MinimumNArgs(1),
-	}
-	html := cmd.Flags().String("html", "", "write an HTML report to this file")
-	markdown := cmd.Flags().Bool("markdown", false, "print Markdown tables instead of plain text")
-	cmd.RunE = cli.WithExitStatus(func(_ *cobra.Command, files []string) error {
-		runs, err := readRuns(files)
-		if err != nil {
-			return err
-		}
-		return p.saveRuns(runSettings{HTML: *html, markdown: *markdown}, runs)
-	})
-	return cmd
-}
-
 func readRuns(files []string) (runs []outcome.Run, err error) {
 	for _, file := range files {
 		r, err := outcome.ReadFile(file)

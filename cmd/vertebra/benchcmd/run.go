@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -20,7 +19,6 @@ import (
 	"vertebra/bench/faults/scenarios"
 	"vertebra/bench/harness"
 	"vertebra/bench/outcome"
-	"vertebra/bench/page"
 	"vertebra/cmd/vertebra/cli"
 )
 
@@ -61,6 +59,8 @@ type runSettings struct {
 	Token    string        `koanf:"token"`
 	JSON     string        `koanf:"json"`
 	HTML     string        `koanf:"html"`
+
+	Generator generatorSettings `koanf:",squash"`
 	// markdown is set only by bench report.
 	markdown bool
 }
@@ -84,6 +84,9 @@ response. With --rate, operations arrive on schedule even if all clients are bus
 includes the wait. --steps runs several rates. --search finds the highest rate that meets
 --p99-reads and --p99-writes.
 
+To run several generators, give them the same --generators and --start-at, and each its own
+--generator. --rate and --clients apply to each one. 'vertebra bench report' merges their results.
+
 Writes leave work behind. --drain 15s counts CPU time until the nodes are idle again, which
 includes duplicate checks and indexing; --drain 80s also includes removing old versions. Use
 --warm-up 0s with it, or the work that the warm-up leaves behind is counted too.
@@ -100,6 +103,7 @@ be sustained.`,
 	}
 	flags := cmd.Flags()
 	addRunFlags(flags)
+	addGeneratorFlags(flags)
 	flags.StringSlice("steps", nil, "rates to run in sequence")
 	flags.Float64("capacity-share", 0, "measure the capacity in a closed loop, then offer this share of it, such as 0.5")
 	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
@@ -114,9 +118,13 @@ be sustained.`,
 	flags.StringSlice("admin", nil, "admin addresses of the --http nodes, in the same order")
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN; if empty, requests carry gateway headers")
 	flags.String("binary", "", "vertebra binary to run (default this one)")
-	flags.String("json", "", "write the results to this file")
+	flags.String("json", "", "write the results to this file, or with - as the last line of the output")
 	flags.String("html", "", "write an HTML report to this file")
-	cmd.RunE = cli.WithSettings(p.Program, func(s *runSettings) (harness.Plan, error) { return s.plan(p) }, p.runWorkload)
+	cmd.RunE = cli.WithSettings(p.Program, func(s *runSettings) (harness.Plan, error) {
+		plan, err := s.plan(p)
+		invalid := s.planGenerator(&plan)
+		return plan, errors.Join(err, errors.Join(invalid...))
+	}, p.runWorkload)
 	return cmd
 }
 
@@ -233,11 +241,13 @@ func (p *benchProgram) runWorkload(ctx context.Context, s runSettings, plan harn
 	if err != nil {
 		return err
 	}
-	if err = p.runPhases(ctx, s, stage, plan); err == nil && s.Drain > 0 {
-		err = stage.Drain(ctx, s.Drain)
-	}
-	seen := stage.Run()
-	if err = errors.Join(err, stage.Close()); len(seen.Phases) == 0 {
+	seen, err := stage.RunGenerator(ctx, s.Generator.generator(), func() error {
+		if err := p.runPhases(ctx, s, stage, plan); err != nil || s.Drain == 0 {
+			return err
+		}
+		return stage.Drain(ctx, s.Drain)
+	})
+	if err = errors.Join(err, stage.Close()); len(seen.Phases) == 0 && seen.Generator == nil {
 		return err
 	}
 	if err := errors.Join(err, p.saveRuns(s, []outcome.Run{seen})); err != nil {
@@ -309,25 +319,6 @@ func parseRate(text string) (rate float64, err error) {
 		return 0, fmt.Errorf("%q is not a rate between 0 and %d", text, maxRate)
 	}
 	return rate, nil
-}
-
-// saveRuns prints the runs and writes the requested report files.
-func (p *benchProgram) saveRuns(s runSettings, runs []outcome.Run) error {
-	var failed []error
-	if s.markdown {
-		failed = append(failed, page.WriteMarkdown(p.Stdout, runs))
-	} else {
-		for _, r := range runs {
-			failed = append(failed, page.WriteText(p.Stdout, r), outcome.WriteRecoveries(p.Stdout, r))
-		}
-	}
-	if s.JSON != "" {
-		failed = append(failed, p.WriteOutput(s.JSON, runs[0].Write))
-	}
-	if s.HTML != "" {
-		failed = append(failed, p.WriteOutput(s.HTML, func(w io.Writer) error { return page.Write(w, runs) }))
-	}
-	return errors.Join(failed...)
 }
 
 // RunError returns an error if any operation failed or could not be sent. If rates is true, the run was probing for the
