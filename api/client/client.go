@@ -48,13 +48,18 @@ func New(ctx context.Context, config Config) (*Client, error) {
 }
 
 func (c *Client) connect(ctx context.Context) error {
+	// With nothing to choose from, a health check serves only to make a sign-in at a wrong address fail at once.
+	fixed := c.pool.config.DisableDiscovery && len(c.pool.config.Endpoints) == 1
+	if fixed && c.session.signer == nil {
+		return nil
+	}
 	// The short timeout keeps one dead endpoint from delaying the start. The long one allows for a slow network.
 	if c.pool.probeAll(ctx, probeTimeout) != nil {
 		if err := c.pool.probeAll(ctx, c.pool.config.AttemptTimeout); err != nil {
 			return fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 	}
-	if _, err := c.Token(ctx); err != nil {
+	if _, err := c.Token(ctx); err != nil || fixed {
 		return err
 	}
 	d := &discovery{client: c}

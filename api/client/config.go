@@ -20,8 +20,8 @@ const maxTimeout = 12 * time.Hour
 
 // Config configures a Client. Only Endpoints is required.
 type Config struct {
-	// Endpoints lists the HTTP addresses of nodes or load balancers of one cluster, as https://HOST:PORT. Plain http is
-	// accepted only for loopback addresses.
+	// Endpoints lists the HTTP addresses of nodes or load balancers of one cluster, as https://HOST:PORT. A proxy's
+	// address may have a base path. Plain http is accepted only for loopback addresses.
 	Endpoints []string
 	// If set, TLS has the trusted CAs and the client certificate. It applies to configured and discovered nodes alike.
 	TLS *tls.Config
@@ -30,6 +30,10 @@ type Config struct {
 	// EndpointsOnly stops the client from connecting to the other nodes that it discovers. It is implied if the client
 	// cannot verify their identity, which is the case with plain http and with TLS.InsecureSkipVerify.
 	EndpointsOnly bool
+	// DisableDiscovery stops the client from requesting the list of nodes, which is an audited operation. The client then
+	// uses only the endpoints, and chooses among them by health and distance alone. With a single endpoint, it makes no
+	// background requests, Node.Ready is meaningless, and New connects only if it has to sign in.
+	DisableDiscovery bool
 	// Timeout limits a request with all its retries. The default is one minute, and the maximum is 12 hours.
 	Timeout time.Duration
 	// AttemptTimeout limits one attempt, including the transfer of its bodies. The default is 15 seconds.
@@ -93,11 +97,11 @@ func (c Config) normalize() (Config, error) {
 	return c, nil
 }
 
-// parseEndpoint checks a configured or discovered address, and returns a URL with only a scheme and a host.
+// parseEndpoint checks a configured or discovered address, and returns a URL with only a scheme, a host and a path.
 func parseEndpoint(endpoint string) (*url.URL, error) {
-	u, err := url.Parse(strings.TrimSuffix(endpoint, "/"))
+	u, err := url.Parse(strings.TrimRight(endpoint, "/"))
 	if err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" ||
-		*u != (url.URL{Scheme: u.Scheme, Host: u.Host}) {
+		*u != (url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}) {
 		return nil, fmt.Errorf("client: endpoint %q is not of the form https://HOST:PORT", endpoint)
 	}
 	if u.Scheme == "http" && !isLoopback(u) {

@@ -68,7 +68,7 @@ func (d *discovery) run(ctx context.Context) {
 func (d *discovery) fetchNodes(ctx context.Context, maxAttempts int) {
 	p, s := d.client.pool, d.client.session
 	req, err := Request{Path: nodesPath}.prepare(s.credentials.Header, nil)
-	if err != nil || time.Now().Before(d.nextFetch) {
+	if err != nil || p.config.DisableDiscovery || time.Now().Before(d.nextFetch) {
 		return
 	}
 	c := &call{req: req, session: s, maxAttempts: maxAttempts}
@@ -98,7 +98,8 @@ func parseMembers(source string, body []byte) map[string]member {
 	}
 	members := map[string]member{}
 	for _, m := range list.Nodes[:min(len(list.Nodes), maxMembers)] {
-		if u, err := parseEndpoint(from.Scheme + "://" + m.HTTP); err == nil && (isLoopback(from) || !isLoopback(u)) {
+		u, err := parseEndpoint(from.Scheme + "://" + m.HTTP)
+		if err == nil && u.Path == "" && (isLoopback(from) || !isLoopback(u)) {
 			members[u.String()] = m
 		}
 	}

@@ -188,7 +188,7 @@ func (p *pool) send(ctx context.Context, endpoint string, req Request,
 	if err != nil {
 		return nil, sentAt, errors.Join(ErrInvalid, err)
 	}
-	out.URL.Path, out.URL.RawQuery, out.Header = req.Path, req.Query.Encode(), req.Header
+	out.URL.Path, out.URL.RawQuery, out.Header = out.URL.Path+req.Path, req.Query.Encode(), req.Header
 	resp, err := p.transport.RoundTrip(out)
 	sentAt, _ = connected.Load().(time.Time)
 	if err != nil {

@@ -69,6 +69,20 @@ func TestClientWorksWithoutDiscovery(t *testing.T) {
 	})
 }
 
+func TestDiscoveryCanBeDisabled(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fakeCluster) {
+		f.config.DisableDiscovery = true
+		f.kill(n1)
+		c := f.connect() // a single endpoint is not checked
+		f.start(n1)
+		f.expectHosts(c, write, n1)
+		f.config.Endpoints = append(f.config.Endpoints, "https://"+n2)
+		if nodes := f.connect().Nodes(); len(nodes) != 2 || nodes[1] != (Node{Endpoint: "https://" + n2, Ready: true}) {
+			t.Errorf("got %v, want only the endpoints and their health", nodes)
+		}
+	})
+}
+
 func TestUnverifiedNodesReceiveNothing(t *testing.T) {
 	const wrongName = "n4.example.org:1"
 	for name, tc := range map[string]struct {

@@ -1,14 +1,12 @@
 package adminapi
 
 import (
-	"cmp"
 	"context"
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -22,7 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"vertebra/api/framework/access"
+	"vertebra/api/client"
 	"vertebra/api/server/tokens"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
@@ -42,7 +40,7 @@ var errNoToken = errors.New("no token")
 
 // NewSignIn checks the flags of a command that signs in, and returns a function that gets a new token at each call.
 func NewSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Context) (string, error), error) {
-	endpoint, err := url.Parse(strings.TrimSuffix(strings.TrimRight(base, "/"), tokens.Path) + tokens.Path)
+	endpoint, err := url.Parse(strings.TrimSuffix(strings.TrimRight(base, "/"), tokens.Path))
 	switch {
 	case keyFile == "":
 		return nil, &cli.SettingError{Name: "key", Reason: "is required: the file that `vertebra access key new` wrote"}
@@ -55,51 +53,49 @@ func NewSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Co
 	if err != nil {
 		return nil, &cli.SettingError{Name: "key", Reason: err.Error()}
 	}
-	transport := &http.Transport{DisableKeepAlives: true}
+	config := client.Config{
+		Endpoints: []string{endpoint.String()}, DisableDiscovery: true, Timeout: ClusterCallTimeout,
+		Credentials: client.Credentials{APIKey: apiKey, Key: key, KeyID: kid},
+	}
 	if certificates != "" {
-		if transport.TLSClientConfig, err = certs.Client(certificates, certs.Gateway); err != nil {
+		if config.TLS, err = certs.Client(certificates, certs.Gateway); err != nil {
 			return nil, &cli.SettingError{Name: "certs", Reason: err.Error()}
 		}
 	}
-	client := http.Client{Transport: transport, Timeout: ClusterCallTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	_, thumbprint := access.PublicJWK(&key.PublicKey)
 	return func(ctx context.Context) (string, error) {
-		form, err := access.SignTokenRequest(key, cmp.Or(kid, thumbprint), apiKey, endpoint.String(), time.Now())
+		// A reused client would return its cached token, which could expire during a stream.
+		c, err := client.New(ctx, config)
 		if err != nil {
-			return "", err
+			return "", explainSignIn(err, endpoint.String()+tokens.Path)
 		}
-		request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint.String(), strings.NewReader(form.Encode()))
-		if err != nil {
-			return "", err
-		}
-		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		answer, err := client.Do(request)
-		if err != nil {
-			return "", fmt.Errorf("%w: check that --url is a node's HTTP port and that --certs has the certificates for it", err)
-		}
-		defer answer.Body.Close()
-		said, err := io.ReadAll(io.LimitReader(answer.Body, MaxClusterBytes))
-		if token := gjson.GetBytes(said, "access_token").Str; token != "" || err != nil {
-			return token, err
-		}
-		refusal := gjson.GetBytes(said, "error_description").Str
-		if answer.StatusCode >= http.StatusInternalServerError || answer.StatusCode == http.StatusTooManyRequests {
-			return "", fmt.Errorf("%s returned %s: %s", endpoint, answer.Status, refusal)
-		}
-		switch { // translate an error about a JWT claim into advice about the flags
-		case refusal == "":
-			refusal = "check that --url is the HTTP port of a node that runs with --access strict"
-		case strings.Contains(refusal, "'aud'"):
-			refusal += " (--url is neither the node's own address nor one of its --public-url)"
-		case strings.Contains(refusal, "'iss'"):
-			refusal += " (no application has this API key)"
-		case strings.Contains(refusal, "'kid'"):
-			refusal += " (the application has no such key; a key from `access key add` needs --kid)"
-		case strings.Contains(refusal, "'exp'"):
-			refusal += " (this machine's clock and the cluster's differ by minutes)"
-		}
-		return "", fmt.Errorf("%w: %s returned %s: %s", errNoToken, endpoint, answer.Status, refusal)
+		defer c.Close()
+		return c.Token(ctx)
 	}, nil
+}
+
+// explainSignIn adds advice about the flags to the error of a sign-in. A rejection matches errNoToken.
+func explainSignIn(err error, endpoint string) error {
+	failure, ok := errors.AsType[*client.Error](err)
+	if !ok || failure.Response.Status == 0 {
+		return fmt.Errorf("%w: check that --url is a node's HTTP port and that --certs has the certificates for it", err)
+	}
+	code, reason := failure.Response.Status, gjson.GetBytes(failure.Response.Body, "error_description").Str
+	response := fmt.Sprintf("%s returned %d %s", endpoint, code, http.StatusText(code))
+	switch {
+	case !errors.Is(err, client.ErrUnauthenticated):
+		return fmt.Errorf("%s: %s", response, reason)
+	case reason == "":
+		reason = "check that --url is the HTTP port of a node that runs with --access strict"
+	case strings.Contains(reason, "'aud'"):
+		reason += " (--url is neither the node's own address nor one of its --public-url)"
+	case strings.Contains(reason, "'iss'"):
+		reason += " (no application has this API key)"
+	case strings.Contains(reason, "'kid'"):
+		reason += " (the application has no such key; a key from `access key add` needs --kid)"
+	case strings.Contains(reason, "'exp'"):
+		reason += " (this machine's clock and the cluster's differ by minutes)"
+	}
+	return fmt.Errorf("%w: %s: %s", errNoToken, response, reason)
 }
 
 // SignedStreams gets a new token for each load stream and cancels the stream before the token expires. The loader then
