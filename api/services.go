@@ -14,6 +14,7 @@ import (
 	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/registry"
+	"vertebra/api/server/release"
 	"vertebra/api/server/tokens"
 	"vertebra/api/services/batchtrace"
 	"vertebra/api/services/bulk"
@@ -69,7 +70,7 @@ func services(e *Edge) edge.Services {
 		AcceptsUnidentified: acceptsUnidentified, EReferralsSince: cluster.VersionChoice,
 	}
 	packs := operations.ProductLotBackfill(operations.PacksBackfill, cluster.VersionBulk)
-	prescribing := operations.Config{Signatures: e.config.Signatures, Version: edge.Version(),
+	prescribing := operations.Config{Signatures: e.config.Signatures, Version: release.Tag,
 		Backfills: []service.Backfill{packs, operations.ProductLotBackfill("numeric-lots", cluster.VersionNumericLots)}}
 	all := e.List(
 		patients,

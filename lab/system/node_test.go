@@ -12,7 +12,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +24,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/server/release"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
@@ -337,17 +337,8 @@ func TestCheckCommand(t *testing.T) {
 }
 
 func TestVersion(t *testing.T) {
-	info := &debug.BuildInfo{Main: debug.Module{Version: "v1.2.3"}, Settings: []debug.BuildSetting{
-		{Key: "vcs.revision", Value: "0123456789abcdef0123"}, {Key: "vcs.time", Value: "2026-11-20T12:00:00Z"}, {Key: "vcs.modified", Value: "true"},
-	}}
-	if got, want := cli.BuildVersion(info), "vertebra v1.2.3 0123456789ab (modified) 2026-11-20T12:00:00Z"; got != want {
-		t.Errorf("got  %s\nwant %s", got, want)
-	}
-	if got := cli.BuildVersion(nil); got != "vertebra (unknown)" {
-		t.Errorf("got %s", got)
-	}
 	p := newTestProgram()
-	if p.Run(t.Context(), []string{"version"}) != 0 || !strings.HasPrefix(p.out.String(), "vertebra ") {
+	if p.Run(t.Context(), []string{"version"}) != 0 || !strings.HasPrefix(p.out.String(), "vertebra "+release.Tag) {
 		t.Errorf("printed %q", p.out.String())
 	}
 }

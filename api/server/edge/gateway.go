@@ -21,6 +21,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/server/backend"
+	"vertebra/api/server/release"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -207,7 +208,7 @@ func (g *gateway) ping(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	x.echoIDs()
 	w.Header().Set(headerCacheControl, "no-store")
 	w.Header().Set(headerContentType, "application/json")
-	b := thisBuild()
+	commit := release.Current().Commit
 	var checks json.RawMessage
 	if strings.HasSuffix(r.URL.Path, "/_status") {
 		checks = json.RawMessage(`{"healthcheck":{"status":"pass"}}`)
@@ -219,7 +220,7 @@ func (g *gateway) ping(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		ReleaseID string          `json:"releaseId"`
 		CommitID  string          `json:"commitId"`
 		Checks    json.RawMessage `json:"checks,omitempty"`
-	}{"pass", b.version, b.commit, b.version, b.commit, checks})
+	}{"pass", release.Tag, commit, release.Tag, commit, checks})
 }
 
 // body reads the whole request body. Reading it in the marshaler would lose the type of any error.

@@ -6,6 +6,7 @@ import (
 
 	"vertebra/api/fhir/capability"
 	"vertebra/api/framework/service"
+	"vertebra/api/server/release"
 	"vertebra/api/server/tokens"
 )
 
@@ -28,7 +29,7 @@ func statementOf(s service.Module, prefix string, streams *routeServer) func() c
 				}
 			}
 		}
-		return capability.Statement{Details: s.API.Capability, Service: s.Name, FHIRVersion: version, Routes: routes, SoftwareVersion: Version()}
+		return capability.Statement{Details: s.API.Capability, Service: s.Name, FHIRVersion: version, Routes: routes, SoftwareVersion: release.Tag}
 	})
 }
 

@@ -21,6 +21,7 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/api/server/edge/unary"
 	"vertebra/api/server/quota"
+	"vertebra/api/server/release"
 	"vertebra/api/server/tokens"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
@@ -60,7 +61,8 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	}
 	node, err := cluster.Start(ctx, ports.services.Configure(cluster.Config{
 		NodeID: s.NodeID, DataCentre: s.DataCentre, Dir: s.Data, FS: s.Lab.fs(), Shards: s.Shards,
-		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: cli.Revision(), HoldVersion: s.HoldVersion,
+		Voters: s.Replicas, ReadingCentres: s.ReadingCentres, Version: release.Current().Short(),
+		HoldVersion:     s.HoldVersion,
 		ElectionTimeout: s.ElectionTimeout, Logger: with.Log, Network: network, Clock: s.Clock,
 		ReadLeases: s.ReadLeases == cli.LeasesAlways, AutoLeases: s.ReadLeases.Chosen() == "",
 		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Exchange: quotaExchange(ports.quotas),

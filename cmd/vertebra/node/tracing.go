@@ -15,6 +15,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
+	"vertebra/api/server/release"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
 )
@@ -54,7 +55,8 @@ func Tracing(ctx context.Context, s Settings, log *slog.Logger) (trace.Tracer, f
 		sdktrace.WithSampler(sdktrace.ParentBased(sampler{sdktrace.TraceIDRatioBased(tracedShare)})),
 		sdktrace.WithResource(resource.NewSchemaless(
 			attribute.String("service.name", "vertebra"), attribute.String("service.instance.id", s.NodeID),
-			attribute.String("service.version", cli.Revision()), attribute.String("vertebra.data_centre", s.DataCentre))),
+			attribute.String("service.version", release.Current().Short()),
+			attribute.String("vertebra.data_centre", s.DataCentre))),
 	)
 	return provider.Tracer("vertebra"), provider.Shutdown, nil
 }
