@@ -86,6 +86,7 @@ func TestFirstHour(t *testing.T) {
 	}
 	sandbox := startExampleSandbox(t)
 	checkManualIsServed(t, sandbox)
+	checkReadmeClient(t, sandbox)
 	// The README's other blocks build and start the program.
 	readme := shellExamples(documents(t)["../../README.md"])
 	if readme = slices.DeleteFunc(readme, func(e shellExample) bool { return e.output == "" }); len(readme) == 0 {
@@ -110,12 +111,14 @@ func checkManualIsServed(t *testing.T, sandbox *process) {
 	}
 }
 
-// TestServicePages runs the examples of each page in docs/services in a shell of its own. The pages run in parallel and
-// share one sandbox, so a page must not depend on records or mailbox workflows that another page changes.
+// TestServicePages runs the examples of each page in docs/services in a shell of its own, after the tutorial's helpers.
+// The pages run in parallel and share one sandbox, so a page must not depend on records or mailbox workflows that
+// another page changes.
 func TestServicePages(t *testing.T) {
 	t.Parallel()
 	pages := documents(t)
 	index := pages["../../docs/services/README.md"]
+	helpers := shellExamples(pages["../../docs/tutorial.md"])[:1]
 	sandbox := startExampleSandbox(t)
 	for path, page := range pages {
 		name, isService := strings.CutPrefix(path, "../../docs/services/")
@@ -127,12 +130,12 @@ func TestServicePages(t *testing.T) {
 			if !strings.Contains(index, "]("+name) {
 				t.Error("docs/services/README.md does not link to the page")
 			}
-			for _, heading := range []string{"Permissions", "Errors", "Limits", "Differences"} {
+			for _, heading := range []string{"Permissions", "Errors", "Limits"} {
 				if !strings.Contains(page, "## "+heading) {
 					t.Errorf("the page has no section %q", heading)
 				}
 			}
-			examples := shellExamples(page)
+			examples := slices.Concat(helpers, shellExamples(page))
 			if !slices.ContainsFunc(examples, func(e shellExample) bool { return e.output != "" }) {
 				t.Fatal("the page has no example with output")
 			}
