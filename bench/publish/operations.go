@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
 	"strconv"
@@ -17,11 +18,31 @@ func (r *results) metrics(file string) string {
 			value, err := strconv.ParseFloat(fields[i-1], 64)
 			r.err = errors.Join(r.err, err)
 			if name, _, _ := strings.Cut(fields[0], "-"); !strings.HasSuffix(fields[i], "/op") {
-				t.row("`"+name+"`", fields[i], value)
+				t.row("`"+name+"`", measurementName(fields[i]), value)
 			}
 		}
 	}
 	return t.String()
+}
+
+// measurementName describes the unit of a Go benchmark's metric to a reader.
+func measurementName(unit string) string {
+	names := map[string]string{
+		"cpu-µs/timer":                 "CPU per timer, µs",
+		"other-timer-max-ms":           "longest delay of another timer, ms",
+		"write-p99-ms":                 "write p99, ms",
+		"off-CPU-µs/read":              "CPU per read without tokens or the audit log, µs",
+		"audit-CPU-µs/read":            "CPU per read with the audit log, µs",
+		"tokens-CPU-µs/read":           "CPU per read with tokens, µs",
+		"tokens+audit-CPU-µs/read":     "CPU per read with tokens and the audit log, µs",
+		"tokens+audit+TLS-CPU-µs/read": "CPU per read with tokens, the audit log and TLS, µs",
+		"direct-µs":                    "document fetched directly, µs",
+		"proxied-µs":                   "document fetched through the proxy, µs",
+		"read-while-stuck-µs":          "read beside stuck requests, µs",
+		"read-µs":                      "read alone, µs",
+		"median-ms":                    "latency, ms",
+	}
+	return cmp.Or(names[unit], unit)
 }
 
 // groupResult matches a line of the benchmarks of large groups. It captures the group, its size, the request and the CPU

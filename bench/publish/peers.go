@@ -3,7 +3,10 @@ package main
 import "vertebra/bench/page"
 
 // peerReport is the part of a report of bench/peers that the tables need. That program is a separate module.
-type peerReport struct{ Results, Shapes []peerResult }
+type peerReport struct {
+	Results, Shapes []peerResult
+	Seconds         float64 // of each turn
+}
 
 type peerResult struct {
 	System, Shape, Through string
@@ -32,7 +35,8 @@ func (r *results) peers() string {
 		{"read", "read, unary"}, {"read-stream", "read, streamed"},
 		{"write", "write, unary"}, {"write-stream", "write, streamed"}, {"patch", "FHIR PATCH"},
 	} {
-		all := decode[peerReport](r, "peers-"+run.file).Results
+		report := decode[peerReport](r, "peers-"+run.file)
+		all := report.Results
 		for _, p := range all {
 			var relative any = "-"
 			for _, etcd := range all {
@@ -40,7 +44,7 @@ func (r *results) peers() string {
 					relative = p.PerSecond / etcd.PerSecond
 				}
 			}
-			t.row(run.title, p.name(), p.PerSecond, p.P99/1000, p.CPU, relative)
+			t.row(run.title, p.name(), p.PerSecond, p99Cell(p.P99/1000, p.PerSecond*report.Seconds), p.CPU, relative)
 			bars = append(bars, page.Bar{Group: run.title, Name: p.name(), Value: p.PerSecond})
 		}
 	}

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+	"time"
+
+	"vertebra/bench/matches"
 )
 
 func TestFill(t *testing.T) {
@@ -51,8 +54,13 @@ func TestPageHasEveryTableAndChart(t *testing.T) {
 }
 
 func TestRows(t *testing.T) {
+	trace := matches.TraceResult{By: "misspelt name", Rows: 50, Right: 40, Wrong: 1, Took: 2 * time.Second, MemoryGrowth: 3 << 20}
+	deaths := matches.RegistrationResult{
+		Kind: matches.Kind{Name: "twin, no number"}, Counts: matches.Counts{Sent: 80, Right: 70, Wrong: 1, Identical: 2},
+		P50: 500 * time.Microsecond, P99: time.Second,
+	}
 	for _, test := range []struct{ table, file, content, want string }{
-		{"peers", "peers-read.json", `{"results":[{"system":"vertebra","ops_per_s":5000,"p99_us":1500,"server_cpu_us_per_op":40},
+		{"peers", "peers-read.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":5000,"p99_us":1500,"server_cpu_us_per_op":40},
 			{"system":"etcd","ops_per_s":2000}]}`, "| read, unary | Vertebra, tuned | 5,000 | 1.50 | 40.0 | 2.50 |"},
 		{"searches", "peers-trace.json", `{"shapes":[{"system":"vertebra","shape":"s","through":"api","p50_us":200},
 			{"system":"postgres","shape":"s","through":"api","p50_us":100}]}`, "| s | api | 200 | 100 |"},
@@ -61,7 +69,12 @@ func TestRows(t *testing.T) {
 			"| A/b | c-d | 5 | 1.50 | 50 | 12.0 |"},
 		{"recovery", "failover-kill.json", `[{"took":9000000000},{"took":1000000000},{"took":2000000000}]`, "median of 3 | 2.00 |"},
 		{"wan", "wan.json", `{"calls":[{"kind":"write","from":"dc2","latency":{"count":9,"p50":20,"p99":30},"failed":{"a":1,"b":2}}]}`,
-			"| write | dc2 | any | 20.0 | 30.0 | 9 | 3 |"},
+			"| write | dc2 | any | 20.0 | - | 9 | 3 |"},
+		{"wan", "wan.json", `{"calls":[{"kind":"write","latency":{"count":1000,"p99":30}}]}`, "| 30.0 | 1000 |"},
+		{"background", "overload/isolation.json", `[{"kind":"overload","alone":{"succeeded":999,"p99":1000000},
+			"beside":{"succeeded":1000,"p99":2000000}}]`, "| overload | - | 0.00 | 2.00 |"},
+		{"matching", "matching.txt", trace.String(), "| misspelt name | 50 | 40 | 1 | 25 | 3 |"},
+		{"matching", "matching.txt", deaths.String(), "| twin, no number | 80 | 70 | 1 | 2 | 7 | 0.50 | - |"},
 	} {
 		got := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}}).tables()[test.table]
 		if !strings.Contains(got, test.want) {

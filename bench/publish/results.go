@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/bench/outcome"
 	"vertebra/bench/page"
 )
 
@@ -34,7 +35,7 @@ func (r *results) tables(names ...string) map[string]string {
 		"million":    func() string { return r.workloads("demographics") },
 		"capacity":   func() string { return r.text("capacity.md") },
 		"density":    func() string { return r.text("density.md") },
-		"matching":   func() string { return "```text\n" + r.text("matching.txt") + "```" },
+		"matching":   r.matching,
 	}
 	if len(names) == 0 {
 		names = slices.Sorted(maps.Keys(builders))
@@ -92,6 +93,20 @@ func (t *table) row(cells ...any) {
 	}
 	t.WriteString("|\n")
 }
+
+// minTailRequests is the number of requests that a published p99 needs, so that at least ten requests lie beyond it.
+const minTailRequests = 1000
+
+// p99Cell returns a p99 for a table, or a dash if it rests on too few requests.
+func p99Cell[N int | int64 | float64](p99 any, requests N) any {
+	if requests < minTailRequests {
+		return "-"
+	}
+	return p99
+}
+
+// p99Of returns the cell for the p99 of a histogram.
+func p99Of(h outcome.Histogram) any { return p99Cell(h.At(99), h.Count()) }
 
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 

@@ -23,11 +23,11 @@ func (r *results) wan() string {
 			for _, n := range c.Failed {
 				failed += n
 			}
-			t.row(c.Kind, c.From, cmp.Or(c.Leader, "any"), c.Latency.P50, c.Latency.P99, c.Latency.Count, failed)
+			t.row(c.Kind, c.From, cmp.Or(c.Leader, "any"), c.Latency.P50, p99Cell(c.Latency.P99, c.Latency.Count),
+				c.Latency.Count, failed)
 			if kind == "linearizable read" && c.Leader == "dc1" {
 				group := "Client in " + c.From
 				bars = append(bars, page.Bar{Group: group, Name: "p50", Value: c.Latency.P50},
-					page.Bar{Group: group, Name: "p99", Value: c.Latency.P99},
 					page.Bar{Group: group, Name: "round trip that the lease saves", Value: c.ExpectedMs})
 			}
 		}
@@ -62,6 +62,15 @@ func failedReads(turns []turn) (n int) {
 	return n
 }
 
+// medianP99 returns the cell for the median p99 of one kind of requests over all turns.
+func medianP99(turns []turn, requests func(turn) scenarios.RequestSummary) any {
+	fewest := minTailRequests
+	for _, t := range turns {
+		fewest = min(fewest, requests(t).Succeeded)
+	}
+	return p99Cell(median(turns, func(t turn) time.Duration { return requests(t).P99 }), fewest)
+}
+
 func (r *results) background() string {
 	t := newTable("other work", "read p99 alone, ms", "read p50 beside it, ms", "read p99 beside it, ms", "failed reads", "rate of the work")
 	all := append(decode[[]turn](r, "background/isolation"), decode[[]turn](r, "overload/isolation")...)
@@ -70,9 +79,9 @@ func (r *results) background() string {
 		if len(turns) == 0 {
 			continue
 		}
-		t.row(kind, median(turns, func(t turn) time.Duration { return t.Alone.P99 }),
+		t.row(kind, medianP99(turns, func(t turn) scenarios.RequestSummary { return t.Alone }),
 			median(turns, func(t turn) time.Duration { return t.Beside.P50 }),
-			median(turns, func(t turn) time.Duration { return t.Beside.P99 }), failedReads(turns),
+			medianP99(turns, func(t turn) scenarios.RequestSummary { return t.Beside }), failedReads(turns),
 			page.Figure(median(turns, func(t turn) float64 { return t.Rate }))+" "+turns[0].Unit+"/s")
 	}
 	return t.String()
@@ -86,6 +95,6 @@ func (r *results) overload() string {
 	}
 	t.row(median(turns, func(t turn) float64 { return t.Capacity }), median(turns, func(t turn) float64 { return t.Offered }),
 		median(turns, func(t turn) float64 { return t.ThroughputAfter / t.Throughput }),
-		median(turns, func(t turn) time.Duration { return t.Writes.P99 }), changes)
+		medianP99(turns, func(t turn) scenarios.RequestSummary { return t.Writes }), changes)
 	return t.String()
 }

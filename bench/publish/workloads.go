@@ -3,6 +3,7 @@ package main
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"vertebra/bench/harness"
 	"vertebra/bench/outcome"
@@ -45,7 +46,7 @@ func (r *results) growth() string {
 	t := newTable("people", "request", "requests/s", "p50 ms", "p99 ms", "CPU µs", "failed")
 	for _, g := range decode[[]harness.GrowthResult](r, "growth") {
 		latency := g.Phase.Latency()
-		t.row(float64(g.People), requestName(g.Mix), throughput(g.Phase), latency.At(50), latency.At(99),
+		t.row(float64(g.People), requestName(g.Mix), throughput(g.Phase), latency.At(50), p99Of(latency),
 			outcome.CPUPerOperation(g.Phase), g.Phase.Wrong())
 	}
 	return t.String()
@@ -83,7 +84,7 @@ func (r *results) workloads(workloads ...string) string {
 		}
 		for _, name := range slices.Sorted(maps.Keys(names)) {
 			sum := total(phases, func(o outcome.Operation) bool { return o.Name == name })
-			t.row(workload, name, throughput(sum), sum.Latency().At(50), sum.Latency().At(99), sum.Wrong())
+			t.row(workload, name, throughput(sum), sum.Latency().At(50), p99Of(sum.Latency()), sum.Wrong())
 		}
 	}
 	return t.String()
@@ -91,18 +92,22 @@ func (r *results) workloads(workloads ...string) string {
 
 func (r *results) spine() string {
 	t := newTable("offered/s", "responses/s", "read p50 ms", "read p99 ms", "write p50 ms", "write p99 ms", "CPU µs", "failed")
-	row := func(offered any, phases ...outcome.Phase) [4]float64 {
+	row := func(offered any, phases ...outcome.Phase) []outcome.Histogram {
 		all := total(phases, func(outcome.Operation) bool { return true })
 		reads := total(phases, func(o outcome.Operation) bool { return o.Kind == outcome.KindRead }).Latency()
 		writes := total(phases, func(o outcome.Operation) bool { return o.Kind == outcome.KindWrite }).Latency()
-		ms := [4]float64{milliseconds(reads.At(50)), milliseconds(reads.At(99)), milliseconds(writes.At(50)), milliseconds(writes.At(99))}
-		t.row(offered, throughput(all), ms[0], ms[1], ms[2], ms[3], outcome.CPUPerOperation(phases...), all.Wrong()+all.Unsent)
-		return ms
+		t.row(offered, throughput(all), reads.At(50), p99Of(reads), writes.At(50), p99Of(writes),
+			outcome.CPUPerOperation(phases...), all.Wrong()+all.Unsent)
+		return []outcome.Histogram{reads, writes}
 	}
 	series := []page.Series{{Name: "reads, p50"}, {Name: "reads, p99"}, {Name: "writes, p50"}, {Name: "writes, p99"}}
 	for _, p := range decode[outcome.Run](r, "run-spine-steps").Phases {
-		for i, ms := range row(p.Rate, p) {
-			series[i].X, series[i].Y = append(series[i].X, p.Rate), append(series[i].Y, ms)
+		plot := func(s *page.Series, d time.Duration) { s.X, s.Y = append(s.X, p.Rate), append(s.Y, milliseconds(d)) }
+		for i, latency := range row(p.Rate, p) {
+			plot(&series[2*i], latency.At(50))
+			if latency.Count() >= minTailRequests {
+				plot(&series[2*i+1], latency.At(99))
+			}
 		}
 	}
 	row("closed loop", decode[outcome.Run](r, "run-spine-capacity").Phases...)
