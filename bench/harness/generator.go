@@ -23,6 +23,9 @@ func (s *Stage) RunGenerator(ctx context.Context, g outcome.Generator, measure f
 	r := s.Run()
 	if g.Count > 1 {
 		g.Origin, g.StoppedEarly = s.began.Add(waited).UTC(), err != nil
+		if time.Now().Before(g.StartAt) { // the wait was interrupted
+			g.Origin = g.StartAt
+		}
 		r = r.Shift(-int(waited.Seconds()))
 		r.Generator = &g
 	}

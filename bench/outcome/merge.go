@@ -9,6 +9,7 @@ import (
 
 const (
 	// startTolerance is how far apart generators may begin to measure. Each waits for its last warm-up request first.
+	// A long run tolerates 1% of its length.
 	startTolerance = 3 * time.Second
 	// maxStartGap is the gap beyond which two generators cannot belong to one run.
 	maxStartGap = time.Hour
@@ -97,7 +98,7 @@ func lateness(r Run, group []Run) (late time.Duration) {
 			late = max(late, start(r).Sub(start(other)))
 		}
 	}
-	if late <= startTolerance {
+	if late <= startTolerance || late.Seconds() <= r.Settings.Measure/100 {
 		return 0
 	}
 	return late

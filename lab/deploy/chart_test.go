@@ -30,6 +30,7 @@ type release struct {
 	clients, peers core.Service
 	budget         policy.PodDisruptionBudget
 	backup         batch.Job
+	generators     []batch.Job
 	custom         map[string][]map[string]any // the specs of custom resources, by kind
 }
 
@@ -67,7 +68,10 @@ func render(t *testing.T, name string, flags ...string) *release {
 		case "policy/v1 PodDisruptionBudget":
 			into = &r.budget
 		case "batch/v1 Job":
-			into = &r.backup
+			if into = &r.backup; strings.Contains(document, "vertebra/generator") {
+				r.generators = append(r.generators, batch.Job{})
+				into = &r.generators[len(r.generators)-1]
+			}
 		case "cert-manager.io/v1 Certificate", "monitoring.coreos.com/v1 ServiceMonitor",
 			"monitoring.coreos.com/v1 PrometheusRule":
 			r.custom[object.Kind] = append(r.custom[object.Kind], object.Spec)
@@ -201,7 +205,8 @@ func TestChartDoesNotBootstrapAddedNodes(t *testing.T) {
 
 // helm upgrade --reuse-values passes only the values of the installed chart.
 func TestChartAcceptsTheValuesOfItsFirstVersion(t *testing.T) {
-	got := render(t, "db", "--set=stopWaitSeconds=null,minReadySeconds=null,confirm=null,offline=null,shareMachines=null")
+	got := render(t, "db", "--set=stopWaitSeconds=null,minReadySeconds=null,confirm=null,offline=null,shareMachines=null",
+		"--set=bench=null")
 	if want := render(t, "db"); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got.nodes, want.nodes)
 	}
@@ -230,6 +235,28 @@ func TestChartMountsIssuedCertificates(t *testing.T) {
 	}
 }
 
+func TestChartRunsGeneratorsOnlyOnRequest(t *testing.T) {
+	if jobs := render(t, "db").generators; len(jobs) > 0 {
+		t.Error("the default values start a benchmark")
+	}
+	r, one := render(t, "db", everything), render(t, "db", everything, "--set=bench.indexes={2}").generators
+	if len(r.generators) != 3 || len(one) != 1 {
+		t.Fatalf("got %d and %d Jobs, want 3 and 1", len(r.generators), len(one))
+	}
+	if one[0].Name == r.generators[2].Name {
+		t.Error("other values keep the Job's name, so an upgrade would fail")
+	}
+	pod := one[0].Spec.Template
+	for _, want := range []string{"--generator=2", "--generators=3", "--start-at=2030-01-31T09:00:00Z", "--rate=500"} {
+		if args := pod.Spec.Containers[0].Args; !slices.Contains(args, want) {
+			t.Errorf("no %s in %q", want, args)
+		}
+	}
+	if selects(r.clients.Spec.Selector, pod.Labels) {
+		t.Error("the Service sends clients to a generator")
+	}
+}
+
 func TestChartHasTheAlertRules(t *testing.T) {
 	text, err := os.ReadFile(repository + "/docs/deploy/alerts.yaml")
 	check(t, err)
@@ -252,6 +279,9 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		"nodes=2":               "bootstrapExpect must equal nodes",
 		"bootstrapExpect=1":     "bootstrapExpect must equal nodes",
 		"join={a.example:7946}": "the nodes of all releases",
+		"bench.startAt=09:00":   "startAt",
+
+		"bench.startAt=2030-01-31T09:00:00Z,bench.indexes={1}": "below bench.generators",
 	} {
 		out, err := exec.Command("helm", "template", "db", chart, "--set", value).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
@@ -263,7 +293,9 @@ func TestChartRejectsWrongValues(t *testing.T) {
 func TestChartAcceptsTheManualsValues(t *testing.T) {
 	page, err := os.ReadFile(repository + "/docs/operations/kubernetes.md")
 	check(t, err)
-	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(page, -1)
+	guide, err := os.ReadFile(repository + "/docs/guides/benchmarking.md")
+	check(t, err)
+	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(append(page, guide...), -1)
 	if len(examples) == 0 {
 		t.Fatal("the page has no examples")
 	}

@@ -61,13 +61,27 @@ type cluster struct {
 	backupJob *pod
 }
 
-func newCluster(t *testing.T, program string) *cluster {
+// dataCentres has the names of the data centres, which are also those of their releases.
+var dataCentres = []string{"leeds", "london", "cardiff"}
+
+// serviceName returns the DNS name of a data centre's Service for clients.
+func serviceName(dc int) string {
+	return dataCentres[dc] + "." + namespace + ".svc." + dataCentres[dc] + ".test"
+}
+
+func renderDataCentre(t *testing.T, name string, flags ...string) *release {
+	location := "--set=dataCentre=" + name + ",clusterDomain=" + name + ".test"
+	return render(t, name, append([]string{"--values=testdata/hosts.yaml", location}, flags...)...)
+}
+
+// newCluster creates the pods of a cluster. The flags are passed to Helm.
+func newCluster(t *testing.T, program string, flags ...string) *cluster {
 	k := &kubelet{t: t, network: newNetwork(t), program: program, dir: "/run", secrets: map[string][]string{}}
 	c := &cluster{traffic: traffic{t: t, roundTrip: 10 * time.Millisecond}, kubelet: k, certs: k.dir + "/certs"}
-	centres := []string{"leeds", "london", "cardiff"}
 	generate := []string{program, "certs", "dev", "--operators", "--out", c.certs}
-	for dc, name := range centres {
+	for dc, name := range dataCentres {
 		generate = append(generate, "--nodes", name+"-0", "--host", "*."+name+"-nodes."+namespace+".svc."+name+".test",
+			"--host", serviceName(dc),
 			"--host", fmt.Sprintf("10.%d.1.%d", dc, dc+1)) // the node's first address, for vertebra load
 	}
 	run(t, generate...)
@@ -80,8 +94,8 @@ func newCluster(t *testing.T, program string) *cluster {
 		}
 	}
 	addSecret("encryption", "keys")
-	for dc, name := range centres {
-		r := render(t, name, "--values=testdata/hosts.yaml", "--set=dataCentre="+name+",clusterDomain="+name+".test")
+	for dc, name := range dataCentres {
+		r := renderDataCentre(t, name, flags...)
 		node := r.nodes.Name + "-0"
 		addSecret(name+"-certs", "nodes-ca.pem", "clients-ca.pem", "operators-ca.pem", "gossip.keys",
 			node+".pem", node+".key", node+"-server.pem", node+"-server.key")

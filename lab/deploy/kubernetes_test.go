@@ -67,8 +67,7 @@ type operator struct {
 
 func newOperator(t *testing.T, program string) *operator {
 	k := &kubelet{t: t, network: newLocalNetworks(t, 1), program: program, dir: "/run", secrets: map[string][]string{}}
-	check(t, os.WriteFile("/run/resolv.conf", []byte("nameserver "+clientIP+"\n"), 0o644))
-	run(t, "mount", "--no-mtab", "--bind", "/run/resolv.conf", "/etc/resolv.conf") // in the test's own mount namespace
+	useNetworkDNS(t)
 	api := startControlPlane(t, "/run/kubernetes")
 	o := &operator{traffic: traffic{t: t}, api: api, certs: "/run/certs"}
 	o.agent = &agent{kubelet: k, api: api, pods: map[string]*boundPod{}, broken: map[string]bool{}}

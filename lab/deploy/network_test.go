@@ -3,6 +3,7 @@ package deploy
 import (
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -65,6 +66,12 @@ func newLocalNetworks(t *testing.T, centres int) *network {
 	go func() { _ = dns.ActivateAndServe(nil, socket, n) }() // until the socket closes
 	t.Cleanup(func() { _ = socket.Close() })
 	return n
+}
+
+// useNetworkDNS makes the commands that an isolated test runs resolve the network's names.
+func useNetworkDNS(t *testing.T) {
+	check(t, os.WriteFile("/run/resolv.conf", []byte("nameserver "+clientIP+"\n"), 0o644))
+	run(t, "mount", "--no-mtab", "--bind", "/run/resolv.conf", "/etc/resolv.conf") // in the test's own mount namespace
 }
 
 // ip runs the ip command once for each line.

@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"bytes"
+	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -139,6 +140,11 @@ func isolate(t *testing.T, prepare func() string, body func(input string)) {
 		timeout = time.Until(deadline) * 9 / 10
 	}
 	cmd := unshare(os.Args[0], "-test.v", "-test.timeout="+timeout.String(), "-test.run=^"+t.Name()+"$")
+	flag.Visit(func(f *flag.Flag) {
+		if !strings.HasPrefix(f.Name, "test.") {
+			cmd.Args = append(cmd.Args, "-"+f.Name+"="+f.Value.String())
+		}
+	})
 	cmd.Env = append(os.Environ(), inputVariable+"="+prepare())
 	out, err := cmd.CombinedOutput()
 	t.Logf("in the namespaces:\n%s", out)

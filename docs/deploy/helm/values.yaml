@@ -87,6 +87,21 @@ backup:
   # Or the entry "credentials" of this Secret is their shared credentials file, which can change without a restart.
   credentialsFileSecretName: ""
 
+# Load generators; see docs/guides/benchmarking.md.
+bench:
+  # If set, Jobs run vertebra bench run at this time, such as "2030-01-31T09:00:00Z". Use the same one in all releases.
+  startAt: ""
+  # The number of generators in all releases together.
+  generators: 1
+  # The generators that this release runs, counted from 0. Empty runs all of them.
+  indexes: []
+  # Further flags, such as --workload=spine-day.
+  args: []
+  # The Secret with profile.json, clients-ca.pem, gateway.pem and gateway.key. The default is RELEASE-bench.
+  secretName: ""
+  resources:
+    requests: {cpu: "2", memory: 1Gi}
+
 monitoring:
   # Creates a ServiceMonitor and a PrometheusRule, which need the Prometheus Operator.
   enabled: false

@@ -19,3 +19,4 @@ priorityClassName: high
 podAnnotations: {a: b}
 extraVolumes: [{name: prescribers, configMap: {name: prescribers}}]
 extraVolumeMounts: [{name: prescribers, mountPath: /prescribers}]
+bench: {startAt: "2030-01-31T09:00:00Z", generators: 3, args: [--rate=500], secretName: callers}

@@ -1,0 +1,52 @@
+package system
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"vertebra/lab/testenv"
+)
+
+// The guide's commands run against a strict TLS node, and those of one block run concurrently. They use few patients
+// and short closed loops, so that the machine's speed does not matter.
+func TestBenchmarkingGuide(t *testing.T) {
+	testenv.RequireLong(t)
+	t.Parallel()
+	binary, dir, n := builtBinary(t), t.TempDir(), newSecureNode(t, "n1")
+	runIn(t, dir, binary, "certs", "dev", "--out", "certs", "--nodes", "n1")
+	serveProcess(t, binary, n, "--bootstrap-expect", "1", "--certs", filepath.Join(dir, "certs"), "--access", "strict")
+	n.awaitReady(t)
+	guide := string(resultOf(os.ReadFile("../../docs/guides/benchmarking.md")).must(t))
+	for _, block := range shellPattern.FindAllStringSubmatch(guide, -1) {
+		// Without --allow-remote, an address that is not replaced here is rejected.
+		commands := strings.NewReplacer("\\\n", "", "--allow-remote", "", "100000", "64",
+			"n1.example:8080", n.http, "n2.example:8080", n.http, "n1.example:9090", n.grpc, "n1.example:7070", n.admin,
+			"2030-01-31T09:00:00Z", time.Now().Format(time.RFC3339)).Replace(block[1])
+		var wg sync.WaitGroup
+		for _, command := range regexp.MustCompile(`(?m)^vertebra .*`).FindAllString(commands, -1) {
+			if strings.HasPrefix(command, "vertebra bench run") {
+				command += " --clients 2 --capacity-share 0 --warm-up 0s --measure 500ms --turns 2"
+			}
+			wg.Go(func() {
+				cmd := exec.CommandContext(t.Context(), binary, strings.Fields(command)[1:]...)
+				cmd.Dir = dir
+				if out, err := cmd.CombinedOutput(); err != nil && !strings.HasSuffix(string(out), " s late\n") {
+					t.Errorf("%s: %v\n%s", command, err, out)
+				}
+			})
+		}
+		wg.Wait()
+	}
+	report := string(resultOf(os.ReadFile(filepath.Join(dir, "report.html"))).must(t))
+	for _, want := range []string{"<td>generator 0 (leeds)</td>", "<td>generator 1 (london)</td>"} {
+		if !strings.Contains(report, want) {
+			t.Errorf("the report has no %s", want)
+		}
+	}
+}
