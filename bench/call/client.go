@@ -32,6 +32,8 @@ type Request struct {
 	ID     string
 	Header http.Header
 	Body   []byte
+	// Caller replaces the identity in Header if the sender signs in.
+	Caller Caller
 }
 
 // New returns a request that is safe to retry.
@@ -127,8 +129,8 @@ type Client struct {
 const maxIdleConns = 8
 
 // NewClient returns a client with the given identity headers and timeout. Zero means no timeout.
-func NewClient(who http.Header, patience time.Duration) *Client {
-	return &Client{Header: who, MaxResponseBytes: maxResponseBytes, http: http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns, DisableCompression: true}}}
+func NewClient(identity http.Header, timeout time.Duration) *Client {
+	return &Client{Header: identity, MaxResponseBytes: maxResponseBytes, http: http.Client{Timeout: timeout, Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns, DisableCompression: true}}}
 }
 
 // SetDialer replaces the TCP dialer. Call it before the first request.
@@ -165,7 +167,7 @@ func (c *Client) Send(ctx context.Context, address string, r Request) (Response,
 	}
 	buffer.Reset()
 	if _, err := buffer.ReadFrom(io.LimitReader(response.Body, c.MaxResponseBytes)); err != nil {
-		return Response{}, fmt.Errorf("bench: answer cut off: %w", err)
+		return Response{}, fmt.Errorf("bench: the response is cut off: %w", err)
 	}
 	return Response{Status: response.StatusCode, Header: response.Header, Body: buffer.Bytes()}, nil
 }

@@ -49,9 +49,11 @@ func (d Death) event(kind, when string) call.Request {
 	if d.Postcode != "" {
 		more += fmt.Sprintf(`,"address":[{"postalCode":%q}]`, d.Postcode)
 	}
-	return request(fmt.Sprint("registrar-", d.Registration%registrars), "deaths:register", http.MethodPost, deathsPath,
+	r := request(fmt.Sprint("registrar-", d.Registration%registrars), "deaths:register", http.MethodPost, deathsPath,
 		`{"jti":"%[1]s-%[2]d","events":{"https://vocab.account.gov.uk/v1/%[1]s":{"deathRegistration":"urn:fdc:gro.gov.uk:2023:death:%[2]d",%[3]s,`+
 			`"deathDate":{"value":%[4]q},"subject":{"name":[{"nameParts":[{"type":"GivenName","value":%[5]q},{"type":"FamilyName","value":%[6]q}]}],`+
 			`"sex":[%[7]q],"birthDate":[{"value":%[8]q}]%[9]s}}}}`,
 		kind, d.Registration, when, d.Died, d.Given, d.Family, sex, d.BirthDate, more)
+	r.Caller = call.Registrar(d.Registration)
+	return r
 }

@@ -24,6 +24,7 @@ const (
 // request returns a request from an application with the given scope. An empty format means no body.
 func request(application, scope, method, path, format string, arguments ...any) call.Request {
 	r := call.New(method, path)
+	r.Caller = call.Provider
 	r.Header = http.Header{
 		"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {application}, "Nhsd-Scopes": {scope},
 		"Nhsd-End-User-Organisation-Ods": {Organisation}, "X-Correlation-Id": {uuid.NewString()},

@@ -25,11 +25,14 @@ func (s Service) request(method, path, format string, arguments ...any) call.Req
 	return by(Organisation, r)
 }
 
-// booker differs from the provider, because a provider is not notified of its own bookings.
-const booker = "BOOKER"
+// BookingOrganisation differs from the provider, because a provider is not notified of its own bookings.
+const BookingOrganisation = "BOOKER"
 
 // by sets the calling organisation of a request.
 func by(organisation string, r call.Request) call.Request {
+	if organisation == BookingOrganisation {
+		r.Caller = call.Booker
+	}
 	r.Header.Set("Nhsd-End-User-Organisation-Ods", organisation)
 	r.Header.Set("NHSD-End-User-Organisation", base64.StdEncoding.EncodeToString(
 		fmt.Appendf(nil, `{"resourceType":"Organization","identifier":[{"system":%q,"value":%q}]}`, odsSystem, organisation)))
@@ -111,7 +114,7 @@ func (s Slot) Search(status string) call.Request {
 
 // Book returns the request that books the slot. The response is the Appointment, or 409.
 func (s Slot) Book(number string) call.Request {
-	return by(booker, s.Service.request(http.MethodPost, "/Appointment",
+	return by(BookingOrganisation, s.Service.request(http.MethodPost, "/Appointment",
 		`{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/%s"}],%s,"participant":[{"actor":{"reference":"Patient/%s"},"status":"accepted"}]}`, s.ID, s.times(), number))
 }
 
@@ -119,5 +122,5 @@ func (s Slot) Book(number string) call.Request {
 func (s Slot) Cancel(appointment string) call.Request {
 	r := s.Service.request(http.MethodPut, "/Appointment/"+appointment, `{"resourceType":"Appointment","status":"cancelled"}`)
 	r.Header.Set("If-Match", `W/"1"`)
-	return by(booker, r)
+	return by(BookingOrganisation, r)
 }

@@ -86,7 +86,7 @@ func (l *Workload) retry(ctx context.Context, s *Subject, ask func() (call.Respo
 			return a
 		}
 		if l.now() > limit || Sleep(ctx, RetryDelay) != nil {
-			l.AddFinding(notHealed, s, "no answer within %v of healing", AuditTimeout)
+			l.AddFinding(notHealed, s, "no response within %v of healing", AuditTimeout)
 			return a
 		}
 	}

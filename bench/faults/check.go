@@ -156,7 +156,7 @@ func (s *Subject) CheckAt(at, began time.Time, version uint64, value string) str
 	case version < least:
 		return fmt.Sprintf("it has version %d, and %d had been shown", version, least)
 	case !written:
-		return fmt.Sprintf("it has a version %d that nobody had begun to write", version)
+		return fmt.Sprintf("it has a version %d that no client had started to write", version)
 	}
 	return ""
 }

@@ -61,7 +61,7 @@ type CrashError struct {
 
 // Error implements error.
 func (e *CrashError) Error() string {
-	return fmt.Sprintf("node %s ended by itself: %v; see %s", e.Node, e.Err, e.Log)
+	return fmt.Sprintf("node %s exited unexpectedly: %v; see %s", e.Node, e.Err, e.Log)
 }
 
 // Unwrap returns the exit error.

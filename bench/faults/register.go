@@ -71,7 +71,7 @@ func (o operation) String() string {
 		return fmt.Sprintf("%s: read -> %d %s", o.Node, o.Version, o.Got)
 	case kindSearch:
 		if o.Version == 0 {
-			return fmt.Sprintf("%s: search %s -> nobody", o.Node, o.Value)
+			return fmt.Sprintf("%s: search %s -> no match", o.Node, o.Value)
 		}
 		return fmt.Sprintf("%s: search %s -> %d %s", o.Node, o.Value, o.Version, o.Got)
 	case kindBounded:

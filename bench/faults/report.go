@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	measured "vertebra/bench/outcome"
 )
 
 // WriteHeader writes the header of the table of runs. The gap and served columns show Result.LongestGap and
@@ -43,7 +45,7 @@ func (r *Result) verdictText() string {
 	case r.Verdict == Void && r.lacksFaults():
 		return "VOID: no fault was carried out"
 	case r.Verdict == Void:
-		return fmt.Sprintf("VOID: under %.0f operations a second", r.Minimum)
+		return fmt.Sprintf("VOID: under %.0f operations per second", r.Minimum)
 	}
 	return string(r.Verdict)
 }
@@ -99,8 +101,8 @@ func (results Results) WriteText(w io.Writer) error {
 	slices.Sort(sorts)
 	for _, sort := range sorts {
 		all := gaps[sort]
-		slices.Sort(all)
-		fmt.Fprintf(&text, "%-32s %6d %12v %12v\n", sort, len(all), all[len(all)/2].Round(time.Millisecond), all[len(all)-1].Round(time.Millisecond))
+		fmt.Fprintf(&text, "%-32s %6d %12v %12v\n", sort, len(all),
+			measured.Median(all).Round(time.Millisecond), slices.Max(all).Round(time.Millisecond))
 	}
 	verdicts := map[Verdict]int{}
 	for _, r := range results {

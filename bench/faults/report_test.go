@@ -16,7 +16,7 @@ func TestVerdict(t *testing.T) {
 	}{
 		{"spared", Result{Mix: "kill", Answered: 100, Minimum: 50}, nil, Void, "VOID: no fault was carried out"},
 		{"enough", Result{Mix: "kill", Answered: 100, Minimum: 50, Faults: []Fault{{Kind: "kill"}}}, nil, Passed, "passed"},
-		{"too little", Result{Mix: mixNone, Answered: 40, Minimum: 50}, nil, Void, "VOID: under 50 operations a second"},
+		{"too little", Result{Mix: mixNone, Answered: 40, Minimum: 50}, nil, Void, "VOID: under 50 operations per second"},
 		{"undecided", Result{Mix: mixNone, Answered: 100, Minimum: 50, Undecided: 2}, nil, Void, "VOID: 2 histories undecided"},
 		{"found", Result{Answered: 40, Minimum: 50}, []Finding{{wentBack, 1, "x"}}, Failed, "FAILED: 1 findings"},
 	} {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	measured "vertebra/bench/outcome"
 	"vertebra/cluster/placement"
 )
 
@@ -135,27 +136,22 @@ func (r ResizeStats) String() string {
 
 // resizing sums up the histories around the time of a resize.
 func (l *Workload) resizing(during Fault) *ResizeStats {
-	var before, meanwhile []time.Duration
+	before, meanwhile := measured.NewHistogram(), measured.NewHistogram()
 	writes := 0
 	for _, s := range l.subjects.list() {
 		for _, o := range s.history() {
 			switch {
 			case o.Call > during.To || o.Outcome != succeeded:
 			case o.Kind == KindRead && o.Return < during.From:
-				before = append(before, o.Return-o.Call)
+				before.Record(o.Return - o.Call)
 			case o.Kind == KindRead:
-				meanwhile = append(meanwhile, o.Return-o.Call)
+				meanwhile.Record(o.Return - o.Call)
 			case o.Kind == kindWrite && o.Return >= during.From:
 				writes++
 			}
 		}
 	}
-	p99 := func(all []time.Duration) time.Duration {
-		if slices.Sort(all); len(all) == 0 {
-			return 0
-		}
-		return all[len(all)*99/100]
-	}
 	took := during.To - during.From
-	return &ResizeStats{took, l.failed.Load(), float64(writes) / took.Seconds(), p99(before), p99(meanwhile), slices.Max(append(meanwhile, 0))}
+	return &ResizeStats{took, l.failed.Load(), float64(writes) / took.Seconds(),
+		before.At(99), meanwhile.At(99), meanwhile.Max()}
 }

@@ -189,7 +189,7 @@ func (l *Workload) awaitProgress(ctx context.Context) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("faults: only %d faults began, and %d operations were answered after the first",
+	return fmt.Errorf("faults: only %d faults began, and %d operations completed after the first",
 		l.Lab.injected.Load(), l.answered()-beforeFault)
 }
 
@@ -200,7 +200,7 @@ func (l *Workload) CreateSubjects(ctx context.Context) error {
 	for range l.Config.Subjects {
 		s, ok := w.Create(ctx)
 		if !ok {
-			return errors.New("faults: the cluster is ready and creates nobody")
+			return errors.New("faults: the cluster is ready but cannot create a patient")
 		}
 		l.subjects.add(s, l.Config.Subjects, 0)
 	}
@@ -231,7 +231,7 @@ func (l *Workload) Work(ctx context.Context) {
 	}
 	for before := int64(0); Sleep(ctx, ProgressInterval) == nil; {
 		answered := l.answered()
-		l.Config.Logf("%v: %d operations answered, %.0f/s now, %d ambiguous, %d people", l.now().Round(time.Second), answered,
+		l.Config.Logf("%v: %d operations completed, %.0f/s now, %d ambiguous, %d people", l.now().Round(time.Second), answered,
 			float64(answered-before)/ProgressInterval.Seconds(), l.counts[kindWrite][ambiguous].Load(), len(l.subjects.list()))
 		before = answered
 	}

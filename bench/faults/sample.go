@@ -109,7 +109,7 @@ func (t *Traffic) UsePatients(ctx context.Context, l *Lab, drawn []sampled) erro
 		}
 	}
 	if len(t.written) < steadyWriters || len(t.Searched) == 0 {
-		return errors.New("faults: hardly anybody of the sample can be read and found")
+		return errors.New("faults: too few of the sampled patients can be read and found")
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (w *Worker) touch(ctx context.Context, locator vertebrav1.LocatorClient, ba
 			s.Observe(State{o.Expect + 1, o.Value, held.GetPosition().GetToken()})
 		case held != nil:
 			o.Outcome = ambiguous
-			w.load.AddFinding(WrongResponse, s, "%v: answered with another version", o)
+			w.load.AddFinding(WrongResponse, s, "%v: returned another version", o)
 		case result.GetError().GetHttpStatus() == http.StatusConflict:
 			o.Outcome = mismatched
 		default:

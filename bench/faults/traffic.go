@@ -69,7 +69,7 @@ func (t *Traffic) CreatePatients(ctx context.Context, l *Lab, count int) error {
 					return ctx.Err()
 				}
 				if !ok {
-					return errors.New("faults: somebody cannot be created")
+					return errors.New("faults: cannot create a patient")
 				}
 				people[i] = s
 			}

@@ -195,7 +195,7 @@ func (w *Worker) finishRead(ctx context.Context, s *Subject, o operation, r call
 		if age := a.Age(); o.Kind == kindBounded && age != call.NoAge {
 			// Age is rounded up to a second, and includes the time until the response is sent.
 			if age-time.Second >= o.MaxAge+o.Return-o.Call {
-				w.load.AddFinding(boundExceeded, s, "%s answered with Age %v to a max-age of %v", o.Node, age, o.MaxAge)
+				w.load.AddFinding(boundExceeded, s, "%s returned Age %v to a max-age of %v", o.Node, age, o.MaxAge)
 			}
 			o.MaxAge = min(o.MaxAge, age) // check the response against the age that it claims
 		}
@@ -337,6 +337,6 @@ func (w *Worker) searchNew(ctx context.Context, s *Subject) {
 	}
 	w.load.counts[kindSearch][succeeded].Add(1)
 	if _, _, found := foundIn(a.Body, s.Number); !found {
-		w.load.AddFinding(notFound, nil, "somebody just made, at %s: status %d %s", w.Home.ID, a.Status, a.Code())
+		w.load.AddFinding(notFound, nil, "a new patient, at %s: status %d %s", w.Home.ID, a.Status, a.Code())
 	}
 }

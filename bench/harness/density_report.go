@@ -124,11 +124,7 @@ func (r DensityResult) medianCPU(search string) float64 {
 			costs = append(costs, outcome.CPUPerOperation(p))
 		}
 	}
-	if len(costs) == 0 {
-		return 0
-	}
-	slices.Sort(costs)
-	return costs[len(costs)/2]
+	return outcome.Median(costs)
 }
 
 // WriteMarkdown writes a table with a column for each population. There must be at least one.

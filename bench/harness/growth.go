@@ -52,7 +52,7 @@ func Grow(ctx context.Context, g Growth, told func(GrowthResult) error) (all []G
 			return all, err
 		}
 		loadRate := float64(size-held) / time.Since(began).Seconds()
-		g.Plan.OnProgress(fmt.Sprintf("%d people, %.0f loaded a second", size, loadRate))
+		g.Plan.OnProgress(fmt.Sprintf("%d people, %.0f loaded per second", size, loadRate))
 		if err := g.Plan.settle(ctx, serversOf(cluster), size-held); err != nil {
 			return all, err
 		}

@@ -17,6 +17,7 @@ import (
 
 	"vertebra/bench/call"
 	"vertebra/bench/care"
+	"vertebra/bench/outcome"
 	"vertebra/bench/people"
 )
 
@@ -134,7 +135,7 @@ func (r *registrar) measure(ctx context.Context, kind Kind, count, clients int) 
 		return result, err
 	}
 	var mu sync.Mutex
-	var times []time.Duration
+	times := outcome.NewHistogram()
 	sending, running := errgroup.WithContext(ctx)
 	sending.SetLimit(clients)
 	for i := 0; i < count && running.Err() == nil; i++ {
@@ -143,12 +144,12 @@ func (r *registrar) measure(ctx context.Context, kind Kind, count, clients int) 
 			mu.Lock()
 			defer mu.Unlock()
 			result.add(outcome)
-			times = append(times, took)
+			times.Record(took)
 			return err
 		})
 	}
 	err = cmp.Or(sending.Wait(), ctx.Err())
-	result.P50, result.P99 = quantile(times, 0.5), quantile(times, 0.99)
+	result.P50, result.P99 = times.Rounded(50), times.Rounded(99)
 	return result, err
 }
 

@@ -48,20 +48,11 @@ func mistyped(dice *rand.Rand, name string) string {
 	return string(letters)
 }
 
-// quantile returns the qth quantile. It sorts times in place.
-func quantile(times []time.Duration, q float64) time.Duration {
-	if len(times) == 0 {
-		return 0
-	}
-	slices.Sort(times)
-	return times[int(q*float64(len(times)-1))].Round(10 * time.Microsecond)
-}
-
 // ask sends a request that has to succeed.
 func ask(ctx context.Context, c *call.Client, address string, r call.Request) (call.Response, error) {
 	a, err := c.Send(ctx, address, r)
 	if err == nil && a.Status/100 != 2 {
-		err = fmt.Errorf("a %s was answered %d %s", r.Method, a.Status, a.Code())
+		err = fmt.Errorf("a %s got status %d %s", r.Method, a.Status, a.Code())
 	}
 	return a, err
 }

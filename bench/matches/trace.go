@@ -19,6 +19,7 @@ import (
 	"vertebra/bench/call"
 	"vertebra/bench/drive"
 	"vertebra/bench/meter"
+	"vertebra/bench/outcome"
 )
 
 // TraceResult is the result of one batch trace.
@@ -72,7 +73,7 @@ func BatchTraces(ctx context.Context, n Node, rows int, tell func(TraceResult)) 
 		r := call.New(http.MethodPost, "/admin/v1/mailboxes")
 		r.Body = fmt.Appendf(nil, `{"mailbox_id":%q,"ods_code":"BENCH","password":%q,"shared_key":%q,"service":%t}`, id, t.mailbox.Password, t.mailbox.Key, id == traceService)
 		if a, err := ask(ctx, t.owner, n.Admin, r); err != nil && a.Status != http.StatusConflict { // the service's mailbox may exist
-			return fmt.Errorf("making a mailbox: %w", err)
+			return fmt.Errorf("cannot create a mailbox: %w", err)
 		}
 	}
 	for _, by := range []string{"number", "misspelt name"} {
@@ -117,7 +118,7 @@ func (t *tracer) trace(ctx context.Context, by string, rows int) (TraceResult, e
 	busy, most, err := t.watch(ctx, func() (bool, error) {
 		inbox, err := t.asOwner(ctx, call.New(http.MethodGet, "/inbox"))
 		if reply = gjson.GetBytes(inbox.Body, "messages.0").Str; err == nil && time.Since(began) > 2*time.Minute+time.Duration(rows)*20*time.Millisecond {
-			err = errors.New("no reply has come")
+			err = errors.New("no reply arrived")
 		}
 		return reply != "", err
 	})
@@ -146,7 +147,7 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time
 		}
 	})
 	var mu sync.Mutex // guards times and readErr
-	var times []time.Duration
+	times := outcome.NewHistogram()
 	var readErr error
 	drive.Offer(reading, readRate, t.Generator.Seed(), func(i int, due time.Time) {
 		const stride = 1_000_003 // a prime, which scatters the reads
@@ -154,13 +155,13 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time
 		resp, err := t.clinician.Send(ctx, t.HTTP, req)
 		mu.Lock()
 		defer mu.Unlock()
-		if times = append(times, time.Since(due)); !resp.OutcomeKnown() {
+		if times.Record(time.Since(due)); !resp.OutcomeKnown() {
 			readErr = errors.Join(err, fmt.Errorf("a read failed with status %d", resp.Status))
 			stop()
 		}
 	})
 	polling.Wait()
-	return quantile(times, 0.99), memory, errors.Join(err, readErr, ctx.Err())
+	return times.Rounded(99), memory, errors.Join(err, readErr, ctx.Err())
 }
 
 // judge downloads a reply, and counts its right and wrong matches.

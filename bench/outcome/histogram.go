@@ -55,11 +55,14 @@ func (h Histogram) At(percentile float64) time.Duration {
 // minTail is the number of values that must lie above a percentile. With fewer, it is little more than the maximum.
 const minTail = 5
 
-// Supports reports whether h has enough values to estimate a percentile: 10 for the median, 500 for p99 and 5,000 for
-// p99.9.
-func (h Histogram) Supports(percentile float64) bool {
-	return float64(h.Count()) >= math.Round(minTail*100/(100-percentile))
+// Supports reports whether a number of values is enough to estimate a percentile: 10 for the median, 500 for p99 and
+// 5,000 for p99.9.
+func Supports(count int64, percentile float64) bool {
+	return float64(count) >= math.Round(minTail*100/(100-percentile))
 }
+
+// Supports reports whether h has enough values to estimate a percentile.
+func (h Histogram) Supports(percentile float64) bool { return Supports(h.Count(), percentile) }
 
 // Estimate returns the value at a percentile, or 0 if h has too few values to support it.
 func (h Histogram) Estimate(percentile float64) time.Duration {

@@ -76,8 +76,8 @@ func (s Series) recovery(m FaultMarker) Recovery {
 	r := Recovery{Mark: m, Kind: s.Kind, DataCentre: s.DataCentre}
 	first := min(int(m.At), len(s.Count))
 	calm := max(0, first-calmSeconds)
-	usual := medianOf(s.Count[calm:first])
-	r.Usual = medianOf(s.P99[calm:first])
+	usual := float64(Median(s.Count[calm:first]))
+	r.Usual = Median(s.P99[calm:first])
 	normal := func(i int) bool {
 		return s.Errors[i] == 0 && float64(s.Count[i]) >= normalShare*usual && s.P99[i] <= max(normalFactor*r.Usual, normalFloor)
 	}
@@ -105,14 +105,6 @@ func (s Series) recovery(m FaultMarker) Recovery {
 		r.Normal = math.Max(0, float64(last+1)-m.At)
 	}
 	return r
-}
-
-func medianOf[T int64 | float64](all []T) float64 {
-	if len(all) == 0 {
-		return 0
-	}
-	sorted := slices.Sorted(slices.Values(all))
-	return float64(sorted[len(sorted)/2])
 }
 
 // WriteRecoveries writes the effects of the run's faults as a table, if there were any.

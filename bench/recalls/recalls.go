@@ -18,12 +18,13 @@ import (
 
 	"vertebra/bench/call"
 	"vertebra/bench/care"
+	"vertebra/bench/outcome"
 	"vertebra/bench/people"
 	"vertebra/consensus/pacing"
 )
 
 // ErrWrong means that a recall omitted or wrongly included a patient.
-var ErrWrong = errors.New("recalls were answered wrongly")
+var ErrWrong = errors.New("some recalls returned incorrect results")
 
 // Settings describe the node and the run.
 type Settings struct {
@@ -153,7 +154,7 @@ func (r *run) awaitIndex(ctx context.Context) error {
 		case a.Status != http.StatusServiceUnavailable:
 			return nil
 		case !waited:
-			fmt.Fprintln(r.out, "the node answers no recall yet: waiting")
+			fmt.Fprintln(r.out, "the node cannot serve recalls yet: waiting")
 		}
 		if !pacing.Sleep(ctx, time.Second) {
 			return ctx.Err()
@@ -165,7 +166,7 @@ func (r *run) ask(ctx context.Context, name string, limit int, after string) (p 
 	began := time.Now()
 	a, err := r.client.Send(ctx, r.HTTP, care.Recall(name, limit, after))
 	if took = time.Since(began); err == nil && a.Status != http.StatusOK {
-		err = fmt.Errorf("a recall was answered %d %s", a.Status, a.Code())
+		err = fmt.Errorf("a recall got status %d %s", a.Status, a.Code())
 	}
 	if err == nil {
 		err = json.Unmarshal(a.Body, &p)
@@ -206,14 +207,15 @@ func (r *run) idle(ctx context.Context, lots []lot) error {
 	if lots = lots[:min(len(lots), r.Recalls)]; len(lots) == 0 {
 		return nil
 	}
-	var firsts, wholes []time.Duration
+	firsts, wholes := outcome.NewHistogram(), outcome.NewHistogram()
 	size, before := 0, r.wrong.Load()
 	for _, l := range lots {
 		took, err := r.first(ctx, l)
 		if err != nil {
 			return err
 		}
-		firsts, size = append(firsts, took), size+len(l.listed)
+		firsts.Record(took)
+		size += len(l.listed)
 	}
 	for _, l := range lots[:1+len(lots)/20] {
 		began := time.Now()
@@ -221,12 +223,13 @@ func (r *run) idle(ctx context.Context, lots []lot) error {
 		if err != nil {
 			return err
 		}
-		if wholes = append(wholes, time.Since(began)); !slices.Equal(numbers, l.listed) {
+		if wholes.Record(time.Since(began)); !slices.Equal(numbers, l.listed) {
 			r.wrong.Add(1)
 		}
 	}
 	fmt.Fprintf(r.out, "%d lots of %d people: total and first page p50 %v, p99 %v; all pages of %d lots p50 %v; %d differ from the scan\n",
-		len(lots), size/len(lots), quantile(firsts, 0.5), quantile(firsts, 0.99), len(wholes), quantile(wholes, 0.5), r.wrong.Load()-before)
+		len(lots), size/len(lots), firsts.Rounded(50), firsts.Describe(99),
+		wholes.Count(), wholes.Rounded(50), r.wrong.Load()-before)
 	return nil
 }
 
@@ -269,7 +272,7 @@ func (r *run) busy(ctx context.Context, lots []lot) error {
 	for range writers {
 		all.Go(func() error { return r.write(ctx, began, &next, written) })
 	}
-	var loaded []time.Duration
+	loaded := outcome.NewHistogram()
 	var oldest time.Duration
 	fresh, missed, before := 0, 0, r.wrong.Load()
 	all.Go(func() error {
@@ -278,7 +281,7 @@ func (r *run) busy(ctx context.Context, lots []lot) error {
 			if err != nil {
 				return err
 			}
-			loaded = append(loaded, took)
+			loaded.Record(took)
 			written.mu.Lock()
 			name, sent := written.newest, time.Now()
 			written.mu.Unlock()
@@ -298,7 +301,7 @@ func (r *run) busy(ctx context.Context, lots []lot) error {
 		return err
 	}
 	fmt.Fprintf(r.out, "under %.0f writes/s: %d lots of the load p50 %v, p99 %v, %d differ from the scan\n",
-		float64(written.count)/time.Since(began).Seconds(), len(loaded), quantile(loaded, 0.5), quantile(loaded, 0.99), r.wrong.Load()-before)
+		float64(written.count)/time.Since(began).Seconds(), loaded.Count(), loaded.Rounded(50), loaded.Describe(99), r.wrong.Load()-before)
 	fmt.Fprintf(r.out, "%d recalls of the lot being written: %d vaccinations missing that were acknowledged before; asOf at most %v old on arrival\n",
 		fresh, missed, oldest.Round(time.Millisecond))
 	fmt.Fprintf(r.out, "the slowest write took %v\n", written.slowest.Round(time.Millisecond))
@@ -330,20 +333,11 @@ func (r *run) write(ctx context.Context, began time.Time, next *atomic.Int64, wr
 		case !a.OutcomeKnown():
 			continue // excluded from the reported rate
 		case a.Status != http.StatusCreated:
-			return fmt.Errorf("a vaccination was answered %d %s", a.Status, a.Code())
+			return fmt.Errorf("a vaccination got status %d %s", a.Status, a.Code())
 		}
 		written.mu.Lock()
 		written.lots[v.Lot], written.newest = append(written.lots[v.Lot], vaccinated{v.Number, time.Now()}), v.Lot
 		written.count++
 		written.mu.Unlock()
 	}
-}
-
-// quantile returns the qth quantile. It sorts times in place.
-func quantile(times []time.Duration, q float64) time.Duration {
-	if len(times) == 0 {
-		return 0
-	}
-	slices.Sort(times)
-	return times[int(q*float64(len(times)-1))].Round(10 * time.Microsecond)
 }

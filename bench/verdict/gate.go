@@ -36,7 +36,7 @@ type LimitError struct {
 
 // Error implements error.
 func (e *LimitError) Error() string {
-	return fmt.Sprintf("%s over %s: %.1f µs of server CPU an operation, more than %.1f", e.Limit.Workload, e.Limit.Client, e.CPU, e.Limit.CPU)
+	return fmt.Sprintf("%s over %s: %.1f µs of server CPU per operation, more than %.1f", e.Limit.Workload, e.Limit.Client, e.CPU, e.Limit.CPU)
 }
 
 // Gate checks a run against its workload's CPU limit, since elapsed time is unreliable on a shared machine. It returns
@@ -48,13 +48,13 @@ func Gate(r outcome.Run, limits []Limit) error {
 		return fmt.Errorf("verdict: there is no limit for %s over %s", r.Settings.Workload, r.Settings.Client)
 	}
 	if n := failed(r); n > 0 {
-		return fmt.Errorf("verdict: %d operations of %s over %s were answered wrongly or not at all", n, r.Settings.Workload, r.Settings.Client)
+		return fmt.Errorf("verdict: %d operations of %s over %s failed or returned an incorrect response", n, r.Settings.Workload, r.Settings.Client)
 	}
 	turns := values(r.Phases, cpu)
 	if len(turns) == 0 || slices.Contains(turns, 0) {
-		return fmt.Errorf("verdict: the run of %s over %s does not tell its CPU", r.Settings.Workload, r.Settings.Client)
+		return fmt.Errorf("verdict: the run of %s over %s has no measurement of server CPU", r.Settings.Workload, r.Settings.Client)
 	}
-	if used := medianOf(turns); used > limits[i].CPU {
+	if used := outcome.Median(turns); used > limits[i].CPU {
 		return &LimitError{limits[i], used}
 	}
 	return nil

@@ -77,19 +77,19 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 		{"national density", a.NationalDensity, b.NationalDensity},
 	} {
 		if s.old != s.new {
-			doubts = append(doubts, fmt.Sprintf("the runs were not made alike: %s %v and %v", s.what, s.old, s.new))
+			doubts = append(doubts, fmt.Sprintf("the runs differ in %s %v and %v", s.what, s.old, s.new))
 		}
 	}
 	c := Comparison{Verdict: CannotTell, Warnings: doubts}
 	if r.Pairs && len(old.Phases) != len(new.Phases) {
 		r.Pairs, r.MinDifference = false, max(r.MinDifference, DefaultRule(false).MinDifference)
-		c.Warnings = append(c.Warnings, fmt.Sprintf("%d and %d turns were not made in pairs", len(old.Phases), len(new.Phases)))
+		c.Warnings = append(c.Warnings, fmt.Sprintf("%d and %d turns are not paired", len(old.Phases), len(new.Phases)))
 	}
 	c.Rule = r
 	for _, m := range []struct {
 		name string
 		of   func(outcome.Phase) float64
-	}{{"server CPU an operation", cpu}, {"median latency", medianLatency}} {
+	}{{"server CPU per operation", cpu}, {"median latency", medianLatency}} {
 		if measure, ok := r.measure(m.name, values(old.Phases, m.of), values(new.Phases, m.of)); ok {
 			c.Measures = append(c.Measures, measure)
 		}
@@ -110,7 +110,7 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 	}{{"old", failed(old)}, {"new", failed(new)}} {
 		if run.failed > 0 { // errors are fast and would skew the result
 			c.Verdict = CannotTell
-			c.Warnings = append(c.Warnings, fmt.Sprintf("%d operations of the %s run were answered wrongly or not at all", run.failed, run.name))
+			c.Warnings = append(c.Warnings, fmt.Sprintf("%d operations of the %s run failed or returned an incorrect response", run.failed, run.name))
 		}
 	}
 	return c
@@ -159,7 +159,7 @@ func (r Rule) measure(name string, old, new []float64) (Measure, bool) {
 	if !ok || !also {
 		return Measure{}, false
 	}
-	m := Measure{Name: name, Old: medianOf(old), New: medianOf(new), OldTurns: len(a), NewTurns: len(b)}
+	m := Measure{Name: name, Old: outcome.Median(old), New: outcome.Median(new), OldTurns: len(a), NewTurns: len(b)}
 	difference := unpaired(a, b, r.Confidence)
 	if r.Pairs {
 		pairs := make([]float64, len(a))
@@ -181,11 +181,6 @@ func (r Rule) judge(ratio Interval) Verdict {
 		return Faster
 	}
 	return CannotTell
-}
-
-func medianOf(values []float64) float64 {
-	sorted := append([]float64(nil), values...)
-	return unpaired([]float64{0}, sorted, 0).Estimate
 }
 
 // WriteText writes the comparison as a table and a sentence.

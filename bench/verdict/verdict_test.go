@@ -186,7 +186,7 @@ func TestMeasuresThatDisagree(t *testing.T) {
 	if err := Compare(old, other, DefaultRule(true)).WriteText(&text); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"slower (10 turns, compared in pairs; differences below 5 % do not count)", "doubt: the runs were not made alike: clients 0 and 5", "1.200"} {
+	for _, want := range []string{"slower (10 turns, compared in pairs; differences below 5 % do not count)", "doubt: the runs differ in clients 0 and 5", "1.200"} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("%q is not in\n%s", want, text.String())
 		}
@@ -207,7 +207,7 @@ func TestRunsThatCannotBeCompared(t *testing.T) {
 		{func(r *outcome.Run) { r.Phases[3].Operations[0].Errors = map[string]int64{"503": 40} }, CannotTell, "40 operations of the new run"},
 		{func(r *outcome.Run) { r.Phases[3].Unsent = 7 }, CannotTell, "7 operations of the new run"},
 		{func(r *outcome.Run) { r.Settings.Replicas = 5 }, Faster, "replicas 0 and 5"},
-		{func(r *outcome.Run) { r.Phases = r.Phases[:9] }, Faster, "10 and 9 turns were not made in pairs"},
+		{func(r *outcome.Run) { r.Phases = r.Phases[:9] }, Faster, "10 and 9 turns are not paired"},
 		{func(r *outcome.Run) { r.Settings.Links = []outcome.Link{{From: "a", To: "b", Delay: 40}} }, Faster, "links [{a b 1 0 0}] and [{a b 40 0 0}]"},
 	} {
 		old, new := flat(50), flat(30)

@@ -166,7 +166,7 @@ func (r *aliasRun) create(ctx context.Context, p *pair, i, at int, dice *rand.Ra
 	case a.Status == http.StatusCreated || a.Status == http.StatusConflict:
 		p.seen.Store(true) // a conflict also proves that the pointer exists
 	default:
-		r.addFinding("%s: create was answered %d %s", p.id, a.Status, a.Code())
+		r.addFinding("%s: create got status %d %s", p.id, a.Status, a.Code())
 	}
 	return a.Status, again > 0
 }
@@ -195,7 +195,7 @@ func (r *aliasRun) read(ctx context.Context, p *pair, at int, done <-chan struct
 				r.addFinding("%s: read as absent after it was there", p.id)
 			}
 		case a.OutcomeKnown():
-			r.addFinding("%s: a read was answered %d %s", p.id, a.Status, a.Code())
+			r.addFinding("%s: a read got status %d %s", p.id, a.Status, a.Code())
 		default:
 			at++
 			_ = faults.Sleep(ctx, faults.RetryDelay)
@@ -230,11 +230,11 @@ func (r *aliasRun) check(p *pair) {
 				r.addFinding("%s: the one who won is not the one whose pointer was read", p.id)
 			}
 		case 0:
-			r.addFinding("%s: a client was told nothing for %v", p.id, pairTimeout)
+			r.addFinding("%s: a client got no response for %v", p.id, pairTimeout)
 		}
 	}
 	if won != 1 {
-		r.addFinding("%s: %d were told that they made it: %v", p.id, won, p.statuses)
+		r.addFinding("%s: %d clients each created it: %v", p.id, won, p.statuses)
 	}
 }
 
@@ -243,7 +243,7 @@ func (r *aliasRun) audit(ctx context.Context) {
 	settling, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	if err := r.lab.Recover(settling); err != nil {
-		r.addFinding("the nodes do not come back: %v", err)
+		r.addFinding("the nodes did not recover: %v", err)
 		return
 	}
 	var nodes sync.WaitGroup
@@ -260,7 +260,7 @@ func (r *aliasRun) auditNode(ctx context.Context, n *faults.Node) {
 	ask := func(q call.Request) (call.Response, bool) {
 		a, _ := c.Retry(ctx, q, recoveryTimeout, 100*time.Millisecond, func() *faults.Node { return n })
 		if !a.OutcomeKnown() {
-			r.addFinding("%s does not answer", n.ID)
+			r.addFinding("%s does not respond", n.ID)
 			return a, false
 		}
 		audited++
@@ -308,19 +308,19 @@ func (r AliasResult) Wrong() string {
 	if len(r.Findings) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d things were wrong", len(r.Findings))
+	return fmt.Sprintf("%d findings", len(r.Findings))
 }
 
 // WriteText implements [faults.Report].
 func (r AliasResult) WriteText(w io.Writer) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d nodes, seed %d: %d pairs in %v, %d of them asked again; %d faults; %d of %d reads meanwhile answered; %d reads and searches afterwards\n",
+	fmt.Fprintf(&b, "%d nodes, seed %d: %d pairs in %v, %d of them retried; %d faults; %d of %d concurrent reads completed; %d reads and searches afterwards\n",
 		r.Nodes, r.Seed, r.Pairs, r.Took.Round(time.Second), r.Disturbed, len(r.Faults), r.Answered, r.Reads, r.Audited)
 	for _, f := range r.Findings {
-		fmt.Fprintln(&b, "  wrong:", f)
+		fmt.Fprintln(&b, "  finding:", f)
 	}
 	if len(r.Findings) == 0 {
-		fmt.Fprintln(&b, "  nothing wrong")
+		fmt.Fprintln(&b, "  no findings")
 	}
 	_, err := io.WriteString(w, b.String())
 	return err

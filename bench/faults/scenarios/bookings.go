@@ -7,17 +7,15 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/tidwall/gjson"
 
 	"vertebra/bench/call"
 	"vertebra/bench/care"
 	"vertebra/bench/faults"
 	"vertebra/bench/people"
+	"vertebra/bench/workloads"
 )
 
 // BookingRun configures [Bookings].
@@ -70,9 +68,9 @@ const (
 func Bookings(ctx context.Context, c faults.Config, run BookingRun) (BookingResult, error) {
 	b := &bookingBench{
 		config: c, run: run, people: people.New(c.Seed), result: BookingResult{Nodes: c.Nodes, Seed: c.Seed, Clients: run.Clients},
-		from: care.Service{Number: "helpline", Mailbox: "HELPLINE"}, to: care.Service{Number: "clinic", Mailbox: "CLINIC"},
 		first: time.Now().Truncate(time.Hour).AddDate(0, 0, 7),
 	}
+	b.steps = workloads.NewBookings(b.acknowledge)
 	err := faults.WithLab(ctx, c, "bookings", func(l *faults.Lab) (err error) {
 		b.lab = l
 		if err := b.prepare(ctx); err != nil {
@@ -115,11 +113,11 @@ func bookingFaults(seed uint64) [2][]faults.PlannedFault {
 // bookingBench is the state of one run of [Bookings]. The first patients are referred, and the others book slots.
 type bookingBench struct {
 	findings
-	lab      *faults.Lab
-	config   faults.Config
-	run      BookingRun
-	people   *people.Generator
-	from, to care.Service
+	lab    *faults.Lab
+	config faults.Config
+	run    BookingRun
+	people *people.Generator
+	steps  workloads.Bookings
 	// first is the start of the first slot. Every slot starts at a different time.
 	first time.Time
 
@@ -147,35 +145,23 @@ func (b *bookingBench) prepare(ctx context.Context) error {
 	}
 	c := faults.NewClient(faults.RequestTimeout)
 	defer c.Close()
-	for _, s := range []care.Service{b.from, b.to} {
+	for _, s := range []care.Service{b.steps.From, b.steps.To} {
 		if err := b.lab.CreateMailbox(ctx, mailboxOf(s.Mailbox)); err != nil {
 			return err
 		}
-		for _, r := range s.Register() {
-			if a := b.ask(ctx, c, r); a.Status != http.StatusCreated {
-				return fmt.Errorf("faults: registering a service: status %d %s", a.Status, a.Code())
-			}
-		}
 	}
-	return nil
+	return b.steps.Register(b.sender(ctx, c))
 }
 
-// ask retries a request through random nodes until its outcome is known.
-func (b *bookingBench) ask(ctx context.Context, c faults.Client, r call.Request) call.Response {
-	a, again := c.Retry(ctx, r, bookingTimeout, 100*time.Millisecond, func() *faults.Node { return b.lab.Nodes[rand.IntN(len(b.lab.Nodes))] })
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.result.Requests, b.result.Disturbed = b.result.Requests+1, b.result.Disturbed+min(again, 1)
-	return a
-}
-
-// expect sends a request that must succeed, and records a finding if it fails.
-func (b *bookingBench) expect(ctx context.Context, c faults.Client, what string, r call.Request) (answer gjson.Result, ok bool) {
-	a := b.ask(ctx, c, r)
-	if a.Status != http.StatusOK && ctx.Err() == nil {
-		b.addFinding("%s was answered %d %s", what, a.Status, a.Code())
+// sender retries a request through random nodes until its outcome is known.
+func (b *bookingBench) sender(ctx context.Context, c faults.Client) workloads.Sender {
+	return func(r call.Request) call.Response {
+		a, again := c.Retry(ctx, r, bookingTimeout, 100*time.Millisecond, func() *faults.Node { return b.lab.Nodes[rand.IntN(len(b.lab.Nodes))] })
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.result.Requests, b.result.Disturbed = b.result.Requests+1, b.result.Disturbed+min(again, 1)
+		return a
 	}
-	return gjson.ParseBytes(a.Body), a.Status == http.StatusOK
 }
 
 func (b *bookingBench) acknowledge(c care.Change) {
@@ -194,50 +180,51 @@ func bookingClient() faults.Client { return faults.NewClient(15 * time.Second) }
 func (b *bookingBench) refer(ctx, going context.Context, place int) {
 	c := bookingClient()
 	defer c.Close()
-	referral := care.Referral{Number: b.number(place), From: b.from, To: b.to}
 	for faults.Sleep(going, referralRest) == nil {
-		answer, ok := b.expect(ctx, c, "a referral", referral.Send())
-		id := answer.Get(care.FocusID).Str
-		if !ok {
+		if !b.passed(ctx, b.steps.Refer(b.sender(ctx, c), b.number(place))) {
 			return
 		}
-		b.acknowledge(care.Change{Number: referral.Number, ID: id, Status: "active"})
-		if _, ok := b.expect(ctx, c, "a revocation", referral.Revoke(id)); !ok {
-			return
-		}
-		b.acknowledge(care.Change{Number: referral.Number, ID: id, Status: "revoked"})
 	}
 }
 
 // bookAt offers and books the slots of one desk, stopping at the first failure.
 func (b *bookingBench) bookAt(ctx context.Context, desk int) {
-	clients := make([]faults.Client, b.run.Clients)
-	for i := range clients {
-		clients[i] = bookingClient()
-		defer clients[i].Close()
+	rivals := make([]workloads.Sender, b.run.Clients)
+	for i := range rivals {
+		c := bookingClient()
+		defer c.Close()
+		rivals[i] = b.sender(ctx, c)
 	}
 	for n := desk; n < b.run.Slots; n += desks {
-		slot := care.Slot{Service: b.to, Start: b.first.Add(time.Duration(n) * time.Minute)}
-		offered, ok := b.expect(ctx, clients[0], "an offer", slot.Offer(1))
-		if slot.ID = offered.Get("entry.0.resource.id").Str; !ok {
+		if err := b.book(ctx, rivals, n); err != nil {
+			b.passed(ctx, fmt.Errorf("slot %d: %w", n, err))
 			return
 		}
-		booking, ok := b.contend(ctx, clients, slot, n)
-		rebooked := n%rebookedOneIn == 0
-		if ok && rebooked {
-			if _, ok = b.expect(ctx, clients[0], "a cancellation", slot.Cancel(booking.ID)); ok {
-				booking.Status = "cancelled"
-				b.acknowledge(booking)
-				if ok = b.awaitFree(ctx, clients[0], slot); ok {
-					_, ok = b.contend(ctx, clients, slot, n)
-				}
-			}
+	}
+}
+
+// book offers the nth slot and makes the rivals compete for it. Some slots are then cancelled and contested again.
+func (b *bookingBench) book(ctx context.Context, rivals []workloads.Sender, n int) error {
+	slot, err := b.steps.Offer(rivals[0], b.first.Add(time.Duration(n)*time.Minute))
+	if err != nil {
+		return err
+	}
+	patient := func(rival int) string { return b.number(referrers + (n+rival*desks)%b.patients()) }
+	booking, statuses := b.steps.Compete(rivals, slot, patient)
+	rebooked := n%rebookedOneIn == 0
+	if rebooked && workloads.CheckOneWinner(statuses) == nil {
+		if err := b.steps.Cancel(rivals[0], slot, booking); err != nil {
+			return err
 		}
-		if !ok {
-			return
+		if err := awaitFree(ctx, rivals[0], slot); err != nil {
+			return err
 		}
+		_, statuses = b.steps.Compete(rivals, slot, patient)
+	}
+	if err = workloads.CheckOneWinner(statuses); err == nil {
 		b.noteBooked(slot, rebooked)
 	}
+	return err
 }
 
 func (b *bookingBench) noteBooked(slot care.Slot, rebooked bool) {
@@ -251,42 +238,17 @@ func (b *bookingBench) noteBooked(slot care.Slot, rebooked bool) {
 	}
 }
 
-// contend makes all clients book the nth slot, each for a different patient, and returns the winning booking.
-func (b *bookingBench) contend(ctx context.Context, clients []faults.Client, slot care.Slot, n int) (booking care.Change, ok bool) {
-	won := make(chan care.Change, len(clients))
-	var all sync.WaitGroup
-	for i, c := range clients {
-		all.Go(func() {
-			number := b.number(referrers + (n+i*desks)%b.patients())
-			switch a := b.ask(ctx, c, slot.Book(number)); {
-			case a.Status == http.StatusOK:
-				won <- care.Change{Number: number, ID: gjson.GetBytes(a.Body, "id").Str, Status: "booked"}
-			case a.Status != http.StatusConflict && ctx.Err() == nil:
-				b.addFinding("slot %d: a booking was answered %d %s", n, a.Status, a.Code())
-			}
-		})
-	}
-	all.Wait()
-	close(won)
-	if ok = len(won) == 1; !ok && ctx.Err() == nil {
-		b.addFinding("slot %d: %d clients were told that they have it", n, len(won))
-	}
-	for booking = range won {
-		b.acknowledge(booking)
-	}
-	return booking, ok
-}
-
 // awaitFree waits until a slot whose booking was cancelled is shown as free.
-func (b *bookingBench) awaitFree(ctx context.Context, c faults.Client, slot care.Slot) bool {
+func awaitFree(ctx context.Context, send workloads.Sender, slot care.Slot) error {
 	for limit := time.Now().Add(bookingTimeout); time.Now().Before(limit); {
-		found, ok := b.expect(ctx, c, "a search for slots", slot.Search("free"))
-		if !ok || found.Get("total").Int() == 1 || faults.Sleep(ctx, faults.RetryDelay) != nil {
-			return ok && ctx.Err() == nil
+		if free, err := workloads.CountSlots(send, slot, "free"); err != nil || free == 1 {
+			return err
+		}
+		if err := faults.Sleep(ctx, faults.RetryDelay); err != nil {
+			return err
 		}
 	}
-	b.addFinding("a slot is not free %v after its booking was cancelled", bookingTimeout)
-	return false
+	return fmt.Errorf("not free %v after its booking was cancelled", bookingTimeout)
 }
 
 // audit heals the cluster and compares its state with the acknowledged changes.
@@ -294,13 +256,14 @@ func (b *bookingBench) audit(ctx context.Context) {
 	settling, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	if err := b.lab.Recover(settling); err != nil {
-		b.addFinding("the nodes do not come back: %v", err)
+		b.addFinding("the nodes did not recover: %v", err)
 		return
 	}
 	c := bookingClient()
 	defer c.Close()
+	send := b.sender(ctx, c)
 	for _, slot := range b.slots {
-		if found, ok := b.expect(ctx, c, "a search for slots", slot.Search("busy")); ok && found.Get("total").Int() != 1 {
+		if busy, err := workloads.CountSlots(send, slot, "busy"); b.passed(ctx, err) && busy != 1 {
 			b.addFinding("slot %s is booked and not busy", slot.ID)
 		}
 	}
@@ -311,17 +274,13 @@ func (b *bookingBench) audit(ctx context.Context) {
 		}
 	}
 	for place := referrers; place < referrers+b.patients(); place++ {
-		found, ok := b.expect(ctx, c, "a search for bookings", b.to.SearchPatient(b.number(place), "Appointment"))
-		var booked []string
-		for _, id := range found.Get(`entry.#(resource.status=="booked")#.resource.id`).Array() {
-			booked = append(booked, id.Str)
-		}
+		booked, err := b.steps.Booked(send, b.number(place))
 		want := standing[b.number(place)]
-		if slices.Sort(booked); ok && !slices.Equal(booked, slices.Sorted(slices.Values(want))) {
-			b.addFinding("a person has the bookings %v, and was told of %v", booked, want)
+		if slices.Sort(booked); b.passed(ctx, err) && !slices.Equal(booked, slices.Sorted(slices.Values(want))) {
+			b.addFinding("a patient has the bookings %v, but %v were acknowledged", booked, want)
 		}
 	}
-	messages, err := inbox{b.lab, c, b.to.Mailbox}.await(ctx, len(b.acknowledged), time.Now().Add(drainTimeout))
+	messages, err := inbox{b.lab, c, b.steps.To.Mailbox}.await(ctx, len(b.acknowledged), time.Now().Add(drainTimeout))
 	if err != nil {
 		b.addFinding("the mailbox: %v", err)
 		return
@@ -344,8 +303,8 @@ func (r BookingResult) Wrong() string { return countOf(r.Findings) }
 
 // WriteText implements [faults.Report].
 func (r BookingResult) WriteText(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d slots wanted by %d clients each, %d of them cancelled and booked again; %d referrals\n"+
-		"%d requests, %d asked again; %d faults in %v; %d messages in the mailbox\n%d findings\n",
+	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d slots contested by %d clients each, %d of them cancelled and booked again; %d referrals\n"+
+		"%d requests, %d retried; %d faults in %v; %d messages in the mailbox\n%d findings\n",
 		r.Nodes, r.Seed, r.Slots, r.Clients, r.Rebooked, r.Referrals, r.Requests, r.Disturbed, len(r.Faults), r.Took.Round(time.Second), r.Mailed, len(r.Findings))
 	for _, finding := range r.Findings {
 		fmt.Fprintln(w, "  "+finding)

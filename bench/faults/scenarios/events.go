@@ -26,6 +26,7 @@ import (
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 	"vertebra/bench/people"
+	"vertebra/bench/workloads"
 )
 
 // EventRun configures [Events].
@@ -103,7 +104,7 @@ func Events(ctx context.Context, c faults.Config, run EventRun) (EventResult, er
 			}
 			secret, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(gjson.GetBytes(a.Body, "secret").Str, "whsec_"))
 			if err != nil || a.Status != http.StatusOK {
-				return fmt.Errorf("faults: making a webhook: status %d", a.Status)
+				return fmt.Errorf("faults: cannot create a webhook: status %d", a.Status)
 			}
 			hooks.mu.Lock()
 			hooks.keys[path], hooks.last[path] = secret, map[string]uint64{}
@@ -163,7 +164,7 @@ func (b *eventBench) prepare(ctx context.Context) error {
 		if err := b.lab.CreateMailbox(ctx, box); err != nil {
 			return err
 		}
-		if err := b.lab.Subscribe(ctx, box, "eventType='pds-record-change-2' AND gpcode='"+practiceOf(k)+"'"); err != nil {
+		if err := b.lab.Subscribe(ctx, box, workloads.ChangesAt(practiceOf(k))); err != nil {
 			return err
 		}
 	}
@@ -177,7 +178,7 @@ func (b *eventBench) prepare(ctx context.Context) error {
 	subscribing.SetLimit(eventWorkers)
 	for k := range b.run.Personal {
 		subscribing.Go(func() error {
-			header := faults.SubscriberHeaders()
+			header := workloads.SubscriberHeaders()
 			header.Set("fromASID", eventASID)
 			header.Set("toASID", "999999999999")
 			header.Set("InteractionID", "urn:nhs:names:services:clinicals-sync:SubscriptionsApiPost")
@@ -189,7 +190,7 @@ func (b *eventBench) prepare(ctx context.Context) error {
 	if err := subscribing.Wait(); err != nil {
 		return err
 	}
-	b.config.Logf("%d people are asked about", b.run.Personal)
+	b.config.Logf("%d patients have subscriptions", b.run.Personal)
 	return nil
 }
 
@@ -244,8 +245,7 @@ func (b *eventBench) work(ctx context.Context, worker int, began time.Time) {
 
 // changeOne retries one change with the same request ID until it is acknowledged.
 func (b *eventBench) changeOne(ctx context.Context, c faults.Client, who *changedPatient, dice *rand.Rand) {
-	gender := [...]string{"male", "female"}[(who.version)%2]
-	r := call.Patch(who.number, strconv.FormatUint(who.version, 10), fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, gender))
+	r := workloads.ChangePatient(who.number, int(who.version))
 	a, again := c.Retry(ctx, r, eventTimeout, faults.RetryDelay, func() *faults.Node { return b.lab.Nodes[dice.IntN(len(b.lab.Nodes))] })
 	switch {
 	case a.Status == http.StatusOK:
@@ -257,15 +257,10 @@ func (b *eventBench) changeOne(ctx context.Context, c faults.Client, who *change
 			b.result.Disturbed++
 		}
 	case a.OutcomeKnown():
-		b.addFinding("a change was answered %d", a.Status)
+		b.addFinding("a change got status %d", a.Status)
 	default:
 		b.addFinding("a change was not acknowledged in %v", eventTimeout)
 	}
-}
-
-// arrival identifies the change that a notification reports.
-type arrival struct {
-	number, version string
 }
 
 // check waits for the expected number of messages, and checks them.
@@ -273,7 +268,7 @@ func (b *eventBench) check(ctx context.Context) {
 	settling, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	if err := b.lab.Recover(settling); err != nil {
-		b.addFinding("the nodes do not come back: %v", err)
+		b.addFinding("the nodes did not recover: %v", err)
 		return
 	}
 	began := time.Now()
@@ -314,38 +309,18 @@ func (b *eventBench) check(ctx context.Context) {
 	}
 }
 
-// arrivalIn parses a CloudEvent or a message Bundle.
-func arrivalIn(body []byte) arrival {
-	if header := gjson.GetBytes(body, "entry.0.resource"); header.Exists() {
-		return arrival{header.Get("extension.0.extension.0.valueIdentifier.value").Str, header.Get("meta.versionId").Str}
-	}
-	version := strings.Trim(gjson.GetBytes(body, "versionid").Str, `W/"`)
-	return arrival{gjson.GetBytes(body, "subject").Str, version}
-}
-
 // compare checks that each version of each patient arrived exactly once and in order.
 func (b *eventBench) compare(mailbox string, wanted map[string]uint64, got [][]byte) {
-	last := map[string]uint64{}
-	for _, body := range got {
-		a := arrivalIn(body)
-		var version uint64
-		if _, err := fmt.Sscan(a.version, &version); err != nil || wanted[a.number] == 0 {
-			b.addFinding("%s: something arrived that was not asked for", mailbox)
-			continue
-		}
-		before := max(last[a.number], 1)
-		switch {
-		case version <= before:
-			b.addFinding("%s: version %d came after version %d: twice, or out of order", mailbox, version, before)
-		case version != before+1:
-			b.addFinding("%s: version %d came after version %d: lost, or out of order", mailbox, version, before)
-		}
-		last[a.number] = max(version, before)
-	}
+	changes := map[string]int{}
 	for number, version := range wanted {
-		if max(last[number], 1) != version {
-			b.addFinding("%s: a person's changes end with version %d of %d", mailbox, max(last[number], 1), version)
-		}
+		changes[number] = int(version) - 1
+	}
+	var arrivals []workloads.Arrival
+	for _, event := range got {
+		arrivals = append(arrivals, workloads.ArrivalOf(event))
+	}
+	for _, finding := range workloads.CheckArrivals(changes, arrivals) {
+		b.addFinding("%s: %s", mailbox, finding)
 	}
 }
 
@@ -381,7 +356,7 @@ func (r EventResult) Wrong() string { return countOf(r.Findings) }
 
 // WriteText implements [faults.Report].
 func (r EventResult) WriteText(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d changes in %v (%.0f/s), %d asked again, %d faults\n%d arrivals expected, %d there after %v more; change to delivery p50 <= %v, p99 <= %v\n%d taken by webhooks, %d of them again, %d refused\n%d findings\n",
+	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d changes in %v (%.0f/s), %d retried, %d faults\n%d messages expected, %d delivered after %v more; change to delivery p50 <= %v, p99 <= %v\n%d accepted by webhooks, %d of them duplicates, %d rejected\n%d findings\n",
 		r.Nodes, r.Seed, r.Changes, r.Took.Round(time.Millisecond), float64(r.Changes)/max(r.Took.Seconds(), 0.001), r.Disturbed, len(r.Faults),
 		r.Expected, r.Arrived, r.Drained.Round(time.Millisecond), r.P50, r.P99,
 		r.Hooked, r.Repeated, r.Refused, len(r.Findings))

@@ -11,13 +11,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/tidwall/gjson"
-
 	"vertebra/bench/faults"
+	"vertebra/bench/workloads"
 )
 
 // hookTimeout is how long webhook deliveries may take after the last change. Each rejection adds at least a second.
@@ -48,14 +46,14 @@ func (h *hookBench) handle(w http.ResponseWriter, r *http.Request) {
 	if r.Header.Get("webhook-signature") != "v1,"+base64.StdEncoding.EncodeToString(mac.Sum(nil)) {
 		h.bench.addFinding("a webhook was not signed as it should be")
 	}
-	version, _ := strconv.ParseUint(strings.Trim(gjson.GetBytes(body, "versionid").Str, `W/"`), 10, 64)
-	last, number := h.last[r.URL.Path], gjson.GetBytes(body, "subject").Str
+	number, parsed := workloads.ParseEvent(body)
+	last, version := h.last[r.URL.Path], uint64(parsed)
 	h.bench.result.Hooked++
 	switch before := max(last[number], 1); {
 	case version <= before:
 		h.bench.result.Repeated++ // delivery is at least once
 	case version != before+1:
-		h.bench.addFinding("a webhook was told of version %d after version %d", version, before)
+		h.bench.addFinding("a webhook received version %d after version %d", version, before)
 		fallthrough
 	default:
 		last[number] = version

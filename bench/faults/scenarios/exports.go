@@ -21,6 +21,7 @@ import (
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 	"vertebra/bench/people"
+	"vertebra/bench/workloads"
 )
 
 // ExportRun configures [Exports].
@@ -68,7 +69,7 @@ func (r ExportResult) Wrong() string { return countOf(r.Findings) }
 func (r ExportResult) WriteText(w io.Writer) error {
 	text := fmt.Sprintf("%d nodes, %d people: %d resources in %v, %.0f/s, beside %.0f writes/s\n"+
 		"p99 of reads %.1f ms before, %.1f ms during (%.2f times); the nodes used %.2f cores before, %.2f during\n"+
-		"two extracts through %d kills in %v; without names %d people, %d opt-outs left out\n%d findings\n",
+		"two exports through %d kills in %v; %d patients pseudonymised, %d opt-outs left out\n%d findings\n",
 		r.Nodes, r.People, r.Resources, r.Took.Round(100*time.Millisecond), faults.Ratio(float64(r.Resources), r.Took.Seconds()), r.WritesPerSecond,
 		faults.Milliseconds(r.ReadsBefore), faults.Milliseconds(r.ReadsDuring), faults.Ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)), r.CoresBefore, r.CoresDuring,
 		r.Kills, r.TookKilled.Round(100*time.Millisecond), r.Released, r.OptedOut, len(r.Findings))
@@ -84,7 +85,6 @@ func (r ExportResult) WriteText(w io.Writer) error {
 }
 
 const (
-	bulkData      = "/bulk-data/FHIR/R4"
 	extractDomain = "bench"
 	// killEvery is the time between a node's restart and the next kill.
 	killEvery = 12 * time.Second
@@ -217,23 +217,29 @@ func (b *exportBench) ask(ctx context.Context, r call.Request) (call.Response, e
 // bulkJob is a completed export, with the times at which it was requested, accepted and finished.
 type bulkJob struct {
 	asked, begun, done time.Duration
-	manifest           gjson.Result
+	manifest           []byte
 }
 
-// pathOf strips the host from a URL of the service, since every node serves the path.
-func pathOf(address string) string { return address[max(strings.Index(address, bulkData), 0):] }
+// sender returns ask without its error. The response then has no status, or that of the last attempt.
+func (b *exportBench) sender(ctx context.Context) workloads.Sender {
+	return func(req call.Request) call.Response {
+		resp, _ := b.ask(ctx, req)
+		return resp
+	}
+}
 
 func (b *exportBench) extract(ctx context.Context, query string) (j bulkJob, err error) {
 	j.asked = b.now()
-	a, err := b.ask(ctx, call.New(http.MethodGet, bulkData+"/Patient/$export?_type=Patient"+query))
+	poll, err := workloads.StartExport(b.sender(ctx), workloads.ExportPatients("Patient", query))
 	j.begun = b.now()
-	for status := pathOf(a.Header.Get("Content-Location")); err == nil && a.Status == http.StatusAccepted && faults.Sleep(ctx, 250*time.Millisecond) == nil; {
-		a, err = b.ask(ctx, call.New(http.MethodGet, status))
+	a := call.Response{Status: http.StatusAccepted}
+	for err == nil && a.Status == http.StatusAccepted && faults.Sleep(ctx, 250*time.Millisecond) == nil {
+		a, err = b.ask(ctx, poll)
 	}
 	if err == nil && a.Status != http.StatusOK {
-		err = fmt.Errorf("an extract: status %d: %.300s", a.Status, a.Body)
+		err = fmt.Errorf("an export: status %d: %.300s", a.Status, a.Body)
 	}
-	j.done, j.manifest = b.now(), gjson.ParseBytes(a.Body)
+	j.done, j.manifest = b.now(), a.Body
 	return j, err
 }
 
@@ -258,7 +264,7 @@ func (b *exportBench) measure(ctx context.Context, r *ExportResult) (bulkJob, er
 	r.Took = j.done - j.asked
 	r.CoresBefore, r.CoresDuring = faults.Ratio(float64(before-idle), float64(j.asked-from)), faults.Ratio(float64(used()-before), float64(r.Took))
 	b.quietFrom, r.WritesPerSecond = from, faults.Ratio(float64(b.written(j.asked, j.done)), r.Took.Seconds())
-	b.Config.Logf("the first extract took %v", r.Took.Round(time.Second))
+	b.Config.Logf("the first export took %v", r.Took.Round(time.Second))
 	return j, err
 }
 
@@ -289,19 +295,8 @@ func (b *exportBench) underKills(ctx context.Context, r *ExportResult) (named, a
 
 // lines visits all resources of a job.
 func (b *exportBench) lines(ctx context.Context, j bulkJob, visit func(line []byte)) error {
-	for _, file := range j.manifest.Get("output").Array() {
-		a, err := b.ask(ctx, call.New(http.MethodGet, pathOf(file.Get("url").Str)))
-		if err != nil {
-			return err
-		}
-		if count := bytes.Count(a.Body, []byte("\n")); a.Status != http.StatusOK || int64(count) != file.Get("count").Int() {
-			b.addFinding("a file has status %d and %d lines, not %d", a.Status, count, file.Get("count").Int())
-		}
-		for line := range bytes.Lines(a.Body) {
-			visit(line)
-		}
-	}
-	return nil
+	b.passed(ctx, workloads.ReadExport(b.sender(ctx), j.manifest, visit))
+	return ctx.Err()
 }
 
 // snapshotBounds bounds the time of an export's snapshot: after every included change was sent, and before any omitted change
@@ -318,7 +313,7 @@ func (c *snapshotBounds) narrow(change change, has bool) {
 
 func (b *exportBench) checkBounds(c snapshotBounds) {
 	if c.after > c.before {
-		b.addFinding("an extract is of no moment within its kick-off: it must be after %v and before %v", c.after, c.before)
+		b.addFinding("an export is not a snapshot from its kick-off: it must be after %v and before %v", c.after, c.before)
 	}
 }
 
@@ -329,7 +324,7 @@ func (b *exportBench) checkIdentifiable(ctx context.Context, j bulkJob) (resourc
 		first, given := b.given[number]
 		changes := b.changes[number]
 		if !given || seen[number] || version < first || version > first+uint64(len(changes)) {
-			b.addFinding("an extract has a person twice, or one that it must not have, or a version that nobody wrote")
+			b.addFinding("an export has a duplicate or excluded patient, or a version that was never written")
 		}
 		seen[strings.Clone(number)] = true
 		for i, change := range changes {
@@ -337,7 +332,7 @@ func (b *exportBench) checkIdentifiable(ctx context.Context, j bulkJob) (resourc
 		}
 	})
 	if b.checkBounds(moment); len(seen) != len(b.given) {
-		b.addFinding("an extract has %d of %d people", len(seen), len(b.given))
+		b.addFinding("an export has %d of %d people", len(seen), len(b.given))
 	}
 	return len(seen), err
 }
@@ -347,7 +342,7 @@ func (b *exportBench) checkPseudonymised(ctx context.Context, j bulkJob) (releas
 	err = b.lines(ctx, j, func(line []byte) {
 		pseudonym := gjson.GetBytes(line, "identifier.0.value").Str
 		if seen[pseudonym] || bytes.Contains(line, []byte(`"name"`)) {
-			b.addFinding("an extract without names has a person twice, or a name")
+			b.addFinding("a pseudonymised export has a person twice, or a name")
 		}
 		seen[strings.Clone(pseudonym)] = true
 	})
@@ -371,7 +366,7 @@ func (b *exportBench) checkPseudonymised(ctx context.Context, j bulkJob) (releas
 		}
 	}
 	if b.checkBounds(moment); len(seen)+optedOut != len(b.plain) {
-		b.addFinding("an extract without names has %d people and lacks %d that opted out, of %d", len(seen), optedOut, len(b.plain))
+		b.addFinding("a pseudonymised export has %d people and lacks %d that opted out, of %d", len(seen), optedOut, len(b.plain))
 	}
 	return len(seen), optedOut, err
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"vertebra/bench/call"
 	"vertebra/bench/care"
 	"vertebra/bench/faults"
+	"vertebra/bench/outcome"
 )
 
 // clientHistory is the history of the clients that run during exports.
@@ -153,14 +153,13 @@ func (b *exportBench) changeSome(ctx context.Context, locators []vertebrav1.Loca
 func (c *clientHistory) readsP99(from, to time.Duration) time.Duration {
 	c.history.Lock()
 	defer c.history.Unlock()
-	took := []time.Duration{0}
+	took := outcome.NewHistogram()
 	for _, r := range c.reads {
 		if r.sent >= from && r.sent < to {
-			took = append(took, r.acknowledged-r.sent)
+			took.Record(r.acknowledged - r.sent)
 		}
 	}
-	slices.Sort(took)
-	return took[len(took)*99/100]
+	return took.At(99)
 }
 
 // written counts the changes that were acknowledged between two times.

@@ -100,7 +100,7 @@ func (f *failover) populate(ctx context.Context) error {
 		}
 		s, ok := w.Create(ctx)
 		if !ok {
-			return errors.New("faults: the cluster is ready and creates nobody")
+			return errors.New("faults: the cluster is ready but cannot create a patient")
 		}
 		shard, err := shardOf(s.Newest().Position, f.load.Config.Shards)
 		if err != nil {

@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -35,4 +36,12 @@ func (f *findings) list() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.all)
+}
+
+// passed reports whether err is nil. Otherwise it records a finding, unless the run has been cancelled.
+func (f *findings) passed(ctx context.Context, err error) bool {
+	if err != nil && ctx.Err() == nil {
+		f.addFinding("%v", err)
+	}
+	return err == nil
 }

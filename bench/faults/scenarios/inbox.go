@@ -77,7 +77,7 @@ func (in inbox) get(ctx context.Context, path string) ([]byte, error) {
 	r.Header = mailboxOf(in.id).AuthHeader()
 	a, err := in.reader.SendTo(ctx, in.lab.RunningNode(rand.IntN(len(in.lab.Nodes))), r)
 	if err == nil && a.Status != http.StatusOK {
-		err = fmt.Errorf("faults: a mailbox was answered %d", a.Status)
+		err = fmt.Errorf("faults: a mailbox got status %d", a.Status)
 	}
 	return a.Body, err
 }

@@ -3,11 +3,11 @@ package scenarios
 import (
 	"fmt"
 	"io"
-	"slices"
 	"text/tabwriter"
 	"time"
 
 	"vertebra/bench/faults"
+	"vertebra/bench/outcome"
 )
 
 // IsolationTurn is one measurement of one kind of work.
@@ -101,11 +101,10 @@ func (all IsolationTurns) summary(kind string, old bool) (figures []isolationFig
 		}
 	}
 	for i, f := range figures {
-		sorted := slices.Sorted(slices.Values(values[f.name]))
-		figures[i].value = (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+		figures[i].value = outcome.Median(values[f.name])
 		if f.isCount {
 			figures[i].value = 0
-			for _, count := range sorted {
+			for _, count := range values[f.name] {
 				figures[i].value += count
 			}
 		}

@@ -21,6 +21,7 @@ import (
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 	"vertebra/bench/people"
+	"vertebra/bench/workloads"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/placement"
 )
@@ -108,16 +109,15 @@ func (b *isolationBench) export(ctx context.Context) (resources int, err error) 
 	x.client.MaxResponseBytes = 1 << 30
 	job, err := x.extract(ctx, "")
 	if err == nil {
-		err = x.lines(ctx, job, func([]byte) { resources++ })
+		err = workloads.ReadExport(x.sender(ctx), job.manifest, func([]byte) { resources++ })
 	}
 	return resources, err
 }
 
 func (b *isolationBench) createMailboxes(ctx context.Context) error {
 	err := b.lab.CreateMailbox(ctx, mailboxOf(submitter))
-	for _, id := range []string{submissionService, traceService} {
-		body := fmt.Sprintf(`{"mailbox_id":%q,"ods_code":"X26","password":"password","shared_key":"key","service":true}`, id)
-		err = errors.Join(err, faults.Prepare(ctx, "http://"+b.lab.Nodes[0].Admin+"/admin/v1/mailboxes", http.Header{}, body, http.StatusOK))
+	for _, id := range []string{workloads.SubmissionService, traceService} {
+		err = errors.Join(err, b.lab.CreateServiceMailbox(ctx, id))
 	}
 	return errors.Join(err, faults.Sleep(ctx, 2*time.Second)) // until every node knows the mailboxes
 }
@@ -126,7 +126,7 @@ func (b *isolationBench) createMailboxes(ctx context.Context) error {
 func (b *isolationBench) submit(ctx context.Context) (int, error) {
 	b.living = append(b.living[1:], b.living[0])
 	s := &submitBench{lab: b.lab, run: SubmitRun{Lines: b.run.People}, living: b.living}
-	report, err := b.exchange(ctx, submissionService, "DSP_SUBMISSION", s.file())
+	report, err := b.exchange(ctx, workloads.SubmissionService, "DSP_SUBMISSION", s.file())
 	return int(gjson.GetBytes(report, "lines").Int()), err
 }
 

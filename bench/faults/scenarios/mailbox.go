@@ -20,6 +20,7 @@ import (
 
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
+	"vertebra/bench/outcome"
 )
 
 // MailboxRun configures [Mailbox].
@@ -285,7 +286,7 @@ func (b *mailboxBench) downloadChunk(ctx context.Context, id string, n int, into
 		want = http.StatusOK
 	}
 	if answer.StatusCode != want {
-		return fmt.Errorf("answered %s", answer.Status)
+		return fmt.Errorf("got status %s", answer.Status)
 	}
 	_, err = io.Copy(into, answer.Body)
 	return err
@@ -296,7 +297,7 @@ func (r MailboxResult) Wrong() string {
 	if r.Equal {
 		return ""
 	}
-	return "what was downloaded is not what was sent"
+	return "the download differs from the upload"
 }
 
 // WriteText writes a table.
@@ -304,12 +305,12 @@ func (r MailboxResult) WriteText(w io.Writer) error {
 	const mib = 1 << 20
 	lines := []string{
 		fmt.Sprintf("message           %d MiB in %d chunks", r.Bytes/mib, r.Chunks),
-		fmt.Sprintf("sent              %.1f s, %.1f MiB/s, %d chunks sent again", r.Sent.Seconds(), float64(r.Bytes)/mib/r.Sent.Seconds(), r.Retried),
+		fmt.Sprintf("sent              %.1f s, %.1f MiB/s, %d chunks resent", r.Sent.Seconds(), float64(r.Bytes)/mib/r.Sent.Seconds(), r.Retried),
 		fmt.Sprintf("downloaded        %.1f s, %.1f MiB/s", r.Got.Seconds(), float64(r.Bytes)/mib/r.Got.Seconds()),
 		fmt.Sprintf("killed            %s", r.Killed),
 		fmt.Sprintf("equal             %v, sha256 %s", r.Equal, r.Sum),
-		fmt.Sprintf("small before      %s", quantiles(r.Before)),
-		fmt.Sprintf("small during      %s, %d failed", quantiles(r.During), r.Failed),
+		fmt.Sprintf("small before      %s", outcome.HistogramOf(r.Before).Summary()),
+		fmt.Sprintf("small during      %s, %d failed", outcome.HistogramOf(r.During).Summary(), r.Failed),
 		fmt.Sprintf("disk, all nodes   %d MiB", r.Disk/mib),
 	}
 	for _, id := range slices.Sorted(maps.Keys(r.Peaks)) {
@@ -317,15 +318,4 @@ func (r MailboxResult) WriteText(w io.Writer) error {
 	}
 	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
 	return err
-}
-
-// quantiles describes sorted times.
-func quantiles(times []time.Duration) string {
-	if len(times) == 0 {
-		return "none"
-	}
-	at := func(q float64) time.Duration {
-		return times[min(len(times)-1, int(q*float64(len(times))))].Round(10 * time.Microsecond)
-	}
-	return fmt.Sprintf("%d messages, p50 %v, p99 %v, longest %v", len(times), at(.5), at(.99), times[len(times)-1].Round(10*time.Microsecond))
 }

@@ -106,7 +106,7 @@ func (r *FreshResult) once(ctx context.Context, l *faults.Lab, clients []faults.
 	began := time.Now()
 	a, err := clients[at].SendTo(ctx, l.Nodes[at], pointerRequest(http.MethodPost, pointerOrganisation+"-x", number))
 	if err != nil || a.Status != http.StatusCreated {
-		return fmt.Errorf("faults: a create was answered %d %s: %w", a.Status, a.Code(), err)
+		return fmt.Errorf("faults: a create got status %d %s: %w", a.Status, a.Code(), err)
 	}
 	r.Creates++
 	r.Create = append(r.Create, time.Since(began))
@@ -152,7 +152,7 @@ func (r FreshResult) WriteText(w io.Writer) error {
 		}
 		return sorted[int(share*float64(len(sorted)-1))].Round(10 * time.Microsecond)
 	}
-	_, err := fmt.Fprintf(w, "%d nodes, %d voters: %d creates (p50 %v, p99 %v), %d searches at once (p50 %v, p99 %v): %d missed, %d not answered\n",
+	_, err := fmt.Fprintf(w, "%d nodes, %d voters: %d creates (p50 %v, p99 %v), %d searches at once (p50 %v, p99 %v): %d missed, %d without a response\n",
 		r.Nodes, r.Voters, r.Creates, at(r.Create, 0.5), at(r.Create, 0.99), r.Searches, at(r.Search, 0.5), at(r.Search, 0.99), r.Missed, r.Failed)
 	return err
 }

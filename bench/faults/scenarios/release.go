@@ -17,6 +17,7 @@ import (
 	"vertebra/bench/faults"
 	measured "vertebra/bench/outcome"
 	"vertebra/bench/prescribing"
+	"vertebra/bench/workloads"
 )
 
 // PharmacyConfig configures [Release].
@@ -83,7 +84,7 @@ func Release(ctx context.Context, c faults.Config, who PharmacyConfig) (r Releas
 		if err := errors.Join(err, ctx.Err()); err != nil {
 			return err
 		}
-		c.Logf("healing, and collecting what is left")
+		c.Logf("healing, and releasing the remaining prescriptions")
 		if err := high.close(ctx); err != nil {
 			return err
 		}
@@ -142,7 +143,7 @@ func (h *releaseBench) open(ctx context.Context) error {
 		return err
 	}
 	if r := h.result(); r.Ordered == 0 {
-		return fmt.Errorf("faults: the cluster is ready and takes no order: %v", r.Findings)
+		return fmt.Errorf("faults: the cluster is ready but accepts no order: %v", r.Findings)
 	}
 	h.lab.Config.Logf("%d prescriptions are ordered", h.result().Ordered)
 	h.began = time.Now()
@@ -170,7 +171,7 @@ func (h *releaseBench) work(ctx, bounded context.Context) {
 	}
 	for faults.Sleep(bounded, faults.ProgressInterval) == nil {
 		r := h.result()
-		h.lab.Config.Logf("%v: %d ordered, %d released, %d tries again", time.Since(h.began).Round(time.Second), r.Ordered, r.Released, r.Retried)
+		h.lab.Config.Logf("%v: %d ordered, %d released, %d retries", time.Since(h.began).Round(time.Second), r.Ordered, r.Released, r.Retried)
 	}
 	working.Wait()
 }
@@ -179,7 +180,7 @@ func (h *releaseBench) work(ctx, bounded context.Context) {
 func (h *releaseBench) close(ctx context.Context) error {
 	err := h.lab.Recover(ctx)
 	for _, crash := range h.lab.Crashes() {
-		h.addFinding("a node ended: %v", crash)
+		h.addFinding("a node exited: %v", crash)
 	}
 	if err != nil {
 		return err
@@ -209,12 +210,7 @@ func (h *releaseBench) audit(ctx context.Context) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(faults.Creators)
 	for i, p := range all {
-		switch {
-		case len(p.given) > 1:
-			h.addFinding("%s was given %d times", p.ID, len(p.given))
-		case p.acknowledged && len(p.given) == 0:
-			h.addFinding("%s was ordered and never given to anybody", p.ID)
-		}
+		h.passed(ctx, workloads.CheckReleasedOnce(p.ID, p.acknowledged, p.given))
 		group.Go(func() error {
 			s := h.newStaff(2000 + i)
 			defer s.Close()
@@ -284,7 +280,7 @@ func (r ReleaseResult) Wrong() string { return countOf(r.Findings) }
 // WriteText implements [faults.Report].
 func (r ReleaseResult) WriteText(w io.Writer) error {
 	text := fmt.Sprintf("%d pharmacies with %d tills each, %d patients, %d nodes, seed %d, %v, %d faults\n"+
-		"ordered %d, of which released %d, handed over %d, given back %d; orders without answer %d; tries again %d\n"+
+		"ordered %d, of which released %d, dispensed %d, returned %d; orders without a response %d; retries %d\n"+
 		"order      p50 %6.1f ms  p99 %7.1f ms  max %8.1f ms  (%d)\nrelease    p50 %6.1f ms  p99 %7.1f ms  max %8.1f ms  (%d)\n"+
 		"audited %d logs on all nodes, replicas compared: %d findings\n",
 		r.Pharmacies, r.Tills, r.Patients, r.Nodes, r.Seed, r.Duration, len(r.Faults),

@@ -14,6 +14,7 @@ import (
 	"vertebra/bench/faults"
 	measured "vertebra/bench/outcome"
 	"vertebra/bench/prescribing"
+	"vertebra/bench/workloads"
 )
 
 // The statuses that the tracker reports.
@@ -51,71 +52,38 @@ func (s *staff) order(ctx context.Context) {
 	h.mu.Lock()
 	h.known[p.ID] = p
 	h.mu.Unlock()
-	body, err := p.Order(h.signer, time.Now())
-	if err != nil {
-		h.addFinding("%v", err)
-		return
-	}
-	a, ok := s.ask(ctx, http.MethodPost, prescribing.MessagePath, body, &h.orders)
-	switch {
-	case !ok:
-	case a.Status == http.StatusOK:
+	if h.passed(ctx, workloads.Order(s.sender(ctx, &h.orders), p.Prescription, h.signer, time.Now())) {
 		h.mu.Lock()
+		defer h.mu.Unlock()
 		p.acknowledged = true
-		h.mu.Unlock()
-	default:
-		h.addFinding("an order is refused: %d %s", a.Status, a.Code())
 	}
 }
 
 // collect releases and processes the prescriptions nominated to a pharmacy, and returns their number.
 func (s *staff) collect(ctx context.Context, pharmacy string) int {
 	h := s.bench
-	a, ok := s.ask(ctx, http.MethodPost, prescribing.ReleasePath, prescribing.Collect(uuid.NewString(), pharmacy), &h.releases)
-	if !ok {
+	release, err := workloads.ReleaseNominated(s.sender(ctx, &h.releases), pharmacy)
+	if !h.passed(ctx, err) {
 		return 0
 	}
-	response := gjson.GetBytes(a.Body, "id").Str
-	if a.Status != http.StatusOK || gjson.GetBytes(a.Body, "resourceType").Str == "OperationOutcome" {
-		if a.Code() != "NO_MORE_PRESCRIPTIONS" {
-			h.addFinding("a release is refused: %d %s", a.Status, a.Code())
-		}
-		return 0
-	}
-	ids := releasedIn(a.Body)
-	for id := range ids {
+	for _, id := range release.Prescriptions {
 		h.mu.Lock()
 		p := h.known[id]
 		if p != nil {
-			p.given = append(p.given, response)
+			p.given = append(p.given, release.ID)
 			p.status = statusReleased
 		}
 		h.mu.Unlock()
 		switch {
 		case p == nil:
-			h.addFinding("%s was given and never ordered", id)
+			h.addFinding("%s was released but never ordered", id)
 		case p.Pharmacy != pharmacy:
-			h.addFinding("%s was given to a pharmacy that it is not nominated to", id)
+			h.addFinding("%s was released to a pharmacy that it is not nominated to", id)
 		default:
-			s.process(ctx, p, response, pharmacy)
+			s.process(ctx, p, release.ID, pharmacy)
 		}
 	}
-	return len(ids)
-}
-
-// releasedIn returns the prescription IDs in a release response.
-func releasedIn(body []byte) map[string]bool {
-	ids := map[string]bool{}
-	gjson.GetBytes(body, `parameter.#(name=="passedPrescriptions").resource.entry`).ForEach(func(_, entry gjson.Result) bool {
-		entry.Get("resource.entry").ForEach(func(_, inner gjson.Result) bool {
-			if id := inner.Get("resource.groupIdentifier.value").Str; id != "" {
-				ids[id] = true
-			}
-			return true
-		})
-		return true
-	})
-	return ids
+	return len(release.Prescriptions)
 }
 
 // process randomly dispenses, returns or keeps a prescription.
@@ -130,9 +98,11 @@ func (s *staff) process(ctx context.Context, p *trackedPrescription, response, p
 	default:
 		return
 	}
-	a, ok := s.ask(ctx, http.MethodPost, path, body, nil)
-	if !ok || a.Status != http.StatusOK {
-		s.bench.addFinding("a pharmacy cannot deal with what it was given: %d %s", a.Status, a.Code())
+	req := call.New(http.MethodPost, path)
+	req.Body = body
+	a := s.sender(ctx, nil)(req)
+	if a.Status != http.StatusOK {
+		s.bench.addFinding("a pharmacy cannot dispense or return its prescription: %d %s", a.Status, a.Code())
 		return
 	}
 	s.bench.mu.Lock()
@@ -142,8 +112,8 @@ func (s *staff) process(ctx context.Context, p *trackedPrescription, response, p
 
 // track returns the status that the tracker reports.
 func (s *staff) track(ctx context.Context, p prescribing.Prescription) string {
-	a, ok := s.ask(ctx, http.MethodGet, p.Tracker(), nil, nil)
-	if !ok || a.Status != http.StatusOK {
+	a := s.sender(ctx, nil)(call.New(http.MethodGet, p.Tracker()))
+	if a.Status != http.StatusOK {
 		return fmt.Sprintf("%d %s", a.Status, a.Code())
 	}
 	task := gjson.GetBytes(a.Body, "entry.0.resource")
@@ -154,26 +124,20 @@ func (s *staff) track(ctx context.Context, p prescribing.Prescription) string {
 	return status
 }
 
-// ask retries a request until its outcome is known, and records the latency. A timeout is a finding.
-func (s *staff) ask(ctx context.Context, method, path string, body []byte, took *measured.Histogram) (a call.Response, ok bool) {
-	h, began, at := s.bench, time.Now(), s.home
-	r := call.New(method, path)
-	r.Body = body
-	a, again := s.Retry(ctx, r, staffRetryTimeout, faults.RetryDelay, func() *faults.Node {
-		at++
-		return h.lab.Nodes[(at-1)%len(h.lab.Nodes)]
-	})
-	h.retried.Add(int64(again))
-	if !a.OutcomeKnown() {
-		if ctx.Err() == nil {
-			h.addFinding("a call is never answered: %s: %d", path[:min(len(path), 45)], a.Status)
+// sender retries a request until its outcome is known. If latency is set, it records the time that this took.
+func (s *staff) sender(ctx context.Context, latency *measured.Histogram) workloads.Sender {
+	return func(req call.Request) call.Response {
+		h, began, at := s.bench, time.Now(), s.home
+		resp, retries := s.Retry(ctx, req, staffRetryTimeout, faults.RetryDelay, func() *faults.Node {
+			at++
+			return h.lab.Nodes[(at-1)%len(h.lab.Nodes)]
+		})
+		h.retried.Add(int64(retries))
+		if latency != nil && resp.OutcomeKnown() {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			latency.Record(time.Since(began))
 		}
-		return a, false
+		return resp
 	}
-	if took != nil {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		took.Record(time.Since(began))
-	}
-	return a, true
 }

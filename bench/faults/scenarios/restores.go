@@ -110,7 +110,7 @@ func (b *restoreBench) run(ctx context.Context, count int) error {
 			var o backup.Outcome
 			if o, failed = b.backUp(ctx); failed == nil && o.Error != "" {
 				b.result.GivenUp++
-				b.Config.Logf("a backup is given up: %s", o.Error)
+				b.Config.Logf("a backup was abandoned: %s", o.Error)
 			} else if failed == nil {
 				taken = append(taken, o)
 				failed = b.restrict(ctx, &b.guarded[len(taken)-1])
@@ -245,7 +245,7 @@ func (r RestoresResult) Wrong() string { return countOf(r.Findings) }
 
 // WriteText implements [faults.Report].
 func (r RestoresResult) WriteText(w io.Writer) error {
-	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d backups, %d of them full, and %d given up; faults: %s\n"+
+	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d backups, %d of them full, and %d abandoned; faults: %s\n"+
 		"%d restored clusters, in which %d people, %d events and %d restrictions were compared\n%d findings\n",
 		r.Nodes, r.Seed, r.Backups, r.Full, r.GivenUp, strings.Trim(strings.TrimPrefix(fmt.Sprint(r.Faults), "map"), "[]"),
 		r.Restored, r.People, r.Events, r.Restrictions, len(r.Findings))

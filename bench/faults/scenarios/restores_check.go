@@ -72,7 +72,7 @@ func (b *restoreBench) restore(ctx context.Context, moment []string, exactly boo
 		must := !g.asked.IsZero() && (!exactly || g.acknowledged.Before(at.Add(-faults.TimestampSlack)))
 		may := !g.asked.IsZero() && (!exactly || g.asked.Before(at))
 		if must && !restricted || !may && restricted {
-			b.AddFinding(notRestrictive, nil, "%s: restriction %d, asked for at %v, stands: %v", which, i, g.asked, restricted)
+			b.AddFinding(notRestrictive, nil, "%s: restriction %d, requested at %v, in force: %v", which, i, g.asked, restricted)
 		}
 	}
 	if said, err := exec.CommandContext(ctx, n.Binary, "cluster", "check", "--admin", n.Admin).CombinedOutput(); err != nil {

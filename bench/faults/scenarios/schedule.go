@@ -22,7 +22,7 @@ func basicMix() []string { return []string{"kill", "pause", "cut"} }
 func killLeaderOf(ctx context.Context, l *faults.Lab, mailbox string) string {
 	standing, err := l.Status(ctx)
 	if err != nil {
-		l.Config.Logf("nobody is killed: %v", err)
+		l.Config.Logf("no node was killed: %v", err)
 		return ""
 	}
 	slot := int(record.Subject("mailbox/" + mailbox).Slot())
@@ -39,7 +39,7 @@ func killLeaderOf(ctx context.Context, l *faults.Lab, mailbox string) string {
 	victim.Kill()
 	time.AfterFunc(time.Second, func() {
 		if err := victim.Start(); err != nil {
-			l.Config.Logf("not started again: %v", err)
+			l.Config.Logf("cannot restart the node: %v", err)
 		}
 	})
 	return victim.ID

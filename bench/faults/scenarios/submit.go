@@ -20,6 +20,7 @@ import (
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 	"vertebra/bench/people"
+	"vertebra/bench/workloads"
 	"vertebra/cluster"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -52,9 +53,9 @@ const publishedPeak = 4088
 
 // WriteText implements [faults.Report].
 func (s SubmitResult) WriteText(w io.Writer) error {
-	text := fmt.Sprintf("%d lines in %v: %.0f a second (the published peak is %d)", s.Lines, s.Took.Round(10*time.Millisecond), float64(s.Lines)/s.Took.Seconds(), publishedPeak)
+	text := fmt.Sprintf("%d lines in %v: %.0f per second (the published peak is %d)", s.Lines, s.Took.Round(10*time.Millisecond), float64(s.Lines)/s.Took.Seconds(), publishedPeak)
 	if s.CPU > 0 {
-		text += fmt.Sprintf(", %v of CPU a line on all nodes", (s.CPU / time.Duration(s.Lines)).Round(time.Microsecond))
+		text += fmt.Sprintf(", %v of CPU per line on all nodes", (s.CPU / time.Duration(s.Lines)).Round(time.Microsecond))
 	}
 	if s.Killed != "" {
 		text += ", " + s.Killed + " was killed"
@@ -67,8 +68,8 @@ func (s SubmitResult) WriteText(w io.Writer) error {
 func (s SubmitResult) Wrong() string { return strings.Join(s.Findings, "; ") }
 
 const (
-	submitter, submissionService = "BENCHS", "X26HC038"
-	submitChunkBytes             = 32 << 20
+	submitter        = "BENCHS"
+	submitChunkBytes = 32 << 20
 	// In every twenty lines, one identifies its patient by name, and one reuses the identifier from movedFrom lines
 	// earlier, which is in an earlier batch.
 	namedLine, movingLine, movedFrom = 3, 19, 1509
@@ -114,8 +115,8 @@ func Submit(ctx context.Context, c faults.Config, r SubmitRun) (SubmitResult, er
 // prepare creates the mailboxes and loads the patients.
 func (b *submitBench) prepare(ctx context.Context) error {
 	first := b.lab.Nodes[0]
-	err := errors.Join(b.lab.CreateMailbox(ctx, mailboxOf(submitter)), faults.Prepare(ctx, "http://"+first.Admin+"/admin/v1/mailboxes", http.Header{},
-		fmt.Sprintf(`{"mailbox_id":%q,"ods_code":"X26","password":"password","shared_key":"key","service":true}`, submissionService), http.StatusOK))
+	err := errors.Join(b.lab.CreateMailbox(ctx, mailboxOf(submitter)),
+		b.lab.CreateServiceMailbox(ctx, workloads.SubmissionService))
 	if err != nil {
 		return err
 	}
@@ -175,7 +176,7 @@ func (b *submitBench) asOwner(ctx context.Context, k int, r call.Request) ([]byt
 	maps.Copy(r.Header, mailboxOf(submitter).AuthHeader())
 	a, err := b.client.Send(ctx, b.lab.RunningNode(k).HTTP, r)
 	if err == nil && a.Status/100 != 2 {
-		err = fmt.Errorf("faults: a %s of the mailbox was answered %d", r.Method, a.Status)
+		err = fmt.Errorf("faults: a %s of the mailbox got status %d", r.Method, a.Status)
 	}
 	return a.Body, err
 }
@@ -196,8 +197,10 @@ func (b *submitBench) submit(ctx context.Context, file []byte) (report []byte, e
 		if i > 0 {
 			r.Path += fmt.Sprint("/", i+1)
 		}
-		r.Body, r.Header = chunk, http.Header{"Mex-To": {submissionService}, "Mex-Workflowid": {"DSP_SUBMISSION"}, "Mex-Localid": {"bench"},
-			"Mex-Chunk-Range": {fmt.Sprint(i+1, ":", len(chunks))}, "Content-Type": {"application/octet-stream"}}
+		r.Body, r.Header = chunk, workloads.SubmissionHeader()
+		r.Header.Set("Mex-Localid", "bench")
+		r.Header.Set("Mex-Chunk-Range", fmt.Sprint(i+1, ":", len(chunks)))
+		r.Header.Set("Content-Type", "application/octet-stream")
 		taken, err := b.asOwner(ctx, 0, r)
 		if err != nil {
 			return nil, err
@@ -217,7 +220,7 @@ func (b *submitBench) submit(ctx context.Context, file []byte) (report []byte, e
 			}
 		}
 		if b.run.Kill && b.result.Killed == "" && done >= b.run.Lines/2 {
-			b.result.Killed = killLeaderOf(ctx, b.lab, submissionService)
+			b.result.Killed = killLeaderOf(ctx, b.lab, workloads.SubmissionService)
 		}
 		// Both requests go to one node, because the killed one may start between them and does not serve at once.
 		node := slices.Index(b.lab.Nodes, b.lab.RunningNode(try))
@@ -229,7 +232,7 @@ func (b *submitBench) submit(ctx context.Context, file []byte) (report []byte, e
 			return b.asOwner(ctx, node, call.New(http.MethodGet, "/inbox/"+id))
 		}
 	}
-	return nil, fmt.Errorf("faults: no report has come, and no line was dealt with for %v", submitTimeout)
+	return nil, fmt.Errorf("faults: no report arrived, and no line was processed for %v", submitTimeout)
 }
 
 // linesDone returns the number of lines that the running processes have handled.
@@ -255,9 +258,14 @@ func (b *submitBench) checkReport(report []byte) {
 			b.holder[i], unmatched = -1, unmatched+1
 		}
 	}
-	want := fmt.Sprintf("[%d,%d,%d,0,0,0,%d]", b.run.Lines, b.run.Lines-b.moved-unmatched, b.moved, unmatched)
-	if got := gjson.Get(b.result.Report, "[lines,stored,replaced,unchanged,deleted,refused,unmatched]").Raw; got != want {
-		b.find("the report counts %s, not %s", got, want)
+	want := workloads.Counts{
+		"stored": int64(b.run.Lines - b.moved - unmatched), "replaced": int64(b.moved), "unmatched": int64(unmatched),
+	}
+	if err := workloads.ParseCounts(report).Check(want); err != nil {
+		b.find("%v", err)
+	}
+	if lines := int(gjson.Get(b.result.Report, "lines").Int()); lines != b.run.Lines {
+		b.find("the report counts %d lines, want %d", lines, b.run.Lines)
 	}
 }
 

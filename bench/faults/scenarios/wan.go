@@ -273,7 +273,7 @@ func (m *wanBench) populate(ctx context.Context) error {
 		w.Home = m.lab.Nodes[i%len(m.lab.Nodes)] // leadership follows the writers
 		s, ok := w.Create(ctx)
 		if !ok {
-			return fmt.Errorf("faults: somebody cannot be created: %w", ctx.Err())
+			return fmt.Errorf("faults: cannot create a patient: %w", ctx.Err())
 		}
 		shard, err := shardOf(s.Newest().Position, m.config.Shards)
 		if err != nil {

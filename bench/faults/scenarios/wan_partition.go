@@ -247,7 +247,7 @@ func (c *partitionBench) inside() *faults.Node {
 
 // heal ends the partition, and measures how long the data centre takes to read and write all shards again.
 func (c *partitionBench) heal(ctx context.Context, seen *PartitionResult) error {
-	c.config.Logf("%s is whole again", isolatedCentre)
+	c.config.Logf("%s has reconnected", isolatedCentre)
 	began := time.Now()
 	if err := c.reconnect(); err != nil {
 		return err
@@ -302,13 +302,13 @@ func writeCutOff(b *strings.Builder, seen PartitionResult) {
 	fmt.Fprintf(b, "\n%s cut off for %.1f s\n  the others: %d writes, longest time without one in a shard %.0f ms (the others carry on)\n",
 		isolatedCentre, seen.Seconds, seen.Writes, longest)
 	for _, reads := range append(slices.Clone(seen.Bounded), seen.Linearizable) {
-		name, expected := "linearizable reads", "refused, with Retry-After"
+		name, expected := "linearizable reads", "rejected, with Retry-After"
 		if reads.Bound > 0 {
 			name, expected = fmt.Sprintf("reads of max-age=%d", reads.Bound), fmt.Sprintf("served up to %d s, none stale", reads.Bound)
 		}
-		fmt.Fprintf(b, "  %s there: %d served, the last %.1f s after the cut, oldest Age %.0f s, %d STALE; %d refused, %d with Retry-After, after p50 %.0f ms, max %.0f ms (%s)\n",
+		fmt.Fprintf(b, "  %s there: %d served, the last %.1f s after the cut, oldest Age %.0f s, %d STALE; %d rejected, %d with Retry-After, after p50 %.0f ms, max %.0f ms (%s)\n",
 			name, reads.Served, reads.LastServed, reads.Oldest, reads.Stale, faults.Sum(reads.Refused), reads.RetryAfter, reads.Took.P50, reads.Took.Max, expected)
-		faults.WriteReasons(b, "    refused", reads.Refused)
+		faults.WriteReasons(b, "    rejected", reads.Refused)
 	}
 	fmt.Fprintf(b, "  healed: linearizable reads there in all shards after %.2f s, writes after %.2f s, all well after %.2f s\n",
 		seen.HealedRead, seen.HealedWrite, seen.HealedWell)

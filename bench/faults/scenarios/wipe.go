@@ -137,7 +137,7 @@ func (m *wipeBench) comeBack(ctx context.Context) error {
 	if err := os.RemoveAll(m.lost.DataPath()); err != nil {
 		return err
 	}
-	m.enter(m.lost.ID + " comes back empty")
+	m.enter(m.lost.ID + " restarts with an empty disk")
 	if err := m.lost.Start(); err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (m *wipeBench) follow(ctx context.Context, began time.Time) error {
 			m.config.Logf("%.0f s: %.1f MB pulled, ready %.1f, held %.1f", time.Since(began).Seconds(), m.seen.PulledBytes/1e6, m.seen.Ready, m.seen.Held)
 		}
 		if err := faults.Sleep(ctx, faults.ReadyInterval); err != nil {
-			return fmt.Errorf("faults: %s did not come back whole: %+v: %w", m.lost.ID, m.seen, err)
+			return fmt.Errorf("faults: %s did not recover fully: %+v: %w", m.lost.ID, m.seen, err)
 		}
 	}
 	return nil
