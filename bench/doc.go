@@ -2,6 +2,7 @@
 //
 //   - The node must be loaded with the synthetic patients of a seed (bench/people). The seed also determines which
 //     patients are requested, so each client sends the same sequence in every run.
+//   - [Preparation] loads them into a cluster that holds other data, and changes none of it.
 //   - Every response is checked, and one that lacks the expected patient is a fault. TOO_MANY_MATCHES is a correct
 //     response, but is counted separately. A [Result] with faults is not a valid measurement.
 //   - [Run] is a closed loop. A stalled node receives fewer requests, so the percentiles understate what a fixed

@@ -140,17 +140,17 @@ type storedName struct {
 var errNotRenamed = errors.New("bench: no usual name")
 
 func (w *writer) usualName(ctx context.Context, number string) (storedName, error) {
-	answers, err := w.session.ask(ctx, readRequest{numbers: []string{number}})
+	responses, err := w.session.read(ctx, readRequest{numbers: []string{number}})
 	if err != nil {
 		return storedName{}, err
 	}
-	n := storedName{number: number, version: gjson.GetBytes(answers[0].body, "meta.versionId").Str, at: -1}
-	for i, name := range gjson.GetBytes(answers[0].body, "name").Array() {
+	n := storedName{number: number, version: gjson.GetBytes(responses[0].body, "meta.versionId").Str, at: -1}
+	for i, name := range gjson.GetBytes(responses[0].body, "name").Array() {
 		if name.Get("use").Str == "usual" {
 			n.at, n.id = i, name.Get("id").Str
 		}
 	}
-	if n.at < 0 || gjson.GetBytes(answers[0].body, "id").Str != number {
+	if n.at < 0 || gjson.GetBytes(responses[0].body, "id").Str != number {
 		return storedName{}, errNotRenamed
 	}
 	return n, nil
@@ -187,15 +187,15 @@ func (w *writer) find(ctx context.Context, way freshSearch, c *outcome.Counter, 
 		return // unreachable for generated names
 	}
 	began := time.Now()
-	answers, err := w.session.ask(ctx, readRequest{numbers: []string{string(person.Number)}, query: query})
+	responses, err := w.session.read(ctx, readRequest{numbers: []string{string(person.Number)}, query: query})
 	took := time.Since(began)
 	if err != nil {
 		c.Failure(time.Now(), faultOf(err), 1)
 		return
 	}
-	fault := answers[0].fault
+	fault := responses[0].fault
 	if fault == "" {
-		switch found, ok := call.FindResource(answers[0].body, string(person.Number)); {
+		switch found, ok := call.FindResource(responses[0].body, string(person.Number)); {
 		case !ok:
 			fault = faultMissing
 		case found.Get("meta.versionId").Str != version:

@@ -3,7 +3,6 @@ package bench
 import (
 	"fmt"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 	"vertebra/bench/outcome"
 	"vertebra/bench/people"
 	"vertebra/bench/prescribing"
+	"vertebra/bench/profile"
 )
 
 // LoadSettings configures a [LoadGenerator].
@@ -35,13 +35,29 @@ type LoadSettings struct {
 	// Generators is the number of programs that generate load together, and Generator is this one's index, from 0. They
 	// change disjoint sets of patients. Zero means one.
 	Generator, Generators int `json:",omitempty"`
+	// If set, Profile describes the patients that Prepare loaded, and no other record is changed.
+	Profile *profile.Profile `json:"-"`
 	// If set, Listed holds the patients to read and search for instead of generated ones. Its length must be People.
 	Listed []people.Person `json:"-"`
 }
 
 // Population returns the settings that identify the generated patients.
 func (s LoadSettings) Population() Settings {
-	return Settings{Patients: s.People, Seed: s.Seed, NationalDensity: s.NationalDensity}
+	return Settings{Patients: s.People, Seed: s.Seed, NationalDensity: s.NationalDensity, Profile: s.Profile}
+}
+
+// minPeople returns the size of the smallest population that gives each writer patients of its own.
+func (s LoadSettings) minPeople() int {
+	each := 0
+	if s.Mix.has(opOrder, opRelease, opNotify, opTrack, "summary-upload", opVaccinate, opReadVaccination,
+		opCorrectVaccination, opDeleteVaccination) {
+		each = SummaryEvery
+	}
+	if s.Mix.has(opUpdate, opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opReferrals, opEncounters,
+		opBook, opCancelBooking) {
+		each = max(each, blockSize*s.Clients)
+	}
+	return each * s.partition().count
 }
 
 // LoadGenerator generates the load of a mix. It provides the clients for drive.Run and holds their shared state.
@@ -52,7 +68,9 @@ type LoadGenerator struct {
 	clients  []*loadClient
 	// acknowledged holds the last acknowledged version by patient index, to detect stale reads.
 	acknowledged []acknowledged
-	// If changes is set, one patient in updatedOneIn may be updated, and searches avoid those patients.
+	// confirmed holds the patients whose mark this run has seen.
+	confirmed indexSet
+	// If changes is set, the mix writes to the population, and searches avoid the patients that may be updated.
 	changes bool
 	// loaded counts the patients that this run has added.
 	loaded atomic.Uint64
@@ -73,9 +91,9 @@ type prescriptionQueues struct {
 	ordered, given chan queuedPrescription
 }
 
-// queuedPrescription is a prescription's index in the series and, once it is released, the id of the release response.
+// queuedPrescription is a prescription and, once it is released, the ID of the release response.
 type queuedPrescription struct {
-	place   int
+	*prescribing.Prescription
 	release string
 }
 
@@ -88,10 +106,11 @@ func newPrescriptionQueues(series prescribing.Series, signer *prescribing.Signer
 
 // NewLoadGenerator creates the clients of a mix. They connect on first use.
 func NewLoadGenerator(targets []Target, s LoadSettings, r *outcome.Recorder) (*LoadGenerator, error) {
-	if s.Mix.has(opUpdate, opRegisterDeath, opCancelDeath, opConfirm, opRefer, opRevoke, opReferrals, opEncounters, opBook, opCancelBooking) && s.People < updatedOneIn*s.Clients {
-		return nil, fmt.Errorf("bench: there have to be %d people for %d clients to change them", updatedOneIn*s.Clients, s.Clients)
+	if least := s.minPeople(); s.People < least {
+		return nil, fmt.Errorf("bench: this many clients and generators need at least %d patients", least)
 	}
-	signer, err := prescribing.NewSigner(time.Now())
+	s.Nonce += uint64(s.Generator) * 0x9e3779b97f4a7c15 // generators that start together have similar nonces
+	signer, err := s.Profile.Signer()
 	if err != nil {
 		return nil, err
 	}
@@ -99,11 +118,11 @@ func NewLoadGenerator(targets []Target, s LoadSettings, r *outcome.Recorder) (*L
 	draws := make([]operationFunc, len(s.Mix.Shares))
 	for i, share := range s.Mix.Shares {
 		if draws[i] = known[share.Operation]; draws[i] == nil {
-			return nil, fmt.Errorf("bench: the mix %s has an operation %q that there is not", s.Mix.Name, share.Operation)
+			return nil, fmt.Errorf("bench: the mix %s has the unknown operation %q", s.Mix.Name, share.Operation)
 		}
 	}
 	c := newLoadGenerator(targets, s, r, draws)
-	c.changes = true
+	c.changes, c.confirmed = true, newIndexSet(s.People)
 	c.prescriptions = newPrescriptionQueues(prescribing.Series{Seed: s.Nonce, Patients: min(s.People, 500_000), Pharmacies: 1000}, signer)
 	return c, nil
 }
@@ -113,7 +132,10 @@ func newLoadGenerator(targets []Target, s LoadSettings, r *outcome.Recorder, dra
 	c := &LoadGenerator{settings: s, recorder: r, people: newPopulation(s.Population()), acknowledged: make([]acknowledged, s.People)}
 	c.people.listed = s.Listed
 	for i := range s.Clients {
-		m := &loadClient{crowd: c, target: targets[i%len(targets)], number: i, rng: randomOf(s.Seed, s.Mix.Name, i), versions: map[int]patientState{}, sessions: map[Protocol]session{}}
+		m := &loadClient{
+			load: c, target: targets[i%len(targets)], number: i, rng: randomOf(s.Seed, s.Mix.Name, s.Generator<<16+i),
+			versions: map[int]patientState{}, sessions: map[Protocol]session{},
+		}
 		m.zipf = rand.NewZipf(m.rng, zipfExponent, zipfFlat, uint64(s.People-1))
 		for k, share := range s.Mix.Shares {
 			m.total += share.Weight
@@ -148,7 +170,7 @@ func (c *LoadGenerator) Close() {
 
 // loadClient is one client of a [LoadGenerator]. It is not safe for concurrent use.
 type loadClient struct {
-	crowd  *LoadGenerator
+	load   *LoadGenerator
 	target Target
 	number int
 	rng    *rand.Rand
@@ -167,10 +189,10 @@ type loadClient struct {
 	open     openResources
 
 	// now is the current operation, and counter records its result.
-	now     operation
-	counter *outcome.Counter
-	answers []patientResponse
-	sent    time.Time
+	now       operation
+	counter   *outcome.Counter
+	responses []patientResponse
+	sent      time.Time
 }
 
 // patientState is the last known state of a patient that the client updates.
@@ -194,31 +216,18 @@ func (m *loadClient) close() {
 
 // randomPatient picks an unrestricted patient and also returns the patient's index.
 func (m *loadClient) randomPatient() (place int, p people.Person, err error) {
-	return m.crowd.people.draw(m.place)
+	return m.load.people.draw(m.place)
 }
 
 // stride is a prime that scatters Zipf ranks over patient indexes.
 const stride = 1_000_003
 
 func (m *loadClient) place() int {
-	count := m.crowd.people.count
-	if m.crowd.settings.Uniform {
+	count := m.load.people.count
+	if m.load.settings.Uniform {
 		return m.rng.IntN(count)
 	}
 	return int(m.zipf.Uint64() * stride % uint64(count))
-}
-
-// A mix may update one patient in updatedOneIn.
-const updatedOneIn = 4
-
-// ownedIndex returns the index of a patient near place that only this client updates.
-func (m *loadClient) ownedIndex(place int) int {
-	clients := m.crowd.settings.Clients
-	k := place / updatedOneIn
-	if k = k - k%clients + m.number; k*updatedOneIn >= m.crowd.people.count {
-		k -= clients
-	}
-	return max(k, 0) * updatedOneIn
 }
 
 // httpClient is the client's connection for FHIR over HTTP.
@@ -228,22 +237,6 @@ func (m *loadClient) httpClient() *httpSession {
 		m.sessions[HTTP] = m.http
 	}
 	return m.http
-}
-
-// PointerPermission is the body of the admin request that lets callers of BehindGateway see all pointers.
-const PointerPermission = `{"appId":"bench","odsCode":"` + recordOrganisation + `","permissions":["allow-all-pointer-types"]}`
-
-// BehindGateway returns t with the identity headers of an API gateway. The node must trust these headers.
-func (t Target) BehindGateway() Target {
-	t.Header = http.Header{
-		"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"bench"}, "Nhsd-Identity-Uuid": {"555254239107"},
-		"Nhsd-User-Role-Ids": {"555254240100"}, "Nhsd-User-Roles": {"R8000"}, "Nhsd-Session-Urid": {"555254240100"},
-		"Nhsd-Scopes": {"eps:prescribing eps:dispensing vertebra:load"}, "Nhsd-Correlation-Id": {"bench"},
-		"Nhsd-End-User-Organisation-Ods": {recordOrganisation},
-		"Nhsd-Client-Rp-Details":         {`{"developer.app.name":"bench","developer.app.id":"bench"}`},
-		"Nhsd-Connection-Metadata":       {`{"nrl.ods-code":"` + recordOrganisation + `","nrl.app-id":"bench","nrl.permissions":["allow-all-pointer-types"]}`},
-	}
-	return t
 }
 
 // staleness returns how long before the request a newer version had been acknowledged, or 0 if none had.
@@ -256,13 +249,6 @@ func (c *LoadGenerator) staleness(place int, version uint64, asked time.Time) ti
 	return time.Duration(asked.UnixNano() - at)
 }
 
-// nextLoaded returns the index of a patient that is not loaded yet. Each run starts at its own offset, because
-// reloading the patients of an earlier run would write nothing.
-func (c *LoadGenerator) nextLoaded() int {
-	others := uint64(max(people.MaxPeople-c.people.count, 1))
-	return c.people.count + int((c.settings.Nonce%others+c.loaded.Add(1))%others)
-}
-
 // ParseProtocol parses a protocol name from the command line: http, grpc, unary or stream.
 func ParseProtocol(name string) (Protocol, error) {
 	if name == "unary" {
@@ -271,5 +257,5 @@ func ParseProtocol(name string) (Protocol, error) {
 	if p := Protocol(name); slices.Contains([]Protocol{HTTP, GRPC, Unary, Stream}, p) {
 		return p, nil
 	}
-	return "", fmt.Errorf("bench: there is no client %q; there are http, grpc, unary, stream", name)
+	return "", fmt.Errorf("bench: unknown client %q: use http, grpc, unary or stream", name)
 }

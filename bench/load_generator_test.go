@@ -13,8 +13,8 @@ import (
 	"vertebra/bench/people"
 )
 
-// crowdOf connects a crowd to a fake node.
-func crowdOf(t *testing.T, mix string, clients int) (*fakeNode, *LoadGenerator, *outcome.Recorder) {
+// generatorOf connects a load to a fake node.
+func generatorOf(t *testing.T, mix string, clients int) (*fakeNode, *LoadGenerator, *outcome.Recorder) {
 	t.Helper()
 	s := Settings{Patients: 200, Seed: 7}
 	node, target := startNode(t, s)
@@ -42,8 +42,8 @@ func (c *LoadGenerator) once(t *testing.T) {
 	m.Record(time.Now(), time.Millisecond, err)
 }
 
-func TestCrowdCountsRightAndWrong(t *testing.T) {
-	node, c, r := crowdOf(t, "reads", 2)
+func TestGeneratorCountsRightAndWrong(t *testing.T) {
+	node, c, r := generatorOf(t, "reads", 2)
 	if _, err := drive.Run(t.Context(), c.Clients(), drive.Pacing{}, 20*time.Millisecond); err != nil {
 		t.Fatal(err)
 	}
@@ -63,8 +63,8 @@ func TestCrowdCountsRightAndWrong(t *testing.T) {
 }
 
 // TOO_MANY_MATCHES is correct, but is counted separately because it is faster.
-func TestCrowdCountsTooManyApart(t *testing.T) {
-	node, c, r := crowdOf(t, "trace-year", 1)
+func TestGeneratorCountsTooManyApart(t *testing.T) {
+	node, c, r := generatorOf(t, "trace-year", 1)
 	node.search = func([]*fakePerson) (int, string) {
 		return http.StatusOK, `{"resourceType":"OperationOutcome","issue":[{"details":{"coding":[{"code":"TOO_MANY_MATCHES"}]}}]}`
 	}
@@ -75,8 +75,8 @@ func TestCrowdCountsTooManyApart(t *testing.T) {
 }
 
 // A read that misses an acknowledged write is stale, unless MaxAge allows it.
-func TestCrowdObservesStaleness(t *testing.T) {
-	_, c, r := crowdOf(t, "reads", 1)
+func TestGeneratorObservesStaleness(t *testing.T) {
+	_, c, r := generatorOf(t, "reads", 1)
 	long := time.Now().Add(-3 * time.Second).UnixNano()
 	for i := range c.acknowledged {
 		c.acknowledged[i].version.Store(2) // the node has version 1
@@ -89,12 +89,12 @@ func TestCrowdObservesStaleness(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.sent = time.Unix(0, long).Add(3 * time.Second)
-		answers, err := m.now.send(t.Context())
+		responses, err := m.now.send(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		answers[0].version, answers[0].age = version, call.NoAge
-		m.answers = answers
+		responses[0].version, responses[0].age = version, call.NoAge
+		m.responses = responses
 		m.Record(time.Now(), time.Millisecond, nil)
 		return r.End()[0]
 	}
@@ -137,16 +137,16 @@ func TestMixes(t *testing.T) {
 }
 
 // Clients update disjoint patients, searches avoid those patients, and the distribution is skewed.
-func TestCrowdDrawsPeople(t *testing.T) {
-	_, c, _ := crowdOf(t, "compare-and-set", 5)
+func TestGeneratorDrawsPeople(t *testing.T) {
+	_, c, _ := generatorOf(t, "compare-and-set", 5)
 	owner, asked, draws := map[int]int{}, map[int]int{}, 0
 	for range 400 {
 		for i, m := range c.clients {
 			place := m.place()
 			asked[place]++
 			draws++
-			mine := m.ownedIndex(place)
-			if before, ok := owner[mine]; ok && before != i || mine%updatedOneIn != 0 || mine >= 200 {
+			mine := m.ownedIndex(forUpdates)
+			if before, ok := owner[mine]; ok && before != i || mine%blockSize != 0 || mine >= 200 {
 				t.Fatalf("%d is changed by %d and %d", mine, before, i)
 			}
 			owner[mine] = i
@@ -162,9 +162,9 @@ func TestCrowdDrawsPeople(t *testing.T) {
 }
 
 // The same seed asks for the same people in the same order.
-func TestCrowdIsRepeatable(t *testing.T) {
-	_, one, _ := crowdOf(t, "traces", 2)
-	_, again, _ := crowdOf(t, "traces", 2)
+func TestGeneratorIsRepeatable(t *testing.T) {
+	_, one, _ := generatorOf(t, "traces", 2)
+	_, again, _ := generatorOf(t, "traces", 2)
 	for range 50 {
 		if a, b := one.clients[1].place(), again.clients[1].place(); a != b {
 			t.Fatalf("%d and %d", a, b)

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -26,8 +27,8 @@ type operation struct {
 	send func(ctx context.Context) ([]patientResponse, error)
 	// check checks the response for part i.
 	check func(i int, a patientResponse) verdict
-	// If set, settled is called with the outcome. right means that all parts were correct.
-	onResult func(right bool, answers []patientResponse)
+	// If set, onResult is called with the outcome. right means that all parts were correct.
+	onResult func(right bool, responses []patientResponse)
 	// parts is the batch size. places holds the indexes of the patients read, for the staleness check.
 	parts  int
 	places []int
@@ -45,7 +46,7 @@ func operations() map[string]operationFunc {
 		"trace-unseen": (*loadClient).drawUnseenTrace, "trace-any-age": Workload{trace: traceAnyAge}.draw,
 	}
 	maps.Copy(all, careOperations())
-	for _, w := range slices.Concat(workloads(), RecordWorkloads()) {
+	for _, w := range slices.Concat(readWorkloads(), RecordWorkloads()) {
 		if w.trace != nil || w.record != 0 && w.record != askAll {
 			all[w.Name] = w.draw
 		}
@@ -62,7 +63,7 @@ func (w Workload) draw(m *loadClient, ctx context.Context) (operation, error) {
 			if err != nil {
 				return operation{}, err
 			}
-			if m.crowd.changes && place%updatedOneIn == 0 {
+			if m.load.changes && place%blockSize == forUpdates {
 				continue
 			}
 			if query, ok := w.trace(p, m.rng); ok {
@@ -71,7 +72,7 @@ func (w Workload) draw(m *loadClient, ctx context.Context) (operation, error) {
 		}
 		return operation{}, errNoSuitablePatient
 	case w.record != 0:
-		q, err := m.crowd.people.drawRecord(w.record, m.rng)
+		q, err := m.drawRecord(ctx, w.record)
 		if err != nil {
 			return operation{}, err
 		}
@@ -87,7 +88,7 @@ func (w Workload) draw(m *loadClient, ctx context.Context) (operation, error) {
 
 // readOperation returns an operation that sends q over s.
 func readOperation(s session, q readRequest) operation {
-	return operation{asked: q, parts: len(q.numbers), send: func(ctx context.Context) ([]patientResponse, error) { return s.ask(ctx, q) },
+	return operation{asked: q, parts: len(q.numbers), send: func(ctx context.Context) ([]patientResponse, error) { return s.read(ctx, q) },
 		check: func(i int, a patientResponse) verdict { return q.check(i, a) }}
 }
 
@@ -100,7 +101,7 @@ func (m *loadClient) drawRead(context.Context) (operation, error) {
 		}
 		q.numbers, places = append(q.numbers, string(p.Number)), append(places, place)
 	}
-	s, err := m.sessionFor(m.crowd.settings.Protocol)
+	s, err := m.sessionFor(m.load.settings.Protocol)
 	o := readOperation(s, q)
 	o.places = places
 	return o, err
@@ -108,16 +109,16 @@ func (m *loadClient) drawRead(context.Context) (operation, error) {
 
 // batch returns the number of operations per request.
 func (m *loadClient) batch() int {
-	if m.crowd.settings.Protocol != Stream {
+	if m.load.settings.Protocol != Stream {
 		return 1
 	}
-	return max(m.crowd.settings.Batch, 1)
+	return max(m.load.settings.Batch, 1)
 }
 
 // drawEverything always uses the locator, because no single FHIR request returns all of a patient's records.
 func (m *loadClient) drawEverything(context.Context) (operation, error) {
 	over := Unary
-	if m.crowd.settings.Protocol == Stream {
+	if m.load.settings.Protocol == Stream {
 		over = Stream
 	}
 	place, p, err := m.randomPatient()
@@ -146,7 +147,7 @@ func (m *loadClient) drawEverything(context.Context) (operation, error) {
 // drawUpdate toggles the gender of a patient that only this client updates. If the version is not cached, it first
 // makes an untimed read.
 func (m *loadClient) drawUpdate(ctx context.Context) (operation, error) {
-	place, p, err := m.crowd.people.draw(func() int { return m.ownedIndex(m.place()) })
+	place, p, err := m.load.people.draw(func() int { return m.ownedIndex(forUpdates) })
 	if err != nil {
 		return operation{}, err
 	}
@@ -154,7 +155,7 @@ func (m *loadClient) drawUpdate(ctx context.Context) (operation, error) {
 	known, ok := m.versions[place]
 	if !ok {
 		if known, err = m.lookUp(ctx, number); err != nil {
-			return failedOperation(err), nil
+			return operation{}, err
 		}
 	}
 	next := patientState{known.version + 1, "male"}
@@ -172,7 +173,7 @@ func (m *loadClient) drawUpdate(ctx context.Context) (operation, error) {
 		delete(m.versions, place) // a failed update may have been applied
 		if right {
 			m.versions[place] = next
-			a := &m.crowd.acknowledged[place]
+			a := &m.load.acknowledged[place]
 			a.at.Store(time.Now().UnixNano())
 			a.version.Store(int64(next.version))
 		}
@@ -186,26 +187,9 @@ func failedOperation(err error) operation {
 	return operation{send: func(context.Context) ([]patientResponse, error) { return nil, err }, parts: 1}
 }
 
-// lookUp reads a patient's version and gender linearizably.
-func (m *loadClient) lookUp(ctx context.Context, number string) (patientState, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	linearizable := newHTTPSession(m.target)
-	linearizable.target.MaxAge = 0
-	defer linearizable.close()
-	answers, err := linearizable.ask(ctx, readRequest{numbers: []string{number}})
-	if err != nil {
-		return patientState{}, err
-	}
-	if fault := answers[0].fault; fault != "" {
-		return patientState{}, fmt.Errorf("bench: %s", fault)
-	}
-	return patientState{answers[0].version, gjson.GetBytes(answers[0].body, "gender").Str}, nil
-}
-
 // patch returns a function that sends a patch over the client's protocol.
 func (m *loadClient) patch(number string, version uint64, body []byte) (func(context.Context) ([]patientResponse, error), error) {
-	p := m.crowd.settings.Protocol
+	p := m.load.settings.Protocol
 	if p == HTTP || p == GRPC {
 		return func(ctx context.Context) ([]patientResponse, error) {
 			a, err := m.httpClient().send(ctx, call.Patch(number, strconv.FormatUint(version, 10), body))
@@ -219,7 +203,7 @@ func (m *loadClient) patch(number string, version uint64, body []byte) (func(con
 
 // locatorWrite returns a function that sends changes to the locator.
 func (m *loadClient) locatorWrite(changes []*vertebrav1.Operation) (func(context.Context) ([]patientResponse, error), error) {
-	if m.crowd.settings.Protocol != Stream {
+	if m.load.settings.Protocol != Stream {
 		if _, err := m.sessionFor(Unary); err != nil {
 			return nil, err
 		}
@@ -228,7 +212,7 @@ func (m *loadClient) locatorWrite(changes []*vertebrav1.Operation) (func(context
 			if put := changes[0].GetPutPerson(); put != nil {
 				request.Write = &vertebrav1.WriteRequest_PutPerson{PutPerson: put}
 			}
-			response, err := m.unary.client.Write(m.unary.target.withCredentials(ctx), request)
+			response, err := m.unary.client.Write(ctx, request)
 			return []patientResponse{{body: patientIn(response.GetHeld()), version: versionIn(response.GetHeld()), age: call.NoAge}}, err
 		}, nil
 	}
@@ -236,17 +220,20 @@ func (m *loadClient) locatorWrite(changes []*vertebrav1.Operation) (func(context
 	return func(ctx context.Context) ([]patientResponse, error) { return m.stream.exchange(ctx, changes) }, err
 }
 
-// drawPut loads people that the node does not hold yet.
+// drawPut loads new patients. Their mark keeps them from replacing other records.
 func (m *loadClient) drawPut(context.Context) (operation, error) {
-	count := m.batch()
-	changes := make([]*vertebrav1.Operation, count)
-	for i := range changes {
-		place := m.crowd.nextLoaded()
-		changes[i] = &vertebrav1.Operation{Operation: &vertebrav1.Operation_PutPerson{PutPerson: &vertebrav1.PutPerson{
-			Json: m.crowd.people.generator.Person(place).AppendLine(nil)}}}
+	generator := m.load.people.generator.Marked()
+	var changes []*vertebrav1.Operation
+	for skipped := 0; len(changes) < m.batch(); {
+		if p := generator.Person(m.load.nextLoaded()); p.Live { // a merge would change the surviving record
+			put := &vertebrav1.PutPerson{Json: p.AppendLine(nil)}
+			changes = append(changes, &vertebrav1.Operation{Operation: &vertebrav1.Operation_PutPerson{PutPerson: put}})
+		} else if skipped++; skipped == maxDraws {
+			return operation{}, errNoSuitablePatient
+		}
 	}
 	send, err := m.locatorWrite(changes)
-	return operation{parts: count, send: send, check: func(_ int, a patientResponse) verdict { return verdict{fault: a.fault} }}, err
+	return operation{parts: len(changes), send: send, check: checkStatus}, err
 }
 
 // message returns an operation on the prescription service.
@@ -264,9 +251,9 @@ func (m *loadClient) checkedRequest(r call.Request, right func(a patientResponse
 		return verdict{fault: a.fault}
 	}
 	if settled != nil {
-		o.onResult = func(ok bool, answers []patientResponse) {
+		o.onResult = func(ok bool, responses []patientResponse) {
 			if ok {
-				settled(answers[0])
+				settled(responses[0])
 			}
 		}
 	}
@@ -278,7 +265,7 @@ func (m *loadClient) request(r call.Request) operation {
 	return operation{parts: 1, send: func(ctx context.Context) ([]patientResponse, error) {
 		a, err := m.httpClient().send(ctx, r)
 		return []patientResponse{a}, err
-	}, check: func(_ int, a patientResponse) verdict { return verdict{fault: a.fault} }}
+	}, check: checkStatus}
 }
 
 // tryEnqueue enqueues h, or drops it if the queue is full.
@@ -289,21 +276,28 @@ func tryEnqueue(to chan queuedPrescription, h queuedPrescription) {
 	}
 }
 
-func (m *loadClient) drawOrder(context.Context) (operation, error) {
-	s := m.crowd.prescriptions
-	place := int(s.made.Add(1) - 1)
-	order, err := s.series.At(place).Order(s.signer, time.Now())
+func (m *loadClient) drawOrder(ctx context.Context) (operation, error) {
+	s := m.load.prescriptions
+	p := s.series.At(int(s.made.Add(1) - 1))
+	if m.load.changes { // otherwise there is no population, and the series has numbers of its own
+		patient, err := m.ownedPatient(ctx, forPrescriptions)
+		if err != nil {
+			return operation{}, err
+		}
+		p.Number = string(patient.Number)
+	}
+	order, err := p.Order(s.signer, time.Now())
 	o := m.message(http.MethodPost, prescribing.MessagePath, order, nil, func(a patientResponse) {
 		if a.fault == "" {
-			tryEnqueue(s.ordered, queuedPrescription{place: place})
+			tryEnqueue(s.ordered, queuedPrescription{Prescription: &p})
 		}
 	})
-	judge := o.check
+	check := o.check
 	o.check = func(i int, a patientResponse) verdict {
-		if a.code == codeDeceased {
-			return verdict{} // some loaded patients are deceased
+		if a.code == codeDeceased && !m.load.changes {
+			return verdict{} // a number of the series may be that of a deceased patient
 		}
-		return judge(i, a)
+		return check(i, a)
 	}
 	return o, err
 }
@@ -313,12 +307,11 @@ const codeDeceased = "PATIENT_DECEASED"
 
 // drawRelease releases the oldest order. If there is none, it places an order instead.
 func (m *loadClient) drawRelease(ctx context.Context) (operation, error) {
-	s := m.crowd.prescriptions
+	s := m.load.prescriptions
 	select {
-	case h := <-s.ordered:
-		p := s.series.At(h.place)
+	case p := <-s.ordered:
 		return m.message(http.MethodPost, prescribing.ReleasePath, p.Release(uuid.NewString(), p.Pharmacy), func(a patientResponse) bool { return countReleased(a.body) == 1 }, func(a patientResponse) {
-			tryEnqueue(s.given, queuedPrescription{h.place, gjson.GetBytes(a.body, "id").Str})
+			tryEnqueue(s.given, queuedPrescription{p.Prescription, gjson.GetBytes(a.body, "id").Str})
 		}), nil
 	default:
 		return m.substitute(ctx, opOrder, (*loadClient).drawOrder)
@@ -326,20 +319,25 @@ func (m *loadClient) drawRelease(ctx context.Context) (operation, error) {
 }
 
 func (m *loadClient) drawNotify(ctx context.Context) (operation, error) {
-	s := m.crowd.prescriptions
+	s := m.load.prescriptions
 	select {
-	case h := <-s.given:
-		p := s.series.At(h.place)
-		return m.message(http.MethodPost, prescribing.MessagePath, p.Notification(uuid.NewString(), h.release, p.Pharmacy, time.Now()), nil, nil), nil
+	case p := <-s.given:
+		return m.message(http.MethodPost, prescribing.MessagePath, p.Notification(uuid.NewString(), p.release, p.Pharmacy, time.Now()), nil, nil), nil
 	default:
 		return m.substitute(ctx, opRelease, (*loadClient).drawRelease)
 	}
 }
 
 func (m *loadClient) drawTrack(ctx context.Context) (operation, error) {
-	s := m.crowd.prescriptions
+	s := m.load.prescriptions
+	if m.load.settings.Profile != nil && m.rng.IntN(2) == 0 { // half of the queries are for older prescriptions
+		place := m.rng.IntN(m.load.people.count/prescriptionEvery+1)*prescriptionEvery + forPrescriptions
+		if p, ok := m.load.people.prescription(place); ok {
+			return m.message(http.MethodGet, p.Tracker(), nil, func(a patientResponse) bool { return isTracked(a.body) }, nil), nil
+		}
+	}
 	// Skip the most recent orders, which may still be in flight.
-	settled := int(s.made.Load()) - 2*m.crowd.settings.Clients
+	settled := int(s.made.Load()) - 2*m.load.settings.Clients
 	if settled <= 0 {
 		return m.substitute(ctx, opOrder, (*loadClient).drawOrder)
 	}
@@ -359,8 +357,18 @@ func Mailbox() call.Mailbox {
 }
 
 func (m *loadClient) drawInbox(context.Context) (operation, error) {
-	return m.request(call.Request{Method: http.MethodGet, Path: "/messageexchange/" + Mailbox().ID + "/inbox?max_results=10", Header: Mailbox().AuthHeader()}), nil
+	mailbox := Mailbox()
+	if p := m.load.settings.Profile; p != nil {
+		mailbox = p.Mailbox()
+	}
+	return operation{parts: 1, check: checkStatus, send: func(ctx context.Context) ([]patientResponse, error) {
+		a, err := m.httpClient().listInbox(ctx, mailbox)
+		return []patientResponse{a}, err
+	}}, nil
 }
+
+// checkStatus accepts any response without an error status.
+func checkStatus(_ int, a patientResponse) verdict { return verdict{fault: a.fault} }
 
 // sessionFor returns the client's connection for a protocol, creating it on first use.
 func (m *loadClient) sessionFor(p Protocol) (session, error) {
@@ -390,6 +398,9 @@ func (m *loadClient) Prepare(ctx context.Context) (err error) {
 	share := m.shares[slices.IndexFunc(m.shares, func(d weightedOperation) bool { return at < d.upTo })]
 	m.counter = share.counter
 	m.now, err = share.draw(m, ctx)
+	if _, ok := errors.AsType[*lookupError](err); ok {
+		m.now, err = failedOperation(err), nil
+	}
 	return err
 }
 
@@ -398,19 +409,24 @@ func (m *loadClient) Send(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	m.sent = time.Now()
-	m.answers, err = m.now.send(ctx)
+	m.responses, err = m.now.send(ctx)
 	return err
 }
 
 // Record implements drive.Client.
 func (m *loadClient) Record(at time.Time, took time.Duration, err error) {
+	for _, s := range m.sessions {
+		if n := s.takeRetries(); n > 0 {
+			m.counter.Retry(n)
+		}
+	}
 	if err != nil {
 		m.counter.Failure(at, faultOf(err), int64(m.now.parts))
 		m.settled(false)
 		return
 	}
 	wrong := 0
-	for i, a := range m.answers {
+	for i, a := range m.responses {
 		switch v := m.check(i, a); {
 		case v.gone:
 			return
@@ -435,7 +451,7 @@ func (m *loadClient) check(i int, a patientResponse) verdict {
 	if v.fault != "" || i >= len(m.now.places) {
 		return v
 	}
-	older := m.crowd.staleness(m.now.places[i], a.version, m.sent)
+	older := m.load.staleness(m.now.places[i], a.version, m.sent)
 	if tooOld := older > m.target.MaxAge; a.age != call.NoAge || older > 0 {
 		m.counter.Age(max(a.age, older), tooOld)
 	}
@@ -447,6 +463,6 @@ func (m *loadClient) check(i int, a patientResponse) verdict {
 
 func (m *loadClient) settled(right bool) {
 	if m.now.onResult != nil {
-		m.now.onResult(right, m.answers)
+		m.now.onResult(right, m.responses)
 	}
 }

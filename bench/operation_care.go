@@ -12,7 +12,7 @@ import (
 
 	"vertebra/bench/call"
 	"vertebra/bench/care"
-	"vertebra/bench/people"
+	"vertebra/bench/workloads"
 )
 
 // The operations of vaccinations, deaths, data quality, referrals and bookings.
@@ -73,31 +73,33 @@ const slotsEach = 20
 // that earlier runs left open.
 func (c *LoadGenerator) services() (from, to care.Service) {
 	name := fmt.Sprintf("B%08X", uint32(c.settings.Nonce))
-	return care.Service{Number: name + "-1", Mailbox: name}, care.Service{Number: name + "-2", Mailbox: name}
+	mailbox := name
+	if p := c.settings.Profile; p != nil {
+		mailbox = p.Mailbox().ID
+	}
+	return care.Service{Number: name + "-1", Mailbox: mailbox}, care.Service{Number: name + "-2", Mailbox: mailbox}
 }
 
-// OpenServices registers the services that the mix needs for referrals and bookings. It uses the admin port.
+// OpenServices registers the services that the mix needs for referrals and bookings. Without a profile, it
+// also creates their mailbox through the admin port.
 func (c *LoadGenerator) OpenServices(ctx context.Context, t Target) error {
 	if !c.settings.Mix.has(opRefer, opRevoke, opReferrals, opEncounters, opSlots, opBook, opCancelBooking) {
 		return nil
 	}
 	from, to := c.services()
-	client := call.NewClient(http.Header{}, requestTimeout)
-	defer client.Close()
-	send := func(address string, r call.Request) error {
-		a, err := client.Send(ctx, address, r)
-		if err == nil && a.Status/100 != 2 {
-			err = fmt.Errorf("status %d %.300s", a.Status, a.Body)
+	if c.settings.Profile == nil {
+		admin := newHTTPSession(Target{HTTP: t.Admin})
+		defer admin.close()
+		mailbox := workloads.CreateMailbox(call.Mailbox{ID: to.Mailbox, Password: uuid.NewString(), Key: uuid.NewString()})
+		mailbox.Header.Set("Content-Type", "application/json")
+		if _, err := admin.do(ctx, mailbox); err != nil {
+			return fmt.Errorf("bench: cannot create a mailbox through --admin: %w", err)
 		}
-		return err
 	}
-	mailbox := call.New(http.MethodPost, "/admin/v1/mailboxes")
-	mailbox.Body = fmt.Appendf(nil, `{"mailbox_id":%q,"ods_code":%q,"password":%q,"shared_key":%q}`, to.Mailbox, care.Organisation, uuid.NewString(), uuid.NewString())
-	if err := send(t.Admin, mailbox); err != nil {
-		return fmt.Errorf("bench: making a mailbox at the admin port: %w", err)
-	}
+	session := newHTTPSession(t)
+	defer session.close()
 	for _, r := range append(from.Register(), to.Register()...) {
-		if err := send(t.HTTP, r); err != nil {
+		if _, err := session.do(ctx, r); err != nil {
 			return fmt.Errorf("bench: registering a service: %w", err)
 		}
 	}
@@ -123,23 +125,7 @@ func (o operation) onSend(sent func()) operation {
 
 // countAs records the current operation under name.
 func (m *loadClient) countAs(name string) {
-	m.counter = m.crowd.recorder.Counter(name, kindOf(name), m.target.DataCentre)
-}
-
-// living returns the first living patient among the indexes that next yields.
-func (m *loadClient) living(next func() int) (place int, p people.Person, err error) {
-	for range maxDraws {
-		if place, p, err = m.crowd.people.draw(next); err != nil || !gjson.GetBytes(p.Resource, "deceasedDateTime").Exists() {
-			return place, p, err
-		}
-	}
-	return 0, p, errNoSuitablePatient
-}
-
-// referred picks a patient that only this client refers and books, and that no client updates.
-func (m *loadClient) referred() (people.Person, error) {
-	_, p, err := m.living(func() int { return min(m.ownedIndex(m.place())+1, m.crowd.people.count-1) })
-	return p, err
+	m.counter = m.load.recorder.Counter(name, kindOf(name), m.target.DataCentre)
 }
 
 func (m *loadClient) drawVaccinations(context.Context) (operation, error) {
@@ -147,8 +133,8 @@ func (m *loadClient) drawVaccinations(context.Context) (operation, error) {
 	return m.checkedRequest(care.Vaccinations(string(p.Number)), func(a patientResponse) bool { return gjson.GetBytes(a.body, "total").Int() >= care.VaccinationsEach }, nil), err
 }
 
-func (m *loadClient) drawVaccinate(context.Context) (operation, error) {
-	_, p, err := m.randomPatient()
+func (m *loadClient) drawVaccinate(ctx context.Context) (operation, error) {
+	p, err := m.ownedPatient(ctx, forVaccinations)
 	v := care.Vaccination{Number: string(p.Number), Identifier: uuid.NewString(), Nth: m.rng.IntN(care.VaccinationsEach)}
 	return m.checkedRequest(v.Record(), func(a patientResponse) bool { return a.location != "" }, func(a patientResponse) {
 		m.open.vaccination, m.open.vaccinationID, m.open.corrected = v, path.Base(a.location), false
@@ -180,19 +166,19 @@ func (m *loadClient) drawDeleteVaccination(ctx context.Context) (operation, erro
 }
 
 // drawDeath registers the death of one of this client's patients, or cancels the previous registration.
-func (m *loadClient) drawDeath(context.Context) (operation, error) {
+func (m *loadClient) drawDeath(ctx context.Context) (operation, error) {
 	clear(m.versions) // a cached version becomes outdated
 	if last := m.open.death; last != nil {
 		m.countAs(opCancelDeath)
 		return m.expecting(last.Cancel(), "status", "cancelled", nil).onSend(func() { m.open.death = nil }), nil
 	}
 	m.countAs(opRegisterDeath)
-	_, p, err := m.living(func() int { return m.ownedIndex(m.place()) })
+	p, err := m.ownedPatient(ctx, forUpdates)
 	if err != nil {
 		return operation{}, err
 	}
 	now := time.Now()
-	m.open.death = &care.Death{Registration: m.crowd.settings.Nonce%1e17 + m.crowd.registered.Add(1), Number: string(p.Number),
+	m.open.death = &care.Death{Registration: m.load.settings.Nonce%1e17 + m.load.registered.Add(1), Number: string(p.Number),
 		Family: p.Family, Given: p.Given[0], BirthDate: p.BirthDate, Died: now.AddDate(0, 0, -1).Format(time.DateOnly), Registered: now}
 	return m.checkedRequest(m.open.death.Register(), func(a patientResponse) bool {
 		// An earlier run may have left its last registrations uncancelled.
@@ -207,8 +193,8 @@ func (m *loadClient) drawIssues(context.Context) (operation, error) {
 	return m.expecting(call.New(http.MethodGet, qualityPath+"/Patient/"+string(p.Number)), "nhsNumber", string(p.Number), nil), err
 }
 
-func (m *loadClient) drawConfirm(context.Context) (operation, error) {
-	p, err := m.referred()
+func (m *loadClient) drawConfirm(ctx context.Context) (operation, error) {
+	p, err := m.ownedPatient(ctx, forReferrals)
 	return m.request(call.New(http.MethodPost, qualityPath+"/Patient/"+string(p.Number)+"/confirmation")), err
 }
 
@@ -226,14 +212,14 @@ func (m *loadClient) drawPracticeIssues(context.Context) (operation, error) {
 }
 
 // drawReferral sends a referral, or revokes the last one.
-func (m *loadClient) drawReferral(context.Context) (operation, error) {
+func (m *loadClient) drawReferral(ctx context.Context) (operation, error) {
 	if id := m.open.referralID; id != "" {
 		m.countAs(opRevoke)
 		return m.expecting(m.open.referral.Revoke(id), "entry.1.resource.status", "revoked", nil).onSend(func() { m.open.referralID = "" }), nil
 	}
 	m.countAs(opRefer)
-	p, err := m.referred()
-	from, to := m.crowd.services()
+	p, err := m.ownedPatient(ctx, forReferrals)
+	from, to := m.load.services()
 	m.open.referral = care.Referral{Number: string(p.Number), From: from, To: to}
 	return m.expecting(m.open.referral.Send(), "entry.1.resource.status", "active", func(a patientResponse) {
 		m.open.referralID = gjson.GetBytes(a.body, care.FocusID).Str
@@ -257,7 +243,7 @@ func (m *loadClient) offer(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_, to := m.crowd.services()
+	_, to := m.load.services()
 	slot := care.Slot{Service: to, Start: time.Now().Truncate(time.Hour).AddDate(0, 0, 7).Add(time.Duration(m.number) * time.Minute)}
 	a, err := m.httpClient().send(ctx, slot.Offer(slotsEach))
 	for _, id := range gjson.GetBytes(a.body, "entry.#.resource.id").Array() {
@@ -287,7 +273,7 @@ func (m *loadClient) drawBooking(ctx context.Context) (operation, error) {
 		return m.expecting(m.open.slots[0].Cancel(id), "status", "cancelled", nil).onSend(func() { m.open.bookingID = "" }), nil
 	}
 	m.countAs(opBook)
-	p, err := m.referred()
+	p, err := m.ownedPatient(ctx, forReferrals)
 	m.open.bookings++
 	return m.expecting(m.open.slots[m.open.bookings%len(m.open.slots)].Book(string(p.Number)), "status", "booked", func(a patientResponse) {
 		m.open.bookingID = gjson.GetBytes(a.body, "id").Str

@@ -16,7 +16,7 @@ import (
 // record has the usual number of candidates. That search may correctly find a namesake.
 func (m *loadClient) drawCreate(context.Context) (operation, error) {
 	_, loaded, err := m.randomPatient()
-	p := m.crowd.people.generator.Person(m.crowd.nextLoaded())
+	p := m.load.people.generator.Person(m.load.nextLoaded())
 	req := call.Create(p.Family, p.Given[0], p.Gender, loaded.BirthDate, p.Postcode)
 	return m.checkedRequest(req, func(resp patientResponse) bool {
 		code := call.Response{Body: resp.body}.Code()
@@ -38,7 +38,7 @@ func (m *loadClient) drawUnseenTrace(ctx context.Context) (operation, error) {
 			return nil, false
 		}
 		name[at] = letter
-		_, used := m.crowd.spellings.LoadOrStore(string(name), true)
+		_, used := m.load.spellings.LoadOrStore(string(name), true)
 		return fuzzy(string(name), p.Given[0], p.BirthDate), !used
 	}}.draw(m, ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 	"math/rand/v2"
 	"net/url"
+	"slices"
 
 	"github.com/tidwall/gjson"
 
@@ -15,7 +16,7 @@ import (
 // most selective trace.
 const maxDraws = 1000
 
-var errNoSuitablePatient = errors.New("bench: nobody among the people suits the workload; there have to be more")
+var errNoSuitablePatient = errors.New("bench: no patient suits the workload: use more patients")
 
 // population is an immutable partition of the first count patients of a seed: those whose index modulo parts is part.
 type population struct {
@@ -24,15 +25,25 @@ type population struct {
 	part, parts int
 	// If set, listed replaces the generated patients.
 	listed []people.Person
+	// skipped holds the sorted indexes whose NHS numbers belong to other records.
+	skipped []int
 }
 
 func newPopulation(s Settings) population {
-	return population{generator: s.Generator(), count: s.Patients, parts: 1}
+	p := population{generator: s.Generator(), count: s.Patients, parts: 1}
+	if s.Profile != nil {
+		p.skipped = s.Profile.Skipped
+	}
+	return p
 }
 
+// person returns patient i. A skipped patient is not live, so no workload chooses them.
 func (p population) person(i int) people.Person {
 	if p.listed != nil {
 		return p.listed[i]
+	}
+	if _, skipped := slices.BinarySearch(p.skipped, i); skipped {
+		return people.Person{}
 	}
 	return p.generator.Person(i)
 }
@@ -56,12 +67,18 @@ func (p population) draw(next func() int) (place int, person people.Person, err 
 	for range maxDraws {
 		place = next()
 		// A restricted person is not found by postcode, and cannot be changed.
-		if person = p.person(place); person.Live && gjson.GetBytes(person.Resource, "meta.security.0.code").Str == "U" {
+		if person = p.person(place); isUnrestricted(person) {
 			return place, person, nil
 		}
 	}
 	return 0, person, errNoSuitablePatient
 }
+
+func isUnrestricted(p people.Person) bool {
+	return p.Live && gjson.GetBytes(p.Resource, "meta.security.0.code").Str == "U"
+}
+
+func isDeceased(p people.Person) bool { return gjson.GetBytes(p.Resource, "deceasedDateTime").Exists() }
 
 // readRequest is a read of patients by NHS number or, if query is set, a search that must find numbers[0].
 type readRequest struct {
@@ -69,6 +86,8 @@ type readRequest struct {
 	query   url.Values
 	// If set, record is requested instead of the Patient.
 	record *recordRequest
+	// linearizable overrides Target.MaxAge in a read over HTTP.
+	linearizable bool
 }
 
 // randomOf returns a client's random source. Each workload has its own, so its requests do not depend on which other

@@ -83,7 +83,7 @@ func LoadPrescriptions(ctx context.Context, p PrescriptionSettings, from int) er
 				}
 				a, err := c.Send(ctx, p.HTTP, call.Request{Method: http.MethodPost, Path: prescribing.MessagePath, Body: order})
 				if err != nil || a.Status != http.StatusOK {
-					return fmt.Errorf("bench: an order is answered %d: %.200s", a.Status, a.Body)
+					return fmt.Errorf("bench: an order got status %d: %.200s", a.Status, a.Body)
 				}
 			}
 			return ctx.Err()
@@ -141,18 +141,18 @@ const warmUpPart = 5
 
 func (p PrescriptionSettings) measure(ctx context.Context, name string, draw operationFunc, s *stock, orders *prescriptionQueues) (row PrescriptionResult, err error) {
 	recorder := outcome.NewRecorder(time.Now())
-	crowd := newLoadGenerator([]Target{{HTTP: p.HTTP, dial: p.dial}}, LoadSettings{Mix: Mix{Name: name, Shares: []Share{{name, 1}}}, Clients: p.Clients, People: 1, Seed: orders.series.Seed},
+	load := newLoadGenerator([]Target{{HTTP: p.HTTP, dial: p.dial}}, LoadSettings{Mix: Mix{Name: name, Shares: []Share{{name, 1}}}, Clients: p.Clients, People: 1, Seed: orders.series.Seed},
 		recorder, []operationFunc{draw})
-	crowd.prescriptions = orders
-	defer crowd.Close()
+	load.prescriptions = orders
+	defer load.Close()
 	s.end, s.pharmacies = s.next+(p.Held-s.next)/warmUpPart, len(s.exhausted)/warmUpPart
-	if _, err := drive.Run(ctx, crowd.Clients(), drive.Pacing{}, p.WarmUp); err != nil {
+	if _, err := drive.Run(ctx, load.Clients(), drive.Pacing{}, p.WarmUp); err != nil {
 		return row, err
 	}
 	s.end, s.pharmacies, s.given, s.gone = p.Held, len(s.exhausted), 0, 0
 	recorder.Begin()
 	began := time.Now()
-	if _, err := drive.Run(ctx, crowd.Clients(), drive.Pacing{}, p.Measure); err != nil {
+	if _, err := drive.Run(ctx, load.Clients(), drive.Pacing{}, p.Measure); err != nil {
 		return row, err
 	}
 	elapsed, seen := time.Since(began), recorder.End()[0]
@@ -191,10 +191,10 @@ func (s *stock) drawByID(m *loadClient, _ context.Context) (operation, error) {
 	}
 	s.next++
 	o := s.release(m, s.held.At(s.next-1).Release(uuid.NewString(), "VQ999"), func(int64) {})
-	judge := o.check
+	check := o.check
 	o.check = func(i int, a patientResponse) verdict {
 		if a.code != "PRESCRIPTION_WITH_ANOTHER_DISPENSER" && a.code != "PRESCRIPTION_INVALID_STATE_TRANSITION" {
-			return judge(i, a)
+			return check(i, a)
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -218,22 +218,23 @@ func (s *stock) drawNominated(m *loadClient, _ context.Context) (operation, erro
 }
 
 // release returns a release operation. The callback receives the number released, with s.mu held.
-func (s *stock) release(m *loadClient, body []byte, told func(given int64)) operation {
+func (s *stock) release(m *loadClient, body []byte, onRelease func(given int64)) operation {
 	return m.message(http.MethodPost, prescribing.ReleasePath, body, nil, func(a patientResponse) {
 		given := countReleased(a.body)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.given += given
-		told(given)
+		onRelease(given)
 	})
 }
 
 // WritePrescriptionResults writes a table.
 func WritePrescriptionResults(w io.Writer, rows []PrescriptionResult) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%-18s %8s %9s %9s %9s %9s %8s %6s\n", "", "calls/s", "p50 ms", "p99 ms", "max ms", "calls", "given", "wrong")
+	fmt.Fprintf(&b, "%-18s %8s %9s %9s %9s %9s %8s %6s\n", "", "calls/s", "p50 ms", "p99 ms", "max ms", "calls", "released", "failed")
 	for _, r := range rows {
-		fmt.Fprintf(&b, "%-18s %8.0f %9.2f %9.2f %9.2f %9d %8d %6d\n", r.Name, r.PerSecond, r.P50, r.P99, r.Max, r.Count, r.Given, r.Wrong)
+		fmt.Fprintf(&b, "%-18s %8.0f %9s %9s %9.3f %9d %8d %6d\n", r.Name, r.PerSecond,
+			percentile(r.P50*1000, 50, r.Count), percentile(r.P99*1000, 99, r.Count), r.Max, r.Count, r.Given, r.Wrong)
 	}
 	for _, r := range rows {
 		if r.Gone > 0 {

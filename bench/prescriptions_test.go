@@ -64,7 +64,7 @@ func testOnlyRightAnswersAreMeasured(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := PrescriptionSettings{HTTP: "node", dial: serveInBubble(t, node), Signer: signer, Held: 10, Clients: 1, Measure: 50 * time.Millisecond,
+	p := PrescriptionSettings{HTTP: "localhost", dial: serveInBubble(t, node), Signer: signer, Held: 10, Clients: 1, Measure: 50 * time.Millisecond,
 		Series: prescribing.Series{Seed: 1, Patients: 10, Pharmacies: 3}}
 	for range 2 {
 		rows, err := MeasurePrescriptions(t.Context(), p)
@@ -128,7 +128,7 @@ func testPrescriptionsRunOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := PrescriptionSettings{HTTP: "node", dial: serveInBubble(t, node), Signer: signer, Held: held, Clients: 2, WarmUp: 20 * time.Millisecond, Measure: time.Second, Series: node.series}
+	p := PrescriptionSettings{HTTP: "localhost", dial: serveInBubble(t, node), Signer: signer, Held: held, Clients: 2, WarmUp: 20 * time.Millisecond, Measure: time.Second, Series: node.series}
 	rows, err := MeasurePrescriptions(t.Context(), p)
 	if err != nil {
 		t.Fatal(err)

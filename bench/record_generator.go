@@ -28,8 +28,8 @@ type Records struct{ people *people.Generator }
 // NewRecords returns the records of the people of a seed.
 func NewRecords(seed uint64) Records { return Records{people.New(seed)} }
 
-// dice returns the random source for one kind of record of patient i.
-func (r Records) dice(i int, kind uint64) *rand.Rand {
+// rng returns the random source for one kind of record of patient i.
+func (r Records) rng(i int, kind uint64) *rand.Rand {
 	return rand.New(rand.NewPCG(r.people.Seed()^kind<<32, uint64(i)))
 }
 
@@ -40,9 +40,9 @@ var pointerTypes = [PointersEach][2]string{
 
 // AppendPointers appends patient i's pointers as NDJSON, with ids in the server's format.
 func (r Records) AppendPointers(dst []byte, i int) ([]byte, error) {
-	number, dice := r.people.Number(i), rand.NewChaCha8([32]byte{1, byte(i), byte(i >> 8), byte(i >> 16), byte(i >> 24), byte(r.people.Seed())})
+	number, rng := r.people.Number(i), rand.NewChaCha8([32]byte{1, byte(i), byte(i >> 8), byte(i >> 16), byte(i >> 24), byte(r.people.Seed())})
 	for k, kind := range pointerTypes {
-		id, err := api.NewPointerID(dice, recordOrganisation, record.Subject(number))
+		id, err := api.NewPointerID(rng, recordOrganisation, record.Subject(number))
 		if err != nil {
 			return dst, err
 		}
@@ -65,11 +65,11 @@ func (r Records) AppendPointers(dst []byte, i int) ([]byte, error) {
 func (r Records) HasSummary(i int) bool { return i%SummaryEvery == 0 }
 
 // SummaryID is the identifier of person i's summary.
-func (r Records) SummaryID(i int) string { return uuidOf(r.dice(i, 2)) }
+func (r Records) SummaryID(i int) string { return uuidOf(r.rng(i, 2)) }
 
 // AppendSummary appends patient i's summary as a line of NDJSON.
 func (r Records) AppendSummary(dst []byte, i int) []byte {
-	return append(r.appendBundle(dst, i, r.SummaryID(i), r.dice(i, 3)), '\n')
+	return append(r.appendBundle(dst, i, r.SummaryID(i), r.rng(i, 3)), '\n')
 }
 
 // The statements of a summary.
@@ -83,7 +83,7 @@ var (
 )
 
 // appendBundle appends a summary of about summaryBytes, with a Composition, conditions, medicines and the Patient.
-func (r Records) appendBundle(dst []byte, i int, id string, dice *rand.Rand) []byte {
+func (r Records) appendBundle(dst []byte, i int, id string, rng *rand.Rand) []byte {
 	number, begun := r.people.Number(i), len(dst)
 	dst = fmt.Appendf(dst, `{"resourceType":"Bundle","id":%q,"identifier":{"system":"https://tools.ietf.org/html/rfc4122","value":%q},"type":"document",`+
 		`"timestamp":"2024-03-14T13:23:10+00:00","entry":[{"fullUrl":"urn:uuid:%s","resource":{"resourceType":"Composition","id":%q,"meta":{"lastUpdated":"2024-03-14T13:23:10+00:00"},`+
@@ -91,27 +91,27 @@ func (r Records) appendBundle(dst []byte, i int, id string, dice *rand.Rand) []b
 		`"type":{"coding":[{"system":"http://snomed.info/sct","code":"196981000000101","display":"General Practice Summary"}]},`+
 		`"category":[{"coding":[{"system":"http://snomed.info/sct","code":"163171000000105","display":"Care Professional Documentation"}]}],`+
 		`"subject":{"reference":"Patient/P1"},"date":"2024-03-14","author":[{"reference":"PractitionerRole/R1"}],`+
-		`"section":[{"title":"Diagnoses, allergies and medication"}]}}`, id, id, id, uuidOf(dice), uuidOf(dice))
+		`"section":[{"title":"Diagnoses, allergies and medication"}]}}`, id, id, id, uuidOf(rng), uuidOf(rng))
 	for k := 1; len(dst)-begun < summaryBytes; k++ {
 		of, kind, code, date := statements, `"Condition"`, "code", "recordedDate"
 		if k%2 == 0 {
 			of, kind, code, date = medicines, `"MedicationStatement","status":"active"`, "medicationCodeableConcept", "dateAsserted"
 		}
-		what := of[dice.IntN(len(of))]
+		what := of[rng.IntN(len(of))]
 		dst = fmt.Appendf(dst, `,{"fullUrl":"urn:uuid:%s","resource":{"resourceType":%s,"id":"s%d","subject":{"reference":"Patient/P1"},`+
 			`%q:{"coding":[{"system":"http://snomed.info/sct","code":"%d","display":%q}],"text":%q},%q:"%d-%02d","note":[{"text":"%s; %s; %s."}]}}`,
-			uuidOf(dice), kind, k, code, 10_000_000+dice.IntN(700_000_000), what, what, date, 1990+dice.IntN(34), 1+dice.IntN(12),
-			notes[dice.IntN(len(notes))], notes[dice.IntN(len(notes))], notes[dice.IntN(len(notes))])
+			uuidOf(rng), kind, k, code, 10_000_000+rng.IntN(700_000_000), what, what, date, 1990+rng.IntN(34), 1+rng.IntN(12),
+			notes[rng.IntN(len(notes))], notes[rng.IntN(len(notes))], notes[rng.IntN(len(notes))])
 	}
 	dst = append(dst, `,{"fullUrl":"urn:P1","resource":{"resourceType":"Patient","id":"P1","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":`...)
 	return append(strconv.AppendQuote(dst, string(number)), `}]}}]}`...)
 }
 
 // uuidOf draws a UUID in upper case.
-func uuidOf(dice *rand.Rand) string {
+func uuidOf(rng *rand.Rand) string {
 	var b [16]byte
 	for i := range b {
-		b[i] = byte(dice.Uint32())
+		b[i] = byte(rng.Uint32())
 	}
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	text := []byte(hex.EncodeToString(b[:4]) + "-" + hex.EncodeToString(b[4:6]) + "-" + hex.EncodeToString(b[6:8]) + "-" + hex.EncodeToString(b[8:10]) + "-" + hex.EncodeToString(b[10:]))

@@ -2,8 +2,8 @@ package bench
 
 import (
 	"bytes"
+	"context"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -50,17 +50,19 @@ const (
 )
 
 // drawRecord returns a request on the records of a random patient.
-func (p population) drawRecord(kind recordKind, random *rand.Rand) (readRequest, error) {
+func (m *loadClient) drawRecord(ctx context.Context, kind recordKind) (readRequest, error) {
+	p := m.load.people
 	records := Records{p.generator}
 	for range maxDraws {
-		i := random.IntN(p.count)
+		i := m.rng.IntN(p.count)
 		switch kind {
 		case askSummary, askAll:
 			i -= i % SummaryEvery
 		case putSummary:
-			i = min(i-i%SummaryEvery+1, p.count-1)
+			group := m.load.settings.partition().near(i/SummaryEvery, max(p.count/SummaryEvery, 1))
+			i = min(group*SummaryEvery+1, p.count-1)
 		}
-		person := p.generator.Person(i)
+		person := p.person(i)
 		if !person.Live {
 			continue
 		}
@@ -76,8 +78,11 @@ func (p population) drawRecord(kind recordKind, random *rand.Rand) (readRequest,
 			r.Path = summaryPath + "?" + url.Values{
 				"composition.identifier": {records.SummaryID(i)}, "composition.subject:Patient.identifier": {numberSystem + r.number}}.Encode()
 		case putSummary:
+			if err := m.confirm(ctx, i, r.number); err != nil {
+				return readRequest{}, err
+			}
 			r.Method, r.Path, r.Header = http.MethodPost, summaryPath, http.Header{"Content-Type": {"application/fhir+json"}}
-			r.Body = records.appendBundle(nil, i, uuid.NewString(), random) // a new summary each time
+			r.Body = records.appendBundle(nil, i, uuid.NewString(), m.rng) // a new summary each time
 		}
 		return readRequest{numbers: []string{r.number}, record: r}, nil
 	}

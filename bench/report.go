@@ -46,25 +46,35 @@ func WriteHead(w io.Writer) error {
 func WriteRow(w io.Writer, r Result) error {
 	l := r.Latency
 	// TOO_MANY_MATCHES is not a fault, so it is listed separately.
-	words := fmt.Sprint(r.Wrong())
+	failures := fmt.Sprint(r.Wrong())
 	var kinds []string
 	for kind, n := range r.Faults {
-		kinds = append(kinds, fmt.Sprintf("%d %s", n, kind))
+		kinds = append(kinds, fmt.Sprintf("%d %s", n, outcome.DescribeFailure(kind)))
 	}
 	slices.Sort(kinds)
 	if len(kinds) > 0 {
-		words += " (" + strings.Join(kinds, ", ") + ")"
+		failures += " (" + strings.Join(kinds, ", ") + ")"
 	}
 	if r.TooMany > 0 {
-		words += fmt.Sprintf("; too many matches %d", r.TooMany)
+		failures += fmt.Sprintf("; too many matches %d", r.TooMany)
 	}
+	requests := r.Operations / int64(max(r.Batch, 1))
 	cpu := "-"
 	if r.CPUPerOperation != 0 {
 		cpu = fmt.Sprintf("%.1f", r.CPUPerOperation)
 	}
 	_, err := fmt.Fprintf(w, rowFormat, r.Workload, fmt.Sprintf("%.0f", r.OpsPerSecond),
-		milliseconds(l.P50), milliseconds(l.P90), milliseconds(l.P99), milliseconds(l.P999), milliseconds(l.Max), cpu, words)
+		percentile(l.P50, 50, requests), percentile(l.P90, 90, requests), percentile(l.P99, 99, requests),
+		percentile(l.P999, 99.9, requests), milliseconds(l.Max), cpu, failures)
 	return err
+}
+
+// percentile formats the latency at percentile p, or returns a dash if it rests on too few requests.
+func percentile(us, p float64, requests int64) string {
+	if !outcome.Supports(requests, p) {
+		return "-"
+	}
+	return milliseconds(us)
 }
 
 func milliseconds(us float64) string {

@@ -35,7 +35,7 @@ func TestPercentiles(t *testing.T) {
 func TestTable(t *testing.T) {
 	var out strings.Builder
 	rows := []Result{
-		{Workload: "read-http", OpsPerSecond: 16511.4, Latency: Latency{P50: 182, P90: 390.4, P99: 1234, P999: 4420, Max: 9257}, CPUPerOperation: 47.62},
+		{Workload: "read-http", Operations: 4999, OpsPerSecond: 16511.4, Latency: Latency{P50: 182, P90: 390.4, P99: 1234, P999: 4420, Max: 9257}, CPUPerOperation: 47.62},
 		{Workload: "trace-year", OpsPerSecond: 9.6, TooMany: 3, Faults: map[string]int64{"person missing": 2, "HTTP 500": 4}},
 	}
 	if err := WriteHead(&out); err != nil {
@@ -48,8 +48,8 @@ func TestTable(t *testing.T) {
 	}
 	const want = `
 workload              ops/s   p50 ms   p90 ms   p99 ms p99.9 ms   max ms   CPU µs  errors
-read-http             16511    0.182    0.390    1.234    4.420    9.257     47.6  0
-trace-year               10        -        -        -        -        -        -  6 (2 person missing, 4 HTTP 500); too many matches 3
+read-http             16511    0.182    0.390    1.234        -    9.257     47.6  0
+trace-year               10        -        -        -        -        -        -  6 (2 patient not found, 4 HTTP 500); too many matches 3
 `
 	if got := "\n" + out.String(); got != want {
 		t.Errorf("got%s\nwant%s", got, want)

@@ -32,14 +32,16 @@ type patientResponse struct {
 
 // Faults other than error statuses. They are counter keys, so the set must stay small.
 const (
-	faultTimeout  = "timeout"
-	faultNoAnswer = "no answer"
+	faultTimeout    = "timeout"
+	faultNoResponse = "no answer"
 	// faultMissing means that a search did not return the expected patient.
 	faultMissing = "person missing"
 	// faultOther means that the response has the wrong content, such as another patient.
 	faultOther = "other answer"
 	// faultStale means that the response predates an acknowledged write.
 	faultStale = "older version"
+	// faultForeign means that a write was not sent, because its NHS number now leads to another record.
+	faultForeign = "not a benchmark patient"
 )
 
 // httpFault is the prefix of faults that are HTTP statuses.
@@ -52,10 +54,13 @@ func faultOf(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return faultTimeout
 	}
+	if failure, ok := errors.AsType[*lookupError](err); ok {
+		return failure.fault
+	}
 	s, ok := status.FromError(err)
 	switch {
 	case !ok || s.Code() == codes.Unknown:
-		return faultNoAnswer
+		return faultNoResponse
 	case s.Code() == codes.DeadlineExceeded:
 		return faultTimeout
 	}

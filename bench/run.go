@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -14,27 +12,8 @@ import (
 	"vertebra/bench/meter"
 	"vertebra/bench/outcome"
 	"vertebra/bench/people"
+	"vertebra/bench/profile"
 )
-
-// Target holds a node's addresses, as host:port, and the clients' credentials.
-type Target struct {
-	HTTP, GRPC string
-	// If set, Admin is the address from which the node's metrics are read.
-	Admin string
-	// Token is a bearer token; empty sends none.
-	Token string
-	// Header holds gateway identity headers. It is sent with each request, as metadata over gRPC.
-	Header http.Header
-	// MaxAge is how old reads may be; 0 reads linearizably.
-	MaxAge time.Duration
-	// DataCentre is the location of the node and its clients.
-	DataCentre string
-
-	// If set, dial opens HTTP connections instead of TCP.
-	dial dialFunc
-}
-
-type dialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Settings configures a measurement.
 type Settings struct {
@@ -50,10 +29,15 @@ type Settings struct {
 	Nonce uint64 `json:"nonce"`
 	// NationalDensity reports whether the patients were generated at national density.
 	NationalDensity bool `json:"national_density,omitempty"`
+	// If set, Profile describes the patients that Prepare loaded.
+	Profile *profile.Profile `json:"-"`
 }
 
 // Generator returns the generator of the node's patients.
 func (s Settings) Generator() *people.Generator {
+	if s.Profile != nil {
+		return s.Profile.Generator()
+	}
 	return people.New(s.Seed).WithNationalDensity(s.NationalDensity)
 }
 
@@ -68,31 +52,31 @@ const checkPeople = 8
 func Check(ctx context.Context, t Target, s Settings) error {
 	session := newHTTPSession(t)
 	defer session.close()
-	generator := s.Generator()
+	patients := newPopulation(s)
 	for k := range min(2*checkPeople, s.Patients) {
 		i := k / 2
 		if k%2 == 1 {
 			i = s.Patients - 1 - k/2
 		}
-		person := generator.Person(i)
+		person := patients.person(i)
 		if !person.Live {
 			continue
 		}
 		q := readRequest{numbers: []string{string(person.Number)}}
-		answers, err := session.ask(ctx, q)
+		responses, err := session.read(ctx, q)
 		if err != nil {
 			return err
 		}
-		switch fault := q.check(0, answers[0]).fault; fault {
+		switch fault := q.check(0, responses[0]).fault; fault {
 		case "":
 			// Both densities use the same NHS numbers. A very restricted record has no birth date.
-			if born := gjson.GetBytes(answers[0].body, "birthDate"); born.Exists() && born.Str != person.BirthDate {
+			if born := gjson.GetBytes(responses[0].body, "birthDate"); born.Exists() && born.Str != person.BirthDate {
 				return ErrPatientsNotLoaded
 			}
 		case faultOfStatus(404), faultOther:
 			return ErrPatientsNotLoaded
 		default:
-			return errors.New("bench: the node answers a read with " + fault)
+			return errors.New("bench: cannot read a patient: " + fault)
 		}
 	}
 	return nil
@@ -102,14 +86,14 @@ func Check(ctx context.Context, t Target, s Settings) error {
 // An error means that the measurement itself failed or ctx ended.
 func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) {
 	recorder := outcome.NewRecorder(time.Now())
-	crowd := newLoadGenerator([]Target{t}, LoadSettings{
+	load := newLoadGenerator([]Target{t}, LoadSettings{
 		Mix:      Mix{Name: w.Name, Shares: []Share{{w.Name, 1}}},
 		Protocol: w.Protocol, Clients: s.Clients, People: s.Patients, Seed: s.Seed, Batch: w.Batch, Uniform: true,
 		NationalDensity: s.NationalDensity,
 	}, recorder, []operationFunc{w.draw})
-	defer crowd.Close()
+	defer load.Close()
 	// Each client sends at least one request, so all connections are open after the warm-up.
-	if _, err := drive.Run(ctx, crowd.Clients(), drive.Pacing{}, s.WarmUp); err != nil {
+	if _, err := drive.Run(ctx, load.Clients(), drive.Pacing{}, s.WarmUp); err != nil {
 		return Result{}, err
 	}
 	before, err := t.usage(ctx)
@@ -118,7 +102,7 @@ func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) 
 	}
 	recorder.Begin()
 	began := time.Now()
-	if _, err := drive.Run(ctx, crowd.Clients(), drive.Pacing{}, s.Measure); err != nil {
+	if _, err := drive.Run(ctx, load.Clients(), drive.Pacing{}, s.Measure); err != nil {
 		return Result{}, err
 	}
 	elapsed, seen := time.Since(began), recorder.End()[0]
@@ -133,7 +117,7 @@ func Run(ctx context.Context, t Target, w Workload, s Settings) (Result, error) 
 func (t Target) usage(ctx context.Context) (meter.Usage, error) {
 	used := meter.Server{Admin: t.Admin}.Read(ctx)
 	if t.Admin != "" && !used.Scraped {
-		return used, fmt.Errorf("bench: %s does not tell a node's metrics", t.Admin)
+		return used, fmt.Errorf("bench: cannot read a node's metrics at %s", t.Admin)
 	}
 	return used, nil
 }

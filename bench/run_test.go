@@ -21,7 +21,7 @@ import (
 func TestEveryWorkloadSucceeds(t *testing.T) {
 	s := someSettings()
 	node, target := startNode(t, s)
-	for _, w := range workloads() {
+	for _, w := range readWorkloads() {
 		t.Run(w.Name, func(t *testing.T) {
 			r, err := Run(t.Context(), target, w, s)
 			if err != nil {
@@ -103,7 +103,7 @@ func TestWrongAnswersAreCounted(t *testing.T) {
 func TestANodeThatIsNotThereIsAFault(t *testing.T) {
 	s := someSettings()
 	closed := Target{HTTP: "127.0.0.1:1", GRPC: "127.0.0.1:1"}
-	for name, fault := range map[string]string{"read-http": faultNoAnswer, "read-grpc": "gRPC Unavailable", "read-stream": "gRPC Unavailable"} {
+	for name, fault := range map[string]string{"read-http": faultNoResponse, "read-grpc": "gRPC Unavailable", "read-stream": "gRPC Unavailable"} {
 		w, err := Select([]string{name})
 		if err != nil {
 			t.Fatal(err)
@@ -147,7 +147,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	node, target := startNode(t, s)
 	ctx, cancel := context.WithCancel(t.Context())
 	node.read = func(string) (int, string) { cancel(); return http.StatusOK, "{}" }
-	if _, err := Run(ctx, target, workloads()[0], s); !errors.Is(err, context.Canceled) {
+	if _, err := Run(ctx, target, readWorkloads()[0], s); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v", err)
 	}
 }
@@ -155,7 +155,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 // A client's requests do not depend on other workloads or clients.
 func TestRequestsAreDeterministic(t *testing.T) {
 	s := someSettings()
-	ask := func(seed uint64, name string, client int) (asked []string) {
+	read := func(seed uint64, name string, client int) (asked []string) {
 		w, err := Select([]string{name})
 		if err != nil {
 			t.Fatal(err)
@@ -170,11 +170,11 @@ func TestRequestsAreDeterministic(t *testing.T) {
 		}
 		return asked
 	}
-	for _, w := range workloads() {
-		if !slices.Equal(ask(1, w.Name, 0), ask(1, w.Name, 0)) {
+	for _, w := range readWorkloads() {
+		if !slices.Equal(read(1, w.Name, 0), read(1, w.Name, 0)) {
 			t.Errorf("%s asks something else the second time", w.Name)
 		}
-		if slices.Equal(ask(1, w.Name, 0), ask(1, w.Name, 1)) || slices.Equal(ask(1, w.Name, 0), ask(2, w.Name, 0)) {
+		if slices.Equal(read(1, w.Name, 0), read(1, w.Name, 1)) || slices.Equal(read(1, w.Name, 0), read(2, w.Name, 0)) {
 			t.Errorf("%s: another client or seed asks the same", w.Name)
 		}
 	}
@@ -193,10 +193,10 @@ func TestNoSuitablePatient(t *testing.T) {
 }
 
 // oneClient returns an unconnected client for generating requests.
-func oneClient(t *testing.T, people int, w Workload, dice *rand.Rand) *loadClient {
+func oneClient(t *testing.T, people int, w Workload, rng *rand.Rand) *loadClient {
 	s := LoadSettings{Mix: Mix{Shares: []Share{{w.Name, 1}}}, Protocol: w.Protocol, Batch: w.Batch, Clients: 1, People: people, Seed: someSettings().Seed, Uniform: true}
 	m := newLoadGenerator([]Target{{}}, s, outcome.NewRecorder(time.Now()), []operationFunc{w.draw}).clients[0]
-	m.rng = dice
+	m.rng = rng
 	t.Cleanup(m.close)
 	return m
 }
@@ -230,7 +230,7 @@ func TestPartitionsAreDisjoint(t *testing.T) {
 func TestTheWarmUpIsNotCounted(t *testing.T) {
 	s := someSettings()
 	node, target := startNode(t, s)
-	r, err := Run(t.Context(), target, workloads()[0], s)
+	r, err := Run(t.Context(), target, readWorkloads()[0], s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,9 +243,9 @@ func TestMissingResultIsAFault(t *testing.T) {
 	response := &vertebrav1.StreamResponse{Results: []*vertebrav1.Result{{Result: &vertebrav1.Result_Held{Held: heldOf([]byte(`{"id":"1"}`))}}}}
 	recorder := outcome.NewRecorder(time.Now())
 	q := readRequest{numbers: []string{"1", "2"}}
-	m := &loadClient{crowd: &LoadGenerator{}, counter: recorder.Counter("read", outcome.KindRead, ""), now: readOperation(nil, q), answers: answersOf(response, 2)}
+	m := &loadClient{load: &LoadGenerator{}, counter: recorder.Counter("read", outcome.KindRead, ""), now: readOperation(nil, q), responses: responsesOf(response, 2)}
 	m.Record(time.Now(), time.Millisecond, nil)
-	if o := recorder.End()[0]; o.Count != 1 || o.Errors[faultNoAnswer] != 1 || o.Latency.Count() != 0 {
+	if o := recorder.End()[0]; o.Count != 1 || o.Errors[faultNoResponse] != 1 || o.Latency.Count() != 0 {
 		t.Errorf("%d right, faults %v, %d latencies", o.Count, o.Errors, o.Latency.Count())
 	}
 }
@@ -264,9 +264,9 @@ func TestReadsOverGRPCAskForTheirAge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers, err := session.ask(t.Context(), readRequest{numbers: []string{string(person.Number)}})
-	if err != nil || answers[0].age != 2*time.Second || answers[0].version != 1 {
-		t.Errorf("age %v and version %d, %v", answers[0].age, answers[0].version, err)
+	responses, err := session.read(t.Context(), readRequest{numbers: []string{string(person.Number)}})
+	if err != nil || responses[0].age != 2*time.Second || responses[0].version != 1 {
+		t.Errorf("age %v and version %d, %v", responses[0].age, responses[0].version, err)
 	}
 	if asked := node.asked.Get("cache-control"); !slices.Equal(asked, []string{"max-age=5"}) {
 		t.Errorf("asked for %q", asked)

@@ -15,40 +15,34 @@ import (
 
 // fhirSession calls the FHIR services over gRPC.
 type fhirSession struct {
-	conn   *grpc.ClientConn
+	*grpcConn
 	client vertebrav1.DemographicsClient
-	target Target
 }
 
-func (s *fhirSession) close() { _ = s.conn.Close() }
-
-func (s *fhirSession) ask(ctx context.Context, q readRequest) ([]patientResponse, error) {
-	ctx = metadata.AppendToOutgoingContext(s.target.withCredentials(ctx), "x-request-id", uuid.NewString())
+func (s *fhirSession) read(ctx context.Context, q readRequest) ([]patientResponse, error) {
+	ctx = metadata.AppendToOutgoingContext(ctx, "x-request-id", uuid.NewString())
 	if s.target.MaxAge > 0 {
 		ctx = metadata.AppendToOutgoingContext(ctx, "cache-control", s.target.cacheControl())
 	}
-	var told metadata.MD
-	body, err := s.client.ReadPatient(ctx, &vertebrav1.ReadPatientRequest{NhsNumber: q.numbers[0]}, grpc.Header(&told))
-	a := call.Response{Header: http.Header{"Etag": told.Get("etag"), "Age": told.Get("age")}}
+	var header metadata.MD
+	body, err := s.client.ReadPatient(ctx, &vertebrav1.ReadPatientRequest{NhsNumber: q.numbers[0]}, grpc.Header(&header))
+	a := call.Response{Header: http.Header{"Etag": header.Get("etag"), "Age": header.Get("age")}}
 	return []patientResponse{{body: body.GetData(), version: a.Version(), age: a.Age()}}, err
 }
 
 // unarySession asks the locator for one record at a time.
 type unarySession struct {
-	conn   *grpc.ClientConn
+	*grpcConn
 	client vertebrav1.LocatorClient
-	target Target
 }
 
-func (s *unarySession) close() { _ = s.conn.Close() }
-
-func (s *unarySession) ask(ctx context.Context, q readRequest) ([]patientResponse, error) {
+func (s *unarySession) read(ctx context.Context, q readRequest) ([]patientResponse, error) {
 	if q.record != nil {
-		response, err := s.client.Get(s.target.withCredentials(ctx), &vertebrav1.GetRequest{
+		response, err := s.client.Get(ctx, &vertebrav1.GetRequest{
 			Selection: &vertebrav1.Selection{NhsNumber: q.numbers[0]}, Freshness: s.target.freshness()})
 		return []patientResponse{{body: kindsIn(response.GetHeld()), age: ageOf(response.GetHeld())}}, err
 	}
-	response, err := s.client.Get(s.target.withCredentials(ctx), &vertebrav1.GetRequest{Selection: patientOf(q.numbers[0]), Freshness: s.target.freshness()})
+	response, err := s.client.Get(ctx, &vertebrav1.GetRequest{Selection: patientOf(q.numbers[0]), Freshness: s.target.freshness()})
 	return []patientResponse{{body: patientIn(response.GetHeld()), age: ageOf(response.GetHeld())}}, err
 }
 
@@ -86,27 +80,28 @@ func patientIn(held *vertebrav1.Held) []byte {
 
 // streamSession sends batches of reads on one stream and waits for each.
 type streamSession struct {
-	conn   *grpc.ClientConn
+	*grpcConn
 	client vertebrav1.LocatorClient
-	target Target
 	stream vertebrav1.Locator_StreamClient
 	end    context.CancelFunc
 	sent   uint64
+	// token is the one with which the stream was opened.
+	token string
 }
 
 func (s *streamSession) close() {
-	s.leave()
-	_ = s.conn.Close()
+	s.endStream()
+	s.grpcConn.close()
 }
 
-func (s *streamSession) leave() {
+func (s *streamSession) endStream() {
 	if s.end != nil {
 		s.end()
 	}
 	s.stream, s.end = nil, nil
 }
 
-func (s *streamSession) ask(ctx context.Context, q readRequest) ([]patientResponse, error) {
+func (s *streamSession) read(ctx context.Context, q readRequest) ([]patientResponse, error) {
 	operations := make([]*vertebrav1.Operation, len(q.numbers))
 	for i, number := range q.numbers {
 		selection := patientOf(number)
@@ -121,12 +116,20 @@ func (s *streamSession) ask(ctx context.Context, q readRequest) ([]patientRespon
 // exchange sends one batch and waits for its results. It reopens the stream if necessary, so a broken stream costs one
 // batch. The stream outlives ctx, unless ctx ends during the call.
 func (s *streamSession) exchange(ctx context.Context, operations []*vertebrav1.Operation) ([]patientResponse, error) {
+	token, err := s.target.token(ctx, locatorCaller(operations[0].GetPutPerson()))
+	if err != nil {
+		return nil, err
+	}
+	if token != s.token { // a stream stops working when its token expires
+		s.endStream()
+		s.token = token
+	}
 	if s.stream == nil {
 		var streaming context.Context
-		streaming, s.end = context.WithCancel(s.target.withCredentials(context.WithoutCancel(ctx)))
+		streaming, s.end = context.WithCancel(s.target.withCredentials(context.WithoutCancel(ctx), token))
 		stream, err := s.client.Stream(streaming)
 		if err != nil {
-			s.leave()
+			s.endStream()
 			return nil, err
 		}
 		s.stream = stream
@@ -134,33 +137,33 @@ func (s *streamSession) exchange(ctx context.Context, operations []*vertebrav1.O
 	defer context.AfterFunc(ctx, s.end)()
 	s.sent++
 	if err := s.stream.Send(&vertebrav1.StreamRequest{Id: s.sent, Freshness: s.target.freshness(), Operations: operations}); err != nil {
-		defer s.leave()
+		defer s.endStream()
 		return nil, errClosed
 	}
 	response, err := s.stream.Recv()
 	if err != nil {
-		defer s.leave()
+		defer s.endStream()
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		return nil, err
 	}
-	return answersOf(response, len(operations)), nil
+	return responsesOf(response, len(operations)), nil
 }
 
-// answersOf splits a batch response. A missing result is a fault.
-func answersOf(response *vertebrav1.StreamResponse, people int) []patientResponse {
-	answers := make([]patientResponse, people)
-	for i := range answers {
+// responsesOf splits a batch response. A missing result is a fault.
+func responsesOf(response *vertebrav1.StreamResponse, people int) []patientResponse {
+	responses := make([]patientResponse, people)
+	for i := range responses {
 		switch {
 		case i >= len(response.Results):
-			answers[i].fault = faultNoAnswer
+			responses[i].fault = faultNoResponse
 		case response.Results[i].GetError() != nil:
-			answers[i].fault = faultOfStatus(int(response.Results[i].GetError().HttpStatus))
+			responses[i].fault = faultOfStatus(int(response.Results[i].GetError().HttpStatus))
 		default:
 			held := response.Results[i].GetHeld()
-			answers[i] = patientResponse{body: patientIn(held), version: versionIn(held), age: ageOf(held), everything: held}
+			responses[i] = patientResponse{body: patientIn(held), version: versionIn(held), age: ageOf(held), everything: held}
 		}
 	}
-	return answers
+	return responses
 }

@@ -43,8 +43,8 @@ type Workload struct {
 	record recordKind
 }
 
-// workloads is the table of all workloads, in the order in which they are run.
-func workloads() []Workload {
+// readWorkloads returns the table of all workloads, in the order in which they are run.
+func readWorkloads() []Workload {
 	return []Workload{
 		{"read-http", "GET /Patient/{id}", HTTP, 1, nil, 0},
 		{"read-grpc", "Demographics.ReadPatient", GRPC, 1, nil, 0},
@@ -76,7 +76,7 @@ type UnknownWorkloadError struct{ Name string }
 // Error implements error.
 func (e *UnknownWorkloadError) Error() string {
 	var names []string
-	for _, w := range workloads() {
+	for _, w := range readWorkloads() {
 		names = append(names, w.Name)
 	}
 	return fmt.Sprintf("there is no workload %q; there are %s", e.Name, strings.Join(names, ", "))
@@ -84,7 +84,7 @@ func (e *UnknownWorkloadError) Error() string {
 
 // Select returns the named workloads in their standard order, or all of them if names is empty.
 func Select(names []string) ([]Workload, error) {
-	all := workloads()
+	all := readWorkloads()
 	if len(names) == 0 {
 		return all, nil
 	}

@@ -16,7 +16,7 @@ func traceNobody(people.Person, *rand.Rand) (url.Values, bool) { return nil, fal
 
 func TestSelect(t *testing.T) {
 	all, err := Select(nil)
-	if err != nil || len(all) != len(workloads()) {
+	if err != nil || len(all) != len(readWorkloads()) {
 		t.Errorf("no name: %d workloads, %v", len(all), err)
 	}
 	two, err := Select([]string{"trace-year", "read-http"})
@@ -33,7 +33,7 @@ func TestSelect(t *testing.T) {
 func TestTracesKeepTheRulesOfSearching(t *testing.T) {
 	generator := people.New(2)
 	random := randomOf(1, "rules", 0)
-	ways := workloads()
+	ways := readWorkloads()
 	for _, way := range freshSearches() {
 		ways = append(ways, Workload{Name: way.name, trace: way.trace})
 	}

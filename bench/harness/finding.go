@@ -11,30 +11,28 @@ import (
 const lateAt = 5 * time.Millisecond
 
 // findings returns warnings about the validity of a run.
-func findings(r outcome.Run) (said []string) {
+func findings(r outcome.Run) (warnings []string) {
 	for _, p := range r.Phases {
-		if p.Unsent > 0 {
-			said = append(said, fmt.Sprintf("%s: %d operations arrived and could not be begun: the rate was not held", p.Name, p.Unsent))
+		warn := func(applies bool, format string, arg any) {
+			if applies {
+				warnings = append(warnings, p.Name+": "+fmt.Sprintf(format, arg))
+			}
 		}
-		if p.Lateness != nil && p.Lateness.At(99) > lateAt {
-			said = append(said, fmt.Sprintf("%s: 1 %% of operations were begun more than %v late by a client that waited for them: the machine had no time for the clients",
-				p.Name, p.Lateness.At(99).Round(time.Microsecond)))
+		warn(p.Unsent > 0, "%d operations could not be sent: the rate was not sustained", p.Unsent)
+		if p.Lateness != nil {
+			late := p.Lateness.At(99).Round(time.Microsecond)
+			warn(late > lateAt, "idle clients started operations more than %v late: the generator is short of CPU", late)
 		}
 		for _, server := range p.Servers {
-			if server.Restarted {
-				said = append(said, fmt.Sprintf("%s: %s ended or was started anew: what its process used before is in no figure of the servers", p.Name, server.Name))
-			}
+			warn(server.Restarted, "%s stopped or restarted: its earlier resource use is not counted", server.Name)
 		}
 		stale := int64(0)
 		for _, o := range p.Operations {
 			stale += o.Stale
 		}
-		if wrong := p.Wrong(); wrong > 0 {
-			said = append(said, fmt.Sprintf("%s: %d operations were answered wrongly or not at all", p.Name, wrong))
-		}
-		if stale > 0 {
-			said = append(said, fmt.Sprintf("%s: %d reads were older than they may be", p.Name, stale))
-		}
+		warn(p.Wrong() > 0, "%d operations failed or returned an incorrect response", p.Wrong())
+		warn(p.Retries() > 0, "%d retries: a node was overloaded or unavailable, or applied a rate limit", p.Retries())
+		warn(stale > 0, "%d reads were staler than allowed", stale)
 	}
-	return said
+	return warnings
 }

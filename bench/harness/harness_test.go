@@ -52,11 +52,12 @@ func TestAim(t *testing.T) {
 	}{
 		{phase(9*time.Millisecond, 49*time.Millisecond, 0, 0), "", true},
 		{phase(9*time.Millisecond, 49*time.Millisecond, 1, 0), "", true}, // 2 of 20,000
-		{phase(9*time.Millisecond, 49*time.Millisecond, 2, 0), "went wrong", false},
-		{phase(9*time.Millisecond, 49*time.Millisecond, 0, 1), "not begun", false},
+		{phase(9*time.Millisecond, 49*time.Millisecond, 2, 0), "failed", false},
+		{phase(9*time.Millisecond, 49*time.Millisecond, 0, 1), "unsent", false},
 		{phase(11*time.Millisecond, 49*time.Millisecond, 0, 0), "p99 of reads", false},
 		{phase(9*time.Millisecond, 51*time.Millisecond, 0, 0), "p99 of writes", false},
-		{outcome.Phase{}, "nothing", false},
+		{outcome.Phase{}, "no request", false},
+		{outcome.Phase{Operations: []outcome.Operation{{Count: 100, Retries: 1}}}, "retries", false},
 	} {
 		if held, why := aim.Met(c.p); held != c.held || !strings.Contains(why, c.why) {
 			t.Errorf("%t, %q; want %t, %q", held, why, c.held, c.why)
@@ -71,16 +72,16 @@ func TestFindings(t *testing.T) {
 	}
 	p := phase(time.Millisecond, time.Millisecond, 3, 7)
 	p.Lateness = &late
-	p.Operations[0].Stale = 2
+	p.Operations[0].Stale, p.Operations[1].Retries = 2, 5
 	p.Servers = []outcome.Process{{Name: "n1"}, {Name: "n2", Restarted: true}}
-	said := strings.Join(findings(outcome.Run{Phases: []outcome.Phase{p}}), "\n")
-	for _, want := range []string{"7 operations arrived and could not be begun", "more than 20", "6 operations were answered wrongly", "2 reads were older", "p: n2 ended or was started anew"} {
-		if !strings.Contains(said, want) {
-			t.Errorf("%q is not in %q", want, said)
+	warnings := strings.Join(findings(outcome.Run{Phases: []outcome.Phase{p}}), "\n")
+	for _, want := range []string{"7 operations could not be sent", "more than 20", "6 operations failed", "2 reads were staler", "p: n2 stopped", "5 retries"} {
+		if !strings.Contains(warnings, want) {
+			t.Errorf("%q is not in %q", want, warnings)
 		}
 	}
 	if quiet := findings(outcome.Run{Phases: []outcome.Phase{phase(1, 1, 0, 0)}}); quiet != nil {
-		t.Errorf("nothing to say: %q", quiet)
+		t.Errorf("a clean run has warnings: %q", quiet)
 	}
 }
 

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"crypto/tls"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,10 @@ type Plan struct {
 	Running []Node
 	// Token is a bearer token for nodes that do not trust gateway headers.
 	Token string
+	// If set, TLS secures the connections to the client ports of Running, and AdminTLS those to their admin ports.
+	TLS, AdminTLS *tls.Config `json:"-"`
+	// Attempts limits the attempts of each request. Zero means one.
+	Attempts int `json:",omitempty"`
 
 	Load bench.LoadSettings `json:"Crowd"`
 	// MaxAge is how old reads may be; 0 is linearizable.
@@ -48,6 +53,13 @@ type Node struct {
 	HTTP, GRPC, Admin string
 	// process is the process ID of a node that the harness started.
 	process int
+}
+
+func (p Plan) target(n Node) bench.Target {
+	return bench.Target{
+		HTTP: n.HTTP, GRPC: n.GRPC, Admin: n.Admin, DataCentre: n.DataCentre, TLS: p.TLS, MaxAge: p.MaxAge,
+		Attempts: p.Attempts,
+	}
 }
 
 func nodesOf(cluster *faults.Cluster) (nodes []Node) {

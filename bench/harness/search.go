@@ -23,11 +23,13 @@ func (a Objective) Met(p outcome.Phase) (held bool, why string) {
 	count, wrong := p.Successes(), p.Wrong()
 	switch {
 	case count == 0:
-		return false, "nothing was answered"
+		return false, "no request succeeded"
 	case p.Unsent > 0:
-		return false, fmt.Sprintf("%d were not begun", p.Unsent)
+		return false, fmt.Sprintf("%d unsent", p.Unsent)
 	case float64(wrong) > wrongShare*float64(count):
-		return false, fmt.Sprintf("%d went wrong", wrong)
+		return false, fmt.Sprintf("%d failed", wrong)
+	case float64(wrong+p.Retries()) > wrongShare*float64(count): // a retry must not hide a rejection
+		return false, fmt.Sprintf("%d retries", p.Retries())
 	case reads.At(99) > a.Reads:
 		return false, fmt.Sprintf("p99 of reads %v", reads.At(99).Round(10*time.Microsecond))
 	case writes.At(99) > a.Writes:

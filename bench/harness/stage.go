@@ -22,12 +22,14 @@ type Stage struct {
 	measure  time.Duration   // of a phase
 	cluster  *faults.Cluster // nil for an existing cluster
 	existing []meter.Server  // the nodes of an existing cluster
-	crowd    *bench.LoadGenerator
+	load     *bench.LoadGenerator
 	clients  []drive.Client
 	recorder *outcome.Recorder
 	samples  *samples
 	began    time.Time
 	run      outcome.Run
+	// If set, signOut ends the sessions of the profile's callers.
+	signOut func()
 	// progress ticks when a progress message is due.
 	progress <-chan time.Time
 }
@@ -49,13 +51,13 @@ func Prepare(ctx context.Context, p Plan) (s *Stage, err error) {
 	}
 	s.began, s.progress = time.Now(), time.Tick(progressEvery)
 	s.recorder = outcome.NewRecorder(s.began)
-	if s.crowd, err = bench.NewLoadGenerator(targets, p.Load, s.recorder); err != nil {
+	if s.load, err = bench.NewLoadGenerator(targets, p.Load, s.recorder); err != nil {
 		return s, err
 	}
-	if err := s.crowd.OpenServices(ctx, targets[0]); err != nil {
+	if err := s.load.OpenServices(ctx, targets[0]); err != nil {
 		return s, err
 	}
-	s.clients = s.crowd.Clients()
+	s.clients = s.load.Clients()
 	s.run = outcome.Run{Environment: p.Environment, Settings: p.settings("vertebra", targets)}
 	s.samples = &samples{servers: s.servers, end: make(chan struct{}), cores: make([][]float64, len(s.servers()))}
 	s.samples.done.Go(func() { s.samples.sample(s.began) })
@@ -68,8 +70,11 @@ func (s *Stage) Close() (err error) {
 		close(s.samples.end)
 		s.samples.done.Wait()
 	}
-	if s.crowd != nil {
-		s.crowd.Close()
+	if s.load != nil {
+		s.load.Close()
+	}
+	if s.signOut != nil {
+		s.signOut()
 	}
 	if s.cluster != nil {
 		err = s.cluster.Stop()
@@ -79,32 +84,44 @@ func (s *Stage) Close() (err error) {
 
 // targets returns the nodes' addresses, after starting and loading a cluster if necessary.
 func (s *Stage) targets(ctx context.Context) (targets []bench.Target, err error) {
-	for _, n := range s.plan.Running {
-		t := bench.Target{HTTP: n.HTTP, GRPC: n.GRPC, Admin: n.Admin, Token: s.plan.Token, MaxAge: s.plan.MaxAge, DataCentre: n.DataCentre}
-		if t.Token == "" {
-			t = t.BehindGateway()
-		}
-		targets = append(targets, t)
-		s.existing = append(s.existing, meter.Server{Name: n.HTTP, DataCentre: n.DataCentre, Admin: n.Admin, Process: n.process})
-	}
-	if s.plan.Load.Listed != nil { // the caller has loaded them
-		return targets, nil
-	}
-	if targets != nil {
-		return targets, bench.Check(ctx, targets[0], s.plan.Load.Population())
+	if len(s.plan.Running) > 0 {
+		return s.connect(ctx)
 	}
 	lab := s.plan.Lab
 	lab.Bare = len(s.plan.Links) == 0 && len(s.plan.Faults) == 0
 	if s.cluster, err = faults.StartCluster(ctx, lab); err != nil {
 		return nil, err
 	}
-	for _, place := range s.cluster.Nodes() {
-		targets = append(targets, bench.Target{HTTP: place.HTTP, GRPC: place.GRPC, Admin: place.Admin, MaxAge: s.plan.MaxAge, DataCentre: place.DataCentre}.BehindGateway())
+	for _, n := range nodesOf(s.cluster) {
+		targets = append(targets, s.plan.target(n).BehindGateway())
 	}
 	if err := s.populate(ctx); err != nil || len(s.plan.Links) == 0 {
 		return targets, err
 	}
 	return targets, s.cluster.SetLinks(s.plan.Links)
+}
+
+// connect signs in to the running nodes if there is a profile, and checks that they hold the patients.
+func (s *Stage) connect(ctx context.Context) (targets []bench.Target, err error) {
+	for _, n := range s.plan.Running {
+		t := s.plan.target(n)
+		if t.Token = s.plan.Token; t.Token == "" {
+			t = t.BehindGateway()
+		}
+		targets = append(targets, t)
+		s.existing = append(s.existing, meter.Server{
+			Name: n.HTTP, DataCentre: n.DataCentre, Admin: n.Admin, TLS: s.plan.AdminTLS, Process: n.process,
+		})
+	}
+	if s.plan.Load.Listed != nil { // the caller has loaded them
+		return targets, nil
+	}
+	if p := s.plan.Load.Profile; p != nil {
+		if s.signOut, err = bench.SignIn(ctx, targets, p); err != nil {
+			return nil, err
+		}
+	}
+	return targets, bench.Check(ctx, targets[0], s.plan.Load.Population())
 }
 
 // populate loads patients, and any other data that the mix needs, into a new cluster.
@@ -143,7 +160,7 @@ func fill(ctx context.Context, cluster *faults.Cluster, write func(io.Writer) er
 	summary, err := cluster.Load(ctx, input)
 	_ = input.Close()
 	if err == nil && summary.Bad > 0 {
-		err = fmt.Errorf("%d of the lines are refused", summary.Bad)
+		err = fmt.Errorf("%d lines were rejected", summary.Bad)
 	}
 	if err != nil {
 		return fmt.Errorf("harness: loading: %w", err)
@@ -181,7 +198,7 @@ func writeLines(w io.Writer, c bench.LoadSettings) error {
 
 // paced returns the pacing of a phase. A warm-up uses the phase's initial rate.
 func (s *Stage) paced(rate float64, d time.Duration, warmUp bool) drive.Pacing {
-	p := drive.Pacing{Seed: s.plan.Load.Seed + uint64(len(s.run.Phases))}
+	p := drive.Pacing{Seed: s.plan.Load.Seed + uint64(len(s.run.Phases)) + uint64(s.plan.Load.Generator)<<32}
 	switch {
 	case rate == 0:
 		return p

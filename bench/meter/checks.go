@@ -18,7 +18,7 @@ func AwaitDuplicateChecks(ctx context.Context, nodes []Server, patience time.Dur
 func WatchDuplicateChecks(ctx context.Context, nodes []Server, patience time.Duration, started func()) bool {
 	return watchChecks(ctx, patience, func() (s checkState) {
 		for _, node := range nodes {
-			figures, err := ReadMetrics(ctx, node.Admin)
+			figures, err := node.metrics(ctx)
 			backlog, found := figures[metricCheckBacklog]
 			s.backlog, s.timers = s.backlog+backlog, s.timers+figures.Sum(metricTimers)
 			s.hasBacklog, s.failed = s.hasBacklog || found, s.failed || err != nil
@@ -67,7 +67,7 @@ func watchChecks(ctx context.Context, patience time.Duration, read func() checkS
 // Timers returns the number of timers that the nodes have run. A node that does not respond counts as none.
 func Timers(ctx context.Context, nodes []Server) (total float64) {
 	for _, node := range nodes {
-		figures, _ := ReadMetrics(ctx, node.Admin)
+		figures, _ := node.metrics(ctx)
 		total += figures.Sum(metricTimers)
 	}
 	return total

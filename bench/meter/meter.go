@@ -2,6 +2,7 @@ package meter
 
 import (
 	"context"
+	"crypto/tls"
 	"time"
 
 	"vertebra/bench/outcome"
@@ -14,6 +15,8 @@ type Server struct {
 	Process int
 	// Admin is where a node serves its metrics, as host:port; empty for other systems.
 	Admin string
+	// If set, TLS secures the connection to Admin.
+	TLS *tls.Config
 }
 
 // Usage is a process's cumulative resource usage. Unknown values are zero.
@@ -40,7 +43,7 @@ const (
 // Read returns the server's current usage.
 func (s Server) Read(ctx context.Context) (u Usage) {
 	before, _ := s.CPU()
-	figures, err := ReadMetrics(ctx, s.Admin)
+	figures, err := s.metrics(ctx)
 	u = Usage{
 		Process: s.Process, Scraped: err == nil, CPU: time.Duration(figures.Sum(metricCPU) * float64(time.Second)),
 		Memory: int64(figures.Sum(metricMemory)), Fsyncs: int64(figures.Sum(metricFsyncs)), Written: int64(figures.Sum(metricWritten)),
@@ -72,11 +75,11 @@ func (s Server) Since(before, after Usage) outcome.Process {
 	if p.Restarted {
 		before = Usage{Scraped: true} // a new process starts from zero
 	}
-	told := before.Scraped && after.Scraped
-	if told || after.Process != 0 {
+	scraped := before.Scraped && after.Scraped
+	if scraped || after.Process != 0 {
 		p.CPU = float64(max(after.CPUBefore-before.CPU, 0)) / float64(time.Microsecond)
 	}
-	if told {
+	if scraped {
 		p.Fsyncs, p.Written = max(after.Fsyncs-before.Fsyncs, 0), max(after.Written-before.Written, 0)
 	}
 	return p

@@ -22,17 +22,25 @@ const (
 
 // ReadMetrics scrapes the admin port at host:port. It returns nil for an empty address.
 func ReadMetrics(ctx context.Context, admin string) (Metrics, error) {
-	if admin == "" {
+	return Server{Admin: admin}.metrics(ctx)
+}
+
+func (s Server) metrics(ctx context.Context) (Metrics, error) {
+	if s.Admin == "" {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+"/metrics", nil)
+	scheme := "http://"
+	if s.TLS != nil {
+		scheme = "https://"
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+s.Admin+"/metrics", nil)
 	if err != nil {
 		return nil, err
 	}
-	request.Close = true // no connection outlives a process
-	response, err := http.DefaultClient.Do(request)
+	transport := &http.Transport{TLSClientConfig: s.TLS, DisableKeepAlives: true} // no connection outlives a process
+	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return nil, fmt.Errorf("meter: metrics: %w", err)
 	}

@@ -19,6 +19,9 @@ type Generator struct {
 	placeTail []string
 	syllables syllables
 	national  bool
+	// mark and isolated are set by Marked and Isolated.
+	mark     string
+	isolated bool
 }
 
 // culture is an origin, ready to draw from.
@@ -114,7 +117,7 @@ func (g *Generator) Person(i int) Person {
 	case at < 20:
 		l.security = 'V'
 	}
-	return l.person(g.Number(i))
+	return l.person(g.Number(i), g.mark)
 }
 
 // Adult deterministically generates a living, unrestricted adult without history for an NHS number.
@@ -128,7 +131,7 @@ func (g *Generator) Adult(n fhir.Number) Person {
 	l.born.year = min(l.born.year, thisYear-20)
 	l.died, l.formerName, l.formerAddress, l.security, l.merged, l.withdrawn = date{}, "", nil, 'U', "", false
 	l.version, l.temporary = 1, false
-	return l.person(n)
+	return l.person(n, g.mark)
 }
 
 // composedName puts an English surname together: Hatherley, Thornton.

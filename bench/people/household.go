@@ -73,6 +73,9 @@ func (g *Generator) household(d dice, children bool) household {
 	// The practice and the pharmacy: about thirty of each to an area.
 	area := int(h.address.postcode[0])*31 + int(h.address.postcode[1])
 	h.practice = string("ABCDEFGHJKLMNPY"[area%15]) + padded(81000+area%9*100+d.below(30), 5)
+	if g.isolated {
+		h.practice = IsolatedPractice
+	}
 	h.pharmacy = "F" + string(inwardLetters[area%20]) + padded(area%7*100+d.below(30), 3)
 	h.headGender = d.below(2)
 	h.headYear = d.between(1962, 2001)

@@ -16,6 +16,9 @@ const (
 // band, because sequential keys would only append to each index.
 func (g *Generator) Number(i int) fhir.Number {
 	band := i / bandPeople % 100
+	if g.isolated {
+		band = 99 - band
+	}
 	at := (i%bandPeople*stride + int(g.seed%bandPeople)) % bandPeople
 	var nine [9]byte
 	digits(nine[:3], 999-band)

@@ -8,7 +8,7 @@ import (
 
 // person encodes the patient, with fields in the order that the service stores. Appending to one buffer is several
 // times faster than a JSON encoder.
-func (l *life) person(n fhir.Number) Person {
+func (l *life) person(n fhir.Number, mark string) Person {
 	p := Person{
 		Number: n, Family: l.family, Given: l.given, Gender: [...]string{"male", "female"}[l.gender], Postcode: l.address.postcode,
 		BirthDate: string(l.born.append(nil)), Live: l.merged == "" && !l.withdrawn,
@@ -17,7 +17,11 @@ func (l *life) person(n fhir.Number) Person {
 	b = append(b, n...)
 	b = append(b, `","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"`...)
 	b = append(b, n...)
-	b = append(b, `","extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-NHSNumberVerificationStatus","valueCodeableConcept":{"coding":[{"system":"https://fhir.hl7.org.uk/CodeSystem/UKCore-NHSNumberVerificationStatus","version":"1.0.0","code":"01","display":"Number present and verified"}]}}]}],"meta":{"versionId":"`...)
+	b = append(b, `","extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-NHSNumberVerificationStatus","valueCodeableConcept":{"coding":[{"system":"https://fhir.hl7.org.uk/CodeSystem/UKCore-NHSNumberVerificationStatus","version":"1.0.0","code":"01","display":"Number present and verified"}]}}]}`...)
+	if mark != "" {
+		b = append(append(append(b, `,{"system":"`+MarkSystem+`","value":"`...), mark...), `"}`...)
+	}
+	b = append(b, `],"meta":{"versionId":"`...)
 	b = strconv.AppendInt(b, int64(l.version), 10)
 	b = append(b, `","security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":"`...)
 	b = append(b, l.security)

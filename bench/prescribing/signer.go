@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
@@ -43,6 +44,19 @@ func NewSigner(now time.Time) (*Signer, error) {
 		return nil, fmt.Errorf("prescribing: %w", err)
 	}
 	return &Signer{key, base64.StdEncoding.EncodeToString(der)}, nil
+}
+
+// ParseSigner returns the signer for a certificate and its RSA key, which are together in PEM form.
+func ParseSigner(pem []byte) (*Signer, error) {
+	pair, err := tls.X509KeyPair(pem, pem)
+	if err != nil {
+		return nil, err
+	}
+	key, ok := pair.PrivateKey.(*rsa.PrivateKey)
+	if !ok {
+		return nil, errors.New("the key is not an RSA key")
+	}
+	return &Signer{key, base64.StdEncoding.EncodeToString(pair.Certificate[0])}, nil
 }
 
 // ErrUnsigned means that an order is invalid and cannot be signed.

@@ -58,12 +58,32 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Int("fresh", 0, "number of patients to rename and then trace immediately")
 	cmd.RunE = cli.WithSettings(p.Program, (*benchSettings).validate, p.runBench)
-	cmd.AddCommand(p.benchRunCommand(), p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(),
-		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand(), p.benchCapacityCommand(), p.benchDensityCommand())
-	for _, one := range p.scenarios() {
-		cmd.AddCommand(p.scenarioCommand(one))
+	measuring := []*cobra.Command{
+		p.benchPrepareCommand(), p.benchRunCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(),
+		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand(), p.benchCapacityCommand(),
+		p.benchDensityCommand(),
 	}
+	var checking []*cobra.Command
+	for _, one := range p.scenarios() {
+		if one.measures {
+			measuring = append(measuring, p.scenarioCommand(one))
+		} else {
+			checking = append(checking, p.scenarioCommand(one))
+		}
+	}
+	addGroup(cmd, "Measuring", measuring...)
+	addGroup(cmd, "Checking", checking...)
+	addGroup(cmd, "Reporting", p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand())
 	return cmd
+}
+
+// addGroup adds subcommands that the help lists under one heading.
+func addGroup(parent *cobra.Command, title string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+		parent.AddCommand(cmd)
+	}
 }
 
 // addTargetFlags adds the flags shared by bench and bench records.

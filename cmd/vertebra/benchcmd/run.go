@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -60,6 +61,8 @@ type runSettings struct {
 	JSON     string        `koanf:"json"`
 	HTML     string        `koanf:"html"`
 
+	Attempts  int               `koanf:"attempts"`
+	Access    accessSettings    `koanf:",squash"`
 	Generator generatorSettings `koanf:",squash"`
 	// markdown is set only by bench report.
 	markdown bool
@@ -76,8 +79,16 @@ func (p *benchProgram) benchRunCommand() *cobra.Command {
 		Long: `Run a workload against a cluster and report the results.
 
 The command starts a local cluster of 'vertebra serve' processes and loads --people patients,
-with any pointers and summaries that the workload needs. Alternatively, --http, --grpc and
---admin name running nodes that hold the patients given by --people and --seed.
+with any pointers and summaries that the workload needs.
+
+To measure a running cluster, run 'vertebra bench prepare', then pass its --profile and list nodes
+in --http. The clients are spread over those nodes. They sign in, and read each patient before
+their first write to check that the record is the benchmark's own. Other hosts need --certs and
+--allow-remote. Without a profile, the nodes must be local and hold the patients of --people and
+--seed. Server CPU time is measured only with --admin.
+
+Retries are reported, and a request's latency includes them. The report shows a dash for a
+percentile with too few requests: p50 needs 10, p99 needs 500 and p99.9 needs 5,000.
 
 Without --rate, the load is a closed loop: each client sends its next request when it receives a
 response. With --rate, operations arrive on schedule even if all clients are busy, and latency
@@ -104,6 +115,8 @@ be sustained.`,
 	flags := cmd.Flags()
 	addRunFlags(flags)
 	addGeneratorFlags(flags)
+	addAccessFlags(flags, "file from 'vertebra bench prepare', with the patients and credentials for the --http nodes")
+	flags.Int("attempts", 0, "attempts per request, all at the same node; streams make one (default 1, or 3 with --profile)")
 	flags.StringSlice("steps", nil, "rates to run in sequence")
 	flags.Float64("capacity-share", 0, "measure the capacity in a closed loop, then offer this share of it, such as 0.5")
 	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
@@ -114,7 +127,7 @@ be sustained.`,
 	flags.StringSlice("link", nil, "simulated link, as from:to:delay:jitter:loss, such as dc1:dc2:10ms:1ms:0.001")
 	flags.StringSlice("break", nil, "faults to inject; the report shows errors, downtime and recovery time")
 	flags.StringSlice("http", nil, "FHIR addresses of running nodes to use instead of a new cluster")
-	flags.StringSlice("grpc", nil, "gRPC addresses of the --http nodes, in the same order")
+	flags.StringSlice("grpc", nil, "gRPC addresses of the --http nodes, in the same order; optional with --profile")
 	flags.StringSlice("admin", nil, "admin addresses of the --http nodes, in the same order")
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN; if empty, requests carry gateway headers")
 	flags.String("binary", "", "vertebra binary to run (default this one)")
@@ -122,7 +135,7 @@ be sustained.`,
 	flags.String("html", "", "write an HTML report to this file")
 	cmd.RunE = cli.WithSettings(p.Program, func(s *runSettings) (harness.Plan, error) {
 		plan, err := s.plan(p)
-		invalid := s.planGenerator(&plan)
+		invalid := append(s.planRunning(&plan, flags), s.planGenerator(&plan)...)
 		return plan, errors.Join(err, errors.Join(invalid...))
 	}, p.runWorkload)
 	return cmd
@@ -187,16 +200,7 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle,
 		Load: bench.LoadSettings{Mix: mix, Protocol: protocol, Clients: s.Clients, People: s.People, Seed: s.Seed, Batch: s.Batch,
 			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform, NationalDensity: s.National},
-		OnProgress: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: os.Args[1:],
-	}
-	f.Check(len(s.GRPC) == len(s.HTTP) && (len(s.Admin) == 0 || len(s.Admin) == len(s.HTTP)), "grpc", "must list as many addresses as --http")
-	for i := range min(len(s.HTTP), len(s.GRPC)) {
-		n := harness.Node{HTTP: s.HTTP[i], GRPC: s.GRPC[i]}
-		if i < len(s.Admin) {
-			n.Admin = s.Admin[i]
-		}
-		f.Check(cli.IsLoopback(n.HTTP) && cli.IsLoopback(n.GRPC), "http", "%q is not loopback: this command does not support TLS, so it runs only against local nodes", n.HTTP)
-		plan.Running = append(plan.Running, n)
+		OnProgress: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: withoutToken(os.Args[1:]),
 	}
 	if s.Apart {
 		f.Check(s.Running() || s.centres() == 3, "apart", "requires three data centres")
@@ -212,8 +216,21 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 		f.Check(err == nil, "break", "%v", err)
 		plan.Faults = append(plan.Faults, b)
 	}
-	f.Check(len(plan.Running) == 0 || len(plan.Links)+len(plan.Faults) == 0, "break", "faults and simulated links cannot be used with --http")
+	f.Check(!s.Running() || len(plan.Links)+len(plan.Faults) == 0, "break", "faults and simulated links cannot be used with --http")
 	return plan, errors.Join(f...)
+}
+
+// withoutToken returns a command line for a report, with the value of --token hidden.
+func withoutToken(args []string) []string {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if strings.HasPrefix(arg, "--token=") {
+			args[i] = "--token=TOKEN"
+		} else if i > 0 && args[i-1] == "--token" {
+			args[i] = "TOKEN"
+		}
+	}
+	return args
 }
 
 // Running reports whether the benchmark targets existing nodes.
@@ -267,9 +284,9 @@ func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harn
 				return false, err
 			}
 			held, why := aim.Met(phase)
-			result := "held"
+			result := "met"
 			if !held {
-				result = "not held: " + why
+				result = "not met: " + why
 			}
 			reads, writes := harness.Latencies(phase)
 			fmt.Fprintf(p.Stderr, "  %6.0f/s: p99 of reads %v, of writes %v: %s\n", rate, reads.At(99).Round(10*time.Microsecond), writes.At(99).Round(10*time.Microsecond), result)
@@ -279,9 +296,9 @@ func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harn
 			return err
 		}
 		if highest == 0 {
-			return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("no rate holds a p99 of %v for reads and %v for writes", s.Reads, s.Writes)}
+			return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("no rate meets a p99 of %v for reads and %v for writes", s.Reads, s.Writes)}
 		}
-		fmt.Fprintf(p.Stdout, "%.0f/s is the highest rate that holds a p99 of %v for reads and %v for writes\n", highest, s.Reads, s.Writes)
+		fmt.Fprintf(p.Stdout, "%.0f/s is the highest rate that meets a p99 of %v for reads and %v for writes\n", highest, s.Reads, s.Writes)
 		return nil
 	case len(s.Steps) > 0:
 		for _, text := range s.Steps {

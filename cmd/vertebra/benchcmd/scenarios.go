@@ -118,7 +118,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 		},
 		isolationScenario(atLeastASecond, oldBinary),
 		{
-			name: "failover", short: "Measure how long writes are unavailable after a leader fails", nodes: 3, voters: 3,
+			name: "failover", measures: true,
+			short: "Measure how long writes are unavailable after a leader fails", nodes: 3, voters: 3,
 			long: `The command starts a local cluster of 'vertebra serve' processes. The node that leads the most
 shards is then killed (--how kill), paused with SIGSTOP (--how stop), or given a hung disk
 (--how hang). Writes to every shard are attempted through the other nodes every 25 ms. The
@@ -134,7 +135,8 @@ result is the time from the failure until every shard has acknowledged a write.`
 			file: func(s scenarioSettings) string { return "failover-" + s.How },
 		},
 		{
-			name: "scale", short: "Grow, shrink and restart a local cluster under load", nodes: 3, voters: 1,
+			name: "scale", measures: true,
+			short: "Grow, shrink and restart a local cluster under load", nodes: 3, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes and loads --people patients.
 Four clients read, two rename patients and one searches, through any ready node, retrying for up
 to five seconds. Two nodes then join, the first node is drained and removed, and the rest get a
@@ -159,7 +161,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			},
 		},
 		{
-			name: "wipe", short: "Erase a node's disk and measure how long the node takes to recover", nodes: 3, voters: 1,
+			name: "wipe", measures: true,
+			short: "Erase a node's disk and measure how long the node takes to recover", nodes: 3, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes and loads --file, which comes
 from 'vertebra generate'. While clients read, rename and search through the other nodes, the
 last node is restarted with an empty data directory. It has recovered when it votes in every
@@ -181,7 +184,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			},
 		},
 		{
-			name: "wan", short: "Measure latency across three simulated data centres, then partition one", nodes: 3, voters: 1,
+			name: "wan", measures: true,
+			short: "Measure latency across three simulated data centres, then partition one", nodes: 3, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes in three data centres with
 one-way delays of 10, 20 and 35 ms. Further nodes share those data centres. From each one, it
 measures reads and searches with max-age=5, linearizable reads and writes, and compares them
@@ -203,7 +207,8 @@ Exit status: 0 success, 1 error or no recovery, 2 invalid usage, 3 a stale read.
 			},
 		},
 		{
-			name: "idle", short: "Measure the resource use of an idle cluster with many shards", nodes: 1, voters: 1,
+			name: "idle", measures: true,
+			short: "Measure the resource use of an idle cluster with many shards", nodes: 1, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes and sends it no requests. The
 connection count is the number of inbound peer connections per node. An older --binary receives
 only the flags that it supports.`,
@@ -327,7 +332,8 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			},
 		},
 		{
-			name: "submit", short: "Benchmark a bulk submission and check that each record is stored exactly once", nodes: 1, voters: 1,
+			name: "submit", measures: true,
+			short: "Benchmark a bulk submission and check that each record is stored exactly once", nodes: 1, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes and loads --people patients. A
 provider submits --lines Encounters in one gzip file. One in twenty has a name instead of an NHS
 number, and one in twenty moves an earlier Encounter to another patient. The time is measured
