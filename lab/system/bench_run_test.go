@@ -36,6 +36,8 @@ func TestBenchRunUsageErrors(t *testing.T) {
 		{"run --break everything", "--break"},
 		{"run --http 127.0.0.1:1", "--grpc"},
 		{"run --http 192.0.2.1:1 --grpc 127.0.0.1:2", "--http"},
+		{"run --attempts 11", "--attempts"},
+		{"run --profile no-such-file", "--http"},
 		{"run --binary no-such-file", "--binary"},
 		{"density --people 10", "--people"},
 		{"density --dense no-such-file", "--dense"},
