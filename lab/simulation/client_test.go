@@ -21,6 +21,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/call"
 	"vertebra/bench/prescribing"
+	"vertebra/bench/workloads"
 )
 
 // workload is the clients of one service, with a check of their responses. Its exported fields are its history. They
@@ -33,8 +34,8 @@ type workload interface {
 	check(v *verdict)
 }
 
-// workloads returns the workloads of every run, by name.
-func workloads() map[string]workload {
+// newWorkloads returns the workloads of every run, by name.
+func newWorkloads() map[string]workload {
 	return map[string]workload{
 		"records":       &records{},
 		"lives":         &lives{},
@@ -191,6 +192,24 @@ func (c *client) expect(status int, what string, a call.Response) bool {
 		c.w.report("wrong answer", "%s: %s at %s: status %d %.400s", c.name, what, c.last.name, a.Status, a.Body)
 	}
 	return a.Status == status
+}
+
+// sender returns send for the shared workloads.
+func (c *client) sender() workloads.Sender {
+	return func(r call.Request) call.Response { return c.send(httpPort, r) }
+}
+
+// passed reports whether a step of a shared workload succeeded, and records a finding otherwise.
+func (c *client) passed(err error) bool {
+	failure, ok := errors.AsType[*workloads.StatusError](err)
+	switch {
+	case ok && failure.Response.Status == 0: // until has recorded it
+	case ok:
+		c.w.report("wrong answer", "%s at %s: %v: %.400s", c.name, c.last.name, err, failure.Response.Body)
+	case err != nil:
+		c.w.report("wrong answer", "%s: %v", c.name, err)
+	}
+	return err == nil
 }
 
 // post returns a request with a body.

@@ -4,17 +4,13 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
 	"vertebra/bench/call"
-	"vertebra/bench/care"
+	"vertebra/bench/workloads"
 )
 
 // deliveries is a workload in which two mailboxes subscribe to a practice's patients, and a third sends messages to
@@ -25,13 +21,7 @@ type deliveries struct {
 	// Sent counts the acknowledged changes per patient, and messages per mailbox.
 	Sent map[string]int
 	// Got holds each mailbox's arrivals, in order.
-	Got map[string][]arrival
-}
-
-// arrival is the nth change of a patient, or the nth message to a mailbox.
-type arrival struct {
-	Of  string
-	Nth int
+	Got map[string][]workloads.Arrival
 }
 
 const (
@@ -44,7 +34,7 @@ const (
 func mailbox(id string) call.Mailbox { return call.Mailbox{ID: id, Password: "password", Key: "key"} }
 
 func (d *deliveries) work(w *world, ready func()) {
-	d.Sent, d.Got = map[string]int{}, map[string][]arrival{}
+	d.Sent, d.Got = map[string]int{}, map[string][]workloads.Arrival{}
 	c := w.client("subscriber", http.Header{})
 	defer c.Close()
 	for _, id := range []string{eager, late, sender} {
@@ -77,26 +67,13 @@ func (d *deliveries) work(w *world, ready func()) {
 
 // openMailbox registers a mailbox.
 func (c *client) openMailbox(id string) {
-	m := mailbox(id)
-	registration := post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":%q,"password":%q,"shared_key":%q}`, id, care.Organisation, m.Password, m.Key)
-	c.expect(http.StatusOK, "a new mailbox", c.send(adminPort, registration))
+	c.expect(http.StatusOK, "a new mailbox", c.send(adminPort, workloads.CreateMailbox(mailbox(id))))
 }
 
 // subscribe subscribes a mailbox to the changes of a practice's patients.
 func (c *client) subscribe(id, practice string) {
-	r := post("/multicast-notification-service/subscriptions", `{"resourceType":"Subscription","status":"requested","reason":"",`+
-		`"criteria":"eventType='pds-record-change-2' AND gpcode='%s'","channel":{"type":"message","endpoint":"mesh://%s?workflow_id=SIM","payload":"application/json"}}`, practice, id)
-	r.Header = http.Header{
-		"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"subscriber"}, "Nhsd-Scopes": {"mns:subscribe"},
-		"Nhsd-End-User-Organisation-Ods": {care.Organisation}, "X-Correlation-Id": {uuid.NewString()}, "Content-Type": {"application/fhir+json"},
-	}
+	r := workloads.Subscribe(id, workloads.ChangesAt(practice))
 	c.expect(http.StatusCreated, "a subscription", c.send(httpPort, r))
-}
-
-// changeIn returns the NHS number and the version in an event.
-func changeIn(event []byte) (number string, version int) {
-	version, _ = strconv.Atoi(strings.Trim(gjson.GetBytes(event, "versionid").Str, `W/"`))
-	return gjson.GetBytes(event, "subject").Str, version
 }
 
 // isFor reports whether a mailbox receives the items counted under a key of Sent: its own messages, and all changes.
@@ -124,8 +101,7 @@ func (d *deliveries) change(w *world, p patient) {
 	defer c.Close()
 	// A change often follows at once, while the previous one's delivery may still be queued.
 	for version := 1; version > 1 && c.rng.IntN(2) == 0 && w.sleepUnless(upTo(c.rng, time.Second), w.healed) || c.rest(80*time.Second); version++ {
-		patch := fmt.Appendf(nil, `{"patches":[{"op":"replace","path":"/gender","value":%q}]}`, [...]string{"male", "female"}[version%2])
-		if !c.expect(http.StatusOK, "a change", c.send(httpPort, call.Patch(p.number(), strconv.Itoa(version), patch))) {
+		if !c.expect(http.StatusOK, "a change", c.send(httpPort, workloads.ChangePatient(p.number(), version))) {
 			return
 		}
 		d.acknowledged(p.number())
@@ -151,10 +127,9 @@ func (d *deliveries) write(w *world) {
 // fetch empties a mailbox and records the arrivals.
 func (d *deliveries) fetch(c *client, id string) {
 	c.empty(id, func(message []byte) {
-		got := arrival{id, int(gjson.GetBytes(message, "letter").Int())}
+		got := workloads.Arrival{Of: id, Nth: int(gjson.GetBytes(message, "letter").Int())}
 		if got.Nth == 0 {
-			number, version := changeIn(message)
-			got = arrival{number, version - 1}
+			got = workloads.ArrivalOf(message)
 		}
 		d.Got[id] = append(d.Got[id], got)
 	})
@@ -187,18 +162,11 @@ func (c *client) asOwner(id string, r call.Request) (a call.Response) {
 
 func (d *deliveries) check(v *verdict) {
 	for _, id := range []string{eager, late} {
-		last := map[string]int{}
-		for _, got := range d.Got[id] {
-			v.checked++
-			if got.Nth != last[got.Of]+1 {
-				v.report("not once and in order", "%s got %d of %s after %d", id, got.Nth, got.Of, last[got.Of])
-			}
-			last[got.Of] = got.Nth
-		}
-		for _, of := range slices.Sorted(maps.Keys(d.Sent)) {
-			if isFor(id, of) && last[of] != d.Sent[of] {
-				v.report("not once and in order", "%s got %d of %s last, and %d were acknowledged", id, last[of], of, d.Sent[of])
-			}
+		sent := maps.Clone(d.Sent)
+		maps.DeleteFunc(sent, func(of string, _ int) bool { return !isFor(id, of) })
+		v.checked += len(d.Got[id])
+		for _, finding := range workloads.CheckArrivals(sent, d.Got[id]) {
+			v.report("not once and in order", "%s: %s", id, finding)
 		}
 	}
 }

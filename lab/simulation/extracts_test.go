@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/bench/call"
+	"vertebra/bench/workloads"
 )
 
 // extracts is a workload that exports one practice while its patients change, with the previous export's time as
@@ -25,10 +26,7 @@ type extractJob struct {
 	Want, Got map[string]uint64
 }
 
-const (
-	bulkData        = "/bulk-data/FHIR/R4"
-	extractedPeople = 4
-)
+const extractedPeople = 4
 
 func (e *extracts) work(w *world, ready func()) {
 	c, clerk := w.client("warehouse", http.Header{"Nhsd-Access-Mode": {"application-restricted"}, "Nhsd-Application-Id": {"warehouse"},
@@ -43,18 +41,19 @@ func (e *extracts) work(w *world, ready func()) {
 		changed[p.number()], everybody[p.number()] = versions[p.number()], 1
 	}
 	ready() // an older release rejects the service until the upgrade is over
-	made := c.send(httpPort, post(bulkData+"/Group", `{"resourceType":"Group","modifierExtension":[{"url":"http://hl7.org/fhir/uv/bulkdata/StructureDefinition/member-filter",`+
+	made := c.send(httpPort, post(workloads.BulkData+"/Group", `{"resourceType":"Group","modifierExtension":[{"url":"http://hl7.org/fhir/uv/bulkdata/StructureDefinition/member-filter",`+
 		`"valueExpression":{"language":"application/x-fhir-query","expression":"Patient?general-practitioner=X99999"}}]}`))
-	group, since := bulkData+"/Group/"+gjson.GetBytes(made.Body, "id").Str, ""
+	group, since := "Group/"+gjson.GetBytes(made.Body, "id").Str, ""
 	for round := 0; c.expect(http.StatusCreated, "a group", made) && c.rest(4*time.Minute); round++ {
-		want, request := maps.Clone(changed), call.New(http.MethodGet, group+"/$export?_type=Patient"+since)
+		want, request := maps.Clone(changed), workloads.ExportPatients(group, since)
 		calls := round%3 == 2
 		if calls {
-			want, request = everybody, post(group+"/$call", `{"resourceType":"Parameters","parameter":[{"name":"category","valueCoding":{"code":"c%d"}},`+
-				`{"name":"round","valueString":"1"},{"name":"interval","valueString":"P1Y"}]}`, round/6)
+			want, request = everybody, post(workloads.BulkData+"/"+group+"/$call",
+				`{"resourceType":"Parameters","parameter":[{"name":"category","valueCoding":{"code":"c%d"}},`+
+					`{"name":"round","valueString":"1"},{"name":"interval","valueString":"P1Y"}]}`, round/6)
 		}
-		begun := c.send(httpPort, request)
-		if !c.expect(http.StatusAccepted, "a kick-off", begun) {
+		poll, err := workloads.StartExport(c.sender(), request)
+		if !c.passed(err) {
 			return
 		}
 		number := patient{Place: firstExtracted + c.rng.IntN(extractedPeople)}.number()
@@ -62,7 +61,7 @@ func (e *extracts) work(w *world, ready func()) {
 		if !clerk.expect(http.StatusOK, "a change", clerk.send(httpPort, patch)) {
 			return
 		}
-		if got, at := e.fetch(c, begun.Header.Get("Content-Location")); got != nil {
+		if got, at := e.fetch(c, poll); got != nil {
 			if e.Jobs = append(e.Jobs, extractJob{w.bus.Now(), want, got}); !calls {
 				changed, since = map[string]uint64{}, "&_since="+at
 			}
@@ -74,13 +73,10 @@ func (e *extracts) work(w *world, ready func()) {
 
 // fetch waits for a job, and returns its contents and time, or nil if there are none. A job may fail if its record was
 // committed minutes after its snapshot.
-func (e *extracts) fetch(c *client, job string) (got map[string]uint64, at string) {
-	within := func(address string) call.Request {
-		return call.New(http.MethodGet, address[strings.Index(address, bulkData):])
-	}
+func (e *extracts) fetch(c *client, poll call.Request) (got map[string]uint64, at string) {
 	var a call.Response
 	done := c.until("a job", func(m *machine) (err error) {
-		if a, err = c.Send(c.w.ctx, m.address(httpPort), within(job)); err == nil && !bytes.Contains(a.Body, []byte("no longer kept")) && a.Status != http.StatusOK {
+		if a, err = c.Send(c.w.ctx, m.address(httpPort), poll); err == nil && !bytes.Contains(a.Body, []byte("no longer kept")) && a.Status != http.StatusOK {
 			err = errors.New(http.StatusText(a.Status))
 		}
 		return err
@@ -89,18 +85,15 @@ func (e *extracts) fetch(c *client, job string) (got map[string]uint64, at strin
 		return nil, ""
 	}
 	got = map[string]uint64{}
-	for _, address := range gjson.GetBytes(a.Body, "output.#.url").Array() {
-		file := c.send(httpPort, within(address.Str))
-		if !c.expect(http.StatusOK, "a file", file) {
-			return nil, ""
+	err := workloads.ReadExport(c.sender(), a.Body, func(line []byte) {
+		if invited, is := strings.CutPrefix(gjson.GetBytes(line, "subject.reference").Str, "Patient/"); is {
+			got[invited]++
+		} else {
+			got[gjson.GetBytes(line, "id").Str] += gjson.GetBytes(line, "meta.versionId").Uint()
 		}
-		for line := range bytes.Lines(file.Body) {
-			if invited, is := strings.CutPrefix(gjson.GetBytes(line, "subject.reference").Str, "Patient/"); is {
-				got[invited]++
-			} else {
-				got[gjson.GetBytes(line, "id").Str] += gjson.GetBytes(line, "meta.versionId").Uint()
-			}
-		}
+	})
+	if !c.passed(err) {
+		return nil, ""
 	}
 	return got, gjson.GetBytes(a.Body, "transactionTime").Str
 }

@@ -104,7 +104,7 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		}
 		tested[c.workload] = true
 	}
-	for name := range workloads() {
+	for name := range newWorkloads() {
 		if !tested[name] {
 			t.Errorf("the check of %s has no row here", name)
 		}

@@ -3,16 +3,12 @@ package simulation
 import (
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-	"github.com/tidwall/gjson"
-
-	"vertebra/bench/call"
 	"vertebra/bench/prescribing"
+	"vertebra/bench/workloads"
 )
 
 // prescriptions is a workload in which a surgery orders prescriptions for one pharmacy. Two terminals there release
@@ -31,7 +27,8 @@ func (p *prescriptions) work(w *world, ready func()) {
 	}
 	series := prescribing.Series{Seed: w.plan.Seed, Patients: 5, Pharmacies: 1}
 	collect := func(c *client) bool {
-		return p.release(c, prescribing.Collect(uuid.NewString(), prescribing.Pharmacy(0)))
+		release, err := workloads.ReleaseNominated(c.sender(), prescribing.Pharmacy(0))
+		return c.passed(err) && p.received(c, release)
 	}
 	var tills sync.WaitGroup
 	for till := range 2 {
@@ -48,8 +45,8 @@ func (p *prescriptions) work(w *world, ready func()) {
 	ready()
 	for place := 0; c.rest(30 * time.Second); place++ {
 		prescription := series.At(place)
-		order, err := prescription.Order(signer, time.Now().Add(-3*time.Hour)) // not in the future of any clock
-		if w.check(err); !c.expect(http.StatusOK, "an order", c.send(httpPort, post(prescribing.MessagePath, "%s", order))) {
+		signed := time.Now().Add(-3 * time.Hour) // not in the future of any clock
+		if !c.passed(workloads.Order(c.sender(), prescription, signer, signed)) {
 			break
 		}
 		p.gave(prescription.ID)
@@ -57,7 +54,10 @@ func (p *prescriptions) work(w *world, ready func()) {
 			tills.Go(func() {
 				c := w.client(fmt.Sprint("pharmacy ", rival, " for ", place), prescribing.Caller())
 				defer c.Close()
-				p.release(c, prescription.Release(uuid.NewString(), prescribing.Pharmacy(1+rival)))
+				release, err := workloads.ReleaseByID(c.sender(), prescription, prescribing.Pharmacy(1+rival))
+				if c.passed(err) {
+					p.received(c, release)
+				}
 			})
 		}
 	}
@@ -73,25 +73,19 @@ func (p *prescriptions) gave(id string, tills ...string) {
 	p.Given[id] = append(p.Given[id], tills...)
 }
 
-// release requests prescriptions, and reports whether it received any.
-func (p *prescriptions) release(c *client, body []byte) bool {
-	r := call.New(http.MethodPost, prescribing.ReleasePath)
-	r.Body = body
-	a := c.send(httpPort, r)
-	if code := a.Code(); code == "NO_MORE_PRESCRIPTIONS" || code == "PRESCRIPTION_WITH_ANOTHER_DISPENSER" || !c.expect(http.StatusOK, "a release", a) {
-		return false
+// received records a release, and reports whether it contains any prescription.
+func (p *prescriptions) received(c *client, release workloads.Release) bool {
+	for _, id := range release.Prescriptions {
+		p.gave(id, c.name)
 	}
-	given := gjson.GetBytes(a.Body, `parameter.#(name=="passedPrescriptions").resource.entry`).Array()
-	for _, bundle := range given {
-		p.gave(bundle.Get(`resource.entry.#(resource.resourceType=="MedicationRequest").resource.groupIdentifier.value`).Str, c.name)
-	}
-	return len(given) > 0
+	return len(release.Prescriptions) > 0
 }
 
 func (p *prescriptions) check(v *verdict) {
 	for _, id := range slices.Sorted(maps.Keys(p.Given)) {
-		if v.checked += 1 + len(p.Given[id]); len(p.Given[id]) != 1 {
-			v.report("prescription not given once", "%s was given to %q", id, p.Given[id])
+		v.checked += 1 + len(p.Given[id])
+		if err := workloads.CheckReleasedOnce(id, true, p.Given[id]); err != nil {
+			v.report("prescription not given once", "%v", err)
 		}
 	}
 }

@@ -95,7 +95,7 @@ func TestFaults(t *testing.T) {
 
 // simulate runs a plan and checks the clients' histories.
 func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string]workload) {
-	history = workloads()
+	history = newWorkloads()
 	var ran *world
 	inWorld(t, p, log, func(w *world) {
 		ran = w
@@ -188,7 +188,7 @@ func checkHistories(history map[string]workload) (checked map[string]int, found 
 
 // readHistory reads a saved history.
 func readHistory(t *testing.T, path string) map[string]workload {
-	history, kept := workloads(), readJSON[map[string]json.RawMessage](t, path)
+	history, kept := newWorkloads(), readJSON[map[string]json.RawMessage](t, path)
 	for name, clients := range history {
 		if kept[name] == nil {
 			delete(history, name)

@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/bench/call"
+	"vertebra/bench/workloads"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -28,19 +29,18 @@ type submissionRound struct {
 }
 
 // submissionReport holds the non-zero counts.
-type submissionReport struct{ Want, Got map[string]int64 }
+type submissionReport struct{ Want, Got workloads.Counts }
 
 const (
-	provider, submissionService = "PROVIDER", "X26HC038"
-	submittedPeople             = 2
+	provider        = "PROVIDER"
+	submittedPeople = 2
 )
 
 func (s *submissions) work(w *world, ready func()) {
 	c := w.client("provider", http.Header{})
 	defer c.Close()
 	c.openMailbox(provider)
-	c.expect(http.StatusOK, "a new mailbox", c.send(adminPort,
-		post("/admin/v1/mailboxes", `{"mailbox_id":%q,"ods_code":"X26","password":"password","shared_key":"key","service":true}`, submissionService)))
+	c.expect(http.StatusOK, "a new mailbox", c.send(adminPort, workloads.CreateServiceMailbox(workloads.SubmissionService)))
 	for i := range submittedPeople {
 		c.load(patient{Place: firstSubmitted + i}.resource("P99999"))
 	}
@@ -63,9 +63,9 @@ func (s *submissions) work(w *world, ready func()) {
 }
 
 // draw generates a file and applies it to the model.
-func (*submissions) draw(c *client, model map[int]string) (call.Request, map[string]int64) {
-	r, counts := call.New(http.MethodPost, "/messageexchange/"+provider+"/outbox"), map[string]int64{}
-	r.Header = http.Header{"Mex-To": {submissionService}, "Mex-Workflowid": {"DSP_SUBMISSION"}}
+func (*submissions) draw(c *client, model map[int]string) (call.Request, workloads.Counts) {
+	r, counts := call.New(http.MethodPost, "/messageexchange/"+provider+"/outbox"), workloads.Counts{}
+	r.Header = workloads.SubmissionHeader()
 	for range 3 {
 		id, number := c.rng.IntN(3), patient{Place: firstSubmitted + c.rng.IntN(submittedPeople)}.number()
 		status := oneOf(c.rng, "planned", "finished", "entered-in-error")
@@ -97,13 +97,7 @@ func (*submissions) fetch(c *client, round *submissionRound) bool {
 			if come == len(round.Reports) {
 				round.Reports = append(round.Reports, submissionReport{})
 			}
-			got := map[string]int64{}
-			for _, name := range []string{"stored", "replaced", "unchanged", "deleted", "refused", "unmatched"} {
-				if n := gjson.GetBytes(report, name).Int(); n != 0 {
-					got[name] = n
-				}
-			}
-			round.Reports[come].Got = got
+			round.Reports[come].Got = workloads.ParseCounts(report)
 			come++
 		})
 		if come < len(round.Reports) {
@@ -141,8 +135,9 @@ func (*submissions) read(c *client, round *submissionRound) bool {
 func (s *submissions) check(v *verdict) {
 	for _, round := range s.Rounds {
 		for _, report := range round.Reports {
-			if v.checked++; !maps.Equal(report.Got, report.Want) {
-				v.report("submission counted wrongly", "at %v: %v, not %v", round.At, report.Got, report.Want)
+			v.checked++
+			if err := report.Got.Check(report.Want); err != nil {
+				v.report("submission counted wrongly", "at %v: %v", round.At, err)
 			}
 		}
 		if v.checked++; !slices.Equal(round.Held, round.Due) {

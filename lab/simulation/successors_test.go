@@ -15,6 +15,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/bench/call"
+	"vertebra/bench/workloads"
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/faultpoint"
@@ -250,7 +251,7 @@ func findPeople(w *world) (map[int]*patientState, error) {
 			}
 			seen[message.Str] = true
 			if a := owner.asOwner(unread, call.New(http.MethodGet, inbox+"/"+message.Str)); owner.expect(http.StatusOK, "a download", a) {
-				number, version := changeIn(a.Body)
+				number, version := workloads.ParseEvent(a.Body)
 				*into(byNumber[number]) = append(*into(byNumber[number]), version)
 			}
 		}
