@@ -11,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	version "vertebra/api/server/release"
 )
 
 // TestInstall installs the last commit outside the checkout, in the two documented ways. The Debian package holds the
@@ -25,7 +27,7 @@ func TestInstall(t *testing.T) {
 			origin, err := filepath.Abs(repository)
 			check(t, err)
 			run(t, "git", "clone", "--quiet", "--depth=1", "file://"+origin, clone)
-			run(t, "env", "GOBIN="+filepath.Dir(program), "go", "install", "-C", clone, "./cmd/vertebra")
+			run(t, "env", "GOBIN="+filepath.Dir(program), "go", "install", "-C", clone, "-buildvcs=true", "./cmd/vertebra")
 		})
 	}
 	t.Run("Debian", func(t *testing.T) {
@@ -39,8 +41,19 @@ func TestInstall(t *testing.T) {
 	t.Run("clone", func(t *testing.T) {
 		install(t)
 		check(t, os.RemoveAll(clone)) // the program must need nothing from its source
+		checkVersion(t, run(t, program, "version"))
 		readFromSandbox(t, program)
 	})
+}
+
+// checkVersion checks that the output of `vertebra version` has this release and a commit, and returns the commit.
+func checkVersion(t *testing.T, printed string) string {
+	t.Helper()
+	commit := firstMatch(`^vertebra `+regexp.QuoteMeta(version.Tag)+` ([0-9a-f]{12}) `, printed)
+	if commit == "" {
+		t.Errorf("the version is %q, want %s and a commit", printed, version.Tag)
+	}
+	return commit
 }
 
 // firstMatch returns the first group of a pattern's first match, or "".
@@ -94,6 +107,10 @@ func readFromPackage(t *testing.T, file string) {
 	run(t, "cp", file, root+"/run/vertebra.deb")
 	// Triggers would rebuild the index of all manual pages. Only systemd uses procps.
 	inside("dpkg --install --no-triggers --ignore-depends=procps /run/vertebra.deb")
+	if got := inside("dpkg-query --show vertebra"); !strings.Contains(got, "\t"+version.Number+"+") {
+		t.Errorf("the package is %q, want release %s", got, version.Number)
+	}
+	build := version.Number + "+" + checkVersion(t, inside("/usr/bin/vertebra version"))
 
 	unit := inside("cat /usr/lib/systemd/system/vertebra.service")
 	command := []string{"chroot", "--userspec=" + firstMatch(`\nUser=(.*)`, unit), root}
@@ -102,6 +119,9 @@ func readFromPackage(t *testing.T, file string) {
 		_, _, err := send(plainClient(), http.MethodGet, base+"/readyz", "")
 		return err
 	})
+	if nodes := inside("/usr/bin/vertebra cluster nodes"); !strings.Contains(nodes, build) {
+		t.Errorf("the node does not report the version %s:\n%s", build, nodes)
+	}
 
 	number := writePatients(t, root+"/run/patients.ndjson", 1)[0]
 	inside("/usr/bin/vertebra access app test --scope vertebra:load,urn:nhsd:apim:app:level3:personal-demographics-service")

@@ -337,7 +337,7 @@ func operatorOf(n *cluster.Node) ClusterOperator {
 		nodeOperator
 		*cluster.Centres
 		*cluster.Versions
-	}{n, n.Control().Centres, n.Control().Versions}
+	}{ownVersion{n}, n.Control().Centres, n.Control().Versions}
 }
 
 // nodeOperator is the part of ClusterOperator that cluster.Node implements.
