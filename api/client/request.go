@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -107,10 +108,10 @@ func checkID(id string) error {
 
 // prepare returns a validated copy of r with the caller's headers, the options and the defaults.
 func (r Request) prepare(caller http.Header, opts []Option) (Request, error) {
-	header := http.Header{}
+	header := make(http.Header, len(caller)+len(r.Header)+4)
 	for _, h := range []http.Header{caller, r.Header} {
-		for name, values := range h.Clone() {
-			header[http.CanonicalHeaderKey(name)] = values
+		for name, values := range h {
+			header[http.CanonicalHeaderKey(name)] = slices.Clip(values) // so that Add copies them
 		}
 	}
 	r.Header, r.Method = header, cmp.Or(r.Method, http.MethodGet)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptrace"
@@ -19,6 +20,8 @@ const (
 	maxBackoff = 2 * time.Second
 	// maxResponseBytes is the size of the largest decompressed chunk that a mailbox returns.
 	maxResponseBytes = 512 << 20
+	// maxPreallocation limits the memory that a Content-Length reserves before the body arrives.
+	maxPreallocation = 1 << 20
 )
 
 var errResponseTooLarge = errors.New("the response is over 512 MiB")
@@ -146,11 +149,12 @@ func (p *pool) attempt(ctx context.Context, c *call, endpoint string) (_ *Respon
 // authorize returns a copy of the request with the credentials for one attempt.
 func (c *call) authorize(ctx context.Context, endpoint string) (req Request, err error) {
 	req = c.req
-	req.Header = req.Header.Clone()
 	if c.sign != nil {
+		req.Header = maps.Clone(req.Header)
 		err = c.sign(&req, endpoint)
 	} else if req.Header.Get("Authorization") == "" {
 		if c.token, err = c.session.token(ctx); c.token != "" {
+			req.Header = maps.Clone(req.Header)
 			req.Header.Set("Authorization", "Bearer "+c.token)
 		}
 	}
@@ -178,8 +182,11 @@ func (p *pool) stopReason(ctx context.Context) error {
 // is zero, the server cannot have received the request.
 func (p *pool) send(ctx context.Context, endpoint string, req Request,
 	timeout time.Duration) (_ *Response, sentAt time.Time, _ error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+	if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > timeout {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, timeout)
+		defer cancel()
+	}
 	var connected atomic.Value
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(time.Now()) },
@@ -195,9 +202,10 @@ func (p *pool) send(ctx context.Context, endpoint string, req Request,
 		return nil, sentAt, err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
-	if len(body) > maxResponseBytes {
+	body := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), maxPreallocation)+bytes.MinRead))
+	_, err = body.ReadFrom(io.LimitReader(resp.Body, maxResponseBytes+1))
+	if body.Len() > maxResponseBytes {
 		err = errResponseTooLarge
 	}
-	return &Response{Status: resp.StatusCode, Header: resp.Header, Body: body}, sentAt, err
+	return &Response{Status: resp.StatusCode, Header: resp.Header, Body: body.Bytes()}, sentAt, err
 }
