@@ -139,7 +139,8 @@ func requireMarks(ctx context.Context, c *grpcConn) error {
 	case codes.InvalidArgument, codes.NotFound, codes.PermissionDenied, codes.Unauthenticated:
 		return nil
 	case codes.Unimplemented:
-		return errors.New("bench: the node's release cannot protect other records during a load: upgrade it")
+		return fmt.Errorf("bench: %s is not a node's gRPC port, or its release cannot protect other records: "+
+			"check --grpc, or upgrade the node", c.target.GRPC)
 	}
 	return fmt.Errorf("bench: cannot use %s as a node's gRPC port: %w", c.target.GRPC, err)
 }

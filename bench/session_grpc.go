@@ -42,7 +42,8 @@ func (s *unarySession) read(ctx context.Context, q readRequest) ([]patientRespon
 			Selection: &vertebrav1.Selection{NhsNumber: q.numbers[0]}, Freshness: s.target.freshness()})
 		return []patientResponse{{body: kindsIn(response.GetHeld()), age: ageOf(response.GetHeld())}}, err
 	}
-	response, err := s.client.Get(ctx, &vertebrav1.GetRequest{Selection: patientOf(q.numbers[0]), Freshness: s.target.freshness()})
+	response, err := s.client.Get(ctx, &vertebrav1.GetRequest{
+		Selection: patientOf(q.numbers[0]), Freshness: s.target.freshness()})
 	return []patientResponse{{body: patientIn(response.GetHeld()), age: ageOf(response.GetHeld())}}, err
 }
 

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"text/tabwriter"
 	"time"
+
+	"vertebra/bench/outcome"
 )
 
 // result holds one system's medians over its turns.
@@ -48,13 +49,13 @@ func resultOf(name string, s settings, turns []turn) result {
 		for i, t := range turns {
 			figures[i] = figure(t)
 		}
-		return median(figures)
+		return outcome.Median(figures)
 	}
 	r := result{
 		System: name, Workload: s.Workload, Client: s.Client, Clients: s.Clients, Shape: s.shape.name, Through: s.through,
 		PerSecond: of(func(t turn) float64 { return float64(t.operations) / t.elapsed.Seconds() }),
-		P50:       of(func(t turn) float64 { return float64(t.latencies.ValueAtPercentile(50)) }),
-		P99:       of(func(t turn) float64 { return float64(t.latencies.ValueAtPercentile(99)) }),
+		P50:       of(func(t turn) float64 { return float64(t.latencies.At(50).Microseconds()) }),
+		P99:       of(func(t turn) float64 { return float64(t.latencies.At(99).Microseconds()) }),
 		CPU: of(func(t turn) float64 {
 			return float64(t.cpu.Nanoseconds()) / 1000 / float64(max(t.operations, 1))
 		}),
@@ -64,16 +65,6 @@ func resultOf(name string, s settings, turns []turn) result {
 		r.CPU = 0
 	}
 	return r
-}
-
-// median of at least one figure; of an even count the mean of the middle two.
-func median(figures []float64) float64 {
-	slices.Sort(figures)
-	middle := len(figures) / 2
-	if len(figures)%2 == 1 {
-		return figures[middle]
-	}
-	return (figures[middle-1] + figures[middle]) / 2
 }
 
 // throughFirst returns the results for one search path without updates.
@@ -102,7 +93,7 @@ func overShapes(shapes []result) (over []result) {
 			for _, r := range bySystem[name] {
 				figures = append(figures, figure(r))
 			}
-			return median(figures)
+			return outcome.Median(figures)
 		}
 		r := bySystem[name][0]
 		r.Shape = ""

@@ -7,13 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/bench/outcome"
 	"vertebra/bench/people"
 )
 
 func turnOf(operations int64, cpu time.Duration, latencies ...int64) turn {
-	t := turn{operations: operations, elapsed: time.Second, cpu: cpu, latencies: newLatencies()}
+	t := turn{operations: operations, elapsed: time.Second, cpu: cpu, latencies: outcome.NewHistogram()}
 	for _, l := range latencies {
-		_ = t.latencies.RecordValue(l)
+		t.latencies.Record(time.Duration(l) * time.Microsecond)
 	}
 	return t
 }
@@ -25,9 +26,6 @@ func TestResultIsTheMedian(t *testing.T) {
 	})
 	if r.PerSecond != 200 || r.P50 != 20 || r.CPU != 10_000 {
 		t.Errorf("%+v", r)
-	}
-	if m := median([]float64{4, 1}); m != 2.5 {
-		t.Errorf("median of two: %v", m)
 	}
 }
 

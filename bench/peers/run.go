@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/bench/meter"
+	"vertebra/bench/outcome"
 	"vertebra/lab/freeport"
 )
 
@@ -23,13 +23,10 @@ type turn struct {
 	operations int64
 	elapsed    time.Duration
 	cpu        time.Duration
-	latencies  *hdrhistogram.Histogram
+	latencies  outcome.Histogram
 	// updates is the achieved rate of concurrent updates.
 	updates float64
 }
-
-// newLatencies keeps microseconds up to a minute, to three figures.
-func newLatencies() *hdrhistogram.Histogram { return hdrhistogram.New(1, 60_000_000, 3) }
 
 // comparison is one run.
 type comparison struct {
@@ -149,7 +146,7 @@ func (c *comparison) askers(ctx context.Context, s system) (askers []asker, clos
 			}
 			value, err := one.read(ctx, c.data.keys[i])
 			if err == nil && !c.data.isOf(i, value) {
-				err = errors.New("an answer that is not the record")
+				err = errors.New("the response is not the record")
 			}
 			return err
 		})
@@ -230,7 +227,7 @@ func (c *comparison) pidsOf(s system) []int {
 // ask runs the clients in a closed loop for d.
 func (c *comparison) ask(ctx context.Context, s system, askers []asker, number int, d time.Duration) (turn, error) {
 	pids := c.pidsOf(s)
-	t := turn{latencies: newLatencies()}
+	t := turn{latencies: outcome.NewHistogram()}
 	var mu sync.Mutex
 	began, used := time.Now(), cpuOf(pids)
 	deadline := began.Add(d)
@@ -238,19 +235,18 @@ func (c *comparison) ask(ctx context.Context, s system, askers []asker, number i
 	for k, one := range askers {
 		group.Go(func() error {
 			random := rand.New(rand.NewPCG(c.settings.Seed, uint64(number)<<32|uint64(k)))
-			mine, operations := newLatencies(), int64(0)
+			mine, operations := outcome.NewHistogram(), int64(0)
 			for time.Now().Before(deadline) {
 				asked := time.Now()
 				if err := one(ctx, random); err != nil {
 					return err
 				}
-				// A clamped value cannot fail.
-				_ = mine.RecordValue(min(max(time.Since(asked).Microseconds(), 1), 60_000_000))
+				mine.Record(time.Since(asked))
 				operations++
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			t.latencies.Merge(mine)
+			t.latencies.Add(mine)
 			t.operations += operations
 			return nil
 		})

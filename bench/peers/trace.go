@@ -55,7 +55,7 @@ func (d data) draw(s shape, r *rand.Rand) (number string, query url.Values, err 
 			return d.keys[i], query, nil
 		}
 	}
-	return "", nil, fmt.Errorf("%s suits nobody: there have to be more people", s.name)
+	return "", nil, fmt.Errorf("%s suits no patient: use more patients", s.name)
 }
 
 // asked adapts a query to a system.
@@ -66,13 +66,13 @@ func (s shape) asked(of system, query url.Values) url.Values {
 	return query
 }
 
-var errNotFound = errors.New("a search did not find whom it was made for")
+var errNotFound = errors.New("a search did not find its patient")
 
 // traceAskers returns clients for the current shape. Only Vertebra's results are checked here; agree checks the peers'.
 func (c *comparison) traceAskers(ctx context.Context, s system) (askers []asker, closeAll func(), err error) {
 	t, ok := s.(tracer)
 	if !ok {
-		return nil, nil, fmt.Errorf("%s finds nobody by name", s.name())
+		return nil, nil, fmt.Errorf("%s cannot search by name", s.name())
 	}
 	clients, closeAll, err := t.tracers(ctx, c.settings.Clients, c.settings.through)
 	_, ours := s.(*vertebra)

@@ -3,7 +3,6 @@ package profile
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"time"
 
@@ -19,6 +18,9 @@ import (
 // RoleID identifies the worker's only role, in the header NHSD-Session-URID.
 const RoleID = "555254240100"
 
+const signInAdvice = "check that the address is a node's own or its --public-url, " +
+	"and that the profile was prepared there and has not been removed"
+
 // Sessions holds and renews the tokens of a profile's callers. It is safe for concurrent use.
 type Sessions struct {
 	clients map[call.Caller]*client.Client
@@ -28,12 +30,12 @@ type Sessions struct {
 func (p *Profile) SignIn(ctx context.Context, config client.Config) (*Sessions, error) {
 	config.Credentials = client.Credentials{APIKey: p.APIKey(call.Worker), Key: p.key, IDToken: p.idToken}
 	worker, err := client.New(ctx, config)
-	if errors.Is(err, client.ErrUnauthenticated) {
-		return nil, fmt.Errorf("%w: check that the profile was prepared on this cluster and has not been removed, "+
-			"and that the address is a node's own or its --public-url", err)
-	}
-	if err != nil {
-		return nil, err
+	switch {
+	case err == nil:
+	case config.TLS == nil:
+		return nil, fmt.Errorf("%w: %s, and set --certs if the node uses TLS", err, signInAdvice)
+	default:
+		return nil, fmt.Errorf("%w: %s", err, signInAdvice)
 	}
 	s := &Sessions{map[call.Caller]*client.Client{call.Worker: worker}}
 	for _, app := range applications() {

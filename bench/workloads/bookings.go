@@ -47,7 +47,8 @@ func (b Bookings) Offer(send Sender, start time.Time) (care.Slot, error) {
 
 // Compete makes all rivals book a slot at once, each for its own patient. It returns the winning booking, if there is
 // one, and the statuses for [CheckOneWinner].
-func (b Bookings) Compete(rivals []Sender, slot care.Slot, patient func(rival int) string) (won care.Change, statuses []int) {
+func (b Bookings) Compete(rivals []Sender, slot care.Slot,
+	patient func(rival int) string) (won care.Change, statuses []int) {
 	statuses = make([]int, len(rivals))
 	ids := make([]string, len(rivals))
 	var all sync.WaitGroup

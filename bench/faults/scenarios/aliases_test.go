@@ -18,7 +18,7 @@ func TestAliasChecks(t *testing.T) {
 		{[2]int{409, 201}, [][]byte{body("F-1", bob)}, ""},
 		{[2]int{201, 201}, nil, "2 clients each created it"},
 		{[2]int{409, 409}, nil, "0 clients each created it"},
-		{[2]int{201, 0}, nil, "a client was told nothing"},
+		{[2]int{201, 0}, nil, "a client got no response"},
 		{[2]int{409, 201}, [][]byte{body("F-1", ann)}, "not the one whose pointer was read"},
 		{[2]int{201, 409}, [][]byte{body("F-1", ann), body("F-1", bob)}, "pointers about both people"},
 		{[2]int{201, 409}, [][]byte{body("F-2", ann)}, "another pointer"},
