@@ -7,12 +7,15 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/server/delivery"
+	"vertebra/api/server/offline"
 	"vertebra/api/services/demographics"
 	systems "vertebra/api/services/events"
 	"vertebra/api/services/mailboxes"
 	"vertebra/api/services/pointers"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
+	"vertebra/api/services/quality"
+	"vertebra/index"
 	"vertebra/storage/record"
 )
 
@@ -62,6 +65,19 @@ func Numbers(random io.Reader, test bool) func() (fhir.Number, error) {
 func CheckPerson(line []byte, now time.Time) error {
 	_, err := demographics.ParseSeedAt(line, now)
 	return err
+}
+
+// offlineRules returns the rules by which patients are loaded without a node.
+func offlineRules() offline.Rules {
+	return offline.Rules{
+		Parse:        func(line []byte, now time.Time) (offline.Seed, error) { return demographics.ParseSeedAt(line, now) },
+		Decode:       func(b []byte, now time.Time) (offline.Seed, error) { return demographics.DecodeSeed(b, now) },
+		Read:         demographics.ReadSurvivor,
+		RequestCheck: quality.RequestCheck,
+		NeedChecks: func(patients [][]byte, documents []index.Document) []bool {
+			return quality.NeedChecks(patients, demographics.NewScreen(documents))
+		},
+	}
 }
 
 // HasNumber reports whether a Patient claims an NHS number, valid or not.

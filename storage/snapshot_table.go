@@ -8,6 +8,7 @@ import (
 	"fmt"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 )
 
@@ -40,12 +41,25 @@ func (m *tableMemory) Finish() error { return nil }
 func (m *tableMemory) Abort() { m.Reset() }
 
 func newTableWriter(s *Store, replaces span) *tableWriter {
+	t := newOpenTableWriter(s.tables, s.state.FormatMajorVersion())
+	t.replace(replaces)
+	return t
+}
+
+// newOpenTableWriter returns a writer whose span is not yet known. The caller must call replace once, before close.
+func newOpenTableWriter(tables *pebble.Options, format pebble.FormatMajorVersion) *tableWriter {
 	t := &tableWriter{}
-	o := s.tables.MakeWriterOptions(lowestLevel, s.state.FormatMajorVersion().MaxTableFormat())
+	o := tables.MakeWriterOptions(lowestLevel, format.MaxTableFormat())
 	o.DisableValueBlocks = true // see valuesInPlace
 	t.w = sstable.NewWriter(&t.memory, o)
-	t.err = t.w.DeleteRange(replaces.low, replaces.high)
 	return t
+}
+
+// replace adds the table's range deletion.
+func (t *tableWriter) replace(s span) {
+	if t.err == nil {
+		t.err = t.w.DeleteRange(s.low, s.high)
+	}
 }
 
 func (t *tableWriter) set(key, value []byte) error {

@@ -86,7 +86,7 @@ func (m *mergeLines) check(ctx context.Context, client vertebrav1.LocatorClient,
 	})}
 	o.Checkpoint, o.OnProgress = "", func(Summary) {}
 	o.OnBad = func(bad BadLine) {
-		bad.Reason = "the merge leads to no valid record, so the patient cannot be read (" + bad.Reason + ")"
+		bad.Reason = MergeWarning(bad.Reason)
 		o.OnWarning(bad)
 	}
 	if _, err := send(ctx, client, reads, o, Checkpoint{}); err != nil && ctx.Err() == nil {

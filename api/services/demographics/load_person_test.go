@@ -243,6 +243,7 @@ func FuzzLoadLine(f *testing.F) {
 			}
 			return
 		}
+		checkSeedEncoding(t, seed)
 		s := newShelf()
 		d, err := runLoad(s, seed)
 		if err != nil {

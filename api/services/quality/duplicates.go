@@ -185,6 +185,26 @@ func onNotDuplicate(tx *txn.Tx, now time.Time) error {
 	return s.write(tx, now, true, patient.Version)
 }
 
+// NeedChecks reports which of a screen's new Patients may have a duplicate among the others. A check of any other would
+// change nothing, because a duplicate reaches duplicateScore in at least one direction.
+func NeedChecks(patients [][]byte, screen matching.Screen) []bool {
+	marked := make([]bool, len(patients))
+	for i, patient := range patients {
+		detailsOf(patient).MarkSimilar(screen, i, duplicateScore, marked)
+	}
+	return marked
+}
+
+// RequestCheck schedules a duplicate check of the transaction's patient.
+func RequestCheck(tx *txn.Tx, now time.Time) error {
+	s, patient, err := currentState(tx, fhir.Number(tx.Subject()))
+	if err != nil || patient.Version == 0 {
+		return err
+	}
+	s.requestCheck()
+	return s.write(tx, now, false, patient.Version)
+}
+
 // update changes a patient's state in a transaction.
 func (s *server) update(ctx context.Context, n fhir.Number, change func(*state)) error {
 	now := s.env.Now()

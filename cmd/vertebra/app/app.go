@@ -37,6 +37,7 @@ func (a *Application) RootCommand() *cobra.Command {
 		servecmd.ServeCommand(&a.Runner),
 		loadcmd.GenerateCommand(p),
 		loadcmd.LoadCommand(p),
+		loadcmd.ImportCommand(p),
 		benchcmd.Command(p),
 		datacmd.CheckCommand(p, a.Check),
 		datacmd.RecoverCommand(p),

@@ -1,2 +1,3 @@
-// Package loadcmd implements the generate and load commands, which create synthetic patients and import patients.
+// Package loadcmd implements the commands that create synthetic patients (generate), send patients to a running cluster
+// (load), and build a new cluster's first backup from them (import).
 package loadcmd

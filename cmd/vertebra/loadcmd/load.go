@@ -80,10 +80,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 	flags.String("resume", "", "checkpoint file (default FILE.resume, or none for standard input)")
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN, which does not appear in process lists")
 	flags.Bool("dry-run", false, "validate the file and show how it would be interpreted, without loading it")
-	flags.String("dates", "", "order of dates such as 3/4/1975 in a table: dmy, mdy or ymd (default inferred)")
-	flags.StringArray("column", nil, "map a table column to a field, as 'COLUMN=surname', or ignore it with 'COLUMN='; repeatable")
-	flags.String("encoding", "", "text encoding, such as windows-1252 (default UTF-8 or UTF-16)")
-	flags.Bool("test-numbers", false, "assign test NHS numbers to patients without one, such as those from Synthea")
+	addFileFlags(cmd)
 	flags.Int("batch", 256, "records per batch, up to 1000")
 	flags.Int("in-flight", 8, "maximum unacknowledged batches, up to 64")
 	flags.String("certs", "", "directory with clients-ca.pem, gateway.pem and gateway.key, for connecting over TLS")
@@ -91,8 +88,6 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 	flags.String("key", "", "private key file of --application, used to obtain and renew tokens")
 	flags.String("kid", "", adminapi.KidUsage)
 	flags.String("url", adminapi.DefaultURL, adminapi.UrlUsage)
-	addCompletions(cmd, "dates", dateOrders...)
-	addCompletions(cmd, "encoding", "utf-8", "utf-16le", "windows-1252", "iso-8859-15", "macintosh")
 	cmd.RunE = cli.WithExitStatus(func(cmd *cobra.Command, args []string) error {
 		var s Settings
 		if _, err := cli.MergeSettings(flags, p.Environ, &s); err != nil {
@@ -113,6 +108,17 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 		return runLoad(cmd.Context(), p, args[0], s)
 	})
 	return cmd
+}
+
+// addFileFlags adds the flags that resolve ambiguities in a patient file.
+func addFileFlags(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.String("dates", "", "order of dates such as 3/4/1975 in a table: dmy, mdy or ymd (default inferred)")
+	flags.StringArray("column", nil, "map a table column to a field, as 'COLUMN=surname', or ignore it with 'COLUMN='; repeatable")
+	flags.String("encoding", "", "text encoding, such as windows-1252 (default UTF-8 or UTF-16)")
+	flags.Bool("test-numbers", false, "assign test NHS numbers to patients without one, such as those from Synthea")
+	addCompletions(cmd, "dates", dateOrders...)
+	addCompletions(cmd, "encoding", "utf-8", "utf-16le", "windows-1252", "iso-8859-15", "macintosh")
 }
 
 // dateOrders are the values of --dates.

@@ -1,11 +1,13 @@
 package machine
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"runtime/debug"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+	"github.com/dustin/go-humanize"
 )
 
 // gcPercent is how much the heap may grow between two collections. A node's live heap is small and its garbage is not,
@@ -78,4 +80,16 @@ func (b Budget) LimitGarbage() {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(b.Go)
 	}
+}
+
+// ParseMemory returns the bytes of a --memory setting, or 0 if it is empty.
+func ParseMemory(setting string) (int64, error) {
+	if setting == "" {
+		return 0, nil
+	}
+	bytes, err := humanize.ParseBytes(setting)
+	if err != nil || bytes < MinMemory || bytes > 16<<40 {
+		return 0, fmt.Errorf("%q is not a size between 256MiB and 16TiB", setting)
+	}
+	return int64(bytes), nil
 }

@@ -2,10 +2,7 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"time"
-
-	"github.com/dustin/go-humanize"
 
 	"vertebra/api/server/edge"
 	"vertebra/cmd/vertebra/cli"
@@ -26,7 +23,7 @@ func (r resources) limits() edge.Limits {
 
 // StartSole starts a node that has the process to itself, after configuring the Go runtime for it.
 func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
-	total, err := parseMemory(s.Memory)
+	total, err := machine.ParseMemory(s.Memory)
 	if err != nil {
 		return nil, &cli.SettingError{Name: "memory", Reason: err.Error()}
 	}
@@ -41,16 +38,4 @@ func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 			"memtable_mib", budget.MemTable>>20, "go_mib", budget.Go>>20)
 	}
 	return Start(ctx, s, with)
-}
-
-// parseMemory returns the bytes of a --memory setting, or 0 if it is empty.
-func parseMemory(setting string) (int64, error) {
-	if setting == "" {
-		return 0, nil
-	}
-	bytes, err := humanize.ParseBytes(setting)
-	if err != nil || bytes < machine.MinMemory || bytes > 16<<40 {
-		return 0, fmt.Errorf("%q is not a size between 256MiB and 16TiB", setting)
-	}
-	return int64(bytes), nil
 }

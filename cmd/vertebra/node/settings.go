@@ -16,6 +16,7 @@ import (
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/logs"
+	"vertebra/cmd/vertebra/machine"
 )
 
 // The values of --access.
@@ -135,10 +136,11 @@ type Settings struct {
 	WAN string `koanf:"wan"`
 	// LabDisk is a file of simulated disk faults. Only serve uses it.
 	LabDisk string `koanf:"lab-disk"`
-	// Only dev uses Nodes, Patients, Seed and Load.
+	// Only dev uses Nodes, Patients, Seed, Import and Load.
 	Nodes    int    `koanf:"nodes"`
 	Patients int    `koanf:"patients"`
 	Seed     uint64 `koanf:"seed"`
+	Import   bool   `koanf:"import"`
 	Load     string `koanf:"load"`
 	// resources is set by StartSole.
 	resources resources
@@ -160,6 +162,7 @@ func (s *Settings) Validate() error {
 	s.checkCommon(&f)
 	if s.Sandbox {
 		f.Check(s.Nodes >= 1 && s.Nodes <= cli.MaxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, cli.MaxNodes)
+		f.Check(!s.Import || s.Nodes == 1, "import", "requires a sandbox with one node")
 		f.Check(s.WAN == "" || s.Nodes > 1, "wan", "requires more than one node: set --nodes")
 		f.Check(s.Access == AccessSandbox || s.Access == AccessStrict, "access", "%q is neither sandbox nor strict", s.Access)
 		f.Check(s.Patients >= 0 && s.Patients <= cli.MaxPatients, "patients", "%d is not between 0 and %d", s.Patients, cli.MaxPatients)
@@ -193,7 +196,7 @@ func (s *Settings) checkCommon(f *cli.SettingErrors) {
 	f.Check(s.AuditRetention >= time.Hour, "audit-retention", "%v is less than 1h", s.AuditRetention)
 	f.Check(s.BulkShare >= 0.01 && s.BulkShare <= 1, "bulk-share", "%v is not between 0.01 and 1", s.BulkShare)
 	f.Check(s.CopyRate >= 1 && s.CopyRate <= 1<<20, "copy-rate", "%d is not between 1 and 1048576", s.CopyRate)
-	_, badMemory := parseMemory(s.Memory)
+	_, badMemory := machine.ParseMemory(s.Memory)
 	f.Check(badMemory == nil, "memory", "%v", badMemory)
 	f.Check(s.AuditLocal >= 0, "audit-local", "%v is negative", s.AuditLocal)
 	f.Check(s.OTLP == "" || cli.CheckAddress(s.OTLP) == nil, "otlp", "%q is not host:port", s.OTLP)

@@ -43,6 +43,7 @@ func DevCommand(p *node.Runner) *cobra.Command {
 	flags.String("data", "", "data directory (default a temporary directory, removed at exit)")
 	flags.Int("patients", 1000, "number of synthetic patients to load")
 	flags.Uint64("seed", 1, "random seed for the synthetic patients")
+	flags.Bool("import", false, "import the synthetic patients of a new sandbox: faster for many, but without audit entries")
 	flags.String("load", "", "patient file or Synthea folder to load; patients without an NHS number get a test number")
 	flags.String("wan", "", "simulated network between data centres: uk, wide, or a file name")
 	flags.StringSlice("public-url", nil, "base URL that clients use when the node is behind a proxy; repeatable")
@@ -65,6 +66,11 @@ func DevCommand(p *node.Runner) *cobra.Command {
 		f, err := NewFleet(p, s, log)
 		if err != nil {
 			return err
+		}
+		if s.Import {
+			if err := importSynthetic(cmd.Context(), &p.Program, f.Nodes[0].settings); err != nil {
+				return node.IgnoreIfCancelled(cmd.Context(), fmt.Errorf("synthetic patients: %w", err))
+			}
 		}
 		return f.run(cmd.Context(), s)
 	})
@@ -114,6 +120,9 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 			if err := postSeed(ctx, running.HTTPAddress, fixturesSeed); err != nil {
 				return fmt.Errorf("example mailboxes and permissions: %w", err)
 			}
+		}
+		if err := adoptImported(s.Data); err != nil {
+			return err
 		}
 		if err := LoadSynthetic(ctx, f.runner, s, into); err != nil {
 			return fmt.Errorf("synthetic patients: %w", err)
@@ -179,26 +188,32 @@ func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into lo
 	if had >= s.Patients {
 		return nil
 	}
-	// The writer stops when the reader is closed, so it cannot outlive this call.
-	people, out := io.Pipe()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		all := p.People(s.Seed)
-		others := func(i int, line []byte) []byte { return all(had+i, line) }
-		_ = out.CloseWithError(loadcmd.WritePeople(ctx, out, others, s.Patients-had))
-	}()
+	people, stop := generatePeople(ctx, p.People(s.Seed), had, s.Patients)
 	report := io.Discard // the banner has the number of patients
 	if s.LevelVar != nil && s.LevelVar.Level() <= slog.LevelInfo {
 		report = p.Stderr
 	}
 	err := fill(ctx, p, loadcmd.Source{Reader: people, Name: "synthetic patients", Size: -1}, into, report)
-	_ = people.Close()
-	<-done
+	stop()
 	if err != nil || s.TemporaryData {
 		return err
 	}
 	return os.WriteFile(note, fmt.Appendln(nil, s.Patients, s.Seed), 0o600)
+}
+
+// generatePeople returns the synthetic patients in [from, to) as NDJSON. stop ends the generator and waits for it.
+func generatePeople(ctx context.Context, all cli.PatientGenerator, from, to int) (_ io.Reader, stop func()) {
+	people, out := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		some := func(i int, line []byte) []byte { return all(from+i, line) }
+		_ = out.CloseWithError(loadcmd.WritePeople(ctx, out, some, to-from))
+	}()
+	return people, func() {
+		_ = people.Close()
+		<-done
+	}
 }
 
 // fill loads patients, and writes a summary to report.

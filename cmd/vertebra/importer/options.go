@@ -1,0 +1,94 @@
+package importer
+
+import (
+	"iter"
+
+	"vertebra/api/load"
+	"vertebra/cluster/backup/archive"
+	"vertebra/storage/sealed"
+)
+
+// Input is a source of patients.
+type Input struct {
+	// Records yields the records that end after an offset, as load.Scan does. It is called at most once.
+	Records func(offset int64) iter.Seq2[load.Record, error]
+	// KeepsMerges reports whether the format cannot state a merge. It is called after Records has yielded a record.
+	KeepsMerges func() bool
+}
+
+// Options configures Run. The callbacks are required, and run on Run's goroutine.
+type Options struct {
+	Inputs []Input
+	// Identity describes the inputs, the archive and the build. Run resumes an import with the same identity. If it is
+	// empty, the import cannot be resumed.
+	Identity string
+	// Patients is an estimate of the number of lines, or 0 if there is none.
+	Patients int64
+
+	Archive *archive.Archive
+	// Shards is the number of data shards, and Replicas the number of voters for each.
+	Shards, Replicas int
+
+	// Dir is the parent of the directory for work files. If set, Keys encrypt those files.
+	Dir  string
+	Keys *sealed.Keyring
+	// Memory is the memory budget in bytes.
+	Memory int64
+
+	// OnStart is called before any input is read. An error ends the import.
+	OnStart func(resumed bool) error
+	// OnBad receives each line that is left out, with the position of its input. Invalid lines come first, and those
+	// that conflict with earlier lines afterwards. OnWarning receives each merge that leads to no valid record.
+	OnBad, OnWarning func(input int, line load.BadLine)
+	OnProgress       func(Progress)
+
+	// If set, checkpointDue replaces the clock that decides when to take a checkpoint.
+	checkpointDue func() bool
+}
+
+// Step is a step of an import.
+type Step int
+
+// The steps, in order.
+const (
+	Reading Step = iota + 1
+	Loading
+	Merging
+	Matching
+	Writing
+	Verifying
+)
+
+// String describes the step to an operator.
+func (s Step) String() string {
+	return [...]string{
+		Reading: "reading", Loading: "building records", Merging: "applying merges",
+		Matching: "finding duplicates", Writing: "writing the backup", Verifying: "verifying the backup",
+	}[s]
+}
+
+// Progress describes an import that is running.
+type Progress struct {
+	Step Step
+	// Done and Total measure the step in any unit. During Reading, they count lines and Total is Options.Patients.
+	Done, Total int64
+}
+
+// Counts holds the totals of an import, including those before a resume.
+type Counts struct {
+	// Lines counts all lines, of which Bad were left out.
+	Lines int64 `json:"lines"`
+	Bad   int64 `json:"bad"`
+	// People counts the distinct NHS numbers that have a Patient.
+	People int64 `json:"people"`
+	// Postponed counts the tasks that are left to the cluster.
+	Postponed int64 `json:"postponed"`
+}
+
+// Summary is the result of an import.
+type Summary struct {
+	Counts
+	Backup archive.Backup
+	// Resumable is set if the import has failed and left a checkpoint.
+	Resumable bool
+}

@@ -1,0 +1,83 @@
+package servecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+
+	"vertebra/api/load"
+	"vertebra/cluster/backup/archive"
+	"vertebra/cluster/recovery"
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/importer"
+	"vertebra/cmd/vertebra/loadcmd"
+	"vertebra/cmd/vertebra/machine"
+	"vertebra/cmd/vertebra/node"
+)
+
+// importedMarkerFile becomes syntheticMarkerFile once an imported sandbox has its fixtures.
+const importedMarkerFile = "imported"
+
+// adoptImported marks any imported patients as loaded.
+func adoptImported(data string) error {
+	err := os.Rename(filepath.Join(data, importedMarkerFile), filepath.Join(data, syntheticMarkerFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// importSynthetic restores an import of the synthetic patients into the node's data directory, unless that has data.
+func importSynthetic(ctx context.Context, p *cli.Program, s node.Settings) (err error) {
+	if entries, _ := os.ReadDir(s.Data); len(entries) > 0 || s.Patients == 0 { // the restore reports an error
+		return nil
+	}
+	dir, err := os.MkdirTemp("", "vertebra-import-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	keys, err := cli.KeySource{File: s.EncryptionKeyFile, Command: s.EncryptionKeyCommand}.Open(ctx)
+	if err != nil {
+		return err
+	}
+	a, err := archive.Open(dir, keys)
+	if err != nil {
+		return err
+	}
+	memory, _ := machine.ParseMemory(s.Memory) // validated with the settings
+	budget := machine.NewBudget(memory)
+	budget.LimitGarbage()
+	people, stop := generatePeople(ctx, p.People(s.Seed), 0, s.Patients)
+	defer stop()
+	report := func(_ int, line load.BadLine) {
+		fmt.Fprintf(p.Stderr, "synthetic patients:%d: %s\n", line.Line, line.Reason)
+	}
+	summary, err := importer.Run(ctx, importer.Options{
+		Inputs: []importer.Input{{
+			Records:     func(offset int64) iter.Seq2[load.Record, error] { return load.Scan(people, load.Options{}, offset) },
+			KeepsMerges: func() bool { return false },
+		}},
+		Patients: int64(s.Patients),
+		Archive:  a, Shards: s.Shards, Replicas: s.Replicas,
+		Dir: dir, Keys: keys, Memory: budget.Total,
+		OnStart: func(bool) error { return nil },
+		OnBad:   report, OnWarning: report, OnProgress: loadcmd.ImportProgress(p.Stderr),
+	})
+	if err != nil {
+		return err
+	}
+	// An interrupt lets the restore finish, because it could not be resumed without the archive.
+	err = recovery.Restore(context.WithoutCancel(ctx), recovery.RestoreOptions{
+		Archive: a, Moment: archive.Moment{Backup: summary.Backup, Cut: summary.Backup.Cut},
+		Dir: s.Data, Keys: keys, NodeID: s.NodeID, DataCentre: s.DataCentre,
+	})
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(s.Data, importedMarkerFile), fmt.Appendln(nil, s.Patients, s.Seed), 0o600)
+}
