@@ -25,6 +25,27 @@ func LatencyOf(h measured.Histogram) Latency {
 	return Latency{Count: h.Count(), P50: Milliseconds(h.At(50)), P99: Milliseconds(h.At(99)), Max: Milliseconds(h.Max())}
 }
 
+// Median formats P50, or returns a dash if it rests on too few requests.
+func (l Latency) Median() string { return l.format(l.P50, 50) }
+
+// Tail is like Median for P99.
+func (l Latency) Tail() string { return l.format(l.P99, 99) }
+
+// TailRatio formats P99 as a multiple of the baseline's, or returns a dash if either rests on too few requests.
+func (l Latency) TailRatio(baseline Latency) string {
+	if !measured.Supports(min(l.Count, baseline.Count), 99) {
+		return "-"
+	}
+	return fmt.Sprintf("%.1fx", Ratio(l.P99, baseline.P99))
+}
+
+func (l Latency) format(ms, percentile float64) string {
+	if !measured.Supports(l.Count, percentile) {
+		return "-"
+	}
+	return fmt.Sprintf("%.2f", ms)
+}
+
 // Milliseconds converts d to fractional milliseconds.
 func Milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
@@ -137,9 +158,11 @@ func (phases Phases) WriteText(w io.Writer) error {
 	fmt.Fprintf(&b, "%-32s %7s | %7s %7s %7s %8s | %7s %7s %7s %8s | %8s %7s %7s | %7s %6s %8s\n", "", "seconds",
 		"reads", "p50 ms", "p99 ms", "max ms", "writes", "p50 ms", "p99 ms", "max ms", "searches", "p50 ms", "p99 ms", "retries", "FAILED", "read p99")
 	for _, p := range phases {
-		fmt.Fprintf(&b, "%-32s %7.1f | %7d %7.1f %7.1f %8.1f | %7d %7.1f %7.1f %8.1f | %8d %7.1f %7.1f | %7d %6d %7.1fx\n", p.Name, p.Seconds,
-			p.Reads.Count, p.Reads.P50, p.Reads.P99, p.Reads.Max, p.Writes.Count, p.Writes.P50, p.Writes.P99, p.Writes.Max,
-			p.Searches.Count, p.Searches.P50, p.Searches.P99, p.Retries(), p.Failures(), Ratio(p.Reads.P99, phases[0].Reads.P99))
+		fmt.Fprintf(&b, "%-32s %7.1f | %7d %7s %7s %8.1f | %7d %7s %7s %8.1f | %8d %7s %7s | %7d %6d %8s\n", p.Name, p.Seconds,
+			p.Reads.Count, p.Reads.Median(), p.Reads.Tail(), p.Reads.Max,
+			p.Writes.Count, p.Writes.Median(), p.Writes.Tail(), p.Writes.Max,
+			p.Searches.Count, p.Searches.Median(), p.Searches.Tail(), p.Retries(), p.Failures(),
+			p.Reads.TailRatio(phases[0].Reads))
 		WriteReasons(&b, "  retried", p.Retried)
 		WriteReasons(&b, "  FAILED", p.Failed)
 	}

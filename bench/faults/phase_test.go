@@ -40,14 +40,15 @@ func TestPhaseKeepsKindsApart(t *testing.T) {
 func TestPhasesAreComparedWithTheFirst(t *testing.T) {
 	var table strings.Builder
 	err := Phases{
-		{Name: "before", Seconds: 10, Reads: Latency{Count: 5, P99: 2}},
-		{Name: "moving", Seconds: 20, Reads: Latency{Count: 6, P99: 5}, Failed: map[string]int64{"read: status 503": 3}},
+		{Name: "before", Seconds: 10, Reads: Latency{Count: 500, P99: 2}},
+		{Name: "moving", Seconds: 20, Reads: Latency{Count: 600, P99: 5}, Failed: map[string]int64{"read: status 503": 3}},
+		{Name: "brief", Reads: Latency{Count: 499, P99: 7}},
 	}.WriteText(&table)
 	if err != nil {
 		t.Fatal(err)
 	}
 	lines := strings.Split(strings.TrimSpace(table.String()), "\n")
-	if len(lines) != 4 {
+	if len(lines) != 5 || strings.Contains(lines[4], "7.0") || !strings.HasSuffix(lines[4], " -") {
 		t.Fatalf("%d lines:\n%s", len(lines), &table)
 	}
 	if !strings.HasSuffix(lines[1], " 1.0x") || !strings.HasSuffix(lines[2], " 3     2.5x") || lines[3] != "  FAILED 3: read: status 503" {

@@ -108,7 +108,8 @@ const grownFormat = "%10s  %-18s %9s %9s %9s %9s %9s %10s %9s %9s\n"
 
 // WriteGrowthHeader writes the head of a table that WriteGrowthRow continues.
 func WriteGrowthHeader(w io.Writer) error {
-	_, err := fmt.Fprintf(w, grownFormat, "people", "asked", "ops/s", "p50 ms", "p90 ms", "p99 ms", "wrong", "CPU µs/op", "memory MB", "disk MB")
+	_, err := fmt.Fprintf(w, grownFormat, "people", "workload", "ops/s", "p50 ms", "p90 ms", "p99 ms", "failed",
+		"CPU µs/op", "memory MB", "disk MB")
 	return err
 }
 
@@ -119,6 +120,9 @@ func WriteGrowthRow(w io.Writer, g GrowthResult) error {
 		memory += s.Memory
 	}
 	ms := func(percentile float64) string {
+		if !latency.Supports(percentile) {
+			return "-"
+		}
 		return fmt.Sprintf("%.3f", float64(latency.At(percentile))/float64(time.Millisecond))
 	}
 	_, err := fmt.Fprintf(w, grownFormat, fmt.Sprint(g.People), g.Mix, fmt.Sprintf("%.0f", float64(g.Phase.Successes())/g.Phase.Seconds), ms(50), ms(90), ms(99),

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/bench/faults"
+	"vertebra/bench/outcome"
 	"vertebra/cluster"
 	"vertebra/lab/labdisk"
 )
@@ -252,8 +253,7 @@ func (outages Outages) WriteText(w io.Writer) error {
 	for i, o := range outages {
 		took[i] = o.Took
 	}
-	slices.Sort(took)
-	_, err := fmt.Fprintf(w, "%d times: median %v, p99 %v, longest %v\n", len(took),
-		took[(len(took)-1)/2].Round(time.Millisecond), took[(len(took)*99+99)/100-1].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
+	_, err := fmt.Fprintf(w, "%d times: median %v, longest %v\n", len(took),
+		outcome.Median(took).Round(time.Millisecond), slices.Max(took).Round(time.Millisecond))
 	return err
 }

@@ -6,15 +6,14 @@ import (
 	"time"
 )
 
-// p99 is the maximum of twenty outages, but not of a hundred.
 func TestOutages(t *testing.T) {
 	for _, test := range []struct {
 		count int
 		want  string
 	}{
-		{1, "1 times: median 1s, p99 1s, longest 1s\n"},
-		{4, "4 times: median 2s, p99 4s, longest 4s\n"},
-		{100, "100 times: median 50s, p99 1m39s, longest 1m40s\n"},
+		{1, "1 times: median 1s, longest 1s\n"},
+		{4, "4 times: median 2.5s, longest 4s\n"},
+		{100, "100 times: median 50.5s, longest 1m40s\n"},
 		{0, ""},
 	} {
 		var outages Outages

@@ -17,6 +17,7 @@ import (
 
 	"vertebra/bench/call"
 	"vertebra/bench/faults"
+	"vertebra/bench/outcome"
 	"vertebra/bench/people"
 )
 
@@ -146,13 +147,9 @@ func (r FreshResult) Wrong() string {
 
 // WriteText implements [faults.Report].
 func (r FreshResult) WriteText(w io.Writer) error {
-	at := func(sorted []time.Duration, share float64) time.Duration {
-		if len(sorted) == 0 {
-			return 0
-		}
-		return sorted[int(share*float64(len(sorted)-1))].Round(10 * time.Microsecond)
-	}
+	creates, searches := outcome.HistogramOf(r.Create), outcome.HistogramOf(r.Search)
 	_, err := fmt.Fprintf(w, "%d nodes, %d voters: %d creates (p50 %v, p99 %v), %d searches at once (p50 %v, p99 %v): %d missed, %d without a response\n",
-		r.Nodes, r.Voters, r.Creates, at(r.Create, 0.5), at(r.Create, 0.99), r.Searches, at(r.Search, 0.5), at(r.Search, 0.99), r.Missed, r.Failed)
+		r.Nodes, r.Voters, r.Creates, creates.Describe(50), creates.Describe(99),
+		r.Searches, searches.Describe(50), searches.Describe(99), r.Missed, r.Failed)
 	return err
 }

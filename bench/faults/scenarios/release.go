@@ -281,11 +281,12 @@ func (r ReleaseResult) Wrong() string { return countOf(r.Findings) }
 func (r ReleaseResult) WriteText(w io.Writer) error {
 	text := fmt.Sprintf("%d pharmacies with %d tills each, %d patients, %d nodes, seed %d, %v, %d faults\n"+
 		"ordered %d, of which released %d, dispensed %d, returned %d; orders without a response %d; retries %d\n"+
-		"order      p50 %6.1f ms  p99 %7.1f ms  max %8.1f ms  (%d)\nrelease    p50 %6.1f ms  p99 %7.1f ms  max %8.1f ms  (%d)\n"+
+		"order      p50 %6s ms  p99 %7s ms  max %8.1f ms  (%d)\nrelease    p50 %6s ms  p99 %7s ms  max %8.1f ms  (%d)\n"+
 		"audited %d logs on all nodes, replicas compared: %d findings\n",
 		r.Pharmacies, r.Tills, r.Patients, r.Nodes, r.Seed, r.Duration, len(r.Faults),
 		r.Ordered, r.Released, r.Dispensed, r.Returned, r.Open, r.Retried,
-		r.Orders.P50, r.Orders.P99, r.Orders.Max, r.Orders.Count, r.Releases.P50, r.Releases.P99, r.Releases.Max, r.Releases.Count,
+		r.Orders.Median(), r.Orders.Tail(), r.Orders.Max, r.Orders.Count,
+		r.Releases.Median(), r.Releases.Tail(), r.Releases.Max, r.Releases.Count,
 		r.Records, len(r.Findings))
 	_, err := fmt.Fprintln(w, strings.Join(append([]string{strings.TrimSuffix(text, "\n")}, r.Findings...), "\n"))
 	return err

@@ -95,8 +95,8 @@ func (s *scaleBench) grow(ctx context.Context) error {
 	}
 	for _, step := range steps {
 		p := s.traffic.StartPhase(step.name)
-		s.config.Logf("%s: %.1f s, %d reads p99 %.1f ms, %d writes p99 %.1f ms, %d retries, %d failed", p.Name, p.Seconds,
-			p.Reads.Count, p.Reads.P99, p.Writes.Count, p.Writes.P99, p.Retries(), p.Failures())
+		s.config.Logf("%s: %.1f s, %d reads p99 %s ms, %d writes p99 %s ms, %d retries, %d failed", p.Name, p.Seconds,
+			p.Reads.Count, p.Reads.Tail(), p.Writes.Count, p.Writes.Tail(), p.Retries(), p.Failures())
 		s.config.Logf("%s", step.name)
 		if err := step.do(ctx); err != nil {
 			return fmt.Errorf("%s: %w", step.name, err)
