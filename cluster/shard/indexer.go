@@ -222,7 +222,7 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 			if more = more || left; !errors.Is(failed, storage.ErrDropped) {
 				err = errors.Join(err, failed)
 			}
-			if paced {
+			if paced && x.host.Workers.Scheduler.Pacing() { // an idle node rebuilds at full speed, whatever the copy rate
 				err = errors.Join(err, x.host.Workers.Scheduler.Spend(ctx, background.Index, time.Since(began)),
 					x.host.Workers.Scheduler.WaitBytes(ctx, background.Index, walked*rebuildBytes, followEvery))
 			}
