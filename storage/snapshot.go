@@ -25,7 +25,7 @@ const partBytes = 32 << 20
 // Parts are not spooled to disk, because replicas are often moved off a node precisely when it is short of space.
 type Snapshot struct {
 	// Pace, if set before first use, is called periodically with the number of bytes read, and may block to limit the
-	// rate. An error from it aborts the current Manifest or Part call.
+	// rate. An error from it aborts the current call.
 	Pace func(bytes int) error
 
 	store    *Store
@@ -100,25 +100,56 @@ func (s *Snapshot) Manifest() (Manifest, error) {
 	if s.planned {
 		return s.manifest, nil
 	}
-	s.manifest.Parts = nil
+	return s.divide(func(pair) error { return nil }, func(PartInfo) error { return nil })
+}
+
+// EachPart builds all parts in order, passes each to put, and returns the manifest. It reads the shard once, where
+// Manifest and Part together read it twice. put must not call the snapshot.
+func (s *Snapshot) EachPart(put func(number int, info PartInfo, part []byte) error) (Manifest, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	open := func() *tableWriter { return newOpenTableWriter(s.store.tables, s.store.state.FormatMajorVersion()) }
+	w, number := open(), -1
+	defer func() { _, _ = w.close() }() // the last writer is empty, or its part has failed
+	return s.divide(func(kv pair) error { return w.set(kv.key, kv.value) }, func(info PartInfo) error {
+		w.replace(info.span())
+		table, err := w.close()
+		if w, number = open(), number+1; err != nil {
+			return err
+		}
+		return put(number, info, appendChecksum(table))
+	})
+}
+
+// divide reads the shard and completes the manifest. It calls add for each key, and end after the last key of each
+// part. The caller must hold s.mu.
+func (s *Snapshot) divide(add func(pair) error, end func(PartInfo) error) (Manifest, error) {
+	var parts []PartInfo
 	// Parts must be contiguous, because each one replaces the receiver's keys only within its own range.
 	for _, all := range s.spans {
 		at, low := newPartSum(), all.low
+		endAt := func(high []byte) error {
+			parts = append(parts, at.part(low, high))
+			low, at = high, newPartSum()
+			return end(parts[len(parts)-1])
+		}
 		err := s.walk(all, func(kv pair) error {
 			if at.bytes >= s.bytes || at.bytes >= s.bytes/2 && endsPart(kv.key) {
-				high := bytes.Clone(kv.key)
-				s.manifest.Parts = append(s.manifest.Parts, at.part(low, high))
-				low, at = high, newPartSum()
+				if err := endAt(bytes.Clone(kv.key)); err != nil {
+					return err
+				}
 			}
 			at.add(kv)
-			return nil
+			return add(kv)
 		})
+		if err == nil {
+			err = endAt(all.high)
+		}
 		if err != nil {
 			return Manifest{}, fmt.Errorf("storage: snapshot: %w", err)
 		}
-		s.manifest.Parts = append(s.manifest.Parts, at.part(low, all.high))
 	}
-	s.planned = true
+	s.manifest.Parts, s.planned = parts, true
 	return s.manifest, nil
 }
 

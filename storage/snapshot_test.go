@@ -26,6 +26,45 @@ func transfer(t failer, from *Snapshot, to *Store) *Shard {
 	return shard
 }
 
+// transferInOnePass is like transfer, but builds the parts with EachPart.
+func transferInOnePass(t failer, from *Snapshot, to *Store) *Shard {
+	t.Helper()
+	parts := map[int][]byte{}
+	m, err := from.EachPart(func(number int, _ PartInfo, part []byte) error {
+		parts[number] = part
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	i, err := to.Import(m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range i.Missing() {
+		if err := i.Add(n, parts[n]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	shard, err := i.Commit(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return shard
+}
+
+func TestEachPartStopsAtAnError(t *testing.T) {
+	_, snapshot, _ := filled(t)
+	calls := 0
+	_, err := snapshot.EachPart(func(int, PartInfo, []byte) error {
+		calls++
+		return ErrNoSpace
+	})
+	if !errors.Is(err, ErrNoSpace) || calls != 1 {
+		t.Errorf("EachPart = %v after %d parts, want the error of the first", err, calls)
+	}
+}
+
 func begin(t failer, from *Snapshot, to *Store) *Importer {
 	t.Helper()
 	m, err := from.Manifest()
@@ -117,7 +156,11 @@ func TestSnapshotModel(t *testing.T) {
 			}
 			from.flush(t)
 		}
-		if got := transfer(t, snapshot, to.store); got != to.shard {
+		send := transfer
+		if rapid.Bool().Draw(t, "in one pass") {
+			send = transferInOnePass
+		}
+		if got := send(t, snapshot, to.store); got != to.shard {
 			t.Fatal("the open shard was not swapped")
 		}
 		if err := snapshot.Close(); err != nil {

@@ -71,8 +71,8 @@ type baseRequest struct {
 type baseProgress struct {
 	// ShardCut has the chain's name and the log position of the snapshot.
 	archive.ShardCut
-	// Bytes of Total have been read from the shard. Total is 0 until the shard has been measured.
-	Bytes, Total uint64
+	// Bytes have been read from the shard.
+	Bytes uint64
 }
 
 // shipRequest asks a node to write one segment, with the entries after After and up to Through at most.

@@ -253,8 +253,8 @@ func (s *source) base(ctx context.Context, req baseRequest) (*baseProgress, erro
 	return new(w.progress), nil
 }
 
-// writeBase reads the shard twice, paced by the scheduler: once for the manifest and once for the parts. The snapshot
-// pins obsolete files, so it is abandoned when disk space runs low.
+// writeBase copies a snapshot to a chain, paced by the scheduler. The snapshot pins obsolete files, so it is
+// abandoned when disk space runs low.
 func (s *source) writeBase(
 	ctx context.Context, w *baseWriter, snapshot *storage.Snapshot, to archive.Chain, rate int64,
 ) error {
@@ -270,16 +270,8 @@ func (s *source) writeBase(
 		}
 		return s.host.Workers.Scheduler.WaitBytes(ctx, background.Backup, bytes, background.NoLimit)
 	}
-	manifest, err := snapshot.Manifest()
-	if err != nil {
-		return err
-	}
 	key := to.KeyVersion()
-	for number, info := range manifest.Parts {
-		part, err := snapshot.Part(number)
-		if err != nil {
-			return err
-		}
+	manifest, err := snapshot.EachPart(func(number int, info storage.PartInfo, part []byte) error {
 		began := s.host.Clock.Base.Now()
 		bytes, err := to.PutPart(ctx, number, part)
 		if err != nil {
@@ -288,15 +280,19 @@ func (s *source) writeBase(
 		faultpoint.Reach(ctx, faultpoint.BackupPartWritten)
 		s.written.WithLabelValues("base").Add(float64(bytes))
 		s.mu.Lock()
-		w.progress.Bytes, w.progress.Total = w.progress.Bytes+info.Bytes, manifest.Bytes()
+		w.progress.Bytes += info.Bytes
 		s.mu.Unlock()
 		if rate <= 0 {
-			continue
+			return nil
 		}
 		wait := time.Duration(bytes)*time.Second/time.Duration(rate) - s.host.Clock.Base.Now().Sub(began)
 		if !pacing.SleepOn(ctx, s.host.Clock.Base, wait) || ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	return to.PutBase(ctx, manifest, key)
 }
