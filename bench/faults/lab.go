@@ -113,6 +113,11 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 			return nil, err
 		}
 	}
+	if c.Import != nil {
+		if err := l.importInto(ctx, l.Nodes[0]); err != nil {
+			return nil, errors.Join(err, l.close())
+		}
+	}
 	if err := l.writeCuts(); err != nil {
 		return nil, err
 	}

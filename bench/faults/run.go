@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -31,6 +32,8 @@ type Config struct {
 	ElectionTimeout time.Duration
 	// If set, ReadLeases ("true" or "false") is passed to serve. Otherwise the environment or the default applies.
 	ReadLeases string
+	// If set, Import writes the patients with which a cluster of one node starts.
+	Import func(io.Writer) error `json:"-"`
 	// Bare disables network and disk fault injection, so that nodes have the same overhead as in production.
 	Bare bool
 	// Duration is how long clients and faults run.

@@ -89,6 +89,10 @@ func (s *Stage) targets(ctx context.Context) (targets []bench.Target, err error)
 	}
 	lab := s.plan.Lab
 	lab.Bare = len(s.plan.Links) == 0 && len(s.plan.Faults) == 0
+	if s.plan.Import {
+		s.plan.OnProgress(fmt.Sprintf("importing %d people", s.plan.Load.People))
+		lab.Import = func(w io.Writer) error { return writePeople(w, s.plan.Load, 0, s.plan.Load.People) }
+	}
 	if s.cluster, err = faults.StartCluster(ctx, lab); err != nil {
 		return nil, err
 	}
@@ -127,10 +131,12 @@ func (s *Stage) connect(ctx context.Context) (targets []bench.Target, err error)
 // populate loads patients, and any other data that the mix needs, into a new cluster.
 func (s *Stage) populate(ctx context.Context) error {
 	began, mix := time.Now(), s.plan.Load.Mix
-	if err := fill(ctx, s.cluster, func(w io.Writer) error { return writeLines(w, s.plan.Load) }); err != nil {
+	if err := fill(ctx, s.cluster, func(w io.Writer) error { return writeLines(w, s.plan.Load, !s.plan.Import) }); err != nil {
 		return err
 	}
-	s.plan.OnProgress(fmt.Sprintf("%d people loaded in %v", s.plan.Load.People, time.Since(began).Round(100*time.Millisecond)))
+	if !s.plan.Import {
+		s.plan.OnProgress(fmt.Sprintf("%d people loaded in %v", s.plan.Load.People, time.Since(began).Round(100*time.Millisecond)))
+	}
 	if mix.NeedsRecords() {
 		if err := s.cluster.Permit(ctx, bench.PointerPermission); err != nil {
 			return err
@@ -146,6 +152,13 @@ func (s *Stage) populate(ctx context.Context) error {
 
 // settle waits for the work that follows a load of the given number of patients.
 func (p Plan) settle(ctx context.Context, servers []meter.Server, loaded int) error {
+	for began := time.Now(); p.Import; { // no checks are left, but the search index may take longer than one wait
+		busy := false
+		err := awaitIdle(ctx, servers, func(line string) { busy = true; p.OnProgress(line) })
+		if err != nil || !busy || time.Since(began) >= p.Settle {
+			return err
+		}
+	}
 	const largeLoad = 5000 // smaller runs are quick checks, which the wait would make many times longer
 	if loaded >= largeLoad && !meter.AwaitDuplicateChecks(ctx, servers, p.Settle) {
 		p.OnProgress("duplicate checks may still be running")
@@ -168,11 +181,13 @@ func fill(ctx context.Context, cluster *faults.Cluster, write func(io.Writer) er
 	return nil
 }
 
-// writeLines writes all people, and their records when the mix needs them: people first,
+// writeLines writes all people if asked, and their records when the mix needs them: people first,
 // since a record needs its person.
-func writeLines(w io.Writer, c bench.LoadSettings) error {
-	if err := writePeople(w, c, 0, c.People); err != nil {
-		return err
+func writeLines(w io.Writer, c bench.LoadSettings, withPeople bool) error {
+	if withPeople {
+		if err := writePeople(w, c, 0, c.People); err != nil {
+			return err
+		}
 	}
 	buffered, records, generator := bufio.NewWriterSize(w, 1<<18), bench.NewRecords(c.Seed), c.Population().Generator()
 	var line []byte

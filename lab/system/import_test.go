@@ -36,7 +36,9 @@ func newImportCase(t *testing.T, seed uint64) (c importCase) {
 		c.numbers = append(c.numbers, string(g.Number(1000+i)))
 	}
 	families, givens := []string{"Smith", "Smyth", "Okafor"}, []string{"John", "Jon", "Mary"}
-	births, postcodes := []string{"1970-01-02", "1970-02-01", "1985-06-07", "1900-01-01"}, []string{"LS1 6AE", "M1 1AA"}
+	// With fewer dates a patient could have over ten duplicates, and the order of the checks would choose among them.
+	births := []string{"1970-01-02", "1970-02-01", "1975-03-04", "1980-02-29", "1985-06-07", "1985-06-08", "1900-01-01"}
+	postcodes := []string{"LS1 6AE", "M1 1AA"}
 	var first, table, last strings.Builder
 	table.WriteString("NHS Number,Surname,Forename,Gender,Date of Birth,Postcode\n")
 	for i := range 400 {
@@ -69,6 +71,8 @@ func newImportCase(t *testing.T, seed uint64) (c importCase) {
 		c.numbers = append(c.numbers, string(p.Number))
 		c.searches = append(c.searches, "_history=true&family="+url.QueryEscape(p.Family)+"&birthdate="+p.BirthDate)
 	}
+	fmt.Fprintf(&last, `{"resource":{"resourceType":"Patient","id":%q},"pds":{"supersededBy":%q}}`+"\n",
+		string(g.Number(2000)), string(g.Number(2001))) // the last warning
 	for _, family := range families {
 		for _, birth := range append(births, "ge1969-01-01&birthdate=le1986-01-01") {
 			c.searches = append(c.searches,
@@ -88,7 +92,8 @@ var (
 	importTimes = regexp.MustCompile(`20(2[6-9]|[3-9]\d)-\d\d-\d\d([T ][0-9:.]+)?`)
 	// importDuplicates matches a list whose order is that of the checks.
 	importDuplicates = regexp.MustCompile(`"duplicates":\[[^\]]*\]`)
-	importReports    = regexp.MustCompile(`.*: (left out|warning): .*`)
+	importRejections = regexp.MustCompile(`.*: left out: .*`)
+	importWarnings   = regexp.MustCompile(`.*: warning: .*`)
 )
 
 // sandboxCall returns the status and ETag of a response, and its body.
@@ -142,6 +147,37 @@ func (c importCase) responses(t *testing.T, node *process) (all []string) {
 	return all
 }
 
+// loadInOrder loads the files one line at a time, runs the duplicate checks, and returns the loader's output. After a
+// line that may undo a merge it runs the node's timers, because the follow-up would race with the next lines.
+func (c importCase) loadInOrder(t *testing.T, node *process) (output string) {
+	advance := func(by string) {
+		if head, body := sandboxCall(t, node, "", http.MethodPost, "/sandbox/v1/clock", `{"advance":"`+by+`"}`); head[0] != '2' {
+			t.Fatalf("running the timers: %s %s", head, body)
+		}
+	}
+	w, merged := &pageWalk{t: t}, map[string]bool{}
+	for _, file := range c.files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines, from, mayUnmerge := slices.Collect(strings.Lines(string(text))), 0, false
+		for i, line := range lines {
+			number := gjson.Get(line, "resource.id").Str
+			mayUnmerge = mayUnmerge || merged[number]
+			merged[number] = merged[number] || strings.Contains(line, "supersededBy") || strings.Contains(line, "replaced-by")
+			if i == len(lines)-1 || mayUnmerge && gjson.Valid(lines[i+1]) {
+				piece := strings.Repeat("\n", from) + strings.Join(lines[from:i+1], "") // keeps the line numbers
+				_, out := w.run(piece, "load", "-", "--grpc", node.grpc, "--batch", "1", "--in-flight", "1")
+				output, from, mayUnmerge = output+strings.ReplaceAll(out, "standard input", file), i+1, false
+				advance("PT0.001S")
+			}
+		}
+	}
+	advance("PT1M")
+	return output
+}
+
 // TestImportEqualsLoad compares a restored import with a node that has loaded the same lines one at a time.
 func TestImportEqualsLoad(t *testing.T) {
 	t.Parallel()
@@ -153,14 +189,7 @@ func TestImportEqualsLoad(t *testing.T) {
 func compareImportWithLoad(t *testing.T, seed uint64) {
 	c, w := newImportCase(t, seed), &pageWalk{t: t, binary: builtBinary(t)}
 	loaded := startProcess(t, w.binary, "dev", "--patients", "0")
-	var loadOutput string
-	for _, file := range c.files {
-		_, out := w.run("", "load", file, "--grpc", loaded.grpc, "--batch", "1", "--in-flight", "1")
-		loadOutput += out
-	}
-	if head, body := sandboxCall(t, loaded, "", http.MethodPost, "/sandbox/v1/clock", `{"advance":"PT1M"}`); head[0] != '2' {
-		t.Fatalf("running the duplicate checks: %s %s", head, body)
-	}
+	loadOutput := c.loadInOrder(t, loaded)
 
 	archive, data := t.TempDir(), t.TempDir()
 	keys := "--encryption-key-file=" + cmdtest.WriteFile(t, "1 "+strings.Repeat("A", 43)+"=\n")
@@ -172,12 +201,13 @@ func compareImportWithLoad(t *testing.T, seed uint64) {
 	w.must("backup", "restore", archive, "--data", data, "--node-id", "n1", "--dc", "dc1", keys)
 	imported := startProcess(t, w.binary, "dev", "--patients", "0", "--data", data, keys)
 
-	for _, line := range importReports.FindAllString(loadOutput+importOutput, -1) {
-		// A load warns at the end of each file, and forgets a merge if a later line for its number is left out.
-		expected := strings.Contains(line, "left out") || strings.HasPrefix(line, c.files[2]) && strings.Contains(loadOutput, line)
-		if expected && strings.Count(loadOutput, line+"\n") != strings.Count(importOutput, line+"\n") {
-			t.Errorf("only one of the commands reports %q", line)
-		}
+	// Of the warnings only the last is comparable, because each piece of the load warns of targets that come later.
+	reports := func(output string) []string {
+		warnings := importWarnings.FindAllString(output, -1)
+		return append(slices.Sorted(slices.Values(importRejections.FindAllString(output, -1))), warnings[max(0, len(warnings)-1):]...)
+	}
+	if got, want := reports(importOutput), reports(loadOutput); !slices.Equal(got, want) {
+		t.Errorf("the import reports %q\nand the load %q", got, want)
 	}
 	got, want := c.responses(t, imported), c.responses(t, loaded)
 	for i := range want {
@@ -239,5 +269,14 @@ func TestDevImportsPatients(t *testing.T) {
 	}
 	if shown[0] != shown[1] || !strings.Contains(shown[1], "birthDate") {
 		t.Errorf("loaded: %s\nimported: %s", shown[0], shown[1])
+	}
+}
+
+func TestBenchImportsPatients(t *testing.T) {
+	t.Parallel()
+	out, err := exec.Command(builtBinary(t), "bench", "run", "--import", "--nodes", "1", "--shards", "1", "--people", "50",
+		"--clients", "1", "--warm-up", "0s", "--measure", "200ms", "--turns", "1").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "importing 50 people") { // the run checks every response
+		t.Fatalf("%v: %s", err, out)
 	}
 }

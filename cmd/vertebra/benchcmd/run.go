@@ -43,6 +43,7 @@ type runSettings struct {
 	National bool          `koanf:"national-density"`
 	WarmUp   time.Duration `koanf:"warm-up"`
 	Settle   time.Duration `koanf:"settle"`
+	Import   bool          `koanf:"import"`
 	Drain    time.Duration `koanf:"drain"`
 	Measure  time.Duration `koanf:"measure"`
 	Turns    int           `koanf:"turns"`
@@ -122,6 +123,7 @@ be sustained.`,
 	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
 	flags.Duration("p99-reads", 10*time.Millisecond, "p99 latency target for reads and searches")
 	flags.Duration("p99-writes", 50*time.Millisecond, "p99 latency target for writes")
+	flags.Bool("import", false, "import the patients instead of loading them, which is faster for many; needs --nodes 1")
 	flags.Duration("drain", 0, "also count the CPU time of deferred work, for at least this long after the run")
 	flags.Bool("apart", false, "simulate delays of 10, 20 and 35 ms between three data centres")
 	flags.StringSlice("link", nil, "simulated link, as from:to:delay:jitter:loss, such as dc1:dc2:10ms:1ms:0.001")
@@ -177,6 +179,7 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 	f.Check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
 	f.Check(s.MaxAge >= 0 && s.MaxAge%time.Second == 0, "max-age", "%v is not a whole number of seconds", s.MaxAge)
 	f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
+	f.Check(!s.Import || s.Nodes == 1 && len(s.HTTP) == 0, "import", "requires a new cluster with --nodes 1")
 	f.Check(s.Drain >= 0, "drain", "%v is negative", s.Drain)
 	f.Check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
 	f.Check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
@@ -197,7 +200,7 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 	config.Nodes, config.Shards, config.Replicas, config.Seed, config.Centres = s.Nodes, s.Shards, min(s.Voters, s.Nodes), s.Seed, s.Centres
 	plan = harness.Plan{
 		Lab: config, Token: s.Token, MaxAge: s.MaxAge, Rate: s.Rate, Flat: s.Flat,
-		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle,
+		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle, Import: s.Import,
 		Load: bench.LoadSettings{Mix: mix, Protocol: protocol, Clients: s.Clients, People: s.People, Seed: s.Seed, Batch: s.Batch,
 			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform, NationalDensity: s.National},
 		OnProgress: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: withoutToken(os.Args[1:]),

@@ -31,6 +31,8 @@ const (
 	workerMemory = 128 << 20
 	// maxBufferMemory limits the buffers of one spool. More would save little, because checkpoints flush them.
 	maxBufferMemory = 256 << 20
+	// maxGroupBytes limits a birth date to about 50,000 patients, because the comparisons grow with their square.
+	maxGroupBytes = 128 << 20
 )
 
 // The spools of an import.
@@ -128,7 +130,7 @@ func (j *job) start(ctx context.Context) error {
 			encoder:    storage.KeyEncoder{Layout: j.layout, Emit: j.spools[byKey].Add},
 			spools:     j.spools,
 			now:        j.state.Started.UnixMicro(),
-			groupBytes: j.Memory / 8 / int64(workers),
+			groupBytes: min(j.Memory/8/int64(workers), maxGroupBytes),
 		})
 	}
 	return nil

@@ -45,7 +45,7 @@ func ImportCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "import FILE|-... --to ARCHIVE",
 		Short: "Build a new cluster's first backup from patient files, without a node",
-		Long: `Build a backup that holds the patients in the files, several times faster than 'vertebra load'.
+		Long: `Build a backup that holds the patients in the files. This is faster than 'vertebra load'.
 The formats and the rules are those of load, and possible duplicates are already flagged.
 
   vertebra import people.ndjson --to /mnt/first
@@ -155,7 +155,7 @@ func (s *importSettings) run(ctx context.Context, p *cli.Program, paths []string
 		summary.People, summary.Lines, time.Since(started).Round(time.Millisecond), summary.Bad,
 		summary.Backup.ID, s.Shards, humanize.IBytes(uint64(summary.Backup.Bytes)))
 	if summary.Postponed > 0 {
-		fmt.Fprintf(p.Stderr, "%d duplicate checks are left to the cluster, because too many people share a birth date for --memory\n",
+		fmt.Fprintf(p.Stderr, "%d duplicate checks are left to the cluster, because too many people share a birth date\n",
 			summary.Postponed)
 	}
 	if summary.Bad > 0 {
