@@ -76,8 +76,8 @@ func (s Series) recovery(m FaultMarker) Recovery {
 	r := Recovery{Mark: m, Kind: s.Kind, DataCentre: s.DataCentre}
 	first := min(int(m.At), len(s.Count))
 	calm := max(0, first-calmSeconds)
-	usual := medianOf(s.Count[calm:first])
-	r.Usual = medianOf(s.P99[calm:first])
+	usual := float64(Median(s.Count[calm:first]))
+	r.Usual = Median(s.P99[calm:first])
 	normal := func(i int) bool {
 		return s.Errors[i] == 0 && float64(s.Count[i]) >= normalShare*usual && s.P99[i] <= max(normalFactor*r.Usual, normalFloor)
 	}
@@ -107,14 +107,6 @@ func (s Series) recovery(m FaultMarker) Recovery {
 	return r
 }
 
-func medianOf[T int64 | float64](all []T) float64 {
-	if len(all) == 0 {
-		return 0
-	}
-	sorted := slices.Sorted(slices.Values(all))
-	return float64(sorted[len(sorted)/2])
-}
-
 // WriteRecoveries writes the effects of the run's faults as a table, if there were any.
 func WriteRecoveries(w io.Writer, r Run) error {
 	all := r.Recoveries()
@@ -122,11 +114,12 @@ func WriteRecoveries(w io.Writer, r Run) error {
 		return nil
 	}
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(out, "\nwhat was done\tfrom s\tto s\tto clients in\tkind\terrors\tseconds without an answer\tusual p99 ms\tworst p99 ms\tnormal after s")
+	fmt.Fprintln(out, "\nfault\tfrom s\tto s\tclients in\tkind\terrors\tseconds without a response\t"+
+		"usual p99 ms\tworst p99 ms\trecovered after s")
 	for _, one := range all {
 		back := fmt.Sprintf("%.0f", one.Normal)
 		if !one.Recovered {
-			back = "not before the end"
+			back = "not recovered"
 		}
 		fmt.Fprintf(out, "%s\t%.1f\t%.1f\t%s\t%s\t%d\t%d\t%.1f\t%.1f\t%s\n", one.Mark.Text, one.Mark.At, one.Mark.Until, one.DataCentre, one.Kind,
 			one.Errors, one.Silent, one.Usual/1000, one.Worst/1000, back)

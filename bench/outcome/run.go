@@ -1,6 +1,9 @@
 package outcome
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Format is the version of the file format.
 const Format = 1
@@ -20,6 +23,18 @@ type Run struct {
 	Marks []FaultMarker `json:"marks,omitempty"`
 	// Findings lists warnings about the run's validity, such as an overloaded client or a crashed server.
 	Findings []string `json:"findings,omitempty"`
+	// If set, Generator identifies these results as one part of a larger run.
+	Generator *Generator `json:"generator,omitempty"`
+	// Parts is set by Merge, and has an entry for each generator.
+	Parts []Part `json:"-"`
+}
+
+// Seconds returns the measured time.
+func (r Run) Seconds() (seconds float64) {
+	for _, p := range r.Phases {
+		seconds += p.Seconds
+	}
+	return seconds
 }
 
 // Environment is where a run was made.
@@ -91,7 +106,7 @@ type Phase struct {
 	// Rate is the offered operations per second, or 0 for a closed loop.
 	Rate    float64 `json:"rate_per_s,omitempty"`
 	Clients int     `json:"clients"`
-	// Operations are counted by name and data centre.
+	// Operations are counted by name and data centre, and in a merged run also by generator.
 	Operations []Operation `json:"operations"`
 	// Servers are the system's processes.
 	Servers []Process `json:"servers,omitempty"`
@@ -116,6 +131,14 @@ func (p Phase) Successes() (n int64) {
 func (p Phase) Wrong() (n int64) {
 	for _, o := range p.Operations {
 		n += o.Wrong()
+	}
+	return n
+}
+
+// Retries returns the number of repeated attempts.
+func (p Phase) Retries() (n int64) {
+	for _, o := range p.Operations {
+		n += o.Retries
 	}
 	return n
 }
@@ -162,7 +185,9 @@ type Operation struct {
 	// Count counts successes, and Errors counts failures by kind.
 	Count  int64            `json:"count"`
 	Errors map[string]int64 `json:"errors,omitempty"`
-	// CountTooManyMatches counts TOO_MANY_MATCHES responses, which are included in Count.
+	// Retries counts the attempts after each request's first. A request's latency includes them.
+	Retries int64 `json:"retries,omitempty"`
+	// TooMany counts TOO_MANY_MATCHES responses, which are included in Count.
 	TooMany int64 `json:"too_many,omitempty"`
 	// Latency covers successful requests only.
 	Latency Histogram `json:"latency_ns"`
@@ -229,4 +254,13 @@ type FaultMarker struct {
 	What  string `json:"what"`
 	Where string `json:"where,omitempty"`
 	Text  string `json:"text"`
+}
+
+// DescribeFailure returns the wording that reports use for a key of [Operation.Errors]. The keys keep the spelling of
+// older result files.
+func DescribeFailure(kind string) string {
+	return strings.NewReplacer(
+		"no answer", "no response", "other answer", "incorrect response", "person missing", "patient not found",
+		"older version", "stale read",
+	).Replace(kind)
 }

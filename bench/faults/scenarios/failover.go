@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/bench/faults"
+	"vertebra/bench/outcome"
 	"vertebra/cluster"
 	"vertebra/lab/labdisk"
 )
@@ -100,7 +101,7 @@ func (f *failover) populate(ctx context.Context) error {
 		}
 		s, ok := w.Create(ctx)
 		if !ok {
-			return errors.New("faults: the cluster is ready and creates nobody")
+			return errors.New("faults: the cluster is ready but cannot create a patient")
 		}
 		shard, err := shardOf(s.Newest().Position, f.load.Config.Shards)
 		if err != nil {
@@ -252,8 +253,7 @@ func (outages Outages) WriteText(w io.Writer) error {
 	for i, o := range outages {
 		took[i] = o.Took
 	}
-	slices.Sort(took)
-	_, err := fmt.Fprintf(w, "%d times: median %v, p99 %v, longest %v\n", len(took),
-		took[(len(took)-1)/2].Round(time.Millisecond), took[(len(took)*99+99)/100-1].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
+	_, err := fmt.Fprintf(w, "%d times: median %v, longest %v\n", len(took),
+		outcome.Median(took).Round(time.Millisecond), slices.Max(took).Round(time.Millisecond))
 	return err
 }

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,7 +20,6 @@ import (
 	"vertebra/bench/faults/scenarios"
 	"vertebra/bench/harness"
 	"vertebra/bench/outcome"
-	"vertebra/bench/page"
 	"vertebra/cmd/vertebra/cli"
 )
 
@@ -44,6 +43,7 @@ type runSettings struct {
 	National bool          `koanf:"national-density"`
 	WarmUp   time.Duration `koanf:"warm-up"`
 	Settle   time.Duration `koanf:"settle"`
+	Import   bool          `koanf:"import"`
 	Drain    time.Duration `koanf:"drain"`
 	Measure  time.Duration `koanf:"measure"`
 	Turns    int           `koanf:"turns"`
@@ -61,6 +61,10 @@ type runSettings struct {
 	Token    string        `koanf:"token"`
 	JSON     string        `koanf:"json"`
 	HTML     string        `koanf:"html"`
+
+	Attempts  int               `koanf:"attempts"`
+	Access    accessSettings    `koanf:",squash"`
+	Generator generatorSettings `koanf:",squash"`
 	// markdown is set only by bench report.
 	markdown bool
 }
@@ -76,13 +80,24 @@ func (p *benchProgram) benchRunCommand() *cobra.Command {
 		Long: `Run a workload against a cluster and report the results.
 
 The command starts a local cluster of 'vertebra serve' processes and loads --people patients,
-with any pointers and summaries that the workload needs. Alternatively, --http, --grpc and
---admin name running nodes that hold the patients given by --people and --seed.
+with any pointers and summaries that the workload needs.
+
+To measure a running cluster, run 'vertebra bench prepare', then pass its --profile and list nodes
+in --http. The clients are spread over those nodes. They sign in, and read each patient before
+their first write to check that the record is the benchmark's own. Other hosts need --certs and
+--allow-remote. Without a profile, the nodes must be local and hold the patients of --people and
+--seed. Server CPU time is measured only with --admin.
+
+Retries are reported, and a request's latency includes them. The report shows a dash for a
+percentile with too few requests: p50 needs 10, p99 needs 500 and p99.9 needs 5,000.
 
 Without --rate, the load is a closed loop: each client sends its next request when it receives a
 response. With --rate, operations arrive on schedule even if all clients are busy, and latency
 includes the wait. --steps runs several rates. --search finds the highest rate that meets
 --p99-reads and --p99-writes.
+
+To run several generators, give them the same --generators and --start-at, and each its own
+--generator. --rate and --clients apply to each one. 'vertebra bench report' merges their results.
 
 Writes leave work behind. --drain 15s counts CPU time until the nodes are idle again, which
 includes duplicate checks and indexing; --drain 80s also includes removing old versions. Use
@@ -100,23 +115,31 @@ be sustained.`,
 	}
 	flags := cmd.Flags()
 	addRunFlags(flags)
+	addGeneratorFlags(flags)
+	addAccessFlags(flags, "file from 'vertebra bench prepare', with the patients and credentials for the --http nodes")
+	flags.Int("attempts", 0, "attempts per request, all at the same node; streams make one (default 1, or 3 with --profile)")
 	flags.StringSlice("steps", nil, "rates to run in sequence")
 	flags.Float64("capacity-share", 0, "measure the capacity in a closed loop, then offer this share of it, such as 0.5")
 	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
 	flags.Duration("p99-reads", 10*time.Millisecond, "p99 latency target for reads and searches")
 	flags.Duration("p99-writes", 50*time.Millisecond, "p99 latency target for writes")
+	flags.Bool("import", false, "import the patients instead of loading them, which is faster for many; needs --nodes 1")
 	flags.Duration("drain", 0, "also count the CPU time of deferred work, for at least this long after the run")
 	flags.Bool("apart", false, "simulate delays of 10, 20 and 35 ms between three data centres")
 	flags.StringSlice("link", nil, "simulated link, as from:to:delay:jitter:loss, such as dc1:dc2:10ms:1ms:0.001")
 	flags.StringSlice("break", nil, "faults to inject; the report shows errors, downtime and recovery time")
 	flags.StringSlice("http", nil, "FHIR addresses of running nodes to use instead of a new cluster")
-	flags.StringSlice("grpc", nil, "gRPC addresses of the --http nodes, in the same order")
+	flags.StringSlice("grpc", nil, "gRPC addresses of the --http nodes, in the same order; optional with --profile")
 	flags.StringSlice("admin", nil, "admin addresses of the --http nodes, in the same order")
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN; if empty, requests carry gateway headers")
 	flags.String("binary", "", "vertebra binary to run (default this one)")
-	flags.String("json", "", "write the results to this file")
+	flags.String("json", "", "write the results to this file, or with - as the last line of the output")
 	flags.String("html", "", "write an HTML report to this file")
-	cmd.RunE = cli.WithSettings(p.Program, func(s *runSettings) (harness.Plan, error) { return s.plan(p) }, p.runWorkload)
+	cmd.RunE = cli.WithSettings(p.Program, func(s *runSettings) (harness.Plan, error) {
+		plan, err := s.plan(p)
+		invalid := append(s.planRunning(&plan, flags), s.planGenerator(&plan)...)
+		return plan, errors.Join(err, errors.Join(invalid...))
+	}, p.runWorkload)
 	return cmd
 }
 
@@ -156,6 +179,7 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 	f.Check(s.Batch >= 1 && s.Batch <= 1000, "batch", "%d is not between 1 and 1000", s.Batch)
 	f.Check(s.MaxAge >= 0 && s.MaxAge%time.Second == 0, "max-age", "%v is not a whole number of seconds", s.MaxAge)
 	f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
+	f.Check(!s.Import || s.Nodes == 1 && len(s.HTTP) == 0, "import", "requires a new cluster with --nodes 1")
 	f.Check(s.Drain >= 0, "drain", "%v is negative", s.Drain)
 	f.Check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
 	f.Check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
@@ -176,19 +200,10 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 	config.Nodes, config.Shards, config.Replicas, config.Seed, config.Centres = s.Nodes, s.Shards, min(s.Voters, s.Nodes), s.Seed, s.Centres
 	plan = harness.Plan{
 		Lab: config, Token: s.Token, MaxAge: s.MaxAge, Rate: s.Rate, Flat: s.Flat,
-		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle,
+		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle, Import: s.Import,
 		Load: bench.LoadSettings{Mix: mix, Protocol: protocol, Clients: s.Clients, People: s.People, Seed: s.Seed, Batch: s.Batch,
 			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform, NationalDensity: s.National},
-		OnProgress: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: os.Args[1:],
-	}
-	f.Check(len(s.GRPC) == len(s.HTTP) && (len(s.Admin) == 0 || len(s.Admin) == len(s.HTTP)), "grpc", "must list as many addresses as --http")
-	for i := range min(len(s.HTTP), len(s.GRPC)) {
-		n := harness.Node{HTTP: s.HTTP[i], GRPC: s.GRPC[i]}
-		if i < len(s.Admin) {
-			n.Admin = s.Admin[i]
-		}
-		f.Check(cli.IsLoopback(n.HTTP) && cli.IsLoopback(n.GRPC), "http", "%q is not loopback: this command does not support TLS, so it runs only against local nodes", n.HTTP)
-		plan.Running = append(plan.Running, n)
+		OnProgress: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: withoutToken(os.Args[1:]),
 	}
 	if s.Apart {
 		f.Check(s.Running() || s.centres() == 3, "apart", "requires three data centres")
@@ -204,8 +219,21 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 		f.Check(err == nil, "break", "%v", err)
 		plan.Faults = append(plan.Faults, b)
 	}
-	f.Check(len(plan.Running) == 0 || len(plan.Links)+len(plan.Faults) == 0, "break", "faults and simulated links cannot be used with --http")
+	f.Check(!s.Running() || len(plan.Links)+len(plan.Faults) == 0, "break", "faults and simulated links cannot be used with --http")
 	return plan, errors.Join(f...)
+}
+
+// withoutToken returns a command line for a report, with the value of --token hidden.
+func withoutToken(args []string) []string {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if strings.HasPrefix(arg, "--token=") {
+			args[i] = "--token=TOKEN"
+		} else if i > 0 && args[i-1] == "--token" {
+			args[i] = "TOKEN"
+		}
+	}
+	return args
 }
 
 // Running reports whether the benchmark targets existing nodes.
@@ -233,11 +261,13 @@ func (p *benchProgram) runWorkload(ctx context.Context, s runSettings, plan harn
 	if err != nil {
 		return err
 	}
-	if err = p.runPhases(ctx, s, stage, plan); err == nil && s.Drain > 0 {
-		err = stage.Drain(ctx, s.Drain)
-	}
-	seen := stage.Run()
-	if err = errors.Join(err, stage.Close()); len(seen.Phases) == 0 {
+	seen, err := stage.RunGenerator(ctx, s.Generator.generator(), func() error {
+		if err := p.runPhases(ctx, s, stage, plan); err != nil || s.Drain == 0 {
+			return err
+		}
+		return stage.Drain(ctx, s.Drain)
+	})
+	if err = errors.Join(err, stage.Close()); len(seen.Phases) == 0 && seen.Generator == nil {
 		return err
 	}
 	if err := errors.Join(err, p.saveRuns(s, []outcome.Run{seen})); err != nil {
@@ -257,9 +287,9 @@ func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harn
 				return false, err
 			}
 			held, why := aim.Met(phase)
-			result := "held"
+			result := "met"
 			if !held {
-				result = "not held: " + why
+				result = "not met: " + why
 			}
 			reads, writes := harness.Latencies(phase)
 			fmt.Fprintf(p.Stderr, "  %6.0f/s: p99 of reads %v, of writes %v: %s\n", rate, reads.At(99).Round(10*time.Microsecond), writes.At(99).Round(10*time.Microsecond), result)
@@ -269,9 +299,9 @@ func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harn
 			return err
 		}
 		if highest == 0 {
-			return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("no rate holds a p99 of %v for reads and %v for writes", s.Reads, s.Writes)}
+			return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("no rate meets a p99 of %v for reads and %v for writes", s.Reads, s.Writes)}
 		}
-		fmt.Fprintf(p.Stdout, "%.0f/s is the highest rate that holds a p99 of %v for reads and %v for writes\n", highest, s.Reads, s.Writes)
+		fmt.Fprintf(p.Stdout, "%.0f/s is the highest rate that meets a p99 of %v for reads and %v for writes\n", highest, s.Reads, s.Writes)
 		return nil
 	case len(s.Steps) > 0:
 		for _, text := range s.Steps {
@@ -309,25 +339,6 @@ func parseRate(text string) (rate float64, err error) {
 		return 0, fmt.Errorf("%q is not a rate between 0 and %d", text, maxRate)
 	}
 	return rate, nil
-}
-
-// saveRuns prints the runs and writes the requested report files.
-func (p *benchProgram) saveRuns(s runSettings, runs []outcome.Run) error {
-	var failed []error
-	if s.markdown {
-		failed = append(failed, page.WriteMarkdown(p.Stdout, runs))
-	} else {
-		for _, r := range runs {
-			failed = append(failed, page.WriteText(p.Stdout, r), outcome.WriteRecoveries(p.Stdout, r))
-		}
-	}
-	if s.JSON != "" {
-		failed = append(failed, p.WriteOutput(s.JSON, runs[0].Write))
-	}
-	if s.HTML != "" {
-		failed = append(failed, p.WriteOutput(s.HTML, func(w io.Writer) error { return page.Write(w, runs) }))
-	}
-	return errors.Join(failed...)
 }
 
 // RunError returns an error if any operation failed or could not be sent. If rates is true, the run was probing for the
