@@ -39,6 +39,11 @@ func (l Latency) TailRatio(baseline Latency) string {
 	return fmt.Sprintf("%.1fx", Ratio(l.P99, baseline.P99))
 }
 
+// CompareTails describes the p99 latency before and during some work.
+func CompareTails(before, during Latency) string {
+	return fmt.Sprintf("%s ms before, %s ms during (%s)", before.Tail(), during.Tail(), during.TailRatio(before))
+}
+
 func (l Latency) format(ms, percentile float64) string {
 	if !measured.Supports(l.Count, percentile) {
 		return "-"

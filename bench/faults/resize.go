@@ -125,13 +125,16 @@ type ResizeStats struct {
 	ReadsDuring time.Duration `json:"readsDuring"`
 	// Longest is the maximum read latency during the resize.
 	Longest time.Duration `json:"longest"`
+
+	// before and during summarise the reads for the text report.
+	before, during Latency
 }
 
 // String is a line of the report.
 func (r ResizeStats) String() string {
-	return fmt.Sprintf("resized in %v at %.0f writes/s: %d requests failed; p99 of reads %.1f ms before, %.1f ms during (%.1f times), the longest %.0f ms",
-		r.Took.Round(100*time.Millisecond), r.WritesPerSecond, r.Failed, Milliseconds(r.ReadsBefore), Milliseconds(r.ReadsDuring),
-		Ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)), Milliseconds(r.Longest))
+	return fmt.Sprintf("resized in %v at %.0f writes/s: %d requests failed; p99 of reads %s, the longest %.0f ms",
+		r.Took.Round(100*time.Millisecond), r.WritesPerSecond, r.Failed,
+		CompareTails(r.before, r.during), Milliseconds(r.Longest))
 }
 
 // resizing sums up the histories around the time of a resize.
@@ -153,5 +156,5 @@ func (l *Workload) resizing(during Fault) *ResizeStats {
 	}
 	took := during.To - during.From
 	return &ResizeStats{took, l.failed.Load(), float64(writes) / took.Seconds(),
-		before.At(99), meanwhile.At(99), meanwhile.Max()}
+		before.At(99), meanwhile.At(99), meanwhile.Max(), LatencyOf(before), LatencyOf(meanwhile)}
 }

@@ -72,7 +72,7 @@ func (all DensityResults) Err() (err error) {
 	return err
 }
 
-// densityFigure is a cell of the report. Its value is NaN if it was not measured.
+// densityFigure is a cell of the report. Its value is NaN if it was not measured, or rests on too few requests.
 type densityFigure struct {
 	title    string
 	value    float64
@@ -89,7 +89,7 @@ func (r DensityResult) figures() (all []densityFigure) {
 		}
 		all = append(all, densityFigure{title, value, 1, compared})
 	}
-	p99 := func(p outcome.Phase) float64 { return p.Latency().At(99).Seconds() * 1000 }
+	p99 := func(p outcome.Phase) float64 { return p.Latency().Estimate(99).Seconds() * 1000 }
 	reads := func(when string, p outcome.Phase) {
 		measured("read p99 "+when+", ms", p99(p), false)
 		measured("read p99 "+when+" / quiet", p99(p)/p99(r.Quiet), false)

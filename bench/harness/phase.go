@@ -152,9 +152,9 @@ func (s *Stage) reportProgress(ctx context.Context) {
 			return
 		case <-s.progress:
 			now := time.Now()
-			succeeded, p99, failed := s.recorder.Progress(now)
-			s.plan.OnProgress(fmt.Sprintf("%3.0f s: %d responses/s, worst p99 %.1f ms, %d failed so far",
-				s.recorder.Since(now), succeeded, p99/1000, failed))
+			succeeded, slowest, failed := s.recorder.Progress(now)
+			s.plan.OnProgress(fmt.Sprintf("%3.0f s: %d responses/s, slowest %.1f ms, %d failed so far",
+				s.recorder.Since(now), succeeded, slowest/1000, failed))
 		}
 	}
 }

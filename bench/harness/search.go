@@ -31,9 +31,9 @@ func (a Objective) Met(p outcome.Phase) (held bool, why string) {
 	case float64(wrong+p.Retries()) > wrongShare*float64(count): // a retry must not hide a rejection
 		return false, fmt.Sprintf("%d retries", p.Retries())
 	case reads.At(99) > a.Reads:
-		return false, fmt.Sprintf("p99 of reads %v", reads.At(99).Round(10*time.Microsecond))
+		return false, fmt.Sprintf("p99 of reads is over the limit (%s)", reads.Summary())
 	case writes.At(99) > a.Writes:
-		return false, fmt.Sprintf("p99 of writes %v", writes.At(99).Round(10*time.Microsecond))
+		return false, fmt.Sprintf("p99 of writes is over the limit (%s)", writes.Summary())
 	}
 	return true, ""
 }

@@ -55,7 +55,8 @@ type RegistrationResult struct {
 // String returns a line of the report.
 func (r RegistrationResult) String() string {
 	return fmt.Sprintf("%-34s %5d sent, %5d matched, %d wrongly, %d identical, back office %14s, %2d cancelled; p50 %v, p99 %v",
-		r.Name, r.Sent, r.Right, r.Wrong, r.Identical, r.backOffice(), r.Cancelled, r.P50, r.P99)
+		r.Name, r.Sent, r.Right, r.Wrong, r.Identical, r.backOffice(), r.Cancelled,
+		outcome.Describe(r.P50, 50, int64(r.Sent)), outcome.Describe(r.P99, 99, int64(r.Sent)))
 }
 
 // Totals sums up all registrations, and those with the correct NHS number.

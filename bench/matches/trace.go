@@ -33,12 +33,16 @@ type TraceResult struct {
 	Idle, Busy time.Duration
 	// MemoryGrowth is the peak growth of the node's memory in bytes.
 	MemoryGrowth int64
+
+	// idleReads and busyReads count the reads on which Idle and Busy rest.
+	idleReads, busyReads int64
 }
 
 // String is a line of the report.
 func (t TraceResult) String() string {
 	return fmt.Sprintf("by %-13s %d rows, %d found, %d wrongly; %.0f rows/s; reads' p99 %v, before %v; memory grew by %d MiB",
-		t.By, t.Rows, t.Right, t.Wrong, float64(t.Rows)/t.Took.Seconds(), t.Busy, t.Idle, t.MemoryGrowth>>20)
+		t.By, t.Rows, t.Right, t.Wrong, float64(t.Rows)/t.Took.Seconds(),
+		outcome.Describe(t.Busy, 99, t.busyReads), outcome.Describe(t.Idle, 99, t.idleReads), t.MemoryGrowth>>20)
 }
 
 const (
@@ -125,13 +129,15 @@ func (t *tracer) trace(ctx context.Context, by string, rows int) (TraceResult, e
 	if err != nil {
 		return result, err
 	}
-	result.Took, result.Idle, result.Busy, result.MemoryGrowth = time.Since(began), idle, busy, max(most-before, 0)
+	result.Took, result.MemoryGrowth = time.Since(began), max(most-before, 0)
+	result.Idle, result.idleReads = idle.Rounded(99), idle.Count()
+	result.Busy, result.busyReads = busy.Rounded(99), busy.Count()
 	return result, t.judge(ctx, reply, &result)
 }
 
-// watch reads patients in an open loop, polling done four times per second. It returns the p99 latency and the node's
+// watch reads patients in an open loop, polling done four times per second. It returns the latencies and the node's
 // peak memory.
-func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time.Duration, memory int64, err error) {
+func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (times outcome.Histogram, memory int64, err error) {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	var polling sync.WaitGroup
@@ -147,7 +153,7 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time
 		}
 	})
 	var mu sync.Mutex // guards times and readErr
-	times := outcome.NewHistogram()
+	times = outcome.NewHistogram()
 	var readErr error
 	drive.Offer(reading, readRate, t.Generator.Seed(), func(i int, due time.Time) {
 		const stride = 1_000_003 // a prime, which scatters the reads
@@ -161,7 +167,7 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (p99 time
 		}
 	})
 	polling.Wait()
-	return times.Rounded(99), memory, errors.Join(err, readErr, ctx.Err())
+	return times, memory, errors.Join(err, readErr, ctx.Err())
 }
 
 // judge downloads a reply, and counts its right and wrong matches.

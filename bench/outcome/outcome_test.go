@@ -122,8 +122,9 @@ func TestLately(t *testing.T) {
 	c.Failure(began, "timeout", 1)
 	c.Success(began.Add(time.Second), time.Millisecond, 3)
 	c.Success(began.Add(2*time.Second), time.Second, 1)
-	if answered, p99, failed := r.Progress(began.Add(2500 * time.Millisecond)); answered != 3 || p99 < 990 || p99 > 1010 || failed != 1 {
-		t.Errorf("%d answered, p99 %v µs, %d failed", answered, p99, failed)
+	succeeded, slowest, failed := r.Progress(began.Add(2500 * time.Millisecond))
+	if succeeded != 3 || slowest < 990 || slowest > 1010 || failed != 1 {
+		t.Errorf("%d succeeded, slowest %v µs, %d failed", succeeded, slowest, failed)
 	}
 	c.Success(began.Add(2600*time.Millisecond), time.Millisecond, 1)
 	if slowest := r.Series(began.Add(3 * time.Second))[0].Max[2]; slowest < 990_000 {

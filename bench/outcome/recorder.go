@@ -64,21 +64,21 @@ func (r *Recorder) Series(until time.Time) (series []Series) {
 	return series
 }
 
-// Progress returns the successes and highest p99, in microseconds, of the last full second, and all failures so far.
-// Unlike Series, it may be called while clients are running.
-func (r *Recorder) Progress(now time.Time) (answered int64, p99 float64, failed int64) {
+// Progress returns the successes and highest latency, in microseconds, of the last full second, and all failures so
+// far. Unlike Series, it may be called while clients are running.
+func (r *Recorder) Progress(now time.Time) (succeeded int64, slowest float64, failed int64) {
 	for _, c := range r.all() {
 		c.mu.Lock()
 		c.roll(now)
 		if whole := len(c.series.Count) - 2; whole >= 0 {
-			answered, p99 = answered+c.series.Count[whole], max(p99, c.series.P99[whole])
+			succeeded, slowest = succeeded+c.series.Count[whole], max(slowest, c.series.Max[whole])
 		}
 		for _, n := range c.series.Errors {
 			failed += n
 		}
 		c.mu.Unlock()
 	}
-	return answered, p99, failed
+	return succeeded, slowest, failed
 }
 
 // Counter counts one operation. It is safe for concurrent use.

@@ -32,10 +32,15 @@ func (h Histogram) Rounded(percentile float64) time.Duration {
 
 // Describe formats the value at a percentile, or returns a dash if h has too few values to support it.
 func (h Histogram) Describe(percentile float64) string {
-	if !h.Supports(percentile) {
+	return Describe(h.At(percentile), percentile, h.Count())
+}
+
+// Describe formats a percentile of count values to the nearest 10 µs, or returns a dash if they are too few.
+func Describe(value time.Duration, percentile float64, count int64) string {
+	if !Supports(count, percentile) {
 		return "-"
 	}
-	return h.Rounded(percentile).String()
+	return value.Round(10 * time.Microsecond).String()
 }
 
 // Summary describes the distribution in one line.

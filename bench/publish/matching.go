@@ -14,6 +14,14 @@ var (
 		`back office +(\d+) .*; p50 (\S+), p99 (\S+)`)
 )
 
+// latencyCell parses a percentile of the report, which is a dash if it rests on too few requests.
+func latencyCell(text string) (any, error) {
+	if text == "-" {
+		return text, nil
+	}
+	return time.ParseDuration(text)
+}
+
 // matching returns a table of the batch traces and a table of the death registrations.
 func (r *results) matching() string {
 	report := r.text("matching.txt")
@@ -28,8 +36,8 @@ func (r *results) matching() string {
 		"p50 ms", "p99 ms")
 	for _, m := range registrationLine.FindAllStringSubmatch(report, -1) {
 		sent, sentErr := strconv.Atoi(m[2])
-		median, medianErr := time.ParseDuration(m[7])
-		tail, tailErr := time.ParseDuration(m[8])
+		median, medianErr := latencyCell(m[7])
+		tail, tailErr := latencyCell(m[8])
 		r.err = errors.Join(r.err, sentErr, medianErr, tailErr)
 		deaths.row(m[1], sent, m[3], m[4], m[5], m[6], median, p99Cell(tail, sent))
 	}

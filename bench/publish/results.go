@@ -116,9 +116,5 @@ func median[T any, F float64 | time.Duration](items []T, figure func(T) F) F {
 	for _, item := range items {
 		values = append(values, figure(item))
 	}
-	if len(values) == 0 {
-		return 0
-	}
-	slices.Sort(values)
-	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+	return outcome.Median(values)
 }

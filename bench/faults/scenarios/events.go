@@ -25,6 +25,7 @@ import (
 	"vertebra/bench/call"
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
+	"vertebra/bench/outcome"
 	"vertebra/bench/people"
 	"vertebra/bench/workloads"
 )
@@ -66,6 +67,9 @@ type EventResult struct {
 	Refused  int      `json:"refused"`
 	Repeated int      `json:"repeated"`
 	Findings []string `json:"findings"`
+
+	// timed is the number of deliveries on which P50 and P99 rest.
+	timed int64
 }
 
 const (
@@ -303,7 +307,7 @@ func (b *eventBench) check(ctx context.Context) {
 		b.compare(mailbox, numbers, got)
 	}
 	b.result.Drained = time.Since(began)
-	b.result.P50, b.result.P99 = b.latency(ctx)
+	b.result.P50, b.result.P99, b.result.timed = b.latency(ctx)
 	for _, crash := range b.lab.Crashes() {
 		b.addFinding("%v", crash)
 	}
@@ -324,8 +328,8 @@ func (b *eventBench) compare(mailbox string, wanted map[string]uint64, got [][]b
 	}
 }
 
-// latency returns percentiles of the delivery latency from the nodes' metrics.
-func (b *eventBench) latency(ctx context.Context) (p50, p99 time.Duration) {
+// latency returns percentiles of the delivery latency from the nodes' metrics, and the number of deliveries.
+func (b *eventBench) latency(ctx context.Context) (p50, p99 time.Duration, count int64) {
 	buckets := map[float64]float64{}
 	for _, n := range b.lab.Nodes {
 		figures, _ := meter.ReadMetrics(ctx, n.Admin) // skip a node that does not respond
@@ -338,17 +342,18 @@ func (b *eventBench) latency(ctx context.Context) (p50, p99 time.Duration) {
 	}
 	bounds := slices.Sorted(maps.Keys(buckets))
 	if len(bounds) == 0 {
-		return 0, 0
+		return 0, 0, 0
 	}
+	total := buckets[bounds[len(bounds)-1]]
 	at := func(share float64) time.Duration {
 		for _, bound := range bounds {
-			if buckets[bound] >= share*buckets[bounds[len(bounds)-1]] {
+			if buckets[bound] >= share*total {
 				return time.Duration(bound * float64(time.Second))
 			}
 		}
 		return 0
 	}
-	return at(0.5), at(0.99)
+	return at(0.5), at(0.99), int64(total)
 }
 
 // Wrong implements [faults.Report].
@@ -358,7 +363,8 @@ func (r EventResult) Wrong() string { return countOf(r.Findings) }
 func (r EventResult) WriteText(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%d nodes, seed %d: %d changes in %v (%.0f/s), %d retried, %d faults\n%d messages expected, %d delivered after %v more; change to delivery p50 <= %v, p99 <= %v\n%d accepted by webhooks, %d of them duplicates, %d rejected\n%d findings\n",
 		r.Nodes, r.Seed, r.Changes, r.Took.Round(time.Millisecond), float64(r.Changes)/max(r.Took.Seconds(), 0.001), r.Disturbed, len(r.Faults),
-		r.Expected, r.Arrived, r.Drained.Round(time.Millisecond), r.P50, r.P99,
+		r.Expected, r.Arrived, r.Drained.Round(time.Millisecond),
+		outcome.Describe(r.P50, 50, r.timed), outcome.Describe(r.P99, 99, r.timed),
 		r.Hooked, r.Repeated, r.Refused, len(r.Findings))
 	for _, finding := range r.Findings {
 		fmt.Fprintln(w, "  "+finding)

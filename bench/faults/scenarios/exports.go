@@ -60,6 +60,9 @@ type ExportResult struct {
 	Findings   []string      `json:"findings"`
 	// Single means that there was only one export, under kills, which Resources and WritesPerSecond describe.
 	Single bool `json:"single,omitempty"`
+
+	// before and during summarise the reads for the text report.
+	before, during faults.Latency
 }
 
 // Wrong implements [faults.Report].
@@ -68,10 +71,10 @@ func (r ExportResult) Wrong() string { return countOf(r.Findings) }
 // WriteText implements [faults.Report].
 func (r ExportResult) WriteText(w io.Writer) error {
 	text := fmt.Sprintf("%d nodes, %d people: %d resources in %v, %.0f/s, beside %.0f writes/s\n"+
-		"p99 of reads %.1f ms before, %.1f ms during (%.2f times); the nodes used %.2f cores before, %.2f during\n"+
+		"p99 of reads %s; the nodes used %.2f cores before, %.2f during\n"+
 		"two exports through %d kills in %v; %d patients pseudonymised, %d opt-outs left out\n%d findings\n",
 		r.Nodes, r.People, r.Resources, r.Took.Round(100*time.Millisecond), faults.Ratio(float64(r.Resources), r.Took.Seconds()), r.WritesPerSecond,
-		faults.Milliseconds(r.ReadsBefore), faults.Milliseconds(r.ReadsDuring), faults.Ratio(float64(r.ReadsDuring), float64(r.ReadsBefore)), r.CoresBefore, r.CoresDuring,
+		faults.CompareTails(r.before, r.during), r.CoresBefore, r.CoresDuring,
 		r.Kills, r.TookKilled.Round(100*time.Millisecond), r.Released, r.OptedOut, len(r.Findings))
 	if r.Single {
 		text = fmt.Sprintf("%d nodes, %d people: %d resources through %d kills in %v, beside %.0f writes/s\n%d findings\n",
@@ -137,7 +140,9 @@ func Exports(ctx context.Context, c faults.Config, run ExportRun) (r ExportResul
 		}
 		named, anonymous, err := b.underKills(ctx, &r)
 		// By now, the reads that were waiting at the end of the measured export have completed.
-		r.ReadsBefore, r.ReadsDuring = b.readsP99(b.quietFrom, measured.asked), b.readsP99(measured.asked, measured.done)
+		before, during := b.readTimes(b.quietFrom, measured.asked), b.readTimes(measured.asked, measured.done)
+		r.ReadsBefore, r.ReadsDuring = before.At(99), during.At(99)
+		r.before, r.during = faults.LatencyOf(before), faults.LatencyOf(during)
 		if err != nil {
 			return err
 		}
@@ -256,7 +261,7 @@ func (b *exportBench) measure(ctx context.Context, r *ExportResult) (bulkJob, er
 	from, idle := b.now(), used()
 	_ = faults.Sleep(ctx, b.run.Steady)
 	// The comparison needs at least one successful read.
-	for limit := b.now() + faults.CheckTimeout; b.readsP99(from, never) == 0 && b.now() < limit && ctx.Err() == nil; {
+	for limit := b.now() + faults.CheckTimeout; b.readTimes(from, never).Count() == 0 && b.now() < limit && ctx.Err() == nil; {
 		_ = faults.Sleep(ctx, 100*time.Millisecond)
 	}
 	before := used()

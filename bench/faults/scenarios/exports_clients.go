@@ -149,8 +149,8 @@ func (b *exportBench) changeSome(ctx context.Context, locators []vertebrav1.Loca
 	}
 }
 
-// readsP99 returns the p99 latency of the reads that were due between two times.
-func (c *clientHistory) readsP99(from, to time.Duration) time.Duration {
+// readTimes returns the latencies of the reads that were due between two times.
+func (c *clientHistory) readTimes(from, to time.Duration) outcome.Histogram {
 	c.history.Lock()
 	defer c.history.Unlock()
 	took := outcome.NewHistogram()
@@ -159,7 +159,7 @@ func (c *clientHistory) readsP99(from, to time.Duration) time.Duration {
 			took.Record(r.acknowledged - r.sent)
 		}
 	}
-	return took.At(99)
+	return took
 }
 
 // written counts the changes that were acknowledged between two times.

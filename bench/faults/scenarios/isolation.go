@@ -48,8 +48,8 @@ func Isolation(ctx context.Context, c faults.Config, run IsolationRun) (turns Is
 					return turns, fmt.Errorf("%s: %w", work.kind, err)
 				}
 				turns = append(turns, b.result)
-				c.Logf("turn %d, %s, %s: p99 of reads %.1f ms beside %.1f %s/s", turn+1, work.kind, b.result.build(),
-					faults.Milliseconds(b.result.Beside.P99), b.result.Rate, work.unit)
+				c.Logf("turn %d, %s, %s: p99 of reads %s ms beside %.1f %s/s", turn+1, work.kind, b.result.build(),
+					formatFigure(b.result.Beside.tail(), 1), b.result.Rate, work.unit)
 			}
 		}
 	}

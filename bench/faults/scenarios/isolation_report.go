@@ -3,6 +3,8 @@ package scenarios
 import (
 	"fmt"
 	"io"
+	"math"
+	"slices"
 	"text/tabwriter"
 	"time"
 
@@ -47,6 +49,24 @@ func (t IsolationTurn) failedReads() int {
 	return t.Alone.Failed + t.Alone.Rejected + t.Beside.Failed + t.Beside.Rejected
 }
 
+// estimate returns the value of a percentile in milliseconds, or NaN if it rests on too few requests.
+func (s RequestSummary) estimate(value time.Duration, percentile float64) float64 {
+	if !outcome.Supports(int64(s.Succeeded), percentile) {
+		return math.NaN()
+	}
+	return faults.Milliseconds(value)
+}
+
+func (s RequestSummary) tail() float64 { return s.estimate(s.P99, 99) }
+
+// formatFigure formats a value, or returns a dash if it is not finite.
+func formatFigure(value float64, decimals int) string {
+	if math.IsNaN(value) || math.IsInf(value, 0) {
+		return "-"
+	}
+	return fmt.Sprintf("%.*f", decimals, value)
+}
+
 // isolationFigure is a row of the report. Counts are added up over the turns; of other figures the median is shown.
 type isolationFigure struct {
 	name    string
@@ -56,10 +76,10 @@ type isolationFigure struct {
 
 func (t IsolationTurn) figures() []isolationFigure {
 	all := []isolationFigure{
-		{"reads alone, p99 ms", faults.Milliseconds(t.Alone.P99), false},
-		{"reads beside, p50 ms", faults.Milliseconds(t.Beside.P50), false},
-		{"reads beside, p99 ms", faults.Milliseconds(t.Beside.P99), false},
-		{"p99 beside / alone", faults.Ratio(float64(t.Beside.P99), float64(t.Alone.P99)), false},
+		{"reads alone, p99 ms", t.Alone.tail(), false},
+		{"reads beside, p50 ms", t.Beside.estimate(t.Beside.P50, 50), false},
+		{"reads beside, p99 ms", t.Beside.tail(), false},
+		{"p99 beside / alone", t.Beside.tail() / t.Alone.tail(), false},
 		{"failed reads", float64(t.failedReads()), true},
 		{t.Unit + "/s beside reads", t.Rate, false},
 	}
@@ -77,7 +97,7 @@ func (t IsolationTurn) figures() []isolationFigure {
 			{"offered / capacity", faults.Ratio(t.Offered, t.Capacity), false},
 			{"goodput / capacity", faults.Ratio(t.Rate, t.Capacity), false},
 			{"throughput within 5 s / before", faults.Ratio(t.ThroughputAfter, t.Throughput), false},
-			{"accepted writes, p99 ms", faults.Milliseconds(t.Writes.P99), false},
+			{"accepted writes, p99 ms", t.Writes.tail(), false},
 			{"rejected writes", float64(t.Writes.Rejected), true},
 			{"failed writes", float64(t.Writes.Failed), true},
 			{"leader changes", float64(t.LeaderChanges), true},
@@ -102,6 +122,9 @@ func (all IsolationTurns) summary(kind string, old bool) (figures []isolationFig
 	}
 	for i, f := range figures {
 		figures[i].value = outcome.Median(values[f.name])
+		if slices.ContainsFunc(values[f.name], math.IsNaN) {
+			figures[i].value = math.NaN() // the turn with too few successes may have been the slowest
+		}
 		if f.isCount {
 			figures[i].value = 0
 			for _, count := range values[f.name] {
@@ -114,9 +137,9 @@ func (all IsolationTurns) summary(kind string, old bool) (figures []isolationFig
 
 func (f isolationFigure) text() string {
 	if f.isCount || f.value >= 100 {
-		return fmt.Sprintf("%.0f", f.value)
+		return formatFigure(f.value, 0)
 	}
-	return fmt.Sprintf("%.2f", f.value)
+	return formatFigure(f.value, 2)
 }
 
 // WriteText implements [faults.Report].
@@ -133,7 +156,7 @@ func (all IsolationTurns) WriteText(w io.Writer) error {
 		for i, f := range figures {
 			if fmt.Fprintf(out, "\n  %s\t%s", f.name, f.text()); old != nil {
 				if fmt.Fprintf(out, "\t%s\t", old[i].text()); !f.isCount {
-					fmt.Fprintf(out, "%.3f", faults.Ratio(f.value, old[i].value))
+					fmt.Fprint(out, formatFigure(f.value/old[i].value, 3))
 				}
 			}
 		}

@@ -46,8 +46,8 @@ func TestFindCapacityClimbsFromALowEstimate(t *testing.T) {
 
 func TestIsolationReport(t *testing.T) {
 	turn := func(old bool, p99 time.Duration, rejected int) IsolationTurn {
-		return IsolationTurn{Kind: kindLoad, Old: old, Alone: RequestSummary{P99: 2 * time.Millisecond},
-			Beside: RequestSummary{P99: p99 * time.Millisecond, Rejected: rejected}}
+		return IsolationTurn{Kind: kindLoad, Old: old, Alone: RequestSummary{Succeeded: 500, P99: 2 * time.Millisecond},
+			Beside: RequestSummary{Succeeded: 500, P99: p99 * time.Millisecond, Rejected: rejected}}
 	}
 	turns := IsolationTurns{turn(true, 200, 7), turn(false, 90, 0), turn(false, 5, 0), turn(false, 4, 1)}
 	var text strings.Builder

@@ -292,7 +292,8 @@ func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harn
 				result = "not met: " + why
 			}
 			reads, writes := harness.Latencies(phase)
-			fmt.Fprintf(p.Stderr, "  %6.0f/s: p99 of reads %v, of writes %v: %s\n", rate, reads.At(99).Round(10*time.Microsecond), writes.At(99).Round(10*time.Microsecond), result)
+			fmt.Fprintf(p.Stderr, "  %6.0f/s: p99 of reads %v, of writes %v: %s\n",
+				rate, reads.Describe(99), writes.Describe(99), result)
 			return held, nil
 		})
 		if err != nil {
