@@ -51,6 +51,8 @@ func read(from io.Reader) (r Run, err error) {
 		return Run{}, fmt.Errorf("%w: it has the output of %d runs; save each in its own file", ErrFormat, n)
 	} else if n == 1 {
 		text = text[bytes.Index(text, marker)+len(linePrefix):]
+	} else if !bytes.HasPrefix(bytes.TrimSpace(text), []byte("{")) {
+		return Run{}, fmt.Errorf("%w: the run has not ended, has failed, or had no --json", ErrFormat)
 	}
 	if err := json.NewDecoder(bytes.NewReader(text)).Decode(&r); err != nil {
 		return Run{}, fmt.Errorf("%w: %w", ErrFormat, err)

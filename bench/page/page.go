@@ -167,6 +167,9 @@ func ratePlot(runs []outcome.Run) (template.HTML, bool) {
 // timelinePlots are the run second by second, with a line for each kind of operation and the faults shaded.
 func timelinePlots(r outcome.Run) (plots []template.HTML) {
 	var bands []band
+	if len(r.Marks) == 0 && len(r.Phases) > 0 && r.Phases[0].Began >= 1 { // the warm-up and any calibration
+		bands = append(bands, band{0, r.Phases[0].Began, "not measured"})
+	}
 	for _, m := range r.Marks {
 		bands = append(bands, band{m.At, m.Until, m.Text})
 	}

@@ -15,7 +15,7 @@ import (
 
 var (
 	benchmarkFor = flag.Duration("benchmark-for", 0, "length of spine-day in TestBenchmarkOnSeparateHosts; 0 skips it")
-	benchmarkOut = flag.String("benchmark-out", "", "directory that keeps the generators' logs and report.html")
+	benchmarkOut = flag.String("benchmark-out", "", "directory that keeps report.html and the logs of generators and nodes")
 )
 
 // TestBenchmarkOnSeparateHosts runs the chart's generator Job in each of three data centres, with TLS and strict access.
@@ -31,9 +31,10 @@ func TestBenchmarkOnSeparateHosts(t *testing.T) {
 		b := &benchmark{newCluster(t, program, "--set=settings.access=strict"), cmp.Or(*benchmarkOut, t.TempDir())}
 		check(t, os.MkdirAll(b.out, 0o700))
 		b.prepare()
+		defer b.saveNodeLogs()
 		t.Logf("prepared in %.0f s", time.Since(began).Seconds())
 
-		logs := b.runGenerators("spine-day", *benchmarkFor, "--flat", "--capacity-share=0.3334")
+		logs := b.runGenerators("spine-day", *benchmarkFor, "--clients=32", "--flat", "--capacity-share=0.3334")
 		t.Log("\n" + run(t, append([]string{program, "bench", "report", "--html", b.out + "/report.html"}, logs...)...))
 		report, err := os.ReadFile(b.out + "/report.html")
 		check(t, err)
@@ -76,6 +77,14 @@ func (b *benchmark) prepare() {
 		b.kubelet.secrets[name+"-bench"] = []string{
 			profile, b.certs + "/clients-ca.pem", b.certs + "/gateway.pem", b.certs + "/gateway.key",
 		}
+	}
+}
+
+// saveNodeLogs keeps each node's log and TCP counters, which show whether the simulated links lost packets.
+func (b *benchmark) saveNodeLogs() {
+	for _, p := range b.pods {
+		counters := run(b.t, "ip", "netns", "exec", p.ip.Load().(string), "grep", "Tcp:", "/proc/net/snmp")
+		check(b.t, os.WriteFile(b.out+"/"+p.name+".log", []byte(p.output()+counters), 0o600))
 	}
 }
 
