@@ -31,6 +31,14 @@ func (l Latency) Median() string { return l.format(l.P50, 50) }
 // Tail is like Median for P99.
 func (l Latency) Tail() string { return l.format(l.P99, 99) }
 
+// MedianRatio is like TailRatio for P50.
+func (l Latency) MedianRatio(baseline Latency) string {
+	if !measured.Supports(min(l.Count, baseline.Count), 50) {
+		return "-"
+	}
+	return fmt.Sprintf("%.1f", Ratio(l.P50, baseline.P50))
+}
+
 // TailRatio formats P99 as a multiple of the baseline's, or returns a dash if either rests on too few requests.
 func (l Latency) TailRatio(baseline Latency) string {
 	if !measured.Supports(min(l.Count, baseline.Count), 99) {

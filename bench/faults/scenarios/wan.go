@@ -491,9 +491,9 @@ func (seen WANResult) WriteText(w io.Writer) error {
 		if d.Moved {
 			leader += "*"
 		}
-		fmt.Fprintf(&b, "%-5s %-19s %-7s %7d %8s %8s %8.2f | %8s %8s %6.1f %6s | %6d %6.0f %6.0f %6.0f %6.0f ms  %s\n", d.From, d.Kind, leader,
+		fmt.Fprintf(&b, "%-5s %-19s %-7s %7d %8s %8s %8.2f | %8s %8s %6s %6s | %6d %6.0f %6.0f %6.0f %6.0f ms  %s\n", d.From, d.Kind, leader,
 			d.Latency.Count, d.Latency.Median(), d.Latency.Tail(), d.Latency.Max, d.Baseline.Median(), d.Baseline.Tail(),
-			faults.Ratio(d.Latency.P50, d.Baseline.P50), d.Latency.TailRatio(d.Baseline),
+			d.Latency.MedianRatio(d.Baseline), d.Latency.TailRatio(d.Baseline),
 			faults.Sum(d.Failed), d.Near, d.Far, d.Proofs, d.ExpectedMs, d.Expected)
 		faults.WriteReasons(&b, "  failed", d.Failed)
 	}

@@ -306,8 +306,8 @@ func writeCutOff(b *strings.Builder, seen PartitionResult) {
 		if reads.Bound > 0 {
 			name, expected = fmt.Sprintf("reads of max-age=%d", reads.Bound), fmt.Sprintf("served up to %d s, none stale", reads.Bound)
 		}
-		fmt.Fprintf(b, "  %s there: %d served, the last %.1f s after the cut, oldest Age %.0f s, %d STALE; %d rejected, %d with Retry-After, after p50 %.0f ms, max %.0f ms (%s)\n",
-			name, reads.Served, reads.LastServed, reads.Oldest, reads.Stale, faults.Sum(reads.Refused), reads.RetryAfter, reads.Took.P50, reads.Took.Max, expected)
+		fmt.Fprintf(b, "  %s there: %d served, the last %.1f s after the cut, oldest Age %.0f s, %d STALE; %d rejected, %d with Retry-After, after p50 %s ms, max %.0f ms (%s)\n",
+			name, reads.Served, reads.LastServed, reads.Oldest, reads.Stale, faults.Sum(reads.Refused), reads.RetryAfter, reads.Took.Median(), reads.Took.Max, expected)
 		faults.WriteReasons(b, "    rejected", reads.Refused)
 	}
 	fmt.Fprintf(b, "  healed: linearizable reads there in all shards after %.2f s, writes after %.2f s, all well after %.2f s\n",
