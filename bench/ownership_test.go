@@ -24,10 +24,10 @@ func TestGeneratorsNeverShareAPatient(t *testing.T) {
 		size, owners := 40*generators+rng.IntN(100), map[string]string{}
 		claim := func(patient any, owner ...any) {
 			key := fmt.Sprint(patient)
-			if other, ok := owners[key]; ok && other != fmt.Sprint(owner) {
+			if other, ok := owners[key]; ok && other != fmt.Sprint(owner...) {
 				t.Fatalf("%d generators, %d patients: %s and %v write to %s", generators, size, other, owner, key)
 			}
-			owners[key] = fmt.Sprint(owner)
+			owners[key] = fmt.Sprint(owner...)
 		}
 		for g := range generators {
 			s := LoadSettings{People: size, Clients: 1 + rng.IntN(10), Generator: g, Generators: generators, Seed: 1}

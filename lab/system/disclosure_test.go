@@ -111,6 +111,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"events webhook list":   "",
 		"events webhook resume": "",
 		"history":               "",
+		"import":                "!" + file + " --to " + data + "-imported",
 		"load":                  "!" + file,
 		"mailbox add":           "M1 --ods A83008",
 		"mailbox list":          "",
