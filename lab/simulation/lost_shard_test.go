@@ -16,12 +16,14 @@ import (
 	"vertebra/bench/prescribing"
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
 // While a shard has no majority, the other patients' accesses reach their access records and their prescriptions are
 // released. Afterwards nothing is missing or repeated, although the node that served the requests has restarted.
 func TestLostShardIsContained(t *testing.T) {
+	testenv.RequireLong(t)
 	inWorld(t, plan{Seed: 1, Shape: shape{Nodes: 5, Shards: 5, Voters: 3, Centres: 1, Rest: 1}}, io.Discard, func(w *world) {
 		if err := w.await(time.Minute, checkHealthy); err != nil {
 			w.fatalf("%v", err)

@@ -14,6 +14,7 @@ import (
 	"vertebra/bench/people"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
+	"vertebra/lab/testenv"
 )
 
 // benchNode is a node with TLS, and the command lines that prepare and measure it.
@@ -83,6 +84,7 @@ func (n *benchNode) recordsOf(t *testing.T, indexes ...int) (records string) {
 }
 
 func TestBenchOnAStrictNode(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	n := startBenchNode(t, "strict")
 	n.command(t, cli.ExitUsage, "no such file", n.prepare+" --remove")

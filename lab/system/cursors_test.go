@@ -12,10 +12,12 @@ import (
 
 	"vertebra/api/client"
 	"vertebra/api/fhir"
+	"vertebra/lab/testenv"
 )
 
 // A sealed cursor from one node gives the same page on every node, after that node has restarted, and after a split.
 func TestCursorsOutliveNodesAndShards(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	p := startSandbox(t, builtBinary(t), 3, "--patients", "0", "--shards", "1")
 	first := netip.MustParseAddrPort(p.http)

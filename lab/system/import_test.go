@@ -273,6 +273,7 @@ func TestDevImportsPatients(t *testing.T) {
 }
 
 func TestBenchImportsPatients(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	out, err := exec.Command(builtBinary(t), "bench", "run", "--import", "--nodes", "1", "--shards", "1", "--people", "50",
 		"--clients", "1", "--warm-up", "0s", "--measure", "200ms", "--turns", "1").CombinedOutput()

@@ -15,6 +15,7 @@ import (
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/node"
+	"vertebra/lab/testenv"
 )
 
 // untidyProfile breaks the rule white-space.
@@ -48,6 +49,7 @@ func withUntidyWrites(t *testing.T, text string) gjson.Result {
 // TestOverrideHoldsForEveryWrite sends the documented examples with a fault of form in each validated write. The write
 // must be rejected and counted, and must succeed once an operator has overridden the rule for the sender.
 func TestOverrideHoldsForEveryWrite(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	s := exampleSandbox{process: startProcess(t, builtBinary(t), "dev", "--patients", "10")}
 	run := func(want int, args ...string) string {
