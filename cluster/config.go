@@ -174,6 +174,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.CacheBytes = defaultCacheBytes
 	}
 	c.RaftLimits.NodeCacheBytes = int(min(max(c.CacheBytes/4, 32<<20), 1<<30))
+	c.RaftLimits.NodeLogBytes = cmp.Or(c.RaftLimits.NodeLogBytes, defaultLogBytes)
 	if c.CopyBytesPerSecond == 0 {
 		c.CopyBytesPerSecond = defaultCopyBytesPerSecond
 	}
@@ -182,6 +183,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	return c, nil
 }
+
+// defaultLogBytes is the size of the raft logs that a node's groups share.
+const defaultLogBytes = 336 << 20
 
 // jobs returns the configuration of the shards' background jobs.
 func (c Config) jobs() jobs.Config {

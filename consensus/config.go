@@ -125,6 +125,7 @@ type Limits struct {
 	CacheEntries    int           // recent entries kept in memory; 1024
 	CacheBytes      int           // size of that cache; 8 MiB
 	NodeCacheBytes  int           // if set, the size of those caches in all groups of a node; see ForGroups
+	NodeLogBytes    uint64        // if set, the size of the logs of all groups of a node; see ForGroups
 	SnapshotEntries uint64        // entries after which the log is compacted; 16384
 	SnapshotBytes   uint64        // bytes after which the log is compacted; 256 MiB
 	TrailingEntries uint64        // entries kept for slow followers after compaction; 4096
@@ -143,10 +144,21 @@ const (
 	minCacheBytes     = 128 << 10
 )
 
-// ForGroups returns the limits for one of n groups that share NodeCacheBytes.
+// The default and the smallest values of Limits.SnapshotBytes and TrailingBytes. Each compaction of a log flushes the
+// state of all groups, so a smaller log would cost more disk writes than the space is worth.
+const (
+	defaultSnapshotBytes, minSnapshotBytes = 256 << 20, 16 << 20
+	defaultTrailingBytes, minTrailingBytes = 64 << 20, 8 << 20
+)
+
+// ForGroups returns the limits for one of n groups that share NodeCacheBytes and NodeLogBytes.
 func (l Limits) ForGroups(n int) Limits {
 	if l.NodeCacheBytes > 0 {
 		setDefault(&l.CacheBytes, min(max(l.NodeCacheBytes/max(n, 1), minCacheBytes), defaultCacheBytes))
+	}
+	if share := l.NodeLogBytes / uint64(max(n, 1)); l.NodeLogBytes > 0 {
+		setDefault(&l.SnapshotBytes, min(max(share/2, minSnapshotBytes), defaultSnapshotBytes))
+		setDefault(&l.TrailingBytes, min(max(share/2, minTrailingBytes), defaultTrailingBytes))
 	}
 	return l
 }
@@ -229,9 +241,9 @@ func (c Config) withDefaults() Config {
 	setDefault(&l.CacheEntries, 1024)
 	setDefault(&l.CacheBytes, defaultCacheBytes)
 	setDefault(&l.SnapshotEntries, 16384)
-	setDefault(&l.SnapshotBytes, 256<<20)
+	setDefault(&l.SnapshotBytes, defaultSnapshotBytes)
 	setDefault(&l.TrailingEntries, 4096)
-	setDefault(&l.TrailingBytes, 64<<20)
+	setDefault(&l.TrailingBytes, defaultTrailingBytes)
 	setDefault(&l.RetainedEntries, 1<<18)
 	setDefault(&l.RetainedBytes, 512<<20)
 	setDefault(&l.UnappliedBytes, 16<<20)

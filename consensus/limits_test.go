@@ -9,3 +9,16 @@ func TestGroupsShareTheLogCache(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsShareTheLogSpace(t *testing.T) {
+	for groups, want := range map[int][2]uint64{
+		1:  {defaultSnapshotBytes, defaultTrailingBytes},
+		16: {32 << 20, 32 << 20},
+		96: {minSnapshotBytes, minTrailingBytes},
+	} {
+		l := Limits{NodeLogBytes: 1 << 30}.ForGroups(groups)
+		if got := [2]uint64{l.SnapshotBytes, l.TrailingBytes}; got != want {
+			t.Errorf("each of %d groups is compacted after, and keeps, %v bytes; want %v", groups, got, want)
+		}
+	}
+}
