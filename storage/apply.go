@@ -74,8 +74,10 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 		s.store.merging.RLock()
 		defer s.store.merging.RUnlock()
 	}
+	s.applying.acquire()
+	defer s.applying.release()
 	a := &applier{
-		shard: s, indexed: isMaintenance(entries[0].Commands),
+		shard: s, indexed: isMaintenance(entries[0].Commands), hasDirectory: s.store.directory.complete.Load() != nil,
 		heads: make(map[string]*head), outcomes: make(map[string]outcomeAt),
 		next: shardMeta{
 			Bounds: *s.Bounds(), index: s.AppliedIndex(), term: s.AppliedTerm(),
@@ -129,6 +131,8 @@ type applier struct {
 	wiped   bool // cached heads are invalid
 	it      *pebble.Iterator
 	tables  *pebble.Iterator // skips the memtables
+	// hasDirectory means that the store's directory of postings was enabled when the batch began.
+	hasDirectory bool
 
 	next     shardMeta
 	child    *shardMeta       // shard created by a split in this batch

@@ -152,13 +152,18 @@ func (a *applier) writePostings(k record.Key, before []record.Posting, d documen
 	for _, p := range d.postings {
 		a.shard.gaps.applyPosting(a.shard.id, p, k, a.next.index)
 		var cover []byte
+		existed := compared && containsPosting(before, p)
 		switch {
 		case p.Covers:
 			cover = a.value
-		case compared && containsPosting(before, p):
+		case existed:
 			continue
 		}
-		if err := a.setPosting(k, p, cover); err != nil {
+		err := a.setPosting(k, p, cover)
+		if err == nil && !existed {
+			err = a.addToDirectory(k, p)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -64,6 +64,10 @@ const (
 	ProblemPostingCover Problem = "covering posting has a stale search document"
 	// ProblemPostingDead is a posting that no retained version of its record lists.
 	ProblemPostingDead Problem = "orphaned posting"
+	// ProblemDirectoryMissing is a posting that the directory of postings lacks, so that searches may miss its record.
+	ProblemDirectoryMissing Problem = "posting missing from the directory"
+	// ProblemDirectorySurplus is a key in the directory of postings whose posting does not exist.
+	ProblemDirectorySurplus Problem = "orphaned key in the directory"
 	// ProblemOutcome is an expiry marker whose outcome is missing.
 	ProblemOutcome Problem = "expiry without an outcome"
 	// ProblemLogGap is a gap in a log.
@@ -83,6 +87,7 @@ type CheckReport struct {
 //
 //   - all keys and values can be decoded;
 //   - records match their search documents, and documents match the stored postings;
+//   - the directory of postings matches them, where it claims to be complete;
 //   - nothing is newer than the applied index;
 //   - each log has no gaps and connects to the state of the shard with the same ID.
 //
@@ -144,6 +149,7 @@ func (c *checker) addFinding(p Problem, k record.Key, index uint64) {
 func (c *checker) shards() error {
 	c.applied = make(map[ShardID]uint64)
 	var at []span
+	var owners []slotOwner
 	for kv, err := range scan(c.db, within([]byte{spaceState})) {
 		if err != nil {
 			return err
@@ -156,7 +162,7 @@ func (c *checker) shards() error {
 		c.shard, c.meta = shardOfState(kv.key), kept
 		c.applied[c.shard] = kept.index
 		c.report.Shards++
-		at = append(at, slotSpan(kept.Low, kept.High))
+		at, owners = append(at, slotSpan(kept.Low, kept.High)), append(owners, slotOwner{c.shard, kept.Bounds})
 		if err := c.oneShard(); err != nil {
 			return err
 		}
@@ -175,7 +181,7 @@ func (c *checker) shards() error {
 		}
 		between.low = s.high
 	}
-	return nil
+	return c.directory(owners)
 }
 
 func (c *checker) oneShard() (err error) {

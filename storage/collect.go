@@ -1,11 +1,8 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2"
 
 	"vertebra/storage/record"
 )
@@ -22,14 +19,12 @@ const (
 //
 // Apply writes a garbage marker for every version that it replaces, in log order, so the cost of collection is
 // proportional to the amount of garbage rather than to the size of the shard.
-func (a *applier) collect(floor uint64) error {
+func (a *applier) collect(floor uint64) (err error) {
 	if a.next.Folding() {
 		return nil
 	}
 	a.shard.releaseAbsorbed()
-	if err := a.closeIterator(); err != nil { // it would still see the dropped keys
-		return err
-	}
+	defer func() { err = errors.Join(err, a.closeIterator()) }() // it would still see the last dropped keys
 	a.next.floor = max(a.next.floor, min(floor, a.next.index))
 	left := collectSteps
 	for kv, err := range scan(a.reader, a.shard.garbageSpan(a.next.floor)) {
@@ -81,38 +76,40 @@ func (a *applier) drop(g garbage, at uint64, left *int) error {
 	return a.dropVersion(g.key, at, 0, left)
 }
 
-// upTo returns the index of the newest version of a record at or below an index; 0 when there
-// is none.
+// upTo returns the index of the newest version of a record at or below an index; 0 when there is none.
 func (a *applier) upTo(k record.Key, index uint64) (at uint64, err error) {
-	prefix := appendRecord(nil, k)
-	s := within(prefix)
-	s.low = appendVersion(slices.Clone(prefix), index)
-	for kv, err := range scan(a.reader, s) {
-		if err != nil {
-			return 0, err
-		}
-		return versionOf(kv.key), nil
+	_, at, err = a.versionUpTo(k, index)
+	return at, err
+}
+
+// versionUpTo is like upTo, and also returns the version's value, which is valid until the next call. All calls share
+// one iterator, which uses the Bloom filters and keeps its blocks, because consecutive garbage is often adjacent.
+func (a *applier) versionUpTo(k record.Key, index uint64) (value []byte, at uint64, err error) {
+	it, err := a.iterator()
+	if err != nil {
+		return nil, 0, err
 	}
-	return 0, nil
+	it.SetOptions(pointReads()) // makes it see the batch's latest deletions
+	if !it.SeekPrefixGE(appendVersion(appendRecord(nil, k), index)) {
+		return nil, 0, it.Error()
+	}
+	value, err = it.ValueAndErr()
+	return value, versionOf(it.Key()), err
 }
 
 // dropVersion removes one version. It also removes the version's search document, and the postings that no other
 // document lists, unless the next version or a retained older one shares the document. next is the index of the
 // replacing version, or 0 if no later version can share it.
 func (a *applier) dropVersion(k record.Key, index, next uint64, left *int) error {
-	key := appendVersion(appendRecord(nil, k), index)
-	value, closer, err := a.reader.Get(key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil // a deletion already removed with the version that it hid
-	}
-	if err != nil {
+	value, found, err := a.versionUpTo(k, index)
+	if err != nil || found != index { // a deletion may have been removed with the version that it hid
 		return err
 	}
 	h, _, _, err := cutVersionValue(value)
-	if err := errors.Join(err, closer.Close()); err != nil {
+	if err != nil {
 		return err
 	}
-	if err := a.batch.Delete(key, nil); err != nil {
+	if err := a.batch.Delete(appendVersion(appendRecord(nil, k), index), nil); err != nil {
 		return err
 	}
 	if h.flags&(flagDocument|flagNoDocument) == 0 {
@@ -143,16 +140,13 @@ func (a *applier) dropVersion(k record.Key, index, next uint64, left *int) error
 // documents once they account for every posting, usually after the first.
 func (a *applier) dropPostings(k record.Key, index uint64, left *int) error {
 	document := appendRecord(nil, documentKey(k))
-	value, closer, err := a.reader.Get(appendVersion(bytes.Clone(document), index))
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil
-	}
-	if err != nil {
+	value, found, err := a.versionUpTo(documentKey(k), index)
+	if err != nil || found != index {
 		return err
 	}
 	d, err := cutDocumentValue(value)
 	gone := clonedPostings(d.postings)
-	if err := errors.Join(err, closer.Close()); err != nil || len(gone) == 0 {
+	if err != nil || len(gone) == 0 {
 		return err
 	}
 	for kv, err := range scan(a.reader, within(document)) {
@@ -172,7 +166,8 @@ func (a *applier) dropPostings(k record.Key, index uint64, left *int) error {
 		}
 	}
 	for _, p := range gone {
-		if err := a.delete(k.Subject, appendPosting(nil, a.shard.id, p, k)); err != nil {
+		err := errors.Join(a.delete(k.Subject, appendPosting(nil, a.shard.id, p, k)), a.removeFromDirectory(k, p))
+		if err != nil {
 			return err
 		}
 	}

@@ -80,14 +80,11 @@ func (s *Store) dropState(log *Log, id ShardID) error {
 	} else if empty, err := s.empty(spans); err != nil || empty {
 		return errors.Join(err, s.fs.RemoveAll(s.importDir(id)), s.logs.Delete(log.key(logDropped), s.logSync))
 	}
-	batch := s.state.NewBatch()
-	defer batch.Close()
-	for _, r := range spans {
-		if err := batch.DeleteRange(r.low, r.high, nil); err != nil {
-			return err
-		}
+	var slots slotSet
+	if found {
+		slots = slotRange(kept.Low, kept.High)
 	}
-	if err := batch.Commit(pebble.NoSync); err != nil {
+	if err := s.deleteState(spans, slots); err != nil {
 		return err
 	}
 	s.reads.forget()
@@ -96,6 +93,25 @@ func (s *Store) dropState(log *Log, id ShardID) error {
 		return err
 	}
 	return s.logs.Delete(log.key(logDropped), s.logSync)
+}
+
+// deleteState deletes the spans of a shard that has the given slots.
+func (s *Store) deleteState(spans []span, slots slotSet) error {
+	s.directory.lock.acquire()
+	defer s.directory.lock.release()
+	batch := s.state.NewBatch()
+	defer batch.Close()
+	for _, r := range spans {
+		if err := batch.DeleteRange(r.low, r.high, nil); err != nil {
+			return err
+		}
+	}
+	if complete := s.directory.invalidate(slots); complete != nil {
+		if err := batch.Set(completeSlotsKey(), complete, nil); err != nil {
+			return err
+		}
+	}
+	return batch.Commit(pebble.NoSync)
 }
 
 // empty reports whether the spans contain no keys. It lets dropState skip a flush, which would dominate the cost of

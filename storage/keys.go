@@ -16,6 +16,7 @@ import (
 //
 //	d slot table subject rest ^index              record version
 //	p shard field value slot subject table rest   posting
+//	o field value slot subject table rest         node-local copy of a posting; see directory
 //	s shard                                       shard metadata
 //	l shard name                                  node-local value
 //	q shard index ordinal                         index queue entry
@@ -37,6 +38,8 @@ const (
 	spaceExpiry  = 'x'
 	spaceEvent   = 'e'
 	spaceMeta    = 'm'
+	// spaceDirectory directly precedes spacePosting, so that one iterator can cover both.
+	spaceDirectory = 'o'
 )
 
 const (
@@ -284,6 +287,36 @@ func cutPostingOwner(b []byte) (record.Key, error) {
 	return record.Key{Subject: record.Subject(subject), Table: table, Rest: string(rest)}, nil
 }
 
+// completeSlotsKey returns the key of the slots that the directory of postings covers.
+func completeSlotsKey() []byte { return append([]byte{spaceMeta}, "directory"...) }
+
+func appendDirectoryField(b []byte, field uint16) []byte {
+	return binary.BigEndian.AppendUint16(append(b, spaceDirectory), field)
+}
+
+func appendDirectoryKey(b []byte, p record.Posting, k record.Key) []byte {
+	return appendPostingOwner(appendPart(appendDirectoryField(b, p.Field), p.Value), k)
+}
+
+// appendDirectoryKeyOf appends the directory's key for a posting's key.
+func appendDirectoryKeyOf(b, posting []byte) []byte {
+	return append(append(b, spaceDirectory), posting[1+2:]...)
+}
+
+// postingOfDirectoryKey is the inverse of appendDirectoryKeyOf.
+func postingOfDirectoryKey(shard ShardID, key []byte) []byte {
+	return append(appendSpace(nil, spacePosting, shard), key[1:]...)
+}
+
+func slotOfDirectoryKey(key []byte) (record.Slot, error) {
+	value := key[min(1+2, len(key)):]
+	end := partEnd(value)
+	if end < 0 || len(value) < end+2 || binary.BigEndian.Uint16(value[end:]) > uint16(record.ControlSlot) {
+		return 0, errKey
+	}
+	return record.Slot(binary.BigEndian.Uint16(value[end:])), nil
+}
+
 // appendSpace appends the prefix of a per-shard key space.
 func appendSpace(b []byte, space byte, shard ShardID) []byte {
 	return binary.BigEndian.AppendUint16(append(b, space), uint16(shard))
@@ -338,7 +371,18 @@ func indexSpan(space byte, shard ShardID, from, to uint64) span {
 
 // valueSpan returns the span of a field's postings with low <= value < high. A nil bound is unlimited.
 func valueSpan(shard ShardID, field uint16, low, high []byte) span {
-	prefix := appendField(nil, shard, field)
+	return valuesBetween(appendField(nil, shard, field), low, high)
+}
+
+// directorySpan is like valueSpan for the directory of postings.
+func directorySpan(field uint16, low, high []byte) span {
+	return valuesBetween(appendDirectoryField(nil, field), low, high)
+}
+
+// groupPostings returns the span of the directory and the postings of all shards.
+func groupPostings() span { return span{low: []byte{spaceDirectory}, high: []byte{spacePosting + 1}} }
+
+func valuesBetween(prefix, low, high []byte) span {
 	s := within(prefix)
 	if low != nil {
 		s.low = appendEscaped(bytes.Clone(prefix), low)

@@ -220,7 +220,7 @@ func (w world) toWrite() record.Key {
 
 func (w world) posting() record.Posting {
 	return record.Posting{
-		Field:  rapid.Uint16Range(1, 2).Draw(w.T, "field"),
+		Field:  rapid.SampledFrom([]uint16{1, record.FieldNameAndBirth}).Draw(w.T, "field"),
 		Value:  []byte(rapid.SampledFrom([]string{"x", "x\x00", "xy", "y"}).Draw(w.T, "value")),
 		Covers: rapid.Bool().Draw(w.T, "covers"),
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"reflect"
 
 	"vertebra/storage/record"
@@ -31,7 +32,16 @@ func openReplica(t failer, fs *CrashableFS) *replica {
 	if err != nil {
 		t.Fatal(err)
 	}
+	completeDirectory(t, s)
 	return &replica{fs: fs, store: s, shard: shard}
+}
+
+// completeDirectory enables and repairs a store's directory of postings, which every check then verifies.
+func completeDirectory(t failer, s *Store) {
+	t.Helper()
+	if err := errors.Join(s.EnableDirectory(), s.RepairDirectory(func() error { return nil })); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func (r *replica) close(t failer) {

@@ -20,6 +20,8 @@ type Shard struct {
 	db     *pebble.DB
 	id     ShardID
 	bounds atomic.Pointer[Bounds]
+	// applying is held while a batch is built and committed. It is acquired after Store.merging and before Store.mu.
+	applying channelLock
 
 	applied, term, floor, durable atomic.Uint64
 	time                          atomic.Int64

@@ -203,6 +203,8 @@ func (i *Importer) Commit(notes map[string][]byte) (*Shard, error) {
 	if err := i.store.admits(&i.manifest); err != nil {
 		return nil, err
 	}
+	i.store.directory.lock.acquire()
+	defer i.store.directory.lock.release()
 	tables, err := i.tables(notes)
 	if err != nil {
 		return nil, fmt.Errorf("storage: import: %w", noSpace(err))
@@ -232,7 +234,7 @@ func (m *Manifest) shardMeta() shardMeta {
 
 // tables returns the files to ingest: the parts, plus sstables that replace the node-local keys and delete ranges that
 // the shard no longer owns. The parts are passed as hard links, because ingestion removes its inputs before it is
-// durable.
+// durable. The caller must hold the directory's lock until the files are ingested.
 func (i *Importer) tables(notes map[string][]byte) (paths []string, err error) {
 	fs := i.store.fs
 	for n := range i.have {
@@ -245,15 +247,26 @@ func (i *Importer) tables(notes map[string][]byte) (paths []string, err error) {
 		}
 		paths = append(paths, path)
 	}
-	kept, _, err := i.store.readShardMeta(i.manifest.Shard)
+	kept, found, err := i.store.readShardMeta(i.manifest.Shard)
 	if err != nil {
 		return nil, err
 	}
-	for n, own := range append(localSpans(i.manifest.Shard), kept.releasedSpans(&i.manifest.Bounds)...) {
+	values, slots := map[string][]byte{}, slotRange(i.manifest.Low, i.manifest.High)
+	for name, value := range notes {
+		values[string(appendSpace(nil, spaceLocal, i.manifest.Shard))+name] = value
+	}
+	if found {
+		slots = slots.union(slotRange(kept.Low, kept.High))
+	}
+	spans := append(localSpans(i.manifest.Shard), kept.releasedSpans(&i.manifest.Bounds)...)
+	if complete := i.store.directory.invalidate(slots); complete != nil {
+		spans, values[string(completeSlotsKey())] = append(spans, within(completeSlotsKey())), complete
+	}
+	for n, own := range spans {
 		w := newTableWriter(i.store, own)
-		if n == 0 {
-			for _, name := range slices.Sorted(maps.Keys(notes)) {
-				w.set(append(appendSpace(nil, spaceLocal, i.manifest.Shard), name...), notes[name])
+		for _, key := range slices.Sorted(maps.Keys(values)) {
+			if string(own.low) <= key && key < string(own.high) {
+				w.set([]byte(key), values[key])
 			}
 		}
 		table, err := w.close() // also reports errors from set

@@ -119,7 +119,7 @@ func sharedContents(t failer, r *replica) map[string]string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if space := kv.key[0]; space != spaceQueue && space != spaceMeta && space != spaceLocal {
+		if space := kv.key[0]; space != spaceQueue && space != spaceMeta && space != spaceLocal && space != spaceDirectory {
 			all[string(kv.key)] = string(kv.value)
 		}
 	}

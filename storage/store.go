@@ -116,6 +116,7 @@ type Store struct {
 	sketches    *sketchCache
 	gaps        gaps
 	stalls      *stalls
+	directory   directory
 
 	// merging is write-locked while a shard is absorbed, and read-locked by operations that may write a frozen shard:
 	// apply, import and drop. It is acquired before mu.
@@ -177,6 +178,7 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		reads:    &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
 		sketches: newSketchCache(int(o.CacheBytes / 4)),
 	}
+	s.directory.lock = newChannelLock()
 	paced.state.Store(state)
 	s.tables.EnsureDefaults()
 	s.logTables.EnsureDefaults()
@@ -265,8 +267,9 @@ func (s *Store) recover() error {
 	if err != nil {
 		return fmt.Errorf("storage: %w", err)
 	}
-	if s.readOnly {
-		return nil
+	complete, err := readCompleteSlots(s.state)
+	if s.directory.complete.Store(complete); s.readOnly || err != nil {
+		return err
 	}
 	groups, err := groupsIn(s.logs)
 	if err != nil {
@@ -395,7 +398,7 @@ func (s *Store) checkSlotsFree(id ShardID, low, high record.Slot) error {
 
 // add registers an open shard. The caller must hold s.mu.
 func (s *Store) add(id ShardID, kept shardMeta) *Shard {
-	shard := &Shard{store: s, db: s.state, id: id}
+	shard := &Shard{store: s, db: s.state, id: id, applying: newChannelLock()}
 	s.reads.markAllWritten(shard, kept.index)
 	shard.publish(kept)
 	s.shards[id] = shard

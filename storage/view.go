@@ -17,16 +17,15 @@ type View struct {
 	shard  *Shard
 	bounds *Bounds // read before the iterator was created
 	at     uint64
-	epoch  uint64           // read cache epoch when the view was opened
-	it     *pebble.Iterator // created lazily; see LazyView
-	spare  *pebble.Iterator // reusable postings iterator; nil while in use
-	gaps   gapList          // the shard's postingGaps when the view was opened
-	key    []byte           // scratch
+	epoch  uint64  // read cache epoch when the view was opened
+	gaps   gapList // the shard's postingGaps when the view was opened
+	key    []byte  // scratch
+	// iterators points to own, which is opened lazily (see LazyView), or to those of a [ViewGroup].
+	*iterators
+	own iterators
 	// outgrown is set if a merge occurred between reading bounds and creating the iterator. Records are still readable,
 	// but postings may have moved.
 	outgrown bool
-	// sketchClock is the sketch cache's clock just before the iterator was created.
-	sketchClock uint64
 }
 
 // View opens a view of the shard at a log index. The caller must close it. View returns [ErrNotApplied] if the index
@@ -67,6 +66,7 @@ func (s *Shard) LazyView(at uint64) (*View, error) {
 	}
 	v := s.store.views.Get().(*View)
 	v.shard, v.bounds, v.at, v.epoch, v.gaps = s, s.Bounds(), at, epoch, s.gaps.load()
+	v.iterators = &v.own
 	if v.bounds.PendingChild == 0 {
 		return v, nil
 	}
@@ -101,23 +101,25 @@ func (v *View) open() error {
 	if v.it != nil {
 		return nil
 	}
-	v.sketchClock = v.shard.store.sketches.clock.Load()
-	it, err := v.shard.db.NewIter(pointReads())
-	if err != nil {
-		return fmt.Errorf("storage: view: %w", err)
-	}
-	// Check after creating the iterator, because apply raises the floor before it commits a collection.
-	now := v.shard.Bounds()
-	if err = v.shard.checkReadable(v.at); err == nil && now.High < v.bounds.High {
-		err = errReshaped
-	}
-	v.outgrown = now.Generation != v.bounds.Generation || now.MergeTarget != v.bounds.MergeTarget
-	if err != nil {
-		it.Close() // nothing was read through it
+	if err := v.own.open(v.shard.store); err != nil {
 		return err
 	}
-	v.it = it
-	return nil
+	err := v.checkOpened()
+	if err != nil {
+		v.own.close()
+	}
+	return err
+}
+
+// checkOpened returns an error if the view's iterator may lack data that the view needs. It must be called after the
+// iterator is created, because apply raises the floor before it commits a collection.
+func (v *View) checkOpened() error {
+	now := v.shard.Bounds()
+	v.outgrown = now.Generation != v.bounds.Generation || now.MergeTarget != v.bounds.MergeTarget
+	if err := v.shard.checkReadable(v.at); err != nil || now.High >= v.bounds.High {
+		return err
+	}
+	return errReshaped
 }
 
 // Close returns the view to a pool. A second call is harmless only if the view has not been reused.
@@ -125,16 +127,9 @@ func (v *View) Close() {
 	if v.shard == nil {
 		return
 	}
-	if v.it != nil {
-		v.it.Close() // reads have already reported any error
-		v.it = nil
-	}
-	if v.spare != nil {
-		v.spare.Close()
-		v.spare = nil
-	}
+	v.own.close()
 	store := v.shard.store
-	v.shard = nil
+	v.shard, v.iterators = nil, &v.own
 	store.views.Put(v)
 	store.readers.leave()
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"iter"
 
@@ -61,7 +60,7 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 		return
 	}
 	defer v.returnPostingIterator(it)
-	for ok := it.SeekGE(s.low); ok && bytes.Compare(it.Key(), s.high) < 0; ok = it.Next() {
+	for at := it.SeekGEWithLimit(s.low, s.high); isBelow(it, at, s.high); at = it.NextWithLimit(s.high) {
 		if !v.yieldPosting(it, yield) {
 			return
 		}
@@ -71,12 +70,15 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 	}
 }
 
-// takePostingIterator returns an iterator over the shard's postings. The view reuses one, because a search may scan a
+// takePostingIterator returns an iterator that covers the shard's postings. The view reuses one, because a search may scan a
 // dozen mostly empty spans and opening an iterator for each is expensive. A nested scan gets its own iterator.
 func (v *View) takePostingIterator() (*pebble.Iterator, error) {
 	if it := v.spare; it != nil {
 		v.spare = nil
 		return it, nil
+	}
+	if v.iterators != &v.own {
+		return v.clone(groupPostings())
 	}
 	return v.clone(spaceSpan(spacePosting, v.shard.id))
 }

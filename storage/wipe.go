@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 
 	"vertebra/storage/record"
@@ -27,7 +28,7 @@ func (a *applier) wipe(keep []record.Table) error {
 	if err != nil {
 		return err
 	}
-	if err := a.wipeSpaces(keep); err != nil {
+	if err := errors.Join(a.wipeDirectory(), a.wipeSpaces(keep)); err != nil {
 		return err
 	}
 	for k := range a.heads {
@@ -148,7 +149,7 @@ func (a *applier) restore(b keptDocument) error {
 		if b.newest && p.Covers {
 			cover = d.appendCover(nil, b.index)
 		}
-		if err := a.setPosting(b.key, p, cover); err != nil {
+		if err := errors.Join(a.setPosting(b.key, p, cover), a.addToDirectory(b.key, p)); err != nil {
 			return err
 		}
 	}

@@ -1,0 +1,18 @@
+package record
+
+// These posting fields list patients by the start of a current or past family name, the birth date and the whole name.
+// They serve a search by name and birth date, which has candidates in only a few shards. The numbers are stored on disk.
+const (
+	FieldNameAndBirth     uint16 = 3
+	FieldPastNameAndBirth uint16 = 4
+)
+
+// DirectoryFields returns the posting fields that a store also lists in its directory of postings, in ascending order.
+// Each costs a key for every posting. A stored directory does not record its fields, so a release that adds one must
+// fill the directory again.
+func DirectoryFields() [2]uint16 { return [...]uint16{FieldNameAndBirth, FieldPastNameAndBirth} }
+
+// InDirectory reports whether a field is one of [DirectoryFields].
+func InDirectory(field uint16) bool {
+	return field == FieldNameAndBirth || field == FieldPastNameAndBirth
+}
