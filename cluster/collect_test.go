@@ -86,6 +86,31 @@ func TestCollectionRunsInSmallSteps(t *testing.T) {
 	})
 }
 
+// A long backlog is collected in steps of at most two of its entries.
+func TestCollectionOfABacklogKeepsSmallSteps(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		const entries, perEntry = 160, 250
+		n := StartNode(t, NodeConfig(t.TempDir()))
+		defer CloseNode(t, n)
+		for version := range uint64(entries + 1) {
+			Update(t, n, "s", record.RequestID{}, func(record.Reader) (m record.Mutation, err error) {
+				for i := range perEntry {
+					key := record.Key{Subject: "s", Table: Letters, Rest: fmt.Sprint(i)}
+					m.Writes = append(m.Writes, record.Write{Key: key, Version: version + 1})
+				}
+				return m, nil
+			})
+		}
+		r := n.Table().ShardOf("s").Local()
+		floor := r.Visible.Load()
+		NoError(t, jobs.Of(r).Collect(t.Context(), floor))
+		left, err := r.State.Collectable()
+		if steps := r.Visible.Load() - floor; steps < entries/2 || r.State.Floor() != floor || left || err != nil {
+			t.Errorf("%d steps to the floor %d of %d; some are left: %v, %v", steps, r.State.Floor(), floor, left, err)
+		}
+	})
+}
+
 // droppedView is a view whose replica has since been removed.
 type droppedView struct{ shard.StateReader }
 

@@ -17,9 +17,11 @@ const (
 	// collectAfter is how long a superseded version stays readable, for paged searches and clients that hold a
 	// position.
 	collectAfter = time.Minute
-	// Collection starts with steps of firstStep versions and grows each by a sixteenth, so that it outpaces any write
-	// rate. At lastStep it stops pausing.
-	firstStep, lastStep = 64, 1024
+	// Collection starts with steps of firstStep versions and grows each by a sixteenth, up to pacedStep.
+	firstStep, pacedStep = 64, 256
+	// A collection that has lasted for hurryAfter stops pausing and takes steps of hurriedStep, so that it outpaces any
+	// write rate.
+	hurryAfter, hurriedStep = 5 * time.Minute, 1024
 	// After each step, collection pauses for stepRest times the step's duration, up to mostStepRest.
 	stepRest, mostStepRest = 3, 100 * time.Millisecond
 	// versionCost estimates the CPU time to collect one version.
@@ -111,47 +113,53 @@ func (a *Supervisor) kept(ctx context.Context, r *shard.Replica) (uint64, error)
 }
 
 // Collect removes obsolete versions up to floor, and does nothing if floor is 0. It works in small steps with pauses,
-// because a step delays reads on all replicas at once, by about 50 ms per thousand versions.
+// because a step delays reads on all replicas at once.
+//
+// A step is one command. It raises the floor past a few more versions, unless the last step has left some below the
+// floor, as it does if one entry replaced more than a command removes.
 func (j *jobs) Collect(ctx context.Context, floor uint64) error {
-	for versions := firstStep; versions < lastStep && floor > 0; versions += versions / 16 {
-		began := j.Replica.Clock.Base.Now()
-		step, err := j.Replica.State.FloorAfter(versions, floor)
-		if err != nil {
-			return err
+	r, clock := j.Replica, j.Replica.Clock.Base
+	hurryAt := clock.Now().Add(hurryAfter)
+	for versions, left := firstStep, false; floor > 0; versions = min(versions+versions/16, pacedStep) {
+		began, step := clock.Now(), min(r.State.Floor(), floor)
+		hurried := began.After(hurryAt)
+		if hurried {
+			versions = hurriedStep
 		}
-		if step == floor || step <= j.Replica.State.Floor() {
-			break
+		var err error
+		if !left {
+			if step, err = r.State.FloorAfter(versions, floor); err != nil {
+				return err
+			}
 		}
-		if err := j.collectUpTo(ctx, step); err != nil {
-			return err
+		collected, err := r.Shard.Propose(ctx, record.Command{Kind: record.KindCollect, Floor: step}, shard.Turn{})
+		if err != nil || r.Visible.Load() < collected.Index {
+			return err // if leadership has moved, the local state is stale and the new leader continues
 		}
-		// The rest leaves the shard's apply loop to clients' writes, however many cores the share has.
-		rested := j.Replica.Clock.Base.After(min(stepRest*j.Replica.Clock.Base.Now().Sub(began), mostStepRest))
-		if err := j.Replica.Host.Workers.Scheduler.Spend(ctx, background.Collection, time.Duration(versions)*versionCost); err != nil {
-			return err
+		if left, err = r.State.Collectable(); err != nil || !left && (step == floor || r.State.Floor() < step) {
+			return err // the floor stays below the step while a merge suspends collection
 		}
-		select {
-		case <-rested:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-	return j.collectUpTo(ctx, floor)
-}
-
-// collectUpTo proposes collection commands, each of which does bounded work, until floor is reached.
-func (j *jobs) collectUpTo(ctx context.Context, floor uint64) error {
-	for floor > 0 {
-		collected, err := j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindCollect, Floor: floor}, shard.Turn{})
-		if err != nil {
-			return err
-		}
-		if j.Replica.Visible.Load() < collected.Index {
-			return nil // leadership has moved and the local state is stale; the new leader continues
-		}
-		if more, err := j.Replica.State.Collectable(); !more || err != nil {
-			return err
+		if !hurried {
+			if err := j.rest(ctx, versions, clock.Now().Sub(began)); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+// rest pays for a step of collection, and leaves the shard's apply loop to clients' writes for a while, however many
+// cores the share has.
+func (j *jobs) rest(ctx context.Context, versions int, took time.Duration) error {
+	rested := j.Replica.Clock.Base.After(min(stepRest*took, mostStepRest))
+	err := j.Replica.Host.Workers.Scheduler.Spend(ctx, background.Collection, time.Duration(versions)*versionCost)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-rested:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
