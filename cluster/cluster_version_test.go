@@ -201,7 +201,7 @@ func TestCoveringPostingsWaitForClusterVersion(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer state.Close()
-			for p, err := range state.Postings(1, nil, nil) {
+			for p, err := range state.Postings(record.FieldNameAndBirth, nil, nil) {
 				if covers := len(p.Document) > 0; err != nil || covers != c.covers {
 					t.Errorf("covers: %v, %v", covers, err)
 				}

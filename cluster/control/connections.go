@@ -176,6 +176,11 @@ func (w *Connections) CurrentTerm(ctx context.Context, group uint32, id, address
 	return w.Transport.CurrentTerm(ctx, group, id, address)
 }
 
+// CurrentTerms implements shard.Peers.
+func (w *Connections) CurrentTerms(ctx context.Context, groups []uint32, server string) ([]uint64, error) {
+	return w.Transport.CurrentTerms(ctx, groups, server)
+}
+
 // Spread implements shard.Peers.
 func (w *Connections) Spread(to raft.ServerID, v transport.VisibleIndex) error {
 	return w.Transport.SendVisible(to, v)

@@ -77,6 +77,8 @@ const (
 	VersionIdentity
 	// VersionChoice added the search for services, e-referrals and clinical audits.
 	VersionChoice
+	// VersionPostingDirectory makes each node keep a directory of its postings, which older releases would not update.
+	VersionPostingDirectory
 
-	VersionNewest = VersionChoice
+	VersionNewest = VersionPostingDirectory
 )

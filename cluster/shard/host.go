@@ -71,9 +71,10 @@ type Host struct {
 	// EarlierLeases reports whether a previous leader of a data shard may have granted leases that are still valid.
 	EarlierLeases func() bool
 
-	rounds roundBatcher
-	hedge  hedge
-	failed func(*Replica, error)
+	rounds    roundBatcher
+	refresher refresher
+	hedge     hedge
+	failed    func(*Replica, error)
 }
 
 // NewHost returns a host that has no stores or peers yet. Its background work runs in a child of ctx.
@@ -103,6 +104,7 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 	}
 	h.Workers = BackgroundWork{Scheduler: c.Scheduler, Indexer: newIndexer(h), Recalled: c.RecallIndex}
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
+	h.refresher = refresher{host: h}
 	h.hedge = hedge{host: h}
 	if c.AlwaysLease {
 		h.ReadLeases.Honour()
@@ -126,6 +128,8 @@ type BackgroundWork struct {
 // Peers is the transport to other nodes, which it identifies by raft server ID.
 type Peers interface {
 	consensus.TermPeers
+	// CurrentTerms is like CurrentTerm for several groups. The term is 0 for a group that the server lacks.
+	CurrentTerms(ctx context.Context, groups []uint32, server string) ([]uint64, error)
 	// Call sends an RPC. After an error, the peer may or may not have received it.
 	Call(ctx context.Context, server string, kind byte, req []byte) ([]byte, error)
 	// CallUnless is like Call, but stops waiting if the server is unresponsive and elsewhere reports that there is an

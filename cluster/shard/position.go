@@ -32,7 +32,7 @@ func (p Position) With(place LogPosition) Position {
 
 // withPlace is like Position.With, but modifies places. A search uses it to avoid a copy for every shard.
 func withPlace(places []LogPosition, place LogPosition) []LogPosition {
-	at, found := slices.BinarySearchFunc(places, place.Shard, func(q LogPosition, s ShardID) int { return int(q.Shard) - int(s) })
+	at, found := slices.BinarySearchFunc(places, place.Shard, compareShard)
 	switch {
 	case !found:
 		places = slices.Insert(places, at, place)
@@ -55,13 +55,13 @@ func (p Position) Join(q Position) Position {
 
 // Of returns the position in one shard. The index is 0 if p does not mention the shard.
 func (p Position) Of(shard ShardID) LogPosition {
-	for _, place := range p.places {
-		if place.Shard == shard {
-			return place
-		}
+	if at, found := slices.BinarySearchFunc(p.places, shard, compareShard); found {
+		return p.places[at]
 	}
 	return LogPosition{Shard: shard}
 }
+
+func compareShard(place LogPosition, shard ShardID) int { return int(place.Shard) - int(shard) }
 
 // IsZero reports whether p is empty.
 func (p Position) IsZero() bool { return len(p.places) == 0 }

@@ -118,24 +118,16 @@ func (l *lease) countRead(h *Host, now time.Time) {
 	}
 }
 
-// awaitRenewal follows a refresh that started at began. If that obtained a lease that would expire before the next
-// regular poll completes, it waits until renewal is due and returns true. This lets a distant replica keep its lease
-// between reads.
-func (l *lease) awaitRenewal(r *Replica, began time.Time) bool {
+// renewalDelay follows a refresh that started at began. It reports whether that obtained a lease that would expire
+// before the next regular poll completes, and if so when to renew it. This lets a distant replica keep its lease between
+// reads.
+func (l *lease) renewalDelay(r *Replica, began time.Time) (delay time.Duration, renews bool) {
 	held := l.held.Load()
 	if held == nil || held.Since.Before(began) {
-		return false
+		return 0, false
 	}
 	took := r.Clock.Base.Now().Sub(held.Since)
-	if RefreshInterval+took+leaseMargin < HolderLeaseDuration {
-		return false
-	}
-	select {
-	case <-r.Clock.Base.After(max(0, LeaseRenewalAge-took)):
-		return true
-	case <-r.Ctx.Done():
-		return false
-	}
+	return max(0, LeaseRenewalAge-took), RefreshInterval+took+leaseMargin >= HolderLeaseDuration
 }
 
 // leads reports whether this node still leads the term of its own lease, which the caller has found valid. Any newer

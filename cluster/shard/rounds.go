@@ -63,22 +63,34 @@ const (
 	roundFar          = 5 * time.Millisecond
 )
 
-// ask returns the server's report for a shard, from a round sent after the call began, and the time at which it was
-// sent. It optionally requests a read lease.
-func (q *roundBatcher) ask(ctx context.Context, server string, s *Shard, lease bool) (VisibleReport, time.Time, error) {
-	r := q.join(server, s, lease)
-	select {
-	case <-r.done:
-	case <-ctx.Done():
-		return VisibleReport{}, time.Time{}, ctx.Err()
+// ask returns the server's report for a shard, from a round sent after the call began. It optionally requests a read
+// lease.
+func (q *roundBatcher) ask(ctx context.Context, server string, s *Shard, lease bool) (VisibleReport, error) {
+	r := q.join(server, wantedReport{s, lease})
+	if err := r.await(ctx); err != nil {
+		return VisibleReport{}, err
 	}
-	if r.failure != nil {
-		return VisibleReport{}, time.Time{}, r.failure
-	}
-	return r.shards[s.ID], r.sent, nil
+	return r.shards[s.ID], nil
 }
 
-func (q *roundBatcher) join(server string, s *Shard, lease bool) *round {
+// await waits for the round's response. If it returns nil, shards holds the reports.
+func (r *round) await(ctx context.Context) error {
+	select {
+	case <-r.done:
+		return r.failure
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// wantedReport names a shard whose report a reader needs, and whether to request a read lease.
+type wantedReport struct {
+	shard *Shard
+	lease bool
+}
+
+// join adds shards to the next round to a server. That round has not been sent, so its reports are newer than the call.
+func (q *roundBatcher) join(server string, wanted ...wantedReport) *round {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	at := q.peers[server]
@@ -87,10 +99,13 @@ func (q *roundBatcher) join(server string, s *Shard, lease bool) *round {
 		q.peers[server] = at
 	}
 	if at.next == nil {
-		at.next = &round{table: s.table, shards: map[ShardID]VisibleReport{}, done: make(chan struct{})}
+		shards := make(map[ShardID]VisibleReport, len(wanted))
+		at.next = &round{table: wanted[0].shard.table, shards: shards, done: make(chan struct{})}
 	}
 	joined := at.next
-	joined.shards[s.ID] = VisibleReport{lease: lease || joined.shards[s.ID].lease}
+	for _, w := range wanted {
+		joined.shards[w.shard.ID] = VisibleReport{lease: w.lease || joined.shards[w.shard.ID].lease}
+	}
 	q.launch(at)
 	return joined
 }
@@ -250,11 +265,32 @@ func (r *Replica) catchUp(ctx context.Context, leader string) error {
 			return err
 		}
 	}
-	r.MarkFresh(sent)
-	if lease {
-		r.lease.hold(sent, 0)
-	}
+	r.noteReached(leaderIndex{visible, sent, lease})
 	return nil
+}
+
+// leaderIndex is a leader's confirmed visible index, with the time of the request and whether a lease was granted.
+type leaderIndex struct {
+	visible uint64
+	sent    time.Time
+	lease   bool
+}
+
+// reach waits until an announced index is visible locally, on a replica that has been checked for divergence.
+func (r *Replica) reach(ctx context.Context, at leaderIndex) error {
+	err := r.awaitLog(ctx, at.visible)
+	if err == nil {
+		r.noteReached(at)
+	}
+	return err
+}
+
+// noteReached records that the leader's index is visible locally.
+func (r *Replica) noteReached(at leaderIndex) {
+	r.MarkFresh(at.sent)
+	if at.lease {
+		r.lease.hold(at.sent, 0)
+	}
 }
 
 // confirmedVisible returns the leader's visible index after confirming its leadership, with the time of the request and
@@ -269,7 +305,7 @@ func (r *Replica) confirmedVisible(ctx context.Context, leader string) (visible 
 	members := r.Group().Membership.Members() // may be newer than voters
 	sent = r.Clock.Base.Now()
 	others := r.askTerms(ctx, voters, leader)
-	s, _, err := r.Host.rounds.ask(ctx, leader, r.Shard, r.wantsLease(sent))
+	s, err := r.Host.rounds.ask(ctx, leader, r.Shard, r.wantsLease(sent))
 	if errors.Is(err, errNoResponse) {
 		return 0, sent, false, err
 	}
@@ -367,50 +403,6 @@ func (s *Shard) ResponseError(resp []byte) error {
 		s.SetLeaderHint(string(resp[1:]))
 	}
 	return err
-}
-
-// RefreshInterval is how often a node polls leaders for their visible indexes, which bounds the staleness of its replicas.
-const RefreshInterval = 250 * time.Millisecond
-
-// RefreshAsync starts a background [Replica.Refresh] unless one is running.
-func (r *Replica) RefreshAsync() {
-	if r.asFollower.pulling.Load() || !r.asFollower.pulling.CompareAndSwap(false, true) { // the load avoids contention on a hot path
-		return
-	}
-	begun := r.Host.Background.Run(func() {
-		defer r.asFollower.pulling.Store(false)
-		for again := true; again; {
-			began := r.Clock.Base.Now()
-			// After a failure, staleness grows until the next regular poll.
-			again = r.Refresh(r.Ctx) == nil && r.lease.awaitRenewal(r, began)
-		}
-	})
-	if !begun {
-		r.asFollower.pulling.Store(false)
-	}
-}
-
-// Refresh updates the replica's staleness bound. A follower catches up with the leader. A leader confirms its
-// leadership, so that it too can serve bounded reads for a while after a partition. The messages are batched per node
-// across shards.
-func (r *Replica) Refresh(ctx context.Context) error {
-	if r.Established() {
-		asked := r.Clock.Base.Now()
-		ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
-		defer cancel()
-		_, err := r.confirmWithQuorum(ctx)
-		if err == nil {
-			r.MarkFresh(asked)
-		}
-		return err
-	}
-	leader := r.Shard.Leader()
-	if leader == "" || leader == r.Server {
-		return ErrNotLeader
-	}
-	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
-	defer cancel()
-	return errors.Join(r.catchUp(ctx, leader), r.checkDivergence(ctx, leader))
 }
 
 // HandleProve handles CallProve.

@@ -8,9 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -241,9 +238,7 @@ func (s *search) searchIn(h *Host, in []*Replica, ticket *searchTicket) (at Posi
 		if err == nil && len(s.owners) > 0 {
 			err = s.askOwner(in)
 		}
-		for _, view := range s.views {
-			view.Close()
-		}
+		s.closeViews()
 		if s.reading != nil {
 			err = errors.Join(err, s.reading.Close())
 		}
@@ -279,33 +274,4 @@ func (s *search) searchIn(h *Host, in []*Replica, ticket *searchTicket) (at Posi
 // AreAll reports whether every replica satisfies the predicate.
 func AreAll(in []*Replica, is func(*Replica) bool) bool {
 	return !slices.ContainsFunc(in, func(r *Replica) bool { return !is(r) })
-}
-
-// awaitAll waits until all replicas satisfy f and returns the greatest age. It waits concurrently, so the cost is one
-// round trip to the farthest leader.
-func awaitAll(ctx context.Context, in []*Replica, f Freshness) (oldest time.Duration, err error) {
-	ages := make([]time.Duration, len(in))
-	var waiting errgroup.Group
-	for i, r := range in {
-		wait := func() error {
-			age, err := r.await(ctx, f, wholeShard)
-			ages[i] = age
-			return r.NoReplicaIfClosed(err)
-		}
-		if i == len(in)-1 || r.isFresh(f) { // no goroutine needed
-			if err := wait(); err != nil {
-				_ = waiting.Wait() // the first error is enough
-				return 0, err
-			}
-			continue
-		}
-		waiting.Go(wait)
-	}
-	if err := waiting.Wait(); err != nil {
-		return 0, err
-	}
-	for _, age := range ages {
-		oldest = older(oldest, age)
-	}
-	return oldest, background.Yield(ctx) // jobs that shared a barrier must not all search at once
 }

@@ -20,8 +20,10 @@ type search struct {
 	query    *index.Query
 	ticket   *searchTicket
 	views    []*storage.View
+	group    *storage.ViewGroup // the owner of views, or nil if they were opened one by one
 	scans    []index.Scan
-	open     *index.Query // the part that needs the index, or nil
+	holders  []storage.Holders // parallel to scans, or empty if every shard must be visited
+	open     *index.Query      // the part that needs the index, or nil
 	sieve    *storage.Sieve
 	reading  *index.Searcher
 	recalled map[record.Table]func(record.Record) index.Document
@@ -137,22 +139,6 @@ func newSiftingSearch(ctx context.Context, q *index.Query) *search {
 	return s
 }
 
-// openViews opens each replica at its visible index and returns the combined position.
-func (s *search) openViews(in []*Replica) (at Position, err error) {
-	for _, r := range in {
-		view, place, err := r.StateView(s.ctx)
-		if err != nil {
-			return at, r.NoReplicaIfClosed(AsNoReplica(err))
-		}
-		s.views = append(s.views, view)
-		if view.Bounds().MergeTarget != 0 {
-			return at, ErrMoved
-		}
-		at.places = withPlace(at.places, place)
-	}
-	return at, nil
-}
-
 // full reports whether the matches exceed the query's limit.
 func (s *search) full() bool { return len(s.Matches)+len(s.owners) > s.query.Limit }
 
@@ -161,6 +147,8 @@ func (s *search) run() error {
 	searchShard := s.Postings
 	if s.sieve != nil {
 		searchShard = s.sift
+	} else if err := s.findHolders(); err != nil {
+		return err
 	}
 	for _, view := range s.views {
 		if err := searchShard(view); err != nil || s.full() {
@@ -193,7 +181,10 @@ func (s *search) run() error {
 
 // Postings runs the posting-list scans on one shard.
 func (s *search) Postings(view *storage.View) error {
-	for _, scan := range s.scans {
+	for i, scan := range s.scans {
+		if len(s.holders) > 0 && !s.holders[i].MayInclude(view) {
+			continue
+		}
 		for posting, err := range view.Postings(scan.Field, scan.Low, scan.High) {
 			if err != nil {
 				return err

@@ -51,6 +51,31 @@ func TestTermQueriesAreBatched(t *testing.T) {
 	})
 }
 
+// Queries that share a round each get their own groups' terms, in their own order.
+func TestTermsOfSeveralGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net := newMemoryNetwork()
+		wide(net, wan.Conditions{Delay: 20 * time.Millisecond})
+		a := echo(t, net, "a", nil)
+		echo(t, net, "b", func(c *Config) {
+			c.Term = func(group uint32) (uint64, bool) { return uint64(group) * 10, group != 13 }
+		})
+		if _, err := a.CurrentTerm(t.Context(), 1, "b@1", "b"); err != nil { // supplies the address
+			t.Fatal(err)
+		}
+		var wait sync.WaitGroup
+		for g := uint32(20); g < 60; g++ {
+			wait.Go(func() {
+				terms, err := a.CurrentTerms(t.Context(), []uint32{g + 1, 13, g, 1}, "b@1")
+				if want := []uint64{uint64(g+1) * 10, 0, uint64(g) * 10, 10}; err != nil || !slices.Equal(terms, want) {
+					t.Errorf("group %d: %v, %v; want %v", g, terms, err, want)
+				}
+			})
+		}
+		wait.Wait()
+	})
+}
+
 // A reported term must have been read after the call began.
 func TestTermsAreLookedUpAfterTheQuestion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

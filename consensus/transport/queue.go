@@ -58,14 +58,13 @@ type queue struct {
 	beating  []uint32             // the groups in beats
 	lastBeat map[uint32]time.Time // when each group's last heartbeat was written
 
-	asking map[uint32][]chan<- termResult
-	askers int
+	asking []*termQuery
 	rounds int // term query rounds in flight
 }
 
 func newQueue(c Config) *queue {
 	return &queue{limits: c.Limits, linger: c.Timing.HeartbeatLinger, tick: c.Timing.HeartbeatTick, wake: make(chan struct{}, 1),
-		lastBeat: map[uint32]time.Time{}, asking: map[uint32][]chan<- termResult{}}
+		lastBeat: map[uint32]time.Time{}}
 }
 
 func (q *queue) signal() {
@@ -155,31 +154,30 @@ func (q *queue) onTimer() {
 	}
 }
 
-// ask adds a group to the next round of term queries.
-func (q *queue) ask(group uint32, answer chan<- termResult) error {
+// ask adds a term query to the next round.
+func (q *queue) ask(query *termQuery) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
 	case q.closed:
 		return ErrPeerLost
-	case q.askers >= q.limits.QueueFrames:
-		return fmt.Errorf("%w: %d wait for terms", ErrPeerBusy, q.askers)
+	case len(q.asking) >= q.limits.QueueFrames:
+		return fmt.Errorf("%w: %d wait for terms", ErrPeerBusy, len(q.asking))
 	}
-	q.askers++
-	q.asking[group] = append(q.asking[group], answer)
+	q.asking = append(q.asking, query)
 	q.signal()
 	return nil
 }
 
 // nextRound starts a round of term queries. It returns nil if none is waiting or too many rounds are in flight.
-func (q *queue) nextRound() map[uint32][]chan<- termResult {
+func (q *queue) nextRound() []*termQuery {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed || len(q.asking) == 0 || q.rounds >= q.limits.TermRounds {
 		return nil
 	}
 	round := q.asking
-	q.asking, q.askers = map[uint32][]chan<- termResult{}, 0
+	q.asking = nil
 	q.rounds++
 	return round
 }

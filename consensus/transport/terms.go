@@ -8,65 +8,117 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// termQuery asks a peer for the terms of some groups. Its results are valid once done is closed.
+type termQuery struct {
+	groups []uint32
+	terms  []termResult // parallel to groups
+	err    error
+	done   chan struct{}
+}
+
 // termResult is the result of a term query for one group.
 type termResult struct {
-	term uint64
-	err  error
+	term  uint64
+	known bool
 }
 
 // CurrentTerm implements consensus.TermPeers. It returns the term of a remote replica, read after the call began. All
 // queries waiting when a round starts share one message. A query that arrives while the maximum number of rounds is in
 // flight joins the next round. [ErrUnknownGroup] means that the node responded but has no such replica.
 func (n *Node) CurrentTerm(ctx context.Context, group uint32, id, address string) (uint64, error) {
-	p, err := n.peer(raft.ServerID(id))
+	results, err := n.queryTerms(ctx, []uint32{group}, id, address)
 	if err != nil {
 		return 0, err
+	}
+	if !results[0].known {
+		return 0, ErrUnknownGroup
+	}
+	return results[0].term, nil
+}
+
+// CurrentTerms is like CurrentTerm for several groups. The term is 0 for a group of which the node has no replica. The
+// caller must not modify groups afterwards.
+func (n *Node) CurrentTerms(ctx context.Context, groups []uint32, id string) ([]uint64, error) {
+	results, err := n.queryTerms(ctx, groups, id, "")
+	if err != nil {
+		return nil, err
+	}
+	terms := make([]uint64, len(results))
+	for i, r := range results {
+		if r.known {
+			terms[i] = r.term
+		}
+	}
+	return terms, nil
+}
+
+func (n *Node) queryTerms(ctx context.Context, groups []uint32, id, address string) ([]termResult, error) {
+	p, err := n.peer(raft.ServerID(id))
+	if err != nil {
+		return nil, err
 	}
 	p.hint(raft.ServerAddress(address))
 	s, err := p.connect(ctx)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	answer := make(chan termResult, 1)
-	if err := s.queue.ask(group, answer); err != nil {
-		return 0, err
+	q := &termQuery{groups: groups, done: make(chan struct{})}
+	if err := s.queue.ask(q); err != nil {
+		return nil, err
 	}
 	select {
-	case a := <-answer:
-		return a.term, a.err
+	case <-q.done:
+		return q.terms, q.err
 	case <-ctx.Done():
-		return 0, ctx.Err()
+		return nil, ctx.Err()
 	}
 }
 
-func failTerms(round map[uint32][]chan<- termResult, err error) {
-	for _, waiting := range round {
-		for _, w := range waiting {
-			w <- termResult{err: err}
+func failTerms(round []*termQuery, err error) {
+	for _, q := range round {
+		q.err = err
+		close(q.done)
+	}
+}
+
+// distinctGroups returns the groups of a round, each once, and the position of each in that list. The positions are nil
+// for a round of one query, which lists its groups in its own order.
+func distinctGroups(round []*termQuery) (groups []uint32, positions map[uint32]int) {
+	if len(round) == 1 {
+		return round[0].groups, nil
+	}
+	positions = make(map[uint32]int, len(round[0].groups))
+	for _, q := range round {
+		for _, g := range q.groups {
+			if _, listed := positions[g]; !listed {
+				positions[g], groups = len(groups), append(groups, g)
+			}
 		}
 	}
+	return groups, positions
 }
 
 // appendTermRound appends the frame that asks for the groups of a round.
-func (s *session) appendTermRound(buf []byte, round map[uint32][]chan<- termResult) []byte {
-	groups := make([]uint32, 0, len(round))
-	for g := range round {
-		groups = append(groups, g)
-	}
+func (s *session) appendTermRound(buf []byte, round []*termQuery) []byte {
+	groups, positions := distinctGroups(round)
 	id, err := s.calls.add(s.deadline(), func(f frame, err error) {
 		s.queue.roundOver()
-		var answers []termResult
+		var results []termResult
 		if err = f.checkResponse(kindTermsResponse, err); err == nil {
-			answers, err = decodeTermResults(f.body, len(groups))
+			results, err = decodeTermResults(f.body, len(groups))
 		}
 		if err != nil {
 			failTerms(round, err)
 			return
 		}
-		for i, g := range groups {
-			for _, w := range round[g] {
-				w <- answers[i]
+		for _, q := range round {
+			if q.terms = results; positions != nil {
+				q.terms = make([]termResult, len(q.groups))
+				for i, g := range q.groups {
+					q.terms[i] = results[positions[g]]
+				}
 			}
+			close(q.done)
 		}
 	})
 	if err != nil {
@@ -109,13 +161,10 @@ func (s *session) receiveTerms(f frame) error {
 // decodeTermResults decodes the results for count groups.
 func decodeTermResults(data []byte, count int) ([]termResult, error) {
 	b := body{rest: data}
-	answers := make([]termResult, count)
-	for i := range answers {
-		known, term := b.bool(), b.uint()
-		answers[i].term = term
-		if !known {
-			answers[i] = termResult{err: ErrUnknownGroup}
-		}
+	results := make([]termResult, count)
+	for i := range results {
+		results[i].known = b.bool()
+		results[i].term = b.uint()
 	}
-	return answers, b.end()
+	return results, b.end()
 }

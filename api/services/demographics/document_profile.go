@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"vertebra/index"
+	"vertebra/storage/record"
 )
 
 // The fields of a patient's search document. The numbers are stored, and must never change or be reused. Values are
@@ -87,14 +88,16 @@ var profile = sync.OnceValue(func() *index.Profile {
 		DocumentVersion: sinceDialled,
 		Sketch:          sketchOf,
 		Composites: []index.Composite{
-			// Searches without a wildcard, and the duplicate search.
+			// A name without a wildcard, over a range of birth dates.
 			covering(1, whole(fieldFamily), whole(fieldBirth)),
 			// The same with _history.
 			covering(2, whole(fieldPastFamily), whole(fieldBirth)),
-			// Wildcards and mistyped names. The full name follows the date, so that a pattern such as Sm*t* is tested
-			// on the key without reading a document.
-			covering(3, index.Part{Field: fieldFamily, PrefixLen: familyPrefixLength}, whole(fieldBirth), whole(fieldFamily)),
-			covering(4, index.Part{Field: fieldPastFamily, PrefixLen: familyPrefixLength}, whole(fieldBirth), whole(fieldPastFamily)),
+			// A name with one birth date, wildcards and mistyped names. The full name follows the date, so that a pattern
+			// such as Sm*t* is tested on the key without reading a document. The node's directory lists both of these.
+			covering(record.FieldNameAndBirth,
+				index.Part{Field: fieldFamily, PrefixLen: familyPrefixLength}, whole(fieldBirth), whole(fieldFamily)),
+			covering(record.FieldPastNameAndBirth,
+				index.Part{Field: fieldPastFamily, PrefixLen: familyPrefixLength}, whole(fieldBirth), whole(fieldPastFamily)),
 			// Fuzzy without a given name: homophones, diacritics.
 			named(5, whole(fieldFamilySound), whole(fieldBirth)),
 			// Fuzzy searches that lack a family or given name, and date ranges with a postcode, which about 40 people

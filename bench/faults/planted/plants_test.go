@@ -106,7 +106,7 @@ func plants() []plant {
 		},
 		{
 			name: "a read lease counts from its answer", leases: true,
-			edits: []edit{{"cluster/shard/rounds.go", "r.lease.hold(sent, 0)", "r.lease.hold(r.Clock.Base.Now(), 0)"}},
+			edits: []edit{{"cluster/shard/rounds.go", "r.lease.hold(at.sent, 0)", "r.lease.hold(r.Clock.Base.Now(), 0)"}},
 			pkg:   "./cluster", test: "^TestLeaseStartsAtRequest$",
 		},
 		{

@@ -1,0 +1,31 @@
+package datadir
+
+import (
+	"context"
+	"time"
+
+	"vertebra/cluster/background"
+	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
+)
+
+// A node checks every repairEvery whether its directory of postings is complete, and waits repairRetry after a failure.
+const repairEvery, repairRetry = time.Second, time.Minute
+
+// postingsLoop keeps the store's directory of postings complete, from the cluster version that introduced it.
+func (d *Dir) postingsLoop(ctx context.Context, version func() int) {
+	for wait := repairEvery; pacing.SleepOn(ctx, d.host.Clock.Base, wait); {
+		if wait = repairEvery; version() < shard.VersionPostingDirectory {
+			continue
+		}
+		err := d.host.Store.EnableDirectory()
+		if err == nil {
+			worker := d.host.Workers.Scheduler.Worker(background.Index)
+			err = d.host.Store.RepairDirectory(func() error { return worker.Pace(ctx) })
+		}
+		if err != nil && ctx.Err() == nil {
+			d.host.Log.Error("cannot update the directory of postings; searches visit every shard meanwhile", "error", err)
+			wait = repairRetry
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync"
+	"time"
+
+	"vertebra/consensus/pacing"
+)
+
+// RefreshInterval is how often a node polls leaders for their visible indexes, which bounds the staleness of its replicas.
+const RefreshInterval = 250 * time.Millisecond
+
+// refresher refreshes the replicas that ask at about the same time in one groupBarrier. A replica's pulling flag is set
+// from its request until its refresh has ended.
+type refresher struct {
+	host *Host
+
+	mu      sync.Mutex
+	waiting []*Replica // if it is not empty, a goroutine is about to take it
+}
+
+// RefreshAsync starts a background [Replica.Refresh] unless one is running.
+func (r *Replica) RefreshAsync() {
+	if !r.asFollower.pulling.Load() && r.asFollower.pulling.CompareAndSwap(false, true) { // the load avoids contention
+		r.Host.refresher.add(r)
+	}
+}
+
+func (f *refresher) add(r *Replica) {
+	f.mu.Lock()
+	f.waiting = append(f.waiting, r)
+	first := len(f.waiting) == 1
+	f.mu.Unlock()
+	if first {
+		f.host.Background.Run(f.run) // if the node is closed, no replica needs a refresh
+	}
+}
+
+// run refreshes the waiting replicas. Only those that need more than the shared round trip get a goroutine.
+func (f *refresher) run() {
+	runtime.Gosched() // let the caller add its other replicas
+	f.mu.Lock()
+	replicas := f.waiting
+	f.waiting = nil
+	f.mu.Unlock()
+	began := f.host.Clock.Base.Now()
+	f.host.confirmAll(f.host.Background.Ctx, replicas, func(r *Replica, result barrierResult) {
+		if _, renews := r.lease.renewalDelay(r, began); result.confirmed && result.behind == nil && !renews {
+			r.asFollower.pulling.Store(false)
+			return
+		}
+		f.host.Background.Run(func() { f.finish(r, result, began) })
+	})
+}
+
+// finish completes a replica's refresh, and requests the next one if its lease is due for renewal before the next poll.
+func (f *refresher) finish(r *Replica, result barrierResult, began time.Time) {
+	var err error
+	switch {
+	case result.behind != nil:
+		err = r.reach(r.Ctx, *result.behind)
+	case !result.confirmed:
+		err = r.Refresh(r.Ctx)
+	}
+	// After a failure, staleness grows until the next regular poll.
+	if delay, renews := r.lease.renewalDelay(r, began); err == nil && renews && pacing.SleepOn(r.Ctx, r.Clock.Base, delay) {
+		f.add(r)
+		return
+	}
+	r.asFollower.pulling.Store(false)
+}
+
+// Refresh updates the replica's staleness bound. A follower catches up with the leader. A leader confirms its
+// leadership, so that it too can serve bounded reads for a while after a partition. The messages are batched per node
+// across shards.
+func (r *Replica) Refresh(ctx context.Context) error {
+	if r.Established() {
+		asked := r.Clock.Base.Now()
+		ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
+		defer cancel()
+		_, err := r.confirmWithQuorum(ctx)
+		if err == nil {
+			r.MarkFresh(asked)
+		}
+		return err
+	}
+	leader := r.Shard.Leader()
+	if leader == "" || leader == r.Server {
+		return ErrNotLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
+	defer cancel()
+	return errors.Join(r.catchUp(ctx, leader), r.checkDivergence(ctx, leader))
+}
