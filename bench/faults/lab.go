@@ -109,7 +109,7 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 				return nil, err
 			}
 		}
-		if err := n.reset(n.ID, l.arguments(n, n.ID, c.Nodes)); err != nil {
+		if err := n.reset(n.ID, l.arguments(n, n.ID, c.bootstrapExpect(k))); err != nil {
 			return nil, err
 		}
 	}
@@ -123,6 +123,11 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 	}
 	if err := l.StartAll(ctx); err != nil {
 		return nil, errors.Join(err, l.close())
+	}
+	if c.Import != nil && c.Nodes > 1 {
+		if err := l.spreadImport(ctx); err != nil {
+			return nil, errors.Join(err, l.close())
+		}
 	}
 	_, err = l.Status(ctx)
 	l.supports.operator = err == nil
@@ -166,6 +171,9 @@ func (l *Lab) arguments(n *Node, member string, expect int) []string {
 	arguments = append([]string{"serve"}, l.supports.supportedFlags(arguments)...)
 	if l.Config.ReadLeases != "" {
 		arguments = append(arguments, "--read-leases="+l.Config.ReadLeases)
+	}
+	if l.Config.NoAudit {
+		arguments = append(arguments, "--audit=false")
 	}
 	return arguments
 }

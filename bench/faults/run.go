@@ -32,7 +32,9 @@ type Config struct {
 	ElectionTimeout time.Duration
 	// If set, ReadLeases ("true" or "false") is passed to serve. Otherwise the environment or the default applies.
 	ReadLeases string
-	// If set, Import writes the patients with which a cluster of one node starts.
+	// NoAudit turns the nodes' audit log off.
+	NoAudit bool `json:",omitempty"`
+	// If set, Import writes the patients with which the first node starts. The other nodes then join it.
 	Import func(io.Writer) error `json:"-"`
 	// Bare disables network and disk fault injection, so that nodes have the same overhead as in production.
 	Bare bool
