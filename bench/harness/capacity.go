@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strings"
-	"time"
+	"slices"
 
 	"vertebra/bench"
 	"vertebra/bench/faults"
@@ -14,119 +12,195 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// Capacity configures a benchmark that compares clusters of several sizes.
-type Capacity struct {
-	// Plan is the base plan. Each cluster overrides its numbers of nodes and shards.
-	Plan Plan
-	// Each combination of Nodes and Shards is measured while idle. Mixes run only with the first number of shards.
-	Nodes, Shards []int
-	Mixes         []bench.Mix
+// Layout describes one side of a [Comparison]: several independent clusters, each with the given nodes and shards.
+type Layout struct{ Clusters, Nodes, Shards int }
+
+func (l Layout) totalNodes() int { return l.Clusters * l.Nodes }
+
+// String implements fmt.Stringer.
+func (l Layout) String() string {
+	if l.Clusters == 1 {
+		return fmt.Sprintf("%d nodes, %d shards", l.Nodes, l.Shards)
+	}
+	return fmt.Sprintf("%d × (%d nodes, %d shards)", l.Clusters, l.Nodes, l.Shards)
 }
 
-// CapacityResult holds the measurements of one cluster.
+// Comparison describes two layouts whose nodes receive the same load.
+type Comparison struct {
+	// Sides holds the baseline, and then the single cluster that is compared with it.
+	Sides [2]Layout
+	// ReadLeases is the value of --read-leases for all nodes.
+	ReadLeases string
+}
+
+// CompareShards returns a comparison of two clusters that differ only in their number of shards.
+func CompareShards(nodes, few, many int, readLeases string) Comparison {
+	return Comparison{[2]Layout{{1, nodes, few}, {1, nodes, many}}, readLeases}
+}
+
+// CompareNodes returns a comparison of one large cluster with small clusters that together have as many nodes, or
+// nearly so. Each small cluster has the given shards, and the large one has as many for each node. If that would exceed
+// maxShards, both sides get fewer.
+func CompareNodes(small, large, shards, maxShards int, readLeases string) Comparison {
+	shards = min(shards, maxShards*small/large)
+	baseline := Layout{(large + small/2) / small, small, shards}
+	return Comparison{[2]Layout{baseline, {1, large, shards * large / small}}, readLeases}
+}
+
+// Capacity configures a benchmark of how CPU time grows with shards and nodes. Each comparison has these steps:
+//
+//  1. Start and load both sides, and wait for the work that follows the load.
+//  2. Measure their idle CPU. This precedes all requests, because reads leave leases behind and writes leave deferred
+//     work, and neither is an idle cost.
+//  3. For each mix, measure the capacity of both sides in a closed loop.
+//  4. Offer the same share of the lower capacity to each side, in alternating turns. The cost of a request falls as
+//     batches grow, so two sides are comparable only at the same rate for each node.
+type Capacity struct {
+	// Plan is the base plan. Its people and clients are those of a whole side.
+	Plan        Plan
+	Comparisons []Comparison
+	Mixes       []bench.Mix
+	// Turns is the number of measurements of each side, and Share the part of the capacity that is offered.
+	Turns int
+	Share float64
+}
+
+// CapacityResult holds the measurements of one comparison. Its arrays have the order of [Comparison.Sides].
 type CapacityResult struct {
-	Nodes, Shards int
-	// IdleCores and IdleMemory are the CPU use and the resident bytes of all nodes of the empty cluster.
-	IdleCores  float64
-	IdleMemory int64
-	// Phases has one phase for each mix, named after it.
-	Phases []outcome.Phase
+	Comparison
+	// IdleCores is the median CPU use of all nodes of a side, and IdleMemory their resident bytes.
+	IdleCores  [2]float64
+	IdleMemory [2]int64
+	Mixes      []MixTurns
+}
+
+// MixTurns holds the turns of one mix on both sides.
+type MixTurns struct {
+	Name  string
+	Turns [2][]outcome.Phase
 }
 
 // Measure runs the benchmark. On error it returns the results so far.
 func (c Capacity) Measure(ctx context.Context) (all []CapacityResult, err error) {
-	for _, shards := range c.Shards {
-		for _, nodes := range c.Nodes {
-			c.Plan.OnProgress(fmt.Sprintf("%d nodes, %d shards", nodes, shards))
-			result, err := c.measureCluster(ctx, nodes, shards)
-			if err != nil {
-				return all, fmt.Errorf("%d nodes with %d shards: %w", nodes, shards, err)
-			}
+	for _, comparison := range c.Comparisons {
+		title := fmt.Sprintf("%v against %v, read leases %s", comparison.Sides[1], comparison.Sides[0], comparison.ReadLeases)
+		c.Plan.OnProgress(title)
+		result, err := c.compare(ctx, comparison)
+		if err == nil || len(result.Mixes) > 0 {
 			all = append(all, result)
 		}
-		c.Mixes = nil
+		if err != nil {
+			return all, fmt.Errorf("%s: %w", title, err)
+		}
 	}
 	return all, nil
 }
 
-func (c Capacity) measureCluster(ctx context.Context, nodes, shards int) (r CapacityResult, err error) {
-	lab, load := c.Plan.Lab, c.Plan.Load
-	lab.Nodes, lab.Shards, lab.Bare = nodes, shards, true
-	cluster, err := faults.StartCluster(ctx, lab)
-	if err != nil {
+func (c Capacity) compare(ctx context.Context, comparison Comparison) (r CapacityResult, err error) {
+	r.Comparison = comparison
+	var sides [2]side
+	defer func() { err = errors.Join(err, sides[0].stop(), sides[1].stop()) }()
+	for i, layout := range comparison.Sides {
+		sides[i].plan = comparison.clusterPlan(c.Plan, layout)
+		if err := sides[i].start(ctx, layout.Clusters); err != nil {
+			return r, err
+		}
+	}
+	if err := c.settle(ctx, sides); err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, cluster.Stop()) }()
-	r.Nodes, r.Shards = nodes, shards
-	if err := cluster.WaitForLeaders(ctx); err != nil {
+	if err := c.measureIdle(ctx, sides, &r); err != nil {
 		return r, err
-	}
-	servers := serversOf(cluster)
-	if r.IdleCores, r.IdleMemory, err = c.measureIdle(ctx, servers); err != nil || len(c.Mixes) == 0 {
-		return r, err
-	}
-	if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, load, 0, load.People) }); err != nil {
-		return r, err
-	}
-	if !meter.AwaitDuplicateChecks(ctx, servers, restMost) {
-		c.Plan.OnProgress("duplicate checks may still be running")
 	}
 	for _, mix := range c.Mixes {
-		one, err := Growth{Plan: c.Plan}.ask(ctx, cluster, mix, load.People)
+		turns, err := c.measureMix(ctx, comparison, sides, mix)
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", mix.Name, err)
 		}
-		one.Phase.Name = mix.Name
-		r.Phases = append(r.Phases, one.Phase)
+		r.Mixes = append(r.Mixes, MixTurns{mix.Name, turns})
 	}
 	return r, nil
 }
 
-// startUpTime is how long a new cluster is given to write its shards' markers, before it counts as idle.
-const startUpTime = 4 * time.Second
-
-func (c Capacity) measureIdle(ctx context.Context, servers []meter.Server) (cores float64, memory int64, err error) {
-	if err := faults.Sleep(ctx, startUpTime); err != nil {
-		return 0, 0, err
+// settle waits for the work that follows the load, and for the leaders to reach their preferred nodes.
+func (c Capacity) settle(ctx context.Context, sides [2]side) error {
+	clusters := slices.Concat(sides[0].clusters, sides[1].clusters)
+	var servers []meter.Server
+	for _, cluster := range clusters {
+		servers = append(servers, serversOf(cluster)...)
 	}
-	before, began := make([]meter.Usage, len(servers)), make([]time.Time, len(servers))
-	for i, s := range servers {
-		before[i], began[i] = s.Read(ctx), time.Now()
+	// Even the checks of a small load would be a large part of the idle CPU.
+	if !c.Plan.Import && !meter.AwaitDuplicateChecks(ctx, servers, c.Plan.Settle) {
+		c.Plan.OnProgress("duplicate checks may still be running")
 	}
-	if err := faults.Sleep(ctx, c.Plan.Measure); err != nil {
-		return 0, 0, err
-	}
-	for i, s := range servers {
-		elapsed := time.Since(began[i])
-		used := s.Since(before[i], s.Read(ctx))
-		cores += used.CPU / 1e6 / elapsed.Seconds()
-		memory += used.Memory
-	}
-	return cores, memory, nil
-}
-
-// WriteCapacity writes two Markdown tables. It compares CPU per operation with the first result, which must exist.
-func WriteCapacity(w io.Writer, results []CapacityResult) error {
-	var b strings.Builder
-	fmt.Fprintf(&b, "| workload | nodes | shards | ops/s | failed | CPU µs/op | relative to %d nodes |\n", results[0].Nodes)
-	b.WriteString("|---|---|---|---|---|---|---|\n")
-	for i, base := range results[0].Phases {
-		for _, r := range results {
-			if i >= len(r.Phases) {
-				continue
-			}
-			p := r.Phases[i]
-			cpu := outcome.CPUPerOperation(p)
-			fmt.Fprintf(&b, "| %s | %d | %d | %.0f | %d | %.0f | %.2f |\n", p.Name, r.Nodes, r.Shards,
-				float64(p.Successes())/p.Seconds, p.Wrong(), cpu, cpu/outcome.CPUPerOperation(base))
+	if c.Plan.Import || c.Plan.Load.People >= largeLoad {
+		if err := c.Plan.settle(ctx, servers, 0); err != nil {
+			return err
 		}
 	}
-	b.WriteString("\n| shards | nodes | idle cores, all nodes | idle cores per node | resident MiB per node |\n")
-	b.WriteString("|---|---|---|---|---|\n")
-	for _, r := range results {
-		fmt.Fprintf(&b, "| %d | %d | %.3f | %.3f | %d |\n",
-			r.Shards, r.Nodes, r.IdleCores, r.IdleCores/float64(r.Nodes), r.IdleMemory/int64(r.Nodes)>>20)
+	for _, cluster := range clusters {
+		if err := cluster.WaitForLeaders(ctx); err != nil {
+			return err
+		}
 	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	return nil
+}
+
+// measureIdle measures both sides at the same time, once for each turn.
+func (c Capacity) measureIdle(ctx context.Context, sides [2]side, r *CapacityResult) error {
+	var cores [2][]float64
+	for range c.Turns {
+		before := [2]sideUsage{sides[0].usage(ctx), sides[1].usage(ctx)}
+		if err := faults.Sleep(ctx, c.Plan.Measure); err != nil {
+			return err
+		}
+		for i := range sides {
+			after := sides[i].usage(ctx)
+			cores[i] = append(cores[i], (after.cpu-before[i].cpu).Seconds()/after.at.Sub(before[i].at).Seconds())
+			r.IdleCores[i], r.IdleMemory[i] = outcome.Median(cores[i]), after.memory
+		}
+	}
+	return nil
+}
+
+func (c Capacity) measureMix(ctx context.Context, comparison Comparison, sides [2]side, mix bench.Mix) (turns [2][]outcome.Phase, err error) {
+	var stages [2]*Stage
+	for i := range sides {
+		var disconnect func()
+		if stages[i], disconnect, err = sides[i].connect(ctx, mix); err != nil {
+			return turns, err
+		}
+		defer disconnect()
+	}
+	return c.alternate(ctx, comparison, stages)
+}
+
+// alternate measures the capacity of both stages, and then runs their turns at the same rate for each node. The side
+// that goes first changes with each turn. Every turn has a warm-up, because read leases lapse while a side waits.
+func (c Capacity) alternate(ctx context.Context, comparison Comparison, stages [2]*Stage) (turns [2][]outcome.Phase, err error) {
+	var nodes, capacity [2]float64
+	for i, stage := range stages {
+		phase, err := stage.RunPhase(ctx, "capacity", 0)
+		if err != nil {
+			return turns, err
+		}
+		if phase.Successes() == 0 {
+			return turns, fmt.Errorf("cannot measure the capacity of %v: no request succeeded", comparison.Sides[i])
+		}
+		nodes[i], capacity[i] = float64(comparison.Sides[i].totalNodes()), float64(phase.Successes())/phase.Seconds
+	}
+	perNode := c.Share * min(capacity[0]/nodes[0], capacity[1]/nodes[1])
+	c.Plan.OnProgress(fmt.Sprintf("%s: capacity %.0f/s against %.0f/s; offering %.0f/s to each node",
+		stages[0].plan.Load.Mix.Name, capacity[1], capacity[0], perNode))
+	for turn := range c.Turns {
+		for k := range stages {
+			i := (k + turn) % len(stages)
+			phase, err := stages[i].RunPhase(ctx, fmt.Sprintf("turn %d", turn+1), perNode*nodes[i])
+			if err != nil {
+				return turns, err
+			}
+			turns[i] = append(turns[i], phase)
+		}
+	}
+	return turns, nil
 }

@@ -1,35 +1,92 @@
 package harness
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"vertebra/bench"
 	"vertebra/bench/outcome"
 )
 
-func TestWriteCapacity(t *testing.T) {
-	reads := func(cpu float64) []outcome.Phase {
-		return []outcome.Phase{{
-			Name: "reads", Seconds: 2, Operations: []outcome.Operation{{Count: 100}},
-			Servers: []outcome.Process{{CPU: cpu}, {CPU: cpu}},
-		}}
+func TestCompareNodesKeepsTheShardsOfEachNode(t *testing.T) {
+	for _, test := range []struct {
+		large, shards int
+		want          [2]Layout
+	}{
+		{12, 6, [2]Layout{{4, 3, 6}, {1, 12, 24}}},
+		{5, 6, [2]Layout{{2, 3, 6}, {1, 5, 10}}},
+		{12, 256, [2]Layout{{4, 3, 64}, {1, 12, 256}}},
+	} {
+		if got := CompareNodes(3, test.large, test.shards, 256, "true").Sides; got != test.want {
+			t.Errorf("%d nodes and %d shards: got %v, want %v", test.large, test.shards, got, test.want)
+		}
 	}
-	var got strings.Builder
-	err := WriteCapacity(&got, []CapacityResult{
-		{3, 12, 0.06, 300 << 20, reads(2000)}, {6, 12, 0.09, 480 << 20, reads(3000)}, {3, 256, 0.6, 600 << 20, nil},
-	})
-	const want = `| workload | nodes | shards | ops/s | failed | CPU µs/op | relative to 3 nodes |
-|---|---|---|---|---|---|---|
-| reads | 3 | 12 | 50 | 0 | 40 | 1.00 |
-| reads | 6 | 12 | 50 | 0 | 60 | 1.50 |
+}
 
-| shards | nodes | idle cores, all nodes | idle cores per node | resident MiB per node |
-|---|---|---|---|---|
-| 12 | 3 | 0.060 | 0.020 | 100 |
-| 12 | 6 | 0.090 | 0.015 | 80 |
-| 256 | 3 | 0.600 | 0.200 | 200 |
-`
-	if err != nil || got.String() != want {
-		t.Errorf("error %v, output:\n%s", err, &got)
+func TestBothSidesHaveTheSameClientsAndPeopleForEachNode(t *testing.T) {
+	c := CompareNodes(3, 12, 6, 256, "false")
+	for i, want := range []bench.LoadSettings{{People: 125, Clients: 15}, {People: 500, Clients: 60}} {
+		p := c.clusterPlan(Plan{Load: bench.LoadSettings{People: 500, Clients: 50}}, c.Sides[i])
+		if p.Load.People != want.People || p.Load.Clients != want.Clients {
+			t.Errorf("%v: %d people and %d clients, want %d and %d", c.Sides[i], p.Load.People, p.Load.Clients, want.People, want.Clients)
+		}
+		if p.Lab.Nodes != c.Sides[i].Nodes || p.Lab.Shards != c.Sides[i].Shards || p.Lab.ReadLeases != "false" {
+			t.Errorf("%v: the cluster is %+v", c.Sides[i], p.Lab)
+		}
+	}
+}
+
+func TestSidesAlternateAtAShareOfTheLowerCapacity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		plan := Plan{Measure: 125 * time.Millisecond, OnProgress: func(string) {}}
+		stages := [2]*Stage{pausingStage(plan, time.Hour), pausingStage(plan, time.Hour)}
+		stages[1].clients = stages[1].clients[:5] // 5,000 requests a second on five nodes, against 16,000 on six
+		turns, err := Capacity{Plan: plan, Turns: 3, Share: 0.5}.alternate(t.Context(), CompareNodes(3, 5, 6, 256, "true"), stages)
+		if err != nil || len(turns[0]) != 3 || len(turns[1]) != 3 {
+			t.Fatalf("%d and %d turns, error %v", len(turns[0]), len(turns[1]), err)
+		}
+		var baselineFirst []bool
+		for k := range 3 {
+			if turns[0][k].Rate != 3000 || turns[1][k].Rate != 2500 {
+				t.Errorf("turn %d offers %v and %v, want 3000 and 2500", k+1, turns[0][k].Rate, turns[1][k].Rate)
+			}
+			baselineFirst = append(baselineFirst, turns[0][k].Began < turns[1][k].Began)
+		}
+		if !slices.Equal(baselineFirst, []bool{true, false, true}) {
+			t.Errorf("the baseline goes first: %v", baselineFirst)
+		}
+	})
+}
+
+func TestWriteCapacitySubtractsIdleCPU(t *testing.T) {
+	// Each turn has 1,000 operations in two seconds, so 0.1 idle cores are 200 µs for each.
+	turns := func(cpuPerOperation ...float64) (all []outcome.Phase) {
+		for _, cpu := range cpuPerOperation {
+			all = append(all, outcome.Phase{
+				Seconds: 2, Rate: 500, Operations: []outcome.Operation{{Count: 1000}},
+				Servers: []outcome.Process{{CPU: cpu * 500}, {CPU: cpu * 500}},
+			})
+		}
+		return all
+	}
+	reads := MixTurns{"reads", [2][]outcome.Phase{turns(300, 400, 310), turns(750, 1200, 765)}}
+	reads.Turns[0][1].Unsent, reads.Turns[1][2].Operations[0].Errors = 2, map[string]int64{"timeout": 1}
+	var got strings.Builder
+	err := WriteCapacity(&got, []CapacityResult{{
+		Comparison: CompareNodes(3, 12, 6, 256, "true"), IdleCores: [2]float64{0.1, 0.3}, IdleMemory: [2]int64{960 << 20, 1200 << 20},
+		Mixes: []MixTurns{reads, {"free", [2][]outcome.Phase{turns(150, 150, 150), turns(700, 700, 700)}}},
+	}})
+	const sides = "| 12 nodes, 24 shards | 4 × (3 nodes, 6 shards) | true "
+	for _, want := range []string{
+		"| reads " + sides + "| 500 | 3 | 165 | 110 | 1.50 | 1.50 to 3.00 |\n",
+		"| free " + sides + "| 500 | 0 | 100 | -50 | - | - |\n",
+		"\n" + sides + "| 0.0250 | 0.0083 | 3.00 | 100 | 80 |\n",
+	} {
+		if err != nil || !strings.Contains(got.String(), want) {
+			t.Errorf("error %v; the output lacks %q:\n%s", err, want, &got)
+		}
 	}
 }

@@ -36,7 +36,7 @@ type Plan struct {
 	WarmUp, Measure time.Duration
 	// Settle is the longest wait for the duplicate checks that follow a large load.
 	Settle time.Duration
-	// Import imports the patients of a one-node cluster. Settle then limits the wait for its search index.
+	// Import imports the patients instead of loading them. Settle then limits the wait for the search index.
 	Import bool
 	// Links sets the network conditions between data centres after loading.
 	Links []outcome.Link

@@ -150,6 +150,10 @@ func (s *Stage) populate(ctx context.Context) error {
 	return s.plan.settle(ctx, s.servers(), s.plan.Load.People)
 }
 
+// largeLoad is the number of patients from which a run waits for the work that follows their load. Smaller runs are
+// quick checks, which the wait would make many times longer.
+const largeLoad = 5000
+
 // settle waits for the work that follows a load of the given number of patients.
 func (p Plan) settle(ctx context.Context, servers []meter.Server, loaded int) error {
 	for began := time.Now(); p.Import; { // no checks are left, but the search index may take longer than one wait
@@ -159,7 +163,6 @@ func (p Plan) settle(ctx context.Context, servers []meter.Server, loaded int) er
 			return err
 		}
 	}
-	const largeLoad = 5000 // smaller runs are quick checks, which the wait would make many times longer
 	if loaded >= largeLoad && !meter.AwaitDuplicateChecks(ctx, servers, p.Settle) {
 		p.OnProgress("duplicate checks may still be running")
 	}

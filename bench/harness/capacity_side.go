@@ -1,0 +1,118 @@
+package harness
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"vertebra/bench"
+	"vertebra/bench/faults"
+	"vertebra/bench/meter"
+	"vertebra/bench/outcome"
+)
+
+// minClusterPeople is the smallest population of a cluster, which leaves patients that suit each workload.
+const minClusterPeople = 16
+
+// clusterPlan returns the plan for each cluster of one side. Every node of both sides gets the same number of clients
+// and the same share of the people.
+func (c Comparison) clusterPlan(p Plan, side Layout) Plan {
+	nodes := c.Sides[1].totalNodes()
+	p.Lab.Nodes, p.Lab.Shards, p.Lab.ReadLeases, p.Lab.Bare = side.Nodes, side.Shards, c.ReadLeases, true
+	p.Load.People = max(p.Load.People*side.Nodes/nodes, minClusterPeople)
+	p.Load.Clients = (p.Load.Clients + nodes - 1) / nodes * side.Nodes
+	return p
+}
+
+// side is the running clusters of a [Layout].
+type side struct {
+	// plan applies to each cluster.
+	plan     Plan
+	clusters []*faults.Cluster
+	servers  []meter.Server
+}
+
+// start starts and loads the clusters. The caller must stop the side, even after an error.
+func (s *side) start(ctx context.Context, clusters int) error {
+	lab := s.plan.Lab
+	people := func(w io.Writer) error { return writePeople(w, s.plan.Load, 0, s.plan.Load.People) }
+	if s.plan.Import {
+		lab.Import = people
+	}
+	for range clusters {
+		s.plan.OnProgress(fmt.Sprintf("starting %d nodes with %d shards and %d people", lab.Nodes, lab.Shards, s.plan.Load.People))
+		cluster, err := faults.StartCluster(ctx, lab)
+		if err != nil {
+			return err
+		}
+		s.clusters = append(s.clusters, cluster)
+		for _, server := range serversOf(cluster) {
+			if _, local := server.CPU(); local {
+				server.Admin = "" // a scrape leaves garbage in proportion to the shards, whose collection would count
+			}
+			s.servers = append(s.servers, server)
+		}
+		if s.plan.Import {
+			continue
+		}
+		if err := fill(ctx, cluster, people); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *side) stop() (err error) {
+	for _, cluster := range s.clusters {
+		err = errors.Join(err, cluster.Stop())
+	}
+	return err
+}
+
+// connect returns one stage for the clients of all clusters. They share a schedule of arrivals, as the clients of a
+// single cluster do.
+func (s *side) connect(ctx context.Context, mix bench.Mix) (stage *Stage, disconnect func(), err error) {
+	stage = &Stage{plan: s.plan, measure: s.plan.Measure, existing: s.servers, recorder: outcome.NewRecorder(time.Now())}
+	stage.plan.Load.Mix = mix
+	var loads []*bench.LoadGenerator
+	disconnect = func() {
+		for _, load := range loads {
+			load.Close()
+		}
+	}
+	for _, cluster := range s.clusters {
+		var targets []bench.Target
+		for _, n := range nodesOf(cluster) {
+			targets = append(targets, s.plan.target(n).BehindGateway())
+		}
+		load, err := bench.NewLoadGenerator(targets, stage.plan.Load, stage.recorder)
+		if err == nil {
+			loads = append(loads, load)
+			err = load.OpenServices(ctx, targets[0])
+		}
+		if err != nil {
+			disconnect()
+			return nil, nil, err
+		}
+		stage.clients = append(stage.clients, load.Clients()...)
+	}
+	return stage, disconnect, nil
+}
+
+// sideUsage is the cumulative resource usage of a side's nodes.
+type sideUsage struct {
+	cpu    time.Duration
+	memory int64
+	at     time.Time
+}
+
+func (s *side) usage(ctx context.Context) (total sideUsage) {
+	for _, server := range s.servers {
+		u := server.Read(ctx)
+		total.cpu, total.memory = total.cpu+u.CPU, total.memory+u.Memory
+	}
+	total.at = time.Now()
+	return total
+}
