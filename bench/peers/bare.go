@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -26,17 +25,10 @@ const bareFlag = "serve-bare"
 
 func (b *bare) name() string { return "bare" }
 
-func (b *bare) start(ctx context.Context, dir string, addresses []string) error {
-	self, err := os.Executable()
-	if err != nil {
-		return err
-	}
+func (b *bare) start(ctx context.Context, dir string, addresses []string) (err error) {
 	b.address = addresses[0]
-	b.server, err = run(filepath.Join(dir, "bare.log"), nil, self, bareFlag, filepath.Join(dir, "bare"), b.address)
-	if err != nil {
-		return err
-	}
-	return await(ctx, func(ctx context.Context) error { return isReady(ctx, "http://"+b.address+"/readyz") })
+	b.server, err = runSelf(ctx, dir, b.address, bareFlag, filepath.Join(dir, "bare"), b.address)
+	return err
 }
 
 func (b *bare) processes() []int { return pidsOf([]*launch.Process{b.server}) }
@@ -103,7 +95,7 @@ func serveBare(dir, address string) error {
 		_, _ = w.Write(value) // fails only if the client has gone
 	})
 	mux.HandleFunc("PUT /{key}", func(w http.ResponseWriter, r *http.Request) {
-		value, err := io.ReadAll(io.LimitReader(r.Body, maxAnswerBytes))
+		value, err := io.ReadAll(io.LimitReader(r.Body, maxResponseBytes))
 		if err == nil {
 			err = store.Set([]byte(r.PathValue("key")), value, pebble.Sync)
 		}

@@ -59,6 +59,14 @@ func (d data) valueOf(p *people.Person, write uint64) []byte {
 	return append(b, end...)
 }
 
+// readURIs returns the URI of each patient's FHIR read.
+func (d data) readURIs() (uris []string) {
+	for _, key := range d.keys {
+		uris = append(uris, readURI(key))
+	}
+	return uris
+}
+
 // sought returns the number of patients that searches target. The remaining tenth is reserved for updates.
 func (d data) sought() int { return max(1, len(d.keys)*9/10) }
 

@@ -8,6 +8,13 @@
 // Vertebra and etcd as three voters, PostgreSQL with a synchronous standby, Redis with a sync on every write, and, as a
 // baseline ("bare"), a Pebble store behind net/http. Systems that are not installed are reported and skipped.
 //
+// With --client stream, the operations of Vertebra, etcd and PostgreSQL are batched by the same rules.
+//
+// The workloads fhir-read and trace can also measure three imitations of Vertebra's HTTP API. "postgres-http" is a
+// handler in front of PostgreSQL that commits an audit entry on both servers before it responds, and
+// "postgres-http-async" does not wait for the disks. Vertebra lies between them: it writes the entry to the operating
+// system before it responds, and syncs it within 100 ms. "floor" returns Vertebra's response bodies from memory.
+//
 // Every read is checked. Clients share CPUs with the servers, so server CPU time per operation is the most reliable
 // figure.
 package main

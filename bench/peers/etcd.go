@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -17,6 +18,7 @@ import (
 
 // etcd is three members of the version that go.mod names, built from its module.
 type etcd struct {
+	batchSizes
 	members   []*launch.Process
 	endpoints []string
 	// If leads is set, clients send their writes to the leader.
@@ -67,9 +69,30 @@ func (e *etcd) start(ctx context.Context, dir string, addresses []string) error 
 func (e *etcd) processes() []int { return pidsOf(e.members) }
 func (e *etcd) stop() error      { return stopAll(e.members) }
 
-// connect spreads clients over the members, each with connections of its own. Like Vertebra's clients, they read from
-// their member and may write to the leader.
-func (e *etcd) connect(ctx context.Context, _ clientKind, n int) (clients []client, closeAll func(), err error) {
+// connect returns clients with connections of their own or, if they are streamed, with one batcher for each member.
+func (e *etcd) connect(ctx context.Context, kind clientKind, n int) (clients []client, closeAll func(), err error) {
+	if kind == unary {
+		connections, closeAll, err := e.connections(ctx, n)
+		for _, c := range connections {
+			clients = append(clients, c)
+		}
+		return clients, closeAll, err
+	}
+	connections, closeAll, err := e.connections(ctx, min(n, voters))
+	if err != nil {
+		return nil, nil, err
+	}
+	var senders [][]batchFunc
+	for _, c := range connections {
+		senders = append(senders, slices.Repeat([]batchFunc{c.transact}, batchesInFlight))
+	}
+	clients, closeAll = batchedClients(ctx, n, &e.batchSizes, senders, closeAll)
+	return clients, closeAll, nil
+}
+
+// connections spreads clients over the members. Like Vertebra's clients, they read from their member and may write to
+// the leader.
+func (e *etcd) connections(ctx context.Context, n int) (clients []etcdClient, closeAll func(), err error) {
 	var opened []*clientv3.Client
 	closeAll = func() {
 		for _, c := range opened {
@@ -113,7 +136,7 @@ func (e *etcd) leader(ctx context.Context, c *clientv3.Client) (string, error) {
 }
 
 // etcdClient reads linearizably, which is etcd's default.
-type etcdClient struct{ reads, writes *clientv3.Client }
+type etcdClient struct{ reads, writes clientv3.KV }
 
 var errAbsent = errors.New("no such key")
 
@@ -131,4 +154,40 @@ func (c etcdClient) read(ctx context.Context, key string) ([]byte, error) {
 func (c etcdClient) write(ctx context.Context, key string, value []byte) error {
 	_, err := c.writes.Put(ctx, key, string(value))
 	return err
+}
+
+// transact performs a batch as one transaction, which is linearizable and has no raft entry if it only reads. etcd
+// rejects a transaction that writes a key twice, so the last write of a key replaces the others, which are concurrent.
+func (c etcdClient) transact(ctx context.Context, batch []*operation) error {
+	kv, ops, written := c.reads, make([]clientv3.Op, 0, len(batch)), map[string]int{}
+	var reads []*operation
+	for _, o := range batch {
+		if !o.write {
+			reads, ops = append(reads, o), append(ops, clientv3.OpGet(o.key))
+		}
+	}
+	for _, o := range batch {
+		if !o.write {
+			continue
+		}
+		put := clientv3.OpPut(o.key, string(o.value))
+		if i, found := written[o.key]; found {
+			ops[i] = put
+		} else {
+			written[o.key] = len(ops)
+			kv, ops = c.writes, append(ops, put)
+		}
+	}
+	response, err := kv.Txn(ctx).Then(ops...).Commit()
+	if err != nil {
+		return err
+	}
+	for i, o := range reads {
+		found := response.Responses[i].GetResponseRange().GetKvs()
+		if len(found) == 0 {
+			return errAbsent
+		}
+		o.value = found[0].Value
+	}
+	return nil
 }

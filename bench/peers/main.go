@@ -6,11 +6,13 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -24,7 +26,9 @@ const (
 	workloadWrite = "write"
 	// workloadPatch is a FHIR PATCH over HTTP for Vertebra, and the same as workloadWrite for the other systems.
 	workloadPatch = "patch"
-	workloadTrace = "trace"
+	// workloadFHIRRead is a FHIR read over HTTP for the systems that have one, and workloadRead for the others.
+	workloadFHIRRead = "fhir-read"
+	workloadTrace    = "trace"
 )
 
 // settings configures a comparison.
@@ -55,6 +59,8 @@ type settings struct {
 	settle time.Duration
 	binary string
 	shards int
+	// pool limits the connections of the handler in front of PostgreSQL.
+	pool int
 	// If national is set, the patients are generated at national density.
 	national bool
 	// leases enables Vertebra's read leases.
@@ -65,11 +71,25 @@ type settings struct {
 
 func (s settings) measure() time.Duration { return time.Duration(s.Seconds) * time.Second }
 
-func main() {
-	if len(os.Args) == 4 && os.Args[1] == bareFlag {
-		fmt.Fprintln(os.Stderr, serveBare(os.Args[2], os.Args[3]))
-		os.Exit(1)
+// serve runs the server that the arguments select, and exits if it fails. It returns if they select none.
+func serve(arguments []string) {
+	var err error
+	switch {
+	case len(arguments) == 3 && arguments[0] == bareFlag:
+		err = serveBare(arguments[1], arguments[2])
+	case len(arguments) == 3 && arguments[0] == handlerFlag:
+		err = serveHandler(arguments[1], arguments[2])
+	case len(arguments) == 2 && arguments[0] == floorFlag:
+		err = http.ListenAndServe(arguments[1], floorHandler())
+	default:
+		return
 	}
+	fmt.Fprintln(os.Stderr, err)
+	os.Exit(1)
+}
+
+func main() {
+	serve(os.Args[1:])
 	s, err := parse(os.Args[1:])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -86,9 +106,10 @@ func main() {
 func parse(arguments []string) (s settings, err error) {
 	flags := flag.NewFlagSet("peers", flag.ContinueOnError)
 	peers := flags.String("peers", "defaults,etcd,postgres,redis,bare",
-		"systems to compare with; defaults is vertebra with its default shards and read leases")
-	flags.StringVar(&s.Workload, "workload", workloadRead, "read, write, patch or trace")
-	kind := flags.String("client", string(unary), "how clients of vertebra speak to it: unary or stream")
+		"systems to compare with; defaults is vertebra with its default shards and read leases; "+
+			"fhir-read and trace also have postgres-http, postgres-http-async and floor")
+	flags.StringVar(&s.Workload, "workload", workloadRead, "read, write, patch, fhir-read or trace")
+	kind := flags.String("client", string(unary), "unary, or stream to batch the operations of vertebra, etcd and postgres")
 	flags.IntVar(&s.Clients, "clients", 64, "clients that ask at the same time")
 	flags.IntVar(&s.Turns, "turns", 5, "turns of each system; the result is the median")
 	flags.IntVar(&s.Seconds, "seconds", 5, "seconds of a turn")
@@ -101,6 +122,7 @@ func parse(arguments []string) (s settings, err error) {
 	flags.BoolVar(&s.leads, "leaders", true, "gRPC clients of vertebra and etcd write to the leader; otherwise each writes to its own node")
 	flags.BoolVar(&s.leases, "read-leases", true, "vertebra answers linearizable reads by leases; without them every read is proved, as etcd's are")
 	flags.IntVar(&s.shards, "shards", 1, "shards of vertebra; one, as the others have one log: each is a raft group, and two cores have work for one")
+	flags.IntVar(&s.pool, "pool", 32, "connections of the handler in front of postgres, limited to --clients")
 	flags.DurationVar(&s.settle, "settle", 5*time.Minute, "longest wait for the duplicate checks that follow the load")
 	shapes := flags.String("shapes", "", "only these searches of a trace, such as trace-exact,trace-typo")
 	ways := flags.String("through", "api,bounded,index", "what searches of a trace go through: api, bounded (the API with max-age=5), index")
@@ -133,14 +155,16 @@ func (s settings) check(rest []string) error {
 	switch {
 	case len(rest) > 0:
 		return fmt.Errorf("unexpected %q", rest)
-	case s.Workload != workloadRead && s.Workload != workloadWrite && s.Workload != workloadPatch && s.Workload != workloadTrace:
-		return fmt.Errorf("--workload %q is not read, write, patch or trace", s.Workload)
+	case !slices.Contains([]string{workloadRead, workloadWrite, workloadPatch, workloadFHIRRead, workloadTrace}, s.Workload):
+		return fmt.Errorf("--workload %q is not read, write, patch, fhir-read or trace", s.Workload)
+	case s.Workload == workloadFHIRRead && s.Client != unary:
+		return errors.New("--workload fhir-read needs --client unary")
 	case s.Workload == workloadPatch && (s.Client != unary || s.Records < s.Clients):
 		return errors.New("--workload patch needs --client unary, and at least as many records as clients")
 	case s.Client != unary && s.Client != streamed:
 		return fmt.Errorf("--client %q is not unary or stream", s.Client)
-	case s.Clients < 1 || s.Turns < 1 || s.Seconds < 1 || s.WarmUp < 0 || s.Records < 1 || s.Updates < 0:
-		return errors.New("--clients, --turns, --seconds and --records are at least 1")
+	case s.Clients < 1 || s.Turns < 1 || s.Seconds < 1 || s.WarmUp < 0 || s.Records < 1 || s.Updates < 0 || s.pool < 1:
+		return errors.New("--clients, --turns, --seconds, --records and --pool are at least 1")
 	}
 	for _, t := range s.Through {
 		if t != throughAPI && t != throughBounded && t != throughIndex && s.Workload == workloadTrace {
@@ -223,11 +247,10 @@ func (c *comparison) measureAll(ctx context.Context, running []system, r *report
 	if c.settings.Workload != workloadTrace {
 		return c.measure(ctx, running, &r.Results)
 	}
-	running = tracersAmong(running)
 	for _, c.settings.updating = range passes(c.settings.Updates) {
 		for _, c.settings.through = range c.settings.Through {
 			for _, c.settings.shape = range c.settings.shapes {
-				if err := c.compareShape(ctx, running, r); err != nil {
+				if err := c.compareShape(ctx, c.settings.tracersAmong(running), r); err != nil {
 					return fmt.Errorf("%s: %w", c.settings.shape.name, err)
 				}
 			}
@@ -248,6 +271,9 @@ func passes(updates int) []bool {
 func (c *comparison) compareShape(ctx context.Context, running []system, r *report) error {
 	if !c.settings.updating { // updates make the systems' data diverge
 		for _, peer := range running[1:] {
+			if _, replays := peer.(*floor); replays {
+				continue
+			}
 			a, err := c.agree(ctx, running[0], peer)
 			if err != nil {
 				return err
@@ -270,10 +296,18 @@ func (c *comparison) measure(ctx context.Context, running []system, results *[]r
 	return nil
 }
 
-func tracersAmong(all []system) (able []system) {
-	for _, s := range all {
-		if _, ok := s.(tracer); ok {
-			able = append(able, s)
+// tracersAmong returns the systems that take part in the current measurement of searches.
+func (s settings) tracersAmong(all []system) (able []system) {
+	for _, one := range all {
+		_, ok := one.(tracer)
+		switch one.(type) {
+		case *postgresHTTP:
+			ok = s.through == throughAPI
+		case *floor:
+			ok = s.through == throughAPI && !s.updating
+		}
+		if ok {
+			able = append(able, one)
 		}
 	}
 	return able

@@ -20,6 +20,7 @@ import (
 
 // postgres is a primary with one synchronous standby. It stores jsonb keyed by NHS number.
 type postgres struct {
+	batchSizes
 	servers []*launch.Process
 	port    string
 }
@@ -118,9 +119,12 @@ func (p *postgres) start(ctx context.Context, dir string, addresses []string) er
 	return await(ctx, p.prepare)
 }
 
-func (p *postgres) dial(ctx context.Context) (*pgx.Conn, error) {
-	return pgx.Connect(ctx, "host=127.0.0.1 user=postgres dbname=postgres sslmode=disable port="+p.port)
+// source returns the primary's connection string.
+func (p *postgres) source() string {
+	return "host=127.0.0.1 user=postgres dbname=postgres sslmode=disable port=" + p.port
 }
+
+func (p *postgres) dial(ctx context.Context) (*pgx.Conn, error) { return pgx.Connect(ctx, p.source()) }
 
 func (p *postgres) answers(ctx context.Context) error {
 	conn, err := p.dial(ctx)
@@ -166,12 +170,26 @@ func (p *postgres) stop() error {
 	return stopAll(all)
 }
 
-func (p *postgres) connect(ctx context.Context, _ clientKind, n int) (clients []client, closeAll func(), err error) {
-	connections, closeAll, err := p.connections(ctx, n)
-	for _, c := range connections {
-		clients = append(clients, postgresClient{c})
+// connect returns clients with a connection each or, if they are streamed, with as many batchers as the other systems
+// have. A connection runs one batch at a time, so each batcher has several.
+func (p *postgres) connect(ctx context.Context, kind clientKind, n int) (clients []client, closeAll func(), err error) {
+	if kind == unary {
+		connections, closeAll, err := p.connections(ctx, n)
+		for _, c := range connections {
+			clients = append(clients, postgresClient{c})
+		}
+		return clients, closeAll, err
 	}
-	return clients, closeAll, err
+	senders := make([][]batchFunc, min(n, voters))
+	connections, closeAll, err := p.connections(ctx, len(senders)*batchesInFlight)
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, c := range connections {
+		senders[i/batchesInFlight] = append(senders[i/batchesInFlight], postgresClient{c}.pipeline)
+	}
+	clients, closeAll = batchedClients(ctx, n, &p.batchSizes, senders, closeAll)
+	return clients, closeAll, nil
 }
 
 func (p *postgres) connections(ctx context.Context, n int) (connections []*pgx.Conn, closeAll func(), err error) {
@@ -194,13 +212,31 @@ func (p *postgres) connections(ctx context.Context, n int) (connections []*pgx.C
 // postgresClient has prepared statements: pgx keeps them by their text.
 type postgresClient struct{ *pgx.Conn }
 
+const (
+	// selectPatient returns text, the form that an application would return.
+	selectPatient = `SELECT body::text FROM patient WHERE nhs = $1`
+	upsertPatient = `INSERT INTO patient VALUES ($1, $2) ON CONFLICT (nhs) DO UPDATE SET body = excluded.body`
+)
+
 func (c postgresClient) read(ctx context.Context, key string) (body []byte, err error) {
-	// Select text, the form that an application would return.
-	err = c.QueryRow(ctx, `SELECT body::text FROM patient WHERE nhs = $1`, key).Scan(&body)
+	err = c.QueryRow(ctx, selectPatient, key).Scan(&body)
 	return body, err
 }
 
 func (c postgresClient) write(ctx context.Context, key string, value []byte) error {
-	_, err := c.Exec(ctx, `INSERT INTO patient VALUES ($1, $2) ON CONFLICT (nhs) DO UPDATE SET body = excluded.body`, key, value)
+	_, err := c.Exec(ctx, upsertPatient, key, value)
 	return err
+}
+
+// pipeline sends a batch's statements in one round trip. They form one transaction, so they share a commit.
+func (c postgresClient) pipeline(ctx context.Context, batch []*operation) error {
+	var statements pgx.Batch
+	for _, o := range batch {
+		if o.write {
+			statements.Queue(upsertPatient, o.key, o.value)
+		} else {
+			statements.Queue(selectPatient, o.key).QueryRow(func(row pgx.Row) error { return row.Scan(&o.value) })
+		}
+	}
+	return c.SendBatch(ctx, &statements).Close()
 }

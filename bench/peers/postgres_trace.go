@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"strings"
@@ -24,7 +25,10 @@ type postgresTracer struct {
 }
 
 func (c postgresTracer) trace(ctx context.Context, query url.Values) ([]string, error) {
-	where, arguments := sqlOf(query)
+	where, arguments, err := sqlOf(query)
+	if err != nil {
+		return nil, err
+	}
 	columns := "nhs, ''"
 	if c.records {
 		columns = "nhs, body::text" // the form that an application would return
@@ -48,8 +52,8 @@ func (c postgresTracer) trace(ctx context.Context, query url.Values) ([]string, 
 // without the birth date.
 const byTrigramsOnly = "trigrams"
 
-// sqlOf is the condition of a search.
-func sqlOf(query url.Values) (where string, arguments []any) {
+// sqlOf returns the condition of a search.
+func sqlOf(query url.Values) (where string, arguments []any, err error) {
 	var conditions []string
 	place := func(value any) string {
 		arguments = append(arguments, value)
@@ -59,7 +63,8 @@ func sqlOf(query url.Values) (where string, arguments []any) {
 	family, given := strings.ToLower(query.Get("family")), strings.ToLower(query.Get("given"))
 	switch {
 	case query.Has(byTrigramsOnly):
-		return fmt.Sprintf("family %% %s AND given = %s", place(family), place(given)), arguments
+		where = fmt.Sprintf("family %% %s AND given = %s", place(family), place(given))
+		return where, arguments, nil
 	case query.Get("_fuzzy-match") == "true":
 		// The mistake is unknown, so allow a misspelt or similar-sounding family name, or swapped names. The birth date
 		// must match. With the given name, it narrows a nation to a few dozen rows of person_birth_given. Among those, an
@@ -83,14 +88,17 @@ func sqlOf(query url.Values) (where string, arguments []any) {
 		add("postcode = %s", postcode)
 	}
 	for _, date := range query["birthdate"] {
-		compare := map[string]string{"ge": ">=", "le": "<=", "eq": "="}[date[:2]]
+		compare := map[string]string{"ge": ">=", "le": "<=", "eq": "="}[date[:min(2, len(date))]]
+		if compare == "" {
+			return "", nil, errors.New("a birth date must begin with eq, ge or le")
+		}
 		add("birth "+compare+" %s::text::date", date[2:])
 	}
-	return strings.Join(conditions, " AND "), arguments
+	return strings.Join(conditions, " AND "), arguments, nil
 }
 
-// loadPeople fills the search table. It creates the indexes afterwards, which is faster.
-func (p *postgres) loadPeople(ctx context.Context, d data) error {
+// loadPeople fills the search table with the given records. It creates the indexes afterwards, which is faster.
+func (p *postgres) loadPeople(ctx context.Context, d data, record func(i int) []byte) error {
 	conn, err := p.dial(ctx)
 	if err != nil {
 		return err
@@ -101,7 +109,7 @@ func (p *postgres) loadPeople(ctx context.Context, d data) error {
 			person := d.persons[i]
 			birth, err := time.Parse(time.DateOnly, person.BirthDate)
 			return []any{d.keys[i], strings.ToLower(person.Family), strings.ToLower(person.Given[0]), person.Gender, birth, person.Postcode,
-				index.PhoneticCodes(person.Family), d.value(i, 1)}, err
+				index.PhoneticCodes(person.Family), record(i)}, err
 		}))
 	if err != nil {
 		return err

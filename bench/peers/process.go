@@ -26,6 +26,20 @@ func run(logPath string, user *syscall.Credential, program string, arguments ...
 	return launch.StartLogged(cmd, logPath)
 }
 
+// runSelf starts this program as one of the servers of [serve], and waits until it is ready at address. The caller must
+// stop the process, even after an error.
+func runSelf(ctx context.Context, dir, address string, arguments ...string) (*launch.Process, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	p, err := run(filepath.Join(dir, arguments[0]+".log"), nil, self, arguments...)
+	if err != nil {
+		return nil, err
+	}
+	return p, await(ctx, func(ctx context.Context) error { return isReady(ctx, "http://"+address+"/readyz") })
+}
+
 // stopAll stops processes; a nil one was never started. It is not an error if one has exited or must be killed.
 func stopAll(processes []*launch.Process) (err error) {
 	for _, p := range processes {

@@ -22,6 +22,8 @@ type result struct {
 	P99       float64    `json:"p99_us"`
 	// CPU is the total over all servers.
 	CPU float64 `json:"server_cpu_us_per_op"`
+	// Batch is the mean number of operations in a batch of streamed clients.
+	Batch float64 `json:"ops_per_batch,omitempty"`
 	// Shape names the kind of search in a trace workload.
 	Shape string `json:"shape,omitempty"`
 	// Through is the search path.
@@ -60,6 +62,9 @@ func resultOf(name string, s settings, turns []turn) result {
 			return float64(t.cpu.Nanoseconds()) / 1000 / float64(max(t.operations, 1))
 		}),
 		Updates: of(func(t turn) float64 { return t.updates }),
+	}
+	if s.Client == streamed && !s.updating {
+		r.Batch = of(func(t turn) float64 { return t.batch })
 	}
 	if s.updating {
 		r.CPU = 0
@@ -107,15 +112,15 @@ func overShapes(shapes []result) (over []result) {
 // table prints the results with ratios to Vertebra and, for runs with updates, to the same run without them.
 func table(w io.Writer, results []result) error {
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(out, "system\tworkload\tthrough\tclient\tclients\tops/s\tp50 us\tp99 us\tserver CPU us/op\tvertebra's ops/s\tp50\tCPU\tupdates/s\tp50 to quiet\tp99 to quiet\t")
+	fmt.Fprintln(out, "system\tworkload\tthrough\tclient\tclients\tbatch\tops/s\tp50 us\tp99 us\tserver CPU us/op\tvertebra's ops/s\tp50\tCPU\tupdates/s\tp50 to quiet\tp99 to quiet\t")
 	for _, r := range results {
 		label := r.Workload
 		if r.Shape != "" {
 			label = r.Shape
 		}
 		us := r.beside(results, "vertebra", r.Updates > 0)
-		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%d\t%.0f\t%.0f\t%.0f\t%.1f\t%.2f x\t%.2f x\t%.2f x\t", r.System, label, r.Through, r.Client, r.Clients,
-			r.PerSecond, r.P50, r.P99, r.CPU, us.PerSecond/r.PerSecond, us.P50/r.P50, us.CPU/r.CPU)
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%d\t%.1f\t%.0f\t%.0f\t%.0f\t%.1f\t%.2f x\t%.2f x\t%.2f x\t", r.System, label, r.Through, r.Client, r.Clients,
+			max(r.Batch, 1), r.PerSecond, r.P50, r.P99, r.CPU, us.PerSecond/r.PerSecond, us.P50/r.P50, us.CPU/r.CPU)
 		if quiet := r.beside(results, r.System, false); r.Updates > 0 {
 			fmt.Fprintf(out, "%.0f\t%.2f x\t%.2f x\t", r.Updates, r.P50/quiet.P50, r.P99/quiet.P99)
 		}

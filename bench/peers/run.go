@@ -26,6 +26,8 @@ type turn struct {
 	latencies  outcome.Histogram
 	// updates is the achieved rate of concurrent updates.
 	updates float64
+	// batch is the mean number of operations in a batch, or 0 if there were no batches.
+	batch float64
 }
 
 // comparison is one run.
@@ -37,9 +39,11 @@ type comparison struct {
 	say   func(format string, arguments ...any)
 	// ports are those of all systems.
 	ports []*freeport.Row
+	// records holds Vertebra's response to each patient's FHIR read, once another system has needed it.
+	records [][]byte
 }
 
-// start starts the systems that this machine has, one after the other.
+// start starts the systems that this machine has, one after the other. The first is Vertebra.
 func (c *comparison) start(ctx context.Context, all []system, dir string) (running []system, err error) {
 	for _, s := range all {
 		folder := filepath.Join(dir, s.name())
@@ -60,7 +64,7 @@ func (c *comparison) start(ctx context.Context, all []system, dir string) (runni
 		}
 		running = append(running, s)
 		if err == nil {
-			err = c.fill(ctx, s)
+			err = c.fill(ctx, s, all[0].(*vertebra))
 		}
 		if err != nil {
 			return running, fmt.Errorf("%s: %w", s.name(), err)
@@ -70,24 +74,26 @@ func (c *comparison) start(ctx context.Context, all []system, dir string) (runni
 	return running, nil
 }
 
-// peopled is a system with a separate table for searches.
-type peopled interface {
-	loadPeople(ctx context.Context, d data) error
-}
-
-var _ peopled = (*postgres)(nil)
-
 // fillers is how many clients fill a system.
 const fillers = 64
 
-// fill writes every record once. For a trace workload it loads the search table instead, if the system has one.
-func (c *comparison) fill(ctx context.Context, s system) error {
-	if p, ok := s.(peopled); ok && c.settings.Workload == workloadTrace {
-		return p.loadPeople(ctx, c.data)
-	}
-	if v, ok := s.(*vertebra); ok && v.apart != nil {
-		if err := v.apart.load(ctx, c.data); err != nil || !v.isServed {
-			return err
+// fill writes every record once. For a trace workload it loads PostgreSQL's search table instead. The systems that
+// imitate the FHIR API get the responses of ours, which must be filled first.
+func (c *comparison) fill(ctx context.Context, s system, ours *vertebra) error {
+	switch s := s.(type) {
+	case *floor:
+		return c.fillFloor(ctx, s, ours)
+	case *postgresHTTP:
+		return c.fillHandler(ctx, s, ours)
+	case *postgres:
+		if c.settings.Workload == workloadTrace {
+			return s.loadPeople(ctx, c.data, func(i int) []byte { return c.data.value(i, 1) })
+		}
+	case *vertebra:
+		if s.apart != nil {
+			if err := s.apart.load(ctx, c.data); err != nil || !s.isServed {
+				return err
+			}
 		}
 	}
 	clients, closeAll, err := s.connect(ctx, streamed, fillers)
@@ -110,10 +116,10 @@ func (c *comparison) fill(ctx context.Context, s system) error {
 	return group.Wait()
 }
 
-// retried retries a write during loading, where transient overload does not matter.
-func retried(ctx context.Context, write func() error) (err error) {
+// retried retries a request during loading, where transient overload does not matter.
+func retried(ctx context.Context, request func() error) (err error) {
 	for range 100 {
-		if err = write(); err == nil {
+		if err = request(); err == nil {
 			return nil
 		}
 		select {
@@ -137,11 +143,11 @@ func (c *comparison) askers(ctx context.Context, s system) (askers []asker, clos
 		askers, closeAll = v.patchers(c.data.keys, c.settings.Clients)
 		return askers, closeAll, nil
 	}
-	clients, closeAll, err := s.connect(ctx, c.settings.Client, c.settings.Clients)
+	clients, closeAll, err := c.connect(ctx, s)
 	for _, one := range clients {
 		askers = append(askers, func(ctx context.Context, r *rand.Rand) error {
 			i := r.IntN(len(c.data.keys))
-			if c.settings.Workload != workloadRead {
+			if c.settings.Workload == workloadWrite || c.settings.Workload == workloadPatch {
 				return one.write(ctx, c.data.keys[i], c.data.value(i, c.write.Add(1)))
 			}
 			value, err := one.read(ctx, c.data.keys[i])
@@ -152,6 +158,14 @@ func (c *comparison) askers(ctx context.Context, s system) (askers []asker, clos
 		})
 	}
 	return askers, closeAll, err
+}
+
+// connect returns the clients of a workload that reads or writes whole records.
+func (c *comparison) connect(ctx context.Context, s system) ([]client, func(), error) {
+	if v, ok := s.(*vertebra); ok && c.settings.Workload == workloadFHIRRead {
+		return fhirClients[client](v.http, c.settings.Clients, false)
+	}
+	return s.connect(ctx, c.settings.Client, c.settings.Clients)
 }
 
 // take warms up and measures one system. Concurrent updates, if any, start with the warm-up.
@@ -229,6 +243,7 @@ func (c *comparison) ask(ctx context.Context, s system, askers []asker, number i
 	pids := c.pidsOf(s)
 	t := turn{latencies: outcome.NewHistogram()}
 	var mu sync.Mutex
+	takeMeanBatch(s) // discard the batches of the load or the warm-up
 	began, used := time.Now(), cpuOf(pids)
 	deadline := began.Add(d)
 	group, ctx := errgroup.WithContext(ctx)
@@ -252,7 +267,7 @@ func (c *comparison) ask(ctx context.Context, s system, askers []asker, number i
 		})
 	}
 	err := group.Wait()
-	t.elapsed, t.cpu = time.Since(began), cpuOf(pids)-used
+	t.elapsed, t.cpu, t.batch = time.Since(began), cpuOf(pids)-used, takeMeanBatch(s)
 	return t, err
 }
 
@@ -268,7 +283,7 @@ func (c *comparison) run(ctx context.Context, all []system) (map[string][]turn, 
 			}
 			turns[s.name()] = append(turns[s.name()], t)
 			r := resultOf(s.name(), c.settings, []turn{t})
-			c.say("turn %d  %-10s %9.0f/s  p50 %6.0f us  p99 %6.0f us  server CPU %6.1f us", number+1, s.name(), r.PerSecond, r.P50, r.P99, r.CPU)
+			c.say("turn %d  %-19s %9.0f/s  p50 %6.0f us  p99 %6.0f us  server CPU %6.1f us", number+1, s.name(), r.PerSecond, r.P50, r.P99, r.CPU)
 		}
 	}
 	return turns, nil

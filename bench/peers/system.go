@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 
 	"google.golang.org/grpc"
 )
@@ -61,13 +62,14 @@ func dialOptions() []grpc.DialOption {
 	return []grpc.DialOption{grpc.WithInitialWindowSize(windowBytes), grpc.WithInitialConnWindowSize(windowBytes)}
 }
 
-// clientKind selects Vertebra's protocol. The other systems have only one.
+// clientKind selects how clients send their operations. Redis and the bare server have only unary clients.
 type clientKind string
 
 const (
 	// unary makes one call per operation, with one connection per client.
 	unary clientKind = "unary"
-	// streamed shares streams between clients, each with one operation in flight.
+	// streamed batches the operations of many clients, each with one operation in flight. A batch is a message of
+	// Vertebra's stream, a transaction in etcd, and a pipeline in PostgreSQL.
 	streamed clientKind = "stream"
 )
 
@@ -89,13 +91,23 @@ func systems(names []string, s settings) ([]system, error) {
 			all = append(all, &etcd{leads: s.leads})
 		case "postgres":
 			all = append(all, &postgres{})
+		case "postgres-http", "postgres-http-async", "floor":
+			if s.Workload != workloadFHIRRead && !slices.Contains(s.Through, throughAPI) {
+				return nil, fmt.Errorf("the peer %s needs --workload fhir-read, or a trace with --through api", name)
+			}
+			if name == "floor" {
+				all = append(all, &floor{})
+			} else {
+				all = append(all, &postgresHTTP{async: name == "postgres-http-async", pool: min(s.pool, s.Clients)})
+			}
 		case "redis":
 			all = append(all, &redis{})
 		case "bare":
 			all = append(all, &bare{})
 		case "vertebra":
 		default:
-			return nil, fmt.Errorf("there is no peer %q; there are defaults, etcd, postgres, redis and bare", name)
+			return nil, fmt.Errorf("there is no peer %q; there are defaults, etcd, postgres, postgres-http, "+
+				"postgres-http-async, floor, redis and bare", name)
 		}
 	}
 	return all, nil

@@ -60,8 +60,11 @@ func (d data) draw(s shape, r *rand.Rand) (number string, query url.Values, err 
 
 // asked adapts a query to a system.
 func (s shape) asked(of system, query url.Values) url.Values {
-	if _, ok := of.(*postgres); ok && s.trigrams {
-		query.Set(byTrigramsOnly, "")
+	switch of.(type) {
+	case *postgres, *postgresHTTP:
+		if s.trigrams {
+			query.Set(byTrigramsOnly, "")
+		}
 	}
 	return query
 }
@@ -76,9 +79,15 @@ func (c *comparison) traceAskers(ctx context.Context, s system) (askers []asker,
 	}
 	clients, closeAll, err := t.tracers(ctx, c.settings.Clients, c.settings.through)
 	_, ours := s.(*vertebra)
+	draw := c.data.draw
+	if _, replays := s.(*floor); replays {
+		draw = func(s shape, r *rand.Rand) (string, url.Values, error) {
+			return c.replayedSearch(s, r.IntN(replayedSearches))
+		}
+	}
 	for _, one := range clients {
 		askers = append(askers, func(ctx context.Context, r *rand.Rand) error {
-			number, query, err := c.data.draw(c.settings.shape, r)
+			number, query, err := draw(c.settings.shape, r)
 			if err != nil {
 				return err
 			}

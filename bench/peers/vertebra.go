@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"net/url"
 	"path/filepath"
 	"slices"
-	"strings"
 
-	"github.com/tidwall/gjson"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
@@ -27,6 +23,7 @@ const voters = 3
 
 // vertebra is a three-node cluster in one data centre, with versions, request ids, postings and access control enabled.
 type vertebra struct {
+	batchSizes
 	binary string
 	shards int
 	leases bool
@@ -167,7 +164,7 @@ func (v *vertebra) connect(ctx context.Context, kind clientKind, n int) (clients
 			made = append(made, unaryClient{conns})
 			continue
 		}
-		s := &streams{conns: conns, ctx: ctx, open: map[*grpc.ClientConn]*sharedStream{}}
+		s := &streams{conns: conns, ctx: ctx, sizes: &v.batchSizes, open: map[*grpc.ClientConn]*sharedStream{}}
 		closers = append(closers, s.close)
 		made = append(made, s)
 	}
@@ -210,11 +207,7 @@ func (v *vertebra) tracers(_ context.Context, n int, t through) (clients []trace
 		}
 		return clients, func() {}, nil
 	}
-	transport := &http.Transport{MaxIdleConnsPerHost: n, DisableCompression: true}
-	for k := range n {
-		clients = append(clients, &fhirClient{&http.Client{Transport: transport}, v.http[k%len(v.http)], t == throughBounded})
-	}
-	return clients, transport.CloseIdleConnections, nil
+	return fhirClients[traceClient](v.http, n, t == throughBounded)
 }
 
 // updaters change people over streams, or in this process.
@@ -242,54 +235,4 @@ type putUpdater struct{ client }
 
 func (u putUpdater) update(ctx context.Context, change change) error {
 	return u.write(ctx, numberOf(change.person), change.value)
-}
-
-type fhirClient struct {
-	http    *http.Client
-	address string
-	bounded bool
-}
-
-// maxAnswerBytes is enough for fifty patients.
-const maxAnswerBytes = 4 << 20
-
-func (c *fhirClient) trace(ctx context.Context, query url.Values) ([]string, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.address+"/personal-demographics/FHIR/R4/Patient?"+query.Encode(), nil)
-	if err != nil {
-		return nil, err
-	}
-	for name, value := range map[string]string{
-		"NHSD-Access-Mode": "user-restricted", "NHSD-Application-ID": "peers", "NHSD-Identity-UUID": "555254239107",
-		"NHSD-User-Role-IDs": "555254240100", "NHSD-User-Roles": "R8000", "NHSD-Session-URID": "555254240100",
-		"X-Request-ID": "60E0B220-8136-4CA5-AE46-1D97EF59D068",
-	} {
-		request.Header.Set(name, value)
-	}
-	if c.bounded {
-		request.Header.Set("Cache-Control", "max-age=5")
-	}
-	response, err := c.http.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))
-	if err != nil {
-		return nil, err
-	}
-	if response.StatusCode != http.StatusOK {
-		return nil, errors.New(response.Status)
-	}
-	if strings.Contains(string(body[:min(len(body), 300)]), "OperationOutcome") {
-		if gjson.GetBytes(body, "issue.0.details.coding.0.code").Str == "TOO_MANY_MATCHES" {
-			return nil, errTooMany
-		}
-		return nil, errors.New(gjson.GetBytes(body, "issue.0.details.coding.0.code").Str)
-	}
-	var numbers []string
-	gjson.GetBytes(body, "entry.#.resource.id").ForEach(func(_, id gjson.Result) bool {
-		numbers = append(numbers, id.Str)
-		return true
-	})
-	return numbers, nil
 }

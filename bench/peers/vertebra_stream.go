@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -16,6 +15,7 @@ import (
 type streams struct {
 	conns connections
 	ctx   context.Context // the lifetime of all streams
+	sizes *batchSizes
 
 	mu   sync.Mutex
 	open map[*grpc.ClientConn]*sharedStream
@@ -28,7 +28,7 @@ func (s *streams) at(conn *grpc.ClientConn) (*sharedStream, error) {
 	if has := s.open[conn]; has != nil {
 		return has, nil
 	}
-	made, err := openStream(s.ctx, conn)
+	made, err := openStream(s.ctx, conn, s.sizes)
 	if err == nil {
 		s.open[conn] = made
 	}
@@ -81,22 +81,15 @@ type asked struct {
 	result    chan *vertebrav1.Result
 }
 
-// batchesUnanswered limits the batches in flight. One would leave the server idle between batches, and many would
-// shrink each batch to one operation.
-const batchesUnanswered = 2
-
-// batchOperations is how many operations travel together at most.
-const batchOperations = 128
-
-func openStream(ctx context.Context, conn *grpc.ClientConn) (*sharedStream, error) {
+func openStream(ctx context.Context, conn *grpc.ClientConn, sizes *batchSizes) (*sharedStream, error) {
 	ctx, cancel := context.WithCancel(caller(context.WithoutCancel(ctx)))
 	stream, err := vertebrav1.NewLocatorClient(conn).Stream(ctx)
 	if err != nil {
 		cancel()
 		return nil, err
 	}
-	s := &sharedStream{stream: stream, asked: make(chan *asked, batchOperations), window: make(chan struct{}, batchesUnanswered), cancel: cancel, flights: map[uint64][]*asked{}}
-	s.done.Go(func() { s.send(ctx) })
+	s := &sharedStream{stream: stream, asked: make(chan *asked, batchOperations), window: make(chan struct{}, batchesInFlight), cancel: cancel, flights: map[uint64][]*asked{}}
+	s.done.Go(func() { s.send(ctx, sizes) })
 	s.done.Go(s.receive)
 	return s, nil
 }
@@ -107,30 +100,18 @@ func (s *sharedStream) close() {
 }
 
 // send batches and sends the queued operations.
-func (s *sharedStream) send(ctx context.Context) {
+func (s *sharedStream) send(ctx context.Context, sizes *batchSizes) {
 	for id := uint64(1); ; id++ {
-		var batch []*asked
 		select {
 		case <-ctx.Done():
 			return
 		case s.window <- struct{}{}:
 		}
-		select {
-		case <-ctx.Done():
+		batch := nextBatch(ctx, s.asked)
+		if batch == nil {
 			return
-		case first := <-s.asked:
-			batch = append(batch, first)
 		}
-		// A response wakes many clients. Yield so that they can all join this batch.
-		runtime.Gosched()
-		for more := true; more && len(batch) < batchOperations; {
-			select {
-			case next := <-s.asked:
-				batch = append(batch, next)
-			default:
-				more = false
-			}
-		}
+		sizes.addBatch(len(batch))
 		request := &vertebrav1.StreamRequest{Id: id, Operations: make([]*vertebrav1.Operation, len(batch))}
 		for i, a := range batch {
 			request.Operations[i] = a.operation
