@@ -61,7 +61,13 @@ func TestRows(t *testing.T) {
 	}
 	for _, test := range []struct{ table, file, content, want string }{
 		{"peers", "peers-read.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":5000,"p99_us":1500,"server_cpu_us_per_op":40},
-			{"system":"etcd","ops_per_s":2000}]}`, "| read, unary | Vertebra, tuned | 5,000 | 1.50 | 40.0 | 2.50 |"},
+			{"system":"etcd","ops_per_s":2000}]}`, "| read, unary | Vertebra, tuned | - | 5,000 | 1.50 | 40.0 | 2.50 |"},
+		{"peers", "peers-read-stream.json", `{"results":[{"system":"etcd","ops_per_s":2000,"ops_per_batch":12.5}]}`,
+			"| read, streamed | etcd | 12.5 | 2,000 |"},
+		{"peers", "peers-fhir-read.json", `{"results":[{"system":"floor","ops_per_s":2000}]}`, "| FHIR read | HTTP floor | - | 2,000 |"},
+		{"searches", "peers-trace.json", `{"shapes":[{"system":"postgres","shape":"s","through":"api"},
+			{"system":"postgres-http","shape":"s","through":"api","p50_us":300,"server_cpu_us_per_op":250}]}`,
+			"---|\n| s | PostgreSQL behind HTTP, synced log | 300 | 250 |"},
 		{"searches", "peers-trace.json", `{"shapes":[{"system":"vertebra","shape":"s","through":"api","p50_us":200},
 			{"system":"postgres","shape":"s","through":"api","p50_us":100}]}`, "| s | api | 200 | 100 |"},
 		{"operations", "operations.txt", "cpu: a b c d\nBenchmarkA-2 9 5 ns/op 1.5 p50-ms\n", "---|\n| `BenchmarkA` | p50-ms | 1.50 |"},
