@@ -108,8 +108,12 @@ func (n *Node) AdvanceClock(ctx context.Context, by time.Duration) error {
 // ResetClock undoes [Node.AdvanceClock]. [Node.Wipe] must follow, because only it resets the shards' timestamps.
 func (n *Node) ResetClock(ctx context.Context) error { return n.control.ResetClock(ctx) }
 
-// Wipe deletes all of the sandbox's data except the tables in keep.
+// Wipe deletes all of the sandbox's data except the tables in keep. It first waits for the events that are being
+// delivered, which would otherwise arrive in the emptied mailboxes.
 func (n *Node) Wipe(ctx context.Context, keep ...record.Table) error {
+	delivering, cancel := context.WithTimeout(ctx, shard.LeaderTimeout)
+	defer cancel()
+	_ = n.jobs.WaitDelivered(delivering) // a wipe must also clear an event that cannot be delivered
 	return n.control.Wipe(ctx, keep...)
 }
 

@@ -437,3 +437,24 @@ func checkInbox(t testing.TB, mailbox string, got, want []string) {
 		t.Errorf("%s has %d, want %d:\n%q\n%q", mailbox, len(got), len(want), got, want)
 	}
 }
+
+// An event that is being delivered when a wipe begins leaves nothing in its mailbox.
+func TestWipeRemovesADeliveryInProgress(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		n, _ := StartMailNode(t, func(c *cluster.Config) {
+			match := c.Outbox.Match
+			c.Outbox.Match = func(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
+				deliveries, err := match(v, e)
+				Pause(t, time.Second)
+				return deliveries, err
+			}
+		})
+		Emit(t, n, "ann", "moved", "gp")
+		Pause(t, 500*time.Millisecond)
+		NoError(t, n.Wipe(t.Context()))
+		AwaitDelivered(t, n)
+		if inbox := Inbox(t, n, "gp"); len(inbox) > 0 {
+			t.Errorf("after the wipe, the mailbox has %q", inbox)
+		}
+	})
+}
