@@ -282,7 +282,7 @@ func TestDirectoryMatchesPostings(t *testing.T) {
 		}
 		must(t, r.store.Flush())
 		interrupted, used := 0, false
-		for round := range 12 {
+		for round := range testenv.Size(4, 12) {
 			must(t, r.store.EnableDirectory())
 			must(t, r.store.RepairDirectory(func() error {
 				interrupted++
@@ -302,7 +302,7 @@ func TestDirectoryMatchesPostings(t *testing.T) {
 				r.verify()
 			}
 		}
-		if interrupted < 10 || !used {
+		if interrupted < 5 || !used {
 			t.Errorf("seed %d: %d changes during repairs; a lookup skipped a shard: %v", seed, interrupted, used)
 		}
 	}

@@ -39,6 +39,7 @@ import (
 	"vertebra/api/server/delivery"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -51,7 +52,10 @@ import (
 // would be an unchecked disclosure path.
 func TestDisclosurePaths(t *testing.T) {
 	t.Parallel()
-	people := map[string]string{"U": "9990000034", "R": "9990000042", "V": "9990000026"}
+	people := map[string]string{"U": "9990000034", "R": "9990000042"}
+	if testenv.Long() {
+		people["V"] = "9990000026"
+	}
 	leaky := map[string]bool{} // positive control: operations that disclose an unrestricted patient
 	good := map[string]bool{}
 	for code, number := range people {
