@@ -30,7 +30,8 @@ import (
 )
 
 // The guide's program, built in a module of its own, updates a patient continuously while each node of a strict TLS
-// cluster is killed and restarted. It is given only the first node, and so is a connection of package leaders.
+// cluster is killed and restarted. It is given only the first node, and so is a connection of package leaders. The
+// load command is given all three.
 func TestGoClientSurvivesTheLossOfEachNode(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()
@@ -60,9 +61,11 @@ func TestGoClientSurvivesTheLossOfEachNode(t *testing.T) {
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "ID_TOKEN="+idToken)
 	updates := startUpdates(t, cmd)
 	updates.awaitMore(t)
+	load := registerLoader(t, dir, binary, nodes)
 	for _, n := range nodes {
 		n.Kill()
 		updates.awaitMore(t)
+		runIn(t, dir, binary, load...)
 		awaitLong(t, "package leaders reads without "+n.id, func() bool {
 			_, err := locator.Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{
 				NhsNumber: nhsNumber, Kinds: []vertebrav1.Kind{vertebrav1.Kind_KIND_PATIENT},
@@ -128,6 +131,22 @@ func registerClinician(t *testing.T, dir, binary, admin string) string {
 	runIn(t, dir, binary, "access", "key", "new", "my-system", "my-system.key", "--admin", admin)
 	clinician, _ := access.PersonaCaller("user:clinician")
 	return resultOf(provider.sign(claimsOf(clinician, "my-system", time.Now()))).must(t)
+}
+
+// registerLoader registers an application that may load, and returns the arguments that load a file through any node.
+func registerLoader(t *testing.T, dir, binary string, nodes []*secureNode) []string {
+	t.Helper()
+	runIn(t, dir, binary, "access", "app", "loader", "--admin", nodes[0].admin, "--scope", access.LoadScope)
+	runIn(t, dir, binary, "access", "key", "new", "loader", "loader.key", "--admin", nodes[0].admin)
+	runIn(t, dir, binary, "generate", "--patients", "20", "--out", "people.ndjson")
+	var addresses, urls []string
+	for _, n := range nodes {
+		addresses, urls = append(addresses, n.grpc), append(urls, "https://"+n.http)
+	}
+	return []string{
+		"load", "people.ndjson", "--certs", "certs", "--application", "loader", "--key", "loader.key",
+		"--grpc", strings.Join(addresses, ","), "--url", strings.Join(urls, ", "),
+	}
 }
 
 // restart starts a node that has exited with the same arguments, and waits until it is ready.

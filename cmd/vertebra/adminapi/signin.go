@@ -31,7 +31,7 @@ import (
 // Defaults and help texts shared by the commands that sign in.
 const (
 	DefaultURL = "http://127.0.0.1:8080"
-	UrlUsage   = "base URL for signing in: a node's HTTP address or one of its --public-url values"
+	UrlUsage   = "base URL for signing in, or several with commas: a node's HTTP address or one of its --public-url values"
 	KidUsage   = "key ID (default the ID that 'access key new' assigned)"
 )
 
@@ -40,21 +40,19 @@ var errNoToken = errors.New("no token")
 
 // NewSignIn checks the flags of a command that signs in, and returns a function that gets a new token at each call.
 func NewSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Context) (string, error), error) {
-	endpoint, err := url.Parse(strings.TrimSuffix(strings.TrimRight(base, "/"), tokens.Path))
-	switch {
-	case keyFile == "":
+	if keyFile == "" {
 		return nil, &cli.SettingError{Name: "key", Reason: "is required: the file that `vertebra access key new` wrote"}
-	case err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https":
-		return nil, &cli.SettingError{Name: "url", Reason: fmt.Sprintf("%q is not of the form https://HOST:PORT", base)}
-	case endpoint.Scheme == "http" && !cli.IsLoopback(net.JoinHostPort(endpoint.Hostname(), "0")):
-		return nil, &cli.SettingError{Name: "url", Reason: fmt.Sprintf("%q is not loopback: use https to protect the token", base)}
+	}
+	endpoints, err := parseEndpoints(base)
+	if err != nil {
+		return nil, &cli.SettingError{Name: "url", Reason: err.Error()}
 	}
 	key, err := readPrivateKey(keyFile)
 	if err != nil {
 		return nil, &cli.SettingError{Name: "key", Reason: err.Error()}
 	}
 	config := client.Config{
-		Endpoints: []string{endpoint.String()}, DisableDiscovery: true, Timeout: ClusterCallTimeout,
+		Endpoints: endpoints, DisableDiscovery: true, Timeout: ClusterCallTimeout,
 		Credentials: client.Credentials{APIKey: apiKey, Key: key, KeyID: kid},
 	}
 	if certificates != "" {
@@ -66,11 +64,26 @@ func NewSignIn(apiKey, keyFile, kid, base, certificates string) (func(context.Co
 		// A reused client would return its cached token, which could expire during a stream.
 		c, err := client.New(ctx, config)
 		if err != nil {
-			return "", explainSignIn(err, endpoint.String()+tokens.Path)
+			return "", explainSignIn(err, strings.Join(endpoints, tokens.Path+" or ")+tokens.Path)
 		}
 		defer c.Close()
 		return c.Token(ctx)
 	}, nil
+}
+
+// parseEndpoints returns the base URLs in the value of --url.
+func parseEndpoints(list string) (endpoints []string, err error) {
+	for _, base := range cli.SplitList(list) {
+		endpoint, err := url.Parse(strings.TrimSuffix(strings.TrimRight(base, "/"), tokens.Path))
+		switch {
+		case err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https":
+			return nil, fmt.Errorf("%q is not of the form https://HOST:PORT", base)
+		case endpoint.Scheme == "http" && !cli.IsLoopback(net.JoinHostPort(endpoint.Hostname(), "0")):
+			return nil, fmt.Errorf("%q is not loopback: use https to protect the token", base)
+		}
+		endpoints = append(endpoints, endpoint.String())
+	}
+	return endpoints, nil
 }
 
 // explainSignIn adds advice about the flags to the error of a sign-in. A rejection matches errNoToken.

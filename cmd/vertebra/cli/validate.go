@@ -41,6 +41,15 @@ func (f *SettingErrors) Check(ok bool, name, format string, args ...any) {
 // NamedAddress is an address with the name of the flag that sets it.
 type NamedAddress struct{ Name, Value string }
 
+// SplitList splits a setting at its commas and trims the items. The result has at least one item, which may be empty.
+func SplitList(setting string) []string {
+	items := strings.Split(setting, ",")
+	for i := range items {
+		items[i] = strings.TrimSpace(items[i])
+	}
+	return items
+}
+
 // CheckAddress returns an error unless address is a valid host:port.
 func CheckAddress(address string) error {
 	host, port, err := net.SplitHostPort(address)

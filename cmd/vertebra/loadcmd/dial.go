@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
 
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/certs"
@@ -32,7 +34,8 @@ type diagnosingCredentials struct {
 	permanent error
 }
 
-// Dial returns a client that connects on first use, over TLS if s.Certs is set.
+// Dial returns a client that connects on first use, over TLS if s.Certs is set. It uses the first address that accepts a
+// connection, and chooses again when that connection fails.
 func (s *Settings) Dial(options ...grpc.DialOption) (*grpc.ClientConn, *diagnosingCredentials, error) {
 	g := &diagnosingCredentials{TransportCredentials: insecure.NewCredentials(), secure: s.Certs != ""}
 	if g.secure {
@@ -42,7 +45,14 @@ func (s *Settings) Dial(options ...grpc.DialOption) (*grpc.ClientConn, *diagnosi
 		}
 		g.TransportCredentials = credentials.NewTLS(config)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+s.GRPC, append(options, grpc.WithTransportCredentials(g))...)
+	var addresses []resolver.Address
+	for _, address := range cli.SplitList(s.GRPC) {
+		addresses = append(addresses, resolver.Address{Addr: address, ServerName: address})
+	}
+	nodes := manual.NewBuilderWithScheme("nodes")
+	nodes.InitialState(resolver.State{Addresses: addresses})
+	options = append(options, grpc.WithResolvers(nodes), grpc.WithTransportCredentials(g))
+	conn, err := grpc.NewClient("nodes:///"+addresses[0].Addr, options...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("--grpc: %w", err)
 	}

@@ -76,7 +76,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 		Args: cobra.ExactArgs(1),
 	}
 	flags := cmd.Flags()
-	flags.String("grpc", "127.0.0.1:9090", "gRPC address of a node")
+	flags.String("grpc", "127.0.0.1:9090", "gRPC address of a node, or several with commas to continue if one fails")
 	flags.String("resume", "", "checkpoint file (default FILE.resume, or none for standard input)")
 	flags.String("token", "", "bearer token; prefer VERTEBRA_TOKEN, which does not appear in process lists")
 	flags.Bool("dry-run", false, "validate the file and show how it would be interpreted, without loading it")
@@ -94,9 +94,12 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 some lines were skipped.`,
 			return cli.UsageError(err)
 		}
 		var f cli.SettingErrors
-		err := cli.CheckAddress(s.GRPC)
-		f.Check(err == nil, "grpc", "%v", err)
-		f.Check(err != nil || cli.IsLoopback(s.GRPC) || s.Certs != "", "grpc", "%q is not loopback: use --certs to protect patient data with TLS", s.GRPC)
+		for _, address := range cli.SplitList(s.GRPC) {
+			err := cli.CheckAddress(address)
+			f.Check(err == nil, "grpc", "%v", err)
+			f.Check(err != nil || cli.IsLoopback(address) || s.Certs != "",
+				"grpc", "%q is not loopback: use --certs to protect patient data with TLS", address)
+		}
 		f.Check(s.Application == "" || s.Token == "", "application", "cannot be used together with --token")
 		f.Check(s.Key == "" || s.Application != "", "key", "needs --application")
 		f.Check(s.Dates == "" || slices.Contains(dateOrders, s.Dates), "dates", "%q is not %s", s.Dates, strings.Join(dateOrders, ", "))
