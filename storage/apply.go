@@ -176,7 +176,7 @@ func (a *applier) closeIterator() (err error) {
 
 func (a *applier) commit() error {
 	a.key = appendSpace(a.key[:0], spaceState, a.shard.id)
-	if err := a.batch.Set(a.key, a.next.append(nil), nil); err != nil {
+	if err := errors.Join(a.batch.Set(a.key, a.next.append(nil), nil), a.noteDirectoryIndex()); err != nil {
 		return err
 	}
 	// Publish the floor first: a view that observes the collection must also observe the new floor.

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -20,6 +22,8 @@ import (
 //   - Apply writes and deletes a key in the batch that writes or deletes its posting.
 //   - An import or a drop changes postings in bulk. It marks their slots as incomplete, in memory beforehand and on disk
 //     atomically with the change.
+//   - An earlier release does not maintain the directory, and may apply entries before its cluster rejects it. Each batch
+//     therefore stores its index for the directory too, and Open marks a shard as incomplete if that index is behind.
 //   - [Store.RepairDirectory] makes slots complete. Until then, searches visit their shards.
 type directory struct {
 	// complete is nil until the directory is enabled. Each change stores a new set, so that a reader can detect one.
@@ -55,8 +59,41 @@ func readCompleteSlots(r pebble.Reader) (*slotSet, error) {
 	return &complete, errors.Join(err, closer.Close())
 }
 
+// openDirectory loads the set of complete slots, less those of the shards that an earlier release has changed.
+func (s *Store) openDirectory() error {
+	stored, err := readCompleteSlots(s.state)
+	if stored == nil || err != nil {
+		return err
+	}
+	complete := *stored
+	for kv, err := range scan(s.state, within([]byte{spaceState})) {
+		if err != nil {
+			return err
+		}
+		kept, err := decodeShardMeta(kv.value)
+		if err != nil {
+			continue // reported when the shard is opened or the store is checked
+		}
+		index, closer, err := s.state.Get(appendDirectoryIndexKey(nil, shardOfState(kv.key)))
+		if err != nil && !errors.Is(err, pebble.ErrNotFound) {
+			return err
+		}
+		if !bytes.Equal(index, binary.AppendUvarint(nil, kept.index)) {
+			complete = complete.without(slotRange(kept.Low, min(kept.High, record.ControlSlot)))
+		}
+		if err == nil {
+			closer.Close() // the value has been read
+		}
+	}
+	if s.readOnly || complete == *stored {
+		s.directory.complete.Store(&complete)
+		return nil
+	}
+	return s.storeCompleteSlots(complete)
+}
+
 // EnableDirectory makes the store maintain its directory of postings from now on, also after a restart. Call it only
-// when no earlier release can write to the store again, because that would add postings without their keys.
+// when the store cannot return to an earlier release, which would never remove the names in the directory.
 func (s *Store) EnableDirectory() error {
 	s.directory.lock.acquire()
 	defer s.directory.lock.release()
@@ -96,6 +133,18 @@ func (d *directory) invalidate(slots slotSet) []byte {
 	d.complete.Store(&complete)
 	d.pending = d.pending.without(slots)
 	return complete.append(nil)
+}
+
+// noteDirectoryIndex records that the directory is current with the batch, in the shard and in one that it creates.
+func (a *applier) noteDirectoryIndex() error {
+	if !a.hasDirectory {
+		return nil
+	}
+	a.key, a.value = appendDirectoryIndexKey(a.key[:0], a.shard.id), binary.AppendUvarint(a.value[:0], a.next.index)
+	if err := a.batch.Set(a.key, a.value, nil); err != nil || a.child == nil {
+		return err
+	}
+	return a.batch.Set(appendDirectoryIndexKey(nil, a.next.SplitChild), a.value, nil)
 }
 
 // addToDirectory writes the directory's key for a new posting, if its field has one.

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -187,7 +188,10 @@ func (s *Store) fillStep(o slotOwner, rest span) (resume []byte, err error) {
 	if *shard.Bounds() != o.Bounds {
 		return nil, errSkipShard
 	}
-	var key []byte
+	key := appendDirectoryIndexKey(nil, o.id) // a shard that stays idle would otherwise be filled again after a restart
+	if err := s.state.Set(key, binary.AppendUvarint(nil, shard.AppliedIndex()), pebble.NoSync); err != nil {
+		return nil, err
+	}
 	return s.repairStep(rest, func(batch *pebble.Batch, posting []byte) error {
 		key = appendDirectoryKeyOf(key[:0], posting)
 		if slot, err := slotOfDirectoryKey(key); err != nil || !d.pending.has(slot) {

@@ -164,6 +164,25 @@ func TestCheckFindsAWrongDirectory(t *testing.T) {
 	}
 }
 
+// An earlier release applies entries without the directory until its cluster rejects it.
+func TestDirectoryIsRepairedAfterAnEarlierRelease(t *testing.T) {
+	s := newNamedStore(t, 4)
+	completeDirectory(t, s.store)
+	s.store.directory.complete.Store(nil)
+	s.name("s", "ann")
+	must(t, s.store.Close())
+	s.open()
+	for range 2 {
+		if found, visited := s.find("ann", true, func(*ViewGroup) {}); len(found) != 1 || visited != 1 {
+			t.Errorf("found %v in %d shards", found, visited)
+		}
+		completeDirectory(t, s.store)
+	}
+	if problems := s.findings(); problems != nil || len(s.directoryKeys()) != 1 {
+		t.Errorf("after the repair: %v, with the keys %q", problems, s.directoryKeys())
+	}
+}
+
 // The directory holds names, so it must not outlive the shard that had them.
 func TestRepairRemovesTheKeysOfADroppedShard(t *testing.T) {
 	s := newNamedStore(t, 1)

@@ -290,6 +290,11 @@ func cutPostingOwner(b []byte) (record.Key, error) {
 // completeSlotsKey returns the key of the slots that the directory of postings covers.
 func completeSlotsKey() []byte { return append([]byte{spaceMeta}, "directory"...) }
 
+// appendDirectoryIndexKey appends the key of the applied index at which a shard last maintained the directory.
+func appendDirectoryIndexKey(b []byte, shard ShardID) []byte {
+	return append(appendSpace(b, spaceLocal, shard), "directory"...)
+}
+
 func appendDirectoryField(b []byte, field uint16) []byte {
 	return binary.BigEndian.AppendUint16(append(b, spaceDirectory), field)
 }

@@ -267,8 +267,7 @@ func (s *Store) recover() error {
 	if err != nil {
 		return fmt.Errorf("storage: %w", err)
 	}
-	complete, err := readCompleteSlots(s.state)
-	if s.directory.complete.Store(complete); s.readOnly || err != nil {
+	if err := s.openDirectory(); s.readOnly || err != nil {
 		return err
 	}
 	groups, err := groupsIn(s.logs)
