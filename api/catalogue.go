@@ -14,9 +14,14 @@ func Catalogue() service.Catalogue { return catalogueOf(declared()).With(nil, se
 // VisibilityPolicy returns the visibility rules of all services.
 func VisibilityPolicy() visibility.Policy { return Catalogue().Visibility() }
 
-func catalogueOf(all edge.Services) (c service.Catalogue) {
+func catalogueOf(all edge.Services) service.Catalogue {
+	size := 0
 	for _, s := range all {
-		c = c.With(s.Access.Policy, s.Records...)
+		size += len(s.Records)
+	}
+	c := make(service.Catalogue, 0, size)
+	for _, s := range all {
+		c = append(c, service.Catalogue(nil).With(s.Access.Policy, s.Records...)...)
 	}
 	return c
 }
