@@ -21,6 +21,7 @@ import (
 //
 // The only exception is a text that another caller wrote, in which the first world strikes the details out.
 func TestRestrictedPlacesDoNotInterfere(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	seeds, patients := uint64(1), map[string]string{"R": "9990000042"}
 	if testenv.Long() {

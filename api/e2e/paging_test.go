@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"vertebra/api"
+	"vertebra/lab/testenv"
 )
 
 // pagedList is a list that is long enough for several pages.
@@ -97,10 +98,13 @@ func TestListsHavePages(t *testing.T) {
 			t.Errorf("%s is not a list operation", name)
 		}
 	}
-	for name, build := range paged {
+	for i, name := range slices.Sorted(maps.Keys(paged)) {
 		t.Run(name, func(t *testing.T) {
+			if i%5 != 0 { // all lists share one pager, so the default run takes a sample
+				testenv.RequireLong(t)
+			}
 			t.Parallel()
-			build(t).check(t)
+			paged[name](t).check(t)
 		})
 	}
 }

@@ -26,6 +26,7 @@ import (
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/node"
 	"vertebra/lab/labbucket"
+	"vertebra/lab/testenv"
 )
 
 // pageWalk runs the commands of a documentation page, substituting local paths.
@@ -102,6 +103,7 @@ func (w *pageWalk) shipped() string {
 // TestBackupPages runs docs/operations/backup.md and the runbook's section against real processes. A patient's phone number
 // changes before and after the restored moment, and a webhook receives each change.
 func TestBackupPages(t *testing.T) {
+	testenv.RequireLong(t)
 	_, noWeed := exec.LookPath("weed")
 	if noWeed != nil {
 		t.Parallel() // the bucket's server needs environment variables, which a parallel test cannot set

@@ -110,6 +110,7 @@ func TestBenchOnAStrictNode(t *testing.T) {
 }
 
 func TestBenchLeavesOtherRecordsAlone(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	n := startBenchNode(t, "gateway")
 	n.command(t, 0, "", "access permission bench A83008 --flag allow-all-pointer-types --force --admin "+n.admin)

@@ -16,6 +16,7 @@ import (
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/cmd/vertebra/node"
+	"vertebra/lab/testenv"
 )
 
 // restrictedPerson is a restricted patient. Only the callers listed in docs/operations/threat-model.md may see its hiddenDetails.
@@ -156,6 +157,7 @@ func (p *pages) HandleFunc(pattern string, _ func(http.ResponseWriter, *http.Req
 // TestAdminDisclosure runs every command and requests every built-in admin route on a node with a restricted patient.
 // The patient's address must not appear in any output, response or log. TestDisclosurePaths does the same for the services.
 func TestAdminDisclosure(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	binary, dir := builtBinary(t), t.TempDir()
 	data, people, wrong, token := filepath.Join(dir, "data"), filepath.Join(dir, "people"), filepath.Join(dir, "wrong"), filepath.Join(dir, "token")

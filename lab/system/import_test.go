@@ -234,6 +234,7 @@ func compareImportWithLoad(t *testing.T, seed uint64) {
 
 // TestImportGuide runs docs/guides/importing.md, and then adds a node and takes a backup.
 func TestImportGuide(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/guides/importing.md")
 	if err != nil {

@@ -29,6 +29,7 @@ import (
 // received must appear exactly once in the audit log, and later in the shards. audit verify must pass, and then detect
 // one changed byte.
 func TestAuditLogSurvivesKill9(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	binary, data := builtBinary(t), t.TempDir()
 	responded := &completedRequests{http: map[string]bool{}, streams: map[string]int{}}

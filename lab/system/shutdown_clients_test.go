@@ -15,12 +15,14 @@ import (
 
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/lab/launch"
+	"vertebra/lab/testenv"
 )
 
 // A node exits cleanly whatever clients do on any of its ports: silent connections, half a handshake, a request body
 // that never ends, a response that is never read, an open stream. The deadlines of the shutdown are tested in simulated
 // time.
 func TestShutdownWithMisbehavingClients(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	binary := builtBinary(t)
 	for _, secure := range []bool{false, true} {
