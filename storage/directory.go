@@ -14,16 +14,18 @@ import (
 
 // directory tracks the store's directory of postings, which repeats the postings of [record.DirectoryFields] without
 // their shard or value. One scan of it shows which shards a search must visit, however many the store has. It is local
-// to the store, and not part of a snapshot, a checksum or a backup. Its keys name slots, so splits and merges move none.
+// to the store, and not part of a snapshot, a checksum or a backup. Its keys name slots, so splits and merges move
+// none.
 //
 // A surplus key costs a seek and retains a name, but a missing key hides a record. The invariant is therefore that a
 // complete slot has exactly one key for each of its postings:
 //
 //   - Apply writes and deletes a key in the batch that writes or deletes its posting.
-//   - An import or a drop changes postings in bulk. It marks their slots as incomplete, in memory beforehand and on disk
-//     atomically with the change.
-//   - An earlier release does not maintain the directory, and may apply entries before its cluster rejects it. Each batch
-//     therefore stores its index for the directory too, and Open marks a shard as incomplete if that index is behind.
+//   - An import or a drop changes postings in bulk. It marks their slots as incomplete, in memory beforehand and on
+//     disk atomically with the change.
+//   - An earlier release does not maintain the directory, and may apply entries before its cluster rejects it. Each
+//     batch therefore stores its index for the directory too, and Open marks a shard as incomplete if that index is
+//     behind.
 //   - [Store.RepairDirectory] makes slots complete. Until then, searches visit their shards.
 type directory struct {
 	// complete is nil until the directory is enabled. Each change stores a new set, so that a reader can detect one.

@@ -18,8 +18,8 @@ const repairSteps = 1024
 // deletes every key of the incomplete slots, and then writes one for each of their postings. It calls pause between
 // steps, with no lock held, and stops if that returns an error.
 //
-// It leaves shards that are closed, frozen or moving their keys to a later call, and returns at once if there is nothing
-// to do. It must not be called concurrently with itself.
+// It leaves shards that are closed, frozen or moving their keys to a later call, and returns at once if there is
+// nothing to do. It must not be called concurrently with itself.
 func (s *Store) RepairDirectory(pause func() error) error {
 	if complete := s.directory.complete.Load(); complete == nil || complete.hasAll(0, record.ControlSlot) {
 		return nil
@@ -142,7 +142,7 @@ func (s *Store) repairStep(rest span, each func(*pebble.Batch, []byte) error) (r
 }
 
 // completeUnowned completes the pending slots that have no state, and returns the owners of the others. It must follow
-// the sweep, so that a shard that was created meanwhile is filled.
+// the sweep, so that the repair fills any shard that was created meanwhile.
 func (s *Store) completeUnowned() ([]slotOwner, error) {
 	d := &s.directory
 	d.lock.acquire()
@@ -173,8 +173,8 @@ func (s *Store) fillDirectory(o slotOwner, pause func() error) error {
 	return s.storeCompleteSlots(d.complete.Load().union(d.pending.without(elsewhere)))
 }
 
-// fillStep writes the keys of some postings. It excludes apply, which could otherwise collect a posting between the read
-// and the write.
+// fillStep writes the keys of some postings. It excludes apply, which could otherwise collect a posting between the
+// read and the write.
 func (s *Store) fillStep(o slotOwner, rest span) (resume []byte, err error) {
 	d := &s.directory
 	d.lock.acquire()

@@ -72,8 +72,8 @@ func (h *Holders) MayInclude(v *View) bool {
 	return h.slots.hasAny(v.bounds.Low, v.bounds.High) || !h.group.complete.hasAll(v.bounds.Low, v.bounds.High)
 }
 
-// Holders finds the shards that have postings of a field with low <= value < high. A nil bound is unlimited. It rules out
-// no shard if the field is not in the directory, or has so many such postings that most shards must have one.
+// Holders finds the shards that have postings of a field with low <= value < high. A nil bound is unlimited. It rules
+// out no shard if the field is not in the directory, or has so many such postings that most shards must have one.
 func (g *ViewGroup) Holders(field uint16, low, high []byte) (h Holders, err error) {
 	if g.complete == nil || !record.InDirectory(field) || len(g.views) < minDirectoryShards {
 		return h, nil

@@ -70,8 +70,8 @@ func (v *View) postings(s span, yield func(Posting, error) bool) {
 	}
 }
 
-// takePostingIterator returns an iterator that covers the shard's postings. The view reuses one, because a search may scan a
-// dozen mostly empty spans and opening an iterator for each is expensive. A nested scan gets its own iterator.
+// takePostingIterator returns an iterator that covers the shard's postings. The view reuses one, because a search may
+// scan a dozen mostly empty spans and opening an iterator for each is expensive. A nested scan gets its own iterator.
 func (v *View) takePostingIterator() (*pebble.Iterator, error) {
 	if it := v.spare; it != nil {
 		v.spare = nil

@@ -23,8 +23,10 @@ const (
 func SearchProfile() *index.Profile {
 	return &index.Profile{
 		Number: 1, Name: "test",
-		Composites: []index.Composite{{Number: record.FieldNameAndBirth, Parts: []index.Part{{Field: FieldName}}, Covers: true}},
-		Terms:      []index.TermSpec{{Field: FieldTown, Kind: index.TermExact}},
+		Composites: []index.Composite{
+			{Number: record.FieldNameAndBirth, Parts: []index.Part{{Field: FieldName}}, Covers: true},
+		},
+		Terms: []index.TermSpec{{Field: FieldTown, Kind: index.TermExact}},
 	}
 }
 

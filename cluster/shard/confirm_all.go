@@ -19,7 +19,8 @@ const groupTimeout = RefreshInterval
 //  1. Each replica joins the requests that it needs: a follower the round to its leader, and, if they are needed for a
 //     majority, either kind the term queries to the other voters.
 //  2. One goroutine for each request sends it and waits for the response. All are sent after the barrier began.
-//  3. The caller's goroutine checks each response as it arrives, so a silent peer delays only the replicas that need it.
+//  3. The caller's goroutine checks each response as it arrives, so a silent peer delays only the replicas that need
+//     it.
 //
 // Each replica passes the checks of [Replica.ReadBarrier]. The barrier retries nothing: a replica that is stuck, is
 // changing its members, has not been checked for divergence or fails a check is handed back to the caller.
@@ -112,7 +113,8 @@ func (b *groupBarrier) join(m *barrierMember) bool {
 	m.leader, _ = g.Leader()
 	voters, at := g.Membership.Voters()
 	members, met := g.Membership.Members(), r.asFollower.met.Load()
-	if !members.Committed || members.Index != at || m.leader == r.Server || !slices.Contains(voters, raft.ServerID(m.leader)) {
+	settled := members.Committed && members.Index == at
+	if !settled || m.leader == r.Server || !slices.Contains(voters, raft.ServerID(m.leader)) {
 		return false
 	}
 	if met == nil || *met != (leaderTerm{m.leader, g.Term()}) {

@@ -119,8 +119,8 @@ func (l *lease) countRead(h *Host, now time.Time) {
 }
 
 // renewalDelay follows a refresh that started at began. It reports whether that obtained a lease that would expire
-// before the next regular poll completes, and if so when to renew it. This lets a distant replica keep its lease between
-// reads.
+// before the next regular poll completes, and if so when to renew it. This lets a distant replica keep its lease
+// between reads.
 func (l *lease) renewalDelay(r *Replica, began time.Time) (delay time.Duration, renews bool) {
 	held := l.held.Load()
 	if held == nil || held.Since.Before(began) {

@@ -10,7 +10,8 @@ import (
 	"vertebra/consensus/pacing"
 )
 
-// RefreshInterval is how often a node polls leaders for their visible indexes, which bounds the staleness of its replicas.
+// RefreshInterval is how often a node polls leaders for their visible indexes, which bounds the staleness of its
+// replicas.
 const RefreshInterval = 250 * time.Millisecond
 
 // refresher refreshes the replicas that ask at about the same time in one groupBarrier. A replica's pulling flag is set
@@ -66,7 +67,8 @@ func (f *refresher) finish(r *Replica, result barrierResult, began time.Time) {
 		err = r.Refresh(r.Ctx)
 	}
 	// After a failure, staleness grows until the next regular poll.
-	if delay, renews := r.lease.renewalDelay(r, began); err == nil && renews && pacing.SleepOn(r.Ctx, r.Clock.Base, delay) {
+	delay, renews := r.lease.renewalDelay(r, began)
+	if err == nil && renews && pacing.SleepOn(r.Ctx, r.Clock.Base, delay) {
 		f.add(r)
 		return
 	}

@@ -22,7 +22,9 @@ func (s *search) openViews(in []*Replica) (at Position, err error) {
 }
 
 // openEach opens the replicas' views with the given method.
-func (s *search) openEach(in []*Replica, open func(*storage.Shard, uint64) (*storage.View, error)) (at Position, err error) {
+func (s *search) openEach(
+	in []*Replica, open func(*storage.Shard, uint64) (*storage.View, error),
+) (at Position, err error) {
 	s.views, at.places = make([]*storage.View, 0, len(in)), make([]LogPosition, 0, len(in))
 	for _, r := range in {
 		view, place, err := r.openVisible(s.ctx, func(index uint64) (*storage.View, error) { return open(r.State, index) })
@@ -48,9 +50,11 @@ func (s *search) closeViews() {
 	}
 }
 
-// findHolders looks up each scan in the node's directory of postings, so that it visits only the shards with candidates.
+// findHolders looks up each scan in the node's directory of postings, so that it visits only the shards with
+// candidates.
 func (s *search) findHolders() (err error) {
-	if s.group == nil || !slices.ContainsFunc(s.scans, func(scan index.Scan) bool { return record.InDirectory(scan.Field) }) {
+	isListed := func(scan index.Scan) bool { return record.InDirectory(scan.Field) }
+	if s.group == nil || !slices.ContainsFunc(s.scans, isListed) {
 		return nil
 	}
 	s.holders = make([]storage.Holders, len(s.scans))

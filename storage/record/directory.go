@@ -1,7 +1,8 @@
 package record
 
 // These posting fields list patients by the start of a current or past family name, the birth date and the whole name.
-// They serve a search by name and birth date, which has candidates in only a few shards. The numbers are stored on disk.
+// They serve a search by name and birth date, which has candidates in only a few shards. The numbers are stored on
+// disk.
 const (
 	FieldNameAndBirth     uint16 = 3
 	FieldPastNameAndBirth uint16 = 4

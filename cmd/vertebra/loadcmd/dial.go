@@ -34,8 +34,8 @@ type diagnosingCredentials struct {
 	permanent error
 }
 
-// Dial returns a client that connects on first use, over TLS if s.Certs is set. It uses the first address that accepts a
-// connection, and chooses again when that connection fails.
+// Dial returns a client that connects on first use, over TLS if s.Certs is set. It uses the first address that accepts
+// a connection, and chooses again when that connection fails.
 func (s *Settings) Dial(options ...grpc.DialOption) (*grpc.ClientConn, *diagnosingCredentials, error) {
 	g := &diagnosingCredentials{TransportCredentials: insecure.NewCredentials(), secure: s.Certs != ""}
 	if g.secure {
