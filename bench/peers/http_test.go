@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -33,9 +34,17 @@ func startSystem(t *testing.T, s system) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
+	// Under root, PostgreSQL runs as another user, who may be unable to enter TMPDIR.
+	parent, err := os.MkdirTemp("/tmp", "vertebra-peers")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join(parent, "system")
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
 	t.Cleanup(func() {
-		if err := errors.Join(s.stop(), row.Close()); err != nil {
+		if err := errors.Join(s.stop(), row.Close(), os.RemoveAll(parent)); err != nil {
 			t.Error(err)
 		}
 	})
