@@ -142,7 +142,11 @@ func TestGroupRejectsACollectedView(t *testing.T) {
 	must(t, err)
 	s.name("s", "bob")
 	s.apply(1, record.Command{Kind: record.KindCollect, Floor: s.index})
-	if _, err := GroupViews([]*View{v}); !errors.Is(err, ErrViewsChanged) {
+	g, err := GroupViews([]*View{v})
+	if err == nil {
+		g.Close() // otherwise closing the store would hang
+	}
+	if !errors.Is(err, ErrViewsChanged) {
 		t.Errorf("a view whose postings were collected before the iterator was created: %v", err)
 	}
 }
