@@ -164,6 +164,7 @@ const (
 	VersionOwnRecords         = shard.VersionOwnRecords
 	VersionIdentity           = shard.VersionIdentity
 	VersionChoice             = shard.VersionChoice
+	VersionScale              = shard.VersionScale
 	VersionPostcodeSectors    = shard.VersionPostcodeSectors
 	VersionUnidentified       = shard.VersionUnidentified
 )
