@@ -72,6 +72,9 @@ func (n *Node) RemoteRoundTrip() time.Duration { return n.host.RemoteRoundTrip()
 // FirstShard returns the shard that held a subject when the cluster was created. No split or merge changes it.
 func (n *Node) FirstShard(subject record.Subject) ShardID { return n.table.FirstShard(subject) }
 
+// ShardCounts returns the number of data shards when the cluster was created, and the number that this node knows now.
+func (n *Node) ShardCounts() (first, now int) { return n.table.ShardCounts() }
+
 // Shard returns the ID of the shard that holds a subject.
 func (n *Node) Shard(subject record.Subject) ShardID { return n.table.ShardOf(subject).ID }
 

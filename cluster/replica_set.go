@@ -76,7 +76,7 @@ func (rs *replicaSet) replica(group uint32) *shard.Replica {
 	if !rs.isOpen() {
 		return nil
 	}
-	if s := rs.table.ShardByID(ShardID(min(group, maxShards+1))); s != nil {
+	if s := rs.table.ShardByID(ShardID(min(group, shard.MaxShardID+1))); s != nil {
 		return s.Local()
 	}
 	return nil

@@ -328,15 +328,29 @@ func appendSpace(b []byte, space byte, shard ShardID) []byte {
 }
 
 func appendIndexed(b []byte, space byte, shard ShardID, index uint64, ordinal uint32) []byte {
-	b = binary.BigEndian.AppendUint64(appendSpace(b, space, shard), index)
-	return binary.BigEndian.AppendUint32(b, ordinal)
+	return AppendOrdinal(binary.BigEndian.AppendUint64(appendSpace(b, space, shard), index), uint64(ordinal))
 }
 
-func cutIndexed(b []byte) (index uint64, ordinal uint32, err error) {
-	if len(b) != 1+2+8+4 {
+// AppendOrdinal appends the ordinal of an event or marker, in an encoding that is prefix-free and sorts numerically. It
+// takes four bytes unless the ordinal includes a shard ID above 2,047 (see [EventOrigin]).
+func AppendOrdinal(b []byte, ordinal uint64) []byte {
+	b = binary.BigEndian.AppendUint32(b, uint32(min(ordinal, math.MaxUint32)))
+	if ordinal >= math.MaxUint32 {
+		b = binary.BigEndian.AppendUint64(b, ordinal)
+	}
+	return b
+}
+
+func cutIndexed(b []byte) (index, ordinal uint64, err error) {
+	switch {
+	case len(b) == 1+2+8+4:
+		ordinal = uint64(binary.BigEndian.Uint32(b[11:]))
+	case len(b) == 1+2+8+4+8 && binary.BigEndian.Uint32(b[11:]) == math.MaxUint32:
+		ordinal = binary.BigEndian.Uint64(b[15:])
+	default:
 		return 0, 0, errKey
 	}
-	return binary.BigEndian.Uint64(b[3:]), binary.BigEndian.Uint32(b[11:]), nil
+	return binary.BigEndian.Uint64(b[3:]), ordinal, nil
 }
 
 // span is the half-open key range [low, high).

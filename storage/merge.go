@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 
@@ -133,7 +132,7 @@ func (a *applier) fold() error {
 				return err
 			}
 			if ordinal>>originShift == 0 {
-				binary.BigEndian.PutUint32(key[len(key)-4:], uint32(b.Absorbed)<<originShift|ordinal)
+				key = AppendOrdinal(key[:len(key)-4], uint64(b.Absorbed)<<originShift|ordinal)
 			}
 		}
 		return errors.Join(a.batch.Set(key, kv.value, nil), a.batch.Delete(kv.key, nil))
@@ -168,9 +167,9 @@ func (s *Shard) Thaw() error {
 
 // bothPostings yields a span of postings during folding, merging the keys under both shard IDs in order.
 func (v *View) bothPostings(s span, yield func(Posting, error) bool) {
-	there := span{renumbered(s.low, v.bounds.Absorbed), renumbered(s.high, v.bounds.Absorbed)}
-	if !bytes.Equal(s.low[:3], s.high[:3]) { // the last field ends where the next shard's keys begin
-		there.high = spaceSpan(spacePosting, v.bounds.Absorbed).high
+	there := span{renumbered(s.low, v.bounds.Absorbed), spaceSpan(spacePosting, v.bounds.Absorbed).high}
+	if bytes.HasPrefix(s.high, s.low[:3]) { // otherwise it is the last field, which ends with the shard's keys
+		there.high = renumbered(s.high, v.bounds.Absorbed)
 	}
 	var both [2]*pebble.Iterator
 	for i, r := range []span{s, there} {

@@ -88,8 +88,8 @@ func TestMergedShardsEqualTheWhole(t *testing.T) {
 		}
 		r.work(900)
 		r.halve(1, 2)
-		r.halve(1, 3)
-		merge(3, 2)
+		r.halve(1, 32767) // its folded keys have long ordinals
+		merge(32767, 2)
 		r.halve(2, 4) // includes folded keys
 		merge(2, 4)
 		if commands := merge(4, 1); commands < 2 {
@@ -155,6 +155,12 @@ func TestMergePreconditions(t *testing.T) {
 // When both logs use the same indexes, their events and markers do not collide, postings stay ordered, and heads cached
 // before the split are ignored.
 func TestAMergeKeepsBothShardsApart(t *testing.T) {
+	for _, id := range []ShardID{2, 2047, 2048, 32767} {
+		t.Run(fmt.Sprint(id), func(t *testing.T) { testMergeKeepsShardsApart(t, id) })
+	}
+}
+
+func testMergeKeepsShardsApart(t *testing.T, absorbed ShardID) {
 	r := newSplitRun(t, 1)
 	lower := record.Subject("s")
 	for lower.Slot() >= record.Slots/2 {
@@ -162,12 +168,12 @@ func TestAMergeKeepsBothShardsApart(t *testing.T) {
 	}
 	r.must(1, versionWrite(upper(), 1))
 	r.must(1, versionWrite(lower, 1))
-	r.halve(1, 2)
-	r.must(2, versionWrite(upper(), 2))
+	r.halve(1, absorbed)
+	r.must(absorbed, versionWrite(upper(), 2))
 	r.index--
 	r.must(1, versionWrite(lower, 2))
 	at := r.index
-	r.merge(2, 1)
+	r.merge(absorbed, 1)
 	r.must(1, versionWrite(upper(), 3))
 	show := func() (postings []byte, events []string) {
 		v, err := r.split.shard.View(r.index)
@@ -189,8 +195,31 @@ func TestAMergeKeepsBothShardsApart(t *testing.T) {
 	}
 	r.sortOn(1, func() {})
 	r.must(1, record.Command{Kind: record.KindCollect, Floor: r.index})
-	if postings, events := show(); !bytes.Equal(postings, []byte{2, 3}) || fmt.Sprint(events) != "[0 0 0 0 2 0 3 0 0]" {
+	want := fmt.Sprintf("[0 0 0 0 %d 0 3 0 0]", absorbed)
+	if postings, events := show(); !bytes.Equal(postings, []byte{2, 3}) || fmt.Sprint(events) != want {
 		t.Errorf("the postings are %v, and the events %q", postings, events)
+	}
+}
+
+// If a shard's ID ends in 0xff, the upper bound of its last field is too short to contain an ID.
+func TestPostingsOfTheLastFieldWhileFolding(t *testing.T) {
+	r := newSplitRun(t, 1)
+	r.halve(1, 255)
+	r.must(255, versionWrite(upper(), 1))
+	r.merge(1, 255)
+	v, err := r.split.store.LookupShard(255).View(r.index)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Close()
+	found := 0
+	for _, err := range v.Postings(math.MaxUint16, nil, nil) {
+		if found++; err != nil {
+			t.Fatal(err)
+		}
+	}
+	if found != 1 {
+		t.Errorf("found %d postings", found)
 	}
 }
 

@@ -138,7 +138,7 @@ func (v *View) Events(after uint64) iter.Seq2[Event, error] {
 		for kv, err := range v.scan(indexSpan(spaceEvent, v.shard.id, after, v.at)) {
 			var e Event
 			if err == nil {
-				var ordinal uint32
+				var ordinal uint64
 				e.Index, ordinal, err = cutIndexed(kv.key)
 				e.Ordinal = int(ordinal)
 			}

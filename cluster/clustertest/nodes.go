@@ -119,6 +119,15 @@ func Resume(t *testing.T, old *cluster.Node, join ...*cluster.Node) (*cluster.No
 	return n, err
 }
 
+// Upgrade restarts a node with the newest cluster version, and joins it to member.
+func Upgrade(t *testing.T, old, member *cluster.Node, changes ...func(*cluster.Config)) *cluster.Node {
+	t.Helper()
+	was := old.Config()
+	CloseNode(t, old)
+	changes = append(changes, ListenAt(t, was.Network.PeerAddress))
+	return StartJoining(t, member, NetworkConfig(t, filepath.Dir(was.Dir), was.NodeID, changes...))
+}
+
 // MustResume is like [Resume], but fails the test if the node does not start.
 func MustResume(t *testing.T, old *cluster.Node, join ...*cluster.Node) *cluster.Node {
 	t.Helper()

@@ -121,6 +121,10 @@ func (s *Sizing) withSplit(
 	if p, split, err = p.WithSplit(id, "asked for", s.now()); err != nil {
 		return p, split, &RefusedError{err.Error()}
 	}
+	if e := s.directory.Load(); split.NeedsWideID() && e.Version < shard.VersionScale {
+		return p, split, refuse("the new shard would get the ID %d, which not all nodes support: upgrade %s first",
+			split.New, e.nodesBefore(shard.VersionScale))
+	}
 	return p, split, nil
 }
 

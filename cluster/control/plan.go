@@ -122,6 +122,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	state := p.directory.Load()
 	settings := state.Settings
 	settings.Origins, settings.PinnedLeaders = gathered.Origins, gathered.PinnedLeaders
+	settings.WideIDs = gathered.WideIDs
 	for i := range nodes {
 		if stored, known := state.Node(nodes[i].ID); known {
 			nodes[i].State, nodes[i].Since = stored.State, stored.Since

@@ -135,6 +135,7 @@ func (p *poller) combineReports(
 	e := p.directory.Load()
 	settings := e.Settings
 	settings.PinnedLeaders = e.PinnedAt(p.host.Clock.Now())
+	settings.WideIDs = e.Version >= shard.VersionScale
 	settings.Origins = map[placement.ShardID]map[string]float64{}
 	byShard := map[placement.ShardID]placement.Group{}
 	holding := map[placement.ShardID][]placement.Server{}

@@ -14,6 +14,7 @@ import (
 
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
+	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -72,7 +73,7 @@ func TargetKey(of shard.Claim, to record.Subject) record.Key {
 // QueueKeySuffix returns the key suffix for an event's nth delivery. The keys sort in log order.
 func QueueKeySuffix(at EventID, nth int) string {
 	b := binary.BigEndian.AppendUint64(nil, at.Index)
-	b = binary.BigEndian.AppendUint32(b, uint32(at.Ordinal))
+	b = storage.AppendOrdinal(b, uint64(at.Ordinal))
 	return string(binary.BigEndian.AppendUint16(b, uint16(nth)))
 }
 

@@ -22,8 +22,17 @@ type Split struct {
 	Started time.Time `json:"started"`
 }
 
-// MaxShard is the highest valid shard ID.
-const MaxShard = 1023
+const (
+	// MaxShards limits the data shards that exist at once, including those that pending splits will create.
+	MaxShards = 1023
+	// MaxShardID is the highest shard ID. IDs are never reused, so it limits the splits in a cluster's life.
+	MaxShardID = 1<<15 - 1
+	// maxNarrowID is the highest shard ID that every release supports.
+	maxNarrowID = 1023
+)
+
+// NeedsWideID reports whether the new shard's ID is too high for earlier releases. See [Settings.WideIDs].
+func (s Split) NeedsWideID() bool { return s.New > maxNarrowID }
 
 // SplitOf returns the shard's pending split, if any.
 func (p Placement) SplitOf(id ShardID) (Split, bool) {
@@ -54,8 +63,10 @@ func (p Placement) WithSplit(id ShardID, reason string, now time.Time) (Placemen
 		return p, split, fmt.Errorf("a merge of shard %d is under way", id)
 	case s.Low == s.High:
 		return p, split, fmt.Errorf("shard %d has one slot, which cannot be divided", id)
-	case split.New > MaxShard:
-		return p, split, fmt.Errorf("a cluster has at most %d shards, those that were merged away included", MaxShard)
+	case len(p.Shards)-1+len(p.Splits) >= MaxShards:
+		return p, split, fmt.Errorf("a cluster has at most %d shards: merge two others first", MaxShards)
+	case split.New > MaxShardID:
+		return p, split, fmt.Errorf("the cluster has used all %d shard IDs, which are never reused", MaxShardID)
 	}
 	p = p.clone()
 	p.Splits = append(p.Splits, split)
@@ -122,7 +133,8 @@ func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ 
 			continue
 		}
 		s, known := p.Shard(g.Shard)
-		if _, _, err := p.WithSplit(g.Shard, "", time.Time{}); err == nil && known && s.Generation == g.Generation {
+		_, split, err := p.WithSplit(g.Shard, "", time.Time{})
+		if err == nil && known && s.Generation == g.Generation && (settings.WideIDs || !split.NeedsWideID()) {
 			largest = g
 		}
 	}

@@ -71,3 +71,32 @@ func TestWhenASplitIsDue(t *testing.T) {
 		}
 	}
 }
+
+func TestSplitLimits(t *testing.T) {
+	for _, c := range []struct {
+		shards, pending int
+		retired, want   ShardID // want is 0 if the split is rejected
+	}{
+		{2, 0, 1022, 1023}, {2, 0, 1023, 1024}, {2, 0, 32766, 32767}, {2, 0, 32767, 0}, {2, 1, 32766, 0},
+		{1022, 0, 5000, 5001}, {1022, 1, 5000, 0}, {1023, 0, 0, 0},
+	} {
+		p := Placement{Retired: c.retired, Shards: []Shard{{Low: 4096, High: 4096}}}
+		for i := range uint16(c.shards) {
+			p.Shards = append(p.Shards, Shard{ID: ShardID(i + 1), Low: 4 * i, High: 4*i + 3})
+		}
+		if c.pending > 0 {
+			p, _, _ = p.WithSplit(2, "", time.Time{})
+		}
+		_, split, err := p.WithSplit(1, "", time.Time{})
+		if (err == nil) != (c.want > 0) || err == nil && split.New != c.want {
+			t.Errorf("%+v: the new shard is %d: %v", c, split.New, err)
+		}
+		for _, wide := range []bool{false, true} {
+			settings := Settings{AutoSplit: true, WideIDs: wide}
+			_, begun := p.WithDueSplit([]Group{{Shard: 1, Bytes: largeBytes}}, nil, settings, time.Time{})
+			if begun != (c.want > 0 && (wide || c.want <= 1023)) {
+				t.Errorf("%+v with wide IDs %t: automatic split %t", c, wide, begun)
+			}
+		}
+	}
+}

@@ -9,7 +9,8 @@ import (
 // ShardID numbers a shard: 0 is the control group, data shards are 1 and up.
 type ShardID uint16
 
-// maxPositionShards bounds what a client's header can make us allocate.
+// maxPositionShards bounds what a client's header can make us allocate. It allows for every shard that can exist at
+// once, whatever their IDs.
 const maxPositionShards = 1024
 
 // LogPosition is a position in one shard's log.

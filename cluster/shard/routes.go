@@ -21,8 +21,8 @@ import (
 // Table methods follow the move. For callers that address a whole shard, it wraps ErrUnavailable.
 var ErrMoved = fmt.Errorf("%w: its slots are moving to another shard", Retry(ErrUnavailable, time.Second))
 
-// MaxShards limits shard IDs to the number that a Position can hold.
-const MaxShards = maxPositionShards
+// MaxShardID is the highest shard ID. The next bit is LeaseRequested.
+const MaxShardID = LeaseRequested - 1
 
 // Limits on the transactions queued on a node, per subject and per shard.
 const (
@@ -105,7 +105,7 @@ func (t *Table) ApplyClaims(claims ...Claim) {
 		switch {
 		case known && c.Generation > next[at].Generation:
 			next[at], changed = c, true
-		case !known && c.Generation > 0 && c.Shard < MaxShards:
+		case !known && c.Generation > 0 && c.Shard <= MaxShardID:
 			next, changed = slices.Insert(next, at, c), true
 		}
 	}
@@ -200,6 +200,12 @@ func (t *Table) FirstShard(subject record.Subject) ShardID {
 		return 0
 	}
 	return ShardID(((slot+1)*t.routes.Load().first + record.Slots - 1) / record.Slots) // the inverse of SlotsOf
+}
+
+// ShardCounts returns the number of data shards when the cluster was created, and the number in the routes.
+func (t *Table) ShardCounts() (first, now int) {
+	r := t.routes.Load()
+	return r.first, len(r.shards) - 1
 }
 
 // Claim returns the shard's claim in the node's routes, or the zero Claim if it is retired. The local replica may be in
