@@ -171,7 +171,7 @@ const (
 	// in the control group; Rest is empty.
 	Sessions Table = 73
 	// AuditLogs holds the public key and the last known entry of each node's audit log. Subject is the node and its
-	// incarnation, in the control group; Rest is empty.
+	// incarnation, in the control group; Rest is empty. One further record lists the counts of audit homes.
 	AuditLogs Table = 74
 	// AuditBlocks holds blocks of one node's audit entries for the patients of one shard. Subject lies in that shard;
 	// Rest identifies the node's log and the entry numbers.

@@ -63,6 +63,9 @@ func (c *Cluster) Shard(record.Subject) cluster.ShardID { return 1 }
 // FirstShard implements backend.Cluster.
 func (c *Cluster) FirstShard(subject record.Subject) cluster.ShardID { return c.Shard(subject) }
 
+// ShardCounts implements backend.Cluster.
+func (c *Cluster) ShardCounts() (first, now int) { return 1, 1 }
+
 // SameShard implements backend.Cluster. It reports false, so that callers take the path that works across shards.
 func (c *Cluster) SameShard(_, _ record.Subject) bool { return false }
 

@@ -24,7 +24,7 @@ const (
 	kindHead       byte = 1
 	kindAccess     byte = 2
 	kindCheckpoint byte = 3
-	kindShipping   byte = 4 // shipping has started, up to a sequence number
+	kindShipping   byte = 4 // a Round has started
 	kindShipped    byte = 5 // shipping has finished, up to a sequence number
 
 	linkBytes     = sha256.Size
@@ -118,7 +118,7 @@ type segmentHeader struct {
 	beforeBytes uint64
 	// beforeSegment is the number of the previous segment, or 0 if there is none.
 	beforeSegment uint64
-	// shipped is the last sequence number stored in the shards. shipping ends the newest unfinished round, or is 0.
+	// shipped is the last sequence number stored in the shards. shipping marks the newest unfinished round, or is 0.
 	shipped, shipping uint64
 	key               ed25519.PublicKey
 }

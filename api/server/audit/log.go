@@ -123,7 +123,7 @@ type progress struct {
 	checked     uint64 // the number of the last checkpoint
 	dirty       bool
 	shipped     uint64
-	shipping    uint64
+	shipping    uint64 // the mark of the newest unfinished round, or 0
 }
 
 // failureState tracks write failures.

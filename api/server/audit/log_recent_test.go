@@ -60,7 +60,7 @@ func TestCacheMatchesFile(t *testing.T) {
 					return n, nil
 				}
 			case "mark":
-				_ = l.MarkShipping(shipped)
+				_ = l.MarkShipping(Round{Through: shipped})
 			}
 		}
 		// Start a segment, whose header records the valid length of the failed one.

@@ -265,7 +265,7 @@ func TestAnyChangedByte(t *testing.T) {
 		l := openLog(t, testOptions(fs))
 		appendAll(t, l, 2*i, 2*i+1)
 		through, _ := l.End()
-		if err := errors.Join(l.MarkShipping(through), l.MarkShipped(through)); err != nil {
+		if err := errors.Join(l.MarkShipping(Round{Through: through}), l.MarkShipped(through)); err != nil {
 			t.Fatal(err)
 		}
 		appendAll(t, l, 2*i+1, 2*i+2)

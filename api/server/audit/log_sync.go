@@ -149,9 +149,8 @@ func (l *Log) rotate() error {
 	return old.release()
 }
 
-// MarkShipping durably records that the entries up to through are about to be shipped, so that identical blocks are rebuilt
-// after a crash.
-func (l *Log) MarkShipping(through uint64) error { return l.mark(kindShipping, through) }
+// MarkShipping durably records that a round is about to be shipped, so that identical blocks are rebuilt after a crash.
+func (l *Log) MarkShipping(r Round) error { return l.mark(kindShipping, r.mark()) }
 
 // MarkShipped records that the entries up to through are stored in the shards.
 func (l *Log) MarkShipped(through uint64) error { return l.mark(kindShipped, through) }
@@ -182,7 +181,7 @@ func (l *Log) appendMark(kind byte, through uint64) error {
 func (l *Log) marked(kind byte, through uint64) {
 	if kind == kindShipping {
 		l.progress.shipping = through
-	} else if l.progress.shipped = through; l.progress.shipping <= through {
+	} else if l.progress.shipped = through; roundOf(l.progress.shipping).Through <= through {
 		l.progress.shipping = 0
 	}
 }
@@ -192,7 +191,7 @@ func (l *Log) marked(kind byte, through uint64) {
 func (l *Log) ShippingProgress() (shipped, shipping uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.progress.shipped, l.progress.shipping
+	return l.progress.shipped, roundOf(l.progress.shipping).Through
 }
 
 // Trim removes fully shipped segments that ended before the given time.

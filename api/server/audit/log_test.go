@@ -398,7 +398,8 @@ func TestSegmentsAreTrimmed(t *testing.T) {
 		t.Fatalf("what is not in the shards went: %d of %d, %v", segments(), before, err)
 	}
 	middle := readAll(t, l)[25].Number
-	if err := errors.Join(l.MarkShipping(middle), l.MarkShipped(middle), l.Trim(time.Now().Add(-time.Hour))); err != nil || segments() < before {
+	if err := errors.Join(l.MarkShipping(Round{Through: middle}), l.MarkShipped(middle),
+		l.Trim(time.Now().Add(-time.Hour))); err != nil || segments() < before {
 		t.Fatalf("what is young went: %v", err)
 	}
 	if err := l.Trim(time.Now().Add(time.Hour)); err != nil || segments() >= before {

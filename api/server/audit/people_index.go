@@ -13,7 +13,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// PeopleIndex maps patients to the blocks of one shard, so that the cost of a query depends on one patient's accesses
+// PeopleIndex maps patients to the blocks of one home, so that the cost of a query depends on one patient's accesses
 // rather than on total traffic. The shard's leader builds it in the background from the stored blocks, so it adds no
 // write per access and covers blocks from any release.
 //
@@ -108,7 +108,7 @@ const (
 	writeBytes = 512 << 10
 )
 
-// IndexKey names the record of a shard's index. home is the subject of the shard's blocks.
+// IndexKey returns the key of the index of the blocks that are stored under the subject home.
 func IndexKey(home record.Subject) record.Key {
 	return record.Key{Subject: home, Table: record.AuditIndexes}
 }
@@ -116,6 +116,12 @@ func IndexKey(home record.Subject) record.Key {
 // NewPeopleIndex returns an empty index.
 func NewPeopleIndex(now time.Time) PeopleIndex {
 	return PeopleIndex{IndexHeader: IndexHeader{Closed: now.Unix()}, Next: 1, Filling: true}
+}
+
+// NewCompleteIndex returns the index of a home that has no blocks yet. It is complete up to through, so the shard's
+// older blocks are never searched for it.
+func NewCompleteIndex(through time.Time) PeopleIndex {
+	return PeopleIndex{IndexHeader: IndexHeader{Closed: through.Unix()}, Through: through.Unix(), Next: 1}
 }
 
 // DecodePeopleIndex decodes the record stored by [PeopleIndex.Write].
@@ -312,6 +318,11 @@ func (x *PeopleIndex) indexNextBlocks(v record.Reader, home record.Subject, now 
 			if err := next.finish(); err != nil {
 				return false, damaged, err
 			}
+		}
+		// Other homes in the shard have their own indexes. Their blocks still advance Through, because this home's
+		// queries would otherwise have to pass over ever more of their postings.
+		if b.Key.Subject != home {
+			continue
 		}
 		rec, found, err := v.Get(b.Key)
 		if err != nil {

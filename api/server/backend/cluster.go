@@ -60,6 +60,8 @@ type Topology interface {
 	Shard(subject record.Subject) cluster.ShardID
 	// FirstShard returns the shard that held a subject when the cluster was formed. No split or merge changes it.
 	FirstShard(subject record.Subject) cluster.ShardID
+	// ShardCounts returns the number of data shards when the cluster was formed, and their number now.
+	ShardCounts() (first, now int)
 	// SameShard reports whether two subjects are known to be in one shard that this node serves.
 	SameShard(a, b record.Subject) bool
 	// Leaders returns the slot ranges that are led in this data centre, in order, with their leaders.

@@ -90,6 +90,9 @@ func (memoryCluster) Shard(record.Subject) cluster.ShardID { return 1 }
 // FirstShard implements backend.Topology.
 func (memoryCluster) FirstShard(record.Subject) cluster.ShardID { return 1 }
 
+// ShardCounts implements backend.Topology.
+func (memoryCluster) ShardCounts() (first, now int) { return 1, 1 }
+
 // SameShard implements backend.Topology.
 func (memoryCluster) SameShard(_, _ record.Subject) bool { return true }
 

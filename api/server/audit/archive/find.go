@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,19 +74,45 @@ func (a *Archive) each(ctx context.Context, q audit.Query, numbers []record.Subj
 	return nil
 }
 
-// eachBlock yields the blocks that may match q. For a patient it reads the shard's index, and searches only for
-// unindexed blocks.
+// eachBlock yields the blocks that may match q, oldest first.
 func (a *Archive) eachBlock(ctx context.Context, q *audit.Query, yield func([]audit.FoundBlock) error) error {
-	from, to := q.BlockTimeRange()
 	if q.Person == "" {
-		return a.searchRange(ctx, q, from, to, yield)
+		from, to := q.BlockTimeRange()
+		return a.searchRange(ctx, "", q, from, to, yield)
 	}
-	indexed, err := a.indexedBlocks(ctx, q, math.MaxInt)
+	homes, err := a.homesOf(ctx, q.Person)
 	if err != nil {
 		return err
 	}
+	if len(homes) == 1 {
+		return a.eachBlockIn(ctx, homes[0], q, yield)
+	}
+	var all []audit.FoundBlock
+	for _, home := range homes {
+		err := a.eachBlockIn(ctx, home, q, func(blocks []audit.FoundBlock) error {
+			all = append(all, blocks...)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	slices.SortStableFunc(all, func(a, b audit.FoundBlock) int { return cmp.Compare(a.Time, b.Time) })
+	return yield(all)
+}
+
+// eachBlockIn yields the blocks of one home that may match a patient's query. It reads the home's index, and searches
+// only for unindexed blocks.
+func (a *Archive) eachBlockIn(
+	ctx context.Context, home record.Subject, q *audit.Query, yield func([]audit.FoundBlock) error,
+) error {
+	from, to := q.BlockTimeRange()
+	indexed, err := a.indexedBlocks(ctx, home, q, math.MaxInt)
+	if err != nil || indexed.unused {
+		return err
+	}
 	if indexed.through.IsZero() {
-		return a.searchRange(ctx, q, from, to, yield)
+		return a.searchRange(ctx, home, q, from, to, yield)
 	}
 	known := make(map[record.Key]bool, len(indexed.blocks))
 	for _, b := range indexed.blocks {
@@ -98,14 +125,16 @@ func (a *Archive) eachBlock(ctx context.Context, q *audit.Query, yield func([]au
 	if behind := indexed.through.Add(time.Second); from.Before(behind) {
 		from = behind
 	}
-	return a.searchRange(ctx, q, from, indexed.latest, func(blocks []audit.FoundBlock) error {
+	return a.searchRange(ctx, home, q, from, indexed.latest, func(blocks []audit.FoundBlock) error {
 		return yield(slices.DeleteFunc(blocks, func(b audit.FoundBlock) bool { return known[b.Key] }))
 	})
 }
 
 // searchRange yields the blocks that end in [from, to] in batches, splitting a range that has too many.
-func (a *Archive) searchRange(ctx context.Context, q *audit.Query, from, to time.Time, yield func([]audit.FoundBlock) error) error {
-	blocks, err := a.blocksWithin(ctx, q, from, to)
+func (a *Archive) searchRange(
+	ctx context.Context, home record.Subject, q *audit.Query, from, to time.Time, yield func([]audit.FoundBlock) error,
+) error {
+	blocks, err := a.blocksWithin(ctx, home, q, from, to)
 	if err == nil {
 		return yield(blocks)
 	}
@@ -113,21 +142,21 @@ func (a *Archive) searchRange(ctx context.Context, q *audit.Query, from, to time
 		return err
 	}
 	middle := a.divide(from, to)
-	if err := a.searchRange(ctx, q, from, middle, yield); err != nil {
+	if err := a.searchRange(ctx, home, q, from, middle, yield); err != nil {
 		return err
 	}
-	return a.searchRange(ctx, q, middle.Add(time.Second), to, yield)
+	return a.searchRange(ctx, home, q, middle.Add(time.Second), to, yield)
 }
 
 // blocksWithin returns the blocks that end in [from, to] in time order, or cluster.ErrTooBroad if there are too many
-// for one search.
-func (a *Archive) blocksWithin(ctx context.Context, q *audit.Query, from, to time.Time) ([]audit.FoundBlock, error) {
+// for one search. If home is empty, it searches all homes.
+func (a *Archive) blocksWithin(
+	ctx context.Context, home record.Subject, q *audit.Query, from, to time.Time,
+) ([]audit.FoundBlock, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	query := q.BlockSearch(from, to, maxSearchBlocks)
-	if q.Person != "" {
-		query.ShardOf = string(homeOf(a.Cluster, a.Cluster.FirstShard(q.Person)))
-	}
+	query.ShardOf = string(home)
 	found, err := a.Cluster.Search(ctx, query, cluster.Freshness{})
 	if err == nil && found.TooMany {
 		err = cluster.ErrTooBroad
@@ -135,7 +164,9 @@ func (a *Archive) blocksWithin(ctx context.Context, q *audit.Query, from, to tim
 	if err != nil {
 		return nil, err
 	}
-	return foundBlocks(found)
+	blocks, err := foundBlocks(found)
+	// The search covers the whole shard, which may have several of the patient's homes.
+	return slices.DeleteFunc(blocks, func(b audit.FoundBlock) bool { return home != "" && b.Key.Subject != home }), err
 }
 
 // divide returns the point at which to split a time range. A query without dates starts long before the log does, so a
@@ -170,7 +201,7 @@ func foundBlocks(found backend.SearchResult) ([]audit.FoundBlock, error) {
 	return blocks, nil
 }
 
-// eachMatch yields the matching entries of blocks. Consecutive blocks of one shard share a view.
+// eachMatch yields the matching entries of blocks. Consecutive blocks of one home share a view.
 func (a *Archive) eachMatch(ctx context.Context, q *audit.Query, blocks []audit.FoundBlock, yield func(*audit.Record) error) error {
 	for len(blocks) > 0 {
 		n := 1

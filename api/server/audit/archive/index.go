@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -16,29 +15,21 @@ import (
 	"vertebra/storage/record"
 )
 
-// Timers drive the indexing: each shard's audit.PeopleIndex record is due when its next step is.
+// Timers drive the indexing: each home's audit.PeopleIndex record is due when its next step is.
 
 const (
-	// indexEvery is how often a shard's new blocks are indexed.
+	// indexEvery is how often a home's new blocks are indexed.
 	indexEvery = 10 * time.Minute
 	// indexStartDelay delays the first step, so that all nodes learn that the cluster supports the index.
 	indexStartDelay = 10 * time.Second
+	// usualDelay exceeds the usual age of a block when it is written.
+	usualDelay = time.Minute
 	// clockSkew is how far beyond the present a query searches.
 	clockSkew = time.Hour
 )
 
 // errIndexChanged means that another writer updated the index record during a step.
 var errIndexChanged = errors.New("archive: the audit log's index was changed meanwhile")
-
-// homeOf returns the subject that holds a shard's blocks: the first name audit/N that maps to it. shard is one of the
-// cluster's original shards, so after a split its blocks and their index stay together in one part.
-func homeOf(c backend.Cluster, shard cluster.ShardID) record.Subject {
-	for n := 0; ; n++ {
-		if name := record.Subject("audit/" + strconv.Itoa(n)); c.FirstShard(name) == shard {
-			return name
-		}
-	}
-}
 
 // Indexer builds the audit indexes of a node's shards. It runs one step at a time, with pauses, to limit CPU and memory
 // use.
@@ -79,7 +70,7 @@ type PendingStep struct {
 	Delay time.Duration
 }
 
-// IndexStep runs one step of a shard's index. Commit it with Finish.
+// IndexStep runs one step of a home's index. Commit it with Finish.
 func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, sizes audit.StepSizes, log *slog.Logger) (*PendingStep, error) {
 	view, err := over.View(ctx, home, cluster.Freshness{})
 	if err != nil {
@@ -139,9 +130,9 @@ func (s *PendingStep) Finish(v record.Reader, now time.Time) (record.Mutation, e
 	return s.write(v, []record.Write{write})
 }
 
-// putBlock writes a block so that the shard's index cannot miss it. It creates the index if there is none and all
+// putBlock writes a block so that its home's index cannot miss it. It creates the index if there is none and all
 // nodes support it.
-func (s *Shipper) putBlock(tx *txn.Tx, block record.Write) error {
+func (s *Shipper) putBlock(tx *txn.Tx, home homeID, block record.Write) error {
 	indexed, found, err := tx.Get(audit.IndexKey(tx.Subject()))
 	writes := []record.Write{block}
 	switch {
@@ -149,6 +140,14 @@ func (s *Shipper) putBlock(tx *txn.Tx, block record.Write) error {
 		return err
 	case found:
 		writes, err = audit.PrepareBlockWrite(block, indexed)
+	case home.count > 0: // an added home has an index from its first block on
+		now := s.Cluster.Now()
+		fresh := audit.NewCompleteIndex(now.Add(-usualDelay))
+		var write record.Write
+		if write, err = fresh.Write(tx.Subject(), 1, now.Add(indexEvery)); err == nil {
+			writes, err = audit.PrepareBlockWrite(block, record.Record{Attributes: write.Attributes})
+			writes = append(writes, write)
+		}
 	case s.Indexed != nil && s.Indexed():
 		now := s.Cluster.Now()
 		fresh := audit.NewPeopleIndex(now)
@@ -162,6 +161,8 @@ func (s *Shipper) putBlock(tx *txn.Tx, block record.Write) error {
 
 // indexResult is the result of an index look-up.
 type indexResult struct {
+	// unused is set if the home has neither an index nor a block, and so need not be searched.
+	unused bool
 	// blocks lists the candidate blocks, oldest first.
 	blocks []audit.FoundBlock
 	// through is the time up to which blocks is complete, or zero if the index cannot be used.
@@ -174,20 +175,27 @@ type indexResult struct {
 	latest time.Time
 }
 
-// indexedBlocks looks q up in the index. The parameter own limits the blocks that have only the patient's own accesses,
-// keeping the newest.
-func (a *Archive) indexedBlocks(ctx context.Context, q *audit.Query, own int) (of indexResult, err error) {
+// indexedBlocks looks q up in a home's index. The parameter own limits the blocks that have only the patient's own
+// accesses, keeping the newest.
+func (a *Archive) indexedBlocks(
+	ctx context.Context, home record.Subject, q *audit.Query, own int,
+) (of indexResult, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	home := homeOf(a.Cluster, a.Cluster.FirstShard(q.Person))
 	view, err := a.Cluster.View(ctx, home, cluster.Freshness{})
 	if err != nil {
 		return of, err
 	}
 	defer view.Close()
 	rec, found, err := view.Get(audit.IndexKey(home))
-	if err != nil || !found {
+	if err != nil {
 		return of, err
+	}
+	if !found {
+		for _, err := range view.Scan(home, record.AuditBlocks) {
+			return of, err
+		}
+		return indexResult{unused: true}, nil
 	}
 	index, err := audit.DecodePeopleIndex(rec)
 	if err != nil || index.Through == 0 {

@@ -25,14 +25,15 @@ const (
 	longestSpan = 50 * 365 * 24 * time.Hour
 )
 
-// newestWalk scans a patient's candidate blocks, newest first.
+// newestWalk scans a patient's candidate blocks in one home, newest first.
 type newestWalk struct {
 	archive  *Archive
+	home     record.Subject
 	question audit.Query
 	now      time.Time // cluster time
 	until    time.Time
 	stepped  bool // the walk has progressed past the query's upper bound
-	yield    func(*audit.Record) error
+	yield    func(*audit.Record) bool
 }
 
 // Newest implements audit.Archive.
@@ -40,31 +41,39 @@ func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Su
 	until := time.Now().Add(patientQueryBudget)
 	for _, n := range numbers {
 		q.Person = n
-		w := newestWalk{archive: a, question: q, now: a.Cluster.Now(), until: until}
-		w.yield = func(r *audit.Record) error {
-			if yield(r) {
-				return nil
-			}
-			if q.Paged {
-				w.until = time.Time{}
-				return nil
-			}
-			return errEnough
-		}
-		left, err := w.run(ctx)
-		switch {
-		case errors.Is(err, errEnough):
-			return since, nil
-		case errors.Is(err, cluster.ErrTooBroad):
-			return since, errTooBroad()
-		case err != nil:
+		homes, err := a.homesOf(ctx, n)
+		if err != nil {
 			return since, err
 		}
-		if !left.IsZero() { // limit the other numbers to the same range
-			since, q.From = left, left
+		for _, home := range slices.Backward(homes) {
+			w := newestWalk{archive: a, home: home, question: q, now: a.Cluster.Now(), until: until, yield: yield}
+			left, err := w.run(ctx)
+			switch {
+			case errors.Is(err, errEnough):
+				return since, nil
+			case errors.Is(err, cluster.ErrTooBroad):
+				return since, errTooBroad()
+			case err != nil:
+				return since, err
+			}
+			if left.After(since) { // limit the other homes and numbers to the same range
+				since, q.From = left, left
+			}
 		}
 	}
 	return since, nil
+}
+
+// visit yields an entry. Once the caller has enough, a paged walk continues to the next point at which it may end.
+func (w *newestWalk) visit(r *audit.Record) error {
+	if w.yield(r) {
+		return nil
+	}
+	if w.question.Paged {
+		w.until = time.Time{}
+		return nil
+	}
+	return errEnough
 }
 
 func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
@@ -74,8 +83,8 @@ func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 	if w.question.Paged {
 		own = math.MaxInt
 	}
-	indexed, err := w.archive.indexedBlocks(ctx, &w.question, own)
-	if err != nil {
+	indexed, err := w.archive.indexedBlocks(ctx, w.home, &w.question, own)
+	if err != nil || indexed.unused {
 		return since, err
 	}
 	if !indexed.through.IsZero() {
@@ -113,7 +122,7 @@ func (w *newestWalk) search(ctx context.Context, from, to time.Time, known map[r
 			first = from
 		}
 		began := time.Now()
-		blocks, err := w.archive.blocksWithin(ctx, &w.question, first, to)
+		blocks, err := w.archive.blocksWithin(ctx, w.home, &w.question, first, to)
 		if errors.Is(err, cluster.ErrTooBroad) && to.Sub(first) > shortestSpan {
 			span, fits = min(to.Sub(first)/4, firstSpan), 0
 			continue
@@ -141,7 +150,7 @@ func (w *newestWalk) read(ctx context.Context, blocks []audit.FoundBlock) (since
 		if since = time.Unix(some[0].Time+1, 0); w.mayEnd(since) {
 			return since, nil
 		}
-		if err := w.archive.eachMatch(ctx, &w.question, some, w.yield); err != nil {
+		if err := w.archive.eachMatch(ctx, &w.question, some, w.visit); err != nil {
 			return since, err
 		}
 		w.stepped = w.stepped || since.Before(w.newest())

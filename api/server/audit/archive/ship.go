@@ -17,7 +17,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
@@ -29,22 +28,24 @@ const (
 	shipPace = time.Second / 16
 	// shipLines is the approximate limit on entries per round.
 	shipLines = 20_000
-	// shipParts exceeds the number of blocks that a round can write to one shard.
+	// shipParts exceeds the number of blocks that a round can write to one home.
 	shipParts = 1 << 12
 	// shipConcurrency limits concurrent block writes.
 	shipConcurrency = 4
 	// shipTimeout is the timeout for one write.
 	shipTimeout = 5 * time.Second
+	// listRetry is the pause after a failure to add homes.
+	listRetry = time.Minute
 	// anchorEvery is the interval between updates of the log's anchor.
 	anchorEvery = 10 * time.Second
 )
 
 // Shipper copies a node's audit entries to the patients' shards. Only Retain may be called concurrently with Run.
 //
-// It ships in rounds. A round is a range of the log, which is recorded there before any of its blocks is written, so
-// the same blocks can be rebuilt at any time. A shard that fails a write is stalled: later rounds pass it by, and stay
-// unfinished. Once it accepts that write, catchUp rebuilds the rounds that it lacks. The log's shipped mark never passes
-// an unfinished round, so nothing unshipped is trimmed.
+// It ships in rounds. A round is a range of the log and a count of homes. Both are recorded in the log before any of
+// its blocks is written, so the same blocks can be rebuilt at any time. A home that fails a write is stalled: later
+// rounds pass it by, and stay unfinished. Once it accepts that write, catchUp rebuilds the rounds that it lacks. The
+// log's shipped mark never passes an unfinished round, so nothing unshipped is trimmed.
 type Shipper struct {
 	Cluster backend.Cluster
 	Log     *audit.Log
@@ -57,12 +58,16 @@ type Shipper struct {
 	// cluster.VersionIdentity would join such rounds after a rollback, and store entries twice. If it is nil, none may.
 	Overlap func() bool
 
-	homes map[cluster.ShardID]record.Subject
+	homes map[homeID]record.Subject
+	// listed is the number of doublings that the control group is known to list. After a failure to extend the list,
+	// the next attempt is at listAgain.
+	listed    uint8
+	listAgain time.Time
 	// unfinished lists the rounds after the shipped mark, oldest first. It is read from the log before loaded is set.
 	unfinished []round
 	loaded     bool
-	// stalled holds the failed write of each stalled shard, and retries counts the attempts to repeat those writes.
-	stalled map[cluster.ShardID]failedWrite
+	// stalled holds the failed write of each stalled home, and retries counts the attempts to repeat those writes.
+	stalled map[homeID]failedWrite
 	retries int
 	// newest reads the entries of new rounds, and oldest those of unfinished ones.
 	newest, oldest logCursor
@@ -82,10 +87,11 @@ func (s *Shipper) Retain(keep, keepLocal time.Duration) {
 	s.retained.Store(&[2]time.Duration{keep, keepLocal})
 }
 
-// addressedBlock is a block with the subject that it is kept under.
+// addressedBlock is a block with its home.
 type addressedBlock struct {
-	block audit.Block
-	home  record.Subject
+	block   audit.Block
+	home    homeID
+	subject record.Subject
 }
 
 // Run ships entries until ctx is done, and then tries to ship any that pacing has delayed.
@@ -118,18 +124,34 @@ func (s *Shipper) isDue(now time.Time) bool {
 }
 
 // Round ships the waiting entries regardless of pacing, and reports whether unfinished rounds are ready to be continued.
-// It returns an error if a shard is stalled.
+// It returns an error if a home is stalled.
 func (s *Shipper) Round(ctx context.Context) (more bool, err error) { return s.step(ctx, true) }
 
 // step continues unfinished rounds, ships new entries if they are due, and updates the anchor even if shipping failed.
 func (s *Shipper) step(ctx context.Context, due bool) (more bool, err error) {
 	if err = s.load(); err == nil {
+		s.addHomes(ctx)
 		more, err = s.catchUp(ctx)
 		if due {
 			err = errors.Join(err, s.ship(ctx))
 		}
 	}
 	return more, cmp.Or(err, s.stallError(), s.anchorAndTrim(ctx))
+}
+
+// addHomes lists the homes that are due. Until that succeeds, rounds use fewer homes, so that shipping does not depend
+// on the control group.
+func (s *Shipper) addHomes(ctx context.Context) {
+	due := dueDoublings(s.Cluster)
+	if due <= s.listed || time.Now().Before(s.listAgain) {
+		return
+	}
+	if err := listHomeCounts(ctx, s.Cluster, due); err == nil {
+		s.listed = due
+	} else if ctx.Err() == nil {
+		s.listAgain = time.Now().Add(listRetry)
+		s.Logger.Warn("cannot spread audit entries over the added shards; using fewer and retrying", "error", err)
+	}
 }
 
 // ship begins rounds until no entries are waiting, and schedules the next.
@@ -144,7 +166,7 @@ func (s *Shipper) ship(ctx context.Context) error {
 		if s.nextRound = began.Add(time.Duration(s.blocksShipped) * shipPace); !full {
 			break
 		}
-		if time.Since(began) >= anchorEvery { // let step update the anchor and retry stalled shards
+		if time.Since(began) >= anchorEvery { // let step update the anchor and retry stalled homes
 			s.nextRound = began
 			break
 		}
@@ -164,12 +186,12 @@ func (s *Shipper) shipLast(ctx context.Context) {
 
 // shipNew ships one new round, if there are entries, and reports whether it was full.
 func (s *Shipper) shipNew(ctx context.Context) (full bool, err error) {
-	r := round{after: max(s.Log.ShippingProgress())}
+	r := round{after: max(s.Log.ShippingProgress()), doublings: min(dueDoublings(s.Cluster), s.listed)}
 	var lines []audit.Line
 	if lines, r.through, err = s.newest.next(s.Log, r.after); err != nil || len(lines) == 0 {
 		return false, err
 	}
-	if err := s.Log.MarkShipping(r.through); err != nil {
+	if err := s.Log.MarkShipping(audit.Round{Through: r.through, Doublings: r.doublings}); err != nil {
 		s.loaded = false // the mark may be in the log nevertheless
 		return false, err
 	}
@@ -180,26 +202,26 @@ func (s *Shipper) shipNew(ctx context.Context) (full bool, err error) {
 	return len(lines) >= shipLines, errors.Join(err, s.markShipped())
 }
 
-// writeRound writes the blocks that r lacks, except to stalled shards, and returns how many it tried. A failed write
-// stalls its shard, and is not an error here.
+// writeRound writes the blocks that r lacks, except to stalled homes, and returns how many it tried. A failed write
+// stalls its home, and is not an error here.
 func (s *Shipper) writeRound(ctx context.Context, r *round, lines []audit.Line) (tried int, err error) {
-	blocks, err := s.blocks(r.after, r.through, lines)
+	blocks, err := s.blocks(r, lines)
 	if err != nil {
 		return 0, err
 	}
 	if !r.built {
-		r.built, r.missing = true, slices.Sorted(maps.Keys(blocks))
+		r.built, r.missing = true, slices.SortedFunc(maps.Keys(blocks), compareHomes)
 	}
 	failed := make([]failedWrite, len(r.missing))
 	var writing errgroup.Group
 	writing.SetLimit(shipConcurrency)
-	for i, shard := range r.missing {
-		if s.isStalled(shard) {
+	for i, home := range r.missing {
+		if s.isStalled(home) {
 			continue
 		}
-		tried += len(blocks[shard])
+		tried += len(blocks[home])
 		writing.Go(func() error {
-			for _, b := range blocks[shard] {
+			for _, b := range blocks[home] {
 				if err := s.writeBlock(ctx, b); err != nil {
 					failed[i] = failedWrite{b, err}
 					break
@@ -214,7 +236,7 @@ func (s *Shipper) writeRound(ctx context.Context, r *round, lines []audit.Line) 
 			s.stalled[r.missing[i]] = f
 		}
 	}
-	r.missing = slices.Clone(slices.DeleteFunc(r.missing, func(shard cluster.ShardID) bool { return !s.isStalled(shard) }))
+	r.missing = slices.Clone(slices.DeleteFunc(r.missing, func(home homeID) bool { return !s.isStalled(home) }))
 	return tried, nil
 }
 
@@ -232,11 +254,12 @@ func (s *Shipper) anchorAndTrim(ctx context.Context) error {
 	return s.Log.Trim(now.Add(-s.KeepLocal))
 }
 
-// blocks partitions entries by their patients' shards. Entries without a patient go to a shard chosen by the log's
+// blocks partitions entries by their patients' homes. Entries without a patient go to a home chosen by the log's
 // name.
-func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (map[cluster.ShardID][]addressedBlock, error) {
-	by := map[cluster.ShardID][]audit.Line{}
-	nobody := s.Cluster.FirstShard(record.Subject("audit/" + s.Log.Name()))
+func (s *Shipper) blocks(r *round, lines []audit.Line) (map[homeID][]addressedBlock, error) {
+	count := homeCount(s.Cluster, r.doublings)
+	by := map[homeID][]audit.Line{}
+	nobody := homeOf(s.Cluster, count, record.Subject("audit/"+s.Log.Name()))
 	var people []record.Subject
 	for _, line := range lines {
 		people = line.AppendSubjects(people[:0])
@@ -244,35 +267,34 @@ func (s *Shipper) blocks(after, through uint64, lines []audit.Line) (map[cluster
 		case 0:
 			by[nobody] = append(by[nobody], line)
 		case 1: // nearly all
-			shard := s.Cluster.FirstShard(people[0])
-			by[shard] = append(by[shard], line)
+			home := homeOf(s.Cluster, count, people[0])
+			by[home] = append(by[home], line)
 		default:
-			// Each shard gets a copy of the entry with only its own patients.
-			parts := map[cluster.ShardID][]record.Subject{}
+			// Each home gets a copy of the entry with only its own patients.
+			parts := map[homeID][]record.Subject{}
 			for _, subject := range people {
-				shard := s.Cluster.FirstShard(subject)
-				parts[shard] = append(parts[shard], subject)
+				home := homeOf(s.Cluster, count, subject)
+				parts[home] = append(parts[home], subject)
 			}
-			for shard, held := range parts {
+			for home, held := range parts {
 				part, err := line.WithSubjects(held)
 				if err != nil {
 					return nil, err
 				}
-				by[shard] = append(by[shard], part)
+				by[home] = append(by[home], part)
 			}
 		}
 	}
-	all := make(map[cluster.ShardID][]addressedBlock, len(by))
-	for shard, lines := range by {
+	all := make(map[homeID][]addressedBlock, len(by))
+	for home, lines := range by {
 		if s.homes == nil {
-			s.homes = map[cluster.ShardID]record.Subject{}
+			s.homes = map[homeID]record.Subject{}
 		}
-		if s.homes[shard] == "" {
-			s.homes[shard] = homeOf(s.Cluster, shard)
+		if s.homes[home] == "" {
+			s.homes[home] = home.subject(s.Cluster)
 		}
-		home := s.homes[shard]
-		for _, block := range audit.Blocks(s.Log.Name(), after, through, lines) {
-			all[shard] = append(all[shard], addressedBlock{block, home})
+		for _, block := range audit.Blocks(s.Log.Name(), r.after, r.through, lines) {
+			all[home] = append(all[home], addressedBlock{block, home, s.homes[home]})
 		}
 	}
 	return all, nil
@@ -284,17 +306,17 @@ func (s *Shipper) writeBlock(ctx context.Context, b addressedBlock) error {
 	ctx, cancel := context.WithTimeout(ctx, shipTimeout)
 	defer cancel()
 	for taken := true; taken; b.block.Part += shipParts {
-		write, err := b.block.Write(b.home, s.Keep)
+		write, err := b.block.Write(b.subject, s.Keep)
 		if err != nil {
 			return err
 		}
-		err = backend.Update(ctx, s.Cluster, b.home, func(tx *txn.Tx) error {
+		err = backend.Update(ctx, s.Cluster, b.subject, func(tx *txn.Tx) error {
 			old, found, err := tx.Get(write.Key)
 			taken = found && !b.block.EqualsEncoded(old.Body)
 			if err != nil || found {
 				return err
 			}
-			return s.putBlock(tx, write)
+			return s.putBlock(tx, b.home, write)
 		})
 		if err != nil {
 			return err

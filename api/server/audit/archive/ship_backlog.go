@@ -9,12 +9,11 @@ import (
 	"time"
 
 	"vertebra/api/server/audit"
-	"vertebra/cluster"
 )
 
 const (
-	// retryTimeout limits the retry of a stalled shard's write, which delays the next round. Every patientRetry-th retry
-	// has all of shipTimeout, in case the shard is only slow.
+	// retryTimeout limits the retry of a stalled home's write, which delays the next round. Every patientRetry-th retry
+	// has all of shipTimeout, in case its shard is only slow.
 	retryTimeout = shipEvery * 3 / 4
 	patientRetry = 10
 	// catchUpTime is how long unfinished rounds may delay a new one.
@@ -25,12 +24,13 @@ const (
 type round struct {
 	// The round covers the sequence numbers in (after, through].
 	after, through uint64
-	// missing lists the shards that may lack their blocks. It is unknown until the blocks have been built.
-	missing []cluster.ShardID
+	doublings      uint8 // see audit.Round
+	// missing lists the homes that may lack their blocks. It is unknown until the blocks have been built.
+	missing []homeID
 	built   bool
 }
 
-// failedWrite is the write that stalled a shard.
+// failedWrite is the write that stalled a home.
 type failedWrite struct {
 	addressedBlock
 	err error
@@ -41,35 +41,36 @@ func (s *Shipper) load() error {
 	if s.loaded {
 		return nil
 	}
-	ends, err := s.Log.UnfinishedRounds()
+	rounds, err := s.Log.UnfinishedRounds()
 	if err != nil {
 		return err
 	}
 	after, _ := s.Log.ShippingProgress()
-	s.unfinished, s.stalled, s.loaded = nil, map[cluster.ShardID]failedWrite{}, true
-	for _, through := range ends {
-		s.unfinished, after = append(s.unfinished, round{after: after, through: through}), through
+	s.unfinished, s.stalled, s.loaded = nil, map[homeID]failedWrite{}, true
+	for _, r := range rounds {
+		s.unfinished = append(s.unfinished, round{after: after, through: r.Through, doublings: r.Doublings})
+		after = r.Through
 	}
 	return nil
 }
 
-func (s *Shipper) isStalled(shard cluster.ShardID) bool { return s.stalled[shard].err != nil }
+func (s *Shipper) isStalled(home homeID) bool { return s.stalled[home].err != nil }
 
-// stallError returns the error of a stalled shard, or nil if there is none.
+// stallError returns the error of a stalled home, or nil if there is none.
 func (s *Shipper) stallError() error {
 	if len(s.stalled) == 0 {
 		return nil
 	}
-	first := slices.Min(slices.Collect(maps.Keys(s.stalled)))
+	first := slices.MinFunc(slices.Collect(maps.Keys(s.stalled)), compareHomes)
 	return fmt.Errorf("shard %d: %w", s.Cluster.Shard(s.homes[first]), s.stalled[first].err)
 }
 
-// catchUp retries the stalled shards, and continues the unfinished rounds in all others, oldest first. It reports whether
-// it ran out of time.
+// catchUp retries the stalled homes, and continues the unfinished rounds in all others, oldest first. It reports
+// whether it ran out of time.
 func (s *Shipper) catchUp(ctx context.Context) (more bool, err error) {
 	s.retryStalled(ctx)
 	deadline := time.Now().Add(catchUpTime)
-	isReady := func(shard cluster.ShardID) bool { return !s.isStalled(shard) }
+	isReady := func(home homeID) bool { return !s.isStalled(home) }
 	for i := range s.unfinished {
 		r := &s.unfinished[i]
 		if r.built && !slices.ContainsFunc(r.missing, isReady) {
@@ -92,7 +93,7 @@ func (s *Shipper) catchUp(ctx context.Context) (more bool, err error) {
 	return more, s.markShipped()
 }
 
-// retryStalled repeats the failed writes concurrently. A shard that accepts its write is no longer stalled.
+// retryStalled repeats the failed writes concurrently. A home that accepts its write is no longer stalled.
 func (s *Shipper) retryStalled(ctx context.Context) {
 	if len(s.stalled) == 0 {
 		return
@@ -103,16 +104,16 @@ func (s *Shipper) retryStalled(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	shards := slices.Collect(maps.Keys(s.stalled))
-	errs := make([]error, len(shards))
+	homes := slices.Collect(maps.Keys(s.stalled))
+	errs := make([]error, len(homes))
 	var writing sync.WaitGroup
-	for i, shard := range shards {
-		writing.Go(func() { errs[i] = s.writeBlock(ctx, s.stalled[shard].addressedBlock) })
+	for i, home := range homes {
+		writing.Go(func() { errs[i] = s.writeBlock(ctx, s.stalled[home].addressedBlock) })
 	}
 	writing.Wait()
-	for i, shard := range shards {
+	for i, home := range homes {
 		if errs[i] == nil {
-			delete(s.stalled, shard)
+			delete(s.stalled, home)
 		}
 	}
 }

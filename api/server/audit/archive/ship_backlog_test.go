@@ -22,7 +22,9 @@ import (
 // failingShards is a cluster whose shards can be down. It counts how often each request's entry is stored.
 type failingShards struct {
 	manyShards
-	down [4]bool
+	down [4]bool // by original shard; 0 is the control group
+	// added is the number of shards that splits have added.
+	added int
 
 	mu     sync.Mutex
 	stored map[string]int
@@ -51,11 +53,13 @@ func newFailingShards() *failingShards {
 
 func (c *failingShards) Update(ctx context.Context, subject record.Subject, id record.RequestID,
 	rule func(record.Reader) (record.Mutation, error)) (cluster.TxnResult, error) {
-	if subject.Slot() != record.ControlSlot && c.down[c.Shard(subject)] {
+	if control := subject.Slot() == record.ControlSlot; control && c.down[0] || !control && c.down[c.Shard(subject)] {
 		return cluster.TxnResult{}, cluster.ErrUnavailable
 	}
 	return c.manyShards.Update(ctx, subject, id, rule)
 }
+
+func (c *failingShards) ShardCounts() (first, now int) { return c.shards, c.shards + c.added }
 
 // unsyncedFiles skips syncs, which the tests of restarts do not need.
 type unsyncedFiles struct{ apitest.Files }
@@ -92,8 +96,8 @@ func logAccesses(t rapid.TB, over *failingShards, l *audit.Log, logged map[strin
 	}
 }
 
-// Through outages and restarts, every shard that is up has each of its entries exactly once after a round. Segments are
-// trimmed as early as possible.
+// Through outages, restarts, splits and merges, every shard that is up has each of its entries exactly once after a
+// round. Segments are trimmed as early as possible.
 func TestShardsAreShippedIndependently(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		over, dir, logged := newFailingShards(), filepath.Join(t.TempDir(), "audit"), map[string]cluster.ShardID{}
@@ -113,9 +117,10 @@ func TestShardsAreShippedIndependently(t *testing.T) {
 			"access": func(*rapid.T) { logAccesses(rt, over, s.Log, logged) },
 			"ship":   ship,
 			"toggle": func(rt *rapid.T) {
-				shard := rapid.IntRange(1, 3).Draw(rt, "shard")
+				shard := rapid.IntRange(0, 3).Draw(rt, "shard")
 				over.down[shard] = !over.down[shard]
 			},
+			"resize": func(rt *rapid.T) { over.added = rapid.IntRange(0, 10).Draw(rt, "added") },
 			"restart": func(*rapid.T) {
 				if err := s.Log.Close(); err != nil {
 					rt.Fatal(err)
@@ -136,7 +141,7 @@ func TestRoundsDoNotOverlapBeforeTheUpgrade(t *testing.T) {
 	over, logged := newFailingShards(), map[string]cluster.ShardID{}
 	s := startShipper(t, over, filepath.Join(t.TempDir(), "audit"), false)
 	defer s.Log.Close()
-	over.down = [4]bool{true, true, true, true}
+	over.down = [4]bool{false, true, true, true}
 	for range 3 {
 		logAccesses(t, over, s.Log, logged)
 		if _, err := s.Round(t.Context()); err == nil {

@@ -1,0 +1,130 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"vertebra/api/framework/txn"
+	"vertebra/api/server/audit"
+	"vertebra/api/server/backend"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// A home is a subject that holds the blocks of a range of slots, and their index. It cannot be split. A cluster starts
+// with one home for each shard. Whenever its shards have doubled, new blocks are divided among twice as many new homes.
+// No block moves.
+//
+// The control group has an append-only list of the counts of added homes. A count is listed before any block is written
+// under it, and a query reads the list linearizably, so no query misses a home.
+
+// homeID identifies a home.
+type homeID struct {
+	// count is the number of homes among which the slots are divided, or 0 for the homes of the original shards.
+	count int
+	// part numbers the range of slots, from 1.
+	part int
+}
+
+func compareHomes(a, b homeID) int { return cmp.Or(a.count-b.count, a.part-b.part) }
+
+// homeOf returns a subject's home under a count. The ranges are those of a new cluster with that many shards.
+func homeOf(c backend.Topology, count int, subject record.Subject) homeID {
+	if count == 0 {
+		return homeID{part: int(c.FirstShard(subject))}
+	}
+	return homeID{count, ((int(subject.Slot())+1)*count + record.Slots - 1) / record.Slots}
+}
+
+// subject returns the first name audit/N, or audit/COUNT/N for an added home, that lies in the home's range.
+func (h homeID) subject(c backend.Topology) record.Subject {
+	prefix := "audit/"
+	if h.count > 0 {
+		prefix += strconv.Itoa(h.count) + "/"
+	}
+	for n := 0; ; n++ {
+		if name := record.Subject(prefix + strconv.Itoa(n)); homeOf(c, h.count, name) == h {
+			return name
+		}
+	}
+}
+
+// homeCount returns the homeID.count of a round.
+func homeCount(c backend.Topology, doublings uint8) int {
+	if doublings == 0 {
+		return 0
+	}
+	first, _ := c.ShardCounts()
+	return first << doublings
+}
+
+// dueDoublings returns how often the homes can double without outnumbering the shards. It is 0 while any node would
+// query only the original homes.
+func dueDoublings(c backend.Topology) (doublings uint8) {
+	if !c.Supports(cluster.VersionScale) {
+		return 0
+	}
+	for homes, shards := c.ShardCounts(); 2*homes <= shards; homes *= 2 {
+		doublings++
+	}
+	return doublings
+}
+
+func homeCountsKey() record.Key {
+	return record.Key{Subject: record.ControlPrefix + "audit", Table: record.AuditLogs}
+}
+
+// decodeHomeCounts decodes the list of counts. The body is empty if the homes have never doubled.
+func decodeHomeCounts(body []byte) (counts []int, err error) {
+	if len(body) > 0 && json.Unmarshal(body, &counts) != nil ||
+		slices.ContainsFunc(counts, func(count int) bool { return count < 2 || count > record.Slots }) {
+		return nil, fmt.Errorf("archive: the list of homes: %w", audit.ErrCorrupt)
+	}
+	return counts, nil
+}
+
+// listHomeCounts extends the list to so many doublings. It skips no count, because merges can make any of them due.
+func listHomeCounts(ctx context.Context, c backend.Cluster, doublings uint8) error {
+	ctx, cancel := context.WithTimeout(ctx, shipTimeout)
+	defer cancel()
+	key := homeCountsKey()
+	return backend.Update(ctx, c, key.Subject, func(tx *txn.Tx) error {
+		old, _, err := tx.Get(key)
+		if err != nil {
+			return err
+		}
+		counts, err := decodeHomeCounts(old.Body)
+		if err != nil || len(counts) >= int(doublings) {
+			return err
+		}
+		for len(counts) < int(doublings) {
+			counts = append(counts, homeCount(c, uint8(len(counts)+1)))
+		}
+		body, err := json.Marshal(counts)
+		tx.Put(record.Write{Key: key, Body: body})
+		return err
+	})
+}
+
+// homesOf returns a patient's home under each count, starting with the original one.
+func (a *Archive) homesOf(ctx context.Context, person record.Subject) (homes []record.Subject, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	key := homeCountsKey()
+	err = backend.WithView(ctx, a.Cluster, key.Subject, cluster.Freshness{}, func(v backend.View) error {
+		rec, _, err := v.Get(key)
+		if err != nil {
+			return err
+		}
+		counts, err := decodeHomeCounts(rec.Body)
+		for _, count := range slices.Insert(counts, 0, 0) {
+			homes = append(homes, homeOf(a.Cluster, count, person).subject(a.Cluster))
+		}
+		return err
+	})
+	return homes, err
+}
