@@ -22,15 +22,19 @@ const (
 	rejectionSummaryInterval = time.Minute
 )
 
-// take reports whether another entry may be logged. If not, it counts the entry as dropped.
-func (s *rejectionLimiter) take(now time.Time) bool {
+// refill adds the tokens that have accrued.
+func (s *rejectionLimiter) refill(now time.Time) {
 	if s.at.IsZero() {
 		s.room = dailyRejections
 	} else if passed := now.Sub(s.at); passed > 0 {
 		s.room = min(dailyRejections, s.room+dailyRejections*passed.Hours()/24)
 	}
 	s.at = now
-	if s.room >= 1 {
+}
+
+// take reports whether another entry may be logged. If not, it counts the entry as dropped.
+func (s *rejectionLimiter) take(now time.Time) bool {
+	if s.refill(now); s.room >= 1 {
 		s.room--
 		return true
 	}
@@ -38,6 +42,19 @@ func (s *rejectionLimiter) take(now time.Time) bool {
 		s.since = now
 	}
 	return false
+}
+
+// CountRejection counts an unauthenticated rejection and returns true, if that is all that Append would do. Otherwise
+// the caller must append the entry. It saves an overloaded node from building entries that are dropped.
+func (l *Log) CountRejection() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s, now := &l.rejections, l.options.Now()
+	if s.refill(now); l.closed || s.room >= 1 || s.unlisted == 0 || now.Sub(s.since) >= rejectionSummaryInterval {
+		return false
+	}
+	s.unlisted++
+	return true
 }
 
 // summariseRejections appends an entry with the number of dropped entries, if one is due or atOnce is set.

@@ -26,6 +26,9 @@ func testUnauthenticatedEntriesAreLimited(t *testing.T) {
 		if i%burst == 0 {
 			time.Sleep(24 * time.Hour / flood * burst)
 		}
+		if i%2 == 1 && l.CountRejection() {
+			continue
+		}
 		batch := []Entry{stranger}
 		if i%(flood/known) == 0 {
 			batch = append(batch, refused)
@@ -60,4 +63,27 @@ func testUnauthenticatedEntriesAreLimited(t *testing.T) {
 	if most := uint64(2 * dailyRejections * 1024); written > most {
 		t.Errorf("they had %d bytes written in a day, and may %d", written, most)
 	}
+}
+
+func TestRejectionsAreCountedOnlyIfNothingIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := openLog(t, testOptions(newMemoryFS()))
+		appended := 0
+		reject := func(times int) {
+			for range times {
+				if l.CountRejection() {
+					continue
+				}
+				if appended++; l.Append(Entry{Status: 429}) != nil {
+					t.Fatal("cannot append")
+				}
+			}
+		}
+		reject(dailyRejections + 100)
+		time.Sleep(10 * time.Second) // one token
+		// The first dropped entry is appended too, and starts the count.
+		if reject(100); appended != dailyRejections+2 {
+			t.Errorf("%d entries were appended", appended)
+		}
+	})
 }

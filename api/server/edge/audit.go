@@ -25,7 +25,10 @@ type AuditLog interface {
 	Ready() error
 }
 
-var _ AuditLog = (*audit.Log)(nil)
+var (
+	_ AuditLog         = (*audit.Log)(nil)
+	_ rejectionCounter = (*audit.Log)(nil)
+)
 
 // headerReason carries the client's purpose for the request.
 const headerReason = "Vertebra-Reason"

@@ -45,6 +45,8 @@ type Edge struct {
 	gate        *gate
 	rates       *rates
 	credentials *credentialCache
+	// writeRoutes lets the gate reject a write before its body is read.
+	writeRoutes writeRoutes
 	// scheduler paces background work. loadGroups holds a token for each paced group of loaded records in progress.
 	scheduler  *background.Scheduler
 	loadGroups chan struct{}
@@ -112,7 +114,7 @@ func New(c Config) *Edge {
 	e := &Edge{
 		cluster: c.Cluster, access: c.Access, random: c.Random, limits: c.Limits.WithDefaults(),
 		log: c.Log, metrics: newMetrics(), tracing: tracing{c.Tracer}, links: c.Links, public: c.Public,
-		faults: newFaultCounts(), mirrors: c.Mirrors,
+		faults: newFaultCounts(), mirrors: c.Mirrors, writeRoutes: newWriteRoutes(),
 	}
 	if e.links == nil {
 		e.links = func() string { return "https://api.service.nhs.uk" }
@@ -302,12 +304,7 @@ func (e *Edge) issueResponse(c *call, err error) (*httpbody.HttpBody, error) {
 // fail converts an error to a Failure in the service's format, and sets the response headers.
 func (e *Edge) fail(ctx context.Context, x *Exchange, op operation, err error) *Failure {
 	failure := e.logFailure(ctx, op, err)
-	if after := failure.RetryAfter; after > 0 {
-		if failure.Status == http.StatusServiceUnavailable {
-			after = max(after, unavailableRetry)
-		}
-		x.setHeader("Retry-After", ageSeconds(after))
-	}
+	failure.setHeaders(x)
 	if failure.Status == http.StatusUnauthorized {
 		// A 401 names the authentication scheme (RFC 9110, section 15.5.2) and reports an invalid token (RFC 6750,
 		// section 3).
@@ -317,9 +314,19 @@ func (e *Edge) fail(ctx context.Context, x *Exchange, op operation, err error) *
 		}
 		x.setHeader("WWW-Authenticate", challenge)
 	}
-	x.setHeader(headerCacheControl, "private, no-store")
 	e.formatFailure(failure, x)
 	return failure
+}
+
+// setHeaders sets the response headers that control retries and caching.
+func (f *Failure) setHeaders(x *Exchange) {
+	if after := f.RetryAfter; after > 0 {
+		if f.Status == http.StatusServiceUnavailable {
+			after = max(after, unavailableRetry)
+		}
+		x.setHeader("Retry-After", ageSeconds(after))
+	}
+	x.setHeader(headerCacheControl, "private, no-store")
 }
 
 // logFailure converts an error to a Failure, and logs it if it is internal.

@@ -92,6 +92,9 @@ type Failure struct {
 	// Fault marks an internal error, which is logged under MessageID.
 	Fault     bool
 	MessageID string
+
+	// If set, grpcStatus is the result of GRPCStatus.
+	grpcStatus *status.Status
 }
 
 // Error implements error.
@@ -114,6 +117,9 @@ func (f *Failure) Unwrap() error { return f.Cause }
 
 // GRPCStatus returns the status that gRPC sends.
 func (f *Failure) GRPCStatus() *status.Status {
+	if f.grpcStatus != nil {
+		return f.grpcStatus
+	}
 	s := status.New(f.Code, f.Issue.Error())
 	detailed, err := s.WithDetails(protoadapt.MessageV1Of(&httpbody.HttpBody{
 		ContentType: contentTypeFHIR, Data: f.outcome()}))

@@ -98,8 +98,21 @@ func (g *gate) enter(c class, name string) (*flow, error) {
 	return f, nil
 }
 
-// full reports whether the class has filled its pool. It ignores the bound on writes, because it is asked before a
-// request with a body is known to be a write.
+// rejects reports whether enter would fail, and takes no permit. A rejected request counts as if it had called enter.
+func (g *gate) rejects(c class, name string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.adjust(time.Now())
+	f := g.flow(name)
+	if g.admits(c) && f.fits(c, g.level) {
+		return false
+	}
+	g.arrived[c]++
+	f.refused[c]++
+	return true
+}
+
+// full reports whether the class has filled its pool. It ignores the bound on writes, and the applications' shares.
 func (g *gate) full(c class) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

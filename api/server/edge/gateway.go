@@ -111,6 +111,14 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		service.streams.ServeHTTP(w, r.WithContext(ctx))
 		return
 	}
+	write := g.edge.writeRoutes.find(x).known()
+	if err := g.checkBody(r, x, write != nil); err != nil {
+		g.reject(ctx, w, x, err)
+		return
+	}
+	if g.shed(ctx, w, r, x, write) {
+		return
+	}
 	arriving := &arrivingBody{r.Body, g.bodies, g.edge.credentials.application(x), 0, func() string { return g.edge.identifyEarly(ctx, x) }}
 	defer func() { g.bodies.leave(arriving.application, arriving.bytes) }()
 	body, err := g.body(w, r, arriving)
@@ -223,32 +231,57 @@ func (g *gateway) ping(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	}{"pass", release.Tag, commit, release.Tag, commit, checks})
 }
 
-// body reads the whole request body. Reading it in the marshaler would lose the type of any error.
-func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadCloser) (io.ReadCloser, error) {
-	if r.Body == nil || r.Body == http.NoBody {
-		return http.NoBody, nil
+func hasBody(r *http.Request) bool { return r.Body != nil && r.Body != http.NoBody }
+
+// checkBody rejects a body that is encoded, or that would use memory although the request's pool is full. A request
+// that is not known to be a write may be a search.
+func (g *gateway) checkBody(r *http.Request, x *Exchange, isWrite bool) error {
+	if !hasBody(r) {
+		return nil
 	}
 	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && !strings.EqualFold(encoding, "identity") {
-		return nil, ErrEncodedBody
+		return ErrEncodedBody
 	}
-	if g.edge.gate.full(classWrite) { // reject before the body uses memory
-		return nil, ErrTooManyCalls
+	if !g.edge.gate.full(classWrite) { // the smallest pool
+		return nil
 	}
+	freshness, _ := freshnessOf(x) // Serve reports the error
+	if isWrite || g.edge.gate.full(operation{effect: reads}.class(freshness)) {
+		return ErrTooManyCalls
+	}
+	return nil
+}
+
+// body reads the whole request body. Reading it in the marshaler would lose the type of any error.
+func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadCloser) (io.ReadCloser, error) {
+	if !hasBody(r) {
+		return http.NoBody, nil
+	}
+	data, err := readAnnounced(g.limitBody(w, r, arriving), r.ContentLength)
+	if err != nil {
+		return nil, bodyReadError(err)
+	}
+	return &rawBody{contentType: r.Header.Get(headerContentType), data: data}, nil
+}
+
+// limitBody returns a reader that fails if body exceeds the limit for the request's path.
+func (g *gateway) limitBody(w http.ResponseWriter, r *http.Request, body io.ReadCloser) io.Reader {
 	most := g.edge.limits.BodyBytes
 	if s, rest := g.edge.services.At(r.URL.Path); s != nil {
 		most = max(most, s.API.BodyLimits[rest])
 	}
-	data, err := readAnnounced(http.MaxBytesReader(w, arriving, int64(most)), r.ContentLength)
-	var over *http.MaxBytesError
+	return http.MaxBytesReader(w, body, int64(most))
+}
+
+// bodyReadError returns the error to report for a body that could not be read.
+func bodyReadError(err error) error {
 	switch {
-	case errors.As(err, &over):
-		return nil, ErrBodyTooLarge
+	case is[*http.MaxBytesError](err):
+		return ErrBodyTooLarge
 	case errors.Is(err, ErrTooManyCalls):
-		return nil, err
-	case err != nil:
-		return nil, ErrBodyUnread
+		return err
 	}
-	return &rawBody{contentType: r.Header.Get(headerContentType), data: data}, nil
+	return ErrBodyUnread
 }
 
 // announcedBytes is the largest body whose buffer is allocated in advance. A request's headers may use as much.

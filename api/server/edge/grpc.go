@@ -70,7 +70,7 @@ func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() 
 // RegisterGRPC registers the services, reflection and the standard health service. Each health check calls ready,
 // unless it is nil.
 func (e *Edge) RegisterGRPC(s reflection.GRPCServer, ready func() error) {
-	s = uncompressed{s}
+	s = shedding{uncompressed{s}, e}
 	for _, service := range e.services {
 		if register := service.API.Proto.GRPC; register != nil {
 			register(s)

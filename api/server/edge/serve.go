@@ -65,7 +65,10 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, answer fun
 	c.freshness = freshness
 	in, err := e.enter(op.class(freshness), c.Exchange)
 	if err != nil {
-		return refuse(err)
+		if failure = e.fail(ctx, c.Exchange, op, err); o.Writes {
+			s.rememberRejection(c, o, failure)
+		}
+		return nil, failure
 	}
 	defer in.leave()
 	if err := s.admit(ctx, c, o); err != nil {
