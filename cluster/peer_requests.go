@@ -91,7 +91,7 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 		return shard.EncodeResponse(shard.HandleJSON(body, p.handleHistory))
 	}
 	id, size := binary.Uvarint(body)
-	if size <= 0 || id > maxShards {
+	if size <= 0 || id > shard.MaxShardID {
 		return nil, fmt.Errorf("%w: call %d", shard.ErrPeerCodec, kind)
 	}
 	s, body := p.table.ShardByID(ShardID(id)), body[size:]
@@ -128,8 +128,8 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 		return p.handlers.drainTimers(ctx, s, to)
 	case shard.CallDeliver:
 		return p.handlers.drainOutbox(ctx, s)
-	case shard.CallView:
-		return shard.EncodeResponse(s.HandleView(ctx, body))
+	case shard.CallView, shard.CallHintedView:
+		return shard.EncodeResponse(s.HandleView(ctx, kind, body))
 	case shard.CallWalk:
 		return shard.EncodeResponse(s.HandleWalk(ctx, body))
 	case shard.CallRead:
@@ -142,7 +142,7 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 // caller's replicas.
 func (p *peerServer) handleVisible(from string, body []byte) []byte {
 	count, size := binary.Uvarint(body)
-	if size <= 0 || count > maxShards+1 {
+	if size <= 0 || count > shard.MaxShardID+1 {
 		return nil
 	}
 	body = body[size:]
@@ -158,7 +158,7 @@ func (p *peerServer) handleVisible(from string, body []byte) []byte {
 		}
 		body = body[size+width:]
 		report := shard.VisibleReport{Verdict: shard.StatusNotLeader}
-		if r := p.replicas.replica(uint32(min(id&^shard.LeaseRequested, maxShards+1))); r != nil {
+		if r := p.replicas.replica(uint32(min(id&^shard.LeaseRequested, shard.MaxShardID+1))); r != nil {
 			report = r.ReportVisible(from, seen, id&shard.LeaseRequested != 0)
 		}
 		resp = shard.AppendVisibleReport(resp, report)

@@ -134,7 +134,8 @@ func (w *Connections) Call(ctx context.Context, server string, kind byte, body [
 // failoverOf returns the failover condition of an RPC, or nil if the caller must wait for the response.
 func failoverOf(kind byte) func() bool {
 	switch kind {
-	case shard.CallProve, shard.CallVisible, shard.CallTurn, shard.CallView, shard.CallRead, shard.CallSearch:
+	case shard.CallProve, shard.CallVisible, shard.CallTurn, shard.CallView, shard.CallHintedView, shard.CallRead,
+		shard.CallSearch:
 		return anywhere
 	}
 	return nil

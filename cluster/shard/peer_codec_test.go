@@ -2,9 +2,11 @@ package shard
 
 import (
 	"bytes"
+	"reflect"
 	"testing"
 
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // The decoders accept or reject any input without panicking, and decoded requests and results survive a round trip.
@@ -13,7 +15,10 @@ func FuzzPeerCodec(f *testing.F) {
 	key := record.Key{Subject: "9000000009", Table: record.Demographics, Rest: "r"}
 	f.Add(appendResult(nil, record.Result{Index: 7, Conflict: &record.Conflict{CurrentVersion: 3}}))
 	f.Add(appendReadRequest(nil, id, 9, 1, key, 2)[1:])
-	f.Add(appendViewRequest(nil, id, Freshness{Level: Bounded, MaxAge: 5}, key.Subject, record.RequestID{1})[1:])
+	for _, hint := range []*prefetch.Hint{nil, {Keys: []record.Key{key}, Tables: []record.Table{record.Pointers}}} {
+		req := viewRequest{Freshness{Level: Bounded, MaxAge: 5}, key.Subject, hint, record.RequestID{1}}
+		f.Add(appendViewRequest(nil, id, req)[1:])
+	}
 	f.Add(appendBundle([]byte{1, 2, 3}, bundle{Complete: true, Records: []record.Record{{Key: key, Version: 1, Body: []byte("{}")}}}))
 	f.Add(appendSearchResult(nil, SearchResult{TooMany: true, Position: Position{}.With(LogPosition{id, 1, 2})}))
 	f.Fuzz(func(t *testing.T, resp []byte) {
@@ -33,10 +38,12 @@ func FuzzPeerCodec(f *testing.F) {
 				t.Errorf("%x is %x", resp, once)
 			}
 		}
-		if fresh, subject, request, err := decodeViewRequest(resp, id); err == nil {
-			once := appendViewRequest(nil, id, fresh, subject, request)[1:]
-			if _, s, r, err := decodeViewRequest(once, id); err != nil || s != subject || r != request {
-				t.Errorf("%x is %x", resp, once)
+		for _, kind := range []byte{CallView, CallHintedView} {
+			if req, err := decodeViewRequest(resp, id, kind); err == nil {
+				once := appendViewRequest(nil, id, req)[1:]
+				if again, err := decodeViewRequest(once, id, kind); err != nil || !reflect.DeepEqual(again, req) {
+					t.Errorf("%x is %x", resp, once)
+				}
 			}
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // decoder decodes the messages that this file encodes.
@@ -46,22 +47,59 @@ func (c *decoder) freshness(id ShardID) Freshness {
 	return f
 }
 
-func appendViewRequest(b []byte, id ShardID, f Freshness, subject record.Subject, request record.RequestID) []byte {
-	b = binary.AppendUvarint(b, uint64(id))
-	b = appendFreshness(b, id, f)
-	b = record.AppendBytes(b, subject)
-	return append(b, request[:]...)
+// viewRequest is the request of a CallView or, if hint is set, of a CallHintedView.
+type viewRequest struct {
+	freshness Freshness
+	subject   record.Subject
+	hint      *prefetch.Hint
+	request   record.RequestID
 }
 
-func decodeViewRequest(b []byte, id ShardID) (f Freshness, subject record.Subject, request record.RequestID, err error) {
-	c := decoder{record.Decoder{Rest: b}}
-	f, subject = c.freshness(id), record.Subject(c.Bytes())
-	if len(c.Rest) != len(request) {
-		return f, subject, request, ErrPeerCodec
+func appendViewRequest(b []byte, id ShardID, req viewRequest) []byte {
+	b = binary.AppendUvarint(b, uint64(id))
+	b = appendFreshness(b, id, req.freshness)
+	b = record.AppendBytes(b, req.subject)
+	if req.hint != nil {
+		b = appendHint(b, req.hint)
 	}
-	copy(request[:], c.Rest)
+	return append(b, req.request[:]...)
+}
+
+func decodeViewRequest(b []byte, id ShardID, kind byte) (viewRequest, error) {
+	c := decoder{record.Decoder{Rest: b}}
+	req := viewRequest{freshness: c.freshness(id), subject: record.Subject(c.Bytes())}
+	if kind == CallHintedView {
+		req.hint = c.hint()
+	}
+	if len(c.Rest) != len(req.request) {
+		return req, ErrPeerCodec
+	}
+	copy(req.request[:], c.Rest)
 	c.Rest = nil
-	return f, subject, request, c.end()
+	return req, c.end()
+}
+
+func appendHint(b []byte, h *prefetch.Hint) []byte {
+	b = binary.AppendUvarint(b, uint64(len(h.Keys)))
+	for _, key := range h.Keys {
+		b = appendKey(b, key)
+	}
+	b = binary.AppendUvarint(b, uint64(len(h.Tables)))
+	for _, table := range h.Tables {
+		b = append(b, byte(table))
+	}
+	return b
+}
+
+func (c *decoder) hint() *prefetch.Hint {
+	h := &prefetch.Hint{}
+	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
+		h.Keys = append(h.Keys, c.key(""))
+	}
+	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
+		h.Tables = append(h.Tables, record.Table(c.Byte()))
+	}
+	return h
 }
 
 func decodeViewResponse(b []byte, id ShardID, subject record.Subject) (LogPosition, time.Duration, bundle, error) {

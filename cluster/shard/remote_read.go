@@ -1,22 +1,22 @@
 package shard
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"iter"
-	"slices"
 	"time"
 
 	"vertebra/cluster/background"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // RemoteRead reads a remote replica at a fixed log index. Versions are looked up by index, so the remote node keeps no
-// state for the reader. The subject's records are prefetched with the first response, which covers most transactions.
+// state for the reader. The first response brings the records that the context's [prefetch.Hint] lists, or else all of
+// the subject's records, which covers most transactions.
 type RemoteRead struct {
 	ctx     context.Context
 	shard   *Shard
@@ -27,40 +27,19 @@ type RemoteRead struct {
 	moved   time.Time // see Shard.follow
 }
 
-// bundle is a set of one subject's records, in key order, and optionally the stored outcome of a request. Complete
-// means that no record was left out. Otherwise Partial lists the tables that were truncated.
-type bundle struct {
-	Records  []record.Record
-	Complete bool
-	Partial  []byte
-	request  record.RequestID
-	outcome  *record.Outcome
-	index    uint64 // log index of the outcome
-}
-
-// Holds reports whether b has all of the subject's records in the table. Internal tables are never prefetched.
-func (b *bundle) Holds(table record.Table) bool {
-	return table <= record.LastTable && (b.Complete || len(b.Partial) > 0 && bytes.IndexByte(b.Partial, byte(table)) < 0)
-}
-
-// bundleBytes limits the total size of prefetched records, and bundleRecordBytes the size of each. Nearly all patients
-// fit. An occasional large record, such as a summary, is fetched on demand.
-const (
-	bundleBytes       = 64 << 10
-	bundleRecordBytes = 16 << 10
-)
-
 // viewRemote opens a view on the nearest available remote replica, hedging to a second if the first is slow. tried
 // is as for callNearest.
 func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.Subject, f Freshness,
 	request *record.RequestID) (*View, error) {
-	var asked record.RequestID
+	req, kind := viewRequest{freshness: f, subject: subject}, CallView
 	if request != nil {
-		asked = *request
+		req.request = *request
 	}
-	req := appendViewRequest(nil, s.ID, f, subject, asked)
+	if hint := prefetch.From(ctx); hint != nil && s.Host.Places.Version() >= VersionScale {
+		req.hint, kind = hint, CallHintedView
+	}
 	began := s.Host.Clock.Base.Now()
-	resp, server, err := s.callNearest(ctx, tried, CallView, req)
+	resp, server, err := s.callNearest(ctx, tried, kind, appendViewRequest(make([]byte, 0, 96), s.ID, req))
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +47,7 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 	if err != nil {
 		return nil, err
 	}
-	b.request = asked
+	b.request, b.hint = req.request, req.hint
 	if age > 0 {
 		// The remote node's figure excludes the network round trip.
 		age += s.Host.Clock.Base.Now().Sub(began)
@@ -146,7 +125,7 @@ func (r *RemoteRead) Get(key record.Key) (record.Record, bool, error) {
 				return found, true, nil
 			}
 		}
-		if r.Bundle.Holds(key.Table) {
+		if r.Bundle.holdsKey(key) {
 			return record.Record{}, false, nil
 		}
 	}
@@ -255,9 +234,9 @@ const (
 	readHistory
 )
 
-// HandleView handles CallView. It returns the view's position and prefetches the subject's records.
-func (s *Shard) HandleView(ctx context.Context, body []byte) ([]byte, error) {
-	f, subject, request, err := decodeViewRequest(body, s.ID)
+// HandleView handles CallView and CallHintedView. It returns the view's position and prefetches the subject's records.
+func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte, error) {
+	req, err := decodeViewRequest(body, s.ID, kind)
 	if err != nil {
 		return nil, err
 	}
@@ -268,12 +247,12 @@ func (s *Shard) HandleView(ctx context.Context, body []byte) ([]byte, error) {
 	if r.IsStuck() || r.behind() {
 		return nil, ErrNoReplica // another replica can respond without catching up
 	}
-	view, err := r.viewAs(ctx, f, subject.Slot())
+	view, err := r.viewAs(ctx, req.freshness, req.subject.Slot())
 	if err != nil {
 		return nil, r.NoReplicaIfClosed(AsNoReplica(err))
 	}
 	defer view.Close()
-	b, err := bundleOf(view.State(), subject, request)
+	b, err := bundleOf(view.State(), req)
 	if err = view.readError(err); view.late {
 		err = ErrNoReplica
 	}
@@ -292,58 +271,6 @@ func AsNoReplica(err error) error {
 		return ErrNoReplica
 	}
 	return err
-}
-
-// bundleOf collects a subject's records within the limits of bundleBytes and bundleRecordBytes.
-func bundleOf(from *storage.View, subject record.Subject, request record.RequestID) (b bundle, err error) {
-	tables, err := from.CandidateTables(subject, record.LastTable)
-	if err != nil {
-		return b, err
-	}
-	// Every node adds an audit block to every shard about once a second, and has no use for the oldest ones.
-	audit := slices.Index(tables, record.AuditBlocks)
-	if audit >= 0 {
-		tables = slices.Delete(tables, audit, audit+1)
-	}
-	b, err = bundleOfTables(from, subject, tables)
-	if audit >= 0 {
-		b.Complete, b.Partial = false, append(b.Partial, byte(record.AuditBlocks))
-	}
-	if err != nil || request.IsZero() {
-		return b, err
-	}
-	outcome, at, found, err := from.Outcome(subject, request)
-	if found {
-		b.outcome, b.index = &outcome, at
-	}
-	return b, err
-}
-
-func bundleOfTables(from StateReader, subject record.Subject, tables []record.Table) (b bundle, err error) {
-	size := 0
-	for _, table := range tables {
-		for found, err := range from.ScanFrom(subject, table, "") {
-			if err != nil {
-				return b, err
-			}
-			n := len(found.Body) + len(found.Attributes)
-			if n > bundleRecordBytes || size+n > bundleBytes {
-				// Skip the rest of the table, which may be long.
-				b.Partial = append(b.Partial, byte(table))
-				break
-			}
-			size += n
-			b.Records = append(b.Records, clone(found))
-		}
-	}
-	b.Complete = len(b.Partial) == 0
-	return b, nil
-}
-
-// clone copies a record out of the view's memory.
-func clone(r record.Record) record.Record {
-	r.Body, r.Attributes = slices.Clone(r.Body), slices.Clone(r.Attributes)
-	return r
 }
 
 // HandleRead handles CallRead, a read at the index of another node's view.

@@ -106,7 +106,7 @@ func (t *Table) searchRemote(ctx context.Context, q *index.Query, f Freshness, a
 
 // searchCover searches the shards on a covering set of nodes, and returns the shards that could not be searched.
 func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, away []*Shard, failing map[string]bool, found *SearchResult) (left []*Shard, err error) {
-	parts, left := cover(away, failing)
+	parts, left := t.covers.get(away, failing, t.Host.Clock.Base.Now())
 	type resp struct {
 		part SearchResult
 		err  error
@@ -138,52 +138,6 @@ func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, aw
 	return left, nil
 }
 
-// coverPart is the set of shards assigned to one node.
-type coverPart struct {
-	server string
-	shards []*Shard
-}
-
-// cover assigns shards to a few nearby nodes by greedy set cover, weighted by round-trip time. Shards without an
-// available replica are returned in left.
-func cover(shards []*Shard, failing map[string]bool) (parts []coverPart, left []*Shard) {
-	holders := make([][]remoteReplica, len(shards))
-	for i, s := range shards {
-		holders[i] = slices.DeleteFunc(s.RemoteReplicas(), func(at remoteReplica) bool { return failing[at.server] })
-		if len(holders[i]) == 0 {
-			left = append(left, s)
-		}
-	}
-	for best := bestHolder(holders); best != ""; best = bestHolder(holders) {
-		p := coverPart{server: best}
-		for i, at := range holders {
-			if slices.ContainsFunc(at, func(c remoteReplica) bool { return c.server == best }) {
-				holders[i] = nil
-				p.shards = append(p.shards, shards[i])
-			}
-		}
-		parts = append(parts, p)
-	}
-	return parts, left
-}
-
-// bestHolder returns the server with the most shards relative to its round-trip time, or "" if there are no holders.
-// The time counts as at least a millisecond, below which processing dominates.
-func bestHolder(holders [][]remoteReplica) (best string) {
-	worth := map[string]float64{}
-	for _, replicas := range holders {
-		for _, at := range replicas {
-			worth[at.server] += 1 / max(at.roundTrip.Seconds()*1000, 1)
-		}
-	}
-	for server, w := range worth {
-		if w > worth[best] || w == worth[best] && server < best {
-			best = server
-		}
-	}
-	return best
-}
-
 // searchAt has a node search its part.
 func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Freshness) (SearchResult, error) {
 	began := t.Host.Clock.Base.Now()
@@ -212,7 +166,7 @@ func (t *Table) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 	c := decoder{record.Decoder{Rest: body}}
 	name, args := string(c.Bytes()), c.Bytes()
 	count := c.Uvarint()
-	if c.Bad || count > MaxShards {
+	if c.Bad || count > MaxShardID {
 		return nil, ErrPeerCodec
 	}
 	maker, known := t.Host.Queries[name]
@@ -229,7 +183,7 @@ func (t *Table) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 	for range count {
 		id := ShardID(c.Uvarint())
 		part := c.freshness(id)
-		if c.Bad || id > MaxShards || id == 0 {
+		if c.Bad || id > MaxShardID || id == 0 {
 			return nil, ErrPeerCodec
 		}
 		s := t.ShardByID(id)

@@ -1,11 +1,6 @@
 package shard
 
-import (
-	"cmp"
-	"slices"
-	"sync/atomic"
-	"time"
-)
+import "sync/atomic"
 
 // Shard is a node's handle for one shard, whether or not the node has a replica of it.
 type Shard struct {
@@ -118,44 +113,6 @@ func (s *Shard) leaderAt(attempt int) string {
 		return ""
 	}
 	return away[attempt/2%len(away)].server
-}
-
-// remoteReplica is a remote replica and its distance.
-type remoteReplica struct {
-	server string
-	centre string
-	// roundTrip is measured if possible, and otherwise estimated from the data centres.
-	roundTrip time.Duration
-}
-
-// Estimates of the round-trip time. Only their order matters.
-const (
-	guessNear = time.Millisecond
-	guessFar  = 50 * time.Millisecond
-)
-
-// RemoteReplicas lists the shard's reachable remote replicas, nearest first.
-func (s *Shard) RemoteReplicas() []remoteReplica {
-	var found []remoteReplica
-	replicas := s.Host.Places.Replicas(s.ID)
-	for from := s.parent; len(replicas) == 0 && from != nil; from = from.parent { // the local placement predates the split
-		replicas = s.Host.Places.Replicas(from.ID)
-	}
-	for _, r := range replicas {
-		server := r.Server.String()
-		if server == s.Host.Server || !s.Host.Peers.Alive(r.Server) {
-			continue
-		}
-		at := remoteReplica{server: server, centre: s.Host.Places.Centre(r.Server.Node), roundTrip: guessFar}
-		if measured, ok := s.Host.Peers.RoundTrip(server); ok {
-			at.roundTrip = measured
-		} else if at.centre == s.Host.DataCentre {
-			at.roundTrip = guessNear
-		}
-		found = append(found, at)
-	}
-	slices.SortStableFunc(found, func(a, b remoteReplica) int { return cmp.Compare(a.roundTrip, b.roundTrip) })
-	return found
 }
 
 // NotLeaderResponse returns a "not leader" RPC response, with a leader hint if one is known.

@@ -19,6 +19,7 @@ type Table struct {
 	// learning is held while the routes are replaced.
 	learning sync.Mutex
 	watchers []chan struct{}
+	covers   coverCache
 }
 
 // NewTable returns a table without routes. [Table.InitRoutes] adds them once the number of shards is known.

@@ -189,7 +189,7 @@ func CallName(kind byte) string {
 		return "turn"
 	case CallTurnEnd:
 		return "turn-end"
-	case CallView:
+	case CallView, CallHintedView:
 		return "view"
 	case CallRead:
 		return "read"

@@ -32,6 +32,9 @@ func (n Name) InSlotOf(person record.Subject) bool { return n.Subject().Slot() =
 
 func (n Name) key() record.Key { return record.Key{Subject: n.Subject(), Table: record.Aliases} }
 
+// HintKeys returns the keys that placing or following the ID reads, for a prefetch.Hint.
+func (n Name) HintKeys() []record.Key { return []record.Key{n.key(), n.fenceKey("")} }
+
 func (n Name) fenceKey(person record.Subject) record.Key {
 	return record.Key{Subject: person, Table: record.AliasFences, Rest: string(n.Subject())}
 }

@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // MaxHops limits the chain of merges that is followed to the surviving number.
@@ -89,6 +90,7 @@ func (s ViewFunc) Numbers(ctx context.Context, n fhir.Number) (numbers []fhir.Nu
 // Survivor follows merges from n to the surviving number. The result's Security is the strictest on the way, even if
 // the error is ErrCircle.
 func (s ViewFunc) Survivor(ctx context.Context, n fhir.Number) (holder Holder, err error) {
+	ctx = prefetch.With(ctx, holderHint)
 	var strictest Security
 	for range MaxHops {
 		err := s(ctx, record.Subject(n), func(r record.Reader) (err error) {

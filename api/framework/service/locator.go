@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // RecordKind describes how the locator reads and loads one kind of record.
@@ -21,6 +22,8 @@ type RecordKind struct {
 	Respond func(ctx context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error)
 	// If set, Read replaces Respond and starts a read for one request. An *fhir.Issue denies the caller these records.
 	Read func(context.Context, Call) (KindReader, error)
+	// If set, Hint lists the records that a request for this kind alone usually reads.
+	Hint *prefetch.Hint
 	// Rule is applied to the records that Read returns. Without a rule, the locator does not return them.
 	Rule visibility.Rule
 	// Type is the resourceType that Load parses.

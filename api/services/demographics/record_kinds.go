@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // kinds returns the record kinds that the locator serves for this service.
@@ -23,6 +24,7 @@ func (s *server) kinds() []service.RecordKind {
 	return []service.RecordKind{
 		{
 			Kind: vertebrav1.Kind_KIND_PATIENT, Operation: "ReadPatient", Type: "Patient", Load: s.loader(false),
+			Hint: readHint,
 			Respond: func(_ context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 				return ReadSurvivor(r, caller, n)
 			},
@@ -86,5 +88,5 @@ func (s *server) patch(ctx context.Context, c service.Call, patch *vertebrav1.Pa
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	return c.Write(ctx, record.Subject(asked), r.RequestID, r.Rule, replayPatient(caller))
+	return c.Write(prefetch.With(ctx, patchHint), record.Subject(asked), r.RequestID, r.Rule, replayPatient(caller))
 }

@@ -14,6 +14,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/index"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // Config configures the service.
@@ -114,7 +115,7 @@ func typeOf(body *httpbody.HttpBody, header func(string) string) string {
 func (s *server) ReadPatient(ctx context.Context, r *vertebrav1.ReadPatientRequest) (*httpbody.HttpBody, error) {
 	read := service.Operation{Name: "ReadPatient", Admit: s.admission(ctx, OpRetrieve, r.GetNhsNumber(), nil)}
 	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), ReadSurvivor)
+		return c.ReadPatient(prefetch.With(ctx, readHint), fhir.Number(r.GetNhsNumber()), ReadSurvivor)
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // PatchPatient implements vertebrav1.DemographicsServer.
@@ -29,7 +30,7 @@ func (s *server) PatchPatient(ctx context.Context, r *vertebrav1.PatchPatientReq
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return c.Write(ctx, record.Subject(asked), r.RequestID, r.Rule, replayPatient(r.Caller))
+		return c.Write(prefetch.With(ctx, patchHint), record.Subject(asked), r.RequestID, r.Rule, replayPatient(r.Caller))
 	})
 }
 

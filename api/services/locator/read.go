@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // Kind is one kind of patient record.
@@ -132,6 +133,9 @@ func (s *server) read(ctx context.Context, c service.Call, owner access.Caller, 
 		ready = append(ready, k)
 	}
 	kinds = ready
+	if len(kinds) == 1 {
+		ctx = prefetch.With(ctx, kinds[0].Hint)
+	}
 	_, err = c.ReadPatient(ctx, fhir.Number(number), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 		by, records = string(n), records[:0]
 		for i := range kinds {

@@ -18,6 +18,7 @@ import (
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // The paths of the two APIs.
@@ -96,6 +97,7 @@ func (s server) find(ctx context.Context, c service.Call, search Search, err err
 	if err != nil {
 		return fhir.Response{}, err
 	}
+	ctx = prefetch.With(ctx, searchHint)
 	if search.pageToken != "" {
 		return s.findPage(ctx, c, search)
 	}
@@ -225,6 +227,7 @@ func (s *consumer) ReadPointer(ctx context.Context, r *vertebrav1.ReadPointerReq
 func (s *consumer) kinds() []service.RecordKind {
 	return []service.RecordKind{{
 		Kind: vertebrav1.Kind_KIND_POINTERS, Operation: "SearchPointers", Type: "DocumentReference", Rule: pointerRule,
+		Hint: searchHint,
 		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
 			q, err := s.requester(ctx, c)
 			if err != nil {

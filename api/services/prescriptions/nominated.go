@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // plan lists the prescriptions of a nominated release, and is stored before any of them is released. A retry uses the
@@ -144,6 +145,7 @@ func (s Service) releaseForPatient(ctx context.Context, c *Release, planned []Ca
 		return err
 	}
 	for _, place := range places {
+		ctx := prefetch.With(ctx, planned[place].ID.hint())
 		result, err := s.transact(ctx, person, record.RequestID{}, func(tx *txn.Tx) (Result, error) {
 			return release(tx, planned[place], c, true, s.Shards.Now())
 		})

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/index"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // Shards is the part of the framework that the rules use. It is safe for concurrent use. Tests replace it with a
@@ -81,6 +82,7 @@ func (s Service) survivorIsDead(ctx context.Context, person record.Subject) (dea
 func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) error {
 	more, err := s.survivorIsDead(ctx, person)
 	for more && err == nil {
+		ctx := prefetch.With(ctx, nil) // the transaction reads every prescription
 		_, err = s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) (err error) {
 			more, err = StopAtDeath(tx, s.Shards.Now())
 			return err
@@ -115,6 +117,7 @@ const tries = 8
 // An order under a merged number cannot depend on the surviving record, which is in another shard. If a death is
 // recorded there at the same time, the order is accepted, and the first attempt to release it stops it.
 func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) (_ Result, err error) {
+	ctx = prefetch.With(ctx, o.ID.hint())
 	if o.survivorIsDead, err = s.survivorIsDead(ctx, o.Person); err != nil {
 		return Result{}, err
 	}
@@ -206,6 +209,7 @@ func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID
 
 // Release releases one prescription to a pharmacy.
 func (s Service) Release(ctx context.Context, c *Release, request record.RequestID) (Result, error) {
+	ctx = prefetch.With(ctx, c.ID.hint())
 	person, err := s.person(ctx, c.ID)
 	if err != nil {
 		return Result{}, err

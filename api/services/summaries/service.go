@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // New returns the summary care record service.
@@ -56,6 +57,7 @@ func (s *server) FindSummary(ctx context.Context, r *vertebrav1.FindSummaryReque
 		if err != nil {
 			return fhir.Response{}, err
 		}
+		ctx = prefetch.With(ctx, findHint)
 		return newest(ctx, c, c.View, number, func(_ record.Reader, found Latest) (fhir.Response, error) {
 			return Find(found, number, answerID, s.env.Server.BaseURL()), nil
 		})
@@ -74,6 +76,7 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 		if err != nil {
 			return fhir.Response{}, err
 		}
+		ctx = prefetch.With(ctx, getHint)
 		return newest(ctx, c, c.View, selection.Number, func(r record.Reader, found Latest) (fhir.Response, error) {
 			return Get(r, found, selection, answerID)
 		})
@@ -188,7 +191,7 @@ func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest
 // recordKind lets the locator read and load summaries.
 func recordKind() service.RecordKind {
 	return service.RecordKind{
-		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule,
+		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule, Hint: getHint,
 		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
 			return service.KindReader{Struck: true, Respond: func(r record.Reader, n fhir.Number) (answer fhir.Response, err error) {
 				if err = Allow("GetSummary", c.Caller()); err == nil {

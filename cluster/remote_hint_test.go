@@ -1,0 +1,125 @@
+package cluster_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/shard"
+	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
+)
+
+var patientHint = &prefetch.Hint{Keys: []record.Key{PatientKey("")}}
+
+// startWithoutReplica starts a cluster with one shard, and returns the node that has no replica of it.
+func startWithoutReplica(t testing.TB, version int) *cluster.Node {
+	nodes := StartCluster(t, 4, func(c *cluster.Config) {
+		c.Shards, c.Voters, c.AutoLeases = 1, 3, true
+		if c.NodeID == "n2" {
+			c.MaxVersion = version
+		}
+	})
+	Settle(t, nodes[0])
+	n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().ShardByID(1).Local() == nil })]
+	Until(t, "the cluster has its version", func() bool { return n.Writes(version) })
+	return n
+}
+
+// storeRecords writes records of the given sizes, as checkRecords expects them.
+func storeRecords(t testing.TB, n *cluster.Node, subject record.Subject, tables map[record.Table][]int) {
+	var m record.Mutation
+	for table, sizes := range tables {
+		for i, size := range sizes {
+			key := record.Key{Subject: subject, Table: table, Rest: fmt.Sprint(i)}
+			m.Writes = append(m.Writes, record.Write{Key: key, Version: 1, Body: bytes.Repeat([]byte{byte(i + 1)}, size)})
+		}
+	}
+	Update(t, n, subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) { return m, nil })
+}
+
+// A view returns the same records whatever its hint lists, and fetches the others at its own log index.
+func TestHintsDoNotChangeReads(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		n := startWithoutReplica(t, shard.VersionNewest)
+		tables := map[record.Table][]int{1: {900}, 3: {100, 200, 300}, 10: {500, 20_000, 500}, 20: {300_000, 300_000}}
+		storeRecords(t, n, "s", tables)
+		views := map[string]*cluster.View{}
+		for name, hint := range map[string]*prefetch.Hint{
+			"none":        nil,
+			"empty":       {},
+			"right":       {Keys: []record.Key{{Table: 1, Rest: "0"}}, Tables: []record.Table{2, 3}},
+			"wrong":       {Keys: []record.Key{{Table: 1, Rest: "7"}, {Table: 2, Rest: "0"}}, Tables: []record.Table{0, 255}},
+			"one of many": {Keys: []record.Key{{Subject: "other", Table: 3, Rest: "1"}}},
+			"repeated":    {Keys: []record.Key{{Table: 3, Rest: "1"}}, Tables: []record.Table{3, 1, 3}},
+			"large table": {Keys: []record.Key{{Table: 10, Rest: "2"}}, Tables: []record.Table{10}},
+			"large keys":  {Keys: []record.Key{{Table: 20, Rest: "0"}, {Table: 20, Rest: "1"}}},
+		} {
+			view, err := n.View(prefetch.With(t.Context(), hint), "s", cluster.Freshness{})
+			NoError(t, err)
+			defer view.Close()
+			views[name] = view
+		}
+		storeRecords(t, n, "s", map[record.Table][]int{2: {100}})
+		for name, view := range views {
+			if checkRecords(t, view, "s", tables); t.Failed() {
+				t.Fatalf("the hint was %q", name)
+			}
+		}
+	})
+}
+
+func TestHintsWaitForClusterVersion(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[int]int{shard.VersionScale - 1: 3, shard.VersionScale: 1} {
+		RunSimulated(t, fmt.Sprint(version), func(t *testing.T) {
+			n := startWithoutReplica(t, version)
+			Update(t, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
+			storeRecords(t, n, "s", map[record.Table][]int{record.Prescriptions: {500, 500}})
+			view, err := n.View(prefetch.With(t.Context(), patientHint), "s", cluster.Freshness{})
+			NoError(t, err)
+			defer view.Close()
+			if got := len(view.Reading.(*shard.RemoteRead).Bundle.Records); got != want {
+				t.Errorf("the view came with %d records, want %d", got, want)
+			}
+		})
+	}
+}
+
+// BenchmarkRemoteView measures both ends of a linearizable view on a node without a replica.
+func BenchmarkRemoteView(b *testing.B) {
+	n, patient := startWithoutReplica(b, shard.VersionNewest), []record.Key{{Table: record.Demographics, Rest: "0"}}
+	for _, prescriptions := range []int{0, 10} {
+		subjects := make([]record.Subject, 50)
+		for i := range subjects {
+			subjects[i] = record.Subject(fmt.Sprint(prescriptions, "/", i))
+			storeRecords(b, n, subjects[i], map[record.Table][]int{
+				record.Demographics: {2500}, record.Register: {200}, record.Quality: {60}, record.Pointers: {1200, 1200},
+				record.Prescriptions:         slices.Repeat([]int{500}, prescriptions),
+				record.PrescriptionDocuments: slices.Repeat([]int{8000}, prescriptions),
+			})
+		}
+		for _, c := range []struct {
+			name string
+			hint *prefetch.Hint
+		}{
+			{"none", nil},
+			{"patient", &prefetch.Hint{Keys: patient}},
+			{"pointers", &prefetch.Hint{Keys: patient, Tables: []record.Table{record.Pointers}}},
+		} {
+			b.Run(fmt.Sprintf("prescriptions=%d/hint=%s", prescriptions, c.name), func(b *testing.B) {
+				b.ReportAllocs()
+				for i := 0; b.Loop(); i++ {
+					view, err := n.View(prefetch.With(b.Context(), c.hint), subjects[i%len(subjects)], cluster.Freshness{})
+					if err != nil {
+						b.Fatal(err)
+					}
+					view.Close()
+				}
+			})
+		}
+	}
+}

@@ -1,0 +1,28 @@
+package prefetch
+
+import (
+	"context"
+
+	"vertebra/storage/record"
+)
+
+// Hint lists records of the subject for which a view is opened. It must not be modified once it is in use.
+type Hint struct {
+	// Keys are single records. Their Subject is ignored.
+	Keys []record.Key
+	// Tables are fetched whole. That is more expensive than a key, because a scan bypasses the read cache.
+	Tables []record.Table
+}
+
+type contextKey struct{}
+
+// With returns a context whose views and transactions use h. If h is nil, they fetch all the subject's records.
+func With(ctx context.Context, h *Hint) context.Context {
+	return context.WithValue(ctx, contextKey{}, h)
+}
+
+// From returns the context's hint, or nil.
+func From(ctx context.Context) *Hint {
+	h, _ := ctx.Value(contextKey{}).(*Hint)
+	return h
+}
