@@ -1,10 +1,14 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"runtime/pprof"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -13,6 +17,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
 	"vertebra/index"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -46,6 +51,56 @@ func TestSearchConfirmsAllShardsTogether(t *testing.T) {
 			})
 		}
 	})
+}
+
+// labelledGoroutines returns the number of goroutines that have a profiler label with the given value.
+func labelledGoroutines(t *testing.T, value string) (total int) {
+	var profile strings.Builder
+	NoError(t, pprof.Lookup("goroutine").WriteTo(&profile, 1))
+	lines := strings.Split(profile.String(), "\n")
+	for i, line := range lines {
+		if strings.HasPrefix(line, "# labels:") && strings.Contains(line, `"`+value+`"`) {
+			var count int
+			_, err := fmt.Sscan(lines[i-1], &count)
+			NoError(t, err)
+			total += count
+		}
+	}
+	return total
+}
+
+// While it waits for its barrier, a search has its own goroutine and at most three for each peer: one that queries the
+// terms, one that sends the round and one that awaits it.
+func TestSearchGoroutinesDoNotGrowWithShards(t *testing.T) {
+	t.Parallel()
+	for _, shards := range []int{6, testenv.Size(18, 96)} {
+		RunSimulated(t, fmt.Sprint(shards), func(t *testing.T) {
+			links := map[string]*Link{}
+			n := StartCluster(t, 3, WithCuttableLinks(links), func(c *cluster.Config) {
+				c.Shards, c.ReadLeases = shards, false
+			})[0]
+			Settle(t, n)
+			q, done := nameQuery(t, "ann"), make(chan error)
+			var counts []int
+			for range 10 { // a new leader is first checked by each replica alone
+				Pause(t, time.Second)
+				links["n1"].SetCut(true)
+				go pprof.Do(t.Context(), pprof.Labels("test", t.Name()), func(ctx context.Context) {
+					_, err := n.Search(ctx, q, cluster.Freshness{})
+					done <- err
+				})
+				synctest.Wait()
+				count := labelledGoroutines(t, t.Name())
+				links["n1"].SetCut(false)
+				NoError(t, <-done)
+				if count >= 2 && count <= 7 {
+					return
+				}
+				counts = append(counts, count)
+			}
+			t.Errorf("the searches had %v goroutines, want 2 to 7", counts)
+		})
+	}
 }
 
 // A search on any node finds a write that another node has just acknowledged, whichever shard has it.

@@ -107,18 +107,33 @@ func write(t *testing.T, path string, text []byte) {
 	}
 }
 
-// foundByTest checks that the test compiles and fails with the bug.
-func (p plant) foundByTest(t *testing.T, overlay string) {
+// foundByTest checks that the test compiles and fails with the bug. If the bug needs an injected delay, the test must
+// pass with the delay alone.
+func (p plant) foundByTest(t *testing.T, overlaid string) {
 	t.Helper()
-	command := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-count", "1", "-timeout", "10m", "-run", p.test, p.pkg)
-	command.Dir = root
-	out, err := command.CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "--- FAIL: ") {
+	if len(p.slow) > 0 {
+		if out, err := p.runTest(t, overlay(t, mutate(t, p.slow))); err != nil {
+			t.Fatalf("found without the bug: %v\n%s", err, out)
+		}
+	}
+	out, err := p.runTest(t, overlaid)
+	if err == nil || !strings.Contains(out, "--- FAIL: ") {
 		t.Fatalf("not found: %v\n%s", err, out)
 	}
-	_, first, _ := strings.Cut(string(out), "--- FAIL: ")
-	first, _, _ = strings.Cut(first, "\n")
-	t.Logf("found by %s", first)
+	for line := range strings.SplitSeq(out, "\n") {
+		if _, test, failed := strings.Cut(line, "--- FAIL: "); failed {
+			t.Logf("found by %s", test)
+		}
+	}
+}
+
+// runTest runs the plant's test with an overlay, and returns its output.
+func (p plant) runTest(t *testing.T, overlay string) (string, error) {
+	command := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-count", "1",
+		"-timeout", "10m", "-run", p.test, p.pkg)
+	command.Dir = root
+	out, err := command.CombinedOutput()
+	return string(out), err
 }
 
 // foundByRuns runs clusters with the bug until one reports a violation. If the bug needs an injected delay, the delay

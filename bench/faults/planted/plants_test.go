@@ -66,6 +66,47 @@ func plants() []plant {
 			mix: "process", nodes: 3, during: 20 * time.Second,
 		},
 		{
+			name: "a reader joins a round that has been sent",
+			edits: []edit{
+				{"cluster/shard/rounds.go", "at.next, at.gathering = nil, false", "at.gathering = false"},
+				{"cluster/shard/rounds.go", "\t\tat.inFlight--\n", "\t\tat.inFlight--\n\t\tat.next = nil\n"},
+				{
+					"cluster/shard/rounds.go", "\tjoined := at.next\n",
+					"\tjoined := at.next\n\tif at.inFlight > 0 && !at.gathering {\n\t\treturn joined\n\t}\n",
+				},
+			},
+			pkg: "./cluster", test: "^TestLinearizableWithDelayedRounds$",
+		},
+		{
+			name: "a search creates its iterator before it reads the visible index",
+			edits: []edit{{
+				"cluster/shard/search_views.go", "\tif at, err = s.openEach(in, (*storage.Shard).LazyView);",
+				"\tearly, _, err := in[0].StateView(s.ctx)\n\tif err != nil {\n\t\treturn at, AsNoReplica(err)\n\t}\n" +
+					"\tdefer early.Close()\n\tif at, err = s.openEach(in, (*storage.Shard).LazyView);",
+			}, {
+				"cluster/shard/search_views.go", "storage.GroupViews(s.views)", "storage.GroupViews(append(s.views, early))",
+			}, {
+				"storage/view_group.go", "\tfor _, v := range views {\n",
+				"\tearly := views[len(views)-1]\n\tg.iterators, early.own = early.own, g.iterators\n" +
+					"\tg.views = views[:len(views)-1]\n\tfor _, v := range g.views {\n",
+			}},
+			slow: []edit{{
+				"cluster/shard/search_views.go", "\ts.views, at.places = make(",
+				"\t<-in[0].Clock.Base.After(RefreshInterval)\n\ts.views, at.places = make(",
+			}},
+			pkg: "./cluster", test: "^TestLinearizableWithWritesDuringSearches$",
+		},
+		{
+			name: "a record that a hint omits counts as absent", nodes: 5,
+			edits: []edit{{"cluster/shard/remote_bundle.go", "slices.Contains(b.hint.Tables, table) && ", ""}},
+			pkg:   "./cluster", test: "^TestHintsDoNotChangeReads$",
+		},
+		{
+			name: "a posting is left out of the directory", shards: 4,
+			edits: []edit{{"storage/directory.go", "return a.batch.Set(a.key, nil, nil)", "return nil"}},
+			pkg:   "./storage", test: "^TestDirectoryMatchesPostings$",
+		},
+		{
 			name: "a follower shows what is applied", leases: true,
 			edits: []edit{{"cluster/shard/replica.go", "to = min(to, r.asFollower.announced.Load())", "marker = r.asFollower.announced.Load()"}},
 			slow: []edit{{
