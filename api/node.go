@@ -83,6 +83,7 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 			}})
 		}
 	}
+	c.Backfills = append(c.Backfills, cluster.CompressionBackfill())
 	c.Tasks = mergeMaps(c.Tasks)
 	for table, of := range tasks {
 		c.Tasks[table] = func(r record.Reader, key record.Key, now time.Time) (cluster.Job, error) {

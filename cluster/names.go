@@ -187,3 +187,6 @@ var (
 
 // ParsePosition parses a position token from a client.
 func ParsePosition(s string) (Position, error) { return shard.ParsePosition(s) }
+
+// CompressionBackfill returns [jobs.CompressionBackfill].
+func CompressionBackfill() Backfill { return jobs.CompressionBackfill() }

@@ -33,7 +33,8 @@ func (a *applier) writeRecord(w *record.Write) error {
 		return err
 	}
 	// A reindexing release may derive different terms from the same document.
-	same := w.Reindexes == 0 && isSearched(&next) && isSearched(h) && bytes.Equal(next.document, h.document)
+	same := (w.Reindexes == 0 || w.SameDocument != 0) &&
+		isSearched(&next) && isSearched(h) && bytes.Equal(next.document, h.document)
 	// Queue only changed documents. Most updates leave the document alone, and reindexing it on every replica would be
 	// about a third of the cost of a write.
 	switch {
@@ -41,7 +42,7 @@ func (a *applier) writeRecord(w *record.Write) error {
 		err = a.putQueued(queuedDeletion, w.Key, []byte{1})
 	case w.Key.Table.FeedsRecallIndex():
 		err = a.putQueued(queuedDeletion, w.Key, nil)
-	case same:
+	case same, w.Key.Table.SkipsSearchIndex():
 	case w.Version != 0 && len(w.Document) > 0:
 		err = a.putQueued(queuedDocument, w.Key, w.Document)
 	case isSearched(h):
@@ -72,6 +73,8 @@ func writeFlags(w *record.Write, replaced *head) byte {
 	}
 	if w.Version == 0 {
 		flags |= flagDeleted
+	} else if w.Compressed {
+		flags |= flagCompressed
 	}
 	switch {
 	case w.SameDocument != 0 && w.Version != 0 && replaced.flags&flagDocument != 0:

@@ -249,7 +249,10 @@ func (c *checker) records() error {
 // version checks a record version and the presence of its search document.
 func (c *checker) version(k record.Key, index uint64, value []byte) error {
 	c.report.Versions++
-	h, _, _, err := cutVersionValue(value)
+	h, _, body, err := cutVersionValue(value)
+	if err == nil && h.flags&flagCompressed != 0 {
+		_, err = record.Decompress(nil, body)
+	}
 	if err != nil || h.deleted() != (h.version == 0) {
 		c.addFinding(ProblemValue, k, index)
 		return nil

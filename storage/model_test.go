@@ -106,6 +106,9 @@ func (m *model) mutate(mu record.Mutation, r *record.Result, written map[record.
 	}
 	m.time = max(m.time, mu.Time)
 	for _, w := range mu.Writes {
+		if w.Compressed {
+			w.Body, _ = record.Decompress(nil, w.Body)
+		}
 		written[w.Key] = true
 		before := m.newest(w.Key).write
 		if before.Version == 0 && w.Version == 0 {
@@ -122,7 +125,8 @@ func (m *model) mutate(mu record.Mutation, r *record.Result, written map[record.
 			at = m.newest(w.Key).time
 		}
 		m.records[w.Key] = append(m.records[w.Key], modelVersion{index: m.applied, time: at, keep: w.KeepHistory, write: w})
-		same := w.Reindexes == 0 && w.Version != 0 && before.Version != 0 // a reindex always counts as a change
+		// A reindex with its own document always counts as a change.
+		same := (w.Reindexes == 0 || w.SameDocument != 0) && w.Version != 0 && before.Version != 0
 		switch {
 		case same && len(w.Document) > 0 && bytes.Equal(w.Document, before.Document):
 		case w.Version != 0 && len(w.Document) > 0:
@@ -258,6 +262,10 @@ func (w world) write(k record.Key, version uint64) record.Write {
 	}
 	out.Version = version
 	out.Body = []byte(fmt.Sprint("body ", w.model.applied, version))
+	if rapid.Bool().Draw(w.T, "compressed") {
+		out.Body = bytes.Repeat(out.Body, 8)
+		out.Compress()
+	}
 	out.Attributes = []byte{byte(version)}
 	if rapid.IntRange(0, 2).Draw(w.T, "same") == 0 {
 		out.SameDocument = w.model.newest(k).index
@@ -265,11 +273,11 @@ func (w world) write(k record.Key, version uint64) record.Write {
 			out.SameDocument++
 		}
 	}
-	if out.SameDocument != 0 {
-		return out
-	}
 	if rapid.IntRange(0, 4).Draw(w.T, "reindexes") == 0 {
 		out.Reindexes = w.model.newest(k).index
+	}
+	if out.SameDocument != 0 {
+		return out
 	}
 	if searched := rapid.IntRange(0, 4).Draw(w.T, "searched"); searched > 0 {
 		if searched > 1 { // otherwise postings only
@@ -480,6 +488,18 @@ func (want modelVersion) equal(got record.Record) bool {
 }
 
 func (w world) compareDocument(v *View, k record.Key, want modelVersion, there bool) {
+	var scanned []byte
+	for d, err := range v.Documents(k.Table, k.Slot()) {
+		if err != nil {
+			w.Fatal(err)
+		}
+		if d.Key == k {
+			scanned = append(scanned, d.Content...)
+		}
+	}
+	if !bytes.Equal(scanned, want.write.Document) {
+		w.Fatalf("at %d: a scan finds the document %q, want %q", v.At(), scanned, want.write.Document)
+	}
 	if !there {
 		want = modelVersion{}
 	}

@@ -142,28 +142,42 @@ func (v *View) At() uint64 { return v.at }
 func (v *View) Bounds() *Bounds { return v.bounds }
 
 // Get returns a record and reports whether it exists. Body and Attributes are copies owned by the caller.
-func (v *View) Get(key record.Key) (record.Record, bool, error) {
+func (v *View) Get(key record.Key) (record.Record, bool, error) { return v.get(key, flagDeleted) }
+
+// GetUncompressed is like Get, but finds the record only if it is stored without compression.
+func (v *View) GetUncompressed(key record.Key) (record.Record, bool, error) {
+	return v.get(key, flagDeleted|flagCompressed)
+}
+
+// get returns the visible version of a record, unless it has any of the given flags.
+func (v *View) get(key record.Key, unless byte) (record.Record, bool, error) {
 	value, index, err := v.seekCached(key)
 	if err != nil || value == nil {
 		return record.Record{}, false, err
 	}
 	h, attributes, body, err := cutVersionValue(value)
-	if err != nil || h.deleted() {
+	if err != nil || h.flags&unless != 0 {
 		return record.Record{}, false, err
 	}
-	return newRecord(key, index, h, attributes, body), true, nil
+	r, err := newRecord(key, index, h, attributes, body)
+	return r, err == nil, err
 }
 
-// newRecord copies attributes and body into a single allocation.
-func newRecord(key record.Key, index uint64, h versionHeader, attributes, body []byte) record.Record {
+// newRecord copies attributes and the original body into a single allocation.
+func newRecord(key record.Key, index uint64, h versionHeader, attributes, body []byte) (_ record.Record, err error) {
 	n := len(attributes)
-	b := make([]byte, n+len(body))
-	copy(b, attributes)
-	copy(b[n:], body)
+	var b []byte
+	if h.flags&flagCompressed == 0 {
+		b = make([]byte, n+len(body))
+		copy(b, attributes)
+		copy(b[n:], body)
+	} else if b, err = record.Decompress(attributes, body); err != nil {
+		return record.Record{}, fmt.Errorf("%w: compressed body", ErrCorrupt)
+	}
 	return record.Record{
 		Key: key, Version: h.version, Index: index, Time: h.time,
 		Attributes: b[:n:n], Body: b[n:],
-	}
+	}, nil
 }
 
 // seekCached is like seek but uses the read cache.
@@ -324,7 +338,7 @@ func cutVersion(kv pair) (record.Record, error) {
 	if err != nil {
 		return record.Record{}, err
 	}
-	return newRecord(key, index, h, attributes, body), nil
+	return newRecord(key, index, h, attributes, body)
 }
 
 // History yields copies of a record's retained versions, newest first. A deletion appears with Version 0 and no body.

@@ -254,6 +254,9 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 		ruleErr = view.shareDocuments(&mutation)
 	}
 	d.spread = view.spreads(d.Subject, &mutation)
+	if version >= VersionScale {
+		mutation.Compress()
+	}
 	if version < VersionCovers {
 		// Older nodes cannot decode covering postings. Modify a copy, since the function may have retained its writes.
 		writes := slices.Clone(mutation.Writes)

@@ -149,6 +149,9 @@ func (w *Write) append(b []byte) []byte {
 	if w.Reindexes != 0 {
 		flags |= flagReindexes
 	}
+	if w.Compressed {
+		flags |= flagCompressed
+	}
 	b = append(b, flags)
 	if w.SameDocument != 0 {
 		b = binary.AppendUvarint(b, w.SameDocument)
@@ -172,6 +175,7 @@ const (
 	flagKeepHistory = 1 << iota
 	flagSameDocument
 	flagReindexes
+	flagCompressed
 	flagsKnown = 1<<iota - 1
 )
 
@@ -314,7 +318,7 @@ func (r *reader) write() Write {
 	if flags > flagsKnown {
 		r.Fail()
 	}
-	w.KeepHistory = flags&flagKeepHistory != 0
+	w.KeepHistory, w.Compressed = flags&flagKeepHistory != 0, flags&flagCompressed != 0
 	if flags&flagSameDocument != 0 {
 		if w.SameDocument = r.Uvarint(); w.SameDocument == 0 {
 			r.Fail()

@@ -17,3 +17,7 @@ func DirectoryFields() [2]uint16 { return [...]uint16{FieldNameAndBirth, FieldPa
 func InDirectory(field uint16) bool {
 	return field == FieldNameAndBirth || field == FieldPastNameAndBirth
 }
+
+// SkipsSearchIndex reports whether the table's documents are found through postings alone, so that a change to one needs
+// no entry in the index queue.
+func (t Table) SkipsSearchIndex() bool { return t == Quality }

@@ -63,16 +63,18 @@ type Write struct {
 	Version uint64
 	// KeepHistory exempts the replaced version from garbage collection.
 	KeepHistory bool
-	Attributes  []byte
-	Body        []byte
+	// Compressed means that [Write.Compress] has replaced Body. Services never set it, and read the original.
+	Compressed bool
+	Attributes []byte
+	Body       []byte
 	// SameDocument, if nonzero, is the log index of the replaced version, whose search document and postings the new
 	// version inherits. Document and Postings must then be empty. The mutation is rejected if the current version has a
 	// different log index. Comparing version numbers is not enough, because they restart at 1 when a record is deleted
 	// and recreated.
 	SameDocument uint64
 	// Reindexes, if nonzero, is the log index of the current version, which is rewritten with a new Document and
-	// Postings but keeps its timestamp. Version, Attributes and Body must be those of the current version. The mutation
-	// is rejected if the current version has a different log index.
+	// Postings or in compressed form, but keeps its timestamp. Version, Attributes and Body must be those of the current
+	// version. The mutation is rejected if the current version has a different log index.
 	Reindexes uint64
 	// Document is the encoded search document. It is empty if the record is not searchable.
 	Document []byte

@@ -145,7 +145,9 @@ func (w *worker) encode(versions []offline.Version) error {
 		if v.IsDue(w.now) {
 			w.counts.Postponed++
 		}
-		if err := w.encoder.Encode(&v.Write, v.Index, v.Time); err != nil {
+		stored := v.Write
+		stored.Compress()
+		if err := w.encoder.Encode(&stored, v.Index, v.Time); err != nil {
 			return err
 		}
 	}
