@@ -1,6 +1,8 @@
 package index
 
 import (
+	"slices"
+
 	bleve "github.com/blevesearch/bleve_index_api"
 )
 
@@ -17,26 +19,47 @@ type bleveDocument struct {
 	fields [2]bleveField
 }
 
-// frequencies returns a document's distinct terms. They share one buffer, because a batch produces about 100,000 terms.
-func (p *Profile) frequencies(d Document) bleve.TokenFrequencies {
-	bytes, ends := make([]byte, 0, 6*len(d)), make([]int, 0, 48)
-	add := func(term string) {
-		bytes = append(bytes, term...)
-		ends = append(ends, len(bytes))
-	}
-	p.termsOf(d, add)
-	all, start := string(bytes), 0
-	counts := make([]bleve.TokenFreq, 0, len(ends))
-	terms := make(bleve.TokenFrequencies, len(ends))
-	for _, end := range ends {
-		term := all[start:end]
-		if terms[term] == nil {
-			counts = append(counts, bleve.TokenFreq{Term: bytes[start:end:end]})
-			once := &counts[len(counts)-1]
-			once.SetFrequency(1)
-			terms[term] = once
+// termCache holds the terms of the values in one batch. Most names and dates occur many times, and their documents share
+// the terms, which bleve only reads.
+type termCache map[profileValue][]sharedTerm
+
+// profileValue is a value of a profile's field.
+type profileValue struct {
+	profile uint8
+	field   Field
+	value   string
+}
+
+type sharedTerm struct {
+	text  string
+	token *bleve.TokenFreq
+}
+
+// frequencies returns a document's distinct terms. The cache retains the document.
+func (c termCache) frequencies(p *Profile, d Document) bleve.TokenFrequencies {
+	all := make([]sharedTerm, 0, 32)
+	for f, value := range d.All() {
+		if slices.ContainsFunc(p.Terms, func(t TermSpec) bool { return t.Field == f }) {
+			all = append(all, c.termsOf(p, f, value)...)
 		}
-		start = end
+	}
+	terms := make(bleve.TokenFrequencies, len(all))
+	for _, t := range all {
+		terms[t.text] = t.token
+	}
+	return terms
+}
+
+func (c termCache) termsOf(p *Profile, f Field, value string) []sharedTerm {
+	key := profileValue{p.Number, f, value}
+	terms, found := c[key]
+	if !found {
+		p.termsOfValue(f, value, func(text string) {
+			token := &bleve.TokenFreq{Term: []byte(text)}
+			token.SetFrequency(1)
+			terms = append(terms, sharedTerm{text, token})
+		})
+		c[key] = terms
 	}
 	return terms
 }

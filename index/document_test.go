@@ -49,7 +49,7 @@ func FuzzDocument(f *testing.F) {
 			again = append(again, Document(nil).With(field, v)...)
 		}
 		p.Postings(d)
-		p.termsOf(d, func(string) {})
+		termCache{}.frequencies(p, d)
 		if d.Check() == nil && again.Check() != nil {
 			t.Fatalf("%q is whole, its copy is not", raw)
 		}

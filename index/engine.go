@@ -41,6 +41,8 @@ type Options struct {
 	Profiles []*Profile
 	// BatchDocuments is the number of queued updates that triggers a batch. The default is 10,000.
 	BatchDocuments int
+	// Builders is the number of segments that a rebuild may build at once. The default is 1.
+	Builders int
 	// BatchInterval is how long an update waits for a batch. The default is 2s. A short queue waits longer; see
 	// fewIntervals.
 	BatchInterval time.Duration
@@ -74,6 +76,7 @@ func (o Options) withDefaults() Options {
 		}
 	}
 	orElse(&o.BatchDocuments, 10_000)
+	orElse(&o.Builders, 1)
 	orElse(&o.WipeDocuments, 10_000)
 	orElse(&o.MaxSegmentsPerTier, 5)
 	orElse(&o.MaxSegmentDocuments, 250_000)
@@ -153,7 +156,7 @@ func Open(options Options) (*Engine, error) {
 
 // openBleve opens a scorch index directly, without bleve's mapping layer.
 func (e *Engine) openBleve() error {
-	e.analysis = bleve.NewAnalysisQueue(1)
+	e.analysis = bleve.NewAnalysisQueue(e.options.Builders)
 	e.registerFolder()
 	// The callbacks are registered under this name only while the index is constructed. They are the only way to
 	// observe bleve's background loops and their errors.

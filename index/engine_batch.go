@@ -4,11 +4,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/blevesearch/bleve/v2/index/scorch"
 	bleve "github.com/blevesearch/bleve_index_api"
+	"golang.org/x/sync/errgroup"
 )
 
 // run indexes batches until the engine is closed.
@@ -80,18 +82,23 @@ func (e *Engine) indexBatch(work *workTimer) error {
 	if err != nil {
 		return err
 	}
-	start, out, positions := time.Now(), bleve.NewBatch(), map[uint16]uint64{}
-	for id, u := range b.documents {
-		if u == nil || len(u.Document) == 0 {
-			out.Delete(id)
-			continue
-		}
-		out.Update(&bleveDocument{id: id, fields: [2]bleveField{
-			{name: termField, options: bleve.IndexField | bleve.SkipFreqNorm, terms: e.profiles[u.Profile].frequencies(u.Document)},
-			{name: idField, options: bleve.IndexField | bleve.StoreField | bleve.SkipFreqNorm, value: []byte(id)},
-		}})
-		work.step()
+	start, positions := time.Now(), map[uint16]uint64{}
+	parts := e.divide(b)
+	var others errgroup.Group
+	for _, ids := range parts[1:] {
+		others.Go(func() error {
+			work := startWork(e.options.Spend)
+			defer work.report()
+			return guarded(func() error { return e.index.Batch(e.convert(b, ids, work)) })
+		})
 	}
+	if err := others.Wait(); err != nil {
+		return err
+	}
+	if len(parts) > 1 {
+		work.since = time.Now() // the others have reported that time
+	}
+	out := e.convert(b, parts[0], work)
 	var flushed []chan struct{}
 	for _, s := range b.steps {
 		if s.flushed != nil {
@@ -132,13 +139,55 @@ func (e *Engine) indexBatch(work *workTimer) error {
 	return nil
 }
 
-// gather builds a batch of whole steps from the head of the queue, up to about twice BatchDocuments. A wipe can only be
-// a batch's first step. It removes at most WipeDocuments per batch and stays queued until it is complete.
+// RebuildBatch returns the largest number of a rebuild's documents that the engine indexes at once.
+func (e *Engine) RebuildBatch() int { return 2 * e.options.BatchDocuments * e.options.Builders }
+
+// divide returns the IDs of a batch in parts. The first part must be indexed last, together with the positions. The
+// others hold the documents of a rebuild, if there are enough for several segments.
+func (e *Engine) divide(b batch) [][]string {
+	var ordinary, rebuilt []string
+	for id, u := range b.documents {
+		if u != nil && u.Rebuilds {
+			rebuilt = append(rebuilt, id)
+		} else {
+			ordinary = append(ordinary, id)
+		}
+	}
+	builders := min(e.options.Builders, len(rebuilt)/e.options.BatchDocuments)
+	if builders < 2 {
+		return [][]string{append(ordinary, rebuilt...)}
+	}
+	slices.Sort(rebuilt) // neighbouring IDs share prefixes, and bleve looks each one up in every segment
+	return slices.AppendSeq([][]string{ordinary}, slices.Chunk(rebuilt, (len(rebuilt)+builders-1)/builders))
+}
+
+// convert returns bleve's form of the batch's updates with the given IDs.
+func (e *Engine) convert(b batch, ids []string, work *workTimer) *bleve.Batch {
+	const options = bleve.IndexField | bleve.SkipFreqNorm
+	out, terms := bleve.NewBatch(), termCache{}
+	for _, id := range ids {
+		u := b.documents[id]
+		if u == nil || len(u.Document) == 0 {
+			out.Delete(id)
+			continue
+		}
+		out.Update(&bleveDocument{id: id, fields: [2]bleveField{
+			{name: termField, options: options, terms: terms.frequencies(e.profiles[u.Profile], u.Document)},
+			{name: idField, options: options | bleve.StoreField, value: []byte(id)},
+		}})
+		work.step()
+	}
+	return out
+}
+
+// gather builds a batch of whole steps from the head of the queue, up to about twice BatchDocuments, or RebuildBatch
+// in a rebuild. A wipe can only be a batch's first step. It removes at most WipeDocuments per batch and stays queued until
+// it is complete.
 func (e *Engine) gather() (b batch, err error) {
 	e.mu.Lock()
 	s, waiting := e.done.next.Load(), e.queued
 	e.mu.Unlock()
-	most := 2 * e.options.BatchDocuments
+	most := e.RebuildBatch()
 	b.documents = make(map[string]*Update, min(waiting, most))
 	if s.wipe != nil {
 		ids, err := e.documentsOf(*s.wipe, e.options.WipeDocuments)
@@ -154,8 +203,13 @@ func (e *Engine) gather() (b batch, err error) {
 		for i := range s.updates {
 			u := &s.updates[i]
 			b.documents[bleveID(u.Slot, u.Profile, u.ID)] = u
+			if u.Rebuilds {
+				taken++
+			} else {
+				taken += e.options.Builders
+			}
 		}
-		b.steps, taken = append(b.steps, s), taken+len(s.updates)
+		b.steps = append(b.steps, s)
 	}
 	return b, nil
 }

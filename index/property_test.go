@@ -183,7 +183,9 @@ func byTerms(q *Query, documents map[string]Document) map[string]bool {
 	ids := map[string]bool{}
 	for id, d := range documents {
 		terms := map[string]bool{}
-		q.Profile.termsOf(d, func(term string) { terms[term] = true })
+		for term := range (termCache{}).frequencies(q.Profile, d) {
+			terms[term] = true
+		}
 		for _, needed := range conjunctions {
 			meets := !slices.ContainsFunc(needed, func(r requirement) bool {
 				return !r.metBy(terms)

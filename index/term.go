@@ -37,13 +37,11 @@ func term(profile uint8, f Field, kind byte, value string) string {
 	return string([]byte{profile, byte(f), kind}) + value
 }
 
-// termsOf calls add with every term of the document. Terms may repeat.
-func (p *Profile) termsOf(d Document, add func(string)) {
-	for f, value := range d.All() {
-		for _, t := range p.Terms {
-			if t.Field == f {
-				t.of(p.Number, value, add)
-			}
+// termsOfValue calls add with every term of a field's value. Terms may repeat.
+func (p *Profile) termsOfValue(f Field, value string, add func(string)) {
+	for _, t := range p.Terms {
+		if t.Field == f {
+			t.of(p.Number, value, add)
 		}
 	}
 }

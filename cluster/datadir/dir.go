@@ -74,6 +74,7 @@ func (d *Dir) Open() (Identity, error) {
 	options := index.Options{Dir: filepath.Join(d.config.Dir, indexDir), Profiles: d.host.Workers.Indexer.Profiles(), Logger: d.host.Log, OnPersisted: d.host.Workers.Indexer.Persisted}
 	// Bleve keeps every term of a batch on the heap, so a node with little memory needs smaller batches.
 	options.BatchDocuments = int(min(max(d.config.CacheBytes/(100<<10), 500), 10_000))
+	options.Builders = min(d.host.Workers.Scheduler.Cores(), max(2, int(d.config.CacheBytes/(256<<20))))
 	options.Spend = func(worked time.Duration) {
 		_ = d.host.Workers.Scheduler.Spend(d.host.Background.Ctx, background.Index, worked)
 	}

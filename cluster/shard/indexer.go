@@ -207,8 +207,9 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 	for more := true; more && err == nil; {
 		more, whole = false, true
 		replicas := *x.replicas.Load()
+		rebuilding := !AreAll(slices.Collect(maps.Values(replicas)), (*Replica).IsSearchable)
 		for _, id := range slices.Sorted(maps.Keys(replicas)) {
-			if err := x.awaitRoom(ctx); err != nil {
+			if err := x.awaitRoom(ctx, rebuilding); err != nil {
 				return false, err
 			}
 			r, began := replicas[id], time.Now()
@@ -231,9 +232,14 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 	return whole, err
 }
 
-// awaitRoom blocks until the engine's buffer is below the loop's limit.
-func (x *Indexer) awaitRoom(ctx context.Context) error {
-	for ctx.Err() == nil && x.host.Index.Lag().Queued > maxWaiting*2/3 {
+// awaitRoom blocks until the engine's buffer is below the loop's limit. An idle node that is rebuilding may buffer
+// a batch for each core, and the next ones.
+func (x *Indexer) awaitRoom(ctx context.Context, rebuilding bool) error {
+	limit := maxWaiting * 2 / 3
+	if rebuilding && !x.host.Workers.Scheduler.Pacing() {
+		limit = max(limit, 2*x.host.Index.RebuildBatch())
+	}
+	for ctx.Err() == nil && x.host.Index.Lag().Queued > limit {
 		pacing.SleepOn(ctx, x.host.Clock.Base, 20*time.Millisecond)
 	}
 	return ctx.Err()

@@ -78,6 +78,9 @@ func (x *Indexer) walkOn(r *Replica) (ended *walk, documents int, more bool, err
 		}
 		updates = append(updates, some...)
 	}
+	for i := range updates {
+		updates[i].Rebuilds = true
+	}
 	if err := x.host.Index.Append(updates, index.Position{Shard: uint16(r.ID), Index: r.indexing.followed.Load()}); err != nil {
 		r.indexing.walk = nil
 		return nil, 0, false, FromIndex(err)
@@ -94,19 +97,26 @@ func (x *Indexer) Documents(view *storage.View, slot record.Slot) (updates []ind
 	tables := slices.AppendSeq(slices.Collect(maps.Keys(x.host.Profiles)), maps.Keys(x.host.Workers.Recalled.Documents))
 	slices.Sort(tables)
 	for _, table := range tables {
-		made := x.host.Workers.Recalled.Documents[table]
-		for found, err := range view.Records(table, slot, slot) {
-			var document index.Document
-			if err == nil && made != nil {
-				document = made(found)
-			} else if err == nil {
-				document, err = view.Document(found.Key)
+		add := func(key record.Key, document index.Document) {
+			u := index.Update{Slot: uint16(slot), ID: DocumentID(key), Profile: x.Profile(table).Number, Document: document}
+			updates = append(updates, u)
+		}
+		derive := x.host.Workers.Recalled.Documents[table]
+		if derive == nil {
+			for d, err := range view.Documents(table, slot) {
+				if err != nil {
+					return nil, err
+				}
+				add(d.Key, d.Content)
 			}
+			continue
+		}
+		for found, err := range view.Records(table, slot, slot) {
 			if err != nil {
 				return nil, err
 			}
-			if len(document) > 0 {
-				updates = append(updates, index.Update{Slot: uint16(slot), ID: DocumentID(found.Key), Profile: x.Profile(table).Number, Document: document})
+			if document := derive(found); len(document) > 0 {
+				add(found.Key, document)
 			}
 		}
 	}
