@@ -83,6 +83,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	}
 	ctx, run := n.host.Background.Ctx, n.host.Background.Run
 	run(func() { n.host.Workers.Indexer.Run(ctx) })
+	run(func() { n.host.Workers.Indexer.PreloadSketches(ctx) })
 	run(func() { n.jobs.CollectLoop(ctx) })
 	run(func() { n.jobs.Backlogs.Run(ctx) })
 	run(func() { n.jobs.ReindexLoop(ctx) })

@@ -124,6 +124,13 @@ func (c *sketchCache) register(key runKey, postings int, sketch func([]byte) Ske
 // fits reports whether rows are few enough to cache without displacing most other runs.
 func (c *sketchCache) fits(rows *sketchRows) bool { return rows.size() <= c.maxBytes/2 }
 
+// hasSpace reports whether a tenth of the cache is free.
+func (c *sketchCache) hasSpace() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.bytes < c.maxBytes/10*9
+}
+
 // fill completes a registered run with the rows of a whole scan of the given state.
 func (c *sketchCache) fill(run *cachedRun, rows sketchRows, state shardMeta) {
 	// The copies have no spare capacity, which could double the run's size.

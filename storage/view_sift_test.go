@@ -212,3 +212,34 @@ func TestSketchCacheIsBounded(t *testing.T) {
 		}
 	}
 }
+
+func TestPreloadSketches(t *testing.T) {
+	r := openReplica(t, NewCrashableMemFS())
+	defer r.close(t)
+	runs := []int{30, 2, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30, 30}
+	r.store.sketches.maxBytes, r.store.sketches.minRun = 20<<10, minSketchedRun
+	for value, records := range runs {
+		for i := range records {
+			must(t, putSifted(r.shard, 1000*value+i, byte(value)))
+		}
+	}
+	writes := 0
+	open := func() (*View, error) { // a write to the first run arrives before every view
+		writes++
+		must(t, putSifted(r.shard, 100+writes, 0))
+		return r.shard.View(r.shard.AppliedIndex())
+	}
+	for from := []byte{}; from != nil; {
+		var err error
+		from, err = PreloadSketches(open, siftedField, from, classOf)
+		must(t, err)
+	}
+	for _, want := range []struct {
+		value  byte
+		cached bool
+	}{{0, true}, {1, false}, {2, true}, {3, true}, {byte(len(runs) - 1), false}} {
+		if got := checkNewestSift(t, r.shard, want.value); (got.cached > 0) != want.cached {
+			t.Errorf("run %d: %+v, want cached to be %t", want.value, got, want.cached)
+		}
+	}
+}

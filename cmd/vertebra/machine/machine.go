@@ -26,7 +26,7 @@ type machine struct {
 
 // Recommended and minimum resources. A node does not start below the minimum.
 const (
-	// Each store opens up to a thousand files, and each client needs a connection.
+	// The store may open a quarter of the files or a thousand, and each client needs a connection.
 	RecommendedOpenFiles, openFilesLeast = 65_536, 1_024
 	// Compacting a large shard during a snapshot transfer needs temporary space.
 	freeBytesWanted, freeBytesLeast = 10 << 30, 256 << 20

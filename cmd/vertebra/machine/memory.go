@@ -60,7 +60,7 @@ func detectMemory(sources ...memlimit.Provider) int64 {
 // divide gives the cache an eighth of the budget, and up to a quarter of a medium one. A small budget is needed for the
 // heap, and with a large one the kernel caches the same blocks in compressed form in whatever memory stays unused.
 func divide(total int64, storeOutsideHeap bool) Budget {
-	b := Budget{Total: total, Cache: max(min((total-512<<20)/4, 1<<30), total/8)}
+	b := Budget{Total: total, Cache: max(min((total-512<<20)/4, 2<<30), total/8)}
 	b.MemTable = max(min(total/32, 64<<20), min(total/256, 256<<20)) // larger ones save compactions during a load
 	b.Buffers = min(max(total/8, 128<<20), 256<<20)
 	b.Go = total - total/8 // Go does not count the program's code or the mapped files of the search index

@@ -64,7 +64,7 @@ func TestDivide(t *testing.T) {
 	for _, want := range []Budget{
 		{Total: 256 * mib, Cache: 32 * mib, MemTable: 8 * mib, Buffers: 128 * mib, Go: 110 * mib},
 		{Total: 2048 * mib, Cache: 384 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 1048 * mib},
-		{Total: 6144 * mib, Cache: 1024 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 3792 * mib},
+		{Total: 12288 * mib, Cache: 2048 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 7824 * mib},
 		{Total: 65536 * mib, Cache: 8192 * mib, MemTable: 256 * mib, Buffers: 256 * mib, Go: 45776 * mib},
 	} {
 		if got := divide(want.Total, true); got != want {

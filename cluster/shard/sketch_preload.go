@@ -1,0 +1,71 @@
+package shard
+
+import (
+	"context"
+	"time"
+
+	"vertebra/cluster/background"
+	"vertebra/consensus/pacing"
+	"vertebra/index"
+	"vertebra/storage"
+)
+
+const (
+	// preloadEvery is how often a node looks for replicas whose sketches it has not cached.
+	preloadEvery = 5 * time.Second
+	// preloadFrom is the size of records on disk from which a replica is preloaded. A few hundred searches cache a
+	// smaller one.
+	preloadFrom = 32 << 20
+)
+
+// sketchEpoch changes whenever the store drops a replica's cached sketches: in a split, a merge or a snapshot transfer.
+type sketchEpoch struct {
+	generation uint32
+	index      uint64
+}
+
+// PreloadSketches fills the cache of sketches for large replicas, until ctx is done. Without it, the first two fuzzy
+// searches for each birth date would take ten times as long, which in a nation is tens of thousands after every start.
+func (x *Indexer) PreloadSketches(ctx context.Context) {
+	done := map[*Replica]sketchEpoch{}
+	for pacing.SleepOn(ctx, x.host.Clock.Base, preloadEvery) {
+		before := done
+		done = map[*Replica]sketchEpoch{}
+		for _, r := range *x.replicas.Load() {
+			bounds := r.State.Bounds()
+			epoch := sketchEpoch{bounds.Generation, r.indexing.epoch.Load()}
+			if last, found := before[r]; found && last == epoch {
+				done[r] = epoch
+			} else if r.IsSearchable() && !bounds.MigratingKeys() && r.State.DiskBytes() >= preloadFrom {
+				// A replica that fails has closed or changed. Searches report any lasting error.
+				if r.preloadSketches(ctx) == nil {
+					done[r] = epoch
+				}
+			}
+		}
+	}
+}
+
+// preloadSketches caches the sketches of all profiles, as far as they fit.
+func (r *Replica) preloadSketches(ctx context.Context) error {
+	for _, profile := range r.Host.Profiles {
+		if profile.SketchField == 0 {
+			continue
+		}
+		if err := r.preloadProfile(ctx, profile); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Replica) preloadProfile(ctx context.Context, p *index.Profile) (err error) {
+	open := func() (*storage.View, error) { return r.State.View(r.Visible.Load()) }
+	worker := r.Host.Workers.Scheduler.Worker(background.Index)
+	for from := []byte{}; from != nil && err == nil; {
+		if from, err = storage.PreloadSketches(open, p.SketchField, from, p.Sketch); err == nil {
+			err = worker.Pace(ctx)
+		}
+	}
+	return err
+}
