@@ -103,24 +103,6 @@ func (s *Snapshot) Manifest() (Manifest, error) {
 	return s.divide(func(pair) error { return nil }, func(PartInfo) error { return nil })
 }
 
-// EachPart builds all parts in order, passes each to put, and returns the manifest. It reads the shard once, where
-// Manifest and Part together read it twice. put must not call the snapshot.
-func (s *Snapshot) EachPart(put func(number int, info PartInfo, part []byte) error) (Manifest, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	open := func() *tableWriter { return newOpenTableWriter(s.store.tables, s.store.state.FormatMajorVersion()) }
-	w, number := open(), -1
-	defer func() { _, _ = w.close() }() // the last writer is empty, or its part has failed
-	return s.divide(func(kv pair) error { return w.set(kv.key, kv.value) }, func(info PartInfo) error {
-		w.replace(info.span())
-		table, err := w.close()
-		if w, number = open(), number+1; err != nil {
-			return err
-		}
-		return put(number, info, appendChecksum(table))
-	})
-}
-
 // divide reads the shard and completes the manifest. It calls add for each key, and end after the last key of each
 // part. The caller must hold s.mu.
 func (s *Snapshot) divide(add func(pair) error, end func(PartInfo) error) (Manifest, error) {

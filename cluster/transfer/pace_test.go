@@ -104,7 +104,7 @@ func TestDisconnectDuringBuild(t *testing.T) {
 		expectHeld(t, source, 1, 0)
 		end := stuck(t, d, request{testShard, 0})
 		whole := time.Since(start)
-		if want := from.snapshotBytes(t) * uint64(time.Second) / rate; whole < 20*time.Second || uint64(whole) > want*11/10 {
+		if want := from.snapshotBytes(t) * uint64(time.Second) / rate / manifestSpeedup; whole < 10*time.Second || uint64(whole) > want*11/10 {
 			t.Errorf("the manifest was there after %v of %v", whole, time.Duration(want))
 		}
 		end()
@@ -163,9 +163,9 @@ func TestThrottle(t *testing.T) {
 		}
 		must(t, <-ended)
 		must(t, <-ended)
-		// The shard is read three times: once for the shared manifest and once per pull. A final partial stride is not
+		// The shard is read three times: quickly for the shared manifest, and once per pull. A final partial stride is not
 		// throttled.
-		took, want := time.Since(start), time.Duration(3*bytes)*time.Second/rate
+		took, want := time.Since(start), time.Duration(2*bytes+bytes/manifestSpeedup)*time.Second/rate
 		if took > want*11/10 || took < want*8/10 || took < 20*time.Second {
 			t.Errorf("3 times %d bytes took %v, want about %v", bytes, took, want)
 		}

@@ -64,6 +64,10 @@ func (s *Source) acquire(r request) (*sharedSnapshot, error) {
 	return s.open(r)
 }
 
+// manifestSpeedup is how many times faster than the copy rate a manifest is computed. That scan builds and sends nothing,
+// so it takes about a third of the CPU time of the parts.
+const manifestSpeedup = 3
+
 func (s *Source) open(r request) (*sharedSnapshot, error) {
 	snapshot, err := s.config.Open(r.shard)
 	switch {
@@ -84,6 +88,11 @@ func (s *Source) open(r request) (*sharedSnapshot, error) {
 	snapshot.Pace = func(bytes int) error { // runs on the goroutine that builds the manifest or a part
 		h.reading.Store(0)
 		defer h.beginRead()
+		select {
+		case <-h.manifestReady:
+		default:
+			bytes /= manifestSpeedup
+		}
 		return s.config.Pace(h.pacing, bytes)
 	}
 	s.held = append(s.held, h)
