@@ -3,8 +3,10 @@ package index
 import (
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/antzucaro/matchr"
+	"github.com/cespare/xxhash/v2"
 )
 
 // maxSoundBytes limits how much of a name is encoded. It is ample for a four-character code.
@@ -16,7 +18,31 @@ const maxSoundBytes = 64
 // The algorithms complement each other. Double Metaphone matches Knight with Night and Catherine with Kathryn, while
 // Soundex defines the homophones that a demographic search must match, such as Smith and Smythe. Their codes cannot
 // collide: Soundex is a letter and three digits, and the only digit in Double Metaphone is 0, for "th".
+//
+// The result is shared and must not be modified.
 func PhoneticCodes(name string) []string {
+	if len(name) > maxSoundBytes {
+		return encodeSounds(name)
+	}
+	place := &recentSounds[xxhash.Sum64String(name)%uint64(len(recentSounds))]
+	entry := place.Load()
+	if entry == nil || entry.name != name {
+		entry = &nameSounds{strings.Clone(name), slices.Clip(encodeSounds(name))}
+		place.Store(entry)
+	}
+	return entry.codes
+}
+
+// recentSounds caches the codes of names by their hash. A few thousand names cover most people, and a write or a search
+// encodes even a rare name several times.
+var recentSounds [1 << 14]atomic.Pointer[nameSounds]
+
+type nameSounds struct {
+	name  string
+	codes []string
+}
+
+func encodeSounds(name string) []string {
 	letters := strings.Map(func(r rune) rune {
 		if 'a' <= r && r <= 'z' {
 			return r - 'a' + 'A'

@@ -30,6 +30,7 @@ func stateRule(t *tree) (violations []string) {
 var acceptedState = map[string]string{
 	"index.registration": "guards bleve's registry of callbacks, which is itself one map for the whole process",
 	"index.folders":      "bleve's hooks are process-wide, and look up a file's index here",
+	"index.recentSounds": "caches a pure function in a fixed space, so sharing it changes no result",
 
 	"clustertest.simulatedHosts": "attaches a simulated network to a testing.T, which has no room for one",
 }
@@ -54,7 +55,8 @@ func stateOf(t *tree, sources []source) (violations []string) {
 	for _, file := range files {
 		ast.Inspect(file, func(n ast.Node) bool {
 			for _, target := range changedBy(n) {
-				if id := rootOf(target); id != nil && isPackageVariable(info.Uses[id], checked) {
+				id := rootOf(target)
+				if id != nil && isPackageVariable(info.Uses[id], checked) && acceptedState[file.Name.Name+"."+id.Name] == "" {
 					violations = append(violations, fmt.Sprintf("%s: %s is a package variable and is changed", t.at(id), id.Name))
 				}
 			}

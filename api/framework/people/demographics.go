@@ -3,7 +3,7 @@ package people
 import (
 	"cmp"
 
-	"github.com/tidwall/gjson"
+	"vertebra/api/fhir"
 )
 
 // Demographics holds the current details of a stored Patient, for services whose responses are not FHIR. They are not
@@ -26,41 +26,69 @@ type Demographics struct {
 
 // DemographicsOf reads a stored Patient.
 func DemographicsOf(patient []byte) (p Demographics) {
-	texts := func(list gjson.Result) (all []string) {
-		for _, item := range list.Array() {
-			all = append(all, item.Str)
-		}
-		return all
-	}
-	gjson.ParseBytes(patient).ForEach(func(member, value gjson.Result) bool {
-		switch member.Str {
+	for field, value := range fhir.RawFields(patient) {
+		switch string(field) {
 		case "gender":
-			p.Gender = value.Str
+			p.Gender = fhir.RawText(value)
 		case "birthDate":
-			p.Birth = value.Str
+			p.Birth = fhir.RawText(value)
 		case "name":
-			name := value.Get(`#(use=="usual")`)
-			p.HasName, p.Family, p.Given = name.Exists(), name.Get("family").Str, texts(name.Get("given"))
+			p.Family, p.Given, p.HasName = firstWithUse(value, "usual", "family", "given")
 		case "address":
-			home := value.Get(`#(use=="home")`)
-			p.HasAddress, p.Lines, p.Postcode = home.Exists(), texts(home.Get("line")), home.Get("postalCode").Str
+			p.Postcode, p.Lines, p.HasAddress = firstWithUse(value, "home", "postalCode", "line")
 		case "telecom":
-			for _, contact := range value.Array() {
-				system, text := contact.Get("system").Str, contact.Get("value").Str
-				switch {
-				case text == "":
-				case system == "email":
-					p.Email = cmp.Or(p.Email, text)
-				case system == "phone" && contact.Get("use").Str == "mobile":
-					p.Phones, p.Mobile = append(p.Phones, text), cmp.Or(p.Mobile, text)
-				case system == "phone":
-					p.Phones, p.Landline = append(p.Phones, text), cmp.Or(p.Landline, text)
-				}
+			for contact := range fhir.RawItems(value) {
+				p.addContact(contact)
 			}
 		}
-		return true
-	})
+	}
 	return p
+}
+
+// firstWithUse returns a text and a list of texts from the first name or address with the given use.
+func firstWithUse(items []byte, use, textField, listField string) (text string, list []string, found bool) {
+	for item := range fhir.RawItems(items) {
+		fields := threeFields(item, "use", textField, listField)
+		if fhir.RawText(fields[0]) != use {
+			continue
+		}
+		for value := range fhir.RawItems(fields[2]) {
+			list = append(list, fhir.RawText(value))
+		}
+		return fhir.RawText(fields[1]), list, true
+	}
+	return "", nil, false
+}
+
+func (p *Demographics) addContact(contact []byte) {
+	fields := threeFields(contact, "use", "system", "value")
+	switch system, text := fhir.RawText(fields[1]), fhir.RawText(fields[2]); {
+	case text == "":
+	case system == "email":
+		p.Email = cmp.Or(p.Email, text)
+	case system == "phone" && fhir.RawText(fields[0]) == "mobile":
+		p.Phones, p.Mobile = append(p.Phones, text), cmp.Or(p.Mobile, text)
+	case system == "phone":
+		p.Phones, p.Landline = append(p.Phones, text), cmp.Or(p.Landline, text)
+	}
+}
+
+// threeFields returns the undecoded values of three fields of an object. It stops reading once it has them.
+func threeFields(object []byte, a, b, c string) (values [3][]byte) {
+	for field, value := range fhir.RawFields(object) {
+		switch string(field) {
+		case a:
+			values[0] = value
+		case b:
+			values[1] = value
+		case c:
+			values[2] = value
+		}
+		if values[0] != nil && values[1] != nil && values[2] != nil {
+			break
+		}
+	}
+	return values
 }
 
 // FirstGiven returns the first given name, or "".

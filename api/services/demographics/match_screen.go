@@ -1,6 +1,9 @@
 package demographics
 
 import (
+	"iter"
+	"math/bits"
+
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/index"
@@ -16,13 +19,37 @@ type screen struct {
 type sketchList struct {
 	sketches  []index.Sketch
 	positions []int // in screen.documents
+	blocks    []sketchBlock
+}
+
+func (l *sketchList) add(s index.Sketch, position int) {
+	i := len(l.sketches)
+	if i%blockSketches == 0 {
+		l.blocks = append(l.blocks, sketchBlock{})
+	}
+	l.blocks[i/blockSketches].set(i%blockSketches, s)
+	l.sketches, l.positions = append(l.sketches, s), append(l.positions, position)
+}
+
+// passing yields the positions of the sketches that t accepts.
+func (l sketchList) passing(t *sketchTest) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for b := range l.blocks {
+			for found := t.candidates(&l.blocks[b]); found != 0; found &= found - 1 {
+				i := b*blockSketches + bits.TrailingZeros64(found)
+				if i < len(l.sketches) && t.mayMatch(&l.sketches[i]) && !yield(l.positions[i]) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // NewScreen returns a screen for the patients with the given search documents. It is not safe for concurrent use.
 func NewScreen(documents []index.Document) matching.Screen {
 	var all sketchList
 	for i, d := range documents {
-		all.sketches, all.positions = append(all.sketches, sketchOf(d)), append(all.positions, i)
+		all.add(sketchOf(d), i)
 	}
 	return &screen{documents: documents, byGender: map[string]sketchList{"": all}}
 }
@@ -32,7 +59,7 @@ func (s *screen) withGender(letter string) sketchList {
 	if !known {
 		for i, sketch := range s.byGender[""].sketches {
 			if sketch[sketchGivenSounds]&genderTag(letter) != 0 {
-				list.sketches, list.positions = append(list.sketches, sketch), append(list.positions, i)
+				list.add(sketch, i)
 			}
 		}
 		s.byGender[letter] = list
@@ -43,12 +70,8 @@ func (s *screen) withGender(letter string) sketchList {
 // Mark implements matching.Screen.
 func (s *screen) Mark(self int, p matching.Probe, minScore float64, marked []bool) {
 	placed := newMatcher(probeSearch(p, 1))
-	list, mayMatch := s.withGender(placed.gender), placed.fuzzySieve().MayMatch
-	for i := range list.sketches {
-		if !mayMatch(&list.sketches[i]) {
-			continue
-		}
-		other, m := list.positions[i], placed
+	for other := range s.withGender(placed.gender).passing(placed.fuzzyTest()) {
+		m := placed
 		if other == self || marked[self] && marked[other] {
 			continue
 		}

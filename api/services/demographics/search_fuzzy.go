@@ -86,10 +86,8 @@ func (a *fuzzyName) fits(name, folded string) float64 {
 }
 
 func (a *fuzzyName) soundsLike(name, folded string) bool {
-	if index.Similarity(a.fold, folded) < soundsAlikeFrom {
-		return false
-	}
-	return slices.ContainsFunc(index.PhoneticCodes(name), func(code string) bool { return slices.Contains(a.sounds, code) })
+	shared := func(code string) bool { return slices.Contains(a.sounds, code) }
+	return slices.ContainsFunc(index.PhoneticCodes(name), shared) && index.Similarity(a.fold, folded) >= soundsAlikeFrom
 }
 
 // mistyped allows one edit in names of at least four letters, and two from eight. More would match Jan with Dan, and
@@ -250,16 +248,22 @@ func (m *matcher) firstGivenFit(recorded []recordedWord) float64 {
 	return best
 }
 
-// transposedFit scores the search's family name against the recorded first names, and vice versa.
+// transposedFit scores the search's family name against the recorded first names, and vice versa. If the first score is
+// 0, so is the second.
 func (m *matcher) transposedFit(d index.Document) (family, given float64) {
 	for f, v := range d.All() {
-		switch f {
-		case fieldFamily, fieldPastFamily:
-			fold := index.Fold(v)
-			given = max(given, fitTransposed*m.fuzzyGiven[0].fits(v, fold), fitTransposed*m.fuzzyFirst.fits(v, fold))
-		case fieldGiven, fieldPastGiven:
+		if f == fieldGiven || f == fieldPastGiven {
 			first, _, _ := strings.Cut(v, givenSeparator)
 			family = max(family, fitTransposed*m.fuzzyFamily.fits(first, index.Fold(first)))
+		}
+	}
+	if family == 0 {
+		return 0, 0
+	}
+	for f, v := range d.All() {
+		if f == fieldFamily || f == fieldPastFamily {
+			fold := index.Fold(v)
+			given = max(given, fitTransposed*m.fuzzyGiven[0].fits(v, fold), fitTransposed*m.fuzzyFirst.fits(v, fold))
 		}
 	}
 	return family, given

@@ -141,14 +141,19 @@ func (t *sketchTest) fastest() func(*index.Sketch) bool {
 	}
 }
 
-// sieve returns a sieve with the tests of t, which also requires the gender and the postcode unless they are empty.
-func (t *sketchTest) sieve(birth dateRange, gender, postcode string) *index.Sieve {
+// require makes t test the gender and the postcode too, unless they are empty, and returns t.
+func (t *sketchTest) require(gender, postcode string) *sketchTest {
 	if gender != "" {
 		t.gender = genderTag(gender)
 	}
 	if postcode != "" && !isWildcard(postcode) {
 		t.postcode = postcodeTag(postcode)
 	}
+	return t
+}
+
+// sieve returns a sieve with the tests of t.
+func (t *sketchTest) sieve(birth dateRange) *index.Sieve {
 	sieve := &index.Sieve{MayMatch: t.fastest()}
 	if birth.low == birth.high {
 		sieve.Field, sieve.Value = compositeBirth, birth.low
@@ -157,7 +162,10 @@ func (t *sketchTest) sieve(birth dateRange, gender, postcode string) *index.Siev
 }
 
 // fuzzySieve returns the sieve of a fuzzy search. It accepts every document that check or scored accepts.
-func (m *matcher) fuzzySieve() *index.Sieve {
+func (m *matcher) fuzzySieve() *index.Sieve { return m.fuzzyTest().sieve(m.birth) }
+
+// fuzzyTest returns the test of fuzzySieve.
+func (m *matcher) fuzzyTest() *sketchTest {
 	var t sketchTest
 	if m.family != "" {
 		t.family.addSimilar(&m.fuzzyFamily)
@@ -166,13 +174,13 @@ func (m *matcher) fuzzySieve() *index.Sieve {
 		t.given.addFirstGiven(m.fuzzyGiven)
 	}
 	if m.family == "" || len(m.given) == 0 {
-		return t.sieve(m.birth, m.gender, m.postcode)
+		return t.require(m.gender, m.postcode)
 	}
 	if len(m.fuzzyGiven) > 0 {
 		t.transposed.addSimilar(&m.fuzzyGiven[0])
 		t.transposed.addSimilar(&m.fuzzyFirst)
 	}
-	return t.sieve(m.birth, m.gender, "") // with both names, the postcode only affects the score
+	return t.require(m.gender, "") // with both names, the postcode only affects the score
 }
 
 // sameNamesSieve returns the sieve for the documents that sameNames accepts, at the search's postcode if it has one.
@@ -180,7 +188,7 @@ func (m *matcher) sameNamesSieve() *index.Sieve {
 	var t sketchTest
 	t.family.addExact(m.fuzzyFamily.fold)
 	t.given.addExact(m.fuzzyFirst.fold)
-	return t.sieve(m.birth, m.gender, m.postcode)
+	return t.require(m.gender, m.postcode).sieve(m.birth)
 }
 
 // duplicateSieve returns the sieve for the documents that duplicateCheck accepts.
@@ -191,5 +199,5 @@ func (n NewPatient) duplicateSieve() *index.Sieve {
 	} else {
 		t.family.addExact(index.Fold(n.family))
 	}
-	return t.sieve(dateRange{n.birth, n.birth}, n.gender, n.postcode)
+	return t.require(n.gender, n.postcode).sieve(dateRange{n.birth, n.birth})
 }
