@@ -14,6 +14,8 @@ type Profile struct {
 	Terms []TermSpec
 	// Sketch summarises a Document. It must be pure and fast, and is needed only for queries with a Sieve.
 	Sketch func(document []byte) Sketch `json:"-"`
+	// If set, AppendExcerpt appends the part of a Document that is cached with its sketch. It must be pure and fast.
+	AppendExcerpt func(b, document []byte) []byte `json:"-"`
 	// If set, SketchField is the covering composite whose sketches a node caches in advance.
 	SketchField uint16 `json:"-"`
 	// DocumentVersion is the cluster version that last changed the documents or their terms, or 0 if none has. Older documents are

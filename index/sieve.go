@@ -8,6 +8,9 @@ type Sketch = [4]uint64
 type Sieve struct {
 	// MayMatch must accept the sketch of every document that satisfies Query.Any and Query.Check. It is pure.
 	MayMatch func(*Sketch) bool
+	// If set, MayMatchExcerpt must accept the nonempty excerpt of every such document too. It may be much slower than
+	// MayMatch, and saves reading the documents that it rejects.
+	MayMatchExcerpt func(excerpt []byte) bool
 	// If Value is set, every matching document has a posting with this value in the covering composite Field.
 	Field uint16
 	Value string

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"container/list"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -49,9 +50,9 @@ type runKey struct {
 
 // cachedRun is a registered or filled run.
 type cachedRun struct {
-	key     runKey
-	element *list.Element
-	sketch  func(document []byte) Sketch
+	key        runKey
+	element    *list.Element
+	summariser Summariser
 	// since is the cache's clock at the registration, and then at the fill. Older iterators do not use the run.
 	since uint64
 	// index and generation identify the shard's state that filled the run.
@@ -67,24 +68,43 @@ type cachedRun struct {
 // rows contain no pointers, so the garbage collector does not scan them.
 type sketchRows struct {
 	sketches []Sketch
-	owners   []byte   // the results of appendPostingOwner, concatenated
-	ends     []uint32 // the end of each row's part of owners
+	// tails has a length byte, the excerpt and the result of appendPostingOwner for each row.
+	tails []byte
+	ends  []uint32 // the end of each row's part of tails
 }
 
-func (r *sketchRows) add(s Sketch, owner []byte) {
-	r.sketches, r.owners = append(r.sketches, s), append(r.owners, owner...)
-	r.ends = append(r.ends, uint32(len(r.owners)))
-}
-
-func (r *sketchRows) owner(i int) []byte {
-	if i == 0 {
-		return r.owners[:r.ends[0]]
+// add adds the row of a document. It omits an excerpt that is too long.
+func (r *sketchRows) add(s Summariser, document, owner []byte) {
+	r.tails = append(r.tails, 0)
+	if start := len(r.tails); s.AppendExcerpt != nil {
+		if longer := s.AppendExcerpt(r.tails, document); len(longer)-start <= math.MaxUint8 {
+			longer[start-1], r.tails = byte(len(longer)-start), longer
+		}
 	}
-	return r.owners[r.ends[i-1]:r.ends[i]]
+	r.endRow(s.Sketch(document), owner)
+}
+
+// endRow completes a row with the rest of its tail.
+func (r *sketchRows) endRow(s Sketch, rest []byte) {
+	r.sketches, r.tails = append(r.sketches, s), append(r.tails, rest...)
+	r.ends = append(r.ends, uint32(len(r.tails)))
+}
+
+func (r *sketchRows) tail(i int) []byte {
+	if i == 0 {
+		return r.tails[:r.ends[0]]
+	}
+	return r.tails[r.ends[i-1]:r.ends[i]]
+}
+
+func (r *sketchRows) excerptAndOwner(i int) (excerpt, owner []byte) {
+	tail := r.tail(i)
+	end := 1 + int(tail[0])
+	return tail[1:end], tail[end:]
 }
 
 func (r *sketchRows) size() int {
-	return cap(r.sketches)*8*len(Sketch{}) + cap(r.owners) + cap(r.ends)*4
+	return cap(r.sketches)*8*len(Sketch{}) + cap(r.tails) + cap(r.ends)*4
 }
 
 func newSketchCache(maxBytes int) *sketchCache {
@@ -107,7 +127,7 @@ func (c *sketchCache) find(key runKey, v *View) (rows sketchRows, found bool, un
 }
 
 // register adds an unfilled run that was found to have the given number of postings, unless it is too short.
-func (c *sketchCache) register(key runKey, postings int, sketch func([]byte) Sketch) {
+func (c *sketchCache) register(key runKey, postings int, s Summariser) {
 	if postings < c.minRun {
 		return
 	}
@@ -116,7 +136,7 @@ func (c *sketchCache) register(key runKey, postings int, sketch func([]byte) Ske
 	if c.runs[key] != nil {
 		return
 	}
-	run := &cachedRun{key: key, sketch: sketch, since: c.clock.Add(1), room: postings/2 + minSketchedRun}
+	run := &cachedRun{key: key, summariser: s, since: c.clock.Add(1), room: postings/2 + minSketchedRun}
 	run.element, c.runs[key] = c.recent.PushFront(run), run
 	c.grow(runOverhead)
 }
@@ -134,7 +154,7 @@ func (c *sketchCache) hasSpace() bool {
 // fill completes a registered run with the rows of a whole scan of the given state.
 func (c *sketchCache) fill(run *cachedRun, rows sketchRows, state shardMeta) {
 	// The copies have no spare capacity, which could double the run's size.
-	rows = sketchRows{slices.Clone(rows.sketches), slices.Clone(rows.owners), slices.Clone(rows.ends)}
+	rows = sketchRows{slices.Clone(rows.sketches), slices.Clone(rows.tails), slices.Clone(rows.ends)}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.runs[run.key] != run || run.filled {
@@ -142,7 +162,7 @@ func (c *sketchCache) fill(run *cachedRun, rows sketchRows, state shardMeta) {
 	}
 	added := run.rows
 	for i, s := range added.sketches {
-		rows.add(s, added.owner(i))
+		rows.endRow(s, added.tail(i))
 	}
 	run.rows, run.filled, run.since = rows, true, c.clock.Add(1)
 	run.index, run.generation = state.index, state.Generation
@@ -171,7 +191,7 @@ func (c *sketchCache) applyWrites(shard *Shard, writes []*record.Write) {
 			default:
 				before := run.rows.size()
 				owner = appendPostingOwner(owner[:0], w.Key)
-				run.rows.add(run.sketch(w.Document), owner)
+				run.rows.add(run.summariser, w.Document, owner)
 				run.room--
 				c.grow(run.rows.size() - before)
 			}

@@ -5,7 +5,7 @@ import "slices"
 // PreloadSketches caches the sketches of the first run of a field at or after the value from, as two searches would. It
 // returns the value from which to continue, or nil if there is no such run or the cache is nearly full. open must return
 // a new view of the same shard each time.
-func PreloadSketches(open func() (*View, error), field uint16, from []byte, sketch func([]byte) Sketch) ([]byte, error) {
+func PreloadSketches(open func() (*View, error), field uint16, from []byte, s Summariser) ([]byte, error) {
 	v, err := open()
 	if err != nil {
 		return nil, err
@@ -19,16 +19,16 @@ func PreloadSketches(open func() (*View, error), field uint16, from []byte, sket
 	if postings < cache.minRun {
 		return next, nil
 	}
-	cache.register(key, postings, sketch)
+	cache.register(key, postings, s)
 	if v, err = open(); err != nil { // only a view from after the registration may fill the run
 		return nil, err
 	}
 	defer v.Close()
 	rejectAll := Sieve{
-		Sketch:    sketch,
-		MayMatch:  func(*Sketch) bool { return false },
-		Prefilter: func([]byte) bool { return false },
-		Progress:  func(int, int) error { return nil },
+		Summariser: s,
+		MayMatch:   func(*Sketch) bool { return false },
+		Prefilter:  func([]byte) bool { return false },
+		Progress:   func(int, int) error { return nil },
 	}
 	for _, err := range v.Sift(field, value, rejectAll) {
 		if err != nil {

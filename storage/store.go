@@ -55,7 +55,7 @@ type Options struct {
 	FS FS
 	// CacheBytes is the memory for reads: an eighth for records, and the rest for blocks of both databases. 0 means
 	// DefaultCacheBytes. Two memtables of each database are added to it, and blocks may use what they leave free.
-	// Cached sketches (see View.Sift) take up to two fifths as much again.
+	// Cached sketches (see View.Sift) take up to three fifths as much again.
 	CacheBytes int64
 	// MemTableBytes is the size of one memtable of the state; 0 means 64 MiB. Writes stall when four are full.
 	MemTableBytes int64
@@ -176,7 +176,7 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		state: state, logs: logs, logSync: pebble.Sync, lock: lock, readOnly: o.ReadOnly, stalls: stalls,
 		shards: make(map[ShardID]*Shard), byGroup: make(map[uint32]*Log), readers: &readers{none: make(chan struct{})},
 		reads:    &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
-		sketches: newSketchCache(int(o.CacheBytes * 2 / 5)),
+		sketches: newSketchCache(int(o.CacheBytes * 3 / 5)),
 	}
 	s.directory.lock = newChannelLock()
 	paced.state.Store(state)

@@ -10,13 +10,21 @@ import (
 // Sketch is a fixed-size summary of a search document. Package storage does not interpret it.
 type Sketch = [4]uint64
 
-// Sieve selects documents by their sketches.
-type Sieve struct {
-	// Sketch summarises a document. It must be pure and fast, and the same for every sieve on one field, because the
-	// store retains it and its results.
+// Summariser reduces a document to what the store caches of it. Its functions must be pure and fast, and the same for
+// every sieve on one field, because the store retains them and their results.
+type Summariser struct {
 	Sketch func(document []byte) Sketch
+	// If set, AppendExcerpt appends a small part of a document, or nothing.
+	AppendExcerpt func(b, document []byte) []byte
+}
+
+// Sieve selects documents by their sketches and excerpts.
+type Sieve struct {
+	Summariser
 	// MayMatch reports whether a document with the sketch is a candidate. It must not retain or modify the sketch.
 	MayMatch func(*Sketch) bool
+	// If set, MayMatchExcerpt tests the excerpt, if there is one, of a document that MayMatch has accepted.
+	MayMatchExcerpt func(excerpt []byte) bool
 	// Prefilter decides instead of MayMatch if the document itself is at hand. It can be faster than making a sketch.
 	Prefilter func(document []byte) bool
 	// Progress is called regularly with the number of postings read and of cached sketches tested since its last call.
@@ -75,7 +83,11 @@ func (s *sifter) testCached(rows sketchRows) error {
 			return err
 		}
 		for i := range step {
-			if s.MayMatch(&step[i]) && !s.emit(rows.owner(from+i), nil) {
+			if !s.MayMatch(&step[i]) {
+				continue
+			}
+			excerpt, owner := rows.excerptAndOwner(from + i)
+			if (len(excerpt) == 0 || s.MayMatchExcerpt == nil || s.MayMatchExcerpt(excerpt)) && !s.emit(owner, nil) {
 				return nil
 			}
 		}
@@ -118,7 +130,7 @@ func (s *sifter) scan(unfilled *cachedRun) error {
 		owner, visible := it.Key()[len(prefix):], []byte(nil)
 		if since, document := splitCover(cover); document != nil {
 			if unfilled != nil && cache.fits(&rows) {
-				rows.add(s.Sketch(document), owner)
+				rows.add(s.Summariser, document, owner)
 			}
 			if since <= v.at {
 				visible = document
@@ -132,7 +144,7 @@ func (s *sifter) scan(unfilled *cachedRun) error {
 		return err
 	}
 	if unfilled == nil {
-		cache.register(s.key, count, s.Sketch)
+		cache.register(s.key, count, s.Summariser)
 		return nil
 	}
 	// The rows describe the newest state in the iterator, which may be ahead of the view's index and bounds.

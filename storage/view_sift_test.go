@@ -19,17 +19,24 @@ func classOf(document []byte) Sketch {
 	return Sketch{uint64(crc32.ChecksumIEEE(document) % siftClasses)}
 }
 
+// classSummariser uses the whole document as its excerpt, except that some have none and some have too long a one.
+var classSummariser = Summariser{Sketch: classOf, AppendExcerpt: func(b, document []byte) []byte {
+	copies := [...]int{0, 1, 1, 1, 256}[crc32.ChecksumIEEE(document)%5]
+	return append(b, bytes.Repeat(document, copies)...)
+}}
+
 // siftCounts records the work of a call of Sift.
 type siftCounts struct{ postings, cached, yielded int }
 
 func siftClass(t failer, v *View, value byte, class uint64) (keys map[record.Key]bool, counts siftCounts) {
 	t.Helper()
 	keys = map[record.Key]bool{}
-	sieve := Sieve{Sketch: classOf, MayMatch: func(s *Sketch) bool { return s[0] == class }, Progress: func(postings, cached int) error {
+	sieve := Sieve{Summariser: classSummariser, MayMatch: func(s *Sketch) bool { return s[0] == class }, Progress: func(postings, cached int) error {
 		counts.postings, counts.cached = counts.postings+postings, counts.cached+cached
 		return nil
 	}}
 	sieve.Prefilter = func(document []byte) bool { return classOf(document)[0] == class }
+	sieve.MayMatchExcerpt = sieve.Prefilter
 	for p, err := range v.Sift(siftedField, []byte{value}, sieve) {
 		visible, failed := v.Document(p.Key)
 		if err := errors.Join(err, failed); err != nil || p.Document != nil && !bytes.Equal(p.Document, visible) {
@@ -231,7 +238,7 @@ func TestPreloadSketches(t *testing.T) {
 	}
 	for from := []byte{}; from != nil; {
 		var err error
-		from, err = PreloadSketches(open, siftedField, from, classOf)
+		from, err = PreloadSketches(open, siftedField, from, classSummariser)
 		must(t, err)
 	}
 	for _, want := range []struct {
@@ -241,5 +248,22 @@ func TestPreloadSketches(t *testing.T) {
 		if got := checkNewestSift(t, r.shard, want.value); (got.cached > 0) != want.cached {
 			t.Errorf("run %d: %+v, want cached to be %t", want.value, got, want.cached)
 		}
+	}
+}
+
+func TestSiftTestsExcerpts(t *testing.T) {
+	var rows sketchRows
+	whole := Summariser{Sketch: classOf, AppendExcerpt: func(b, document []byte) []byte { return append(b, document...) }}
+	for _, length := range []int{0, 1, 2, 255, 256} {
+		rows.add(whole, make([]byte, length), appendPostingOwner(nil, record.Key{Rest: fmt.Sprint(length)}))
+	}
+	var got []string
+	s := sifter{yield: func(p Posting, _ error) bool { got = append(got, p.Key.Rest); return true }, Sieve: Sieve{
+		MayMatch:        func(*Sketch) bool { return true },
+		MayMatchExcerpt: func(excerpt []byte) bool { return len(excerpt) == 2 },
+		Progress:        func(int, int) error { return nil },
+	}}
+	if must(t, s.testCached(rows)); fmt.Sprint(got) != "[0 2 256]" {
+		t.Errorf("the candidates have the lengths %v, want the match and those without an excerpt", got)
 	}
 }

@@ -132,7 +132,13 @@ func newSiftingSearch(ctx context.Context, q *index.Query) *search {
 		}
 		return s.ticket.spend(ctx, costSketch*time.Duration(cached))
 	}
-	s.sieve = &storage.Sieve{Sketch: q.Profile.Sketch, MayMatch: q.Sieve.MayMatch, Prefilter: q.Prefilter(), Progress: progress}
+	s.sieve = &storage.Sieve{
+		Summariser:      summariserOf(q.Profile),
+		MayMatch:        q.Sieve.MayMatch,
+		MayMatchExcerpt: q.Sieve.MayMatchExcerpt,
+		Prefilter:       q.Prefilter(),
+		Progress:        progress,
+	}
 	if len(q.Narrow) > 0 {
 		s.enough, s.next = candidateLimit, func() *search { return newNarrowSearch(ctx, q) }
 	}

@@ -63,9 +63,13 @@ func (r *Replica) preloadProfile(ctx context.Context, p *index.Profile) (err err
 	open := func() (*storage.View, error) { return r.State.View(r.Visible.Load()) }
 	worker := r.Host.Workers.Scheduler.Worker(background.Index)
 	for from := []byte{}; from != nil && err == nil; {
-		if from, err = storage.PreloadSketches(open, p.SketchField, from, p.Sketch); err == nil {
+		if from, err = storage.PreloadSketches(open, p.SketchField, from, summariserOf(p)); err == nil {
 			err = worker.Pace(ctx)
 		}
 	}
 	return err
+}
+
+func summariserOf(p *index.Profile) storage.Summariser {
+	return storage.Summariser{Sketch: p.Sketch, AppendExcerpt: p.AppendExcerpt}
 }

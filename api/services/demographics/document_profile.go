@@ -87,6 +87,7 @@ var profile = sync.OnceValue(func() *index.Profile {
 		Name:            "people",
 		DocumentVersion: sinceDialled,
 		Sketch:          sketchOf,
+		AppendExcerpt:   appendNames,
 		SketchField:     compositeBirth,
 		Composites: []index.Composite{
 			// A name without a wildcard, over a range of birth dates.

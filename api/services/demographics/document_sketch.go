@@ -191,3 +191,20 @@ func sketchOf(document []byte) index.Sketch {
 		sketchGivenSounds: given.sounds, sketchGivenLetters: given.letters(),
 	}
 }
+
+// appendNames implements index.Profile.AppendExcerpt. The excerpt is a document with only the names. A very restricted
+// patient has none, because a search ignores their given names.
+func appendNames(b, document []byte) []byte {
+	excerpt := index.Document(b)
+	for f, v := range index.Document(document).All() {
+		switch f {
+		case fieldFamily, fieldPastFamily, fieldGiven, fieldPastGiven:
+			excerpt = excerpt.With(f, v)
+		case fieldSecurity:
+			if documentSecurity(document) == people.VeryRestricted {
+				return b
+			}
+		}
+	}
+	return excerpt
+}

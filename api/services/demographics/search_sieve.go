@@ -162,7 +162,14 @@ func (t *sketchTest) sieve(birth dateRange) *index.Sieve {
 }
 
 // fuzzySieve returns the sieve of a fuzzy search. It accepts every document that check or scored accepts.
-func (m *matcher) fuzzySieve() *index.Sieve { return m.fuzzyTest().sieve(m.birth) }
+func (m *matcher) fuzzySieve() *index.Sieve {
+	sieve := m.fuzzyTest().sieve(m.birth)
+	sieve.MayMatchExcerpt = func(names []byte) bool {
+		_, fit := m.fuzzyNames(names, new(score))
+		return fit
+	}
+	return sieve
+}
 
 // fuzzyTest returns the test of fuzzySieve.
 func (m *matcher) fuzzyTest() *sketchTest {

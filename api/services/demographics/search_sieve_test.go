@@ -20,7 +20,7 @@ import (
 // checkSieve checks that the query's sieve passes the document if Check accepts it, and reports whether Check does.
 func checkSieve(t interface{ Fatalf(string, ...any) }, q *index.Query, d index.Document) bool {
 	_, accepted := q.Check(d)
-	if accepted && q.Sieve != nil && !q.Sieve.MayMatch(new(q.Profile.Sketch(d))) || accepted && q.Matches(d) && !q.Prefilter()(d) {
+	if accepted && q.Sieve != nil && !passesSieve(q, d) || accepted && q.Matches(d) && !q.Prefilter()(d) {
 		t.Fatalf("the query %q accepts %q, but its sieve does not", q.Args, d)
 	}
 	return accepted
@@ -130,6 +130,13 @@ func TestSievesLoseNoResult(t *testing.T) {
 	}
 }
 
+// passesSieve reports whether a document's cached sketch and excerpt make it a candidate.
+func passesSieve(q *index.Query, d index.Document) bool {
+	excerpt := q.Profile.AppendExcerpt(nil, d)
+	return q.Sieve.MayMatch(new(q.Profile.Sketch(d))) &&
+		(len(excerpt) == 0 || q.Sieve.MayMatchExcerpt == nil || q.Sieve.MayMatchExcerpt(excerpt))
+}
+
 // crowdAndQueries returns the documents of people who share a birth date, and the duplicate checks of some of them.
 func crowdAndQueries(t testing.TB) (documents []index.Document, queries []*index.Query) {
 	for _, d := range documentsOf(t, people.PerBirthDate) {
@@ -146,16 +153,19 @@ func crowdAndQueries(t testing.TB) (documents []index.Document, queries []*index
 
 func TestSievesRejectNearlyAllOthers(t *testing.T) {
 	documents, queries := crowdAndQueries(t)
-	wasted := 0
+	wasted, read := 0, 0
 	for _, q := range queries {
 		for _, d := range documents {
 			if q.Sieve.MayMatch(new(q.Profile.Sketch(d))) && !checkSieve(t, q, d) {
-				wasted++
+				if wasted++; passesSieve(q, d) {
+					read++
+				}
 			}
 		}
 	}
-	report := fmt.Sprintf("%d searches among %d people read %d documents in vain", len(queries), len(documents), wasted)
-	if t.Log(report); wasted > 5*len(queries) {
+	report := fmt.Sprintf("%d searches among %d people test %d excerpts and read %d documents in vain",
+		len(queries), len(documents), wasted, read)
+	if t.Log(report); wasted > 5*len(queries) || read > len(queries)/4 {
 		t.Error(report)
 	}
 }
