@@ -104,3 +104,20 @@ func removeIndex(t *testing.T, dir string) {
 		t.Fatal(err)
 	}
 }
+
+// Without a flush, a crash would lose the record that the rebuild is complete.
+func TestACompletedRebuildIsFlushed(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := StartNode(t, NodeConfig(dir))
+		defer CloseNode(t, n)
+		Update(t, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
+		r, indexer := n.Table().ShardOf("s").Local(), n.Host().Workers.Indexer
+		NoError(t, indexer.Discard(r))
+		Update(t, n, "s", record.RequestID{}, Put("s", "anne", "leeds"))
+		applied := r.State.AppliedIndex()
+		indexer.Resume(r)
+		Until(t, "the index is rebuilt", r.IsSearchable)
+		Until(t, "the store is flushed", func() bool { return r.State.DurableIndex() >= applied })
+	})
+}

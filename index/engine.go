@@ -109,6 +109,8 @@ type Engine struct {
 	analysis *bleve.AnalysisQueue
 	counts   counts
 	name     string
+	// wiped has the last ID that the current wipe has listed in each segment. Only the indexing loop uses it.
+	wiped map[uint64]string
 
 	mu sync.Mutex
 	// done is the last step that bleve has indexed, and tail is the last step queued.

@@ -25,6 +25,7 @@ func (e *Engine) run() {
 			return
 		}
 		if err != nil {
+			e.wiped = nil // the batch has not deleted what it listed
 			e.counts.failures.Add(1)
 			e.log.Error("search index batch failed; will retry", "error", err)
 			select {
@@ -197,7 +198,7 @@ func (e *Engine) gather() (b batch, err error) {
 		if err != nil || len(ids) == e.options.WipeDocuments {
 			return b, err
 		}
-		b.steps, s = append(b.steps, s), s.next.Load()
+		b.steps, s, e.wiped = append(b.steps, s), s.next.Load(), nil
 	}
 	for taken := 0; s != nil && s.wipe == nil && taken < most; s = s.next.Load() {
 		for i := range s.updates {
@@ -214,7 +215,8 @@ func (e *Engine) gather() (b batch, err error) {
 	return b, nil
 }
 
-// documentsOf returns the bleve IDs of up to limit live documents in the given slots.
+// documentsOf returns the bleve IDs of up to limit live documents in the given slots. It continues after the IDs in
+// e.wiped, because passing the deleted documents again in each batch would make a wipe quadratic.
 func (e *Engine) documentsOf(of slots, limit int) (ids []string, err error) {
 	reader, err := e.index.Reader()
 	if err != nil {
@@ -222,12 +224,19 @@ func (e *Engine) documentsOf(of slots, limit int) (ids []string, err error) {
 	}
 	defer reader.Close()
 	low, end := binary.BigEndian.AppendUint16(nil, of.low), binary.BigEndian.AppendUint16(nil, of.high+1)
+	if e.wiped == nil {
+		e.wiped = map[uint64]string{}
+	}
 	for _, segment := range reader.(*scorch.IndexSnapshot).Segments() {
+		from := low
+		if last, found := e.wiped[segment.Id()]; found {
+			from = []byte(last + "\x00")
+		}
 		dictionary, err := segment.Segment().Dictionary(idField)
 		if err != nil {
 			return nil, err
 		}
-		all := dictionary.AutomatonIterator(nil, low, end)
+		all := dictionary.AutomatonIterator(nil, from, end)
 		for entry, err := all.Next(); entry != nil || err != nil; entry, err = all.Next() {
 			if err != nil {
 				return nil, err
@@ -236,7 +245,7 @@ func (e *Engine) documentsOf(of slots, limit int) (ids []string, err error) {
 			if err != nil {
 				return nil, err
 			}
-			if live.Count() > 0 {
+			if e.wiped[segment.Id()] = entry.Term; live.Count() > 0 {
 				if ids = append(ids, entry.Term); len(ids) == limit {
 					return ids, nil
 				}

@@ -37,3 +37,29 @@ func TestRebuildOnSeveralCores(t *testing.T) {
 		t.Errorf("the parts are %q, want the two changes and then four others", parts)
 	}
 }
+
+// A wipe lists each document once, however many batches it takes. The next wipe starts from the beginning.
+func TestWipeContinuesWhereItStopped(t *testing.T) {
+	e := open(t, Options{WipeDocuments: 7, BatchInterval: time.Hour})
+	var updates []Update
+	for id := range 90 {
+		u := Update{Slot: uint16(1 + id%3), ID: fmt.Sprint(id), Profile: 1, Document: named("smith", "19700314")}
+		updates = append(updates, u)
+	}
+	if err := e.Append(updates, Position{Shard: 1, Index: 1}); err != nil {
+		t.Fatal(err)
+	}
+	flush(t, e)
+	lister := &Engine{index: e.index}
+	for _, want := range []int{20, 10, 0} {
+		if ids, err := lister.documentsOf(slots{2, 2}, 20); len(ids) != want || err != nil {
+			t.Fatalf("%d IDs, %v; want %d", len(ids), err, want)
+		}
+	}
+	feed(t, e, entry{Shard: 2, Index: 2, Wipe: true}, entry{Shard: 1, Index: 2, Wipe: true})
+	flush(t, e)
+	wantFound(t, found(t, e, []uint16{1, 2}, is(family, "smith")))
+	if left := found(t, e, []uint16{3}, is(family, "smith")); len(left) != 30 {
+		t.Errorf("%d documents are left in another slot, want 30", len(left))
+	}
+}

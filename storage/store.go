@@ -314,6 +314,14 @@ func (s *Store) Flush() error {
 	return nil
 }
 
+// StartFlush is like Flush, but does not wait.
+func (s *Store) StartFlush() error {
+	if _, err := s.state.AsyncFlush(); err != nil {
+		return fmt.Errorf("storage: flush: %w", err)
+	}
+	return nil
+}
+
 // RollLogs flushes both databases, so that later writes go to new files.
 func (s *Store) RollLogs() error {
 	if err := errors.Join(s.state.Flush(), s.logs.Flush()); err != nil {

@@ -21,7 +21,11 @@ func (d *Dir) postingsLoop(ctx context.Context, version func() int) {
 		err := d.host.Store.EnableDirectory()
 		if err == nil {
 			worker := d.host.Workers.Scheduler.Worker(background.Index)
-			err = d.host.Store.RepairDirectory(func() error { return worker.Pace(ctx) })
+			long := false
+			err = d.host.Store.RepairDirectory(func() error { long = true; return worker.Pace(ctx) })
+			if err == nil && long { // a crash would otherwise repeat the repair
+				err = d.host.Store.StartFlush()
+			}
 		}
 		if err != nil && ctx.Err() == nil {
 			d.host.Log.Error("cannot update the directory of postings; searches visit every shard meanwhile", "error", err)

@@ -228,6 +228,10 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 					x.host.Workers.Scheduler.WaitBytes(ctx, background.Index, walked*rebuildBytes, followEvery))
 			}
 		}
+		if rebuilding && whole {
+			// Only a memtable records that the rebuild is complete, so a crash would repeat it, even days later.
+			err = errors.Join(err, x.host.Store.StartFlush())
+		}
 	}
 	return whole, err
 }

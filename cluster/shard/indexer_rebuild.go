@@ -157,7 +157,11 @@ func (x *Indexer) Erase(ctx context.Context, state *storage.Shard) error {
 // index that appears complete.
 func (x *Indexer) discard(state *storage.Shard) error {
 	b := state.Bounds()
-	if err := errors.Join(state.SetQueueBaseName("", b.Generation), state.Flush()); err != nil {
+	err := state.SetQueueBaseName("", b.Generation)
+	if err == nil && state.AppliedIndex() > 0 {
+		err = x.host.Store.Flush() // state.Flush does nothing if the applied entries are already durable
+	}
+	if err != nil {
 		return err
 	}
 	return FromIndex(x.host.Index.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: uint16(state.ID())}))
