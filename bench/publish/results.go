@@ -27,7 +27,7 @@ func newResults(folder fs.FS) *results { return &results{folder: folder, charts:
 // tables returns the named tables, or all if there are no names, by the names of their regions.
 func (r *results) tables(names ...string) map[string]string {
 	builders := map[string]func() string{
-		"growth": r.growth, "footprint": r.footprint, "services": r.services, "spine": r.spine,
+		"population": r.populationSteps, "requests": r.populationRequests, "services": r.services, "spine": r.spine,
 		"wan": r.wan, "recovery": r.recovery, "background": r.background, "overload": r.overload,
 		"peers": r.peers, "searches": r.searches, "groups": r.groups,
 		"operations": func() string { return r.metrics("operations.txt") },

@@ -1,0 +1,69 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"strings"
+	"time"
+
+	"vertebra/bench/outcome"
+)
+
+// populationTurns is the number of measured turns of each workload in bench/population.
+const populationTurns = 3
+
+// populationSteps lists the figures that the stages of bench/population have recorded.
+func (r *results) populationSteps() string {
+	t := newTable("measurement", "value")
+	for _, stage := range []string{"import", "soak", "backup", "copy", "restart", "load"} {
+		if stage != "import" && !r.has("population-"+stage+".tsv") {
+			continue
+		}
+		for line := range strings.Lines(r.text("population-" + stage + ".tsv")) {
+			name, text, _ := strings.Cut(strings.TrimSpace(line), "\t")
+			value, err := strconv.ParseFloat(text, 64)
+			r.err = errors.Join(r.err, err)
+			t.row(name, value)
+		}
+	}
+	return t.String()
+}
+
+// populationRequests compares the requests to the small node with those to the large one and the newly loaded one.
+func (r *results) populationRequests() string {
+	t := newTable("request", "node", "requests/s", "p50 ms", "p99 ms", "CPU µs", "CPU / small", "failed")
+	cpu := func(p outcome.Phase) float64 { return outcome.CPUPerOperation(p) }
+	for _, workload := range []string{"reads", "trace-exact", "trace-year", "trace-typo"} {
+		nodes := []string{"small", "large"}
+		if r.has("run-loaded-" + workload + "-1.json") {
+			nodes = append(nodes, "loaded")
+		}
+		baseline := max(median(r.turnsOf("small", workload), cpu), 1e-9)
+		for _, node := range nodes {
+			turns := r.turnsOf(node, workload)
+			all := total(turns, func(outcome.Operation) bool { return true })
+			p50 := median(turns, func(p outcome.Phase) time.Duration { return p.Latency().At(50) })
+			t.row(requestName(workload), node, median(turns, throughput), p50, p99Of(all.Latency()),
+				median(turns, cpu), median(turns, cpu)/baseline, all.Wrong())
+		}
+	}
+	if r.has("run-soak.json") {
+		t.WriteString("\n" + r.workloads("soak"))
+	}
+	return t.String()
+}
+
+// has reports whether there is a result file. The stages of bench/population take long, and may be run selectively.
+func (r *results) has(name string) bool {
+	_, err := fs.Stat(r.folder, name)
+	return err == nil
+}
+
+func (r *results) turnsOf(node, workload string) (turns []outcome.Phase) {
+	for turn := 1; turn <= populationTurns; turn++ {
+		turns = append(turns, decode[outcome.Run](r, fmt.Sprintf("run-%s-%s-%d", node, workload, turn)).Phases...)
+	}
+	return turns
+}
