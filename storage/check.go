@@ -251,7 +251,7 @@ func (c *checker) version(k record.Key, index uint64, value []byte) error {
 	c.report.Versions++
 	h, _, body, err := cutVersionValue(value)
 	if err == nil && h.flags&flagCompressed != 0 {
-		_, err = record.Decompress(nil, body)
+		_, err = decompress(nil, body)
 	}
 	if err != nil || h.deleted() != (h.version == 0) {
 		c.addFinding(ProblemValue, k, index)

@@ -107,7 +107,7 @@ func (m *model) mutate(mu record.Mutation, r *record.Result, written map[record.
 	m.time = max(m.time, mu.Time)
 	for _, w := range mu.Writes {
 		if w.Compressed {
-			w.Body, _ = record.Decompress(nil, w.Body)
+			w.Body, _ = decompress(nil, w.Body)
 		}
 		written[w.Key] = true
 		before := m.newest(w.Key).write
@@ -264,7 +264,7 @@ func (w world) write(k record.Key, version uint64) record.Write {
 	out.Body = []byte(fmt.Sprint("body ", w.model.applied, version))
 	if rapid.Bool().Draw(w.T, "compressed") {
 		out.Body = bytes.Repeat(out.Body, 8)
-		out.Compress()
+		Compress(&out)
 	}
 	out.Attributes = []byte{byte(version)}
 	if rapid.IntRange(0, 2).Draw(w.T, "same") == 0 {

@@ -16,7 +16,7 @@ const (
 	flagNoDocument               // an earlier version had a document, but this one does not
 	flagPostingsOnly             // the document has only postings and is not in the search index
 	flagSameDocument             // the document is inherited from the previous version
-	flagCompressed               // the body is compressed; see record.Decompress
+	flagCompressed               // the body is compressed; see decompress
 )
 
 // versionHeader precedes a record's attributes and body in a stored value.

@@ -171,8 +171,8 @@ func newRecord(key record.Key, index uint64, h versionHeader, attributes, body [
 		b = make([]byte, n+len(body))
 		copy(b, attributes)
 		copy(b[n:], body)
-	} else if b, err = record.Decompress(attributes, body); err != nil {
-		return record.Record{}, fmt.Errorf("%w: compressed body", ErrCorrupt)
+	} else if b, err = decompress(attributes, body); err != nil {
+		return record.Record{}, fmt.Errorf("%w: compressed body", err)
 	}
 	return record.Record{
 		Key: key, Version: h.version, Index: index, Time: h.time,

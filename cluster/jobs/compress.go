@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"vertebra/cluster/shard"
+	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -26,7 +27,7 @@ func compressRecords(subject record.Subject) shard.TxnFunc {
 		if !local {
 			return m, errLeaderChanged
 		}
-		for _, table := range record.CompressedTables() {
+		for _, table := range storage.CompressedTables() {
 			key := record.Key{Subject: subject, Table: table}
 			rec, found, err := state.GetUncompressed(key)
 			if err != nil {
@@ -40,7 +41,7 @@ func compressRecords(subject record.Subject) shard.TxnFunc {
 				Attributes:   rec.Attributes,
 				Body:         rec.Body,
 			}
-			if found && w.Compress() {
+			if found && storage.Compress(&w) {
 				m.Reads = append(m.Reads, record.Read{Key: key, Version: rec.Version})
 				m.Writes = append(m.Writes, w)
 			}

@@ -255,7 +255,7 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 	}
 	d.spread = view.spreads(d.Subject, &mutation)
 	if version >= VersionScale {
-		mutation.Compress()
+		storage.CompressWrites(&mutation)
 	}
 	if version < VersionCovers {
 		// Older nodes cannot decode covering postings. Modify a copy, since the function may have retained its writes.

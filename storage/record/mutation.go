@@ -63,7 +63,7 @@ type Write struct {
 	Version uint64
 	// KeepHistory exempts the replaced version from garbage collection.
 	KeepHistory bool
-	// Compressed means that [Write.Compress] has replaced Body. Services never set it, and read the original.
+	// Compressed means that storage.Compress has replaced Body. Services never set it, and read the original.
 	Compressed bool
 	Attributes []byte
 	Body       []byte

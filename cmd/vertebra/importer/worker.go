@@ -146,7 +146,7 @@ func (w *worker) encode(versions []offline.Version) error {
 			w.counts.Postponed++
 		}
 		stored := v.Write
-		stored.Compress()
+		storage.Compress(&stored)
 		if err := w.encoder.Encode(&stored, v.Index, v.Time); err != nil {
 			return err
 		}

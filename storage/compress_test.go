@@ -1,4 +1,4 @@
-package record
+package storage
 
 import (
 	"bytes"
@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"reflect"
 	"testing"
+
+	"vertebra/storage/record"
 )
 
 const storedPatient = `{"resourceType":"Patient","id":"9990000018","identifier":[{"system":` +
@@ -19,38 +21,38 @@ func TestStoredBodiesStayReadable(t *testing.T) {
 	}
 	stored, _ := hex.DecodeString(
 		"01aa0115001824393939303030303031383a4e013e19044a830052a6051d513290035a94062437302d30312d3032227d")
-	if got, err := Decompress(nil, stored); err != nil || string(got) != storedPatient {
+	if got, err := decompress(nil, stored); err != nil || string(got) != storedPatient {
 		t.Errorf("got %q, %v", got, err)
 	}
 }
 
 func TestCompressChoosesWrites(t *testing.T) {
 	for name, test := range map[string]struct {
-		table Table
+		table record.Table
 		body  []byte
 		want  bool
 	}{
-		"a patient":     {Demographics, []byte(storedPatient), true},
-		"a register":    {Register, []byte(storedPatient), true},
-		"another table": {Settings, []byte(storedPatient), false},
-		"empty":         {Demographics, nil, false},
-		"no gain":       {Demographics, []byte("{}"), false},
-		"at the limit":  {Demographics, make([]byte, maxCompressedBody), true},
-		"over it":       {Demographics, make([]byte, maxCompressedBody+1), false},
+		"a patient":     {record.Demographics, []byte(storedPatient), true},
+		"a register":    {record.Register, []byte(storedPatient), true},
+		"another table": {record.Settings, []byte(storedPatient), false},
+		"empty":         {record.Demographics, nil, false},
+		"no gain":       {record.Demographics, []byte("{}"), false},
+		"at the limit":  {record.Demographics, make([]byte, maxCompressedBody), true},
+		"over it":       {record.Demographics, make([]byte, maxCompressedBody+1), false},
 	} {
-		writes := []Write{{Key: Key{Subject: "a", Table: test.table}, Version: 1, Body: test.body}}
-		c := Command{Kind: KindMutation, Mutation: Mutation{Writes: writes}}
-		c.Mutation.Compress()
-		c.Mutation.Compress()
+		writes := []record.Write{{Key: record.Key{Subject: "a", Table: test.table}, Version: 1, Body: test.body}}
+		c := record.Command{Kind: record.KindMutation, Mutation: record.Mutation{Writes: writes}}
+		CompressWrites(&c.Mutation)
+		CompressWrites(&c.Mutation)
 		w := c.Mutation.Writes[0]
 		if w.Compressed != test.want || writes[0].Compressed {
 			t.Errorf("%s: compressed is %t, and %t in the caller's slice", name, w.Compressed, writes[0].Compressed)
 		}
-		if original, err := Decompress(nil, w.Body); test.want && !bytes.Equal(original, test.body) {
+		if original, err := decompress(nil, w.Body); test.want && !bytes.Equal(original, test.body) {
 			t.Errorf("%s: the body has changed: %v", name, err)
 		}
 		encoded, _ := c.AppendBinary(nil)
-		if decoded, err := DecodeCommand(encoded); err != nil || !reflect.DeepEqual(decoded, c) {
+		if decoded, err := record.DecodeCommand(encoded); err != nil || !reflect.DeepEqual(decoded, c) {
 			t.Errorf("%s: the command has changed in the log: %v", name, err)
 		}
 	}
@@ -61,14 +63,14 @@ func FuzzCompress(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if got, _ := Decompress(nil, body); len(got) > maxCompressedBody {
+		if got, _ := decompress(nil, body); len(got) > maxCompressedBody {
 			t.Fatalf("%d bytes became %d", len(body), len(got))
 		}
-		w := Write{Key: Key{Table: Demographics}, Version: 1, Body: body}
-		if !w.Compress() {
+		w := record.Write{Key: record.Key{Table: record.Demographics}, Version: 1, Body: body}
+		if !Compress(&w) {
 			return
 		}
-		if got, err := Decompress([]byte("prefix"), w.Body); err != nil || string(got) != "prefix"+string(body) {
+		if got, err := decompress([]byte("prefix"), w.Body); err != nil || string(got) != "prefix"+string(body) {
 			t.Fatalf("got %q, %v", got, err)
 		}
 	})

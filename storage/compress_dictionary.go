@@ -1,4 +1,4 @@
-package record
+package storage
 
 // patientDictionary holds the text that most Patients share: FHIR's element names, and the URLs and codes of UK Core. It
 // has no names, places or dates, so that it suits any population. The most frequent text comes last, where references

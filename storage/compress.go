@@ -1,4 +1,4 @@
-package record
+package storage
 
 import (
 	"slices"
@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/klauspost/compress/s2"
+
+	"vertebra/storage/record"
 )
 
 // A compressed body is the number of its dictionary, followed by an S2 block. Only the node that proposes a write
@@ -21,11 +23,11 @@ var patientCodec = sync.OnceValue(func() *s2.Dict {
 })
 
 // CompressedTables returns the tables whose bodies the dictionary suits.
-func CompressedTables() []Table { return []Table{Demographics, Register} }
+func CompressedTables() []record.Table { return []record.Table{record.Demographics, record.Register} }
 
 // Compress replaces w.Body with a compressed copy and reports true, if the write is to one of [CompressedTables] and the
 // copy is smaller.
-func (w *Write) Compress() bool {
+func Compress(w *record.Write) bool {
 	if w.Compressed || w.Version == 0 || len(w.Body) > maxCompressedBody ||
 		!slices.Contains(CompressedTables(), w.Key.Table) {
 		return false
@@ -39,11 +41,11 @@ func (w *Write) Compress() bool {
 	return true
 }
 
-// Compress compresses the mutation's writes. It does not modify the slice that m.Writes referred to.
-func (m *Mutation) Compress() {
+// CompressWrites compresses a mutation's writes. It does not modify the slice that m.Writes referred to.
+func CompressWrites(m *record.Mutation) {
 	copied := false
 	for i, w := range m.Writes {
-		if !w.Compress() {
+		if !Compress(&w) {
 			continue
 		}
 		if !copied {
@@ -53,9 +55,9 @@ func (m *Mutation) Compress() {
 	}
 }
 
-// Decompress returns a new slice that holds prefix and then the original of a compressed body. It returns [ErrCorrupt]
+// decompress returns a new slice that holds prefix and then the original of a compressed body. It returns [ErrCorrupt]
 // if the body is malformed.
-func Decompress(prefix, body []byte) ([]byte, error) {
+func decompress(prefix, body []byte) ([]byte, error) {
 	if len(body) == 0 || body[0] != patientDictionaryNumber {
 		return nil, ErrCorrupt
 	}
