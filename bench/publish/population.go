@@ -14,6 +14,18 @@ import (
 // populationTurns is the number of measured turns of each workload in bench/population.
 const populationTurns = 3
 
+// population returns the tables of the stages of bench/population that have run.
+func (r *results) population() string {
+	tables := r.populationSteps()
+	if r.has("run-large-reads-1.json") {
+		tables += "\n" + r.populationRequests()
+	}
+	if r.has("run-soak.json") {
+		tables += "\n" + r.workloads("soak")
+	}
+	return tables
+}
+
 // populationSteps lists the figures that the stages of bench/population have recorded.
 func (r *results) populationSteps() string {
 	t := newTable("measurement", "value")
@@ -48,9 +60,6 @@ func (r *results) populationRequests() string {
 			t.row(requestName(workload), node, median(turns, throughput), p50, p99Of(all.Latency()),
 				median(turns, cpu), median(turns, cpu)/baseline, all.Wrong())
 		}
-	}
-	if r.has("run-soak.json") {
-		t.WriteString("\n" + r.workloads("soak"))
 	}
 	return t.String()
 }

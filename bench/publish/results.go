@@ -27,7 +27,7 @@ func newResults(folder fs.FS) *results { return &results{folder: folder, charts:
 // tables returns the named tables, or all if there are no names, by the names of their regions.
 func (r *results) tables(names ...string) map[string]string {
 	builders := map[string]func() string{
-		"population": r.populationSteps, "requests": r.populationRequests, "services": r.services, "spine": r.spine,
+		"growth": r.growth, "footprint": r.footprint, "services": r.services, "spine": r.spine,
 		"wan": r.wan, "recovery": r.recovery, "background": r.background, "overload": r.overload,
 		"peers": r.peers, "searches": r.searches, "groups": r.groups,
 		"operations": func() string { return r.metrics("operations.txt") },
@@ -35,6 +35,7 @@ func (r *results) tables(names ...string) map[string]string {
 		"million":    func() string { return r.workloads("demographics") },
 		"capacity":   func() string { return r.text("capacity.md") },
 		"density":    func() string { return r.text("density.md") },
+		"population": r.population,
 		"matching":   r.matching,
 	}
 	if len(names) == 0 {

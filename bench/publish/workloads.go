@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/bench/harness"
 	"vertebra/bench/outcome"
 	"vertebra/bench/page"
 )
@@ -40,6 +41,32 @@ func total(phases []outcome.Phase, keep func(outcome.Operation) bool) (sum outco
 }
 
 func throughput(p outcome.Phase) float64 { return float64(p.Successes()) / max(p.Seconds, 1e-9) }
+
+func (r *results) growth() string {
+	t := newTable("people", "request", "requests/s", "p50 ms", "p99 ms", "CPU µs", "failed")
+	for _, g := range decode[[]harness.GrowthResult](r, "growth") {
+		latency := g.Phase.Latency()
+		t.row(float64(g.People), requestName(g.Mix), throughput(g.Phase), latency.At(50), p99Of(latency),
+			outcome.CPUPerOperation(g.Phase), g.Phase.Wrong())
+	}
+	return t.String()
+}
+
+func (r *results) footprint() string {
+	t := newTable("people", "people loaded/s", "resident memory, MiB", "disk with the raft log, MiB")
+	all := decode[[]harness.GrowthResult](r, "growth")
+	for i, g := range all {
+		if i+1 < len(all) && all[i+1].People == g.People {
+			continue // the cache is fullest after the last workload
+		}
+		var memory int64
+		for _, s := range g.Phase.Servers {
+			memory += s.Memory
+		}
+		t.row(float64(g.People), g.LoadRate, float64(memory)/(1<<20), float64(g.DiskBytes)/(1<<20))
+	}
+	return t.String()
+}
 
 func (r *results) services() string {
 	return r.workloads("compare-and-set", "records", "prescriptions", "events", "care")
