@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -30,6 +31,8 @@ type answer struct {
 type proposalQueue struct {
 	limits Limits
 	clock  Clock
+	// near is set while pings show that a majority is nearby, however long the entries take.
+	near atomic.Bool
 
 	mu             sync.Mutex
 	ready          sync.Cond // signalled when a lane may take a batch
@@ -129,8 +132,13 @@ const (
 )
 
 // distance estimates network latency by subtracting two syncs, the leader's and a follower's, from an entry's time. It
-// assumes similar disks. Pipelining hides network latency, but only adds syncs to a slow disk.
-func (q *proposalQueue) distance() minLatency { return q.flight - 2*q.syncing }
+// assumes similar disks. Pipelining hides network latency, but only adds work to a slow disk or to busy cores.
+func (q *proposalQueue) distance() minLatency {
+	if q.near.Load() {
+		return 0
+	}
+	return q.flight - 2*q.syncing
+}
 
 // synced notes how long an append to this node's log took.
 func (q *proposalQueue) synced(took time.Duration) {

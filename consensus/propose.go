@@ -157,6 +157,7 @@ func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 	began := p.config.Clock.Now()
 	entry, err := p.replicate(data)
 	took := p.config.Clock.Now().Sub(began)
+	p.queue.near.Store(p.config.hasNearMajority(p.servers.load().voterIDs))
 	p.queue.complete(len(pack), took)
 	if tell := p.config.Observers.Batch; tell != nil {
 		tell(took, len(pack), len(data))

@@ -83,7 +83,7 @@ func (r *Replica) Join(servers []raft.Server) error {
 	if group != nil {
 		r.link.Store(group)
 		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), link{group, &r.AsLeader.fills}, h.Peers
-		config.KeepFrom = r.keepLogFrom
+		config.KeepFrom, config.ShortestRTT = r.keepLogFrom, group.ShortestRTT
 	}
 	if r.lease.touched != nil {
 		config.LogHooks = r.lease.touched.Hooks()

@@ -72,7 +72,7 @@ func (n *Node) Metrics() Metrics {
 		now, s := PeerMetrics{ID: p.id, Failures: p.failures}, p.session
 		p.mu.Unlock()
 		if s != nil {
-			now.Connected, now.RTT = true, time.Duration(s.rtt.Load())
+			now.Connected, now.RTT = true, time.Duration(s.rtt.smoothed.Load())
 			now.QueueFrames, now.QueueBytes = s.queue.size()
 			s.calls.mu.Lock()
 			now.Waiting = len(s.calls.waiting)

@@ -209,20 +209,15 @@ func (n *Node) peer(id raft.ServerID) (*peer, error) {
 	return p, nil
 }
 
-// RTT returns the smoothed round-trip time to a peer, or false if no ping has completed on the current connection.
-func (n *Node) RTT(id raft.ServerID) (time.Duration, bool) {
+// currentSession returns the session with a peer, or nil if there is none.
+func (n *Node) currentSession(id raft.ServerID) *session {
 	n.peersMu.RLock()
 	p := n.peers[id]
 	n.peersMu.RUnlock()
 	if p == nil {
-		return 0, false
+		return nil
 	}
-	s := p.current()
-	if s == nil {
-		return 0, false
-	}
-	rtt := time.Duration(s.rtt.Load())
-	return rtt, rtt > 0
+	return p.current()
 }
 
 func (n *Node) group(id uint32) *Group {

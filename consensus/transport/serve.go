@@ -39,11 +39,7 @@ func (s *session) receive(f frame) error {
 		if len(f.body) != 8 {
 			return fmt.Errorf("%w: pong", ErrCorrupt)
 		}
-		took := s.node.uptime(time.Now()) - int64(binary.LittleEndian.Uint64(f.body))
-		if before := s.rtt.Load(); before > 0 {
-			took = before + (took-before)/4
-		}
-		s.rtt.Store(max(took, 1))
+		s.rtt.add(s.node.uptime(time.Now()) - int64(binary.LittleEndian.Uint64(f.body)))
 		return nil
 	case kindRejection:
 		s.countRefusal(f)

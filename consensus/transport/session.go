@@ -33,7 +33,7 @@ type session struct {
 
 	ending       sync.Once
 	lastReceived atomic.Int64 // node uptime when the last frame arrived
-	rtt          atomic.Int64 // smoothed, in nanoseconds; 0: unknown
+	rtt          roundTrips
 	// silent is set if the session was closed because the peer stopped responding.
 	silent atomic.Bool
 	// untraced is set if the peer's release does not support kindTracedCall.
