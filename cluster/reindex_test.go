@@ -28,13 +28,15 @@ func townToo(c *cluster.Config) {
 }
 
 // inLeeds counts the patients that a search for Leeds finds with townProfile.
-func inLeeds(t testing.TB, n *cluster.Node) int {
+func inLeeds(t testing.TB, n *cluster.Node) int { return countInLeeds(t, n, townProfile()) }
+
+func countInLeeds(t testing.TB, n *cluster.Node, profile *index.Profile) int {
 	t.Helper()
 	q, err := ParseQuery(fmt.Appendf(nil, "%d %d leeds", 1000, FieldTown))
 	if err != nil {
 		t.Fatal(err)
 	}
-	q.Profile = townProfile()
+	q.Profile = profile
 	found, err := n.Search(t.Context(), q, cluster.Freshness{})
 	if err != nil {
 		t.Fatal(err)

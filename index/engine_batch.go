@@ -203,7 +203,9 @@ func (e *Engine) gather() (b batch, err error) {
 	for taken := 0; s != nil && s.wipe == nil && taken < most; s = s.next.Load() {
 		for i := range s.updates {
 			u := &s.updates[i]
-			b.documents[bleveID(u.Slot, u.Profile, u.ID)] = u
+			if !u.SameTerms {
+				b.documents[bleveID(u.Slot, u.Profile, u.ID)] = u
+			}
 			if u.Rebuilds {
 				taken++
 			} else {

@@ -19,6 +19,9 @@ type Update struct {
 	// SkipsStates indicates that intermediate states of the document were omitted. While such an update is queued, the
 	// document is a candidate for every search.
 	SkipsStates bool
+	// SameTerms indicates that the document's previous state had the same terms (see [Profile.SameTerms]). Searches see
+	// the update while it is queued, but bleve does not need it.
+	SameTerms bool
 	// Rebuilds marks a document of a rebuild, which the caller restarts with a Wipe after a crash. Such documents are
 	// indexed on several cores, and may become durable before their position does.
 	Rebuilds bool

@@ -1,7 +1,9 @@
 package index
 
 import (
+	"bytes"
 	"cmp"
+	"math"
 	"slices"
 	"unicode/utf8"
 )
@@ -44,6 +46,23 @@ func (p *Profile) termsOfValue(f Field, value string, add func(string)) {
 			t.of(p.Number, value, add)
 		}
 	}
+}
+
+// SameTerms reports whether two documents differ only in fields that have no terms.
+func (p *Profile) SameTerms(a, b Document) bool {
+	var hasTerms [math.MaxUint8 + 1]bool
+	for _, t := range p.Terms {
+		hasTerms[t.Field] = true
+	}
+	kept := [2]Document{make(Document, 0, 256), make(Document, 0, 256)}
+	for i, d := range [2]Document{a, b} {
+		for f, value := range d.All() {
+			if hasTerms[f] {
+				kept[i] = kept[i].With(f, value)
+			}
+		}
+	}
+	return bytes.Equal(kept[0], kept[1])
 }
 
 // of calls add with each term for value.

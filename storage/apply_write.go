@@ -44,7 +44,7 @@ func (a *applier) writeRecord(w *record.Write) error {
 		err = a.putQueued(queuedDeletion, w.Key, nil)
 	case same, w.Key.Table.SkipsSearchIndex():
 	case w.Version != 0 && len(w.Document) > 0:
-		err = a.putQueued(queuedDocument, w.Key, w.Document)
+		err = a.queueDocument(w, h)
 	case isSearched(h):
 		err = a.putQueued(queuedDeletion, w.Key, nil)
 	}

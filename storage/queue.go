@@ -16,6 +16,8 @@ const (
 	queuedDocument = 1
 	queuedDeletion = 2
 	queuedWipe     = 3
+	// queuedSameTerms is a queuedDocument with IndexUpdate.SameTerms.
+	queuedSameTerms = 4
 )
 
 // IndexUpdate is a pending update to the search index.
@@ -26,10 +28,28 @@ type IndexUpdate struct {
 	// Document is a copy of Key's new search document. It is nil if the document was removed, and for tables that feed
 	// the recall index.
 	Document []byte
+	// SameTerms reports that Document has the terms of the one that it replaces. See [Shard.CompareTerms].
+	SameTerms bool
 	// First reports that the record is new. It is set only for tables that feed the recall index.
 	First bool
 	// Wipe removes the whole shard from the index. If it is set, Key is zero.
 	Wipe bool
+}
+
+// SameTermsFunc reports whether the search index would store the same terms for two documents of a table.
+type SameTermsFunc func(table record.Table, before, after []byte) bool
+
+// CompareTerms makes later writes set IndexUpdate.SameTerms by the given function. Release 0.3 cannot read an update
+// for which it returns true.
+func (s *Shard) CompareTerms(same SameTermsFunc) { s.sameTerms.Store(&same) }
+
+// queueDocument queues the document of a write that replaces h.
+func (a *applier) queueDocument(w *record.Write, h *head) error {
+	same := a.shard.sameTerms.Load()
+	if same != nil && w.Reindexes == 0 && isSearched(h) && (*same)(w.Key.Table, h.document, w.Document) {
+		return a.putQueued(queuedSameTerms, w.Key, w.Document)
+	}
+	return a.putQueued(queuedDocument, w.Key, w.Document)
 }
 
 func (a *applier) putQueued(kind byte, k record.Key, document []byte) error {
@@ -47,10 +67,10 @@ func cutQueued(key, value []byte) (q IndexUpdate, err error) {
 	kind := r.Byte()
 	q = IndexUpdate{Index: index, Ordinal: int(ordinal), Key: r.key(), Wipe: kind == queuedWipe}
 	q.First = kind == queuedDeletion && len(r.Rest) > 0
-	if kind == queuedDocument {
+	if q.SameTerms = kind == queuedSameTerms; q.SameTerms || kind == queuedDocument {
 		q.Document = cloned(r.Rest)
 	}
-	if kind < queuedDocument || kind > queuedWipe {
+	if kind < queuedDocument || kind > queuedSameTerms {
 		r.Fail()
 	}
 	return q, r.err()

@@ -35,6 +35,8 @@ type Shard struct {
 	recent                        recentKeys   // used only by Apply
 	writes                        stripeWrites // used by the store's readCache
 	gaps                          postingGaps
+
+	sameTerms atomic.Pointer[SameTermsFunc] // see CompareTerms
 }
 
 // shardOfState returns the shard ID in a per-shard key.

@@ -65,6 +65,10 @@ func appendDocumentValue(b []byte, d documentValue) []byte {
 // cutDocumentValue decodes a document and its postings. cutDocument skips the postings.
 func cutDocumentValue(b []byte) (documentValue, error) {
 	d, r := cutDocument(b)
+	if len(r.Rest) > 0 {
+		const postingBytes = 12 // a little below the average
+		d.postings = make([]record.Posting, 0, min(len(r.Rest)/postingBytes+1, 16))
+	}
 	for !r.Bad && len(r.Rest) > 0 {
 		p, ok := record.PostingOf(r.Uvarint(), r.Bytes())
 		if !ok {

@@ -79,7 +79,8 @@ const (
 	VersionChoice
 	// VersionPostingDirectory makes each node keep a directory of its postings, which older releases would not update.
 	VersionPostingDirectory
-	// VersionScale added compressed records, hints for remote views, more audit homes, and shard IDs above 1,023.
+	// VersionScale added compressed records, hints for remote views, more audit homes, shard IDs above 1,023, and
+	// storage.IndexUpdate.SameTerms.
 	VersionScale
 
 	VersionNewest = VersionScale

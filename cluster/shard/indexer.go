@@ -118,6 +118,20 @@ func (x *Indexer) Profile(table record.Table) *index.Profile {
 	return x.host.Profiles[table]
 }
 
+// compareTerms lets a replica's later changes skip bleve if they leave the terms alone. That must wait until the shard
+// is reindexed, because reindexing omits recently changed records, which would then keep an older release's terms.
+func (x *Indexer) compareTerms(ctx context.Context, r *Replica) {
+	ctx, cancel := context.WithCancel(ctx)
+	cancel() // a replica that cannot be read must not hold up the others
+	if r.Group() == nil || x.host.Places.Version() < VersionScale || !r.Jobs.HasAllTerms(ctx) {
+		return
+	}
+	r.State.CompareTerms(func(table record.Table, before, after []byte) bool {
+		profile := x.host.Profiles[table]
+		return profile != nil && profile.SameTerms(before, after)
+	})
+}
+
 // open registers a data shard's replica. It must be called before any entry is applied.
 func (x *Indexer) open(r *Replica) error {
 	x.mu.Lock()
@@ -213,6 +227,7 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 				return false, err
 			}
 			r, began := replicas[id], time.Now()
+			x.compareTerms(ctx, r)
 			left, failed := x.follow(r)
 			walked := 0
 			if failed == nil && !r.indexing.searchable.Load() {
@@ -346,6 +361,7 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 			continue
 		}
 		u := index.Update{Slot: uint16(queued.Key.Slot()), ID: DocumentID(queued.Key), Profile: profile.Number, Document: queued.Document}
+		u.SameTerms = queued.SameTerms
 		if made != nil && view == nil {
 			if view, err = r.State.View(r.Visible.Load()); errors.Is(err, storage.ErrCollected) {
 				return false, nil // the visible index is about to advance and wake the loop

@@ -1,0 +1,34 @@
+package cluster_test
+
+import (
+	"testing"
+
+	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/shard"
+	"vertebra/storage/record"
+)
+
+// Only the town has terms. A cluster that may roll back must not queue the shortcut.
+func TestUnchangedTermsSkipBleve(t *testing.T) {
+	for version, forNewName := range map[int]uint64{shard.VersionScale - 1: 1, shard.VersionScale: 0} {
+		Simulate(t, func(t *testing.T) {
+			config := NodeConfig(t.TempDir())
+			config.MaxVersion = version
+			n := StartNode(t, config)
+			defer CloseNode(t, n)
+			for _, step := range []struct {
+				name, town string
+				indexed    uint64
+				inLeeds    int
+			}{{"ann", "york", 1, 0}, {"ann", "leeds", 1, 1}, {"anne", "leeds", forNewName, 1}, {"anna", "york", 1, 0}} {
+				before := n.Host().Index.Metrics().Indexed
+				Update(t, n, "s", record.RequestID{}, Put("s", step.name, step.town))
+				NoError(t, n.Host().Workers.Indexer.Sync(t.Context()))
+				indexed := n.Host().Index.Metrics().Indexed - before
+				if found := countInLeeds(t, n, SearchProfile()); indexed != step.indexed || found != step.inLeeds {
+					t.Errorf("version %d: indexed %d and found %d, want %+v", version, indexed, found, step)
+				}
+			}
+		})
+	}
+}
