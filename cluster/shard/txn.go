@@ -11,6 +11,7 @@ import (
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // maxTxnAttempts limits how often a transaction is retried after a conflict. Transactions on one subject queue on
@@ -138,6 +139,8 @@ type Txn struct {
 	waited bool
 	// Idempotent means that the last mutation stores its outcome under Request, so that retrying it is safe.
 	Idempotent bool
+	// ruleFirst postpones step 3, and omits it if applying the mutation will make the same check.
+	ruleFirst bool
 	// spread means that the last mutation writes several slots, all of which belonged to its view.
 	spread bool
 	// unknown is the error of an earlier attempt whose outcome is unknown.
@@ -174,6 +177,8 @@ func (d *Txn) attempt(ctx context.Context, fresh bool) (TxnResult, error) {
 			view.Close()
 		}
 	}()
+	hint := prefetch.From(ctx)
+	d.ruleFirst = hint != nil && hint.RejectsRepeats
 	mutation, res, ruleErr := d.Evaluate(view)
 	consulted = true
 	view.Close()
@@ -237,6 +242,11 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 		return record.Mutation{}, TxnResult{}, ErrMoved
 	}
 	res.Position = view.Position()
+	if d.ruleFirst {
+		if mutation, ruleErr = d.runRule(view); ruleErr == nil && !mutation.IsZero() && mutation.Request == d.Request {
+			return mutation, res, nil
+		}
+	}
 	if !d.Request.IsZero() {
 		outcome, _, found, err := view.Reading.Outcome(d.Subject, d.Request)
 		if err = view.readError(err); err != nil {
@@ -247,6 +257,14 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 			return record.Mutation{}, res, nil
 		}
 	}
+	if !d.ruleFirst {
+		mutation, ruleErr = d.runRule(view)
+	}
+	return mutation, res, ruleErr
+}
+
+// runRule runs the transaction function, and converts its mutation to the form that the cluster version allows.
+func (d *Txn) runRule(view *View) (mutation record.Mutation, ruleErr error) {
 	version := d.Shard.Host.Places.Version()
 	view.shares = version >= VersionSameDocument
 	mutation, ruleErr = d.Rule(view)
@@ -268,7 +286,7 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 		}
 		mutation.Writes = writes
 	}
-	return mutation, res, view.retryIfUnreadable(ruleErr)
+	return mutation, view.retryIfUnreadable(ruleErr)
 }
 
 // spreads reports whether m writes outside the subject's slot but only within the view's slots.

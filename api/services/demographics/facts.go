@@ -28,7 +28,8 @@ func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, i
 	}
 	left, home := homeOf(before), homeOf(after)
 	tell(fact.AddressChange, normalisePostcode(left.Get("postalCode").Str()) != normalisePostcode(home.Get("postalCode").Str()) || !fhir.Equal(left.Get("line"), home.Get("line")))
-	tell(fact.GPChange, practiceOf(before, now) != practiceOf(after, now))
+	tell(fact.GPChange, !fhir.Equal(before.Get("generalPractitioner"), after.Get("generalPractitioner")) &&
+		practiceOf(before, now) != practiceOf(after, now))
 	tell(fact.Death, !fhir.Equal(before.Get("deceasedDateTime"), after.Get("deceasedDateTime")) ||
 		!fhir.Equal(itemWithKey(before.Get("extension"), "url", extensionDeath), itemWithKey(after.Get("extension"), "url", extensionDeath)))
 	tell(fact.FlagsChange, securityOf(before) != securityOf(after))

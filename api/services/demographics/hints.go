@@ -9,7 +9,7 @@ import (
 // The records that the frequent operations usually read, including those that other services' hooks read.
 var (
 	readHint  = &prefetch.Hint{Keys: []record.Key{people.Key("")}}
-	patchHint = &prefetch.Hint{Keys: []record.Key{
+	patchHint = &prefetch.Hint{RejectsRepeats: true, Keys: []record.Key{
 		people.Key(""), people.DecisionKey(""), {Table: record.Register}, {Table: record.Quality},
 	}}
 )

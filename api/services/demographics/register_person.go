@@ -1,6 +1,7 @@
 package demographics
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -130,22 +131,43 @@ func nextRegister(old Register, before, after []byte) Register {
 	if next.DeathFrom != "" && people.DeathOf(before) != people.DeathOf(after) {
 		next.DeathFrom = ""
 	}
-	h := &next.History
-	h.Name = former(old.History.Name, before, after, "name", "family", "given")
-	h.Address = former(old.History.Address, before, after, "address", "postalCode", "line")
-	h.Telecom = former(old.History.Telecom, before, after, "telecom", "value")
-	h.Gender = formerText(old.History.Gender, before, after, "gender")
-	h.BirthDate = formerText(old.History.BirthDate, before, after, "birthDate")
+	h, was, is := &next.History, historyFieldsOf(before), historyFieldsOf(after)
+	h.Name = former(h.Name, was.name, is.name, "family", "given")
+	h.Address = former(h.Address, was.address, is.address, "postalCode", "line")
+	h.Telecom = former(h.Telecom, was.telecom, is.telecom, "value")
+	h.Gender = formerText(h.Gender, was.gender, is.gender)
+	h.BirthDate = formerText(h.BirthDate, was.birthDate, is.birthDate)
 	return next
 }
 
+// historyFields holds the JSON of the fields of a Patient whose former values are kept.
+type historyFields struct{ name, address, telecom, gender, birthDate []byte }
+
+func historyFieldsOf(patient []byte) (f historyFields) {
+	for field, value := range fhir.RawFields(patient) {
+		switch string(field) {
+		case "name":
+			f.name = value
+		case "address":
+			f.address = value
+		case "telecom":
+			f.telecom = value
+		case "gender":
+			f.gender = value
+		case "birthDate":
+			f.birthDate = value
+		}
+	}
+	return f
+}
+
 // former appends to old the items of a list that were removed, or changed in the given fields.
-func former(old []json.RawMessage, before, after []byte, list string, members ...string) []json.RawMessage {
-	was, is := gjson.GetBytes(before, list), gjson.GetBytes(after, list)
+func former(old []json.RawMessage, before, after []byte, members ...string) []json.RawMessage {
 	next := old[:len(old):len(old)]
-	if was.Raw == is.Raw {
+	if bytes.Equal(before, after) {
 		return newest(next)
 	}
+	was, is := gjson.ParseBytes(before), gjson.ParseBytes(after)
 	each(was, func(item gjson.Result) {
 		if item.IsObject() && !holds(is, item, members) {
 			next = append(next, json.RawMessage(item.Raw))
@@ -174,9 +196,9 @@ func holds(list, item gjson.Result, members []string) bool {
 	return found
 }
 
-func formerText(old []string, before, after []byte, member string) []string {
-	was := gjson.GetBytes(before, member).String()
-	if was == "" || was == gjson.GetBytes(after, member).String() {
+func formerText(old []string, before, after []byte) []string {
+	was := gjson.ParseBytes(before).String()
+	if was == "" || was == gjson.ParseBytes(after).String() {
 		return old
 	}
 	next := append(old[:len(old):len(old)], was)

@@ -12,6 +12,9 @@ type Hint struct {
 	Keys []record.Key
 	// Tables are fetched whole. That is more expensive than a key, because a scan bypasses the read cache.
 	Tables []record.Table
+	// RejectsRepeats means that a transaction function fails once its request has been applied, as it does if the
+	// request names the version to replace. The request's stored outcome is then read only after a failure.
+	RejectsRepeats bool
 }
 
 type contextKey struct{}
