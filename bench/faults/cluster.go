@@ -64,6 +64,20 @@ func (c *Cluster) WaitForLeaders(ctx context.Context) error {
 	}
 }
 
+// SetReadLeases restarts all nodes with another value of --read-leases.
+func (c *Cluster) SetReadLeases(ctx context.Context, value string) error {
+	c.lab.Config.ReadLeases = value
+	for k, n := range c.lab.Nodes {
+		if err := n.Stop(); err != nil {
+			return err
+		}
+		n.mu.Lock()
+		n.arguments = c.lab.arguments(n, n.member, c.lab.Config.bootstrapExpect(k))
+		n.mu.Unlock()
+	}
+	return c.lab.StartAll(ctx)
+}
+
 // Load bulk-loads patients and their records through the first node.
 func (c *Cluster) Load(ctx context.Context, lines io.Reader) (bulk.Summary, error) {
 	return c.lab.Nodes[0].Load(ctx, lines, nil)

@@ -82,10 +82,22 @@ type MixTurns struct {
 
 // Measure runs the benchmark. On error it returns the results so far.
 func (c Capacity) Measure(ctx context.Context) (all []CapacityResult, err error) {
-	for _, comparison := range c.Comparisons {
+	var sides [2]side
+	stop := func() error { return errors.Join(sides[0].stop(), sides[1].stop()) }
+	defer func() { err = errors.Join(err, stop()) }()
+	for i, comparison := range c.Comparisons {
+		// An import takes long, so comparisons that differ only in their leases share one.
+		if i > 0 && (!c.Plan.Import || comparison.Sides != c.Comparisons[i-1].Sides) {
+			if err := stop(); err != nil {
+				return all, err
+			}
+		}
 		title := fmt.Sprintf("%v against %v, read leases %s", comparison.Sides[1], comparison.Sides[0], comparison.ReadLeases)
 		c.Plan.OnProgress(title)
-		result, err := c.compare(ctx, comparison)
+		if err := c.start(ctx, comparison, &sides); err != nil {
+			return all, fmt.Errorf("%s: %w", title, err)
+		}
+		result, err := c.compare(ctx, comparison, sides)
 		if err == nil || len(result.Mixes) > 0 {
 			all = append(all, result)
 		}
@@ -96,16 +108,23 @@ func (c Capacity) Measure(ctx context.Context) (all []CapacityResult, err error)
 	return all, nil
 }
 
-func (c Capacity) compare(ctx context.Context, comparison Comparison) (r CapacityResult, err error) {
-	r.Comparison = comparison
-	var sides [2]side
-	defer func() { err = errors.Join(err, sides[0].stop(), sides[1].stop()) }()
+// start starts both sides, or restarts them if they are running.
+func (c Capacity) start(ctx context.Context, comparison Comparison, sides *[2]side) (err error) {
 	for i, layout := range comparison.Sides {
-		sides[i].plan = comparison.clusterPlan(c.Plan, layout)
-		if err := sides[i].start(ctx, layout.Clusters); err != nil {
-			return r, err
+		if sides[i].plan = comparison.clusterPlan(c.Plan, layout); sides[i].clusters != nil {
+			err = sides[i].restart(ctx)
+		} else {
+			err = sides[i].start(ctx, layout.Clusters)
+		}
+		if err != nil {
+			return err
 		}
 	}
+	return nil
+}
+
+func (c Capacity) compare(ctx context.Context, comparison Comparison, sides [2]side) (r CapacityResult, err error) {
+	r.Comparison = comparison
 	if err := c.settle(ctx, sides); err != nil {
 		return r, err
 	}

@@ -48,12 +48,7 @@ func (s *side) start(ctx context.Context, clusters int) error {
 			return err
 		}
 		s.clusters = append(s.clusters, cluster)
-		for _, server := range serversOf(cluster) {
-			if _, local := server.CPU(); local {
-				server.Admin = "" // a scrape leaves garbage in proportion to the shards, whose collection would count
-			}
-			s.servers = append(s.servers, server)
-		}
+		s.addServers(cluster)
 		if s.plan.Import {
 			continue
 		}
@@ -64,10 +59,32 @@ func (s *side) start(ctx context.Context, clusters int) error {
 	return nil
 }
 
+// restart restarts the clusters with the plan's setting for read leases.
+func (s *side) restart(ctx context.Context) error {
+	s.servers = nil
+	for _, cluster := range s.clusters {
+		if err := cluster.SetReadLeases(ctx, s.plan.Lab.ReadLeases); err != nil {
+			return err
+		}
+		s.addServers(cluster)
+	}
+	return nil
+}
+
+func (s *side) addServers(cluster *faults.Cluster) {
+	for _, server := range serversOf(cluster) {
+		if _, local := server.CPU(); local {
+			server.Admin = "" // a scrape leaves garbage in proportion to the shards, whose collection would count
+		}
+		s.servers = append(s.servers, server)
+	}
+}
+
 func (s *side) stop() (err error) {
 	for _, cluster := range s.clusters {
 		err = errors.Join(err, cluster.Stop())
 	}
+	*s = side{}
 	return err
 }
 
