@@ -219,6 +219,12 @@ func (m *loadClient) randomPatient() (place int, p people.Person, err error) {
 	return m.load.people.draw(m.place)
 }
 
+// patientWithRecords is like randomPatient, but picks among those who have the prepared records.
+func (m *loadClient) patientWithRecords() (place int, p people.Person, err error) {
+	patients := m.load.people.withRecords()
+	return patients.draw(func() int { return m.place() % patients.count })
+}
+
 // stride is a prime that scatters Zipf ranks over patient indexes.
 const stride = 1_000_003
 

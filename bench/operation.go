@@ -121,7 +121,7 @@ func (m *loadClient) drawEverything(context.Context) (operation, error) {
 	if m.load.settings.Protocol == Stream {
 		over = Stream
 	}
-	place, p, err := m.randomPatient()
+	place, p, err := m.patientWithRecords()
 	if err != nil {
 		return operation{}, err
 	}
@@ -331,8 +331,9 @@ func (m *loadClient) drawNotify(ctx context.Context) (operation, error) {
 func (m *loadClient) drawTrack(ctx context.Context) (operation, error) {
 	s := m.load.prescriptions
 	if m.load.settings.Profile != nil && m.rng.IntN(2) == 0 { // half of the queries are for older prescriptions
-		place := m.rng.IntN(m.load.people.count/prescriptionEvery+1)*prescriptionEvery + forPrescriptions
-		if p, ok := m.load.people.prescription(place); ok {
+		patients := m.load.people.withRecords()
+		place := m.rng.IntN(patients.count/prescriptionEvery+1)*prescriptionEvery + forPrescriptions
+		if p, ok := patients.prescription(place); ok {
 			return m.message(http.MethodGet, p.Tracker(), nil, func(a patientResponse) bool { return isTracked(a.body) }, nil), nil
 		}
 	}

@@ -129,7 +129,7 @@ func (m *loadClient) countAs(name string) {
 }
 
 func (m *loadClient) drawVaccinations(context.Context) (operation, error) {
-	_, p, err := m.randomPatient()
+	_, p, err := m.patientWithRecords()
 	return m.checkedRequest(care.Vaccinations(string(p.Number)), func(a patientResponse) bool { return gjson.GetBytes(a.body, "total").Int() >= care.VaccinationsEach }, nil), err
 }
 

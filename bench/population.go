@@ -23,6 +23,8 @@ type population struct {
 	generator   *people.Generator
 	count       int
 	part, parts int
+	// bare is the number of patients at the end who have no records besides the Patient.
+	bare int
 	// If set, listed replaces the generated patients.
 	listed []people.Person
 	// skipped holds the sorted indexes whose NHS numbers belong to other records.
@@ -32,7 +34,7 @@ type population struct {
 func newPopulation(s Settings) population {
 	p := population{generator: s.Generator(), count: s.Patients, parts: 1}
 	if s.Profile != nil {
-		p.skipped = s.Profile.Skipped
+		p.skipped, p.bare = s.Profile.Skipped, max(s.Patients-s.Profile.People, 0)
 	}
 	return p
 }
@@ -46,6 +48,12 @@ func (p population) person(i int) people.Person {
 		return people.Person{}
 	}
 	return p.generator.Person(i)
+}
+
+// withRecords returns the patients who have pointers and the other prepared records.
+func (p population) withRecords() population {
+	p.count, p.bare = p.count-p.bare, 0
+	return p
 }
 
 // of returns one of several disjoint partitions.

@@ -51,7 +51,7 @@ const (
 
 // drawRecord returns a request on the records of a random patient.
 func (m *loadClient) drawRecord(ctx context.Context, kind recordKind) (readRequest, error) {
-	p := m.load.people
+	p := m.load.people.withRecords()
 	records := Records{p.generator}
 	for range maxDraws {
 		i := m.rng.IntN(p.count)

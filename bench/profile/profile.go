@@ -37,6 +37,8 @@ type Profile struct {
 	People          int    `json:"people"`
 	Loaded          int    `json:"loaded"`
 	Vaccinations    bool   `json:"vaccinations"`
+	// If Imported exceeds People, the cluster holds that many patients, and the further ones have no other records.
+	Imported int `json:"imported,omitempty"`
 	// Skipped holds the sorted indexes of the patients whose NHS numbers belong to other records.
 	Skipped []int `json:"skipped,omitempty"`
 
@@ -71,7 +73,7 @@ func Parse(data []byte) (p *Profile, err error) {
 	case p.Format != format:
 		return nil, fmt.Errorf("the profile has format %d, which this release cannot read", p.Format)
 	case p.People < MinPeople || p.People > people.MaxPeople || p.Loaded < 0 || p.Loaded > p.People ||
-		!slices.IsSorted(p.Skipped):
+		p.Imported < 0 || p.Imported > people.MaxPeople || !slices.IsSorted(p.Skipped):
 		return nil, errors.New("the profile's population is invalid")
 	}
 	if p.key, err = x509.ParsePKCS1PrivateKey(p.Key); err != nil || !idPattern.MatchString(p.ID) {
@@ -94,6 +96,9 @@ func (p *Profile) Save(path string) error {
 	}
 	return nil
 }
+
+// Patients returns the size of the population, including the imported patients.
+func (p *Profile) Patients() int { return max(p.People, p.Imported) }
 
 // Generator returns the generator of the population.
 func (p *Profile) Generator() *people.Generator {

@@ -109,6 +109,22 @@ func TestBenchOnAStrictNode(t *testing.T) {
 	n.command(t, cli.ExitFailed, "has not been removed", n.run)
 }
 
+func TestBenchCoversImportedPatients(t *testing.T) {
+	testenv.RequireLong(t)
+	t.Parallel()
+	n := startBenchNode(t, "gateway")
+	n.command(t, 0, "", "access permission bench A83008 --flag allow-all-pointer-types --force --admin "+n.admin)
+	n.command(t, 0, "prepared 20 patients", n.prepare+" --people 20 --imported 600")
+	n.command(t, cli.ExitFailed, bench.ErrPatientsNotLoaded.Error(), n.run)
+	n.command(t, 0, "", "generate --benchmark --patients 600 --out DIR/people.ndjson")
+	n.command(t, 0, "", "load DIR/people.ndjson --application loader --certs DIR/certs --grpc "+n.grpc)
+	for _, workload := range []string{
+		"demographics", "everything", "pointer-search", "summary-get", "vaccination-search", "prescription-track",
+	} {
+		n.command(t, 0, " 600 patients", n.run+" --uniform --workload "+workload)
+	}
+}
+
 func TestBenchLeavesOtherRecordsAlone(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()

@@ -141,7 +141,7 @@ func (s *runSettings) planProfile(f *cli.SettingErrors, plan *harness.Plan, flag
 	}
 	load := &plan.Load
 	if !flags.Changed("people") {
-		load.People = p.People
+		load.People = p.Patients()
 	}
 	if plan.Attempts == 0 {
 		plan.Attempts = 3
@@ -149,7 +149,7 @@ func (s *runSettings) planProfile(f *cli.SettingErrors, plan *harness.Plan, flag
 	load.Profile, load.Seed, load.NationalDensity = p, p.Seed, p.NationalDensity
 	checkPopulation(f, flags, p, s.Seed, s.National)
 	f.Check(p.Loaded == p.People, "profile", "the preparation did not finish: repeat 'vertebra bench prepare'")
-	f.Check(load.People <= p.People, "people", "the profile has only %d", p.People)
+	f.Check(load.People <= p.Patients(), "people", "the profile has only %d", p.Patients())
 	f.Check(p.Vaccinations || !load.Mix.NeedsVaccinations(), "workload",
 		"needs vaccinations: repeat 'vertebra bench prepare' with --skip-vaccinations=false")
 	f.Check(s.Token == "", "token", "cannot be used with --profile, which has credentials of its own")

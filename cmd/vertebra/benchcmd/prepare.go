@@ -28,6 +28,7 @@ type prepareSettings struct {
 	GRPC             string         `koanf:"grpc"`
 	Admin            string         `koanf:"admin"`
 	People           int            `koanf:"people"`
+	Imported         int            `koanf:"imported"`
 	Seed             uint64         `koanf:"seed"`
 	National         bool           `koanf:"national-density"`
 	SkipVaccinations bool           `koanf:"skip-vaccinations"`
@@ -67,6 +68,8 @@ or merged. Flags that you omit then keep their values from the profile.`,
 	flags.String("grpc", "", "gRPC address of that node (default the port that the cluster lists)")
 	flags.String("admin", "127.0.0.1:7070", "admin address of a node")
 	flags.Int("people", 2000, "number of patients")
+	flags.Int("imported", 0, "number of patients that the cluster already has from 'vertebra generate --benchmark'; "+
+		"only the first --people get other records")
 	flags.Uint64("seed", 1, "random seed for the patients")
 	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Bool("skip-vaccinations", false, "load no vaccinations, which only the workloads care and whole-spine need")
@@ -81,6 +84,8 @@ or merged. Flags that you omit then keep their values from the profile.`,
 			"is required with --http, so that both belong to the same cluster")
 		f.Check(s.People >= profile.MinPeople && s.People <= cli.MaxPatients, "people", "%d is not between %d and %d",
 			s.People, profile.MinPeople, cli.MaxPatients)
+		f.Check(s.Imported >= 0 && s.Imported <= cli.MaxPatients, "imported", "%d is not between 0 and %d",
+			s.Imported, cli.MaxPatients)
 		if f.Check(s.Access.Profile != "", "profile", "is required"); len(f) == 0 {
 			files.profile = s.openProfile(&f, flags)
 		}
@@ -108,6 +113,9 @@ func (s *prepareSettings) openProfile(f *cli.SettingErrors, flags *pflag.FlagSet
 	checkPopulation(f, flags, p, s.Seed, s.National)
 	if isNew || flags.Changed("people") {
 		p.People = s.People
+	}
+	if isNew || flags.Changed("imported") {
+		p.Imported = s.Imported
 	}
 	if (isNew || flags.Changed("skip-vaccinations")) && p.Vaccinations == s.SkipVaccinations {
 		p.Vaccinations, p.Loaded = !s.SkipVaccinations, 0

@@ -18,7 +18,7 @@ func GenerateCommand(p *cli.Program) *cobra.Command {
 	var patients, vaccinations int
 	var seed uint64
 	var out string
-	var national bool
+	var national, benchmark bool
 	cmd := cli.Command("generate", "Generate synthetic patients as NDJSON for 'vertebra load'", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		if patients < 1 || patients > cli.MaxPatients {
 			return cli.UsageError(&cli.SettingError{Name: "patients", Reason: fmt.Sprintf("%d is not between 1 and %d", patients, cli.MaxPatients)})
@@ -27,7 +27,10 @@ func GenerateCommand(p *cli.Program) *cobra.Command {
 			return cli.UsageError(&cli.SettingError{Name: "vaccinations", Reason: fmt.Sprintf("%d is not between 0 and %d", vaccinations, cli.MaxVaccinations)})
 		}
 		generator, person := people.New(seed).WithNationalDensity(national), p.People(seed)
-		if national {
+		if benchmark {
+			generator = generator.Isolated()
+		}
+		if national || benchmark {
 			person = func(i int, line []byte) []byte { return generator.Person(i).AppendLine(line) }
 		}
 		return p.WriteOutput(out, func(w io.Writer) error {
@@ -43,6 +46,7 @@ func GenerateCommand(p *cli.Program) *cobra.Command {
 	cmd.Flags().IntVar(&vaccinations, "vaccinations", 0, "vaccinations per patient, written after the patients")
 	cmd.Flags().Uint64Var(&seed, "seed", 1, "random seed; the same seed generates the same patients")
 	cmd.Flags().BoolVar(&national, "national-density", false, cli.NationalDensityUsage)
+	cmd.Flags().BoolVar(&benchmark, "benchmark", false, "generate the patients for 'vertebra bench prepare --imported'")
 	cmd.Flags().StringVar(&out, "out", "", "output file (default standard output)")
 	return cmd
 }
