@@ -11,9 +11,6 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// populationTurns is the number of measured turns of each workload in bench/population.
-const populationTurns = 3
-
 // population returns the tables of the stages of bench/population that have run.
 func (r *results) population() string {
 	tables := r.populationSteps()
@@ -55,7 +52,7 @@ func (r *results) populationRequests() string {
 		baseline := max(median(r.turnsOf("small", workload), cpu), 1e-9)
 		for _, node := range nodes {
 			turns := r.turnsOf(node, workload)
-			all := total(turns, func(outcome.Operation) bool { return true })
+			all := total(turns, anyOperation)
 			p50 := median(turns, func(p outcome.Phase) time.Duration { return p.Latency().At(50) })
 			t.row(requestName(workload), node, median(turns, throughput), p50, p99Of(all.Latency()),
 				median(turns, cpu), median(turns, cpu)/baseline, all.Wrong())
@@ -71,7 +68,7 @@ func (r *results) has(name string) bool {
 }
 
 func (r *results) turnsOf(node, workload string) (turns []outcome.Phase) {
-	for turn := 1; turn <= populationTurns; turn++ {
+	for turn := 1; r.has(fmt.Sprintf("run-%s-%s-%d.json", node, workload, turn)); turn++ {
 		turns = append(turns, decode[outcome.Run](r, fmt.Sprintf("run-%s-%s-%d", node, workload, turn)).Phases...)
 	}
 	return turns

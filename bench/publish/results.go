@@ -35,6 +35,7 @@ func (r *results) tables(names ...string) map[string]string {
 		"million":    func() string { return r.workloads("demographics") },
 		"capacity":   func() string { return r.text("capacity.md") },
 		"density":    func() string { return r.text("density.md") },
+		"shards":     func() string { return r.text("shards.md") },
 		"population": r.population,
 		"matching":   r.matching,
 	}

@@ -40,6 +40,8 @@ func total(phases []outcome.Phase, keep func(outcome.Operation) bool) (sum outco
 	return sum
 }
 
+func anyOperation(outcome.Operation) bool { return true }
+
 func throughput(p outcome.Phase) float64 { return float64(p.Successes()) / max(p.Seconds, 1e-9) }
 
 func (r *results) growth() string {
@@ -93,7 +95,7 @@ func (r *results) workloads(workloads ...string) string {
 func (r *results) spine() string {
 	t := newTable("offered/s", "responses/s", "read p50 ms", "read p99 ms", "write p50 ms", "write p99 ms", "CPU µs", "failed")
 	row := func(offered any, phases ...outcome.Phase) []outcome.Histogram {
-		all := total(phases, func(outcome.Operation) bool { return true })
+		all := total(phases, anyOperation)
 		reads := total(phases, func(o outcome.Operation) bool { return o.Kind == outcome.KindRead }).Latency()
 		writes := total(phases, func(o outcome.Operation) bool { return o.Kind == outcome.KindWrite }).Latency()
 		t.row(offered, throughput(all), reads.At(50), p99Of(reads), writes.At(50), p99Of(writes),
