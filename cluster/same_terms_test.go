@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"strconv"
 	"testing"
 
 	. "vertebra/cluster/clustertest"
@@ -11,7 +12,7 @@ import (
 // Only the town has terms. A cluster that may roll back must not queue the shortcut.
 func TestUnchangedTermsSkipBleve(t *testing.T) {
 	for version, forNewName := range map[int]uint64{shard.VersionScale - 1: 1, shard.VersionScale: 0} {
-		Simulate(t, func(t *testing.T) {
+		RunSimulated(t, strconv.Itoa(version), func(t *testing.T) {
 			config := NodeConfig(t.TempDir())
 			config.MaxVersion = version
 			n := StartNode(t, config)

@@ -8,7 +8,7 @@ import (
 )
 
 // Slow entries are pipelined unless pings show that a majority is nearby.
-func TestQueueKnowsFarFromBusy(t *testing.T) {
+func TestPingsOverrideSlowEntries(t *testing.T) {
 	trips := map[raft.ServerID]time.Duration{"near": time.Millisecond, "far": farFlight, "farther": 10 * farFlight}
 	config := Config{ServerID: "self", ShortestRTT: func(id raft.ServerID) (time.Duration, bool) {
 		return trips[id], trips[id] > 0
