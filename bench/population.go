@@ -34,7 +34,7 @@ type population struct {
 func newPopulation(s Settings) population {
 	p := population{generator: s.Generator(), count: s.Patients, parts: 1}
 	if s.Profile != nil {
-		p.skipped, p.bare = s.Profile.Skipped, max(s.Patients-s.Profile.People, 0)
+		p.skipped, p.bare = s.Profile.Skipped, max(min(s.Patients, s.Profile.Imported)-s.Profile.People, 0)
 	}
 	return p
 }

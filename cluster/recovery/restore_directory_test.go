@@ -3,18 +3,21 @@ package recovery_test
 import (
 	"testing"
 
-	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	. "vertebra/cluster/clustertest"
 )
 
-// A backup has no directory of postings. Half of the patients are in its base, and half in its log.
+// A backup has no directory of postings. Half of the patients are added after the first backup.
 func TestRestoreRebuildsTheDirectory(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const people = 40
 		job := backup.Job{Archive: t.TempDir()}
-		n := StartPopulated(t, people/2, func(c *cluster.Config) { c.Shards = 4 })
+		config := NodeConfig(t.TempDir())
+		FastBackups(&config)
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
+		Populate(t, n, people/2)
 		TakeBackup(t, n, job)
 		Populate(t, n, people)
 		TakeBackup(t, n, job)

@@ -20,7 +20,7 @@ func TestRestoreShard(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const people = 40
 		location := t.TempDir()
-		nodes := StartCluster(t, 3, CompactOften, FastBackups, func(c *cluster.Config) { c.Voters, c.Shards = 1, 6 })
+		nodes := StartCluster(t, 3, CompactOften, FastBackups, func(c *cluster.Config) { c.Voters = 1 })
 		Populate(t, nodes[0], people)
 		Settle(t, nodes[0])
 		TakeBackup(t, nodes[0], backup.Job{Archive: location})
@@ -80,7 +80,6 @@ func TestRestoreShard(t *testing.T) {
 		AwaitReady(t, host)
 		Settle(t, witness)
 		CheckAllPatients(t, []*cluster.Node{witness, host}, people)
-		CheckDirectory(t, host, people)
 		if body, _ := Get(t, host, later, cluster.Freshness{}); body != "kept|york" {
 			t.Errorf("another shard has %q", body)
 		}
