@@ -17,6 +17,7 @@ func TestUnchangedTermsSkipBleve(t *testing.T) {
 			config.MaxVersion = version
 			n := StartNode(t, config)
 			defer CloseNode(t, n)
+			Until(t, "the cluster has its version", func() bool { return n.Host().Places.Version() == version })
 			for _, step := range []struct {
 				name, town string
 				indexed    uint64

@@ -14,6 +14,7 @@ func TestRestoreRebuildsTheDirectory(t *testing.T) {
 		const people = 40
 		job := backup.Job{Archive: t.TempDir()}
 		config := NodeConfig(t.TempDir())
+		config.Shards = 4
 		FastBackups(&config)
 		n := StartNode(t, config)
 		defer CloseNode(t, n)
