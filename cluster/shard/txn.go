@@ -242,32 +242,20 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 		return record.Mutation{}, TxnResult{}, ErrMoved
 	}
 	res.Position = view.Position()
-	if d.ruleFirst {
-		if mutation, ruleErr = d.runRule(view); ruleErr == nil && !mutation.IsZero() && mutation.Request == d.Request {
-			return mutation, res, nil
-		}
-	}
-	if !d.Request.IsZero() {
-		outcome, _, found, err := view.Reading.Outcome(d.Subject, d.Request)
-		if err = view.readError(err); err != nil {
-			return record.Mutation{}, TxnResult{}, view.retryIfUnreadable(err)
-		}
-		if found {
-			res.Replay = &outcome
-			return record.Mutation{}, res, nil
-		}
-	}
 	if !d.ruleFirst {
-		mutation, ruleErr = d.runRule(view)
+		if res.Replay, ruleErr = d.storedOutcome(view); res.Replay != nil || ruleErr != nil {
+			return record.Mutation{}, res, ruleErr
+		}
 	}
-	return mutation, res, ruleErr
-}
-
-// runRule runs the transaction function, and converts its mutation to the form that the cluster version allows.
-func (d *Txn) runRule(view *View) (mutation record.Mutation, ruleErr error) {
 	version := d.Shard.Host.Places.Version()
 	view.shares = version >= VersionSameDocument
 	mutation, ruleErr = d.Rule(view)
+	if d.ruleFirst && (ruleErr != nil || mutation.IsZero() || mutation.Request != d.Request) {
+		var err error
+		if res.Replay, err = d.storedOutcome(view); res.Replay != nil || err != nil {
+			return record.Mutation{}, res, err
+		}
+	}
 	if ruleErr == nil && view.shares {
 		ruleErr = view.shareDocuments(&mutation)
 	}
@@ -286,7 +274,23 @@ func (d *Txn) runRule(view *View) (mutation record.Mutation, ruleErr error) {
 		}
 		mutation.Writes = writes
 	}
-	return mutation, view.retryIfUnreadable(ruleErr)
+	return mutation, res, view.retryIfUnreadable(ruleErr)
+}
+
+// storedOutcome returns the outcome of the request, or nil if the view has none.
+func (d *Txn) storedOutcome(view *View) (*record.Outcome, error) {
+	if d.Request.IsZero() {
+		return nil, nil
+	}
+	outcome, _, found, err := view.Reading.Outcome(d.Subject, d.Request)
+	if err = view.readError(err); err != nil {
+		return nil, view.retryIfUnreadable(err)
+	}
+	if !found {
+		return nil, nil
+	}
+	stored := outcome // only a repeat allocates
+	return &stored, nil
 }
 
 // spreads reports whether m writes outside the subject's slot but only within the view's slots.
