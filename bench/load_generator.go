@@ -219,7 +219,7 @@ func (m *loadClient) randomPatient() (place int, p people.Person, err error) {
 	return m.load.people.draw(m.place)
 }
 
-// patientWithRecords is like randomPatient, but picks among those who have the prepared records.
+// patientWithRecords is like randomPatient, but selects only patients with prepared records.
 func (m *loadClient) patientWithRecords() (place int, p people.Person, err error) {
 	patients := m.load.people.withRecords()
 	return patients.draw(func() int { return m.place() % patients.count })

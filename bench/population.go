@@ -23,7 +23,7 @@ type population struct {
 	generator   *people.Generator
 	count       int
 	part, parts int
-	// bare is the number of patients at the end who have no records besides the Patient.
+	// bare is the number of trailing patients that have only a Patient record.
 	bare int
 	// If set, listed replaces the generated patients.
 	listed []people.Person
@@ -50,7 +50,7 @@ func (p population) person(i int) people.Person {
 	return p.generator.Person(i)
 }
 
-// withRecords returns the patients who have pointers and the other prepared records.
+// withRecords returns the subset of patients with pointers and other prepared records.
 func (p population) withRecords() population {
 	p.count, p.bare = p.count-p.bare, 0
 	return p

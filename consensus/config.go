@@ -213,7 +213,7 @@ type Config struct {
 	// entries. Older releases cannot. If it is nil, entries are not compressed.
 	CanCompress func() bool
 	// If set, ShortestRTT returns the shortest recent round trip to a server, or false if that is unknown. It lets the
-	// leader tell busy voters from distant ones. It must not block.
+	// leader distinguish CPU load from network latency. It must not block.
 	ShortestRTT func(raft.ServerID) (time.Duration, bool)
 	// InitialState, if set, declares that the state cannot be built from the log alone. An empty state machine is
 	// restored from this metadata before it receives any entry.

@@ -29,7 +29,7 @@ func TestSameTermsImpliesEqualDigests(t *testing.T) {
 	}
 }
 
-// The earlier update in the same batch is still indexed, and the later one is found meanwhile.
+// The engine indexes the first update of the batch, and searches match the second update while it is queued.
 func TestSameTermsBehindAQueuedUpdate(t *testing.T) {
 	e, smith := open(t, Options{BatchInterval: time.Hour}), named("smith", "19700314")
 	feed(t, e, entry{Shard: 1, Index: 7, ID: "a", Profile: 1, Document: smith})

@@ -28,7 +28,7 @@ type IndexUpdate struct {
 	// Document is a copy of Key's new search document. It is nil if the document was removed, and for tables that feed
 	// the recall index.
 	Document []byte
-	// SameTerms reports that Document has the terms of the one that it replaces. See [Shard.CompareTerms].
+	// SameTerms reports that Document has the same terms as the previous document. See [Shard.CompareTerms].
 	SameTerms bool
 	// First reports that the record is new. It is set only for tables that feed the recall index.
 	First bool

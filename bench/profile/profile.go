@@ -37,7 +37,7 @@ type Profile struct {
 	People          int    `json:"people"`
 	Loaded          int    `json:"loaded"`
 	Vaccinations    bool   `json:"vaccinations"`
-	// If Imported exceeds People, the cluster holds that many patients, and the further ones have no other records.
+	// If Imported exceeds People, it is the total number of patients. The additional patients have no other records.
 	Imported int `json:"imported,omitempty"`
 	// Skipped holds the sorted indexes of the patients whose NHS numbers belong to other records.
 	Skipped []int `json:"skipped,omitempty"`

@@ -118,11 +118,11 @@ func (x *Indexer) Profile(table record.Table) *index.Profile {
 	return x.host.Profiles[table]
 }
 
-// compareTerms lets a replica's later changes skip bleve if they leave the terms alone. That must wait until the shard
+// compareTerms lets a replica's later changes skip bleve if their terms are unchanged. That must wait until the shard
 // is reindexed, because reindexing omits recently changed records, which would then keep an older release's terms.
 func (x *Indexer) compareTerms(ctx context.Context, r *Replica) {
 	ctx, cancel := context.WithCancel(ctx)
-	cancel() // a replica that cannot be read must not hold up the others
+	cancel() // an unreadable replica must not block the indexing loop
 	if r.Group() == nil || x.host.Places.Version() < VersionScale || !r.Jobs.HasAllTerms(ctx) {
 		return
 	}
