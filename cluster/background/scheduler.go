@@ -80,7 +80,7 @@ func (s *Scheduler) SetShare(share float64) {
 	s.rate = share * float64(s.cores)
 }
 
-// NoteRequest records that a client's request has arrived. It takes no lock.
+// NoteRequest records that a client's request has arrived, or that other urgent work needs the cores. It takes no lock.
 func (s *Scheduler) NoteRequest() {
 	if s == nil {
 		return

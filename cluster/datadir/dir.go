@@ -113,17 +113,3 @@ func (d *Dir) CountDamage(part string) { d.found.WithLabelValues(part).Inc() }
 func (d *Dir) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{d.found, d.scrubbed}
 }
-
-// storePacing returns the functions through which the store draws on the node's scheduler.
-func (d *Dir) storePacing() *storage.Pacing {
-	return &storage.Pacing{
-		Flushed: func(worked time.Duration) { d.host.Workers.Scheduler.Charge(background.Flush, worked) },
-		Compacted: func(worked time.Duration, urgent bool) {
-			if urgent {
-				d.host.Workers.Scheduler.Charge(background.Compaction, worked)
-			} else {
-				_ = d.host.Workers.Scheduler.Spend(d.host.Background.Ctx, background.Compaction, worked) // a closing node finishes at full speed
-			}
-		},
-	}
-}

@@ -43,7 +43,8 @@ type Load struct {
 	Slow bool
 	// ClockAhead and ClockBehind mean that the node's clock is far from most others.
 	ClockAhead, ClockBehind bool
-	// Serving is set while requests arrive from clients. Earlier releases ignore it, and never set it.
+	// Serving is set while requests arrive from clients, or compactions are urgent. Earlier releases ignore it, and
+	// never set it.
 	Serving bool
 	// Stopping is set during the drain period before a shutdown. Slow is then set too, which earlier releases respect.
 	Stopping bool
