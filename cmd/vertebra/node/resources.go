@@ -37,5 +37,6 @@ func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 		with.Log.Info("resources", "cores", s.resources.cores, "memory_mib", budget.Total>>20, "cache_mib", budget.Cache>>20,
 			"memtable_mib", budget.MemTable>>20, "go_mib", budget.Go>>20)
 	}
+	go budget.LimitResident(context.WithoutCancel(ctx)) // lasts as long as the process, like the other settings
 	return Start(ctx, s, with)
 }
