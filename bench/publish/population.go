@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -34,20 +35,26 @@ func (r *results) populationSteps() string {
 			name, text, _ := strings.Cut(strings.TrimSpace(line), "\t")
 			value, err := strconv.ParseFloat(text, 64)
 			r.err = errors.Join(r.err, err)
-			t.row(name, value)
+			if value < 100 && value == math.Trunc(value) {
+				t.row(name, int(value)) // a count, or whole seconds
+			} else {
+				t.row(name, value)
+			}
 		}
 	}
 	return t.String()
 }
 
-// populationRequests compares the requests to the small node with those to the large one and the newly loaded one.
+// populationRequests compares the requests to the small node with those to the large one and the loaded one.
 func (r *results) populationRequests() string {
 	t := newTable("request", "node", "requests/s", "p50 ms", "p99 ms", "CPU µs", "CPU / small", "failed")
 	cpu := func(p outcome.Phase) float64 { return outcome.CPUPerOperation(p) }
 	for _, workload := range []string{"reads", "trace-exact", "trace-year", "trace-typo"} {
 		nodes := []string{"small", "large"}
-		if r.has("run-loaded-" + workload + "-1.json") {
-			nodes = append(nodes, "loaded")
+		for _, node := range []string{"loaded", "rested"} {
+			if r.has("run-" + node + "-" + workload + "-1.json") {
+				nodes = append(nodes, node)
+			}
 		}
 		baseline := max(median(r.turnsOf("small", workload), cpu), 1e-9)
 		for _, node := range nodes {

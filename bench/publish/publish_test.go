@@ -61,6 +61,7 @@ func TestRows(t *testing.T) {
 	}
 	for _, test := range []struct{ table, file, content, want string }{
 		{"population", "population-restart.tsv", "start, s\t1200\n", "| start, s | 1,200 |"},
+		{"population", "population-soak.tsv", "applies\t0\ncores\t1.5\n", "| applies | 0 |\n| cores | 1.50 |"},
 		{"peers", "peers-read.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":5000,"p99_us":1500,"server_cpu_us_per_op":40},
 			{"system":"etcd","ops_per_s":2000}]}`, "| read, unary | Vertebra, tuned | - | 5,000 | 1.50 | 40.0 | 2.50 |"},
 		{"peers", "peers-read-stream.json", `{"results":[{"system":"etcd","ops_per_s":2000,"ops_per_batch":12.5}]}`,
