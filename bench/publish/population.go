@@ -27,7 +27,7 @@ func (r *results) population() string {
 // populationSteps lists the figures that the stages of bench/population have recorded.
 func (r *results) populationSteps() string {
 	t := newTable("measurement", "value")
-	for _, stage := range []string{"import", "soak", "backup", "copy", "restart", "load"} {
+	for _, stage := range []string{"import", "soak", "memory", "backup", "copy", "restart", "load"} {
 		if stage != "import" && !r.has("population-"+stage+".tsv") {
 			continue
 		}
