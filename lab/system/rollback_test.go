@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
@@ -257,6 +258,7 @@ func sendAllTranscripts(t *testing.T, p *transcriptPlayer) (reads []*transcriptR
 	defer p.reseed(t)
 	for _, file := range files {
 		p.reseed(t) // an earlier file may have restricted or merged the patients
+		p.now = time.Now()
 		for line := range strings.Lines(keepsData(file)) {
 			for name, value := range p.names {
 				line = strings.ReplaceAll(line, "{{"+name+"}}", value)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -103,7 +104,7 @@ func (p *transcriptPlayer) filled(text string) string {
 	return transcriptName.ReplaceAllStringFunc(text, func(match string) string {
 		parts := transcriptName.FindStringSubmatch(match)
 		days, _ := strconv.Atoi(parts[2])
-		at := p.request.now.UTC().AddDate(0, 0, days)
+		at := p.now.UTC().AddDate(0, 0, days)
 		switch parts[1] {
 		case "now":
 			return at.Format(time.RFC3339)
@@ -114,5 +115,19 @@ func (p *transcriptPlayer) filled(text string) string {
 			return value
 		}
 		return match
+	})
+}
+
+// The node rejects a repeated order whose times differ, so a transcript must not depend on when each request is sent.
+func TestTranscriptRequestsShareOneTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := &transcriptPlayer{names: map[string]string{}}
+		p.runSteps(t, "> GET /{now}")
+		first := p.request.path
+		time.Sleep(time.Minute)
+		p.step(t, "> GET /{now}")
+		if want := "/2000-01-01T00:00:00Z"; first != want || p.request.path != want {
+			t.Errorf("paths = %q and %q, want %q for both", first, p.request.path, want)
+		}
 	})
 }

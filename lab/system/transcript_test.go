@@ -37,7 +37,7 @@ import (
 //	@ path !               remove a value from the body
 //	$ name path            store the response's value at a gjson path as {name} for later requests; a path that
 //	                       begins with @ reads the request. {uuid} is new in each request, and {now} and
-//	                       {today+330d} are times
+//	                       {today+330d} are relative to the start of the case
 //	< 200                  the expected status; the lines up to the next > check this response
 //	< Name: value          an expected header; - means absent, and ~RE is a pattern
 //	path = JSON            the value at a gjson path
@@ -96,6 +96,8 @@ type transcriptPlayer struct {
 	status  int
 	// names holds the case's variables.
 	names map[string]string
+	// now is the value of {now}. It is the same for a whole script, so that a repeated message has the same content.
+	now time.Time
 }
 
 type transcriptRequest struct {
@@ -106,8 +108,6 @@ type transcriptRequest struct {
 	mailbox string
 	// If set, persona is the sandbox persona whose token the request has.
 	persona string
-	// now is the time used for every variable in the request.
-	now time.Time
 	// tree is the parsed body while it is being edited, and nil otherwise.
 	tree any
 }
@@ -136,6 +136,7 @@ func (p *transcriptPlayer) reseed(t *testing.T) {
 // runSteps runs further steps of the current case.
 func (p *transcriptPlayer) runSteps(t *testing.T, steps string) {
 	t.Helper()
+	p.now = time.Now()
 	for line := range strings.Lines(steps) {
 		for name, value := range p.names {
 			line = strings.ReplaceAll(line, "{{"+name+"}}", value)
@@ -188,7 +189,7 @@ func (p *transcriptPlayer) step(t *testing.T, line string) {
 func (p *transcriptPlayer) begin(line string) {
 	method, path, _ := strings.Cut(line, " ")
 	p.names["uuid"] = uuid.NewString()
-	p.request = transcriptRequest{method: method, now: time.Now(), header: http.Header{"X-Request-Id": {uuid.NewString()}}}
+	p.request = transcriptRequest{method: method, header: http.Header{"X-Request-Id": {uuid.NewString()}}}
 	p.request.path = p.filled(path)
 	p.sent = false
 }
