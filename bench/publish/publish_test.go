@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"os"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/bench/matches"
+	"vertebra/bench/outcome"
 )
 
 func TestFill(t *testing.T) {
@@ -88,5 +90,27 @@ func TestRows(t *testing.T) {
 		if !strings.Contains(got, test.want) {
 			t.Errorf("the table %s lacks %q:\n%s", test.table, test.want, got)
 		}
+	}
+}
+
+func TestCentresSeparatesKindsAndCountsUnsentRequests(t *testing.T) {
+	operation := func(kind outcome.Kind, count int64, took time.Duration) outcome.Operation {
+		o := outcome.Operation{Kind: kind, Count: count, Latency: outcome.NewHistogram(), Errors: map[string]int64{"503": 1}}
+		for range count {
+			o.Latency.Record(took)
+		}
+		return o
+	}
+	run, err := json.Marshal(outcome.Run{Phases: []outcome.Phase{{Unsent: 4, Operations: []outcome.Operation{
+		operation(outcome.KindRead, 1000, 100*time.Microsecond),
+		operation(outcome.KindSearch, 10, 200*time.Microsecond),
+		operation(outcome.KindWrite, 999, 300*time.Microsecond),
+	}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := newResults(fstest.MapFS{"run-centres-auto-dc2.json": {Data: run}}).centres()
+	if want := "| auto | dc2 | 1,000 | 0.10 | 0.10 | 0.20 | 0.30 | - | 7 |"; !strings.Contains(got, want) {
+		t.Errorf("the table lacks %q:\n%s", want, got)
 	}
 }

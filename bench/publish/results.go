@@ -32,7 +32,7 @@ func (r *results) tables(names ...string) map[string]string {
 		"peers": r.peers, "searches": r.searches, "groups": r.groups,
 		"operations": func() string { return r.metrics("operations.txt") },
 		"midnight":   func() string { return r.metrics("midnight.txt") },
-		"million":    func() string { return r.workloads("demographics") },
+		"centres":    r.centres,
 		"capacity":   func() string { return r.text("capacity.md") },
 		"density":    func() string { return r.text("density.md") },
 		"shards":     func() string { return r.text("shards.md") },

@@ -42,6 +42,11 @@ func total(phases []outcome.Phase, keep func(outcome.Operation) bool) (sum outco
 
 func anyOperation(outcome.Operation) bool { return true }
 
+// latencyOf returns the latencies of one kind of operation over several phases.
+func latencyOf(phases []outcome.Phase, kind outcome.Kind) outcome.Histogram {
+	return total(phases, func(o outcome.Operation) bool { return o.Kind == kind }).Latency()
+}
+
 func throughput(p outcome.Phase) float64 { return float64(p.Successes()) / max(p.Seconds, 1e-9) }
 
 func (r *results) growth() string {
@@ -96,8 +101,7 @@ func (r *results) spine() string {
 	t := newTable("offered/s", "responses/s", "read p50 ms", "read p99 ms", "write p50 ms", "write p99 ms", "CPU µs", "failed")
 	row := func(offered any, phases ...outcome.Phase) []outcome.Histogram {
 		all := total(phases, anyOperation)
-		reads := total(phases, func(o outcome.Operation) bool { return o.Kind == outcome.KindRead }).Latency()
-		writes := total(phases, func(o outcome.Operation) bool { return o.Kind == outcome.KindWrite }).Latency()
+		reads, writes := latencyOf(phases, outcome.KindRead), latencyOf(phases, outcome.KindWrite)
 		t.row(offered, throughput(all), reads.At(50), p99Of(reads), writes.At(50), p99Of(writes),
 			outcome.CPUPerOperation(phases...), all.Wrong()+all.Unsent)
 		return []outcome.Histogram{reads, writes}
