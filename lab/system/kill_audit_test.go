@@ -2,6 +2,7 @@ package system
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -125,7 +126,7 @@ func (a *killAuditor) settleWrites(open []*killWrite) (there int) {
 		if happened {
 			there++
 		}
-		resp, err := a.client.send(w)
+		resp, err := a.send(w)
 		if err != nil || resp.status != w.wanted() {
 			a.fault("an open %s, sent again (it had happened: %v): %v %+v", w.method, happened, err, resp)
 			continue
@@ -175,23 +176,18 @@ func (a *killAuditor) settlePeople(open []*killPerson) (there int) {
 
 // loadAgain repeats a load, which is idempotent.
 func (a *killAuditor) loadAgain(batch []*killPerson) {
-	stream, err := a.client.locator.Stream(a.client.ctx)
-	if err == nil {
-		err = stream.Send(a.ledger.putAll(1, batch))
-	}
-	if err == nil {
-		err = stream.CloseSend()
-	}
-	if err != nil {
-		a.fault("load again: %v", err)
-		return
-	}
-	response, err := stream.Recv()
-	if err != nil {
-		a.fault("load again: %v", err)
-		return
-	}
-	for i, r := range response.GetResults() {
+	results := a.finalResults("load again", func() ([]*vertebrav1.Result, error) {
+		stream, err := a.client.locator.Stream(a.client.ctx)
+		if err != nil {
+			return nil, err
+		}
+		if err := errors.Join(stream.Send(a.ledger.putAll(1, batch)), stream.CloseSend()); err != nil {
+			return nil, err
+		}
+		response, err := stream.Recv()
+		return response.GetResults(), err
+	})
+	for i, r := range results {
 		made := gjson.GetBytes(a.ledger.made.Person(batch[i].index).Resource, "meta.versionId").Uint()
 		if r.GetError() != nil || len(r.GetHeld().GetRecords()) != 1 || r.GetHeld().GetRecords()[0].GetVersion() != made {
 			a.fault("person %d of version %d, loaded again: %v", batch[i].index, made, r)
@@ -271,12 +267,27 @@ func (a *killAuditor) getMany(batch []*killPerson) []*vertebrav1.Result {
 		request.Selections = append(request.Selections, &vertebrav1.Selection{
 			NhsNumber: string(a.ledger.made.Number(p.index)), Kinds: []vertebrav1.Kind{vertebrav1.Kind_KIND_PATIENT}})
 	}
-	response, err := a.client.locator.GetMany(a.client.ctx, request)
-	if err != nil {
-		a.fault("GetMany: %v", err)
-		return nil
-	}
-	return response.GetResults()
+	return a.finalResults("GetMany", func() ([]*vertebrav1.Result, error) {
+		response, err := a.client.locator.GetMany(a.client.ctx, request)
+		return response.GetResults(), err
+	})
+}
+
+// send repeats a request that times out, because a slow disk is not a lost write.
+func (a *killAuditor) send(w *killWrite) (*killResponse, error) {
+	return a.client.send(w, http.StatusServiceUnavailable)
+}
+
+// finalResults repeats a batch while any of its results asks for a retry.
+func (a *killAuditor) finalResults(name string, send func() ([]*vertebrav1.Result, error)) (results []*vertebrav1.Result) {
+	repeatWhile(func() bool {
+		var err error
+		if results, err = send(); err != nil {
+			a.fault("%s: %v", name, err)
+		}
+		return slices.ContainsFunc(results, func(r *vertebrav1.Result) bool { return r.GetError().GetRetryAfter() != nil })
+	})
+	return results
 }
 
 // codeOf returns the error code of a result, or "" on success.
@@ -286,7 +297,7 @@ func codeOf(r *vertebrav1.Result) string {
 
 // read reads a Patient over HTTP.
 func (a *killAuditor) read(number string) map[string]any {
-	resp, err := a.client.send(&killWrite{method: http.MethodGet, path: "/Patient/" + number, id: uuid.NewString()})
+	resp, err := a.send(&killWrite{method: http.MethodGet, path: "/Patient/" + number, id: uuid.NewString()})
 	if err != nil || resp.status != http.StatusOK {
 		a.fault("read: %v %+v", err, resp)
 		return nil
@@ -351,7 +362,7 @@ func killTraces(p people.Person) map[string]url.Values {
 // trace returns the numbers that a search finds.
 func (a *killAuditor) trace(query url.Values) (numbers []string) {
 	a.searches.Add(1)
-	resp, err := a.client.send(&killWrite{method: http.MethodGet, path: "/Patient?" + query.Encode(), id: uuid.NewString()})
+	resp, err := a.send(&killWrite{method: http.MethodGet, path: "/Patient?" + query.Encode(), id: uuid.NewString()})
 	if err != nil || resp.status != http.StatusOK || gjson.Get(resp.body, "resourceType").String() != "Bundle" {
 		a.fault("search: %v %+v", err, resp)
 		return nil
@@ -367,7 +378,7 @@ func (a *killAuditor) retried(w *killWrite) {
 	if w.resp == nil {
 		return // settleWrites has reported the failure
 	}
-	again, err := a.client.send(w)
+	again, err := a.send(w)
 	if err != nil || *again != *w.resp {
 		a.fault("%s again: %v %+v, first %+v", w.method, err, again, w.resp)
 	}

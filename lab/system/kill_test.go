@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -63,7 +64,7 @@ func TestKill9(t *testing.T) {
 	}
 	newKillAuditor(t, p, ledger).contents(ledger.people)
 	if _, err := p.stop(); err != nil {
-		t.Errorf("SIGTERM: %v", err)
+		t.Errorf("SIGTERM: %v\n%s", err, p.log.String())
 	}
 	out, err := exec.Command(binary, "check", "--data", data).CombinedOutput()
 	if err != nil || !strings.HasSuffix(strings.TrimSpace(string(out)), ": 0 findings") {
@@ -211,16 +212,23 @@ func newKillClient(t *testing.T, p *process) *killClient {
 	return c
 }
 
-// send sends a request over HTTP. Like a real client, it repeats the request while an overloaded node rejects it with 429.
-func (c *killClient) send(w *killWrite) (*killResponse, error) {
+// repeatWhile calls send until it returns false, or until the node must be hung.
+func repeatWhile(send func() (retryable bool)) {
 	pace := time.NewTicker(50 * time.Millisecond)
 	defer pace.Stop()
-	for deadline := time.Now().Add(testenv.HangTimeout); ; <-pace.C {
-		resp, err := c.sendOnce(w)
-		if err != nil || resp.status != http.StatusTooManyRequests || time.Now().After(deadline) {
-			return resp, err
-		}
+	for deadline := time.Now().Add(testenv.HangTimeout); send() && time.Now().Before(deadline); {
+		<-pace.C
 	}
+}
+
+// send sends a request over HTTP. Like a real client, it repeats the request while an overloaded node rejects it with
+// 429, or while the response has one of the given statuses.
+func (c *killClient) send(w *killWrite, retryable ...int) (resp *killResponse, err error) {
+	repeatWhile(func() bool {
+		resp, err = c.sendOnce(w)
+		return err == nil && (resp.status == http.StatusTooManyRequests || slices.Contains(retryable, resp.status))
+	})
+	return resp, err
 }
 
 // sendOnce sends a request once: net/http repeats neither PATCH nor POST.
@@ -416,10 +424,7 @@ func (l *killLoad) patch() {
 
 // write sends a write, records the response and reports whether the write succeeded.
 func (l *killLoad) write(w *killWrite, kind int) bool {
-	resp, err := l.client.send(w)
-	for err == nil && resp.status == http.StatusServiceUnavailable { // until the node recovers or is killed
-		resp, err = l.client.send(w)
-	}
+	resp, err := l.client.send(w, http.StatusServiceUnavailable) // until the node recovers or is killed
 	if err != nil {
 		return false
 	}

@@ -143,11 +143,14 @@ func TestPagesShowAccesses(t *testing.T) {
 	newVisitor(t, node.base()).open("/records/", "q", "9995000008").open("", "ground", "emergency")
 	auditor := player.token(t, "app:auditor")
 	v := newVisitor(t, "http://"+node.admin+"/console/audit")
-	awaitLong(t, "the audit log has the emergency access", func() bool {
+	// The two accesses may be shipped in different rounds, and have a row each if a minute ends between them.
+	const emergency = " 999 500 0008 record view: emergency, the person could not be asked"
+	awaitLong(t, "the audit log has both emergency accesses", func() bool {
 		v.open("", "number", "999-500-0008", "reason", "complaint 17", "credential", auditor)
-		return strings.Contains(v.text, "could not be asked")
+		has := func(calls string) bool { return strings.Contains(v.text, calls+emergency) }
+		return has("ReadEverything, summaries/GetSummary 2") || has("ReadEverything 1") && has("GetSummary 1")
 	})
-	v.sees(200, "555254239107 sandbox, A83008", "ReadEverything, summaries/GetSummary 2 999 500 0008 record view: emergency")
+	v.sees(200, "555254239107 sandbox, A83008")
 	v.open("", "number", "9995000008", "reason", "x", "credential", player.token(t, "user:clinician")).sees(403, "Not shown to you", "!GetSummary")
 	v.open("", "number", "9995000009", "reason", "x", "credential", auditor).sees(400, "not an NHS number")
 	newVisitor(t, node.base()).open("/records/sign-in", "persona", "9995000008").sees(200, "You are a patient", "influenza", "summaries", "!555254239107")
