@@ -34,7 +34,7 @@ const heapBytes = 512 << 20
 // that the operator has set, such as systemd's TimerSlackNSec, are kept.
 //
 // The slack is for Go's sysmon thread, which sleeps for 20 µs at a time while goroutines wait for I/O. On a virtual
-// machine, each of its ten thousand wake-ups per second costs as much as a small read (see docs/benchmarks.md). That
+// machine, each of its ten thousand wake-ups per second costs as much as a small read. That
 // thread starts before main, so it can only inherit its slack.
 func RestartTuned() {
 	environ, tuned := os.Environ(), false
@@ -57,7 +57,7 @@ func RestartTuned() {
 }
 
 // AdviseHugePages asks the kernel to back the Go heap with huge pages. With 4 KB pages, TLB misses cost about a tenth of the
-// CPU time of a write (see docs/benchmarks.md).
+// CPU time of a write.
 //
 // Most systems provide huge pages only after madvise, which Go does not call. AdviseHugePages therefore allocates one large
 // block, advises it without touching it, and frees it for the heap to grow into. Advising mappings later does not work,
