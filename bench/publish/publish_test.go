@@ -94,23 +94,25 @@ func TestRows(t *testing.T) {
 }
 
 func TestCentresSeparatesKindsAndCountsUnsentRequests(t *testing.T) {
-	operation := func(kind outcome.Kind, count int64, took time.Duration) outcome.Operation {
-		o := outcome.Operation{Kind: kind, Count: count, Latency: outcome.NewHistogram(), Errors: map[string]int64{"503": 1}}
+	operation := func(name string, kind outcome.Kind, count int64, took time.Duration) outcome.Operation {
+		o := outcome.Operation{Name: name, Kind: kind, Count: count, Latency: outcome.NewHistogram()}
+		o.Errors = map[string]int64{"503": 1}
 		for range count {
 			o.Latency.Record(took)
 		}
 		return o
 	}
 	run, err := json.Marshal(outcome.Run{Phases: []outcome.Phase{{Unsent: 4, Operations: []outcome.Operation{
-		operation(outcome.KindRead, 1000, 100*time.Microsecond),
-		operation(outcome.KindSearch, 10, 200*time.Microsecond),
-		operation(outcome.KindWrite, 999, 300*time.Microsecond),
+		operation("patient-read", outcome.KindRead, 1000, 100*time.Microsecond),
+		operation("prescription-track", outcome.KindSearch, 30, 100*time.Microsecond),
+		operation("trace-exact", outcome.KindSearch, 10, 200*time.Microsecond),
+		operation("patient-update", outcome.KindWrite, 999, 300*time.Microsecond),
 	}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	got := newResults(fstest.MapFS{"run-centres-auto-dc2.json": {Data: run}}).centres()
-	if want := "| auto | dc2 | 1,000 | 0.10 | 0.10 | 0.20 | 0.30 | - | 7 |"; !strings.Contains(got, want) {
+	if want := "| auto | dc2 | 1,000 | 0.10 | 0.10 | 0.20 | 0.30 | - | 8 |"; !strings.Contains(got, want) {
 		t.Errorf("the table lacks %q:\n%s", want, got)
 	}
 }
