@@ -92,7 +92,7 @@ type StopVerdict struct {
 func (s Status) CanStop(nodes ...string) StopVerdict {
 	v := StopVerdict{Nodes: append([]string{}, nodes...)}
 	var g problemGroups
-	for _, shard := range s.Shards {
+	for _, shard := range withNodeLags(s.Shards) {
 		switch q := s.quorumWithout(shard, nodes, BriefLag); {
 		case !q.commits:
 			g.add(shard.ID, problemText{one: "would have", many: "would have", rest: q.shortfall(shard)})
@@ -115,6 +115,28 @@ func (s Status) CanStop(nodes ...string) StopVerdict {
 	}
 	v.CanStop = len(v.Reasons) == 0
 	return v
+}
+
+// withNodeLags returns a copy of the shards in which a node that is lastingLag behind in one is behind in all. They
+// share its disk and links, so it is unlikely to keep up with the others once their writes depend on it.
+func withNodeLags(shards []ShardStatus) []ShardStatus {
+	lags := map[string]float64{}
+	for _, shard := range shards {
+		for _, r := range shard.Replicas {
+			if r.Up && r.BehindSeconds >= lastingLag.Seconds() {
+				lags[r.Node] = max(lags[r.Node], r.BehindSeconds)
+			}
+		}
+	}
+	shards = slices.Clone(shards)
+	for i := range shards {
+		replicas := slices.Clone(shards[i].Replicas)
+		for j, r := range replicas {
+			replicas[j].BehindSeconds = max(r.BehindSeconds, lags[r.Node])
+		}
+		shards[i].Replicas = replicas
+	}
+	return shards
 }
 
 // shortfall explains why the voters cannot commit.

@@ -168,3 +168,18 @@ func TestReplacementIsPromisedOnlyIfANodeCanTakeIt(t *testing.T) {
 		}
 	}
 }
+
+// A node's shards share its disk and links, so a quiet shard cannot rely on a node that a busy one has left behind.
+func TestCanStopDiscountsANodeThatIsFarBehindElsewhere(t *testing.T) {
+	for lag, want := range map[time.Duration][]ShardID{BriefLag: {1}, lastingLag: {0, 1}} {
+		w := newFaultyWorld(t, 3)
+		w.lag("n03", lag)
+		s := w.assess()
+		if v := s.CanStop("n01"); !slices.Equal(v.Shards, want) {
+			t.Errorf("%v behind in shard 1: shards %v would stop, want %v", lag, v.Shards, want)
+		}
+		if behind, _ := s.CatchingUp("n03"); !slices.Equal(behind, []ShardID{1}) {
+			t.Errorf("%v behind in shard 1: after CanStop, the status has n03 behind in %v", lag, behind)
+		}
+	}
+}
