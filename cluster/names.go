@@ -165,6 +165,7 @@ const (
 	VersionIdentity           = shard.VersionIdentity
 	VersionChoice             = shard.VersionChoice
 	VersionScale              = shard.VersionScale
+	VersionRelease5           = shard.VersionRelease5
 	VersionPostcodeSectors    = shard.VersionPostcodeSectors
 	VersionUnidentified       = shard.VersionUnidentified
 )

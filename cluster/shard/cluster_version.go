@@ -82,6 +82,8 @@ const (
 	// VersionScale added compressed records, hints for remote views, more audit homes, shard IDs above 1,023, and
 	// storage.IndexUpdate.SameTerms.
 	VersionScale
+	// VersionRelease5 covers everything new in release 0.5 that all nodes must do alike.
+	VersionRelease5
 
-	VersionNewest = VersionScale
+	VersionNewest = VersionRelease5
 )
