@@ -14,7 +14,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/fact"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -264,9 +264,8 @@ func TestDeaths(t *testing.T) {
 		list("/8", 404, "errors.0.field", "")
 	})
 	run("figures", func(t *testing.T) {
-		today := fhir.BritishTime(s.Now())
-		s.pass(today.Truncate(aDay).Add(aDay + 6*time.Hour).Sub(today)) // far from midnight
-		day := func(n int) string { return fhir.BritishTime(s.Now()).AddDate(0, 0, n).Format(time.DateOnly) }
+		s.pass(calendar.DayOf(s.Now()).AddDays(1).At(6 * time.Hour).Sub(s.Now())) // far from midnight
+		day := func(n int) string { return calendar.DayOf(s.Now()).AddDays(n).String() }
 		for i, d := range []details{winifred, harold, george, either, visitor, visitor} {
 			s.expect(s.register(i, "", day(-1-i*i), d), 201)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/fact"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -44,12 +45,11 @@ func TestQuality(t *testing.T) {
 	run := func(name string, story func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
 			s.begin(t)
-			now := fhir.BritishTime(s.Now())
-			s.pass(now.Truncate(aDay).Add(aDay + 6*time.Hour).Sub(now)) // far from midnight
+			s.pass(calendar.DayOf(s.Now()).AddDays(1).At(6 * time.Hour).Sub(s.Now())) // far from midnight
 			story(t)
 		})
 	}
-	today := func() string { return fhir.BritishTime(s.Now()).Format(time.DateOnly) }
+	today := func() string { return calendar.DayOf(s.Now()).String() }
 	list := func(as, query string, status int, values ...string) gjson.Result {
 		s.t.Helper()
 		return s.expect(s.ask(as, "GET", qualityPath+query, ""), status, values...)
@@ -84,7 +84,7 @@ func TestQuality(t *testing.T) {
 		s.issues(baby, "issues.#", "2")
 	})
 	run("what comes with time", func(t *testing.T) {
-		loaded := fhir.BritishTime(s.Now())
+		loaded := calendar.Local(s.Now())
 		old := details{nth(21), "Oldfield", "Ada", "female", loaded.AddDate(-115, 0, 10).Format(time.DateOnly), "HX1 2AB"}
 		s.load(old.line("U", reachable, ""), winifred.line("U", reachable, ""), harold.line("U", reachable, ""))
 		s.pass(8 * aDay)

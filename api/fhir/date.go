@@ -2,9 +2,9 @@ package fhir
 
 import (
 	"strings"
-	"sync"
 	"time"
-	_ "time/tzdata" // not every machine has time zones
+
+	"vertebra/api/fhir/calendar"
 )
 
 // Precision is the smallest unit that a date specifies.
@@ -18,7 +18,7 @@ const (
 	ToSecond
 )
 
-// Date is a FHIR date or dateTime.
+// Date is a FHIR date or dateTime as it was written. Package calendar derives days and ages.
 type Date struct {
 	// Time is the instant, or the start of the year, month or day, in UTC.
 	Time      time.Time
@@ -27,51 +27,31 @@ type Date struct {
 	Offset string
 }
 
-// britain returns the time zone of dates without an offset. In summer its days begin an hour before those of UTC.
-var britain = sync.OnceValue(func() *time.Location {
-	location, err := time.LoadLocation("Europe/London")
-	if err != nil {
-		panic(err) // the time zone database is embedded
-	}
-	return location
-})
-
-// BritishTime returns the British wall-clock time at t, labelled as UTC so that it compares with dates and times that
-// have no offset.
-func BritishTime(t time.Time) time.Time {
-	_, ahead := t.In(britain()).Zone()
-	return t.UTC().Add(time.Duration(ahead) * time.Second)
-}
-
-// British returns d as British wall-clock time. See [BritishTime].
-func (d Date) British() time.Time {
-	if d.Offset == "" {
+// start returns the first instant that d covers. A date, and a time without an offset, are British.
+func (d Date) start() time.Time {
+	if d.Offset != "" {
 		return d.Time
 	}
-	return BritishTime(d.Time)
+	day := calendar.Date(d.Time.Date())
+	return day.At(d.Time.Sub(day.UTC()))
 }
 
-// IsFuture reports whether d starts after now. A date without an offset is interpreted in British time.
-func (d Date) IsFuture(now time.Time) bool {
-	if d.Offset == "" {
-		now = BritishTime(now)
-	}
-	return d.Time.After(now)
-}
+// IsFuture reports whether d starts after now.
+func (d Date) IsFuture(now time.Time) bool { return d.start().After(now) }
 
 // EndsBefore reports whether a period from start to d would end before it starts. A period includes the whole of its
 // last day, month or year.
 func (d Date) EndsBefore(start Date) bool {
-	end := d.British()
+	last := calendar.Date(d.Time.Date())
 	switch d.Precision {
+	case ToSecond:
+		return d.start().Before(start.start())
 	case ToYear:
-		end = end.AddDate(1, 0, 0).Add(-1)
+		last = last.AddMonths(11).LastOfMonth()
 	case ToMonth:
-		end = end.AddDate(0, 1, 0).Add(-1)
-	case ToDay:
-		end = end.AddDate(0, 0, 1).Add(-1)
+		last = last.LastOfMonth()
 	}
-	return end.Before(start.British())
+	return last < calendar.DayOf(start.start())
 }
 
 // ParseDate reads a FHIR date: 2010, 2010-10 or 2010-10-22. The day must exist.

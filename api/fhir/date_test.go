@@ -45,6 +45,9 @@ func TestEndsBefore(t *testing.T) {
 		{"2024-05-01T10:00:00Z", "2024-05-01T10:00:00Z", false},
 		{"2024-05-01T10:00:00Z", "2024-05-01T09:59:59Z", true},
 		{"2024-05-01T10:00:00", "2024-05-01T09:30:00Z", false},
+		{"2024-05-01T23:00:00Z", "2024-05-01", true},
+		{"2024-10-27T01:40:00+01:00", "2024-10-27T01:10:00Z", false},
+		{"2024-10-27T01:10:00Z", "2024-10-27T01:40:00+01:00", true},
 	} {
 		start, _ := ParseDateTime(c.start)
 		if end, _ := ParseDateTime(c.end); end.EndsBefore(start) != c.before {

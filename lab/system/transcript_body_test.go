@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir/calendar"
 )
 
 // edit applies a transcript line that builds the request body.
@@ -109,7 +111,7 @@ func (p *transcriptPlayer) filled(text string) string {
 		case "now":
 			return at.Format(time.RFC3339)
 		case "today":
-			return at.Format(time.DateOnly)
+			return calendar.DayOf(p.now).AddDays(days).String()
 		}
 		if value, ok := p.names[parts[1]]; ok {
 			return value
