@@ -34,7 +34,11 @@ func (s *serviceHost) reconsider(ctx context.Context, c *call, o service.Operati
 			var response fhir.Response
 			if response, err = handle(ctx, c); err == nil {
 				s.CountWarning(application, corrected)
-				c.setHeader(headerWarning, warningText(corrected))
+				if own := response.Header[headerWarning]; own != "" { // the service has a warning too
+					response.Header[headerWarning] = warningText(corrected) + ", " + own
+				} else {
+					c.setHeader(headerWarning, warningText(corrected))
+				}
 				return response, nil
 			}
 		}
