@@ -7,11 +7,12 @@ import (
 )
 
 // ReadFile reads an ODS file as it was published or as a spreadsheet has saved it. It calls each with every row in order,
-// or with the reason why the row cannot be loaded. It returns the first error of each or of the input.
+// or with the reason why the row cannot be loaded. It returns the first error of each or of the input, or the
+// reason why the header of a file of postcodes cannot be understood.
 func (f Format) ReadFile(file io.Reader, each func(line int64, row Row, fault error) error) error {
 	in := tabular.NewReader(file)
 	if f.Name == postcodesFormat {
-		in.ExpectDecimals()
+		return f.readPostcodes(in, each)
 	}
 	width := tabular.UsualWidth(in.Sample(), f.Columns)
 	for {

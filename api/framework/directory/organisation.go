@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -66,8 +67,8 @@ func (d Details) Listed() bool { return d.PrimaryRole != "" }
 // Inactive reports whether the organisation has closed. It is false for one that is not listed.
 func (d Details) Inactive(now time.Time) bool { return d.MarkedInactive || Passed(d.Closed, Day(now)) }
 
-// Day formats the day of t in UTC.
-func Day(t time.Time) string { return t.UTC().Format(time.DateOnly) }
+// Day returns the British day of t, in the form of the directory's dates.
+func Day(t time.Time) string { return calendar.DayOf(t).String() }
 
 // Passed reports whether an optional end date is before today.
 func Passed(end, today string) bool { return end != "" && end < today }

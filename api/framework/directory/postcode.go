@@ -104,5 +104,14 @@ func Locate(ctx context.Context, view people.ViewFunc, postcode string) (p Posit
 		}
 		return err
 	})
-	return p, version != 0, err
+	return p.unswapped(), version != 0, err
+}
+
+// unswapped corrects a position that was loaded with the longitude first. All postcodes are in the British Isles, and
+// swapping their coordinates puts them in the Indian Ocean, so the mistake is unambiguous.
+func (p Position) unswapped() Position {
+	if 49 <= p.Longitude && p.Longitude <= 62 && -14 <= p.Latitude && p.Latitude <= 3 {
+		return Position{Latitude: p.Longitude, Longitude: p.Latitude}
+	}
+	return p
 }

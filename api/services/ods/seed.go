@@ -44,7 +44,11 @@ func (s *server) seedDirectory(seed service.Seed) (service.SeedFunc, error) {
 		if err != nil {
 			return nil, &service.SeedError{Field: fmt.Sprintf("seed.directory[%d].file", i), Reason: err.Error()}
 		}
-		rows = append(rows, validRows(format, file.CSV)...)
+		valid, err := validRows(format, file.CSV)
+		if err != nil {
+			return nil, &service.SeedError{Field: fmt.Sprintf("seed.directory[%d].csv", i), Reason: err.Error()}
+		}
+		rows = append(rows, valid...)
 	}
 	switch areas := len(areasOf(rows)); {
 	case areas > directory.MaxAreas:
@@ -66,14 +70,14 @@ func (s *server) seedDirectory(seed service.Seed) (service.SeedFunc, error) {
 }
 
 // validRows parses a file, and skips bad rows.
-func validRows(format directory.Format, text string) (rows []directory.Row) {
-	_ = format.ReadFile(strings.NewReader(text), func(_ int64, row directory.Row, fault error) error { // neither can fail
+func validRows(format directory.Format, text string) (rows []directory.Row, err error) {
+	err = format.ReadFile(strings.NewReader(text), func(_ int64, row directory.Row, fault error) error {
 		if fault == nil {
 			rows = append(rows, row)
 		}
 		return nil
 	})
-	return rows
+	return rows, err
 }
 
 // addFixtures stores the fixtures whose codes are not in use. It omits the areas until every node supports them.
@@ -82,7 +86,11 @@ func (s *server) addFixtures(tx *txn.Tx, today string) error {
 	if err != nil {
 		return err
 	}
-	rows := slices.DeleteFunc(validRows(postcodes, fixtureAreas), func(row directory.Row) bool {
+	rows, err := validRows(postcodes, fixtureAreas)
+	if err != nil {
+		return err
+	}
+	rows = slices.DeleteFunc(rows, func(row directory.Row) bool {
 		return !s.acceptsPostcodes() || tx.Version(directory.AreaKey(row.Area.Code)) != 0
 	})
 	for _, d := range fixtures {

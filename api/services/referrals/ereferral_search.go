@@ -7,11 +7,11 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -117,8 +117,9 @@ func (s *serviceSearch) fitToPatient(ctx context.Context, c ersCall) error {
 	if err != nil {
 		return err
 	}
-	if age, known := ageAt(details[p.Number].Birth, c.now); s.byAge && known && p.Security != people.VeryRestricted {
-		s.query.Age = &age
+	born, _, known := calendar.ParseDays(details[p.Number].Birth) // a partial date counts from its first day
+	if s.byAge && known && p.Security != people.VeryRestricted {
+		s.query.Born = &born
 	} else if s.byAge {
 		s.ignored = append(s.ignored, "ageAndGenderAppropriate")
 	}
@@ -137,16 +138,6 @@ func (s *serviceSearch) fitToPatient(ctx context.Context, c ersCall) error {
 		return fieldError("required", "MISSING_VALUE", "postcode", "is needed as the starting point of distanceLimit")
 	}
 	return nil
-}
-
-// ageAt returns the age in years on the British day of now. A partial date of birth counts from its first day.
-func ageAt(birth string, now time.Time) (years int, known bool) {
-	born, known := fhir.ParseDate(birth)
-	today := fhir.BritishTime(now)
-	if years = today.Year() - born.Time.Year(); today.Format("0102") < born.Time.Format("0102") {
-		years--
-	}
-	return max(years, 0), known
 }
 
 func (s *ersServer) serviceEntry(m dos.Match) *fhir.Value {

@@ -3,31 +3,12 @@ package referrals
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
-
-func TestAgeAt(t *testing.T) {
-	for _, c := range []struct {
-		birth, now string
-		want       int
-	}{
-		{"2008-07-01", "2026-06-30T22:59:59Z", 17},
-		{"2008-07-01", "2026-06-30T23:00:00Z", 18},
-		{"2008-02-29", "2026-02-28T12:00:00Z", 17},
-		{"2008-02-29", "2026-03-01T12:00:00Z", 18},
-		{"2008", "2026-01-01T12:00:00Z", 18},
-	} {
-		now, _ := time.Parse(time.RFC3339, c.now)
-		if got, known := ageAt(c.birth, now); got != c.want || !known {
-			t.Errorf("ageAt(%s, %s) = %d, %t, want %d", c.birth, c.now, got, known, c.want)
-		}
-	}
-}
 
 // usedAlias is a shard in which one subject has every record.
 type usedAlias struct {

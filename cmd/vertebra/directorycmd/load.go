@@ -36,7 +36,8 @@ another name, or for - (standard input). Each row creates or replaces one organi
 that the file does not list are kept. Bad rows are reported and left out. It is safe to load a file again.
 
 A file named postcodes gives the positions from which the Directory of Services searches. Each row has a
-postcode district or sector, a latitude and a longitude, such as LS1 6,53.80,-1.55.`
+postcode district or sector, a latitude and a longitude, such as LS1 6,53.80,-1.55. A header such as
+postcode,longitude,latitude sets another order; a file whose header is not understood is rejected.`
 
 // loader is the command "directory load".
 type loader struct {

@@ -5,12 +5,15 @@ import (
 	"testing"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/directory"
 )
 
 // Every node indexes whatever the register accepts while it applies the log, so a panic would stop the cluster.
 func FuzzStoredService(f *testing.F) {
 	f.Add(staffService)
+	f.Add(`{"type":{"coding":{"code":"a"}},"extension":{"url":"urn:vertebra:age-range",
+		"valueRange":{"low":{"value":"0.5","unit":"Weeks"},"high":{"value":1e308}}}}`)
 	for _, v := range []string{"null", "1e999", `""`, "[null]", "[[]]", "{}", `[{"during":7,"daysOfWeek":null}]`} {
 		f.Add(`{"type":{"coding":{"code":"a"}},"extension":` + v + `,"telecom":` + v + `,"availableTime":` + v +
 			`,"notAvailable":` + v + `,"providedBy":` + v + `,"specialty":` + v +
@@ -20,6 +23,7 @@ func FuzzStoredService(f *testing.F) {
 		w, types := newWorld(), []AnyOf{{{Code: "a"}}}
 		w.put(serviceKey("1"), []byte(body))
 		w.search(t, Query{Types: types, OpenAt: &testNow, Count: 1})
+		w.search(t, Query{Types: types, Born: new(calendar.DayOf(testNow)), Count: 1})
 		for _, m := range w.search(t, Query{Types: types, From: &directory.Position{}, Count: 1}).Matches {
 			if got := (fhir.Bundle{Entries: []fhir.Entry{entryOf(m, true), entryOf(m, false)}}).JSON(); !json.Valid(got) {
 				t.Errorf("invalid JSON: %s", got)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 )
 
 const day = 24 * time.Hour
@@ -24,19 +25,18 @@ type session struct {
 	start, end time.Duration
 }
 
-// closure is a period of notAvailable. Both bounds are inclusive, and the zero Date is no bound.
-type closure struct{ start, end fhir.Date }
+// closure is a period of notAvailable. It includes both bounds, and the zero Span is no bound.
+type closure struct{ start, end calendar.Span }
 
 // moment is an instant together with its British clock time.
 type moment struct {
-	instant, clock time.Time
-	weekday        time.Weekday
-	sinceMidnight  time.Duration
+	instant       time.Time
+	weekday       time.Weekday
+	sinceMidnight time.Duration
 }
 
 func momentOf(t time.Time) moment {
-	clock := fhir.BritishTime(t)
-	return moment{t, clock, clock.Weekday(), clock.Sub(clock.Truncate(day))}
+	return moment{t, calendar.DayOf(t).Weekday(), calendar.Clock(t)}
 }
 
 // hoursOf skips the sessions that it cannot read. After such a closure it returns no hours, because the service might
@@ -61,11 +61,11 @@ func hoursOf(resource *fhir.Value) (h hours) {
 	return h
 }
 
-func parseBound(v *fhir.Value) (fhir.Date, bool) {
+func parseBound(v *fhir.Value) (calendar.Span, bool) {
 	if isAbsent(v) {
-		return fhir.Date{}, true
+		return calendar.Span{}, true
 	}
-	return fhir.ParseDateTime(strings.Clone(v.Str()))
+	return calendar.Parse(v.Str())
 }
 
 func parseSession(v *fhir.Value) (s session, ok bool) {
@@ -100,7 +100,8 @@ func parseClock(text string) (time.Duration, bool) {
 		return day, true
 	}
 	t, err := time.Parse(time.TimeOnly, text)
-	return t.Sub(t.Truncate(day)), err == nil
+	midnight, _ := time.Parse(time.TimeOnly, "00:00:00")
+	return t.Sub(midnight), err == nil
 }
 
 func (h hours) openAt(m moment) bool {
@@ -114,11 +115,6 @@ func (m moment) inSession(s session) bool {
 }
 
 func (m moment) inClosure(c closure) bool {
-	switch {
-	case c.start.Precision != 0 && c.start.IsFuture(m.instant):
-		return false
-	case c.end.Offset != "": // clock times are ambiguous in autumn's repeated hour
-		return !c.end.Time.Before(m.instant)
-	}
-	return c.end.Precision == 0 || !c.end.EndsBefore(fhir.Date{Time: m.clock})
+	started := c.start.Precision == 0 || !m.instant.Before(c.start.Start)
+	return started && (c.end.Precision == 0 || m.instant.Before(c.end.End))
 }

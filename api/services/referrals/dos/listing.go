@@ -29,10 +29,10 @@ type listing struct {
 	types, specialties   []Code
 	takesEReferrals      bool
 	// point is zero if cell is nowhere.
-	cell           cell
-	point          point
-	minAge, maxAge float64
-	hours          hours
+	cell  cell
+	point point
+	ages  ageRange
+	hours hours
 }
 
 // listingOf returns nil for a service that no search can find.
@@ -44,38 +44,19 @@ func listingOf(id string, resource *fhir.Value) *listing {
 	l := &listing{
 		id: strings.Clone(id), number: identifierIn(resource, numberSystem), provider: providerOf(resource),
 		types: types, specialties: specialties, takesEReferrals: TakesEReferrals(resource),
-		cell: nowhere, hours: hoursOf(resource),
+		cell: nowhere, ages: agesOf(resource), hours: hoursOf(resource),
 	}
 	position := locationOf(resource).Get("position")
 	p := directory.Position{Latitude: decimal(position.Get("latitude")), Longitude: decimal(position.Get("longitude"))}
 	if p.Validate() == nil {
 		l.cell, l.point = cellAt(rowOf(p.Latitude), columnOf(p.Longitude)), pointOf(p)
 	}
-	ages := extensionOf(resource, ageExtension).Get("valueRange")
-	l.minAge, l.maxAge = years(ages.Get("low"), 0), years(ages.Get("high"), math.Inf(1))
 	return l
 }
 
 // TakesEReferrals reports whether a HealthcareService takes part in e-referrals.
 func TakesEReferrals(resource *fhir.Value) bool {
 	return AnyOf{{methodSystem, "e-referral"}}.matches(codesOf(resource.Get("referralMethod")))
-}
-
-// years converts a Quantity to years, which is also its default unit.
-func years(quantity *fhir.Value, fallback float64) float64 {
-	n := decimal(quantity.Get("value"))
-	if math.IsNaN(n) {
-		return fallback
-	}
-	switch cmp.Or(quantity.Get("code").Str(), strings.TrimSuffix(quantity.Get("unit").Str(), "s")) {
-	case "mo", "month":
-		return n / 12
-	case "wk", "week":
-		return n / 52
-	case "d", "day":
-		return n / 365
-	}
-	return n
 }
 
 // decimal returns NaN unless v is a number.

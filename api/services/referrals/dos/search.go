@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/mirror"
 	"vertebra/api/framework/paging"
@@ -41,8 +42,9 @@ type Query struct {
 	Provider string
 	// EReferral selects the services that take part in e-referrals.
 	EReferral bool
-	// Age is in whole years.
-	Age *int
+	// Age is in whole years. Born is a birth date, which also serves for limits in months, weeks and days.
+	Age  *int
+	Born *calendar.Day
 	// If set, From orders the matches by distance. If WithinKM is 0, the distance is unlimited, and services without a
 	// position come last.
 	From     *directory.Position
@@ -103,7 +105,9 @@ type search struct {
 	capacities *capacities
 	closures   *directory.Closures
 	now        time.Time
-	today      string
+	// day is the day of now, and today is the same as a date of the directory.
+	day   calendar.Day
+	today string
 	// origin and moment are derived from From and OpenAt.
 	origin point
 	moment moment
@@ -111,7 +115,7 @@ type search struct {
 
 func newSearch(q Query, mirrors mirror.Set, now time.Time) *search {
 	s := &search{
-		Query: q, now: now, today: directory.Day(now),
+		Query: q, now: now, day: calendar.DayOf(now), today: directory.Day(now),
 		register:   mirrors[record.HealthcareServices].(*register),
 		capacities: mirrors[record.ServiceCapacities].(*capacities),
 		closures:   mirrors[record.DirectoryOrganisations].(*directory.Closures),
@@ -187,7 +191,8 @@ func (s *search) match(l *listing) (hit, bool) {
 		!matchAll(s.Types, l.types) || !matchAll(s.Specialties, l.specialties),
 		s.Provider != "" && !strings.EqualFold(s.Provider, l.provider),
 		s.EReferral && !l.takesEReferrals,
-		s.Age != nil && (float64(*s.Age) < l.minAge || float64(*s.Age) > l.maxAge),
+		s.Age != nil && !l.ages.admitsYears(*s.Age),
+		s.Born != nil && !l.ages.admits(*s.Born, s.day),
 		s.OpenAt != nil && !l.hours.openAt(s.moment),
 		s.closures.Closed(l.provider, s.today):
 		return hit{}, false
