@@ -9,7 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 )
 
 // Number formats an NHS number in groups of 3, 3 and 4 digits.
@@ -24,7 +24,7 @@ func Number(digits string) string {
 // other text unchanged.
 func Date(text string) string {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
-		return fhir.BritishTime(t).Format("02-Jan-2006, 15:04")
+		return calendar.Local(t).Format("02-Jan-2006, 15:04")
 	}
 	if t, err := time.Parse(time.DateOnly, text); err == nil {
 		return t.Format("02-Jan-2006")

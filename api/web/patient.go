@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 )
 
 // Patient formats a FHIR Patient for display, as of the time Now.
@@ -128,20 +128,17 @@ func (p Patient) DeathSource() string {
 
 // Age returns the current age or the age at death, in a suitable unit. It is empty if a date is partial or missing.
 func (p Patient) Age() string {
-	born, err := time.Parse(time.DateOnly, p.Get("birthDate").Str)
-	until, prefix := fhir.BritishTime(p.Now), ""
-	if p.Died() != "" && err == nil {
-		until, err = time.Parse("02-Jan-2006", p.Died())
-		prefix = "died aged "
+	born, known := calendar.ParseDay(p.Get("birthDate").Str)
+	until, prefix := calendar.DayOf(p.Now), ""
+	if p.Died() != "" {
+		died, dated := calendar.Parse(p.Get("deceasedDateTime").Str)
+		until, prefix = died.First(), "died aged "
+		known = known && dated && died.Precision >= calendar.ToDay
 	}
-	if err != nil || until.Before(born) {
+	if !known || until < born {
 		return ""
 	}
-	months := 12*(until.Year()-born.Year()) + int(until.Month()-born.Month())
-	if until.Day() < born.Day() {
-		months--
-	}
-	switch days := int(until.Sub(born).Hours() / 24); {
+	switch months, days := calendar.Age(born, until, calendar.Months), calendar.Age(born, until, calendar.Days); {
 	case months >= 24:
 		return prefix + count(months/12, "year")
 	case months >= 12:
@@ -158,9 +155,8 @@ func (p Patient) Gender() string { return cmp.Or(p.Get("gender").Str, "not state
 
 // Current returns the items of a list whose period has not ended.
 func (p Patient) Current(list string) (items []gjson.Result) {
-	today := fhir.BritishTime(p.Now).Format(time.DateOnly)
 	for _, item := range p.Get(list).Array() {
-		if end := item.Get("period.end").Str; end == "" || end >= today[:min(len(end), len(today))] {
+		if !calendar.HasEnded(item.Get("period.end").Str, p.Now) {
 			items = append(items, item)
 		}
 	}

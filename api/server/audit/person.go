@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/storage/record"
@@ -60,13 +61,12 @@ func (q *Query) bound(date string) bool {
 	if after == before {
 		return false
 	}
-	first, err := time.Parse(time.DateOnly, at)
-	last := first.Add(24*time.Hour - time.Microsecond)
-	if err != nil {
-		if first, err = time.Parse(time.RFC3339, at); err != nil {
-			return false
-		}
-		last = first
+	first, err := time.Parse(time.RFC3339, at)
+	last := first
+	if day, isDay := calendar.ParseDay(at); isDay {
+		first, last = day.Start(), day.End().Add(-time.Microsecond)
+	} else if err != nil {
+		return false
 	}
 	if after {
 		q.From = first

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"vertebra/api/fhir/calendar"
 )
 
 // object is a JSON object of a document.
@@ -20,7 +22,7 @@ type Document struct{ text string }
 
 // On returns the document's text, with the dates in its examples set to day.
 func (d Document) On(day time.Time) string {
-	return strings.ReplaceAll(d.text, "{{today}}", day.UTC().Format(time.DateOnly))
+	return strings.ReplaceAll(d.text, "{{today}}", calendar.DayOf(day).String())
 }
 
 // Documents holds the API description in both formats.

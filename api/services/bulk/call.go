@@ -13,6 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -106,7 +107,8 @@ func (r *round) prevents(rec record.Record, now time.Time) bool {
 		return false
 	}
 	sent, _ := time.Parse(time.RFC3339, fhir.StringField(rec.Body, "sent")) // this package has written it
-	return rec.Key.Rest == own || sent.After(now.AddDate(-r.Interval[0], -r.Interval[1], -r.Interval[2]))
+	since := calendar.AddDays(calendar.AddMonths(now, -12*r.Interval[0]-r.Interval[1]), -r.Interval[2])
+	return rec.Key.Rest == own || sent.After(since)
 }
 
 // visitToCall lists a patient already invited in this round, even if no longer a member. It queues other eligible

@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/fhir/params"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -242,22 +243,21 @@ func practice(value string) predicate {
 func date(paths ...string) parameter {
 	return func(value string) predicate {
 		bound, value := params.CutPrefixFold(strings.ReplaceAll(value, " ", "+"))
-		asked, ok := fhir.ParseDateTime(value)
+		asked, ok := calendar.Parse(value)
 		if !ok {
 			return nil
 		}
-		askedDay := britishDay(value, asked)
+		first, last := asked.First(), asked.Last()
 		compare := func(text string) int {
-			has, _ := fhir.ParseDateTime(text)
-			if has.Precision > fhir.ToDay && asked.Precision > fhir.ToDay {
-				if has.Offset == "" || asked.Offset == "" {
-					return has.British().Compare(asked.British())
-				}
-				return has.Time.Compare(asked.Time)
+			switch has, _ := calendar.Parse(text); {
+			case has.HasTime() && asked.HasTime():
+				return has.Start.Compare(asked.Start)
+			case has.Last() < first:
+				return -1
+			case has.First() > last:
+				return 1
 			}
-			day := britishDay(text, has)
-			n := min(len(day), len(askedDay))
-			return strings.Compare(day[:n], askedDay[:n])
+			return 0
 		}
 		return func(r service.Resource, _ time.Time) bool {
 			for _, path := range paths {
@@ -271,14 +271,6 @@ func date(paths ...string) parameter {
 	}
 }
 
-// britishDay returns the British day of a time, and the text of a date or a partial date.
-func britishDay(text string, parsed fhir.Date) string {
-	if parsed.Precision > fhir.ToDay {
-		return parsed.British().Format(time.DateOnly)
-	}
-	return text
-}
-
 // age compares the age in whole years on the British day of now. A partial birth date counts as its first day, and a
 // patient who was born later has no age.
 func age(value string) predicate {
@@ -288,12 +280,8 @@ func age(value string) predicate {
 		return nil
 	}
 	return func(r service.Resource, now time.Time) bool {
-		born, ok := fhir.ParseDate(fhir.StringField(r.Body, "birthDate"))
-		year, month, day := fhir.BritishTime(now).Date()
-		years := year - born.Time.Year()
-		if cmp.Or(cmp.Compare(month, born.Time.Month()), cmp.Compare(day, born.Time.Day())) < 0 {
-			years--
-		}
+		born, _, ok := calendar.ParseDays(fhir.StringField(r.Body, "birthDate"))
+		years := calendar.Age(born, calendar.DayOf(now), calendar.Years)
 		return ok && years >= 0 && (!bound.Lower() || years >= asked) && (!bound.Upper() || years <= asked)
 	}
 }

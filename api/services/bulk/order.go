@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/access"
 	"vertebra/storage/record"
 )
@@ -129,11 +130,11 @@ func (o *order) parseParameter(name, value string, of int) (err error) {
 			return unsupported("_outputFormat must be %s or %s", ndjsonType, parquetType)
 		}
 	case "_since", "_until":
-		at, ok := fhir.ParseDateTime(strings.ReplaceAll(value, " ", "+"))
-		if !ok || at.Precision < fhir.ToDay {
+		at, ok := calendar.Parse(strings.ReplaceAll(value, " ", "+"))
+		if !ok || at.Precision < calendar.ToDay {
 			return invalid("%s must be an instant, such as 2026-11-04T10:20:00Z", name)
 		}
-		*map[string]*time.Time{"_since": &o.Since, "_until": &o.Until}[name] = at.Time
+		*map[string]*time.Time{"_since": &o.Since, "_until": &o.Until}[name] = at.Start
 	case "_purpose":
 		if o.Purpose = strings.ToLower(value); o.Purpose != "research" && o.Purpose != "planning" {
 			return invalid("_purpose must be research or planning")

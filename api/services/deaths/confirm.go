@@ -2,9 +2,9 @@ package deaths
 
 import (
 	"context"
-	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
@@ -79,7 +79,7 @@ func (s *server) doubts(ctx context.Context, g registration, d matching.Details,
 // dateDoubts returns what contradicts the registration's date of death in the records of a person, under all of the
 // person's NHS numbers. It returns none for a registration without a full date.
 func (s *server) dateDoubts(ctx context.Context, g registration, n fhir.Number) (doubts []matching.Doubt, err error) {
-	died, dated := fhir.ParseDay(g.DeathDate)
+	died, dated := calendar.ParseDay(g.DeathDate)
 	if !dated {
 		return nil, nil
 	}
@@ -121,7 +121,7 @@ func (s *server) dateDoubts(ctx context.Context, g registration, n fhir.Number) 
 }
 
 // showsLife reports whether an activity under an NHS number began too long after the day of death.
-func (p People) showsLife(r record.Reader, n fhir.Number, died time.Time) (bool, error) {
+func (p People) showsLife(r record.Reader, n fhir.Number, died calendar.Day) (bool, error) {
 	for _, activity := range p.Activities {
 		for rec, err := range r.Scan(record.Subject(n), activity.Table) {
 			if err != nil {
@@ -137,13 +137,13 @@ func (p People) showsLife(r record.Reader, n fhir.Number, died time.Time) (bool,
 
 // isSignOfLife reports whether a FHIR dateTime is more than activityGraceDays after the day of death, counted in
 // British calendar days. A partial date stands for its first day.
-func isSignOfLife(began string, died time.Time) bool {
-	at, ok := fhir.ParseDateTime(began)
-	return ok && !at.British().Before(died.AddDate(0, 0, activityGraceDays+1))
+func isSignOfLife(began string, died calendar.Day) bool {
+	at, ok := calendar.Parse(began)
+	return ok && at.First() > died.AddDays(activityGraceDays)
 }
 
 // isFarFrom reports whether every day of a FHIR date is more than maxDaysApart from the day of death.
-func isFarFrom(date string, died time.Time) bool {
-	shifted := func(days int) string { return died.AddDate(0, 0, days).Format(time.DateOnly) }
-	return isBefore(date, shifted(-maxDaysApart)) || isBefore(shifted(maxDaysApart), date)
+func isFarFrom(date string, died calendar.Day) bool {
+	first, last, ok := calendar.ParseDays(date)
+	return ok && (last < died.AddDays(-maxDaysApart) || first > died.AddDays(maxDaysApart))
 }

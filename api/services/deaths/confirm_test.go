@@ -3,9 +3,11 @@ package deaths
 import (
 	"testing"
 	"time"
+
+	"vertebra/api/fhir/calendar"
 )
 
-var summerDeath = time.Date(2024, 7, 1, 0, 0, 0, 0, time.UTC)
+var summerDeath = calendar.Date(2024, time.July, 1)
 
 func TestSignOfLife(t *testing.T) {
 	t.Parallel()

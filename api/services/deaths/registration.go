@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/job"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
@@ -197,7 +198,7 @@ func (g registration) due(now time.Time) (time.Time, bool) {
 	case len(g.Plan) > 0:
 		return now.Add(resumeAfter), true
 	case g.Status == dismissed:
-		return g.Changed.AddDate(1, 0, 0), g.Subject != nil
+		return calendar.AddYears(g.Changed, 1), g.Subject != nil
 	case g.Status == unresolved && g.Reason == string(matching.None):
 		days := max(now.Sub(g.Changed), 0)/day + 1
 		return g.Changed.Add(days * day), days <= retryDays

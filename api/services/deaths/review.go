@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/storage/record"
@@ -116,7 +117,7 @@ func (s *server) examine(ctx context.Context, key record.Key) (f finding, err er
 		doubts = slices.Insert(doubts, 0, doubtNoMatch)
 	}
 	replaced, err := s.replacedDeath(ctx, g)
-	if died, dated := fhir.ParseDay(g.DeathDate); dated && isFarFrom(replaced.Day(), died) && !slices.Contains(doubts, doubtDeathDate) {
+	if died, dated := calendar.ParseDay(g.DeathDate); dated && isFarFrom(replaced.Day(), died) && !slices.Contains(doubts, doubtDeathDate) {
 		doubts = append(doubts, doubtDeathDate)
 	}
 	return finding{g.Number, person.Number, g.Recorded.UTC(), explain(doubts, person.Security)}, err

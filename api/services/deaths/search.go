@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -53,8 +53,8 @@ func (g registration) document() index.Document {
 	if g.Status == matched || g.Status == dismissed {
 		tally = g.Way
 	}
-	if died, dated := fhir.ParseDay(g.DeathDate); dated && g.Status == matched {
-		tally += " " + strconv.FormatInt(max(0, fhir.BritishTime(g.Recorded).Unix()-died.Unix())/int64(day.Seconds()), 10)
+	if died, dated := calendar.ParseDay(g.DeathDate); dated && g.Status == matched {
+		tally += " " + strconv.Itoa(max(0, int(calendar.DayOf(g.Recorded)-died)))
 	}
 	return d.With(fieldStatus, g.Status).With(fieldReason, g.Reason).With(fieldTally, tally)
 }
@@ -148,12 +148,10 @@ type statistics struct {
 }
 
 // statisticsOf returns the statistics for an inclusive range of British days.
-func statisticsOf(ctx context.Context, env *service.Env, first, last time.Time) (f statistics, err error) {
-	begins := func(date time.Time) int64 { // clocks change at one in the morning, never at midnight
-		return max(0, date.Add(date.Sub(fhir.BritishTime(date))).UnixMicro())
-	}
+func statisticsOf(ctx context.Context, env *service.Env, first, last calendar.Day) (f statistics, err error) {
+	from, to := max(0, first.Start().UnixMicro()), min(max(0, last.End().UnixMicro())-1, lastStamp)
 	counts, byDays, dated := map[string]int{}, map[int]int{}, 0
-	err = service.Sweep(ctx, env.Store, 0, begins(first), min(begins(last.Add(day))-1, lastStamp), selection{}.query, func(found []index.Match, _ int64) bool {
+	err = service.Sweep(ctx, env.Store, 0, from, to, selection{}.query, func(found []index.Match, _ int64) bool {
 		for _, match := range found {
 			_, tally, _ := strings.Cut(match.Subject, " ")
 			way, text, _ := strings.Cut(tally, " ")

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/matching"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
@@ -239,12 +240,12 @@ func (s *server) ReadDeathFigures(ctx context.Context, r *vertebrav1.ReadDeathFi
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		first, ok := fhir.ParseDay(query["from"])
+		first, ok := calendar.ParseDay(query["from"])
 		if !ok {
 			return fhir.Response{}, service.BadField("from", "must be a day, yyyy-mm-dd")
 		}
-		last, ok := fhir.ParseDay(query["to"])
-		if !ok || last.Before(first) {
+		last, ok := calendar.ParseDay(query["to"])
+		if !ok || last < first {
 			return fhir.Response{}, service.BadField("to", "must be a day, yyyy-mm-dd, and not before from")
 		}
 		f, err := statisticsOf(ctx, s.env, first, last)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 )
@@ -59,18 +60,10 @@ func (p person) restricted() bool {
 	return p.known() && p.standing.Security != people.Unrestricted
 }
 
-// age returns the patient's age in whole years, if it is known.
+// age returns the patient's age in whole years, if it is known. A partial birth date counts from its first day.
 func (p person) age(at time.Time) (int, bool) {
-	const first = "0000-01-01" // completes a partial date
-	born, err := time.Parse(time.DateOnly, p.birth+first[min(len(p.birth), len(first)):])
-	if err != nil {
-		return 0, false
-	}
-	years := at.Year() - born.Year()
-	if at.Month() < born.Month() || at.Month() == born.Month() && at.Day() < born.Day() {
-		years--
-	}
-	return years, true
+	born, _, known := calendar.ParseDays(p.birth)
+	return calendar.Age(born, calendar.DayOf(at), calendar.Years), known
 }
 
 func (p person) known() bool { return p.version != 0 }

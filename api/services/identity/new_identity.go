@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/carry"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
@@ -70,9 +71,8 @@ func (p *planner) newIdentity(ctx context.Context) error {
 
 // isAdult reports whether a patient is certainly an adult. A partial date of birth counts as its last day.
 func isAdult(birth string, now time.Time) bool {
-	today := fhir.BritishTime(now)
-	latest := strconv.Itoa(today.Year()-adultAge) + today.Format("-01-02")
-	return birth != "" && birth+"-12-31"[max(0, min(len(birth)-4, 6)):] <= latest
+	_, born, known := calendar.ParseDays(birth)
+	return known && calendar.Age(born, calendar.DayOf(now), calendar.Years) >= adultAge
 }
 
 // newIdentitySteps fences the former numbers, creates the new Patient, copies every kind of record, and ends what is

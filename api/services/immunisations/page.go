@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"net/url"
-	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/paging"
@@ -71,6 +70,6 @@ func (s *server) searchPages(ctx context.Context, c service.Call, q query, sent 
 
 // matches reports whether a search by patient finds a vaccination.
 func (q query) matches(one vaccination) bool {
-	day := one.occurrence[:len(time.DateOnly)]
+	day := one.day().String()
 	return !one.deleted && q.wants(one.vaccine) && day >= q.from && (q.to == "" || day <= q.to)
 }

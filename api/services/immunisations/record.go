@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -51,6 +52,12 @@ func (s vaccination) current() bool { return s.record.Version != 0 && !s.deleted
 func (s vaccination) occurred() time.Time {
 	d, _ := fhir.ParseDateTime(s.occurrence) // validated by decode
 	return d.Time
+}
+
+// day returns the British day of the vaccination.
+func (s vaccination) day() calendar.Day {
+	span, _ := calendar.Parse(s.occurrence) // validated by decode
+	return span.First()
 }
 
 // resource decodes the Immunization.

@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
@@ -133,11 +133,8 @@ func (ch *change) store(tx *txn.Tx, next vaccination, action string, status int)
 		practice = ch.practice
 	}
 	facts := gjson.GetManyBytes(next.record.Body, `contained.#(resourceType=="Patient").birthDate`, `performer.#(actor.type=="Organization").actor.identifier.value`)
-	day, born := next.occurrence[:len(time.DateOnly)], facts[0].Str
-	age := yearOf(day) - yearOf(born)
-	if day[len("2006"):] < born[min(len("2006"), len(born)):] {
-		age--
-	}
+	born, _, _ := calendar.ParseDays(facts[0].Str) // already validated
+	age := calendar.Age(born, next.day(), calendar.Years)
 	signal, err := json.Marshal(map[string]any{
 		"specversion": "1.0", "id": ch.signalID, "source": "uk.nhs.vaccinations-data-flow-management", "type": "imms-vaccination-record-change-1",
 		"time": next.occurred().UTC().Format(time.RFC3339), "subject": string(ch.person), "dataref": ch.url(next.id()),
@@ -148,12 +145,6 @@ func (ch *change) store(tx *txn.Tx, next vaccination, action string, status int)
 	})
 	tx.Emit(fact.Fact{Kind: fact.Signal, Subject: ch.person, Detail: signal}.Event())
 	return err
-}
-
-func yearOf(date string) int {
-	year, _, _ := strings.Cut(date, "-")
-	n, _ := strconv.Atoi(year) // already validated
-	return n
 }
 
 // stamped returns the resource as it is stored.

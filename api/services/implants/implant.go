@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/storage/record"
@@ -67,8 +68,8 @@ func checkPeriod(resource *fhir.Value, now time.Time) error {
 	period, status := resource.Get("timingPeriod"), resource.Get("status").Str()
 	start, end := period.Get("start").Str(), period.Get("end").Str()
 	isPast := func(date string) bool {
-		_, ok := fhir.ParseDay(date)
-		return ok && date <= fhir.BritishTime(now).Format(time.DateOnly)
+		day, ok := calendar.ParseDay(date)
+		return ok && day <= calendar.DayOf(now)
 	}
 	switch {
 	case !isPast(start):

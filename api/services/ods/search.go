@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/directory"
 )
 
@@ -133,7 +134,7 @@ func parseSync(query url.Values, now time.Time) (search, error) {
 			return search{}, badRequest("Unknown parameter " + fhir.Truncate(name))
 		}
 	}
-	if since < directory.Day(now.UTC().AddDate(0, 0, -maxSyncDays)) {
+	if since < calendar.DayOf(now).AddDays(-maxSyncDays).String() {
 		return search{}, badRequest("LastChangeDate must be a date within the last " + strconv.Itoa(maxSyncDays) + " days")
 	}
 	return parseSearch(query, now)

@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/service"
@@ -167,11 +168,11 @@ func (r role) unenforcedLimit() string {
 
 // inForce reports whether the role lets the proxy act for the patient.
 func (r role) inForce(patient, proxy person, now time.Time) bool {
-	start, hasStart := fhir.ParseDateTime(r.period().Get("start").Str())
+	started := calendar.HasStarted(r.period().Get("start").Str(), now)
 	_, hasBirth := fhir.ParseDate(patient.birth)
 	return r.status() == active && r.links(patient, proxy) && r.unenforcedLimit() == "" &&
 		r.admits(proxy, now) && patient.visible() && !patient.dead &&
-		!(hasStart && start.IsFuture(now)) && now.Before(r.end(patient.birth)) && (hasBirth || r.basis() != parental)
+		started && now.Before(r.end(patient.birth)) && (hasBirth || r.basis() != parental)
 }
 
 // admits reports whether a person can be the role's proxy. A child can act only for their own child.
@@ -182,8 +183,8 @@ func (r role) admits(proxy person, now time.Time) bool {
 
 // comingOfAge returns the instant at which a person reaches consentAge. A partial birth date counts from its first day.
 func comingOfAge(birth string) (birthday time.Time, known bool) {
-	born, known := fhir.ParseDate(birth)
-	return britishMidnight(born.Time.AddDate(consentAge, 0, 0)), known
+	born, _, known := calendar.ParseDays(birth)
+	return calendar.Birthday(born, consentAge, calendar.Years).Start(), known
 }
 
 // endsAt reports whether the role was granted without the consent of a patient who comes of age at the given time.
@@ -198,24 +199,16 @@ var never = time.Date(10001, 1, 1, 0, 0, 0, 0, time.UTC)
 // period includes the whole of its last day, month or year.
 func (r role) end(birth string) time.Time {
 	end := never
-	if last, ok := fhir.ParseDateTime(r.period().Get("end").Str()); ok {
-		switch end = last.Time; last.Precision {
-		case fhir.ToYear:
-			end = britishMidnight(end.AddDate(1, 0, 0))
-		case fhir.ToMonth:
-			end = britishMidnight(end.AddDate(0, 1, 0))
-		case fhir.ToDay:
-			end = britishMidnight(end.AddDate(0, 0, 1))
-		}
+	if last, ok := calendar.Parse(r.period().Get("end").Str()); ok && last.HasTime() {
+		end = last.Start
+	} else if ok {
+		end = last.End
 	}
 	if birthday, known := comingOfAge(birth); known && birthday.Before(end) && r.endsAt(birthday) {
 		return birthday
 	}
 	return end
 }
-
-// britishMidnight returns the instant at which a day begins in Britain, given its beginning in UTC.
-func britishMidnight(day time.Time) time.Time { return day.Add(day.Sub(fhir.BritishTime(day))) }
 
 // put stores the role. If it is open, it will be reviewed at the given time.
 func (r role) put(tx *txn.Tx, review time.Time) {

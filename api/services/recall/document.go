@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 	"unicode"
 
-	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/service"
 	"vertebra/index"
 )
@@ -126,18 +125,11 @@ func codesOf(g service.Administration) (codes []string) {
 
 // spanOf returns the first and the last British day on which a dose may have been given. An unknown bound is empty.
 func spanOf(g service.Administration) (first, last string) {
-	if start, ok := fhir.ParseDateTime(cmp.Or(g.When, g.Period.Start)); ok {
-		first = start.British().Format(time.DateOnly)
+	if start, ok := calendar.Parse(cmp.Or(g.When, g.Period.Start)); ok {
+		first = start.First().String()
 	}
-	if end, ok := fhir.ParseDateTime(cmp.Or(g.When, g.Period.End)); ok {
-		day := end.British()
-		switch end.Precision {
-		case fhir.ToYear:
-			day = day.AddDate(1, 0, -1)
-		case fhir.ToMonth:
-			day = day.AddDate(0, 1, -1)
-		}
-		last = day.Format(time.DateOnly)
+	if end, ok := calendar.Parse(cmp.Or(g.When, g.Period.End)); ok {
+		last = end.Last().String()
 	}
 	if last != "" && last < first {
 		return last, first
@@ -148,13 +140,13 @@ func spanOf(g service.Administration) (first, last string) {
 // daysBetween returns the days from first to last inclusive. It returns nil if a bound is open or there are more than
 // limit days.
 func daysBetween(first, last string, limit int) (days []string) {
-	from, hasFirst := fhir.ParseDay(first)
-	to, hasLast := fhir.ParseDay(last)
-	if !hasFirst || !hasLast || !to.Before(from.AddDate(0, 0, limit)) {
+	from, hasFirst := calendar.ParseDay(first)
+	to, hasLast := calendar.ParseDay(last)
+	if !hasFirst || !hasLast || to >= from.AddDays(limit) {
 		return nil
 	}
-	for day := from; !day.After(to); day = day.AddDate(0, 0, 1) {
-		days = append(days, day.Format(time.DateOnly))
+	for day := from; day <= to; day++ {
+		days = append(days, day.String())
 	}
 	return days
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/storage/record"
@@ -160,7 +161,7 @@ func (s *server) eachDose(r record.Reader, under fhir.Number, q criteria, visit 
 func timeOf(g service.Administration) string { return cmp.Or(g.When, g.Period.Start, g.Period.End) }
 
 func isBefore(a, b string) bool {
-	first, _ := fhir.ParseDateTime(a) // an invalid date sorts first
-	second, _ := fhir.ParseDateTime(b)
-	return first.Time.Before(second.Time)
+	first, _ := calendar.Parse(a) // an invalid date sorts first
+	second, _ := calendar.Parse(b)
+	return first.Start.Before(second.Start)
 }

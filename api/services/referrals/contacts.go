@@ -9,6 +9,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/fhir/params"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -53,10 +54,21 @@ func contactAt(at provider, encounter *fhir.Value, id, useCase string, now time.
 	class := classOf(encounter)
 	c := contact{ID: id, Time: now, Status: encounter.Get("status").Str(), Class: fhir.Coding{System: class.Get("system").Str(), Code: class.Get("code").Str()},
 		Service: at.Service, Organisation: at.Organisation, Name: fhir.Truncate(at.resource.Get("name").Str()), UseCase: useCase}
-	if start, ok := fhir.ParseDateTime(encounter.Get("period").Get("start").Str()); ok && start.Time.Year() >= 1970 && start.Time.Before(now.Add(contactAhead)) {
-		c.Time = start.Time
+	if start, ok := startOf(encounter, now); ok {
+		c.Time = start
 	}
 	return c
+}
+
+// startOf returns the start of an Encounter, and reports whether it is valid. A date becomes midnight in UTC, which is
+// within the British day and shows the same date.
+func startOf(encounter *fhir.Value, now time.Time) (time.Time, bool) {
+	span, ok := calendar.Parse(encounter.Get("period").Get("start").Str())
+	start := span.Start
+	if !span.HasTime() {
+		start = span.First().UTC()
+	}
+	return start, ok && start.Unix() >= 0 && start.Before(now.Add(contactAhead))
 }
 
 // addContacts adds encounters for the transaction's patient, and drops those beyond the age and count limits.
@@ -116,7 +128,7 @@ func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyR
 		sent, err := parseResource(c.body, "Encounter")
 		status, number := sent.Get("status").Str(), identifierIn(sent.Get("subject").Get("identifier"), people.NumberSystem)
 		n, valid := fhir.ReadNumber(number)
-		start, dated := fhir.ParseDateTime(sent.Get("period").Get("start").Str())
+		_, dated := startOf(sent, c.now)
 		switch {
 		case err != nil:
 			return fhir.Response{}, err
@@ -126,7 +138,7 @@ func (s *server) NoteEncounter(ctx context.Context, r *vertebrav1.ReferralsBodyR
 			return fhir.Response{}, badContent("value", "status is not that of an Encounter")
 		case !valid:
 			return fhir.Response{}, badContent("value", "The NHS number is not ten digits with the right check digit")
-		case !dated || start.Time.Year() < 1970 || !start.Time.Before(c.now.Add(contactAhead)):
+		case !dated:
 			return fhir.Response{}, badContent("value", "period.start must be a date or a time that is not in the future")
 		}
 		p, err := c.personOf(ctx, c.current, n, nil)
@@ -160,11 +172,11 @@ func (s *server) SearchEncounters(ctx context.Context, r *vertebrav1.SearchEncou
 		since := c.now.Add(-contactsShown)
 		if date != "" {
 			bound, text := params.CutPrefix(withPlus(date))
-			first, ok := fhir.ParseDateTime(text)
+			first, ok := calendar.Parse(text)
 			if bound != params.Ge || !ok {
 				return fhir.Response{}, badRequest("value", "The parameter date must be ge and a date or time")
 			}
-			since, set.query["date"] = first.Time, []string{withPlus(date)}
+			since, set.query["date"] = first.Start, []string{withPlus(date)}
 		}
 		var all []contact
 		p, err := c.readPerson(ctx, c.View, n, func(r record.Reader, under fhir.Number, _ []state) error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -78,7 +79,7 @@ func (e exampleService) register(tx *txn.Tx, now time.Time) error {
 func addExampleSlots(tx *txn.Tx, of party, now time.Time) error {
 	added, request := 0, record.RequestID(sha256.Sum256([]byte(of.Service)))
 	for day := range exampleDays {
-		start := now.UTC().Truncate(24*time.Hour).AddDate(0, 0, day+1).Add(10 * time.Hour)
+		start := calendar.DayOf(now).AddDays(day + 1).UTC().Add(10 * time.Hour)
 		offer := fhir.Object("resourceType", "Slot", "status", "free",
 			"start", timestamp(start), "end", timestamp(start.Add(20*time.Minute)))
 		bundle := fhir.Object("type", "collection", "entry", fhir.Array(fhir.Object("resource", offer)))

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/fhir/params"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -27,7 +28,8 @@ const (
 	maxSlotsAtOnce = 500
 	maxSlots       = 200_000
 	maxSlotBytes   = 1500
-	maxSlotRange   = 31 * 24 * time.Hour
+	maxSlotDays    = 31
+	maxSlotRange   = maxSlotDays * 24 * time.Hour
 	slotKept       = 90 * 24 * time.Hour
 )
 
@@ -218,7 +220,7 @@ func parseSlotQuery(p parameters, target string) (q slotQuery, err error) {
 		return q, badRequest("value", "The parameter Schedule.actor:HealthcareService must be the number of the target service")
 	case q.to.Before(q.from):
 		return q, badRequest("value", "The range of start ends before it begins")
-	case min(q.to.Sub(q.from), fhir.BritishTime(q.to).Sub(fhir.BritishTime(q.from))) > maxSlotRange:
+	case q.to.Sub(q.from) > maxSlotRange && q.to.After(calendar.AddDays(q.from, maxSlotDays)):
 		// The hour that is gained when the clocks go back does not count.
 		return q, unprocessable("too-costly", "The range of start may be 31 days")
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
@@ -243,7 +244,7 @@ func (s state) write() record.Write {
 		write.Postings = append(write.Postings, record.Due(until))
 	} else if s.Kind == appointment || !s.current() { // a booking that no client has closed ends with its time
 		ended := slices.MaxFunc([]time.Time{s.Changed, s.End}, time.Time.Compare)
-		write.Postings = append(write.Postings, record.Due(ended.AddDate(yearsKept, 0, 0)))
+		write.Postings = append(write.Postings, record.Due(calendar.AddYears(ended, yearsKept)))
 	}
 	return write
 }

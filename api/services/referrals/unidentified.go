@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -203,7 +204,7 @@ func (c *call) indexRequest(ctx context.Context, t *transition) error {
 	key := record.Key{Subject: requestIndex(t.next.Sender, t.next.Receiver, t.sent.bundle.Get("id").Str()), Table: record.ReferralRequests, Rest: t.next.ID}
 	return c.Store().Update(ctx, key.Subject, func(tx *txn.Tx) error {
 		if tx.Version(key) == 0 {
-			tx.Put(record.Write{Key: key, Postings: due(c.now.AddDate(yearsKept, 0, 0))})
+			tx.Put(record.Write{Key: key, Postings: due(calendar.AddYears(c.now, yearsKept))})
 		}
 		return nil
 	})

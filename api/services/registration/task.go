@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
@@ -150,7 +151,9 @@ func (t task) save(tx *txn.Tx, survivor fhir.Number, actor string, now time.Time
 	return t
 }
 
-func retention(now time.Time) record.Posting { return record.Due(now.AddDate(retentionYears, 0, 0)) }
+func retention(now time.Time) record.Posting {
+	return record.Due(calendar.AddYears(now, retentionYears))
+}
 
 // taskSet holds the newest version of each of a patient's Tasks, by ID.
 type taskSet map[string]task

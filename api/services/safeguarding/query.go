@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -90,7 +91,6 @@ func replacedPlans(ctx context.Context, view people.ViewFunc, n fhir.Number) (ma
 // activePlans returns the plans under the query's number that have not ended or been replaced, including future ones.
 // An end date is the plan's last day.
 func (q query) activePlans(r record.Reader, now time.Time) (plans []plan, err error) {
-	today := fhir.BritishTime(now).Format(time.DateOnly)
 	for rec, err := range r.Scan(record.Subject(q.person), planTable.ID) {
 		var p plan
 		if err == nil {
@@ -99,7 +99,7 @@ func (q query) activePlans(r record.Reader, now time.Time) (plans []plan, err er
 		if err != nil {
 			return nil, err
 		}
-		if rec.Version > q.replaced[rec.Key] && (p.EndDate == "" || p.EndDate >= today) {
+		if rec.Version > q.replaced[rec.Key] && !calendar.HasEnded(p.EndDate, now) {
 			plans = append(plans, p.shown())
 		}
 	}

@@ -8,10 +8,10 @@ import (
 	"maps"
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/google/uuid"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/web"
 )
 
@@ -104,7 +104,7 @@ func (v *view) createExample(w http.ResponseWriter, r *http.Request) bool {
 		request := web.Request{
 			Method: cmp.Or(step.method, http.MethodPost),
 			Target: strings.ReplaceAll(step.target, "{{id}}", response.Get("id").Str),
-			Body:   strings.ReplaceAll(string(body), "{{today}}", v.Now().UTC().Format(time.DateOnly)),
+			Body:   strings.ReplaceAll(string(body), "{{today}}", calendar.DayOf(v.Now()).String()),
 			Header: map[string]string{"Content-Type": "application/fhir+json", organisationHeader: caller.Organisation},
 		}
 		maps.Copy(request.Header, step.header)

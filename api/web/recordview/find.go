@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/web"
 )
 
@@ -151,7 +152,7 @@ type search struct {
 func (t searchLine) searches(now time.Time) (all []search) {
 	births := t.births
 	if births == nil { // the API requires a birth date, but accepts a range
-		births = []span{{first: time.Date(1800, 1, 1, 0, 0, 0, 0, time.UTC), last: now.AddDate(0, 0, 1)}}
+		births = []span{{first: calendar.Date(1800, time.January, 1), last: calendar.DayOf(now).AddDays(1)}}
 	}
 	add := func(n name, bySound bool) {
 		for _, b := range births {
@@ -162,10 +163,10 @@ func (t searchLine) searches(now time.Time) (all []search) {
 				}
 				pairs = append(pairs, "given", given)
 			}
-			if b.first.Equal(b.last) {
-				pairs = append(pairs, "birthdate", "eq"+b.first.Format(time.DateOnly))
+			if b.first == b.last {
+				pairs = append(pairs, "birthdate", "eq"+b.first.String())
 			} else {
-				pairs = append(pairs, "birthdate", "ge"+b.first.Format(time.DateOnly), "birthdate", "le"+b.last.Format(time.DateOnly))
+				pairs = append(pairs, "birthdate", "ge"+b.first.String(), "birthdate", "le"+b.last.String())
 			}
 			pairs = append(pairs, "gender", t.gender, "address-postalcode", t.postcode, "phone", t.phone, "email", t.email)
 			if bySound {
@@ -204,6 +205,6 @@ func (s search) hit(entry gjson.Result, now time.Time) hit {
 	born := h.Get("birthDate").Str
 	h.FamilyDiffers = differs(h.FamilyName)
 	h.GivenDiffers = len(s.name.given) > 0 && differs(h.UsualName().Get("given.0").Str)
-	h.BirthDiffers = s.birth.first.Equal(s.birth.last) && born != s.birth.first.Format(time.DateOnly)
+	h.BirthDiffers = s.birth.first == s.birth.last && born != s.birth.first.String()
 	return h
 }

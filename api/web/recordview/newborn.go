@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/web"
 )
 
@@ -23,7 +23,8 @@ type newbornPanel struct {
 
 // readNewbornResults reads the screening results of an unrestricted child. For any other patient it sends no request.
 func readNewbornResults(client web.Client, child web.Patient) newbornPanel {
-	if child.Restricted() || child.Get("birthDate").Str <= child.Now.AddDate(-newbornPanelYears, 0, 0).Format(time.DateOnly) {
+	born, _, known := calendar.ParseDays(child.Get("birthDate").Str)
+	if child.Restricted() || !known || calendar.Age(born, calendar.DayOf(child.Now), calendar.Years) >= newbornPanelYears {
 		return newbornPanel{}
 	}
 	response := client.Do(web.Request{Target: wholeRecordPath + child.Number() + "/$everything?_type=Observation"})

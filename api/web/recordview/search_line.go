@@ -13,6 +13,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/web"
 )
 
@@ -43,7 +44,7 @@ type name struct {
 
 // span is an inclusive range of days, with a description.
 type span struct {
-	first, last time.Time
+	first, last calendar.Day
 	words       string
 }
 
@@ -123,7 +124,7 @@ func parseSearchLine(line string, now time.Time) (t searchLine) {
 	}
 	for _, form := range dateForms {
 		if found := take(form.pattern); found != nil {
-			if t.births = readBirth(form.order, found[1:], fhir.BritishTime(now)); t.births == nil {
+			if t.births = readBirth(form.order, found[1:], calendar.DayOf(now)); t.births == nil {
 				t.problem = "“" + found[0] + "” is not a birth date. Write the day first, such as 14 3 1962."
 				return t
 			}
@@ -165,7 +166,7 @@ func plainRune(r rune) rune {
 }
 
 // readBirth returns the ranges that a date can mean, or nil if it is invalid or in the future.
-func readBirth(order string, parts []string, today time.Time) (spans []span) {
+func readBirth(order string, parts []string, today calendar.Day) (spans []span) {
 	part := func(letter byte) int {
 		i := strings.IndexByte(order, letter)
 		if i < 0 {
@@ -182,19 +183,20 @@ func readBirth(order string, parts []string, today time.Time) (spans []span) {
 		day, month = month, day
 	}
 	if len(parts[strings.IndexByte(order, 'y')]) == 2 {
-		year := today.Year()/100*100 + years[0]
-		years = slices.DeleteFunc([]int{year, year - 100, year - 200}, func(y int) bool { return y < today.Year()-oldestAge })
+		thisYear, _, _ := today.Date()
+		year := thisYear/100*100 + years[0]
+		years = slices.DeleteFunc([]int{year, year - 100, year - 200}, func(y int) bool { return y < thisYear-oldestAge })
 	}
 	for _, year := range years {
-		first := time.Date(year, time.Month(month), day, 0, 0, 0, 0, time.UTC)
-		switch {
-		case first.Day() != day || int(first.Month()) != month || first.After(today) || year < 1800:
+		first := calendar.Date(year, time.Month(month), day)
+		switch _, m, d := first.Date(); {
+		case d != day || int(m) != month || first > today || year < 1800:
 		case len(order) == 3:
 			spans = append(spans, span{first, first, first.Format("2 January 2006")})
 		case len(order) == 2:
-			spans = append(spans, span{first, first.AddDate(0, 1, -1), first.Format("in January 2006")})
+			spans = append(spans, span{first, first.LastOfMonth(), first.Format("in January 2006")})
 		default:
-			spans = append(spans, span{first, first.AddDate(1, 0, -1), first.Format("in 2006")})
+			spans = append(spans, span{first, calendar.Date(year, time.December, 31), first.Format("in 2006")})
 		}
 	}
 	return spans

@@ -45,7 +45,7 @@ func (v *view) start(w http.ResponseWriter, r *http.Request) {
 		family, given := p.UsualName().Get("family").Str, p.UsualName().Get("given.0").Str
 		body.Searches = []string{strings.ToLower(given+" "+family) + born.Format(" 2 1 06"), web.Number(number), strings.ToLower(family)}
 		body.Read = client.Curl(read)
-		body.Find = client.Curl(web.Request{Target: patientsPath + query("family", family, "birthdate", "eq"+born.Format(time.DateOnly))})
+		body.Find = client.Curl(web.Request{Target: patientsPath + query("family", family, "birthdate", "eq"+p.Get("birthDate").Str)})
 		if !p.Get(`telecom.#(use=="temp")`).Exists() { // a second temporary contact would be rejected
 			body.Correct = client.Curl(web.Request{Method: http.MethodPatch, Target: read.Target,
 				Header: map[string]string{"If-Match": answer.Header.Get("ETag"), "Content-Type": "application/json-patch+json"},

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 )
 
 // Period is a range of whole months. Start and End are its first and last British day, each as midnight in UTC.
@@ -16,33 +16,27 @@ type Period struct {
 
 // ParsePeriod parses the parameters periodStart and periodEnd. As in FHIR, a month or a year stands for all its days.
 func ParsePeriod(start, end string) (Period, error) {
-	first, ok := fhir.ParseDate(strings.TrimSpace(start))
-	if !ok || first.Time.Day() != 1 || first.Time.Year() < 1 {
+	first, _, ok := calendar.ParseDays(strings.TrimSpace(start))
+	if !ok || first != first.FirstOfMonth() || first < calendar.Date(1, time.January, 1) {
 		return Period{}, invalid("periodStart", "must be the first day of a month, such as 2025-01-01")
 	}
-	last, ok := fhir.ParseDate(strings.TrimSpace(end))
-	switch last.Precision {
-	case fhir.ToYear:
-		last.Time = last.Time.AddDate(1, 0, -1)
-	case fhir.ToMonth:
-		last.Time = last.Time.AddDate(0, 1, -1)
-	}
-	if !ok || last.Time.AddDate(0, 0, 1).Day() != 1 {
+	_, last, ok := calendar.ParseDays(strings.TrimSpace(end))
+	if !ok || last != last.LastOfMonth() {
 		return Period{}, invalid("periodEnd", "must be the last day of a month, such as 2026-03-31")
 	}
-	if last.Time.Before(first.Time) {
+	if last < first {
 		return Period{}, invalid("periodEnd", "must not be before periodStart")
 	}
-	return Period{first.Time, last.Time}, nil
+	return Period{first.UTC(), last.UTC()}, nil
 }
 
 // Days returns the first and the last day as FHIR dates.
 func (p Period) Days() (first, last string) {
-	return p.Start.Format(time.DateOnly), p.End.Format(time.DateOnly)
+	return calendar.DayOf(p.Start).String(), calendar.DayOf(p.End).String()
 }
 
 // EndsBefore reports whether a FHIR date or time is known to be after the period.
 func (p Period) EndsBefore(text string) bool {
-	date, ok := fhir.ParseDateTime(text)
-	return ok && !date.British().Before(p.End.AddDate(0, 0, 1))
+	date, ok := calendar.Parse(text)
+	return ok && date.First() > calendar.DayOf(p.End)
 }
