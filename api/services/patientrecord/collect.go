@@ -34,6 +34,8 @@ type selection struct {
 	at time.Time
 	// needsName treats a very restricted patient as unknown, for a document that must have a name and a birth date.
 	needsName bool
+	// pastSupplies reads supplyType even as of a past time, for which $everything does not offer it.
+	pastSupplies bool
 	// page is the page to read if it is not the first, or if the client asks for pages and the record is too large.
 	page paging.Request
 }
@@ -146,9 +148,10 @@ func (k *collector) readParts(ctx context.Context) (err error) {
 // selectTypes returns the requested types of a part that can be shown, and records the others as left out.
 func (k *collector) selectTypes(part Part) (types []string) {
 	for _, name := range part.Types {
+		versioned := slices.Contains(part.PastTypes, name) || k.want.pastSupplies && name == supplyType
 		switch {
 		case !slices.Contains(k.want.types, name):
-		case !k.want.at.IsZero() && !slices.Contains(part.PastTypes, name):
+		case !k.want.at.IsZero() && !versioned:
 			k.unversioned = append(k.unversioned, name)
 		case !k.permits(part) || !k.server.policy.Rule(name).Allows(visibility.WholeRecord, k.query.Security):
 			k.withheld = append(k.withheld, name)

@@ -5,11 +5,13 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 )
@@ -23,7 +25,7 @@ func (s *server) summary(ctx context.Context, c service.Call, n fhir.Number, p p
 	if err := cmp.Or(p.allowOnly("_at"), badTime, noID); err != nil {
 		return fhir.Response{}, err
 	}
-	want := selection{number: n, at: at, needsName: true, types: []string{"Patient"}}
+	want := selection{number: n, at: at, needsName: true, types: []string{"Patient", supplyType}, pastSupplies: true}
 	for _, section := range sections {
 		for _, from := range section.sources {
 			want.types = append(want.types, from.resourceType)
@@ -46,6 +48,8 @@ type document struct {
 	sources map[string][]*fhir.Value
 	// gpSummaries has the content of each source that is a GP summary.
 	gpSummaries map[*fhir.Value]*gpSummary
+	// supplied has the references to the prescribed items that were handed over recently.
+	supplied map[string]bool
 }
 
 // buildSummary returns the document Bundle for a record.
@@ -59,6 +63,7 @@ func buildSummary(found *contents, id uuid.UUID) ([]byte, error) {
 		byType[one.Type] = append(byType[one.Type], resource)
 	}
 	d := &document{id: id, asOf: found.asOf, sources: byType, gpSummaries: map[*fhir.Value]*gpSummary{}}
+	d.supplied = d.recentlySupplied()
 	composition := fhir.Object("status", "final", "type", concept(loincSystem, "60591-5", "Patient summary Document"),
 		"date", string(fhir.AppendTimestamp(nil, found.asOf)), "title", "International Patient Summary")
 	d.add("Composition", composition)
@@ -115,7 +120,9 @@ func (d *document) section(s section, withheld []string) (built *fhir.Value, not
 			items = append(items, from.items(d, resource)...)
 		}
 	}
-	slices.SortStableFunc(items, func(a, b item) int { return cmp.Compare(b.date, a.date) })
+	slices.SortStableFunc(items, func(a, b item) int {
+		return cmp.Or(cmp.Compare(dayOf(b.date), dayOf(a.date)), cmp.Compare(b.date, a.date))
+	})
 	var entries []*fhir.Value
 	var lines []string
 	for _, one := range items {
@@ -202,5 +209,12 @@ func concept(system, code, display string) *fhir.Value {
 	return fhir.Object("coding", fhir.Array(coding))
 }
 
-// dayOf cuts the time off a dateTime.
-func dayOf(dateTime string) string { return dateTime[:min(len(dateTime), len(time.DateOnly))] }
+// dayOf returns the date of a dateTime. For a time in UTC it is the British day. Any other offset is that of the place
+// where the event happened, so the date is right as it is written.
+func dayOf(dateTime string) string {
+	inUTC := strings.HasSuffix(dateTime, "Z") || strings.HasSuffix(dateTime, "+00:00")
+	if span, ok := calendar.Parse(dateTime); ok && inUTC {
+		return span.First().String()
+	}
+	return dateTime[:min(len(dateTime), len(time.DateOnly))]
+}

@@ -6,11 +6,14 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 )
 
 const (
 	absentSystem = "http://hl7.org/fhir/uv/ips/CodeSystem/absent-unknown-uv-ips"
 	hl7Systems   = "http://terminology.hl7.org/CodeSystem/"
+	// supplyType gives no entries of its own, but decides which prescribed items are listed.
+	supplyType = "MedicationDispense"
 )
 
 // section describes a section of the summary.
@@ -68,12 +71,32 @@ func (d *document) addMedicine(medicine, ordered, dosage *fhir.Value) *fhir.Valu
 	return d.add("MedicationStatement", statement)
 }
 
-// prescribedItems lists an item that was ordered in the last 12 months, unless it was cancelled or stopped. The status
-// "stopped" means expired or not dispensed.
+// medicineMonths is how long an order or a supply keeps a medicine in the summary.
+const medicineMonths = 12
+
+// isRecent reports whether a dateTime is in the last medicineMonths. One that cannot be read counts as recent.
+func (d *document) isRecent(dateTime string) bool {
+	return !calendar.HasEnded(dateTime, calendar.AddMonths(d.asOf, -medicineMonths))
+}
+
+// recentlySupplied returns the references to the items that were handed over in the last medicineMonths.
+func (d *document) recentlySupplied() map[string]bool {
+	supplied := map[string]bool{}
+	for _, dispense := range d.sources[supplyType] {
+		if d.isRecent(dispense.Get("whenHandedOver").Str()) {
+			supplied[dispense.Get("authorizingPrescription").At(0).Get("reference").Str()] = true
+		}
+	}
+	return supplied
+}
+
+// prescribedItems lists an item that is not cancelled, if it was handed over recently, or if it was ordered recently
+// and is not stopped. The status "stopped" means expired or not dispensed.
 func prescribedItems(d *document, request *fhir.Value) []item {
-	ordered, dated := fhir.ParseDateTime(request.Get("authoredOn").Str())
 	status := request.Get("status").Str()
-	if dated && ordered.Time.Before(d.asOf.AddDate(-1, 0, 0)) || status == "cancelled" || status == "stopped" {
+	ordered := d.isRecent(request.Get("authoredOn").Str()) && status != "stopped"
+	supplied := d.supplied["MedicationRequest/"+request.Get("id").Str()]
+	if status == "cancelled" || !ordered && !supplied {
 		return nil
 	}
 	medicine, dosage := cmp.Or(request.Get("medicationCodeableConcept"), unknown()), request.Get("dosageInstruction")

@@ -68,6 +68,32 @@ func TestSummarySections(t *testing.T) {
 	}
 }
 
+func TestSuppliedMedicineStaysForTwelveMonths(t *testing.T) {
+	for _, c := range []struct {
+		now, supplied, status string
+		listed                bool
+	}{
+		{"2026-07-09T23:20:00Z", "2025-07-10T00:20:00+01:00", "stopped", true},
+		{"2026-07-09T23:20:00Z", "2025-07-10T00:19:59+01:00", "completed", false},
+		{"2026-07-09T23:20:00Z", "2026-07-01T12:00:00Z", "cancelled", false},
+		{"2026-03-29T11:00:00Z", "2025-03-29T11:30:00Z", "active", false}, // only the later day has summer time
+		{"2026-10-25T12:00:00Z", "2025-10-25T11:30:00Z", "active", true},  // only the earlier day has
+		{"2028-02-29T12:00:00Z", "2027-02-28T12:00:00Z", "active", true},
+		{"2028-02-29T12:00:00Z", "2027-02-27T12:00:00Z", "active", false},
+	} {
+		found := recordOf(`{"resourceType":"Patient"}`,
+			`{"resourceType":"MedicationRequest","id":"1","status":"`+c.status+`","authoredOn":"2024-06-30T23:20:00Z",
+				"medicationCodeableConcept":{"text":"Lithium"}}`,
+			`{"resourceType":"MedicationDispense","authorizingPrescription":[{"reference":"MedicationRequest/1"}],
+				"whenHandedOver":"`+c.supplied+`"}`)
+		found.asOf, _ = time.Parse(time.RFC3339, c.now)
+		body, err := buildSummary(found, uuid.Max)
+		if listed := strings.Contains(string(body), "2024-07-01: Lithium"); err != nil || listed != c.listed {
+			t.Errorf("%+v: listed %t, %v", c, listed, err)
+		}
+	}
+}
+
 var narratives = map[string]string{
 	"<div><p>Pen<b>icillin</b></p><p>Nuts &amp;&nbsp;\n eggs</p></div>":                "Penicillin\nNuts & eggs",
 	"<table><tr><th>What</th><th>When</th></tr><tr><td>Latex<td>2020</tr>":             "What | When\nLatex | 2020",

@@ -19,7 +19,8 @@ var cancelCodes = [endOfItemStatuses]CancelCode{
 }
 
 // cancel cancels one item in every issue in which it can still be dispensed, or marks it if a pharmacy has the issue.
-// The response describes the current issue.
+// The response describes the current issue. If that response says that it is too late, and no other issue changes,
+// the cancellation has no effect.
 func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, error) {
 	place := p.itemIndex(c.Item)
 	if said := p.findChange(c.Message, EventCancel); said != nil {
@@ -64,12 +65,32 @@ func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, erro
 		d.cancelIn(i, place, asked)
 	}
 	d.advance()
+	if marked || d.touched() || answer == CodeAlreadyCancelled {
+		marked = p.markReturnable(place, asked) || marked
+	}
 	if !marked && !d.touched() {
 		return result, nil
 	}
 	d.attach(documentCancellation+string(c.Message), c.Body)
 	result.At = now
 	return result, d.finish(tx)
+}
+
+// markReturnable marks an item for cancellation in each issue that can still be returned, so that the return cancels
+// it. It keeps earlier marks, and reports whether it added any.
+func (p *Prescription) markReturnable(place int, asked Cancellation) (marked bool) {
+	for i := range p.Issues {
+		issue := &p.Issues[i]
+		if item := &issue.Items[place]; !item.Cancellation.IsRequested() && issue.canBeReturned() {
+			item.Cancellation, marked = asked, true
+		}
+	}
+	return marked
+}
+
+// canBeReturned reports whether a pharmacy can return the issue, if necessary after withdrawing its notifications.
+func (i *Issue) canBeReturned() bool {
+	return isValidFrom(EventReturn, i.Status) || isValidFrom(EventWithdraw, i.Status)
 }
 
 func (c *Cancel) cancellation(now time.Time) Cancellation {
@@ -175,17 +196,15 @@ func changeSome(tx *txn.Tx, all iter.Seq2[*Prescription, error], change func(*Pr
 // stop cancels the items that have not been released, and marks the others. Its log entry has no message ID, so no
 // later message is mistaken for a retry.
 func (p *Prescription) stop(tx *txn.Tx, now time.Time) error {
+	p.CatchUp(now)
 	d := p.begin(EventDeath, "", Actor{}, p.Current, now)
 	d.change.Reason = ReasonDeath
 	asked, marked := Cancellation{Reason: ReasonDeath, ReasonDisplay: "Notification of Death", At: now}, false
+	for k := range p.Items {
+		marked = p.markReturnable(k, asked) || marked
+	}
 	for i := range p.Issues {
-		issue := &p.Issues[i]
-		// A dispensed issue can still be withdrawn and then returned.
-		out := isValidFrom(EventReturn, issue.Status) || isValidFrom(EventWithdraw, issue.Status)
-		for k := range issue.Items {
-			if item := &issue.Items[k]; out && !item.Cancellation.IsRequested() {
-				item.Cancellation, marked = asked, true
-			}
+		for k := range p.Items {
 			d.cancelIn(i, k, asked)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/txn"
 )
 
@@ -70,8 +71,8 @@ func (i *Issue) claimable(c *Claim, now time.Time) error {
 	if len(i.Claims) == 0 || !sameUUID(string(i.Claims[len(i.Claims)-1].Message), string(c.Replaces)) {
 		return NotTheLast
 	}
-	y, m, _ := i.Claims[0].At.UTC().Date()
-	if !now.Before(time.Date(y, m+1, amendDay+1, 0, 0, 0, 0, time.UTC)) {
+	lastDay := calendar.DayOf(i.Claims[0].At).LastOfMonth().AddDays(amendDay)
+	if calendar.DayOf(now) > lastDay {
 		return AmendTooLate
 	}
 	return nil

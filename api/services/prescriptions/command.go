@@ -48,7 +48,8 @@ type Order struct {
 	Items []OrderItem
 	// Issues is the total number of issues. It is 1 except for repeat dispensing.
 	Issues int
-	// Written is authoredOn. Start and End are the validity period, and are zero if absent.
+	// Written is authoredOn. Start and End are the first and the last instant of the validity period, and are zero if
+	// absent. End comes from LastValidInstant.
 	Written, Start, End time.Time
 	// SupplyDays is how long an issue lasts.
 	SupplyDays int
@@ -135,8 +136,8 @@ type NotifiedItem struct {
 	Reason string
 	// Packs lists the distinct products of the item's lines.
 	Packs []Pack
-	// Zero is true if one of its lines has a quantity of zero.
-	Zero bool
+	// Zero is true if one of its lines has a quantity of zero, and Positive if one has a quantity above zero.
+	Zero, Positive bool
 }
 
 // Return is a pharmacy's request to return a released prescription.
@@ -148,6 +149,7 @@ type Return struct {
 	Reason  string
 	Issue   int
 	By      Actor
+	Body    []byte
 }
 
 // Withdraw is a request to undo the latest dispense notification.
@@ -159,6 +161,7 @@ type Withdraw struct {
 	Reason       string
 	Issue        int
 	By           Actor
+	Body         []byte
 }
 
 // Claim is a pharmacy's request for reimbursement.

@@ -81,9 +81,18 @@ func (d *draft) attach(name string, body []byte) {
 // touched reports whether the change has any steps.
 func (d *draft) touched() bool { return len(d.change.Steps) > 0 }
 
-// finish appends the change to the log, and stores the prescription and its documents. MaxChanges applies only to
-// messages, so that timers and a death always take effect.
+// finish logs the change, and stores the prescription and its documents.
 func (d *draft) finish(tx *txn.Tx) error {
+	if err := d.log(); err != nil {
+		return err
+	}
+	d.prescription.save(tx)
+	tx.BlindWrite(d.documents...)
+	return nil
+}
+
+// log appends the change to the log. MaxChanges applies only to messages, so that timers and a death always take effect.
+func (d *draft) log() error {
 	if d.invalid != nil {
 		return d.invalid
 	}
@@ -94,8 +103,6 @@ func (d *draft) finish(tx *txn.Tx) error {
 		d.change.At = d.prescription.Changes[last].At // the previous change came from a node with a faster clock
 	}
 	d.prescription.Changes = append(d.prescription.Changes, d.change)
-	d.prescription.save(tx)
-	tx.BlindWrite(d.documents...)
 	return nil
 }
 

@@ -3,6 +3,7 @@ package prescriptions
 import (
 	"time"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -25,15 +26,6 @@ var deletedAfter = [endOfStatuses]time.Duration{
 	Expired: 90 * day, Cancelled: 180 * day, NotDispensed: 30 * day, Claimed: 36 * day, NoClaimed: 36 * day,
 }
 
-// monthsAfter adds months to t, and clamps the result to the last day of the month.
-func monthsAfter(t time.Time, months int) time.Time {
-	later := t.AddDate(0, months, 0)
-	if later.Day() != t.Day() {
-		later = later.AddDate(0, 0, -later.Day())
-	}
-	return later
-}
-
 // expiry returns when the issue at an index expires, or zero if it cannot.
 func (p *Prescription) expiry(place int) time.Time {
 	issue := &p.Issues[place]
@@ -46,10 +38,19 @@ func (p *Prescription) expiry(place int) time.Time {
 		return at.Add(activeExpiry)
 	case !isValidFrom(EventExpire, issue.Status):
 		return time.Time{}
-	case place == 0:
-		return monthsAfter(p.effectiveDate(), firstExpiry)
 	}
-	return monthsAfter(p.effectiveDate(), laterExpiry)
+	months := laterExpiry
+	if place == 0 {
+		months = firstExpiry
+	}
+	at := calendar.AddMonths(p.effectiveDate(), months)
+	if !awaitingRelease.has(issue.Status) {
+		return at
+	}
+	if until := p.validUntil(); !until.IsZero() && until.Before(at) {
+		return until
+	}
+	return at
 }
 
 // scheduledEvent is a scheduled event for an issue, or for the whole prescription if the index is -1.
@@ -64,13 +65,18 @@ type scheduledEvent struct {
 func (p *Prescription) nextDue() (at time.Time, due []scheduledEvent) {
 	if !p.Deleted.IsZero() {
 		at = p.Deleted.Add(purgeAfter)
-		if documents := monthsAfter(p.Written, documentMonths); documents.After(at) {
+		if documents := calendar.AddMonths(p.Written, documentMonths); documents.After(at) {
 			at = documents
 		}
 		return at, nil
 	}
+	var expiry time.Time
 	for place := range p.Issues {
-		both := [2]scheduledEvent{{p.expiry(place), EventExpire, place}}
+		// Consecutive future issues expire together, and a repeat can have 99 of them.
+		if place < 2 || p.Issues[place].Status != FutureIssue || p.Issues[place-1].Status != FutureIssue {
+			expiry = p.expiry(place)
+		}
+		both := [2]scheduledEvent{{expiry, EventExpire, place}}
 		switch issue := &p.Issues[place]; issue.Status {
 		case PostDated:
 			both[1] = scheduledEvent{p.effectiveDate(), EventStart, place}
@@ -141,8 +147,12 @@ func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 		}
 		return nil
 	}
+	return p.applyDue(at, due).finish(tx)
+}
+
+// applyDue applies the events that are due at one time.
+func (p *Prescription) applyDue(at time.Time, due []scheduledEvent) *draft {
 	d := p.begin(due[0].event, "", Actor{}, max(due[0].index, 0), at)
-	d.change.At = now
 	for _, t := range due {
 		// An earlier event with the same due time may have made this one obsolete.
 		switch {
@@ -157,7 +167,7 @@ func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 			d.expire(t.index)
 		}
 	}
-	return d.finish(tx)
+	return d
 }
 
 // expire expires an issue. If that is the current issue, all later ones expire too, and the last becomes current.

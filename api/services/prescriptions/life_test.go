@@ -166,12 +166,12 @@ func TestClaims(t *testing.T) {
 	amended.Replaces = first.Message
 	must2(t)(s.service().Claim(background, amended, none))
 	last := &Claim{Message: uuid(4), ID: o.ID, Person: patient, Replaces: amended.Message}
-	s.now = time.Date(2026, 4, 5, 23, 59, 0, 0, time.UTC)
+	s.now = time.Date(2026, 4, 5, 22, 59, 0, 0, time.UTC)
 	must2(t)(s.service().Claim(background, last, none))
 	if claims := s.held(o.ID).Issues[0].Claims; len(claims) != 3 {
 		t.Errorf("%d claims are kept", len(claims))
 	}
-	s.now = time.Date(2026, 4, 6, 0, 0, 0, 0, time.UTC)
+	s.now = time.Date(2026, 4, 5, 23, 0, 0, 0, time.UTC) // midnight in summer
 	_, err = s.service().Claim(background, &Claim{Message: uuid(5), ID: o.ID, Person: patient, Replaces: last.Message}, none)
 	refused(t, err, AmendTooLate)
 }

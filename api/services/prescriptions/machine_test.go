@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"pgregory.net/rapid"
 
@@ -66,7 +65,7 @@ func inState(t rapid.TB, s *fakeShards, status Status, items []ItemStatus) *Pres
 		issue.Items[k].Status = items[k]
 	}
 	issue.Status = status
-	if status == PostDated {
+	if status == PostDated || status == AwaitingRelease {
 		p.Start = s.now.Add(9 * day)
 	}
 	given := slices.Contains([]Status{WithDispenser, Active, Dispensed, NotDispensed, Claimed, NoClaimed}, status)
@@ -370,8 +369,5 @@ func TestCodes(t *testing.T) {
 	}
 	if CodeNotDispensed.Code() != "R-0010" || CodeMarked.Code() != "R-0002" {
 		t.Error("answers' codes")
-	}
-	if got := monthsAfter(time.Date(2026, 8, 31, 9, 0, 0, 0, time.UTC), 6); got != time.Date(2027, 2, 28, 9, 0, 0, 0, time.UTC) {
-		t.Errorf("six months after August 31st is %s", got)
 	}
 }

@@ -153,6 +153,13 @@ func (s Service) releaseForPatient(ctx context.Context, c *Release, planned []Ca
 		switch {
 		case err == nil, errors.Is(err, ReleaseEnded): // an earlier attempt of this request released it
 			given[place] = &result
+		case errors.Is(err, IsExpired): // store the expiry, or stale entries could fill every search
+			_, err = s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) error {
+				return saveCaughtUp(tx, planned[place].ID.key(person), s.Shards.Now())
+			})
+			if err != nil {
+				return err
+			}
 		case !errors.As(err, &refused):
 			return err
 		}

@@ -132,11 +132,13 @@ func (d *draft) dispense(place int, event Event, n *Notification, sent []Notifie
 	for k := range issue.Items {
 		item := &issue.Items[k]
 		item.Dispensed, item.Reason = base.items[k].dispensed, sent[k].Reason
-		if handed := item.Status == ItemDispensed || item.Status == ItemPartial; handed && item.Status != base.items[k].status {
-			item.Dispensed = at
-			if sent[k].Zero { // only an item that is repeated from an earlier notification may have no quantity
-				d.reject(NothingHandedOver)
-			}
+		step := ItemStep{base.items[k].status, item.Status}
+		if !step.IsSupply(sent[k].Positive) {
+			continue
+		}
+		item.Dispensed = latest(item.Dispensed, at)
+		if sent[k].Zero && step.From != step.To { // only an item that keeps its status may have no quantity
+			d.reject(NothingHandedOver)
 		}
 	}
 	if event == EventAmend {
@@ -185,6 +187,7 @@ func withdraw(tx *txn.Tx, p *Prescription, w *Withdraw, now time.Time) (Result, 
 		issue.Notifications = issue.Notifications[:len(issue.Notifications)-1]
 		d.settle(place)
 	}
+	d.attach(documentWithdrawal+string(w.Message), w.Body)
 	return Result{At: now, Prescription: p, Issue: number(place), Item: -1}, d.finish(tx)
 }
 

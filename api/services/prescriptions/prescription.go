@@ -25,7 +25,7 @@ type Prescription struct {
 	Person record.Subject
 	Course Course
 	Type   string
-	// Written, Start and End are as in Order.
+	// Written, Start and End are as in Order, except that releases before 0.5 stored End as it was sent.
 	Written, Start, End time.Time
 	SupplyDays          int
 	SiteType            string

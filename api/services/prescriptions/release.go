@@ -28,6 +28,7 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 	case !found:
 		return Result{}, NotFound
 	}
+	p.CatchUp(now)
 	if said := p.findRelease(c.Response); said != nil {
 		replay, err := p.replay(tx, said)
 		if err == nil && !replay.Failed && !p.IssueAt(said.Issue).isOutUnder(c.Response) {

@@ -3,18 +3,20 @@ package prescriptions
 import (
 	"slices"
 	"time"
+
+	"vertebra/api/fhir/calendar"
 )
 
-// lead is how long before the previous supply runs out an issue can be released.
-const lead = 7 * 24 * time.Hour
+// leadDays is how long before the previous supply runs out an issue can be released.
+const leadDays = 7
 
 // releaseDate returns the start of the first day on which the issue at an index can be released.
 func (p *Prescription) releaseDate(place int) time.Time {
-	y, m, day := p.effectiveDate().UTC().Date()
-	return time.Date(y, m, day+p.SupplyDays*place, 0, 0, 0, 0, time.UTC).Add(-lead)
+	return calendar.DayOf(p.effectiveDate()).AddDays(p.SupplyDays*place - leadDays).Start()
 }
 
-// advance moves the current issue past those that are completed, including cancelled and expired ones.
+// advance moves the current issue past those that are completed, including cancelled and expired ones. After the
+// validity period, an issue that has been returned or has become current expires at once.
 func (d *draft) advance() {
 	for d.prescription.Current < len(d.prescription.Issues)-1 && d.prescription.CurrentIssue().Status.Completed() {
 		d.prescription.Current++
@@ -31,6 +33,7 @@ func (d *draft) advance() {
 			d.applyStep(d.prescription.Current, EventExpire, Expired, nil)
 		}
 	}
+	d.expireAfterValidity()
 }
 
 // revert makes a reopened issue current again. If a later issue has been released, both proceed independently.

@@ -35,6 +35,7 @@ func applyReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result,
 		}
 		d.advance()
 	}
+	d.attach(documentReturn+string(t.Message), t.Body)
 	if err := d.finish(tx); err != nil {
 		return Result{}, err
 	}

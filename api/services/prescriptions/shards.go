@@ -270,6 +270,7 @@ func (s Service) View(ctx context.Context, id ID, said record.Subject, look func
 		case !found || p.isPlaceholder():
 			return NotFound
 		}
+		p.CatchUp(s.Shards.Now())
 		return look(r, p)
 	})
 }
@@ -281,6 +282,7 @@ func (s Service) ForPatient(ctx context.Context, person record.Subject, do func(
 			if err != nil {
 				return err
 			}
+			one.CatchUp(s.Shards.Now())
 			if err := do(r, one); err != nil {
 				return err
 			}
@@ -323,6 +325,7 @@ func (s Service) updatePrescription(ctx context.Context, id ID, said record.Subj
 		case !same:
 			return Result{}, OtherPerson
 		}
+		p.CatchUp(s.Shards.Now())
 		return rule(tx, p)
 	})
 }

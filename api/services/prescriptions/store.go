@@ -107,6 +107,8 @@ const (
 	documentNotification = "notification/"
 	documentClaim        = "claim/"
 	documentCancellation = "cancellation/"
+	documentReturn       = "return/"
+	documentWithdrawal   = "withdrawal/"
 	documentProgress     = "progress/"
 )
 

@@ -84,7 +84,7 @@ func Supplies(rec record.Record) (all []Supply) {
 	for _, issue := range p.Issues {
 		for k, n := range issue.Notifications {
 			for place := range p.Items {
-				if !issue.HandsOver(k, place) {
+				if !issue.mayHandOver(k, place) {
 					continue
 				}
 				packs := []Pack{{}}
@@ -100,8 +100,42 @@ func Supplies(rec record.Record) (all []Supply) {
 	return all
 }
 
-// HandsOver reports whether a notification supplies an item, and does not only repeat its status. Both are indexes.
-func (i *Issue) HandsOver(notification, item int) bool {
+// IsSupply reports whether a notification that moves an item in this way hands some of it over, and does not only
+// repeat its status. positive says whether it has a quantity above zero, which marks a further instalment.
+func (s ItemStep) IsSupply(positive bool) bool {
+	return s.To == ItemPartial && positive || s.From != s.To && (s.To == ItemPartial || s.To == ItemDispensed)
+}
+
+// DateInstalments corrects, in memory, when each item of the current issue was last handed over. Releases before 0.5
+// did not date a further instalment. read parses a stored notification.
+func (p *Prescription) DateInstalments(r record.Reader, read func(body []byte) []NotifiedItem) error {
+	issue := p.CurrentIssue()
+	for _, n := range slices.Backward(issue.Notifications) {
+		var sent []NotifiedItem
+		for k, was := range n.before.items[:min(len(issue.Items), len(n.before.items))] {
+			if was.status != ItemPartial || !n.HandedOver.After(issue.Items[k].Dispensed) {
+				continue
+			}
+			if sent == nil {
+				body, err := p.NotificationBody(r, n.Message)
+				if err != nil {
+					return err
+				}
+				sent = read(body)
+			}
+			for _, item := range sent {
+				if item.ID == p.Items[k].ID && (ItemStep{was.status, item.Status}).IsSupply(item.Positive) {
+					issue.Items[k].Dispensed = n.HandedOver
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// mayHandOver reports whether a notification can have supplied an item. Both are indexes. It counts every partial
+// supply, because the record has no quantities and a recall must miss no patient.
+func (i *Issue) mayHandOver(notification, item int) bool {
 	before, after := i.Notifications[notification].before.items, i.snapshot().items
 	if notification+1 < len(i.Notifications) {
 		after = i.Notifications[notification+1].before.items

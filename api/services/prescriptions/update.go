@@ -71,7 +71,7 @@ func (p *Prescription) issueAtTime(said time.Time) int {
 		issue := &p.Issues[i]
 		switch {
 		case issue.Release == "":
-		case !said.Before(issue.Released.AddDate(0, 0, -1)):
+		case !said.Before(issue.Released.Add(-day)):
 			return i
 		case p.Issues[place].Release == "":
 			place = i

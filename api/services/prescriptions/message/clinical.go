@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/services/prescriptions"
 )
 
@@ -24,7 +25,7 @@ const clinicalYears = 2
 
 // Recent reports whether a prescription is new enough for a search by patient.
 func Recent(p *prescriptions.Prescription, now time.Time) bool {
-	return !p.Written.Before(now.AddDate(-clinicalYears, 0, 0))
+	return !p.Written.Before(calendar.AddYears(now, -clinicalYears))
 }
 
 // RequestGroups returns the response to GET /RequestGroup. For each NHS number it has a Patient, followed by a
@@ -73,7 +74,7 @@ func requestGroup(p TrackedPrescription, number int, patient string) *fhir.Value
 	return fhir.Object("resourceType", "RequestGroup",
 		"identifier", list(identified(orderNumberSystem, p.ID.String())),
 		"subject", reference(patient), "status", "active", "intent", nonEmpty(groupIntents[p.Course]),
-		"authoredOn", instant(p.Written))
+		"authoredOn", dateTime(p.Written))
 }
 
 // groupExtensions returns an issue's status, number and pending cancellation. A list also shows pending item

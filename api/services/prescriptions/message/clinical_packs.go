@@ -3,6 +3,7 @@ package message
 import (
 	"strconv"
 	"strings"
+	"time"
 
 	"vertebra/api/fhir"
 )
@@ -16,6 +17,7 @@ type pack struct {
 	name                 []string
 	medication           string
 	quantity, directions *fhir.Value
+	handedOver           time.Time
 }
 
 func packsOf(notification []byte) packs {
@@ -24,6 +26,7 @@ func packsOf(notification []byte) packs {
 	for _, line := range b.resources("MedicationDispense") {
 		item := strings.ToUpper(identifier(authorising(line), itemNumberSystem))
 		p := pack{medication: nameOf(b.medication(line)), quantity: line.Get("quantity"), directions: line.Get("dosageInstruction")}
+		p.handedOver, _ = parseTime(line.Get("whenHandedOver"))
 		if n := len(all[item]); n > 0 {
 			p.name = []string{strconv.Itoa(n)}
 		}

@@ -157,6 +157,11 @@ func isZero(quantity *fhir.Value) bool {
 	return quantity.Get("value") != nil && validate.Sign(quantity.Get("value")) == 0
 }
 
+// isPositive reports whether a Quantity has a value above zero.
+func isPositive(quantity *fhir.Value) bool {
+	return quantity.Get("value") != nil && validate.Sign(quantity.Get("value")) > 0
+}
+
 // order checks that a pharmacy can dispense an order.
 func (c *contentCheck) order() {
 	items := c.resources("MedicationRequest")

@@ -216,7 +216,13 @@ func readDispensed(b *Bundle, n *prescriptions.Notification, lines []*fhir.Value
 		if item.Reason = reason.Get("code").Str(); item.Reason != "" && nonDispensingReasons[item.Reason] == "" {
 			return badValue("MedicationDispense.statusReasonCodeableConcept must have a system of '" + dispenseReasonSystem + "' and a value from that system.")
 		}
-		item.Packs, item.Zero = []prescriptions.Pack{b.packOf(line)}, isZero(line.Get("quantity"))
+		// A line that has no reason of its own may give one for the whole prescription.
+		overall := text(extension(line, extNonDispensing), "valueCoding", "code")
+		if item.Status == prescriptions.ItemNotDispensed && nonDispensingReasons[overall] != "" {
+			item.Reason = cmp.Or(item.Reason, overall)
+		}
+		item.Packs = []prescriptions.Pack{b.packOf(line)}
+		item.Zero, item.Positive = isZero(line.Get("quantity")), isPositive(line.Get("quantity"))
 		place, another := places[item.ID]
 		if !another {
 			places[item.ID] = len(n.Items)
@@ -227,7 +233,8 @@ func readDispensed(b *Bundle, n *prescriptions.Notification, lines []*fhir.Value
 		if first.Status != item.Status {
 			return badValue("Expected all packs of an item to have the same value for MedicationDispense.type.")
 		}
-		first.Reason, first.Zero = cmp.Or(first.Reason, item.Reason), first.Zero || item.Zero
+		first.Reason = cmp.Or(first.Reason, item.Reason)
+		first.Zero, first.Positive = first.Zero || item.Zero, first.Positive || item.Positive
 		if !slices.Contains(first.Packs, item.Packs[0]) {
 			first.Packs = append(first.Packs, item.Packs[0])
 		}

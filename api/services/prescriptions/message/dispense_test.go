@@ -153,7 +153,7 @@ func TestReturnAcceptsAnyReleaseID(t *testing.T) {
 func TestWhenItWasHandedOver(t *testing.T) {
 	for said, want := range map[string]string{
 		"2026-07-01T12:30:00+01:00": "2026-07-01T11:30:00Z", "2026-07-01T00:30:00.123456+01:00": "2026-06-30T23:30:00.123456Z",
-		"2026-07-01T11:30:00-00:00": "2026-07-01T11:30:00Z", "2026-07-01": "2026-07-01T00:00:00Z",
+		"2026-07-01T11:30:00-00:00": "2026-07-01T11:30:00Z", "2026-07-01": "2026-06-30T23:00:00Z",
 	} {
 		n, err := noticeOf(t, func(_ *Bundle, lines []*fhir.Value) {
 			for _, line := range lines {

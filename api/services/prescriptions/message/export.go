@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
@@ -14,7 +15,7 @@ import (
 )
 
 // ExportSpec declares that exports have a MedicationRequest for each item of a prescription, and a MedicationDispense for
-// each item and issue that was handed over.
+// each supply.
 func ExportSpec() service.ExportSpec {
 	return service.ExportSpec{Table: record.Prescriptions, Types: []string{"MedicationRequest", "MedicationDispense"},
 		Resources: exportedResources}
@@ -27,7 +28,7 @@ func exportedResources(r record.Reader, rec record.Record) ([]service.Resource, 
 	if !ordered {
 		return nil, err
 	}
-	all, err := currentResources(r, p)
+	all, err := resourcesAt(r, p, time.Time{})
 	if !p.Deleted.IsZero() {
 		for i := range all {
 			all[i].Body = nil
@@ -37,20 +38,18 @@ func exportedResources(r record.Reader, rec record.Record) ([]service.Resource, 
 }
 
 // RecordPart returns the same resources for the whole record, until the prescription is purged. As of a past time it
-// has only the items, with the statuses that the log gives.
-func RecordPart(operation string) service.RecordPart {
+// has the items and the supplies that the log gives.
+func RecordPart(operation string, now func() time.Time) service.RecordPart {
 	part := ExportSpec().RecordPart(operation, "MedicationRequest")
 	part.Read = func(_ context.Context, q service.RecordQuery, found func(service.Resource) error) error {
 		spec := ExportSpec()
 		spec.Resources = func(r record.Reader, rec record.Record) ([]service.Resource, error) {
 			p, ordered, err := prescriptions.DecodeRecord(rec)
-			switch {
-			case !ordered:
+			if !ordered {
 				return nil, err
-			case q.At.IsZero():
-				return currentResources(r, p)
 			}
-			return exportedItems(r, p, p.ItemStatusesAt(q.At))
+			p.CatchUp(now())
+			return resourcesAt(r, p, q.At)
 		}
 		for _, view := range q.Views {
 			if err := q.Scan(spec, view.Current, view.Number, found); err != nil {
@@ -62,18 +61,14 @@ func RecordPart(operation string) service.RecordPart {
 	return part
 }
 
-// currentResources returns the resources of a prescription. A dispense that was withdrawn has no body.
-func currentResources(r record.Reader, p *prescriptions.Prescription) ([]service.Resource, error) {
-	statuses := make([]prescriptions.ItemStatus, len(p.Items))
-	for k := range min(len(statuses), len(p.CurrentIssue().Items)) {
-		statuses[k] = p.CurrentIssue().Items[k].Status
-	}
-	all, err := exportedItems(r, p, statuses)
+// resourcesAt returns the resources of a prescription at a past time, or at present if the time is zero.
+func resourcesAt(r record.Reader, p *prescriptions.Prescription, at time.Time) ([]service.Resource, error) {
+	all, err := exportedItems(r, p, p.ItemStatusesAt(at))
 	if err != nil {
 		return nil, err
 	}
-	for place := range p.Issues {
-		dispenses, err := exportedDispenses(r, p, place)
+	for place, history := range p.DispensingAt(at) {
+		dispenses, err := exportedDispenses(r, p, place, history)
 		if err != nil {
 			return nil, err
 		}
@@ -98,7 +93,7 @@ func exportedItems(r record.Reader, p *prescriptions.Prescription,
 			"identifier", list(identified(itemNumberSystem, strings.ToLower(item.ID))),
 			"status", cmp.Or(status.RequestStatus(), "unknown"), "intent", "order",
 			"medicationCodeableConcept", exportedMedicine(item), "subject", exportedSubject(p),
-			"authoredOn", instant(p.Written), "requester", exportedOrganisation(p.Prescriber),
+			"authoredOn", dateTime(p.Written), "requester", exportedOrganisation(p.Prescriber),
 			"groupIdentifier", identified(orderNumberSystem, p.ID.String()),
 			"courseOfTherapyType", fhir.Object("coding", list(courseOf(p.Course))),
 			"dosageInstruction", project(fullDosage, sent.Get("dosageInstruction")),
@@ -108,58 +103,78 @@ func exportedItems(r record.Reader, p *prescriptions.Prescription,
 	return all, nil
 }
 
-// exportedDispenses returns a MedicationDispense for each item of an issue that was ever handed over.
-func exportedDispenses(r record.Reader, p *prescriptions.Prescription, place int) ([]service.Resource, error) {
-	issue := &p.Issues[place]
-	supplied, err := suppliedPacks(r, p, issue)
+// supply is one handing over of an item.
+type supply struct {
+	status   prescriptions.ItemStatus
+	packs    []pack
+	at       time.Time
+	pharmacy prescriptions.Actor
+}
+
+// exportedDispenses returns a MedicationDispense for each supply in an issue. One that was withdrawn has no body.
+func exportedDispenses(r record.Reader, p *prescriptions.Prescription, place int,
+	history prescriptions.DispensingHistory) ([]service.Resource, error) {
+	supplies, err := suppliesOf(r, p, &p.Issues[place], history.InEffect)
 	if err != nil {
 		return nil, err
 	}
 	var all []service.Resource
-	for k, item := range p.Items {
-		inEffect := k < len(issue.Items) && !issue.Items[k].Dispensed.IsZero()
-		if !inEffect && !wasHandedOver(p, place, k) {
-			continue
-		}
-		id := NameUUID("dispense", string(p.ID), strconv.Itoa(k), strconv.Itoa(place))
-		one := service.Resource{Type: "MedicationDispense", ID: id}
-		if inEffect {
-			var performer, directions *fhir.Value
-			if actor := exportedOrganisation(issue.Dispenser); actor != nil {
-				performer = list(fhir.Object("actor", actor))
+	for k := range min(len(p.Items), prescriptions.MaxItems) {
+		for n := range max(len(supplies[k]), history.FormerSupplies[k]) {
+			name := []string{"dispense", string(p.ID), strconv.Itoa(k), strconv.Itoa(place)}
+			if n > 0 { // the first supply has the ID under which earlier releases exported their sum
+				name = append(name, strconv.Itoa(n))
 			}
-			for _, pack := range supplied[k] {
-				directions = cmp.Or(pack.directions, directions)
+			one := service.Resource{Type: "MedicationDispense", ID: NameUUID(name...)}
+			if n < len(supplies[k]) {
+				one.Body = exportedSupply(p, k, one.ID, supplies[k][n])
 			}
-			state := issue.Items[k]
-			one.Body = fhir.Object("resourceType", one.Type, "id", id, "status", "completed",
-				"medicationCodeableConcept", exportedMedicine(item), "subject", exportedSubject(p),
-				"authorizingPrescription", list(fhir.Object("reference", "MedicationRequest/"+exportedItemID(p, k))),
-				"type", concept(dispenseTypeSystem, state.Status.Code(), state.Status.Display()),
-				"whenHandedOver", instant(state.Dispensed), "performer", performer,
-				"quantity", totalQuantity(supplied[k]), "dosageInstruction", project(fullDosage, directions)).JSON()
+			all = append(all, one)
 		}
-		all = append(all, one)
 	}
 	return all, nil
 }
 
-// suppliedPacks returns, for each item, the packs that the notifications in effect for an issue have handed over.
-func suppliedPacks(r record.Reader, p *prescriptions.Prescription, issue *prescriptions.Issue) ([][]pack, error) {
-	supplied := make([][]pack, len(p.Items))
-	for i, notification := range issue.Notifications {
-		body, err := p.NotificationBody(r, notification.Message)
+// exportedSupply returns the MedicationDispense for a supply of the k-th item.
+func exportedSupply(p *prescriptions.Prescription, k int, id string, s supply) []byte {
+	var performer, directions *fhir.Value
+	if actor := exportedOrganisation(s.pharmacy); actor != nil {
+		performer = list(fhir.Object("actor", actor))
+	}
+	for _, pack := range s.packs {
+		directions = cmp.Or(pack.directions, directions)
+	}
+	return fhir.Object("resourceType", "MedicationDispense", "id", id, "status", "completed",
+		"medicationCodeableConcept", exportedMedicine(p.Items[k]), "subject", exportedSubject(p),
+		"authorizingPrescription", list(fhir.Object("reference", "MedicationRequest/"+exportedItemID(p, k))),
+		"type", concept(dispenseTypeSystem, s.status.Code(), s.status.Display()),
+		"whenHandedOver", dateTime(s.at), "performer", performer,
+		"quantity", totalQuantity(s.packs), "dosageInstruction", project(fullDosage, directions)).JSON()
+}
+
+// suppliesOf returns, for each item, the supplies in some notifications of an issue.
+func suppliesOf(r record.Reader, p *prescriptions.Prescription, issue *prescriptions.Issue,
+	notifications []prescriptions.LoggedNotification) (all [prescriptions.MaxItems][]supply, _ error) {
+	for i, n := range notifications {
+		body, err := p.NotificationBody(r, n.Message)
 		if err != nil {
-			return nil, err
+			return all, err
 		}
 		lines := packsOf(body)
-		for k, item := range p.Items {
-			if issue.HandsOver(i, k) {
-				supplied[k] = append(supplied[k], lines.of(item.ID)...)
+		for k := range min(len(all), len(p.Items), len(n.Items)) {
+			packs := lines.of(p.Items[k].ID)
+			positive := slices.ContainsFunc(packs, func(one pack) bool { return isPositive(one.quantity) })
+			if !n.Items[k].IsSupply(positive) {
+				continue
 			}
+			s := supply{n.Items[k].To, packs, packs[0].handedOver, n.By}
+			if i < len(issue.Notifications) && issue.Notifications[i].Message == n.Message { // it is still in effect
+				s.at, s.pharmacy = issue.Notifications[i].HandedOver, issue.Dispenser
+			}
+			all[k] = append(all[k], s)
 		}
 	}
-	return supplied, nil
+	return all, nil
 }
 
 func exportedItemID(p *prescriptions.Prescription, item int) string {
@@ -177,13 +192,4 @@ func exportedSubject(p *prescriptions.Prescription) *fhir.Value {
 
 func exportedOrganisation(a prescriptions.Actor) *fhir.Value {
 	return identifiedBy(organisationCode, a.Organisation, a.OrganisationName)
-}
-
-// wasHandedOver reports whether the log has a dispensing of the item, even a withdrawn one.
-func wasHandedOver(p *prescriptions.Prescription, issue, item int) bool {
-	return slices.ContainsFunc(p.Changes, func(c prescriptions.Change) bool {
-		return slices.ContainsFunc(c.Steps, func(s prescriptions.Step) bool {
-			return s.Issue == issue && item < len(s.Items) && (s.Items[item].To == prescriptions.ItemDispensed || s.Items[item].To == prescriptions.ItemPartial)
-		})
-	})
 }

@@ -19,7 +19,6 @@ const (
 	maxRepeats        = 99
 	maxSupplyDays     = 366
 	defaultSupplyDays = 28
-	maxValidityMonths = 12
 )
 
 // ParseOrder parses and validates a prescription-order. now is the default for authoredOn, and signatures says how the
@@ -362,7 +361,7 @@ var courses = map[string]prescriptions.Course{
 }
 
 // readDates reads the order date, the validity period and the supply duration.
-func readDates(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) error {
+func readDates(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) error {
 	r := requests[0]
 	period := at(r, "dispenseRequest", "validityPeriod")
 	for _, d := range [...]struct {
@@ -379,9 +378,10 @@ func readDates(_ *Bundle, o *prescriptions.Order, requests []*fhir.Value) error 
 		}
 		*d.to = t
 	}
-	if from := cmp.Or(o.Start, o.Written); !o.End.IsZero() && (o.End.Before(from.Truncate(24*time.Hour)) || o.End.After(from.AddDate(0, maxValidityMonths, 0))) {
+	if !isValidPeriod(cmp.Or(period.Get("start"), r.Get("authoredOn")), period.Get("end"), o.Written) {
 		return invalidValue("MedicationRequest.dispenseRequest.validityPeriod: at most 12 months")
 	}
+	o.End = b.ValidityEnd()
 	duration := at(r, "dispenseRequest", "expectedSupplyDuration")
 	if duration == nil {
 		return nil

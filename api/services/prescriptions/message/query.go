@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/fhir/params"
 	"vertebra/api/services/prescriptions"
 	"vertebra/storage/record"
@@ -93,11 +94,11 @@ func (q *Query) parseIdentifiers(given map[string]string) error {
 func (q *Query) dates(values []string) error {
 	for _, value := range values {
 		prefix, day := params.CutPrefix(value)
-		from, end, ok := span(day)
+		span, ok := calendar.Parse(day)
 		if !ok {
 			return uncoded("error", "invalid", "Invalid value of query parameter authored-on.")
 		}
-		until := end.Add(-1)
+		from, until := span.Start, span.End.Add(-1)
 		if prefix.Lower() && (q.From.IsZero() || from.After(q.From)) {
 			q.From = from
 		}
@@ -106,24 +107,6 @@ func (q *Query) dates(values []string) error {
 		}
 	}
 	return nil
-}
-
-// span returns the half-open interval that a date or dateTime covers at its precision.
-func span(s string) (from, end time.Time, ok bool) {
-	for _, form := range [...]struct {
-		layout              string
-		years, months, days int
-		clock               time.Duration
-	}{
-		{"2006-01-02", 0, 0, 1, 0}, {"2006-01", 0, 1, 0, 0}, {"2006", 1, 0, 0, 0},
-		{time.RFC3339, 0, 0, 0, time.Second}, {"2006-01-02T15:04:05", 0, 0, 0, time.Second}, {"2006-01-02T15:04Z07:00", 0, 0, 0, time.Minute},
-	} {
-		if t, err := time.Parse(form.layout, s); err == nil {
-			from = t.UTC()
-			return from, from.AddDate(form.years, form.months, form.days).Add(form.clock), true
-		}
-	}
-	return time.Time{}, time.Time{}, false
 }
 
 // Matches reports whether a prescription matches the query's status and dates.

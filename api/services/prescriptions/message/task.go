@@ -33,12 +33,13 @@ func ParseTask(body []byte) (*prescriptions.Return, *prescriptions.Withdraw, err
 	if err := checkContent(&Bundle{root: task}, err, nil); err != nil {
 		return nil, nil, err
 	}
-	t.Reason = reason
+	t.Reason, t.Body = reason, task.JSON()
 	if text(task, "status") == "rejected" {
 		return &t, nil, nil
 	}
 	return nil, &prescriptions.Withdraw{
-		Message: t.Message, ID: t.ID, Person: t.Person, Notification: messageIDOf(t.Release), Reason: t.Reason, Issue: t.Issue, By: t.By,
+		Message: t.Message, ID: t.ID, Person: t.Person, Notification: messageIDOf(t.Release),
+		Reason: t.Reason, Issue: t.Issue, By: t.By, Body: t.Body,
 	}, nil
 }
 

@@ -56,7 +56,7 @@ func taskOf(p *prescriptions.Prescription) *fhir.Value {
 		"code", concept(codeSystems+"message-event", "prescription-order", "Prescription Order"),
 		"focus", identifiedBy(orderNumberSystem, p.ID.String(), ""),
 		"for", identifiedBy(nhsNumberSystem, string(p.Person), ""),
-		"authoredOn", instant(p.Written),
+		"authoredOn", dateTime(p.Written),
 		"requester", identifiedBy(organisationCode, p.Prescriber.Organisation, p.Prescriber.OrganisationName),
 		"owner", owner)
 	if len(issue.Items) > 0 {
@@ -65,7 +65,7 @@ func taskOf(p *prescriptions.Prescription) *fhir.Value {
 			state := issue.Items[i]
 			parts := []*fhir.Value{extend("dispenseStatus", "valueCoding", coding(dispenseTypeSystem, state.Status.Code(), state.Status.Display()))}
 			if !state.Dispensed.IsZero() {
-				parts = append(parts, extend("dateLastDispensed", "valueDateTime", instant(state.Dispensed)))
+				parts = append(parts, extend("dateLastDispensed", "valueDateTime", dateTime(state.Dispensed)))
 			}
 			items[i] = fhir.Object(
 				"extension", list(extend(extDispensing, "extension", list(parts...))),

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 )
 
 // The identifier systems and extensions that messages use.
@@ -121,17 +122,13 @@ func number(v *fhir.Value) (int, bool) {
 	return n, err == nil
 }
 
-// timeLayouts lists the accepted dateTime layouts. A date without a time means midnight UTC.
-var timeLayouts = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02"}
-
+// parseTime parses a date, or a dateTime with seconds. A date means the start of that British day.
 func parseTime(v *fhir.Value) (time.Time, bool) {
-	s := v.Str()
-	for _, layout := range timeLayouts {
-		if t, err := time.Parse(layout, s); err == nil {
-			return t.UTC(), true
-		}
+	span, ok := calendar.Parse(v.Str())
+	if !ok || span.Precision != calendar.ToDay && span.Precision != calendar.ToSecond {
+		return time.Time{}, false
 	}
-	return time.Time{}, false
+	return span.Start, true
 }
 
 // repeats returns the numbers of repeats allowed and already issued from Extension-EPS-RepeatInformation. Each is -1 if

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
+	"vertebra/api/services/prescriptions"
 )
 
 // ContentType is the content type of the service's responses.
@@ -37,11 +39,20 @@ func instant(t time.Time) *fhir.Value {
 	return fhir.NewString(string(fhir.AppendTimestamp(make([]byte, 0, 32), t)))
 }
 
+// dateTime is like instant, for the time of an order or a supply. Its date is the British one, because readers often
+// show no more than that.
+func dateTime(t time.Time) *fhir.Value {
+	if t.IsZero() {
+		return nil
+	}
+	return fhir.NewString(prescriptions.OnBritishDay(t).Format("2006-01-02T15:04:05-07:00"))
+}
+
 func date(t time.Time) *fhir.Value {
 	if t.IsZero() {
 		return nil
 	}
-	return fhir.NewString(t.UTC().Format(time.DateOnly))
+	return fhir.NewString(calendar.DayOf(t).String())
 }
 
 // identified returns an Identifier, or nil if value is empty.

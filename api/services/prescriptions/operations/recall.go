@@ -3,7 +3,7 @@ package operations
 import (
 	"time"
 
-	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/prescriptions"
@@ -26,21 +26,23 @@ func britishDateTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
-	return t.In(time.FixedZone("", int(fhir.BritishTime(t).Sub(t).Seconds()))).Format(time.RFC3339)
+	return calendar.Local(t).Format(time.RFC3339)
 }
 
 // ProductLotBackfill returns a backfill that stores the products and lots that releases before the cluster version since
 // omitted from dispensed prescriptions. The name is stored on disk, and a backfill of one name runs only once.
 func ProductLotBackfill(name string, since int) service.Backfill {
-	read := func(body []byte) []prescriptions.NotifiedItem {
-		b, err := message.ReadBundle(body)
-		if err != nil {
-			return nil
-		}
-		return message.DispensedItems(b)
-	}
 	return service.Backfill{Name: name, Since: since, Table: record.Prescriptions,
 		Update: func(rec record.Record) (record.Subject, txn.Func) {
-			return rec.Key.Subject, prescriptions.BackfillPacks(rec, read)
+			return rec.Key.Subject, prescriptions.BackfillPacks(rec, dispensedItems)
 		}}
+}
+
+// dispensedItems returns the items of a stored notification, or nil if it is unreadable.
+func dispensedItems(body []byte) []prescriptions.NotifiedItem {
+	b, err := message.ReadBundle(body)
+	if err != nil {
+		return nil
+	}
+	return message.DispensedItems(b)
 }

@@ -1,6 +1,8 @@
 package operations
 
 import (
+	"time"
+
 	"vertebra/api/framework/service"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
@@ -22,7 +24,7 @@ func (s *server) recordTypes() []service.RecordType {
 			Carry: prescriptions.Copier{AcceptsUnsigned: s.signatures.Unsigned, RewriteMessage: message.Rewrite}.Carry,
 		},
 		Visibility: message.Visibility(), Export: message.ExportSpec(),
-		Part: message.RecordPart("ViewPrescription"), Sections: s.sections(),
+		Part: message.RecordPart("ViewPrescription", func() time.Time { return s.env.Now() }), Sections: s.sections(),
 		Recall: service.RecallSource{Administrations: Administrations, Type: "MedicationDispense", Backfill: PacksBackfill},
 	}, service.InternalTables("the results of nominated releases, for retries",
 		record.PrescriptionReleases)}

@@ -1,8 +1,10 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -10,7 +12,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
-	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/index"
@@ -23,7 +25,7 @@ type Config struct {
 	Signatures message.Signatures
 	// Version is the software version in the CapabilityStatement.
 	Version string
-	// Backfills come from ProductLotBackfill.
+	// Backfills come from ProductLotBackfill and TimersBackfill.
 	Backfills []service.Backfill
 }
 
@@ -92,7 +94,8 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 					result, err = p.rules().Order(ctx, &order, p.request())
 				}
 			}
-			return p.done(result, err)
+			response, err := p.done(result, err)
+			return withWarning(response, b, cmp.Or(result.At, s.env.Now())), err
 		case message.UpdateEvent:
 			return p.cancel(ctx, b)
 		case message.DispenseEvent:
@@ -131,7 +134,8 @@ func (s *server) PrepareOrder(ctx context.Context, r *vertebrav1.PrepareOrderReq
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return respond(message.Prepare(b, p.server.env.Now()))
+		response, err := respond(message.Prepare(b, s.env.Now()))
+		return withWarning(response, b, s.env.Now()), err
 	})
 }
 
@@ -148,7 +152,9 @@ func (s *server) VerifySignature(ctx context.Context, r *vertebrav1.VerifySignat
 // ValidateMessage implements vertebrav1.PrescriptionsServer.
 func (s *server) ValidateMessage(ctx context.Context, r *vertebrav1.ValidateMessageRequest) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: "ValidateMessage"}, r.GetBody(), func(_ context.Context, p *call) (fhir.Response, error) {
-		return p.done(prescriptions.Result{}, message.Validate(p.body, p.server.env.Now()))
+		response, err := p.done(prescriptions.Result{}, message.Validate(p.body, s.env.Now()))
+		b, _ := message.ReadBundle(p.body) // only an order can have a warning
+		return withWarning(response, b, s.env.Now()), err
 	})
 }
 
@@ -237,6 +243,7 @@ func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.
 const (
 	headerRequestID     = "X-Request-Id"
 	headerCorrelationID = "X-Correlation-Id"
+	headerWarning       = "Vertebra-Validation-Warning"
 )
 
 // admittingBy returns an admission check that validates the request IDs, and identifies the caller with by.
@@ -277,6 +284,14 @@ func (p *call) reject(err error) (fhir.Response, error) {
 		return fhir.Response{}, issue
 	}
 	return fhir.Response{}, err
+}
+
+// withWarning adds the warning, if any, about a message that arrived at the given time to a successful response.
+func withWarning(response fhir.Response, b *message.Bundle, arrived time.Time) fhir.Response {
+	if warning := b.Warning(arrived); warning != "" && response.Status == 200 {
+		response.Header = map[string]string{headerWarning: warning}
+	}
+	return response
 }
 
 // respond returns a 200 response with the service's content type, unless err is set.

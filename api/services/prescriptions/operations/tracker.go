@@ -30,11 +30,12 @@ func (s *server) TrackPrescriptions(ctx context.Context, r *vertebrav1.TrackPres
 			return fhir.Response{}, err
 		}
 		var found []*prescriptions.Prescription
-		err = p.each(ctx, query.ID, query.Person, func(_ record.Reader, one *prescriptions.Prescription) error {
-			if query.Matches(one) {
-				found = append(found, one)
+		err = p.each(ctx, query.ID, query.Person, func(r record.Reader, one *prescriptions.Prescription) error {
+			if !query.Matches(one) {
+				return nil
 			}
-			return nil
+			found = append(found, one)
+			return one.DateInstalments(r, dispensedItems)
 		})
 		if err == nil && len(found) > 0 { // A query names one prescription or one patient.
 			err = p.redact(ctx, found[0].Person, people.Parties{})
@@ -164,6 +165,7 @@ func (s *server) sections() []service.Section {
 			for one, err := range prescriptions.Retained(r, record.Subject(holder.Number)) {
 				shown := message.TrackedPrescription{Prescription: one}
 				if err == nil {
+					one.CatchUp(s.env.Now())
 					shown.Order, err = one.OrderBody(r)
 				}
 				if err == nil {
@@ -171,7 +173,8 @@ func (s *server) sections() []service.Section {
 				}
 				if err == nil {
 					body, _ := message.ClinicalView(shown, 0) // the current issue is always there
-					err = found(service.Text{Type: "RequestGroup", ID: one.ID.String(), Date: one.Written.Format(time.RFC3339),
+					written := prescriptions.OnBritishDay(one.Written).Format(time.RFC3339)
+					err = found(service.Text{Type: "RequestGroup", ID: one.ID.String(), Date: written,
 						JSON: body, Parties: people.Parties{Organisation: one.Prescriber.Organisation}})
 				}
 				if err != nil {

@@ -1,0 +1,24 @@
+package operations
+
+import (
+	"time"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/api/services/prescriptions"
+	"vertebra/api/services/prescriptions/message"
+	"vertebra/storage/record"
+)
+
+// TimersBackfill returns the backfill that completes the cancellations of repeats, and schedules the ends of validity
+// periods, in prescriptions that were stored before the cluster version since.
+func TimersBackfill(since int) service.Backfill {
+	readEnd := func(order []byte) time.Time {
+		b, _ := message.ReadBundle(order) // a missing order has no end
+		return b.ValidityEnd()
+	}
+	return service.Backfill{Name: "prescription-timers", Since: since, Table: record.Prescriptions,
+		Update: func(rec record.Record) (record.Subject, txn.Func) {
+			return rec.Key.Subject, prescriptions.BackfillTimers(rec, readEnd)
+		}}
+}
