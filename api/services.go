@@ -70,10 +70,11 @@ func services(e *Edge) edge.Services {
 	}
 	packs := operations.ProductLotBackfill(operations.PacksBackfill, cluster.VersionBulk)
 	prescribing := operations.Config{Signatures: e.config.Signatures, Version: release.Tag,
-		Backfills: []service.Backfill{packs, operations.ProductLotBackfill("numeric-lots", cluster.VersionNumericLots)}}
+		Backfills: []service.Backfill{packs, operations.ProductLotBackfill("numeric-lots", cluster.VersionNumericLots),
+			operations.TimersBackfill(cluster.VersionRelease5)}}
 	all := e.List(
 		patients,
-		e.Mount(summaries.New),
+		e.Mount(summaries.Config{OrderedSince: cluster.VersionRelease5}.New),
 		e.Mount(pointers.NewProducer),
 		e.Mount(pointers.NewConsumer),
 		e.Mount(preferences.New),
@@ -120,6 +121,7 @@ func services(e *Edge) edge.Services {
 		e.Mount(dos.Config{Since: cluster.VersionChoice}.New),
 		e.Mount(quality.Config{
 			Since: cluster.VersionQuality, LeavesSince: cluster.VersionIdentity, Index: demographics.Index{},
+			ContactsSince: cluster.VersionRelease5,
 		}.New),
 		e.Mount(registration.Config{
 			Since: cluster.VersionOwnRecords, Mailboxes: mailboxes.Receivers,
@@ -201,7 +203,7 @@ func systemsRegister() registry.Systems {
 }
 
 // newOutbox returns an outbox that runs the services' Notify hooks.
-func newOutbox(of edge.Services) *Outbox {
+func newOutbox(of edge.Services) *delivery.Outbox {
 	var all []delivery.NotifyFunc
 	for _, s := range of {
 		if s.Hooks.Notify != nil {

@@ -225,7 +225,9 @@ func (c *fakeShard) run(subject record.Subject, fn service.WriteFunc) (w written
 }
 
 func (c *fakeShard) store(u summaries.Upload, request record.RequestID) (written, error) {
-	return c.run(u.Subject(), func(tx *txn.Tx) (fhir.Response, error) { return summaries.Store(tx, u, nil, request) })
+	return c.run(u.Subject(), func(tx *txn.Tx) (fhir.Response, error) {
+		return summaries.Store(tx, u, summaries.OtherNumbers{}, request)
+	})
 }
 
 func (c *fakeShard) load(u summaries.Upload) (written, error) {

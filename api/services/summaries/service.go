@@ -19,8 +19,14 @@ import (
 	"vertebra/storage/record/prefetch"
 )
 
+// Config configures the service.
+type Config struct {
+	// OrderedSince is the cluster version from which no node lets a late summary displace a newer one.
+	OrderedSince int
+}
+
 // New returns the summary care record service.
-func New(env *service.Env) service.Module {
+func (c Config) New(env *service.Env) service.Module {
 	kind := recordKind()
 	return service.Module{
 		Name:    "summaries",
@@ -31,6 +37,9 @@ func New(env *service.Env) service.Module {
 				vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer),
 		},
 		Access: service.Access{Policy: policy},
+		Storage: service.Storage{Backfills: []service.Backfill{
+			{Name: "late-summaries", Since: c.OrderedSince, Table: record.SummaryStates, Update: repairBackfill},
+		}},
 		Errors: service.ErrorFormat{
 			Translate: func(issue *fhir.Issue, unknown bool) error { return Translate(issue, unknown) },
 			Unrouted: func(method, _ string, allowed []string, identify func() (access.Caller, error)) error {
@@ -121,16 +130,17 @@ func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryR
 		if err := service.RejectInvalidated(ctx, s.env.Store, upload.number, uploadNumberUnknown()); err != nil {
 			return fhir.Response{}, err
 		}
-		// Check the permission under the patient's other numbers. The transaction reports the error in the right order.
-		elsewhere := s.env.Store.Within(0).Each(ctx, upload.number, func(r record.Reader, of people.Holder) error {
+		// Read the patient's other numbers. The transaction reports a denial in the right order.
+		var others OtherNumbers
+		others.denial = s.env.Store.Within(0).Each(ctx, upload.number, func(r record.Reader, of people.Holder) error {
 			if of.Number == upload.number {
 				return nil // checked in the transaction
 			}
-			return consent(r, of.Number)
+			return others.Add(r, of.Number)
 		})
 		request := c.Request().ID(body.GetData())
 		return c.Write(ctx, upload.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
-			return Store(tx, upload, elsewhere, request)
+			return Store(tx, upload, others, request)
 		}, Replay)
 	})
 }

@@ -76,9 +76,9 @@ func permitted(r record.Reader, n fhir.Number) (state, error) {
 type Latest struct {
 	state
 	number fhir.Number
-	// at is the time of the upload, or the timestamp of a loaded summary, in Unix microseconds.
+	// at is the time of the upload, or the timestamp if loaded is set, in Unix microseconds.
 	at int64
-	// loaded is set if an operator loaded the summary.
+	// loaded is set if an operator loaded the summary, or if it arrived after a newer one under another number.
 	loaded bool
 	// uploader is the result of sender.Of for the caller who uploaded it. It is empty if an earlier release stored it.
 	uploader string

@@ -9,23 +9,42 @@ import (
 	"vertebra/storage/record"
 )
 
-// Store makes an uploaded summary the current one, whatever its relatesTo names, unless its replacement has already
-// arrived. elsewhere is the result of checking the permission under the patient's other NHS numbers.
+// OtherNumbers is what an upload must know about the patient's other NHS numbers, which may be in other shards.
+type OtherNumbers struct {
+	// denial is the error to return if permission is withheld under one of them.
+	denial error
+	// newest is the newest of their summaries, and place is its place in the order. Both are zero if there is none.
+	newest Latest
+	place  lineage
+}
+
+// Add reads the permission and the current summary under one of the numbers.
+func (o *OtherNumbers) Add(r record.Reader, n fhir.Number) error {
+	found, err := ReadLatest(r, n)
+	if err != nil || found.Current == "" || !found.Newer(o.newest) {
+		return err
+	}
+	o.newest = found
+	o.place, err = found.lineage(r)
+	return err
+}
+
+// Store stores an uploaded summary, and makes it the current one unless it is late. See order.go.
 //
 // It checks that the patient exists, then the permission, and only then for a duplicate, so that a denied caller learns
 // nothing about stored summaries.
-func Store(tx *txn.Tx, u Upload, elsewhere error, request record.RequestID) (fhir.Response, error) {
+func Store(tx *txn.Tx, u Upload, others OtherNumbers, request record.RequestID) (fhir.Response, error) {
 	if !isRegistered(tx, u.number) {
 		return fhir.Response{}, uploadNumberUnknown()
 	}
 	s, err := permitted(tx, u.number)
-	if err := cmp.Or(err, elsewhere); err != nil {
+	if err := cmp.Or(err, others.denial); err != nil {
 		return fhir.Response{}, err
 	}
 	if tx.Version(eventKey(u.number, u.id)) != 0 {
 		return fhir.Response{}, DuplicateEvent(u.id, u.number)
 	}
-	version, err := u.put(tx, s, nil)
+	version, err := u.put(tx, s, others, false)
 	return accepted(tx, request, version), err
 }
 
@@ -39,51 +58,45 @@ func Load(tx *txn.Tx, u Upload) (fhir.Response, error) {
 	if err != nil || tx.Version(eventKey(u.number, u.id)) != 0 {
 		return fhir.Response{Status: 200}, err
 	}
-	var made []byte
-	if !u.made.IsZero() {
-		made = strconv.AppendInt(nil, u.made.UnixMicro(), 10)
-	}
-	version, err := u.put(tx, s, made)
+	version, err := u.put(tx, s, OtherNumbers{}, true)
 	return accepted(tx, record.RequestID{}, version), err
 }
 
-// replacedAt returns when a summary was replaced, in Unix microseconds, or 0 if that is unknown. It is the timestamp of
-// the replacement, but no later than its arrival.
-func replacedAt(r record.Reader, n fhir.Number, id string) (int64, error) {
-	mark, _, err := r.Get(replacedKey(n, id))
-	made, _ := strconv.ParseInt(string(mark.Body), 10, 64) // 0 without a marker
-	return min(made, mark.Time), err
-}
-
-func replacedKey(n fhir.Number, id string) record.Key { return eventKey(n, id+"/replaced") }
-
-// put stores a new summary, and returns the version of the current one. marker is the body of its event record. If the
-// summary's replacement has already arrived, the event record holds the summary instead, and the current one stays.
-func (u Upload) put(tx *txn.Tx, s state, marker []byte) (version uint64, err error) {
-	made, late := u.made.UnixMicro(), false
-	for _, id := range [...]string{u.id, u.composition} {
-		at, err := replacedAt(tx, u.number, id)
-		if err != nil {
-			return 0, err
-		}
-		late = late || !u.made.IsZero() && made < at
+// put stores a new summary, and returns the version of the current one. A late summary is kept in its event record,
+// and the current one stays. If byTimestamp is set, the summary ranks among those of other numbers by its timestamp
+// instead of its arrival.
+func (u Upload) put(tx *txn.Tx, s state, others OtherNumbers, byTimestamp bool) (version uint64, err error) {
+	own, err := latestOf(tx.Untracked(), u.number, s) // the state guards these reads
+	if err != nil {
+		return 0, err
 	}
-	if u.replaces != "" {
-		at, err := replacedAt(tx, u.number, u.replaces)
-		if err != nil {
-			return 0, err
-		}
-		if made > at {
-			tx.Put(record.Write{Key: replacedKey(u.number, u.replaces), Body: strconv.AppendInt(nil, made, 10)})
-		}
+	current, err := own.lineage(tx.Untracked())
+	if err != nil {
+		return 0, err
 	}
-	if late {
+	late := !u.displaces(current)
+	if others.newest.Current != "" && others.newest.Newer(own) { // the patient's current summary is under another number
+		late = late && !u.names(others.place)
+		byTimestamp = !u.displaces(others.place)
+	}
+	replaced, err := u.isReplaced(tx)
+	if err != nil {
+		return 0, err
+	}
+	if err := u.markPredecessor(tx); err != nil {
+		return 0, err
+	}
+	if late || replaced {
 		tx.Put(record.Write{Key: eventKey(u.number, u.id), Body: u.body})
 		return tx.Version(summaryKey(u.number)), nil
+	}
+	event := record.Write{Key: eventKey(u.number, u.id), Attributes: []byte(u.uploader)}
+	if byTimestamp {
+		event.Body = strconv.AppendInt(nil, u.made, 10)
 	}
 	s.Current, s.Patient, s.Others = u.id, u.patient, nil
 	states.Put(tx, stateKey(u.number), s)
 	version = tx.Put(record.Write{Key: summaryKey(u.number), KeepHistory: true, Body: u.body})
-	tx.Put(record.Write{Key: eventKey(u.number, u.id), Attributes: []byte(u.uploader), Body: marker})
+	tx.Put(event)
 	return version, nil
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/storage/record"
@@ -18,16 +17,9 @@ const MaxBundleBytes = record.MaxMutationBytes * 3 / 4
 // Upload is a validated POST /Bundle.
 type Upload struct {
 	number fhir.Number
-	// id is the Bundle's identifier in upper case, by which clients retrieve the summary.
-	id string
-	// composition is the Composition's identifier in upper case, which many systems use in relatesTo.
-	composition string
-	// replaces is the identifier from relatesTo in upper case, if any.
-	replaces string
+	lineage
 	// patient is the id of its Patient.
 	patient string
-	// made is the Bundle's timestamp, or zero if that lacks seconds or a time zone.
-	made time.Time
 	// body is the Bundle as GET returns it.
 	body []byte
 	// uploader is the result of sender.Of for the caller. It is empty for a load.
@@ -52,12 +44,9 @@ func ParseUpload(body []byte) (Upload, error) {
 		return Upload{}, err
 	}
 	u := Upload{number: number, patient: bundle.Get("entry").At(patient).Get("resource").Get("id").Str()}
-	u.made, _ = time.Parse(time.RFC3339, bundle.Get("timestamp").Str())
-	document := bundle.Get("entry").At(composition).Get("resource")
-	u.composition = strings.ToUpper(document.Get("identifier").Get("value").Str())
-	u.replaces = strings.ToUpper(document.Get("relatesTo").At(0).Get("targetIdentifier").Get("value").Str())
-	u.id = arrange(bundle, composition, patient)
+	arrange(bundle, composition, patient)
 	u.body = bundle.JSON()
+	u.lineage = lineageOf(u.body)
 	return u, nil
 }
 
@@ -233,10 +222,10 @@ func checkPatient(bundle *fhir.Value, composition, patient int) (fhir.Number, er
 	return n, nil
 }
 
-// arrange converts an uploaded document to the response for GET, so that reads need no parsing, and returns its
-// identifier. It makes the Bundle a searchset with a total, puts the Composition first and the Patient last, and
-// converts the Bundle's and the Composition's identifiers to upper case.
-func arrange(bundle *fhir.Value, composition, patient int) (id string) {
+// arrange converts an uploaded document to the response for GET, so that reads need no parsing. It makes the Bundle a
+// searchset with a total, puts the Composition first and the Patient last, and converts the Bundle's and the
+// Composition's identifiers to upper case.
+func arrange(bundle *fhir.Value, composition, patient int) {
 	entry := bundle.Get("entry")
 	items := make([]*fhir.Value, 0, len(entry.Items))
 	items = append(items, entry.Items[composition])
@@ -254,5 +243,4 @@ func arrange(bundle *fhir.Value, composition, patient int) (id string) {
 	bundle.Delete("entry")
 	bundle.Set("total", &fhir.Value{Kind: fhir.KindNumber, Text: strconv.Itoa(len(entry.Items))})
 	bundle.Set("entry", entry)
-	return bundle.Get("identifier").Get("value").Text
 }
