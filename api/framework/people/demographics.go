@@ -1,13 +1,9 @@
 package people
 
-import (
-	"cmp"
-
-	"vertebra/api/fhir"
-)
+import "vertebra/api/fhir"
 
 // Demographics holds the current details of a stored Patient, for services whose responses are not FHIR. They are not
-// redacted.
+// redacted. See also [Contacts].
 type Demographics struct {
 	// HasName reports that there is a usual name, from which Family and Given come.
 	HasName bool
@@ -19,9 +15,6 @@ type Demographics struct {
 	HasAddress bool
 	Lines      []string
 	Postcode   string
-	// Phones lists all phone numbers. Mobile, Landline and Email are the first of each kind.
-	Phones                  []string
-	Mobile, Landline, Email string
 }
 
 // DemographicsOf reads a stored Patient.
@@ -36,10 +29,6 @@ func DemographicsOf(patient []byte) (p Demographics) {
 			p.Family, p.Given, p.HasName = firstWithUse(value, "usual", "family", "given")
 		case "address":
 			p.Postcode, p.Lines, p.HasAddress = firstWithUse(value, "home", "postalCode", "line")
-		case "telecom":
-			for contact := range fhir.RawItems(value) {
-				p.addContact(contact)
-			}
 		}
 	}
 	return p
@@ -58,19 +47,6 @@ func firstWithUse(items []byte, use, textField, listField string) (text string, 
 		return fhir.RawText(fields[1]), list, true
 	}
 	return "", nil, false
-}
-
-func (p *Demographics) addContact(contact []byte) {
-	fields := threeFields(contact, "use", "system", "value")
-	switch system, text := fhir.RawText(fields[1]), fhir.RawText(fields[2]); {
-	case text == "":
-	case system == "email":
-		p.Email = cmp.Or(p.Email, text)
-	case system == "phone" && fhir.RawText(fields[0]) == "mobile":
-		p.Phones, p.Mobile = append(p.Phones, text), cmp.Or(p.Mobile, text)
-	case system == "phone":
-		p.Phones, p.Landline = append(p.Phones, text), cmp.Or(p.Landline, text)
-	}
 }
 
 // threeFields returns the undecoded values of three fields of an object. It stops reading once it has them.

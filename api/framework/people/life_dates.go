@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 )
 
 // DateFault is the reason why a date cannot be a patient's date of birth or death.
@@ -22,10 +23,10 @@ const (
 //
 // A partial date is possible if any of its days is. If now is zero, no date is in the future.
 func CheckLifeDates(birth, death string, now time.Time) (birthFault, deathFault DateFault) {
-	born, birthFault := checkDate(birth, fhir.ParseDate, now)
-	died, deathFault := checkDate(death, fhir.ParseDateTime, now)
+	birthFault, deathFault = checkDate(birth, fhir.ParseDate, now), checkDate(death, fhir.ParseDateTime, now)
+	born, _ := calendar.Parse(birth)
 	known := birth != "" && death != "" && birthFault != DateMalformed
-	if known && deathFault == DatePossible && died.EndsBefore(born) {
+	if known && deathFault == DatePossible && calendar.HasEnded(death, born.Start) {
 		deathFault = DateBeforeBirth
 	}
 	return birthFault, deathFault
@@ -37,14 +38,14 @@ func DiedBeforeBirth(birth, death string) bool {
 	return fault == DateBeforeBirth
 }
 
-func checkDate(text string, parse func(string) (fhir.Date, bool), now time.Time) (fhir.Date, DateFault) {
+func checkDate(text string, parse func(string) (fhir.Date, bool), now time.Time) DateFault {
 	date, ok := parse(text)
 	switch {
 	case text == "":
 	case !ok || date.Time.Year() < 1: // FHIR has no year 0000
-		return date, DateMalformed
-	case !now.IsZero() && date.IsFuture(now):
-		return date, DateInFuture
+		return DateMalformed
+	case !now.IsZero() && !calendar.HasStarted(text, now):
+		return DateInFuture
 	}
-	return date, DatePossible
+	return DatePossible
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 )
 
 // Registration is a patient's registration with a GP practice.
@@ -28,7 +28,7 @@ func CurrentRegistration(patient []byte, now time.Time) Registration {
 			Practice: strings.ToUpper(strings.TrimSpace(identifier.Get("value").Str)),
 			Start:    identifier.Get("period.start").Str, Ends: dayAfter(identifier.Get("period.end").Str),
 		}
-		if r.Practice != "" && (r.Ends.IsZero() || fhir.BritishTime(now).Before(r.Ends)) {
+		if r.Practice != "" && (r.Ends.IsZero() || calendar.DayOf(now).UTC().Before(r.Ends)) {
 			return r
 		}
 	}
@@ -40,17 +40,16 @@ func CurrentPractice(patient []byte, now time.Time) string {
 	return CurrentRegistration(patient, now).Practice
 }
 
-// dayAfter returns the first day after a FHIR date or time, or the zero time if the text is neither.
+// dayAfter returns midnight in UTC of the first British day after a FHIR date or time, or the zero time if the text is
+// neither.
 func dayAfter(text string) time.Time {
-	text, _, _ = strings.Cut(text, "T")
-	switch last, ok := fhir.ParseDate(text); {
-	case !ok:
-		return time.Time{}
-	case last.Precision == fhir.ToYear:
-		return last.Time.AddDate(1, 0, 0)
-	case last.Precision == fhir.ToMonth:
-		return last.Time.AddDate(0, 1, 0)
-	default:
-		return last.Time.AddDate(0, 0, 1)
+	last, ok := calendar.Parse(text)
+	if !ok { // an earlier release may have loaded a malformed time
+		date, _, _ := strings.Cut(text, "T")
+		last, ok = calendar.Parse(date)
 	}
+	if !ok {
+		return time.Time{}
+	}
+	return last.Last().AddDays(1).UTC()
 }

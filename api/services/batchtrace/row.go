@@ -129,7 +129,9 @@ func (r request) reply(fault string, result matching.Result, now time.Time) (out
 			out[outLines+i] = escapeFormula(line)
 		}
 		out[outPostcode], out[outPractice] = escapeFormula(p.Postcode), escapeFormula(registration.Practice)
-		out[outLandline], out[outMobile], out[outEmail] = escapeFormula(p.Landline), escapeFormula(p.Mobile), escapeFormula(p.Email)
+		contacts := people.ContactsOf(person.Patient, now)
+		out[outLandline], out[outMobile] = escapeFormula(contacts.Landline), escapeFormula(contacts.Mobile)
+		out[outEmail] = escapeFormula(contacts.Email)
 		out[outMatched], fit, found = string(person.Number), person.Fit, person.Number
 		if r.layout != nil {
 			registered, _, _ = strings.Cut(registration.Start, "T")

@@ -2,11 +2,13 @@ package bulk
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/service"
 )
 
@@ -48,7 +50,7 @@ func isFinerThanDistrict(value string) bool {
 
 // postcode matches the beginning of any address's postcode. Once the value has a complete district, the address must
 // be in that district: "LS16" does not match LS1 6AE, and "LS1 6" does not match LS16 5AB. "LS1" is also the beginning
-// of other districts, and matches both.
+// of other districts, and matches both. A temporary address that has ended does not match.
 func postcode(value string) predicate {
 	asked := parsePostcode(value)
 	if asked.compact == "" {
@@ -56,11 +58,13 @@ func postcode(value string) predicate {
 	}
 	oneDigit := asked.compact == asked.district && postcodeArea.MatchString(asked.district[:len(asked.district)-1])
 	anyDistrict := asked.district == "" || oneDigit
-	return func(r service.Resource, _ time.Time) bool {
-		return anyItem(gjson.GetBytes(r.Body, "address.#.postalCode"), func(v gjson.Result) bool {
+	return func(r service.Resource, now time.Time) bool {
+		return slices.ContainsFunc(gjson.GetBytes(r.Body, "address").Array(), func(address gjson.Result) bool {
+			v := address.Get("postalCode")
 			// The cheap comparison comes first, because an export runs this for every person.
 			return strings.HasPrefix(strings.ToUpper(strings.Join(strings.Fields(v.Str), "")), asked.compact) &&
-				(anyDistrict || parsePostcode(v.Str).district == asked.district)
+				(anyDistrict || parsePostcode(v.Str).district == asked.district) &&
+				(address.Get("use").Str != "temp" || !calendar.HasEnded(address.Get("period.end").Str, now))
 		})
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
@@ -51,7 +52,7 @@ func homeAddress(address *fhir.Value, now time.Time) *fhir.Value {
 }
 
 func periodFrom(now time.Time) *fhir.Value {
-	return fhir.Object("start", fhir.BritishTime(now).Format(time.DateOnly))
+	return fhir.Object("start", calendar.DayOf(now).String())
 }
 
 // ChangePractice registers the transaction's patient with a practice from today. If address is not nil, it must come from

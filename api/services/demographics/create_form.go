@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 )
@@ -220,18 +221,29 @@ func (f form) checkPeriod(period *fhir.Value, path string, begun bool) error {
 	if absent(start) {
 		return f.missing(path + "/start")
 	}
-	from, ok := fhir.ParseDateTime(start.Str())
-	if !ok || begun && from.IsFuture(f.now) {
+	if !isStart(start.Str(), begun, f.now) {
 		return f.invalid(start, path+"/start")
 	}
 	if absent(end) {
 		return nil
 	}
-	to, ok := fhir.ParseDateTime(end.Str())
-	if !ok || to.EndsBefore(from) {
+	if !isEnd(end.Str(), start.Str()) {
 		return f.invalid(end, path+"/end")
 	}
 	return nil
+}
+
+// isStart reports whether a period may start at a date or time. If begun is set, that must not be in the future.
+func isStart(start string, begun bool, now time.Time) bool {
+	_, valid := fhir.ParseDateTime(start)
+	return valid && (!begun || calendar.HasStarted(start, now))
+}
+
+// isEnd reports whether a period with a valid start may end at a date or time.
+func isEnd(end, start string) bool {
+	_, valid := fhir.ParseDateTime(end)
+	first, _ := calendar.Parse(start)
+	return valid && !calendar.HasEnded(end, first.Start)
 }
 
 // checkLists checks the types and lengths of the optional lists, and the email addresses in them.

@@ -67,6 +67,9 @@ func (p Person) canReuseDocument(stored, register []byte) bool {
 	if p.Before.SameDocument == 0 || !bytes.Equal(register, p.RegisterBefore.Body) || p.isOutdated() {
 		return false
 	}
+	if (Person{Body: p.Before.Body, Now: p.Now}).isOutdated() { // the update may have extended a period that had ended
+		return false
+	}
 	was, err := attributesOf(p.Before)
 	is, err2 := attributesOf(record.Record{Attributes: stored})
 	return err == nil && err2 == nil && was.AccessStatus == is.AccessStatus &&

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
@@ -148,7 +149,8 @@ func withBritishOffset(text string) string {
 	if !ok || date.Precision != fhir.ToSecond || date.Offset != "" {
 		return text
 	}
-	if summer := date.Time.Add(-time.Hour); fhir.BritishTime(summer).Equal(date.Time) {
+	span, _ := calendar.Parse(text)
+	if date.Time.Sub(span.Start) == time.Hour {
 		return text + "+01:00"
 	}
 	return text + "+00:00"

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/index"
@@ -181,7 +182,7 @@ func (f seedForm) readDeath() error {
 
 // informalDeath returns the notification of a death that no registrar has confirmed.
 func informalDeath() *fhir.Value {
-	coding := fhir.Object("system", "https://fhir.hl7.org.uk/CodeSystem/UKCore-DeathNotificationStatus", "version", "1.0.0", "code", "1",
+	coding := fhir.Object("system", "https://fhir.hl7.org.uk/CodeSystem/UKCore-DeathNotificationStatus", "version", "1.0.0", "code", deathInformal,
 		"display", "Informal - death notice received via an update from a local NHS Organisation such as GP or Trust")
 	return fhir.Object("url", extensionDeath, "extension", fhir.NewArray(fhir.Object("url", "deathNotificationStatus",
 		"valueCodeableConcept", fhir.Object("coding", fhir.NewArray(coding)))))
@@ -264,13 +265,9 @@ func isOver(item *fhir.Value, now time.Time) bool {
 	return hasEnded(item.Get("period").Get("end").Str(), now)
 }
 
-// hasEnded reports whether a period with the given inclusive end is over.
+// hasEnded reports whether a period with the given inclusive end is over. Nothing is over if now is zero.
 func hasEnded(end string, now time.Time) bool {
-	if end == "" || now.IsZero() {
-		return false
-	}
-	last, ok := fhir.ParseDateTime(end)
-	return ok && last.EndsBefore(fhir.Date{Time: now.UTC(), Precision: fhir.ToSecond, Offset: "Z"})
+	return !now.IsZero() && calendar.HasEnded(end, now)
 }
 
 // takeOld moves the items whose use is "old" to the history.

@@ -124,7 +124,7 @@ func patched(rec record.Record, of people.Security, patches []*fhir.Value, req P
 		visibleFirst(tree, viewOf(req.Caller, of))
 	}
 	u := &update{
-		req: req, today: fhir.BritishTime(req.Now).Truncate(24 * time.Hour), operations: operations,
+		req: req, operations: operations,
 		tree: tree, before: tree.Clone(), origins: map[*fhir.Value]*fhir.Value{},
 	}
 	for _, list := range baseLists() {

@@ -166,7 +166,7 @@ func (c *change) checkContactPreference() error {
 func (u *update) checkDeathNotification(c *change) error {
 	status := codeOf(subExtension(c.after, "deathNotificationStatus"))
 	switch status.Str() {
-	case "1":
+	case deathInformal:
 	case deathFormal:
 		if !u.req.Caller.Privileged && deathCode(c.before) != deathFormal {
 			return issues.ForbiddenUpdate("source not permitted to record a formal death notification")

@@ -258,7 +258,7 @@ func (c *change) checkCode(member string, codes ...string) error {
 // future. An item supplied whole without a period gets one that starts today.
 func (u *update) checkPeriod(c *change, begun bool) error {
 	if c.whole && c.after.Get("period") == nil {
-		c.after.Set("period", fhir.Object("start", u.today.Format("2006-01-02")))
+		c.after.Set("period", periodFrom(u.req.Now))
 		return nil
 	}
 	if !c.touched("period") {
@@ -275,14 +275,13 @@ func (u *update) checkPeriod(c *change, begun bool) error {
 	if absent(start) {
 		return issues.MissingValue(c.at("period/start"))
 	}
-	from, ok := fhir.ParseDateTime(start.Str())
-	if !ok || begun && from.IsFuture(u.req.Now) {
+	if !isStart(start.Str(), begun, u.req.Now) {
 		return issues.InvalidValue(valueText(start), c.at("period/start"))
 	}
 	if end == nil {
 		return nil
 	}
-	if to, ok := fhir.ParseDateTime(end.Str()); !ok || to.EndsBefore(from) {
+	if !isEnd(end.Str(), start.Str()) {
 		return issues.InvalidValue(valueText(end), c.at("period/end"))
 	}
 	return nil

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
@@ -13,7 +12,6 @@ import (
 // update is the state of one PATCH.
 type update struct {
 	req        PatchRequest
-	today      time.Time
 	operations []fhir.PatchOperation
 	// tree is modified in place, and before is a copy of the original.
 	tree, before *fhir.Value

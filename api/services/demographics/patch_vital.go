@@ -59,8 +59,9 @@ func (u *update) checkVitals() error {
 
 // The codes of a death notification.
 const (
-	deathFormal  = "2"
-	deathRemoved = "U"
+	deathInformal = "1"
+	deathFormal   = "2"
+	deathRemoved  = "U"
 )
 
 // checkDeath validates the date of death, which must be added in the same request as the notification.

@@ -2,7 +2,6 @@ package demographics
 
 import (
 	"context"
-	"slices"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -42,7 +41,7 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 }
 
 // find runs a search and reads its matches. It omits a match whose record is missing, which can happen when the
-// surviving number is in another shard with its own visible index.
+// surviving number is in another shard with its own visible index, and a match by a contact detail that has ended.
 func (s *server) find(ctx context.Context, c service.Call, search Search) ([]Hit, error) {
 	query := search.Query()
 	found, err := c.Search(ctx, &query)
@@ -53,7 +52,23 @@ func (s *server) find(ctx context.Context, c service.Call, search Search) ([]Hit
 		return nil, issues.TooManyMatches()
 	}
 	hits, err := s.hits(ctx, found)
-	return slices.DeleteFunc(hits, func(h Hit) bool { return h.Record.Version == 0 }), err
+	if err != nil {
+		return nil, err
+	}
+	current, now := hits[:0], s.env.Now()
+	for _, h := range hits {
+		if h.Record.Version == 0 {
+			continue
+		}
+		outdated, err := search.IsOutdated(ctx, found.View, h, now)
+		if err != nil {
+			return nil, err
+		}
+		if !outdated {
+			current = append(current, h)
+		}
+	}
+	return current, nil
 }
 
 // hits reads the records of all matches. Local reads are sequential, because they cost less than starting a goroutine.

@@ -91,6 +91,7 @@ func (p *planner) compare(source, target number) {
 		return
 	}
 	a, b, now := people.DemographicsOf(source.patient), people.DemographicsOf(target.patient), p.env.Now()
+	contactsA, contactsB := people.ContactsOf(source.patient, now), people.ContactsOf(target.patient, now)
 	for _, element := range [...]struct {
 		name      string
 		a, b      any
@@ -101,7 +102,7 @@ func (p *planner) compare(source, target number) {
 		{"birthDate", a.Birth, b.Birth, false},
 		{"deceasedDateTime", people.DeathOf(source.patient).Day(), people.DeathOf(target.patient).Day(), false},
 		{"address", append(a.Lines, a.Postcode), append(b.Lines, b.Postcode), true},
-		{"telecom", append(a.Phones, a.Email), append(b.Phones, b.Email), true},
+		{"telecom", append(contactsA.Phones, contactsA.Email), append(contactsB.Phones, contactsB.Email), true},
 		{"generalPractitioner", people.CurrentPractice(source.patient, now), people.CurrentPractice(target.patient, now), true},
 	} {
 		if (!element.locatable || p.op.Security == people.Unrestricted) && !reflect.DeepEqual(element.a, element.b) {

@@ -7,7 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/people"
 )
 
@@ -66,57 +66,36 @@ func (s issues) sorted() (all []issue) {
 	return all
 }
 
-// day is a British date, in days since 1970. Zero means unset.
-type day int32
+// day is a calendar.Day as it is stored. Zero means unset.
+type day calendar.Day
 
-const secondsOfDay = 24 * 60 * 60
+// dayOf converts a day. Those up to the start of 1970 become day 1.
+func dayOf(d calendar.Day) day { return day(max(1, d)) }
 
-// dayOf converts a date without a time zone. Dates before 1970 become day 1.
-func dayOf(date time.Time) day { return day(max(1, date.Unix()/secondsOfDay)) }
+func today(now time.Time) day { return dayOf(calendar.DayOf(now)) }
 
-func today(now time.Time) day { return dayOf(fhir.BritishTime(now)) }
+func (d day) start() time.Time { return calendar.Day(d).Start() }
 
-// date returns the day's midnight in UTC, by which time it has begun in Britain.
-func (d day) date() time.Time { return time.Unix(int64(d)*secondsOfDay, 0).UTC() }
-
-func (d day) String() string { return d.date().Format(time.DateOnly) }
+func (d day) String() string { return calendar.Day(d).String() }
 
 // reachedBy reports whether d is set and not after by.
 func (d day) reachedBy(by day) bool { return d != 0 && d <= by }
 
-// assess returns the issues that do not depend on today's date, and the day on which the age becomes implausible.
+// assess returns the issues that do not depend on today's date, and the day on which the age becomes implausible. See
+// also contactIssues.
 func assess(p people.Demographics, practice string) (found issues, tooOld day) {
-	birth, born := fhir.ParseDate(p.Birth)
-	if born {
-		// A partial birth date counts as its last possible day.
-		years, months, days := 115, 0, 1
-		switch birth.Precision {
-		case fhir.ToYear:
-			years, days = 116, 0
-		case fhir.ToMonth:
-			months, days = 1, 0
-		}
-		tooOld = dayOf(birth.Time.AddDate(years, months, days))
+	first, last, born := calendar.ParseDays(p.Birth)
+	if born { // a partial birth date counts as its last possible day
+		tooOld = dayOf(calendar.Birthday(last, 115, calendar.Years).AddDays(1))
 	}
 	postcode := strings.ToUpper(strings.Join(strings.Fields(p.Postcode), ""))
 	return issues(0).
-		with(noBirthDate, !born || birth.Precision != fhir.ToDay).
+		with(noBirthDate, !born || first != last).
 		with(defaultBirthDate, p.Birth == "1900-01-01" || p.Birth == "1901-01-01").
 		with(placeholderName, !p.HasName || isPlaceholder(p.Family) || isPlaceholder(p.FirstGiven())).
 		with(noAddress, !p.HasAddress).
 		with(noPostcode, p.HasAddress && postcode == "").
 		with(pseudoPostcode, strings.HasPrefix(postcode, "ZZ99")).
-		with(noMobile, p.Mobile == "").
-		with(noEmail, p.Email == "").
-		with(badPhone, slices.ContainsFunc(p.Phones, func(phone string) bool {
-			digits := 0
-			for _, r := range phone {
-				if '0' <= r && r <= '9' {
-					digits++
-				}
-			}
-			return digits < 10 || digits > 15
-		})).
 		with(noPractice, practice == ""), tooOld
 }
 

@@ -36,7 +36,8 @@ func TestAssess(t *testing.T) {
 		{`"generalPractitioner"`, `"x"`, "no-practice", ""},
 	} {
 		patient := []byte(strings.Replace(whole, c.from, c.to, 1))
-		found, tooOld := assess(people.DemographicsOf(patient), people.CurrentPractice(patient, day(1).date()))
+		found, tooOld := assess(people.DemographicsOf(patient), people.CurrentPractice(patient, day(1).start()))
+		found |= assessContacts(people.ContactsOf(patient, day(1).start()))
 		var got []string
 		for _, i := range found.sorted() {
 			got = append(got, codes[i])

@@ -30,6 +30,10 @@ const (
 	fieldIssues index.Field = 3
 	fieldTooOld index.Field = 4
 	fieldStale  index.Field = 5
+	// These hold the days of contactEnds in base 36, and are absent if those are unset.
+	fieldMobileEnds   index.Field = 6
+	fieldEmailEnds    index.Field = 7
+	fieldBadPhoneEnds index.Field = 8
 )
 
 // profile indexes by practice and not by issue. Every posting slows down loads, and a practice is small enough to scan.
@@ -49,8 +53,14 @@ func (s state) document() index.Document {
 	if !s.Restricted {
 		d = d.With(fieldPractice, s.Practice)
 	}
-	return d.With(fieldIssues, strconv.FormatInt(int64(stored), 36)).
+	d = d.With(fieldIssues, strconv.FormatInt(int64(stored), 36)).
 		With(fieldTooOld, strconv.FormatInt(int64(s.TooOld), 36)).With(fieldStale, strconv.FormatInt(int64(s.stale()), 36))
+	for i, ends := range [...]day{s.ContactEnds.Mobile, s.ContactEnds.Email, s.ContactEnds.BadPhone} {
+		if ends != 0 {
+			d = d.With(fieldMobileEnds+index.Field(i), strconv.FormatInt(int64(ends), 36))
+		}
+	}
+	return d
 }
 
 const (
@@ -79,10 +89,12 @@ func (s selection) query(low, high int64) *index.Query {
 		Name: queryName, Args: fmt.Appendf(nil, "%s|%d|%d|%d|%d", s.practice, s.having, int32(s.on), low, high),
 		Check: func(d index.Document) (index.Match, bool) {
 			number := func(f index.Field) int64 {
-				n, _ := strconv.ParseInt(d.First(f), 36, 32)
+				n, _ := strconv.ParseInt(cmp.Or(d.First(f), "0"), 36, 32) // an error would allocate
 				return n
 			}
 			has := issues(number(fieldIssues)).with(implausibleAge, day(number(fieldTooOld)).reachedBy(s.on)).with(unconfirmed, day(number(fieldStale)).reachedBy(s.on))
+			ends := contactEnds{day(number(fieldMobileEnds)), day(number(fieldEmailEnds)), day(number(fieldBadPhoneEnds))}
+			has = ends.change(has, s.on)
 			return index.Match{Subject: d.First(fieldNumber) + " " + strconv.FormatInt(int64(has), 36), Score: 1}, s.having == 0 || has&s.having != 0
 		},
 	}

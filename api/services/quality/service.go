@@ -32,6 +32,8 @@ type Config struct {
 	Since int
 	// LeavesSince is the cluster version from which a state records when the registration ends.
 	LeavesSince int
+	// ContactsSince is the cluster version from which a state records when contact details end.
+	ContactsSince int
 	// Index searches for patients.
 	Index matching.Index
 }
@@ -53,6 +55,7 @@ func (c Config) New(env *service.Env) service.Module {
 			Backfills: []service.Backfill{
 				{Name: backfillName, Since: c.Since, Table: record.Demographics, Update: backfill},
 				{Name: "ended-registrations", Since: c.LeavesSince, Table: record.Demographics, Update: backfillLeaves},
+				{Name: "ended-contacts", Since: c.ContactsSince, Table: record.Demographics, Update: backfillContacts},
 			},
 		},
 		Hooks: service.Hooks{

@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
@@ -25,7 +26,8 @@ type state struct {
 	Confirmed day             `json:"f,omitempty"`
 	Practice  string          `json:"p,omitempty"`
 	// If set, Leaves is the first day on which the patient is no longer registered with Practice.
-	Leaves day `json:"l,omitempty"`
+	Leaves      day         `json:"l,omitempty"`
+	ContactEnds contactEnds `json:"e,omitzero"`
 	// Gone marks a deceased, superseded or invalidated patient, who has no issues.
 	Gone       bool `json:"g,omitempty"`
 	Restricted bool `json:"r,omitempty"`
@@ -58,7 +60,9 @@ func readState(r record.Reader, person record.Subject) (s state, err error) {
 }
 
 // stale returns the day on which the record becomes unconfirmed.
-func (s state) stale() day { return dayOf(max(s.Changed, s.Confirmed).date().AddDate(3, 0, 0)) }
+func (s state) stale() day {
+	return dayOf(calendar.Birthday(calendar.Day(max(s.Changed, s.Confirmed)), 3, calendar.Years))
+}
 
 // issuesOn returns the patient's issues on a day, and when each began.
 func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
@@ -72,6 +76,7 @@ func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
 	if s.Leaves.reachedBy(d) {
 		since[noPractice] = s.Leaves
 	}
+	s.ContactEnds.apply(&since, d)
 	if s.stale().reachedBy(d) {
 		since[unconfirmed] = s.stale()
 	}
@@ -89,15 +94,17 @@ func (s state) after(patient record.Record, on day) (state, error) {
 	}
 	p := people.DemographicsOf(patient.Body)
 	_, before := s.issuesOn(on)
-	registration := people.CurrentRegistration(patient.Body, on.date())
+	registration := people.CurrentRegistration(patient.Body, on.start())
 	found, tooOld := assess(p, registration.Practice)
+	ofContacts, ends := contactIssues(patient.Body)
+	found, s.ContactEnds = found|ofContacts, ends
 	s.Gone, s.Restricted = standing.Status.State != people.Live || people.DeathOf(patient.Body).Dead, standing.Security != people.Unrestricted
 	s.TooOld, s.Changed, s.Practice, s.Since = tooOld, on, "", [issueKinds]day{}
 	if isPractice(registration.Practice) {
 		s.Practice = registration.Practice
 	}
 	if s.Leaves = 0; !registration.Ends.IsZero() && !s.Gone {
-		s.Leaves = dayOf(registration.Ends)
+		s.Leaves = today(registration.Ends)
 	}
 	found = found.with(implausibleAge, tooOld.reachedBy(on)).with(possibleDuplicate, len(s.Duplicates) > 0)
 	for i := range issueKinds {
@@ -163,9 +170,9 @@ func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error
 	case s.Asked != 0:
 		w.Postings = append(w.Postings, record.Due(now))
 	case s.Leaves != 0 && (s.Leaves < s.TooOld || s.TooOld == 0 || all.has(implausibleAge)):
-		w.Postings = append(w.Postings, record.Due(s.Leaves.date()))
+		w.Postings = append(w.Postings, record.Due(s.Leaves.start()))
 	case !s.Gone && s.TooOld != 0 && !all.has(implausibleAge):
-		w.Postings = append(w.Postings, record.Due(s.TooOld.date()))
+		w.Postings = append(w.Postings, record.Due(s.TooOld.start()))
 	}
 	tx.Require(w.Key, s.stored.Version)
 	tx.Put(w)
@@ -255,7 +262,7 @@ func backfillLeaves(of record.Record) (record.Subject, txn.Func) {
 		if err != nil || s.stored.Version == 0 || s.Gone || s.Practice != registration.Practice || registration.Ends.IsZero() {
 			return err
 		}
-		s.Leaves = dayOf(registration.Ends)
+		s.Leaves = today(registration.Ends)
 		return s.write(tx, time.UnixMicro(patient.Time), false, patient.Version)
 	}
 }
