@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/ignored"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
@@ -42,14 +43,14 @@ func ParseIgnorePotential(text string) (bool, error) {
 // ParseBirth parses the transaction Bundle sent to POST /Patient/$process-birth-details. If ignorePotential is set,
 // only an exact duplicate prevents the creation.
 //
-// The newborn is stored as a Patient with a place of birth, and the mother as a related person. The observations and
-// carers are validated and published in the birth event, but are not stored with the patient.
+// The newborn is stored as a Patient with a place of birth and any death, and the mother as a related person. The
+// observations, the place of delivery and the notifier are published in the birth event, but are not stored.
 func ParseBirth(body []byte, ignorePotential bool, now time.Time) (NewPatient, error) {
 	v, err := parseCreateBody(body)
 	if err != nil {
 		return NewPatient{}, err
 	}
-	b := &birth{}
+	b := &birth{usage: ignored.Usage{}}
 	for i, e := range v.Get("entry").List() {
 		resource := e.Get("resource")
 		if place, ok := b.roleOf(resource); ok {
@@ -65,15 +66,21 @@ func ParseBirth(body []byte, ignorePotential bool, now time.Time) (NewPatient, e
 		patient: b.entries[entryBaby].resource, at: b.entries[entryBaby].at, now: now,
 		extensions: []string{extensionNHSLanguage, extensionPreference, extensionBirthPlace},
 	}
-	for _, rule := range []func() error{b.checkNameUse, b.baby.check, b.checkObservations, b.checkMother, b.checkDeath} {
+	for _, rule := range []func() error{b.checkNameUse, b.baby.check, b.checkObservations, b.checkMother} {
 		if err := rule(); err != nil {
 			return NewPatient{}, err
 		}
 	}
-	n := newPatientFrom(b.baby)
+	death, err := b.death()
+	if err != nil {
+		return NewPatient{}, err
+	}
+	n := newPatientFrom(b.baby, death, b.usage)
 	n.newborn, n.ignorePotential = true, ignorePotential
 	n.mother, _ = fhir.ParseNumber(b.motherNumber().Str())
 	n.notification = b.eventDetails()
+	b.useStructure(v)
+	n.ignoredFields = b.usage.Fields("Bundle", v)
 	return n, nil
 }
 
@@ -81,6 +88,8 @@ func ParseBirth(body []byte, ignorePotential bool, now time.Time) (NewPatient, e
 type birth struct {
 	baby    form
 	entries [birthEntries]birthEntry
+	// usage collects the fields that are stored, published or acted on.
+	usage ignored.Usage
 }
 
 // birthEntry is a resource and its path in the Bundle.
@@ -184,23 +193,6 @@ func (b *birth) checkMother() error {
 	if date := e.resource.Get("birthDate"); date != nil {
 		if _, ok := fhir.ParseDate(date.Str()); !ok {
 			return issues.InvalidValue(valueText(date), e.at+"birthDate")
-		}
-	}
-	return nil
-}
-
-// checkDeath rejects a formal death for a live birth: a registrar cannot have recorded the death before the birth is
-// notified.
-func (b *birth) checkDeath() error {
-	for _, e := range b.baby.patient.Get("extension").List() {
-		if e.Get("url").Str() != extensionDeath {
-			continue
-		}
-		for _, part := range e.Get("extension").List() {
-			formal := part.Get("valueCodeableConcept").Get("coding").At(0).Get("code").Str() == "2"
-			if part.Get("url").Str() == "deathNotificationStatus" && formal && b.stillbirth() == "1" {
-				return issues.NewIssue(issues.CodeBirthDeathInconsistent, "Insert Birth - Death Status Inconsistent")
-			}
 		}
 	}
 	return nil

@@ -1,11 +1,21 @@
 package demographics
 
 import (
+	"github.com/tidwall/gjson"
 	"golang.org/x/text/language"
 	"golang.org/x/text/language/display"
 
 	"vertebra/api/fhir"
 )
+
+// ignoredCoverageFields returns the paths of the fields of a valid Coverage that storedCoverage drops, unless they only
+// say that it is an EHIC.
+func ignoredCoverageFields(body []byte) []string {
+	if kind := gjson.GetBytes(body, "type"); kind.IsObject() && kind.Get("coding.0.code").Str != "EHIC" {
+		return []string{"Coverage.type"}
+	}
+	return nil
+}
 
 // storedCoverage converts a valid Coverage to its stored form. It drops the constant type, marks the subscriber and beneficiary
 // as patients, and adds the name of the issuing country.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/calendar"
+	"vertebra/api/fhir/ignored"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/fact"
@@ -33,7 +35,12 @@ type NewPatient struct {
 	security people.Security
 	// notification holds the details for the birth event that the Patient lacks.
 	notification fact.Notification
+	// ignoredFields holds the paths of the request's fields that are neither stored nor published.
+	ignoredFields []string
 }
+
+// IgnoredFields returns the paths of the request's fields that have no effect.
+func (n NewPatient) IgnoredFields() []string { return n.ignoredFields }
 
 // ParseCreate parses and validates the body of POST /Patient. The birth date must not be after now.
 func ParseCreate(body []byte, now time.Time) (NewPatient, error) {
@@ -45,7 +52,14 @@ func ParseCreate(body []byte, now time.Time) (NewPatient, error) {
 	if err := f.check(); err != nil {
 		return NewPatient{}, err
 	}
-	return newPatientFrom(f), nil
+	usage := ignored.Usage{}
+	death, err := f.death(usage)
+	if err != nil {
+		return NewPatient{}, err
+	}
+	n := newPatientFrom(f, death, usage)
+	n.ignoredFields = usage.Fields("Patient", v)
+	return n, nil
 }
 
 // parseCreateBody parses a JSON object and canonicalises its extension URLs.
@@ -64,8 +78,9 @@ func parseCreateBody(body []byte) (*fhir.Value, error) {
 	return v, nil
 }
 
-// newPatientFrom extracts the stored fields and the identity from a validated form.
-func newPatientFrom(f form) NewPatient {
+// newPatientFrom extracts the stored fields and the identity from a validated form, and marks the stored fields as
+// used.
+func newPatientFrom(f form, death newDeath, usage ignored.Usage) NewPatient {
 	name := f.patient.Get("name").At(0)
 	addresses := f.patient.Get("address").List()
 	home := ofUse(addresses, "home")
@@ -86,12 +101,20 @@ func newPatientFrom(f form) NewPatient {
 		}
 	}
 	n.given = clip(strings.Join(given, givenSeparator))
-	switch f.patient.Get("meta").Get("security").At(0).Get("code").Str() { // other codes mean unrestricted
+	usage.Keep(f.patient, n.patient)
+	usage.Use(f.patient.Get("resourceType"))
+	f.withDeath(n.patient, death)
+	label := f.patient.Get("meta").Get("security").At(0)
+	switch label.Get("code").Str() {
+	case "U":
 	case "R":
 		n.security = people.Restricted
 	case "V":
 		n.security = people.VeryRestricted
+	default: // also unrestricted
+		return n
 	}
+	usage.Use(label)
 	return n
 }
 
@@ -106,7 +129,7 @@ func (n NewPatient) WithSecurity(security people.Security) NewPatient {
 
 func storedForm(f form) *fhir.Value {
 	stored := fhir.NewObject()
-	today := fhir.BritishTime(f.now).Format(time.DateOnly)
+	today := calendar.DayOf(f.now).String()
 	normalisePrefixes(f.patient.Get("name").At(0).Get("prefix"))
 	stored.Set("name", cleanList(f.patient.Get("name"), today, "use", "period", "given", "family", "prefix", "suffix"))
 	stored.Set("gender", f.patient.Get("gender"))

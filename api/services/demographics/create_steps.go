@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/ignored"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -59,7 +60,7 @@ func (s *server) create(ctx context.Context, c service.Call, newcomer NewPatient
 		if err == nil || errors.As(err, &refusal) { // otherwise the write may still be applied
 			n.release(ctx, claim)
 		}
-		return answer, err
+		return ignored.Warn(answer, newcomer.IgnoredFields()), err
 	}
 	return fhir.Response{}, ErrContended
 }

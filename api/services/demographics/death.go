@@ -12,22 +12,33 @@ import (
 
 // RecordDeath records a formal death. date is the value of deceasedDateTime, or "" if it is unknown.
 func RecordDeath(tx *txn.Tx, patient record.Record, date string, now time.Time) error {
-	return notifyDeath(tx, patient, deathFormal, "Formal - death notice received from Registrar of Deaths", date, now)
+	return notifyDeath(tx, patient, deathFormal, date, now)
 }
 
 // WithdrawDeath removes a patient's date of death, and marks the death notification as removed.
 func WithdrawDeath(tx *txn.Tx, patient record.Record, now time.Time) error {
-	return notifyDeath(tx, patient, deathRemoved, "Removed", "", now)
+	return notifyDeath(tx, patient, deathRemoved, "", now)
 }
 
-// notifyDeath replaces the date of death and the death notification, and emits the resulting events.
-func notifyDeath(tx *txn.Tx, patient record.Record, code, display, date string, now time.Time) error {
+// newDeathNotification returns a death notification with the given status, which takes effect at now.
+func newDeathNotification(code string, now time.Time) *fhir.Value {
 	notification := informalDeath()
 	coding := subExtension(notification, "deathNotificationStatus").Get("valueCodeableConcept").Get("coding").At(0)
 	coding.Set("code", fhir.NewString(code))
-	coding.Set("display", fhir.NewString(display))
+	switch code {
+	case deathFormal:
+		coding.Set("display", fhir.NewString("Formal - death notice received from Registrar of Deaths"))
+	case deathRemoved:
+		coding.Set("display", fhir.NewString("Removed"))
+	}
 	parts := notification.Get("extension")
 	parts.Items = append(parts.Items, effectiveDate(now))
+	return notification
+}
+
+// notifyDeath replaces the date of death and the death notification, and emits the resulting events.
+func notifyDeath(tx *txn.Tx, patient record.Record, code, date string, now time.Time) error {
+	notification := newDeathNotification(code, now)
 	p, err := rewrite(tx, patient, patient.Version+1, func(tree *fhir.Value, register *Register) {
 		setDeath(tree, date, notification)
 		register.DeathFrom = ""

@@ -3,9 +3,7 @@ package demographics
 import (
 	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/fact"
@@ -92,45 +90,4 @@ func (n NewPatient) facts(number fhir.Number) ([]record.Event, error) {
 	}
 	birth := fact.Fact{Kind: fact.Birth, Subject: record.Subject(number), Version: 1, Related: string(n.mother), Detail: detail}
 	return []record.Event{birth.Event()}, nil
-}
-
-// eventDetails returns the details of the notification that the birth event publishes.
-func (b *birth) eventDetails() fact.Notification {
-	resource := func(place int) *fhir.Value { return b.entries[place].resource }
-	number := func(place int) string { return short(resource(place).Get("valueQuantity").Get("value")) }
-	code := func(place int) string {
-		return short(resource(place).Get("valueCodeableConcept").Get("coding").At(0).Get("code"))
-	}
-	baby, practitioner := resource(entryBaby), resource(entryPractitioner).Get("name").At(0)
-	organisation := resource(entryOrganization)
-	n := fact.Notification{
-		WeightGrams: number(entryWeight), Gestation: number(entryGestation), Births: short(resource(entryFoetuses).Get("valueInteger")),
-		Stillbirth: code(entryStillbirth), Abnormality: code(entryAbnormality),
-		Place:     short(organisation.Get("identifier").At(0).Get("value")),
-		PlaceName: short(organisation.Get("name")), NotifierName: short(practitioner.Get("family")),
-		BirthTime: short(baby.Get("_birthDate").Get("extension").At(0).Get("valueDateTime")),
-	}
-	for _, e := range baby.Get("extension").List() {
-		switch url := e.Get("url").Str(); {
-		case strings.HasSuffix(url, "Extension-UKCore-EthnicCategory"):
-			n.Ethnicity = short(e.Get("valueCodeableConcept").Get("coding").At(0).Get("code"))
-		case strings.HasSuffix(url, "Extension-UKCore-RegisteringAuthority"):
-			n.Authority = short(itemWithKey(e.Get("extension"), "url", "organisationIdentifier").Get("valueString"))
-		}
-	}
-	return n
-}
-
-// short returns the text of a string or number, truncated to 200 bytes.
-func short(v *fhir.Value) string {
-	const longest = 200
-	if v == nil || v.Kind != fhir.KindString && v.Kind != fhir.KindNumber {
-		return ""
-	}
-	text := v.Text
-	for len(text) > longest {
-		_, size := utf8.DecodeLastRuneInString(text)
-		text = text[:len(text)-size]
-	}
-	return text
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/ignored"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
@@ -193,7 +194,7 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 			return fhir.Response{}, err
 		}
 		request.underMerged = request.merged != nil && s.separable()
-		return c.Write(ctx, record.Subject(asked), request.RequestID,
+		resp, err := c.Write(ctx, record.Subject(asked), request.RequestID,
 			func(tx *txn.Tx) (fhir.Response, error) {
 				request := request
 				request.Survivor = fhir.Number(tx.Subject())
@@ -206,5 +207,6 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 				}
 				return replayCoverage(rec, o, request.Links, request.Now), nil
 			})
+		return ignored.Warn(resp, ignoredCoverageFields(request.Body)), err
 	})
 }

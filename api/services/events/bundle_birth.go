@@ -18,7 +18,8 @@ func (b *bundle) birth() (focus string) {
 	}
 	focus = b.communication(about, aboutID)
 	b.patient(child, baby, "address", b.home(baby), "multipleBirthInteger", parsed(gjson.GetBytes(baby.body, "multipleBirthInteger")),
-		"extension", b.babyExtensions())
+		"extension", b.babyExtensions(), "_birthDate", birthTime(n.BirthTime),
+		"deceasedDateTime", parsed(gjson.GetBytes(baby.body, "deceasedDateTime")))
 	if mother.known() {
 		b.add(relation, "RelatedPerson", "patient", reference(child),
 			"relationship", concept(coding(spineCodes+"PersonRelationshipType-1", "12", "")))
@@ -46,6 +47,15 @@ func (b *bundle) birth() (focus string) {
 	}
 	b.service("urn:uuid:" + authority)
 	return focus
+}
+
+// birthTime returns the element that adds a time to a birthDate, or nil if the text is not a valid time.
+func birthTime(text string) *fhir.Value {
+	if at, ok := fhir.ParseDateTime(text); !ok || at.Offset == "" {
+		return nil
+	}
+	const url = "http://hl7.org/fhir/StructureDefinition/patient-birthTime"
+	return fhir.Object("extension", fhir.NewArray(fhir.Object("url", url, "valueDateTime", text)))
 }
 
 // babyExtensions returns the place of birth and the ethnic category, or nil.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/ignored"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
 	"vertebra/storage/record"
@@ -25,7 +26,8 @@ type Draft struct {
 	// Person is the patient's NHS number.
 	Person record.Subject
 
-	document       *fhir.Value
+	// document holds the fields that are stored, and sent is the resource as the client sent it.
+	document, sent *fhir.Value
 	custodian      string
 	category, kind string // system|code
 	relations      []relation
@@ -128,6 +130,7 @@ func newDraft(document, sent *fhir.Value, except []string) (Draft, error) {
 		ID:        ID(document.Get("id").Str()),
 		Person:    record.Subject(document.Get("subject").Get("identifier").Get("value").Str()),
 		document:  document,
+		sent:      sent.Clone(), // checkContent drops unknown fields
 		custodian: document.Get("custodian").Get("identifier").Get("value").Str(),
 		category:  codingKey(document.Get("category").At(0)),
 		kind:      codingKey(document.Get("type")),
@@ -143,6 +146,19 @@ func newDraft(document, sent *fhir.Value, except []string) (Draft, error) {
 	}
 	prune(document)
 	return d, nil
+}
+
+// IgnoredFields returns the paths of the fields that the client sent and that are not stored. keepsDate says whether the
+// pointer keeps its date. FHIR leaves meta.lastUpdated to the server, and likewise the id of a new resource.
+func (d Draft) IgnoredFields(keepsDate bool) []string {
+	usage := ignored.Usage{}
+	for _, p := range d.sent.Properties {
+		if p.Name != "date" || keepsDate {
+			usage.Keep(p.Value, d.document.Get(p.Name))
+		}
+	}
+	usage.Use(d.sent.Get("id"))
+	return usage.Fields("DocumentReference", d.sent)
 }
 
 // codingKey returns a concept's first coding as system|code.

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/ignored"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/index"
@@ -67,7 +68,7 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 		if err == nil {
 			err = draft.supersedeMerged(ctx, c)
 		}
-		return resp, err
+		return ignored.Warn(resp, draft.IgnoredFields(q.KeepDates)), err
 	})
 }
 
@@ -85,7 +86,7 @@ func (s *producer) UpdatePointer(ctx context.Context, r *vertebrav1.UpdatePointe
 		return draft.underOwner(ctx, c, func(d Draft) (fhir.Response, record.Subject, error) {
 			update := NewUpdate(d, c.Request().ID(body), s.env.Now())
 			resp, err := runProcedure(ctx, c, update)
-			return resp, update.person, err
+			return ignored.Warn(resp, d.IgnoredFields(!update.ignoresDate)), update.person, err
 		})
 	})
 }

@@ -16,6 +16,8 @@ type Update struct {
 	request record.RequestID
 	begun   time.Time
 	person  record.Subject
+	// ignoresDate is set if the draft has another date than the stored pointer.
+	ignoresDate bool
 }
 
 // NewUpdate returns the procedure that replaces a pointer with the draft.
@@ -91,6 +93,7 @@ func (u *Update) replace(tx *txn.Tx) (err error) {
 			return badRequest("The field '"+name+"' is immutable and cannot be updated", name)
 		}
 	}
+	u.ignoresDate = !fhir.Equal(document.Get("date"), u.draft.document.Get("date"))
 	next := u.draft.withServerFields(u.draft.ID, u.begun, false)
 	if date := document.Get("date"); date != nil {
 		next.Set("date", date)
