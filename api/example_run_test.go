@@ -67,7 +67,7 @@ func TestServiceExample(t *testing.T) {
 	var client reminderClient
 	e.Mount(newReminders).API.Proto.GRPC(&client)
 
-	clinic := Mailbox{ID: "CLINIC", ODS: "CLINIC", Password: "password", SharedKey: "key", Receives: []string{"REMINDER"}}
+	clinic := mailboxes.Mailbox{ID: "CLINIC", ODS: "CLINIC", Password: "password", SharedKey: "key", Receives: []string{"REMINDER"}}
 	_, err = node.Update(t.Context(), mailboxes.RegistrySubject(clinic.ID), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 		return mailboxes.Register(tx, clinic)
 	}))

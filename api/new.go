@@ -21,6 +21,7 @@ import (
 	"vertebra/api/server/registry"
 	"vertebra/api/server/tokens"
 	"vertebra/api/server/tokens/published"
+	"vertebra/api/services/prescriptions/message"
 	"vertebra/cluster"
 )
 
@@ -39,7 +40,7 @@ type Config struct {
 	// If set, Quotas enforces rate limits across the cluster.
 	Quotas *quota.Ledger
 	// Signatures is the policy for prescription signatures.
-	Signatures Signatures
+	Signatures message.Signatures
 	// Providers configures the retrieval proxy.
 	Providers Providers
 	// Audiences reports whether a URL is a valid audience for signed assertions. If it is nil, the node issues no

@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/tokens"
 	"vertebra/cluster"
@@ -27,7 +28,7 @@ import (
 // It is safe for concurrent use.
 type Node struct {
 	declared  edge.Services
-	outbox    *Outbox
+	outbox    *delivery.Outbox
 	followers followers
 	edge      atomic.Pointer[Edge]
 }
@@ -97,7 +98,7 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 }
 
 // Outbox returns the outbox, which turns the services' events into deliveries.
-func (n *Node) Outbox() *Outbox { return n.outbox }
+func (n *Node) Outbox() *delivery.Outbox { return n.outbox }
 
 // Started tells the services which node they run on.
 func (n *Node) Started(node *cluster.Node) { n.outbox.SetVersionCheck(node.Writes) }

@@ -6,6 +6,9 @@ import (
 
 	"vertebra/api/server/edge"
 	"vertebra/api/server/offline"
+	"vertebra/api/services/demographics"
+	"vertebra/api/services/quality"
+	"vertebra/index"
 )
 
 // NewOffline returns an engine that runs the services without a node, at a fixed time.
@@ -14,4 +17,17 @@ func NewOffline(now time.Time) (*offline.Engine, error) {
 		e := &Edge{Edge: edge.New(edge.Config{Cluster: c, Random: rand.Reader}), config: Config{Cluster: c}, cluster: c}
 		return e.Edge, services(e)
 	})
+}
+
+// offlineRules returns the rules by which patients are loaded without a node.
+func offlineRules() offline.Rules {
+	return offline.Rules{
+		Parse:        func(line []byte, now time.Time) (offline.Seed, error) { return demographics.ParseSeedAt(line, now) },
+		Decode:       func(b []byte, now time.Time) (offline.Seed, error) { return demographics.DecodeSeed(b, now) },
+		Read:         demographics.ReadSurvivor,
+		RequestCheck: quality.RequestCheck,
+		NeedChecks: func(patients [][]byte, documents []index.Document) []bool {
+			return quality.NeedChecks(patients, demographics.NewScreen(documents))
+		},
+	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/api/server/delivery"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
 )
@@ -40,4 +41,10 @@ func Comparisons(version int) (all []recovery.TableComparison) {
 		all = append(all, compared)
 	}
 	return all
+}
+
+// AfterRestore returns the tables that a restore empties in the control group, and the records that it writes. Tokens
+// and sessions are dropped, because the restore could revive revoked ones. Webhooks are paused.
+func AfterRestore() (drop []record.Table, set map[record.Key][]byte) {
+	return []record.Table{record.Tokens, record.Sessions}, map[record.Key][]byte{delivery.PauseKey(): []byte("restored")}
 }

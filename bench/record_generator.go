@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"strconv"
 
-	"vertebra/api"
+	"vertebra/api/services/pointers"
 	"vertebra/bench/people"
 	"vertebra/storage/record"
 )
@@ -42,7 +42,7 @@ var pointerTypes = [PointersEach][2]string{
 func (r Records) AppendPointers(dst []byte, i int) ([]byte, error) {
 	number, rng := r.people.Number(i), rand.NewChaCha8([32]byte{1, byte(i), byte(i >> 8), byte(i >> 16), byte(i >> 24), byte(r.people.Seed())})
 	for k, kind := range pointerTypes {
-		id, err := api.NewPointerID(rng, recordOrganisation, record.Subject(number))
+		id, err := pointers.NewID(rng, recordOrganisation, record.Subject(number))
 		if err != nil {
 			return dst, err
 		}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"vertebra/api"
+	"vertebra/api/services/prescriptions"
 )
 
 // Path is the base path of the prescription service.
@@ -58,7 +58,7 @@ func (s Series) At(place int) Prescription {
 	id := drawn("id")
 	key := strings.ToUpper(hex.EncodeToString(id[:3])) + "-A83008-" + strings.ToUpper(hex.EncodeToString(id[3:6]))[:5]
 	return Prescription{
-		ID:   api.PrescriptionID(key),
+		ID:   key + string(prescriptions.CheckCharacter(key)),
 		Long: uuid(drawn("long")), Items: [2]string{uuid(drawn("first")), uuid(drawn("second"))}, Message: uuid(drawn("order")),
 		Number:   Number(int(binary.BigEndian.Uint32(id[8:])) % s.Patients),
 		Pharmacy: Pharmacy(int(binary.BigEndian.Uint32(id[12:])) % s.Pharmacies),

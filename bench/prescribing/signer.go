@@ -15,7 +15,7 @@ import (
 	"math/big"
 	"time"
 
-	"vertebra/api"
+	"vertebra/api/services/prescriptions/message"
 
 	"github.com/tidwall/gjson"
 )
@@ -68,7 +68,11 @@ const signaturePlace = "U0lHTkFUVVJF"
 
 // Sign signs the digest that $prepare returns, and inserts the signature into the order.
 func (s *Signer) Sign(order []byte, now time.Time) ([]byte, error) {
-	prepared, err := api.PrepareOrder(order, now)
+	bundle, err := message.ReadBundle(order)
+	if err != nil {
+		return nil, ErrUnsigned
+	}
+	prepared, err := message.Prepare(bundle, now)
 	if err != nil {
 		return nil, ErrUnsigned
 	}

@@ -8,8 +8,9 @@ import (
 	"net/http"
 	"net/url"
 
-	"vertebra/api"
 	"vertebra/api/framework/access"
+	"vertebra/api/services/mailboxes"
+	"vertebra/api/services/pointers"
 	"vertebra/bench/call"
 	"vertebra/bench/care"
 )
@@ -69,7 +70,7 @@ func (p *Profile) Register(ctx context.Context, admin Admin) error {
 	steps := []adminRequest{
 		p.putMailbox(p.MailboxSecret),
 		{http.MethodPost, "issuers", access.Issuer{Issuer: p.issuer(), Provider: access.CIS2, Keys: keys}},
-		{http.MethodPost, "permissions", api.PointerPermission{
+		{http.MethodPost, "permissions", pointers.Permission{
 			Application: p.APIKey(call.Worker), Organisation: care.Organisation, Flags: []string{"allow-all-pointer-types"},
 		}},
 	}
@@ -91,7 +92,7 @@ func (p *Profile) Unregister(ctx context.Context, admin Admin) error {
 }
 
 func (p *Profile) putMailbox(secret string) adminRequest {
-	mailbox := api.Mailbox{ID: p.Mailbox().ID, ODS: care.Organisation, Password: secret, SharedKey: secret}
+	mailbox := mailboxes.Mailbox{ID: p.Mailbox().ID, ODS: care.Organisation, Password: secret, SharedKey: secret}
 	return adminRequest{http.MethodPost, "mailboxes", mailbox}
 }
 

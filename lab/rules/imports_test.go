@@ -241,18 +241,17 @@ func TestImportDiagram(t *testing.T) {
 	})
 }
 
-// listRule checks that only api/services.go and api/reexports.go import services. The module bench/peers is exempt,
-// because it measures the rules of demographics without a node.
+// listRule checks that the server and the framework know the services only through the list in package api. Commands
+// and benchmarks import the service that owns a name, so that an edit to another service does not rebuild them.
 func listRule(t *tree) (violations []string) {
 	for _, s := range t.code() {
 		for _, spec := range s.file.Imports {
 			to := strings.TrimPrefix(strings.Trim(spec.Path.Value, `"`), module+"/")
-			if !isService(to) || s.name == "api/services.go" || s.name == "api/reexports.go" ||
-				s.dir == "bench/peers" || deliversEvents(s.dir, to) {
+			if !isService(to) || s.dir == "api" || within(s.dir, "cmd", "bench") || deliversEvents(s.dir, to) {
 				continue
 			}
 			if service := serviceOf(to); !within(s.dir, service) {
-				violations = append(violations, fmt.Sprintf("%s names %s: only api/services.go may import a service", t.at(spec), service))
+				violations = append(violations, fmt.Sprintf("%s names %s: only package api, commands and benchmarks may import a service", t.at(spec), service))
 			}
 		}
 	}
@@ -270,8 +269,8 @@ func TestServicesAreKnownToTheListAlone(t *testing.T) {
 		{"the list", naming("api/services.go"), ""},
 		{"the service", naming("api/services/summaries/a.go"), ""},
 		{"a test", naming("api/a_test.go"), ""},
-		{"another file", naming("api/rules.go"), "names api/services/summaries"},
-		{"a command", naming("cmd/vertebra/a.go"), "names api/services/summaries"},
+		{"the server", naming("api/server/edge/a.go"), "names api/services/summaries"},
+		{"a command", naming("cmd/vertebra/a.go"), ""},
 	})
 }
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api"
 	"vertebra/api/framework/access"
 	"vertebra/api/server/quota"
+	"vertebra/api/services/pointers"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/textfile"
@@ -101,7 +101,7 @@ func accessKeyCommand(o *adminapi.Operator) *cobra.Command {
 }
 
 func accessPermissionCommand(o *adminapi.Operator) *cobra.Command {
-	var permission api.PointerPermission
+	var permission pointers.Permission
 	cmd := cli.Command("permission API-KEY ORGANISATION", "Set the pointer types that an organisation may access through an application (none by default)",
 		cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
 			permission.Application, permission.Organisation = args[0], args[1]

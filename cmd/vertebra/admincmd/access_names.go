@@ -18,6 +18,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/server/registry"
+	"vertebra/api/services/pointers"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 )
@@ -89,7 +90,7 @@ func checkNames(ctx context.Context, o *adminapi.Operator, typed NameArgs) error
 // always a mistake. Applications, organisations and keys may be used without being registered, so an unknown one is a
 // mistake only if it closely resembles a known one.
 func (t NameArgs) Validate(registered registry.Registrations) (mistakes, warnings []string) {
-	types, flags := api.PointerNames()
+	types, flags := pointers.KnownTypes(), pointers.KnownFlags()
 	for _, closed := range []struct {
 		noun         string
 		typed, known []string

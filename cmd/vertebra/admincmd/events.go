@@ -9,7 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api"
+	"vertebra/api/server/delivery"
+	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
@@ -19,17 +20,17 @@ import (
 func EventsCommand(p *cli.Program) *cobra.Command {
 	o := &adminapi.Operator{Program: p}
 	resend := eventsCall(o, "resend ID", "Retry the delivery of a dead letter", cobra.ExactArgs(1), "resend",
-		func(args []string) (api.EventsRequest, error) { return api.EventsRequest{ID: args[0]}, nil }, nil)
+		func(args []string) (delivery.Request, error) { return delivery.Request{ID: args[0]}, nil }, nil)
 	stage := eventsCall(o, "stage EVENT STAGE", "Set an event type's lifecycle stage: active, deprecated, no-longer-supported or withdrawn",
-		cobra.ExactArgs(2), "stage", func(args []string) (api.EventsRequest, error) {
-			stage := api.EventStage(args[1])
+		cobra.ExactArgs(2), "stage", func(args []string) (delivery.Request, error) {
+			stage := events.Lifecycle(args[1])
 			if stage == "active" {
 				stage = ""
 			}
 			if !stage.Known() {
-				return api.EventsRequest{}, errors.New("events stage: the stage is active, deprecated, no-longer-supported or withdrawn")
+				return delivery.Request{}, errors.New("events stage: the stage is active, deprecated, no-longer-supported or withdrawn")
 			}
-			return api.EventsRequest{Event: args[0], Stage: stage}, nil
+			return delivery.Request{Event: args[0], Stage: stage}, nil
 		}, nil)
 	cmd := cli.Group("events", "Manage event routing, webhooks and failed deliveries",
 		deadLettersCommand(o), resend, replayCommand(o), stage, areaCommand(o), systemCommand(o), webhookCommand(o))
@@ -38,13 +39,13 @@ func EventsCommand(p *cli.Program) *cobra.Command {
 }
 
 // eventsCall returns a command that sends one request to the events admin API. print may be nil.
-func eventsCall(o *adminapi.Operator, use, short string, args cobra.PositionalArgs, path string, request func(args []string) (api.EventsRequest, error), print func(api.EventsResponse) error) *cobra.Command {
+func eventsCall(o *adminapi.Operator, use, short string, args cobra.PositionalArgs, path string, request func(args []string) (delivery.Request, error), print func(delivery.Response) error) *cobra.Command {
 	return cli.Command(use, short, args, func(ctx context.Context, args []string) error {
 		r, err := request(args)
 		if err != nil {
 			return cli.UsageError(err)
 		}
-		var answer api.EventsResponse
+		var answer delivery.Response
 		err = o.Call(ctx, http.MethodPost, "events/"+path, r, &answer)
 		if err != nil || print == nil {
 			return err
@@ -55,7 +56,7 @@ func eventsCall(o *adminapi.Operator, use, short string, args cobra.PositionalAr
 
 func deadLettersCommand(o *adminapi.Operator) *cobra.Command {
 	return cli.Command("dead-letters", "List abandoned deliveries and why they failed", cobra.NoArgs, func(ctx context.Context, _ []string) error {
-		var answer api.EventsResponse
+		var answer delivery.Response
 		if err := o.Call(ctx, http.MethodGet, "events/dead-letters", nil, &answer); err != nil {
 			return err
 		}
@@ -70,7 +71,7 @@ func deadLettersCommand(o *adminapi.Operator) *cobra.Command {
 }
 
 func replayCommand(o *adminapi.Operator) *cobra.Command {
-	var r api.EventsRequest
+	var r delivery.Request
 	var since string
 	cmd := cli.Command("replay", "Redeliver all retained events since a given time to a mailbox or webhook", cobra.NoArgs, func(ctx context.Context, _ []string) (err error) {
 		if r.Since, err = time.Parse(time.RFC3339, since); err != nil {
@@ -78,7 +79,7 @@ func replayCommand(o *adminapi.Operator) *cobra.Command {
 		}
 		replayed := 0
 		for r.Cursor = (&cluster.EventID{}); r.Cursor != nil; {
-			var part api.EventsResponse
+			var part delivery.Response
 			if err := o.Call(ctx, http.MethodPost, "events/replay", r, &part); err != nil {
 				return fmt.Errorf("the replay stopped after %d deliveries: %w", replayed, err)
 			}
@@ -95,9 +96,9 @@ func replayCommand(o *adminapi.Operator) *cobra.Command {
 }
 
 func systemCommand(o *adminapi.Operator) *cobra.Command {
-	var r api.EventsRequest
+	var r delivery.Request
 	cmd := eventsCall(o, "system", "Assign a system (ASID) to an organisation, or a mailbox to a local authority", cobra.NoArgs, "system",
-		func([]string) (api.EventsRequest, error) { return r, nil }, nil)
+		func([]string) (delivery.Request, error) { return r, nil }, nil)
 	flags := cmd.Flags()
 	flags.StringVar(&r.ASID, "asid", "", "12-digit system ID")
 	flags.StringVar(&r.ODS, "ods", "", "ODS code of the organisation that owns the system")
@@ -107,10 +108,10 @@ func systemCommand(o *adminapi.Operator) *cobra.Command {
 }
 
 func webhookCommand(o *adminapi.Operator) *cobra.Command {
-	var r api.EventsRequest
+	var r delivery.Request
 	add := eventsCall(o, "add", "Create a webhook and print its ID and secret; the secret is shown only once", cobra.NoArgs, "webhook",
-		func([]string) (api.EventsRequest, error) { return r, nil },
-		func(a api.EventsResponse) error {
+		func([]string) (delivery.Request, error) { return r, nil },
+		func(a delivery.Response) error {
 			_, err := fmt.Fprintf(o.Stdout, "%s\t%s\n", a.ID, a.Secret)
 			if a.Note != "" {
 				fmt.Fprintln(o.Stderr, a.Note)
@@ -120,10 +121,10 @@ func webhookCommand(o *adminapi.Operator) *cobra.Command {
 	add.Flags().StringVar(&r.Criteria, "criteria", "", "event filter, such as eventType='pds-change-of-gp-2'")
 	add.Flags().StringVar(&r.URL, "url", "", "URL to deliver events to")
 	end := eventsCall(o, "end ID", "Delete a webhook", cobra.ExactArgs(1), "webhook",
-		func(args []string) (api.EventsRequest, error) { return api.EventsRequest{ID: args[0]}, nil }, nil)
+		func(args []string) (delivery.Request, error) { return delivery.Request{ID: args[0]}, nil }, nil)
 	list := cli.Command("list", "List the webhooks, without their secrets", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		for behind := ""; ; {
-			var page api.EventsResponse
+			var page delivery.Response
 			if err := o.Call(ctx, http.MethodGet, "events/webhooks?behind="+behind, nil, &page); err != nil {
 				return err
 			}
@@ -146,8 +147,8 @@ func webhookCommand(o *adminapi.Operator) *cobra.Command {
 		}
 	})
 	resume := eventsCall(o, "resume", "Resume webhook deliveries after a restore, starting with queued events", cobra.NoArgs, "resume",
-		func([]string) (api.EventsRequest, error) { return api.EventsRequest{}, nil },
-		func(a api.EventsResponse) error {
+		func([]string) (delivery.Request, error) { return delivery.Request{}, nil },
+		func(a delivery.Response) error {
 			text := "webhooks were not paused"
 			if a.Paused {
 				text = "webhooks are called again"

@@ -11,7 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api"
+	"vertebra/api/server/delivery"
+	"vertebra/api/services/events"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/areafile"
 	"vertebra/cmd/vertebra/cli"
@@ -27,13 +28,13 @@ keep their areas. If a row is malformed, nothing is loaded.
 Without FILE, the command sets one postcode or practice, or removes its entry if no area is given.`
 
 func areaCommand(o *adminapi.Operator) *cobra.Command {
-	var r api.EventsRequest
+	var r delivery.Request
 	cmd := cli.Command("area [FILE]", "Load a postcode file, or set the area of one postcode or practice", cobra.MaximumNArgs(1),
 		func(ctx context.Context, args []string) error {
 			if len(args) == 0 {
-				return o.Call(ctx, http.MethodPost, "events/area", r, &api.EventsResponse{})
+				return o.Call(ctx, http.MethodPost, "events/area", r, &delivery.Response{})
 			}
-			if r.Postcode != "" || r.Practice != "" || r.Area != (api.Area{}) {
+			if r.Postcode != "" || r.Practice != "" || r.Area != (events.Area{}) {
 				return cli.UsageError(errors.New("events area: give either a file or flags for one postcode or practice"))
 			}
 			return loadAreas(ctx, o, args[0])
@@ -60,13 +61,13 @@ func loadAreas(ctx context.Context, o *adminapi.Operator, path string) error {
 		return err
 	}
 	defer client.Close()
-	var requests []api.EventsRequest
-	for sectors := range slices.Chunk(file.Sectors, api.MaxPostcodeSectors) {
-		requests = append(requests, api.EventsRequest{Sectors: sectors})
+	var requests []delivery.Request
+	for sectors := range slices.Chunk(file.Sectors, events.MaxSectors) {
+		requests = append(requests, delivery.Request{Sectors: sectors})
 	}
 	requests = append(requests, file.Entries...)
 	for i, r := range requests {
-		if err := client.Call(ctx, http.MethodPost, "events/area", r, &api.EventsResponse{}); err != nil {
+		if err := client.Call(ctx, http.MethodPost, "events/area", r, &delivery.Response{}); err != nil {
 			return fmt.Errorf("%s: %d of %d parts were loaded; it is safe to load the file again: %w", path, i, len(requests), err)
 		}
 	}

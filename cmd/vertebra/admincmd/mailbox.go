@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api"
+	"vertebra/api/services/mailboxes"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/textfile"
@@ -28,7 +28,7 @@ func MailboxCommand(p *cli.Program) *cobra.Command {
 }
 
 func mailboxAddCommand(o *adminapi.Operator) *cobra.Command {
-	var m api.Mailbox
+	var m mailboxes.Mailbox
 	var secrets string
 	cmd := cli.Command("add ID --ods CODE", "Register or replace a mailbox; reads its password and shared key from a file or standard input",
 		cobra.ExactArgs(1), func(ctx context.Context, args []string) (err error) {
@@ -83,7 +83,7 @@ func listMailboxes(o *adminapi.Operator, ctx context.Context) error {
 	behind := url.Values{}
 	for {
 		var page struct {
-			Mailboxes []api.MailboxAddress `json:"mailboxes"`
+			Mailboxes []mailboxes.Address `json:"mailboxes"`
 		}
 		if err := o.Call(ctx, http.MethodGet, "mailboxes?"+behind.Encode(), nil, &page); err != nil {
 			return err

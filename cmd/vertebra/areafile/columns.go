@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"strings"
 
-	"vertebra/api"
 	"vertebra/api/framework/tabular"
+	"vertebra/api/services/events"
 )
 
 // field is the meaning of a column.
@@ -59,7 +59,7 @@ func isNHSDirectoryRow(cells []string) bool {
 	if len(cells) < c[ccgField] {
 		return false
 	}
-	_, _, whole := api.SplitPostcode(cells[0])
+	_, _, whole := events.SplitPostcode(cells[0])
 	return whole && tabular.Heading(cells[0]) == tabular.Heading(cells[1]) && countryCode(c.cell(cells, countryField)) != ""
 }
 

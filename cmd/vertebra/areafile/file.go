@@ -14,8 +14,9 @@ import (
 	"golang.org/x/text/runes"
 	"golang.org/x/text/transform"
 
-	"vertebra/api"
 	"vertebra/api/framework/tabular"
+	"vertebra/api/server/delivery"
+	"vertebra/api/services/events"
 	"vertebra/cmd/vertebra/textfile"
 )
 
@@ -30,9 +31,9 @@ const (
 // File is the content of a table of areas.
 type File struct {
 	// Sectors holds the whole postcodes, sorted by sector.
-	Sectors []api.PostcodeSector
+	Sectors []events.Sector
 	// Entries holds the practices and the beginnings of postcodes, sorted. Each is set with a request of its own.
-	Entries []api.EventsRequest
+	Entries []delivery.Request
 	// Postcodes is the number of postcodes in Sectors.
 	Postcodes int
 	// Skipped is the number of rows that give no area, such as a footer or a postcode that has no location.
@@ -49,10 +50,10 @@ type builder struct {
 	shape   *tabular.Shape
 	file    File
 	// areas lists the distinct areas, and places maps each to 1 + its index.
-	areas   []api.Area
-	places  map[api.Area]uint16
+	areas   []events.Area
+	places  map[events.Area]uint16
 	sectors map[string]*[26 * 26]uint16
-	entries map[entryKey]api.Area
+	entries map[entryKey]events.Area
 }
 
 // Read reads a whole table. If a row is malformed or contradicts an earlier one, Read returns an error that names the
@@ -63,7 +64,7 @@ func Read(r io.Reader) (*File, error) {
 		return nil, err
 	}
 	b := &builder{
-		rows: rows, places: map[api.Area]uint16{}, sectors: map[string]*[26 * 26]uint16{}, entries: map[entryKey]api.Area{},
+		rows: rows, places: map[events.Area]uint16{}, sectors: map[string]*[26 * 26]uint16{}, entries: map[entryKey]events.Area{},
 	}
 	for titles := 0; ; {
 		row, err := rows.Next()
@@ -127,14 +128,14 @@ func (b *builder) add(row tabular.Row) error {
 			return b.findColumns(row)
 		}
 	}
-	if err == nil && area == (api.Area{}) && row.IsRemark() {
+	if err == nil && area == (events.Area{}) && row.IsRemark() {
 		b.file.Skipped++
 		return nil
 	}
 	if err := cmp.Or(b.shape.Check(row), err); err != nil {
 		return err
 	}
-	if area == (api.Area{}) {
+	if area == (events.Area{}) {
 		b.file.Skipped++
 		return nil
 	}
@@ -146,7 +147,7 @@ func (b *builder) add(row tabular.Row) error {
 		return b.addEntry(entryKey{practice: practice}, area)
 	}
 	postcode := strings.Join(strings.Fields(b.columns.cell(row.Cells, postcodeField)), " ")
-	if sector, unit, ok := api.SplitPostcode(postcode); ok {
+	if sector, unit, ok := events.SplitPostcode(postcode); ok {
 		return b.addPostcode(sector, unit, area)
 	}
 	if !startPattern.MatchString(postcode) {
@@ -160,7 +161,7 @@ func isCode(text string) bool {
 	return codePattern.MatchString(text) && strings.ContainsAny(text, "0123456789")
 }
 
-func (b *builder) areaOf(cells []string) (area api.Area, err error) {
+func (b *builder) areaOf(cells []string) (area events.Area, err error) {
 	if area.Authority, err = b.code(cells, authorityField); err != nil {
 		return area, err
 	}
@@ -186,7 +187,7 @@ func (b *builder) code(cells []string, f field) (string, error) {
 	return code, nil
 }
 
-func (b *builder) addEntry(key entryKey, area api.Area) error {
+func (b *builder) addEntry(key entryKey, area events.Area) error {
 	if earlier, ok := b.entries[key]; ok && earlier != area {
 		return fmt.Errorf("an earlier line puts %s in another area", key.practice+key.postcode)
 	}
@@ -196,7 +197,7 @@ func (b *builder) addEntry(key entryKey, area api.Area) error {
 	return nil
 }
 
-func (b *builder) addPostcode(sector, unit string, area api.Area) error {
+func (b *builder) addPostcode(sector, unit string, area events.Area) error {
 	if b.places[area] == 0 {
 		if len(b.areas) == maxAreas {
 			return fmt.Errorf("the file has more than %d different areas", maxAreas)
@@ -240,16 +241,16 @@ func (b *builder) finish() (*File, error) {
 			}
 			units[place] = append(units[place], byte('A'+i/26), byte('A'+i%26))
 		}
-		sector := api.PostcodeSector{Name: name}
+		sector := events.Sector{Name: name}
 		for _, place := range order {
-			sector.Groups = append(sector.Groups, api.PostcodeGroup{Area: b.areas[place-1], Units: string(units[place])})
+			sector.Groups = append(sector.Groups, events.UnitGroup{Area: b.areas[place-1], Units: string(units[place])})
 		}
 		b.file.Sectors = append(b.file.Sectors, sector)
 	}
 	for key, area := range b.entries {
-		b.file.Entries = append(b.file.Entries, api.EventsRequest{Practice: key.practice, Postcode: key.postcode, Area: area})
+		b.file.Entries = append(b.file.Entries, delivery.Request{Practice: key.practice, Postcode: key.postcode, Area: area})
 	}
-	slices.SortFunc(b.file.Entries, func(x, y api.EventsRequest) int {
+	slices.SortFunc(b.file.Entries, func(x, y delivery.Request) int {
 		return strings.Compare(x.Practice+x.Postcode, y.Practice+y.Postcode)
 	})
 	return &b.file, nil

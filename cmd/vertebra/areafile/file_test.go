@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/text/encoding/unicode"
 
-	"vertebra/api"
+	"vertebra/api/services/events"
 )
 
 // summary describes a file in one line.
@@ -110,7 +110,7 @@ func FuzzAreaFile(f *testing.F) {
 		for _, s := range file.Sectors {
 			for _, g := range s.Groups {
 				postcodes += len(g.Units) / 2
-				if name, _, ok := api.SplitPostcode(s.Name + g.Units[:2]); !ok || name != s.Name || g.Check() != nil {
+				if name, _, ok := events.SplitPostcode(s.Name + g.Units[:2]); !ok || name != s.Name || g.Check() != nil {
 					t.Errorf("a node would reject sector %q with %+v", s.Name, g)
 				}
 			}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"vertebra/api"
+	"vertebra/api/services/demographics"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/node"
@@ -70,7 +70,7 @@ func listEndedRestrictions(ctx context.Context, out io.Writer, data string, keys
 			if rec.Version == 1 {
 				continue
 			}
-			end, ended, err := api.RestrictionEnded(view.History(rec.Key))
+			end, ended, err := demographics.RestrictionEnded(view.History(rec.Key))
 			if err != nil {
 				return err
 			}

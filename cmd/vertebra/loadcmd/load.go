@@ -19,12 +19,12 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/tabular"
 	"vertebra/api/load"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/api/services/demographics"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/peoplefile"
@@ -378,7 +378,7 @@ func checkPerson(text []byte) *vertebrav1.Result {
 		return &vertebrav1.Result{}
 	}
 	var issue *fhir.Issue
-	if err := api.CheckPerson(text, time.Now()); errors.As(err, &issue) {
+	if _, err := demographics.ParseSeedAt(text, time.Now()); errors.As(err, &issue) {
 		return &vertebrav1.Result{Result: &vertebrav1.Result_Error{Error: &vertebrav1.Error{Code: int32(codes.InvalidArgument), Outcome: fhir.OutcomeJSON(issue)}}}
 	}
 	return &vertebrav1.Result{}

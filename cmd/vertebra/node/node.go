@@ -23,6 +23,7 @@ import (
 	"vertebra/api/server/quota"
 	"vertebra/api/server/release"
 	"vertebra/api/server/tokens"
+	"vertebra/api/services/prescriptions/message"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage/sealed"
@@ -199,8 +200,8 @@ func (p *ports) open(s Settings, with Deps) error {
 }
 
 // signatures returns the policy for verifying prescription signatures, and registers the metric for overdue CRLs.
-func (s *Settings) signatures(registry *prometheus.Registry) api.Signatures {
-	asked := api.Signatures{Verified: !s.Sandbox}
+func (s *Settings) signatures(registry *prometheus.Registry) message.Signatures {
+	asked := message.Signatures{Verified: !s.Sandbox}
 	if s.Prescribers == nil {
 		return asked
 	}

@@ -12,9 +12,9 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
-	"vertebra/api"
 	"vertebra/api/framework/tabular"
 	"vertebra/api/load"
+	"vertebra/api/services/demographics"
 	"vertebra/cmd/vertebra/textfile"
 )
 
@@ -139,7 +139,7 @@ func peekStart(r *bufio.Reader) ([]byte, error) {
 
 // number gives a test number to a Patient without one.
 func (f *File) number(text []byte) ([]byte, error) {
-	numbered, given, err := api.WithTestNumber(text)
+	numbered, given, err := demographics.WithTestNumber(text)
 	if given {
 		f.counts.numbered++
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api"
 	"vertebra/api/fhir"
+	"vertebra/api/services/demographics"
 )
 
 // KindError means that a file as a whole cannot be loaded. It is returned instead of an error for every line.
@@ -144,7 +144,7 @@ func isNumberless(text []byte) bool {
 			return false
 		}
 		people++
-		if patient, err := fhir.ParseJSON(record.Text); err != nil || api.HasNumber(patient) {
+		if patient, err := fhir.ParseJSON(record.Text); err != nil || demographics.HasNumber(patient) {
 			return false
 		}
 	}

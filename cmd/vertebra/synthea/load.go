@@ -10,9 +10,9 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/load"
+	"vertebra/api/services/demographics"
 	"vertebra/cmd/vertebra/peoplefile"
 )
 
@@ -113,7 +113,7 @@ func (l *loader) addPatient(from origin, record load.Record) (err error) {
 	if from.kind != "Patient" {
 		return nil
 	}
-	if record.Text, _, err = api.WithTestNumber(record.Text); err != nil {
+	if record.Text, _, err = demographics.WithTestNumber(record.Text); err != nil {
 		return err
 	}
 	resource, err := parse(record)
