@@ -43,12 +43,23 @@ type Environment struct {
 	// Version and Go are the versions of the benchmark program and its compiler.
 	Version string `json:"version"`
 	Go      string `json:"go"`
+	// Build is the kind of build of the benchmark program, and of the nodes that it starts. Older results lack it.
+	Build string `json:"build,omitempty"`
 	// System is the operating system and the architecture; CPUs is how many the measuring
 	// process may use, which the servers may share.
 	System string `json:"system"`
 	CPUs   int    `json:"cpus"`
 	// Servers maps each measured system to its version.
 	Servers map[string]string `json:"servers,omitempty"`
+}
+
+// Program describes the benchmark program: its version, its kind of build if known, its compiler and its system.
+func (e Environment) Program() string {
+	version := e.Version
+	if e.Build != "" {
+		version += " (" + e.Build + ")"
+	}
+	return version + ", " + e.Go + ", " + e.System
 }
 
 // Settings holds the parameters needed to repeat a run.

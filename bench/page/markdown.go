@@ -26,7 +26,7 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 	}
 	measured := func(r outcome.Run) string {
 		e := r.Environment
-		return text(fmt.Sprintf("Measured on %s with %s, %s, %s, %d cores.", e.Started.Format(time.DateOnly), e.Version, e.Go, e.System, e.CPUs))
+		return text(fmt.Sprintf("Measured on %s with %s, %d cores.", e.Started.Format(time.DateOnly), e.Program(), e.CPUs))
 	}
 	var b strings.Builder
 	line := func(cells ...string) {

@@ -59,7 +59,7 @@ func show(i int, r outcome.Run) shownRun {
 		s.DataCentres = rows(r.Phases, true)
 	}
 	s.Facts = [][2]string{
-		{"version", r.Environment.Version + ", " + r.Environment.Go + ", " + r.Environment.System}, {"cores of the generator's machine", fmt.Sprint(r.Environment.CPUs)},
+		{"version", r.Environment.Program()}, {"cores of the generator's machine", fmt.Sprint(r.Environment.CPUs)},
 		{"seed", fmt.Sprint(r.Settings.Seed)}, {"shards, replicas", fmt.Sprintf("%d, %d", r.Settings.Shards, r.Settings.Replicas)},
 		{"warm-up, measured", fmt.Sprintf("%g s, %g s", r.Settings.WarmUp, r.Settings.Measure)},
 		{"server CPU", costText(r.Phases)},

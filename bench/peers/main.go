@@ -175,10 +175,10 @@ func (s settings) check(rest []string) error {
 	return err
 }
 
-// build makes the program to measure, as its users build it.
+// build builds the shipped program.
 func build(ctx context.Context, dir string) (string, error) {
 	binary := filepath.Join(dir, "vertebra.bin")
-	command := exec.CommandContext(ctx, "go", "build", "-o", binary, "./cmd/vertebra")
+	command := exec.CommandContext(ctx, "sh", "docs/deploy/shipped", "go", "build", "-o", binary, "./cmd/vertebra")
 	command.Dir = filepath.Join("..", "..")
 	if out, err := command.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("building vertebra (run this in bench/peers, or give --binary): %w: %s", err, out)

@@ -48,7 +48,7 @@ func programPath(t *testing.T) string {
 	program := os.Getenv("VERTEBRA_PROGRAM")
 	if program == "" {
 		program = t.TempDir() + "/vertebra"
-		run(t, "go", "build", "-C", repository, "-o", program, "./cmd/vertebra")
+		run(t, repository+"/docs/deploy/shipped", "go", "build", "-C", repository, "-o", program, "./cmd/vertebra")
 	}
 	return program
 }

@@ -6,52 +6,59 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
 	version "vertebra/api/server/release"
 )
 
-// TestInstall installs the last commit outside the checkout, in the two documented ways. The Debian package holds the
-// program that go install built, because a static build would compile every dependency again.
+// TestInstall installs the last commit outside the checkout, with the runbook's commands. The shipped build does not
+// depend on its path, so it finds the compiled packages in Go's cache.
 func TestInstall(t *testing.T) {
 	needTools(t, "git")
-	dir := t.TempDir()
-	clone, program := dir+"/clone", dir+"/bin/vertebra"
-	var once sync.Once
-	install := func(t *testing.T) {
-		once.Do(func() {
-			origin, err := filepath.Abs(repository)
-			check(t, err)
-			run(t, "git", "clone", "--quiet", "--depth=1", "file://"+origin, clone)
-			run(t, "env", "GOBIN="+filepath.Dir(program), "go", "install", "-C", clone, "-buildvcs=true", "./cmd/vertebra")
-		})
-	}
 	t.Run("Debian", func(t *testing.T) {
 		needTools(t, "dpkg", "chroot", "useradd")
 		isolate(t, func() string {
-			install(t)
-			run(t, "env", "PROGRAM="+program, clone+"/docs/deploy/debian/build", dir)
-			return strings.TrimSpace(run(t, "find", dir, "-maxdepth", "1", "-name", "*.deb"))
+			dir := t.TempDir()
+			run(t, cloneRepository(t)+"/docs/deploy/debian/build", dir)
+			return strings.TrimSpace(run(t, "find", dir, "-name", "*.deb"))
 		}, func(file string) { readFromPackage(t, file) })
 	})
 	t.Run("clone", func(t *testing.T) {
-		install(t)
+		clone, bin := cloneRepository(t), t.TempDir()
+		run(t, "env", "GOBIN="+bin, clone+"/docs/deploy/shipped", "go", "install", "-C", clone, "./cmd/vertebra")
 		check(t, os.RemoveAll(clone)) // the program must need nothing from its source
-		checkVersion(t, run(t, program, "version"))
-		readFromSandbox(t, program)
+		checkVersion(t, run(t, bin+"/vertebra", "version"))
+		readFromSandbox(t, bin+"/vertebra")
 	})
 }
 
-// checkVersion checks that the output of `vertebra version` has this release and a commit, and returns the commit.
+// cloneRepository returns a new clone of the last commit.
+func cloneRepository(t *testing.T) string {
+	origin, err := filepath.Abs(repository)
+	check(t, err)
+	clone := t.TempDir()
+	run(t, "git", "clone", "--quiet", "--depth=1", "file://"+origin, clone)
+	return clone
+}
+
+// checkVersion checks that the output of `vertebra version` has this release, a commit and the shipped kind of build.
+// It returns the commit.
 func checkVersion(t *testing.T, printed string) string {
 	t.Helper()
 	commit := firstMatch(`^vertebra `+regexp.QuoteMeta(version.Tag)+` ([0-9a-f]{12}) `, printed)
 	if commit == "" {
 		t.Errorf("the version is %q, want %s and a commit", printed, version.Tag)
+	}
+	kind := "no cgo"
+	if run(t, repository+"/docs/deploy/shipped", "go", "env", "CGO_ENABLED") == "1\n" {
+		kind = "cgo, static"
+	}
+	if runtime.GOOS == "linux" && !strings.Contains(printed, "\nbuild: "+kind+"\n") {
+		t.Errorf("the version is %q, want the build %q", printed, kind)
 	}
 	return commit
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"vertebra/api/server/release"
 	"vertebra/bench"
 	faultlab "vertebra/bench/faults"
 	"vertebra/bench/faults/scenarios"
@@ -250,7 +251,7 @@ func (s *runSettings) centres() int {
 func runEnvironment() outcome.Environment {
 	info, _ := debug.ReadBuildInfo()
 	return outcome.Environment{
-		Started: time.Now().UTC(), Version: cli.BuildVersion(info), Go: runtime.Version(),
+		Started: time.Now().UTC(), Version: cli.BuildVersion(info), Go: runtime.Version(), Build: release.Kind(),
 		System: runtime.GOOS + "/" + runtime.GOARCH, CPUs: runtime.GOMAXPROCS(0),
 	}
 }

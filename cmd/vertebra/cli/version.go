@@ -17,7 +17,8 @@ func BuildVersion(info *debug.BuildInfo) string { return release.Of(info).String
 // VersionCommand returns the version command.
 func VersionCommand(p *Program) *cobra.Command {
 	return Command("version", "Print the version and build information", cobra.NoArgs, func(context.Context, []string) error {
-		_, err := fmt.Fprintf(p.Stdout, "%s\n%s %s/%s\n", release.Current(), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+		_, err := fmt.Fprintf(p.Stdout, "%s\n%s %s/%s\nbuild: %s\n",
+			release.Current(), runtime.Version(), runtime.GOOS, runtime.GOARCH, release.Kind())
 		return err
 	})
 }
