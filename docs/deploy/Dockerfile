@@ -8,7 +8,7 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -o /out/vertebra ./cmd/vertebra
+RUN docs/deploy/shipped go build -o /out/vertebra ./cmd/vertebra
 # An empty volume gets its owner from the folder it is mounted on.
 RUN mkdir -p /out/data /out/certs && chown 65532:65532 /out/data /out/certs && chmod 0700 /out/data /out/certs
 # `vertebra dev` and `vertebra backup person` need a temporary directory.
@@ -26,5 +26,7 @@ USER 65532:65532
 # FHIR, gRPC, raft, gossip. The operator's port stays inside the container.
 EXPOSE 8080 9090 7080 7946/tcp 7946/udp
 STOPSIGNAL SIGTERM
+# Podman keeps the health check only if it builds with --format docker.
+HEALTHCHECK --interval=5s --timeout=10s --start-period=2m CMD ["/vertebra", "ready"]
 ENTRYPOINT ["/vertebra"]
 CMD ["serve"]

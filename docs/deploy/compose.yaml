@@ -2,12 +2,13 @@
 #
 #   docker compose -f docs/deploy/compose.yaml build
 #   docker compose -f docs/deploy/compose.yaml run --rm certs
-#   docker compose -f docs/deploy/compose.yaml up --detach
+#   docker compose -f docs/deploy/compose.yaml up --detach --wait n1 n2 n3
 #   docker compose -f docs/deploy/compose.yaml exec n1 /vertebra cluster status
 #
-# n4 and n5 join and wait for `cluster add n4` and `cluster add n5`. Clients reach n1 to n5 at
-# https://localhost:8081 to 8085 with the certificate gateway.pem of the volume "certs", and a token
-# of an application that was registered with `exec n1 /vertebra access app` (docs/guides/authentication.md).
+# Without the names, n4 and n5 start too. They join and wait for `cluster add n4` and `cluster add n5`.
+# Clients reach n1 to n5 at https://localhost:8081 to 8085 with the certificate gateway.pem of the volume "certs",
+# and a token of an application that was registered with `exec n1 /vertebra access app`
+# (docs/guides/authentication.md).
 
 name: vertebra
 
@@ -21,10 +22,13 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   ulimits: { nofile: 65536 }
+  mem_limit: 1280m # a little more than VERTEBRA_MEMORY, which is not a hard limit
+  healthcheck: { test: [CMD, /vertebra, ready], interval: 5s, timeout: 10s, start_period: 2m }
 
 x-settings: &settings
   VERTEBRA_DATA: /data
   VERTEBRA_CERTS: /certs
+  VERTEBRA_MEMORY: 1GiB
   VERTEBRA_HTTP: 0.0.0.0:8080
   VERTEBRA_GRPC: 0.0.0.0:9090
   VERTEBRA_PEER: 0.0.0.0:7080

@@ -119,8 +119,8 @@ func TestDeployDockerfileBuildsThisProgram(t *testing.T) {
 	}
 	version := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindStringSubmatch(string(module))
 	for _, want := range []string{
-		"FROM golang:" + version[1] + " AS build\n", "CGO_ENABLED=0 go build -trimpath -o /out/vertebra ./cmd/vertebra\n",
-		"FROM scratch\n", "\nUSER 65532:65532\n", "ENTRYPOINT [\"/vertebra\"]\n",
+		"FROM golang:" + version[1] + " AS build\n", "RUN docs/deploy/shipped go build -o /out/vertebra ./cmd/vertebra\n",
+		"FROM scratch\n", "\nUSER 65532:65532\n", "ENTRYPOINT [\"/vertebra\"]\n", "CMD [\"/vertebra\", \"ready\"]\n",
 	} {
 		if !strings.Contains(file, want) {
 			t.Errorf("no %q", want)

@@ -117,6 +117,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"mailbox add":           "M1 --ods A83008",
 		"mailbox list":          "",
 		"recover":               "--data " + data,
+		"ready":                 "",
 		"version":               "",
 
 		"validation clear":  "!other",

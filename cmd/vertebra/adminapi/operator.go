@@ -158,6 +158,7 @@ func (c *Client) send(ctx context.Context, method, path string, body any) (*http
 type health struct {
 	at      int // index into the addresses
 	healthy bool
+	status  int
 	body    []byte
 	err     error // set if there was no response
 }
@@ -198,12 +199,16 @@ func (c *Client) find(ctx context.Context) (found health, err error) {
 // probe probes one node: its status for the cluster API, or /readyz for the service API. It must not read c.addresses,
 // because it may still be running when find reorders them.
 func (c *Client) probe(ctx context.Context, at int, address string) health {
+	if c.base == ServicesPrefix {
+		return c.get(ctx, at, address, "/readyz")
+	}
+	return c.get(ctx, at, address, ClusterPrefix+"status")
+}
+
+// get requests a path from one node, and waits for at most the time of a probe.
+func (c *Client) get(ctx context.Context, at int, address, path string) health {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.probeTimeout, errProbeTimeout)
 	defer cancel()
-	path := ClusterPrefix + "status"
-	if c.base == ServicesPrefix {
-		path = "/readyz"
-	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.scheme+"://"+address+path, nil)
 	if err != nil {
 		return health{at: at, err: err}
@@ -220,7 +225,7 @@ func (c *Client) probe(ctx context.Context, at int, address string) health {
 	if err != nil {
 		return health{at: at, err: explainTransportError(address, err)}
 	}
-	return health{at: at, healthy: answer.StatusCode == http.StatusOK, body: said}
+	return health{at: at, healthy: answer.StatusCode == http.StatusOK, status: answer.StatusCode, body: said}
 }
 
 // errProbeTimeout means that a health probe timed out.

@@ -44,6 +44,7 @@ func (a *Application) RootCommand() *cobra.Command {
 		datacmd.BackupCommand(p),
 		admincmd.HistoryCommand(p),
 		clustercmd.Command(p),
+		clustercmd.ReadyCommand(p),
 		admincmd.AccessCommand(p),
 		admincmd.ValidationCommand(p),
 		admincmd.AuditCommand(p),
