@@ -7,11 +7,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"vertebra/lab/testenv"
 )
 
 // TestPublicPackagesKeepTheirNames builds a separate module that uses every released name of the public packages.
 func TestPublicPackagesKeepTheirNames(t *testing.T) {
 	t.Parallel()
+	if err := testenv.DependOn("./client", "./leaders", "./proto/vertebra/v1"); err != nil {
+		t.Fatal(err)
+	}
 	root, err := filepath.Abs("..")
 	if err != nil {
 		t.Fatal(err)

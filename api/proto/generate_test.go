@@ -8,10 +8,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"vertebra/lab/testenv"
 )
 
 // TestGeneratedIsCurrent regenerates the code in a temporary directory and compares it with the committed files.
 func TestGeneratedIsCurrent(t *testing.T) {
+	if err := testenv.DependOn("./internal/generate"); err != nil {
+		t.Fatal(err)
+	}
 	out := t.TempDir()
 	command := exec.Command("go", "run", "./internal/generate", "-out", out)
 	if text, err := command.CombinedOutput(); err != nil {

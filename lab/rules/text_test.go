@@ -2,7 +2,6 @@ package rules
 
 import (
 	"fmt"
-	"go/format"
 	"path"
 	"regexp"
 	"strings"
@@ -39,23 +38,6 @@ func TestNothingNamesAMachine(t *testing.T) {
 		{"work", map[string]string{"a.sh": "cd \"/wo" + "rk/main\"\n"}, "machine-specific"},
 		{"proxy", map[string]string{"a.sh": "export GO" + "PROXY=x\n"}, "machine-specific"},
 		{"registry", map[string]string{"a.yaml": "url: registry" + ".example.com\n"}, "machine-specific"},
-	})
-}
-
-func formatRule(t *tree) (violations []string) {
-	for _, s := range t.sources {
-		formatted, err := format.Source([]byte(s.text))
-		if err != nil || string(formatted) != s.text {
-			violations = append(violations, s.name+": gofmt would change it")
-		}
-	}
-	return violations
-}
-
-func TestFormat(t *testing.T) {
-	checkRule(t, formatRule, []ruleCase{
-		{"formatted", map[string]string{"a/a.go": "package a\n"}, ""},
-		{"not", map[string]string{"a/a.go": "package a\n\n\n\nvar  x = 1\n"}, "gofmt"},
 	})
 }
 

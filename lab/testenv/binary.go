@@ -34,6 +34,9 @@ func (b *Binary) Path(t testing.TB) string {
 // build copies the program to a temporary directory. Unlike go build, go run omits the debug information and keeps the
 // linked program in the build cache, so other packages and later runs do not link it again.
 func (b *Binary) build() (err error) {
+	if err := DependOn("vertebra/cmd/vertebra"); err != nil {
+		return err
+	}
 	if b.dir, err = os.MkdirTemp("", "vertebra-test"); err != nil {
 		return err
 	}
