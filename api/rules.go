@@ -42,7 +42,10 @@ func ServiceScopes() []string {
 // KnownScopes returns all scopes that grant a permission. A final ":*" stands for a name that operators choose, such as
 // an event type or a domain.
 func KnownScopes() []string {
-	scopes := []string{"events:create:*", "deid:pseudonymise:*", "deid:reidentify:*", "imms:*", "patient/Bundle.write", "patient/Subscription.*"}
+	scopes := []string{
+		"events:create:*", "deid:pseudonymise:*", "deid:reidentify:*", "imms:*", "patient/Bundle.write",
+		"patient/Subscription.*", "eps:prescribing", "eps:dispensing",
+	}
 	for _, table := range Rules() {
 		for _, line := range table {
 			scopes = append(scopes, line.Scopes...)
@@ -54,6 +57,9 @@ func KnownScopes() []string {
 	for _, persona := range access.Personas() { // adds the scopes that services check themselves
 		caller, _ := access.PersonaCaller(persona)
 		scopes = append(scopes, caller.Scopes...)
+	}
+	for _, permission := range scopes {
+		scopes = append(scopes, access.WorkerScopes(permission)...)
 	}
 	slices.Sort(scopes)
 	return slices.Compact(scopes)

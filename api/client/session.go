@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 	"golang.org/x/net/http/httpguts"
 )
@@ -38,8 +39,13 @@ type session struct {
 	renewing chan struct{}
 	err      error
 
-	// The running renewal owns these fields. usedIDToken began the user's session, and must not begin another.
+	// The running renewal owns the remaining fields. usedIDToken began the user's session, and must not begin another.
 	refreshToken, usedIDToken string
+	// refreshID is the request ID of every attempt to use refreshToken, even in a later renewal. The server counts them
+	// as one refresh.
+	refreshID string
+	// refreshLost is set if the response to one of those attempts may have been lost.
+	refreshLost bool
 }
 
 // grant is the result of a token request.
@@ -121,7 +127,7 @@ func (s *session) renew(ctx context.Context) {
 	defer s.mu.Unlock()
 	if err == nil {
 		s.accessToken, s.refreshToken, s.renewAt, s.expires = g.accessToken, g.refreshToken, g.renewAt, g.expires
-		s.err = nil
+		s.refreshID, s.refreshLost, s.err = uuid.NewString(), false, nil
 	} else {
 		pause := signInPause
 		if failure, ok := errors.AsType[*Error](err); ok {
@@ -136,16 +142,14 @@ func (s *session) renew(ctx context.Context) {
 // signIn obtains a token for the application, or refreshes or begins the user's session.
 func (s *session) signIn(ctx context.Context) (grant, error) {
 	if s.credentials.IDToken == nil {
-		g, _, err := s.requestToken(ctx, url.Values{"grant_type": {"client_credentials"}})
+		g, _, err := s.requestToken(ctx, uuid.NewString(), url.Values{"grant_type": {"client_credentials"}})
 		return g, err
 	}
 	var rejection error
 	if s.refreshToken != "" {
 		form := url.Values{"grant_type": {"refresh_token"}, "refresh_token": {s.refreshToken}}
-		g, lost, err := s.requestToken(ctx, form)
-		if err != nil && lost { // a lost response may have ended the session, so the user is still entitled to one
-			s.usedIDToken = ""
-		}
+		g, lost, err := s.requestToken(ctx, s.refreshID, form)
+		s.refreshLost = s.refreshLost || lost
 		if !errors.Is(err, ErrUnauthenticated) {
 			return g, err
 		}
@@ -155,10 +159,12 @@ func (s *session) signIn(ctx context.Context) (grant, error) {
 	if err != nil {
 		return grant{}, fmt.Errorf("client: cannot get an ID token: %w", err)
 	}
-	if rejection != nil && idToken == s.usedIDToken { // an operator may have ended the session
+	// An operator may have ended the session. But a node of release 0.4 or earlier also ends it for a repeated refresh,
+	// and the user is then still entitled to one.
+	if rejection != nil && idToken == s.usedIDToken && !s.refreshLost {
 		return grant{}, rejection
 	}
-	g, _, err := s.requestToken(ctx, url.Values{
+	g, _, err := s.requestToken(ctx, uuid.NewString(), url.Values{
 		"grant_type":         {"urn:ietf:params:oauth:grant-type:token-exchange"},
 		"subject_token_type": {"urn:ietf:params:oauth:token-type:id_token"},
 		"subject_token":      {idToken},
@@ -172,11 +178,11 @@ func (s *session) signIn(ctx context.Context) (grant, error) {
 // requestToken sends a token request, with a new assertion for each attempt. lost reports that the server may have
 // issued a token that never arrived.
 //
-// The server does not deduplicate token requests, but retries are harmless. A surplus token expires unused, and a
-// repeated refresh ends only a session whose next refresh token has already been lost.
-func (s *session) requestToken(ctx context.Context, form url.Values) (_ grant, lost bool, _ error) {
+// Retries are harmless: a surplus access token or session expires unused, and the server recognises a repeated refresh
+// by its request ID.
+func (s *session) requestToken(ctx context.Context, requestID string, form url.Values) (_ grant, lost bool, _ error) {
 	req, err := Request{Method: http.MethodPost, Path: tokenPath, Idempotent: true}.prepare(
-		http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}, nil)
+		http.Header{"Content-Type": {"application/x-www-form-urlencoded"}, headerRequestID: {requestID}}, nil)
 	if err != nil {
 		return grant{}, false, err
 	}

@@ -23,6 +23,10 @@ type fakeIssuer struct {
 	refreshToken   string
 	down, loseNext bool
 	rejected       int
+	// If repeats is set, the issuer accepts lastRefresh, a refresh token and its request ID, again. loseAll drops the
+	// response to every token request.
+	repeats, loseAll bool
+	lastRefresh      string
 }
 
 func newFakeIssuer(t *testing.T, f *fakeCluster) *fakeIssuer {
@@ -37,6 +41,8 @@ func newFakeIssuer(t *testing.T, f *fakeCluster) *fakeIssuer {
 
 func (i *fakeIssuer) serve(w http.ResponseWriter, r *http.Request) {
 	grant, assertion := r.Form.Get("grant_type"), r.Form.Get("client_assertion")
+	refresh := r.Form.Get("refresh_token") + " " + r.Header.Get(headerRequestID)
+	repeated := i.repeats && refresh == i.lastRefresh
 	switch {
 	case r.URL.Path != tokenPath:
 		if time.Now().After(i.expires[r.Header.Get("Authorization")]) {
@@ -46,14 +52,17 @@ func (i *fakeIssuer) serve(w http.ResponseWriter, r *http.Request) {
 	case i.down:
 		w.Header().Set("Retry-After", "15")
 		w.WriteHeader(http.StatusServiceUnavailable)
-	case i.assertions[assertion], grant == "refresh_token" && r.Form.Get("refresh_token") != i.refreshToken:
+	case i.assertions[assertion], grant == "refresh_token" && !repeated && r.Form.Get("refresh_token") != i.refreshToken:
 		http.Error(w, `{"error": "invalid_grant", "error_description": "already used"}`, http.StatusBadRequest)
 	default:
 		token := rand.Text()
-		i.grants = append(i.grants, grant[strings.LastIndex(grant, ":")+1:])
-		i.assertions[assertion], i.refreshToken = true, rand.Text()
+		if !repeated {
+			i.grants = append(i.grants, grant[strings.LastIndex(grant, ":")+1:])
+			i.refreshToken, i.lastRefresh = rand.Text(), refresh
+		}
+		i.assertions[assertion] = true
 		i.expires["Bearer "+token] = time.Now().Add(10 * time.Minute)
-		if i.loseNext {
+		if i.loseNext || i.loseAll {
 			i.loseNext = false
 			panic(http.ErrAbortHandler)
 		}
@@ -134,6 +143,34 @@ func TestUserSessionSurvivesALostRefreshButNotRevocation(t *testing.T) {
 		}
 		idToken = "second"
 		i.expectGrants(f, c, "token-exchange")
+	})
+}
+
+func TestRefreshKeepsItsRequestIDUntilItSucceeds(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fakeCluster) {
+		i := newFakeIssuer(t, f)
+		user := f.config.Credentials
+		i.repeats, user.IDToken, f.config.Credentials = true, StaticToken("only"), Credentials{}
+		c, err := f.connect().As(user)
+		if err != nil {
+			t.Fatal(err)
+		}
+		i.expectGrants(f, c, "token-exchange")
+
+		f.change(func() { i.loseAll = true })
+		time.Sleep(11 * time.Minute)
+		if _, err := c.Token(t.Context()); err == nil {
+			t.Fatal("a renewal succeeded without a response")
+		}
+		time.Sleep(5 * time.Minute) // until the renewal has been abandoned
+		f.change(func() { i.loseAll = false })
+		i.expectGrants(f, c, "refresh_token")
+
+		// The lost responses do not entitle the user to reopen a session that an operator ends afterwards.
+		f.change(func() { clear(i.expires); i.refreshToken = "" })
+		if _, err := c.Do(t.Context(), write); !errors.Is(err, ErrUnauthenticated) {
+			t.Errorf("after the session has ended: %v", err)
+		}
 	})
 }
 

@@ -113,15 +113,21 @@ func (r *strictRig) patient(issuer, number string) map[string]any {
 		"identity_proofing_level": "P9", "vot": "P9.Cp.Cd"}
 }
 
-// exchange sends a token exchange request. more adds or overrides form fields.
+// exchange sends a token exchange request with a new request ID. more adds or overrides form fields.
 func (r *strictRig) exchange(t *testing.T, more map[string]string) (int, string) {
+	t.Helper()
+	return r.exchangeWithID(t, fmt.Sprint("request-", r.signed.Add(1)), more)
+}
+
+func (r *strictRig) exchangeWithID(t *testing.T, requestID string, more map[string]string) (int, string) {
 	t.Helper()
 	form := url.Values{"grant_type": {"urn:ietf:params:oauth:grant-type:token-exchange"}, "subject_token_type": {"urn:ietf:params:oauth:token-type:id_token"},
 		"client_assertion": {r.assertion(t, "app-1", fmt.Sprint("jti-", r.signed.Add(1)))}, "client_assertion_type": {"urn:ietf:params:oauth:client-assertion-type:jwt-bearer"}}
 	for name, value := range more {
 		form.Set(name, value)
 	}
-	status, _, body := doURL(t, "POST", r.base+"/oauth2/token", form.Encode(), "Content-Type", "application/x-www-form-urlencoded")
+	status, _, body := doURL(t, "POST", r.base+"/oauth2/token", form.Encode(),
+		"Content-Type", "application/x-www-form-urlencoded", "X-Request-ID", requestID)
 	return status, body
 }
 

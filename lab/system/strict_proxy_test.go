@@ -378,7 +378,8 @@ func userScopesOf(c access.Caller) []string {
 	scopes := []string{start + "prescription-status"}
 	for _, scope := range api.ServiceScopes() {
 		name := scope[strings.LastIndexByte(scope, ':')+1:]
-		if side, ok := strings.CutPrefix(name, "fhir-"); !ok || slices.Contains(c.Scopes, "eps:"+side) {
+		if side, ok := strings.CutPrefix(name, "fhir-"); !ok || slices.Contains(c.Scopes, "eps:"+side) ||
+			slices.Contains(c.Scopes, start+name) {
 			scopes = append(scopes, start+name)
 		}
 	}

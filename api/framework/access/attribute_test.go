@@ -19,8 +19,7 @@ func TestAttributes(t *testing.T) {
 	if caller := client.Grant(time.Now()); !caller.Attributes.Has(access.SharingConsent) || caller.Attributes.Has(access.ConfidentialRemovals) {
 		t.Error(caller.Attributes)
 	}
-	session, _, err := access.Session{Caller: access.Caller{Application: "a"}, TokenID: "1", Expires: time.Now().Add(time.Hour)}.
-		Renew(client, "1", "2", time.Now())
+	session, _, err := newSession().Renew(client, access.Refresh{Secret: firstSecret, RequestID: "r", Salt: "s"}, at)
 	if err != nil || !slices.Equal(session.Caller.Attributes, told) {
 		t.Error("a user's token that is renewed:", session.Caller.Attributes, err)
 	}

@@ -61,7 +61,7 @@ func (Gateway) Identify(_ context.Context, header Headers) (Caller, error) {
 	case acting && (proxy == "" || caller.Mode != Patient):
 		return Caller{}, InvalidToken()
 	}
-	return caller, nil
+	return caller.WithPermissions(), nil
 }
 
 // IsIdentityHeader reports whether a lower-case header name carries the caller's identity from a gateway. This includes

@@ -238,7 +238,7 @@ func (i Identity) worker(app Client) (Caller, error) {
 	case level == nil || level.Text != "2" && level.Text != "3":
 		return Caller{}, invalidSubject("authentication_assurance_level", "must be 2 or 3")
 	case level.Text == "3":
-		prefixes = append(prefixes, scopeAAL3)
+		prefixes = append(prefixes, scopeAAL3, backOfficePrefix)
 	}
 	c := Caller{Mode: HealthcareWorker, User: user, Scopes: scopesOf(app, prefixes...)}
 	if c = c.withRoles(readRoles(claims)); c.Roleless {

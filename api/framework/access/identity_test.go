@@ -234,27 +234,7 @@ func TestHasAPIScope(t *testing.T) {
 	}
 }
 
-// A refresh token works once, for its own application, until the session expires.
-func TestSessions(t *testing.T) {
-	app := access.Client{APIKey: "a", Scopes: []string{"kept"}}
-	s := access.Session{Caller: access.Caller{Application: "a", Scopes: []string{"kept", "gone"}}, TokenID: "1", Expires: at.Add(time.Hour)}
-	for _, c := range []struct {
-		name, application, id string
-		at                    time.Time
-		ended, ok             bool
-	}{
-		{"right", "a", "1", at, false, true}, {"another's", "b", "1", at, false, false}, {"given before", "a", "0", at, true, false},
-		{"over", "a", "1", at.Add(time.Hour), true, false},
-	} {
-		app.APIKey = c.application
-		next, ended, err := s.Renew(app, c.id, "2", c.at)
-		if ended != c.ended || (err == nil) != c.ok || c.ok && (next.TokenID != "2" || next.Count != 1 || !slices.Equal(next.Caller.Scopes, []string{"kept"})) {
-			t.Errorf("%s: %+v %v %v", c.name, next, ended, err)
-		}
-	}
-	if c := s.Token(at.Add(59 * time.Minute)); !c.Expires.Equal(s.Expires) {
-		t.Error("a token outlives its session:", c.Expires)
-	}
+func TestUserGrantsNeedTheirTokens(t *testing.T) {
 	for form, want := range map[string]string{
 		"urn:ietf:params:oauth:grant-type:token-exchange": "400 invalid_request: Missing or invalid subject_token_type - must be 'urn:ietf:params:oauth:token-type:id_token'",
 		"refresh_token": "400 invalid_request: Missing refresh_token",

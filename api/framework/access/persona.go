@@ -52,6 +52,8 @@ func Personas() []string {
 
 // PersonaCaller returns the caller for a sandbox persona, or false if the name is unknown. Some personas take an
 // argument after a colon. See docs/guides/sandbox.md.
+//
+// A persona holds only scopes that an operator can grant to a caller of its kind.
 func PersonaCaller(persona string) (Caller, bool) {
 	if caller, ok := plainPersona(persona); ok {
 		return caller, true
@@ -95,9 +97,9 @@ func plainPersona(persona string) (Caller, bool) {
 	case "healthcare-worker", "user:clinician":
 		return healthcareWorker(), true
 	case "user:prescriber":
-		return worker("R8000", "eps:prescribing"), true
+		return worker("R8000", scopeAAL3+"fhir-prescribing"), true
 	case "user:dispenser":
-		return worker("R8003", "eps:dispensing"), true
+		return worker("R8003", scopeAAL3+"fhir-dispensing"), true
 	case "user:ndop":
 		return worker("R8010"), true
 	case "user:backoffice":
@@ -124,7 +126,7 @@ func plainPersona(persona string) (Caller, bool) {
 	case "patient-access":
 		return patient(sandboxPatient), true
 	case "app:dispensing":
-		return application("sandbox-dispensing", "eps:dispensing"), true
+		return application("sandbox-dispensing", ApplicationScope("fhir-dispensing")), true
 	case "app:auditor":
 		return application("sandbox-auditor", AuditScope), true
 	case "app:mns":

@@ -25,9 +25,7 @@ func (c Caller) HasAPIScope(apis ...string) bool {
 		case Application, PrivilegedApplication:
 			name, ok = strings.CutPrefix(scope, scopeApplication)
 		case HealthcareWorker:
-			if name, ok = strings.CutPrefix(scope, scopeAAL2); !ok {
-				name, ok = strings.CutPrefix(scope, scopeAAL3)
-			}
+			name, ok = cutWorkerPrefix(scope)
 		case Patient:
 			name, ok = strings.CutPrefix(scope, scopePatient)
 		}

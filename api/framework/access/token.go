@@ -9,9 +9,12 @@ import (
 	"strings"
 )
 
+// tokenBytes is the number of random bytes in a token.
+const tokenBytes = 24
+
 // NewToken returns an opaque access token with 192 random bits.
 func NewToken(random io.Reader) (string, error) {
-	var bits [24]byte
+	var bits [tokenBytes]byte
 	if _, err := io.ReadFull(random, bits[:]); err != nil {
 		return "", fmt.Errorf("access: make a token: %w", err)
 	}

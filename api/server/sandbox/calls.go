@@ -69,6 +69,7 @@ func (c Config) token(ctx context.Context, r *http.Request) (any, error) {
 	}
 	if request.Scopes != nil {
 		caller.Scopes = request.Scopes
+		caller = caller.WithPermissions()
 	}
 	token, err := access.NewToken(c.Random)
 	if err != nil {

@@ -7,8 +7,8 @@
 //   - An assertion is accepted once in the whole cluster. Its ID is stored until a minute after it expires.
 //   - A session and its newest access token are written in one mutation, so a refresh token cannot be consumed without
 //     producing a token.
-//   - Reusing a refresh token ends its session. An internal retry is distinguished from reuse by the ID of the next
-//     token.
+//   - Reusing a refresh token ends its session. Attempts with one request ID are one refresh, in any order; see
+//     access.Session.
 //   - Revocations have sequence numbers, so no clocks are compared.
 //   - Each transaction has the records that it depends on as preconditions, including the revocations and the issuer.
 package tokens

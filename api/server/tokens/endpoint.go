@@ -94,7 +94,9 @@ type errorResponse struct {
 
 // ServeToken serves POST /oauth2/token.
 func (e *Endpoint) ServeToken(ctx context.Context, w http.ResponseWriter, r *http.Request, c Call) {
-	e.serveForm(ctx, w, r, c, func(ctx context.Context, form url.Values) (any, error) { return e.issue(ctx, form, c) })
+	e.serveForm(ctx, w, r, c, func(ctx context.Context, form url.Values) (any, error) {
+		return e.issue(ctx, form, r.Header.Get("X-Request-ID"), c)
+	})
 }
 
 // serveForm reads the form of a token request, passes it to issue, and writes the token or the OAuth error.

@@ -20,7 +20,7 @@ import (
 
 // issue returns a token for the application that signed the assertion, or for a user of that application. The audit
 // entry names the application, and the user once the user is known.
-func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (tokenResponse, error) {
+func (e *Endpoint) issue(ctx context.Context, form url.Values, requestID string, c Call) (tokenResponse, error) {
 	q, err := access.ParseTokenRequest(form)
 	if err != nil {
 		return tokenResponse{}, err
@@ -50,7 +50,7 @@ func (e *Endpoint) issue(ctx context.Context, form url.Values, c Call) (tokenRes
 	case access.GrantExchange:
 		return e.beginSession(ctx, session, stated, now)
 	case access.GrantRefresh:
-		return e.renewSession(ctx, q.Refresh, client, now, c)
+		return e.renewSession(ctx, q.Refresh, requestID, client, now, c)
 	}
 	token, err := access.NewToken(e.random)
 	if err != nil {

@@ -101,9 +101,10 @@ func (e *Endpoint) fetchRoles(ctx context.Context, issuer access.Issuer, user st
 	return nil
 }
 
-// currentRoles fetches the roles of a session's user before a refresh. It contacts the provider only if the refresh
-// token is valid.
-func (e *Endpoint) currentRoles(ctx context.Context, key record.Key, apiKey, tokenID string) (*access.StatedRoles, error) {
+// currentRoles fetches the roles of a session's user before a refresh. It contacts the provider only if the
+// session accepts the attempt.
+func (e *Endpoint) currentRoles(ctx context.Context, key record.Key, apiKey string,
+	attempt access.Refresh) (*access.StatedRoles, error) {
 	var session access.Session
 	var issuer access.Issuer
 	err := backend.WithView(ctx, e.cluster, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
@@ -113,7 +114,7 @@ func (e *Endpoint) currentRoles(ctx context.Context, key record.Key, apiKey, tok
 		}
 		return err
 	})
-	if err != nil || session.TokenID != tokenID || session.Caller.Application != apiKey || session.Caller.Mode != access.HealthcareWorker {
+	if err != nil || !session.Accepts(attempt) || session.Caller.Application != apiKey || session.Caller.Mode != access.HealthcareWorker {
 		return nil, err
 	}
 	return e.fetchRoles(ctx, issuer, session.Caller.User), nil

@@ -106,58 +106,50 @@ func sessionResponse(s access.Session, token, refresh string, now time.Time) tok
 	}
 }
 
-// renewSession exchanges a refresh token for new tokens. Reuse of a refresh token indicates theft, and ends the
-// session.
-func (e *Endpoint) renewSession(ctx context.Context, refresh string, client access.Client, now time.Time, c Call) (tokenResponse, error) {
+// renewSession exchanges a refresh token for new tokens. Every attempt with the same request ID gets the same refresh
+// token, and an access token of its own.
+func (e *Endpoint) renewSession(ctx context.Context, refresh, requestID string, client access.Client, now time.Time,
+	c Call) (tokenResponse, error) {
 	id, secret, ok := strings.Cut(refresh, ".")
 	if !ok {
 		return tokenResponse{}, access.InvalidRefresh()
 	}
-	next, errNext := access.NewToken(e.random)
+	salt, errSalt := access.NewToken(e.random)
 	token, errToken := access.NewToken(e.random)
-	if err := errors.Join(errNext, errToken); err != nil {
+	if err := errors.Join(errSalt, errToken); err != nil {
 		return tokenResponse{}, err
 	}
-	key, nextID := sessionKey(id), access.TokenID(next)
-	asked, err := e.currentRoles(ctx, key, client.APIKey, access.TokenID(secret))
+	// A request without an ID still needs one, because its transaction runs again if the outcome is lost.
+	attempt := access.Refresh{Secret: secret, RequestID: cmp.Or(strings.ToLower(requestID), salt), Salt: salt}
+	key := sessionKey(id)
+	asked, err := e.currentRoles(ctx, key, client.APIKey, attempt)
 	if err != nil {
 		return tokenResponse{}, err
 	}
 	var session access.Session
-	var refused error
+	var rejection error
 	err = backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
-		refused = nil
-		held, version, err := sessionTable.Get(tx, key)
-		if err == nil && version == 0 {
-			err = access.InvalidRefresh()
-		}
-		if session = held; err != nil || session.TokenID == nextID { // an earlier attempt succeeded, but its outcome was lost
-			return err
-		}
-		_, vouched, err := tx.Get(registry.IssuerKey(session.Issuer))
+		rejection = nil
+		held, err := loadSession(tx, key)
 		if err != nil {
 			return err
-		}
-		if !vouched {
-			return access.InvalidRefresh()
 		}
 		ends, _, err := endsTable.Get(tx, revocationsKey)
 		if err != nil {
 			return err
 		}
 		var ended bool
-		session, ended, err = session.Renew(client, access.TokenID(secret), nextID, now)
+		session, ended, err = held.Renew(client, attempt, now)
 		switch {
 		case err != nil:
 		case ends.revoked(session.Caller):
 			ended, err = true, access.InvalidRefresh()
 		default:
 			err = e.refreshRoles(tx, &session, asked, now)
-			var refusal *access.TokenError
-			ended = errors.As(err, &refusal)
+			_, ended = errors.AsType[*access.TokenError](err)
 		}
 		if ended {
-			refused = err // returned after the deletion commits
+			rejection = err // returned after the deletion commits
 			tx.Delete(key)
 			return nil
 		}
@@ -166,9 +158,25 @@ func (e *Endpoint) renewSession(ctx context.Context, refresh string, client acce
 		}
 		return putSession(tx, key, session, token, now)
 	})
-	if err = errors.Join(err, refused); err != nil {
+	if err = cmp.Or(err, rejection); err != nil {
 		return tokenResponse{}, err
 	}
 	c.Identified(&session.Caller)
-	return sessionResponse(session, token, id+"."+next, now), nil
+	return sessionResponse(session, token, id+"."+session.NextSecret(attempt), now), nil
+}
+
+// loadSession returns a session, provided that its identity provider is still registered.
+func loadSession(tx *txn.Tx, key record.Key) (access.Session, error) {
+	session, version, err := sessionTable.Get(tx, key)
+	if err != nil {
+		return session, err
+	}
+	if version == 0 {
+		return session, access.InvalidRefresh()
+	}
+	_, registered, err := tx.Get(registry.IssuerKey(session.Issuer))
+	if err == nil && !registered {
+		err = access.InvalidRefresh()
+	}
+	return session, err
 }
