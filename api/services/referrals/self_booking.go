@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/storage/record"
 )
 
 const (
@@ -66,6 +67,62 @@ func (t *transition) asSelfBooking(ctx context.Context, c *call) error {
 	}
 	t.source, t.focus, t.content = c.target, kept, kept
 	return nil
+}
+
+// keepPatientsFields limits a planned transition to what a patient or a proxy may decide, because its messages are
+// sent under an organisation's name. A new booking refers to nothing but the referral that has been checked. A
+// cancellation is the stored booking with its new status and the reason.
+func (t *transition) keepPatientsFields(ctx context.Context, c *call) error {
+	if t.creates() {
+		t.content.Delete("basedOn")
+		if t.next.BasedOn != "" {
+			t.content.Set("basedOn", fhir.Array(fhir.Object("reference", referral+"/"+t.next.BasedOn)))
+		}
+		return nil
+	}
+	reason := plainConcept(t.focus.Get("cancelationReason"))
+	return c.current(ctx, t.next.person(), func(r record.Reader) error {
+		booking, err := loadState(r, t.next.person(), t.next.ID)
+		if err != nil {
+			return err
+		}
+		if booking.Version == 0 {
+			return notFound(t.kind)
+		}
+		booking.Status, booking.Version = t.status, booking.Version+1
+		booking.touch(c.now)
+		if t.content, err = booking.resource(r); err != nil {
+			return err
+		}
+		t.fromStore = true
+		t.content.Delete("cancelationReason")
+		if reason != nil {
+			t.content.Set("cancelationReason", reason)
+		}
+		return nil
+	})
+}
+
+// plainConcept returns the codes and the text of a CodeableConcept without its extensions, or nil if it has neither.
+func plainConcept(sent *fhir.Value) *fhir.Value {
+	plain := fhir.Object()
+	var codings []*fhir.Value
+	for _, c := range sent.Get("coding").List() {
+		kept := fhir.Object("system", c.Get("system"), "code", c.Get("code"), "display", c.Get("display"))
+		if len(kept.Properties) > 0 {
+			codings = append(codings, kept)
+		}
+	}
+	if len(codings) > 0 {
+		plain.Set("coding", fhir.Array(codings...))
+	}
+	if text := sent.Get("text"); text != nil {
+		plain.Set("text", text)
+	}
+	if len(plain.Properties) == 0 {
+		return nil
+	}
+	return plain
 }
 
 // countSelfBooked counts the open bookings that a patient or their proxies have made at a service.

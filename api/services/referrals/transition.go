@@ -55,6 +55,8 @@ type transition struct {
 	claimant *person
 	// faults are those of the body as it was sent. They are reported after the checks of the workflow.
 	faults validate.Faults
+	// fromStore is set if content is the stored booking, rather than the body of a request that only changes its status.
+	fromStore bool
 
 	step step
 	by   side
@@ -175,6 +177,11 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 			return answer, err
 		}
 	}
+	if t.by == patient {
+		if err := t.keepPatientsFields(ctx, c); err != nil {
+			return answer, err
+		}
+	}
 	books := t.creates() && t.kind == appointment
 	if t.creates() {
 		err := s.assignIDs(&t.next)
@@ -281,7 +288,7 @@ func (s *server) address(ctx context.Context, c *call, t *transition) error {
 			focus, about := t.content.Clone(), t.next
 			focus.SetFirst("id", fhir.NewString(t.next.ID))
 			for _, p := range t.next.outline().Properties { // a PUT that only changes the status need not repeat these, and cannot change them
-				if !t.step.replaces && (p.Name != "participant" || focus.Get(p.Name) == nil) {
+				if !t.step.replaces && !t.fromStore && (p.Name != "participant" || focus.Get(p.Name) == nil) {
 					focus.Set(p.Name, p.Value)
 				}
 			}
@@ -530,6 +537,8 @@ func (t *transition) advance(old state, c *call) (state, error) {
 		return next, conflict("The " + t.kind + " has changed since the time of meta.lastUpdated")
 	}
 	switch {
+	case t.by == patient: // the organisations see this time, so it is not the patient's to choose
+		next.touch(c.now)
 	case dated && (sent.After(stored) || t.sent != nil && sent.Equal(stored)):
 		next.LastUpdated = t.lastUpdated
 	case t.event != referralResponse:
