@@ -102,9 +102,9 @@ func TestAddressRedaction(t *testing.T) {
 			_, answer = ask("GET", "/Patient/"+number, "")
 			if mode != access.PrivilegedApplication || code == "V" { // a privileged application sees R in full
 				leaks("a read", answer)
-				_, answer = ask("GET", "/Patient/"+number+"/RelatedPerson", "")
-				leaks("relatives", answer)
 			}
+			_, answer = ask("GET", "/Patient/"+number+"/RelatedPerson", "")
+			leaks("relatives", answer)
 			// The result of a patch must not reveal a hidden value.
 			patch := func(value string) string {
 				_, answer := ask("PATCH", "/Patient/"+number, `{"patches":[{"op":"test","path":"/address/0/postalCode","value":"`+value+`"},{"op":"replace","path":"/address/0/postalCode","value":"LS1 1AA"}]}`,

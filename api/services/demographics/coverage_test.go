@@ -172,7 +172,8 @@ func TestRelatedPersons(t *testing.T) {
 		{"two", "U", worker, 2},
 		{"two of the patient's own", "U", patient(fullNumber), 2},
 		{"none of a restricted patient", "R", worker, 0},
-		{"two of a restricted patient, privileged", "R", privileged, 2},
+		{"two for a privileged application", "U", privileged, 2},
+		{"none of a restricted patient, privileged", "R", privileged, 0},
 		{"none of a very restricted patient", "V", privileged, 0},
 	} {
 		s := shelfWith(t, security(c.code))

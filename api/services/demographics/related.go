@@ -17,7 +17,7 @@ import (
 const basePath = "/personal-demographics/FHIR/R4"
 
 // RelatedPersons returns the response to GET /Patient/{number}/RelatedPerson for a patient with one NHS number. It is
-// empty if the caller may not see the patient's address, which a relative often shares.
+// empty for a restricted patient, whose address a relative often shares. Privileged applications are no exception.
 //
 // The errors are those of Read.
 func RelatedPersons(r record.Reader, caller access.Caller, number, links string, now time.Time) (fhir.Response, error) {
@@ -25,28 +25,28 @@ func RelatedPersons(r record.Reader, caller access.Caller, number, links string,
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	return relatedPersons(r, caller, n, links, now, func(visit func(record.Reader, people.Holder) error) error {
+	return relatedPersons(r, n, links, now, func(visit func(record.Reader, people.Holder) error) error {
 		return visit(r, people.Holder{Number: n})
 	})
 }
 
 // relatedPersons returns the related persons under all NHS numbers of the patient whose surviving number is n.
-func (s *server) relatedPersons(ctx context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
-	return relatedPersons(r, caller, n, s.env.Server.BaseURL(), s.env.Now(), func(visit func(record.Reader, people.Holder) error) error {
+func (s *server) relatedPersons(ctx context.Context, r record.Reader, _ access.Caller, n fhir.Number) (fhir.Response, error) {
+	return relatedPersons(r, n, s.env.Server.BaseURL(), s.env.Now(), func(visit func(record.Reader, people.Holder) error) error {
 		return s.env.Store.Since(r).WithView(r, n).Each(ctx, n, visit)
 	})
 }
 
 // relatedPersons lists the related persons under each number that eachNumber visits. An entry that two of them share
 // appears once.
-func relatedPersons(r record.Reader, caller access.Caller, n fhir.Number, links string, now time.Time,
+func relatedPersons(r record.Reader, n fhir.Number, links string, now time.Time,
 	eachNumber func(visit func(record.Reader, people.Holder) error) error) (fhir.Response, error) {
 	_, a, err := person(r.Get(people.Key(n)))
 	if err != nil {
 		return fhir.Response{}, err
 	}
 	set := fhir.Bundle{Timestamp: now}
-	if !viewOf(caller, a.Security).Has(classHomeAddress) {
+	if a.Security != people.Unrestricted {
 		return fhir.Response{Status: 200, Body: set.JSON()}, nil
 	}
 	listed := map[string]bool{}
