@@ -21,7 +21,9 @@ func catalogueOf(all edge.Services) service.Catalogue {
 	}
 	c := make(service.Catalogue, 0, size)
 	for _, s := range all {
-		c = append(c, service.Catalogue(nil).With(s.Access.Policy, s.Records...)...)
+		for _, t := range s.Records {
+			c = append(c, service.DeclaredType{RecordType: t, Service: s.Name, Policy: s.Access.Policy})
+		}
 	}
 	return c
 }

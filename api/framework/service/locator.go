@@ -29,6 +29,8 @@ type RecordKind struct {
 	// Type is the resourceType that Load parses.
 	Type string
 	Load func(resource []byte) (LoadSpec, error)
+	// If set, LoadOperation names the service's operation whose rate limit applies to a load.
+	LoadOperation string
 	// Person is set only by the demographics service.
 	Person *PatientHooks
 }
@@ -37,12 +39,17 @@ type RecordKind struct {
 type PatientHooks struct {
 	// AuthoriseNumber rejects an invalid NHS number, or a caller who may not access it, before any shard is read.
 	AuthoriseNumber func(caller access.Caller, number string) error
+	// CheckRole rejects a user who does not hold the role that the request names in NHSD-Session-URID.
+	CheckRole func(caller access.Caller, role string) error
 	// Redaction returns the redaction for other services' records, or nil. If it fails, those records are not returned.
 	Redaction func(r record.Reader, caller access.Caller, n fhir.Number) (*people.Redaction, error)
 	// LoadKeepingMerge is like RecordKind.Load, but a Patient that states no merge keeps the stored one.
 	LoadKeepingMerge func(resource []byte) (LoadSpec, error)
-	// Patch updates the Patient record.
-	Patch func(context.Context, Call, *vertebrav1.PatchPerson) (fhir.Response, error)
+	// Patch updates the Patient record. PatchOperation names the equivalent operation, and AuthorisePatch is like
+	// AuthoriseNumber for it.
+	Patch          func(context.Context, Call, *vertebrav1.PatchPerson) (fhir.Response, error)
+	PatchOperation string
+	AuthorisePatch func(caller access.Caller, number string) error
 }
 
 // StatusNoRecords is the status of an empty result that the locator omits unless the caller requested its kind by name. New

@@ -57,17 +57,18 @@ func InternalTables(reason string, tables ...record.Table) RecordType {
 // Catalogue lists the record types of several services, in the order of the services.
 type Catalogue []DeclaredType
 
-// DeclaredType is a record type together with the access policy of its service.
+// DeclaredType is a record type together with the name and access policy of its service.
 type DeclaredType struct {
 	RecordType
-	Policy access.Policy
+	Service string
+	Policy  access.Policy
 }
 
 // With returns a catalogue that also has the record types of a service.
 func (c Catalogue) With(policy access.Policy, types ...RecordType) Catalogue {
 	all := append(Catalogue(nil), c...)
 	for _, t := range types {
-		all = append(all, DeclaredType{t, policy})
+		all = append(all, DeclaredType{RecordType: t, Policy: policy})
 	}
 	return all
 }

@@ -39,10 +39,13 @@ type auditState struct {
 	caller *access.Caller
 	// origin is the exchange of the enclosing stream or batch, if any.
 	origin *Exchange
-	// remote is the client's address. query and body come from an HTTP request, and message from a gRPC request.
+	// remote is the client's address. query and body come from an HTTP request, and message from a gRPC request. An
+	// operation of a batch may have a body too.
 	remote, query string
 	body          []byte
 	message       proto.Message
+	// If set, auditRequestID replaces X-Request-ID in the entry.
+	auditRequestID string
 	// batched is set if the entry is written with the rest of its batch.
 	batched bool
 	// kinds are the kinds of record that a Locator read returned.
@@ -142,8 +145,8 @@ func (e *Edge) entry(x *Exchange, op operation, failed *Failure) audit.Entry {
 	from := x.root()
 	entry := audit.Entry{
 		Time: e.cluster.Now().UnixMicro(), Service: op.service, Operation: op.name, Changes: op.effect == writes,
-		Request: from.header(headerRequestID), Source: from.source(), Reason: cmp.Or(x.reason, from.header(headerReason)),
-		Subjects: x.people, Kinds: x.kinds,
+		Request: cmp.Or(x.auditRequestID, from.header(headerRequestID)), Source: from.source(),
+		Reason: cmp.Or(x.reason, from.header(headerReason)), Subjects: x.people, Kinds: x.kinds,
 	}
 	entry.Status, entry.Code = responseStatus(x, failed)
 	if len(entry.Subjects) == 0 {
@@ -211,8 +214,9 @@ func (e *Edge) writeBatchAudit(calls []*call) error {
 	if entries == nil {
 		entries = new([]audit.Entry)
 	}
+	request := calls[0].root().header(headerRequestID)
 	for _, c := range calls {
-		if !mergeIntoEntry(*entries, c) {
+		if c.auditRequestID != "" || !mergeIntoEntry(*entries, c, request) {
 			*entries = append(*entries, e.entry(c.Exchange, c.operation, c.failed))
 		}
 	}
@@ -223,14 +227,15 @@ func (e *Edge) writeBatchAudit(calls []*call) error {
 	return err
 }
 
-// mergeIntoEntry adds the single subject of a batched call to the newest entry with the same operation, kinds of record and
-// result, and reports whether it did. A patient who is already in that entry was read twice, and gets a second entry.
-func mergeIntoEntry(entries []audit.Entry, c *call) bool {
+// mergeIntoEntry adds the single subject of a batched call to the newest entry with the same operation, kinds of
+// record, result and request ID, and reports whether it did. A patient who is already in that entry was read twice, and
+// gets a second entry.
+func mergeIntoEntry(entries []audit.Entry, c *call, request string) bool {
 	status, code := responseStatus(c.Exchange, c.failed)
 	for i := len(entries) - 1; i >= 0; i-- {
 		like := &entries[i]
 		if like.Operation == c.operation.name && like.Changes == (c.operation.effect == writes) && like.Kinds == c.kinds &&
-			like.Status == status && like.Code == code {
+			like.Status == status && like.Code == code && like.Request == request {
 			if len(c.people) != 1 || len(like.Subjects) == 0 || slices.Contains(like.Subjects, c.people[0]) {
 				return false
 			}

@@ -31,11 +31,11 @@ func (x *Exchange) named() namedPeople {
 	}
 	people.inText(x.path)
 	people.inText(strings.ReplaceAll(query, " ", ""))
-	from := x.root()
 	if x.caller != nil {
-		people.inBody(from.body)
+		people.inBody(x.body)
 	}
-	if from.message != nil {
+	// The message of a batch names the patients of its other operations too.
+	if from := x.root(); from.message != nil && !x.batched {
 		people.inMessage(from.message.ProtoReflect(), x.caller != nil)
 	}
 	return people

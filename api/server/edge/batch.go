@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"vertebra/api/fhir"
-	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -30,66 +29,6 @@ func (s *batches) operation(name string, writing bool) operation {
 		op.effect = writes
 	}
 	return op
-}
-
-// begin authenticates the caller of a batch or stream, and calls prepare. If that succeeds, the operations are audited
-// instead of the enclosing request.
-func (s *batches) begin(ctx context.Context, prepare func(access.Caller) error) *Failure {
-	x := exchangeOf(ctx)
-	return s.edge.guard(ctx, x, s.operation("Identify", false), func(ctx context.Context) error {
-		caller, flow, err := s.enter(ctx, classRead, x)
-		if err != nil {
-			return err
-		}
-		defer s.edge.gate.leave(classRead, flow)
-		if err := prepare(caller); err != nil {
-			return err
-		}
-		x.batched = true
-		return nil
-	})
-}
-
-// enter waits for admission and authenticates the caller. Authentication is charged to the application that last used
-// the same credentials.
-func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.Caller, *flow, error) {
-	from, gate := x.root(), s.edge.gate
-	flow, err := gate.queue(ctx, class, s.edge.credentials.application(from))
-	if err != nil {
-		return access.Caller{}, nil, err
-	}
-	var caller access.Caller
-	err = service.RecoverPanic(func() (err error) { // a panic must not leak the permit
-		caller, err = s.identify(ctx, x)
-		return err
-	})
-	if err == nil && caller.Application == flow.name {
-		return caller, flow, nil
-	}
-	gate.leave(class, flow)
-	if err != nil {
-		return access.Caller{}, nil, err
-	}
-	s.edge.credentials.remember(from, &caller)
-	flow, err = gate.queue(ctx, class, caller.Application)
-	return caller, flow, err
-}
-
-// identify authenticates the caller, and rejects a proxy or a user who has roles but selected none of them.
-func (s *batches) identify(ctx context.Context, x *Exchange) (access.Caller, error) {
-	from := x.root()
-	caller, err := authenticate(ctx, s.edge.access, from.lookup)
-	if err != nil {
-		return access.Caller{}, err
-	}
-	x.setCaller(&caller)
-	if caller.IsProxy() { // a stream could outlive the role
-		return caller, ErrNoAccess
-	}
-	if caller.Roleless {
-		err = issues.InvalidHeader(from.header(headerSessionURID), "NHSD-Session-URID")
-	}
-	return caller, err
 }
 
 // parseFreshness parses a Freshness message by the rules of freshnessOf.
@@ -144,6 +83,22 @@ func (s *batches) newLoad(l *service.LoadSpec) *loadTransaction {
 func (t *task) in(x *Exchange) {
 	t.call.Exchange = x
 	x.setCaller(&t.call.caller)
+	x.describe(&t.BatchTask)
+}
+
+// inBatch attaches the exchange of an operation whose audit entry is written with the rest of its batch.
+func (t *task) inBatch(origin *Exchange) {
+	t.in(newTaskExchange(t.Name))
+	t.call.origin, t.call.batched = origin, true
+}
+
+// reject makes the task fail without counting against any limit.
+func (t *task) reject(err error) { t.Admit, t.Err, t.decision = nil, err, nil }
+
+// describe adds a task's patient and request ID to the audit entry, whether or not the task runs.
+func (x *Exchange) describe(t *service.BatchTask) {
+	x.addSubject(t.Subject)
+	x.auditRequestID, x.body = t.RequestID, t.Body
 }
 
 // newTaskExchange returns the exchange for one operation of a batch.
@@ -198,19 +153,20 @@ func (s *batches) One(ctx context.Context, name string, writing bool, f *vertebr
 		freshness, unreadable := parseFreshness(f)
 		class := op.class(freshness)
 		caller, flow, err := s.enter(ctx, class, x)
+		if err == nil {
+			defer s.edge.gate.leave(class, flow)
+			err = unreadable
+		}
 		if err != nil {
-			return err
-		}
-		defer s.edge.gate.leave(class, flow)
-		if unreadable != nil {
-			return unreadable
-		}
-		if err := s.edge.rates.take(ctx, x, op, caller.Application); err != nil {
+			rejected := of(access.Caller{})
+			x.describe(&rejected)
 			return err
 		}
 		t := s.task(caller, freshness, of(caller))
 		t.in(x)
-		x.addSubject(t.Subject)
+		if err := s.admitTask(ctx, &t); err != nil {
+			return err
+		}
 		number, records, err := s.run(ctx, &t)
 		if err == nil {
 			found = t.call.held(number, records)
@@ -235,7 +191,7 @@ func (s *batches) do(ctx context.Context, t *task) (*vertebrav1.Held, *Failure) 
 			return err
 		}
 		defer s.edge.gate.leave(class, flow)
-		if err := s.edge.rates.take(ctx, t.call.Exchange, t.call.operation, t.call.caller.Application); err != nil {
+		if err := s.admitTask(ctx, t); err != nil {
 			return err
 		}
 		number, records, err = s.run(ctx, t)

@@ -1,10 +1,12 @@
 package edge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
@@ -17,7 +19,8 @@ import (
 // All implements service.Batches.
 func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*vertebrav1.Result, error) {
 	tasks := make([]task, 0, min(b.Size, s.edge.limits.BatchOperations))
-	failure := s.begin(ctx, func(caller access.Caller) error {
+	x := exchangeOf(ctx)
+	failure := s.begin(ctx, x, b.Size > 0, func(caller access.Caller) error {
 		freshness, err := parseFreshness(b.Freshness)
 		if err != nil {
 			return err
@@ -31,11 +34,10 @@ func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*ver
 		return nil
 	})
 	if failure != nil {
-		return nil, failure
+		return nil, s.auditRejection(x, b, failure)
 	}
 	hands := newWorkerPool(&s.idle)
 	defer hands.close()
-	x := exchangeOf(ctx)
 	x.memory = &responseMemory{in: s.edge.responses, application: s.edge.credentials.application(x)}
 	results, _ := s.doAll(ctx, hands, name, tasks, x.memory)
 	return results, nil
@@ -46,14 +48,19 @@ func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*ver
 func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error), send func(any) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ctx = withExchange(ctx, exchangeOf(ctx)) // shared by all operations
+	origin := exchangeOf(ctx)
+	ctx = withExchange(ctx, origin) // shared by all operations
 	if s.edge.audit != nil {
-		_ = exchangeOf(ctx).source() // cache it before concurrent use
+		_ = origin.source() // cache it before concurrent use
 	}
-	var caller access.Caller
-	if failure := s.begin(ctx, func(known access.Caller) error { caller = known; return nil }); failure != nil {
-		return failure
+	if failure := s.begin(ctx, origin, false, func(access.Caller) error { return nil }); failure != nil {
+		if origin.caller == nil {
+			return failure
+		}
+		first, _ := next() // only a batch shows which patients the caller wanted; it is empty after an error
+		return s.auditRejection(origin, first, failure)
 	}
+	application := origin.caller.Application
 	var (
 		batches sync.WaitGroup
 		places  = make(chan struct{}, s.edge.limits.StreamBatches)
@@ -78,8 +85,8 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 		hands.run(func() {
 			defer batches.Done()
 			defer func() { <-places }() // only after the response is sent
-			x := &Exchange{memory: &responseMemory{in: s.edge.responses, application: caller.Application, stream: room}}
-			response, _ := s.edge.trackResponse(ctx, x, s.batch(ctx, hands, caller, b, x.memory)) // cannot fail: the memory is reserved
+			x := &Exchange{memory: &responseMemory{in: s.edge.responses, application: application, stream: room}}
+			response, _ := s.edge.trackResponse(ctx, x, s.batch(ctx, hands, b, x.memory)) // cannot fail: the memory is reserved
 			sending.Lock()
 			defer sending.Unlock()
 			if err := send(response); err != nil {
@@ -95,35 +102,40 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 	return unsent
 }
 
-// batch runs one batch of a stream and returns its response.
-func (s *batches) batch(ctx context.Context, hands *workerPool, caller access.Caller, b service.Batch, made *responseMemory) any {
-	freshness, err := parseFreshness(b.Freshness)
-	if ends := caller.Expires; !ends.IsZero() && !ends.After(s.edge.cluster.Now()) { // a stream can outlive its token
-		err = access.InvalidToken()
-	}
+// batch authenticates and runs one batch of a stream, and returns its response.
+func (s *batches) batch(ctx context.Context, hands *workerPool, b service.Batch, made *responseMemory) any {
+	freshness, unreadable := parseFreshness(b.Freshness)
+	err := cmp.Or(s.identifyAgain(ctx, freshness), unreadable)
 	if b.Size > s.edge.limits.BatchOperations {
 		err = ErrBatchTooLarge
 	}
+	caller := *exchangeOf(ctx).caller
 	tasks := make([]task, b.Size)
 	parsing, loading := s.edge.scheduler.Worker(background.Load), true
 	for i := range tasks {
 		if err != nil {
-			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "refused", Err: err})
+			tasks[i] = s.rejectedTask(caller, b, i, err)
 			continue
 		}
-		panicking := service.RecoverPanic(func() error {
-			tasks[i] = s.task(caller, freshness, b.Task(caller, i))
-			return nil
-		})
-		if panicking != nil {
-			tasks[i] = s.task(caller, cluster.Freshness{}, service.BatchTask{Name: "unknown", Err: panicking})
-		}
+		tasks[i] = s.task(caller, freshness, taskOf(b, caller, i))
 		if loading = loading && tasks[i].Writes; loading && tasks[i].Load != nil {
 			_ = parsing.Pace(ctx) // the tasks check ctx themselves
 		}
 	}
 	results, position := s.doAll(ctx, hands, "Stream", tasks, made)
 	return b.Response(results, positionMessage(position))
+}
+
+// taskOf returns one operation of a batch. A panic fails only that operation.
+func taskOf(b service.Batch, caller access.Caller, i int) (t service.BatchTask) {
+	panicking := service.RecoverPanic(func() error {
+		t = b.Task(caller, i)
+		return nil
+	})
+	if panicking != nil {
+		return service.BatchTask{Name: "unknown", Err: panicking}
+	}
+	return t
 }
 
 // doAll runs tasks concurrently, but in order for each subject. It returns their results in task order, with their
@@ -135,14 +147,12 @@ func (s *batches) doAll(ctx context.Context, hands *workerPool, name string, tas
 	s.classify(tasks)
 	origin := exchangeOf(ctx)
 	for i := range tasks {
-		t := &tasks[i]
-		t.in(newTaskExchange(t.call.operation.name))
-		t.call.origin, t.call.batched = origin, true
+		tasks[i].inBatch(origin)
 	}
-	s.runGroups(hands, s.groupTasks(tasks), func(l taskGroup) { s.runGroup(ctx, l, tasks, results, made) })
+	began := time.Now()
+	s.runGroups(hands, s.groupTasks(tasks), func(l taskGroup) { s.runGroup(ctx, l, tasks, results, made, began) })
 	calls := make([]*call, len(tasks))
 	for i := range tasks {
-		tasks[i].call.addSubject(tasks[i].Subject)
 		calls[i] = tasks[i].call
 	}
 	if err := s.edge.writeBatchAudit(calls); err != nil {
@@ -263,11 +273,10 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 	answers, done := make([]TransactionResult, len(numbers)), make([]func(*Exchange), len(numbers))
 	asks, asked := make([]Transaction, 0, len(numbers)), make([]int, 0, len(numbers))
 	for k, i := range numbers {
-		c := tasks[i].call
-		done[k] = s.edge.metrics.begin(c.operation)
+		done[k] = s.edge.metrics.begin(tasks[i].call.operation)
 		err := refused
 		if err == nil {
-			err = s.edge.rates.take(ctx, c.Exchange, c.operation, c.caller.Application)
+			err = s.admitTask(ctx, &tasks[i])
 		}
 		if answers[k].Err = err; err == nil {
 			asks, asked = append(asks, s.pacedAsk(ctx, &tasks[i])), append(asked, k)
@@ -315,8 +324,14 @@ func (s *batches) decided(ctx context.Context, t *task, a TransactionResult) *ve
 	return result(t.call.held(number, records), nil)
 }
 
-// runGroup runs one group of tasks.
-func (s *batches) runGroup(ctx context.Context, l taskGroup, tasks []task, results []*vertebrav1.Result, made *responseMemory) {
+// authenticationAge is how long the authentication of a batch holds for operations that have not begun.
+const authenticationAge = 500 * time.Millisecond
+
+// runGroup runs one group of tasks, whose caller was last authenticated at the given time.
+func (s *batches) runGroup(
+	ctx context.Context, l taskGroup, tasks []task, results []*vertebrav1.Result, made *responseMemory,
+	authenticated time.Time,
+) {
 	if l.together {
 		s.decideTogether(ctx, l.tasks, tasks, results)
 		return
@@ -326,20 +341,29 @@ func (s *batches) runGroup(ctx context.Context, l taskGroup, tasks []task, resul
 		shared = &sharedView{cluster: s.edge.cluster}
 		defer shared.close()
 	}
-	for _, i := range l.tasks {
+	for n, i := range l.tasks {
 		tasks[i].call.shared = shared
 		if made.bytes() >= s.edge.limits.ResponseBytes {
-			tasks[i].Err = ErrAnswerTooLarge
+			tasks[i].reject(ErrAnswerTooLarge)
 		} else if !made.hasRoom() {
 			if shared != nil {
 				shared.close() // the wait may be long, and an open view pins deleted data
 			}
 			if err := made.await(ctx); err != nil {
-				tasks[i].Err = err
+				tasks[i].reject(err)
+			}
+		}
+		// A batch can wait for as long as its client reads no responses, and the user's session may end meanwhile.
+		if !tasks[i].background && tasks[i].Err == nil && time.Since(authenticated) > authenticationAge {
+			authenticated = time.Now()
+			if err := s.identifyAgain(ctx, tasks[i].call.freshness); err != nil {
+				rejectAll(tasks, l.tasks[n:], err)
 			}
 		}
 		if tasks[i].background && tasks[i].Err == nil {
-			tasks[i].Err = s.edge.scheduler.Spend(ctx, background.Load, singleLoadCost)
+			if err := s.edge.scheduler.Spend(ctx, background.Load, singleLoadCost); err != nil {
+				tasks[i].reject(err)
+			}
 		}
 		found, failure := s.do(ctx, &tasks[i])
 		bytes := 0
@@ -348,5 +372,12 @@ func (s *batches) runGroup(ctx context.Context, l taskGroup, tasks []task, resul
 		}
 		made.add(bytes)
 		results[i] = result(found, failure)
+	}
+}
+
+// rejectAll rejects the tasks with the given indexes.
+func rejectAll(tasks []task, indexes []int, err error) {
+	for _, i := range indexes {
+		tasks[i].reject(err)
 	}
 }

@@ -99,7 +99,7 @@ func (c *call) Write(ctx context.Context, subject record.Subject, request record
 	for range people.MaxHops {
 		var response fhir.Response
 		current := subject
-		auditSubject(ctx, current)
+		c.addSubject(current)
 		decided, err := node.Update(ctx, current, request, func(r record.Reader) (m record.Mutation, err error) {
 			defer func() {
 				if p := recover(); p != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
@@ -51,6 +52,8 @@ const (
 	ratesAge = time.Second
 	// maxOwns is the number of applications at which the cache is cleared.
 	maxOwns = 50_000
+	// usualCounterparts is the number of counterparts that are counted without an allocation.
+	usualCounterparts = 8
 )
 
 // old reports to exactly one caller that the value has expired.
@@ -58,8 +61,11 @@ func (d *cached[T]) old(now time.Time) bool {
 	return now.Sub(d.read) > ratesAge && d.again.CompareAndSwap(false, true)
 }
 
-// take counts a request and sets the rate limit headers. It returns a *quota.LimitError if a limit is exceeded.
-func (r *rates) take(ctx context.Context, x *Exchange, op operation, application string) error {
+// take counts a request against the limits of its operation and its counterparts, and sets the rate limit headers. It
+// returns a *quota.LimitError if a limit is exceeded.
+func (r *rates) take(
+	ctx context.Context, x *Exchange, op operation, application string, counterparts ...service.Counterpart,
+) error {
 	if r.ledger == nil {
 		return nil
 	}
@@ -75,7 +81,22 @@ func (r *rates) take(ctx context.Context, x *Exchange, op operation, application
 		limits = read
 	}
 	own := r.own(ctx, application, now)
-	v := r.ledger.Take(&limits.value, quota.Request{Application: application, Service: op.service, Operation: op.path(), Own: own.value.Limit, Spike: r.declared[op.service]})
+	path := func(op operation) string {
+		if len(limits.value.Operations) == 0 {
+			return "" // saves an allocation
+		}
+		return op.path()
+	}
+	also := make([]quota.Counterpart, 0, usualCounterparts)
+	for _, c := range counterparts {
+		also = append(also, quota.Counterpart{
+			Service: c.Service, Operation: path(operation{service: c.Service, name: c.Operation}), Spike: r.declared[c.Service],
+		})
+	}
+	v := r.ledger.Take(&limits.value, quota.Request{
+		Application: application, Service: op.service, Operation: path(op),
+		Own: own.value.Limit, Spike: r.declared[op.service],
+	}, also...)
 	if v.Quota.Requests > 0 {
 		x.setHeader(headerRateLimit, strconv.Itoa(v.Quota.Requests))
 		x.setHeader(headerRateRemaining, strconv.FormatInt(v.Remaining, 10))

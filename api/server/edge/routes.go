@@ -84,8 +84,6 @@ type routeCall struct {
 	arguments []string
 	// correlation links the response to its log lines.
 	correlation string
-	// If set, auditRequestID replaces X-Request-ID in the audit entry.
-	auditRequestID string
 	// begun is set once the status has been sent, after which an error can only abort the response.
 	begun bool
 	// leave returns the admission permit. detached is set if the service has done so.
@@ -191,9 +189,7 @@ func (c *routeCall) writeAudit(status int) error {
 	if c.on.edge.audit == nil {
 		return nil
 	}
-	entry := c.on.edge.entry(c.Exchange, c.operation, nil)
-	entry.Request = cmp.Or(c.auditRequestID, entry.Request)
-	return c.on.edge.audit.Append(entry)
+	return c.on.edge.audit.Append(c.on.edge.entry(c.Exchange, c.operation, nil))
 }
 
 // renderAuditFailure renders a failure to write the audit entry.

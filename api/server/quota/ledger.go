@@ -1,6 +1,8 @@
 package quota
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 )
@@ -71,41 +73,50 @@ type Request struct {
 	Spike int
 }
 
+// Counterpart is a further operation against which a request counts. Its fields are as in Request.
+type Counterpart struct {
+	Service, Operation string
+	Spike              int
+}
+
 // Take counts a request and decides whether to admit it. It checks the global, operation, application and service
 // limits in that order, and a rejection does not refund the earlier ones. Within each, the spike limit comes first, so
 // a rejected burst does not consume that quota.
-func (l *Ledger) Take(limits *Limits, a Request) (v Verdict) {
-	application := a.Own
-	if application.Quota == (Rate{}) {
-		application.Quota = limits.Application.Quota
+//
+// The request also counts against the operations and services of its counterparts, but only once against any limit.
+func (l *Ledger) Take(limits *Limits, a Request, counterparts ...Counterpart) (v Verdict) {
+	var now time.Time // the clock is read only if a limit applies
+	charge := func(limit Limit, n name, spike, quota Kind) {
+		if limit.IsZero() || v.Exceeded != KindNone {
+			return
+		}
+		if now.IsZero() {
+			now = l.now()
+		}
+		v.take(l.counter(n), limit, spike, quota, now)
 	}
-	if application.Spike == 0 {
-		application.Spike = limits.Application.Spike
+	chargeOperation := func(operation string) {
+		charge(limits.Operations[operation], name{part: operation}, KindOperation, KindOperation)
 	}
-	service := limits.Services[a.Service]
-	if service.Spike == 0 {
-		service.Spike = a.Spike
+	chargeService := func(service string, defaultSpike int) {
+		limit := limits.Services[service]
+		limit.Spike = cmp.Or(limit.Spike, defaultSpike)
+		charge(limit, name{a.Application, service}, KindSpike, KindQuota)
 	}
-	operation := limits.Operations[a.Operation]
-	if limits.All.IsZero() && operation.IsZero() && application.IsZero() && service.IsZero() {
-		return v
+
+	charge(limits.All, name{}, KindAll, KindAll)
+	chargeOperation(a.Operation)
+	for i, c := range counterparts {
+		if !slices.ContainsFunc(counterparts[:i], func(other Counterpart) bool { return other.Operation == c.Operation }) {
+			chargeOperation(c.Operation)
+		}
 	}
-	now := l.now()
-	checks := [...]struct {
-		limit        Limit
-		name         name
-		spike, quota Kind
-	}{
-		{limits.All, name{}, KindAll, KindAll},
-		{operation, name{part: a.Operation}, KindOperation, KindOperation},
-		{application, name{application: a.Application}, KindSpike, KindQuota},
-		{service, name{a.Application, a.Service}, KindSpike, KindQuota},
-	}
-	for i := range checks {
-		if c := &checks[i]; c.limit.Spike > 0 || c.limit.Quota.Requests > 0 {
-			if v.take(l.counter(c.name), c.limit, c.spike, c.quota, now); v.Exceeded != KindNone {
-				return v
-			}
+	own := Limit{cmp.Or(a.Own.Quota, limits.Application.Quota), cmp.Or(a.Own.Spike, limits.Application.Spike)}
+	charge(own, name{application: a.Application}, KindSpike, KindQuota)
+	chargeService(a.Service, a.Spike)
+	for i, c := range counterparts {
+		if !slices.ContainsFunc(counterparts[:i], func(other Counterpart) bool { return other.Service == c.Service }) {
+			chargeService(c.Service, c.Spike)
 		}
 	}
 	return v

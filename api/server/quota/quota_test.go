@@ -335,3 +335,32 @@ func BenchmarkTake(b *testing.B) {
 		})
 	}
 }
+
+// A request counts against the limits of its counterparts, but only once against each.
+func TestCounterparts(t *testing.T) {
+	two := quota.Limit{Quota: rate(t, "2/1m")}
+	request := quota.Request{Application: "a", Service: "locator", Operation: "locator/Get"}
+	patient := quota.Counterpart{Service: "demographics", Operation: "demographics/ReadPatient"}
+	coverage := quota.Counterpart{Service: "demographics", Operation: "demographics/ReadCoverage"}
+	for name, c := range map[string]struct {
+		limits quota.Limits
+		spike  int
+		want   quota.Kind
+	}{
+		"all":           {limits: quota.Limits{All: two}, want: quota.KindAll},
+		"application":   {limits: quota.Limits{Application: two}, want: quota.KindQuota},
+		"own service":   {limits: quota.Limits{Services: map[string]quota.Limit{"locator": two}}, want: quota.KindQuota},
+		"service":       {limits: quota.Limits{Services: map[string]quota.Limit{"demographics": two}}, want: quota.KindQuota},
+		"other service": {limits: quota.Limits{Services: map[string]quota.Limit{"summaries": two}}, want: quota.KindNone},
+		"operation":     {limits: quota.Limits{Operations: map[string]quota.Limit{patient.Operation: two}}, want: quota.KindOperation},
+		"default spike": {spike: 2, want: quota.KindSpike},
+	} {
+		l := quota.NewLedger(newClock().now)
+		patient.Spike, coverage.Spike = c.spike, c.spike
+		for i, want := range []quota.Kind{quota.KindNone, quota.KindNone, c.want} {
+			if got := l.Take(&c.limits, request, patient, coverage, patient).Exceeded; got != want {
+				t.Errorf("%s, request %d: exceeded %s, want %s", name, i, got, want)
+			}
+		}
+	}
+}

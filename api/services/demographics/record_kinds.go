@@ -24,12 +24,15 @@ func (s *server) kinds() []service.RecordKind {
 	return []service.RecordKind{
 		{
 			Kind: vertebrav1.Kind_KIND_PATIENT, Operation: "ReadPatient", Type: "Patient", Load: s.loader(false),
+			// There is no LoadOperation: CreatePatient allocates an NHS number, which a load does not.
 			Hint: readHint,
 			Respond: func(_ context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 				return ReadSurvivor(r, caller, n)
 			},
 			Person: &service.PatientHooks{
-				AuthoriseNumber: asked(OpRetrieve), Redaction: RedactionFor, LoadKeepingMerge: s.loader(true), Patch: s.patch,
+				AuthoriseNumber: asked(OpRetrieve), CheckRole: checkSessionRole, Redaction: RedactionFor,
+				LoadKeepingMerge: s.loader(true),
+				Patch:            s.patch, PatchOperation: OpUpdate.name(), AuthorisePatch: asked(OpUpdate),
 			},
 		},
 		{
@@ -77,9 +80,6 @@ func (s *server) patch(ctx context.Context, c service.Call, patch *vertebrav1.Pa
 	number, caller := patch.GetNhsNumber(), c.Caller()
 	if !fhir.IsUUID(patch.GetRequestId()) {
 		return fhir.Response{}, issues.InvalidHeader(patch.GetRequestId(), "X-Request-ID")
-	}
-	if s.env.Server.Strict() && !table.Rule("PatchPatient").CoversAPI(caller) {
-		return fhir.Response{}, service.ErrNoAccess
 	}
 	r, asked, err := PatchRequest{
 		Caller: caller, Number: number, IfMatch: fhir.ETag(patch.GetVersion()), ContentType: "application/json-patch+json", Body: patch.GetJson(),

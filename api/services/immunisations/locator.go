@@ -20,7 +20,7 @@ const maxLocatorBytes = 16 << 20
 func (s *server) recordKind() service.RecordKind {
 	read := func(ctx context.Context, c service.Call) (service.KindReader, error) {
 		may := permissionsOf(c.Caller(), false)
-		if len(may) == 0 {
+		if !may.allowAny("S") {
 			return service.KindReader{}, forbidden()
 		}
 		return service.KindReader{Struck: true, Respond: func(r record.Reader, n fhir.Number) (fhir.Response, error) {
@@ -57,5 +57,5 @@ func (s *server) recordKind() service.RecordKind {
 		}}, err
 	}
 	return service.RecordKind{Kind: vertebrav1.Kind_KIND_IMMUNISATIONS, Operation: "SearchImmunizations", Read: read,
-		Rule: immunizationRule, Type: "Immunization", Load: load}
+		Rule: immunizationRule, Type: "Immunization", Load: load, LoadOperation: "CreateImmunization"}
 }

@@ -43,6 +43,16 @@ func permissionsOf(caller access.Caller, writes bool) permissions {
 	return p
 }
 
+// allowAny reports whether the letter is granted for at least one vaccine type.
+func (p permissions) allowAny(letter string) bool {
+	for _, letters := range p {
+		if strings.Contains(letters, letter) {
+			return true
+		}
+	}
+	return false
+}
+
 func (p permissions) allow(letter, vaccine string) bool {
 	return strings.Contains(p[vaccine], letter) || strings.Contains(p["*"], letter)
 }

@@ -1,10 +1,8 @@
 package locator
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
@@ -19,8 +17,13 @@ import (
 // Kind is one kind of patient record.
 type Kind struct {
 	service.RecordKind
-	// AccessRule is the access rule of the equivalent operation in the owning service.
-	AccessRule access.Rule
+	// Service names the service that owns the records.
+	Service string
+}
+
+// counterpart returns the operation that reads the kind in its own service.
+func (k *Kind) counterpart() service.Counterpart {
+	return service.Counterpart{Service: k.Service, Operation: k.Operation}
 }
 
 // kindReader is the state of one kind during a request.
@@ -31,112 +34,32 @@ type kindReader struct {
 	optional bool
 }
 
+// read is the state of one read of a patient's records. admit chooses the kinds, and then run reads them.
+type read struct {
+	server    *server
+	selection *vertebrav1.Selection
+	kinds     []kindReader
+	// numberOnly is set if the response has the surviving NHS number, but no records.
+	numberOnly bool
+	// These back kinds and their counterparts in the common case of one kind.
+	oneKind        [1]kindReader
+	oneCounterpart [1]service.Counterpart
+}
+
 // get returns the task that reads a patient's records.
-func (s *server) get(caller access.Caller, selection *vertebrav1.Selection) service.BatchTask {
-	number := selection.GetNhsNumber()
-	if caller.Mode == access.Patient && caller.Patient != number {
-		return service.BatchTask{Name: "Get", Subject: record.Subject(number), Do: s.readAsOwner(selection)}
-	}
-	kinds, err := s.selectKinds(caller, selection)
-	return service.BatchTask{
-		Name: "Get", Subject: record.Subject(number), Err: err,
-		Do: func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
-			return s.read(ctx, c, caller, kinds, number)
-		},
-	}
+func (s *server) get(selection *vertebrav1.Selection) service.BatchTask {
+	q := &read{server: s, selection: selection}
+	return service.BatchTask{Name: "Get", Subject: record.Subject(selection.GetNhsNumber()), Admit: q.admit, Do: q.run}
 }
 
-// readAsOwner returns the read for a patient who is signed in under a number other than the selected one. It is allowed
-// only if both numbers are theirs.
-func (s *server) readAsOwner(selection *vertebrav1.Selection) func(context.Context, service.Call) (string, []*vertebrav1.Record, error) {
-	return func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
-		owner, err := s.env.Store.Within(0).AsOwner(ctx, c.Caller(), selection.GetNhsNumber())
-		if err != nil {
-			return "", nil, err
-		}
-		kinds, err := s.selectKinds(owner, selection)
-		if err != nil {
-			return "", nil, err
-		}
-		return s.read(ctx, c, owner, kinds, selection.GetNhsNumber())
-	}
-}
-
-// selectKinds returns the kinds that a selection names or, by default, all that the caller may see. If the caller may see
-// none, it returns the first error.
-func (s *server) selectKinds(caller access.Caller, selection *vertebrav1.Selection) ([]kindReader, error) {
-	if len(selection.GetKinds()) > len(vertebrav1.Kind_name) {
-		return nil, service.ErrNoOperation
-	}
-	var chosen []kindReader
-	for _, kind := range selection.GetKinds() {
-		at := slices.IndexFunc(s.kinds, func(k Kind) bool { return k.Kind == kind })
-		if at < 0 {
-			return nil, service.ErrNoOperation
-		}
-		chosen = append(chosen, kindReader{Kind: &s.kinds[at]})
-	}
-	if chosen != nil {
-		return chosen, nil
-	}
-	var refusal error
-	for i := range s.kinds {
-		err := s.authorise(&s.kinds[i], caller, selection.GetNhsNumber())
-		if errors.Is(err, service.ErrNoAccess) || errors.As(err, new(*fhir.Issue)) {
-			refusal = cmp.Or(refusal, err)
-			continue
-		}
-		chosen = append(chosen, kindReader{Kind: &s.kinds[i], optional: true})
-	}
-	if len(chosen) == 0 {
-		return nil, refusal
-	}
-	return chosen, nil
-}
-
-// authorise checks that the caller may read a kind, and that the token covers its service. access.LoadScope covers every
-// service.
-func (s *server) authorise(k *Kind, caller access.Caller, number string) error {
-	person := cmp.Or(k.Person, s.patients.Person)
-	if err := person.AuthoriseNumber(caller, number); err != nil {
-		return err
-	}
-	if slices.Contains(caller.Scopes, access.LoadScope) || !s.env.Server.Strict() || k.AccessRule.CoversAPI(caller) {
-		return nil
-	}
-	return service.ErrNoAccess
-}
-
-// read reads several kinds of record from one view, and returns the surviving NHS number. An error in any kind fails
-// the read. Access is checked for owner, which stands for the caller.
-func (s *server) read(ctx context.Context, c service.Call, owner access.Caller, kinds []kindReader,
-	number string) (by string, records []*vertebrav1.Record, err error) {
-	for i := range kinds {
-		// This also validates the number before it is used to find a shard.
-		if err := s.authorise(kinds[i].Kind, owner, number); err != nil {
-			return "", nil, err
-		}
-	}
-	// Prepare each kind, omitting optional ones that reject the caller.
-	ready := kinds[:0]
-	for _, k := range kinds {
-		if k.Read != nil {
-			var err error
-			k.KindReader, err = k.Read(ctx, c)
-			if err != nil && k.optional && errors.As(err, new(*fhir.Issue)) {
-				continue
-			}
-			if err != nil {
-				return "", nil, err
-			}
-		}
-		ready = append(ready, k)
-	}
-	kinds = ready
+// run reads the admitted kinds from one view, and returns the surviving NHS number. An error in any kind fails the
+// read.
+func (q *read) run(ctx context.Context, c service.Call) (by string, records []*vertebrav1.Record, err error) {
+	s, kinds, number := q.server, q.kinds, fhir.Number(q.selection.GetNhsNumber())
 	if len(kinds) == 1 {
 		ctx = prefetch.With(ctx, kinds[0].Hint)
 	}
-	_, err = c.ReadPatient(ctx, fhir.Number(number), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
+	_, err = c.ReadPatient(ctx, number, func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 		by, records = string(n), records[:0]
 		for i := range kinds {
 			answer, err := s.answer(ctx, &kinds[i], r, caller, n)
@@ -154,6 +77,9 @@ func (s *server) read(ctx context.Context, c service.Call, owner access.Caller, 
 		}
 		return fhir.Response{}, nil
 	})
+	if q.numberOnly {
+		records = nil
+	}
 	return by, records, err
 }
 

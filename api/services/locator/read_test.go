@@ -10,6 +10,19 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
+// policy denies the operations that are named after the given kinds.
+type policy struct {
+	service.Batches
+	denied []vertebrav1.Kind
+}
+
+func (p policy) Authorise(of service.Counterpart, _ access.Caller) error {
+	if slices.Contains(p.denied, vertebrav1.Kind(vertebrav1.Kind_value[of.Operation])) {
+		return service.ErrNoAccess
+	}
+	return nil
+}
+
 func TestSelectedKinds(t *testing.T) {
 	const patient, coverage = vertebrav1.Kind_KIND_PATIENT, vertebrav1.Kind_KIND_COVERAGE
 	type kinds = []vertebrav1.Kind
@@ -20,22 +33,21 @@ func TestSelectedKinds(t *testing.T) {
 		"all by default":         {want: kinds{patient, coverage}},
 		"denied kind is omitted": {denied: kinds{coverage}, want: kinds{patient}},
 		"all denied":             {denied: kinds{patient, coverage}, err: service.ErrNoAccess},
+		"denied kind is named":   {requested: kinds{patient, coverage}, denied: kinds{coverage}, err: service.ErrNoAccess},
 		"requested order":        {requested: kinds{coverage, patient}, want: kinds{coverage, patient}},
 		"unknown kind":           {requested: kinds{99}, err: service.ErrNoOperation},
 		"too many":               {requested: slices.Repeat(kinds{patient}, 100), err: service.ErrNoOperation},
 	} {
-		s := &server{}
+		s := &server{env: &service.Env{Batches: policy{denied: c.denied}}}
+		allow := func(access.Caller, string) error { return nil }
 		for _, kind := range (kinds{patient, coverage}) {
-			authorise := func(access.Caller, string) error {
-				if slices.Contains(c.denied, kind) {
-					return service.ErrNoAccess
-				}
-				return nil
-			}
-			s.kinds = append(s.kinds, Kind{RecordKind: service.RecordKind{Kind: kind, Person: &service.PatientHooks{AuthoriseNumber: authorise}}})
+			s.kinds = append(s.kinds, Kind{RecordKind: service.RecordKind{
+				Kind: kind, Operation: kind.String(), Person: &service.PatientHooks{AuthoriseNumber: allow, CheckRole: allow},
+			}})
 		}
 		s.patients = &s.kinds[0]
-		chosen, err := s.selectKinds(access.Caller{Scopes: []string{access.LoadScope}}, &vertebrav1.Selection{Kinds: c.requested})
+		loader := &access.Caller{Scopes: []string{access.LoadScope}}
+		chosen, err := s.selectKinds(nil, loader, "", &vertebrav1.Selection{Kinds: c.requested})
 		var got kinds
 		for _, k := range chosen {
 			got = append(got, k.Kind.Kind)

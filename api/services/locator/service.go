@@ -21,7 +21,7 @@ func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env}
 	for _, t := range c.Records {
 		for _, kind := range t.Kinds {
-			s.kinds = append(s.kinds, Kind{RecordKind: kind, AccessRule: t.Policy.Rule(kind.Operation)})
+			s.kinds = append(s.kinds, Kind{RecordKind: kind, Service: t.Service})
 		}
 	}
 	slices.SortFunc(s.kinds, func(a, b Kind) int { return cmp.Compare(a.Kind, b.Kind) }) // the order of responses
@@ -37,8 +37,8 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 }
 
-// table is the access policy. The owning services authorise the operations in a batch, and loading requires its own
-// scope.
+// table is the access policy. Reads and patches follow the policies of their counterparts in the owning services, and
+// loading requires its own scope.
 var table = access.Policy{
 	batched("Get"), batched("GetMany"), batched("Write"), batched("Stream"), batched("PatchPerson"),
 	{Operation: "Leaders", Worker: access.Open, Application: access.Open, Privileged: access.Open},
@@ -59,7 +59,8 @@ type server struct {
 
 // Get implements vertebrav1.LocatorServer.
 func (s *server) Get(ctx context.Context, r *vertebrav1.GetRequest) (*vertebrav1.GetResponse, error) {
-	held, err := s.env.Batches.One(ctx, "Get", false, r.GetFreshness(), func(caller access.Caller) service.BatchTask { return s.get(caller, r.GetSelection()) })
+	task := func(access.Caller) service.BatchTask { return s.get(r.GetSelection()) }
+	held, err := s.env.Batches.One(ctx, "Get", false, r.GetFreshness(), task)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +71,7 @@ func (s *server) Get(ctx context.Context, r *vertebrav1.GetRequest) (*vertebrav1
 func (s *server) GetMany(ctx context.Context, r *vertebrav1.GetManyRequest) (*vertebrav1.GetManyResponse, error) {
 	results, err := s.env.Batches.All(ctx, "GetMany", service.Batch{
 		Freshness: r.GetFreshness(), Size: len(r.GetSelections()),
-		Task: func(caller access.Caller, i int) service.BatchTask { return s.get(caller, r.GetSelections()[i]) },
+		Task: func(_ access.Caller, i int) service.BatchTask { return s.get(r.GetSelections()[i]) },
 	})
 	if err != nil {
 		return nil, err
@@ -121,7 +122,7 @@ var unknown = service.BatchTask{Name: "unknown", Err: service.ErrNoOperation}
 func (s *server) operation(caller access.Caller, o *vertebrav1.Operation) service.BatchTask {
 	switch o := o.GetOperation().(type) {
 	case *vertebrav1.Operation_Get:
-		return s.get(caller, o.Get)
+		return s.get(o.Get)
 	case *vertebrav1.Operation_PutPerson:
 		return s.put(caller, o.PutPerson)
 	case *vertebrav1.Operation_PatchPerson:

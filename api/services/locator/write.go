@@ -1,6 +1,7 @@
 package locator
 
 import (
+	"cmp"
 	"context"
 
 	"vertebra/api/fhir"
@@ -14,8 +15,8 @@ import (
 // Patient.
 func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.BatchTask {
 	t := service.BatchTask{Name: "PutPerson", Writes: true}
-	if !table.Rule("PutPerson").Allows(caller) {
-		t.Err = service.ErrMayNotLoad
+	if !mayLoad(caller) {
+		t.Err, t.Body = service.ErrMayNotLoad, put.GetJson()
 		return t
 	}
 	of, kind := s.patients, fhir.StringField(put.GetJson(), "resourceType")
@@ -24,27 +25,55 @@ func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.Ba
 			of = &s.kinds[i]
 		}
 	}
+	t.Admit = of.admitLoad
 	load := of.Load
 	if put.GetKeepMerge() && of.Kind == s.patients.Kind {
 		load = of.Person.LoadKeepingMerge
 	}
 	loading, err := load(put.GetJson())
 	if err != nil {
-		t.Err = err
+		t.Err, t.Body = err, put.GetJson()
 		return t
 	}
 	t.Subject, t.Load, t.Kind = loading.Subject, &loading, of.Kind
 	return t
 }
 
+func mayLoad(caller access.Caller) bool { return table.Rule("PutPerson").Allows(caller) }
+
+// admitLoad returns the counterpart of a load. Only its limits apply, because access.LoadScope covers every kind.
+func (k *Kind) admitLoad(context.Context, service.Call) ([]service.Counterpart, error) {
+	return []service.Counterpart{{Service: k.Service, Operation: k.LoadOperation}}, nil
+}
+
+// patch returns the task that changes a Patient.
 func (s *server) patch(patch *vertebrav1.PatchPerson) service.BatchTask {
 	return service.BatchTask{
 		Name: "PatchPerson", Writes: true, Subject: record.Subject(patch.GetNhsNumber()),
+		RequestID: patch.GetRequestId(), Body: patch.GetJson(),
+		Admit: func(ctx context.Context, c service.Call) ([]service.Counterpart, error) {
+			return s.admitPatch(ctx, c, patch.GetNhsNumber())
+		},
 		Do: func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
 			answer, err := s.patients.Person.Patch(ctx, c, patch)
 			return fhir.StringField(answer.Body, "id"), []*vertebrav1.Record{newRecord(vertebrav1.Kind_KIND_PATIENT, answer)}, err
 		},
 	}
+}
+
+// admitPatch authorises a patch, and returns its counterpart.
+func (s *server) admitPatch(ctx context.Context, c service.Call, number string) ([]service.Counterpart, error) {
+	person := s.patients.Person
+	owner, err := s.asOwner(ctx, c.Caller(), number)
+	if err != nil {
+		return nil, err
+	}
+	counterpart := service.Counterpart{Service: s.patients.Service, Operation: person.PatchOperation}
+	return []service.Counterpart{counterpart}, cmp.Or(
+		person.CheckRole(owner, c.Request().Header(headerRole)),
+		person.AuthorisePatch(owner, number),
+		s.env.Batches.Authorise(counterpart, owner),
+	)
 }
 
 func newRecord(kind vertebrav1.Kind, answer fhir.Response) *vertebrav1.Record {

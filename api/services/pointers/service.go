@@ -227,7 +227,7 @@ func (s *consumer) ReadPointer(ctx context.Context, r *vertebrav1.ReadPointerReq
 func (s *consumer) kinds() []service.RecordKind {
 	return []service.RecordKind{{
 		Kind: vertebrav1.Kind_KIND_POINTERS, Operation: "SearchPointers", Type: "DocumentReference", Rule: pointerRule,
-		Hint: searchHint,
+		Hint: searchHint, LoadOperation: "UpsertPointer",
 		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
 			q, err := s.requester(ctx, c)
 			if err != nil {

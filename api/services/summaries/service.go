@@ -202,6 +202,7 @@ func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest
 func recordKind() service.RecordKind {
 	return service.RecordKind{
 		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule, Hint: getHint,
+		LoadOperation: "UploadSummary",
 		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
 			return service.KindReader{Struck: true, Respond: func(r record.Reader, n fhir.Number) (answer fhir.Response, err error) {
 				if err = Allow("GetSummary", c.Caller()); err == nil {
