@@ -4,6 +4,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"time"
 )
@@ -25,6 +26,16 @@ type wideConn struct {
 
 // chunkBytes is how finely connections share a link.
 const chunkBytes = 16 << 10
+
+// burstBytes returns how many bytes arrive at once. A narrow link delivers packet by packet, as a real one does; a
+// wider one delivers two milliseconds' worth, which needs fewer timers.
+func (c Conditions) burstBytes() int {
+	const packetBytes = 1460
+	if c.BytesPerSecond == 0 {
+		return chunkBytes
+	}
+	return max(c.BytesPerSecond/500, packetBytes)
+}
 
 // Read implements net.Conn.
 func (c *wideConn) Read(p []byte) (int, error) { return c.in.pop(p, &c.reads) }
@@ -169,12 +180,14 @@ func (d *direction) push(p []byte, limit *deadline) error {
 			continue
 		}
 		if err == nil && !d.lost {
-			due := d.link.arrival(len(p))
-			if due.Before(d.last) {
-				due = d.last
+			for part := range slices.Chunk(slices.Clone(p), cut.burstBytes()) {
+				due := d.link.arrival(len(part))
+				if due.Before(d.last) {
+					due = d.last
+				}
+				d.last = due
+				d.chunks = append(d.chunks, chunk{part, due})
 			}
-			d.last = due
-			d.chunks = append(d.chunks, chunk{append([]byte(nil), p...), due})
 			d.bytes += len(p)
 			d.wake()
 		}
