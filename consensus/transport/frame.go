@@ -43,6 +43,8 @@ const (
 	kindWait       // keep-alive while a stream's response is pending
 	kindPiece      // fragment of a large frame; ID 1 marks the last
 	kindTracedCall // kindCall prefixed with a trace span
+	kindProbe      // padding; see Node.Probe
+	kindProbeResponse
 )
 
 // frame is a received frame. Its body is valid only until the next read, except for kindAppend, whose entries alias it.

@@ -41,11 +41,15 @@ func (s *session) receive(f frame) error {
 		}
 		s.rtt.add(s.node.uptime(time.Now()) - int64(binary.LittleEndian.Uint64(f.body)))
 		return nil
+	case kindProbe:
+		s.receiveProbe(f)
+		return nil
 	case kindRejection:
 		s.countRefusal(f)
 		s.calls.finish(f)
 		return nil
-	case kindAppendResponse, kindVoteResponse, kindPreVoteResponse, kindTimeoutNowResponse, kindTermsResponse, kindCallResponse:
+	case kindAppendResponse, kindVoteResponse, kindPreVoteResponse, kindTimeoutNowResponse, kindTermsResponse,
+		kindCallResponse, kindProbeResponse:
 		s.calls.finish(f)
 		return nil
 	default:

@@ -21,6 +21,7 @@ type session struct {
 	preamble []byte // written before any frame
 	queue    *queue
 	calls    calls
+	probes   chan [][]byte   // passes the frames of a probe to the writer
 	handed   chan func()     // passes calls to idle workers
 	idle     chan struct{}   // semaphore that limits idle workers
 	ctx      context.Context // ends with the session
@@ -34,6 +35,7 @@ type session struct {
 	ending       sync.Once
 	lastReceived atomic.Int64 // node uptime when the last frame arrived
 	rtt          roundTrips
+	in, out      traffic
 	// silent is set if the session was closed because the peer stopped responding.
 	silent atomic.Bool
 	// untraced is set if the peer's release does not support kindTracedCall.
@@ -45,12 +47,14 @@ func newSession(p *peer, l *link, preamble []byte) *session {
 	s := &session{
 		node: n, peer: p, link: l, preamble: preamble, queue: newQueue(n.config),
 		from:   sender{[]byte(p.id), []byte(l.address)},
-		handed: make(chan func()), idle: make(chan struct{}, maxIdleWorkers),
+		handed: make(chan func()), idle: make(chan struct{}, maxIdleWorkers), probes: make(chan [][]byte, 1),
 	}
 	s.ctx, s.cancel = context.WithCancel(n.ctx)
 	s.done = s.ctx.Done()
 	s.calls.waiting = map[uint64]*call{}
-	s.lastReceived.Store(n.uptime(time.Now()))
+	now := n.uptime(time.Now())
+	s.lastReceived.Store(now)
+	s.in.sampled, s.out.sampled = now, now
 	return s
 }
 
@@ -91,6 +95,7 @@ func (s *session) read() {
 			s.lastReceived.Store(s.node.uptime(time.Now()))
 			s.node.count.framesIn.Add(1)
 			s.node.count.bytesIn.Add(int64(len(f.body) + frameHeader))
+			s.in.unsampled.Add(int64(len(f.body) + frameHeader))
 			whole := f.kind != kindPiece
 			if !whole {
 				f, whole, err = large.add(f)
@@ -110,13 +115,13 @@ func (s *session) read() {
 func (s *session) write() {
 	batch := s.preamble
 	for {
-		if len(batch) > 0 {
-			s.node.count.writes.Add(1)
-			s.node.count.bytesOut.Add(int64(len(batch)))
-			if _, err := s.link.conn.Write(batch); err != nil {
-				s.close(fmt.Errorf("%w: %w", ErrPeerLost, err))
-				return
-			}
+		err := s.send(batch)
+		if err == nil {
+			err = s.writeProbe()
+		}
+		if err != nil {
+			s.close(fmt.Errorf("%w: %w", ErrPeerLost, err))
+			return
 		}
 		if cap(batch) > 2*batchBytes {
 			batch = nil
@@ -138,6 +143,18 @@ func (s *session) write() {
 			return
 		}
 	}
+}
+
+// send writes whole frames to the connection. Only the writer calls it.
+func (s *session) send(frames []byte) error {
+	if len(frames) == 0 {
+		return nil
+	}
+	s.node.count.writes.Add(1)
+	s.node.count.bytesOut.Add(int64(len(frames)))
+	s.out.unsampled.Add(int64(len(frames)))
+	_, err := s.link.conn.Write(frames)
+	return err
 }
 
 // push queues a frame.
@@ -173,6 +190,8 @@ func (s *session) check(now time.Time) {
 		return
 	}
 	s.calls.expire(now, silence > int64(s.node.config.Timing.Failover))
+	s.in.sample(s.node.uptime(now))
+	s.out.sample(s.node.uptime(now))
 	s.ping(now)
 }
 
