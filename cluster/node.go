@@ -151,7 +151,7 @@ func (n *Node) AwaitServing(ctx context.Context) error {
 	if err == nil {
 		err = control.AwaitVersions(ctx, n.control)
 	}
-	return errors.Join(err, n.control.Monitor.AwaitCatchUp(ctx, n.control.Status))
+	return errors.Join(err, n.control.Monitor.AwaitCatchUp(ctx, n.control.StartupStatus))
 }
 
 // ErrCatchingUp means that a starting node does not yet store what its shards have committed.

@@ -34,6 +34,7 @@ type Monitor struct {
 	stalled func() time.Duration
 
 	links      *health.Links
+	bandwidths *health.Bandwidths
 	lags       *health.Lags
 	disk       *health.DiskProbe
 	catchUp    *health.CatchUp
@@ -41,12 +42,13 @@ type Monitor struct {
 }
 
 func newMonitor(
-	h *shard.Host, t *shard.Table, d *Directory, network health.Network, stalled func() time.Duration,
+	h *shard.Host, t *shard.Table, d *Directory, network *Connections, stalled func() time.Duration,
 ) *Monitor {
 	m := &Monitor{
 		host: h, table: t, directory: d, stalled: stalled,
 		links: health.NewLinks(network, h.Log), lags: health.NewLags(), catchUp: health.NewCatchUp(),
 	}
+	m.bandwidths = health.NewBandwidths(network, m.uptime)
 	m.disk = health.NewDiskProbe(m.writeProbe, m.uptime)
 	return m
 }
@@ -122,7 +124,7 @@ func (m *Monitor) sampleLogs() {
 func (m *Monitor) report() *placement.Health {
 	return &placement.Health{
 		Links: m.links.Report(), Stalled: max(m.stalled(), m.disk.Stalled()),
-		FollowsControl: m.followsControl(), CatchingUp: m.catchUp.Check() != nil,
+		FollowsControl: m.followsControl(), CatchingUp: m.catchUp.Check() != nil, MeasuresLinks: true,
 	}
 }
 

@@ -26,6 +26,10 @@ func (g *Control) HandleRPC(ctx context.Context, kind byte, body []byte) ([]byte
 		return json.Marshal(report)
 	case shard.CallHealth:
 		return json.Marshal(g.Monitor.report())
+	case shard.CallMeasure:
+		return shard.HandleJSON(body, func(req measureRequest) (measureResponse, error) {
+			return g.measureAt(ctx, g.Host.Server, req)
+		})
 	case shard.CallRelay:
 		return g.Connections.handleRelay(ctx, body)
 	case shard.CallOpen:

@@ -12,13 +12,23 @@ import (
 )
 
 // Status returns this node's view of the cluster. It works without a quorum, which is when operators need it most.
-func (g *Control) Status(ctx context.Context) (placement.Status, error) {
+func (g *Control) Status(ctx context.Context) (placement.Status, error) { return g.status(ctx, true) }
+
+// StartupStatus is like Status, but does not measure bandwidth. A starting node needs its links for catching up.
+func (g *Control) StartupStatus(ctx context.Context) (placement.Status, error) {
+	return g.status(ctx, false)
+}
+
+func (g *Control) status(ctx context.Context, measure bool) (placement.Status, error) {
 	nodes := g.poller.nodes()
 	polled := g.poller.pollNodes(ctx, nodes)
 	g.poller.pollIndirectly(ctx, nodes, polled)
 	groups, settings, reports := g.poller.combineReports(nodes, polled)
 	s := placement.Describe(g.Directory.Load().Placement, nodes, groups, settings, g.Now())
 	s.From = g.startup.identity.Node
+	if measure {
+		g.measureLinks(ctx, s, reports.health)
+	}
 	s.AddHealth(reports.health)
 	s.AddProblems(reports.notices...)
 	s.AddProblems(upgradeProblems(nodes, g.Versions.supportedVersions())...)

@@ -1,6 +1,6 @@
-// Package health measures the faults of nodes that still respond: cut and slow links ([Links]), voters that do not
-// store what they are sent ([Lags]), and hung disks ([DiskProbe]). [CatchUp] keeps a restarted node from being ready
-// while it is behind.
+// Package health measures the faults of nodes that still respond: cut and slow links ([Links]), narrow links
+// ([Bandwidths]), voters that do not store what they are sent ([Lags]), and hung disks ([DiskProbe]). [CatchUp] keeps a
+// restarted node from being ready while it is behind.
 //
 // Package control drives these parts and exchanges their reports. Package placement draws the conclusions.
 package health

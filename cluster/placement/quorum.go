@@ -19,22 +19,29 @@ const (
 // the usable voters to reach a majority, counting itself.
 func hasQuorum(usable []string, voters int, linked func(a, b string) bool) bool {
 	return slices.ContainsFunc(usable, func(leader string) bool {
-		reached := 0
-		for _, follower := range usable {
-			if follower == leader || linked(leader, follower) {
-				reached++
-			}
-		}
-		return reached >= majority(voters)
+		return reachesMajority(leader, usable, voters, linked)
 	})
+}
+
+// reachesMajority reports whether one of the usable voters reaches a majority, counting itself.
+func reachesMajority(leader string, usable []string, voters int, linked func(a, b string) bool) bool {
+	reached := 0
+	for _, follower := range usable {
+		if follower == leader || linked(leader, follower) {
+			reached++
+		}
+	}
+	return reached >= majority(voters)
 }
 
 // quorum is the result of [Status.quorumWithout].
 type quorum struct {
 	commits bool
+	// reliable means that the shard commits, and that no leader would need a narrow link for it.
+	reliable bool
 	// usable lists the voters that would remain and can store an entry.
 	usable []string
-	// faults describes the other remaining voters, and the cut links between the usable ones.
+	// faults describes the other remaining voters, and the cut and narrow links between the usable ones.
 	faults []string
 }
 
@@ -72,6 +79,8 @@ func (s Status) quorumWithout(shard ShardStatus, nodes []string, tolerance time.
 		}
 	}
 	q.commits = hasQuorum(q.usable, shard.Voters(), func(a, b string) bool { return !cut[linkEnds(a, b)] })
+	narrow := s.narrowFaults(q.usable, shard.Voters(), cut)
+	q.reliable, q.faults = q.commits && len(narrow) == 0, append(q.faults, narrow...)
 	return q
 }
 
@@ -94,7 +103,7 @@ func (s Status) CanStop(nodes ...string) StopVerdict {
 	var g problemGroups
 	for _, shard := range withNodeLags(s.Shards) {
 		switch q := s.quorumWithout(shard, nodes, BriefLag); {
-		case !q.commits:
+		case !q.reliable:
 			g.add(shard.ID, problemText{one: "would have", many: "would have", rest: q.shortfall(shard)})
 		case !shard.acceptsWrites():
 			g.add(shard.ID, problemText{one: "has", many: "have", rest: "no leader now"})
@@ -170,15 +179,16 @@ type Loss struct {
 	Faults string `json:"faults,omitempty"`
 }
 
-// Losses returns the effects of permanently losing a node. It assumes that the other voters do not recover.
+// Losses returns the effects of permanently losing a node. It assumes that the other voters do not recover. It judges
+// as [Status.CanStop] does, except that it ignores faults that are only seconds old.
 func (s Status) Losses(node string) (losses []Loss) {
-	for _, shard := range s.Shards {
+	for _, shard := range withNodeLags(s.Shards) {
 		voters := shard.with(Voter)
 		if !slices.ContainsFunc(voters, func(r ReplicaStatus) bool { return r.Node == node }) {
 			continue
 		}
 		q := s.quorumWithout(shard, []string{node}, lastingLag)
-		loss := Loss{Shard: shard.ID, Voters: len(voters), Stops: !q.commits}
+		loss := Loss{Shard: shard.ID, Voters: len(voters), Stops: !q.reliable}
 		for _, r := range voters {
 			if r.Up && r.Node != node {
 				loss.Alive++

@@ -19,7 +19,7 @@ type Status struct {
 	Moves   []MoveStatus  `json:"moves"`
 	Splits  []SplitStatus `json:"splits,omitempty"`
 	Merges  []MergeStatus `json:"merges,omitempty"`
-	// Links lists the links between running nodes that are down, cut or slow.
+	// Links lists the links between running nodes that are down, cut, narrow or slow.
 	Links []LinkStatus `json:"links,omitempty"`
 	// Backlogs lists the background work that waits on the reachable nodes, sorted by kind.
 	Backlogs []Backlog `json:"backlogs,omitempty"`

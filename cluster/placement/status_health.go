@@ -19,6 +19,8 @@ type Health struct {
 	FollowsControl bool `json:"followsControl,omitempty"`
 	// CatchingUp means that the node is not ready because it has been behind since it started.
 	CatchingUp bool `json:"catchingUp,omitempty"`
+	// MeasuresLinks means that the node's release can measure the bandwidth of its links on request.
+	MeasuresLinks bool `json:"measuresLinks,omitempty"`
 }
 
 // Reaches reports whether the node has a working connection to a server. h may be nil.
@@ -35,6 +37,9 @@ const (
 	LinkDown LinkState = "down"
 	// LinkCut means that the link has been down for several seconds while a third node reached both ends.
 	LinkCut LinkState = "cut"
+	// LinkNarrow means that the link works, but could not also carry the traffic of a stopped node. Only a status has
+	// this state, because only a status measures bandwidth.
+	LinkNarrow LinkState = "narrow"
 )
 
 // Link is a node's view of its connection to one peer.
@@ -42,15 +47,30 @@ type Link struct {
 	State LinkState `json:"state"`
 	// RoundTrip is the shortest recent round trip, or 0 for a new connection.
 	RoundTrip time.Duration `json:"roundTrip,omitempty"`
+	// BytesPerSecond and NeedsBytesPerSecond are set for a narrow link, unless its measurement failed.
+	BytesPerSecond      int64 `json:"bytesPerSecond,omitempty"`
+	NeedsBytesPerSecond int64 `json:"needsBytesPerSecond,omitempty"`
 }
 
-// LinkStatus describes a link between two running nodes that is down, cut or slow.
+// LinkStatus describes a link between two running nodes that is down, cut, narrow or slow.
 type LinkStatus struct {
 	// Nodes holds the IDs of both ends, sorted.
 	Nodes [2]string `json:"nodes"`
 	State LinkState `json:"state"`
 	// RoundTripSeconds is set if the link is up.
 	RoundTripSeconds float64 `json:"roundTripSeconds,omitempty"`
+	// BytesPerSecond and NeedsBytesPerSecond are as in [Link], for the narrower direction.
+	BytesPerSecond      int64 `json:"bytesPerSecond,omitempty"`
+	NeedsBytesPerSecond int64 `json:"needsBytesPerSecond,omitempty"`
+}
+
+// isWorseThan reports whether l has a worse state than other, or the same state and a lower measured bandwidth.
+func (l LinkStatus) isWorseThan(other LinkStatus) bool {
+	if l.State != other.State {
+		order := []LinkState{"", LinkUp, LinkDown, LinkNarrow, LinkCut}
+		return slices.Index(order, l.State) > slices.Index(order, other.State)
+	}
+	return l.BytesPerSecond > 0 && (other.BytesPerSecond == 0 || l.BytesPerSecond < other.BytesPerSecond)
 }
 
 // The round trips from which a link is slow. They are far above those of any working national network, because an
@@ -65,7 +85,6 @@ func linkEnds(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 // AddHealth adds the nodes' own reports, by node ID, and the problems of voters that respond but could not commit.
 func (s *Status) AddHealth(reports map[string]*Health) {
 	links := map[[2]string]LinkStatus{}
-	worst := []LinkState{"", LinkUp, LinkDown, LinkCut}
 	for i, from := range s.Nodes {
 		h := reports[from.ID]
 		if h == nil || from.State == Removed {
@@ -84,15 +103,20 @@ func (s *Status) AddHealth(reports map[string]*Health) {
 			if !known || !to.Up || to.State == Removed || link.State == LinkUp && link.RoundTrip < slow {
 				continue
 			}
-			if ends := linkEnds(from.ID, to.ID); slices.Index(worst, link.State) > slices.Index(worst, links[ends].State) {
-				links[ends] = LinkStatus{ends, link.State, link.RoundTrip.Round(time.Millisecond).Seconds()}
+			l := LinkStatus{
+				Nodes: linkEnds(from.ID, to.ID), State: link.State,
+				RoundTripSeconds: link.RoundTrip.Round(time.Millisecond).Seconds(),
+				BytesPerSecond:   link.BytesPerSecond, NeedsBytesPerSecond: link.NeedsBytesPerSecond,
+			}
+			if l.isWorseThan(links[l.Nodes]) {
+				links[l.Nodes] = l
 			}
 		}
 	}
 	s.Links = slices.SortedFunc(maps.Values(links), func(a, b LinkStatus) int {
 		return slices.Compare(a.Nodes[:], b.Nodes[:])
 	})
-	s.AddProblems(slices.Concat(s.linkProblems(), s.voterProblems())...)
+	s.AddProblems(slices.Concat(s.linkProblems(), s.narrowLinkProblems(), s.voterProblems())...)
 	s.AddProblems(s.quorumProblems()...)
 }
 
@@ -117,9 +141,10 @@ func (s Status) linkProblems() (found []Problem) {
 
 // linkFan is a set of links that share an end.
 type linkFan struct {
-	node    NodeStatus
-	peers   []string
-	longest float64 // round trip in seconds
+	node      NodeStatus
+	peers     []string
+	longest   float64 // round trip in seconds
+	narrowest LinkStatus
 }
 
 // linksByNode groups the links in one state. It starts with the node that has most, which is the likely cause.
@@ -132,6 +157,9 @@ func (s Status) linksByNode(state LinkState) (fans []linkFan) {
 			for _, l := range left {
 				if at := slices.Index(l.Nodes[:], n.ID); at >= 0 {
 					fan.peers, fan.longest = append(fan.peers, l.Nodes[1-at]), max(fan.longest, l.RoundTripSeconds)
+					if l.isWorseThan(fan.narrowest) {
+						fan.narrowest = l
+					}
 				}
 			}
 			if len(fan.peers) > len(widest.peers) {

@@ -190,6 +190,8 @@ const (
 	CallRelay byte = 29
 	// CallBackup carries all requests from the backup coordinator; see package backup.
 	CallBackup byte = 30
+	// CallMeasure has a node measure the bandwidth of some of its links.
+	CallMeasure byte = 31
 )
 
 // EncodeResponse builds an RPC response: the status for err, followed by body if err is nil.

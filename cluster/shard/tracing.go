@@ -213,6 +213,8 @@ func CallName(kind byte) string {
 		return "history"
 	case CallHealth:
 		return "health"
+	case CallMeasure:
+		return "measure"
 	case CallRelay:
 		return "relay"
 	case CallWalk:
