@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +17,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
+	"github.com/tidwall/gjson"
 
 	"vertebra/lab/testenv"
 )
@@ -105,9 +109,28 @@ func advanceSteps(by string) string {
 	return fmt.Sprintf("> POST //sandbox/v1/clock\n> Content-Type: application/json\n| {\"advance\":%q}\n< 200", by)
 }
 
+// importPatients has a released program import synthetic patients and restore them into data. It returns a read of each.
+func importPatients(t *testing.T, program, data string) (reads []recordedRead) {
+	work := t.TempDir()
+	runIn(t, work, program, "generate", "--patients", "50", "--seed", "4", "--out", "people.ndjson")
+	runIn(t, work, program, "import", "people.ndjson", "--to", "first", "--shards", "2", "--replicas", "1")
+	runIn(t, work, program, "backup", "restore", "first", "--data", data, "--node-id", "n1", "--dc", "dc1")
+	for line := range bytes.Lines(resultOf(os.ReadFile(filepath.Join(work, "people.ndjson"))).must(t)) {
+		reads = append(reads, recordedRead{
+			Path:    "/Patient/" + gjson.GetBytes(line, "id").Str,
+			Header:  http.Header{"X-Request-Id": {uuid.NewString()}},
+			Persona: "user:clinician",
+		})
+	}
+	return reads
+}
+
 // fillRelease has a released program write dir/data and dir/backup, and returns the distinct reads of stored data.
 func fillRelease(t *testing.T, program, dir string) (reads []recordedRead) {
 	t.Chdir(*recordFrom)
+	if *recordFormat >= 4 {
+		reads = importPatients(t, program, filepath.Join(dir, "data"))
+	}
 	p, player := startRelease(t, program, filepath.Join(dir, "data"))
 	// These responses describe the program, or follow work in the background.
 	unsteady := regexp.MustCompile(`^//(sandbox|admin|data-quality|access-record)/|/(metadata|_ping|_status)\b|openapi`)
