@@ -122,6 +122,7 @@ type fakeProber struct {
 
 func (f *fakeProber) BusiestLink() int64 { return f.traffic }
 
+// Probe takes as long as the link does. It pauses only in simulated time.
 func (f *fakeProber) Probe(ctx context.Context, _ string, size int) (ProbeResult, error) {
 	if size == firstFrameBytes {
 		f.measurements.Add(1)
