@@ -36,7 +36,7 @@ func (b *birth) eventDetails() fact.Notification {
 		n.Place, n.PlaceName = b.text(id.Get("value")), b.text(place.Get("name"))
 		b.usage.Use(id.Get("system"))
 	}
-	if born := b.birthTime(); isString(born) && b.baby.canDieAt(born.Text) {
+	if born := b.birthTime(); isString(born) && b.baby.isInLifetime(born.Text) {
 		n.BirthTime = withBritishOffset(born.Text)
 		b.usage.Use(itemWithKey(b.baby.patient.Get("_birthDate").Get("extension"), "url", extensionBirthTime))
 	}

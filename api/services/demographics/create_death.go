@@ -30,7 +30,7 @@ func (f form) death(usage ignored.Usage) (newDeath, error) {
 		return newDeath{}, f.invalid(dead, "deceasedBoolean")
 	}
 	if !absent(date) {
-		if !f.canDieAt(date.Str()) {
+		if !f.isInLifetime(date.Str()) {
 			return newDeath{}, f.invalid(date, "deceasedDateTime")
 		}
 		usage.Use(date)
@@ -43,8 +43,8 @@ func (f form) death(usage ignored.Usage) (newDeath, error) {
 	return newDeath{}, nil
 }
 
-// canDieAt reports whether a date or a time is valid, and neither before the birth nor in the future.
-func (f form) canDieAt(date string) bool {
+// isInLifetime reports whether a date or a time is valid, and neither before the birth nor in the future.
+func (f form) isInLifetime(date string) bool {
 	_, fault := people.CheckLifeDates(f.patient.Get("birthDate").Str(), date, f.now)
 	return date != "" && fault == people.DatePossible
 }
@@ -69,7 +69,7 @@ func (b *birth) death() (newDeath, error) {
 		return d, b.baby.invalid(codeOf(status), at+"/extension/deathNotificationStatus")
 	}
 	if stillborn && d.date == "" {
-		if d.date = b.birthTime().Str(); !b.baby.canDieAt(d.date) {
+		if d.date = b.birthTime().Str(); !b.baby.isInLifetime(d.date) {
 			d.date = b.baby.patient.Get("birthDate").Str()
 		}
 	}
