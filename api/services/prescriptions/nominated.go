@@ -208,7 +208,7 @@ func (s *readySearch) candidates(ctx context.Context, pharmacy string, before []
 // of the result, in case concurrent requests release all the older ones.
 func (s *readySearch) oldest(ctx context.Context, pharmacy string) ([]Candidate, error) {
 	var later []Candidate
-	for until := s.shards.Now().AddDate(1, 0, 0); ; {
+	for until := s.shards.Now().Add(366 * day); ; {
 		found, more, err := s.search(ctx, pharmacy, until)
 		if err != nil || !more || len(found) < MaxNominated {
 			return append(found, later...), err
