@@ -128,7 +128,7 @@ func TestSummaryDissentAfterMerge(t *testing.T) {
 }
 
 // The newest summary under any of a patient's numbers is returned. The step a1 uploads summary 1 under a, a1@2019 loads
-// it with that year, and other steps are merges.
+// it with that year, a1! uploads it years after it was written, and other steps are merges.
 func TestSummaryUnderEveryNumber(t *testing.T) {
 	t.Parallel()
 	ids := []string{"", summaryID, "5EDA7E46-A386-44A7-A70C-589145D28C06", "00000000-0000-4000-8000-000000000003"}
@@ -146,6 +146,7 @@ func TestSummaryUnderEveryNumber(t *testing.T) {
 		{"under two old numbers", "a1 b2 a>c b>c", "abc", 2},
 		{"loads come in any order", "b2@2021 a1@2019 a>b", "ab", 2},
 		{"a load says that it is of the future", "a1@2099 a>b b2", "ab", 2},
+		{"a late one under the old number", "b1 a>b a2!", "ab", 1},
 		{"a merge that was taken back", "a1 a>b a>", "b", 0},
 	} {
 		t.Run(c.what, func(t *testing.T) {
@@ -162,6 +163,9 @@ func TestSummaryUnderEveryNumber(t *testing.T) {
 					continue
 				}
 				body := summaryOf(number, ids[step[1]-'0'])
+				if rest == "" {
+					body = strings.Replace(body, "2020-12-14T13:23:10+00:00", r.cluster.Time.Format(time.RFC3339), 1)
+				}
 				if year, loaded := strings.CutPrefix(rest, "@"); loaded {
 					put := &vertebrav1.PutPerson{Json: []byte(strings.Replace(body, "2020-12-14T", year+"-12-14T", 1))}
 					if _, err := client.Write(t.Context(), &vertebrav1.WriteRequest{Write: &vertebrav1.WriteRequest_PutPerson{PutPerson: put}}); err != nil {
