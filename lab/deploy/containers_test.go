@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -154,12 +155,13 @@ func (c *containers) checkConfinement() {
 	if status := run(c.t, "cat", proc+"/status"); firstMatch(`\nUid:\s+(\d+)`, status) != "65532" {
 		c.t.Errorf("the node does not run as the image's user:\n%s", status)
 	}
-	if err := os.WriteFile(proc+"/root/written", nil, 0o600); !errors.Is(err, syscall.EROFS) {
+	root := filepath.Join(proc, "root")
+	if err := os.WriteFile(root+"/written", nil, 0o600); !errors.Is(err, syscall.EROFS) {
 		c.t.Errorf("writing to the node's root: got %v, want a read-only file system", err)
 	}
-	limit, _ := os.ReadFile(proc + "/root/sys/fs/cgroup/memory.max")
+	limit, _ := os.ReadFile(root + "/sys/fs/cgroup/memory.max")
 	if limit == nil { // cgroups of version 1
-		limit, _ = os.ReadFile(proc + "/root/sys/fs/cgroup/memory/memory.limit_in_bytes")
+		limit, _ = os.ReadFile(root + "/sys/fs/cgroup/memory/memory.limit_in_bytes")
 	}
 	var bytes int64
 	_, _ = fmt.Sscan(string(limit), &bytes) // it stays 0 without a limit
