@@ -159,6 +159,8 @@ func TestAuditEntriesOfBatchedOperations(t *testing.T) {
 	retry := &vertebrav1.WriteRequest_PatchPerson{PatchPerson: patch(numbers[0], 1, first, "female").GetPatchPerson()}
 	_, _ = client.Write(t.Context(), &vertebrav1.WriteRequest{Write: retry})
 	check("a single patch", "PatchPerson [9000000009] 200 "+first)
+	_, _ = client.Write(requestContext(t), &vertebrav1.WriteRequest{Write: retry})
+	check("a single patch with a header", "PatchPerson [9000000009] 200 "+auditedID)
 }
 
 // The scope for loading is enough to find the merges that lead to no valid record.

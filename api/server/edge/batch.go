@@ -88,8 +88,9 @@ func (t *task) in(x *Exchange) {
 
 // inBatch attaches the exchange of an operation whose audit entry is written with the rest of its batch.
 func (t *task) inBatch(origin *Exchange) {
-	t.in(newTaskExchange(t.Name))
-	t.call.origin, t.call.batched = origin, true
+	x := newTaskExchange(t.Name)
+	x.origin, x.batched = origin, true
+	t.in(x)
 }
 
 // reject makes the task fail without counting against any limit.
@@ -98,7 +99,11 @@ func (t *task) reject(err error) { t.Admit, t.Err, t.decision = nil, err, nil }
 // describe adds a task's patient and request ID to the audit entry, whether or not the task runs.
 func (x *Exchange) describe(t *service.BatchTask) {
 	x.addSubject(t.Subject)
-	x.auditRequestID, x.body = t.RequestID, t.Body
+	x.body = t.Body
+	// The header identifies a request with one operation, but not the operations of a batch.
+	if x.batched || x.root().header(headerRequestID) == "" {
+		x.auditRequestID = t.RequestID
+	}
 }
 
 // newTaskExchange returns the exchange for one operation of a batch.
