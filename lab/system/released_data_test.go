@@ -49,7 +49,7 @@ type recordedRead struct {
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("testdata/released/format-*.zip")
-	if err != nil || len(files) < 3 {
+	if err != nil || len(files) < 4 {
 		t.Fatalf("found only %v: %v", files, err)
 	}
 	for _, file := range files {
@@ -99,6 +99,10 @@ var correctedValues = regexp.MustCompile(strings.Join([]string{
 	`format-3.zip //recall/\S+ body.next$`,
 	// Patients see the pharmacy's status update.
 	`format-3.zip //prescriptions-for-patients\S+ body\S+resource.(status$|extension.0.extension)`,
+	// A summary of 2020 had displaced one of 2025, which the backfill late-summaries makes current again.
+	`format-[34].zip //summary-care-record/\S+\|9995000008 body`,
+	`format-[34].zip //patient-record/\S+/9995000008/(\$summary body|\$everything(\?_count=1)? body.entry.1\.)`,
+	`format-[34].zip //record-search/v1/Patient/9995000008\?_content=asthma body`,
 }, "|"))
 
 func unpackRecording(t *testing.T, file string) (dir string, rec recording) {
