@@ -36,7 +36,8 @@ func TestPatientsCancellationForwardsTheStoredBooking(t *testing.T) {
 			t.Errorf("%s: the patient has set the time of the change to %s", name, updated)
 		}
 		want := withJSON(stored.get("@this"), "cancelationReason", c.want, "participant.0.actor.reference", "")
-		for _, notice := range r.mailed("X26ABC1 booking-request|update|cancelled, X26ABC3 booking-request|update|cancelled") {
+		notices := r.mailed("X26ABC1 booking-request|update|cancelled, X26ABC3 booking-request|update|cancelled")
+		for _, notice := range notices {
 			got := withJSON(gjson.GetBytes(notice.Body, "entry.1.resource").Raw, "participant.0.actor.reference", "")
 			if !reflect.DeepEqual(gjson.Parse(got).Value(), gjson.Parse(want).Value()) {
 				t.Errorf("%s: %s received\n%s, want\n%s", name, notice.Mailbox, got, want)

@@ -19,7 +19,8 @@ func TestAttemptsWithOneRequestIDAreOneRefresh(t *testing.T) {
 	// refresh returns the next refresh token. The count "" stands for a rejection.
 	refresh := func(token, requestID, wantCount string) string {
 		t.Helper()
-		status, body := r.exchangeWithID(t, requestID, map[string]string{"grant_type": "refresh_token", "refresh_token": token})
+		form := map[string]string{"grant_type": "refresh_token", "refresh_token": token}
+		status, body := r.exchangeWithID(t, requestID, form)
 		if gjson.Get(body, "refresh_count").Str != wantCount || (status == 401) != (wantCount == "") {
 			t.Fatalf("got %d %s, want the count %q", status, body, wantCount)
 		}
@@ -50,7 +51,8 @@ func TestAttemptsWithOneRequestIDAreOneRefresh(t *testing.T) {
 
 	first = signIn()
 	refresh(first, "f", "1")
-	if status, body := r.operate(t, "POST", "/admin/v1/sessions/end", map[string]string{"user": "555254239107"}); status != 200 {
+	status, body := r.operate(t, "POST", "/admin/v1/sessions/end", map[string]string{"user": "555254239107"})
+	if status != 200 {
 		t.Fatal(status, body)
 	}
 	refresh(first, "f", "")

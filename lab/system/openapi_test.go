@@ -28,6 +28,8 @@ type describedExample struct {
 	operation, step gjson.Result
 	// If set, before is called just before the example is sent. It may send other bodies with the example's headers.
 	before func(body string, send func(body string) (status int, response string))
+	// If set, signIn returns the access token that replaces that of a sandbox persona.
+	signIn func(persona string) string
 }
 
 // TestDescribedExamplesWork sends each example in /openapi3.json to a new sandbox. Each response must have the
@@ -133,6 +135,10 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 		form.Set("client_assertion", signed.Get("client_assertion"))
 		body = form.Encode()
 	default:
+		if e.signIn != nil {
+			header.Set("Authorization", "Bearer "+e.signIn(persona))
+			break
+		}
 		_, resp := s.call(t, "POST", "/sandbox/v1/token", fmt.Sprintf(`{"persona":%q}`, persona))
 		header.Set("Authorization", "Bearer "+gjson.Get(resp, "access_token").Str)
 	}

@@ -37,7 +37,7 @@ func TestSecondUseOfARefreshToken(t *testing.T) {
 		{name: "the next token", application: "a", secret: second, requestID: "r2", count: 2},
 		{name: "the next token with the same request ID", application: "a", secret: second, requestID: "r1", count: 2},
 		{name: "a retry", application: "a", secret: firstSecret, requestID: "r1", after: 59 * time.Minute, count: 1},
-		{name: "a retry after the session", application: "a", secret: firstSecret, requestID: "r1", after: time.Hour, ended: true},
+		{name: "an expired retry", application: "a", secret: firstSecret, requestID: "r1", after: time.Hour, ended: true},
 		{name: "a retry by another application", application: "b", secret: firstSecret, requestID: "r1"},
 		{name: "another request ID", application: "a", secret: firstSecret, requestID: "r2", ended: true},
 		{name: "the request ID without the token", application: "a", secret: "guess", requestID: "r1", ended: true},
