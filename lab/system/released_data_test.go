@@ -103,6 +103,8 @@ var correctedValues = regexp.MustCompile(strings.Join([]string{
 	`format-[34].zip //summary-care-record/\S+\|9995000008 body`,
 	`format-[34].zip //patient-record/\S+/9995000008/(\$summary body|\$everything(\?_count=1)? body.entry.1\.)`,
 	`format-[34].zip //record-search/v1/Patient/9995000008\?_content=asthma body`,
+	// Each instalment is a MedicationDispense of its own, which moves the entries after it.
+	`format-[34].zip //patient-record/\S+/9995000008/\$everything(\?_count=1)? body.(total|entry.(#|2[2-9]|[3-9]\d))`,
 }, "|"))
 
 func unpackRecording(t *testing.T, file string) (dir string, rec recording) {
