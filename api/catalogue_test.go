@@ -106,7 +106,8 @@ func TestUnstatedLifeEventsAreInvalid(t *testing.T) {
 		"carries without Carry": func(l *service.LifeEvents) { l.NewIdentity = service.NewIdentityCarries },
 	} {
 		changed := stated
-		if change(&changed); changed.Validate() == nil {
+		change(&changed)
+		if changed.Validate() == nil {
 			t.Errorf("%s: Validate succeeded", name)
 		}
 	}

@@ -453,7 +453,8 @@ func (m *loadClient) check(i int, a patientResponse) verdict {
 		return v
 	}
 	older := m.load.staleness(m.now.places[i], a.version, m.sent)
-	if tooOld := older > m.target.MaxAge; a.age != call.NoAge || older > 0 {
+	tooOld := older > m.target.MaxAge
+	if a.age != call.NoAge || older > 0 {
 		m.counter.Age(max(a.age, older), tooOld)
 	}
 	if older > m.target.MaxAge {

@@ -85,7 +85,8 @@ func SignIn(ctx context.Context, targets []Target, p *profile.Profile) (signOut 
 	}
 	for i := range targets {
 		t := &targets[i]
-		if t.Header, t.tokens = identity.Header, identity.tokens; t.GRPC != "" {
+		t.Header, t.tokens = identity.Header, identity.tokens
+		if t.GRPC != "" {
 			continue
 		}
 		if t.GRPC, err = t.discoverGRPC(ctx); err != nil {

@@ -135,7 +135,8 @@ func TestCoinedNames(t *testing.T) {
 		if len(name) != 8 || seen[name] {
 			t.Fatalf("%q: of another length, or for the second time", name)
 		}
-		if seen[name] = true; index.EditDistance(index.Fold(name), index.Fold(exchanged(name, 0))) != 1 {
+		seen[name] = true
+		if index.EditDistance(index.Fold(name), index.Fold(exchanged(name, 0))) != 1 {
 			t.Fatalf("%q with its first letters exchanged is no mistake", name)
 		}
 		if other, ok := soundingAlike(name, random); !ok || !index.SoundsLike(name, other) {

@@ -76,7 +76,8 @@ func writeAndFind(writer, reader *cluster.Node, subject record.Subject) error {
 		return fmt.Errorf("view: %w", err)
 	}
 	got, _, err := v.Get(PatientKey(subject))
-	if v.Close(); err != nil || string(got.Body) != name+"|york" {
+	v.Close()
+	if err != nil || string(got.Body) != name+"|york" {
 		return fmt.Errorf("read %q, want %s: %v", got.Body, name, err)
 	}
 	q, err := ParseQuery(fmt.Appendf(nil, "5 %d %s", FieldName, name))

@@ -94,7 +94,8 @@ func (n *Node) CheckRecords(ctx context.Context, checks RecordChecks, found func
 			continue
 		}
 		count, err := checks.of(ctx, r, found)
-		if records += count; err != nil {
+		records += count
+		if err != nil {
 			return records, err
 		}
 	}

@@ -35,7 +35,8 @@ func inspectPatient(t *testing.T, n *cluster.Node, subject record.Subject) (p st
 		p.history = append(p.history, rec)
 	}
 	_, plain, err := v.State().GetUncompressed(key)
-	if p.compressed = !plain; err == nil {
+	p.compressed = !plain
+	if err == nil {
 		p.document, err = v.State().Document(key)
 	}
 	if err != nil || len(p.history) == 0 || len(p.document) == 0 {
@@ -50,7 +51,8 @@ func TestPatientsAreCompressedAfterAnUpgrade(t *testing.T) {
 		backfill, town := cluster.CompressionBackfill(), strings.Repeat("leeds", 20)
 		configure := func(c *cluster.Config) { c.Backfills = []cluster.Backfill{backfill} }
 		nodes := StartCluster(t, 3, func(c *cluster.Config) {
-			if configure(c); c.NodeID == "n3" {
+			configure(c)
+			if c.NodeID == "n3" {
 				c.MaxVersion = shard.VersionScale - 1
 			}
 		})

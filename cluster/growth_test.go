@@ -58,7 +58,8 @@ func TestAddedNodesWaitForTheFirst(t *testing.T) {
 		config := NetworkConfig(t, first.Config().Dir+"/..", "n1", ListenAt(t, first.Config().Network.PeerAddress), GossipAt(t, firstAddress))
 		config.Network.Expect, config.Network.Join = 1, join
 		StartNode(t, config)
-		if starting.Wait(); t.Failed() {
+		starting.Wait()
+		if t.Failed() {
 			return
 		}
 		for _, n := range added {

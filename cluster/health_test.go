@@ -84,7 +84,8 @@ func checkServes(t testing.TB, n *cluster.Node) {
 			t.Fatalf("%s cannot read shard %d: %v", n.Identity().Node, n.Shard(subject), err)
 		}
 		r, _, err := v.Get(PatientKey(subject))
-		if v.Close(); err != nil || string(r.Body) != n.Identity().Node+"|leeds" {
+		v.Close()
+		if err != nil || string(r.Body) != n.Identity().Node+"|leeds" {
 			t.Fatalf("%s reads %q: %v", n.Identity().Node, r.Body, err)
 		}
 	}

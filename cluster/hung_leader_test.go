@@ -43,7 +43,8 @@ func TestWritesInFlightToHungLeader(t *testing.T) {
 					_, w.err = n.Update(t.Context(), w.subject, id, func(v record.Reader) (record.Mutation, error) {
 						w.asks++
 						m, err := Put(w.subject, "ann", "leeds")(v)
-						if m.Request = id; remembered {
+						m.Request = id
+						if remembered {
 							m.Outcome = record.Outcome{Status: 200, Version: m.Writes[0].Version, Subject: w.subject}
 						}
 						return m, err

@@ -16,7 +16,8 @@ func TestLeadersAreThoseOfTheDataCentre(t *testing.T) {
 		addresses := map[string]string{"n1": "n1:9090", "n2": "n2:9090", "n3": "0.0.0.0:9090", "n4": "n4:9090"}
 		nodes := StartCluster(t, 4, func(c *cluster.Config) {
 			c.Shards, c.Network.GRPC = 8, addresses[c.NodeID]
-			if c.DataCentre = "leeds"; c.NodeID == "n4" {
+			c.DataCentre = "leeds"
+			if c.NodeID == "n4" {
 				c.DataCentre = "slough"
 			}
 		})

@@ -393,7 +393,8 @@ func TestMergeSurvivesALossOfPower(t *testing.T) {
 		raw, failed := json.Marshal(has)
 		err = errors.Join(err, failed, n.Host().Store.Log(0).SetStable(datadir.HoldingsKey, raw))
 		crash("absorbed, and not noted")
-		if cluster.ReplicasLock(n).Unlock(); err != nil {
+		cluster.ReplicasLock(n).Unlock()
+		if err != nil {
 			t.Fatal(err)
 		}
 		CloseNode(t, n)

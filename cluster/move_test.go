@@ -308,7 +308,8 @@ func TestPartitionedNodeDiscoversRemoval(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		lines := map[string]*Link{}
 		nodes := StartCluster(t, 4, WithCuttableLinks(lines), func(c *cluster.Config) {
-			if c.Shards = 1; c.NodeID == "n4" {
+			c.Shards = 1
+			if c.NodeID == "n4" {
 				c.Network.PeerAddress = "127.0.0.1:1"
 			}
 		})

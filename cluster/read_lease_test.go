@@ -94,7 +94,8 @@ func TestWritesWaitForLeaseExpiry(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if answered++; done && string(found.Body) != "ann|york" {
+				answered++
+				if done && string(found.Body) != "ann|york" {
 					t.Errorf("%q was read after another was acknowledged", found.Body)
 				}
 			}

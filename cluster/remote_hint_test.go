@@ -65,7 +65,8 @@ func TestHintsDoNotChangeReads(t *testing.T) {
 		}
 		storeRecords(t, n, "s", map[record.Table][]int{2: {100}})
 		for name, view := range views {
-			if checkRecords(t, view, "s", tables); t.Failed() {
+			checkRecords(t, view, "s", tables)
+			if t.Failed() {
 				t.Fatalf("the hint was %q", name)
 			}
 		}

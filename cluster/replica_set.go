@@ -161,7 +161,8 @@ func (rs *replicaSet) openReplicas(initial placement.Placement) error {
 	for _, id := range open {
 		if rs.table.ShardByID(id) == nil { // it was recovered before the node had opened it
 			stored, err := rs.host.Store.OpenAllShards()
-			if rs.table.ApplyClaims(shard.ClaimsOf(stored)...); err != nil {
+			rs.table.ApplyClaims(shard.ClaimsOf(stored)...)
+			if err != nil {
 				return err
 			}
 		}

@@ -389,7 +389,8 @@ func TestSplitSurvivesALossOfPower(t *testing.T) {
 			err = shard.SeedLog(n.Host().Store, born)
 		}
 		crashes["seeded"] = storage.CrashClone(disk, 0, 1)
-		if cluster.ReplicasLock(n).Unlock(); err != nil {
+		cluster.ReplicasLock(n).Unlock()
+		if err != nil {
 			t.Fatal(err)
 		}
 		Populate(t, n, people)
@@ -448,7 +449,8 @@ func TestBackupsAcrossASplit(t *testing.T) {
 func TestInvalidOperatorRequests(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 2, OneShard, func(c *cluster.Config) {
-			if c.Voters = 2; c.NodeID == "n2" {
+			c.Voters = 2
+			if c.NodeID == "n2" {
 				c.MaxVersion = shard.VersionSplits - 1
 			}
 		})

@@ -156,7 +156,8 @@ func (l Limits) ForGroups(n int) Limits {
 	if l.NodeCacheBytes > 0 {
 		setDefault(&l.CacheBytes, min(max(l.NodeCacheBytes/max(n, 1), minCacheBytes), defaultCacheBytes))
 	}
-	if share := l.NodeLogBytes / uint64(max(n, 1)); l.NodeLogBytes > 0 {
+	share := l.NodeLogBytes / uint64(max(n, 1))
+	if l.NodeLogBytes > 0 {
 		setDefault(&l.SnapshotBytes, min(max(share/2, minSnapshotBytes), defaultSnapshotBytes))
 		setDefault(&l.TrailingBytes, min(max(share/2, minTrailingBytes), defaultTrailingBytes))
 	}

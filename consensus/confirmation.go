@@ -36,7 +36,8 @@ func (l *leadership) BeginConfirmation(now time.Time) (Confirmation, bool) {
 
 // Add counts the term that one of the other voters has reported. It must be called at most once for each.
 func (c *Confirmation) Add(term uint64) {
-	if c.deposed = c.deposed || term > c.term; term == c.term {
+	c.deposed = c.deposed || term > c.term
+	if term == c.term {
 		c.needed--
 	}
 }

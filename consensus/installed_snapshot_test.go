@@ -186,7 +186,8 @@ func (r *replica) hear(leader *replica, after uint64) error {
 		if err := leader.group.logs.GetLog(index, entry); err != nil {
 			return err
 		}
-		if request.Entries = append(request.Entries, entry); index == after {
+		request.Entries = append(request.Entries, entry)
+		if index == after {
 			request.PrevLogTerm, request.Entries = entry.Term, nil
 		}
 	}
@@ -207,7 +208,8 @@ func TestAnInterruptedRestoreIsTriedAgain(t *testing.T) {
 		interrupted := 0
 		for _, i := range images {
 			unfinished, err := RestorePending(i.log, i.machine)
-			if must(t, err); !unfinished {
+			must(t, err)
+			if !unfinished {
 				continue
 			}
 			interrupted++

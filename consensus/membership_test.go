@@ -215,7 +215,8 @@ func TestRemovedServers(t *testing.T) {
 			{20, "a c d", true, 4 * time.Second},
 			{22, "a c d e", false, 4 * time.Second},
 		} {
-			if entry := servers(step.servers); step.snapshot {
+			entry := servers(step.servers)
+			if step.snapshot {
 				l.snapshot(raft.SnapshotMeta{Index: step.index, ConfigurationIndex: step.index, Configuration: entry})
 			} else {
 				l.appended(&raft.Log{Index: step.index, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(entry)})

@@ -67,7 +67,8 @@ func (q *proposalQueue) push(proposals []Proposal, answers []ProposalResult) []*
 	waiters := make([]*pending, len(proposals))
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if due := q.pace.arrive(q.clock.Now(), q.inFlight+len(q.waiting) > 0); len(q.waiting) == 0 {
+	due := q.pace.arrive(q.clock.Now(), q.inFlight+len(q.waiting) > 0)
+	if len(q.waiting) == 0 {
 		q.due = due
 	}
 	for i, p := range proposals {

@@ -247,7 +247,8 @@ func (e *Engine) documentsOf(of slots, limit int) (ids []string, err error) {
 			if err != nil {
 				return nil, err
 			}
-			if e.wiped[segment.Id()] = entry.Term; live.Count() > 0 {
+			e.wiped[segment.Id()] = entry.Term
+			if live.Count() > 0 {
 				if ids = append(ids, entry.Term); len(ids) == limit {
 					return ids, nil
 				}

@@ -25,7 +25,8 @@ func TestWhenBatchesAreMade(t *testing.T) {
 		}{{1, fewIntervals * time.Second}, {1000, time.Minute}} {
 			began := time.Now()
 			feed(t, e, manyNamed(1, 1, step.updates)...)
-			if <-persisted; time.Since(began).Round(time.Second) != step.want {
+			<-persisted
+			if time.Since(began).Round(time.Second) != step.want {
 				t.Errorf("step %d is on disk after %v, want %v", i, time.Since(began), step.want)
 			}
 		}

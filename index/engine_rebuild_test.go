@@ -16,7 +16,8 @@ func TestRebuildOnSeveralCores(t *testing.T) {
 	updates := []Update{update(5, "jones", false)}
 	var want []string
 	for id := range 70 {
-		if updates = append(updates, update(id, "smith", true)); id > 1 {
+		updates = append(updates, update(id, "smith", true))
+		if id > 1 {
 			want = append(want, fmt.Sprint("1/", id))
 		}
 	}

@@ -72,7 +72,8 @@ func (r *Searcher) Candidates(ctx context.Context, q *Query, yield func(Candidat
 			c := Candidate{Slot: u.Slot, ID: u.ID}
 			matches := u.SkipsStates || len(u.Document) > 0 && mayMatch(u.Document) && matcher.Matches(u.Document)
 			if (matches || certain) && !yielded[c] {
-				if yielded[c] = matches; matches && !yield(c) {
+				yielded[c] = matches
+				if matches && !yield(c) {
 					return nil
 				}
 			}

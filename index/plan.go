@@ -183,7 +183,8 @@ func (c *Composite) cover(all []Criterion) plan {
 				}
 			}
 			heads = longer
-			if narrowed += 2; len(heads) > maxScans {
+			narrowed += 2
+			if len(heads) > maxScans {
 				return plan{}
 			}
 			continue

@@ -28,7 +28,8 @@ func TestValueStartsRejectNoMatch(t *testing.T) {
 			if len(d) == 0 || starts.occurIn(d) {
 				continue
 			}
-			if rejected++; q.Matches(d) {
+			rejected++
+			if q.Matches(d) {
 				t.Fatalf("%q matches %+v, but is rejected", d, q.Any)
 			}
 		}

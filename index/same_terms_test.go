@@ -19,7 +19,8 @@ func TestSameTermsImpliesEqualDigests(t *testing.T) {
 	}
 	for range 2000 {
 		if a, b := draw(), draw(); string(a) != string(b) && profile.SameTerms(a, b) {
-			if same++; profile.Digest(a) != profile.Digest(b) {
+			same++
+			if profile.Digest(a) != profile.Digest(b) {
 				t.Fatalf("SameTerms(%q, %q) is true, but the terms differ", a, b)
 			}
 		}

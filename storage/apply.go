@@ -205,7 +205,8 @@ func (a *applier) commit() error {
 	a.shard.store.sketches.applyWrites(a.shard, a.searched)
 	a.shard.publish(a.next)
 	a.cacheHeads()
-	if a.shard.recent.at = a.next.index; a.absorbed != nil {
+	a.shard.recent.at = a.next.index
+	if a.absorbed != nil {
 		a.shard.recent = recentKeys{} // the filter lacks the neighbour's writes
 	}
 	return nil

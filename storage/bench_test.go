@@ -150,7 +150,8 @@ func benchmarkApply(b *testing.B, size int, update bool) {
 		b.StopTimer()
 		commands := make([]record.Command, size)
 		for i := range commands {
-			if commands[i] = benchMutation(n, 0, 1); update {
+			commands[i] = benchMutation(n, 0, 1)
+			if update {
 				version := uint64(1 + n/records)
 				commands[i] = benchMutation(n%records, version, version+1)
 			}

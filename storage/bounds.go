@@ -94,7 +94,8 @@ func (b *Bounds) appendSplits(to []byte) []byte {
 	for _, v := range []uint64{uint64(b.Generation), b.Since, uint64(b.SplitChild), uint64(b.SplitChildHigh), uint64(b.PendingChild), b.preparedAt} {
 		to = binary.AppendUvarint(to, v)
 	}
-	if to = record.AppendBytes(to, b.migrationCursor); b.MergeTarget == 0 && b.Absorbed == 0 {
+	to = record.AppendBytes(to, b.migrationCursor)
+	if b.MergeTarget == 0 && b.Absorbed == 0 {
 		return to
 	}
 	for _, v := range []uint64{

@@ -22,7 +22,8 @@ func (c *checker) directory(owners []slotOwner) (err error) {
 	for _, o := range owners {
 		c.shard, c.meta.Bounds = o.id, o.Bounds
 		n, err := c.findDirectoryKeys(complete)
-		if found += n; err != nil {
+		found += n
+		if err != nil {
 			return err
 		}
 	}
@@ -37,7 +38,8 @@ func (c *checker) directory(owners []slotOwner) (err error) {
 			o = owners[at]
 		}
 		posting := postingOfDirectoryKey(o.id, key)
-		if c.shard = o.id; !c.has(posting) && !(o.Folding() && c.has(renumbered(posting, o.Absorbed))) {
+		c.shard = o.id
+		if !c.has(posting) && !(o.Folding() && c.has(renumbered(posting, o.Absorbed))) {
 			_, p, _ := cutPosting(posting)
 			c.addFinding(ProblemDirectorySurplus, p.Key, 0)
 		}

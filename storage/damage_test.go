@@ -149,7 +149,10 @@ func TestDamagedOptionsAfterACrash(t *testing.T) {
 				var d *DamageError
 				if err == nil {
 					must(t, s.Close())
-				} else if detected = true; !errors.As(err, &d) || d.Folder != folder {
+					continue
+				}
+				detected = true
+				if !errors.As(err, &d) || d.Folder != folder {
 					t.Errorf("byte %d of %s: %v", at, name, err)
 				}
 			}

@@ -193,7 +193,8 @@ func TestRepairRemovesTheKeysOfADroppedShard(t *testing.T) {
 	completeDirectory(t, s.store)
 	s.name("s", "ann")
 	must(t, s.store.DropShard(1))
-	if completeDirectory(t, s.store); len(s.directoryKeys()) != 0 {
+	completeDirectory(t, s.store)
+	if len(s.directoryKeys()) != 0 {
 		t.Errorf("the directory still has %q", s.directoryKeys())
 	}
 }
@@ -272,7 +273,8 @@ func (r *directoryRun) replace(shard *Shard, drop bool) {
 		run.write()
 	}
 	other.apply(shard.id, record.Command{Kind: record.KindCollect, Floor: other.index})
-	if r.index = other.index; drop {
+	r.index = other.index
+	if drop {
 		must(r.t, r.store.DropShard(shard.id))
 	}
 	snapshot = snapshotOf(r.t, source)
@@ -289,7 +291,8 @@ func (r *directoryRun) verify() (skipped bool) {
 		name := fmt.Sprint("name", r.rng.IntN(directoryRunNames))
 		got, visited := r.find(name, true, func(*ViewGroup) {})
 		want, all := r.find(name, false, func(*ViewGroup) {})
-		if skipped = skipped || visited < all; !slices.Equal(got, want) {
+		skipped = skipped || visited < all
+		if !slices.Equal(got, want) {
 			r.t.Fatalf("at %d: with the directory %v, without it %v", r.index, got, want)
 		}
 	}

@@ -53,7 +53,8 @@ func ProbeFreeSpace(fs FS, dir string) error {
 	}
 	name := fs.PathJoin(dir, "probe.tmp")
 	err := writeFile(enospcFS{fs}, name, make([]byte, probeBytes))
-	if removed := fs.Remove(name); err == nil {
+	removed := fs.Remove(name)
+	if err == nil {
 		err = removed
 	}
 	return noSpace(err)

@@ -157,7 +157,8 @@ func (l *Layout) WriteRange(
 	endPart := func(high []byte) error {
 		table.replace(span{low: low, high: high})
 		content, err := table.close()
-		if table = nil; err != nil {
+		table = nil
+		if err != nil {
 			return fmt.Errorf("storage: build snapshot: %w", err)
 		}
 		for _, v := range []uint64{sum.keys, sum.bytes, sum.Sum64()} {

@@ -142,7 +142,8 @@ func TestMergePreconditions(t *testing.T) {
 	other.Merge.Frozen--
 	marker := []record.Command{{Kind: record.KindMarker}}
 	done, err := r.split.store.LookupShard(3).ApplyBatch([]Entry{{r.index + 1, 1, marker}, {r.index + 2, 1, []record.Command{other}}})
-	if r.index++; len(done) != 1 || !errors.Is(err, ErrNoNeighbour) {
+	r.index++
+	if len(done) != 1 || !errors.Is(err, ErrNoNeighbour) {
 		t.Fatalf("a merge with a state that is not here: %v, %v", done, err)
 	}
 	r.must(3, absorb)
@@ -214,7 +215,8 @@ func TestPostingsOfTheLastFieldWhileFolding(t *testing.T) {
 	defer v.Close()
 	found := 0
 	for _, err := range v.Postings(math.MaxUint16, nil, nil) {
-		if found++; err != nil {
+		found++
+		if err != nil {
 			t.Fatal(err)
 		}
 	}

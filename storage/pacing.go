@@ -56,7 +56,8 @@ type pacedTable struct {
 
 // Write implements vfs.File.
 func (t *pacedTable) Write(b []byte) (int, error) {
-	if worked := time.Since(t.since); t.flush {
+	worked := time.Since(t.since)
+	if t.flush {
 		t.fs.pacing.Flushed(worked)
 	} else {
 		t.fs.pacing.Compacted(worked, t.isUrgent())

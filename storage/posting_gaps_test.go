@@ -32,7 +32,8 @@ func (f workListFixture) set(first, end int, listed bool) {
 		}}
 		m := record.Mutation{Subject: key.Subject, Writes: []record.Write{w}}
 		f.apply(record.Command{Kind: record.KindMutation, Mutation: m})
-		if f.listed[key.Subject] = true; !listed {
+		f.listed[key.Subject] = true
+		if !listed {
 			delete(f.listed, key.Subject)
 		}
 	}
@@ -69,7 +70,8 @@ func (f workListFixture) cost(limit int) int {
 	v := f.view()
 	defer v.Close()
 	return v.workList(valueSpan(1, workListField, []byte("true"), nil), func(p Posting, err error) bool {
-		if must(f.t, err); p.Document != nil {
+		must(f.t, err)
+		if p.Document != nil {
 			limit--
 		}
 		return limit > 0

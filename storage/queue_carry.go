@@ -113,7 +113,8 @@ func (a *applier) carried(from ShardID, slots *Bounds) (values [][]byte, wipes b
 		if err != nil {
 			return nil, false, err
 		}
-		if wipes = wipes || q.Wipe; q.Wipe || slots.Owns(q.Key.Slot()) {
+		wipes = wipes || q.Wipe
+		if q.Wipe || slots.Owns(q.Key.Slot()) {
 			if values = append(values, bytes.Clone(kv.value)); len(values) > maxCarried {
 				break
 			}

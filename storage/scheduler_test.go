@@ -54,17 +54,20 @@ func TestCompactionsWaitForMoreSmallFlushes(t *testing.T) {
 			for f.flush(2) == flushes {
 				flushes++
 			}
-			if waited[flushes] = true; flushes < smallFlushes || flushes > smallFlushes+moreFlushes || f.depth() != 0 {
+			waited[flushes] = true
+			if flushes < smallFlushes || flushes > smallFlushes+moreFlushes || f.depth() != 0 {
 				t.Fatalf("level 0 is %d deep after %d flushes", f.depth(), flushes)
 			}
 		}
 		if len(waited) == 1 {
 			t.Error("all nodes would compact at the same flush")
 		}
-		if f.flush(2); f.flush(2) != 2 {
+		f.flush(2)
+		if f.flush(2) != 2 {
 			t.Fatal("two small flushes were compacted at once")
 		}
-		if <-time.After(flushWait + grantEvery); f.depth() != 0 {
+		<-time.After(flushWait + grantEvery)
+		if f.depth() != 0 {
 			t.Error("they wait for ever for a third")
 		}
 	})
@@ -73,7 +76,8 @@ func TestCompactionsWaitForMoreSmallFlushes(t *testing.T) {
 func TestCompactionsDoNotWaitAfterALargeFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFlusher(t, true)
-		if f.flush(2); f.flush(2) != 2 {
+		f.flush(2)
+		if f.flush(2) != 2 {
 			t.Fatal("two small flushes were compacted at once")
 		}
 		if depth := f.flush(1500); depth > 1 {

@@ -76,7 +76,8 @@ type sketchRows struct {
 // add adds the row of a document. It omits an excerpt that is too long.
 func (r *sketchRows) add(s Summariser, document, owner []byte) {
 	r.tails = append(r.tails, 0)
-	if start := len(r.tails); s.AppendExcerpt != nil {
+	start := len(r.tails)
+	if s.AppendExcerpt != nil {
 		if longer := s.AppendExcerpt(r.tails, document); len(longer)-start <= math.MaxUint8 {
 			longer[start-1], r.tails = byte(len(longer)-start), longer
 		}

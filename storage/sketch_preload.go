@@ -12,7 +12,8 @@ func PreloadSketches(open func() (*View, error), field uint16, from []byte, s Su
 	}
 	value, postings, err := v.firstRun(field, from)
 	cache, key := v.shard.store.sketches, runKey{v.shard, field, string(value)}
-	if v.Close(); err != nil || postings == 0 || !cache.hasSpace() {
+	v.Close()
+	if err != nil || postings == 0 || !cache.hasSpace() {
 		return nil, err
 	}
 	next := slices.Concat(value, []byte{0})

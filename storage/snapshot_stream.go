@@ -91,7 +91,8 @@ func (s *Snapshot) buildParts(ctx context.Context, from <-chan chunk, to chan<- 
 		}
 		w.replace(c.ends.span())
 		table, err := w.close()
-		if w = open(); err == nil {
+		w = open()
+		if err == nil {
 			err = sendOrStop(ctx, to, builtPart{*c.ends, appendChecksum(table)})
 		}
 		if err != nil {

@@ -252,7 +252,8 @@ func TestAViewOutlastsASplit(t *testing.T) {
 	}
 	version := func(v *View, err error) uint64 {
 		found, _, failed := v.Get(key)
-		if v.Close(); errors.Join(err, failed) != nil {
+		v.Close()
+		if errors.Join(err, failed) != nil {
 			t.Fatal(err, failed)
 		}
 		return found.Version

@@ -28,7 +28,8 @@ func TestTrimAgainAndAgain(t *testing.T) {
 	must(t, err)
 	defer v.Close()
 	for e, err := range v.Events(0) {
-		if must(t, err); e.Index != index-1 {
+		must(t, err)
+		if e.Index != index-1 {
 			t.Fatalf("there is an event of %d, and %d were applied", e.Index, index)
 		}
 	}

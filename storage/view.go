@@ -75,7 +75,8 @@ func (s *Shard) LazyView(at uint64) (*View, error) {
 	if err == nil {
 		return v, nil
 	}
-	if v.Close(); errors.Is(err, errReshaped) {
+	v.Close()
+	if errors.Is(err, errReshaped) {
 		return s.LazyView(at)
 	}
 	return nil, err

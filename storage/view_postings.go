@@ -23,7 +23,8 @@ type Posting struct {
 // valid until the next iteration.
 func (v *View) Postings(field uint16, low, high []byte) iter.Seq2[Posting, error] {
 	return func(yield func(Posting, error) bool) {
-		if s := valueSpan(v.shard.id, field, low, high); record.IsWorkList(field) && !v.bounds.MigratingKeys() {
+		s := valueSpan(v.shard.id, field, low, high)
+		if record.IsWorkList(field) && !v.bounds.MigratingKeys() {
 			v.workList(s, yield)
 		} else {
 			v.postings(s, yield)

@@ -183,7 +183,8 @@ func TestSiftAfterAnImport(t *testing.T) {
 	defer ahead.close(t)
 	defer behind.close(t)
 	for i := range 60 {
-		if must(t, putSifted(ahead.shard, i, 0)); i < 30 {
+		must(t, putSifted(ahead.shard, i, 0))
+		if i < 30 {
 			must(t, putSifted(behind.shard, i, 0))
 		}
 	}
@@ -263,7 +264,8 @@ func TestSiftTestsExcerpts(t *testing.T) {
 		MayMatchExcerpt: func(excerpt []byte) bool { return len(excerpt) == 2 },
 		Progress:        func(int, int) error { return nil },
 	}}
-	if must(t, s.testCached(rows)); fmt.Sprint(got) != "[0 2 256]" {
+	must(t, s.testCached(rows))
+	if fmt.Sprint(got) != "[0 2 256]" {
 		t.Errorf("the candidates have the lengths %v, want the match and those without an excerpt", got)
 	}
 }

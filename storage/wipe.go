@@ -174,7 +174,8 @@ func (a *applier) wipeSpaces(keep []record.Table) error {
 	for _, space := range spaces {
 		s := spaceSpan(space, a.shard.id)
 		err := a.batch.DeleteRange(s.low, s.high, nil)
-		if copies := spaceSpan(space, a.next.PendingChild); err == nil && a.next.PendingChild != 0 {
+		copies := spaceSpan(space, a.next.PendingChild)
+		if err == nil && a.next.PendingChild != 0 {
 			err = a.batch.DeleteRange(copies.low, copies.high, nil)
 		}
 		if err != nil {

@@ -20,12 +20,14 @@ func respondWith(retryAfter string, statuses ...int) http.HandlerFunc {
 			return
 		}
 		status := statuses[0]
-		if statuses = statuses[1:]; status == lost {
+		statuses = statuses[1:]
+		if status == lost {
 			panic(http.ErrAbortHandler)
 		}
 		w.Header().Set("Retry-After", retryAfter)
 		w.Header().Set("Location", "https://"+n2+"/elsewhere")
-		if w.WriteHeader(status); status == http.StatusConflict {
+		w.WriteHeader(status)
+		if status == http.StatusConflict {
 			fmt.Fprint(w, `{"issue":[{"details":{"coding":[{"code":"RESOURCE_VERSION_MISMATCH"}]}}]}`)
 		}
 	}

@@ -134,7 +134,8 @@ func (rs *routes) observe(endpoint string, h health, roundTrip time.Duration) {
 	if r == nil || r.health == unverified && h == unreachable {
 		return
 	}
-	if r.health = h; h == unreachable {
+	r.health = h
+	if h == unreachable {
 		return
 	}
 	if r.roundTrip > 0 { // one slow response does not make a node distant

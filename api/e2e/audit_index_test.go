@@ -83,7 +83,8 @@ func TestIndexOfAccesses(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				if look(one); round%8 < 4 {
+				look(one)
+				if round%8 < 4 {
 					look(two)
 				}
 				ship(first)

@@ -34,7 +34,8 @@ func TestAuditEntryNamesTheKindsRead(t *testing.T) {
 			numbers := gjson.GetBytes(event, "entity.#.what.identifier.value").Array()
 			got = append(got, fmt.Sprint(numbers, kinds))
 		}
-		if log.take(); !slices.Equal(got, want) {
+		log.take()
+		if !slices.Equal(got, want) {
 			t.Errorf("%s: entries %q, want %q", name, got, want)
 		}
 	}
@@ -48,7 +49,8 @@ func TestAuditEntryNamesTheKindsRead(t *testing.T) {
 	for _, record := range all.GetHeld().GetRecords() {
 		returned = append(returned, record.GetKind())
 	}
-	if slices.Sort(returned); err != nil || len(returned) < 2 {
+	slices.Sort(returned)
+	if err != nil || len(returned) < 2 {
 		t.Fatalf("all kinds: %v, %v", returned, err)
 	}
 	check("all kinds", fmt.Sprint("[9000000009] ", returned))

@@ -177,7 +177,8 @@ func TestBatchTrace(t *testing.T) {
 		if got, _ := s.traceReply(); got != "MPTREQ_20261104093000,SPINE_MPT_RESPONSE,0,08\n" {
 			t.Error(got)
 		}
-		if s.pass(time.Minute); len(s.inbox()) > 0 {
+		s.pass(time.Minute)
+		if len(s.inbox()) > 0 {
 			t.Error("a further reply")
 		}
 	})
@@ -205,7 +206,8 @@ func TestBatchTrace(t *testing.T) {
 		for range 3 {
 			s.sendTrace(traceFile(many(600, "")...))
 		}
-		if s.pass(time.Second); len(s.inbox()) > 0 || s.version("trace/CLINIC", record.Traces) != 0 {
+		s.pass(time.Second)
+		if len(s.inbox()) > 0 || s.version("trace/CLINIC", record.Traces) != 0 {
 			t.Error("a file is begun before every node can")
 		}
 		s.older.Store(false)
@@ -260,11 +262,13 @@ func TestAReplyInChunks(t *testing.T) {
 		t.Fatal(err)
 	}
 	job, err := exchange.Module().Hooks.Tasks[record.MailboxTasks](view, record.Key{Subject: mailboxes.Subject("X26HC037"), Table: record.MailboxTasks, Rest: id}, s.Now())
-	if view.Close(); err != nil {
+	view.Close()
+	if err != nil {
 		t.Fatal(err)
 	}
 	for turn := range 4 {
-		if job(t.Context()); len(s.inbox()) != min(turn/2, 1) {
+		job(t.Context())
+		if len(s.inbox()) != min(turn/2, 1) {
 			t.Errorf("%d messages after turn %d", len(s.inbox()), turn)
 		}
 	}

@@ -145,7 +145,8 @@ func TestExportsAddUp(t *testing.T) {
 				}
 				increment := s.extract(app, export+since[k])
 				got, want := increment.applyTo(copies[k]), s.extract(app, export).applyTo(map[string]string{})
-				if since[k] = increment.since(); !maps.Equal(got, want) {
+				since[k] = increment.since()
+				if !maps.Equal(got, want) {
 					t.Fatalf("round %d of %s: the client has %v, and a full export %v", round, export,
 						slices.Sorted(maps.Values(got)), slices.Sorted(maps.Values(want)))
 				}

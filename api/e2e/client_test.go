@@ -93,7 +93,8 @@ func (r *personaRig) call(persona, method, path, body string, headers ...string)
 	request := httptest.NewRequestWithContext(r.Context(), method, strings.TrimPrefix(path, "https://spine.example"), strings.NewReader(body))
 	headers = append([]string{"Authorization", "Bearer " + persona, "Content-Type", "application/fhir+json", "X-Request-ID", uuid.NewString()}, headers...)
 	for i := 0; i < len(headers); i += 2 {
-		if request.Header.Set(headers[i], headers[i+1]); headers[i+1] == "" {
+		request.Header.Set(headers[i], headers[i+1])
+		if headers[i+1] == "" {
 			request.Header.Del(headers[i])
 		}
 	}

@@ -219,7 +219,8 @@ func TestAuditAccess(t *testing.T) {
 		{"bulk:group bulk:export", "", 403, 403}, {"bulk:export:dars-0001", "", 403, 403},
 	} {
 		caller, _ := access.PersonaCaller(analyst)
-		if caller.Scopes = strings.Fields(c.scopes); c.smartType != "" {
+		caller.Scopes = strings.Fields(c.scopes)
+		if c.smartType != "" {
 			caller.SMART = &access.SMARTGrant{Types: []string{c.smartType}}
 		}
 		token := uuid.NewString()

@@ -43,7 +43,8 @@ func TestPatientsAreAuditedOnce(t *testing.T) {
 		noted = append(noted, string(subject))
 	}
 	slices.Sort(noted) // the look-ups are concurrent
-	if slices.Sort(people); len(written.entries) != 1 || !slices.Equal(noted, people) {
+	slices.Sort(people)
+	if len(written.entries) != 1 || !slices.Equal(noted, people) {
 		t.Errorf("%d entries, %d people of %d", len(written.entries), len(noted), len(people))
 	}
 }

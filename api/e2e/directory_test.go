@@ -22,7 +22,8 @@ func TestOrganisationSearch(t *testing.T) {
 	r.call("", "GET", search+"Status=Active", "").is(200, ":X-Total-Count", "3")
 	r.cluster.Time = r.cluster.Time.AddDate(0, 0, 1)
 	writes := r.cluster.Writes()
-	if r.call("", "POST", loadRowsPath, rows).is(200, "unchanged", "5"); r.cluster.Writes() != writes {
+	r.call("", "POST", loadRowsPath, rows).is(200, "unchanged", "5")
+	if r.cluster.Writes() != writes {
 		t.Error("loading the same rows again wrote to the log")
 	}
 	r.call("", "POST", loadRowsPath, strings.Replace(rows, "INFIRMARY", "HOSPITAL", 1)).is(200, "changed", "1")

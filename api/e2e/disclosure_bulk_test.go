@@ -34,7 +34,8 @@ func (w *disclosureRig) exported() (lines string) {
 				if one.Body, err = api.VisibilityPolicy().Rule(one.Type).Show(visibility.Export, holder.Restrictions, one.Body); err != nil {
 					w.Fatal(err)
 				}
-				if lines += string(one.Body); one.Body != nil && (fhir.StringField(one.Body, "id") != one.ID || fhir.StringField(one.Body, "resourceType") != one.Type) {
+				lines += string(one.Body)
+				if one.Body != nil && (fhir.StringField(one.Body, "id") != one.ID || fhir.StringField(one.Body, "resourceType") != one.Type) {
 					w.Errorf("%s/%s is %.200s", one.Type, one.ID, one.Body)
 				}
 			}

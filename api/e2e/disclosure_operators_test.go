@@ -90,7 +90,8 @@ func (w *disclosureRig) askOperators(check func(what, answer string), good func(
 		r.Header.Set("Authorization", "Bearer auditor")
 		answer := httptest.NewRecorder()
 		w.edge.Operator().ServeHTTP(answer, r)
-		if good(call); answer.Code != http.StatusOK {
+		good(call)
+		if answer.Code != http.StatusOK {
 			w.Errorf("%s: %d %s", call, answer.Code, answer.Body)
 		}
 		if call != wholeRecord {

@@ -66,7 +66,8 @@ func TestDisclosurePaths(t *testing.T) {
 		}
 		check := func(what, answer string) {
 			if found := w.disclosed(answer); found != "" {
-				if leaky[what] = true; code != "U" {
+				leaky[what] = true
+				if code != "U" {
 					t.Errorf("%s of %s tells %s: %.3000s", what, code, found, answer)
 				}
 			}
@@ -93,7 +94,8 @@ func TestDisclosurePaths(t *testing.T) {
 						answer = strings.ReplaceAll(answer, storyText, "") // see TestRestrictedPlacesDoNotInterfere
 					}
 					check(what, answer)
-					if good[what] = good[what] || ok; testing.Verbose() && !ok && name == "worker" {
+					good[what] = good[what] || ok
+					if testing.Verbose() && !ok && name == "worker" {
 						t.Logf("%s %s as %s over %s: %.900s", code, what, name, over, answer)
 					}
 				}
@@ -269,7 +271,8 @@ func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Re
 		}
 	}
 	ok, born := w.ask("Demographics/ProcessBirthDetails", "worker", "HTTP", w.asking["Demographics/ProcessBirthDetails"](w))
-	if w.child = gjson.Get(born[max(0, strings.Index(born, `{"resourceType"`)):], "id").String(); !ok {
+	w.child = gjson.Get(born[max(0, strings.Index(born, `{"resourceType"`)):], "id").String()
+	if !ok {
 		t.Errorf("a birth: %.500s", born)
 	}
 	w.put(t, strings.Replace(w.person(`,"pds":{"announce":true}`), `"line":["1 `, `"line":["2 `, 1))

@@ -168,7 +168,8 @@ func withVisit(body, street string) string {
 			}
 		}
 	}
-	if add(""); gjson.Get(body, "resourceType").Str == "DocumentReference" { // it keeps only the extensions that it knows
+	add("")
+	if gjson.Get(body, "resourceType").Str == "DocumentReference" { // it keeps only the extensions that it knows
 		body = withJSON(body, "contained.-1", location)
 	}
 	for i := range gjson.Get(body, "entry.#").Int() {

@@ -233,7 +233,8 @@ func eReferralRequests() map[string]func(*disclosureRig) disclosureRequest {
 	at := func(version int64, build builder) builder {
 		return func(w *disclosureRig) disclosureRequest {
 			if send(w, "worker", request("REFERRING", "GET", "/ReferralRequest/"+w.ubrn, "")).Get("meta.versionId").Int() != version {
-				if w.ubrn = send(w, "worker", create(w)).Get("id").Str; version == 2 {
+				w.ubrn = send(w, "worker", create(w)).Get("id").Str
+				if version == 2 {
 					send(w, "worker", book(w))
 				}
 			}

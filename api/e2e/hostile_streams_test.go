@@ -185,7 +185,8 @@ func TestHostileStreams(t *testing.T) {
 	})
 	until := time.Now().Add(hangTimeout)
 	for runtime.NumGoroutine() > before+50 {
-		if runtime.Gosched(); time.Now().After(until) {
+		runtime.Gosched()
+		if time.Now().After(until) {
 			t.Fatalf("%d goroutines, and %d before", runtime.NumGoroutine(), before)
 		}
 	}

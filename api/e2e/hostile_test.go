@@ -290,7 +290,8 @@ func TestHostileBodies(t *testing.T) {
 			if answer.StatusCode >= 500 || len(text) > 64<<10 {
 				t.Errorf("%s: %d and %d bytes: %.300s", what, answer.StatusCode, len(text), text)
 			}
-			if kind := answer.Header.Get("Content-Type"); len(text) > 0 && !json.Valid(text) {
+			kind := answer.Header.Get("Content-Type")
+			if len(text) > 0 && !json.Valid(text) {
 				t.Errorf("%s: %s that is no JSON: %.200s", what, kind, text)
 			}
 			checkSafeResponse(t, what, answer.StatusCode, string(text))
@@ -359,7 +360,8 @@ func TestBodiesAreBounded(t *testing.T) {
 		_ = conn.Close()
 	}
 	for ask() == http.StatusTooManyRequests {
-		if runtime.Gosched(); time.Now().After(until) {
+		runtime.Gosched()
+		if time.Now().After(until) {
 			t.Fatal("what slow ones held is not given back")
 		}
 	}

@@ -119,7 +119,8 @@ func TestInterruptedIdentityOperationsCompleteOnce(t *testing.T) {
 				})
 				first := send()
 				s.intercept(nil)
-				if interrupted = first.Code != 200; first.Code == 202 {
+				interrupted = first.Code != 200
+				if first.Code == 202 {
 					check(s.expect(s.finishOperation(first), 200))
 				} else if interrupted && first.Code < 500 {
 					t.Fatalf("after transaction %d: %d %s", last, first.Code, first.Body)
@@ -189,7 +190,8 @@ func TestAMergeDoesNotInterleaveWithOtherChanges(t *testing.T) {
 				return decide(t.Context())
 			})
 			w := s.office("merge", mergeArgs(a.number, b.number))
-			if s.intercept(nil); w.Code == 202 {
+			s.intercept(nil)
+			if w.Code == 202 {
 				w = s.finishOperation(w)
 			}
 			return w.Code

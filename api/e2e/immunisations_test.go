@@ -233,13 +233,15 @@ func TestImmunisationRaces(t *testing.T) {
 		for i := range statuses {
 			clients.Go(func() {
 				a := request(i)
-				if statuses[i] = a.Code; a.Code == 201 {
+				statuses[i] = a.Code
+				if a.Code == 201 {
 					at.Store(a.get(":Location"))
 				}
 			})
 		}
 		clients.Wait()
-		if slices.Sort(statuses); statuses[0] != good || statuses[1] != bad || statuses[7] != bad {
+		slices.Sort(statuses)
+		if statuses[0] != good || statuses[1] != bad || statuses[7] != bad {
 			t.Fatal(statuses)
 		}
 	}

@@ -198,7 +198,8 @@ func (w *lifeWorld) checkAudit() {
 	var got, want [2]int
 	for _, n := range w.numbers {
 		if n.into == nil && n.isVisible() && !w.isDead(n) && !has(n, record.Preferences) {
-			if want[0]++; has(n, record.Immunisations) {
+			want[0]++
+			if has(n, record.Immunisations) {
 				want[1]++
 			}
 		}

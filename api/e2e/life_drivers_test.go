@@ -67,7 +67,8 @@ func (w *lifeWorld) body(resp *httptest.ResponseRecorder) string {
 
 // outcome returns an error unless a write succeeded.
 func (w *lifeWorld) outcome(resp *httptest.ResponseRecorder) error {
-	if body := w.body(resp); resp.Code >= 300 {
+	body := w.body(resp)
+	if resp.Code >= 300 {
 		return fmt.Errorf("status %d: %.500s", resp.Code, body)
 	}
 	return nil
@@ -75,7 +76,8 @@ func (w *lifeWorld) outcome(resp *httptest.ResponseRecorder) error {
 
 // created is like outcome, and takes the record's ID from the response.
 func (w *lifeWorld) created(r *lifeRecord, resp *httptest.ResponseRecorder) error {
-	if r.id = gjson.Get(resp.Body.String(), "id").Str; resp.Header().Get("Location") != "" {
+	r.id = gjson.Get(resp.Body.String(), "id").Str
+	if resp.Header().Get("Location") != "" {
 		location, _, _ := strings.Cut(resp.Header().Get("Location"), "/_history")
 		r.id = path.Base(location)
 	}

@@ -131,7 +131,8 @@ func TestAuditEntriesOfBatchedOperations(t *testing.T) {
 			}
 			got = append(got, strings.TrimSpace(fmt.Sprintln(e.Operation, patients, e.Status, e.Request)))
 		}
-		if accesses.take(); !slices.Equal(got, want) {
+		accesses.take()
+		if !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}

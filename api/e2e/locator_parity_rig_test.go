@@ -309,7 +309,8 @@ func (r *parityRig) overLocator(
 		}
 		var result any = response
 		if batch, ok := response.(interface{ GetResults() []*vertebrav1.Result }); ok {
-			if result = batch.GetResults()[0]; batch.GetResults()[0].GetError() != nil {
+			result = batch.GetResults()[0]
+			if batch.GetResults()[0].GetError() != nil {
 				return parityOutcome{detail: fmt.Sprint(result)}
 			}
 		}

@@ -291,7 +291,8 @@ func TestMailboxReplay(t *testing.T) {
 	for i, want := range []int{200, 403} {
 		w, request := httptest.NewRecorder(), r()
 		request.Header.Set("Authorization", authorization)
-		if x.handler.ServeHTTP(w, request); w.Code != want {
+		x.handler.ServeHTTP(w, request)
+		if w.Code != want {
 			t.Error(i, w.Code, w.Body)
 		}
 	}
@@ -313,7 +314,8 @@ func TestMailboxNonceOutcomeLost(t *testing.T) {
 	for i, want := range []int{200, 403} {
 		w, request := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/messageexchange/A/inbox", nil)
 		request.Header.Set("Authorization", authorization)
-		if x.handler.ServeHTTP(w, request); w.Code != want {
+		x.handler.ServeHTTP(w, request)
+		if w.Code != want {
 			t.Error(i, w.Code, w.Body)
 		}
 	}

@@ -168,7 +168,8 @@ func pagedAccesses(t *testing.T, query string, few int) pagedList {
 	const size = 450
 	add := func(i int) string {
 		e := apitest.AccessAt(r.cluster.Time.Add(time.Duration(i/3-size) * time.Minute))
-		if e.Subjects, e.Operation = []record.Subject{self}, fmt.Sprint("Read", i); i%few != 0 {
+		e.Subjects, e.Operation = []record.Subject{self}, fmt.Sprint("Read", i)
+		if i%few != 0 {
 			e.Mode, e.Patient = "patient-access", self
 		}
 		err := log.Append(e)

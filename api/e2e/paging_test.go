@@ -134,7 +134,8 @@ func (l pagedList) check(t *testing.T) {
 			}
 			seen[item.String()] = true
 		}
-		if at = l.next(page); pages > l.size {
+		at = l.next(page)
+		if pages > l.size {
 			t.Fatal("the list does not end")
 		}
 		if link, err := url.Parse(at); err == nil {
@@ -171,7 +172,8 @@ func TestWholeRecordPagesFollowMerges(t *testing.T) {
 		page := r.call(recordOwner, "GET", at, "").is(200, "total", "")
 		got, at = append(got, page.get("entry.0.resource.id")), nextLink(page.Body.String())
 	}
-	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+	slices.Sort(got)
+	if !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	r.call(recordOwner, "GET", at, "").is(200, "entry.0.resource.resourceType", "Condition")

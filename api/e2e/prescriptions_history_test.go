@@ -189,7 +189,8 @@ func (m *prescriptionModel) order() {
 	}
 	response, ok := m.send("order", fmt.Sprintf("%+v until %s", m.items, end), "user:prescriber", eps+"/$process-message", body)
 	m.require(ok, "%s", response.Raw)
-	if m.written = m.now(); days >= 0 {
+	m.written = m.now()
+	if days >= 0 {
 		m.validUntil = until
 	}
 }
@@ -259,7 +260,8 @@ func (m *prescriptionModel) notify(place int, amends bool) {
 		if (status == "0001" || status == "0003") && (status != was || m.rng.IntN(3) > 0) {
 			quantities[k] = 1 + m.rng.IntN(20)
 		}
-		if n.statuses[k] = status; was != "0001" {
+		n.statuses[k] = status
+		if was != "0001" {
 			n.supplied[k] = quantities[k]
 		}
 	}

@@ -187,7 +187,8 @@ func (m *prescriptionModel) checkRecord(open [2]bool) (statuses [2]string) {
 	for k, item := range m.items {
 		for _, issue := range m.issues {
 			for _, n := range issue.notifications {
-				if day := n.at.In(m.london).Format(time.DateOnly); n.supplied[k] > 0 {
+				day := n.at.In(m.london).Format(time.DateOnly)
+				if n.supplied[k] > 0 {
 					want = append(want, fmt.Sprintf(supplyForm, k, n.supplied[k], day, n.at.Unix()))
 				}
 			}
@@ -256,7 +257,8 @@ func TestPrescriptionHistories(t *testing.T) {
 				if m.now().After(end) {
 					return // the model has no purge, which can come after 18 months
 				}
-				if listed := m.check(); step%8 == 7 {
+				listed := m.check()
+				if step%8 == 7 {
 					summaries[m.now()] = listed
 				}
 				m.rig.cluster.Time = m.now().Add(time.Second)

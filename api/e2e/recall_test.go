@@ -294,7 +294,8 @@ func TestRecallWaitsForOlderRecords(t *testing.T) {
 	s := newSpine(t)
 	s.backfilling.Store(true)
 	w := s.ask("app:recall", "GET", recallPath+"?lot=1", "")
-	if s.expect(w, 503); w.Header().Get("Retry-After") == "" {
+	s.expect(w, 503)
+	if w.Header().Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}
 	s.backfilling.Store(false)

@@ -109,7 +109,8 @@ func TestOneBookingForASlot(t *testing.T) {
 					continue
 				}
 				changes++
-				if booked[w.Key.Rest] = true; gjson.GetBytes(w.Body, "status").Str != "booked" {
+				booked[w.Key.Rest] = true
+				if gjson.GetBytes(w.Body, "status").Str != "booked" {
 					delete(booked, w.Key.Rest)
 				}
 				if len(booked) > 1 {
@@ -162,7 +163,8 @@ func TestOneBookingForASlot(t *testing.T) {
 		ended["busy "+busy]++
 		ended["changes"] += changes
 	}
-	if t.Log(ended); *bookingRounds >= 40 && (ended["busy 1"] == 0 || ended["changes"] <= *bookingRounds) {
+	t.Log(ended)
+	if *bookingRounds >= 40 && (ended["busy 1"] == 0 || ended["changes"] <= *bookingRounds) {
 		t.Errorf("the rounds try too little: %v", ended)
 	}
 }

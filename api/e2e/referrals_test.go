@@ -173,7 +173,8 @@ func TestOneOfManyEqualReferralsIsTaken(t *testing.T) {
 		clients.Go(func() { statuses[i] = r.send(referralMessage(self)).Code })
 	}
 	clients.Wait()
-	if slices.Sort(statuses); statuses[0] != 200 || statuses[1] != 409 || statuses[7] != 409 {
+	slices.Sort(statuses)
+	if statuses[0] != 200 || statuses[1] != 409 || statuses[7] != 409 {
 		t.Error(statuses)
 	}
 }
@@ -438,7 +439,8 @@ func TestADeathEndsReferralsAndBookings(t *testing.T) {
 	for _, n := range notices {
 		lines = append(lines, n.Mailbox+" "+n.Subject+" "+strings.TrimPrefix(gjson.GetBytes(n.Body, msgHeader+"source.endpoint").Str, dosID+"|"))
 	}
-	if slices.Sort(lines); r.cluster.Writes() != writes+1 || !slices.Equal(lines, []string{
+	slices.Sort(lines)
+	if r.cluster.Writes() != writes+1 || !slices.Equal(lines, []string{
 		"A83008OT001 servicerequest-request|update|revoked " + helpline, "X26ABC1 booking-request|update|cancelled " + helpline,
 		"X26ABC3 booking-request|update|cancelled " + centre, "X26ABC3 servicerequest-request|update|revoked " + pharmacy}) {
 		t.Errorf("%d mutations, %q", r.cluster.Writes()-writes, lines)

@@ -136,7 +136,8 @@ func (s registryRig) concurrentRegistrations() {
 			group.Go(func() { statuses[i] = request().Code })
 		}
 		group.Wait()
-		if slices.Sort(statuses); fmt.Sprint(statuses) != want {
+		slices.Sort(statuses)
+		if fmt.Sprint(statuses) != want {
 			s.t.Errorf("statuses %v, want %s", statuses, want)
 		}
 	}

@@ -104,7 +104,8 @@ func (s registryRig) declinedInvitations() {
 			got = append(got, strings.TrimPrefix(invitation.Get("subject.reference").Str, "Patient/")+invitation.Get("medium.0.text").Str)
 		}
 		slices.Sort(want)
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			s.t.Errorf("%s: invited %v, want %v", category, got, want)
 		}
 	}

@@ -121,7 +121,8 @@ func TestMergesKeepRestrictions(t *testing.T) {
 	for _, old := range letters {
 		for _, code := range []string{"U", "R", "-"} {
 			for _, into := range append(letters, "") {
-				if step := old + code + ">" + into; old != into {
+				step := old + code + ">" + into
+				if old != into {
 					seed, err := demographics.ParseSeed([]byte(restrictedLine(step)))
 					if err != nil {
 						t.Fatal(err)

@@ -89,7 +89,8 @@ func TestDenseSearchesEqualAScan(t *testing.T) {
 				}
 			}
 			got, checks := s.searchCountingChecks(q)
-			if matches += len(want); !maps.Equal(got, want) || checks > len(want)+population/6 {
+			matches += len(want)
+			if !maps.Equal(got, want) || checks > len(want)+population/6 {
 				t.Fatalf("%q finds %v after %d checks, want %v", q.Args, got, checks, want)
 			}
 		}

@@ -22,7 +22,8 @@ func BenchmarkFindServices(b *testing.B) {
 					north, east = 500*(rng.Float64()-0.5), 260*(rng.Float64()-0.5)
 				}
 				id := strconv.Itoa(i)
-				if batch[id] = dentistBody(fmt.Sprint("V0", id), id, 53+north/111.2, -1+east/66.9); len(batch) == 500 {
+				batch[id] = dentistBody(fmt.Sprint("V0", id), id, 53+north/111.2, -1+east/66.9)
+				if len(batch) == 500 {
 					storeServices(b, s, batch)
 					clear(batch)
 				}

@@ -59,7 +59,8 @@ func TestEveryWriteIsShedAlike(t *testing.T) {
 			if !strings.Contains(strings.ToLower(first+second), "retry-after:[1]") {
 				return
 			}
-			if shed++; strings.Contains(name, "Search") || strings.Contains(name, "Match") {
+			shed++
+			if strings.Contains(name, "Search") || strings.Contains(name, "Match") {
 				t.Errorf("%s is shed as a write", name)
 			}
 			if ids.ReplaceAllString(first, "ID") != ids.ReplaceAllString(second, "ID") {
@@ -130,7 +131,8 @@ func TestShedWritesKeepTheirConnection(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, _ = io.Copy(io.Discard, resp.Body)
-			if resp.Body.Close(); resp.StatusCode != 429 || resp.Close || !reused {
+			resp.Body.Close()
+			if resp.StatusCode != 429 || resp.Close || !reused {
 				t.Errorf("%+v: status %d, closed %t, reused %t", c, resp.StatusCode, resp.Close, reused)
 			}
 		}

@@ -154,7 +154,8 @@ func (l spineLog) Append(entries ...audit.Entry) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, e := range entries {
-		if e.Subjects = slices.Clone(e.Subjects); len(l.accesses) < 200 {
+		e.Subjects = slices.Clone(e.Subjects)
+		if len(l.accesses) < 200 {
 			l.accesses = append(l.accesses, e)
 		}
 	}

@@ -130,7 +130,8 @@ func TestSubmissions(t *testing.T) {
 			}
 		}
 		s.mu.Unlock()
-		if slices.Sort(accessed); !slices.Equal(accessed, []string{winifred.number, harold.number, harold.number, old.number, old.number}) {
+		slices.Sort(accessed)
+		if !slices.Equal(accessed, []string{winifred.number, harold.number, harold.number, old.number, old.number}) {
 			t.Error("in the audit log:", accessed)
 		}
 		if n := s.measured("vertebra_submissions_lines_total"); n != 15 {
@@ -179,7 +180,8 @@ func TestSubmissions(t *testing.T) {
 			s.submit("CLINIC", fmt.Sprint(i), encounter("a", harold.number, []string{"finished", "entered-in-error"}[i%2]))
 		}
 		s.submit("WARD", "w", encounter("b", harold.number, "finished"))
-		if s.pass(time.Second); len(s.inbox()) > 0 || s.version("submission/RR8", record.Submissions) != 0 {
+		s.pass(time.Second)
+		if len(s.inbox()) > 0 || s.version("submission/RR8", record.Submissions) != 0 {
 			t.Error("a file is begun before every node can")
 		}
 		s.older.Store(false)

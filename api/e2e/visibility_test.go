@@ -195,7 +195,8 @@ func (o *observation) searchPatients(guesses []secret) {
 			query := url.Values{"family": {family}, "birthdate": {secretBirthDate}}
 			more, _ := url.ParseQuery(kind)
 			maps.Copy(query, more)
-			if query.Set(guess.name, guess.value); guess.name == "email" {
+			query.Set(guess.name, guess.value)
+			if guess.name == "email" {
 				query.Set("email", strings.Replace(guess.value, ".", "@", 1))
 			}
 			for _, as := range []string{"user:clinician", "app"} {
@@ -255,7 +256,8 @@ func (o *observation) recallProducts(guesses []secret) {
 func (o *observation) export(as, request, path string) (lines string) {
 	w := o.ask(as, "GET", bulkBase+path, "")
 	if w.Code != 202 {
-		if o.record(request, w.Body.String()); w.Code != 403 {
+		o.record(request, w.Body.String())
+		if w.Code != 403 {
 			o.t.Errorf("%s: status %d: %s", request, w.Code, w.Body)
 		}
 		return ""

@@ -95,7 +95,8 @@ func HasContent(resource []byte, text string) bool { return ParseContent(text).I
 func (c Content) In(resource []byte) bool {
 	covered, missing := make([]bool, len(c)), 0
 	for i, w := range c {
-		if covered[i] = w.optional; !w.optional {
+		covered[i] = w.optional
+		if !w.optional {
 			missing++
 		}
 	}

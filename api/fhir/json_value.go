@@ -152,13 +152,15 @@ func (s *cloner) clone(v *Value) *Value {
 	}
 	c := &s.values[0]
 	c.Kind, c.Text, s.values = v.Kind, v.Text, s.values[1:]
-	if n := len(v.Items); v.Items != nil {
+	if v.Items != nil {
+		n := len(v.Items)
 		c.Items, s.items = s.items[:n:n], s.items[n:]
 		for i, item := range v.Items {
 			c.Items[i] = s.clone(item)
 		}
 	}
-	if n := len(v.Properties); v.Properties != nil {
+	if v.Properties != nil {
+		n := len(v.Properties)
 		c.Properties, s.properties = s.properties[:n:n], s.properties[n:]
 		for i, p := range v.Properties {
 			c.Properties[i] = Property{Name: p.Name, Value: s.clone(p.Value)}

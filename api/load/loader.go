@@ -79,7 +79,8 @@ func send(ctx context.Context, client vertebrav1.LocatorClient, lines lineSource
 	if inputErr := <-ended; err == nil && inputErr != nil {
 		err = fmt.Errorf("load: input: %w", inputErr)
 	}
-	if kept := l.finish(err); err == nil {
+	kept := l.finish(err)
+	if err == nil {
 		err = kept
 	}
 	return l.summary(), err
@@ -135,7 +136,8 @@ func (l *loader) run(ctx context.Context) error {
 		}
 		select {
 		case b, more := <-l.room(input):
-			if l.held = b; !more {
+			l.held = b
+			if !more {
 				input = nil
 			}
 		case answer := <-l.answers():
@@ -324,7 +326,8 @@ func (l *loader) handleResponse(answer *vertebrav1.StreamResponse) error {
 	if len(again) < len(b.open) {
 		l.patience.Reset(l.StallTimeout)
 	}
-	if b.open = again; len(again) > 0 {
+	b.open = again
+	if len(again) > 0 {
 		l.retries++
 		b.due = time.Now().Add(l.backoff(b.attempts, asked))
 	}

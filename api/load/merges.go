@@ -39,7 +39,8 @@ func (m *mergeLines) note(l line) {
 		delete(m.numbers, earlier)
 		delete(m.places, number)
 	}
-	if at := (place{l.number, l.entry}); merges {
+	at := (place{l.number, l.entry})
+	if merges {
 		m.numbers[at], m.places[number] = number, at
 	}
 }

@@ -36,7 +36,8 @@ func ReadHistory(history Response, when func(instant string) string) (h History)
 	for i, entry := range entries {
 		written, _ := time.Parse(time.RFC3339, entry.Get("response.lastModified").Str) // the node formatted it
 		person := Patient{Result: entry.Get("resource"), Now: written}
-		if h.Restricted = h.Restricted || person.Restricted(); i == 0 {
+		h.Restricted = h.Restricted || person.Restricted()
+		if i == 0 {
 			h.Name = person.Name()
 		}
 		details[i] = append([]Fact{
@@ -45,7 +46,8 @@ func ReadHistory(history Response, when func(instant string) string) (h History)
 			{Label: "Confidentiality", Values: []string{person.Get("meta.security.0.display").Str}},
 		}, person.Facts()...)
 	}
-	if h.Total = len(entries); h.Restricted {
+	h.Total = len(entries)
+	if h.Restricted {
 		h.Name = "a restricted record"
 	}
 	for i, entry := range entries[:min(len(entries), maxVersions)] {

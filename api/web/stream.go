@@ -31,7 +31,8 @@ func (s streamer) WriteHeader(status int) {
 
 // Write implements http.ResponseWriter.
 func (s streamer) Write(b []byte) (int, error) {
-	if s.WriteHeader(http.StatusOK); s.answer.Status == http.StatusOK {
+	s.WriteHeader(http.StatusOK)
+	if s.answer.Status == http.StatusOK {
 		return s.browser.Write(b)
 	}
 	return s.recorder.Write(b)

@@ -147,7 +147,8 @@ func (s *Subject) CheckAt(at, began time.Time, version uint64, value string) str
 			written = true
 		}
 		if o.Outcome == succeeded && o.Return < moment-TimestampSlack {
-			if least = max(least, o.Version); writes {
+			least = max(least, o.Version)
+			if writes {
 				least = max(least, o.Expect+1)
 			}
 		}

@@ -115,7 +115,8 @@ func (w *logPipe) copy(reader io.Reader, log io.WriteCloser) {
 	for {
 		n, err := reader.Read(piece)
 		said := bytes.ReplaceAll(piece[:n], []byte{0}, nil)
-		if _, failed := log.Write(said); err == nil {
+		_, failed := log.Write(said)
+		if err == nil {
 			err = failed
 		}
 		w.mu.Lock()

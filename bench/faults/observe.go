@@ -62,7 +62,8 @@ func (o Observation) Check() (operations int, found []Finding) {
 		operations += len(h.Operations)
 	}
 	var r Result
-	if l.CheckHistories(&r); r.Undecided > 0 {
+	l.CheckHistories(&r)
+	if r.Undecided > 0 {
 		l.add(Finding{"not judged", -1, fmt.Sprintf("%d histories", r.Undecided)})
 	}
 	return operations, l.Findings

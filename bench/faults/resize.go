@@ -104,7 +104,8 @@ func (resize) inject(ctx context.Context, l *Lab) error {
 		} else if err != nil {
 			return err
 		}
-		if l.Config.Logf("%d shards", count); step < steps-1 {
+		l.Config.Logf("%d shards", count)
+		if step < steps-1 {
 			<-pace
 		}
 	}

@@ -58,7 +58,8 @@ func SampleFile(path string, count int, dice *rand.Rand) (drawn []sampled, err e
 		if gjson.GetBytes(lines.Bytes(), "meta.security.0.code").Str != "U" {
 			continue
 		}
-		if at := dice.IntN(seen + 1); seen < count {
+		at := dice.IntN(seen + 1)
+		if seen < count {
 			drawn = append(drawn, sampledFrom(lines.Bytes()))
 		} else if at < count {
 			drawn[at] = sampledFrom(lines.Bytes())

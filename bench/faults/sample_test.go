@@ -26,7 +26,8 @@ func TestSampleFileLeavesOutTheRestricted(t *testing.T) {
 		}
 		for _, d := range drawn {
 			var i int
-			if fmt.Sscan(d.number, &i); i%3 != 0 {
+			fmt.Sscan(d.number, &i)
+			if i%3 != 0 {
 				t.Errorf("number %d is restricted", i)
 			}
 		}

@@ -279,7 +279,8 @@ func (w *Worker) retryWrite(ctx context.Context, r call.Request) call.Response {
 	if a.OutcomeKnown() {
 		return a
 	}
-	if w.load.fail(a); a.Status == http.StatusTooManyRequests {
+	w.load.fail(a)
+	if a.Status == http.StatusTooManyRequests {
 		_ = Sleep(ctx, RetryDelay)
 		return a
 	}

@@ -111,7 +111,8 @@ func (c Capacity) Measure(ctx context.Context) (all []CapacityResult, err error)
 // start starts both sides, or restarts them if they are running.
 func (c Capacity) start(ctx context.Context, comparison Comparison, sides *[2]side) (err error) {
 	for i, layout := range comparison.Sides {
-		if sides[i].plan = comparison.clusterPlan(c.Plan, layout); sides[i].clusters != nil {
+		sides[i].plan = comparison.clusterPlan(c.Plan, layout)
+		if sides[i].clusters != nil {
 			err = sides[i].restart(ctx)
 		} else {
 			err = sides[i].start(ctx, layout.Clusters)

@@ -32,7 +32,8 @@ func awaitIdle(ctx context.Context, servers []meter.Server, said func(string)) e
 			busy = busy || (used-last[i]).Seconds() > restShare
 			last[i] = used
 		}
-		if quiet++; busy {
+		quiet++
+		if busy {
 			quiet = 0
 		}
 		if quiet == restSeconds {

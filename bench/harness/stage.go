@@ -195,7 +195,8 @@ func writeLines(w io.Writer, c bench.LoadSettings, withPeople bool) error {
 	buffered, records, generator := bufio.NewWriterSize(w, 1<<18), bench.NewRecords(c.Seed), c.Population().Generator()
 	var line []byte
 	for i := range c.People {
-		if line = line[:0]; c.Mix.NeedsRecords() {
+		line = line[:0]
+		if c.Mix.NeedsRecords() {
 			var err error
 			if line, err = records.AppendPointers(line, i); err != nil {
 				return err

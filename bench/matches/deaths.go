@@ -115,7 +115,8 @@ func Deaths(ctx context.Context, n Node, registrations, clients int, report func
 		} else if err != nil {
 			return t, fmt.Errorf("%s: %w", kind.Name, err)
 		}
-		if t.All.add(result.Counts); kind.Number == CorrectNumber {
+		t.All.add(result.Counts)
+		if kind.Number == CorrectNumber {
 			t.CorrectNumber.add(result.Counts)
 		}
 		report(result)
@@ -158,7 +159,8 @@ func (r *registrar) measure(ctx context.Context, kind Kind, count, clients int) 
 func (r *registrar) draw(kind Kind) (deathCase, error) {
 	for len(r.order) > 0 {
 		place := r.order[0]
-		if r.order = r.order[1:]; place%4 < 2 {
+		r.order = r.order[1:]
+		if place%4 < 2 {
 			continue
 		}
 		p := r.Generator.Person(place)

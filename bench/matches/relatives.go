@@ -22,7 +22,8 @@ var errNoGRPC = errors.New("the node's gRPC address is unknown")
 func (n Node) loadRelatives(ctx context.Context, cases []deathCase) error {
 	var lines bytes.Buffer
 	for _, c := range cases {
-		if d := c.death; c.survivor != "" && c.deceased != "" {
+		d := c.death
+		if c.survivor != "" && c.deceased != "" {
 			fmt.Fprintf(&lines, `{"resourceType":"Patient","id":%q,"name":[{"use":"usual","family":%q,"given":[%q]}],`+
 				`"gender":%q,"birthDate":%q,"address":[{"use":"home","postalCode":%q}]}`+"\n",
 				c.deceased, d.Family, d.Given, cmp.Or(d.Gender, "unknown"), d.BirthDate, d.Postcode)

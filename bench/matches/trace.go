@@ -121,7 +121,8 @@ func (t *tracer) trace(ctx context.Context, by string, rows int) (TraceResult, e
 	began, reply := time.Now(), ""
 	busy, most, err := t.watch(ctx, func() (bool, error) {
 		inbox, err := t.asOwner(ctx, call.New(http.MethodGet, "/inbox"))
-		if reply = gjson.GetBytes(inbox.Body, "messages.0").Str; err == nil && time.Since(began) > 2*time.Minute+time.Duration(rows)*20*time.Millisecond {
+		reply = gjson.GetBytes(inbox.Body, "messages.0").Str
+		if err == nil && time.Since(began) > 2*time.Minute+time.Duration(rows)*20*time.Millisecond {
 			err = errors.New("no reply arrived")
 		}
 		return reply != "", err
@@ -161,7 +162,8 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (times ou
 		resp, err := t.clinician.Send(ctx, t.HTTP, req)
 		mu.Lock()
 		defer mu.Unlock()
-		if times.Record(time.Since(due)); !resp.OutcomeKnown() {
+		times.Record(time.Since(due))
+		if !resp.OutcomeKnown() {
 			readErr = errors.Join(err, fmt.Errorf("a read failed with status %d", resp.Status))
 			stop()
 		}

@@ -56,7 +56,8 @@ func watchChecks(ctx context.Context, patience time.Duration, read func() checkS
 			started()
 		}
 		remaining := now.backlog > 0 || !now.hasBacklog && progress
-		if quiet++; remaining || now.failed || time.Since(began) <= firstWait {
+		quiet++
+		if remaining || now.failed || time.Since(began) <= firstWait {
 			quiet = 0
 		}
 		before = now

@@ -199,7 +199,8 @@ func timelinePlots(r outcome.Run) (plots []template.HTML) {
 	if failed {
 		plots = append(plots, wrong.svg())
 	}
-	if cpu := (plot{title: "Server CPU", x: axis{label: "seconds"}, y: axis{label: "cores"}, bands: bands, height: 110}); len(r.Timeline.Servers) > 0 {
+	cpu := (plot{title: "Server CPU", x: axis{label: "seconds"}, y: axis{label: "cores"}, bands: bands, height: 110})
+	if len(r.Timeline.Servers) > 0 {
 		for _, s := range r.Timeline.Servers {
 			l := line{name: s.Name}
 			for i, cores := range s.CPU {

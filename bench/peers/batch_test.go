@@ -23,7 +23,8 @@ func TestOperationsThatWaitFormTheNextBatch(t *testing.T) {
 			sent = append(sent, len(batch))
 			<-release
 			for i, o := range batch {
-				if o.value = []byte(o.key); i > 0 && batch[i-1].key > o.key {
+				o.value = []byte(o.key)
+				if i > 0 && batch[i-1].key > o.key {
 					t.Error("the batch is not sorted")
 				}
 			}

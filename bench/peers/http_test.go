@@ -112,7 +112,8 @@ func TestPostgres(t *testing.T) {
 		t.Helper()
 		rows, _ := conn.Query(t.Context(), `DELETE FROM access_log WHERE user_id = '555254239107' RETURNING coalesce(nhs, '')`)
 		got, err := pgx.CollectRows(rows, pgx.RowTo[string])
-		if slices.Sort(got); err != nil || !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		slices.Sort(got)
+		if err != nil || !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 			t.Errorf("logged %q, want %q; error %v", got, want, err)
 		}
 	}

@@ -121,7 +121,8 @@ func table(w io.Writer, results []result) error {
 		us := r.beside(results, "vertebra", r.Updates > 0)
 		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%d\t%.1f\t%.0f\t%.0f\t%.0f\t%.1f\t%.2f x\t%.2f x\t%.2f x\t", r.System, label, r.Through, r.Client, r.Clients,
 			max(r.Batch, 1), r.PerSecond, r.P50, r.P99, r.CPU, us.PerSecond/r.PerSecond, us.P50/r.P50, us.CPU/r.CPU)
-		if quiet := r.beside(results, r.System, false); r.Updates > 0 {
+		quiet := r.beside(results, r.System, false)
+		if r.Updates > 0 {
 			fmt.Fprintf(out, "%.0f\t%.2f x\t%.2f x\t", r.Updates, r.P50/quiet.P50, r.P99/quiet.P99)
 		}
 		fmt.Fprintln(out)

@@ -17,7 +17,8 @@ func (r *results) metrics(file string) string {
 		for i := 3; i < len(fields) && strings.HasPrefix(line, "Benchmark"); i += 2 {
 			value, err := strconv.ParseFloat(fields[i-1], 64)
 			r.err = errors.Join(r.err, err)
-			if name, _, _ := strings.Cut(fields[0], "-"); !strings.HasSuffix(fields[i], "/op") {
+			name, _, _ := strings.Cut(fields[0], "-")
+			if !strings.HasSuffix(fields[i], "/op") {
 				t.row("`"+name+"`", measurementName(fields[i]), value)
 			}
 		}

@@ -123,7 +123,8 @@ func (r *run) scan() (usual, large []lot) {
 			if _, known := places[name]; !known {
 				places[name], lots = len(lots), append(lots, lot{name: name})
 			}
-			if l := &lots[places[name]]; hidden[number] {
+			l := &lots[places[name]]
+			if hidden[number] {
 				l.withheld++
 			} else {
 				l.listed = append(l.listed, number)
@@ -165,7 +166,8 @@ func (r *run) awaitIndex(ctx context.Context) error {
 func (r *run) ask(ctx context.Context, name string, limit int, after string) (p page, took time.Duration, err error) {
 	began := time.Now()
 	a, err := r.client.Send(ctx, r.HTTP, care.Recall(name, limit, after))
-	if took = time.Since(began); err == nil && a.Status != http.StatusOK {
+	took = time.Since(began)
+	if err == nil && a.Status != http.StatusOK {
 		err = fmt.Errorf("a recall got status %d %s", a.Status, a.Code())
 	}
 	if err == nil {
@@ -185,7 +187,8 @@ func (p page) numbers() (all []string) {
 func (r *run) whole(ctx context.Context, name string) (numbers []string, asOf time.Time, oldest time.Duration, err error) {
 	for after, more := "", true; more && err == nil; more = after != "" {
 		var p page
-		if p, _, err = r.ask(ctx, name, largestPage, after); after == "" {
+		p, _, err = r.ask(ctx, name, largestPage, after)
+		if after == "" {
 			asOf = p.AsOf
 		}
 		numbers, after, oldest = append(numbers, p.numbers()...), p.Next, max(oldest, time.Since(p.AsOf))
@@ -223,7 +226,8 @@ func (r *run) idle(ctx context.Context, lots []lot) error {
 		if err != nil {
 			return err
 		}
-		if wholes.Record(time.Since(began)); !slices.Equal(numbers, l.listed) {
+		wholes.Record(time.Since(began))
+		if !slices.Equal(numbers, l.listed) {
 			r.wrong.Add(1)
 		}
 	}

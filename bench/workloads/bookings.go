@@ -83,7 +83,8 @@ func CheckOneWinner(statuses []int) error {
 // Cancel cancels a booking.
 func (b Bookings) Cancel(send Sender, slot care.Slot, booking care.Change) error {
 	_, err := send.ok("a cancellation", slot.Cancel(booking.ID))
-	if booking.Status = "cancelled"; err == nil {
+	booking.Status = "cancelled"
+	if err == nil {
 		b.Acknowledge(booking)
 	}
 	return err

@@ -88,7 +88,8 @@ func (j *Job) End() {
 	defer s.mu.Unlock()
 	j.addActive(-j.active, time.Now())
 	j.ended = true
-	if q := &s.queues[j.kind]; !j.nested {
+	q := &s.queues[j.kind]
+	if !j.nested {
 		q.inProgress--
 		q.jobCost += (j.cost - q.jobCost) / 8
 	}

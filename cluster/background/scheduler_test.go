@@ -39,7 +39,8 @@ func (m machine) run(t *testing.T, workers map[Kind]int, requests bool) (used [k
 		for range count {
 			all.Go(func() {
 				for m.Spend(ctx, kind, step) == nil {
-					if m.compute(step); time.Now().After(measured) && ctx.Err() == nil {
+					m.compute(step)
+					if time.Now().After(measured) && ctx.Err() == nil {
 						steps[kind].Add(1)
 					}
 				}
@@ -50,7 +51,8 @@ func (m machine) run(t *testing.T, workers map[Kind]int, requests bool) (used [k
 	for ; requests && ctx.Err() == nil; time.Sleep(time.Millisecond) {
 		began := time.Now()
 		m.NoteRequest()
-		if m.compute(step); began.After(measured) {
+		m.compute(step)
+		if began.After(measured) {
 			latencies = append(latencies, time.Since(began))
 		}
 	}

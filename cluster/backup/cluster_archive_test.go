@@ -159,7 +159,8 @@ func backupMetric(t *testing.T, n *cluster.Node, name string) float64 {
 	families, err := registry.Gather()
 	NoError(t, err)
 	for _, family := range families {
-		if m := family.GetMetric()[0]; family.GetName() == "vertebra_backup_"+name {
+		m := family.GetMetric()[0]
+		if family.GetName() == "vertebra_backup_"+name {
 			return m.GetGauge().GetValue() + m.GetCounter().GetValue()
 		}
 	}
@@ -445,7 +446,8 @@ func TestArchiveOfAnIdleCluster(t *testing.T) {
 		idle, before := testenv.Size(4*time.Minute, time.Hour), a.created.Load()
 		Pause(t, idle)
 		created := a.created.Load() - before
-		if t.Logf("%d objects in %v", created, idle); created > int64(idle/(4*time.Minute)) {
+		t.Logf("%d objects in %v", created, idle)
+		if created > int64(idle/(4*time.Minute)) {
 			t.Error("too many objects")
 		}
 		RestoreOptionsFor(t, OpenArchive(t, a.dir, nil), archive.Choice{At: BackupReport(t, n).Progress.Restorable})

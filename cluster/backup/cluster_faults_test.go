@@ -103,7 +103,8 @@ func (s *sequence) run(ctx context.Context, t testing.TB, node func() *cluster.N
 		binary.LittleEndian.PutUint64(id[copy(id[:], s.name):], uint64(write))
 		s.note(&s.begun)
 		for err := cluster.ErrUnavailable; err != nil; {
-			if ThinkTime(t, testenv.Size(50*time.Millisecond, 5*time.Millisecond)); ctx.Err() != nil {
+			ThinkTime(t, testenv.Size(50*time.Millisecond, 5*time.Millisecond))
+			if ctx.Err() != nil {
 				return
 			}
 			trying, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -396,7 +397,8 @@ func TestHoldDelaysAcknowledgements(t *testing.T) {
 		}
 		began := time.Now()
 		r, visible := hold(1)
-		if d := Update(t, nodes[0], "s", record.RequestID{}, Put("s", "a", "b")); time.Since(began) < shard.MaxHold && r.Established() {
+		d := Update(t, nodes[0], "s", record.RequestID{}, Put("s", "a", "b"))
+		if time.Since(began) < shard.MaxHold && r.Established() {
 			t.Errorf("%v was acknowledged while the leader held at %d", d.Position, visible)
 		}
 		Until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.MaxHold && r.Visible.Load() > visible })

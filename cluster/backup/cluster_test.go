@@ -334,9 +334,10 @@ func TestRestoreResumes(t *testing.T) {
 				CheckAllPatients(t, []*cluster.Node{done}, people)
 				CloseNode(t, done)
 				continue
-			} else if rejected++; !errors.Is(err, datadir.ErrRestoring) {
+			} else if !errors.Is(err, datadir.ErrRestoring) {
 				t.Fatalf("crash %d: %v", i, err)
 			}
+			rejected++
 			restored := RestoreStandalone(t, r)
 			CheckAllPatients(t, []*cluster.Node{restored}, people)
 			CheckIntegrity(t, restored)

@@ -109,7 +109,8 @@ func (c *cutter) cut(ctx context.Context, req holdRequest) (cut archive.Cut, err
 			ctx, cancel := context.WithTimeout(c.tasks.Ctx, shard.ConfirmTimeout)
 			defer cancel()
 			resp, _ := c.nodes.send(ctx, server, request{Hold: &req}) // an unreachable node contributes no shards
-			if holds <- (held{server, resp.Held}); len(resp.Held) > 0 {
+			holds <- (held{server, resp.Held})
+			if len(resp.Held) > 0 {
 				<-released
 				resp, _ = c.nodes.send(ctx, server, request{Release: req.ID})
 			}
@@ -200,7 +201,8 @@ func (s *source) hold(req holdRequest) (held []archive.ShardCut) {
 		}
 		of := archive.ShardCut{Shard: id, EntryID: consensus.EntryID{Index: visible, Term: term}}
 		b := r.State.Bounds()
-		if of.Low, of.High = b.Low, b.High; visible < b.Since {
+		of.Low, of.High = b.Low, b.High
+		if visible < b.Since {
 			continue // it had different slots at that index
 		}
 		if entry, found, _ := consensus.ReadEntry(s.host.Store.Log(uint32(id)), visible); found { // otherwise Sum is unknown

@@ -236,7 +236,8 @@ func (r *run) startBase(ctx context.Context, t *task, req baseRequest) (failed e
 	}
 	for _, server := range servers {
 		resp, err := r.service.send(ctx, server, request{Base: &req})
-		if failed = cmp.Or(failed, err); resp.Base != nil {
+		failed = cmp.Or(failed, err)
+		if resp.Base != nil {
 			t.chain, t.extended = &chain{ShardCut: resp.Base.ShardCut, writer: server, progress: *resp.Base}, r.service.clock.Now()
 			return nil
 		}
@@ -405,7 +406,8 @@ func (r *run) conclude(ctx context.Context, p Plan) error {
 		"bytes", b.Bytes, "added", b.Added)
 	return r.service.change(ctx, func(p *Plan) error {
 		p.Last = &Outcome{ID: b.ID, Archive: r.location, Time: b.Time, Kind: b.Kind(), Bytes: b.Bytes, Added: b.Added}
-		if p.Failed = nil; p.Job != nil && p.Job.ID == b.ID {
+		p.Failed = nil
+		if p.Job != nil && p.Job.ID == b.ID {
 			p.Job = nil
 		}
 		return nil

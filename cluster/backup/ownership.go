@@ -121,7 +121,8 @@ func (s *archiveOwner) checkNotBehind(
 func (s *archiveOwner) issueClaim(ctx context.Context, epoch uint64) (archive.WriteClaim, error) {
 	token := rand.Text()[:16]
 	o, err := s.updateOwnership(ctx, func(o *ownership) {
-		if o.Serial++; o.Tokens == nil {
+		o.Serial++
+		if o.Tokens == nil {
 			o.Tokens = map[uint64]string{}
 		}
 		o.Tokens[o.Serial] = token

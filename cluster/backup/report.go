@@ -65,7 +65,8 @@ func (s *Service) progress() *Progress {
 	}
 	if p.Job != nil {
 		of := progressOf(p.Job.Archive)
-		if all.Job = of.Job; of.Problem != "" {
+		all.Job = of.Job
+		if of.Problem != "" {
 			all.Problem = of.Problem
 		}
 	}

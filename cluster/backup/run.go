@@ -83,7 +83,8 @@ func (r *run) loop() {
 	for logged := ""; r.life.Err() == nil; {
 		err := r.openAndStep()
 		if problem := r.publish(err); problem != logged && r.life.Err() == nil {
-			if logged = problem; problem != "" {
+			logged = problem
+			if problem != "" {
 				r.service.host.Log.Warn("backups cannot make progress; will retry", "archive", r.location, "error", problem)
 			}
 		}
@@ -198,7 +199,8 @@ func (r *run) resume(ctx context.Context, backup *archive.Backup, written archiv
 	if r.job != nil {
 		r.job.prepared = time.Time{} // its tasks refer to the previous chains
 	}
-	if now := r.service.clock.Now(); backup != nil {
+	now := r.service.clock.Now()
+	if backup != nil {
 		upTo := written.Time
 		if written.Idle {
 			upTo = time.Time{} // unknown until the next cut; an old time would look like a delay
@@ -240,7 +242,8 @@ func (r *run) cutLoop(ctx context.Context) {
 			}
 		}
 		r.mu.Lock()
-		if r.cutErr = err; err == nil {
+		r.cutErr = err
+		if err == nil {
 			if len(r.cuts) >= maxCuts {
 				for i := range maxCuts / 2 {
 					r.cuts[i] = r.cuts[2*i]

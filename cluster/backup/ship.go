@@ -51,7 +51,8 @@ func (r *run) ship(ctx context.Context, cuts []timedCut, repair bool) error {
 		if err := r.writeBatch(ctx, batch); err != nil {
 			return err
 		}
-		if r.written = batch[len(batch)-1]; repair {
+		r.written = batch[len(batch)-1]
+		if repair {
 			r.health.update(func(h *health) { delete(h.damage, archive.JournalDamage) })
 		}
 	}

@@ -71,7 +71,8 @@ func (s *source) claim(req holdRequest, replicas map[uint16]*shard.Replica) {
 	now := s.host.Clock.Base.Now()
 	renewed := claims{map[uint16]uint64{}, now.Add(logClaimTTL)}
 	for id, r := range replicas {
-		if renewed.from[id] = max(r.Visible.Load(), 1); req.Keep[id] != 0 {
+		renewed.from[id] = max(r.Visible.Load(), 1)
+		if req.Keep[id] != 0 {
 			renewed.from[id] = min(renewed.from[id], req.Keep[id])
 		}
 	}

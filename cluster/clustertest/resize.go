@@ -40,7 +40,8 @@ func BeginSplit(t testing.TB, n *cluster.Node, id placement.ShardID) (planned pl
 func AwaitSplit(t testing.TB, n *cluster.Node, planned placement.Split) {
 	t.Helper()
 	defer func() {
-		if status, _ := n.Status(context.Background()); t.Failed() {
+		status, _ := n.Status(context.Background())
+		if t.Failed() {
 			t.Log(status.Text())
 		}
 	}()
@@ -76,7 +77,8 @@ func BeginMerge(t testing.TB, n *cluster.Node, a, b placement.ShardID) (planned 
 func AwaitMerge(t testing.TB, n *cluster.Node, planned placement.Merge) {
 	t.Helper()
 	defer func() {
-		if status, _ := n.Status(context.Background()); t.Failed() {
+		status, _ := n.Status(context.Background())
+		if t.Failed() {
 			t.Log(status.Text())
 		}
 	}()

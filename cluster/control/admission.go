@@ -36,7 +36,8 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinRespo
 			}
 			next, refused = g.readmit(was, candidate)
 		}
-		if resp.Refused = refused; refused != "" {
+		resp.Refused = refused
+		if refused != "" {
 			return nil, nil
 		}
 		if next.State == placement.Joining || next.Since.IsZero() {

@@ -27,7 +27,8 @@ func TestReportsOfAnEarlierRelease(t *testing.T) {
 		report[0].Leads[0].Servers = p.ReplicasOf(0)
 		groups, settings, reports := g.poller.combineReports(nodes, report)
 		s := placement.Describe(p, nodes, groups, settings, time.Time{})
-		if s.AddHealth(reports.health); !s.Healthy || s.CanStop("n2").CanStop != canStop || !s.CanStop("n3").CanStop {
+		s.AddHealth(reports.health)
+		if !s.Healthy || s.CanStop("n2").CanStop != canStop || !s.CanStop("n3").CanStop {
 			t.Errorf("%s have caught up: %s%s", caughtUp, s.CanStop("n2").Text(), s.Text())
 		}
 	}

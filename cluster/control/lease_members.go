@@ -74,7 +74,8 @@ func (g *Control) PrepareShutdown() {
 		if !leads() {
 			return
 		}
-		if g.handOverAll(); lastAttempt {
+		g.handOverAll()
+		if lastAttempt {
 			return
 		}
 	}

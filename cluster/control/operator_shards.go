@@ -58,7 +58,8 @@ func (s *Sizing) SetReplicas(ctx context.Context, voters int, force bool) error 
 // SetAutoSplit enables or disables automatic splits.
 func (s *Sizing) SetAutoSplit(ctx context.Context, on bool) error {
 	return s.setSettings(ctx, func(now *placement.Settings) error {
-		if now.AutoSplit = on; on {
+		now.AutoSplit = on
+		if on {
 			return s.refuseSplits()
 		}
 		return nil

@@ -54,7 +54,8 @@ func (r recordStore) setPlacement(
 			return nil, err
 		}
 		next, differs := change(now)
-		if changed = differs; !differs {
+		changed = differs
+		if !differs {
 			return nil, nil
 		}
 		next.Version = now.Version + 1

@@ -14,7 +14,8 @@ func TestUrgentCompactionSlowsLoadsOnIdleNode(t *testing.T) {
 		pacing := storePacing(t.Context(), s)
 		for _, urgent := range []bool{false, true, false} {
 			began := time.Now()
-			if pacing.Compacted(100*time.Millisecond, urgent); time.Since(began) > 0 {
+			pacing.Compacted(100*time.Millisecond, urgent)
+			if time.Since(began) > 0 {
 				t.Errorf("urgent %v: the compaction waited", urgent)
 			}
 			if s.Serving() != urgent {

@@ -15,7 +15,8 @@ const repairEvery, repairRetry = time.Second, time.Minute
 // postingsLoop keeps the store's directory of postings complete, from the cluster version that introduced it.
 func (d *Dir) postingsLoop(ctx context.Context, version func() int) {
 	for wait := repairEvery; pacing.SleepOn(ctx, d.host.Clock.Base, wait); {
-		if wait = repairEvery; version() < shard.VersionPostingDirectory {
+		wait = repairEvery
+		if version() < shard.VersionPostingDirectory {
 			continue
 		}
 		err := d.host.Store.EnableDirectory()

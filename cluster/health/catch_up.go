@@ -39,7 +39,8 @@ func NewCatchUp() *CatchUp { return &CatchUp{} }
 // Update evaluates a status taken by the starting node, and reports whether the node is released.
 func (c *CatchUp) Update(s placement.Status) (released bool) {
 	behind, unknown := s.CatchingUp(s.From)
-	if c.doubts++; len(unknown) == 0 {
+	c.doubts++
+	if len(unknown) == 0 {
 		c.doubts = 0
 	}
 	othersServe := slices.ContainsFunc(s.Members(), func(n placement.NodeStatus) bool {

@@ -108,7 +108,8 @@ func TestDiskProbeReportsAnUnfinishedWrite(t *testing.T) {
 	now, during := time.Second, time.Duration(0)
 	var probe *DiskProbe
 	probe = NewDiskProbe(func() { now += time.Minute; during = probe.Stalled() }, func() time.Duration { return now })
-	if probe.Probe(); during != time.Minute || probe.Stalled() != 0 {
+	probe.Probe()
+	if during != time.Minute || probe.Stalled() != 0 {
 		t.Errorf("stalled for %v during the write, and %v after it", during, probe.Stalled())
 	}
 }

@@ -102,7 +102,8 @@ func (l *Links) Check(ctx context.Context, peers []placement.Node, followsContro
 			l.recovering = recoversAfter
 		}
 	}
-	if l.stranded++; followsControl || !othersFollow {
+	l.stranded++
+	if followsControl || !othersFollow {
 		l.stranded = 0
 	}
 	view.cut, view.stranded = l.recovering > 0, l.stranded >= strandedAfter
@@ -188,7 +189,8 @@ func (l *Links) update(server string, p *peerLink, reports map[string]*placement
 			}
 		}
 	}
-	if p.witnessed++; p.up || p.witness == "" {
+	p.witnessed++
+	if p.up || p.witness == "" {
 		p.witness, p.witnessed = "", 0
 	}
 	switch {

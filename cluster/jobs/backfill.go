@@ -122,7 +122,8 @@ func (a *Supervisor) Backfilled(ctx context.Context, name string) (bool, error) 
 		}
 		note, _, err := view.Get(key)
 		done := string(note.Body) == BackfillDone
-		if view.Close(); err != nil || !done {
+		view.Close()
+		if err != nil || !done {
 			return false, err
 		}
 	}

@@ -74,7 +74,8 @@ func (j *jobs) countOverdue(ctx context.Context, items map[string]int64) error {
 			}
 			return 1, nil
 		})
-		if view.Close(); err != nil {
+		view.Close()
+		if err != nil {
 			return err
 		}
 		items[l.name] += int64(count)

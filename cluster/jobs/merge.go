@@ -144,7 +144,8 @@ func (j *jobs) absorbLoop() {
 				break
 			}
 			err := j.absorb(Of(frozen))
-			if j.splitting.waits.Store(&err); err == nil {
+			j.splitting.waits.Store(&err)
+			if err == nil {
 				break
 			}
 			if err.Error() != logged && j.Replica.Ctx.Err() == nil {

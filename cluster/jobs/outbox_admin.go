@@ -273,7 +273,8 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 		}
 		if view.State().Bounds().Folding() { // the absorbed shard's events are still being merged in
 			view.Close()
-			if pacing.SleepOn(ctx, run.Jobs.Replica.Clock.Base, splitEvery); ctx.Err() != nil || behind != nil && j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime {
+			pacing.SleepOn(ctx, run.Jobs.Replica.Clock.Base, splitEvery)
+			if ctx.Err() != nil || behind != nil && j.Replica.Clock.Base.Now().Sub(began) >= ReplayTime {
 				return replayed, &at, ctx.Err()
 			}
 			continue

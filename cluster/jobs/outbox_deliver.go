@@ -41,7 +41,8 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery) (left []Deli
 		return found, err
 	}
 	for _, d := range deliveries {
-		if fresh = (shard.Freshness{Level: shard.Bounded, MaxAge: withheldAge}); d.NeedsCheck {
+		fresh = (shard.Freshness{Level: shard.Bounded, MaxAge: withheldAge})
+		if d.NeedsCheck {
 			fresh = shard.Freshness{}
 		}
 		gone, err := withheld(d, get)

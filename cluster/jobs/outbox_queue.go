@@ -142,7 +142,8 @@ func readTarget(v record.Reader, key record.Key) (of target, version uint64, err
 	if err := json.Unmarshal(found.Body, &of); err != nil {
 		return of, 0, fmt.Errorf("%w: target: %w", record.ErrCorrupt, err)
 	}
-	if of.Most = cmp.Or(of.Most, DeliveryCount); of.Single {
+	of.Most = cmp.Or(of.Most, DeliveryCount)
+	if of.Single {
 		of.Most, of.Single = 1, false
 	}
 	return of, found.Version, nil
@@ -296,7 +297,8 @@ func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBa
 	var m record.Mutation
 	over := failed == nil
 	none := errors.Is(failed, ErrNoneDeliverable)
-	if of.Stuck++; !errors.Is(failed, errStuckAlone) {
+	of.Stuck++
+	if !errors.Is(failed, errStuckAlone) {
 		of.Stuck = 0
 	}
 	hopeless := !over && (none || errors.Is(failed, ErrUndeliverable) || errors.Is(failed, record.ErrTooLarge) ||
@@ -314,7 +316,8 @@ func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBa
 	case tried > 1 && !none && (hopeless || isShardFailure(failed)):
 		of.Most, over = tried/2, hopeless
 	case hopeless:
-		if over = true; none {
+		over = true
+		if none {
 			of.Most = DeliveryCount
 		}
 		if m, err = ToDeadLetters(v, key.Subject, given, failed); err != nil {

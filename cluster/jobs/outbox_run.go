@@ -126,7 +126,8 @@ func (o *OutboxRun) sleep(ctx context.Context) {
 	select {
 	case <-o.Jobs.outbox.nudged:
 	case err := <-o.moving:
-		if o.moving = nil; err != nil && ctx.Err() == nil {
+		o.moving = nil
+		if err != nil && ctx.Err() == nil {
 			o.fail(err)
 			pacing.SleepOn(ctx, o.Jobs.Replica.Clock.Base, minOutboxBackoff)
 		}
@@ -198,7 +199,8 @@ func (o *OutboxRun) advance(ctx context.Context, to EventID, delivered bool) err
 	if shard.Asserts {
 		shard.Assert(to.after(o.cursor), "the outbox's cursor only moves forward")
 	}
-	if o.cursor = to; o.unsaved.IsZero() {
+	o.cursor = to
+	if o.unsaved.IsZero() {
 		o.unsaved = o.Jobs.Replica.Clock.Base.Now()
 	}
 	return o.save(ctx, delivered)
@@ -239,7 +241,8 @@ func (o *OutboxRun) LoadCursor(view *shard.View) error {
 	if err != nil {
 		return err
 	}
-	if o.cursor, err = decodeEventID(found.Body); found.Version == 0 {
+	o.cursor, err = decodeEventID(found.Body)
+	if found.Version == 0 {
 		o.cursor.Index = view.State().Bounds().Base().Since // all events before a split were delivered or queued
 	}
 	o.cursor.Shard, o.version, o.CursorLoaded, o.unsaved = o.Jobs.Replica.ID, found.Version, err == nil, time.Time{}
@@ -349,7 +352,8 @@ func (o *OutboxRun) deliverOrQueue(ctx context.Context, line *targetBatch) error
 	late := j.Replica.Clock.Now().Sub(time.UnixMicro(line.since)) > lateDelivery
 	if !line.queued && (late || slices.ContainsFunc(line.deliveries, func(d Delivery) bool { return d.NeedsCheck })) {
 		may, err := j.withhold(ctx, line.deliveries)
-		if line.queued = err != nil; err == nil {
+		line.queued = err != nil
+		if err == nil {
 			line.deliveries = may
 		}
 	}

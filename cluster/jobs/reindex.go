@@ -196,7 +196,8 @@ func HasAll(note []byte, numbers []uint64) bool {
 		if size <= 0 {
 			return false
 		}
-		if note = note[size:]; has == numbers[0] {
+		note = note[size:]
+		if has == numbers[0] {
 			numbers = numbers[1:]
 		}
 	}

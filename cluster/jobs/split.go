@@ -186,7 +186,8 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 			break
 		}
 		command, err := last(holding)
-		if command.Floor = floor; err != nil {
+		command.Floor = floor
+		if err != nil {
 			return 0, err
 		}
 		if now := j.Replica.Group().Membership.Members(); now.Index != configured || !now.Committed {

@@ -186,7 +186,8 @@ func BenchmarkMidnight(b *testing.B) {
 	}
 	b.ReportMetric(float64((cpuTime()-before).Microseconds())/float64(*timersHeld), "cpu-µs/timer")
 	b.ReportMetric(float64(*timersHeld)/time.Since(began).Seconds(), "timers/s")
-	if slices.Sort(writes); len(writes) >= 1000 {
+	slices.Sort(writes)
+	if len(writes) >= 1000 {
 		b.ReportMetric(1000*writes[len(writes)*99/100].Seconds(), "write-p99-ms")
 	}
 	b.ReportMetric(1000*slices.Max(others).Seconds(), "other-timer-max-ms")

@@ -115,7 +115,8 @@ func (c *timerCursor) advance(view *storage.View, now int64, budget int, visit f
 			return 0, err
 		}
 		budget -= cost
-		if c.Key = p.Key; !bytes.Equal(p.Value, c.Value) {
+		c.Key = p.Key
+		if !bytes.Equal(p.Value, c.Value) {
 			c.Value = bytes.Clone(p.Value)
 		}
 	}

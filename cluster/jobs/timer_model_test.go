@@ -193,7 +193,8 @@ func (w *chimeWorld) compare() {
 		}
 		v.Close()
 		want := slices.Sorted(slices.Values(w.model.log[subject]))
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			w.Fatalf("at %d s: %q, want %q", w.model.now, got, want)
 		}
 	}

@@ -106,7 +106,8 @@ func (p *parkedTimers) rest(t timer, now, long int64) {
 // park schedules the retry of a failed timer.
 func (p *parkedTimers) park(t timer, now int64) {
 	tries := p.by[t.key].tries + 1
-	if p.free(t); tries == 1 && len(p.by) >= parkedLimit {
+	p.free(t)
+	if tries == 1 && len(p.by) >= parkedLimit {
 		p.passed, p.passedAt = min(p.passed, t.due), min(p.passedAt, now+maxTimerBackoff)
 		p.next = min(p.next, p.passedAt)
 		return

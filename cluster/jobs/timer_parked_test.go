@@ -98,7 +98,8 @@ func TestTimersSeenDuringAJob(t *testing.T) {
 		if retried := p.ready(now, timerBatch); from != test.rescanFrom || len(retried) != test.retried {
 			t.Errorf("%s: rescans from %d and retries %v", test.name, from, retried)
 		}
-		if p.finish(job, now); len(p.by) != 0 {
+		p.finish(job, now)
+		if len(p.by) != 0 {
 			t.Errorf("%s: the timer is still parked after its retry", test.name)
 		}
 	}

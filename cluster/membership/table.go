@@ -138,7 +138,8 @@ func (t *table) recordAlive(c nodeMeta, address string) {
 		delete(t.reports, oldest)
 	}
 	m := old
-	if m.Node, m.Address = c.node, address; m.claimedAt == address {
+	m.Node, m.Address = c.node, address
+	if m.claimedAt == address {
 		m.claimedAt = ""
 	}
 	if r, ok := t.reports[m.ID]; ok && r.started == m.Started.UnixMilli() {

@@ -188,7 +188,8 @@ func (s Status) voterProblems() (found []Problem) {
 				if r.Node != n.ID || r.Role != Voter || !r.Up || !s.promisesTolerance(shard) {
 					continue
 				}
-				if votes = append(votes, shard.ID); r.BehindSeconds >= lastingLag.Seconds() {
+				votes = append(votes, shard.ID)
+				if r.BehindSeconds >= lastingLag.Seconds() {
 					behind, longest = append(behind, shard.ID), max(longest, r.BehindSeconds)
 				}
 			}

@@ -141,7 +141,8 @@ func inspectStore(store *storage.Store) (r SurvivingState, err error) {
 	slices.SortFunc(r.Shards, func(a, b SurvivingShard) int { return int(a.Shard) - int(b.Shard) })
 	for i := range r.Shards {
 		s := &r.Shards[i]
-		if of, _ := known.Placement.Shard(placement.ShardID(s.Shard)); !s.Missing {
+		if !s.Missing {
+			of, _ := known.Placement.Shard(placement.ShardID(s.Shard))
 			s.BeforeSplit = states[s.Shard].Bounds().Generation < of.Generation
 		}
 		for _, replica := range known.Placement.ReplicasOf(placement.ShardID(s.Shard)) {

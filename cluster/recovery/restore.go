@@ -181,7 +181,8 @@ func loadShard(
 			if err == nil {
 				err = importer.Add(missing[0], part)
 			}
-			if missing = missing[1:]; err != nil {
+			missing = missing[1:]
+			if err != nil {
 				return nil, err
 			}
 		}

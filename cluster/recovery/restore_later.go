@@ -150,7 +150,8 @@ func (r RestoreOptions) compare(
 				if err != nil || was.Version == now.Version && was.Time == now.Time && bytes.Equal(was.Body, now.Body) {
 					return record.Mutation{}, err
 				}
-				if c.Changed++; c.Reapply == nil {
+				c.Changed++
+				if c.Reapply == nil {
 					return record.Mutation{}, nil
 				}
 				return c.Reapply(restored, now)

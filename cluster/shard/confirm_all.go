@@ -73,7 +73,8 @@ func (h *Host) confirmAll(ctx context.Context, replicas []*Replica, finished fun
 	b := groupBarrier{host: h, began: h.Clock.Base.Now(), open: len(replicas), finished: finished}
 	members := make([]barrierMember, len(replicas))
 	for i, r := range replicas {
-		if members[i].replica = r; !b.join(&members[i]) {
+		members[i].replica = r
+		if !b.join(&members[i]) {
 			b.finish(&members[i], barrierResult{})
 		}
 	}
@@ -229,7 +230,8 @@ func (b *groupBarrier) checkFollower(m *barrierMember) {
 		return
 	}
 	at := leaderIndex{visible: m.report.Visible, sent: b.began, lease: m.report.lease}
-	if r.Announce(at.visible); r.Visible.Load() < at.visible {
+	r.Announce(at.visible)
+	if r.Visible.Load() < at.visible {
 		behind := at // only this case allocates
 		b.finish(m, barrierResult{confirmed: true, behind: &behind})
 		return

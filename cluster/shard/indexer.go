@@ -235,7 +235,8 @@ func (x *Indexer) drain(ctx context.Context, paced bool) (whole bool, err error)
 				walked, goesOn, failed = x.rebuild(ctx, r)
 				left, whole = left || goesOn, whole && r.indexing.searchable.Load()
 			}
-			if more = more || left; !errors.Is(failed, storage.ErrDropped) {
+			more = more || left
+			if !errors.Is(failed, storage.ErrDropped) {
 				err = errors.Join(err, failed)
 			}
 			if paced && x.host.Workers.Scheduler.Pacing() { // an idle node rebuilds at full speed, whatever the copy rate
@@ -351,7 +352,8 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 		}
 		read, reached.Index = read+1, queued.Index
 		profile, made := x.Profile(queued.Key.Table), x.host.Workers.Recalled.Documents[queued.Key.Table]
-		if b := r.State.Bounds(); queued.Wipe {
+		b := r.State.Bounds()
+		if queued.Wipe {
 			updates = nil
 			if err := x.host.Index.Wipe(uint16(b.Low), uint16(b.High), index.Position{Shard: reached.Shard, Index: queued.Index - 1}); err != nil {
 				return false, FromIndex(err)
@@ -375,7 +377,8 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 		}
 		if made != nil {
 			now, exists, err := view.Get(queued.Key)
-			if u.SkipsStates = now.Index != queued.Index; err != nil {
+			u.SkipsStates = now.Index != queued.Index
+			if err != nil {
 				return false, err
 			} else if exists {
 				u.Document = made(now)

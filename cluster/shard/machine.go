@@ -36,7 +36,8 @@ func (m machine) Apply(entries []consensus.Entry) ([][]any, error) {
 		} else {
 			some, err = m.apply(batch[i : i+1])
 		}
-		if responses = append(responses, some...); err != nil {
+		responses = append(responses, some...)
+		if err != nil {
 			break
 		}
 	}

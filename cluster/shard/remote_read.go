@@ -253,7 +253,8 @@ func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte,
 	}
 	defer view.Close()
 	b, err := bundleOf(view.State(), req)
-	if err = view.readError(err); view.late {
+	err = view.readError(err)
+	if view.late {
 		err = ErrNoReplica
 	}
 	if err != nil {

@@ -257,7 +257,8 @@ func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) err
 			if s.Host.CallJSON(callCtx, away[attempt%len(away)].server, CallSplit, SplitRequest{}, &resp) == nil {
 				s.table.ApplyClaims(resp.Claims...)
 			}
-			if cancel(); known(attempt + 1) {
+			cancel()
+			if known(attempt + 1) {
 				break
 			}
 		}

@@ -252,7 +252,8 @@ func (s *search) searchIn(h *Host, in []*Replica, ticket *searchTicket) (at Posi
 	// Open the index reader before the views, so that it contains nothing newer than they do.
 	epochs := make([]uint64, len(in))
 	for i, r := range in {
-		if epochs[i] = r.indexing.epoch.Load(); !r.isIndexed() {
+		epochs[i] = r.indexing.epoch.Load()
+		if !r.isIndexed() {
 			return at, errNotIndexed
 		}
 	}

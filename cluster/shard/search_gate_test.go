@@ -53,7 +53,8 @@ func TestABurstOfSearchesDelaysNoCheapRequest(t *testing.T) {
 				t.Errorf("%v of work took %v, %v; want at most %v", work, took, err, limit)
 			}
 		}
-		if burst.Wait(); gate.running != 0 || len(gate.waiting) != 0 {
+		burst.Wait()
+		if gate.running != 0 || len(gate.waiting) != 0 {
 			t.Errorf("%d slots are held and %d searches wait afterwards", gate.running, len(gate.waiting))
 		}
 	})

@@ -42,7 +42,8 @@ func (s *search) askOwner(in []*Replica) error {
 				if own, _, err = view.Get(record.Key{Subject: subject, Table: record.Table(owner.Table)}); err == nil {
 					err = s.ctx.Err()
 				}
-				if read = read[1:]; err != nil {
+				read = read[1:]
+				if err != nil {
 					return err
 				}
 			}

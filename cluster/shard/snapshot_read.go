@@ -121,7 +121,8 @@ func (s *Shard) walkRemote(ctx context.Context, tried *Replica, q walkRequest,
 	for len(c.Rest) > 0 && !c.Bad {
 		subject := record.Subject(c.Bytes())
 		b, err := decodeBundle(c.Bytes(), subject)
-		if b.Complete, b.Partial = false, slices.Concat(b.Partial, others); err == nil {
+		b.Complete, b.Partial = false, slices.Concat(b.Partial, others)
+		if err == nil {
 			err = visit(subject, &View{Reading: &RemoteRead{ctx: ctx, shard: s, server: server, at: q.Span.Index, subject: subject, Bundle: b}})
 		}
 		if err != nil {

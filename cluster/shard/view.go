@@ -265,7 +265,8 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 			v.Close()
 			bounded, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 			err := r.Visible.Wait(bounded, b.Since)
-			if cancel(); err != nil {
+			cancel()
+			if err != nil {
 				return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
 			}
 			continue

@@ -18,7 +18,8 @@ func pullSome(t *testing.T, d *pipeDialer, to *replica, parts int) Progress {
 	ctx, cancel := context.WithCancel(t.Context())
 	var last Progress
 	_, _, err := Pull(ctx, d.dial, to.store, quick(), func(p Progress) {
-		if last = p; p.Parts >= parts {
+		last = p
+		if p.Parts >= parts {
 			cancel()
 		}
 	})

@@ -176,7 +176,8 @@ func TestBothEndsHearOfANewIncarnation(t *testing.T) {
 				for of := range told {
 					got = append(got, of)
 				}
-				if slices.Sort(got); !slices.Equal(got, test.want) {
+				slices.Sort(got)
+				if !slices.Equal(got, test.want) {
 					t.Errorf("told %q, want %q", got, test.want)
 				}
 			})

@@ -552,7 +552,8 @@ func TestClosedSessionIsNotOfferedForRetries(t *testing.T) {
 		if _, err := s.calls.add(s.deadline(), func(frame, error) { offered = p.current() }); err != nil {
 			t.Fatal(err)
 		}
-		if s.close(ErrPeerLost); offered == s {
+		s.close(ErrPeerLost)
+		if offered == s {
 			t.Error("a request failed while the peer still offered its session")
 		}
 	})

@@ -112,7 +112,8 @@ func (s *session) appendTermRound(buf []byte, round []*termQuery) []byte {
 			return
 		}
 		for _, q := range round {
-			if q.terms = results; positions != nil {
+			q.terms = results
+			if positions != nil {
 				q.terms = make([]termResult, len(q.groups))
 				for i, g := range q.groups {
 					q.terms[i] = results[positions[g]]

@@ -52,7 +52,8 @@ type prober struct {
 func (r *prober) run(p *pod, probe *core.Probe) (failed bool) {
 	if time.Since(r.last) >= time.Duration(probe.PeriodSeconds)*time.Second {
 		r.last = time.Now()
-		if r.failures++; p.probe(probe) == nil {
+		r.failures++
+		if p.probe(probe) == nil {
 			r.failures, r.passed = 0, true
 		}
 	}
@@ -90,7 +91,8 @@ func (a *agent) sync() {
 			p.dnsName = fmt.Sprintf("%s.%s.%s.svc.cluster.local", m.Name, m.Spec.Subdomain, namespace)
 			a.pods[m.Name] = p
 		}
-		if p.manifest = m; m.DeletionTimestamp != nil {
+		p.manifest = m
+		if m.DeletionTimestamp != nil {
 			a.terminate(p)
 		} else {
 			a.keepRunning(p)
@@ -116,7 +118,8 @@ func (a *agent) keepRunning(p *boundPod) {
 		}
 		return
 	}
-	if p.isReady = false; p.process != nil && p.exited.IsZero() {
+	p.isReady = false
+	if p.process != nil && p.exited.IsZero() {
 		p.exited = time.Now()
 	}
 	restarts := p.spec.RestartPolicy == core.RestartPolicyAlways && time.Since(p.exited) > restartDelay

@@ -60,7 +60,8 @@ func render(t *testing.T, name string, flags ...string) *release {
 		case "apps/v1 StatefulSet":
 			into = &r.nodes
 		case "v1 Service":
-			if into = &r.clients; object.Spec["clusterIP"] == core.ClusterIPNone {
+			into = &r.clients
+			if object.Spec["clusterIP"] == core.ClusterIPNone {
 				into = &r.peers
 			}
 		case "v1 PersistentVolumeClaim":
@@ -68,7 +69,8 @@ func render(t *testing.T, name string, flags ...string) *release {
 		case "policy/v1 PodDisruptionBudget":
 			into = &r.budget
 		case "batch/v1 Job":
-			if into = &r.backup; strings.Contains(document, "vertebra/generator") {
+			into = &r.backup
+			if strings.Contains(document, "vertebra/generator") {
 				r.generators = append(r.generators, batch.Job{})
 				into = &r.generators[len(r.generators)-1]
 			}

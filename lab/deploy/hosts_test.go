@@ -34,7 +34,8 @@ func TestSeparateHosts(t *testing.T) {
 			{"backup schedule", c.scheduleBackups},
 		} {
 			began := time.Now()
-			if step.run(); t.Failed() {
+			step.run()
+			if t.Failed() {
 				t.Fatalf("%s failed", step.name)
 			}
 			writes := c.writes[0].Load() + c.writes[1].Load() + c.writes[2].Load()
@@ -281,7 +282,8 @@ func (c *cluster) serveWhileDraining() {
 	})
 	p.await(c.t, p.name+" serves while draining", func() error { return c.forAll(p, c.update) })
 	response, _, err := send(c.client, http.MethodGet, "https://"+p.address("https")+"/livez", "")
-	if check(c.t, err); !response.Close {
+	check(c.t, err)
+	if !response.Close {
 		c.t.Error("a draining node does not ask its clients to reconnect")
 	}
 	p.Kill()
@@ -294,7 +296,8 @@ func (c *cluster) serveWhileDraining() {
 func (c *cluster) scheduleBackups() {
 	for range 10 {
 		c.kubelet.start(c.backupJob)
-		if <-c.backupJob.Done(); c.backupJob.Err() == nil {
+		<-c.backupJob.Done()
+		if c.backupJob.Err() == nil {
 			break
 		}
 	}

@@ -26,7 +26,8 @@ func TestKubernetes(t *testing.T) {
 		o := newOperator(t, program)
 		step := func(name string, run func()) {
 			began, before := time.Now(), o.writes[0].Load()
-			if run(); t.Failed() {
+			run()
+			if t.Failed() {
 				t.Fatalf("%s failed", name)
 			}
 			t.Logf("== %s: %.0f s, %d writes", name, time.Since(began).Seconds(), o.writes[0].Load()-before)
@@ -149,7 +150,8 @@ func (o *operator) checkMajorities() {
 func (o *operator) checkMachines() {
 	nodeOn := map[string]string{}
 	for name, p := range o.agent.pods {
-		if machine := p.manifest.Spec.NodeName; p.spec.Subdomain != "" && p.running() {
+		machine := p.manifest.Spec.NodeName
+		if p.spec.Subdomain != "" && p.running() {
 			if nodeOn[machine] != "" {
 				o.t.Fatalf("%s and %s share %s", name, nodeOn[machine], machine)
 			}

@@ -86,7 +86,8 @@ func start(t *testing.T, name string, args ...string) *process {
 	p := &process{started, log}
 	t.Cleanup(func() {
 		p.Kill()
-		if lines := strings.Split(p.output(), "\n"); t.Failed() {
+		lines := strings.Split(p.output(), "\n")
+		if t.Failed() {
 			t.Logf("output of %s:\n%s", name, strings.Join(lines[max(0, len(lines)-60):], "\n"))
 		}
 	})

@@ -83,7 +83,8 @@ func TestPausedProcessRunsUntilKilled(t *testing.T) {
 	if !p.Running() || p.ExitCode() != -1 || p.Err() != nil {
 		t.Errorf("running %v, status %d, error %v; want a running process", p.Running(), p.ExitCode(), p.Err())
 	}
-	if p.Kill(); p.Running() {
+	p.Kill()
+	if p.Running() {
 		t.Error("Kill returned before the process exited")
 	}
 }

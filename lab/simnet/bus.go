@@ -109,7 +109,8 @@ func (b *Bus) Run() {
 			e.do()
 			continue
 		}
-		if b.sleeps = now + time.Hour; len(b.waiting) > 0 {
+		b.sleeps = now + time.Hour
+		if len(b.waiting) > 0 {
 			b.sleeps = b.waiting[0].due
 		}
 		timer.Reset(b.sleeps - now)

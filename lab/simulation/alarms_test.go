@@ -62,7 +62,8 @@ func changeAlarm(v record.Reader, key record.Key, change func(*alarm)) (m record
 func ring(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 	fails := false
 	m, err := changeAlarm(v, key, func(a *alarm) { a.Rang, fails = append(a.Rang, now), now.Before(a.Fails) })
-	if m.Reads = nil; fails {
+	m.Reads = nil
+	if fails {
 		return record.Mutation{}, errors.New("the alarm cannot ring yet")
 	}
 	return m, err

@@ -56,7 +56,8 @@ func (b *bookings) work(w *world, ready func()) {
 			return
 		}
 		booking, statuses := steps.Compete(senders, slot, number)
-		if b.Slots = append(b.Slots, wantedSlot{Told: statuses}); booking.ID == "" {
+		b.Slots = append(b.Slots, wantedSlot{Told: statuses})
+		if booking.ID == "" {
 			return
 		}
 		slots, booked = append(slots, slot), append(booked, booking)
@@ -66,12 +67,14 @@ func (b *bookings) work(w *world, ready func()) {
 	// slot.
 	<-w.healed
 	for n, slot := range slots {
-		if b.Slots[n].Stands = n % 2; n%2 == 0 {
+		b.Slots[n].Stands = n % 2
+		if n%2 == 0 {
 			c.passed(steps.Cancel(c.sender(), slot, booked[n]))
 		}
 	}
 	c.until("all messages to the clinic", func(*machine) error {
-		if c.empty(steps.To.Mailbox, func(message []byte) { b.Mailed = append(b.Mailed, care.ParseChange(message)) }); len(b.Mailed) < len(b.Acknowledged) {
+		c.empty(steps.To.Mailbox, func(message []byte) { b.Mailed = append(b.Mailed, care.ParseChange(message)) })
+		if len(b.Mailed) < len(b.Acknowledged) {
 			return fmt.Errorf("%d of %d have come", len(b.Mailed), len(b.Acknowledged))
 		}
 		return nil

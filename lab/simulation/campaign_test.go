@@ -133,7 +133,8 @@ func TestCampaign(t *testing.T) {
 	var mu sync.Mutex
 	all, began := totals{faults: map[string]int{}, checked: map[string]int{}, points: map[string]int{}}, time.Now()
 	seed, told := cmp.Or(*firstSeed, uint64(began.Unix())*1000), began
-	if fmt.Printf("%d saved plans and fixed seeds\n", len(fixed)); !*fixedOnly {
+	fmt.Printf("%d saved plans and fixed seeds\n", len(fixed))
+	if !*fixedOnly {
 		fmt.Printf("then new seeds from %d on\n", seed)
 	}
 	next := func() (p plan, name string) {
@@ -158,7 +159,8 @@ func TestCampaign(t *testing.T) {
 			for p, name := next(); name != ""; p, name = next() {
 				r, cpu := runInSubprocess(t, p, filepath.Join(folder, name))
 				mu.Lock()
-				if all.add(r, cpu); len(r.Findings) > 0 {
+				all.add(r, cpu)
+				if len(r.Findings) > 0 {
 					fmt.Printf("FOUND in %s, after %v of CPU: %.300s\n", filepath.Join(folder, name), all.cpu.Round(time.Second), r.Findings[0])
 					if *recording && strings.HasPrefix(name, newSeedPrefix) {
 						recordSeed(t, seedsFile, p.Seed, options)
@@ -178,7 +180,8 @@ func TestCampaign(t *testing.T) {
 		})
 	}
 	running.Wait()
-	if fmt.Print(all.text(time.Since(began))); all.failed > 0 {
+	fmt.Print(all.text(time.Since(began)))
+	if all.failed > 0 {
 		t.Errorf("%d runs failed", all.failed)
 	}
 }

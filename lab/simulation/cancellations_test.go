@@ -26,7 +26,8 @@ var cancellationCode = regexp.MustCompile(`R-\d{4}`)
 
 func (all *cancellations) work(w *world, ready func()) {
 	signer, err := prescribing.NewSigner(time.Now().Add(-24 * time.Hour))
-	if w.check(err); err != nil {
+	w.check(err)
+	if err != nil {
 		return
 	}
 	c := w.client("cancellations", prescribing.Caller())
@@ -36,7 +37,8 @@ func (all *cancellations) work(w *world, ready func()) {
 		p, then := prescribing.Series{Seed: ^w.plan.Seed, Patients: 5, Pharmacies: 1}.At(place), time.Now().Add(-3*time.Hour)
 		p.Pharmacy = prescribing.Pharmacy(9) // no other workload releases for it
 		order, err := p.Order(signer, then)
-		if w.check(err); !c.expect(http.StatusOK, "an order", c.send(httpPort, post(prescribing.MessagePath, "%s", order))) {
+		w.check(err)
+		if !c.expect(http.StatusOK, "an order", c.send(httpPort, post(prescribing.MessagePath, "%s", order))) {
 			return
 		}
 		released := c.send(httpPort, post(prescribing.ReleasePath, "%s", p.Release(uuid.NewString(), p.Pharmacy)))
@@ -78,7 +80,8 @@ func cancelFirstItem(order []byte) string {
 
 func (all *cancellations) check(v *verdict) {
 	for _, one := range all.Answers {
-		if v.checked += 5; one.Before != markedForCancellation || one.After != alreadyCancelled {
+		v.checked += 5
+		if one.Before != markedForCancellation || one.After != alreadyCancelled {
 			v.report("not cancelled", "%s: %q before the return, %q after it", one.Prescription, one.Before, one.After)
 		}
 	}

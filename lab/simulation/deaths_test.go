@@ -57,7 +57,8 @@ func (d *deaths) check(v *verdict) {
 		if i%2 == 1 {
 			want = deathObservation{look.At, "cancelled", false, true}
 		}
-		if v.checked += 3; look != want {
+		v.checked += 3
+		if look != want {
 			v.report("death shown wrongly", "%+v, not %+v", look, want)
 		}
 	}

@@ -57,7 +57,8 @@ func (d *deliveries) work(w *world, ready func()) {
 	senders.Wait()
 	for _, id := range []string{eager, late} {
 		c.until("all deliveries to "+id, func(*machine) error {
-			if d.fetch(c, id); len(d.Got[id]) < d.due(id) {
+			d.fetch(c, id)
+			if len(d.Got[id]) < d.due(id) {
 				return fmt.Errorf("%d of %d have come", len(d.Got[id]), d.due(id))
 			}
 			return nil

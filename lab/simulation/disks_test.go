@@ -62,7 +62,8 @@ func diskFaults() []faultKind {
 					continue
 				}
 				file, err := b.m.disk.OpenReadWrite(path, "unspecified")
-				if b.w.check(err); err != nil {
+				b.w.check(err)
+				if err != nil {
 					continue
 				}
 				at, content := b.rng.Int64N(info.Size()), make([]byte, 1)

@@ -62,7 +62,8 @@ func (e *extracts) work(w *world, ready func()) {
 			return
 		}
 		if got, at := e.fetch(c, poll); got != nil {
-			if e.Jobs = append(e.Jobs, extractJob{w.bus.Now(), want, got}); !calls {
+			e.Jobs = append(e.Jobs, extractJob{w.bus.Now(), want, got})
+			if !calls {
 				changed, since = map[string]uint64{}, "&_since="+at
 			}
 		}
@@ -100,7 +101,8 @@ func (e *extracts) fetch(c *client, poll call.Request) (got map[string]uint64, a
 
 func (e *extracts) check(v *verdict) {
 	for _, job := range e.Jobs {
-		if v.checked++; !maps.Equal(job.Want, job.Got) {
+		v.checked++
+		if !maps.Equal(job.Want, job.Got) {
 			v.report("extract not of its moment", "%+v", job)
 		}
 	}

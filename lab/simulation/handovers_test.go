@@ -50,7 +50,8 @@ func (h *handovers) work(w *world, ready func()) {
 
 func (h *handovers) check(v *verdict) {
 	for _, search := range h.Searches {
-		if v.checked += 2; !search.Found {
+		v.checked += 2
+		if !search.Found {
 			v.report("stale search", "at %v, %s does not find what was acknowledged", search.At, search.Node)
 		}
 	}

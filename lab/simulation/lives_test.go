@@ -102,7 +102,8 @@ func (l *lives) check(v *verdict) {
 		v.checked++
 		if p := step.Loaded; p != nil {
 			people[p.Place] = *p
-			if into[p.Place] = step.Into; step.Into != 0 { // the survivor is restricted or dead if either was
+			into[p.Place] = step.Into
+			if step.Into != 0 { // the survivor is restricted or dead if either was
 				stays := people[step.Into]
 				stays.Restricted, stays.Dead = stays.Restricted || p.Restricted, stays.Dead || p.Dead
 				people[step.Into] = stays

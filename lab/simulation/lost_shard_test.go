@@ -227,7 +227,8 @@ func (o *outage) checkAccesses(during bool) {
 		}
 		self := o.clinic.w.client(fmt.Sprint("patient ", p.Place), p.signedIn())
 		resp := o.send(self, httpPort, call.New(http.MethodGet, "/access-record/FHIR/R4/AuditEvent?patient=https://fhir.nhs.uk/Id/nhs-number%7C"+p.number()))
-		if self.Close(); int(gjson.GetBytes(resp.Body, "entry.#").Int()) < len(reads) {
+		self.Close()
+		if int(gjson.GetBytes(resp.Body, "entry.#").Int()) < len(reads) {
 			o.t.Errorf("the access record of patient %d lacks some of %d reads: %d %.200s", p.Place, len(reads), resp.Status, resp.Body)
 		}
 	}

@@ -55,7 +55,8 @@ func (o *optOuts) work(w *world, ready func()) {
 
 func (o *optOuts) check(v *verdict) {
 	for _, read := range o.Reads {
-		if v.checked++; read.HasAddress == read.Restricted {
+		v.checked++
+		if read.HasAddress == read.Restricted {
 			v.report("opt-out shown wrongly", "%+v", read)
 		}
 	}

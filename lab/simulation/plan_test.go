@@ -103,7 +103,8 @@ func (o planOptions) draw(seed uint64) plan {
 
 	d = newRand(seed, "faults")
 	few, calm, rushes := d.IntN(2) == 0, oneOf(d, 4*time.Minute, 10*time.Minute, 15*time.Minute), 0.07
-	if calm = cmp.Or(o.calm, calm); o.storms {
+	calm = cmp.Or(o.calm, calm)
+	if o.storms {
 		calm, rushes = 10*time.Second, 0.25
 	}
 	var kinds []faultKind
@@ -136,7 +137,8 @@ func (o planOptions) draw(seed uint64) plan {
 	}
 	d = newRand(seed, shardSplit)
 	for i := len(p.Faults) - 1; i >= 0 && o.splits; i-- {
-		if next := &p.Faults[i]; d.IntN(3) == 0 {
+		next := &p.Faults[i]
+		if d.IntN(3) == 0 {
 			split := fault{Kind: shardSplit, After: next.After, Machine: 1 + d.IntN(s.Nodes), Seed: d.Uint64()}
 			next.After = upTo(d, 400*time.Millisecond).Round(time.Millisecond)
 			p.Faults = slices.Insert(p.Faults, i, split)

@@ -22,7 +22,8 @@ type prescriptions struct {
 func (p *prescriptions) work(w *world, ready func()) {
 	p.Given = map[string][]string{}
 	signer, err := prescribing.NewSigner(time.Now().Add(-24 * time.Hour))
-	if w.check(err); err != nil {
+	w.check(err)
+	if err != nil {
 		return
 	}
 	series := prescribing.Series{Seed: w.plan.Seed, Patients: 5, Pharmacies: 1}

@@ -168,7 +168,8 @@ func (w *world) compareReplicas(ctx context.Context, node *cluster.Node) (missed
 		for _, line := range c.Differ[min(len(last.Differ), len(c.Differ)):] {
 			w.report("replicas differ", "%s", line)
 		}
-		if last = c; c.Err != nil {
+		last = c
+		if c.Err != nil {
 			missed = fmt.Errorf("shard %d: %w", c.Shard, c.Err)
 		}
 	})

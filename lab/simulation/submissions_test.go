@@ -71,7 +71,8 @@ func (*submissions) draw(c *client, model map[int]string) (call.Request, workloa
 		status := oneOf(c.rng, "planned", "finished", "entered-in-error")
 		r.Body = fmt.Appendf(r.Body, `{"resourceType":"Encounter","identifier":[{"value":"%d"}],"status":%q,"subject":{"identifier":{"value":%q}}}`+"\n", id, status, number)
 		before := model[id]
-		if model[id] = fmt.Sprint(id, " ", number, " ", status); status == "entered-in-error" {
+		model[id] = fmt.Sprint(id, " ", number, " ", status)
+		if status == "entered-in-error" {
 			delete(model, id)
 		}
 		switch after := model[id]; {
@@ -140,7 +141,8 @@ func (s *submissions) check(v *verdict) {
 				v.report("submission counted wrongly", "at %v: %v", round.At, err)
 			}
 		}
-		if v.checked++; !slices.Equal(round.Held, round.Due) {
+		v.checked++
+		if !slices.Equal(round.Held, round.Due) {
 			v.report("submission not stored once", "at %v: %q, not %q", round.At, round.Held, round.Due)
 		}
 	}

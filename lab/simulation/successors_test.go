@@ -68,7 +68,8 @@ func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 				w.report("not restored", "the cut %s of backup %s: %v", archive.Stamp(m.Cut.Time), of.ID, err)
 				return nil
 			}
-			if all = append(all, m); m.Cut.Time.Equal(of.Time) {
+			all = append(all, m)
+			if m.Cut.Time.Equal(of.Time) {
 				restorable = append(restorable, of.ID)
 			}
 		}
@@ -101,7 +102,8 @@ func (b *backups) moments(w *world, d *rand.Rand) (chosen []archive.Moment) {
 func (b *backups) restore(w *world, d *rand.Rand, machines []*machine, moment archive.Moment) {
 	m := machines[0]
 	s := successor{Name: fmt.Sprintf("the restore of %s (%s backup %s)", archive.Stamp(moment.Cut.Time), moment.Backup.Kind(), moment.Backup.ID)}
-	if s.Cut = moment.Cut.Time.Sub(today); moment.Cut.Time.Equal(moment.Backup.Time) {
+	s.Cut = moment.Cut.Time.Sub(today)
+	if moment.Cut.Time.Equal(moment.Backup.Time) {
 		s.Asked = w.asked[moment.Backup.ID]
 	}
 	w.logf("SUCCESSOR %s", s.Name)
@@ -179,7 +181,8 @@ func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(ctx co
 	}
 	atPoint := !atSync && each.IntN(2) == 0
 	err := command(faultpoint.With(m.world.ctx, func(point faultpoint.Point) {
-		if m.world.countPoint(point); atPoint {
+		m.world.countPoint(point)
+		if atPoint {
 			crash("at " + string(point))
 		}
 	}), false)
@@ -197,7 +200,8 @@ func (m *machine) withLossOfPower(d *rand.Rand, kind string, command func(ctx co
 func (b *backups) runSuccessor(w *world, s successor, machines []*machine) {
 	defer w.switchOff()
 	for i, m := range machines {
-		if m.Knows, m.joins = 0, true; i > 0 {
+		m.Knows, m.joins = 0, true
+		if i > 0 {
 			m.emptyDisk()
 		}
 	}

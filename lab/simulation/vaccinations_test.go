@@ -71,7 +71,8 @@ func (v *vaccinations) work(w *world, ready func()) {
 			return
 		}
 		id := path.Base(answers[i].Header.Get("Location"))
-		if held[i][id] = 1; c.rng.IntN(2) == 0 {
+		held[i][id] = 1
+		if c.rng.IntN(2) == 0 {
 			held[i][id] = 2
 			c.expect(http.StatusOK, "a correction", c.send(httpPort, of(i).Correct(id)))
 		}

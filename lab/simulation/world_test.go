@@ -252,7 +252,8 @@ func (m *machine) ask(call func(context.Context, *cluster.Node) error) error {
 	}
 	ctx, cancel := context.WithTimeout(m.world.ctx, requestTimeout)
 	defer cancel()
-	if err := call(ctx, node); m.running() == node {
+	err := call(ctx, node)
+	if m.running() == node {
 		return err
 	}
 	return errDown

@@ -30,7 +30,8 @@ func TestBenchReportNamesIncompleteGenerators(t *testing.T) {
 		}
 		log := resultOf(os.CreateTemp(dir, "log")).must(t)
 		defer log.Close()
-		if fmt.Fprintln(log, "  ready; starting in 5s"); seconds > 0 {
+		fmt.Fprintln(log, "  ready; starting in 5s")
+		if seconds > 0 {
 			if err := run.WriteLine(log); err != nil {
 				t.Fatal(err)
 			}

@@ -128,7 +128,8 @@ func TestClusterRejectsCrossOriginRequests(t *testing.T) {
 		request := httptest.NewRequest(http.MethodPost, "http://"+stage.admin.Address()+"/admin/v1/applications", strings.NewReader("{}"))
 		request.Header.Set(header[0], header[1])
 		resp := httptest.NewRecorder()
-		if stage.admin.Server.Handler.ServeHTTP(resp, request); resp.Code != http.StatusForbidden {
+		stage.admin.Server.Handler.ServeHTTP(resp, request)
+		if resp.Code != http.StatusForbidden {
 			t.Errorf("of the node's own, %v: %d", header, resp.Code)
 		}
 	}
@@ -149,7 +150,8 @@ func TestAdminRejectsDNSRebinding(t *testing.T) {
 		request.Header.Set("Origin", "http://"+host)
 		request.Header.Set("Sec-Fetch-Site", "same-origin")
 		resp := httptest.NewRecorder()
-		if stage.admin.Server.Handler.ServeHTTP(resp, request); resp.Code != want {
+		stage.admin.Server.Handler.ServeHTTP(resp, request)
+		if resp.Code != want {
 			t.Errorf("%q: %d, want %d", host, resp.Code, want)
 		}
 	}

@@ -77,7 +77,9 @@ func TestCursorsOutliveNodesAndShards(t *testing.T) {
 		page := must(0, "GET", l.path, "", l.token)
 		if link := page.Get(`link.#(relation=="next").url`).Str; link != "" {
 			l.next = resultOf(url.Parse(link)).must(t).RequestURI()
-		} else if l.next = l.path + "&after=" + page.Get("next").Str; !page.Get("next").Exists() {
+		} else if next := page.Get("next"); next.Exists() {
+			l.next = l.path + "&after=" + next.Str
+		} else {
 			t.Fatalf("%s has only one page: %.500s", l.path, page)
 		}
 		items := must(0, "GET", l.next, "", l.token).Get(l.items)

@@ -27,7 +27,8 @@ func monitoringQueries(t *testing.T) (queries []string) {
 		t.Fatalf("the rules are no YAML (%v), or the dashboard is no JSON", err)
 	}
 	for _, rule := range file.Groups[0].Rules {
-		if queries = append(queries, rule.Expr); !strings.Contains(deployFile(t, "alerts_test.yaml"), `"`+rule.Alert+`"`) {
+		queries = append(queries, rule.Expr)
+		if !strings.Contains(deployFile(t, "alerts_test.yaml"), `"`+rule.Alert+`"`) {
 			t.Errorf("alerts_test.yaml does not have %s", rule.Alert)
 		}
 	}
@@ -58,7 +59,8 @@ func TestDeployQueriesFitTheMetrics(t *testing.T) {
 		}
 		for _, name := range names {
 			found := regexp.MustCompile(`(?m)^` + name + `[{ ].*`).FindString(page)
-			if series += found; found == "" {
+			series += found
+			if found == "" {
 				t.Errorf("a node has no %s", name)
 			}
 		}

@@ -117,7 +117,8 @@ func TestFaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _ = token.Body.Close(); token.StatusCode != http.StatusOK || time.Since(began) < 300*time.Millisecond {
+	_ = token.Body.Close()
+	if token.StatusCode != http.StatusOK || time.Since(began) < 300*time.Millisecond {
 		t.Errorf("a write on slow disks: %d after %v", token.StatusCode, time.Since(began))
 	}
 	all(`"kind":"heal"`)

@@ -59,7 +59,8 @@ func describedRounds(t *testing.T, document gjson.Result) [][]describedExample {
 		for method, operation := range methods.ForEach {
 			for _, step := range operation.Get("x-sandbox").Array() {
 				round := paths[step.Get("example").Str]
-				if paths[step.Get("example").Str]++; round == len(rounds) {
+				paths[step.Get("example").Str]++
+				if round == len(rounds) {
 					rounds = append(rounds, nil)
 				}
 				rounds[round] = append(rounds[round], describedExample{method: strings.ToUpper(method.Str), path: at.Str, operation: operation, step: step})
@@ -208,11 +209,13 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 	for sample, place := range e.step.Get("gives").ForEach {
 		value := gjson.Get(output, place.Str).Str
 		if from, isHeader := strings.CutPrefix(place.Str, "header:"); isHeader {
-			if value = resp.Header.Get(from); strings.HasSuffix(from, "Location") {
+			value = resp.Header.Get(from)
+			if strings.HasSuffix(from, "Location") {
 				value = path.Base(value)
 			}
 		}
-		if chosen[tag+sample.Str] = value; value == "" {
+		chosen[tag+sample.Str] = value
+		if value == "" {
 			t.Errorf("%s: the answer has no %s", name, place.Str)
 		}
 	}

@@ -39,7 +39,8 @@ func TestPagesInABrowser(t *testing.T) {
 	script.Dir, script.WaitDelay = folder, 10*time.Second
 	script.Env = append(os.Environ(), "CHROMIUM="+chromium, "CLIENTS="+node.base(), "ADMIN=http://"+node.admin)
 	out, err := script.CombinedOutput()
-	if t.Logf("%s", out); err != nil {
+	t.Logf("%s", out)
+	if err != nil {
 		t.Error(err)
 	}
 }

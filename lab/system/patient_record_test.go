@@ -42,7 +42,8 @@ func TestRecordsWithNpmLibraries(t *testing.T) {
 	script.Env = append(os.Environ(), "SERVICE="+player.base+"/patient-record/FHIR/R4", "PATIENT="+accessedPerson,
 		"TOKEN="+player.token(t, "patient-access:"+accessedPerson))
 	out, err := script.CombinedOutput()
-	if t.Logf("%s", out); err != nil {
+	t.Logf("%s", out)
+	if err != nil {
 		t.Error(err)
 	}
 }

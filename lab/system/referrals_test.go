@@ -133,7 +133,8 @@ func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 				clients.Go(func() {
 					status, _, resp := c.call(i, "POST", bars+"/Appointment", `{"resourceType":"Appointment","status":"booked","slot":[{"reference":"Slot/`+slot+`"}],`+times+
 						`,"participant":[{"actor":{"reference":"Patient/`+people[i%3]+`"},"status":"accepted"}]}`, booker)
-					if won[i] = gjson.Get(resp, "id").Str; status != http.StatusOK && status != http.StatusConflict {
+					won[i] = gjson.Get(resp, "id").Str
+					if status != http.StatusOK && status != http.StatusConflict {
 						t.Errorf("round %d: %d %s", round, status, resp)
 					}
 				})
@@ -167,7 +168,8 @@ func TestBookingsAndReferralsWhileNodesStop(t *testing.T) {
 	awaitLong(t, "all messages arrive", func() bool {
 		for _, id := range gjson.Get(must(0, "GET", inbox, "", mailbox), "messages").Array() {
 			_, header, bundle := c.call(0, "GET", inbox+"/"+id.Str, "", mailbox)
-			if arrived = append(arrived, header.Get("Mex-LocalID")); gjson.Get(bundle, "id").Str != header.Get("Mex-LocalID") || !strings.HasPrefix(header.Get("Mex-Subject"), "servicerequest-request|") {
+			arrived = append(arrived, header.Get("Mex-LocalID"))
+			if gjson.Get(bundle, "id").Str != header.Get("Mex-LocalID") || !strings.HasPrefix(header.Get("Mex-Subject"), "servicerequest-request|") {
 				t.Errorf("%v %.200s", header, bundle)
 			}
 			must(0, "PUT", inbox+"/"+id.Str+"/status/acknowledged", "", mailbox)

@@ -63,7 +63,8 @@ func (s *surface) addCommand(c *cobra.Command) {
 	s.addf("command %s", c.CommandPath())
 	c.InitDefaultHelpFlag() // also merges the flags of the parents
 	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if kind, _ := pflag.UnquoteUsage(f); !f.Hidden {
+		kind, _ := pflag.UnquoteUsage(f)
+		if !f.Hidden {
 			s.addf("flag %s --%s %s", c.CommandPath(), f.Name, cmp.Or(kind, "bool"))
 		}
 	})

@@ -56,7 +56,8 @@ func BenchmarkRetrieval(b *testing.B) {
 		arrived.Add(stuckRequests)
 		for range stuckRequests {
 			ended.Go(func() {
-				if err := benchRequest(ctx, "GET", base+"/ssp/"+provider.URL+"/stuck", "", headers...); ctx.Err() == nil {
+				err := benchRequest(ctx, "GET", base+"/ssp/"+provider.URL+"/stuck", "", headers...)
+				if ctx.Err() == nil {
 					b.Error("a request did not reach the provider:", err)
 					arrived.Done()
 				}

@@ -161,7 +161,8 @@ func TestRollbackOfARollingUpgrade(t *testing.T) {
 	c.await(current, "finalise", "the upgrade is finalised")
 	c.stop(2)
 	c.start(2, previous)
-	if c.nodes[2].awaitExit(); c.nodes[2].Err() == nil {
+	c.nodes[2].awaitExit()
+	if c.nodes[2].Err() == nil {
 		t.Error("the previous release exits without an error after the upgrade was finalised")
 	}
 }
@@ -209,7 +210,8 @@ func TestRollbackKeepsEveryService(t *testing.T) {
 				reads[i].path, got.status, got.etag, got.body, want.etag, want.body)
 		}
 	}
-	if t.Log("reads by service:", services); len(services) < 30 {
+	t.Log("reads by service:", services)
+	if len(services) < 30 {
 		t.Errorf("only %d services were read", len(services))
 	}
 	out, err := exec.Command(previous, "cluster", "check", "--admin", admin).CombinedOutput()
@@ -246,7 +248,8 @@ func sendAllTranscripts(t *testing.T, p *transcriptPlayer) (reads []*transcriptR
 		if p.sent || invalidates || strings.HasSuffix(r.path, "/sandbox/v1/clock") || strings.Contains(r.path, "://{") {
 			return
 		}
-		if p.send(t); p.status == http.StatusInternalServerError {
+		p.send(t)
+		if p.status == http.StatusInternalServerError {
 			t.Errorf("%s %s: %d %s", r.method, r.path, p.status, p.body)
 		}
 		if r.method == http.MethodGet && p.status == http.StatusOK {
@@ -338,7 +341,8 @@ func checkOnlyKnownTables(t *testing.T, dir, source string) {
 		}
 		for table := 1; table < int(record.Documents); table++ {
 			for _, err := range view.Records(record.Table(table), 0, record.ControlSlot) {
-				if used[table] = true; err != nil {
+				used[table] = true
+				if err != nil {
 					t.Error(err)
 				}
 				break
@@ -351,7 +355,8 @@ func checkOnlyKnownTables(t *testing.T, dir, source string) {
 			t.Errorf("table %d has records, although the previous release does not know it", table)
 		}
 	}
-	if t.Logf("%d tables have records", len(used)); len(used) < 70 {
+	t.Logf("%d tables have records", len(used))
+	if len(used) < 70 {
 		t.Error("the transcripts wrote to too few tables")
 	}
 }

@@ -49,7 +49,8 @@ func TestNotReadyWhileUnhealthy(t *testing.T) {
 		})
 	}()
 	admin := <-at
-	if <-ready; !launch.Ready(t.Context(), admin) {
+	<-ready
+	if !launch.Ready(t.Context(), admin) {
 		t.Error("it was said to be ready, and does not say so")
 	}
 	full.Store(true)

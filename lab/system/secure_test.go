@@ -167,7 +167,8 @@ func clientsNeedCertificates(t *testing.T, dir string, n *secureNode) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		_, err = healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
 		cancel()
-		if _ = conn.Close(); (err == nil) != want {
+		_ = conn.Close()
+		if (err == nil) != want {
 			t.Errorf("gRPC with %d certificates: %v", len(config.Certificates), err)
 		}
 	}

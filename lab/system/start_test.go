@@ -78,7 +78,8 @@ func TestServeHasNoSandbox(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _ = response.Body.Close(); response.StatusCode != http.StatusMisdirectedRequest {
+	_ = response.Body.Close()
+	if response.StatusCode != http.StatusMisdirectedRequest {
 		t.Errorf("a page of another name is answered %d", response.StatusCode)
 	}
 }

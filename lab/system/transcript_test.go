@@ -168,7 +168,8 @@ func (p *transcriptPlayer) step(t *testing.T, line string) {
 			}
 		}()
 		testenv.Eventually(t, line, func() bool {
-			if p.sent = false; p.request.mailbox != "" { // a mailbox accepts each signature once
+			p.sent = false
+			if p.request.mailbox != "" { // a mailbox accepts each signature once
 				p.request.header.Set("Authorization", mailboxAuthorization(p.request.mailbox))
 			}
 			p.send(t)

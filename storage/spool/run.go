@@ -93,7 +93,8 @@ func (r *runReader) read(size int64) ([]byte, error) {
 	}
 	r.frame = slices.Grow(r.frame[:0], int(size))[:size]
 	_, err := r.file.ReadAt(r.frame, r.unread.start)
-	if r.unread.start += size; err == io.EOF {
+	r.unread.start += size
+	if err == io.EOF {
 		err = ErrCorrupt
 	}
 	return r.frame, err
@@ -123,7 +124,8 @@ func (r *runReader) next() (bool, error) {
 		}
 	}
 	from := r.rest.Rest
-	if r.key, r.value = r.rest.Bytes(), r.rest.Bytes(); r.rest.Bad {
+	r.key, r.value = r.rest.Bytes(), r.rest.Bytes()
+	if r.rest.Bad {
 		return false, ErrCorrupt
 	}
 	r.pair = from[:len(from)-len(r.rest.Rest)]

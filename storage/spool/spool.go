@@ -129,7 +129,8 @@ func (s *Spool) writeRun(n int, b *buffer) error {
 	for _, pair := range b.pairs {
 		w.add(b.data[pair.start:pair.end])
 	}
-	if w.endBlock(); w.err != nil {
+	w.endBlock()
+	if w.err != nil {
 		return w.err
 	}
 	binary.BigEndian.PutUint64(w.out, uint64(len(w.out)-runHeaderBytes))

@@ -82,7 +82,8 @@ func FuzzCorruptFile(f *testing.F) {
 			t.Fatal(err)
 		}
 		i := int(at) % len(content)
-		if content[i] ^= max(mask, 1); truncate {
+		content[i] ^= max(mask, 1)
+		if truncate {
 			content = content[:i]
 		}
 		if err := os.WriteFile(s.path(0), content, 0o600); err != nil {

@@ -127,7 +127,8 @@ func (s Statement) classify() (system *resource, types []*resource, others []str
 			of(name).updateCreate = true
 		case name != "" && slices.ContainsFunc(interactions, func(i struct{ route, code string }) bool { return i.route == key }):
 			r := of(name)
-			if r.interactions = append(r.interactions, key); key == "GET " {
+			r.interactions = append(r.interactions, key)
+			if key == "GET " {
 				r.parameters = appendNew(r.parameters, route.Parameters...)
 			}
 		default:

@@ -54,7 +54,8 @@ func TestDropActiveNarratives(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if DropActiveNarratives(v); v.Get("text") == nil || string(v.Get("contained").JSON()) != `[{"id":"b"}]` {
+	DropActiveNarratives(v)
+	if v.Get("text") == nil || string(v.Get("contained").JSON()) != `[{"id":"b"}]` {
 		t.Errorf("got %s", v.JSON())
 	}
 }

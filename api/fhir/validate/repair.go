@@ -56,7 +56,8 @@ func (faults Faults) Repair(body []byte, allowed RuleSet) (repaired []byte, corr
 		return nil, nil
 	}
 	for range maxRepairPasses {
-		if w := (walker{rules: from.rules, repair: r}); root.Kind == fhir.KindArray {
+		w := (walker{rules: from.rules, repair: r})
+		if root.Kind == fhir.KindArray {
 			w.patch(from.rules.Release.Resource(from.kind), root)
 		} else {
 			w.resource(root, scope{})

@@ -254,7 +254,8 @@ func (w *walker) value(e *schema.Element, v *fhir.Value, isExtras bool) {
 		w.resource(v, scope{entries: w.scope.entries})
 	default:
 		t, before := w.rules.Release.TypeOf(e), len(w.faults)
-		if w.object(t, v); len(w.faults) == before {
+		w.object(t, v)
+		if len(w.faults) == before {
 			w.meaning(e, t, v)
 		}
 	}

@@ -238,7 +238,8 @@ func (r *reader) object(d *schema.Type, start xml.StartElement, depth int) (*fhi
 			return nil, r.fail("too many members")
 		}
 	}
-	if dropNullArrays(object); len(object.Properties) == 0 { // most primitives have no id or extensions
+	dropNullArrays(object)
+	if len(object.Properties) == 0 { // most primitives have no id or extensions
 		return object, nil
 	}
 	return object, r.count()

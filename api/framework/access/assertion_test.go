@@ -62,7 +62,8 @@ func claims(more object) object {
 // with sets fields of o. A nil value deletes the field.
 func with(o, more object) object {
 	for name, value := range more {
-		if o[name] = value; value == nil {
+		o[name] = value
+		if value == nil {
 			delete(o, name)
 		}
 	}

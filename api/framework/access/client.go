@@ -70,7 +70,8 @@ func (a Client) WithCertificate(certificate string) (Client, error) {
 	if !a.CertificateBound {
 		return a, nil
 	}
-	if a.certificate = certificate; certificate == "" {
+	a.certificate = certificate
+	if certificate == "" {
 		return a, &TokenError{401, "invalid_client", "Missing client certificate - the tokens of your application are bound to one"}
 	}
 	return a, nil

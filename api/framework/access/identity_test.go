@@ -210,7 +210,8 @@ func TestIdentityCaller(t *testing.T) {
 	if g := p.app.Grant(at); !slices.Equal(g.Scopes, []string{"vertebra:load", "urn:nhsd:apim:app:level3:x"}) || !g.HasAPIScope("x") || g.HasAPIScope("two", "three") {
 		t.Errorf("its own token: %+v", g)
 	}
-	if p.issuer.Audiences = []string{"their-id"}; true {
+	p.issuer.Audiences = []string{"their-id"}
+	if true {
 		if _, err := p.identify(p.sign(t, header(nil), patientClaims(nil))); !strings.Contains(refusal(err), "'aud'") {
 			t.Error("the API key where the issuer knows another id:", refusal(err))
 		}

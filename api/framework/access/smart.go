@@ -44,7 +44,8 @@ func ParseSMARTScopes(values, known []string) (types []string, granted string, e
 			return nil, "", &TokenError{400, "invalid_scope",
 				"Invalid scope - each must be 'system/TYPE.read' or 'system/TYPE.rs', where TYPE is * or one of " + strings.Join(known, ", ")}
 		}
-		if scope = "system/" + match[1] + ".rs"; match[2] != "" {
+		scope = "system/" + match[1] + ".rs"
+		if match[2] != "" {
 			scope = "system/" + match[1] + ".read"
 		}
 		if !slices.Contains(scopes, scope) {

@@ -63,7 +63,8 @@ func TestGeneratedIDs(t *testing.T) {
 	w, drawn := newWorld(1), 0
 	home := func() (n alias.Name, err error) {
 		for n.Kind = "thing"; ; drawn++ {
-			if n.ID = strconv.Itoa(drawn / 2); n.InSlotOf(people[0]) { // each twice
+			n.ID = strconv.Itoa(drawn / 2)
+			if n.InSlotOf(people[0]) { // each twice
 				drawn++
 				return n, nil
 			}
@@ -176,7 +177,8 @@ func TestJoin(t *testing.T) {
 			t.Errorf("%+v: the id is not reported as taken", c)
 		}
 		w.OneShard = false
-		if w.run(&removal{name: thing}); len(w.Records) != 0 {
+		w.run(&removal{name: thing})
+		if len(w.Records) != 0 {
 			t.Errorf("%+v: %d records are left", c, len(w.Records))
 		}
 	}

@@ -125,7 +125,8 @@ func (p *Placement) renew(now time.Time) (err error) {
 	// A client's ID can be in the patient's slot if it was exported from another Vertebra cluster. A takeover always
 	// needs the full protocol.
 	p.colocated = p.spec.NewID != nil || p.tries == 1 && p.name.InSlotOf(p.spec.Person)
-	if p.phase, p.joined = phaseTake, false; p.colocated {
+	p.phase, p.joined = phaseTake, false
+	if p.colocated {
 		p.phase = phasePlace
 	}
 	p.fenced = Attempt{}

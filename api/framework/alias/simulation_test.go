@@ -100,7 +100,8 @@ func (d *removal) Next(now time.Time) (alias.Step, bool) {
 
 func (d *removal) remove(tx *txn.Tx) (err error) {
 	rec, found, err := tx.Get(key(d.found.Person, d.name))
-	if d.there = found; err != nil || !found {
+	d.there = found
+	if err != nil || !found {
 		return err
 	}
 	tx.Delete(rec.Key)

@@ -52,7 +52,8 @@ func FormatOf(name string) (Format, error) {
 	var named []Format
 	var names []string
 	for _, f := range formats {
-		if names = append(names, f.Name); slices.Contains(words, f.Name) {
+		names = append(names, f.Name)
+		if slices.Contains(words, f.Name) {
 			named = append(named, f)
 		}
 	}

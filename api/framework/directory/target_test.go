@@ -74,8 +74,9 @@ func requestURI(t *testing.T, address, target string) string {
 		return nil, errors.ErrUnsupported
 	}}
 	request := &http.Request{URL: u, Header: http.Header{}}
-	if _, err := transport.RoundTrip(request); dialled != "records.example:443" || u.Scheme != "https" {
-		t.Fatalf("%q dials %q with %s: %v", target, dialled, u.Scheme, err)
+	_, dialErr := transport.RoundTrip(request)
+	if dialled != "records.example:443" || u.Scheme != "https" {
+		t.Fatalf("%q dials %q with %s: %v", target, dialled, u.Scheme, dialErr)
 	}
 	var wire bytes.Buffer
 	if err := request.Write(&wire); err != nil {

@@ -104,7 +104,8 @@ func bareReference(v *fhir.Value) {
 	v.Properties = slices.DeleteFunc(v.Properties, func(p fhir.Property) bool {
 		return p.Name != "reference" && p.Name != "type" && p.Name != "identifier"
 	})
-	if numbersOnly(v); v.Kind == fhir.KindObject && len(v.Properties) == 0 {
+	numbersOnly(v)
+	if v.Kind == fhir.KindObject && len(v.Properties) == 0 {
 		*v = *Masked()
 	}
 }
@@ -145,7 +146,8 @@ func numbersOnly(v *fhir.Value) {
 			kept.Items = append(kept.Items, id)
 		}
 	}
-	if v.Set("identifier", kept); len(kept.Items) == 0 {
+	v.Set("identifier", kept)
+	if len(kept.Items) == 0 {
 		v.Delete("identifier")
 	}
 }
@@ -204,7 +206,8 @@ func dropUnreferenced(resource *fhir.Value, before, now map[string]bool) (droppe
 				return kind != "Patient" && kind != "RelatedPerson" && alone(item.Get("fullUrl").Str(), kind+"/"+id, "#"+id)
 			})
 			dropped = dropped || len(kept) < len(list.Items)
-			if list.Items = kept; len(kept) == 0 {
+			list.Items = kept
+			if len(kept) == 0 {
 				o.Delete(name)
 			}
 		}

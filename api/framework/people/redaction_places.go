@@ -209,7 +209,8 @@ func (r *placeRemover) remove(v, container *fhir.Value, level involvement) {
 			if level == writing || level == involved && field.isContact {
 				return false
 			}
-			if r.details.noteTexts(p.Value); !field.isChoice {
+			r.details.noteTexts(p.Value)
+			if !field.isChoice {
 				return true
 			}
 			*p.Value = *Masked()

@@ -23,7 +23,8 @@ func TestEveryPlaceInTheSchemaIsRemoved(t *testing.T) {
 					continue
 				}
 				value := values[release.TypeOf(&e).Name]
-				if tried++; e.Repeats {
+				tried++
+				if e.Repeats {
 					value = "[" + value + "]"
 				}
 				one := fmt.Sprintf(`{"resourceType":"Basic","part":{%q:%s}}`, e.Name, value)
@@ -92,7 +93,8 @@ func redactedText(t *testing.T, c *Redaction, text string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if c.Apply(resource); resource.Get("contained").At(0).Get("address") != nil {
+	c.Apply(resource)
+	if resource.Get("contained").At(0).Get("address") != nil {
 		t.Error("the Patient keeps its address")
 	}
 	return resource.Get("conclusion").Str()

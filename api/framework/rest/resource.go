@@ -54,7 +54,8 @@ func Locate(ctx context.Context, view people.ViewFunc, name alias.Name) (n fhir.
 	}
 	err = view(ctx, name.Subject(), func(r record.Reader) error {
 		a, found, err := alias.Locate(r, name)
-		if n = fhir.Number(a.Person); err == nil && !found {
+		n = fhir.Number(a.Person)
+		if err == nil && !found {
 			return NotFound(name.Kind)
 		}
 		return err

@@ -41,7 +41,8 @@ func (s *numberStore) SearchWithin(_ context.Context, _ time.Duration, q *index.
 			found.TooMany = len(found.Matches) > q.Limit
 		}
 	}
-	if s.read += len(found.Matches); s.maxCandidates > 0 && len(found.Matches) > s.maxCandidates {
+	s.read += len(found.Matches)
+	if s.maxCandidates > 0 && len(found.Matches) > s.maxCandidates {
 		return SearchResult{TooMany: true}, nil
 	}
 	return found, nil

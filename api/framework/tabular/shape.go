@@ -34,7 +34,8 @@ func NewShape(header int, sample []Row) *Shape {
 		}
 	}
 	s := &Shape{header: header, widest: header}
-	if slices.Sort(widths); len(widths) > 0 {
+	slices.Sort(widths)
+	if len(widths) > 0 {
 		s.widest = max(header, widths[(len(widths)-1)/4])
 	}
 	return s

@@ -48,7 +48,8 @@ func readLines(r *Reader, file string, resume bool) (lines []string, err error) 
 		case len(bytes.TrimSpace(line.Text)) > 0:
 			lines = append(lines, fmt.Sprintf("%d %s", at.Line, line.Text))
 		}
-		if at := r.Position(); resume {
+		if resume {
+			at := r.Position()
 			r = Resume(strings.NewReader(file[at.Offset:]), at)
 		}
 	}

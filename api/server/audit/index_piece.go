@@ -43,7 +43,8 @@ func parseBlockRest(rest string) (log string, after, part uint64, ok bool) {
 		return "", 0, 0, false
 	}
 	part, err := strconv.ParseUint(rest[at+1:], 16, 64)
-	if rest = rest[:at]; err != nil {
+	rest = rest[:at]
+	if err != nil {
 		return "", 0, 0, false
 	}
 	if at = strings.LastIndexByte(rest, '/'); at < 0 {
@@ -201,7 +202,8 @@ func decodePiece(body []byte, only *uint32) (places []IndexEntry, more bool, err
 				return nil, false, ErrCorrupt
 			}
 			p.Log, p.After, p.Part = t.logs[at], t.after[at]+c.Uvarint(), c.Uvarint()
-			if before = p.Time; wanted {
+			before = p.Time
+			if wanted {
 				places = append(places, p)
 			}
 		}

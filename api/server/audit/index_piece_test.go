@@ -40,7 +40,8 @@ func TestPieceRoundTrip(t *testing.T) {
 			found = nil
 			for _, body := range records {
 				some, more, err := decodePiece(body, &mark)
-				if found = append(found, some...); err != nil {
+				found = append(found, some...)
+				if err != nil {
 					t.Fatal(err)
 				}
 				if !more {

@@ -91,7 +91,8 @@ func (l *Log) sync(file *sharedFile, epoch uint64) error {
 	l.disk.syncBegan.Store(0)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _ = file.release(); err == nil { // closing loses nothing that was synced
+	_ = file.release()
+	if err == nil { // closing loses nothing that was synced
 		return nil
 	}
 	for l.files.writing {
@@ -181,7 +182,10 @@ func (l *Log) appendMark(kind byte, through uint64) error {
 func (l *Log) marked(kind byte, through uint64) {
 	if kind == kindShipping {
 		l.progress.shipping = through
-	} else if l.progress.shipped = through; roundOf(l.progress.shipping).Through <= through {
+		return
+	}
+	l.progress.shipped = through
+	if roundOf(l.progress.shipping).Through <= through {
 		l.progress.shipping = 0
 	}
 }

@@ -34,7 +34,8 @@ func (s *rejectionLimiter) refill(now time.Time) {
 
 // take reports whether another entry may be logged. If not, it counts the entry as dropped.
 func (s *rejectionLimiter) take(now time.Time) bool {
-	if s.refill(now); s.room >= 1 {
+	s.refill(now)
+	if s.room >= 1 {
 		s.room--
 		return true
 	}
@@ -50,7 +51,8 @@ func (l *Log) CountRejection() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s, now := &l.rejections, l.options.Now()
-	if s.refill(now); l.closed || s.room >= 1 || s.unlisted == 0 || now.Sub(s.since) >= rejectionSummaryInterval {
+	s.refill(now)
+	if l.closed || s.room >= 1 || s.unlisted == 0 || now.Sub(s.since) >= rejectionSummaryInterval {
 		return false
 	}
 	s.unlisted++

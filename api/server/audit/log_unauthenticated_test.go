@@ -74,7 +74,8 @@ func TestRejectionsAreCountedOnlyIfNothingIsDue(t *testing.T) {
 				if l.CountRejection() {
 					continue
 				}
-				if appended++; l.Append(Entry{Status: 429}) != nil {
+				appended++
+				if l.Append(Entry{Status: 429}) != nil {
 					t.Fatal("cannot append")
 				}
 			}
@@ -82,7 +83,8 @@ func TestRejectionsAreCountedOnlyIfNothingIsDue(t *testing.T) {
 		reject(dailyRejections + 100)
 		time.Sleep(10 * time.Second) // one token
 		// The first dropped entry is appended too, and starts the count.
-		if reject(100); appended != dailyRejections+2 {
+		reject(100)
+		if appended != dailyRejections+2 {
 			t.Errorf("%d entries were appended", appended)
 		}
 	})

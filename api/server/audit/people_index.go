@@ -294,7 +294,8 @@ func (x *PeopleIndex) indexNextBlocks(v record.Reader, home record.Subject, now 
 	var blocks []FoundBlock
 	var through int64
 	for to, span := int64(0), x.Span; err == nil && through == to && to < x.Closed && len(blocks) < sizes.MinBlocks; span *= spanRise {
-		if to = x.Closed; span > 0 {
+		to = x.Closed
+		if span > 0 {
 			to = min(to, x.Through+span)
 		}
 		blocks, through, err = oldestBlocks(find, x.Through+1, to, sizes.Blocks)
@@ -341,10 +342,12 @@ func (x *PeopleIndex) indexNextBlocks(v record.Reader, home record.Subject, now 
 	if err := next.finish(); err != nil {
 		return false, damaged, err
 	}
-	if x.Span = through - x.Through; len(blocks) < sizes.Blocks/2 && !cut {
+	x.Span = through - x.Through
+	if len(blocks) < sizes.Blocks/2 && !cut {
 		x.Span *= spanRise
 	}
-	if x.Through = through; through == x.Closed {
+	x.Through = through
+	if through == x.Closed {
 		x.Filling = false
 		x.Closed = max(now.Unix(), x.Closed)
 	}
@@ -393,7 +396,8 @@ func (m *runMaker) add(b *Block, rest string) {
 		m.run = Run{First: first}
 	}
 	m.places = append(m.places, some...)
-	if m.run.First = min(m.run.First, first); last >= m.run.Last {
+	m.run.First = min(m.run.First, first)
+	if last >= m.run.Last {
 		m.run.Last, m.run.Newest = last, rest
 	}
 }
@@ -472,7 +476,8 @@ func (x *PeopleIndex) nextMerge(n int) *Merge {
 			m := Merge{}
 			for _, r := range some {
 				into.Places += r.Places
-				if m.Of = append(m.Of, r.Number); r.Last >= into.Last {
+				m.Of = append(m.Of, r.Number)
+				if r.Last >= into.Last {
 					into.Last, into.Newest = r.Last, r.Newest
 				}
 			}

@@ -71,7 +71,8 @@ const hookBatchTime = 10 * time.Second
 func (d *Deliverer) postAll(ctx context.Context, first []events.Notice) (try hookAttempt) {
 	for began := time.Now(); try.taken < len(first) && time.Since(began) < hookBatchTime; try.taken++ {
 		if n := first[try.taken]; n.Hook != "" {
-			if d.post(ctx, n, &try); try.failed() {
+			d.post(ctx, n, &try)
+			if try.failed() {
 				return try
 			}
 		}
@@ -118,7 +119,8 @@ func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookAttempt)
 		return
 	}
 	began := time.Now()
-	if try.why = d.send(ctx, hook, n); ctx.Err() != nil {
+	try.why = d.send(ctx, hook, n)
+	if ctx.Err() != nil {
 		try.why, try.inside = "", true // the node is stopping or has lost leadership
 	}
 	try.slow = try.slow || time.Since(began) > hookSlow

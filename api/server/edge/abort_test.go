@@ -36,7 +36,8 @@ func TestClientsNoticeAnAbortedResponse(t *testing.T) {
 			}
 			fmt.Fprintf(conn, "GET / HTTP/%s\r\nHost: node\r\n\r\n", version)
 			resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
-			if close(received); err != nil {
+			close(received)
+			if err != nil {
 				t.Fatal(err)
 			}
 			if body, err := io.ReadAll(resp.Body); err == nil {

@@ -189,7 +189,8 @@ func (e *Edge) writeAudit(x *Exchange, op operation, failed *Failure) error {
 	entry := e.entry(x, op, failed)
 	if !x.aboutSeveral {
 		// A node of an earlier release would show About to auditors as a part of the client's address.
-		if entry.SetAbout(); entry.About != "" && !e.supports(cluster.VersionIdentity) {
+		entry.SetAbout()
+		if entry.About != "" && !e.supports(cluster.VersionIdentity) {
 			entry.About = ""
 		}
 	}

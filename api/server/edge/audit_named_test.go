@@ -33,7 +33,8 @@ func TestNamedPatients(t *testing.T) {
 		{"gRPC", &Exchange{auditState: auditState{caller: known, message: &vertebrav1.PatchPatientRequest{NhsNumber: one, Body: &httpbody.HttpBody{Data: []byte(`["` + two + `"]`)}}}}, []record.Subject{one, two}},
 	} {
 		got := c.x.named()
-		if slices.Sort(got); !slices.Equal(got, c.want) { // the fields of a message have no order
+		slices.Sort(got)
+		if !slices.Equal(got, c.want) { // the fields of a message have no order
 			t.Errorf("%s: %q, want %q", c.name, texts(got), texts(c.want))
 		}
 	}

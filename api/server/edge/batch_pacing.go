@@ -42,7 +42,8 @@ func (s *batches) admitLoad(ctx context.Context, records int) (done func()) {
 // pacedAsk returns the transaction of a task. If the task is background work, its rule draws on the scheduler.
 func (s *batches) pacedAsk(ctx context.Context, t *task) Transaction {
 	ask := t.decision.Transaction
-	if rule := ask.Rule; t.background && s.edge.scheduler.Pacing() {
+	rule := ask.Rule
+	if t.background && s.edge.scheduler.Pacing() {
 		ask.Rule = func(r record.Reader) (record.Mutation, error) {
 			began := time.Now()
 			m, err := rule(r)

@@ -278,7 +278,8 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 		if err == nil {
 			err = s.admitTask(ctx, &tasks[i])
 		}
-		if answers[k].Err = err; err == nil {
+		answers[k].Err = err
+		if err == nil {
 			asks, asked = append(asks, s.pacedAsk(ctx, &tasks[i])), append(asked, k)
 		}
 	}

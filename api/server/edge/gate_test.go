@@ -112,7 +112,8 @@ func TestGateBearsABurst(t *testing.T) {
 			return g.limit
 		}
 		for range 4 {
-			if g.inside[classRead] = 500; look(time.Second) != 1000 || look(0) != 1000 {
+			g.inside[classRead] = 500
+			if look(time.Second) != 1000 || look(0) != 1000 {
 				t.Fatalf("one burst, and the limit is %d", g.limit)
 			}
 		}

@@ -16,7 +16,8 @@ func TestWriteOverloadShedsNoReads(t *testing.T) {
 		if overload.shed[classRead] > 0 || overload.done[classWrite] < 30*700 || longest > 800*time.Millisecond {
 			t.Errorf("done %v, shed %v, longest %v", overload.done, overload.shed, longest)
 		}
-		if n.offer(&after, 5*time.Second, [3]int{500, 200, 0}); after.shed != [3]int{} || n.writes.limit != 0 {
+		n.offer(&after, 5*time.Second, [3]int{500, 200, 0})
+		if after.shed != [3]int{} || n.writes.limit != 0 {
 			t.Errorf("afterwards: shed %v, bound %d", after.shed, n.writes.limit)
 		}
 	})
@@ -33,7 +34,8 @@ func TestReadsKeepRoomWhileRejectedWritesContendForCores(t *testing.T) {
 			}
 			return time.Duration(n.total()) * n.work / 10
 		}
-		if n.offer(&overload, 10*time.Second, [3]int{2000, 200, 0}); overload.shed[classRead] > 0 {
+		n.offer(&overload, 10*time.Second, [3]int{2000, 200, 0})
+		if overload.shed[classRead] > 0 {
 			t.Errorf("done %v, shed %v", overload.done, overload.shed)
 		}
 	})
@@ -69,7 +71,8 @@ func TestWriteBoundAppliesOnlyToOverload(t *testing.T) {
 					g.leave(classWrite, f)
 				})
 			}
-			if writes.Wait(); rejected > 0 != test.rejects {
+			writes.Wait()
+			if rejected > 0 != test.rejects {
 				t.Errorf("%s: %d writes were rejected", test.name, rejected)
 			}
 		})
@@ -82,7 +85,8 @@ func TestGroupOfLoadsCountsAsOneWrite(t *testing.T) {
 	if err != nil || places != 64 || g.writes.inProgress != 1 {
 		t.Fatalf("%d places count as %d writes: %v", places, g.writes.inProgress, err)
 	}
-	if g.leaveSome(classWrite, f, places); g.writes.inProgress != 0 || g.occupied() != 0 {
+	g.leaveSome(classWrite, f, places)
+	if g.writes.inProgress != 0 || g.occupied() != 0 {
 		t.Errorf("%d writes and %d places remain", g.writes.inProgress, g.occupied())
 	}
 }

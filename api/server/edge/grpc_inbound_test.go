@@ -23,7 +23,8 @@ func TestAnonymousClientsDoNotDisplaceKnownOnes(t *testing.T) {
 		}
 		time.Sleep(3 * time.Second)
 		synctest.Wait()
-		if r.mu.Lock(); known.Err() != nil || len(r.pending) != 7 {
+		r.mu.Lock()
+		if known.Err() != nil || len(r.pending) != 7 {
 			t.Errorf("%v, %d left", known.Err(), len(r.pending))
 		}
 		r.mu.Unlock()

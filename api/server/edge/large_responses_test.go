@@ -23,7 +23,8 @@ func TestLargeResponsesTakeTurnsAndCountUntilSent(t *testing.T) {
 		var building []*Exchange
 		for range cap(e.builders) {
 			x, err := build(largeResponseBytes)
-			if building = append(building, x); err != nil {
+			building = append(building, x)
+			if err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -65,7 +65,8 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, answer fun
 	c.freshness = freshness
 	in, err := e.enter(op.class(freshness), c.Exchange)
 	if err != nil {
-		if failure = e.fail(ctx, c.Exchange, op, err); o.Writes {
+		failure = e.fail(ctx, c.Exchange, op, err)
+		if o.Writes {
 			s.rememberRejection(c, o, failure)
 		}
 		return nil, failure

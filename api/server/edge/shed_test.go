@@ -193,7 +193,8 @@ func TestWritesAreShedBeforeTheyAreRouted(t *testing.T) {
 		if g.arrived[classWrite] != 5 || g.flow("").refused[classWrite] != 5 {
 			t.Errorf("%s: the gate counted %v, and rejected %v", protocol, g.arrived, g.flow("").refused)
 		}
-		if g.writes.inProgress--; patch() != 200 || g.total() != 0 {
+		g.writes.inProgress--
+		if patch() != 200 || g.total() != 0 {
 			t.Errorf("%s: a write is rejected although there is room, or keeps its permit", protocol)
 		}
 	}

@@ -81,7 +81,8 @@ func (d *description) swagger() object {
 		parameters := []object{}
 		add := func(p parameter) {
 			rendered, schema := p.render()
-			if maps.Copy(rendered, schema); p.Type == "array" {
+			maps.Copy(rendered, schema)
+			if p.Type == "array" {
 				rendered["collectionFormat"] = "multi"
 			}
 			parameters = append(parameters, rendered)

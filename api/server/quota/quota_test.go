@@ -67,7 +67,8 @@ func TestQuota(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 	other := ask
-	if other.Application = "b"; l.Take(limits, other).Exceeded != quota.KindNone {
+	other.Application = "b"
+	if l.Take(limits, other).Exceeded != quota.KindNone {
 		t.Error("another application pays for it")
 	}
 	at.at = at.at.Add(10 * time.Second)

@@ -141,7 +141,8 @@ func (l *Ledger) ExpirePeers() {
 		}
 		left := peerReport{now, map[name]entry{}}
 		for n, e := range heard.entries {
-			if e.Demand = 0; !e.over(now) {
+			e.Demand = 0
+			if !e.over(now) {
 				left.entries[n] = e
 			}
 		}

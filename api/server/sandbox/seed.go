@@ -64,7 +64,8 @@ func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, ma
 		}
 		return decode("seed."+member, members[member], value)
 	}}
-	if seed.CheckAddress = c.CheckAddress; c.ProviderURL != nil {
+	seed.CheckAddress = c.CheckAddress
+	if c.ProviderURL != nil {
 		seed.ProviderURL = c.ProviderURL()
 	}
 	if err := seed.Take("patients", &seed.Patients); err != nil {

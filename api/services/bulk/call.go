@@ -121,7 +121,8 @@ func (x *exporter) visitToCall(ctx context.Context, p *person) error {
 	var called []byte
 	barred := false
 	err := p.scan(ctx, record.Communications, func(_ record.Reader, rec record.Record) error {
-		if barred = barred || x.Round.prevents(rec, x.Moment.Time); rec.Key.Rest == own && string(rec.Attributes) == x.job.Application {
+		barred = barred || x.Round.prevents(rec, x.Moment.Time)
+		if rec.Key.Rest == own && string(rec.Attributes) == x.job.Application {
 			called = rec.Body
 		}
 		return nil

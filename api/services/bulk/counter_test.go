@@ -140,7 +140,8 @@ func TestAuditCountsEachPatientOnceUnderFaults(t *testing.T) {
 			var j jobState
 			for leaders := []service.Job{c.start(t), c.start(t), c.start(t)}; j.Expires.IsZero(); {
 				i := rng.IntN(len(leaders))
-				if result := leaders[i](t.Context()); rng.IntN(4) > 0 {
+				result := leaders[i](t.Context())
+				if rng.IntN(4) > 0 {
 					j = c.commit(t, result)
 				}
 				leaders[i] = c.start(t)

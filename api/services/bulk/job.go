@@ -179,7 +179,8 @@ func (s *server) begin(ctx context.Context, c call, body []byte, o order, group 
 		return err
 	})
 	if err == nil && !again {
-		if o.Request = c.Request().Origin() + c.Request().Path(); c.Request().RawQuery() != "" {
+		o.Request = c.Request().Origin() + c.Request().Path()
+		if c.Request().RawQuery() != "" {
 			o.Request += "?" + c.Request().RawQuery()
 		}
 		if o.Moment, err = s.env.Cluster.Snapshots().Moment(ctx); err == nil {

@@ -223,7 +223,8 @@ func (o *order) auditReason(id string) string {
 		first, last := e.Period.Days()
 		parts = slices.Concat(parts, []string{"measure " + e.Measure + " from " + first + " to " + last}, e.filters())
 	}
-	if parts = append(parts, o.Filters...); o.Cohort != nil {
+	parts = append(parts, o.Filters...)
+	if o.Cohort != nil {
 		parts = slices.Concat(parts, []string{"group"}, o.Cohort.Include)
 		for _, text := range o.Cohort.Exclude {
 			parts = append(parts, "except "+text)

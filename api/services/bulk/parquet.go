@@ -139,7 +139,8 @@ func writeParquet(to io.Writer, lines *bufio.Reader, of columns) error {
 		case holdsBool:
 			node = parquet.Leaf(parquet.BooleanType)
 		}
-		if fields[path] = parquet.Optional(node); h&holdsList != 0 {
+		fields[path] = parquet.Optional(node)
+		if h&holdsList != 0 {
 			fields[path] = parquet.List(node)
 		}
 	}
@@ -174,7 +175,8 @@ func writeParquet(to io.Writer, lines *bufio.Reader, of columns) error {
 		})
 		row = row[:0]
 		for i, met := range values {
-			if row, values[i] = append(row, met...), met[:0]; len(met) == 0 {
+			row, values[i] = append(row, met...), met[:0]
+			if len(met) == 0 {
 				row = append(row, parquet.NullValue().Level(0, 0, i))
 			}
 		}

@@ -49,7 +49,8 @@ func (s *server) newExporter(ctx context.Context, j jobState, o order) (x *expor
 		}
 		return all
 	}
-	if x.filters = parse(o.Filters); o.Cohort != nil {
+	x.filters = parse(o.Filters)
+	if o.Cohort != nil {
 		x.include, x.exclude = parse(o.Cohort.Include), parse(o.Cohort.Exclude)
 	}
 	for _, source := range s.sources {
@@ -116,7 +117,8 @@ func (x *exporter) evaluate(ctx context.Context, r record.Reader, n fhir.Number)
 	}
 	if p.standing.Security != people.Unrestricted {
 		holder, err := people.HolderOf(r, n)
-		if p.concealed = holder.Restrictions; err != nil {
+		p.concealed = holder.Restrictions
+		if err != nil {
 			return p, err
 		}
 	}
@@ -264,7 +266,8 @@ func (x *exporter) wasMember(ctx context.Context, r record.Reader, p *person) (b
 	then := p.own
 	if x.isNew(then) {
 		for rec, err := range r.History(then.Key) {
-			if then = rec; err != nil {
+			then = rec
+			if err != nil {
 				return false, err
 			} else if !x.isNew(rec) {
 				break

@@ -156,7 +156,8 @@ func (p *pieceReader) Read(b []byte) (int, error) {
 		key := p.segments[0].pieceKey(p.next)
 		err := p.view(p.ctx, key.Subject, func(r record.Reader) error {
 			rec, found, err := r.Get(key)
-			if p.held = bytes.Clone(rec.Body); err == nil && !found {
+			p.held = bytes.Clone(rec.Body)
+			if err == nil && !found {
 				return notFound("file any more")
 			}
 			return err

@@ -151,7 +151,8 @@ func (x *exporter) matchedAtSince(ctx context.Context, p *person, one unmatchedR
 			return err
 		}
 		then, known, err := x.versionAtSince(r, now)
-		if matched = !known; err != nil || then.Version == 0 {
+		matched = !known
+		if err != nil || then.Version == 0 {
 			return err
 		}
 		// An old version may refer to other records that are gone.

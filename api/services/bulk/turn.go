@@ -102,7 +102,8 @@ func (s *server) turn(ctx context.Context, j jobState, o order, now time.Time) (
 		err = errors.Join(x.invite(ctx, true), x.files.store(ctx, true), x.members.store(ctx, s.env, next, true))
 	}
 	for _, one := range x.files.segments {
-		if made = append(made, one.segment); err == nil && one.List == outputList {
+		made = append(made, one.segment)
+		if err == nil && one.List == outputList {
 			s.written.Add(float64(one.Count))
 		}
 	}
@@ -219,7 +220,8 @@ func (s *server) sweep(r record.Reader, c checkpoint) (service.Job, error) {
 		// A piece that is missed here expires by its own timer.
 		_ = service.Parallel(ctx, len(segments), 4, func(ctx context.Context, i int) error { return segments[i].remove(ctx, s.env) })
 		return func(tx *txn.Tx, key record.Key, now time.Time) error {
-			if tx.BlindWrite(gone...); j.Turns > 0 {
+			tx.BlindWrite(gone...)
+			if j.Turns > 0 {
 				return c.Put(tx, record.Due(now.Add(time.Microsecond)))
 			}
 			tx.BlindDelete(j.orderKey())

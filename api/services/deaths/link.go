@@ -108,14 +108,16 @@ func (p People) applyStep(tx *txn.Tx, g registration, now time.Time) (came resul
 	case l.Registration != "":
 		came.Outcome = taken
 	case s.Withdraw:
-		if came.Outcome = withdrawn; ours {
+		came.Outcome = withdrawn
+		if ours {
 			err = p.WithdrawDeath(tx, patient, now)
 		}
 	case caused == nil && people.DiedBeforeBirth(fhir.StringField(patient.Body, "birthDate"), g.DeathDate):
 		came.Outcome = ineligible
 	default:
 		next := formal(death, g.DeathDate)
-		if came.Outcome, l.Registration = recorded, g.Number; ours || !death.Dead {
+		came.Outcome, l.Registration = recorded, g.Number
+		if ours || !death.Dead {
 			l.Caused = &next
 		} else if next.Date != death.Date || next.Date == written {
 			l.Written = next.Date

@@ -94,7 +94,8 @@ func (p procedure) finishPlan(ctx context.Context) (g registration, err error) {
 		// If the result belongs to a later step, the registration has a later version too, and this write fails.
 		g.advance(came)
 		err = p.store.Update(ctx, p.key.Subject, func(tx *txn.Tx) error { return g.write(tx, now) })
-		if g.version++; !errors.Is(err, job.ErrSuperseded) && (err != nil || len(g.Plan) == 0) {
+		g.version++
+		if !errors.Is(err, job.ErrSuperseded) && (err != nil || len(g.Plan) == 0) {
 			return g, err
 		}
 	}

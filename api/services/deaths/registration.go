@@ -172,7 +172,8 @@ func (g *registration) advance(came result) {
 	first := g.Plan[0]
 	g.Plan, g.Done = slices.Clone(g.Plan[1:]), g.Done+1
 	if came.Outcome == recorded {
-		if g.Person = first.Person; g.Recorded.IsZero() {
+		g.Person = first.Person
+		if g.Recorded.IsZero() {
 			g.Recorded = came.At
 		}
 		return

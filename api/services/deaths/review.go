@@ -76,7 +76,8 @@ func (s *server) review(ctx context.Context, parameters url.Values, _ io.Reader)
 			return nil, err
 		}
 		page.Deaths = append(page.Deaths, slices.DeleteFunc(findings, func(f finding) bool { return f.Doubts == nil })...)
-		if page.Examined += len(batch); bounded && time.Until(deadline) < reserve {
+		page.Examined += len(batch)
+		if bounded && time.Until(deadline) < reserve {
 			break
 		}
 	}

@@ -87,7 +87,8 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 	for _, one := range found {
 		c.Audit().AddPatient(record.Subject(one.Number))
 		shown := candidate{Number: one.Number, Score: one.Score}
-		if of, dead := people.DemographicsOf(one.Patient), people.DeathOf(one.Patient).Dead; one.Security != people.VeryRestricted {
+		of, dead := people.DemographicsOf(one.Patient), people.DeathOf(one.Patient).Dead
+		if one.Security != people.VeryRestricted {
 			shown.Name, shown.BirthDate, shown.Deceased = strings.TrimSpace(strings.Join(append(of.Given, of.Family), " ")), of.Birth, &dead
 			if one.Security == people.Unrestricted {
 				shown.Postcode = of.Postcode
@@ -104,7 +105,8 @@ func (s *server) entryOf(ctx context.Context, c service.Call, g registration) (e
 		if err != nil && !errors.Is(err, people.ErrCircle) {
 			return e, err
 		}
-		if strictest = strictest.Stricter(person.Security); n == g.Person {
+		strictest = strictest.Stricter(person.Security)
+		if n == g.Person {
 			e.Person = person.Number
 		}
 	}

@@ -38,7 +38,8 @@ func mergedCoverage(ctx context.Context, view people.ViewFunc, n fhir.Number) (*
 	err := view.Each(ctx, n, func(r record.Reader, h people.Holder) error {
 		numbers++
 		card, found, err := r.Get(coverageKey(h.Number))
-		if highest = max(highest, card.Version); found && (newest.Body == nil || card.Time > newest.Time) {
+		highest = max(highest, card.Version)
+		if found && (newest.Body == nil || card.Time > newest.Time) {
 			newest = record.Record{Key: coverageKey(h.Number), Time: card.Time, Body: bytes.Clone(card.Body)}
 		}
 		if err != nil || h.Into != "" {

@@ -180,7 +180,8 @@ func sketchOf(document []byte) index.Sketch {
 		case fieldGender, fieldPastGender:
 			given.sounds |= genderTag(v)
 		case fieldSecurity:
-			if family.sounds |= allTags; documentSecurity(document) == people.VeryRestricted {
+			family.sounds |= allTags
+			if documentSecurity(document) == people.VeryRestricted {
 				given.sounds |= allTags
 				given.matchAll()
 			}

@@ -64,7 +64,8 @@ func (BackOffice) Unmerge(tx *txn.Tx, details *fhir.Value, security people.Secur
 // not become history that a search could match.
 func (BackOffice) Correct(tx *txn.Tx, details *fhir.Value, wrong bool, now time.Time) error {
 	return restate(tx, now, func(patient *fhir.Value, p *Person) {
-		if applyDetails(patient, details, now); !wrong {
+		applyDetails(patient, details, now)
+		if !wrong {
 			p.Register = nextRegister(p.Register, p.Before.Body, patient.JSON())
 		}
 	})
@@ -118,7 +119,8 @@ func restate(tx *txn.Tx, now time.Time, change func(*fhir.Value, *Person)) (err 
 	}
 	before := patient.Clone()
 	p.Status, p.Version = was.Status, p.Before.Version+1
-	if change(patient, &p); p.Status == was.Status && fhir.Equal(before, patient) {
+	change(patient, &p)
+	if p.Status == was.Status && fhir.Equal(before, patient) {
 		return nil
 	}
 	patient.Get("meta").Set("versionId", fhir.NewString(strconv.FormatUint(p.Version, 10)))

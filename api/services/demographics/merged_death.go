@@ -43,7 +43,8 @@ func deathIn(body []byte) (d recordedDeath, err error) {
 	if notification := deathNotification(patient); notification != nil {
 		d.notification = string(notification.JSON())
 	}
-	if d.date = death.Date; !d.isSet() { // an earlier release stored deceasedBoolean
+	d.date = death.Date
+	if !d.isSet() { // an earlier release stored deceasedBoolean
 		d.notification = string(informalDeath().JSON())
 	}
 	return d, nil

@@ -69,7 +69,8 @@ func dropBlankStrings(item *fhir.Value, member string) {
 			kept = append(kept, text)
 		}
 	}
-	if list.Items = kept; len(kept) == 0 {
+	list.Items = kept
+	if len(kept) == 0 {
 		item.Delete(member)
 	}
 }

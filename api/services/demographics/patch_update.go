@@ -82,7 +82,8 @@ func (u *update) run() error {
 		if v == nil {
 			continue
 		}
-		if dropEmptyMembers(v); len(v.Items) == 0 {
+		dropEmptyMembers(v)
+		if len(v.Items) == 0 {
 			u.tree.Delete(list)
 		}
 	}

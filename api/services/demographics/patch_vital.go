@@ -19,7 +19,8 @@ func (u *update) checkVitals() error {
 			return issues.ForbiddenUpdate("source not permitted to remove '" + member + "'")
 		}
 	}
-	if gender := u.tree.Get("gender"); u.touched("gender") {
+	gender := u.tree.Get("gender")
+	if u.touched("gender") {
 		switch gender.Str() {
 		case "male", "female", "unknown":
 		default:

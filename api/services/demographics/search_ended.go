@@ -91,7 +91,8 @@ func (s Search) detailsIn(patient []byte, ended func(list, item gjson.Result) (b
 			if err != nil {
 				return detailMissing, err
 			}
-			if state = detailEnded; !over {
+			state = detailEnded
+			if !over {
 				state = detailCurrent
 				break
 			}

@@ -130,7 +130,8 @@ func nameNear(in nameFields, asked ...fuzzyName) index.Criterion {
 			}
 		}
 		for _, part := range a.parts {
-			if same = append(same, part); part == "saint" {
+			same = append(same, part)
+			if part == "saint" {
 				same = append(same, "st")
 			}
 		}

@@ -30,10 +30,12 @@ func (s Search) query() index.Query {
 	switch {
 	case s.fuzzy:
 		q.Sieve = m.fuzzySieve()
-		if q.Any, q.Narrow = m.fuzzyCandidates(), m.fuzzyNarrow(); s.namesFamilyAndDay() {
+		q.Any, q.Narrow = m.fuzzyCandidates(), m.fuzzyNarrow()
+		if s.namesFamilyAndDay() {
 			// A very restricted patient is a candidate whatever the given name and the postcode are.
 			byName := []index.Criterion{equals(fieldFamily, s.families()...), s.bornIn()}
-			if q.Any = append(q.Any, byName); q.Narrow != nil {
+			q.Any = append(q.Any, byName)
+			if q.Narrow != nil {
 				q.Narrow = append(q.Narrow, byName)
 			}
 		}

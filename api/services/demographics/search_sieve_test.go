@@ -157,7 +157,8 @@ func TestSievesRejectNearlyAllOthers(t *testing.T) {
 	for _, q := range queries {
 		for _, d := range documents {
 			if q.Sieve.MayMatch(new(q.Profile.Sketch(d))) && !checkSieve(t, q, d) {
-				if wasted++; passesSieve(q, d) {
+				wasted++
+				if passesSieve(q, d) {
 					read++
 				}
 			}
@@ -165,7 +166,8 @@ func TestSievesRejectNearlyAllOthers(t *testing.T) {
 	}
 	report := fmt.Sprintf("%d searches among %d people test %d excerpts and read %d documents in vain",
 		len(queries), len(documents), wasted, read)
-	if t.Log(report); wasted > 5*len(queries) || read > len(queries)/4 {
+	t.Log(report)
+	if wasted > 5*len(queries) || read > len(queries)/4 {
 		t.Error(report)
 	}
 }

@@ -148,7 +148,8 @@ func (a *Areas) Put(key record.Key, body []byte) {
 	err := json.Unmarshal(body, &area)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if delete(a.of, key.Rest); err == nil {
+	delete(a.of, key.Rest)
+	if err == nil {
 		a.of[key.Rest] = area
 	}
 }

@@ -105,7 +105,8 @@ func (o *eventContext) describe() bool {
 		e := CloudEvent{ID: uuidOf(o.event.ID, name), Source: sourceName, Type: name, Time: o.at}
 		if o.fact.Kind != fact.TestSignal {
 			e.Subject = string(o.fact.Subject)
-			if e.DataRef = o.links + patientPath + e.Subject; o.fact.Kind == fact.QualityChange {
+			e.DataRef = o.links + patientPath + e.Subject
+			if o.fact.Kind == fact.QualityChange {
 				e.DataRef = o.links + "/data-quality/v1/Patient/" + e.Subject
 			}
 			e.VersionID = fmt.Sprintf(`W/"%d"`, o.fact.Version)

@@ -256,7 +256,8 @@ func TestHookAfterAPause(t *testing.T) {
 	if len(s.events) > 0 {
 		t.Errorf("%d were given up within three days", len(s.events))
 	}
-	if refuse(t, s, key, 1); len(s.events) != 100-len(first) {
+	refuse(t, s, key, 1)
+	if len(s.events) != 100-len(first) {
 		t.Errorf("%d were given up after three days", len(s.events))
 	}
 }

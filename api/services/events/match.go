@@ -273,7 +273,8 @@ type rendering struct {
 // setContent sets the content of a notification.
 func (o *eventContext) setContent(n *Notice, event, form string) {
 	if o.message != nil && o.message.Parts != nil {
-		if n.Parts = o.message.Parts; form == FormatXML {
+		n.Parts = o.message.Parts
+		if form == FormatXML {
 			n.Form = form
 		}
 		return

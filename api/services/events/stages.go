@@ -101,7 +101,8 @@ func SetStage(tx *txn.Tx, event string, stage Lifecycle) error {
 	if _, named := s[event]; !named && !isMessage(event) && stage == Withdrawn {
 		return NewSignalError(400, unknownEvent(event, append(signalNames(), s.named()...)))
 	}
-	if s[event] = stage; isMessage(event) == (stage == Active) { // do not store the default
+	s[event] = stage
+	if isMessage(event) == (stage == Active) { // do not store the default
 		delete(s, event)
 	}
 	stageTable.Put(tx, stagesKey(), s)

@@ -68,7 +68,8 @@ func (a *Authorities) Put(key record.Key, body []byte) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.mailboxes[key.Rest] = string(body); body == nil {
+	a.mailboxes[key.Rest] = string(body)
+	if body == nil {
 		delete(a.mailboxes, key.Rest)
 	}
 }

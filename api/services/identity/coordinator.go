@@ -189,7 +189,8 @@ func (s *server) follow(ctx context.Context, store service.Store, key record.Key
 	var written int64
 	err := store.View(ctx, key.Subject, func(r record.Reader) error {
 		rec, found, err := r.Get(key)
-		if written = rec.Time; found {
+		written = rec.Time
+		if found {
 			f, err = followUps.Value(rec)
 		}
 		return err

@@ -73,7 +73,8 @@ func (w *world) Update(_ context.Context, subject record.Subject, fn txn.Func) e
 		}
 		return w.onMutation(tx, w.now)
 	})
-	if m.Time = w.now.UnixMicro(); err != nil || m.IsZero() {
+	m.Time = w.now.UnixMicro()
+	if err != nil || m.IsZero() {
 		return err
 	}
 	return w.shard.Apply(m)
@@ -187,7 +188,8 @@ func TestADeathCountsWhenItsRecordIsMergedIntoALivingOne(t *testing.T) {
 	w.put(b, "", false)
 	w.order(b, "a")
 	w.put(a, b, true)
-	if w.runTasks(a); len(w.keys(b, orders)) != 0 {
+	w.runTasks(a)
+	if len(w.keys(b, orders)) != 0 {
 		t.Error("the survivor's order is still open")
 	}
 }
@@ -214,7 +216,8 @@ func TestBackfillCatchesUpOnDeathsBeforeTheUpgrade(t *testing.T) {
 			w.must(fhir.Number(subject), fn)
 		}
 	}
-	if w.runTasks(testNumbers...); len(w.keys(a, orders)) != 0 {
+	w.runTasks(testNumbers...)
+	if len(w.keys(a, orders)) != 0 {
 		t.Error("the order under the merged number is still open")
 	}
 }
@@ -241,7 +244,8 @@ func TestAnUnmergeListsWhatWasWrittenDuringTheMerge(t *testing.T) {
 		it, _, _ := items.Get(w.shard, key)
 		listed = append(listed, it.ID)
 	}
-	if slices.Sort(listed); !slices.Equal(listed, []string{"changed later", "during", "own"}) {
+	slices.Sort(listed)
+	if !slices.Equal(listed, []string{"changed later", "during", "own"}) {
 		t.Errorf("listed %q", listed)
 	}
 	if want := (service.Unmerge{Number: a, From: b, Since: since, Until: until}); len(w.unmerges) != 1 || w.unmerges[0] != want {

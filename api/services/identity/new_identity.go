@@ -136,7 +136,8 @@ func (p procedure) create(ctx context.Context) (err error) {
 	created, now := false, p.env.Now()
 	err = p.store.Update(ctx, record.Subject(op.New), func(tx *txn.Tx) error {
 		l, version, err := locks.Get(tx, lockKey(tx.Subject()))
-		if created = l.Operation == p.id; err != nil || version != 0 {
+		created = l.Operation == p.id
+		if err != nil || version != 0 {
 			return err
 		}
 		created, err = p.Patients.Create(tx, former, decodeOptional(op.Details), op.Security.Stricter(status.Security), now)

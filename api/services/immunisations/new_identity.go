@@ -63,7 +63,8 @@ func setIdentifier(resource *fhir.Value, uuid string, person record.Subject) ali
 	const digits = 6
 	id := identifierOf(resource)
 	for i := 0; ; i++ {
-		if id.value = fmt.Sprintf("%s%0*x", uuid[:len(uuid)-digits], digits, i); id.name().InSlotOf(person) {
+		id.value = fmt.Sprintf("%s%0*x", uuid[:len(uuid)-digits], digits, i)
+		if id.name().InSlotOf(person) {
 			resource.Get("identifier").At(0).Set("value", fhir.NewString(id.value))
 			return id.name()
 		}

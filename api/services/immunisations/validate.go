@@ -78,12 +78,14 @@ func validate(resource *fhir.Value, types vaccineTypes, now time.Time) (draft, e
 	v := validation{element: element{value: resource, faults: &faults}, now: now}
 	v.patient, v.practitioner = v.get("contained").where("resourceType", "Patient"), v.get("contained").where("resourceType", "Practitioner")
 
-	if v.checkContained(); faults != nil {
+	v.checkContained()
+	if faults != nil {
 		return draft{}, invariant(faults...)
 	}
 
 	for _, name := range [...]string{"identifier", "extension"} {
-		if v.require(name); faults != nil {
+		v.require(name)
+		if faults != nil {
 			return draft{}, invariant(faults...)
 		}
 	}
@@ -91,7 +93,8 @@ func validate(resource *fhir.Value, types vaccineTypes, now time.Time) (draft, e
 	v.checkPatient()
 	v.checkEvent()
 	diseases := v.checkProtocol()
-	if v.checkVaccine(); faults != nil {
+	v.checkVaccine()
+	if faults != nil {
 		return draft{}, invariant(faults...)
 	}
 
@@ -181,7 +184,8 @@ func (v validation) checkReferences() {
 	internal, toPractitioner := 0, 0
 	for _, performer := range v.value.Get("performer").List() {
 		if reference, is := strings.CutPrefix(performer.Get("actor").Get("reference").Str(), "#"); is {
-			if internal++; reference == id {
+			internal++
+			if reference == id {
 				toPractitioner++
 			}
 		}

@@ -149,7 +149,8 @@ func TestCheckedName(t *testing.T) {
 func TestBuiltInTypes(t *testing.T) {
 	for name, codes := range builtInTypes {
 		reversed := slices.Clone(codes)
-		if slices.Reverse(reversed); builtInTypes.against(reversed) != name {
+		slices.Reverse(reversed)
+		if builtInTypes.against(reversed) != name {
 			t.Errorf("%s is not found", name)
 		}
 		for _, code := range codes {

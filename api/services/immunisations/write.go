@@ -67,7 +67,8 @@ func (s *server) changeOf(ctx context.Context, n fhir.Number, request record.Req
 	}
 	ch := &change{server: s, request: request, person: record.Subject(n), signalID: signalID}
 	return ch, s.env.Store.Within(0).Each(ctx, n, func(r record.Reader, holder people.Holder) error {
-		if ch.numbers = append(ch.numbers, holder.Number); holder.Into != "" {
+		ch.numbers = append(ch.numbers, holder.Number)
+		if holder.Into != "" {
 			return nil
 		}
 		patient, _, err := r.Get(people.Key(holder.Number))
@@ -108,7 +109,8 @@ func (ch *change) write(tx *txn.Tx, old vaccination, d *draft, status int) error
 		next.identifier, next.vaccine = identifierOf(d.resource).name().ID, d.vaccine
 		next.occurrence = d.resource.Get("occurrenceDateTime").Str()
 		next.record.Body = d.stamped(old.id(), next.version).JSON()
-		if action = "UPDATE"; old.version == 0 {
+		action = "UPDATE"
+		if old.version == 0 {
 			action = "CREATE"
 		}
 	}
@@ -230,7 +232,8 @@ func (ch *change) place(ctx context.Context, d draft, status int, check func(old
 		case old.deleted && check != nil:
 			err = check(old)
 		}
-		if old.attempt = attempt; err == nil {
+		old.attempt = attempt
+		if err == nil {
 			err = ch.write(tx, old, &d, status)
 		}
 		outcome = tx.Pending().Outcome

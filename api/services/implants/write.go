@@ -97,7 +97,8 @@ func (s *server) write(ctx context.Context, c service.Call, ch change, request r
 		outcome.Status = 201
 	}
 	respond := func(o record.Outcome, stored []byte) (response fhir.Response, err error) {
-		if response.Status, response.Version = int(o.Status), o.Version; o.Status == 201 {
+		response.Status, response.Version = int(o.Status), o.Version
+		if o.Status == 201 {
 			response.Header = map[string]string{"Location": s.url(string(o.Note))}
 		}
 		response.Body, err = show(stored, ch.patient, c.Caller())

@@ -22,7 +22,8 @@ func carryPreferences(ctx context.Context, store service.Store, c *carry.Carrier
 		former.Declined[i].Display = c.Label("declined category", former.Declined[i].Display)
 	}
 	return store.Update(ctx, record.Subject(c.To), func(tx *txn.Tx) error {
-		if former.Version = 1; tx.Version(keyOf(c.To)) == 0 {
+		former.Version = 1
+		if tx.Version(keyOf(c.To)) == 0 {
 			table.Put(tx, keyOf(c.To), former)
 		}
 		return nil

@@ -183,7 +183,8 @@ func reapplyRefusals(tx *txn.Tx, later record.Record) error {
 	}
 	p, _, err := table.Get(tx.Untracked(), later.Key)
 	before := len(p.Declined)
-	if p.decline(newest.Declined...); err == nil && len(p.Declined) > before {
+	p.decline(newest.Declined...)
+	if err == nil && len(p.Declined) > before {
 		p.Version, p.Changed = max(p.Version, later.Version)+1, newest.Changed
 		table.BlindPut(tx, later.Key, p.Version, p)
 	}

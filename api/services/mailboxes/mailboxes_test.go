@@ -345,7 +345,8 @@ func TestParseSend(t *testing.T) {
 	good := func(more ...string) Headers {
 		h := Headers{HeaderTo: {"X26ABC2"}, HeaderWorkflow: {"WF"}}
 		for i := 0; i < len(more); i += 2 {
-			if h[more[i]] = []string{more[i+1]}; more[i+1] == "-" {
+			h[more[i]] = []string{more[i+1]}
+			if more[i+1] == "-" {
 				delete(h, more[i])
 			}
 		}

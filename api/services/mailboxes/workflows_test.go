@@ -28,7 +28,8 @@ func TestWorkflowSearchAcrossAnUpgrade(t *testing.T) {
 			if err != nil || shard.Apply(mutation) != nil {
 				r.Fatal("cannot register: ", err)
 			}
-			if model[m.ID] = m.address(); rapid.Bool().Draw(r, "unsearched") {
+			model[m.ID] = m.address()
+			if rapid.Bool().Draw(r, "unsearched") {
 				continue
 			}
 			found, _, err := index.Search(t.Context(), shard, "A", "", step >= upgrade)

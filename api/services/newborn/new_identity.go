@@ -45,7 +45,8 @@ func carryScreenings(ctx context.Context, store service.Store, c *carry.Carrier,
 				result.Set("id", fhir.NewString(resultID(key, i)))
 				s.Results[i] = result.JSON()
 			}
-			if s.MaxResults = len(s.Results); s.Identity != "" {
+			s.MaxResults = len(s.Results)
+			if s.Identity != "" {
 				s.Identity = carriedIdentity(s.Identity, to)
 			}
 			return func(tx *txn.Tx) error {

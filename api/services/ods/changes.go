@@ -66,7 +66,8 @@ func withChanges(r record.Reader, listings []*listing, codes []string) ([]*listi
 		i, found := slices.BinarySearchFunc(listings, code, func(l *listing, code string) int {
 			return strings.Compare(l.code, code)
 		})
-		if updated, listings = append(updated, listings[:i]...), listings[i:]; found {
+		updated, listings = append(updated, listings[:i]...), listings[i:]
+		if found {
 			listings = listings[1:]
 		}
 		o, err := directory.ReadOrganisation(r, code)

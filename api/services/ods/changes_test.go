@@ -39,7 +39,8 @@ func TestCatalogueFollowsChanges(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if unrecorded = unrecorded || old; old {
+			unrecorded = unrecorded || old
+			if old {
 				m.Writes = m.Writes[:len(m.Writes)-1]
 			}
 			if err := shard.Apply(m); err != nil {

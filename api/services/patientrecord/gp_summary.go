@@ -92,7 +92,8 @@ func (g *gpSummary) addSection(section *fhir.Value, code string) {
 			g.unreviewed[known.code] = true
 		}
 	}
-	if all := g.sections[code]; code != "" {
+	all := g.sections[code]
+	if code != "" {
 		g.sections[code] = plainText{lines: append(all.lines, read.lines...), struck: all.struck || read.struck}
 	}
 	for _, inner := range section.Get("section").List() {

@@ -30,7 +30,8 @@ func (p parameters) addBody(body []byte) error {
 		name, value := parameter.Get("name").Str(), ""
 		for _, field := range parameter.Properties {
 			if strings.HasPrefix(field.Name, "value") {
-				if value = field.Value.Str(); field.Value.Kind == fhir.KindNumber {
+				value = field.Value.Str()
+				if field.Value.Kind == fhir.KindNumber {
 					value = field.Value.Text
 				}
 			}

@@ -129,7 +129,8 @@ func (d *document) section(s section, withheld []string) (built *fhir.Value, not
 		if one.date != "" {
 			one.text = dayOf(one.date) + ": " + one.text
 		}
-		if lines = append(lines, one.text); one.reference != nil {
+		lines = append(lines, one.text)
+		if one.reference != nil {
 			entries = append(entries, one.reference)
 		}
 	}

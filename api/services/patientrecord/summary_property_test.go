@@ -151,7 +151,8 @@ func TestSummaryHasEveryFactOrSaysThatItIsWithheld(t *testing.T) {
 				found.withheld = append(found.withheld, sourceType)
 			}
 			for range m.upTo(3) {
-				if body := generate().JSON(); !slices.Contains(found.withheld, sourceType) {
+				body := generate().JSON()
+				if !slices.Contains(found.withheld, sourceType) {
 					found.resources = append(found.resources, service.ResourceOf(body))
 				}
 			}
@@ -197,7 +198,8 @@ func (m *recordModel) checkSection(body []byte, position int, withheld []string)
 				m.Errorf("%s is withheld without notice: %s", f.name, div)
 			}
 		default:
-			if expected = true; !strings.Contains(entries, f.name) || !strings.Contains(div, f.name) {
+			expected = true
+			if !strings.Contains(entries, f.name) || !strings.Contains(div, f.name) {
 				m.Errorf("%s is missing from %s or %s", f.name, entries, div)
 			}
 		}

@@ -41,7 +41,8 @@ func BenchmarkConsumerSearch(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		found, err := search.Collect(s, search.Person, pointers.SearchResults{})
-		if search.Response(found, ""); err != nil {
+		search.Response(found, "")
+		if err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -74,7 +74,8 @@ func URLBackfill(since int) service.Backfill {
 		Update: func(rec record.Record) (record.Subject, txn.Func) {
 			return rec.Key.Subject, func(tx *txn.Tx) error {
 				p, found, err := load(tx, rec.Key.Subject, ID(rec.Key.Rest))
-				if now := p.record; found {
+				now := p.record
+				if found {
 					tx.Put(p.write(record.Write{Key: now.Key, Version: now.Version, Reindexes: now.Index, Body: bytes.Clone(now.Body)}))
 				}
 				return err

@@ -58,7 +58,8 @@ func (l *Load) Next(now time.Time) (Step, bool) {
 // replace overwrites the existing pointer, unless only meta.lastUpdated would change.
 func (l *Load) replace(tx *txn.Tx) (err error) {
 	old, found, err := load(tx, l.person, l.draft.ID)
-	if l.replaced = found; err != nil || !found {
+	l.replaced = found
+	if err != nil || !found {
 		return err
 	}
 	stored, err := fhir.ParseJSON(old.record.Body)
@@ -71,7 +72,8 @@ func (l *Load) replace(tx *txn.Tx) (err error) {
 		next.Set("date", stored.Get("date"))
 	}
 	same := next.Clone()
-	if same.Get("meta").Set("lastUpdated", meta); fhir.Equal(same, stored) {
+	same.Get("meta").Set("lastUpdated", meta)
+	if fhir.Equal(same, stored) {
 		return nil
 	}
 	a := old.attributes

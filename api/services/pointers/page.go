@@ -41,13 +41,15 @@ func (s server) findPage(ctx context.Context, c service.Call, search Search) (fh
 	err = people.ViewFunc(c.View).Each(ctx, fhir.Number(search.Person), func(r record.Reader, of people.Holder) error {
 		c.Redact(pointerRule, of)
 		return search.each(r, of.Number, func(p storedPointer) error {
-			if bundle.Total++; w.Wants(p.position()) {
+			bundle.Total++
+			if w.Wants(p.position()) {
 				w.Add(p.position(), len(p.record.Body), fhir.Entry{Resource: slices.Clone(p.record.Body)})
 			}
 			return nil
 		})
 	})
-	if bundle.Entries = w.Items(); err == nil && w.More() {
+	bundle.Entries = w.Items()
+	if err == nil && w.More() {
 		var token string
 		token, err = s.env.Pager.Seal(ctx, list, paging.Cursor{Position: w.Last()})
 		bundle.Links = []fhir.Link{{Relation: "next", URL: base + "/DocumentReference?" + search.pageQuery(token).Encode()}}

@@ -75,7 +75,8 @@ func Authorise(r record.Reader, q Requester) (Requester, error) {
 	for _, flag := range p.Flags {
 		q.allow(flag)
 	}
-	if q.Types = p.Types; q.AllTypes {
+	q.Types = p.Types
+	if q.AllTypes {
 		q.Types = KnownTypes()
 	}
 	if len(q.Types) == 0 {

@@ -132,7 +132,8 @@ func (p *Placement) OnResult(replay *record.Outcome, err error) {
 	case errors.As(err, &unknown):
 		p.resume, p.phase, p.pendingTarget = p.phase, phaseLook, unknown.id
 	case p.phase == phaseMake:
-		if p.inner.OnResult(replay, err); p.inner.Ended() {
+		p.inner.OnResult(replay, err)
+		if p.inner.Ended() {
 			p.finish(p.inner.Result())
 		}
 	case replay != nil:

@@ -263,7 +263,8 @@ func (s *consumer) kinds() []service.RecordKind {
 						return resp, "", err
 					}
 					making.Join(s.env.Cluster.SameShard)
-					if resp, err = runProcedure(ctx, c, NewLoad(d, making, now)); making.taken != nil {
+					resp, err = runProcedure(ctx, c, NewLoad(d, making, now))
+					if making.taken != nil {
 						owner = making.taken.Person
 					}
 					return resp, owner, err

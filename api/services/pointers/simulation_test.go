@@ -287,7 +287,8 @@ func (s *simulation) repair() {
 	if want := 201 + 208*before; put.status != want {
 		s.Fatalf("repaired by PUT: %d, want %d: %s", put.status, want, put.text)
 	}
-	if s.look(); len(s.pointers()) != 1 {
+	s.look()
+	if len(s.pointers()) != 1 {
 		s.Fatal("none after the repair")
 	}
 	if got := s.call(s.T, producing("Y05868", "GET", fmt.Sprintf("/DocumentReference/%s", s.id), "")); got.at("id") != string(s.id) {

@@ -63,7 +63,8 @@ func FilterOptedOut(ctx context.Context, in io.Reader, out io.Writer, optedOut f
 			if gone[i] {
 				continue
 			}
-			if kept = append(append(kept, n...), ','); terminated || i < len(numbers)-1 {
+			kept = append(append(kept, n...), ',')
+			if terminated || i < len(numbers)-1 {
 				kept = append(kept, '\n')
 			}
 		}

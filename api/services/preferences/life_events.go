@@ -38,7 +38,8 @@ func (u Update) replace(tx *txn.Tx, old record.Record, id ID, now time.Time) (ve
 	version, body = u.forNumber(owner).put(tx, id, now)
 	key := endingKey(old.Key.Subject)
 	earlier, _, _ := endings.Get(tx, key) // an unreadable note is replaced
-	if optedOut, _, _ := attributesOf(old); earlier.Latest == old.Version {
+	optedOut, _, _ := attributesOf(old)
+	if earlier.Latest == old.Version {
 		endings.Put(tx, key, ending{OptOut: earlier.OptOut, Latest: version, For: u.person})
 	} else if optedOut {
 		endings.Put(tx, key, ending{OptOut: old.Version, Latest: version, For: u.person})

@@ -137,7 +137,8 @@ func redact(ctx context.Context, c service.Call, r record.Reader, subject record
 	person := fhir.Number(subject)
 	if strings.HasPrefix(string(subject), idPrefix) { // a preference's id
 		alias, _, err := r.Get(record.Key{Subject: subject, Table: record.PreferenceIDs})
-		if person = fhir.Number(alias.Body); err != nil {
+		person = fhir.Number(alias.Body)
+		if err != nil {
 			return err
 		}
 	}

@@ -34,7 +34,8 @@ func audit(p *Prescription) []Violation {
 		if i > 0 && c.At.Before(a.p.Changes[i-1].At) {
 			a.violation("is dated before the previous change")
 		}
-		if key := (messageEffect{c.Message, c.Event}); c.Message != "" {
+		key := (messageEffect{c.Message, c.Event})
+		if c.Message != "" {
 			if a.applied[key] {
 				a.violation("the message was applied twice")
 			}

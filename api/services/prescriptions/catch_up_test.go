@@ -116,7 +116,8 @@ func TestRevivedItemIsCancelledAgain(t *testing.T) {
 	s.want(id, "*0001(0005 0007) 9000(0005 0007)")
 
 	s, id = revived(true)
-	if s.backfill(id, time.Time{}); !s.held(id).Issues[0].Items[0].Pending() {
+	s.backfill(id, time.Time{})
+	if !s.held(id).Issues[0].Items[0].Pending() {
 		t.Error("the item is not marked at the pharmacy that has it")
 	}
 }

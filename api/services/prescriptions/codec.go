@@ -178,7 +178,8 @@ func (c *coder) timestamp(t *time.Time) {
 		return
 	}
 	c.data = c.data[size:]
-	if *t = (time.Time{}); micros != 0 {
+	*t = (time.Time{})
+	if micros != 0 {
 		*t = time.UnixMicro(micros).UTC()
 	}
 }

@@ -560,13 +560,15 @@ func TestSizes(t *testing.T) {
 	must2(t)(s.service().Notify(background, s.notice(o, r, Dispensed, ItemDispensed, ItemDispensed), none))
 	must2(t)(s.service().Claim(background, &Claim{Message: uuid(5), ID: o.ID, Person: patient}, none))
 	body, _ := encode(s.held(o.ID).code)
-	if t.Logf("an acute prescription of two items, claimed: %d bytes", len(body)); len(body) > 1200 {
+	t.Logf("an acute prescription of two items, claimed: %d bytes", len(body))
+	if len(body) > 1200 {
 		t.Errorf("%d bytes", len(body))
 	}
 	large := repeats(2, 100, s.now)
 	must2(t)(s.service().Order(background, large, none))
 	body, _ = encode(s.held(large.ID).code)
-	if t.Logf("a repeat of a hundred issues: %d bytes", len(body)); len(body) > 4000 {
+	t.Logf("a repeat of a hundred issues: %d bytes", len(body))
+	if len(body) > 4000 {
 		t.Errorf("%d bytes", len(body))
 	}
 }

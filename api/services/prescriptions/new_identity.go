@@ -144,7 +144,8 @@ func changeResources(name string, body []byte, change func(*fhir.Value)) (_ []by
 		var h Holder
 		err = decode(body, h.code)
 		apply(&h.Owner)
-		if apply(&h.Agent); err == nil {
+		apply(&h.Agent)
+		if err == nil {
 			return encode(h.code)
 		}
 	default:
@@ -189,7 +190,8 @@ func (p *Prescription) rewrite(c *carry.Carrier) {
 	for _, text := range p.texts() {
 		*text = c.Label("text of a prescription", *text)
 	}
-	if p.Nominations = nil; p.Nominated != "" {
+	p.Nominations = nil
+	if p.Nominated != "" {
 		p.Nominated, p.SiteType = "", "0004" // no nominated dispenser
 	}
 }
@@ -228,7 +230,8 @@ func ReleaseWithheld(ctx context.Context, store service.Store, n fhir.Number, ap
 			key := record.Key{Subject: person, Table: table, Rest: strings.Clone(rec.Key.Rest)}
 			return func(tx *txn.Tx) error {
 				current, found, err := tx.Get(key)
-				if current.Key = key; err != nil || !found {
+				current.Key = key
+				if err != nil || !found {
 					return err
 				}
 				return change(tx, current)
@@ -277,7 +280,8 @@ func Retire(tx *txn.Tx, now time.Time) (more bool, err error) {
 			return nil
 		}
 		d := p.begin(EventDelete, "", Actor{}, p.Current, now)
-		if d.change.Reason = reasonRetired; p.Deleted.IsZero() {
+		d.change.Reason = reasonRetired
+		if p.Deleted.IsZero() {
 			p.Deleted = now
 		}
 		return d.finish(tx)

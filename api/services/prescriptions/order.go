@@ -123,7 +123,8 @@ func (d *draft) order(o *Order) {
 		}
 		items := make([]ItemStatus, len(d.prescription.Items))
 		for k := range items {
-			if items[k] = ItemToBeDispensed; d.prescription.Items[k].Issues < i+1 {
+			items[k] = ItemToBeDispensed
+			if d.prescription.Items[k].Issues < i+1 {
 				items[k] = ItemExpired
 			}
 		}

@@ -54,7 +54,8 @@ func loadPair(ctx context.Context, view people.ViewFunc, patient, proxy fhir.Num
 // read adds what is stored under one of the person's numbers.
 func (p *person) read(r record.Reader, holder people.Holder) error {
 	roles, err := rolesUnder(r, record.Subject(holder.Number))
-	if p.roles = append(p.roles, roles...); err != nil || holder.Into != "" {
+	p.roles = append(p.roles, roles...)
+	if err != nil || holder.Into != "" {
 		return err
 	}
 	rec, _, err := r.Get(people.Key(holder.Number))

@@ -64,7 +64,8 @@ func (m match) redact(c access.Caller) {
 		coded.extensions = append(coded.extensions, fhir.Object("url", reasonURL, "valueCodeableConcept",
 			fhir.Object("coding", fhir.Array(fhir.Object("system", coding.Get("system"), "code", coding.Get("code"))))))
 	}
-	if m.performer.Restrictions.For(c).Apply(m.consent); c.Mode == access.Patient {
+	m.performer.Restrictions.For(c).Apply(m.consent)
+	if c.Mode == access.Patient {
 		coded.applyTo(m.consent)
 	}
 }

@@ -62,7 +62,8 @@ func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) erro
 			return err
 		}
 		var patient record.Record
-		if read, patient, err = currentState(r, n); holder.Into == "" && !holder.Invalidated {
+		read, patient, err = currentState(r, n)
+		if holder.Into == "" && !holder.Invalidated {
 			own = detailsOf(patient.Body)
 		}
 		return err
@@ -98,7 +99,8 @@ func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) erro
 		is := forth.Number == other && back.Number == n && max(forth.Score, back.Score) >= duplicateScore && len(duplicates) < maxDuplicates
 		if is {
 			distinct, err := s.areDistinct(ctx, n, other)
-			if is = !distinct; err != nil {
+			is = !distinct
+			if err != nil {
 				return err
 			}
 		}

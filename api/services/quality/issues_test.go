@@ -59,7 +59,8 @@ func FuzzQualityQuery(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, args []byte) {
 		if q, err := makeQuery(args); err == nil {
-			if q.Plan(true); string(q.Args) != string(args) {
+			q.Plan(true)
+			if string(q.Args) != string(args) {
 				t.Errorf("%q travels on as %q", args, q.Args)
 			}
 		}

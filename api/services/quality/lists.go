@@ -219,7 +219,8 @@ func (s *server) count(ctx context.Context, goOn bool) (tally, error) {
 	}
 	rest := countTime
 	if t.Next > lastNumber {
-		if stored.Last, stored.Running, rest = t, nil, 24*time.Hour; t.Partial {
+		stored.Last, stored.Running, rest = t, nil, 24*time.Hour
+		if t.Partial {
 			rest = 10 * time.Minute
 		}
 	}

@@ -223,7 +223,8 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 			return fhir.Response{}, err
 		}
 		var found []index.Match
-		if asked.on = today(s.env.Now()); asked.having != 0 { // 0 if the code and severity contradict each other
+		asked.on = today(s.env.Now())
+		if asked.having != 0 { // 0 if the code and severity contradict each other
 			err = service.Sweep(ctx, s.env.Store, 0, after+1, lastNumber, asked.query, func(more []index.Match, _ int64) bool {
 				found = append(found, more...)
 				return len(found) <= limit

@@ -103,13 +103,15 @@ func (s state) after(patient record.Record, on day) (state, error) {
 	if isPractice(registration.Practice) {
 		s.Practice = registration.Practice
 	}
-	if s.Leaves = 0; !registration.Ends.IsZero() && !s.Gone {
+	s.Leaves = 0
+	if !registration.Ends.IsZero() && !s.Gone {
 		s.Leaves = today(registration.Ends)
 	}
 	found = found.with(implausibleAge, tooOld.reachedBy(on)).with(possibleDuplicate, len(s.Duplicates) > 0)
 	for i := range issueKinds {
 		if found.has(i) && !s.Gone {
-			if s.Since[i] = before[i]; before[i] == 0 {
+			s.Since[i] = before[i]
+			if before[i] == 0 {
 				s.Since[i] = on
 			}
 		}
@@ -152,7 +154,8 @@ func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error
 		s.Since[noPractice], s.Practice, s.Leaves = s.Leaves, "", 0
 	}
 	if is := all&serious != 0; is != s.Serious {
-		if s.Serious = is; tell {
+		s.Serious = is
+		if tell {
 			tx.Emit(fact.Fact{Kind: fact.QualityChange, Subject: s.stored.Key.Subject, Version: version}.Event())
 		}
 	}

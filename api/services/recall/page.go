@@ -65,7 +65,8 @@ func (h *hit) resolve(ctx context.Context, view people.ViewFunc) error {
 			return nil
 		}
 		h.number, h.security = holder.Number, holder.Security
-		if h.withheld = holder.Invalidated || holder.Security == people.VeryRestricted; err != nil || !holder.Invalidated {
+		h.withheld = holder.Invalidated || holder.Security == people.VeryRestricted
+		if err != nil || !holder.Invalidated {
 			return err
 		}
 	}

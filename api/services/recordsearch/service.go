@@ -171,7 +171,8 @@ func (s *server) parse(parameters map[string][]string) (content fhir.Content, se
 	named := strings.Fields(strings.ToLower(strings.ReplaceAll(query["sections"], ",", " ")))
 	var known []string
 	for _, section := range s.sections {
-		if known = append(known, section.Name); len(named) == 0 || slices.Contains(named, section.Name) {
+		known = append(known, section.Name)
+		if len(named) == 0 || slices.Contains(named, section.Name) {
 			sections = append(sections, section)
 		}
 	}
@@ -248,7 +249,8 @@ func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reade
 		if !rule.Allows(visibility.RecordSearch, security) {
 			continue
 		}
-		if rules[resourceType] = rule; rule.NeedsPointer && pointedTo == nil {
+		rules[resourceType] = rule
+		if rule.NeedsPointer && pointedTo == nil {
 			if pointedTo, err = s.pointerTargets(ctx, c, r, n); err != nil {
 				return err
 			}

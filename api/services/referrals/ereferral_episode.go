@@ -40,7 +40,8 @@ func (c ersCall) findEpisode(ctx context.Context, ubrn string) (e episode, p per
 	var n fhir.Number
 	err = c.current(ctx, ubrnName(ubrn).Subject(), func(r record.Reader) error {
 		owner, found, err := alias.Locate(r, ubrnName(ubrn))
-		if n = fhir.Number(owner.Person); err == nil && !found {
+		n = fhir.Number(owner.Person)
+		if err == nil && !found {
 			return unknown
 		}
 		return err

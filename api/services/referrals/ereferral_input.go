@@ -61,7 +61,8 @@ func (f *form) arguments(resource *fhir.Value, required ...string) arguments {
 	args := arguments{}
 	for _, p := range f.list("parameter", resource.Get("parameter")) {
 		name := p.Get("name").Str()
-		if args[name] = append(args[name], p); name == "" {
+		args[name] = append(args[name], p)
+		if name == "" {
 			f.fail(missingValue("parameter.name"))
 		}
 	}
@@ -76,7 +77,8 @@ func (f *form) arguments(resource *fhir.Value, required ...string) arguments {
 // take removes a parameter from args and returns it, or nil if it is absent.
 func (f *form) take(args arguments, name string) *fhir.Value {
 	all := args[name]
-	if delete(args, name); len(all) > 1 {
+	delete(args, name)
+	if len(all) > 1 {
 		f.fail(invalidValue(name, "must not be repeated"))
 	}
 	return cmp.Or(all...)

@@ -93,7 +93,8 @@ func ersList(profile string, entries []*fhir.Value, notes ...string) *fhir.Value
 	for _, text := range notes {
 		list.Set("note", fhir.Array(append(list.Get("note").List(), fhir.Object("text", text))...))
 	}
-	if list.Set("entry", fhir.Array(entries...)); len(entries) == 0 {
+	list.Set("entry", fhir.Array(entries...))
+	if len(entries) == 0 {
 		list.Set("emptyReason", concept(fhir.Object("system", "http://hl7.org/fhir/ValueSet/list-empty-reason",
 			"code", "nilknown", "display", "no results")))
 	}

@@ -148,7 +148,8 @@ func (s *ersServer) serviceEntry(m dos.Match) *fhir.Value {
 	summary = append(summary,
 		extension("bookableType", "valueCodeableConcept", concept(ersCoding("BookableType", "DIRECTLY_BOOKABLE"))))
 	details := fhir.Array(fhir.Object("url", "displayProminently", "valueBoolean", false))
-	if miles := int(math.Round(m.KM / dos.KMPerMile)); m.HasDistance {
+	miles := int(math.Round(m.KM / dos.KMPerMile))
+	if m.HasDistance {
 		details.Items = append(details.Items, fhir.Object("url", "distance", "valueUnsignedInt", miles))
 	}
 	item := identifiedBy(ersServiceSystem, m.Number)

@@ -66,7 +66,8 @@ func (s *ersServer) SearchEReferralSlots(ctx context.Context,
 			query.Set("page", strconv.Itoa(page))
 			bundle.Links = append(bundle.Links, fhir.Link{Relation: relation, URL: s.url("Slot?" + query.Encode())})
 		}
-		if link("self", wanted.page); wanted.page > 1 {
+		link("self", wanted.page)
+		if wanted.page > 1 {
 			link("previous", wanted.page-1)
 		}
 		if bundle.Total > wanted.page*wanted.count {

@@ -63,7 +63,8 @@ func FuzzEReferralRequests(f *testing.F) {
 		check(parseWorklist(body, nil, sender))
 		check(parseSlotPage(parameters{"schedule.actor:HealthcareService": {"1"}, "page": {text}}))
 		n, chosen, err := parseNewReferral(body)
-		if check(n, err); err == nil {
+		check(n, err)
+		if err == nil {
 			if _, postings := (state{Number: string(n), Status: "active", Choice: chosen}).worklistEntry(); len(postings) != 1 {
 				t.Errorf("a new referral has %d worklist postings", len(postings))
 			}

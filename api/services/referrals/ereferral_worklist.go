@@ -243,8 +243,10 @@ func (s *ersServer) worklistResource(list string, listed []state, notes []string
 	contained := map[string]bool{}
 	for _, r := range listed {
 		subject := identifiedBy(ersPatientSystem, r.Number)
-		if id := "Patient-" + r.Number; list == listForReview {
-			if subject.SetFirst("reference", fhir.NewString("#"+id)); !contained[id] {
+		id := "Patient-" + r.Number
+		if list == listForReview {
+			subject.SetFirst("reference", fhir.NewString("#"+id))
+			if !contained[id] {
 				contained[id] = true
 				patients = append(patients, fhir.Object("resourceType", "Patient", "id", id,
 					"identifier", fhir.Array(subject.Get("identifier"))))

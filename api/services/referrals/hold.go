@@ -175,7 +175,8 @@ func (s *server) settle(ctx context.Context, person record.Subject, appointment 
 	now := s.env.Now()
 	err = s.env.Store.Update(ctx, person, func(tx *txn.Tx) error {
 		made, err := loadState(tx, person, appointment)
-		if booked = made.hasSlot(); err != nil || made.Version != 0 {
+		booked = made.hasSlot()
+		if err != nil || made.Version != 0 {
 			return err
 		}
 		if fence := fenceKey(person, appointment); tx.Version(fence) == 0 {

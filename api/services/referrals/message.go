@@ -89,7 +89,8 @@ func (t *transition) checkHeader(target string) error {
 // findFocus sets the resource that a message is about, and the status that the message asks for.
 func (t *transition) findFocus() {
 	m := t.sent
-	if t.kind = referral; t.event == bookingRequest || t.event == bookingResponse {
+	t.kind = referral
+	if t.event == bookingRequest || t.event == bookingResponse {
 		t.kind = appointment
 	}
 	t.focus = m.resolver()(m.header.Get("focus").At(0))
@@ -181,7 +182,8 @@ func parseAppointment(body []byte, reason string) (*transition, error) {
 	t.faults = contentRules.Check(resource)
 	for _, actor := range patientReferences(resource) {
 		number, isPatient := strings.CutPrefix(actor.Get("reference").Str(), "Patient/")
-		if number = cmp.Or(identifierIn(actor.Get("identifier"), people.NumberSystem), number); !isPatient && identifierIn(actor.Get("identifier"), people.NumberSystem) == "" {
+		number = cmp.Or(identifierIn(actor.Get("identifier"), people.NumberSystem), number)
+		if !isPatient && identifierIn(actor.Get("identifier"), people.NumberSystem) == "" {
 			continue
 		}
 		n, valid := fhir.ReadNumber(number)

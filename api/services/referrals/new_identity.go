@@ -79,7 +79,8 @@ func (s *server) carryRecord(ctx context.Context, store service.Store, c *carry.
 		}
 	}
 	body := rest.CopyJSON(content)
-	if key := old.slotKey(); old.hasSlot() {
+	key := old.slotKey()
+	if old.hasSlot() {
 		if err := store.Update(ctx, key.Subject, passSlot(key, old, next)); err != nil {
 			return err
 		}
@@ -122,7 +123,8 @@ func (n Config) copyOf(c *carry.Carrier, old state) (next state, err error) {
 	if err == nil && old.current() && !old.EReferral {
 		next.Pointer, err = n.Pointers.NewID(c.Random("referral pointer", old.ID), old.Receiver.Organisation, to)
 	}
-	if d := &next.Choice.Decision; old.hasChoice() {
+	d := &next.Choice.Decision
+	if old.hasChoice() {
 		d.Reason, d.Comments = c.Label("ReferralRequest.reason", d.Reason), c.Text("ReferralRequest.comments", d.Comments)
 	} else if old.Kind == referral {
 		next.Request, next.FirstRequest = next.ID, next.ID
@@ -157,8 +159,10 @@ func releaseRecords(ctx context.Context, store service.Store, n fhir.Number, app
 			if err != nil || s.Version == 0 {
 				return err
 			}
-			if d, withheld := &s.Choice.Decision, s.Choice.Decision; s.hasChoice() {
-				if d.Reason, d.Comments = approved.Text(d.Reason), approved.Text(d.Comments); *d != withheld {
+			d, withheld := &s.Choice.Decision, s.Choice.Decision
+			if s.hasChoice() {
+				d.Reason, d.Comments = approved.Text(d.Reason), approved.Text(d.Comments)
+				if *d != withheld {
 					s.Version++
 					tx.Put(s.write())
 				}

@@ -56,7 +56,8 @@ func readHeaders(header access.Headers, caller access.Caller, targeted bool) (h 
 	case !strings.EqualFold(code, caller.Organisation):
 		return h, forbidden("The header NHSD-End-User-Organisation must name the organisation of the access token")
 	}
-	if h.organisation = strings.ToUpper(caller.Organisation); !targeted {
+	h.organisation = strings.ToUpper(caller.Organisation)
+	if !targeted {
 		return h, nil
 	}
 

@@ -176,7 +176,8 @@ func TestLastUpdatedAlwaysAdvances(t *testing.T) {
 		"2031-01-01T12:00:00+00:00": "2031-01-01T12:00:00.001+00:00",
 	} {
 		s := state{LastUpdated: before}
-		if s.touch(noon); s.LastUpdated != want {
+		s.touch(noon)
+		if s.LastUpdated != want {
 			t.Errorf("after %q: %s, want %s", before, s.LastUpdated, want)
 		}
 	}

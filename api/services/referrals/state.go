@@ -356,7 +356,8 @@ func (c *call) readPerson(ctx context.Context, in people.ViewFunc, n fhir.Number
 	more func(record.Reader, fhir.Number, []state) error) (p person, err error) {
 	c.Audit().AddPatient(record.Subject(n))
 	resolved, err := people.Resolve(ctx, in, c.Caller(), n, func(r record.Reader, holder people.Holder) error {
-		if p.numbers = append(p.numbers, holder.Number); holder.Into == "" {
+		p.numbers = append(p.numbers, holder.Number)
+		if holder.Into == "" {
 			patient, _, err := r.Get(people.Key(holder.Number))
 			if err != nil {
 				return err
@@ -364,7 +365,8 @@ func (c *call) readPerson(ctx context.Context, in people.ViewFunc, n fhir.Number
 			p.dead = people.DeathOf(patient.Body).Dead
 		}
 		states, err := statesOf(r, record.Subject(holder.Number))
-		if p.states = append(p.states, states...); err != nil || more == nil {
+		p.states = append(p.states, states...)
+		if err != nil || more == nil {
 			return err
 		}
 		return more(r, holder.Number, states)
@@ -372,7 +374,8 @@ func (c *call) readPerson(ctx context.Context, in people.ViewFunc, n fhir.Number
 	if err == nil && slices.ContainsFunc(p.states, func(s state) bool { return s.EReferral }) {
 		err = c.findPredecessors(ctx)
 	}
-	if p.Patient = resolved; err != nil || !p.Invalidated {
+	p.Patient = resolved
+	if err != nil || !p.Invalidated {
 		return p, err
 	}
 	// The parties may still end the records of an invalidated number, unless they have been copied to a new identity.

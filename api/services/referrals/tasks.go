@@ -36,7 +36,8 @@ func (s *server) runFollowUp(r record.Reader, key record.Key, now time.Time) (se
 	}
 	return func(ctx context.Context) service.Timer {
 		var err error
-		if slot := slotKey(e.Of, e.Free); e.Free != "" {
+		slot := slotKey(e.Of, e.Free)
+		if e.Free != "" {
 			err = s.env.Store.Update(ctx, slot.Subject, endHold(slot, key.Rest, false))
 		} else if e.Move {
 			err = s.finishMove(ctx, s.env.Store, lastPart(string(key.Subject)))
@@ -109,7 +110,8 @@ func eachToEnd(tx *txn.Tx, now time.Time, end func(old, next state) error) error
 			continue
 		}
 		next := old
-		if next.Status = "revoked"; old.Kind == appointment {
+		next.Status = "revoked"
+		if old.Kind == appointment {
 			next.Status = "cancelled"
 		}
 		next.touch(now)

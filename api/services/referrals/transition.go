@@ -224,7 +224,8 @@ func (s *server) finishHold(ctx context.Context, c *call, booking state, resp fh
 	if err != nil || !bytes.Contains(resp.Body, []byte(booking.ID)) { // failed, or replayed another attempt
 		booked, unsettled = s.settle(ctx, booking.person(), booking.ID)
 	}
-	if slot := booking.slotKey(); unsettled == nil {
+	slot := booking.slotKey()
+	if unsettled == nil {
 		_ = c.Store().Update(ctx, slot.Subject, endHold(slot, booking.ID, booked))
 	}
 }
@@ -245,7 +246,8 @@ func (s *server) assignIDs(next *state) error {
 		return nil
 	}
 	id, err := alias.NewIDInSlot(s.env.Random, idName("").Kind, "", next.person())
-	if next.ID = id.ID; err == nil && !next.EReferral {
+	next.ID = id.ID
+	if err == nil && !next.EReferral {
 		next.Pointer, err = s.Pointers.NewID(s.env.Random, next.Receiver.Organisation, next.person())
 	}
 	return err
@@ -379,7 +381,8 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 		resource, err = t.forward(tx, old)
 		return old, resource, err
 	}
-	if next = t.next; t.creates() {
+	next = t.next
+	if t.creates() {
 		next.LastUpdated = t.lastUpdated
 		err = s.create(tx, c, t)
 	} else {
@@ -388,11 +391,13 @@ func (s *server) apply(tx *txn.Tx, c *call, t *transition) (next state, resource
 	if err != nil {
 		return next, nil, err
 	}
-	if next.Status = t.status; next.LastUpdated == "" {
+	next.Status = t.status
+	if next.LastUpdated == "" {
 		next.touch(c.now)
 	}
 	if t.event == referralRequest && t.sent != nil {
-		if next.Request = t.sent.bundle.Get("id").Str(); t.creates() {
+		next.Request = t.sent.bundle.Get("id").Str()
+		if t.creates() {
 			next.FirstRequest = next.Request
 		}
 	}

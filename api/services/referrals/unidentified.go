@@ -146,8 +146,10 @@ func (s *server) findPatient(ctx context.Context, c *call, t *transition) (err e
 			}
 			continue
 		}
-		if named := t.person; t.number != "" && isPlaceholder(n) {
-			if holder.Restrictions = named.Restrictions; t.event != referralResponse {
+		named := t.person
+		if t.number != "" && isPlaceholder(n) {
+			holder.Restrictions = named.Restrictions
+			if t.event != referralResponse {
 				t.claimant = &named
 			}
 		}

@@ -66,7 +66,8 @@ func (t *transition) plan(c *call) error {
 	if t.creates() {
 		under := cmp.Or(t.number, t.person.Number) // the number that was sent, or the placeholder
 		t.next = state{Kind: t.kind, Number: string(under), Created: c.now, Sender: t.source.party, Receiver: c.target.party}
-		if t.by = sender; t.next.unidentified() {
+		t.by = sender
+		if t.next.unidentified() {
 			t.next.ID, t.next.Unnoted = t.id, t.kind == referral
 		}
 		if c.organisation == "" {
@@ -109,7 +110,8 @@ func (t *transition) recordAmong(p person, target party) (found state) {
 	for _, s := range p.states {
 		fit := 1
 		if s.Receiver.is(t.source.party) && s.Sender.is(target) {
-			if fit += 2; s.current() {
+			fit += 2
+			if s.current() {
 				fit += 2
 			}
 		}

@@ -108,7 +108,8 @@ func (s *server) finishChange(ctx context.Context, key record.Key) error {
 		return err
 	}
 	survivor, err := people.ViewFunc(s.env.Store.View).Survivor(ctx, fhir.Number(key.Subject))
-	if now := s.env.Now(); err == nil && survivor.Known && !survivor.Invalidated {
+	now := s.env.Now()
+	if err == nil && survivor.Known && !survivor.Invalidated {
 		err = s.env.Store.Update(ctx, record.Subject(survivor.Number), func(tx *txn.Tx) error {
 			patient, _, err := tx.Get(people.Key(survivor.Number))
 			if err != nil || people.DeathOf(patient.Body).Dead || !change.isNeeded(patient, now) {

@@ -78,7 +78,8 @@ func TestAnApplicationSaysOnlyWhatItsAuthorMay(t *testing.T) {
 		{access.Caller{Mode: access.Patient, Proxy: "9000000017"}, named + `,"note":[{"text":"Soon"}]`},
 	} {
 		resource, _ := fhir.ParseJSON([]byte("{" + forged + "," + sent + "}"))
-		if (task{resource: resource}).attribute(c.author); string(resource.JSON()) != "{"+c.want+"}" {
+		(task{resource: resource}).attribute(c.author)
+		if string(resource.JSON()) != "{"+c.want+"}" {
 			t.Errorf("%+v: got %s", c.author, resource.JSON())
 		}
 	}

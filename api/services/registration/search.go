@@ -40,7 +40,8 @@ func parseSelection(query map[string]string) (s selection, err error) {
 	named := 0
 	for name := range query {
 		if role, is := strings.CutSuffix(name, ":identifier"); is {
-			if named++; name != rest.PatientParameter {
+			named++
+			if name != rest.PatientParameter {
 				s.Role = role
 				s.Organisation, err = rest.ParseOrganisation(query[name], name)
 			}

@@ -101,7 +101,8 @@ func (t task) isOpenApplication() bool { return t.kind() == application && t.isO
 
 // with returns a copy of the Task in which an element is set, or removed if value is nil.
 func (t task) with(name string, value *fhir.Value) task {
-	if t.resource = t.resource.Clone(); value == nil {
+	t.resource = t.resource.Clone()
+	if value == nil {
 		t.resource.Delete(name)
 	} else {
 		t.resource.Set(name, value)

@@ -121,7 +121,8 @@ func (s *server) search(ctx context.Context, view people.ViewFunc, caller access
 	p, err := people.Resolve(ctx, view, caller, n, func(r record.Reader, h people.Holder) error {
 		return eachVisible(r, h.Number, visible, func(res result) (err error) {
 			matches := code == ""
-			if hasResults = true; !matches {
+			hasResults = true
+			if !matches {
 				matches, err = res.hasCode(r, code)
 			}
 			if matches {

@@ -224,10 +224,12 @@ func TestOnlyItsSenderReplacesALegacyResult(t *testing.T) {
 		f.send(labA, concluding("old"))
 		f.downgrade()
 		f.audited = c.audited
-		if f.send(labB, concluding("b")); f.listed("conclusion") != "[b old]" {
+		f.send(labB, concluding("b"))
+		if f.listed("conclusion") != "[b old]" {
 			t.Fatalf("after another laboratory's result: %s", f.listed("conclusion"))
 		}
-		if f.send(labA, concluding("a")); f.listed("conclusion") != c.want {
+		f.send(labA, concluding("a"))
+		if f.listed("conclusion") != c.want {
 			t.Errorf("got %s, want %s", f.listed("conclusion"), c.want)
 		}
 	}

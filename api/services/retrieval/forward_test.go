@@ -32,7 +32,8 @@ type stalledProvider struct {
 }
 
 func (p stalledProvider) RoundTrip(r *http.Request) (*http.Response, error) {
-	if p.ctx = r.Context(); !p.afterHeaders {
+	p.ctx = r.Context()
+	if !p.afterHeaders {
 		<-p.ctx.Done()
 	}
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, ContentLength: -1, Body: io.NopCloser(p)}, nil

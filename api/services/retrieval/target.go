@@ -26,7 +26,8 @@ func (q *request) spellings() []string {
 	for _, host := range []string{q.url.Host, host, strings.TrimSuffix(host, ":443")} {
 		for _, path := range []string{q.url.Opaque, "/" + strings.Join(plainSegments(q.url.Opaque), "/")} {
 			url := q.url.Scheme + "://" + host + path
-			if urls = append(urls, url); q.url.RawQuery != "" {
+			urls = append(urls, url)
+			if q.url.RawQuery != "" {
 				urls = append(urls, url+"?"+q.url.RawQuery)
 			}
 		}

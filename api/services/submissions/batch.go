@@ -114,7 +114,8 @@ func (s *server) match(ctx context.Context, l *line, age time.Duration) (err err
 	}
 	switch result.Outcome {
 	case matching.Matched:
-		if l.verdict = (lineResult{step: result.Step}); err == nil {
+		l.verdict = (lineResult{step: result.Step})
+		if err == nil {
 			l.person, err = matcher.NumberFor(ctx, l.details, result)
 		}
 	case matching.Several:
@@ -200,7 +201,8 @@ type updateGroup struct {
 func (all *updateBatch) add(subject record.Subject, bytes int, step txn.Func) {
 	d := all.open[subject]
 	if d == nil || d.bytes > transactionBytes {
-		if d = new(updateGroup); all.open == nil {
+		d = new(updateGroup)
+		if all.open == nil {
 			all.open = map[record.Subject]*updateGroup{}
 		}
 		all.open[subject] = d

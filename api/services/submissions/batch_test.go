@@ -110,7 +110,8 @@ func TestBatchesAgainstAModel(t *testing.T) {
 				delete(waits, id)
 				switch {
 				case status == "entered-in-error":
-					if o = deleted; before == "" && !waited {
+					o = deleted
+					if before == "" && !waited {
 						o = unchanged
 					}
 					delete(model, id)

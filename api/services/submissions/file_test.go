@@ -123,7 +123,8 @@ func TestEveryCheckpointResumes(t *testing.T) {
 		w, _ := gzip.NewWriterLevel(&sent, level)
 		for text.Len() < 12*checkpointBytes {
 			from := []io.Reader{noise, &endless{text: fmt.Sprint(dice.Uint64())}}[dice.IntN(2)]
-			if io.CopyN(io.MultiWriter(&text, w), from, dice.Int64N(100_000)); dice.IntN(2) == 0 {
+			io.CopyN(io.MultiWriter(&text, w), from, dice.Int64N(100_000))
+			if dice.IntN(2) == 0 {
 				w.Flush()
 			}
 		}

@@ -161,7 +161,8 @@ func (g *gunzip) inflate(at checkpoint) {
 	var excess int64
 	g.member = flate.NewReaderOpts(g.in, flate.WithResumeFrom(from), flate.WithEobCallback(func(end flate.InflateCheckpoint) {
 		excess = max(excess, end.CompressedOffset-g.position())
-		if g.packed.stretch += blockCost; !end.Final && g.isDue(end.UncompressedOffset) {
+		g.packed.stretch += blockCost
+		if !end.Final && g.isDue(end.UncompressedOffset) {
 			g.pending = &checkpoint{In: end.CompressedOffset - excess, Out: end.UncompressedOffset, Inside: true, Bit: end.BitOffset, Window: bytes.Clone(end.Window)}
 		}
 	}))

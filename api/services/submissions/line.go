@@ -182,7 +182,8 @@ func (l *line) takeSubject(v *fhir.Value) reason {
 		}
 	}
 	v.Delete("subject")
-	if v.Delete("contained"); len(others) > 0 {
+	v.Delete("contained")
+	if len(others) > 0 {
 		v.Set("contained", fhir.NewArray(others...))
 	}
 	// Ignore any number in subject.reference: one in eleven local ten-digit IDs would pass as an NHS number.
@@ -237,7 +238,8 @@ func detailsOf(patient *fhir.Value) matching.Details {
 	d.Names = d.Names[:min(len(d.Names), matching.MaxNames)]
 	for _, address := range patient.Get("address").List() {
 		if code, home := clip(address.Get("postalCode").Str()), address.Get("use").Str() == "home"; code != "" && (home || d.Postcode == "") {
-			if d.Postcode = code; home {
+			d.Postcode = code
+			if home {
 				break
 			}
 		}

@@ -208,7 +208,8 @@ func (p placement) add(tx *txn.Tx, organisation string, now time.Time) error {
 		tx.Put(record.Write{Key: key, Version: p.state, Attributes: []byte(p.line.content.kind + "\x00" + organisation), Body: p.line.body(p.person, now)})
 		return nil
 	}
-	if tx.Put(record.Write{Key: fenceKey, Version: p.state}); held.Version != 0 {
+	tx.Put(record.Write{Key: fenceKey, Version: p.state})
+	if held.Version != 0 {
 		tx.Delete(key)
 	}
 	return nil

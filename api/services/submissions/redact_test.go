@@ -36,7 +36,8 @@ func TestRedactionKeepsOnlyClinicalElements(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if redactPlaces(resource); string(resource.JSON()) != c.want {
+		redactPlaces(resource)
+		if string(resource.JSON()) != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, resource.JSON(), c.want)
 		}
 	}

@@ -260,7 +260,8 @@ func (s *server) storeNext(ctx context.Context, l service.InboundMessage, f *fil
 		p.Report.add(l.number, l.verdict, l.notes...)
 		p.Report.addWarnings(l.corrected)
 	}
-	if p.At, p.Stamp = f.place(), p.Stamp+1; ended {
+	p.At, p.Stamp = f.place(), p.Stamp+1
+	if ended {
 		p.Phase, p.At = reporting, filePosition{}
 	}
 	if err := c.Save(ctx, s.env.Store, nil); err != nil {

@@ -31,7 +31,8 @@ func ParseGet(parameters map[string][]string) (Selection, error) {
 	if !ok {
 		return Selection{}, InvalidValue(value, subject)
 	}
-	if value, _ = parameter(parameters, id); len(parameters[id]) > 1 {
+	value, _ = parameter(parameters, id)
+	if len(parameters[id]) > 1 {
 		return Selection{}, InvalidValue(value, id)
 	}
 	return Selection{Number: n, ID: strings.ToUpper(value)}, nil

@@ -131,7 +131,8 @@ func (m *orderModel) arrive(d document, now time.Time) {
 	if replaced || d.made.Before(m.counts) && d.predecessor != m.current.number {
 		return
 	}
-	if m.current, m.counts = d, d.made; now.Before(d.made) {
+	m.current, m.counts = d, d.made
+	if now.Before(d.made) {
 		m.counts = now
 	}
 }

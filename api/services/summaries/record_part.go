@@ -40,7 +40,8 @@ func readRecordPart(_ context.Context, q service.RecordQuery, found func(service
 				id = next
 			}
 		}
-		if used = append(used, id); id != resource.ID {
+		used = append(used, id)
+		if id != resource.ID {
 			body, err := sjson.SetBytes(one.body, "id", id)
 			if err != nil {
 				return err
@@ -112,7 +113,8 @@ func (c *candidates) read(view service.NumberView, survivor fhir.Number, merged 
 	}
 	for i, id := range append([]string{stored.Current}, stored.Others...) {
 		key := summaryKey(view.Number)
-		if stored.Current = id; i > 0 {
+		stored.Current = id
+		if i > 0 {
 			key = otherKey(view.Number, id)
 		}
 		latest, err := latestOf(view.Current, view.Number, stored)

@@ -101,7 +101,8 @@ func accessesIn(export []byte) (rows []accessRow, total int) {
 		}
 		kind := accessKind{Minute: fmt.Sprintf("%.16s", utc(event.Get("recorded").Str)), Reason: event.Get("purposeOfEvent.0.text").Str}
 		for i, agent := range event.Get("agent").Array() {
-			if who := web.Organisation(agent.Get("who")); i == 0 {
+			who := web.Organisation(agent.Get("who"))
+			if i == 0 {
 				kind.User = who
 			} else {
 				kind.Caller = web.Join(", ", kind.Caller, who)

@@ -45,7 +45,8 @@ func charts(points []point, now time.Time, window, lostFor time.Duration) []char
 					least, highest = min(least, v), max(highest, v)
 				}
 			}
-			if most = max(most, highest); highest > 0 {
+			most = max(most, highest)
+			if highest > 0 {
 				c.Description += fmt.Sprintf(" %s up to %s.", kinds[kind].Name, write(highest))
 			}
 		}

@@ -19,7 +19,8 @@ func passagesOf(url string, root ast.Node, source []byte) (passages []passage) {
 	for n := root.FirstChild(); n != nil; {
 		p := passage{URL: url}
 		if heading, ok := n.(*ast.Heading); ok {
-			if id, _ := n.AttributeString("id"); heading.Level > 1 {
+			id, _ := n.AttributeString("id")
+			if heading.Level > 1 {
 				p.URL += fmt.Sprint("#", id)
 			}
 			p.Heading, n = plainText(n, source), n.NextSibling()

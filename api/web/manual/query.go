@@ -43,7 +43,8 @@ func (x *index) parseQuery(text string) (q query, ok bool) {
 	q.exact, q.matches = make([]termSet, len(x.vocabulary)), make([]termSet, len(x.vocabulary))
 	for i, term := range terms {
 		bit, stop := termSet(1)<<i, english.IsStopWord(term.text)
-		if q.all |= bit; !stop {
+		q.all |= bit
+		if !stop {
 			q.required |= bit
 		}
 		for n, w := range x.vocabulary {

@@ -91,7 +91,8 @@ func (o officeRequest) pair() {
 	o.Number, o.Other = first, second
 	form, done := o.decide(c.versions(), "not-duplicate",
 		patientParameter("patient", first), patientParameter("other-patient", second))
-	if body.Form = form; !done {
+	body.Form = form
+	if !done {
 		o.render(form.Status, "pair", "Compare two records", body)
 	}
 }

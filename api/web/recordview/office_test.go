@@ -85,7 +85,8 @@ func TestOfficeRejectsFormsFromOtherSites(t *testing.T) {
 		r, w := httptest.NewRequest(http.MethodPost, s.seal(path, "{}"), nil), httptest.NewRecorder()
 		r.AddCookie(signIn.Result().Cookies()[0])
 		r.Header.Set("Sec-Fetch-Site", "cross-site")
-		if handler.ServeHTTP(w, r); w.Code != http.StatusForbidden {
+		handler.ServeHTTP(w, r)
+		if w.Code != http.StatusForbidden {
 			t.Errorf("%s: %d", path, w.Code)
 		}
 	}

@@ -49,7 +49,8 @@ func referralsRequest(target string) web.Request {
 func ownReferrals(client web.Client, subject string) (p panel[referral]) {
 	for _, kind := range []string{"ServiceRequest", "Appointment"} {
 		one := panelOf(client.Do(referralsRequest("/"+kind+query("patient:identifier", subject))), kind, readReferral)
-		if p.Calls, p.Items = append(p.Calls, one.Calls...), append(p.Items, one.Items...); p.Failed() != nil {
+		p.Calls, p.Items = append(p.Calls, one.Calls...), append(p.Items, one.Items...)
+		if p.Failed() != nil {
 			break
 		}
 	}

@@ -110,7 +110,8 @@ func readSummary(client web.Client, found web.Response, ground string, restricte
 		"composition.subject:Patient.identifier", numberSystem+number)})
 	// A summary that was replaced between the two calls must not read as "no allergies".
 	newest.Cut = newest.Cut || newest.OK() && len(newest.Resources("Composition")) == 0
-	if s.Calls = append(s.Calls, newest); !newest.OK() {
+	s.Calls = append(s.Calls, newest)
+	if !newest.OK() {
 		return s
 	}
 	whole := client.Do(web.Request{Header: reason, Target: wholeRecordPath + number + "/$everything?_type=Bundle"})
@@ -233,7 +234,8 @@ func readNarrative(div string) (s section) {
 			text.Write(t)
 			continue
 		case xml.StartElement:
-			if tag = strings.ToLower(t.Name.Local); struck > 0 || strikesOut(t) {
+			tag = strings.ToLower(t.Name.Local)
+			if struck > 0 || strikesOut(t) {
 				struck++
 			}
 		case xml.EndElement: // the decoder supplies any that are missing
@@ -267,7 +269,8 @@ func readNarrative(div string) (s section) {
 			if last := len(s.Blocks) - 1; headings || last < 0 || s.Blocks[last].Text != "" {
 				s.Blocks = append(s.Blocks, block{})
 			}
-			if table := &s.Blocks[len(s.Blocks)-1]; headings {
+			table := &s.Blocks[len(s.Blocks)-1]
+			if headings {
 				table.Head = row
 			} else {
 				table.Rows = append(table.Rows, row)

@@ -42,7 +42,8 @@ func scripted(others map[string]int) (ask func(method, target, form string) *htt
 		for _, c := range cookies {
 			r.AddCookie(c)
 		}
-		if handler.ServeHTTP(w, r); len(w.Result().Cookies()) > 0 {
+		handler.ServeHTTP(w, r)
+		if len(w.Result().Cookies()) > 0 {
 			cookies = w.Result().Cookies()
 		}
 		return w

@@ -167,7 +167,8 @@ func (b *bookingBench) sender(ctx context.Context, c faults.Client) workloads.Se
 func (b *bookingBench) acknowledge(c care.Change) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.acknowledged = append(b.acknowledged, c); c.Status == "revoked" {
+	b.acknowledged = append(b.acknowledged, c)
+	if c.Status == "revoked" {
 		b.result.Referrals++
 	}
 }
@@ -230,7 +231,8 @@ func (b *bookingBench) book(ctx context.Context, rivals []workloads.Sender, n in
 func (b *bookingBench) noteBooked(slot care.Slot, rebooked bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.slots = append(b.slots, slot); rebooked {
+	b.slots = append(b.slots, slot)
+	if rebooked {
 		b.result.Rebooked++
 	}
 	if b.result.Slots++; b.result.Slots%100 == 0 {
@@ -269,14 +271,16 @@ func (b *bookingBench) audit(ctx context.Context) {
 	}
 	standing := map[string][]string{}
 	for _, change := range b.acknowledged {
-		if standing[change.Number] = slices.DeleteFunc(standing[change.Number], func(id string) bool { return id == change.ID }); change.Status == "booked" {
+		standing[change.Number] = slices.DeleteFunc(standing[change.Number], func(id string) bool { return id == change.ID })
+		if change.Status == "booked" {
 			standing[change.Number] = append(standing[change.Number], change.ID)
 		}
 	}
 	for place := referrers; place < referrers+b.patients(); place++ {
 		booked, err := b.steps.Booked(send, b.number(place))
 		want := standing[b.number(place)]
-		if slices.Sort(booked); b.passed(ctx, err) && !slices.Equal(booked, slices.Sorted(slices.Values(want))) {
+		slices.Sort(booked)
+		if b.passed(ctx, err) && !slices.Equal(booked, slices.Sorted(slices.Values(want))) {
 			b.addFinding("a patient has the bookings %v, but %v were acknowledged", booked, want)
 		}
 	}

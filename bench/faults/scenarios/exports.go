@@ -174,7 +174,8 @@ func (b *exportBench) loadPeople(ctx context.Context) error {
 			p := g.Person(i)
 			meta := gjson.GetBytes(p.Resource, "meta")
 			if security := meta.Get("security.0.code").Str; p.Live && security != "V" {
-				if b.given[string(p.Number)] = max(meta.Get("versionId").Uint(), 1); security != "R" {
+				b.given[string(p.Number)] = max(meta.Get("versionId").Uint(), 1)
+				if security != "R" {
 					b.plain = append(b.plain, string(p.Number))
 				}
 			}
@@ -186,7 +187,8 @@ func (b *exportBench) loadPeople(ctx context.Context) error {
 	})
 	_, err := b.Nodes[0].Load(ctx, lines, nil)
 	lines.Close()
-	if making.Wait(); err != nil {
+	making.Wait()
+	if err != nil {
 		return err
 	}
 	b.Config.Logf("%d people are loaded", b.run.People)
@@ -336,7 +338,8 @@ func (b *exportBench) checkIdentifiable(ctx context.Context, j bulkJob) (resourc
 			moment.narrow(change, first+uint64(i) < version)
 		}
 	})
-	if b.checkBounds(moment); len(seen) != len(b.given) {
+	b.checkBounds(moment)
+	if len(seen) != len(b.given) {
 		b.addFinding("an export has %d of %d people", len(seen), len(b.given))
 	}
 	return len(seen), err
@@ -365,12 +368,14 @@ func (b *exportBench) checkPseudonymised(ctx context.Context, j bulkJob) (releas
 			return 0, 0, errors.Join(fmt.Errorf("pseudonyms: status %d: %.300s", a.Status, a.Body), failed)
 		}
 		for i, pseudonym := range pseudonyms {
-			if moment.narrow(some[i].change, !seen[pseudonym.Str]); !seen[pseudonym.Str] {
+			moment.narrow(some[i].change, !seen[pseudonym.Str])
+			if !seen[pseudonym.Str] {
 				optedOut++
 			}
 		}
 	}
-	if b.checkBounds(moment); len(seen)+optedOut != len(b.plain) {
+	b.checkBounds(moment)
+	if len(seen)+optedOut != len(b.plain) {
 		b.addFinding("a pseudonymised export has %d people and lacks %d that opted out, of %d", len(seen), optedOut, len(b.plain))
 	}
 	return len(seen), optedOut, err

@@ -143,7 +143,8 @@ func (b *exportBench) changeSome(ctx context.Context, locators []vertebrav1.Loca
 			}
 		}
 		b.history.Unlock()
-		if request.Operations = left; len(left) > 0 {
+		request.Operations = left
+		if len(left) > 0 {
 			_ = faults.Sleep(ctx, 50*time.Millisecond)
 		}
 	}

@@ -29,7 +29,8 @@ func TestSnapshotBounds(t *testing.T) {
 		moment := snapshotBounds{0, 10}
 		moment.narrow(change{1, 2}, has[0])
 		moment.narrow(change{3, 4}, has[1])
-		if b.checkBounds(moment); len(b.list()) != want {
+		b.checkBounds(moment)
+		if len(b.list()) != want {
 			t.Errorf("%v: %v", has, b.list())
 		}
 	}

@@ -150,12 +150,15 @@ func (all IsolationTurns) WriteText(w io.Writer) error {
 		if figures == nil {
 			continue
 		}
-		if fmt.Fprint(out, kind); old != nil {
+		fmt.Fprint(out, kind)
+		if old != nil {
 			fmt.Fprint(out, "\tnew\told\tnew / old")
 		}
 		for i, f := range figures {
-			if fmt.Fprintf(out, "\n  %s\t%s", f.name, f.text()); old != nil {
-				if fmt.Fprintf(out, "\t%s\t", old[i].text()); !f.isCount {
+			fmt.Fprintf(out, "\n  %s\t%s", f.name, f.text())
+			if old != nil {
+				fmt.Fprintf(out, "\t%s\t", old[i].text())
+				if !f.isCount {
 					fmt.Fprint(out, formatFigure(f.value/old[i].value, 3))
 				}
 			}

@@ -146,7 +146,8 @@ func (b *restoreBench) run(ctx context.Context, count int) error {
 		if err := errors.Join(b.restore(ctx, moment, true), b.restore(ctx, moment, false)); err != nil {
 			return err
 		}
-		if b.result.Backups++; o.Kind == "full" {
+		b.result.Backups++
+		if o.Kind == "full" {
 			b.result.Full++
 		}
 	}

@@ -131,7 +131,8 @@ func (b *submitBench) prepare(ctx context.Context) error {
 			if _, err := out.Write(append(p.AppendLine(nil), '\n')); err != nil {
 				return // the loader reports the error
 			}
-			if p.Resource, p.PDS = nil, nil; p.Live {
+			p.Resource, p.PDS = nil, nil
+			if p.Live {
 				b.living = append(b.living, p)
 			}
 		}
@@ -226,7 +227,8 @@ func (b *submitBench) submit(ctx context.Context, file []byte) (report []byte, e
 		node := slices.Index(b.lab.Nodes, b.lab.RunningNode(try))
 		inbox, _ := b.asOwner(ctx, node, call.New(http.MethodGet, "/inbox")) // the loop retries
 		if id := gjson.GetBytes(inbox, "messages.0").Str; id != "" {
-			if b.result.Took = time.Since(began); b.result.Killed == "" {
+			b.result.Took = time.Since(began)
+			if b.result.Killed == "" {
 				b.result.CPU = cpu() - before
 			}
 			return b.asOwner(ctx, node, call.New(http.MethodGet, "/inbox/"+id))

@@ -237,7 +237,8 @@ func (b *bucket) removeBatch(ctx context.Context, names []string) error {
 		return err
 	}
 	for result := range results {
-		if err = cmp.Or(err, result.Err); result.DeleteMarker {
+		err = cmp.Or(err, result.Err)
+		if result.DeleteMarker {
 			b.versioned.Store(true)
 		}
 	}

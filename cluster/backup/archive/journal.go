@@ -172,12 +172,14 @@ func (c Cluster) readTails(ctx context.Context, tails []*tail) error {
 	names, err := c.journalNames(ctx, shards)
 	for err == nil && len(names) > 0 {
 		for content, failed := range c.archive.getAll(ctx, names, readAhead) { // stops after an error
-			if names = names[1:]; !IsUnreadable(failed) {
+			names = names[1:]
+			if !IsUnreadable(failed) {
 				err = failed
 			}
 			_, fragments := splitJournal(content)
 			for _, t := range tails {
-				if t.damage = cmp.Or(t.damage, failed); fragments[t.to.Chain] != nil {
+				t.damage = cmp.Or(t.damage, failed)
+				if fragments[t.to.Chain] != nil {
 					t.add(fragments[t.to.Chain])
 				}
 			}
@@ -199,7 +201,8 @@ func (c Cluster) Resume(ctx context.Context, cut Cut) ([]consensus.EntryID, erro
 		if later := contiguous(items, end.Index); len(later) > 0 {
 			end, err = chain.lastEntry(ctx, later[len(later)-1].span)
 		}
-		if ends[i], tails[i] = end, (&tail{to: to, end: end}); IsUnreadable(err) {
+		ends[i], tails[i] = end, (&tail{to: to, end: end})
+		if IsUnreadable(err) {
 			return nil
 		}
 		return err
@@ -213,7 +216,8 @@ func (c Cluster) Resume(ctx context.Context, cut Cut) ([]consensus.EntryID, erro
 	return ends, forEach(ctx, len(ends), readAhead, func(ctx context.Context, i int) (err error) {
 		if t := tails[i]; len(t.entries) > 0 {
 			_, err = c.Chain(t.to.Chain).PutSegment(ctx, ends[i], t.entries)
-			if ends[i] = t.end; errors.Is(err, ErrExists) {
+			ends[i] = t.end
+			if errors.Is(err, ErrExists) {
 				ends[i], err = consensus.EntryID{}, nil
 			}
 		}

@@ -128,7 +128,8 @@ func (c Cluster) Survey(ctx context.Context, since time.Time) (s Survey, err err
 // findExpired selects the backups before the newest one at or before since. An unreadable backup, such as one whose key
 // was retired, is ordered by its ID.
 func (s *Survey) findExpired(ctx context.Context, c Cluster, all []Backup, unreadable []Unreadable, since time.Time) error {
-	if s.kept = all; len(all) > 1 {
+	s.kept = all
+	if len(all) > 1 {
 		s.Expiry = all[1].Time
 	}
 	if len(all) == 0 || all[0].Time.After(since) {

@@ -106,7 +106,8 @@ func (r retrier) do(ctx context.Context, what string, request func(context.Conte
 		if ctx.Err() != nil {
 			break
 		}
-		if last = err; deadline.IsZero() {
+		last = err
+		if deadline.IsZero() {
 			deadline, timeout = time.Now().Add(retryPeriod), 2*stallTimeout
 		} else if time.Now().After(deadline) {
 			return fmt.Errorf("still failing after %v: %w", retryPeriod, err)

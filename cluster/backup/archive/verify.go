@@ -246,7 +246,8 @@ func (v *Verifier) Verify(ctx context.Context, b Backup) (newest Cut, findings [
 			if failed == nil {
 				cuts, failed = decodeCuts(names[0], content)
 			}
-			if note(failed); failed == nil {
+			note(failed)
+			if failed == nil {
 				newest = cuts[len(cuts)-1]
 			}
 			names = names[1:]
@@ -258,7 +259,8 @@ func (v *Verifier) Verify(ctx context.Context, b Backup) (newest Cut, findings [
 	for i := 0; i < len(newest.Shards) && err == nil; i++ {
 		s := newest.Shards[i]
 		has, failed := c.Chain(s.Chain).Contents(ctx)
-		if note(failed); failed != nil {
+		note(failed)
+		if failed != nil {
 			continue
 		}
 		if _, read := v.bases[has.folder]; !read {

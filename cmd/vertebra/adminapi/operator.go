@@ -180,10 +180,12 @@ func (c *Client) find(ctx context.Context) (found health, err error) {
 		select {
 		case <-next:
 		case h := <-heard:
-			if missing--; h.healthy {
+			missing--
+			if h.healthy {
 				missing = 0
 			}
-			if errs[h.at] = h.err; h.healthy || h.err == nil && h.at < found.at {
+			errs[h.at] = h.err
+			if h.healthy || h.err == nil && h.at < found.at {
 				found = h
 			}
 		}

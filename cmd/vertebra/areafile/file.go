@@ -191,7 +191,8 @@ func (b *builder) addEntry(key entryKey, area events.Area) error {
 	if earlier, ok := b.entries[key]; ok && earlier != area {
 		return fmt.Errorf("an earlier line puts %s in another area", key.practice+key.postcode)
 	}
-	if b.entries[key] = area; len(b.entries) > maxEntries {
+	b.entries[key] = area
+	if len(b.entries) > maxEntries {
 		return fmt.Errorf("the file has more than %d practices, districts and sectors", maxEntries)
 	}
 	return nil

@@ -74,7 +74,8 @@ func (p *benchProgram) runDensity(ctx context.Context, s densitySettings, d harn
 	if len(results) == 0 {
 		return err
 	}
-	if err = errors.Join(err, results.WriteMarkdown(p.Stdout)); s.JSON != "" {
+	err = errors.Join(err, results.WriteMarkdown(p.Stdout))
+	if s.JSON != "" {
 		err = errors.Join(err, p.WriteOutput(s.JSON, asJSON(results)))
 	}
 	if findings := results.Err(); err == nil && findings != nil {

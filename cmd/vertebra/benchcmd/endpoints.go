@@ -136,7 +136,8 @@ func (s *runSettings) planRunning(plan *harness.Plan, flags *pflag.FlagSet) (f c
 // planProfile takes the population and the credentials from the profile.
 func (s *runSettings) planProfile(f *cli.SettingErrors, plan *harness.Plan, flags *pflag.FlagSet) {
 	p, err := readProfile(s.Access.Profile)
-	if f.Check(err == nil, "profile", "%v", err); err != nil {
+	f.Check(err == nil, "profile", "%v", err)
+	if err != nil {
 		return
 	}
 	load := &plan.Load

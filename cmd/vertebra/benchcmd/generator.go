@@ -50,7 +50,8 @@ func (s *runSettings) planGenerator(plan *harness.Plan) (f cli.SettingErrors) {
 		f.Check(len(s.HTTP) > 0, "generators", "needs --http, so that all generators use the same cluster")
 		f.Check(!s.Search, "search", "cannot be used with several generators: use --steps")
 	}
-	if text, wait := s.Generator.StartAt, time.Until(g.StartAt); g.StartAt.IsZero() {
+	text, wait := s.Generator.StartAt, time.Until(g.StartAt)
+	if g.StartAt.IsZero() {
 		f.Check(text == "", "start-at", "%q is not a time with a zone, such as 2030-01-31T09:00:00Z", text)
 	} else {
 		f.Check(wait >= -maxStartDelay, "start-at", "%s was %v ago", text, -wait.Round(time.Second))

@@ -96,7 +96,8 @@ func (p *benchProgram) runMatching(ctx context.Context, s matchingSettings, node
 	if err != nil {
 		return err
 	}
-	if fmt.Fprintln(p.Stdout, totals); totals.All.Wrong > 0 {
+	fmt.Fprintln(p.Stdout, totals)
+	if totals.All.Wrong > 0 {
 		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d living people were marked dead", totals.All.Wrong)}
 	}
 	return nil

@@ -86,7 +86,8 @@ or merged. Flags that you omit then keep their values from the profile.`,
 			s.People, profile.MinPeople, cli.MaxPatients)
 		f.Check(s.Imported >= 0 && s.Imported <= cli.MaxPatients, "imported", "%d is not between 0 and %d",
 			s.Imported, cli.MaxPatients)
-		if f.Check(s.Access.Profile != "", "profile", "is required"); len(f) == 0 {
+		f.Check(s.Access.Profile != "", "profile", "is required")
+		if len(f) == 0 {
 			files.profile = s.openProfile(&f, flags)
 		}
 		return files, errors.Join(f...)
@@ -101,7 +102,8 @@ func (s *prepareSettings) openProfile(f *cli.SettingErrors, flags *pflag.FlagSet
 	if isNew {
 		p, err = profile.New()
 	}
-	if f.Check(err == nil, "profile", "%v", err); err != nil {
+	f.Check(err == nil, "profile", "%v", err)
+	if err != nil {
 		return nil
 	}
 	if isNew || p.Loaded == 0 && flags.Changed("seed") {

@@ -268,7 +268,8 @@ func (p *benchProgram) runWorkload(ctx context.Context, s runSettings, plan harn
 		}
 		return stage.Drain(ctx, s.Drain)
 	})
-	if err = errors.Join(err, stage.Close()); len(seen.Phases) == 0 && seen.Generator == nil {
+	err = errors.Join(err, stage.Close())
+	if len(seen.Phases) == 0 && seen.Generator == nil {
 		return err
 	}
 	if err := errors.Join(err, p.saveRuns(s, []outcome.Run{seen})); err != nil {

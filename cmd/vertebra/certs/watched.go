@@ -59,7 +59,8 @@ func (w *watched[T]) refresh() (T, error) {
 		return w.last, w.problem
 	}
 	read, err := w.read()
-	if w.problem = err; err != nil {
+	w.problem = err
+	if err != nil {
 		if !tried {
 			w.log.Warn(w.failureMessage, "file", w.files[0], "error", err)
 		}

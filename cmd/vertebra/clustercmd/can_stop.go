@@ -83,7 +83,8 @@ func (c *Session) untilYes(ask stopQuery) stopQuery {
 				return verdict, err
 			}
 			text := verdict.Text()
-			if last, lastErr = verdict, err; err != nil {
+			last, lastErr = verdict, err
+			if err != nil {
 				text = "no response: " + err.Error() + "\n"
 			}
 			if text != shown {

@@ -78,7 +78,8 @@ func (c *Session) WaitFor(ctx context.Context, reached Goal) error {
 			}
 			return c.print(s, "")
 		}
-		if stuck++; now.Stuck == "" {
+		stuck++
+		if now.Stuck == "" {
 			stuck = 0
 		}
 		if stuck >= BlockedPolls {

@@ -91,7 +91,8 @@ func createBackupCommand(p *cli.Program) *cobra.Command {
 			case r.Failed != nil && r.Failed.ID == job.ID:
 				return fmt.Errorf("backup %s has failed: %s", job.ID, r.Failed.Error)
 			case r.Job != nil && r.Job.ID == job.ID:
-				if heard = time.Now(); describeJob(r) != said && time.Since(told) > adminapi.ProbeTimeout {
+				heard = time.Now()
+				if describeJob(r) != said && time.Since(told) > adminapi.ProbeTimeout {
 					said, told = describeJob(r), heard
 					fmt.Fprintln(o.Stderr, said)
 				}

@@ -142,7 +142,8 @@ func (r *restoreOptions) selectMoment(ctx context.Context) (resumed *datadir.Res
 	r.Request = fmt.Sprintf("%s %q %q %t", archive.Stamp(want.At), want.Backup, want.Cluster, r.exactly)
 	flags := r.moment
 	if begun, ok := datadir.UnfinishedRestore(r.Dir, r.Keys); ok && begun.Request == r.Request {
-		if resumed, flags.cluster = &begun, begun.Cluster; want.Backup == "" {
+		resumed, flags.cluster = &begun, begun.Cluster
+		if want.Backup == "" {
 			flags.at = archive.Stamp(begun.Time)
 		}
 		fmt.Fprintf(r.Stdout, "resuming the restore of %s; for a newer point in time, empty the directory\n", archive.Stamp(begun.Time))
@@ -214,7 +215,8 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 	r.OnShardLoaded = func(cluster.ShardID) {
 		mu.Lock()
 		defer mu.Unlock()
-		if done++; time.Since(told) > adminapi.ProbeTimeout {
+		done++
+		if time.Since(told) > adminapi.ProbeTimeout {
 			told = time.Now()
 			fmt.Fprintf(r.Stderr, "%d of %d shards are restored\n", done, len(m.Cut.Shards))
 		}

@@ -53,7 +53,8 @@ func checkFile(in input, format directory.Format, windows1252 bool, skip func(li
 		if earlier, repeated := f.kept[key]; repeated && earlier.hash != hash {
 			skip(earlier.line, fmt.Sprintf("line %d replaces it", line))
 		}
-		if f.kept[key] = (keptRow{line, hash}); len(f.kept) > maxRows {
+		f.kept[key] = (keptRow{line, hash})
+		if len(f.kept) > maxRows {
 			return fmt.Errorf("the file has more than the limit of %d rows: split it", maxRows)
 		}
 		if row.IsArea() && len(f.kept) > directory.MaxAreas {

@@ -63,7 +63,8 @@ func spool(stream io.Reader) (input, error) {
 	// Where the system allows it, remove the name at once, so that an interrupted command leaves nothing behind.
 	removed := os.Remove(file.Name()) == nil
 	in := input{content: file, close: func() {
-		if _ = file.Close(); !removed { // the copy is no longer needed
+		_ = file.Close()
+		if !removed { // the copy is no longer needed
 			_ = os.Remove(file.Name())
 		}
 	}}

@@ -192,7 +192,8 @@ func (j *job) eachPartition(ctx context.Context, process func(context.Context, *
 	var total int64
 	var done atomic.Int64
 	for n := range input.Partitions() {
-		if total += input.Bytes(n); n < j.state.Next {
+		total += input.Bytes(n)
+		if n < j.state.Next {
 			done.Store(total)
 		}
 	}

@@ -141,7 +141,8 @@ func TestResume(t *testing.T) {
 			}
 		}
 		summary, err := Run(ctx, o)
-		if cancel(); !errors.Is(err, context.Canceled) || !summary.Resumable {
+		cancel()
+		if !errors.Is(err, context.Canceled) || !summary.Resumable {
 			t.Fatalf("%v: %+v, %v; want a resumable interruption", step, summary, err)
 		}
 		if _, err := o.Archive.Find(t.Context(), archive.Choice{}); err == nil {

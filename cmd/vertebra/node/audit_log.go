@@ -154,7 +154,8 @@ func (f AuditFS) SyncDir(path string) error {
 		return err
 	}
 	err = dir.Sync()
-	if failed := dir.Close(); err == nil {
+	failed := dir.Close()
+	if err == nil {
 		err = failed
 	}
 	return err

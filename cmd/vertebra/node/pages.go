@@ -22,7 +22,8 @@ func (s Settings) recordView(api, operator http.Handler, with Deps, now func() t
 	}
 	if s.Sandbox { // a production node does not reveal its admin address to clients
 		c.Console = "http://" + with.admin
-		if _, port, _ := net.SplitHostPort(with.admin); placement.IsWildcardAddress(with.admin) {
+		_, port, _ := net.SplitHostPort(with.admin)
+		if placement.IsWildcardAddress(with.admin) {
 			c.Console = "http://localhost:" + port
 		}
 	}

@@ -51,7 +51,8 @@ func (s Settings) providers() api.Providers {
 // providerURL returns the URL at which a sandbox reaches its own provider.
 func (p *ports) providerURL() string {
 	address := p.http.Addr().String()
-	if _, port, _ := net.SplitHostPort(address); placement.IsWildcardAddress(address) {
+	_, port, _ := net.SplitHostPort(address)
+	if placement.IsWildcardAddress(address) {
 		address = "127.0.0.1:" + port
 	}
 	return "http://" + address + sandbox.ProviderPath

@@ -17,7 +17,8 @@ func TestSandboxProviderAddresses(t *testing.T) {
 			t.Errorf("%s: %v", host, err)
 		}
 	}
-	if s.Sandbox = false; s.providers().CheckSandboxAddress != nil {
+	s.Sandbox = false
+	if s.providers().CheckSandboxAddress != nil {
 		t.Error("a production node treats systems as a sandbox does")
 	}
 }

@@ -149,7 +149,8 @@ func reached(t *rapid.T, resource string) any {
 	}
 	for _, path := range []string{`telecom.#(use=="home")#|#(system=="phone")`, `telecom.#(use=="mobile")`, `telecom.#(system=="email")`} {
 		var point telecom
-		if read(path, &point); point.Value != "" {
+		read(path, &point)
+		if point.Value != "" {
 			p.Telecom = append(p.Telecom, point)
 		}
 	}

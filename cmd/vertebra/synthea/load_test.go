@@ -113,7 +113,8 @@ func FuzzLoad(f *testing.F) {
 		report, batches, err := loadText(t.Context(), ida+text)
 		uncounted := 0
 		for line := range bytes.Lines(bytes.Join(batches, nil)) {
-			if uncounted++; !gjson.ValidBytes(line) {
+			uncounted++
+			if !gjson.ValidBytes(line) {
 				t.Errorf("sent %q", line)
 			}
 		}

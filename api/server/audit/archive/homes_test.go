@@ -64,7 +64,8 @@ func checkAccesses(t *testing.T, over backend.Cluster, want int) {
 			paged = append(paged, slices.DeleteFunc(page, func(at int64) bool { return time.UnixMicro(at).Before(since) })...)
 			q.To = since.Add(-time.Microsecond)
 		}
-		if slices.Sort(paged); len(exported) != want || !slices.Equal(paged, exported) {
+		slices.Sort(paged)
+		if len(exported) != want || !slices.Equal(paged, exported) {
 			t.Fatalf("patient %d: want %d accesses; exported %v, on pages %v", i, want, exported, paged)
 		}
 	}
@@ -205,7 +206,8 @@ func TestEachHomeIndexesItsOwnBlocks(t *testing.T) {
 			clustertest.NoError(t, err)
 			finish := func(v record.Reader) (record.Mutation, error) { return step.Finish(v, over.Time) }
 			_, err = over.Update(t.Context(), home, record.RequestID{}, finish)
-			if clustertest.NoError(t, err); !step.More {
+			clustertest.NoError(t, err)
+			if !step.More {
 				idle++
 			}
 		}
@@ -217,7 +219,8 @@ func TestEachHomeIndexesItsOwnBlocks(t *testing.T) {
 			return err
 		}))
 	}
-	if checkAccesses(t, over, rounds); places != rounds*homePatients {
+	checkAccesses(t, over, rounds)
+	if places != rounds*homePatients {
 		t.Errorf("the indexes have %d entries for %d accesses", places, rounds*homePatients)
 	}
 }

@@ -23,7 +23,8 @@ func OpenLog(ctx context.Context, c backend.Cluster, o audit.Options) (*audit.Lo
 		if o.Secret, err = secret(ctx, c, o.Random); err == nil {
 			known, _, err = ReadAnchor(ctx, c, o.Name)
 		}
-		if o.AtLeast = known.Number; err != nil {
+		o.AtLeast = known.Number
+		if err != nil {
 			err = fmt.Errorf("audit: %w", err)
 		} else if log, err = audit.Open(o); err == nil {
 			return log, nil

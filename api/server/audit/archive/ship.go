@@ -163,7 +163,8 @@ func (s *Shipper) ship(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if s.nextRound = began.Add(time.Duration(s.blocksShipped) * shipPace); !full {
+		s.nextRound = began.Add(time.Duration(s.blocksShipped) * shipPace)
+		if !full {
 			break
 		}
 		if time.Since(began) >= anchorEvery { // let step update the anchor and retry stalled homes

@@ -168,7 +168,8 @@ func (c *logCursor) fill(log *audit.Log, after uint64, enough func() bool) error
 		if err != nil || through == c.read {
 			return err
 		}
-		if c.read = through; len(c.lines) == 0 {
+		c.read = through
+		if len(c.lines) == 0 {
 			c.lines = some // avoid a copy in the common case
 		} else {
 			c.lines = append(c.lines, some...)
@@ -180,7 +181,8 @@ func (c *logCursor) fill(log *audit.Log, after uint64, enough func() bool) error
 // drop removes and returns the entries up to a sequence number.
 func (c *logCursor) drop(through uint64) (dropped []audit.Line) {
 	n := slices.IndexFunc(c.lines, func(l audit.Line) bool { return l.Number > through })
-	if c.after = through; n < 0 {
+	c.after = through
+	if n < 0 {
 		dropped, c.lines = c.lines, nil
 	} else {
 		dropped, c.lines = c.lines[:n], c.lines[n:]

@@ -90,7 +90,8 @@ func logAccesses(t rapid.TB, over *failingShards, l *audit.Log, logged map[strin
 	for range 8 {
 		e := apitest.AccessAt(time.Now())
 		e.Request, e.Subjects = fmt.Sprint(len(logged)), []record.Subject{record.Subject(fmt.Sprintf("9%09d", len(logged)*7919))}
-		if logged[e.Request] = over.Shard(e.Subjects[0]); l.Append(e) != nil {
+		logged[e.Request] = over.Shard(e.Subjects[0])
+		if l.Append(e) != nil {
 			t.Fatal("cannot append")
 		}
 	}

@@ -170,7 +170,8 @@ func (call *call) end() {
 
 // reset ends an open call and sends RST_STREAM.
 func (call *call) reset(code http2.ErrCode) {
-	if c := call.conn; !call.ended {
+	c := call.conn
+	if !call.ended {
 		call.end()
 		c.out.queue(appendWord(c.out.buffer(), http2.FrameRSTStream, call.id, uint32(code)))
 		c.flushAsync()

@@ -385,7 +385,8 @@ func (c *client) read() {
 		}
 		frame, err := frames.ReadFrame()
 		c.mu.Lock()
-		if c.closed = err != nil; err == nil {
+		c.closed = err != nil
+		if err == nil {
 			c.note(frame)
 		} else if err != io.EOF && err != io.ErrUnexpectedEOF && err != io.ErrClosedPipe {
 			c.t.Errorf("the server's frames: %v", err)

@@ -36,7 +36,8 @@ type coalescingConn struct {
 func (g *coalescingConn) Write(p []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.unsent = append(g.unsent, p...); !g.sending {
+	g.unsent = append(g.unsent, p...)
+	if !g.sending {
 		g.sending = true
 		time.AfterFunc(time.Millisecond, g.send)
 	}
@@ -152,7 +153,8 @@ func TestInterop(t *testing.T) {
 			}
 			for _, c := range cases {
 				direct.Store(0)
-				if c.run(); direct.Load() != c.direct {
+				c.run()
+				if direct.Load() != c.direct {
 					t.Errorf("%s: %d direct calls, want %d", c.name, direct.Load(), c.direct)
 				}
 			}

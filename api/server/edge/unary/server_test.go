@@ -245,7 +245,8 @@ func TestWindows(t *testing.T) {
 				if used := int(firstWindow - c.window); used > firstWindow/2 && random.IntN(2) == 0 {
 					c.grant(0, 1+random.IntN(used))
 				}
-				if i := random.IntN(len(open)); random.IntN(100) == 0 {
+				i := random.IntN(len(open))
+				if random.IntN(100) == 0 {
 					_ = c.frames.WriteRSTStream(open[i], http2.ErrCodeCancel)
 					open = slices.Delete(open, i, i+1)
 				} else {
@@ -296,7 +297,8 @@ func TestStall(t *testing.T) {
 		c.begin("/test/Stream", "size 100000")
 		c.send()
 		id := c.begin("/test/Stream", "fail needs no window")
-		if c.send(); c.window != 0 || !c.answer(id).ended {
+		c.send()
+		if c.window != 0 || !c.answer(id).ended {
 			t.Errorf("window %d, %s", c.window, c.answer(id))
 		}
 	})
@@ -318,7 +320,8 @@ func TestReceiveWindowIsReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newRig(t).dial()
 		for range 100 {
-			if c.call("wait " + filler(5000)); c.credit < 1<<15 || c.credit > 1<<16 {
+			c.call("wait " + filler(5000))
+			if c.credit < 1<<15 || c.credit > 1<<16 {
 				t.Fatalf("the window is %d", c.credit)
 			}
 		}
@@ -413,7 +416,8 @@ func TestKeepalive(t *testing.T) {
 			t.Errorf("%d pings", c.pings)
 		}
 		c.call("wait")
-		if pass(81 * time.Second); c.pings != 1 || !c.closed {
+		pass(81 * time.Second)
+		if c.pings != 1 || !c.closed {
 			t.Errorf("%d pings, closed %v", c.pings, c.closed)
 		}
 	})
@@ -449,22 +453,26 @@ func TestGracefulStop(t *testing.T) {
 		c.grant(0, 1<<20)
 		c.grant(id, 1<<20)
 		c.send()
-		if c.want(id, filler(100_000)); !stopped() || !c.closed {
+		c.want(id, filler(100_000))
+		if !stopped() || !c.closed {
 			t.Error("the server goes on")
 		}
 	})
 	bubble(t, "waits for a method", func(t *testing.T) {
 		r, c, _, stopped := draining(t, "deaf")
-		if _ = c.conn.Close(); stopped() {
+		_ = c.conn.Close()
+		if stopped() {
 			t.Error("the server has stopped before its method")
 		}
-		if close(r.release); !stopped() {
+		close(r.release)
+		if !stopped() {
 			t.Error("the server goes on")
 		}
 	})
 	bubble(t, "is cut short by Stop", func(t *testing.T) {
 		r, c, _, stopped := draining(t, "wait")
-		if r.server.Stop(); !stopped() || !c.closed {
+		r.server.Stop()
+		if !stopped() || !c.closed {
 			t.Error("the server goes on")
 		}
 	})

@@ -151,7 +151,8 @@ func parseCriteria(population *fhir.Value, path string, checkFilter func(string)
 			if err != nil {
 				return c, err
 			}
-			if *list = append(*list, text); max(len(c.Include)-1, len(c.Exclude)) > maxFilters {
+			*list = append(*list, text)
+			if max(len(c.Include)-1, len(c.Exclude)) > maxFilters {
 				return c, invalid(path, fmt.Sprintf("exceeds the limit of %d extensions of each kind", maxFilters))
 			}
 		}

@@ -106,7 +106,8 @@ func TestParsePeriod(t *testing.T) {
 	} {
 		p, err := ParsePeriod(c.start, c.end)
 		got := fieldOf(err)
-		if first, last := p.Days(); err == nil {
+		first, last := p.Days()
+		if err == nil {
 			got = first + " " + last
 		}
 		if got != c.want {

@@ -156,7 +156,8 @@ func (u *decompressingReader) Read(b []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if u.chunk = d; u.message.Gzip {
+		u.chunk = d
+		if u.message.Gzip {
 			u.chunk, err = gzip.NewReader(d)
 		}
 		if err != nil {
@@ -190,7 +191,8 @@ func (s *rawReader) Read(b []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if s.chunks, s.chunk = s.chunks+1, nil; s.skip >= d.bytes {
+		s.chunks, s.chunk = s.chunks+1, nil
+		if s.skip >= d.bytes {
 			s.skip -= d.bytes
 			continue
 		}

@@ -44,7 +44,8 @@ func (c *call) list(ctx context.Context) error {
 	var count int
 	err = c.server.env.Store.View(ctx, mailboxes.Subject(c.mailbox.ID), func(r record.Reader) (err error) {
 		page, err = mailboxes.List(r, c.mailbox.ID, l)
-		if count = len(page.IDs); err == nil && !page.Whole && c.format == mailboxes.FormatV2 {
+		count = len(page.IDs)
+		if err == nil && !page.Whole && c.format == mailboxes.FormatV2 {
 			count, err = c.server.tallies.Count(r, c.mailbox.ID)
 		}
 		return err
@@ -149,7 +150,8 @@ func (c *call) describe(ctx context.Context, id string, n int) error {
 		if m.State != mailboxes.Accepted {
 			return nil
 		}
-		if bytes = m.Size; m.Content != "" {
+		bytes = m.Size
+		if m.Content != "" {
 			part, err := mailboxes.FindPart(r, m, n)
 			bytes = part.Bytes()
 			return err
@@ -264,7 +266,8 @@ func (s *Server) open(ctx context.Context, mailbox, id string, n int) (*download
 			d.bytes = d.part.Bytes()
 			return err
 		}
-		if d.bytes = int64(len(d.piece)); n != 1 {
+		d.bytes = int64(len(d.piece))
+		if n != 1 {
 			return mailboxes.NoSuchMessage(id)
 		}
 		return nil

@@ -258,7 +258,8 @@ func (s *Server) uploadBody(ctx context.Context, u mailboxes.Upload, body *conte
 		if !done {
 			done, err = s.uploadPiece(ctx, u, all.Pieces, body.piece)
 		}
-		if all.Bytes += int64(len(body.piece)); err == nil {
+		all.Bytes += int64(len(body.piece))
+		if err == nil {
 			err = body.next()
 		}
 	}

@@ -70,7 +70,8 @@ func readRelease(p Parameters, user bool) (r prescriptions.Release, err error) {
 	if err := checkActor(r.By); err != nil {
 		return r, err
 	}
-	if r.Owner = owner.AppendJSON(nil); agent != nil {
+	r.Owner = owner.AppendJSON(nil)
+	if agent != nil {
 		r.Agent = agent.AppendJSON(nil)
 	}
 	if id := p.root.Get("id").Str(); fhir.IsUUID(id) {

@@ -55,7 +55,8 @@ func readPlainSignature(s string) (x xmlSignature, ok bool) {
 			if field != nil {
 				*field = text
 			}
-			if s = rest; depth == 0 {
+			s = rest
+			if depth == 0 {
 				return x, true
 			}
 			continue

@@ -41,7 +41,8 @@ func FuzzSignatureXML(f *testing.F) {
 		var want xmlSignature
 		err := xml.Unmarshal([]byte(text), &want)
 		got, ok := readSignature([]byte(text))
-		if got.XMLName = want.XMLName; ok != (err == nil) || got != want {
+		got.XMLName = want.XMLName
+		if ok != (err == nil) || got != want {
 			t.Errorf("read %+v, %t; want %+v, %v", got, ok, want, err)
 		}
 		escaped := bytes.NewBufferString("<a>")
@@ -77,7 +78,8 @@ func TestEditedSignaturesAreReadAlike(t *testing.T) {
 		if got, ok := readPlainSignature(text); ok {
 			var want xmlSignature
 			err := xml.Unmarshal([]byte(text), &want)
-			if got.XMLName = want.XMLName; err != nil || got != want {
+			got.XMLName = want.XMLName
+			if err != nil || got != want {
 				t.Fatalf("%q: read %+v, want %+v, %v", text, got, want, err)
 			}
 			plain++

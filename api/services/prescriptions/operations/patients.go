@@ -93,7 +93,8 @@ func (s *patientServer) ListOwnPrescriptions(ctx context.Context, _ *vertebrav1.
 		}
 		c.Redact(message.PrescriptionRule(), patient.Holder)
 		for i := range views {
-			if v := &views[i]; patient.Redaction != nil {
+			v := &views[i]
+			if patient.Redaction != nil {
 				v.Pharmacy = "" // it would tell anyone who has the patient's phone where they go
 			} else if v.Pharmacy != "" {
 				if v.Listed, _, err = directory.Lookup(ctx, s.env.Store.Within(directory.MaxAge), v.Pharmacy); err != nil {

@@ -172,7 +172,8 @@ func TestSearchEqualsBruteForce(t *testing.T) {
 			id := strconv.Itoa(999 - m.number)
 			w.put(serviceKey(id), m.json())
 			w.put(capacityTable.Key(RegisterSubject, id), []byte(`{"status":"red","until":"`+until+`"}`))
-			if models[m.number] = m; g.IntN(8) == 0 {
+			models[m.number] = m
+			if g.IntN(8) == 0 {
 				w.put(serviceKey(id), nil)
 				delete(models, m.number)
 			}
