@@ -64,7 +64,7 @@ func TestPatientsAreCompressedAfterAnUpgrade(t *testing.T) {
 		}
 		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], configure, nodes)
-		untilWriting(t, nodes, shard.VersionScale)
+		untilWriting(t, nodes, shard.VersionNewest)
 		Until(t, "the backfill is complete", func() bool {
 			done, _ := nodes[0].Backfilled(t.Context(), backfill.Name)
 			return done
