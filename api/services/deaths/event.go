@@ -111,13 +111,6 @@ func isNumber(text string) bool {
 	return text != "" && len(text) <= 18 && strings.Trim(text, "0123456789") == ""
 }
 
-// isBefore reports whether one FHIR date ends before the other begins. It is false if either is empty.
-func isBefore(date, other string) bool {
-	a, known := fhir.ParseDate(date)
-	b, otherKnown := fhir.ParseDate(other)
-	return known && otherKnown && a.EndsBefore(b)
-}
-
 // isPresent reports whether a field is present and not null.
 func isPresent(v *fhir.Value) bool { return v != nil && v.Kind != fhir.KindNull }
 

@@ -111,6 +111,7 @@ func commandOf(root *fhir.Value) (command string, stored []byte) {
 		parsed, err = []any{r.Message, r.ID, r.By, r.Owner, r.Agent}, invalid
 	case text(root, "type") == "transaction":
 		parsed, err = ParseUpdates(body)
+	case err != nil: // the other messages must be bundles
 	case b.Event == OrderEvent:
 		order, invalid := ParseOrder(b, Signatures{}, noon)
 		stored, err = order.Body, invalid
