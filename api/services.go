@@ -49,32 +49,19 @@ import (
 	"vertebra/api/services/sds"
 	"vertebra/api/services/submissions"
 	"vertebra/api/services/summaries"
-	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
 // services constructs all services. To add one, mount it in the list below.
 func services(e *Edge) edge.Services {
 	_, sandbox := e.config.Access.(access.Sandbox)
-	patients := e.Mount(demographics.Config{
-		Numbers: e.config.Numbers, Sandbox: sandbox,
-		MergesSince: cluster.VersionMerges, RestrictionsSince: cluster.VersionRestrictions,
-		NormalisedSince: cluster.VersionNormalisedPatients, UnusualSince: cluster.VersionUnusual,
-		StoresUnderMerged: e.supports(cluster.VersionIdentity),
-	}.New)
+	patients := e.Mount(demographics.Config{Numbers: e.config.Numbers, Sandbox: sandbox}.New)
 	patients.Unrouted = demographicsUnrouted
-	acceptsUnidentified := e.supports(cluster.VersionUnidentified)
-	referring := referrals.Config{
-		Since: cluster.VersionReferrals, Pointers: pointers.Registrar{}, Post: messages.Post{},
-		AcceptsUnidentified: acceptsUnidentified, EReferralsSince: cluster.VersionChoice,
-	}
-	packs := operations.ProductLotBackfill(operations.PacksBackfill, cluster.VersionBulk)
-	prescribing := operations.Config{Signatures: e.config.Signatures, Version: release.Tag,
-		Backfills: []service.Backfill{packs, operations.ProductLotBackfill("numeric-lots", cluster.VersionNumericLots),
-			operations.TimersBackfill(cluster.VersionRelease5)}}
+	referring := referrals.Config{Pointers: pointers.Registrar{}, Post: messages.Post{}}
+	prescribing := operations.Config{Signatures: e.config.Signatures, Version: release.Tag}
 	all := e.List(
 		patients,
-		e.Mount(summaries.Config{OrderedSince: cluster.VersionRelease5}.New),
+		e.Mount(summaries.New),
 		e.Mount(pointers.NewProducer),
 		e.Mount(pointers.NewConsumer),
 		e.Mount(preferences.New),
@@ -82,69 +69,53 @@ func services(e *Edge) edge.Services {
 		e.Mount(audit.Sources{Archive: e.accesses, Exports: bulk.ExportsOf, Prescriptions: prescriptions.Parties}.New),
 		e.Mount(deidentify.Config{Domains: e.config.Domains, OptedOut: preferences.AllOptedOut}.New),
 		e.Mount(events.MessagesConfig{
-			Owner:               mailboxes.Owner,
-			PublishHooks:        func() []service.PublishHook { return e.services.PublishHooks() },
-			OptionalServiceType: e.supports(cluster.VersionPostcodeSectors),
+			Owner:        mailboxes.Owner,
+			PublishHooks: func() []service.PublishHook { return e.services.PublishHooks() },
 		}.New),
-		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox, AcceptsV1: e.supports(cluster.VersionFirstSignals)}.New),
+		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox}.New),
 		e.Mount(func(env *service.Env) service.Module {
 			e.mailboxes = messages.NewServer(env, messages.Config{
-				Wait: e.config.Limits.Wait, StoresPositions: e.supports(cluster.VersionMessagePlaces),
-				IndexesWorkflows: e.supports(cluster.VersionIdentity),
-				Inbox:            func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
-				Notifier:         func(workflow string) string { return e.services.Notifier(workflow) },
+				Wait:     e.config.Limits.Wait,
+				Inbox:    func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
+				Notifier: func(workflow string) string { return e.services.Notifier(workflow) },
 			})
 			return e.mailboxes.Module()
 		}),
 		e.Mount(prescribing.New),
 		e.Mount(operations.NewForPatients),
-		e.Mount(proxies.Config{Since: cluster.VersionOwnRecords, ChildhoodSince: cluster.VersionIdentity}.New),
-		e.Mount(immunisations.Config{Since: cluster.VersionImmunisations, AcceptsUnidentified: acceptsUnidentified}.New),
-		e.Mount(newborn.Config{
-			Since: cluster.VersionOwnRecords, FindSender: e.accesses.Writer,
-			KeysByOrganisation: e.supports(cluster.VersionIdentity),
-		}.New),
-		e.Mount(deaths.Config{Since: cluster.VersionMatching, People: deaths.People{
+		e.Mount(proxies.New),
+		e.Mount(immunisations.New),
+		e.Mount(newborn.Config{FindSender: e.accesses.Writer}.New),
+		e.Mount(deaths.Config{People: deaths.People{
 			Index: demographics.Index{}, RecordDeath: demographics.RecordDeath, WithdrawDeath: demographics.WithdrawDeath,
 			Activities: []deaths.Activity{
 				{Table: record.Immunisations, Began: immunisations.OccurrenceTime},
 				{Table: record.Activities, Began: submissions.EncounterStart},
 			},
 		}}.New),
-		e.Mount(batchtrace.Config{Since: cluster.VersionMatching, Index: demographics.Index{}}.New),
-		e.Mount(submissions.Config{Since: cluster.VersionBulk, Index: demographics.Index{}, Research: submissions.Research{
+		e.Mount(batchtrace.Config{Index: demographics.Index{}}.New),
+		e.Mount(submissions.Config{Index: demographics.Index{}, Research: submissions.Research{
 			OptedOut: preferences.OptedOut, IsOptOut: preferences.IsOptOut,
-			Enabled: e.supports(cluster.VersionOwnRecords),
 		}}.New),
 		e.Mount(referring.New),
 		e.Mount(referring.NewEReferrals),
-		e.Mount(dos.Config{Since: cluster.VersionChoice}.New),
-		e.Mount(quality.Config{
-			Since: cluster.VersionQuality, LeavesSince: cluster.VersionIdentity, Index: demographics.Index{},
-			ContactsSince: cluster.VersionRelease5,
-		}.New),
+		e.Mount(dos.New),
+		e.Mount(quality.Config{Index: demographics.Index{}}.New),
 		e.Mount(registration.Config{
-			Since: cluster.VersionOwnRecords, Mailboxes: mailboxes.Receivers,
+			Mailboxes:    mailboxes.Receivers,
 			CheckAddress: demographics.CheckHomeAddress, ChangePractice: demographics.ChangePractice,
-			StoresUnderMerged: e.supports(cluster.VersionIdentity),
 		}.New),
-		e.Mount(implants.Config{Since: cluster.VersionOwnRecords}.New),
-		e.Mount(results.Config{Since: cluster.VersionOwnRecords, FindSender: e.accesses.Writer}.NewReporting),
-		e.Mount(results.Config{Since: cluster.VersionOwnRecords}.NewReading),
-		e.Mount(invitations.Config{
-			Since:        cluster.VersionOwnRecords,
-			ByNumberSent: e.supports(cluster.VersionIdentity),
-		}.New),
-		e.Mount(ods.Config{
-			Since:            cluster.VersionDirectory,
-			AcceptsPostcodes: e.supports(cluster.VersionChoice),
-		}.New),
+		e.Mount(implants.New),
+		e.Mount(results.Config{FindSender: e.accesses.Writer}.NewReporting),
+		e.Mount(results.NewReading),
+		e.Mount(invitations.New),
+		e.Mount(ods.New),
 		e.Mount(sds.Config{
-			Since: cluster.VersionDirectory, IsApplication: e.isApplication, Owner: systems.Organisation,
+			IsApplication: e.isApplication, Owner: systems.Organisation,
 			CheckAddress: e.config.Providers.CheckSandboxAddress,
 		}.New),
 		e.Mount(retrieval.Config{
-			Backfill: pointers.URLBackfill(cluster.VersionDirectory), DocumentSubjects: pointers.DocumentSubjects,
+			Backfill: pointers.URLBackfill(), DocumentSubjects: pointers.DocumentSubjects,
 			SubjectsOfURLs: pointers.SubjectsOfURLs, PointerRule: pointers.ReadRule(),
 			TLS: e.config.Providers.TLS, Dial: e.config.Providers.Dial,
 			CheckSandboxAddress: e.config.Providers.CheckSandboxAddress,
@@ -152,20 +123,18 @@ func services(e *Edge) edge.Services {
 	)
 	// Each of these services reads the records of all that precede it.
 	add := func(newModule func(*service.Env) service.Module) { all = append(all, e.List(e.Mount(newModule))...) }
-	add(recall.Config{Since: cluster.VersionBulk, Records: catalogueOf(all)}.New)
+	add(recall.Config{Records: catalogueOf(all)}.New)
 	add(bulk.Config{
-		Since: cluster.VersionBulk, Records: catalogueOf(all), OptedOut: preferences.OptedOut, Invite: invitations.Decide,
-		AuditsEnabled: e.supports(cluster.VersionChoice),
+		Records: catalogueOf(all), OptedOut: preferences.OptedOut, Invite: invitations.Decide,
 		Domain: func(ctx context.Context, env *service.Env, name string, at people.ViewFunc) (bulk.Pseudonyms, error) {
 			return deidentify.DomainAt(ctx, env, e.config.Domains, name, at)
 		},
 	}.New)
 	add(recordsearch.Config{Records: catalogueOf(all)}.New)
-	add(patientrecord.Config{Since: cluster.VersionOwnRecords, Records: catalogueOf(all), TokenPath: tokens.Path}.New)
+	add(patientrecord.Config{Records: catalogueOf(all), TokenPath: tokens.Path}.New)
 	add(locator.Config{Records: catalogueOf(all)}.New)
 	identities := identity.Config{
-		Since: cluster.VersionIdentity, Records: catalogueOf(all), Patients: demographics.BackOffice{}, Numbers: e.config.Numbers,
-		Enabled: e.supports(cluster.VersionIdentity),
+		Records: catalogueOf(all), Patients: demographics.BackOffice{}, Numbers: e.config.Numbers,
 	}
 	add(identities.NewCoordinator)
 	add(identities.New)
@@ -232,11 +201,6 @@ func newDeliverer(e *Edge) *delivery.Deliverer {
 // is older.
 func (e *Edge) supportsVersion(version int) bool {
 	return e.config.Cluster == nil || e.config.Cluster.Supports(version)
-}
-
-// supports returns supportsVersion for one version.
-func (e *Edge) supports(version int) func() bool {
-	return func() bool { return e.supportsVersion(version) }
 }
 
 // declared constructs the services without a node. Only their declarations and hooks may be used.

@@ -12,6 +12,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -23,7 +24,7 @@ func townKey(town string) record.Key {
 // townBackfill returns a backfill that adds each patient to a town's list. It fails once, and counts the records that it
 // examines in asked.
 func townBackfill(asked *atomic.Int64, failed *atomic.Bool) cluster.Backfill {
-	return cluster.Backfill{Name: "towns", Since: shard.VersionNewest, Table: record.Demographics, TxnFor: func(found record.Record) (cluster.BatchTxn, bool) {
+	return cluster.Backfill{Name: "towns", Since: versions.Newest, Table: record.Demographics, TxnFor: func(found record.Record) (cluster.BatchTxn, bool) {
 		asked.Add(1)
 		name, town, _ := strings.Cut(string(found.Body), "|")
 		return cluster.BatchTxn{Subject: record.Subject(town), Rule: func(v record.Reader) (record.Mutation, error) {

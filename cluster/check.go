@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -189,7 +190,7 @@ func (c *indexCheck) expect(ctx context.Context, r *shard.Replica) error {
 			return err
 		}
 		for _, u := range updates {
-			key, _ := shard.DocumentKey(u.ID)
+			key, _ := candidates.DocumentKey(u.ID)
 			c.expected[indexedID{u.Slot, u.Profile, u.ID}] = r.Host.Workers.Indexer.Profile(key.Table).Digest(u.Document)
 		}
 	}
@@ -198,7 +199,7 @@ func (c *indexCheck) expect(ctx context.Context, r *shard.Replica) error {
 
 func (c *indexCheck) find(at indexedID, problem string) {
 	var subject record.Subject
-	if key, ok := shard.DocumentKey(at.id); ok {
+	if key, ok := candidates.DocumentKey(at.id); ok {
 		subject = key.Subject
 	}
 	c.addFinding(fmt.Sprintf("slot %d %v: %s", at.slot, subject, problem))

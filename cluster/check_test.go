@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -50,14 +51,14 @@ func TestCheckFindsIndexErrors(t *testing.T) {
 	t.Parallel()
 	for problem, plant := range map[string]func(n *cluster.Node, r *shard.Replica) error{
 		"lacks a document": func(n *cluster.Node, r *shard.Replica) error {
-			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: shard.DocumentID(PatientKey("s1")), Profile: 1}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
+			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: candidates.DocumentID(PatientKey("s1")), Profile: 1}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 		"not in the store": func(n *cluster.Node, r *shard.Replica) error {
-			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("nobody").Slot()), ID: shard.DocumentID(PatientKey("nobody")), Profile: 1,
+			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("nobody").Slot()), ID: candidates.DocumentID(PatientKey("nobody")), Profile: 1,
 				Document: index.Document{}.With(FieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 		"terms differ": func(n *cluster.Node, r *shard.Replica) error {
-			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: shard.DocumentID(PatientKey("s1")), Profile: 1,
+			return n.Host().Index.Append([]index.Update{{Slot: uint16(PatientKey("s1").Slot()), ID: candidates.DocumentID(PatientKey("s1")), Profile: 1,
 				Document: index.Document{}.With(FieldTown, "hull")}}, index.Position{Shard: uint16(r.ID), Index: r.State.AppliedIndex()})
 		},
 	} {

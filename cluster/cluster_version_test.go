@@ -13,11 +13,12 @@ import (
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
-func olderBuild(c *cluster.Config) { c.MaxVersion = shard.VersionFirst }
+func olderBuild(c *cluster.Config) { c.MaxVersion = versions.Oldest }
 
 // untilWriting waits until every node has registered its version and sees the given cluster version.
 func untilWriting(t testing.TB, nodes []*cluster.Node, version int) {
@@ -74,7 +75,7 @@ func TestMixedBuilds(t *testing.T) {
 				olderBuild(c)
 			}
 		})
-		untilWriting(t, nodes, shard.VersionFirst)
+		untilWriting(t, nodes, versions.Oldest)
 		noticed := func() (found []string) {
 			status, err := nodes[0].Status(t.Context())
 			if err != nil || status.Healthy {
@@ -90,12 +91,9 @@ func TestMixedBuilds(t *testing.T) {
 		if found := noticed(); !slices.Equal(found, []string{"n1"}) {
 			t.Errorf("notices of %v are told among older builds", found)
 		}
-		if is := logged(t, nodes[0], 10_000); is < 10_000 {
-			t.Errorf("an older build cannot read an entry of %d bytes: it is compressed", is)
-		}
 		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], func(*cluster.Config) {}, nodes)
-		untilWriting(t, nodes, shard.VersionNewest)
+		untilWriting(t, nodes, versions.Newest)
 		if found := noticed(); !slices.Equal(found, []string{"n1", "n2"}) { // n3 restarted without notices
 			t.Errorf("notices of %v, and not of all", found)
 		}
@@ -129,13 +127,13 @@ func TestAnOlderBuildComesBackLate(t *testing.T) {
 				olderBuild(c)
 			}
 		})
-		untilWriting(t, nodes, shard.VersionFirst)
+		untilWriting(t, nodes, versions.Oldest)
 		CloseNode(t, nodes[0])
 		for i := 1; i < 3; i++ {
 			CloseNode(t, nodes[i])
 			nodes[i] = restart(t, nodes[i], func(*cluster.Config) {}, []*cluster.Node{nodes[3-i]})
 		}
-		untilWriting(t, nodes[1:], shard.VersionNewest)
+		untilWriting(t, nodes[1:], versions.Newest)
 		nodes[0] = restart(t, nodes[0], olderBuild, nodes[1:])
 		if err := <-nodes[0].Failed(); !errors.Is(err, control.ErrTooOld) {
 			t.Errorf("it ended with %v", err)
@@ -152,8 +150,8 @@ func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 		documents uint64
 		with      func(*cluster.Config)
 	}{
-		{"all know how to share", 2, func(*cluster.Config) {}},
-		{"an older build", 2 * times, olderBuild},
+		{"this release", 2, func(*cluster.Config) {}},
+		{"the first release", 2, olderBuild},
 	} {
 		RunSimulated(t, c.name, func(t *testing.T) {
 			config := NodeConfig(t.TempDir())
@@ -171,40 +169,6 @@ func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 			report, err := storage.CheckStore(config.Dir, storage.CheckOptions{OnFinding: func(f storage.Finding) { t.Error(f) }})
 			if err != nil || report.Documents != c.documents {
 				t.Errorf("%d search records for %d changes of two people, want %d; %v", report.Documents, 2*times, c.documents, err)
-			}
-		})
-	}
-}
-
-// Covering postings are written only if every node supports them. Search results are the same either way.
-func TestCoveringPostingsWaitForClusterVersion(t *testing.T) {
-	t.Parallel()
-	for _, c := range []struct {
-		name   string
-		covers bool
-		with   func(*cluster.Config)
-	}{
-		{"all know how", true, func(*cluster.Config) {}},
-		{"an older build", false, olderBuild},
-	} {
-		RunSimulated(t, c.name, func(t *testing.T) {
-			config := NodeConfig(t.TempDir())
-			c.with(&config)
-			n := StartNode(t, config)
-			untilWriting(t, []*cluster.Node{n}, cluster.ClusterVersion(config))
-			Update(t, n, "a", record.RequestID{}, Put("a", "ann", "leeds"))
-			if of, _ := Find(t, n, FieldName, "ann", 5); !slices.Equal(of, []string{"a"}) {
-				t.Errorf("%v are found by name", of)
-			}
-			state, _, err := n.Table().ShardOf("a").Local().StateView(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer state.Close()
-			for p, err := range state.Postings(record.FieldNameAndBirth, nil, nil) {
-				if covers := len(p.Document) > 0; err != nil || covers != c.covers {
-					t.Errorf("covers: %v, %v", covers, err)
-				}
 			}
 		})
 	}

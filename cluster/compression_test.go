@@ -9,6 +9,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -53,10 +54,10 @@ func TestPatientsAreCompressedAfterAnUpgrade(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) {
 			configure(c)
 			if c.NodeID == "n3" {
-				c.MaxVersion = shard.VersionScale - 1
+				c.MaxVersion = versions.Release3
 			}
 		})
-		untilWriting(t, nodes, shard.VersionScale-1)
+		untilWriting(t, nodes, versions.Release3)
 		Update(t, nodes[0], "old", record.RequestID{}, Put("old", "ann", town))
 		want := inspectPatient(t, nodes[0], "old")
 		if want.compressed {
@@ -64,7 +65,7 @@ func TestPatientsAreCompressedAfterAnUpgrade(t *testing.T) {
 		}
 		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], configure, nodes)
-		untilWriting(t, nodes, shard.VersionNewest)
+		untilWriting(t, nodes, versions.Newest)
 		Until(t, "the backfill is complete", func() bool {
 			done, _ := nodes[0].Backfilled(t.Context(), backfill.Name)
 			return done

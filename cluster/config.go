@@ -14,9 +14,12 @@ import (
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
 	"vertebra/cluster/faultpoint"
+	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/index"
 	"vertebra/storage"
@@ -64,7 +67,7 @@ type Config struct {
 	// Profiles holds the search profile of each searchable table.
 	Profiles map[record.Table]*index.Profile
 	// RecallIndex configures the recall index, which finds the patients that received a product.
-	RecallIndex shard.RecallIndexing
+	RecallIndex candidates.RecallIndexing
 	// BulkShare is the part of the cores that background work gets while requests arrive; 0 means 0.35.
 	BulkShare float64
 	// Cores is the number of cores that the node can use; 0 means GOMAXPROCS.
@@ -130,7 +133,7 @@ type Config struct {
 	shardsAsked int // Shards before defaulting; 0 accepts the stored value
 
 	// pace holds the watchdog's thresholds for a slow node.
-	pace shard.LatencyThresholds
+	pace health.LatencyThresholds
 	// unsafeSkipLogSync injects the bug that the power-loss test must detect.
 	unsafeSkipLogSync bool
 }
@@ -196,7 +199,7 @@ func (c Config) jobs() jobs.Config {
 }
 
 // clusterVersion returns the newest cluster version that the node supports.
-func (c Config) clusterVersion() int { return cmp.Or(c.MaxVersion, shard.VersionNewest) }
+func (c Config) clusterVersion() int { return cmp.Or(c.MaxVersion, versions.Newest) }
 
 // checkProfiles rejects a profile that searches the field reserved for timers, or that has a composite index from an
 // unknown cluster version, which would never be considered complete.
@@ -207,8 +210,8 @@ func (c Config) checkProfiles() error {
 				return fmt.Errorf("cluster: profile %s searches the field that timers are kept in", profile.Name)
 			}
 		}
-		if since := jobs.ComposedSince(profile); since > shard.VersionNewest {
-			return fmt.Errorf("cluster: profile %s is of cluster version %d, and this build knows %d", profile.Name, since, shard.VersionNewest)
+		if since := jobs.ComposedSince(profile); since > versions.Newest {
+			return fmt.Errorf("cluster: profile %s is of cluster version %d, and this build knows %d", profile.Name, since, versions.Newest)
 		}
 	}
 	return nil

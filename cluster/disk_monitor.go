@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/health"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 )
@@ -22,7 +23,7 @@ type diskMonitor struct {
 	dir        string
 	clock      shard.Clock
 	log        *slog.Logger
-	thresholds shard.DiskThresholds
+	thresholds health.DiskThresholds
 	closing    func() bool // reports whether the node is closing
 
 	contention contention
@@ -34,8 +35,8 @@ type diskMonitor struct {
 	abandon   context.CancelFunc
 
 	mu                   sync.Mutex // guards the fields below
-	detector             shard.SlowDetector
-	state                shard.DiskState
+	detector             health.SlowDetector
+	state                health.DiskState
 	freeBytes, usedBytes uint64
 	// spaceFreed is closed and replaced when disk space becomes available.
 	spaceFreed chan struct{}
@@ -48,11 +49,11 @@ func newDiskMonitor(c *Config, closing func() bool) *diskMonitor {
 		dir:        c.Dir,
 		clock:      c.Clock,
 		log:        c.Logger,
-		thresholds: shard.DiskThresholds{Floor: c.DiskFloorBytes},
+		thresholds: health.DiskThresholds{Floor: c.DiskFloorBytes},
 		closing:    closing,
 		abandoned:  abandoned,
 		abandon:    abandon,
-		detector:   shard.SlowDetector{Rules: c.pace.WithDefaults()},
+		detector:   health.SlowDetector{Rules: c.pace.WithDefaults()},
 		spaceFreed: make(chan struct{}),
 	}
 }
@@ -97,7 +98,7 @@ func (d *diskMonitor) stuckAfter() waits {
 }
 
 // assess records the longest waits in progress, and returns why the node counts as slow, or "" if it does not.
-func (d *diskMonitor) assess(now time.Time, longest waits) shard.QuarantineCause {
+func (d *diskMonitor) assess(now time.Time, longest waits) health.QuarantineCause {
 	d.mu.Lock()
 	delay := d.CPUDelay()
 	d.detector.Stall(longest.append-delay, longest.apply-delay, longest.raftLoop-delay)
@@ -151,7 +152,7 @@ func (d *diskMonitor) measureSpace() {
 	was := d.state
 	d.state = d.thresholds.Next(was, usage.Available, usage.Total)
 	if d.outOfSpace.Load() { // stay full until the blocked write can proceed
-		d.state = shard.DiskState{ReadOnly: true, Full: true}
+		d.state = health.DiskState{ReadOnly: true, Full: true}
 	}
 	d.freeBytes, d.usedBytes = usage.Available, usage.Total-min(usage.Available, usage.Total)
 	d.readOnly.Store(d.state.ReadOnly)

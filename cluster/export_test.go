@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/cluster/datadir"
+	"vertebra/cluster/health"
 	"vertebra/cluster/shard"
 )
 
@@ -19,9 +20,9 @@ var (
 	ProcessorTime  = processorTime
 )
 
-func SetSkipLogSync(c *Config, skip bool)                       { c.unsafeSkipLogSync = skip }
-func SetLatencyThresholds(c *Config, t shard.LatencyThresholds) { c.pace = t }
-func DataDir(n *Node) *datadir.Dir                              { return n.dir }
+func SetSkipLogSync(c *Config, skip bool)                        { c.unsafeSkipLogSync = skip }
+func SetLatencyThresholds(c *Config, t health.LatencyThresholds) { c.pace = t }
+func DataDir(n *Node) *datadir.Dir                               { return n.dir }
 
 // Opening and erasing replicas.
 
@@ -56,7 +57,7 @@ func IsOutOfSpace(n *Node) bool { return n.disk.outOfSpace.Load() }
 func Quarantine(n *Node) {
 	n.disk.mu.Lock()
 	defer n.disk.mu.Unlock()
-	n.disk.detector.Quarantined, n.disk.detector.Until = shard.SlowAppend, time.Now().Add(time.Hour)
+	n.disk.detector.Quarantined, n.disk.detector.Until = health.SlowAppend, time.Now().Add(time.Hour)
 }
 
 // SetDiskFull marks a node's disk as full until the watchdog's next check.
@@ -73,7 +74,7 @@ func IsDiskFull(n *Node) bool {
 }
 
 // FullDisk returns a disk monitor without a watchdog, so that its disk stays full.
-func FullDisk() shard.Disk { return &diskMonitor{state: shard.DiskState{Full: true}} }
+func FullDisk() shard.Disk { return &diskMonitor{state: health.DiskState{Full: true}} }
 
 // AwaitSpace waits for disk space as a node with this configuration would, without starting one.
 func AwaitSpace(ctx context.Context, config Config) {

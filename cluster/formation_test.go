@@ -14,6 +14,7 @@ import (
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 )
 
@@ -71,7 +72,7 @@ func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 		}
 		Until(t, "the control group knows its nodes", func() bool { return nodes[0].Control().Directory.Load().Stored })
 		asks := placement.Node{ID: early.Node, Incarnation: early.Incarnation, State: placement.Joining}
-		question, err := json.Marshal(map[string]any{"node": asks, "knows": shard.VersionNewest})
+		question, err := json.Marshal(map[string]any{"node": asks, "knows": versions.Newest})
 		if err != nil {
 			t.Fatal(err)
 		}

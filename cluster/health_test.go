@@ -14,7 +14,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/lab/simnet"
 	"vertebra/storage/record"
 )
@@ -251,7 +251,7 @@ func TestCrashedNodeIsNotLostAtANewAddress(t *testing.T) {
 
 func TestStatusNamesTheNodeThatHoldsAnUpgradeBack(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		older := func(c *cluster.Config) { c.MaxVersion = shard.VersionNewest - 1 }
+		older := func(c *cluster.Config) { c.MaxVersion = versions.Release4 }
 		nodes := StartCluster(t, 3, onOwnHost(t, 1), older)
 		Settle(t, nodes[0])
 		CloseNode(t, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", onOwnHost(t, 1), older)))

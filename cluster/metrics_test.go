@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/health"
 )
 
 // A series that came and went with the leadership would leave alerts without a value on most nodes.
@@ -27,7 +27,7 @@ func TestFollowersExportLeaderMetrics(t *testing.T) {
 				"vertebra_cluster_timer_overdue_seconds":        len(n.Table().Shards()),
 				"vertebra_cluster_outbox_behind_seconds":        len(n.Table().Shards()),
 				"vertebra_cluster_follower_lag_entries":         2 * len(n.Table().Shards()),
-				"vertebra_cluster_watchdog_handovers_total":     len(shard.Causes()),
+				"vertebra_cluster_watchdog_handovers_total":     len(health.Causes()),
 				"vertebra_transport_rejected_connections_total": 3,
 			} {
 				if series[name] != want {

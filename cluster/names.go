@@ -5,6 +5,7 @@ import (
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -26,7 +27,7 @@ type (
 	// RetryError is an error with a suggested retry delay.
 	RetryError = shard.RetryError
 	// RecallIndexing describes how records are indexed for recalls.
-	RecallIndexing = shard.RecallIndexing
+	RecallIndexing = candidates.RecallIndexing
 	// ShardID numbers a shard; 0 is the control group.
 	ShardID = shard.ShardID
 	// View is a consistent snapshot of one shard.
@@ -139,36 +140,6 @@ const LeaderLeaseDuration = shard.LeaderLeaseDuration
 
 // SpanSnapshot is the name of the trace span for a snapshot transfer.
 const SpanSnapshot = shard.SpanSnapshot
-
-// Cluster versions that services check before writing data that older releases cannot read.
-const (
-	VersionFirstSignals       = shard.VersionFirstSignals
-	VersionMerges             = shard.VersionMerges
-	VersionAuditIndex         = shard.VersionAuditIndex
-	VersionHookReasons        = shard.VersionHookReasons
-	VersionImmunisations      = shard.VersionImmunisations
-	VersionReferrals          = shard.VersionReferrals
-	VersionMessagePeople      = shard.VersionMessagePeople
-	VersionMessagePlaces      = shard.VersionMessagePlaces
-	VersionRestrictions       = shard.VersionRestrictions
-	VersionSessionEnds        = shard.VersionSessionEnds
-	VersionStatedRoles        = shard.VersionStatedRoles
-	VersionNormalisedPatients = shard.VersionNormalisedPatients
-	VersionMatching           = shard.VersionMatching
-	VersionQuality            = shard.VersionQuality
-	VersionBulk               = shard.VersionBulk
-	VersionUnusual            = shard.VersionUnusual
-	VersionNumericLots        = shard.VersionNumericLots
-	VersionDataCentres        = shard.VersionDataCentres
-	VersionDirectory          = shard.VersionDirectory
-	VersionOwnRecords         = shard.VersionOwnRecords
-	VersionIdentity           = shard.VersionIdentity
-	VersionChoice             = shard.VersionChoice
-	VersionScale              = shard.VersionScale
-	VersionRelease5           = shard.VersionRelease5
-	VersionPostcodeSectors    = shard.VersionPostcodeSectors
-	VersionUnidentified       = shard.VersionUnidentified
-)
 
 // Errors documented in package shard.
 var (

@@ -10,6 +10,7 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/transfer"
+	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
 	"vertebra/storage"
@@ -70,7 +71,7 @@ func (p *peerServer) checkVoteRequest(group uint32, request any) {
 		return
 	}
 	var tail func(string, uint64) (consensus.Tail, error)
-	if p.host.Places.Version() >= shard.VersionHistory {
+	if p.host.Places.Version() >= versions.Release2 {
 		tail = func(candidate string, upTo uint64) (consensus.Tail, error) {
 			ctx, cancel := context.WithTimeout(r.Ctx, shard.CandidateTimeout)
 			defer cancel()

@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/faultpoint"
+	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
@@ -135,7 +136,7 @@ func (n *Node) trialRestore() recovery.Trial {
 	c := &n.config
 	return recovery.Trial{
 		NodeID: c.NodeID, Dir: c.Dir, FS: c.FS, Keys: c.Keys,
-		Thresholds: shard.DiskThresholds{Floor: c.DiskFloorBytes}, WaitForSpace: n.disk.awaitSpace,
+		Thresholds: health.DiskThresholds{Floor: c.DiskFloorBytes}, WaitForSpace: n.disk.awaitSpace,
 	}
 }
 

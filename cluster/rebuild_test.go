@@ -11,7 +11,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -82,7 +82,7 @@ func TestPostingsStandInForTheIndex(t *testing.T) {
 		narrowToo(&config)
 		n := StartNode(t, config)
 		t.Cleanup(func() { CloseNode(t, n) })
-		asks := make([]cluster.BatchTxn, shard.WideFrom+100)
+		asks := make([]cluster.BatchTxn, candidates.WideFrom+100)
 		for i := range asks {
 			subject := record.Subject(fmt.Sprint("s", i))
 			asks[i] = cluster.BatchTxn{Subject: subject, Rule: Put(subject, "smith", fmt.Sprint("town", i))}

@@ -10,6 +10,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -19,7 +20,7 @@ import (
 func townProfile() *index.Profile {
 	profile := SearchProfile()
 	profile.Composites = append(profile.Composites,
-		index.Composite{Number: 2, Parts: []index.Part{{Field: FieldTown}}, Covers: true, Since: shard.VersionReindexes})
+		index.Composite{Number: 2, Parts: []index.Part{{Field: FieldTown}}, Covers: true, Since: versions.Release2})
 	return profile
 }
 
@@ -53,12 +54,12 @@ func awaitReindexed(t testing.TB, n *cluster.Node) {
 }
 
 // Records written before a composite index existed get its postings without a new version, and are searchable
-// throughout. The same applies to records written before covering postings.
+// throughout.
 func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const people = 150
 		config := NodeConfig(t.TempDir())
-		config.MaxVersion = shard.VersionSameDocument
+		config.MaxVersion = versions.Release1
 		n := StartNode(t, config)
 		before := map[record.Subject]record.Record{}
 		move := func(from, to int, profile *index.Profile) {
@@ -82,7 +83,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 		}
 		CloseNode(t, n)
 
-		config.MaxVersion = shard.VersionNewest
+		config.MaxVersion = versions.Newest
 		n = StartNode(t, config)
 		awaitReindexed(t, n)
 		found := 0
@@ -152,7 +153,7 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		config := NodeConfig(t.TempDir())
-		config.MaxVersion = shard.VersionSameDocument
+		config.MaxVersion = versions.Release1
 		n := StartNode(t, config)
 		const large = record.Subject("huge")
 		if n.Table().ShardOf(large).ID != 1 {
@@ -170,7 +171,7 @@ func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 		CloseNode(t, n)
 
 		townToo(&config)
-		config.MaxVersion = shard.VersionNewest
+		config.MaxVersion = versions.Newest
 		n = StartNode(t, config)
 		defer CloseNode(t, n)
 		Until(t, "the other shards are reindexed", func() bool {
@@ -221,7 +222,7 @@ func versionsFall(t testing.TB, n *cluster.Node, subject record.Subject) {
 // postings.
 func TestReindexingBesideChanges(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.MaxVersion = shard.VersionCovers })
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.MaxVersion = versions.Release1 })
 		const people = 60
 		for i := range people {
 			subject := record.Subject(fmt.Sprint("s", i))

@@ -9,6 +9,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -44,7 +45,7 @@ func storeRecords(t testing.TB, n *cluster.Node, subject record.Subject, tables 
 // A view returns the same records whatever its hint lists, and fetches the others at its own log index.
 func TestHintsDoNotChangeReads(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		n := startWithoutReplica(t, shard.VersionNewest)
+		n := startWithoutReplica(t, versions.Newest)
 		tables := map[record.Table][]int{1: {900}, 3: {100, 200, 300}, 10: {500, 20_000, 500}, 20: {300_000, 300_000}}
 		storeRecords(t, n, "s", tables)
 		views := map[string]*cluster.View{}
@@ -75,7 +76,7 @@ func TestHintsDoNotChangeReads(t *testing.T) {
 
 func TestHintsWaitForClusterVersion(t *testing.T) {
 	t.Parallel()
-	for version, want := range map[int]int{shard.VersionScale - 1: 3, shard.VersionScale: 1} {
+	for version, want := range map[int]int{versions.Release3: 3, versions.Release4: 1} {
 		RunSimulated(t, fmt.Sprint(version), func(t *testing.T) {
 			n := startWithoutReplica(t, version)
 			Update(t, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
@@ -92,7 +93,7 @@ func TestHintsWaitForClusterVersion(t *testing.T) {
 
 // BenchmarkRemoteView measures both ends of a linearizable view on a node without a replica.
 func BenchmarkRemoteView(b *testing.B) {
-	n, patient := startWithoutReplica(b, shard.VersionNewest), []record.Key{{Table: record.Demographics, Rest: "0"}}
+	n, patient := startWithoutReplica(b, versions.Newest), []record.Key{{Table: record.Demographics, Rest: "0"}}
 	for _, prescriptions := range []int{0, 10} {
 		subjects := make([]record.Subject, 50)
 		for i := range subjects {

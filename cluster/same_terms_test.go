@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 // Only the town has terms. A cluster that may roll back must not queue the shortcut.
 func TestUnchangedTermsSkipBleve(t *testing.T) {
-	for version, forNewName := range map[int]uint64{shard.VersionScale - 1: 1, shard.VersionScale: 0} {
+	for version, forNewName := range map[int]uint64{versions.Release3: 1, versions.Release4: 0} {
 		RunSimulated(t, strconv.Itoa(version), func(t *testing.T) {
 			config := NodeConfig(t.TempDir())
 			config.MaxVersion = version

@@ -6,7 +6,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -21,7 +21,7 @@ func TestARareNameInALargeTown(t *testing.T) {
 		n := StartNode(t, config)
 		defer CloseNode(t, n)
 		writes := []cluster.BatchTxn{{Subject: "rare", Rule: PutBy(profile, "rare", "quincey", "leeds")}}
-		for i := range shard.WideFrom + 100 {
+		for i := range candidates.WideFrom + 100 {
 			subject := record.Subject(fmt.Sprint("s", i))
 			writes = append(writes, cluster.BatchTxn{Subject: subject, Rule: PutBy(profile, subject, "smith", "leeds")})
 		}
@@ -31,7 +31,7 @@ func TestARareNameInALargeTown(t *testing.T) {
 			}
 		}
 		q := inTown("quincey", "leeds")
-		q.Profile, q.Any, q.Narrow, q.MaxPostings = profile, q.Narrow, nil, shard.WideFrom+50
+		q.Profile, q.Any, q.Narrow, q.MaxPostings = profile, q.Narrow, nil, candidates.WideFrom+50
 		if found, err := n.Search(t.Context(), q, cluster.Freshness{}); err != nil || len(found.Matches) != 1 {
 			t.Errorf("found %v, %v; want one match", found.Matches, err)
 		}

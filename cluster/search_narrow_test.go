@@ -9,6 +9,8 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -17,8 +19,8 @@ import (
 // case.
 func narrowProfile() *index.Profile {
 	profile := SearchProfile()
-	profile.Terms = append(profile.Terms, index.TermSpec{Field: FieldName, Kind: index.TermExact, Since: shard.VersionNarrows})
-	profile.DocumentVersion = shard.VersionNarrows
+	profile.Terms = append(profile.Terms, index.TermSpec{Field: FieldName, Kind: index.TermExact, Since: versions.Release2})
+	profile.DocumentVersion = versions.Release2
 	return profile
 }
 
@@ -55,9 +57,9 @@ func inTown(name, town string) *index.Query {
 // uses the new terms, even if the search records are unchanged.
 func TestSearchRecordsAreRebuilt(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		const people = shard.WideFrom + 100
+		const people = candidates.WideFrom + 100
 		config := NodeConfig(t.TempDir())
-		config.MaxVersion = shard.VersionCompressed
+		config.MaxVersion = versions.Release1
 		n := StartNode(t, config)
 		asks := make([]cluster.BatchTxn, people)
 		for i := range asks {
@@ -94,7 +96,7 @@ func TestSearchRecordsAreRebuilt(t *testing.T) {
 		found("beside an older build", "ANN", "town100", 0, false)
 		CloseNode(t, n)
 
-		config.MaxVersion = shard.VersionNewest
+		config.MaxVersion = versions.Newest
 		n = StartNode(t, config)
 		defer CloseNode(t, n)
 		Until(t, "all search records are made again", func() bool {

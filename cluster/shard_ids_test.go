@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -80,7 +81,7 @@ func TestWideShardIDsWaitForTheUpgrade(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, OneShard, func(c *cluster.Config) {
 			if c.NodeID == "n3" {
-				c.MaxVersion = shard.VersionScale - 1
+				c.MaxVersion = versions.Release3
 			}
 		})
 		Populate(t, nodes[0], 20)
@@ -90,7 +91,7 @@ func TestWideShardIDsWaitForTheUpgrade(t *testing.T) {
 			t.Fatalf("a split in a mixed cluster: %v", err)
 		}
 		upgraded := Upgrade(t, nodes[2], nodes[0], OneShard)
-		Until(t, "the version has risen", func() bool { return nodes[0].Writes(shard.VersionScale) })
+		Until(t, "the version has risen", func() bool { return nodes[0].Writes(versions.Release4) })
 		Split(t, nodes[0], 1023)
 		Until(t, "the upgraded node has the shard", func() bool { return len(LocalShards(upgraded)) == 3 })
 		upgraded = Upgrade(t, upgraded, nodes[0], OneShard) // reopens the shards

@@ -21,6 +21,7 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -451,12 +452,12 @@ func TestInvalidOperatorRequests(t *testing.T) {
 		nodes := StartCluster(t, 2, OneShard, func(c *cluster.Config) {
 			c.Voters = 2
 			if c.NodeID == "n2" {
-				c.MaxVersion = shard.VersionSplits - 1
+				c.MaxVersion = versions.Release1
 			}
 		})
 		n := nodes[0]
 		Settle(t, n)
-		Until(t, "both have said what they know", func() bool { return n.Writes(shard.VersionSplits - 1) })
+		Until(t, "both have said what they know", func() bool { return n.Writes(versions.Release1) })
 		_, split := n.SplitShard(t.Context(), 1)
 		_, merge := n.MergeShards(t.Context(), 1, 1)
 		_, unknown := n.SplitShard(t.Context(), 9)

@@ -16,6 +16,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -161,7 +162,7 @@ func TestATraceGoesThroughTheCluster(t *testing.T) {
 		Settle(t, c.nodes[0])
 		subject, leader, holder, outside := c.place(t)
 		Update(t, holder, subject, record.RequestID{}, Put(subject, "secretname", "leeds"))
-		Until(t, "the holder writes and asks what all nodes know", func() bool { return holder.Control().Directory.Load().Version == shard.VersionNewest })
+		Until(t, "the holder writes and asks what all nodes know", func() bool { return holder.Control().Directory.Load().Version == versions.Newest })
 		if err := look(t.Context(), holder, subject); err != nil { // catch up and connect to the leader
 			t.Fatal(err)
 		}

@@ -10,10 +10,10 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 )
 
-func previousRelease(c *cluster.Config) { c.MaxVersion = shard.VersionNewest - 1 }
+func previousRelease(c *cluster.Config) { c.MaxVersion = versions.Release4 }
 func holdingVersion(c *cluster.Config)  { c.HoldVersion = true }
 
 // awaitProblem waits until the node's status has a problem of the given severity that contains text.
@@ -29,7 +29,7 @@ func awaitProblem(t *testing.T, n *cluster.Node, severity placement.Severity, te
 
 func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		const previous = shard.VersionNewest - 1
+		const previous = versions.Release4
 		nodes := StartCluster(t, 3, previousRelease)
 		untilWriting(t, nodes, previous)
 		replace := func(i int, release func(*cluster.Config)) {
@@ -61,9 +61,9 @@ func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
 		for range 2 {
 			RetryUntilLeader(t, finalise)
 		}
-		untilWriting(t, nodes, shard.VersionNewest)
+		untilWriting(t, nodes, versions.Newest)
 		replace(1, holdingVersion)
-		untilWriting(t, nodes, shard.VersionNewest)
+		untilWriting(t, nodes, versions.Newest)
 		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], previousRelease, nodes)
 		if err := <-nodes[2].Failed(); !errors.Is(err, control.ErrTooOld) {
@@ -76,12 +76,13 @@ func TestFinalisingDoesNotReleaseTheNextUpgrade(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		config := NodeConfig(t.TempDir())
 		config.HoldVersion = true
-		for version := shard.VersionNewest - 2; version <= shard.VersionNewest; version++ {
+		releases := []int{versions.Release3, versions.Release4, versions.Newest}
+		for i, version := range releases {
 			config.MaxVersion = version
 			n := StartNode(t, config)
-			if version > shard.VersionNewest-2 {
+			if i > 0 {
 				awaitProblem(t, n, placement.Note, "the cluster version is held")
-				untilWriting(t, []*cluster.Node{n}, version-1)
+				untilWriting(t, []*cluster.Node{n}, releases[i-1])
 				if got, err := n.Control().Versions.Finalise(t.Context()); got != version || err != nil {
 					t.Fatalf("finalised version %d, %v; want %d", got, err, version)
 				}
@@ -96,6 +97,6 @@ func TestNewClusterIsNotHeld(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, holdingVersion)
 		nodes = append(nodes, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", holdingVersion)))
-		untilWriting(t, nodes, shard.VersionNewest)
+		untilWriting(t, nodes, versions.Newest)
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/health"
 	"vertebra/cluster/membership"
 	"vertebra/cluster/shard"
 )
@@ -58,7 +59,7 @@ func newWatchdog(table *shard.Table, disk *diskMonitor, config watchdogConfig) *
 		Name: "vertebra_cluster_watchdog_handovers_total",
 		Help: "Leaderships handed over because this node is slow, stuck or full, or its clock is behind.",
 	}, []string{"cause"})
-	for _, cause := range shard.Causes() {
+	for _, cause := range health.Causes() {
 		handOvers.WithLabelValues(string(cause)) // increase() misses the first event of a series that starts at 1
 	}
 	return &watchdog{
@@ -159,16 +160,16 @@ func (w *watchdog) checkStalled() error {
 }
 
 // check marks stuck replicas and returns the reason why the node should not lead, or "" if it is healthy.
-func (w *watchdog) check(now time.Time) shard.QuarantineCause {
+func (w *watchdog) check(now time.Time) health.QuarantineCause {
 	cause := w.disk.assess(now, w.markStuck(now))
 	w.slow.Store(cause != "")
 	switch {
 	case w.disk.IsReadOnly():
-		return shard.FullDisk
+		return health.FullDisk
 	case cause == "" && w.host.Clock.IsBehind():
-		return shard.ClockBehind
+		return health.ClockBehind
 	case cause == "" && w.config.hasCutLink():
-		return shard.LinkCut
+		return health.LinkCut
 	}
 	return cause
 }
@@ -197,7 +198,7 @@ func (w *watchdog) markStuck(now time.Time) (longest waits) {
 }
 
 // shedLeaders transfers the node's leaderships to healthier voters. It keeps any shard that has none.
-func (w *watchdog) shedLeaders(ctx context.Context, cause shard.QuarantineCause) {
+func (w *watchdog) shedLeaders(ctx context.Context, cause health.QuarantineCause) {
 	now := w.clock.Now()
 	for _, s := range w.table.Shards() {
 		r := s.Local()
@@ -222,7 +223,7 @@ func (w *watchdog) shedLeaders(ctx context.Context, cause shard.QuarantineCause)
 
 // handOver transfers one shard's leadership. The local replica may not learn of success in time, because it must first
 // persist the new term, so handOver also checks the target's term.
-func (w *watchdog) handOver(ctx context.Context, r *shard.Replica, to raft.Server, cause shard.QuarantineCause) {
+func (w *watchdog) handOver(ctx context.Context, r *shard.Replica, to raft.Server, cause health.QuarantineCause) {
 	bounded, cancel := context.WithTimeout(ctx, handOverPause)
 	defer cancel()
 	term := r.Group().Term()

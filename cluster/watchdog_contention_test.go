@@ -6,18 +6,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"vertebra/cluster/shard"
+	"vertebra/cluster/health"
 )
 
 func TestWatchdogDistinguishesBusyCoresFromASlowDisk(t *testing.T) {
 	for _, test := range []struct {
 		name           string
 		coreWait, took time.Duration
-		want           shard.QuarantineCause
+		want           health.QuarantineCause
 	}{
-		{"slow disk", 100 * time.Microsecond, 300 * time.Millisecond, shard.SlowAppend},
+		{"slow disk", 100 * time.Microsecond, 300 * time.Millisecond, health.SlowAppend},
 		{"busy cores", 30 * time.Millisecond, 300 * time.Millisecond, ""},
-		{"both", 30 * time.Millisecond, 900 * time.Millisecond, shard.SlowAppend},
+		{"both", 30 * time.Millisecond, 900 * time.Millisecond, health.SlowAppend},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDiskMonitor(&Config{Logger: slog.New(slog.DiscardHandler)}, nil)

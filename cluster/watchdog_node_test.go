@@ -15,6 +15,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/health"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/lab/labdisk"
@@ -35,7 +36,7 @@ func (s *faultyDisks) config(c *cluster.Config) {
 	s.disks[c.NodeID] = disk
 	c.FS, c.Shards = disk.FS, 3
 	c.DiskFloorBytes = 1 << 20
-	cluster.SetLatencyThresholds(c, shard.LatencyThresholds{
+	cluster.SetLatencyThresholds(c, health.LatencyThresholds{
 		Append: 100 * time.Millisecond, Apply: 10 * time.Second, Stalled: time.Second,
 		Window: 3 * time.Second, Samples: 4,
 		Quarantine: 3 * time.Second, QuarantineMost: 6 * time.Second, Forgotten: time.Minute,

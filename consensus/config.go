@@ -210,9 +210,6 @@ type Config struct {
 	// KeepForArchive is like KeepFrom, for entries not yet copied to the backup archive. The limits apply to each
 	// separately.
 	KeepForArchive func() uint64
-	// CanCompress is called for each entry, and reports whether all current and future replicas can read compressed
-	// entries. Older releases cannot. If it is nil, entries are not compressed.
-	CanCompress func() bool
 	// If set, ShortestRTT returns the shortest recent round trip to a server, or false if that is unknown. It lets the
 	// leader distinguish CPU load from network latency. It must not block.
 	ShortestRTT func(raft.ServerID) (time.Duration, bool)
@@ -260,9 +257,6 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.CommitTimeout, 500*time.Millisecond)
 	if c.Clock == nil {
 		c.Clock = systemClock{}
-	}
-	if c.CanCompress == nil {
-		c.CanCompress = func() bool { return false }
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

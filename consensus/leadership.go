@@ -8,7 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/hashicorp/raft"
+
 	"vertebra/consensus/pacing"
+	"vertebra/consensus/quorum"
 )
 
 // leadership determines when this node may serve reads as leader. Raft's own state becomes Leader too early for that,
@@ -282,48 +285,50 @@ func (l *leadership) askMajority() (uint64, error) {
 	if !ok {
 		return 0, l.notLeaderErr()
 	}
-	type answer struct {
+	type response struct {
 		term uint64
 		err  error
 	}
 	ctx, cancel := context.WithCancel(l.ctx)
 	defer cancel()
-	voters := l.servers.load().voters
-	answers := make(chan answer, len(voters))
-	needed, agreed, asked := len(voters)/2+1, 0, 0
-	for _, v := range voters {
-		switch {
-		case string(v.ID) == l.config.ServerID:
-			agreed++
+	servers := l.servers.load()
+	confirmation := quorum.ForLeader(servers.voterIDs, raft.ServerID(l.config.ServerID), term)
+	responses := make(chan response, len(servers.voters))
+	waiting := 0
+	for _, v := range servers.voters {
+		if !confirmation.NeedsTerm(v.ID) {
 			continue
-		case l.config.Peers == nil:
+		}
+		if l.config.Peers == nil {
 			return 0, notConfirmed(errors.New("no way to ask other nodes"))
 		}
-		asked++
+		waiting++
 		l.tasks.Go(func() {
 			term, err := l.config.Peers.CurrentTerm(ctx, l.config.Group, string(v.ID), string(v.Address))
-			answers <- answer{term, err}
+			responses <- response{term, err}
 		})
 	}
 	timeout := l.config.Clock.After(l.config.ElectionTimeout)
-	last := errors.New("the others are in another term")
-	for ; asked > 0 && agreed < needed; asked-- {
+	cause := errors.New("the others are in another term")
+	for ; ; waiting-- {
+		switch confirmation.Decide(l.raft.CurrentTerm()) {
+		case quorum.Confirmed:
+			return term, nil
+		case quorum.Rejected:
+			return 0, l.notLeaderErr()
+		}
+		if waiting == 0 {
+			return 0, notConfirmed(fmt.Errorf("no majority of %d voters is in term %d: %w", len(servers.voters), term, cause))
+		}
 		select {
-		case a := <-answers:
-			switch {
-			case a.err != nil:
-				last = a.err
-			case a.term > term:
-				return 0, l.notLeaderErr()
-			case a.term == term:
-				agreed++
+		case resp := <-responses:
+			if resp.err != nil {
+				cause = resp.err
+			} else {
+				confirmation.AddTerm(resp.term)
 			}
 		case <-timeout:
-			return 0, notConfirmed(errors.New("no majority answered in time"))
+			return 0, notConfirmed(errors.New("no majority responded in time"))
 		}
 	}
-	if agreed < needed {
-		return 0, notConfirmed(fmt.Errorf("%d of %d voters in term %d: %w", agreed, len(voters), term, last))
-	}
-	return term, l.stillIn(term)
 }

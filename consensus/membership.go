@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/quorum"
 )
 
 // Members is a group's configuration as known to one node. The slice is shared and must not be modified.
@@ -46,6 +48,15 @@ func (m *membership) Members() Members {
 func (m *membership) Voters() (voters []raft.ServerID, index uint64) {
 	now := m.servers.load()
 	return now.voterIDs, now.index
+}
+
+// Configuration returns the voters among which a follower confirms its leader.
+func (m *membership) Configuration() quorum.Configuration {
+	voters, index := m.Voters()
+	if members := m.Members(); !members.Committed || members.Index != index { // members may be newer than voters
+		index = 0
+	}
+	return quorum.Configuration{Voters: voters, Index: index}
 }
 
 // AddVoter adds a voter or promotes a learner. Raft never promotes automatically. The caller must first check that the

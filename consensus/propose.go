@@ -148,10 +148,7 @@ func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 		proposals = append(proposals, waiter.proposal)
 		size += waiter.proposal.size()
 	}
-	data := appendEntry(make([]byte, 0, size), proposals)
-	if p.config.CanCompress() {
-		data = compressed(data)
-	}
+	data := compressed(appendEntry(make([]byte, 0, size), proposals))
 	taken, measured := p.watch.measure(pack)
 	defer measured()
 	began := p.config.Clock.Now()

@@ -25,6 +25,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -49,7 +50,7 @@ func newHintRig(t *testing.T) *hintRig {
 	})
 	clustertest.Settle(t, nodes[0])
 	n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().ShardByID(1).Local() == nil })]
-	clustertest.Until(t, "the cluster has its version", func() bool { return n.Writes(shard.VersionNewest) })
+	clustertest.Until(t, "the cluster has its version", func() bool { return n.Writes(versions.Newest) })
 	r.spine = &spine{Node: backend.Node{Node: n}, t: t, callers: map[string]access.Caller{}}
 	var err error
 	r.edge, err = api.New(api.Config{

@@ -21,7 +21,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -372,7 +372,7 @@ func TestImmunisationsInTheLocator(t *testing.T) {
 func TestImmunisationsWaitForTheUpgrade(t *testing.T) {
 	t.Parallel()
 	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster {
-		return &mixedVersionCluster{c, cluster.VersionImmunisations - 1}
+		return &mixedVersionCluster{c, versions.Release1}
 	}, "app:imms")
 	r.call("app:imms", "POST", imms, dose(t, self, "a")).is(503)
 	for _, at := range []string{imms + anID, byPerson + self, bySupplier + "a"} {

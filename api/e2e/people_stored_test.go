@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
@@ -18,8 +19,8 @@ import (
 // After the backfill, searches find patients stored by an earlier release as if they had just been loaded.
 func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 	t.Parallel()
-	if made := demographics.Profile().DocumentVersion; made != cluster.VersionNormalisedPatients {
-		t.Fatalf("search records are made anew for cluster version %d, and it is %d that brought others", made, cluster.VersionNormalisedPatients)
+	if made := demographics.Profile().DocumentVersion; made <= versions.Release1 || made > versions.Release2 {
+		t.Fatalf("search records are regenerated at cluster version %d, which the second release did not introduce", made)
 	}
 	earlier := *demographics.Profile()
 	earlier.DocumentVersion = 0

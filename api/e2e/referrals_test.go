@@ -16,6 +16,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -49,7 +50,7 @@ func TestReferralHeaders(t *testing.T) {
 	r.as("X27", centre, "GET", "/metadata", "").is(200, "resourceType", "CapabilityStatement")
 	r.send(referralMessage(self, msgFocus+"note", strconv.Quote(strings.Repeat("x", 1<<20)))).is(413)
 
-	old := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &mixedVersionCluster{c, cluster.VersionReferrals - 1} }, "app:bars:X27")
+	old := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &mixedVersionCluster{c, versions.Release1} }, "app:bars:X27")
 	old.call("app:bars:X27", "GET", bars+slotsQuery("free"), "", barsHeaders("X27", centre)...).is(503, errorCode, "REC_SERVICE_UNAVAILABLE")
 }
 

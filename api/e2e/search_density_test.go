@@ -11,6 +11,7 @@ import (
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -59,7 +60,7 @@ func TestDenseSearchesEqualAScan(t *testing.T) {
 			oneOf("male", "female"), oneOf("1950-03-02", "1950-03-02", "1950-03-02", "1950-03-02", "1950-03-03"), oneOf("LS1 6AE", "HX1 2AB", "BD8 7QX"),
 		}
 	}
-	const population = 3 * shard.WideFrom / 2
+	const population = 3 * candidates.WideFrom / 2
 	documents := make([]index.Document, population)
 	store := func(i int) {
 		s.load(draw(i).line(oneOf("U", "U", "U", "U", "U", "U", "R", "V"), "", ""))

@@ -20,6 +20,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -187,7 +188,7 @@ func TestServiceDirectoryFindsWhatEarlierReleasesStored(t *testing.T) {
 	must(err)
 	s.handler, err = e.Handler()
 	must(err)
-	s.await("the cluster's version", func() bool { return s.Writes(cluster.VersionChoice) })
+	s.await("the cluster's version", func() bool { return s.Writes(versions.Release4) })
 
 	s.older.Store(true)
 	storeServices(t, s, map[string]string{"2": dentistBody("X26", "2", 53.1, -1)})

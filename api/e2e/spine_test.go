@@ -27,6 +27,7 @@ import (
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -69,7 +70,7 @@ func newSpine(t testing.TB) *spine {
 		done, _ := node.Backfilled(t.Context(), "quality")
 		packed, _ := node.Backfilled(t.Context(), "packs")
 		posted, _ := node.Backfilled(t.Context(), "unusual")
-		return done && packed && posted && node.Writes(cluster.VersionQuality)
+		return done && packed && posted && node.Writes(versions.Release2)
 	})
 	s.edge, err = services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
 		Metrics: s.metrics, Domains: []string{"dars-0001"}, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 }})
@@ -101,7 +102,7 @@ func (s *spine) intercept(around func(subject record.Subject, decide func(contex
 }
 
 func (s *spine) Supports(version int) bool {
-	return s.Node.Writes(version) && !(s.older.Load() && version >= cluster.VersionMatching)
+	return s.Node.Writes(version) && !(s.older.Load() && version >= versions.Release2)
 }
 
 func (s *spine) Backfilled(ctx context.Context, name string) (bool, error) {

@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -78,7 +79,7 @@ func tracedEncounter(id string, d details) string {
 func TestSubmissions(t *testing.T) {
 	t.Parallel()
 	s := newSpine(t)
-	s.await("the cluster's version", func() bool { return s.Writes(cluster.VersionBulk) })
+	s.await("the cluster's version", func() bool { return s.Writes(versions.Release2) })
 	run := func(name string, story func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
 			s.begin(t)

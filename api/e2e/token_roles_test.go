@@ -11,7 +11,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
-	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -160,7 +160,7 @@ func TestStatedRolesBeginWithTheCluster(t *testing.T) {
 	t.Parallel()
 	var u *mixedVersionCluster
 	r := newRolesRig(t, func(c *apitest.Cluster) edge.Cluster {
-		u = &mixedVersionCluster{c, cluster.VersionStatedRoles - 1}
+		u = &mixedVersionCluster{c, versions.Release1}
 		return u
 	})
 	_, refresh := r.signIn(t, "app-1", "1", 0, "11")

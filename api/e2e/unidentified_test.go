@@ -17,6 +17,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -245,7 +246,7 @@ func TestUnidentifiedVaccination(t *testing.T) {
 
 func TestUnidentifiedRecordsWaitForTheUpgrade(t *testing.T) {
 	t.Parallel()
-	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &mixedVersionCluster{c, cluster.VersionUnidentified - 1} }, "app:imms")
+	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &mixedVersionCluster{c, versions.Release2} }, "app:imms")
 	r.call("app:imms", "POST", imms, unidentifiedDose(t, "a")).is(503)
 	r.call("app:imms", "POST", imms, dose(t, self, "a")).is(201)
 }

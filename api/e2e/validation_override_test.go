@@ -11,7 +11,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -27,7 +27,7 @@ func TestValidationOverrides(t *testing.T) {
 	t.Parallel()
 	const path, forClinic = "validation/overrides", `{"application":"CLINIC","rules":["empty-description"]}`
 	s := newSpine(t)
-	s.await("the cluster's version", func() bool { return s.Writes(cluster.VersionIdentity) })
+	s.await("the cluster's version", func() bool { return s.Writes(versions.Release4) })
 	listed := func(want string) {
 		s.t.Helper()
 		if got := s.overrides(200, "GET", path, "").Get("overrides.#.[application,rules]").Raw; got != want {

@@ -20,7 +20,7 @@ type request struct {
 	Probe   *address     `json:"probe,omitempty"`
 	Base    *baseRequest `json:"base,omitempty"`
 	Ship    *shipRequest `json:"ship,omitempty"`
-	// Fetch requires shard.VersionJournal.
+	// Fetch requires versions.Release3.
 	Fetch *fetchRequest `json:"fetch,omitempty"`
 	// Progress asks the leader of the control group for the status of its runs.
 	Progress bool `json:"progress,omitempty"`

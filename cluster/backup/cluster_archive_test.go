@@ -21,7 +21,7 @@ import (
 	"vertebra/cluster/backup/archive"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -115,7 +115,7 @@ func (a *testArchive) schedule(n *cluster.Node, changes ...func(*backup.Schedule
 	for _, change := range changes {
 		change(&s)
 	}
-	Until(a.t, "the cluster version is known", func() bool { return n.Writes(cmp.Or(n.Config().MaxVersion, shard.VersionNewest)) })
+	Until(a.t, "the cluster version is known", func() bool { return n.Writes(cmp.Or(n.Config().MaxVersion, versions.Newest)) })
 	RetryUntilLeader(a.t, func() error { return n.Backups().SetSchedule(a.t.Context(), &s) })
 	untilRestorable(a.t, n)
 }
@@ -392,7 +392,7 @@ func TestArchiveIsVerified(t *testing.T) {
 // Until all nodes are upgraded, the archive keeps the format that the previous release reads.
 func TestArchiveAcrossAnUpgrade(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		a, n := newTestArchive(t), StartPopulated(t, 10, func(c *cluster.Config) { c.MaxVersion = shard.VersionJournal - 1 })
+		a, n := newTestArchive(t), StartPopulated(t, 10, func(c *cluster.Config) { c.MaxVersion = versions.Release2 })
 		a.schedule(n)
 		usesJournal := func(people int) bool {
 			Populate(t, n, people)

@@ -176,8 +176,8 @@ func TestRejectedBackups(t *testing.T) {
 
 func TestNoBackupWithAnOlderBuild(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		n := StartPopulated(t, 1, func(c *cluster.Config) { c.MaxVersion = shard.VersionBackups - 1 })
-		Until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups - 1) })
+		n := StartPopulated(t, 1, func(c *cluster.Config) { c.MaxVersion = versions.Release1 })
+		Until(t, "the node has told its build", func() bool { return n.Writes(versions.Release1) })
 		if _, err := n.Backups().Create(t.Context(), backup.Job{Archive: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "n1 runs a build") {
 			t.Error(err)
 		}
@@ -245,7 +245,7 @@ func TestBackupCancellation(t *testing.T) {
 func TestScheduledBackups(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, location := StartPopulated(t, 10), t.TempDir()
-		Until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
+		Until(t, "the node has told its build", func() bool { return n.Writes(versions.Release2) })
 		if err := n.Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: 90 * time.Minute}); err != nil {
 			t.Fatal(err)
 		}
@@ -357,7 +357,7 @@ func TestRestoreResumes(t *testing.T) {
 func TestShippingContinuesFromLateBackup(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, location := StartPopulated(t, 10), t.TempDir()
-		Until(t, "the node has told its build", func() bool { return n.Writes(shard.VersionBackups) })
+		Until(t, "the node has told its build", func() bool { return n.Writes(versions.Release2) })
 		if err := n.Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}); err != nil {
 			t.Fatal(err)
 		}

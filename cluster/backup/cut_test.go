@@ -13,6 +13,7 @@ import (
 
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
@@ -65,7 +66,7 @@ func (f fakeLeaders) cutter(t *testing.T) *cutter {
 			}
 		}
 	})
-	return newCutter(f, func() int { return shard.VersionNewest }, &h.Clock, &h.Background, time.Second, func(float64) {})
+	return newCutter(f, func() int { return versions.Newest }, &h.Clock, &h.Background, time.Second, func(float64) {})
 }
 
 func TestCutNeedsEveryLeader(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -172,9 +173,9 @@ func (s *Service) admit(ctx context.Context, location *string, rate int64) (err 
 	if err := s.table.AwaitControl(ctx); err != nil {
 		return err
 	}
-	if e := s.directory.Load(); e.Version < shard.VersionBackups {
+	if e := s.directory.Load(); e.Version < versions.Release2 {
 		for _, n := range s.members() {
-			if known, recorded := e.NodeVersions[n.ID]; recorded && known < shard.VersionBackups {
+			if known, recorded := e.NodeVersions[n.ID]; recorded && known < versions.Release2 {
 				return reject("%s runs a build that does not support backups: upgrade it first", n.ID)
 			}
 		}
@@ -283,7 +284,7 @@ func (s *Service) SetSchedule(ctx context.Context, to *Schedule) error {
 		if err := s.admit(ctx, &to.Archive, to.Rate); err != nil {
 			return err
 		}
-		if (to.AppendOnly || to.VerifyEvery != 0) && s.directory.Load().Version < shard.VersionJournal {
+		if (to.AppendOnly || to.VerifyEvery != 0) && s.directory.Load().Version < versions.Release3 {
 			return reject("upgrade all nodes before you set --append-only or --verify-every")
 		}
 		to.Since = s.host.Clock.Now()

@@ -112,9 +112,6 @@ func (d *Directory) Version() int { return d.Load().Version }
 // Leases reports whether all the servers honour read leases.
 func (d *Directory) Leases(servers []raft.Server) bool {
 	e := d.Load()
-	if e.Version < shard.VersionReadLeases {
-		return false
-	}
 	for i := range servers {
 		server, err := placement.ParseServer(string(servers[i].ID))
 		if err != nil || !e.Leasing[server.Node] {

@@ -251,7 +251,7 @@ func (g *Control) FirstServers(id shard.ShardID) (servers []raft.Server) {
 type (
 	joinRequest struct {
 		Node placement.Node `json:"node"`
-		// Knows is the node's highest supported cluster version; 0 means VersionFirst.
+		// Knows is the node's highest supported cluster version; 0 means versions.Oldest.
 		Knows int `json:"knows,omitempty"`
 	}
 	joinResponse struct {

@@ -18,7 +18,7 @@ type groupsResponse struct {
 	Leads   []placement.Group `json:"leads"`
 	// Origins holds the recent writes by data centre for each shard that the node leads.
 	Origins map[shard.ShardID]map[string]float64 `json:"origins,omitempty"`
-	// Notices lists the node's problems. It is sent from VersionNotices on.
+	// Notices lists the node's problems. It is sent from versions.Release2 on.
 	Notices []placement.Problem `json:"notices,omitempty"`
 	// Claims holds all shards' slots if there has been a split or merge.
 	Claims []shard.Claim `json:"claims,omitempty"`

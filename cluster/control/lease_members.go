@@ -62,7 +62,7 @@ func (g *Control) PrepareShutdown() {
 	g.handOverAll()
 	// Keep replicating until the leases that this node holds or granted have expired, or writes would stall until then.
 	// If the planner hands leadership back during the wait, transfer it again to avoid an election.
-	if !g.Host.ReadLeases.Honoured() || g.Connections.Transport == nil || g.Directory.Load().Version < shard.VersionReadLeases {
+	if !g.Host.ReadLeases.Honoured() || g.Connections.Transport == nil {
 		return
 	}
 	leads := func() bool {

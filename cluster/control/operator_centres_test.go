@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 )
 
 // stateOf builds a cluster from a list of nodes, each "centre:state". The first node votes, and "r" is read-only.
 func stateOf(nodes string) *ClusterState {
-	e := &ClusterState{Version: shard.VersionNewest, Settings: placement.Settings{ReadingCentres: []string{"r"}}}
+	e := &ClusterState{Version: versions.Newest, Settings: placement.Settings{ReadingCentres: []string{"r"}}}
 	for i, text := range strings.Fields(nodes) {
 		centre, state, _ := strings.Cut(text, ":")
 		e.Nodes = append(e.Nodes, placement.Node{
@@ -59,7 +59,7 @@ func TestChangeCentres(t *testing.T) {
 
 // An older release cannot read settings that have a window.
 func TestChangeCentresChecksVersionAndWindow(t *testing.T) {
-	const older, current = shard.VersionDataCentres - 1, shard.VersionDataCentres
+	const older, current = versions.Release2, versions.Release3
 	for _, test := range []struct {
 		version  int
 		intent   placement.Intent

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -87,10 +88,10 @@ func (s *Sizing) setSettings(ctx context.Context, change func(*placement.Setting
 // are none.
 func (s *Sizing) refuseSplits() error {
 	e := s.directory.Load()
-	if e.Version >= shard.VersionSplits {
+	if e.Version >= versions.Release2 {
 		return nil
 	}
-	return refuse("shards are split or merged only when all nodes run a build that can: upgrade %s first", e.nodesBefore(shard.VersionSplits))
+	return refuse("shards are split or merged only when all nodes run a build that can: upgrade %s first", e.nodesBefore(versions.Release2))
 }
 
 // SplitShard starts a split. The shard's leader completes it independently of this call and this node.
@@ -122,9 +123,9 @@ func (s *Sizing) withSplit(
 	if p, split, err = p.WithSplit(id, "asked for", s.now()); err != nil {
 		return p, split, &RefusedError{err.Error()}
 	}
-	if e := s.directory.Load(); split.NeedsWideID() && e.Version < shard.VersionScale {
+	if e := s.directory.Load(); split.NeedsWideID() && e.Version < versions.Release4 {
 		return p, split, refuse("the new shard would get the ID %d, which not all nodes support: upgrade %s first",
-			split.New, e.nodesBefore(shard.VersionScale))
+			split.New, e.nodesBefore(versions.Release4))
 	}
 	return p, split, nil
 }

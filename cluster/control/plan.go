@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -135,7 +136,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 			next, differs := now.Observe(g, nodes)
 			now, changed = next, changed || differs
 		}
-		if state.Version >= shard.VersionDataCentres {
+		if state.Version >= versions.Release3 {
 			next, differs := now.WithVacancies(earlier, settings)
 			now, changed = next, changed || differs
 		}

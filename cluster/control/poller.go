@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 )
 
 // poller collects the nodes' reports for the planner and the status. It is immutable and safe for concurrent use.
@@ -135,7 +136,7 @@ func (p *poller) combineReports(
 	e := p.directory.Load()
 	settings := e.Settings
 	settings.PinnedLeaders = e.PinnedAt(p.host.Clock.Now())
-	settings.WideIDs = e.Version >= shard.VersionScale
+	settings.WideIDs = e.Version >= versions.Release4
 	settings.Origins = map[placement.ShardID]map[string]float64{}
 	byShard := map[placement.ShardID]placement.Group{}
 	holding := map[placement.ShardID][]placement.Server{}

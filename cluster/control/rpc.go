@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 )
 
 // HandleRPC handles the control RPCs from other nodes.
@@ -20,7 +21,7 @@ func (g *Control) HandleRPC(ctx context.Context, kind byte, body []byte) ([]byte
 		return shard.HandleJSON(body, func(req joinRequest) (joinResponse, error) { return g.admitNode(ctx, req) })
 	case shard.CallGroups:
 		report := g.groups()
-		if g.Directory.Load().Version < shard.VersionNotices {
+		if g.Directory.Load().Version < versions.Release2 {
 			report.Notices = nil
 		}
 		return json.Marshal(report)

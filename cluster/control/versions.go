@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -27,7 +27,7 @@ const versionsTimeout = 5 * time.Second
 func AwaitVersions(ctx context.Context, g *Control) error {
 	timeout := g.Host.Clock.Base.After(versionsTimeout)
 	for {
-		if state := g.Directory.Load(); state.Stored && state.nodesBefore(shard.VersionFirst) == "" {
+		if state := g.Directory.Load(); state.Stored && state.nodesBefore(versions.Oldest) == "" {
 			return nil
 		}
 		select {
@@ -55,7 +55,7 @@ func (e *ClusterState) nodesBefore(version int) string {
 func versionOf(nodes []placement.Node, supported map[string]int) int {
 	version := 0
 	for _, n := range nodes {
-		if known := max(supported[n.ID], shard.VersionFirst); n.State != placement.Removed && (version == 0 || known < version) {
+		if known := max(supported[n.ID], versions.Oldest); n.State != placement.Removed && (version == 0 || known < version) {
 			version = known
 		}
 	}
@@ -74,7 +74,7 @@ func isVersionKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject
 // that is, unless some node is at that version or below. That node joins the read set, since it may be upgraded or
 // removed concurrently.
 func (c *Versions) changeVersion(m *record.Mutation, v record.Reader, id string, supported int) error {
-	supported = max(supported, shard.VersionFirst)
+	supported = max(supported, versions.Oldest)
 	for _, of := range c.directory.Load().Nodes {
 		node, _, failed := v.Get(nodeKey(of.ID))
 		version, _, err := v.Get(versionKey(of.ID))
@@ -108,7 +108,7 @@ func setVersion(version int) func(old []byte) ([]byte, error) {
 func decodeVersion(body []byte) int {
 	supported, err := strconv.Atoi(string(body))
 	if err != nil {
-		return shard.VersionFirst // when in doubt, enable nothing
+		return versions.Oldest // when in doubt, enable nothing
 	}
 	return supported
 }

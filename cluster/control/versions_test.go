@@ -9,6 +9,7 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -25,7 +26,7 @@ func alone(t *testing.T) *Control {
 	table := shard.NewTable(h)
 	table.InitRoutes(1)
 	all := jobs.New(table, h, jobs.Config{})
-	g := New(h, table, &all, Config{Knows: shard.VersionNewest, Shards: 1, Notices: func() []placement.Problem { return nil }})
+	g := New(h, table, &all, Config{Knows: versions.Newest, Shards: 1, Notices: func() []placement.Problem { return nil }})
 	h.SetCluster(&g.Connections, &g.Directory, g.HonoursLeases)
 	if err := g.Connect(t.Context(), placement.Server{Node: "n1", Incarnation: "a"}, true); err != nil {
 		t.Fatal(err)
@@ -64,16 +65,16 @@ func TestAdmissionKeepsTheVersion(t *testing.T) {
 		supported int
 		refused   bool
 	}{
-		{"n2", shard.VersionNewest, false},
-		{"n3", shard.VersionNewest - 1, true},
-		{"n1", shard.VersionNewest + 1, true}, // the ID is taken, so its version record must not change
+		{"n2", versions.Newest, false},
+		{"n3", versions.Release4, true},
+		{"n1", versions.Newest + 1, true}, // the ID is taken, so its version record must not change
 	} {
 		candidate := placement.Node{ID: c.id, Incarnation: "x", DataCentre: "d", State: placement.Joining}
 		resp, err := g.admitNode(t.Context(), joinRequest{candidate, c.supported})
 		if err != nil || (resp.Refused != "") != c.refused {
 			t.Errorf("%s: refused %q, %v", c.id, resp.Refused, err)
 		}
-		if e := g.Directory.Load(); e.Version != shard.VersionNewest || e.NodeVersions["n1"] != shard.VersionNewest {
+		if e := g.Directory.Load(); e.Version != versions.Newest || e.NodeVersions["n1"] != versions.Newest {
 			t.Errorf("%s: the cluster writes version %d, n1 knows %d", c.id, e.Version, e.NodeVersions["n1"])
 		}
 	}
@@ -88,10 +89,10 @@ func lastOlder(t *testing.T, g *Control) (upgrade func() error) {
 	}
 	supported := func(version int) error { return g.records.set(t.Context(), versionKey("n2"), setVersion(version)) }
 	node := func([]byte) ([]byte, error) { return raw, nil }
-	if err := errors.Join(supported(shard.VersionFirst), g.records.set(t.Context(), nodeKey("n2"), node)); err != nil {
+	if err := errors.Join(supported(versions.Oldest), g.records.set(t.Context(), nodeKey("n2"), node)); err != nil {
 		t.Fatal(err)
 	}
-	return func() error { return supported(shard.VersionNewest) }
+	return func() error { return supported(versions.Newest) }
 }
 
 // An old node is rejected if the last equally old node is upgraded while its join request is pending.
@@ -106,7 +107,7 @@ func TestOldJoinRacesWithLastUpgrade(t *testing.T) {
 	}
 	refused := make(chan string, 1)
 	go func() {
-		resp, err := g.admitNode(t.Context(), joinRequest{candidate, shard.VersionFirst})
+		resp, err := g.admitNode(t.Context(), joinRequest{candidate, versions.Oldest})
 		if err != nil {
 			resp.Refused = err.Error()
 		}
@@ -120,7 +121,7 @@ func TestOldJoinRacesWithLastUpgrade(t *testing.T) {
 	if why := <-refused; err != nil || !strings.Contains(why, ErrTooOld.Error()) {
 		t.Errorf("refused %q; %v", why, err)
 	}
-	if e := g.Directory.Load(); e.Version != shard.VersionNewest {
+	if e := g.Directory.Load(); e.Version != versions.Newest {
 		t.Errorf("the cluster writes version %d", e.Version)
 	}
 }
@@ -131,7 +132,7 @@ func TestDowngradeRacesWithLastUpgrade(t *testing.T) {
 	g := alone(t)
 	upgrade := lastOlder(t, g)
 	_, err := g.Table.Update(t.Context(), versionKey("n3").Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
-		err = g.Versions.changeVersion(&m, v, "n3", shard.VersionFirst)
+		err = g.Versions.changeVersion(&m, v, "n3", versions.Oldest)
 		return m, errors.Join(err, upgrade())
 	})
 	if !errors.Is(err, ErrTooOld) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 )
 
@@ -16,7 +16,7 @@ const repairEvery, repairRetry = time.Second, time.Minute
 func (d *Dir) postingsLoop(ctx context.Context, version func() int) {
 	for wait := repairEvery; pacing.SleepOn(ctx, d.host.Clock.Base, wait); {
 		wait = repairEvery
-		if version() < shard.VersionPostingDirectory {
+		if version() < versions.Release4 {
 			continue
 		}
 		err := d.host.Store.EnableDirectory()

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -29,8 +30,8 @@ type Backfill struct {
 // CheckBackfills rejects a backfill whose cluster version this release can never reach.
 func (c Config) CheckBackfills() error {
 	for _, b := range c.Backfills {
-		if b.Since > shard.VersionNewest {
-			return fmt.Errorf("cluster: backfill %s is of cluster version %d, and this build knows %d", b.Name, b.Since, shard.VersionNewest)
+		if b.Since > versions.Newest {
+			return fmt.Errorf("cluster: backfill %s is of cluster version %d, and this build knows %d", b.Name, b.Since, versions.Newest)
 		}
 	}
 	return nil

@@ -103,7 +103,7 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 
 // kept returns the highest collection floor that preserves all retained snapshots.
 func (a *Supervisor) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
-	if a.Host.Places.Version() < shard.VersionBulk {
+	if a.Host.Places.Version() < versions.Release2 {
 		return math.MaxUint64, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, shard.ConfirmTimeout)

@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -11,7 +12,7 @@ import (
 func CompressionBackfill() Backfill {
 	return Backfill{
 		Name:  "compression",
-		Since: shard.VersionScale,
+		Since: versions.Release4,
 		Table: record.Demographics,
 		TxnFor: func(patient record.Record) (shard.BatchTxn, bool) {
 			return shard.BatchTxn{Subject: patient.Key.Subject, Rule: compressRecords(patient.Key.Subject)}, true

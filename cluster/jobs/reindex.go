@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage"
@@ -86,7 +87,7 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 
 // composedSince returns the cluster version from which all profiles have their current form.
 func (c Config) composedSince() int {
-	since := shard.VersionReindexes
+	since := versions.Release1
 	for _, profile := range c.Profiles {
 		since = max(since, ComposedSince(profile))
 	}

@@ -18,6 +18,7 @@ import (
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -147,8 +148,8 @@ func RestoreBytes(ctx context.Context, a *archive.Archive, m archive.Moment) (by
 func chainsOf(
 	ctx context.Context, a *archive.Archive, m archive.Moment, shards []archive.ShardCut,
 ) (chains []archive.Contents, err error) {
-	if m.Cut.Version > shard.VersionNewest {
-		return nil, fmt.Errorf("%w: the backup is of cluster version %d, and this build knows %d", archive.ErrNewer, m.Cut.Version, shard.VersionNewest)
+	if m.Cut.Version > versions.Newest {
+		return nil, fmt.Errorf("%w: the backup is of cluster version %d, and this build knows %d", archive.ErrNewer, m.Cut.Version, versions.Newest)
 	}
 	for _, s := range shards {
 		chain, err := a.Cluster(m.Backup.Cluster).Chain(s.Chain).Contents(ctx)

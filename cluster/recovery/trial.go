@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/backup/archive"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/health"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -26,7 +26,7 @@ type Trial struct {
 	FS   storage.FS
 	Keys *sealed.Keyring
 	// Thresholds are the levels of free space at which the node rejects writes.
-	Thresholds shard.DiskThresholds
+	Thresholds health.DiskThresholds
 	// WaitForSpace blocks a write to a full disk, which would otherwise be fatal.
 	WaitForSpace func()
 }

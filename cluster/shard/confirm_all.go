@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"vertebra/consensus"
+	"vertebra/consensus/quorum"
 )
 
 // groupTimeout is how long confirmAll waits for responses. It is short, because the replicas that are left then begin
@@ -22,8 +22,8 @@ const groupTimeout = RefreshInterval
 //  3. The caller's goroutine checks each response as it arrives, so a silent peer delays only the replicas that need
 //     it.
 //
-// Each replica passes the checks of [Replica.ReadBarrier]. The barrier retries nothing: a replica that is stuck, is
-// changing its members, has not been checked for divergence or fails a check is handed back to the caller.
+// As in [Replica.ReadBarrier], a [quorum.Confirmation] makes each decision. The barrier retries nothing: a replica that is
+// stuck, has not been checked for divergence or is not confirmed is handed back to the caller.
 type groupBarrier struct {
 	host     *Host
 	began    time.Time
@@ -43,18 +43,12 @@ type barrierResult struct {
 
 // barrierMember is one replica's progress in a groupBarrier.
 type barrierMember struct {
-	replica *Replica
-	done    bool
-	// leader is "" if this node leads, in which case own is used instead of the fields below it.
-	leader string
-	own    consensus.Confirmation
-
-	configuration uint64 // log index of the local configuration
-	isVoter       bool
-	needed        int // voters that must be in the leader's term, in addition to the leader
-	report        VisibleReport
-	reported      bool
-	terms         []uint64 // of other voters
+	replica      *Replica
+	done         bool
+	confirmation quorum.Confirmation
+	// ownTerm is the term in which this node leads, or 0 on a follower, which uses report instead.
+	ownTerm uint64
+	report  VisibleReport
 }
 
 // peerRequest is one message to a peer: a round of visible indexes, or a query for terms.
@@ -107,35 +101,23 @@ func (b *groupBarrier) join(m *barrierMember) bool {
 		return false
 	}
 	var leads bool
-	if m.own, leads = g.Leadership.BeginConfirmation(b.began); leads {
-		b.askVoters(m, m.own.Voters)
-		return true
+	if m.confirmation, m.ownTerm, leads = g.Leadership.BeginConfirmation(); !leads {
+		leader, _ := g.Leader()
+		if met := r.asFollower.met.Load(); met == nil || *met != (leaderTerm{leader, g.Term()}) {
+			return false
+		}
+		m.confirmation = quorum.ForFollower(g.Membership.Configuration(), raft.ServerID(r.Server), raft.ServerID(leader))
+		if m.confirmation.Decide(g.Term()) == quorum.Rejected {
+			return false
+		}
+		b.add(m, leader, false)
 	}
-	m.leader, _ = g.Leader()
-	voters, at := g.Membership.Voters()
-	members, met := g.Membership.Members(), r.asFollower.met.Load()
-	settled := members.Committed && members.Index == at
-	if !settled || m.leader == r.Server || !slices.Contains(voters, raft.ServerID(m.leader)) {
-		return false
-	}
-	if met == nil || *met != (leaderTerm{m.leader, g.Term()}) {
-		return false
-	}
-	m.configuration, m.isVoter, m.needed = at, slices.Contains(voters, raft.ServerID(r.Server)), len(voters)/2
-	b.add(m, m.leader, false)
-	if m.needed > 1 || m.needed == 1 && !m.isVoter {
-		b.askVoters(m, voters)
-	}
-	return true
-}
-
-// askVoters adds a replica to the term queries to all voters but this node and the leader.
-func (b *groupBarrier) askVoters(m *barrierMember, voters []raft.ServerID) {
-	for _, id := range voters {
-		if string(id) != m.replica.Server && string(id) != m.leader {
+	for _, id := range m.confirmation.Voters() {
+		if m.confirmation.NeedsTerm(id) {
 			b.add(m, string(id), true)
 		}
 	}
+	return true
 }
 
 func (b *groupBarrier) add(m *barrierMember, server string, forTerms bool) {
@@ -172,63 +154,47 @@ func (b *groupBarrier) send(ctx context.Context, req *peerRequest, responses cha
 	}()
 }
 
-// receive checks the replicas of a request against its response.
+// receive feeds a response to the confirmations of the request's replicas.
 func (b *groupBarrier) receive(req *peerRequest) {
-	now := b.host.Clock.Base.Now()
 	for i, m := range req.members {
 		switch {
 		case m.done, req.forTerms && req.terms == nil:
-		case req.forTerms && m.leader == "":
-			m.own.Add(req.terms[i])
-			b.checkLeader(m, now)
+			continue
 		case req.forTerms:
-			m.terms = append(m.terms, req.terms[i])
-			b.checkFollower(m)
+			m.confirmation.AddTerm(req.terms[i])
 		case req.round == nil:
-			b.finish(m, barrierResult{})
+			m.confirmation.AddReport(quorum.Report{})
 		default:
-			m.report, m.reported = req.round.shards[m.replica.ID], true
-			b.checkFollower(m)
+			m.report = req.round.shards[m.replica.ID]
+			m.confirmation.AddReport(m.report.claim())
+		}
+		switch decision := m.confirmation.Decide(m.replica.Group().Term()); {
+		case decision == quorum.Rejected:
+			b.finish(m, barrierResult{})
+		case decision == quorum.Confirmed && m.ownTerm != 0:
+			b.finishLeader(m)
+		case decision == quorum.Confirmed:
+			b.finishFollower(m)
 		}
 	}
 }
 
-// checkLeader finishes a leader that a majority has confirmed, as [Replica.confirmWithQuorum] does.
-func (b *groupBarrier) checkLeader(m *barrierMember, now time.Time) {
-	term, ok := m.own.Confirmed(now)
-	if !ok {
-		return
-	}
+// finishLeader finishes a confirmed leader, if the writes of earlier leaders are visible.
+func (b *groupBarrier) finishLeader(m *barrierMember) {
 	r := m.replica
-	current, marker, leading := r.Tenure()
-	if ok = leading && current == term && r.Visible.Load() >= marker; ok {
+	r.Group().Leadership.ObserveConfirmation(b.host.Clock.Base.Now().Sub(b.began))
+	term, marker, leading := r.Tenure()
+	ready := leading && term == m.ownTerm && r.Visible.Load() >= marker
+	if ready {
 		r.takeLeaderLease(b.began, term)
 		r.MarkFresh(b.began)
 	}
-	b.finish(m, barrierResult{confirmed: ok})
+	b.finish(m, barrierResult{confirmed: ready})
 }
 
-// checkFollower finishes a follower whose leader a majority has confirmed, as [Replica.confirmedVisible] does.
-func (b *groupBarrier) checkFollower(m *barrierMember) {
-	if !m.reported {
-		return
-	}
-	r, agreeing := m.replica, 0
-	if m.report.Verdict != StatusOK || m.report.configuration != m.configuration {
-		b.finish(m, barrierResult{})
-		return
-	}
-	if m.isVoter && r.Group().Term() == m.report.Term {
-		agreeing++
-	}
-	for _, term := range m.terms {
-		if term == m.report.Term {
-			agreeing++
-		}
-	}
-	if agreeing < m.needed {
-		return
-	}
+// finishFollower finishes a follower whose leader is confirmed.
+func (b *groupBarrier) finishFollower(m *barrierMember) {
+	r := m.replica
 	at := leaderIndex{visible: m.report.Visible, sent: b.began, lease: m.report.lease}
 	r.Announce(at.visible)
 	if r.Visible.Load() < at.visible {

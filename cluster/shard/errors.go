@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"vertebra/cluster/shard/candidates"
 )
 
 // Errors returned by this package. One table in the API server maps them to responses.
@@ -24,7 +26,7 @@ var (
 	// ErrBadPosition means that a position is malformed or was not issued by this cluster.
 	ErrBadPosition = errors.New("cluster: malformed position")
 	// ErrTooBroad means that a search exceeded its limit of candidates.
-	ErrTooBroad = errors.New("cluster: search too broad")
+	ErrTooBroad = candidates.ErrTooBroad
 	// ErrNoSuchNode means that no node has the given ID.
 	ErrNoSuchNode = errors.New("no such node")
 	// ErrClosed means that the node is shutting down.

@@ -14,6 +14,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
 	"vertebra/index"
@@ -26,7 +27,7 @@ type HostConfig struct {
 	DataCentre  string
 	Profiles    map[record.Table]*index.Profile
 	Queries     map[string]index.QueryMaker
-	RecallIndex RecallIndexing
+	RecallIndex candidates.RecallIndexing
 	Log         *slog.Logger          // nil discards the log
 	Tracer      trace.Tracer          // nil disables tracing
 	Clock       Clock                 // nil means the system clock
@@ -121,8 +122,8 @@ func (h *Host) SetCluster(peers Peers, places ClusterMap, earlierLeases func() b
 type BackgroundWork struct {
 	Scheduler *background.Scheduler
 	Indexer   *Indexer
-	Recalled  RecallIndexing
-	searches  searchGate
+	Recalled  candidates.RecallIndexing
+	searches  candidates.Gate
 }
 
 // Peers is the transport to other nodes, which it identifies by raft server ID.

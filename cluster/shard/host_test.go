@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/placement"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/transport"
 	"vertebra/index"
 	"vertebra/storage"
@@ -22,7 +23,7 @@ type standaloneEnv struct {
 	ClusterMap
 }
 
-func (*standaloneEnv) Version() int                         { return VersionNewest }
+func (*standaloneEnv) Version() int                         { return versions.Newest }
 func (*standaloneEnv) Replicas(ShardID) []placement.Replica { return nil }
 func (*standaloneEnv) Leader(ShardID) string                { return "" }
 func (*standaloneEnv) Others() []string                     { return nil }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage"
@@ -123,7 +125,7 @@ func (x *Indexer) Profile(table record.Table) *index.Profile {
 func (x *Indexer) compareTerms(ctx context.Context, r *Replica) {
 	ctx, cancel := context.WithCancel(ctx)
 	cancel() // an unreadable replica must not block the indexing loop
-	if r.Group() == nil || x.host.Places.Version() < VersionScale || !r.Jobs.HasAllTerms(ctx) {
+	if r.Group() == nil || x.host.Places.Version() < versions.Release4 || !r.Jobs.HasAllTerms(ctx) {
 		return
 	}
 	r.State.CompareTerms(func(table record.Table, before, after []byte) bool {
@@ -362,7 +364,7 @@ func (x *Indexer) feedBatch(r *Replica, to uint64) (more bool, err error) {
 		} else if profile == nil || !b.Owns(queued.Key.Slot()) {
 			continue
 		}
-		u := index.Update{Slot: uint16(queued.Key.Slot()), ID: DocumentID(queued.Key), Profile: profile.Number, Document: queued.Document}
+		u := index.Update{Slot: uint16(queued.Key.Slot()), ID: candidates.DocumentID(queued.Key), Profile: profile.Number, Document: queued.Document}
 		u.SameTerms = queued.SameTerms
 		if made != nil && view == nil {
 			if view, err = r.State.View(r.Visible.Load()); errors.Is(err, storage.ErrCollected) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -98,7 +99,7 @@ func (x *Indexer) Documents(view *storage.View, slot record.Slot) (updates []ind
 	slices.Sort(tables)
 	for _, table := range tables {
 		add := func(key record.Key, document index.Document) {
-			u := index.Update{Slot: uint16(slot), ID: DocumentID(key), Profile: x.Profile(table).Number, Document: document}
+			u := index.Update{Slot: uint16(slot), ID: candidates.DocumentID(key), Profile: x.Profile(table).Number, Document: document}
 			updates = append(updates, u)
 		}
 		derive := x.host.Workers.Recalled.Documents[table]

@@ -68,7 +68,6 @@ func (r *Replica) Join(servers []raft.Server) error {
 		OnFailure:      func(err error) { h.failed(r, err) },
 		KeepForArchive: r.keepForArchive,
 		Observers:      h.Counts.observers(r.ID),
-		CanCompress:    func() bool { return h.Places.Version() >= VersionCompressed },
 	}
 	if table := r.Shard.table; table != nil {
 		config.Limits = h.Limits.ForGroups(len(table.Shards()))

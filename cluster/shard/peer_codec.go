@@ -167,7 +167,7 @@ const (
 	CallProposeAll byte = 13
 	// CallClock reads a node's wall clock; see OtherClocks.
 	CallClock byte = 14
-	// CallHintedView is like CallView, but lists the records to prefetch. It needs VersionScale.
+	// CallHintedView is like CallView, but lists the records to prefetch. It needs versions.Release4.
 	CallHintedView byte = 15
 	// The following RPCs use JSON and serve administration and placement.
 	CallJoin     byte = 16

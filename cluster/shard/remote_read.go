@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -35,7 +36,7 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 	if request != nil {
 		req.request = *request
 	}
-	if hint := prefetch.From(ctx); hint != nil && s.Host.Places.Version() >= VersionScale {
+	if hint := prefetch.From(ctx); hint != nil && s.Host.Places.Version() >= versions.Release4 {
 		req.hint, kind = hint, CallHintedView
 	}
 	began := s.Host.Clock.Base.Now()

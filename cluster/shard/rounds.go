@@ -3,13 +3,13 @@ package shard
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"runtime"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/quorum"
 )
 
 // VisibleReport is a leader's unconfirmed report of its visible index. The requester must confirm that the sender was still the
@@ -21,6 +21,11 @@ type VisibleReport struct {
 	Visible             uint64
 	// lease means "requested" in a request and "granted" in a response.
 	lease bool
+}
+
+// claim returns the part of the report that a quorum must confirm.
+func (v VisibleReport) claim() quorum.Report {
+	return quorum.Report{Leads: v.Verdict == StatusOK, Term: v.Term, Configuration: v.configuration}
 }
 
 // roundBatcher batches requests for leaders' visible indexes. One round is one message to a node on behalf of all waiting
@@ -247,175 +252,4 @@ func decodeVisibleReport(b []byte) (s VisibleReport, rest []byte, err error) {
 		*field, b = v, b[n:]
 	}
 	return s, b, nil
-}
-
-// catchUp fetches the leader's visible index and waits until it is visible locally. Staleness is measured from when the
-// request was sent.
-func (r *Replica) catchUp(ctx context.Context, leader string) error {
-	visible, sent, lease, err := r.confirmedVisible(ctx, leader)
-	if err != nil {
-		return err
-	}
-	r.Announce(visible)
-	if err := r.awaitLog(ctx, visible); err != nil {
-		return err
-	}
-	if r.asFollower.met.Load() == nil { // check for divergence before serving the first read
-		if err := r.checkDivergence(ctx, leader); err != nil {
-			return err
-		}
-	}
-	r.noteReached(leaderIndex{visible, sent, lease})
-	return nil
-}
-
-// leaderIndex is a leader's confirmed visible index, with the time of the request and whether a lease was granted.
-type leaderIndex struct {
-	visible uint64
-	sent    time.Time
-	lease   bool
-}
-
-// reach waits until an announced index is visible locally, on a replica that has been checked for divergence.
-func (r *Replica) reach(ctx context.Context, at leaderIndex) error {
-	err := r.awaitLog(ctx, at.visible)
-	if err == nil {
-		r.noteReached(at)
-	}
-	return err
-}
-
-// noteReached records that the leader's index is visible locally.
-func (r *Replica) noteReached(at leaderIndex) {
-	r.MarkFresh(at.sent)
-	if at.lease {
-		r.lease.hold(at.sent, 0)
-	}
-}
-
-// confirmedVisible returns the leader's visible index after confirming its leadership, with the time of the request and
-// whether a lease was granted.
-//
-// Leadership is confirmed if a quorum of voters reports the leader's term after the request began, since a later leader
-// must first move a quorum to a higher term. With three voters, the leader and this one are a quorum, so a follower
-// read costs one round trip. Otherwise the other voters are queried in parallel with the leader. If the local
-// configuration differs from the leader's, the leader performs the confirmation instead.
-func (r *Replica) confirmedVisible(ctx context.Context, leader string) (visible uint64, sent time.Time, lease bool, err error) {
-	voters, at := r.Group().Membership.Voters()
-	members := r.Group().Membership.Members() // may be newer than voters
-	sent = r.Clock.Base.Now()
-	others := r.askTerms(ctx, voters, leader)
-	s, err := r.Host.rounds.ask(ctx, leader, r.Shard, r.wantsLease(sent))
-	if errors.Is(err, errNoResponse) {
-		return 0, sent, false, err
-	}
-	if err != nil {
-		return 0, sent, false, ErrNotLeader
-	}
-	if err := s.Verdict.err(); err != nil {
-		return 0, sent, false, err
-	}
-	same := members.Committed && members.Index == at && at == s.configuration && slices.Contains(voters, raft.ServerID(leader))
-	if same && others.confirm(ctx, r.Group().Term(), s.Term) {
-		return s.Visible, sent, s.lease, nil
-	}
-	visible, err = r.Shard.fetchReadIndex(ctx, leader)
-	return visible, sent, false, err
-}
-
-// termVotes collects the current terms of the voters.
-type termVotes struct {
-	needed    int  // in addition to the leader
-	self      bool // this node is a voter
-	asked     int
-	responses chan uint64
-}
-
-// askTerms asks the other voters for their term, if the leader and this node are not a
-// majority.
-func (r *Replica) askTerms(ctx context.Context, voters []raft.ServerID, leader string) *termVotes {
-	v := &termVotes{needed: len(voters) / 2}
-	for _, id := range voters {
-		v.self = v.self || string(id) == r.Server
-	}
-	if len(voters) == 0 || v.needed == 0 || v.needed == 1 && v.self {
-		return v
-	}
-	v.responses = make(chan uint64, len(voters))
-	for _, id := range voters {
-		if string(id) == r.Server || string(id) == leader {
-			continue
-		}
-		v.asked++
-		go func() {
-			term, err := r.Host.Peers.CurrentTerm(ctx, uint32(r.ID), string(id), "")
-			if err != nil {
-				term = 0
-			}
-			v.responses <- term
-		}()
-	}
-	return v
-}
-
-// confirm reports whether a quorum is in the leader's term. own is this node's term, read after the request was sent.
-func (v *termVotes) confirm(ctx context.Context, own, term uint64) bool {
-	needed := v.needed
-	if v.self && own == term {
-		needed--
-	}
-	for range v.asked {
-		if needed <= 0 {
-			return true
-		}
-		select {
-		case resp := <-v.responses:
-			if resp == term {
-				needed--
-			}
-		case <-ctx.Done():
-			return false
-		}
-	}
-	return needed <= 0
-}
-
-// fetchReadIndex has the leader confirm its leadership and return its visible index.
-func (s *Shard) fetchReadIndex(ctx context.Context, leader string) (uint64, error) {
-	resp, err := s.Host.Peers.Call(ctx, leader, CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
-	if err != nil || len(resp) == 0 {
-		return 0, ErrNotLeader // safe to retry, possibly at another leader
-	}
-	if err := s.ResponseError(resp); err != nil {
-		return 0, err
-	}
-	visible, n := binary.Uvarint(resp[1:])
-	if n <= 0 {
-		return 0, ErrPeerCodec
-	}
-	return visible, nil
-}
-
-// ResponseError converts a response's status byte to an error, and records the leader hint that comes with ErrNotLeader.
-func (s *Shard) ResponseError(resp []byte) error {
-	err := RPCStatus(resp[0]).err()
-	if errors.Is(err, ErrNotLeader) {
-		s.SetLeaderHint(string(resp[1:]))
-	}
-	return err
-}
-
-// HandleProve handles CallProve.
-func (s *Shard) HandleProve(ctx context.Context) ([]byte, error) {
-	r := s.LocalLeader()
-	if r == nil {
-		return s.NotLeaderResponse(), nil
-	}
-	if _, err := r.ConfirmLeadership(ctx); err != nil {
-		if errors.Is(err, ErrNotLeader) {
-			return s.NotLeaderResponse(), nil
-		}
-		return EncodeResponse(nil, err)
-	}
-	return EncodeResponse(binary.AppendUvarint(nil, r.Visible.Load()), nil)
 }

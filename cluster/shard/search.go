@@ -8,17 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
-
-// candidateLimit is the maximum number of documents that a search examines. Beyond it, the search returns ErrTooBroad
-// rather than an incomplete result.
-const candidateLimit = 200_000
-
-// PostingLimit is the maximum number of postings that a search scans, including those rejected by key alone. A posting
-// costs about a tenth as much as a candidate.
-const PostingLimit = 10 * candidateLimit
 
 // SearchResult is the result of a search.
 type SearchResult struct {
@@ -93,7 +86,7 @@ func (t *Table) ViewAtSearch(ctx context.Context, found SearchResult, subject re
 }
 
 // Search runs a query on every data shard at its visible index. Shards without a local replica are searched on a small
-// set of nearby nodes. It returns ErrTooBroad if the search exceeds candidateLimit or PostingLimit.
+// set of nearby nodes. It returns ErrTooBroad if the search has too many candidates.
 //
 // If a shard has had no leader for LeaderTimeout, a linearizable search fails at once, or leaves the shard out if the
 // query allows that.
@@ -199,13 +192,13 @@ func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in
 	}
 	whole := AreAll(in, func(r *Replica) bool { return r.Jobs.HasAllTerms(ctx) })
 	reindexed := (len(q.Narrow) > 0 || q.Sieve != nil) && AreAll(in, func(r *Replica) bool { return r.Jobs.IsReindexed(ctx) })
-	ticket := t.Host.Workers.searches.ticket(searchSlots(t.Host.Workers.Scheduler.Cores()))
-	s := NewSearch(ctx, q, whole, reindexed)
+	ticket := t.Host.Workers.searches.Ticket(candidates.Slots(t.Host.Workers.Scheduler.Cores()))
+	s := candidates.New(ctx, q, whole, reindexed)
 	for {
-		if found.Position, err = s.searchIn(t.Host, in, ticket); !errors.Is(err, errWide) {
+		if found.Position, err = t.Host.attemptSearch(ctx, s, in, ticket); !errors.Is(err, candidates.ErrWide) {
 			break
 		}
-		s = s.next()
+		s = s.Next()
 	}
 	if errors.Is(err, index.ErrDamaged) || errors.Is(err, index.ErrFailed) {
 		t.Host.Workers.Indexer.damaged.Store(true)
@@ -213,63 +206,22 @@ func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in
 	}
 	if errors.Is(err, errNotIndexed) {
 		whole = AreAll(in, func(r *Replica) bool { return r.Jobs.HasPostings(ctx) })
-		if s = NewSearch(ctx, q.WithoutEngine(), whole, false); s.open != nil {
+		if s = candidates.New(ctx, q.WithoutEngine(), whole, false); s.NeedsIndex() {
 			return SearchResult{}, errNotIndexed
 		}
-		if found.Position, err = s.searchIn(t.Host, in, ticket); errors.Is(err, ErrTooBroad) {
+		if found.Position, err = t.Host.attemptSearch(ctx, s, in, ticket); errors.Is(err, ErrTooBroad) {
 			err = errNotIndexed
 		}
+	}
+	if errors.Is(err, candidates.ErrBusy) {
+		err = Retry(ErrOverloaded, time.Second)
 	}
 	if err != nil {
 		return SearchResult{}, err
 	}
-	found.TooMany = s.full()
-	for of, score := range s.Matches {
-		found.Matches = append(found.Matches, index.Match{Subject: of, Score: score})
-	}
+	found.TooMany = s.Full()
+	found.Matches = s.Matches()
 	return found, nil
-}
-
-// searchIn runs the search on the replicas and returns the position that it read.
-func (s *search) searchIn(h *Host, in []*Replica, ticket *searchTicket) (at Position, err error) {
-	s.ticket = ticket
-	defer ticket.release()
-	defer func() {
-		if err == nil && len(s.owners) > 0 {
-			err = s.askOwner(in)
-		}
-		s.closeViews()
-		if s.reading != nil {
-			err = errors.Join(err, s.reading.Close())
-		}
-	}()
-	if s.open == nil {
-		if at, err = s.openViews(in); err != nil {
-			return at, err
-		}
-		return at, s.run()
-	}
-	// Open the index reader before the views, so that it contains nothing newer than they do.
-	epochs := make([]uint64, len(in))
-	for i, r := range in {
-		epochs[i] = r.indexing.epoch.Load()
-		if !r.isIndexed() {
-			return at, errNotIndexed
-		}
-	}
-	if s.reading, err = h.Index.Begin(); err != nil {
-		return at, FromIndex(err)
-	}
-	if at, err = s.openViews(in); err != nil {
-		return at, err
-	}
-	for i, r := range in {
-		if err := h.Workers.Indexer.catchUp(r, epochs[i], s.views[i]); err != nil {
-			return at, err
-		}
-	}
-	s.recalled = h.Workers.Recalled.Documents
-	return at, s.run()
 }
 
 // AreAll reports whether every replica satisfies the predicate.

@@ -1,37 +1,92 @@
 package shard
 
 import (
-	"slices"
+	"context"
+	"errors"
 
-	"vertebra/index"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/storage"
-	"vertebra/storage/record"
 )
+
+// attemptSearch runs one attempt on the replicas and returns the position that it read.
+func (h *Host) attemptSearch(
+	ctx context.Context, s *candidates.Search, in []*Replica, ticket *candidates.Ticket,
+) (at Position, err error) {
+	defer ticket.Release()
+	source := searchSource{ctx: ctx, replicas: in}
+	defer func() {
+		if failed := source.close(); failed != nil {
+			err = errors.Join(err, failed)
+		}
+	}()
+	if s.NeedsIndex() {
+		at, err = source.openWithIndex(h)
+	} else {
+		at, err = source.openViews()
+	}
+	if err != nil {
+		return at, err
+	}
+	source.Ticket = ticket
+	source.Backfilled = func(i int, name string) (bool, error) { return in[i].Jobs.BackfilledAt(source.Views[i], name) }
+	return at, FromIndex(s.Run(source.Source))
+}
+
+// searchSource opens and closes what one attempt at a search reads. Its views are parallel to its replicas.
+type searchSource struct {
+	candidates.Source
+	ctx      context.Context
+	replicas []*Replica
+}
+
+// openWithIndex is like openViews, but also opens the search index at the same position.
+func (s *searchSource) openWithIndex(h *Host) (at Position, err error) {
+	epochs := make([]uint64, len(s.replicas))
+	for i, r := range s.replicas {
+		epochs[i] = r.indexing.epoch.Load()
+		if !r.isIndexed() {
+			return at, errNotIndexed
+		}
+	}
+	// Open the index reader before the views, so that it contains nothing newer than they do.
+	if s.Index, err = h.Index.Begin(); err != nil {
+		return at, FromIndex(err)
+	}
+	if at, err = s.openViews(); err != nil {
+		return at, err
+	}
+	for i, r := range s.replicas {
+		if err := h.Workers.Indexer.catchUp(r, epochs[i], s.Views[i]); err != nil {
+			return at, err
+		}
+	}
+	s.Derived = h.Workers.Recalled.Documents
+	return at, nil
+}
 
 // openViews opens each replica at its visible index and returns the combined position. The views share their iterators,
 // which are created after every visible index has been read. If a shard changes in between, each view opens its own.
-func (s *search) openViews(in []*Replica) (at Position, err error) {
-	if at, err = s.openEach(in, (*storage.Shard).LazyView); err != nil || len(in) == 0 {
+func (s *searchSource) openViews() (at Position, err error) {
+	if at, err = s.openEach((*storage.Shard).LazyView); err != nil || len(s.replicas) == 0 {
 		return at, err
 	}
-	if s.group, err = storage.GroupViews(s.views); err == nil {
+	if s.Group, err = storage.GroupViews(s.Views); err == nil {
 		return at, nil
 	}
-	s.views = nil // the error has closed them
-	return s.openEach(in, (*storage.Shard).View)
+	s.Views = nil // the error has closed them
+	return s.openEach((*storage.Shard).View)
 }
 
 // openEach opens the replicas' views with the given method.
-func (s *search) openEach(
-	in []*Replica, open func(*storage.Shard, uint64) (*storage.View, error),
-) (at Position, err error) {
-	s.views, at.places = make([]*storage.View, 0, len(in)), make([]LogPosition, 0, len(in))
-	for _, r := range in {
+func (s *searchSource) openEach(open func(*storage.Shard, uint64) (*storage.View, error)) (at Position, err error) {
+	s.Views = make([]*storage.View, 0, len(s.replicas))
+	at.places = make([]LogPosition, 0, len(s.replicas))
+	for _, r := range s.replicas {
 		view, place, err := r.openVisible(s.ctx, func(index uint64) (*storage.View, error) { return open(r.State, index) })
 		if err != nil {
 			return at, r.NoReplicaIfClosed(AsNoReplica(err))
 		}
-		s.views = append(s.views, view)
+		s.Views = append(s.Views, view)
 		if view.Bounds().MergeTarget != 0 {
 			return at, ErrMoved
 		}
@@ -40,28 +95,16 @@ func (s *search) openEach(
 	return at, nil
 }
 
-func (s *search) closeViews() {
-	if s.group != nil {
-		s.group.Close()
-		return
-	}
-	for _, view := range s.views {
-		view.Close()
-	}
-}
-
-// findHolders looks up each scan in the node's directory of postings, so that it visits only the shards with
-// candidates.
-func (s *search) findHolders() (err error) {
-	isListed := func(scan index.Scan) bool { return record.InDirectory(scan.Field) }
-	if s.group == nil || !slices.ContainsFunc(s.scans, isListed) {
-		return nil
-	}
-	s.holders = make([]storage.Holders, len(s.scans))
-	for i, scan := range s.scans {
-		if s.holders[i], err = s.group.Holders(scan.Field, scan.Low, scan.High); err != nil {
-			return err
+func (s *searchSource) close() error {
+	if s.Group != nil {
+		s.Group.Close()
+	} else {
+		for _, view := range s.Views {
+			view.Close()
 		}
 	}
-	return nil
+	if s.Index == nil {
+		return nil
+	}
+	return s.Index.Close()
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage"
@@ -63,13 +64,9 @@ func (r *Replica) preloadProfile(ctx context.Context, p *index.Profile) (err err
 	open := func() (*storage.View, error) { return r.State.View(r.Visible.Load()) }
 	worker := r.Host.Workers.Scheduler.Worker(background.Index)
 	for from := []byte{}; from != nil && err == nil; {
-		if from, err = storage.PreloadSketches(open, p.SketchField, from, summariserOf(p)); err == nil {
+		if from, err = storage.PreloadSketches(open, p.SketchField, from, candidates.Summariser(p)); err == nil {
 			err = worker.Pace(ctx)
 		}
 	}
 	return err
-}
-
-func summariserOf(p *index.Profile) storage.Summariser {
-	return storage.Summariser{Sketch: p.Sketch, AppendExcerpt: p.AppendExcerpt}
 }

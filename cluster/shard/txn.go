@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -247,8 +247,7 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 			return record.Mutation{}, res, ruleErr
 		}
 	}
-	version := d.Shard.Host.Places.Version()
-	view.shares = version >= VersionSameDocument
+	view.shares = true
 	mutation, ruleErr = d.Rule(view)
 	if d.ruleFirst && (ruleErr != nil || mutation.IsZero() || mutation.Request != d.Request) {
 		var err error
@@ -256,23 +255,12 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 			return record.Mutation{}, res, err
 		}
 	}
-	if ruleErr == nil && view.shares {
+	if ruleErr == nil {
 		ruleErr = view.shareDocuments(&mutation)
 	}
 	d.spread = view.spreads(d.Subject, &mutation)
-	if version >= VersionScale {
+	if d.Shard.Host.Places.Version() >= versions.Release4 {
 		storage.CompressWrites(&mutation)
-	}
-	if version < VersionCovers {
-		// Older nodes cannot decode covering postings. Modify a copy, since the function may have retained its writes.
-		writes := slices.Clone(mutation.Writes)
-		for i := range writes {
-			writes[i].Postings = slices.Clone(writes[i].Postings)
-			for j := range writes[i].Postings {
-				writes[i].Postings[j].Covers = false
-			}
-		}
-		mutation.Writes = writes
 	}
 	return mutation, res, view.retryIfUnreadable(ruleErr)
 }

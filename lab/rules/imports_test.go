@@ -18,6 +18,14 @@ const scheduler = "cluster/background"
 // pacing is the package of backoff, sleep and rate limits. Every layer may import it, because it imports no other.
 const pacing = "consensus/pacing"
 
+// clusterVersions is the package that names the releases. It imports no other.
+const clusterVersions = "cluster/versions"
+
+// mayUseVersions reports whether an import is that of clusterVersions by a layer that may know of clusters.
+func mayUseVersions(i imports) bool {
+	return i.to == clusterVersions && within(i.from, "cluster", "api")
+}
+
 // clusterFixture is the package that starts nodes for the tests of cluster and the packages below it.
 const clusterFixture = "cluster/clustertest"
 
@@ -118,6 +126,12 @@ var forbidden = []struct {
 	{"pacing is a leaf, so that every layer can use it", func(i imports) bool {
 		return i.from == pacing && (i.own || strings.Contains(i.to, "."))
 	}},
+	{"the cluster versions and the quorum's decision depend on no other package", func(i imports) bool {
+		return i.own && (i.from == clusterVersions || i.from == "consensus/quorum")
+	}},
+	{"the selection of candidates needs no replica", func(i imports) bool {
+		return i.own && i.from == "cluster/shard/candidates" && !within(i.to, "storage", "index")
+	}},
 	{"only storage imports pebble", func(i imports) bool {
 		// bench/peers uses Pebble as its baseline, and labdisk implements Pebble's file system.
 		return within(i.to, "github.com/cockroachdb/pebble", "github.com/cockroachdb/pebble/v2") && !within(i.from, "storage", "lab/labdisk", "bench/peers")
@@ -171,7 +185,7 @@ func importRule(t *tree) (violations []string) {
 				i.to, i.own = rest, true
 			}
 			for _, wall := range forbidden {
-				if i.to != pacing && wall.is(i) {
+				if i.to != pacing && !mayUseVersions(i) && wall.is(i) {
 					violations = append(violations, fmt.Sprintf("%s imports %s: %s", t.at(spec), to, wall.reason))
 				}
 			}

@@ -16,6 +16,7 @@ import (
 	"vertebra/bench/call"
 	"vertebra/bench/care"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -143,7 +144,7 @@ func (o *backOffice) Close() {
 
 func (o *backOffice) awaitHealth() {
 	err := o.w.await(2*time.Minute, func(node *cluster.Node, ctx context.Context) error {
-		if !node.Writes(cluster.VersionIdentity) {
+		if !node.Writes(versions.Release4) {
 			return errors.New("the cluster's version is too old")
 		}
 		return checkHealthy(node, ctx)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster/faultpoint"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 )
 
 // plan is the complete input of a run. It is derived from a seed and the options before anything runs, and can be
@@ -94,7 +94,7 @@ func (o planOptions) draw(seed uint64) plan {
 		s.Voters = 5
 	}
 	if d.IntN(5) == 0 {
-		s.Knows = shard.VersionFirst + d.IntN(shard.VersionNewest-shard.VersionFirst)
+		s.Knows = oneOf(d, versions.Earlier()...)
 	}
 	if o.storms {
 		s.Rest = 2

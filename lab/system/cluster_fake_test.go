@@ -12,6 +12,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -128,7 +129,7 @@ func (f *fakeCluster) SetAutoSplit(ctx context.Context, on bool) error {
 	return f.enter(ctx, fmt.Sprint("auto-split ", on))
 }
 
-func (f *fakeCluster) Finalise(context.Context) (int, error) { return cluster.VersionIdentity, nil }
+func (f *fakeCluster) Finalise(context.Context) (int, error) { return versions.Release4, nil }
 
 func (f *fakeCluster) ChangeCentres(ctx context.Context, intent placement.Intent) error {
 	defer f.mu.Unlock()

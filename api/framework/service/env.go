@@ -38,6 +38,9 @@ type Env struct {
 	Reserve func(ctx context.Context, bytes int) error
 	// Scheduler paces work that no request waits for.
 	Scheduler *background.Scheduler
+	// Supports reports whether every node supports a release, which package versions names. Until then, a service must
+	// not store what an older node would misread.
+	Supports func(version int) bool
 	// Now returns the cluster's time.
 	Now func() time.Time
 	// Random is the source of IDs and keys.

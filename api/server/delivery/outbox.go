@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -178,7 +179,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 			all = append(all, o.addressed(n, e.Subject)...)
 		}
 	}
-	if writes := o.writes.Load(); writes != nil && (*writes)(cluster.VersionMessagePeople) {
+	if writes := o.writes.Load(); writes != nil && (*writes)(versions.Release2) {
 		for i := range all {
 			all[i].AuditPatients = peopleOf(e.Subject, all[i].RecheckPatients)
 		}

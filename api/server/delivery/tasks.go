@@ -19,6 +19,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -54,7 +55,7 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.
 			d.logHealth(hook, try)
 		}
 		sent := events.SendResult{Accepted: try.taken, Failed: try.failed(), Delay: rest}
-		if !backend.HasOlder(d.Cluster, cluster.VersionHookReasons) {
+		if !backend.HasOlder(d.Cluster, versions.Release2) {
 			sent.Reason = try.why
 		}
 		return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {

@@ -12,7 +12,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/audit"
-	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -190,7 +190,7 @@ func (e *Edge) writeAudit(x *Exchange, op operation, failed *Failure) error {
 	if !x.aboutSeveral {
 		// A node of an earlier release would show About to auditors as a part of the client's address.
 		entry.SetAbout()
-		if entry.About != "" && !e.supports(cluster.VersionIdentity) {
+		if entry.About != "" && !e.supports(versions.Release4) {
 			entry.About = ""
 		}
 	}

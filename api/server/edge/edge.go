@@ -28,6 +28,7 @@ import (
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 )
 
 // Edge serves the requests of all services. It is safe for concurrent use and has no background goroutines.
@@ -134,7 +135,7 @@ func New(c Config) *Edge {
 	e.loadGroups = make(chan struct{}, max(2, e.scheduler.Cores()))
 	e.builders = make(chan struct{}, max(2, e.scheduler.Cores()))
 	e.pager = paging.New(func(ctx context.Context) ([]byte, error) { return archive.Secret(ctx, c.Cluster, c.Random) },
-		func() bool { return e.supports(cluster.VersionIdentity) })
+		func() bool { return e.supports(versions.Release4) })
 	e.gate.writes.cores = e.scheduler.Cores()
 	e.gate.writes.roundTrip = c.Cluster.RemoteRoundTrip
 	e.credentials, e.responses = newCredentialCache(), newResponseBudget(e.limits, e.metrics.answerBytes)

@@ -85,25 +85,26 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, answer fun
 	if !s.Enabled() {
 		return refuse(ErrNotUpgraded)
 	}
-	a, err := answer(ctx, c)
+	resp, err := answer(ctx, c)
 	if err != nil && o.Body != nil {
-		a, err = s.reconsider(ctx, c, o, answer, err)
+		resp, err = s.reconsider(ctx, c, o, answer, err)
 	}
 	if err == nil {
-		a, err = c.redactResponse(a)
+		resp, err = c.redactResponse(resp)
 	}
-	if err == nil {
-		if s.API.Encode != nil && len(a.Body) > 0 {
-			if body, contentType := s.API.Encode(c.requestInfo(), a.Body); contentType != "" {
-				a.Body, a.ContentType = body, contentType
-			}
+	if err != nil {
+		if body, err = e.issueResponse(c, s.translateError(err)); err != nil {
+			return refuse(err)
 		}
-		return c.reply(a), nil
+		return body, nil
 	}
-	if body, err = e.issueResponse(c, s.translateError(err)); err != nil {
-		return refuse(err)
+	if s.API.Encode != nil && len(resp.Body) > 0 {
+		if encoded, contentType := s.API.Encode(c.requestInfo(), resp.Body); contentType != "" {
+			resp.Body = encoded
+			resp.ContentType = contentType
+		}
 	}
-	return body, nil
+	return c.reply(resp), nil
 }
 
 // admit authenticates and authorises the caller, with the operation's checks or the default ones.
@@ -261,9 +262,9 @@ func (s *serviceHost) IsOutcomeUnknown(err error) bool {
 // Enabled implements service.Cluster.
 func (s *serviceHost) Enabled() bool { return s.edge.supports(s.Since) }
 
-// supports reports whether every node supports a cluster version.
+// supports reports whether every node supports a cluster version. Without a cluster, as in a restore, no node is older.
 func (e *Edge) supports(version int) bool {
-	return version == 0 || !backend.HasOlder(e.cluster, version)
+	return version == 0 || e.cluster == nil || !backend.HasOlder(e.cluster, version)
 }
 
 // Snapshots implements service.Cluster. It returns nil for a test cluster without snapshots.

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -83,7 +84,7 @@ func (r Registry) setOverride(ctx context.Context, _ url.Values, body io.Reader)
 	switch {
 	case reason != "":
 		return nil, &service.BadOperationError{Reason: reason}
-	case backend.HasOlder(r.Cluster, cluster.VersionIdentity): // an older node would still reject the writes
+	case backend.HasOlder(r.Cluster, versions.Release4): // an older node would still reject the writes
 		return nil, service.ErrNotUpgraded
 	}
 	o := Override{Application: change.Application, Rules: rules, Since: r.Cluster.Now().UTC().Truncate(time.Second)}

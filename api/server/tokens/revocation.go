@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -99,7 +100,7 @@ const maxUserBytes = 200
 // endSessions revokes all of a user's sessions. Refresh tokens stop working immediately, and access tokens after
 // revocationCacheAge.
 func endSessions(ctx context.Context, c backend.Cluster, user string) error {
-	if backend.HasOlder(c, cluster.VersionSessionEnds) {
+	if backend.HasOlder(c, versions.Release2) {
 		return fhir.GenericError(409, "conflict", "A node of an older build would let the user go on: upgrade all nodes first")
 	}
 	now := c.Now()

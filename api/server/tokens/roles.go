@@ -12,6 +12,7 @@ import (
 	"vertebra/api/server/registry"
 	"vertebra/api/server/tokens/published"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -19,7 +20,7 @@ import (
 // token and every role look-up updates the record, and the user's sessions adopt it at their next refresh. It expires
 // with the last session that could need it.
 //
-// The record is written only from cluster.VersionStatedRoles on, because an older node would mistake a token without
+// The record is written only from versions.Release2 on, because an older node would mistake a token without
 // roles for a gateway's caller.
 
 // rolesTable holds the roles that an identity provider last stated for each user.
@@ -33,7 +34,7 @@ func rolesKey(issuer, user string) record.Key {
 
 // putRoles stores the newer of stated and last, which may be nil, for one session lifetime.
 func (e *Endpoint) putRoles(tx *txn.Tx, key record.Key, last *access.StatedRoles, stated access.StatedRoles, now time.Time) {
-	if backend.HasOlder(e.cluster, cluster.VersionStatedRoles) {
+	if backend.HasOlder(e.cluster, versions.Release2) {
 		return
 	}
 	if last != nil {

@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/tabular"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -42,8 +43,6 @@ const (
 
 // Config configures the service.
 type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
 	// Index searches for patients.
 	Index matching.Index
 }
@@ -54,7 +53,7 @@ func (c Config) New(env *service.Env) service.Module {
 	s.rows = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "vertebra_batchtrace_rows_total", Help: "Batch trace rows processed by this node.",
 	})
-	return service.Module{Name: "batchtrace", Since: c.Since, Records: recordTypes(), Hooks: service.Hooks{
+	return service.Module{Name: "batchtrace", Since: versions.Release2, Records: recordTypes(), Hooks: service.Hooks{
 		Inbox:   service.Inbox{Mailbox: mailbox, Receive: s.receive},
 		Timers:  map[record.Table]service.Timer{record.Traces: expire},
 		Metrics: []prometheus.Collector{s.rows},

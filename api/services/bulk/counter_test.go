@@ -21,6 +21,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	"vertebra/api/services/bulk/measure"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -202,7 +203,7 @@ type authorisedCall struct{ service.HTTPCall }
 func (authorisedCall) Authorise(context.Context) (access.Caller, error) { return access.Caller{}, nil }
 
 func TestAuditsWaitForTheUpgrade(t *testing.T) {
-	s := &server{config: Config{AuditsEnabled: func() bool { return false }}}
+	s := &server{env: &service.Env{Supports: func(v int) bool { return v < versions.Release4 }}}
 	for _, route := range s.routes() {
 		if strings.HasPrefix(route.Path, "Measure") {
 			_, handle, _ := route.Admit(t.Context(), authorisedCall{})

@@ -18,7 +18,7 @@ func (s *server) seedMeasures(seed service.Seed) (service.SeedFunc, error) {
 		return nil, &service.SeedError{Field: "seed.measures", Reason: `must be "fixtures"`}
 	}
 	return func(ctx context.Context, update service.UpdateFunc) error {
-		if word == "" || !s.config.AuditsEnabled() {
+		if word == "" || !s.canAudit() {
 			return nil
 		}
 		m, err := parseMeasure(diabetesMeasure(), "d1abe7e5000000000000000000000001")

@@ -21,6 +21,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -50,10 +51,6 @@ type Pseudonyms interface {
 
 // Config configures the service, and supplies what it needs from other services.
 type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
-	// AuditsEnabled reports whether every node can run clinical audits. An earlier release would run one as an export.
-	AuditsEnabled func() bool
 	// Records lists the record types of the other services.
 	Records service.Catalogue
 	// OptedOut reports whether a number has a national data opt-out in the table record.Preferences.
@@ -87,7 +84,7 @@ func (c Config) New(env *service.Env) service.Module {
 		table = append(table, line(operation, groupScope))
 	}
 	return service.Module{
-		Name: "bulk", Since: c.Since,
+		Name: "bulk", Since: versions.Release2,
 		Records: own,
 		API: service.API{
 			Prefix: prefix, Routes: s.routes(), ContentTypes: []string{fhirJSON, "application/json"},
@@ -158,7 +155,7 @@ func (s *server) routes() []service.Route {
 	}
 	gated := func(handle func(context.Context, call) error) func(context.Context, call) error {
 		return func(ctx context.Context, c call) error {
-			if !s.config.AuditsEnabled() {
+			if !s.canAudit() {
 				return service.ErrNotUpgraded
 			}
 			return handle(ctx, c)
@@ -272,3 +269,6 @@ func capabilities() capability.Details {
 		},
 	}
 }
+
+// canAudit reports whether every node can run clinical audits. An earlier release would run one as an export.
+func (s *server) canAudit() bool { return s.env.Supports(versions.Release4) }

@@ -17,14 +17,13 @@ import (
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
 // Config configures the service.
 type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since  int
 	People People
 }
 
@@ -39,7 +38,7 @@ func (c Config) New(env *service.Env) service.Module {
 		s.events.WithLabelValues(outcome)
 	}
 	return service.Module{
-		Name: "deaths", Since: c.Since,
+		Name: "deaths", Since: versions.Release2,
 		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: "/civil-registration/v1", ContentTypes: []string{service.PlainJSON}, Encode: service.ErrorList, RateLimit: 100,

@@ -7,13 +7,14 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 // backfills returns the backfills that upgrade patients stored by earlier releases.
-func (c Config) backfills() []service.Backfill {
+func backfills() []service.Backfill {
 	return []service.Backfill{
-		{Name: "merges", Since: c.MergesSince, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
+		{Name: "merges", Since: versions.Release1, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			old := fhir.Number(rec.Key.Subject)
 			retained, merged := people.SupersededBy(rec)
 			if !merged {
@@ -21,7 +22,7 @@ func (c Config) backfills() []service.Backfill {
 			}
 			return record.Subject(retained), func(tx *txn.Tx) error { return RecordMerge(tx, old, retained) }
 		}},
-		{Name: "restrictions", Since: c.RestrictionsSince, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
+		{Name: "restrictions", Since: versions.Release2, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			retained, merged := people.SupersededBy(rec)
 			standing, err := people.AccessStatusOf(rec)
 			if !merged || err != nil || standing.Security == people.Unrestricted {
@@ -29,13 +30,13 @@ func (c Config) backfills() []service.Backfill {
 			}
 			return record.Subject(retained), func(tx *txn.Tx) error { return Restrict(tx, retained, standing.Security) }
 		}},
-		{Name: "people", Since: c.NormalisedSince, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
+		{Name: "people", Since: versions.Release2, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			if IsNormalised(rec) {
 				return "", nil
 			}
 			return rec.Key.Subject, func(tx *txn.Tx) error { return Repair(tx, fhir.Number(rec.Key.Subject)) }
 		}},
-		{Name: people.UnusualBackfill, Since: c.UnusualSince, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
+		{Name: people.UnusualBackfill, Since: versions.Release2, Table: record.Demographics, Update: func(rec record.Record) (record.Subject, txn.Func) {
 			if standing, err := people.AccessStatusOf(rec); err != nil || !standing.IsUnusual() {
 				return "", nil
 			}

@@ -65,7 +65,8 @@ const familyPrefixLength = 2
 // compositeBirth is the number of the covering composite of birth dates.
 const compositeBirth = 11
 
-// sinceNarrowed is the cluster version that introduced the terms used in search_narrow.go.
+// sinceNarrowed is the cluster version that introduced the terms used in search_narrow.go. Shards store this number and
+// the next when they are reindexed, so both stay as they are, although no release has either.
 const sinceNarrowed = 8
 
 // sinceDialled is the cluster version that introduced normalised phone numbers.

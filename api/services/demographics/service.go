@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -24,16 +25,11 @@ type Config struct {
 	Numbers func() (fhir.Number, error)
 	// Sandbox treats a Coverage request without a token as the patient's own, as the public sandbox does.
 	Sandbox bool
-	// These are the cluster versions from which a merge is listed with the surviving number, the surviving record
-	// inherits restrictions, loads normalise patients, and records have people.UnusualPosting.
-	MergesSince, RestrictionsSince, NormalisedSince, UnusualSince int
-	// StoresUnderMerged reports whether every node finds a Coverage that is stored under a merged NHS number.
-	StoresUnderMerged func() bool
 }
 
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env, numbers: c.Numbers, sandbox: c.Sandbox, separable: c.StoresUnderMerged}
+	s := &server{env: env, numbers: c.Numbers, sandbox: c.Sandbox}
 	return service.Module{
 		Name:    "demographics",
 		Records: s.recordTypes(),
@@ -47,7 +43,7 @@ func (c Config) New(env *service.Env) service.Module {
 			Admin: s.adminCalls(), Seed: seedPeople,
 		},
 		Storage: service.Storage{
-			Backfills: c.backfills(),
+			Backfills: backfills(),
 			Queries:   map[string]index.QueryMaker{QueryName: DecodeQuery},
 			Profiles:  map[record.Table]*index.Profile{record.Demographics: Profile()},
 			Documents: map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error){record.Demographics: StoredDocument},
@@ -69,8 +65,6 @@ type server struct {
 	env     *service.Env
 	numbers func() (fhir.Number, error)
 	sandbox bool
-	// separable is Config.StoresUnderMerged.
-	separable func() bool
 }
 
 // admission returns the admission check for an operation. number is the NHS number in the path, or "".
@@ -193,7 +187,7 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 		if request.merged, err = mergedCoverage(ctx, s.env.Store.Within(0), asked); err != nil {
 			return fhir.Response{}, err
 		}
-		request.underMerged = request.merged != nil && s.separable()
+		request.underMerged = request.merged != nil && s.env.Supports(versions.Release4) // older nodes would not find it
 		resp, err := c.Write(ctx, record.Subject(asked), request.RequestID,
 			func(tx *txn.Tx) (fhir.Response, error) {
 				request := request

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -23,7 +24,7 @@ func (c Config) NewCoordinator(env *service.Env) service.Module {
 		Name:    "life-events",
 		Records: recordTypes(),
 		Storage: service.Storage{Backfills: []service.Backfill{
-			{Name: "merged-deaths", Since: c.Since, Table: record.Demographics, Update: backfillDeath},
+			{Name: "merged-deaths", Since: versions.Release4, Table: record.Demographics, Update: backfillDeath},
 		}},
 		Hooks: service.Hooks{
 			OnMutation: s.onMutation, Guard: s.fence,
@@ -90,7 +91,7 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 			return err
 		}
 	}
-	if !died && !moved || !s.Enabled() {
+	if !died && !moved || !s.env.Supports(versions.Release4) {
 		return nil
 	}
 	if died && !more {

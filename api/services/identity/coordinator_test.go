@@ -56,8 +56,8 @@ func newWorld(t interface{ Fatal(...any) }) *world {
 		Carry: func(context.Context, service.Store, *carry.Carrier, fhir.Number) error { return nil },
 	}
 	kind := service.RecordType{Table: orders, Auxiliary: []record.Table{orderParts}, Description: "orders", Life: life}
-	w.server = newServer(Config{Enabled: func() bool { return w.upgraded }, Records: service.Catalogue{}.With(nil, kind)},
-		&service.Env{Store: w, Now: func() time.Time { return w.now }})
+	w.server = newServer(Config{Records: service.Catalogue{}.With(nil, kind)},
+		&service.Env{Store: w, Now: func() time.Time { return w.now }, Supports: func(int) bool { return w.upgraded }})
 	return w
 }
 

@@ -14,6 +14,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -21,9 +22,6 @@ const prefix = "/identity/FHIR/R4"
 
 // Config configures the coordinator and the back office's API.
 type Config struct {
-	// Since is the cluster version that introduced the service's tables. Enabled reports whether every node supports it.
-	Since   int
-	Enabled func() bool
 	// Records lists the record types of all other services.
 	Records  service.Catalogue
 	Patients Patients
@@ -67,7 +65,7 @@ func newServer(c Config, env *service.Env) *server {
 // New returns the back office's API. The module of NewCoordinator owns its tables and resumes its operations.
 func (c Config) New(env *service.Env) service.Module {
 	return service.Module{
-		Name: "identity", Since: c.Since,
+		Name: "identity", Since: versions.Release4,
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),
 			Proto: service.Bind[vertebrav1.IdentityServer](newServer(c, env),

@@ -15,25 +15,18 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 const prefix = "/immunisation-fhir-api/FHIR/R4"
 
-// Config configures the immunisation service.
-type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
-	// AcceptsUnidentified reports whether every node can handle records without an NHS number.
-	AcceptsUnidentified func() bool
-}
-
 // New returns the immunisation service.
-func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env, acceptsUnidentified: c.AcceptsUnidentified}
+func New(env *service.Env) service.Module {
+	s := &server{env: env}
 	kind := s.recordKind()
 	return service.Module{
-		Name: "immunisations", Since: c.Since,
+		Name: "immunisations", Since: versions.Release2,
 		Records: recordTypes(kind),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json", "application/json"},
@@ -51,8 +44,7 @@ func (c Config) New(env *service.Env) service.Module {
 
 type server struct {
 	vertebrav1.UnsafeImmunisationsServer
-	env                 *service.Env
-	acceptsUnidentified func() bool
+	env *service.Env
 }
 
 // available returns an error until every node supports the service. The server checks that only for the service's own

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -53,7 +54,7 @@ func (d draft) subject() fhir.Number {
 
 // checkUpgraded rejects a record without an NHS number while the cluster has nodes that cannot handle one.
 func (s *server) checkUpgraded(d draft) error {
-	if d.person == "" && !s.acceptsUnidentified() {
+	if d.person == "" && !s.env.Supports(versions.Release3) {
 		return newIssue(503, "transient", "Records without an NHS number are accepted once every node of the cluster has been upgraded")
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -26,17 +27,11 @@ const (
 	recordScope = "implants:record"
 )
 
-// Config configures the implant registry.
-type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
-}
-
 // New returns the implant registry.
-func (c Config) New(env *service.Env) service.Module {
+func New(env *service.Env) service.Module {
 	s := &server{env: env}
 	return service.Module{
-		Name: "implants", Since: c.Since,
+		Name: "implants", Since: versions.Release3,
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),

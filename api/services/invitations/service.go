@@ -15,29 +15,22 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
-// Config configures the service.
-type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
-	// ByNumberSent reports whether every node can handle an update that is stored under a merged number.
-	ByNumberSent func() bool
-}
-
 // New returns the service for invitation preferences.
-func (c Config) New(env *service.Env) service.Module {
+func New(env *service.Env) service.Module {
 	rule := func(operation string) access.Rule {
 		return access.Rule{Operation: operation, APIs: []string{"invitation-preferences"},
 			Worker: access.Open, Patient: access.OwnRecord, Proxy: true}
 	}
 	return service.Module{
-		Name: "invitations", Since: c.Since,
+		Name: "invitations", Since: versions.Release3,
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: "/invitation-preferences/FHIR/R4", ContentTypes: rest.ContentTypes(),
-			Proto: service.Bind[vertebrav1.InvitationPreferencesServer](&server{env: env, byNumberSent: c.ByNumberSent},
+			Proto: service.Bind[vertebrav1.InvitationPreferencesServer](&server{env: env},
 				vertebrav1.RegisterInvitationPreferencesServer, vertebrav1.RegisterInvitationPreferencesHandlerServer),
 		},
 		Access: rest.Access(access.Policy{rule("ReadInvitationPreferences"), rule("UpdateInvitationPreferences")}),
@@ -47,8 +40,7 @@ func (c Config) New(env *service.Env) service.Module {
 
 type server struct {
 	vertebrav1.UnsafeInvitationPreferencesServer
-	env          *service.Env
-	byNumberSent func() bool
+	env *service.Env
 }
 
 // load returns the patient with the NHS number in a path, and the preferences under all their numbers.
@@ -90,7 +82,7 @@ func (s *server) UpdateInvitationPreferences(ctx context.Context,
 			return none, rest.Invalid("Consent.patient is not the patient in the URL")
 		}
 		under, _ := fhir.ParseNumber(r.GetNhsNumber()) // load has checked it
-		if !s.byNumberSent() {
+		if !s.env.Supports(versions.Release4) {        // older nodes cannot handle an update under a merged number
 			under = patient.Number
 		}
 		next.Version, next.Changed = max(version, all[under].Version)+1, s.env.Now()

@@ -192,7 +192,7 @@ func (f filter) matches(workflow string) bool {
 }
 
 // Acknowledge removes a message from its inbox. It is idempotent. The transaction must be on the mailbox's subject.
-// places reports whether all nodes support cluster.VersionMessagePlaces.
+// places reports whether all nodes support versions.Release2.
 func Acknowledge(tx *txn.Tx, mailbox, id string, now time.Time, places bool) error {
 	h, found, err := find(tx, id)
 	switch {

@@ -73,7 +73,7 @@ type Message struct {
 	Encrypted   string `json:"encrypted,omitempty"`
 	Compressed  string `json:"compressed,omitempty"`
 	ContentType string `json:"contentType,omitempty"`
-	// WholeType is the content type of the reassembled chunks. It requires cluster.VersionMessagePlaces.
+	// WholeType is the content type of the reassembled chunks. It requires versions.Release2.
 	WholeType string `json:"wholeType,omitempty"`
 	// Gzip reports that each chunk is compressed separately.
 	Gzip bool `json:"gzip,omitempty"`
@@ -100,7 +100,7 @@ type Message struct {
 	// Notify marks a message that is passed to a service on arrival.
 	Notify bool `json:"notify,omitempty"`
 	// InboxPlace is the former inbox position of an acknowledged message, so that a listing can continue from it. It
-	// requires cluster.VersionMessagePlaces.
+	// requires versions.Release2.
 	InboxPlace string `json:"place,omitempty"`
 }
 

@@ -30,8 +30,12 @@ type legacyScreening struct {
 
 // locate returns the child, and the key of the screening that the publisher's organisation has stored for the message,
 // or else a free key. A screening stays under the number for which it was first sent, even after a merge.
-func (c Config) locate(ctx context.Context, view people.ViewFunc, publisher access.Caller,
-	m *message) (key record.Key, child people.Patient, err error) {
+//
+// upgraded means that every node finds a screening that is not stored under the name of its application.
+func (c Config) locate(
+	ctx context.Context, view people.ViewFunc, publisher access.Caller,
+	m *message, upgraded bool,
+) (key record.Key, child people.Patient, err error) {
 	identity := m.identity(publisher)
 	var legacy []legacyScreening
 	var names []string
@@ -65,7 +69,7 @@ func (c Config) locate(ctx context.Context, view people.ViewFunc, publisher acce
 		}
 	}
 	name := m.name(publisher.Application) // the only name under which an older node finds the screening
-	if c.KeysByOrganisation() || slices.Contains(names, name) {
+	if upgraded || slices.Contains(names, name) {
 		name = identity
 	}
 	return screenings.Key(record.Subject(m.Person), name), child, nil

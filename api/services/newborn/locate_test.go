@@ -29,14 +29,13 @@ func TestScreeningsAreScopedToTheOrganisation(t *testing.T) {
 	for _, c := range []struct{ legacy, upgraded bool }{{false, true}, {false, false}, {true, true}, {true, false}} {
 		shard := recordtest.New()
 		config := Config{
-			KeysByOrganisation: func() bool { return c.upgraded },
 			FindSender: func(context.Context, record.Subject, string, time.Time) (access.Caller, bool, error) {
 				return first, true, nil
 			},
 		}
 		locate := func(publisher access.Caller) record.Key {
 			view := func(_ context.Context, _ record.Subject, fn func(record.Reader) error) error { return fn(shard) }
-			key, _, err := config.locate(t.Context(), view, publisher, m)
+			key, _, err := config.locate(t.Context(), view, publisher, m, c.upgraded)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -46,10 +47,6 @@ func resultID(key record.Key, index int) string {
 
 // Config configures the service.
 type Config struct {
-	// Since is the cluster version from which results are stored.
-	Since int
-	// KeysByOrganisation reports whether every node finds a screening that is not stored under its application's name.
-	KeysByOrganisation func() bool
 	// FindSender finds the publisher of a screening that has no identity.
 	FindSender sender.Lookup
 }
@@ -57,7 +54,7 @@ type Config struct {
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
 	return service.Module{
-		Name: "newborn", Since: c.Since, Records: recordTypes(),
+		Name: "newborn", Since: versions.Release3, Records: recordTypes(),
 		Hooks: service.Hooks{OnPublish: server{c, env}.onPublish},
 	}
 }
@@ -94,7 +91,7 @@ func (s server) onPublish(ctx context.Context, c service.Call, published service
 		return nil
 	}
 	store := c.Store()
-	key, child, err := s.locate(ctx, store.View, c.Caller(), m)
+	key, child, err := s.locate(ctx, store.View, c.Caller(), m, s.env.Supports(versions.Release4))
 	// The write below is rejected under a former identity, so that the publisher learns that the child's record lacks it.
 	if errors.Is(err, people.ErrCircle) || err == nil && child.Invalidated && !child.Restrictions.OfFormerIdentity() {
 		return nil

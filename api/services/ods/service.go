@@ -12,28 +12,20 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 const prefix = "/ORD/2-0-0"
 
-// Config configures the service.
-type Config struct {
-	// Since is the cluster version that introduced the directory.
-	Since int
-	// AcceptsPostcodes reports whether every node supports the positions of postcodes.
-	AcceptsPostcodes func() bool
-}
-
 type server struct {
-	env              *service.Env
-	catalogue        *catalogue
-	acceptsPostcodes func() bool
+	env       *service.Env
+	catalogue *catalogue
 }
 
 // New returns the service's module.
-func (c Config) New(env *service.Env) service.Module {
-	s := &server{env, newCatalogue(), c.AcceptsPostcodes}
+func New(env *service.Env) service.Module {
+	s := &server{env, newCatalogue()}
 	routes := []service.Route{
 		s.route("ReadOrganisation", "organisations/*", s.read),
 		s.route("SearchOrganisations", "organisations", s.search),
@@ -47,7 +39,7 @@ func (c Config) New(env *service.Env) service.Module {
 		policy = append(policy, access.Rule{Operation: r.Name, NoTokenReason: "the data is public"})
 	}
 	return service.Module{
-		Name: "organisations", Since: c.Since,
+		Name: "organisations", Since: versions.Release3,
 		Records: recordTypes(),
 		API:     service.API{Prefix: prefix, Routes: routes},
 		Access:  service.Access{Policy: policy},
@@ -180,3 +172,6 @@ func unrouted(_, _ string, allowed []string, _ func() (access.Caller, error)) er
 	}
 	return fhir.GenericError(404, "not-found", "The paths are /organisations, /sync and /roles")
 }
+
+// acceptsPostcodes reports whether every node supports the positions of postcodes.
+func (s *server) acceptsPostcodes() bool { return s.env.Supports(versions.Release4) }

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 )
 
 const prefix = "/patient-record/FHIR/R4"
@@ -20,8 +21,6 @@ var errorCodes = fhir.SpineCodes
 
 // Config holds what the service needs from the others.
 type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
 	// Records lists the record types of the other services, in the order of the response and starting with the Patient.
 	Records service.Catalogue
 	// TokenPath is the path of the token endpoint.
@@ -45,7 +44,7 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	policy := accessPolicy()
 	return service.Module{
-		Name: "patientrecord", Since: c.Since,
+		Name: "patientrecord", Since: versions.Release3,
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json", service.PlainJSON},

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -69,8 +70,8 @@ func (a attributes) write(w record.Write) record.Write {
 
 // URLBackfill returns the backfill that indexes the URLs of pointers from older releases. It keeps their versions and
 // times.
-func URLBackfill(since int) service.Backfill {
-	return service.Backfill{Name: "pointer-urls", Since: since, Table: record.Pointers,
+func URLBackfill() service.Backfill {
+	return service.Backfill{Name: "pointer-urls", Since: versions.Release3, Table: record.Pointers,
 		Update: func(rec record.Record) (record.Subject, txn.Func) {
 			return rec.Key.Subject, func(tx *txn.Tx) error {
 				p, found, err := load(tx, rec.Key.Subject, ID(rec.Key.Rest))

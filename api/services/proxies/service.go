@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -22,19 +23,11 @@ const (
 	grantScope = "proxies:grant"
 )
 
-// Config holds the service's dependencies.
-type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
-	// ChildhoodSince is the cluster version from which all roles without the child's consent end at 16.
-	ChildhoodSince int
-}
-
 // New returns the proxy roles service.
-func (c Config) New(env *service.Env) service.Module {
+func New(env *service.Env) service.Module {
 	s := &server{env: env}
 	return service.Module{
-		Name: "proxies", Since: c.Since,
+		Name: "proxies", Since: versions.Release3,
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json", "application/json-patch+json", service.PlainJSON},
@@ -46,7 +39,7 @@ func (c Config) New(env *service.Env) service.Module {
 		Storage: service.Storage{
 			Queries: map[string]index.QueryMaker{patientsQuery: patientsOf},
 			Backfills: []service.Backfill{
-				{Name: "childhood-roles", Since: c.ChildhoodSince, Table: record.ProxyRoles, Update: backfillChildhood},
+				{Name: "childhood-roles", Since: versions.Release4, Table: record.ProxyRoles, Update: backfillChildhood},
 			},
 		},
 		Hooks: service.Hooks{Tasks: map[record.Table]service.Task{record.ProxyRoles: s.due}},

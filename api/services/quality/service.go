@@ -19,6 +19,7 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -28,12 +29,6 @@ const backfillName = "quality"
 
 // Config configures the service.
 type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
-	// LeavesSince is the cluster version from which a state records when the registration ends.
-	LeavesSince int
-	// ContactsSince is the cluster version from which a state records when contact details end.
-	ContactsSince int
 	// Index searches for patients.
 	Index matching.Index
 }
@@ -42,7 +37,7 @@ type Config struct {
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, matcher: matching.Matcher{Store: env.Store, Index: c.Index}}
 	return service.Module{
-		Name: "quality", Since: c.Since,
+		Name: "quality", Since: versions.Release2,
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: "/data-quality/v1", ContentTypes: []string{service.PlainJSON}, Encode: service.ErrorList,
@@ -53,9 +48,9 @@ func (c Config) New(env *service.Env) service.Module {
 		Storage: service.Storage{
 			Queries: map[string]index.QueryMaker{queryName: makeQuery},
 			Backfills: []service.Backfill{
-				{Name: backfillName, Since: c.Since, Table: record.Demographics, Update: backfill},
-				{Name: "ended-registrations", Since: c.LeavesSince, Table: record.Demographics, Update: backfillLeaves},
-				{Name: "ended-contacts", Since: c.ContactsSince, Table: record.Demographics, Update: backfillContacts},
+				{Name: backfillName, Since: versions.Release2, Table: record.Demographics, Update: backfill},
+				{Name: "ended-registrations", Since: versions.Release4, Table: record.Demographics, Update: backfillLeaves},
+				{Name: "ended-contacts", Since: versions.Release5, Table: record.Demographics, Update: backfillContacts},
 			},
 		},
 		Hooks: service.Hooks{

@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -35,8 +36,6 @@ type Source struct {
 
 // Config holds what recalls need from the other services.
 type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
 	// Records lists the record types of the other services. Changing which of them a recall finds requires a new
 	// documentFormat.
 	Records service.Catalogue
@@ -80,7 +79,7 @@ func (c Config) New(env *service.Env) service.Module {
 		documents[source.Table] = func(rec record.Record) index.Document { return documentOf(source.Doses(rec)) }
 	}
 	return service.Module{
-		Name: "recall", Since: c.Since,
+		Name: "recall", Since: versions.Release2,
 		API: service.API{
 			Prefix: "/recall/v1", ContentTypes: []string{service.PlainJSON},
 			Proto: service.Bind[vertebrav1.RecallServer](s,

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -28,7 +29,7 @@ func (n Config) NewEReferrals(env *service.Env) service.Module {
 	s := &ersServer{bars: &server{env: env, Config: n}, env: env}
 	return service.Module{
 		Name:  ersName,
-		Since: n.EReferralsSince,
+		Since: versions.Release4,
 		API: service.API{
 			Prefix: ersPrefix, ContentTypes: []string{contentType, "application/json"},
 			Proto: service.Bind[vertebrav1.EReferralsServer](s,

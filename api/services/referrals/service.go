@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -27,16 +28,10 @@ const (
 
 // Config holds the service's dependencies.
 type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
-	// EReferralsSince is the cluster version that introduced e-referrals.
-	EReferralsSince int
 	// Pointers keeps the record locator's pointers to referrals and bookings.
 	Pointers service.Pointers
 	// Post looks up the owners of mailboxes.
 	Post service.Mailboxes
-	// AcceptsUnidentified reports whether every node can handle records without an NHS number.
-	AcceptsUnidentified func() bool
 }
 
 // New returns the referrals and bookings service.
@@ -44,7 +39,7 @@ func (n Config) New(env *service.Env) service.Module {
 	s := &server{env: env, Config: n}
 	return service.Module{
 		Name:    "referrals",
-		Since:   n.Since,
+		Since:   versions.Release2,
 		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{contentType, "application/json"},

@@ -18,6 +18,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -26,10 +27,6 @@ const prefix = "/register-with-a-gp-surgery/FHIR/R4"
 
 // Config holds what registration needs from the other services.
 type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
-	// StoresUnderMerged reports whether every node can handle changes to Tasks under merged numbers.
-	StoresUnderMerged func() bool
 	// CheckAddress validates a new home address and returns its normal form.
 	CheckAddress func(address *fhir.Value, now time.Time) (*fhir.Value, error)
 	// ChangePractice updates the Patient of a transaction. address may be nil.
@@ -48,7 +45,7 @@ func (c Config) New(env *service.Env) service.Module {
 		}
 	}
 	return service.Module{
-		Name: "registration", Since: c.Since,
+		Name: "registration", Since: versions.Release3,
 		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),
@@ -89,7 +86,7 @@ func (s *server) CreateRegistrationTask(ctx context.Context,
 
 // storeUnder returns the number under which to write a Task that belongs under one of the patient's numbers.
 func (s *server) storeUnder(a applicant, own record.Subject) record.Subject {
-	if a.merged && s.StoresUnderMerged() {
+	if a.merged && s.env.Supports(versions.Release4) { // older nodes cannot change Tasks under merged numbers
 		return own
 	}
 	return record.Subject(a.Number)

@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -27,14 +28,14 @@ const (
 )
 
 // NewReading returns the service that serves stored results.
-func (c Config) NewReading(env *service.Env) service.Module {
+func NewReading(env *service.Env) service.Module {
 	s := &server{env: env}
 	rule := func(operation string) access.Rule {
 		return access.Rule{Operation: operation, APIs: []string{"pathology"}, Patient: access.OwnRecord, Proxy: true,
 			Worker: access.Open, Application: access.Conditional, Privileged: access.Conditional}
 	}
 	return service.Module{
-		Name: "results", Since: c.Since,
+		Name: "results", Since: versions.Release3,
 		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: readPrefix, ContentTypes: rest.ContentTypes(),

@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -31,18 +32,16 @@ const (
 	maxResults = 5000
 )
 
-// Config configures the two services of this package.
+// Config configures the service to which laboratories send results.
 type Config struct {
-	// Since is the cluster version that introduced them.
-	Since int
-	// FindSender finds the sender of a legacy result. Only NewReporting needs it.
+	// FindSender finds the sender of a legacy result.
 	FindSender sender.Lookup
 }
 
 // NewReporting returns the service to which laboratories send results.
 func (c Config) NewReporting(env *service.Env) service.Module {
 	return service.Module{
-		Name: "pathology", Since: c.Since,
+		Name: "pathology", Since: versions.Release3,
 		API: service.API{
 			Prefix: "/pathology-laboratory-reporting/FHIR/R4", ContentTypes: rest.ContentTypes(), ContentTypeOptional: true,
 			Proto: service.Bind[vertebrav1.PathologyServer](&server{env: env, findSender: c.FindSender},

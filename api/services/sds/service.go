@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -20,8 +21,6 @@ const (
 
 // Config connects the service to the other registries.
 type Config struct {
-	// Since is the cluster version that introduced the directory.
-	Since int
 	// IsApplication reports whether an API key is accepted.
 	IsApplication func(ctx context.Context, apiKey string) (bool, error)
 	// Owner returns the organisation to which "vertebra access org add" has assigned an ASID, or "".
@@ -42,7 +41,7 @@ func (c Config) New(env *service.Env) service.Module {
 	// The two routes receive every request, because the API key is checked before the path and the method.
 	get := []string{"GET"}
 	return service.Module{
-		Name: "systems", Since: c.Since,
+		Name: "systems", Since: versions.Release3,
 		Records: recordTypes(),
 		API: service.API{Prefix: prefix, Routes: []service.Route{
 			{Name: "SearchEndpoints", Methods: get, Path: endpoint, Admit: s.admit,

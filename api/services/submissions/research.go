@@ -41,12 +41,13 @@ func isResearchOnly(resource []byte) bool {
 // the storing of a record. The erasure deletes batches until none is left. Activities keep no history, so the
 // storage layer then collects all their versions.
 type Research struct {
-	// Enabled reports whether every node can run erasures.
-	Enabled func() bool
 	// OptedOut reports whether an NHS number has a national data opt-out.
 	OptedOut func(record.Reader, fhir.Number) (bool, error)
 	// IsOptOut reports whether a write stores such an opt-out.
 	IsOptOut func(record.Write) bool
+
+	// enabled reports whether every node can run erasures.
+	enabled func() bool
 }
 
 // erasure is a scheduled erasure.
@@ -63,7 +64,7 @@ func (c Research) schedule(tx *txn.Tx, now time.Time) error {
 		switch needed, err := c.needsErasure(tx, w); {
 		case err != nil:
 			return err
-		case needed && c.Enabled():
+		case needed && c.enabled():
 			key := erasures.Key(w.Key.Subject, "")
 			e, version, err := erasures.Get(tx, key)
 			if c.IsOptOut(w) {
@@ -108,7 +109,7 @@ func (c Research) hasOptedOut(ctx context.Context, view people.ViewFunc,
 
 // rejectIfOptedOut rejects a matched research-only line about a patient who has opted out.
 func (s *server) rejectIfOptedOut(ctx context.Context, l *line, age time.Duration) error {
-	if l.person == "" || !isResearchOnly(l.text) || !s.research.Enabled() {
+	if l.person == "" || !isResearchOnly(l.text) || !s.research.enabled() {
 		return nil
 	}
 	optedOut, _, err := s.research.hasOptedOut(ctx, s.env.Store.Within(age), l.person)

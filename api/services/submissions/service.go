@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/textlines"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -35,8 +36,6 @@ const (
 
 // Config configures the service.
 type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
 	// Index searches for patients.
 	Index matching.Index
 	// Research connects research-only records to the national data opt-out.
@@ -48,6 +47,7 @@ func (c Config) New(env *service.Env) service.Module {
 	counter := func(name, help string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"outcome"})
 	}
+	c.Research.enabled = func() bool { return env.Supports(versions.Release3) }
 	s := &server{
 		env: env, index: c.Index, research: c.Research, storing: make(chan struct{}, 1),
 		lines:   counter("vertebra_submissions_lines_total", "Lines of submitted files processed by this node."),
@@ -63,7 +63,7 @@ func (c Config) New(env *service.Env) service.Module {
 	for _, o := range []string{"matched", "unmatched", "expired"} {
 		s.retries.WithLabelValues(o)
 	}
-	return service.Module{Name: "submissions", Since: c.Since, Records: s.recordTypes(), Hooks: service.Hooks{
+	return service.Module{Name: "submissions", Since: versions.Release2, Records: s.recordTypes(), Hooks: service.Hooks{
 		Inbox:      service.Inbox{Mailbox: mailbox, Receive: s.receive},
 		Tasks:      map[record.Table]service.Task{record.Unmatched: s.retryUnmatched, erasures.ID: s.runErasure},
 		TaskWork:   map[record.Table]background.Kind{record.Unmatched: background.Rematch},

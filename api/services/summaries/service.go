@@ -15,18 +15,13 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
 
-// Config configures the service.
-type Config struct {
-	// OrderedSince is the cluster version from which no node lets a late summary displace a newer one.
-	OrderedSince int
-}
-
 // New returns the summary care record service.
-func (c Config) New(env *service.Env) service.Module {
+func New(env *service.Env) service.Module {
 	kind := recordKind()
 	return service.Module{
 		Name:    "summaries",
@@ -38,7 +33,7 @@ func (c Config) New(env *service.Env) service.Module {
 		},
 		Access: service.Access{Policy: policy},
 		Storage: service.Storage{Backfills: []service.Backfill{
-			{Name: "late-summaries", Since: c.OrderedSince, Table: record.SummaryStates, Update: repairBackfill},
+			{Name: "late-summaries", Since: versions.Release5, Table: record.SummaryStates, Update: repairBackfill},
 		}},
 		Errors: service.ErrorFormat{
 			Translate: func(issue *fhir.Issue, unknown bool) error { return Translate(issue, unknown) },

@@ -51,15 +51,15 @@ func plants() []plant {
 		{
 			name: "the proof takes any term",
 			edits: []edit{
-				{"consensus/leadership.go", "case a.term > term:", "case false:"},
-				{"consensus/leadership.go", "case a.term == term:", "default:"},
+				{"consensus/quorum/confirmation.go", "case term > c.report.Term:", "case false:"},
+				{"consensus/quorum/confirmation.go", "case term == c.report.Term:", "default:"},
 			},
 			pkg: "./consensus", test: "Proof|Simulation",
 		},
 		{
 			name: "reads are not proved",
 			edits: []edit{{
-				"cluster/shard/leader.go",
+				"cluster/shard/barrier.go",
 				"func (r *Replica) ReadBarrier(ctx context.Context) error {\n",
 				"func (r *Replica) ReadBarrier(ctx context.Context) error {\n\tif r.Visible.Load() > 0 {\n\t\treturn nil\n\t}\n",
 			}},
@@ -80,19 +80,19 @@ func plants() []plant {
 		{
 			name: "a search creates its iterator before it reads the visible index",
 			edits: []edit{{
-				"cluster/shard/search_views.go", "\tif at, err = s.openEach(in, (*storage.Shard).LazyView);",
-				"\tearly, _, err := in[0].StateView(s.ctx)\n\tif err != nil {\n\t\treturn at, AsNoReplica(err)\n\t}\n" +
-					"\tdefer early.Close()\n\tif at, err = s.openEach(in, (*storage.Shard).LazyView);",
+				"cluster/shard/search_views.go", "\tif at, err = s.openEach((*storage.Shard).LazyView);",
+				"\tearly, _, err := s.replicas[0].StateView(s.ctx)\n\tif err != nil {\n\t\treturn at, AsNoReplica(err)\n\t}\n" +
+					"\tdefer early.Close()\n\tif at, err = s.openEach((*storage.Shard).LazyView);",
 			}, {
-				"cluster/shard/search_views.go", "storage.GroupViews(s.views)", "storage.GroupViews(append(s.views, early))",
+				"cluster/shard/search_views.go", "storage.GroupViews(s.Views)", "storage.GroupViews(append(s.Views, early))",
 			}, {
 				"storage/view_group.go", "\tfor _, v := range views {\n",
 				"\tearly := views[len(views)-1]\n\tg.iterators, early.own = early.own, g.iterators\n" +
 					"\tg.views = views[:len(views)-1]\n\tfor _, v := range g.views {\n",
 			}},
 			slow: []edit{{
-				"cluster/shard/search_views.go", "\ts.views, at.places = make(",
-				"\t<-in[0].Clock.Base.After(RefreshInterval)\n\ts.views, at.places = make(",
+				"cluster/shard/search_views.go", "\ts.Views = make(",
+				"\t<-s.replicas[0].Clock.Base.After(RefreshInterval)\n\ts.Views = make(",
 			}},
 			pkg: "./cluster", test: "^TestLinearizableWithWritesDuringSearches$",
 		},
@@ -147,7 +147,7 @@ func plants() []plant {
 		},
 		{
 			name: "a read lease counts from its answer", leases: true,
-			edits: []edit{{"cluster/shard/rounds.go", "r.lease.hold(at.sent, 0)", "r.lease.hold(r.Clock.Base.Now(), 0)"}},
+			edits: []edit{{"cluster/shard/barrier.go", "r.lease.hold(at.sent, 0)", "r.lease.hold(r.Clock.Base.Now(), 0)"}},
 			pkg:   "./cluster", test: "^TestLeaseStartsAtRequest$",
 		},
 		{

@@ -13,7 +13,7 @@ import (
 	"vertebra/api"
 	"vertebra/cluster"
 	"vertebra/cluster/backup/archive"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/storage"
 )
@@ -69,7 +69,7 @@ func (j *job) commit(ctx context.Context) (archive.Backup, error) {
 	if err != nil {
 		return archive.Backup{}, err
 	}
-	cut := archive.Cut{Time: s.Cut, Version: shard.VersionNewest}
+	cut := archive.Cut{Time: s.Cut, Version: versions.Newest}
 	var stored, done atomic.Int64
 	group, running := errgroup.WithContext(ctx)
 	group.SetLimit(len(j.workers))

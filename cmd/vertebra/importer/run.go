@@ -16,6 +16,7 @@ import (
 	"vertebra/api"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/spool"
 )
@@ -88,7 +89,7 @@ func Run(ctx context.Context, o Options) (summary Summary, err error) {
 
 // start loads the checkpoint or creates the first state, and constructs the job's parts.
 func (j *job) start(ctx context.Context) error {
-	identity := fmt.Sprintln(j.Identity, j.Shards, j.Replicas, shard.VersionNewest)
+	identity := fmt.Sprintln(j.Identity, j.Shards, j.Replicas, versions.Newest)
 	resumed, err := j.dir.load(&j.state, identity)
 	if err != nil {
 		return err

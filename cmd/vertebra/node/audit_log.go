@@ -15,6 +15,7 @@ import (
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -52,8 +53,8 @@ func openAuditLog(ctx context.Context, node *cluster.Node, s Settings, with Deps
 	a.stop = stop
 	a.shipper = &archive.Shipper{
 		Cluster: over, Log: log, Keep: s.AuditRetention, KeepLocal: s.AuditLocal, Logger: with.Log,
-		Indexed: func() bool { return node.Writes(cluster.VersionAuditIndex) },
-		Overlap: func() bool { return node.Writes(cluster.VersionIdentity) },
+		Indexed: func() bool { return node.Writes(versions.Release2) },
+		Overlap: func() bool { return node.Writes(versions.Release4) },
 	}
 	a.work.Go(func() { a.shipper.Run(shipping) })
 	return a, nil

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -65,7 +66,7 @@ func homeCount(c backend.Topology, doublings uint8) int {
 // dueDoublings returns how often the homes can double without outnumbering the shards. It is 0 while any node would
 // query only the original homes.
 func dueDoublings(c backend.Topology) (doublings uint8) {
-	if !c.Supports(cluster.VersionScale) {
+	if !c.Supports(versions.Release4) {
 		return 0
 	}
 	for homes, shards := c.ShardCounts(); 2*homes <= shards; homes *= 2 {

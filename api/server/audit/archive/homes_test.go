@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster/backup"
 	backups "vertebra/cluster/backup/archive"
 	"vertebra/cluster/clustertest"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -94,7 +95,7 @@ func TestHomesFollowTheShards(t *testing.T) {
 		queries := func(c *cluster.Config) { c.Queries[audit.QueryBlocks] = audit.DecodeBlockSearch }
 		nodes := clustertest.StartCluster(t, 3, clustertest.OneShard, queries, func(c *cluster.Config) {
 			if c.NodeID == "n3" {
-				c.MaxVersion = cluster.VersionScale - 1
+				c.MaxVersion = versions.Release3
 			}
 		})
 		n, rounds := nodes[0], 0
@@ -120,7 +121,7 @@ func TestHomesFollowTheShards(t *testing.T) {
 		clustertest.Split(t, n, 1)
 		ship(nodes[2], 1, 1)
 		clustertest.Upgrade(t, nodes[2], n, clustertest.OneShard, queries)
-		clustertest.Until(t, "the version has risen", func() bool { return n.Writes(cluster.VersionScale) })
+		clustertest.Until(t, "the version has risen", func() bool { return n.Writes(versions.Release4) })
 		ship(nodes[1], 1+2, 2)
 		clustertest.Split(t, n, 1, 2)
 		ship(nodes[1], 1+2+4, 4)

@@ -55,7 +55,7 @@ type Shipper struct {
 	// Indexed reports whether all nodes support audit.PeopleIndex. If it is nil, no index is created.
 	Indexed func() bool
 	// Overlap reports whether a round may begin while an earlier one is unfinished. A release before
-	// cluster.VersionIdentity would join such rounds after a rollback, and store entries twice. If it is nil, none may.
+	// versions.Release4 would join such rounds after a rollback, and store entries twice. If it is nil, none may.
 	Overlap func() bool
 
 	homes map[homeID]record.Subject

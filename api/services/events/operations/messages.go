@@ -20,6 +20,7 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -39,8 +40,6 @@ type MessagesConfig struct {
 	Owner Owner
 	// PublishHooks returns the hooks that receive every published message.
 	PublishHooks func() []service.PublishHook
-	// OptionalServiceType reports whether every node can deliver to a subscription that has no serviceType.
-	OptionalServiceType func() bool
 }
 
 // New returns the event message service.
@@ -159,7 +158,7 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		if err := q.Criteria.RequireServiceType(); err != nil && !s.config.OptionalServiceType() {
+		if err := q.Criteria.RequireServiceType(); err != nil && !s.env.Supports(versions.Release3) {
 			return fhir.Response{}, err
 		}
 		if err := s.checkOwner(ctx, q); err != nil {

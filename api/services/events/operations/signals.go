@@ -14,6 +14,7 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -57,8 +58,6 @@ func issueOf(err error) *fhir.Issue {
 type SignalsConfig struct {
 	// CorrelationIDOptional generates a missing correlation ID instead of rejecting the request.
 	CorrelationIDOptional bool
-	// AcceptsV1 reports whether every node supports version 1 signals.
-	AcceptsV1 func() bool
 }
 
 type signalsServer struct {
@@ -194,7 +193,7 @@ func (s *signalsServer) ListEventTypes(ctx context.Context, _ *vertebrav1.ListEv
 // PublishSignal implements vertebrav1.EventSignalsServer. The content type tells version 1 apart.
 func (s *signalsServer) PublishSignal(ctx context.Context, r *vertebrav1.PublishSignalRequest) (*httpbody.HttpBody, error) {
 	types := []string{contentTypeCloudEvent}
-	if s.config.AcceptsV1() {
+	if s.env.Supports(versions.Release2) {
 		types = append(types, contentTypeJSON)
 	}
 	publish := service.Operation{Name: "PublishSignal", Writes: true, Body: r.GetBody()}

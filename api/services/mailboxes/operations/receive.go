@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -79,7 +80,7 @@ func (c *call) count(ctx context.Context) error {
 // acknowledge removes a message from the inbox.
 func (c *call) acknowledge(ctx context.Context) error {
 	mailbox, id := c.mailbox.ID, c.Request().Arguments()[1]
-	now, places := c.server.env.Now(), c.server.node.StoresPositions()
+	now, places := c.server.env.Now(), c.server.env.Supports(versions.Release2)
 	err := c.server.updateWithRetry(ctx, mailboxes.SubjectOf(id, mailbox), func(tx *txn.Tx) error {
 		return mailboxes.Acknowledge(tx, mailbox, id, now, places)
 	})

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -22,7 +23,7 @@ func (c *call) send(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !c.server.node.StoresPositions() {
+	if !c.server.env.Supports(versions.Release2) {
 		m = m.WithoutWholeType()
 	}
 	if m.To, err = c.recipient(ctx, m); err != nil {

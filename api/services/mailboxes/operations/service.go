@@ -86,10 +86,6 @@ func renderError(f service.Failure) ([]byte, string) {
 type Config struct {
 	// Wait is how long one step of a transfer may take.
 	Wait time.Duration
-	// StoresPositions reports whether all nodes support cluster.VersionMessagePlaces.
-	StoresPositions func() bool
-	// If set, IndexesWorkflows reports whether all nodes index the workflows of the mailboxes that they register.
-	IndexesWorkflows func() bool
 	// Inbox returns the inbox of the service that reads a mailbox itself.
 	Inbox func(mailbox string) (inbox service.Inbox, found bool)
 	// Notifier returns the service that sends notifications with a workflow, or "".

@@ -7,17 +7,18 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
-// TimersBackfill returns the backfill that completes the cancellations of repeats, and schedules the ends of validity
-// periods, in prescriptions that were stored before the cluster version since.
-func TimersBackfill(since int) service.Backfill {
+// timersBackfill returns the backfill that completes the cancellations of repeats, and schedules the ends of validity
+// periods, in prescriptions that were stored before release 0.5.
+func timersBackfill() service.Backfill {
 	readEnd := func(order []byte) time.Time {
 		b, _ := message.ReadBundle(order) // a missing order has no end
 		return b.ValidityEnd()
 	}
-	return service.Backfill{Name: "prescription-timers", Since: since, Table: record.Prescriptions,
+	return service.Backfill{Name: "prescription-timers", Since: versions.Release5, Table: record.Prescriptions,
 		Update: func(rec record.Record) (record.Subject, txn.Func) {
 			return rec.Key.Subject, prescriptions.BackfillTimers(rec, readEnd)
 		}}

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
+	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -25,8 +26,6 @@ type Config struct {
 	Signatures message.Signatures
 	// Version is the software version in the CapabilityStatement.
 	Version string
-	// Backfills come from ProductLotBackfill and TimersBackfill.
-	Backfills []service.Backfill
 }
 
 // New returns the electronic prescription service.
@@ -49,9 +48,13 @@ func (c Config) New(env *service.Env) service.Module {
 			service.Fault("prescriptions.ErrIDCheck", prescriptions.ErrIDCheck),
 		}},
 		Storage: service.Storage{
-			Queries:   map[string]index.QueryMaker{prescriptions.QueryReady: prescriptions.MakeReady},
-			Checks:    map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
-			Backfills: c.Backfills,
+			Queries: map[string]index.QueryMaker{prescriptions.QueryReady: prescriptions.MakeReady},
+			Checks:  map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
+			Backfills: []service.Backfill{
+				ProductLotBackfill(PacksBackfill, versions.Release2),
+				ProductLotBackfill("numeric-lots", versions.Release3),
+				timersBackfill(),
+			},
 		},
 		Hooks: service.Hooks{
 			Timers: map[record.Table]service.Timer{

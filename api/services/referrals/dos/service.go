@@ -14,6 +14,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -25,16 +26,10 @@ const (
 
 var idPattern = regexp.MustCompile(`^[A-Za-z0-9.-]{1,64}$`)
 
-// Config configures the Directory of Services.
-type Config struct {
-	// Since is the cluster version that introduced the service.
-	Since int
-}
-
 // New returns the Directory of Services.
-func (c Config) New(env *service.Env) service.Module {
+func New(env *service.Env) service.Module {
 	return service.Module{
-		Name: "servicedirectory", Since: c.Since,
+		Name: "servicedirectory", Since: versions.Release4,
 		Records: []service.RecordType{{Table: capacityTable.ID, Description: "capacities of healthcare services"}},
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),

@@ -1,4 +1,4 @@
-package shard
+package candidates
 
 import (
 	"strings"
@@ -55,4 +55,9 @@ func documentOf(view *storage.View, key record.Key, made func(record.Record) ind
 		return nil, err
 	}
 	return made(found), nil
+}
+
+// Summariser returns the functions that derive the sketches and excerpts of a profile's documents.
+func Summariser(p *index.Profile) storage.Summariser {
+	return storage.Summariser{Sketch: p.Sketch, AppendExcerpt: p.AppendExcerpt}
 }

@@ -1,8 +1,9 @@
-package shard
+package candidates
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math/bits"
 	"slices"
 	"sync"
@@ -27,7 +28,10 @@ const (
 	maxWaitingSearches = 512
 )
 
-// searchGate keeps expensive searches off some of a node's cores, so that a burst of them does not delay reads by key.
+// ErrBusy means that too many expensive searches are waiting.
+var ErrBusy = errors.New("cluster: too many searches are waiting")
+
+// Gate keeps expensive searches off some of a node's cores, so that a burst of them does not delay reads by key.
 //
 // The cost of a search is not known in advance. A search therefore starts at once, and needs a slot only when it has done
 // freeSearchWork. Slots go to the searches that have done the least work, in classes that grow fourfold, so a search of a
@@ -35,20 +39,20 @@ const (
 // overload. If too many are waiting, the last in that order is rejected.
 //
 // The zero value is ready to use.
-type searchGate struct {
+type Gate struct {
 	mu       sync.Mutex
 	running  int
 	arrivals uint64
-	waiting  []*searchTicket // in the order in which they get slots
+	waiting  []*Ticket // in the order in which they get slots
 }
 
-// searchSlots returns the number of expensive searches that may run at once.
-func searchSlots(cores int) int { return max(1, cores*3/4) }
+// Slots returns the number of expensive searches that may run at once.
+func Slots(cores int) int { return max(1, cores*3/4) }
 
-// searchTicket accounts for the work of one search. The search's goroutine owns it, and does not change class or arrival
+// Ticket accounts for the work of one search. The search's goroutine owns it, and does not change class or arrival
 // while the ticket is in the gate's queue. A nil ticket never waits.
-type searchTicket struct {
-	gate  *searchGate
+type Ticket struct {
+	gate  *Gate
 	slots int
 
 	work, nextTurn time.Duration
@@ -59,14 +63,14 @@ type searchTicket struct {
 	admitted chan bool
 }
 
-// ticket returns the ticket for a new search, which must release it.
-func (g *searchGate) ticket(slots int) *searchTicket {
-	return &searchTicket{gate: g, slots: slots, nextTurn: freeSearchWork}
+// Ticket returns the ticket for a new search, which must release it.
+func (g *Gate) Ticket(slots int) *Ticket {
+	return &Ticket{gate: g, slots: slots, nextTurn: freeSearchWork}
 }
 
-// spend records work, and waits for a slot if the search needs one. It returns ErrOverloaded or the context's error if
+// spend records work, and waits for a slot if the search needs one. It returns ErrBusy or the context's error if
 // the search must end.
-func (t *searchTicket) spend(ctx context.Context, work time.Duration) error {
+func (t *Ticket) spend(ctx context.Context, work time.Duration) error {
 	if t == nil {
 		return nil
 	}
@@ -81,13 +85,13 @@ func (t *searchTicket) spend(ctx context.Context, work time.Duration) error {
 		t.abandon()
 	}
 	if !t.hasSlot && ctx.Err() == nil {
-		return Retry(ErrOverloaded, time.Second)
+		return ErrBusy
 	}
 	return ctx.Err()
 }
 
 // enqueue gives up the ticket's slot, if it has one, and queues it for the next. That may be the same slot again.
-func (t *searchTicket) enqueue() {
+func (t *Ticket) enqueue() {
 	g := t.gate
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -95,7 +99,7 @@ func (t *searchTicket) enqueue() {
 		g.arrivals++
 		t.arrival, t.admitted = g.arrivals, make(chan bool, 1)
 	}
-	at, _ := slices.BinarySearchFunc(g.waiting, t, func(a, b *searchTicket) int {
+	at, _ := slices.BinarySearchFunc(g.waiting, t, func(a, b *Ticket) int {
 		return cmp.Or(cmp.Compare(a.class, b.class), cmp.Compare(a.arrival, b.arrival))
 	})
 	g.waiting = slices.Insert(g.waiting, at, t)
@@ -106,7 +110,7 @@ func (t *searchTicket) enqueue() {
 }
 
 // abandon ends a wait. The gate may have admitted the ticket meanwhile.
-func (t *searchTicket) abandon() {
+func (t *Ticket) abandon() {
 	g := t.gate
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -116,8 +120,8 @@ func (t *searchTicket) abandon() {
 	t.hasSlot = <-t.admitted
 }
 
-// release gives up the ticket's slot, if it has one. Further work needs a slot again.
-func (t *searchTicket) release() {
+// Release gives up the ticket's slot, if it has one. Further work needs a slot again.
+func (t *Ticket) Release() {
 	if !t.hasSlot {
 		return
 	}
@@ -128,7 +132,7 @@ func (t *searchTicket) release() {
 }
 
 // passSlot frees the ticket's slot, if it has one, and admits waiting searches. The caller holds the gate's lock.
-func (t *searchTicket) passSlot() {
+func (t *Ticket) passSlot() {
 	g := t.gate
 	if t.hasSlot {
 		t.hasSlot = false
@@ -140,7 +144,7 @@ func (t *searchTicket) passSlot() {
 }
 
 // dequeue admits or rejects a waiting search. The caller holds g.mu.
-func (g *searchGate) dequeue(at int, admit bool) {
+func (g *Gate) dequeue(at int, admit bool) {
 	g.waiting[at].admitted <- admit
 	g.waiting = slices.Delete(g.waiting, at, at+1)
 }

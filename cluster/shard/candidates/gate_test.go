@@ -1,4 +1,4 @@
-package shard
+package candidates
 
 import (
 	"context"
@@ -19,10 +19,10 @@ func (c simulatedCores) run(work time.Duration) {
 }
 
 // search does the given work through the gate, and returns how long that took.
-func (c simulatedCores) search(ctx context.Context, g *searchGate, work time.Duration) (time.Duration, error) {
+func (c simulatedCores) search(ctx context.Context, g *Gate, work time.Duration) (time.Duration, error) {
 	const step = 100 * time.Microsecond
-	began, ticket := time.Now(), g.ticket(searchSlots(cap(c)))
-	defer ticket.release()
+	began, ticket := time.Now(), g.Ticket(Slots(cap(c)))
+	defer ticket.Release()
 	for ; work > 0; work -= step {
 		if err := ticket.spend(ctx, step); err != nil {
 			return 0, err
@@ -34,7 +34,7 @@ func (c simulatedCores) search(ctx context.Context, g *searchGate, work time.Dur
 
 func TestABurstOfSearchesDelaysNoCheapRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var gate searchGate
+		var gate Gate
 		var burst sync.WaitGroup
 		cores := make(simulatedCores, 2)
 		for range 50 {
@@ -62,9 +62,9 @@ func TestABurstOfSearchesDelaysNoCheapRequest(t *testing.T) {
 
 func TestAFullSearchQueueRejectsTheMostExpensive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var gate searchGate
+		var gate Gate
 		ctx, cancel := context.WithCancel(t.Context())
-		holder := gate.ticket(1)
+		holder := gate.Ticket(1)
 		if err := holder.spend(ctx, time.Second); err != nil {
 			t.Fatal(err)
 		}
@@ -75,17 +75,17 @@ func TestAFullSearchQueueRejectsTheMostExpensive(t *testing.T) {
 				work = time.Second
 			}
 			go func() {
-				ticket := gate.ticket(1)
-				defer ticket.release()
+				ticket := gate.Ticket(1)
+				defer ticket.Release()
 				results[i] = ticket.spend(ctx, work)
 			}()
 			synctest.Wait()
 		}
 		cancel()
-		holder.release() // admits searches that are abandoning their wait
+		holder.Release() // admits searches that are abandoning their wait
 		synctest.Wait()
 		for i, err := range results {
-			if errors.Is(err, ErrOverloaded) != (i == 7) || errors.Is(err, context.Canceled) == (i == 7) {
+			if errors.Is(err, ErrBusy) != (i == 7) || errors.Is(err, context.Canceled) == (i == 7) {
 				t.Errorf("search %d: %v", i, err)
 			}
 		}

@@ -1,4 +1,4 @@
-package shard
+package candidates
 
 import (
 	"testing"

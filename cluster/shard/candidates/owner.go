@@ -1,4 +1,4 @@
-package shard
+package candidates
 
 import (
 	"slices"
@@ -7,29 +7,32 @@ import (
 	"vertebra/storage/record"
 )
 
-// own records a matching subject for a query that has an Owner.
-func (s *search) own(view *storage.View, subject record.Subject) {
+// own records a matching subject for a query that has a SubjectCheck.
+func (s *Search) own(view *storage.View, subject record.Subject) {
 	if s.owners == nil {
 		s.owners = map[record.Subject]*storage.View{}
 	}
 	s.owners[subject] = view
 }
 
-// askOwner converts the recorded subjects to matches with the query's Owner. in is parallel to s.views.
-func (s *search) askOwner(in []*Replica) error {
+// checkOwners converts the recorded subjects to matches with the query's SubjectCheck.
+func (s *Search) checkOwners() error {
+	if len(s.owners) == 0 {
+		return nil
+	}
 	owner, byView := s.query.SubjectCheck, map[*storage.View][]record.Subject{}
 	for subject, view := range s.owners {
 		byView[view] = append(byView[view], subject)
 	}
 	s.owners = nil
-	for i, view := range s.views {
+	for i, view := range s.source.Views {
 		subjects := byView[view]
 		if len(subjects) == 0 {
 			continue
 		}
 		slices.Sort(subjects)
 		read := subjects
-		whole, err := in[i].Jobs.BackfilledAt(view, owner.Backfill)
+		whole, err := s.source.Backfilled(i, owner.Backfill)
 		if whole {
 			read, err = posted(view, owner.ExceptionField, subjects)
 		}
@@ -48,7 +51,7 @@ func (s *search) askOwner(in []*Replica) error {
 				}
 			}
 			m := owner.Match(string(subject), own.Attributes)
-			s.Matches[m.Subject] = max(s.Matches[m.Subject], m.Score)
+			s.scores[m.Subject] = max(s.scores[m.Subject], m.Score)
 		}
 	}
 	return nil

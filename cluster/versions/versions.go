@@ -1,0 +1,23 @@
+package versions
+
+// The cluster versions of the releases. Nodes store and exchange these numbers, so they never change.
+const (
+	// Release1 is the version of the first release.
+	Release1 = 7
+	// Release2 added splits, backups, vaccinations, referrals, deaths, data quality and bulk data.
+	Release2 = 27
+	// Release3 added the backup journal, maintenance windows, the directory, proxies, registration and the registries.
+	Release3 = 34
+	// Release4 added the back office, e-referrals, clinical audits, compressed records and hints for remote views.
+	Release4 = 38
+	// Release5 added reads and searches that wait only for conflicting writes, and failover by node.
+	Release5 = 39
+
+	// Oldest is the version of a node that has not registered one.
+	Oldest = Release1
+	// Newest is the version of this build.
+	Newest = Release5
+)
+
+// Earlier returns the versions of all releases before this build, oldest first.
+func Earlier() []int { return []int{Release1, Release2, Release3, Release4} }
