@@ -131,10 +131,10 @@ func MeasurePrescriptions(ctx context.Context, p PrescriptionSettings) (rows []P
 }
 
 // isTracked reports whether the tracker shows a prescription.
-func isTracked(answer []byte) bool { return bytes.Contains(answer, []byte(`"businessStatus"`)) }
+func isTracked(resp []byte) bool { return bytes.Contains(resp, []byte(`"businessStatus"`)) }
 
 // countReleased counts the prescriptions in a release response.
-func countReleased(answer []byte) int64 { return int64(bytes.Count(answer, []byte(`"Provenance"`))) }
+func countReleased(resp []byte) int64 { return int64(bytes.Count(resp, []byte(`"Provenance"`))) }
 
 // A warm-up consumes at most 1/warmUpPart of the prescriptions.
 const warmUpPart = 5

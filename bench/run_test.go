@@ -49,7 +49,7 @@ func TestEveryWorkloadSucceeds(t *testing.T) {
 
 // Each kind of failure is counted under its own name.
 func TestWrongAnswersAreCounted(t *testing.T) {
-	answering := func(status int, body string) func(*fakeNode) {
+	responding := func(status int, body string) func(*fakeNode) {
 		return func(n *fakeNode) {
 			n.search = func([]*fakePerson) (int, string) { return status, body }
 			n.read = func(string) (int, string) { return status, body }
@@ -61,15 +61,15 @@ func TestWrongAnswersAreCounted(t *testing.T) {
 		plant          func(*fakeNode)
 		fault          string
 	}{
-		{"nobody found", "trace-exact", answering(200, `{"resourceType":"Bundle","total":0}`), faultMissing},
-		{"others found", "trace-exact", answering(200, `{"resourceType":"Bundle","entry":[{"resource":{"id":"1"}}]}`), faultMissing},
-		{"another outcome", "trace-exact", answering(200, `{"resourceType":"OperationOutcome","issue":[{}]}`), faultMissing},
-		{"too many", "trace-exact", answering(200, tooMany), ""},
-		{"too many for a read", "read-http", answering(200, tooMany), faultOther},
-		{"somebody else", "read-http", answering(200, `{"id":"1"}`), faultOther},
-		{"no JSON", "read-http", answering(200, ``), faultOther},
-		{"failing", "read-http", answering(500, `{}`), "HTTP 500"},
-		{"busy", "trace-year", answering(429, `{}`), "HTTP 429"},
+		{"nobody found", "trace-exact", responding(200, `{"resourceType":"Bundle","total":0}`), faultMissing},
+		{"others found", "trace-exact", responding(200, `{"resourceType":"Bundle","entry":[{"resource":{"id":"1"}}]}`), faultMissing},
+		{"another outcome", "trace-exact", responding(200, `{"resourceType":"OperationOutcome","issue":[{}]}`), faultMissing},
+		{"too many", "trace-exact", responding(200, tooMany), ""},
+		{"too many for a read", "read-http", responding(200, tooMany), faultOther},
+		{"somebody else", "read-http", responding(200, `{"id":"1"}`), faultOther},
+		{"no JSON", "read-http", responding(200, ``), faultOther},
+		{"failing", "read-http", responding(500, `{}`), "HTTP 500"},
+		{"busy", "trace-year", responding(429, `{}`), "HTTP 429"},
 		{"gone over gRPC", "read-grpc", func(n *fakeNode) { clear(n.people) }, "gRPC NotFound"},
 		{"gone from the locator", "read-locator", func(n *fakeNode) { clear(n.people) }, "gRPC NotFound"},
 		{"gone from the stream", "read-stream", func(n *fakeNode) { clear(n.people) }, "HTTP 404"},

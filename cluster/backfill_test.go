@@ -100,8 +100,8 @@ func TestBackfill(t *testing.T) {
 		nodes[2] = restart(t, nodes[2], func(c *cluster.Config) { c.Backfills = []cluster.Backfill{backfill} }, nodes)
 		untilBackfilled(t, nodes[0])
 		for town, want := range map[string]int{"leeds": people / 3, "york": people / 3, "nowhere": 0} {
-			if told := peopleIn(t, nodes[0], town); told != want {
-				t.Errorf("%s was told of %d, want %d", town, told, want)
+			if reported := peopleIn(t, nodes[0], town); reported != want {
+				t.Errorf("%s was told of %d, want %d", town, reported, want)
 			}
 		}
 		if !failed.Load() {

@@ -146,11 +146,11 @@ func TestAReplicaThatComesBackIsEmpty(t *testing.T) {
 		}
 		leader, _ := leading(t, nodes)
 		raw, err := leader.Control().HandleRPC(t.Context(), shard.CallGroups, nil)
-		var says struct{ Leads []placement.Group }
-		if err = errors.Join(err, json.Unmarshal(raw, &says)); err != nil || len(says.Leads) == 0 {
+		var text struct{ Leads []placement.Group }
+		if err = errors.Join(err, json.Unmarshal(raw, &text)); err != nil || len(text.Leads) == 0 {
 			t.Fatalf("%s, %v", raw, err)
 		}
-		for _, g := range says.Leads {
+		for _, g := range text.Leads {
 			if g.Shard == 1 && slices.ContainsFunc(g.CaughtUp, func(s placement.Server) bool { return s.Node == "n3" }) {
 				t.Error("it is to vote, and has nothing")
 			}

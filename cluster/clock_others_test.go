@@ -35,7 +35,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 			}
 		}
 		check("from its start")
-		told := func(n *cluster.Node, ahead, behind bool) {
+		reported := func(n *cluster.Node, ahead, behind bool) {
 			t.Helper()
 			Until(t, "everybody is told", func() bool {
 				for _, asked := range nodes {
@@ -46,9 +46,9 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 				return true
 			})
 		}
-		told(nodes[0], true, false)
+		reported(nodes[0], true, false)
 		clocks["n1"].Shift(-day)
-		told(nodes[0], false, false)
+		reported(nodes[0], false, false)
 		Until(t, "everybody has heard that all agree", func() bool { // two wrong clocks would be a majority
 			for _, n := range nodes {
 				others := n.Host().Clock.Peers()
@@ -67,7 +67,7 @@ func TestFastClockDoesNotAdvanceShardTime(t *testing.T) {
 		check("before it has heard anybody")
 
 		clock.Shift(-2 * day)
-		told(leader, false, true)
+		reported(leader, false, true)
 		Until(t, "who is behind leads nothing", func() bool { return led(leader) == 0 })
 		check("behind")
 	})

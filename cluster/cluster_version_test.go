@@ -12,7 +12,6 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"

@@ -76,8 +76,8 @@ func TestRemovalIsDiscoveredThroughGossip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if answer, err := nodes[0].Control().HandleRPC(t.Context(), shard.CallJoin, question); err != nil || strings.Contains(string(answer), "refused") {
-			t.Fatalf("%s, %v", answer, err)
+		if resp, err := nodes[0].Control().HandleRPC(t.Context(), shard.CallJoin, question); err != nil || strings.Contains(string(resp), "refused") {
+			t.Fatalf("%s, %v", resp, err)
 		}
 		if err := nodes[0].RemoveNode(t.Context(), "n3", true); err != nil {
 			t.Fatal(err)

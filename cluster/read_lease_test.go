@@ -65,7 +65,7 @@ func TestWritesWaitForLeaseExpiry(t *testing.T) {
 					t.Log("the same leads on:", err)
 				}
 			}
-			answered := 0
+			responded := 0
 			written := make(chan struct{})
 			go func() {
 				defer close(written)
@@ -94,12 +94,12 @@ func TestWritesWaitForLeaseExpiry(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				answered++
+				responded++
 				if done && string(found.Body) != "ann|york" {
 					t.Errorf("%q was read after another was acknowledged", found.Body)
 				}
 			}
-			if answered == 0 && !another { // a transfer that fails can outlast the lease
+			if responded == 0 && !another { // a transfer that fails can outlast the lease
 				t.Error("the lease ended before any read used it, so the test shows nothing")
 			}
 		})

@@ -69,24 +69,24 @@ func TestSearchRecordsAreRebuilt(t *testing.T) {
 			}
 			asks[i] = cluster.BatchTxn{Subject: subject, Rule: Put(subject, name, fmt.Sprint("town", i))}
 		}
-		for _, answer := range n.UpdateAll(t.Context(), asks) {
-			if answer.Err != nil {
-				t.Fatal(answer.Err)
+		for _, resp := range n.UpdateAll(t.Context(), asks) {
+			if resp.Err != nil {
+				t.Fatal(resp.Err)
 			}
 		}
 		if err := n.Host().Workers.Indexer.Sync(t.Context()); err != nil { // otherwise the new version would index them from the queue
 			t.Fatal(err)
 		}
 		CloseNode(t, n)
-		found := func(says, name, town string, want int, narrowly bool) {
+		found := func(text, name, town string, want int, narrowly bool) {
 			t.Helper()
 			before := n.Host().Index.Metrics().Searches
 			found, err := n.Search(t.Context(), inTown(name, town), cluster.Freshness{})
 			if err != nil || len(found.Matches) != want {
-				t.Errorf("%s: %d called %s are found in %s, %v; want %d", says, len(found.Matches), name, town, err, want)
+				t.Errorf("%s: %d called %s are found in %s, %v; want %d", text, len(found.Matches), name, town, err, want)
 			}
 			if asked := n.Host().Index.Metrics().Searches != before; asked != narrowly {
-				t.Errorf("%s: the engine was asked: %v, want %v", says, asked, narrowly)
+				t.Errorf("%s: the engine was asked: %v, want %v", text, asked, narrowly)
 			}
 		}
 

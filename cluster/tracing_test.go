@@ -93,8 +93,8 @@ func tree(t *testing.T, all []recordedSpan) string {
 			shown++
 			line := []string{indent + s.node, strings.TrimPrefix(s.Name, "cluster/")}
 			for _, key := range []string{"vertebra.call", "vertebra.peer.data_centre", "error.type"} {
-				if said := s.attribute(key); said != "" {
-					line = append(line, said)
+				if output := s.attribute(key); output != "" {
+					line = append(line, output)
 				}
 			}
 			fmt.Fprintln(&text, strings.Join(line, " "))

@@ -37,8 +37,8 @@ func TestUpdateAllMatchesUpdate(t *testing.T) {
 				asks = asks[:5]
 			}
 			for round := range 2 {
-				answers := n.UpdateAll(t.Context(), asks)
-				for i, a := range answers {
+				responses := n.UpdateAll(t.Context(), asks)
+				for i, a := range responses {
 					switch want := []error{nil, nil, refused, nil, nil, a.Err}[i]; {
 					case !errors.Is(a.Err, want), i == 5 && a.Err == nil:
 						t.Errorf("node %d, round %d, decision %d: %v", k+1, round, i, a.Err)
@@ -101,17 +101,17 @@ func TestUpdateAllRejectsOversizedMutation(t *testing.T) {
 				{{Subject: "large", Rule: large}},
 				{{Subject: "large", Rule: large}, {Subject: "small", Rule: Put("small", "ann", "leeds")}},
 			} {
-				var answers []shard.BatchResult
+				var responses []shard.BatchResult
 				RetryUntilLeader(t, func() (lost error) {
-					answers = n.UpdateAll(t.Context(), asks)
-					for _, a := range answers {
+					responses = n.UpdateAll(t.Context(), asks)
+					for _, a := range responses {
 						if !errors.Is(a.Err, record.ErrTooLarge) {
 							lost = errors.Join(lost, a.Err)
 						}
 					}
 					return lost
 				})
-				for _, a := range answers {
+				for _, a := range responses {
 					if errors.Is(a.Err, record.ErrTooLarge) != a.Position.IsZero() {
 						t.Errorf("node %d, %d together: %v", k+1, len(asks), a.Err)
 					}

@@ -34,7 +34,7 @@ func TestStartReportsWaitReason(t *testing.T) {
 		{"", 3, "3 nodes are needed to form the cluster; found n1"},
 	} {
 		ctx, cancel := context.WithCancel(t.Context())
-		said := make(chan string, 1)
+		text := make(chan string, 1)
 		config := NetworkConfig(t, t.TempDir(), "n1", func(c *cluster.Config) { c.Clock = hastyClock{} })
 		config.Network.Expect = test.expect
 		if test.join != "" {
@@ -43,7 +43,7 @@ func TestStartReportsWaitReason(t *testing.T) {
 		config.Network.OnWaiting = func(why string) {
 			if strings.Contains(why, test.want) {
 				select {
-				case said <- why:
+				case text <- why:
 				default:
 				}
 				cancel()
@@ -54,7 +54,7 @@ func TestStartReportsWaitReason(t *testing.T) {
 			t.Error("started alone")
 		}
 		select {
-		case <-said:
+		case <-text:
 		default:
 			t.Errorf("join %q, expect %d: nobody was told %q", test.join, test.expect, test.want)
 		}

@@ -410,7 +410,7 @@ func TestStandaloneNodeExplainsHowToJoin(t *testing.T) {
 			n := StartNode(t, config)
 			defer CloseNode(t, n)
 			s, err := n.Status(t.Context())
-			if told := slices.ContainsFunc(s.Problems, func(p placement.Problem) bool { return strings.Contains(p.Text, "start it again with join") }); err != nil || told != want || !s.Healthy {
+			if reported := slices.ContainsFunc(s.Problems, func(p placement.Problem) bool { return strings.Contains(p.Text, "start it again with join") }); err != nil || reported != want || !s.Healthy {
 				t.Errorf("%d voters: %+v, %v", voters, s.Problems, err)
 			}
 		}

@@ -113,9 +113,9 @@ func (c *core) WaitApplied(ctx context.Context, index uint64) error {
 // The probe is a bootstrap request, the only one that the loop handles in every state. It has no effect: a follower
 // immediately rejects a configuration in which it has no vote (see raft.liveBootstrap), and other states reject any
 // bootstrap.
-func (c *core) PingMainLoop(answered func()) {
+func (c *core) PingMainLoop(responded func()) {
 	go func() {
 		_ = c.raft.BootstrapCluster(raft.Configuration{}).Error()
-		answered()
+		responded()
 	}()
 }

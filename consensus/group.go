@@ -72,12 +72,12 @@ func (g *Group) start() error {
 	if err := errors.Join(g.reconcile(), g.History.loadCommitIndex()); err != nil {
 		return err
 	}
-	if tell := g.config.LogHooks.OnOpen; tell != nil {
+	if hook := g.config.LogHooks.OnOpen; hook != nil {
 		last, err := g.logs.lastCommand()
 		if err != nil {
 			return err
 		}
-		tell(max(last, g.feed.applied.load()))
+		hook(max(last, g.feed.applied.load()))
 	}
 	transport := g.config.Transport
 	var alone *raft.InmemTransport // connected only to itself
@@ -134,8 +134,8 @@ func (g *Group) openStores() (err error) {
 		return func() {
 			took := c.Clock.Now().Sub(began)
 			g.queue.synced(took)
-			if tell := c.Observers.Fsync; tell != nil {
-				tell(took, entries, bytes)
+			if hook := c.Observers.Fsync; hook != nil {
+				hook(took, entries, bytes)
 			}
 			g.Compactor.count(entries, bytes)
 			g.watch.appended(last)

@@ -191,8 +191,8 @@ func (r *replica) hear(leader *replica, after uint64) error {
 			request.PrevLogTerm, request.Entries = entry.Term, nil
 		}
 	}
-	var answer raft.AppendEntriesResponse
-	if err := oneWay.AppendEntries(raft.ServerID(r.name), raft.ServerAddress(r.name), &request, &answer); err != nil || !answer.Success {
+	var resp raft.AppendEntriesResponse
+	if err := oneWay.AppendEntries(raft.ServerID(r.name), raft.ServerAddress(r.name), &request, &resp); err != nil || !resp.Success {
 		return fmt.Errorf("%s refuses: %v", r.name, err)
 	}
 	return nil

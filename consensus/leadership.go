@@ -265,8 +265,8 @@ func (l *leadership) runRound() {
 	began := l.config.Clock.Now()
 	round.term, round.err = l.askMajority()
 	took := l.config.Clock.Now().Sub(began)
-	if tell := l.config.Observers.Confirm; tell != nil {
-		tell(took, round.err == nil)
+	if observe := l.config.Observers.Confirm; observe != nil {
+		observe(took, round.err == nil)
 	}
 	close(round.done)
 	p.mu.Lock()

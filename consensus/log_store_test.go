@@ -21,17 +21,17 @@ type hookedStore struct {
 
 func newHookedStore(t testing.TB) *hookedStore {
 	h := &hookedStore{disk: newMemoryLog()}
-	say := func(format string, args ...any) {
+	report := func(format string, args ...any) {
 		_, last, _ := h.disk.Bounds()
 		h.said = append(h.said, fmt.Sprintf(format, args...)+fmt.Sprintf(" (log ends at %d)", last))
 	}
 	c := Config{
 		LogHooks: LogHooks{
-			OnStore:    func(i uint64, f Footprint) { say("store %d %v", i, f.Hashes) },
-			OnTruncate: func(from uint64) { say("truncate from %d", from) },
-			OnCompact:  func(to uint64) { say("compact to %d", to) },
+			OnStore:    func(i uint64, f Footprint) { report("store %d %v", i, f.Hashes) },
+			OnTruncate: func(from uint64) { report("truncate from %d", from) },
+			OnCompact:  func(to uint64) { report("compact to %d", to) },
 		},
-		OnAppended: func(i, term uint64) { say("appended %d term %d", i, term) },
+		OnAppended: func(i, term uint64) { report("appended %d term %d", i, term) },
 		Limits:     Limits{CacheEntries: 4, CacheBytes: 1000},
 	}
 	var err error

@@ -161,12 +161,12 @@ func (m *membership) TriggerElection(ctx context.Context, id string) error {
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self),
 		Addr: transport.EncodePeer(raft.ServerID(self), transport.LocalAddr()),
 	}}
-	told := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
-		told <- transport.TimeoutNow(servers[at].ID, servers[at].Address, request, &raft.TimeoutNowResponse{})
+		done <- transport.TimeoutNow(servers[at].ID, servers[at].Address, request, &raft.TimeoutNowResponse{})
 	}()
 	select {
-	case err := <-told:
+	case err := <-done:
 		if err != nil {
 			return fmt.Errorf("consensus: urging %s to stand for election: %w", id, err)
 		}

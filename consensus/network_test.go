@@ -201,9 +201,9 @@ func (r *replica) truncated(from uint64) {
 func (r *replica) heard() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	said := r.said
+	text := r.said
 	r.said = nil
-	return said
+	return text
 }
 
 // crash restarts the node without its unsynced data. Closing a group syncs nothing, so the crash image is taken

@@ -38,7 +38,7 @@ func runPaced(t *testing.T, groups int, holding bool, clients func(*pacedGroups,
 					g.entries.Add(1)
 					q.complete(len(pack), flight)
 					for _, p := range pack {
-						p.answer <- answer{}
+						p.done <- response{}
 					}
 				}
 			})
@@ -63,7 +63,7 @@ func around(random *rand.Rand, d time.Duration) time.Duration {
 
 func (g *pacedGroups) write(group int) {
 	began := time.Now()
-	<-g.queues[group].push(make([]Proposal, 1), make([]ProposalResult, 1))[0].answer
+	<-g.queues[group].push(make([]Proposal, 1), make([]ProposalResult, 1))[0].done
 	g.writes.Add(1)
 	g.took.Add(int64(time.Since(began)))
 }

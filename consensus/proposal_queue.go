@@ -11,10 +11,10 @@ import (
 // pending is a proposal whose caller is waiting. It receives at most one result.
 type pending struct {
 	proposal Proposal
-	answer   chan answer // capacity 1
+	done     chan response // capacity 1
 }
 
-type answer struct {
+type response struct {
 	applied ApplyResult
 	err     error
 }
@@ -57,13 +57,13 @@ type proposalQueue struct {
 func newProposalQueue(limits Limits, clock Clock) *proposalQueue {
 	q := &proposalQueue{limits: limits, clock: clock, filled: make(chan struct{}, 1)}
 	q.ready.L = &q.mu
-	q.free.New = func() any { return &pending{answer: make(chan answer, 1)} }
+	q.free.New = func() any { return &pending{done: make(chan response, 1)} }
 	return q
 }
 
 // push queues proposals together and returns a waiter for each. A rejected proposal has a nil waiter, and its result
 // holds ErrTooLarge, an *OverloadedError or the error with which the queue was closed.
-func (q *proposalQueue) push(proposals []Proposal, answers []ProposalResult) []*pending {
+func (q *proposalQueue) push(proposals []Proposal, results []ProposalResult) []*pending {
 	waiters := make([]*pending, len(proposals))
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -75,11 +75,11 @@ func (q *proposalQueue) push(proposals []Proposal, answers []ProposalResult) []*
 		size := p.size()
 		switch {
 		case size > q.limits.EntryBytes-entryHeaderSize:
-			answers[i].Err = ErrTooLarge
+			results[i].Err = ErrTooLarge
 		case q.closed != nil:
-			answers[i].Err = q.closed
+			results[i].Err = q.closed
 		case len(q.waiting) >= q.limits.QueuePayloads || q.bytes+size > q.limits.QueueBytes:
-			answers[i].Err = &OverloadedError{RetryAfter: q.limits.RetryAfter}
+			results[i].Err = &OverloadedError{RetryAfter: q.limits.RetryAfter}
 		default:
 			waiters[i] = q.free.Get().(*pending)
 			waiters[i].proposal = p
@@ -281,7 +281,7 @@ func (q *proposalQueue) close(err error) {
 	}
 	q.closed = err
 	for _, p := range q.waiting {
-		p.answer <- answer{err: err}
+		p.done <- response{err: err}
 	}
 	q.waiting, q.bytes = nil, 0
 	q.ready.Broadcast()

@@ -13,10 +13,10 @@ func newTestQueue() *proposalQueue {
 func pushed(t *testing.T, q *proposalQueue, n int) (waiters []*pending) {
 	t.Helper()
 	for range n {
-		answers := make([]ProposalResult, 1)
-		waiters = append(waiters, q.push([]Proposal{{Payload: []byte("p")}}, answers)...)
-		if answers[0].Err != nil {
-			t.Fatal(answers[0].Err)
+		responses := make([]ProposalResult, 1)
+		waiters = append(waiters, q.push([]Proposal{{Payload: []byte("p")}}, responses)...)
+		if responses[0].Err != nil {
+			t.Fatal(responses[0].Err)
 		}
 	}
 	return waiters
@@ -101,7 +101,7 @@ func TestQueueIsClosedWhileItGathers(t *testing.T) {
 		if got := <-done; got != (taken{}) {
 			t.Errorf("took %+v", got)
 		}
-		if a := <-waiter.answer; a.err != ErrClosed {
+		if a := <-waiter.done; a.err != ErrClosed {
 			t.Errorf("answered %v", a.err)
 		}
 	})
@@ -136,8 +136,8 @@ func TestQueueSendsAllThatWaits(t *testing.T) {
 	beside := 0
 	q.startExtraLane = func() { beside++ }
 	entries := 4
-	answers := make([]ProposalResult, entries*q.limits.BatchPayloads)
-	q.push(make([]Proposal, len(answers)), answers)
+	responses := make([]ProposalResult, entries*q.limits.BatchPayloads)
+	q.push(make([]Proposal, len(responses)), responses)
 	for begun := range entries {
 		if beside != begun+1 {
 			t.Fatalf("%d lanes were begun for %d entries", beside, begun+1)

@@ -40,8 +40,8 @@ type proposer struct {
 // If the payload was not proposed, the error is [ErrNotLeader], [ErrOverloaded], [ErrTooLarge], [ErrClosed],
 // [ErrFailed] or the context's error. If it may still be applied, the error wraps [ErrOutcomeUnknown] and the cause.
 func (p *proposer) Propose(ctx context.Context, proposal Proposal) (ApplyResult, error) {
-	answer := p.ProposeAll(ctx, []Proposal{proposal})[0]
-	return answer.ApplyResult, answer.Err
+	resp := p.ProposeAll(ctx, []Proposal{proposal})[0]
+	return resp.ApplyResult, resp.Err
 }
 
 // ProposalResult is the result of one proposal in ProposeAll.
@@ -53,29 +53,29 @@ type ProposalResult struct {
 // ProposeAll is like Propose for several payloads. They usually share an entry, but neither that nor their order is
 // guaranteed.
 func (p *proposer) ProposeAll(ctx context.Context, proposals []Proposal) []ProposalResult {
-	answers := make([]ProposalResult, len(proposals))
+	results := make([]ProposalResult, len(proposals))
 	err := ctx.Err()
 	if err == nil && !p.IsLeader() {
 		err = p.notLeaderErr()
 	}
 	if err != nil {
-		for i := range answers {
-			answers[i].Err = err
+		for i := range results {
+			results[i].Err = err
 		}
-		return answers
+		return results
 	}
 	for i := range proposals {
 		if proposals[i].Measure {
 			proposals[i].arrivedAt = p.config.Clock.Now()
 		}
 	}
-	waiters := p.queue.push(proposals, answers)
+	waiters := p.queue.push(proposals, results)
 	for i, waiter := range waiters {
 		if waiter != nil {
-			answers[i].ApplyResult, answers[i].Err = p.await(ctx, waiter)
+			results[i].ApplyResult, results[i].Err = p.await(ctx, waiter)
 		}
 	}
-	return answers
+	return results
 }
 
 // Repeat replicates a payload the given number of times, in separate pipelined entries. It advances the log index much
@@ -94,7 +94,7 @@ func (p *proposer) Repeat(proposal Proposal, times int) error {
 func (p *proposer) await(ctx context.Context, waiter *pending) (ApplyResult, error) {
 	var cause error
 	select {
-	case a := <-waiter.answer:
+	case a := <-waiter.done:
 		p.queue.recycle(waiter)
 		return a.applied, a.err
 	case <-ctx.Done():
@@ -107,7 +107,7 @@ func (p *proposer) await(ctx context.Context, waiter *pending) (ApplyResult, err
 		return ApplyResult{}, cause
 	}
 	select {
-	case a := <-waiter.answer:
+	case a := <-waiter.done:
 		p.queue.recycle(waiter)
 		return a.applied, a.err
 	default:
@@ -156,15 +156,15 @@ func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 	took := p.config.Clock.Now().Sub(began)
 	p.queue.near.Store(p.config.hasNearMajority(p.servers.load().voterIDs))
 	p.queue.complete(len(pack), took)
-	if tell := p.config.Observers.Batch; tell != nil {
-		tell(took, len(pack), len(data))
+	if observe := p.config.Observers.Batch; observe != nil {
+		observe(took, len(pack), len(data))
 	}
 	for i, waiter := range pack {
 		if err != nil {
-			waiter.answer <- answer{err: err}
+			waiter.done <- response{err: err}
 			continue
 		}
-		waiter.answer <- answer{applied: ApplyResult{entry.index, entry.term, i, entry.results[i], p.watch.stages(waiter.proposal, taken, entry)}}
+		waiter.done <- response{applied: ApplyResult{entry.index, entry.term, i, entry.results[i], p.watch.stages(waiter.proposal, taken, entry)}}
 	}
 	return proposals
 }

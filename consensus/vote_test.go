@@ -21,11 +21,11 @@ func askVote(t *testing.T, log *memoryLog, candidate string, term uint64) (after
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate), Addr: asker.EncodePeer(raft.ServerID(candidate), address)},
 		Term:      term, LastLogIndex: 100, LastLogTerm: term - 1,
 	}
-	var answer raft.RequestVoteResponse
-	must(t, asker.RequestVote("a", "a", request, &answer))
+	var resp raft.RequestVoteResponse
+	must(t, asker.RequestVote("a", "a", request, &resp))
 	after = log.crash()
 	closeGroup(t, g)
-	return after, answer.Granted
+	return after, resp.Granted
 }
 
 // A node that persists its term but not its vote could vote twice and elect two leaders. The second case injects that

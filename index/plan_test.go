@@ -97,11 +97,11 @@ func explainQuery(t *testing.T, q *Query, d *datadriven.TestData) string {
 		q.Any[last] = append(q.Any[last], parseCriterion(t, line))
 	}
 	scans, open := q.Plan(d.HasArg("whole"))
-	said := explain(q.Profile, scans, len(scans) > 0)
+	text := explain(q.Profile, scans, len(scans) > 0)
 	if len(scans) > 0 && len(open) > 0 {
-		said += fmt.Sprintf("engine for %d of %d\n", len(open), len(q.Any))
+		text += fmt.Sprintf("engine for %d of %d\n", len(open), len(q.Any))
 	}
-	return said
+	return text
 }
 
 func explain(p *Profile, scans []Scan, ok bool) string {

@@ -199,8 +199,8 @@ func TestScrubFindsADamagedTable(t *testing.T) {
 	for at := int64(10); at < info.Size(); at += info.Size() / 9 {
 		fs := CrashClone(fs, 100, 1)
 		damageFile(t, fs, table, int(at), false)
-		var told atomic.Pointer[DamageError]
-		s, err := Open("data", Options{FS: fs, Events: Events{Damaged: func(d *DamageError) { told.Store(d) }}})
+		var reported atomic.Pointer[DamageError]
+		s, err := Open("data", Options{FS: fs, Events: Events{Damaged: func(d *DamageError) { reported.Store(d) }}})
 		if err == nil {
 			err = s.Scrub(t.Context(), nil)
 			s.state.Close()
@@ -208,7 +208,7 @@ func TestScrubFindsADamagedTable(t *testing.T) {
 		}
 		var d *DamageError
 		if !errors.As(err, &d) || d.Folder != StateDir {
-			t.Fatalf("byte %d of %d: %v (told %v)", at, info.Size(), err, told.Load())
+			t.Fatalf("byte %d of %d: %v (told %v)", at, info.Size(), err, reported.Load())
 		}
 	}
 }

@@ -37,13 +37,13 @@ func TestFullDiskStopsFlush(t *testing.T) { plainAndEncrypted(t, fullDiskStopsFl
 
 func fullDiskStopsFlush(t *testing.T, on func(FS) FS) {
 	var full atomic.Bool
-	told := make(chan error, 64)
+	reported := make(chan error, 64)
 	s, err := Open("data", Options{
 		FS: on(fullDisk(&full, func(path string) bool { return strings.HasSuffix(path, ".sst") })),
 		Events: Events{BackgroundError: func(err error) {
 			full.Store(false)
 			select {
-			case told <- err:
+			case reported <- err:
 			default:
 			}
 		}},
@@ -55,7 +55,7 @@ func fullDiskStopsFlush(t *testing.T, on func(FS) FS) {
 	must(t, err)
 	full.Store(true)
 	must(t, shard.Flush())
-	if err := <-told; !errors.Is(err, ErrNoSpace) {
+	if err := <-reported; !errors.Is(err, ErrNoSpace) {
 		t.Fatalf("told of %v", err)
 	}
 	must(t, s.Close())
@@ -66,12 +66,12 @@ func TestFullDiskStopsLog(t *testing.T) { plainAndEncrypted(t, fullDiskStopsLog)
 
 func fullDiskStopsLog(t *testing.T, on func(FS) FS) {
 	var full atomic.Bool
-	told := make(chan error, 1)
+	reported := make(chan error, 1)
 	s, err := Open("data", Options{
 		FS: on(fullDisk(&full, func(path string) bool { return strings.Contains(path, "log/") })),
 		Events: Events{Fatal: func(err error) {
 			select {
-			case told <- err:
+			case reported <- err:
 			default:
 			}
 			select {} // see TestLogFaultIsFatal
@@ -82,7 +82,7 @@ func fullDiskStopsLog(t *testing.T, on func(FS) FS) {
 	acknowledged := make(chan error, 1)
 	go func() { acknowledged <- s.Log(1).Append(1, entriesFor(1, 1, 1)) }()
 	select {
-	case err = <-told:
+	case err = <-reported:
 	case err = <-acknowledged:
 	}
 	if !errors.Is(err, ErrNoSpace) {

@@ -41,12 +41,12 @@ func (l databaseLogger) Errorf(format string, args ...any) {
 		l.errors.began, l.errors.count = now, 0
 	}
 	l.errors.count++
-	said := l.errors.count
+	reported := l.errors.count
 	l.errors.mu.Unlock()
-	if said <= maxLoggedErrors {
+	if reported <= maxLoggedErrors {
 		l.logger.Error("storage engine error", "database", fmt.Sprintf(format, args...))
 	}
-	if said == maxLoggedErrors {
+	if reported == maxLoggedErrors {
 		l.logger.Error("storage: too many errors; suppressing further ones for up to 10 seconds")
 	}
 }

@@ -89,10 +89,10 @@ func TestLogFaultIsFatal(t *testing.T) {
 	}}
 	// The panic would occur on a pebble goroutine, where the test cannot recover it, so Fatal records the first error
 	// and blocks.
-	told := make(chan error, 1)
+	reported := make(chan error, 1)
 	s, _ := faultyShard(t, f, Events{Fatal: func(err error) {
 		select {
-		case told <- err:
+		case reported <- err:
 		default:
 		}
 		select {}
@@ -101,7 +101,7 @@ func TestLogFaultIsFatal(t *testing.T) {
 	f.on.Store(true)
 	go func() { acknowledged <- s.Log(1).Append(1, entriesFor(1, 1, 1)) }()
 	select {
-	case err := <-told:
+	case err := <-reported:
 		if !strings.Contains(err.Error(), "injected") {
 			t.Fatalf("told of %v", err)
 		}

@@ -21,11 +21,11 @@ func TestOperateAccess(t *testing.T) {
 	t.Cleanup(admin.Close)
 	call := func(method, path, body string, want int) string {
 		t.Helper()
-		status, _, answer := doURL(t, method, admin.URL+"/admin/v1/"+path, body)
+		status, _, resp := doURL(t, method, admin.URL+"/admin/v1/"+path, body)
 		if status != want {
-			t.Fatalf("%s %s %s: %d %s", method, path, body, status, answer)
+			t.Fatalf("%s %s %s: %d %s", method, path, body, status, resp)
 		}
-		return answer
+		return resp
 	}
 	jwk := func(kid string) string {
 		return fmt.Sprintf(`{"kty":"RSA","kid":%q,"e":"AQAB","n":%q}`, kid, base64.RawURLEncoding.EncodeToString(r.key.N.Bytes()))

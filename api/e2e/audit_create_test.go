@@ -18,9 +18,9 @@ func TestCreateAuditsMatchedPatients(t *testing.T) {
 	for i, number := range []string{"9990000034", "9990000042"} { // SINGLE_MATCH, then MULTIPLE_MATCHES
 		r.put(t, patientWithLocation(number, "U", "Zettler"))
 		written.take()
-		_, _, answer := doURL(t, http.MethodPost, base+pds+"/Patient", createPatientBody("Zettler", "LS1 6AE"), "Content-Type", "application/json")
+		_, _, resp := doURL(t, http.MethodPost, base+pds+"/Patient", createPatientBody("Zettler", "LS1 6AE"), "Content-Type", "application/json")
 		if got := written.take(); len(got) != 1 || !strings.Contains(got[0], number) || strings.Count(got[0], "99900000") != i+1 {
-			t.Errorf("%q with %s: %s", got, number, answer)
+			t.Errorf("%q with %s: %s", got, number, resp)
 		}
 	}
 }

@@ -64,16 +64,16 @@ func testBroadAuditQueriesAreSplit(t *testing.T) {
 		t.Errorf("%d %.300s", status, body)
 	}
 	for _, question := range []string{`{"nhsNumber":"9000000009"}`, `{"user":"555254239107"}`, `{}`} {
-		answer := askAccesses(t, edge, "auditor", question)
-		events := strings.Split(answer.Body.String(), "\n")
-		if answer.Code != 200 || len(events) < blocks || !strings.Contains(events[0], "2026-11-13T") || !strings.Contains(events[blocks-1], "2026-11-20T12:00:00") {
-			t.Errorf("%s: %d, %d lines", question, answer.Code, len(events))
+		resp := askAccesses(t, edge, "auditor", question)
+		events := strings.Split(resp.Body.String(), "\n")
+		if resp.Code != 200 || len(events) < blocks || !strings.Contains(events[0], "2026-11-13T") || !strings.Contains(events[blocks-1], "2026-11-20T12:00:00") {
+			t.Errorf("%s: %d, %d lines", question, resp.Code, len(events))
 		}
 	}
 	over.most = 0
 	edge = auditedEdge(t, over, l)
-	if answer := askAccesses(t, edge, "auditor", `{"nhsNumber":"9000000009"}`); answer.Code != 503 || !strings.Contains(answer.Body.String(), "shorter time") {
-		t.Errorf("%d %s", answer.Code, answer.Body.String())
+	if resp := askAccesses(t, edge, "auditor", `{"nhsNumber":"9000000009"}`); resp.Code != 503 || !strings.Contains(resp.Body.String(), "shorter time") {
+		t.Errorf("%d %s", resp.Code, resp.Body.String())
 	}
 }
 

@@ -285,11 +285,11 @@ func compareIndexWithScan(t *testing.T, edge *api.Edge, r *mathrand.Rand, now ti
 		within = `"from":"2020-01-01T00:00:00Z"`
 	}
 	events := func(question string) (ids []string) {
-		answer := askAccesses(t, edge, "auditor", question)
-		if answer.Code != 200 {
-			t.Fatalf("%s: %d %s", question, answer.Code, answer.Body.String())
+		resp := askAccesses(t, edge, "auditor", question)
+		if resp.Code != 200 {
+			t.Fatalf("%s: %d %s", question, resp.Code, resp.Body.String())
 		}
-		for line := range strings.Lines(answer.Body.String()) {
+		for line := range strings.Lines(resp.Body.String()) {
 			if strings.Contains(line, `"value":"`+number+`"},"display"`) || strings.Contains(line, `{"what":{"identifier":{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"`+number+`"}`) {
 				ids = append(ids, gjson.Get(line, "id").String()+gjson.Get(line, "recorded").String())
 			}

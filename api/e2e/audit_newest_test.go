@@ -53,7 +53,7 @@ func TestAccessRecordPaging(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ask := func() (answers int) {
+		ask := func() (responses int) {
 			over.Before = func(_ context.Context, call string) error {
 				if call == "Search" {
 					time.Sleep(100 * time.Millisecond)
@@ -61,8 +61,8 @@ func TestAccessRecordPaging(t *testing.T) {
 				return nil
 			}
 			defer func() { over.Before = nil }()
-			told, before := map[string]bool{}, "3000"
-			for next := "/access-record/FHIR/R4/AuditEvent?patient=9000000009&date=ge2026-11-01"; next != ""; answers++ {
+			reported, before := map[string]bool{}, "3000"
+			for next := "/access-record/FHIR/R4/AuditEvent?patient=9000000009&date=ge2026-11-01"; next != ""; responses++ {
 				r := httptest.NewRequestWithContext(t.Context(), "GET", next, nil)
 				r.Header.Set("Authorization", "Bearer patient")
 				r.Header.Set("X-Request-ID", auditedID)
@@ -82,19 +82,19 @@ func TestAccessRecordPaging(t *testing.T) {
 						continue
 					}
 					id, at := event.Get("id").String(), event.Get("recorded").String()
-					if told[id] || at > before {
+					if reported[id] || at > before {
 						t.Errorf("%s of %s was told before, or comes behind %s", id, at, before)
 					}
-					told[id], before = true, at
+					reported[id], before = true, at
 				}
 			}
-			if len(told) != looked {
-				t.Errorf("%d accesses told of %d", len(told), looked)
+			if len(reported) != looked {
+				t.Errorf("%d accesses told of %d", len(reported), looked)
 			}
-			return answers
+			return responses
 		}
-		if answers := ask(); answers < 3 {
-			t.Errorf("%d answers without an index", answers)
+		if responses := ask(); responses < 3 {
+			t.Errorf("%d answers without an index", responses)
 		}
 		indexed = true
 		one(0)
@@ -111,8 +111,8 @@ func TestAccessRecordPaging(t *testing.T) {
 			for indexStep(t, over, false) {
 			}
 		}
-		if answers := ask(); answers != 1 {
-			t.Errorf("%d answers with the whole index", answers)
+		if responses := ask(); responses != 1 {
+			t.Errorf("%d answers with the whole index", responses)
 		}
 	})
 }

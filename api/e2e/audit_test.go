@@ -98,16 +98,16 @@ func audited(t testing.TB, method, url string, header ...string) (int, string) {
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
-	answer, err := http.DefaultClient.Do(r)
+	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return answer.StatusCode, string(body)
+	return resp.StatusCode, string(body)
 }
 
 // Each read, search, rejected request and operator request produces one audit entry with the caller, patient, operation
@@ -163,11 +163,11 @@ func TestEveryAccessIsAudited(t *testing.T) {
 		}, []string{"locator/Get by " + worker + " for 9000000009: 200", "locator/Get by " + worker + " for 9000000009: 200",
 			"locator/PutPerson by " + worker + " for 9000000017: 200", "locator/unknown by " + worker + " for : 400 UNSUPPORTED_SERVICE"}},
 		{"operator", func() {
-			answer, err := http.Post(operator.URL+"/admin/v1/history", "application/json", strings.NewReader(`{"nhsNumber":"9000000009"}`))
+			resp, err := http.Post(operator.URL+"/admin/v1/history", "application/json", strings.NewReader(`{"nhsNumber":"9000000009"}`))
 			if err != nil {
 				t.Fatal(err)
 			}
-			_ = answer.Body.Close()
+			_ = resp.Body.Close()
 		}, []string{"operator/POST /admin/v1/history by admin for 9000000009: 200"}},
 	} {
 		c.do()
@@ -254,11 +254,11 @@ func TestAuditFailureWithholdsResponse(t *testing.T) {
 		if err := stream.Send(&vertebrav1.StreamRequest{Operations: []*vertebrav1.Operation{get("9000000009"), put("9000000017", "New")}}); err != nil {
 			t.Fatal(err)
 		}
-		answer, err := stream.Recv()
+		resp, err := stream.Recv()
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, result := range answer.GetResults() {
+		for _, result := range resp.GetResults() {
 			if result.GetError().GetHttpStatus() != http.StatusServiceUnavailable {
 				t.Errorf("stream: %v", result)
 			}

@@ -221,8 +221,8 @@ func TestBulk(t *testing.T) {
 		s.expect(s.ask(dars, "GET", bulkBase+patients, ""), 400, "issue.0.code", "invalid")
 		s.expect(s.ask(dars, "GET", bulkBase+release+"&_typeFilter="+url.QueryEscape("Patient?address-postalcode=LS6 3"), ""), 403)
 		for i, want := range map[int]int{1: 1, 3: 0} {
-			told := s.expect(s.ask("patient-access:"+citizenNumber(i), "GET", "/access-record/FHIR/R4/AuditEvent?patient="+citizenNumber(i), ""), 200)
-			if got := strings.Count(told.Raw, "bulk/ExportWithoutName"); got != want {
+			reported := s.expect(s.ask("patient-access:"+citizenNumber(i), "GET", "/access-record/FHIR/R4/AuditEvent?patient="+citizenNumber(i), ""), 200)
+			if got := strings.Count(reported.Raw, "bulk/ExportWithoutName"); got != want {
 				t.Errorf("person %d is told of %d extracts", i, got)
 			}
 		}

@@ -98,12 +98,12 @@ func (r *personaRig) call(persona, method, path, body string, headers ...string)
 			request.Header.Del(headers[i])
 		}
 	}
-	answer, handler := httptest.NewRecorder(), r.served
+	resp, handler := httptest.NewRecorder(), r.served
 	if strings.HasPrefix(path, "/admin/") {
 		handler = r.edge.Operator()
 	}
-	handler.ServeHTTP(answer, request)
-	return personaResponse{r.T, answer}
+	handler.ServeHTTP(resp, request)
+	return personaResponse{r.T, resp}
 }
 
 // get returns the text at a gjson path of the body. A path that starts with a colon names a header.

@@ -411,17 +411,17 @@ func TestARegisteredDeathStopsPrescriptions(t *testing.T) {
 	t.Parallel()
 	w := newDisclosureRig(t, "U", "9990000034")
 	statuses := func() string {
-		_, answer := w.ask("Prescriptions/TrackPrescriptions", "worker", "HTTP", w.asking["Prescriptions/TrackPrescriptions"](w))
-		return gjson.Get(answer[max(0, strings.Index(answer, `{"resourceType"`)):], "entry.#.resource.status").Raw
+		_, resp := w.ask("Prescriptions/TrackPrescriptions", "worker", "HTTP", w.asking["Prescriptions/TrackPrescriptions"](w))
+		return gjson.Get(resp[max(0, strings.Index(resp, `{"resourceType"`)):], "entry.#.resource.status").Raw
 	}
 	if got := statuses(); got != `["requested"]` {
 		t.Fatal("before:", got)
 	}
 	for _, update := range []string{"", "cancelled"} {
 		event := deathEvent(1, update, "2024-05-02", details{w.number, "Quincey", "Jane", "female", "1984-03-02", ""})
-		ok, answer := w.ask("Deaths/RegisterDeath", "application", "HTTP", disclosureRequest{method: "POST", path: deathsPath, body: event, headers: []string{"Content-Type", plain}})
+		ok, resp := w.ask("Deaths/RegisterDeath", "application", "HTTP", disclosureRequest{method: "POST", path: deathsPath, body: event, headers: []string{"Content-Type", plain}})
 		if got := statuses(); !ok || got != `["cancelled"]` {
-			t.Errorf("%q: %s: %s", update, got, answer)
+			t.Errorf("%q: %s: %s", update, got, resp)
 		}
 	}
 }

@@ -20,19 +20,19 @@ func TestARepeatedCoverageIsNotWrittenAgain(t *testing.T) {
 		patient, other := callerOf(access.Patient, apiScopes[access.Patient]+"personal-demographics-service"), callerOf(access.Patient, apiScopes[access.Patient]+"personal-demographics-service")
 		other.Patient = someone
 		ask := func(caller access.Caller, method, path, body string) (int, string, string) {
-			status, header, answer := doURL(t, method, r.base+pds+path, body, "Authorization", "Bearer "+r.tokenOf(t, caller), "Content-Type", "application/json", "If-Match", `W/"1"`)
-			return status, header.Get("ETag"), answer
+			status, header, resp := doURL(t, method, r.base+pds+path, body, "Authorization", "Bearer "+r.tokenOf(t, caller), "Content-Type", "application/json", "If-Match", `W/"1"`)
+			return status, header.Get("ETag"), resp
 		}
 		status, version, first := ask(patient, http.MethodPost, "/Coverage", coverage)
 		if status != http.StatusCreated {
 			t.Fatal(status, first)
 		}
 		people.put(t, strings.TrimSuffix(strings.Replace(patientWithLocation(self, "U", "Quincey"), `"versionId":"1",`, "", 1), "}")+`,"pds":`+since+`}`)
-		if again, sameVersion, answer := ask(patient, http.MethodPost, "/Coverage", coverage); again != status || sameVersion != version {
-			t.Errorf("%s: %d %s, first %d %s: %s", since, again, sameVersion, status, version, answer)
+		if again, sameVersion, resp := ask(patient, http.MethodPost, "/Coverage", coverage); again != status || sameVersion != version {
+			t.Errorf("%s: %d %s, first %d %s: %s", since, again, sameVersion, status, version, resp)
 		}
-		if _, _, answer := ask(other, http.MethodGet, "/Coverage?subscriber:identifier="+someone, ""); !strings.Contains(answer, `"total":0`) {
-			t.Errorf("%s: written for the other: %s", since, answer)
+		if _, _, resp := ask(other, http.MethodGet, "/Coverage?subscriber:identifier="+someone, ""); !strings.Contains(resp, `"total":0`) {
+			t.Errorf("%s: written for the other: %s", since, resp)
 		}
 	}
 }

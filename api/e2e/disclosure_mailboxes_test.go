@@ -33,11 +33,11 @@ func (w *disclosureRig) letter(chunks string) disclosureRequest {
 // post sends a message and returns its ID.
 func (w *disclosureRig) post(chunks string) string {
 	w.Helper()
-	ok, answer := w.exchange("SENDER", mailboxes.FormatV2, w.letter(chunks))
+	ok, resp := w.exchange("SENDER", mailboxes.FormatV2, w.letter(chunks))
 	if !ok {
-		w.Fatal(answer)
+		w.Fatal(resp)
 	}
-	return gjson.Get(answer[strings.LastIndex(answer, " {")+1:], "message_id").String()
+	return gjson.Get(resp[strings.LastIndex(resp, " {")+1:], "message_id").String()
 }
 
 // exchange sends a mailbox request, signed by caller if there is one.
@@ -87,7 +87,7 @@ func exchanges() map[string]func(w *disclosureRig, of, letter string) disclosure
 
 // askMailboxes sends every mailbox request in both formats, for each mailbox, as each owner and anonymously. Only the
 // sender and the recipient may see a message, and messages from the node itself must disclose nothing.
-func (w *disclosureRig) askMailboxes(check func(what, answer string), good func(string)) {
+func (w *disclosureRig) askMailboxes(check func(what, resp string), good func(string)) {
 	letter, asking := w.post("1:1"), exchanges()
 	for _, line := range api.Rules()["mailboxes"] {
 		operation := "mailboxes/" + line.Operation
@@ -99,26 +99,26 @@ func (w *disclosureRig) askMailboxes(check func(what, answer string), good func(
 		for _, format := range [...]mailboxes.Format{mailboxes.FormatV1, mailboxes.FormatV2} {
 			for _, caller := range append([]string{""}, testMailboxes...) {
 				for _, of := range testMailboxes {
-					ok, answer := w.exchange(caller, format, ask(w, of, letter))
+					ok, resp := w.exchange(caller, format, ask(w, of, letter))
 					if ok {
 						good(operation)
 					}
 					theirs := strings.HasPrefix(line.Operation, "Download") && caller == "MAILBOX" || strings.HasPrefix(line.Operation, "Track") && caller == "SENDER"
 					if !theirs || caller != of {
-						check(operation, answer)
-					} else if w.disclosed(answer) == "" {
-						w.Errorf("%s: %s is not given the letter: %s", operation, caller, answer)
+						check(operation, resp)
+					} else if w.disclosed(resp) == "" {
+						w.Errorf("%s: %s is not given the letter: %s", operation, caller, resp)
 					}
 				}
 			}
 		}
 	}
 	for _, id := range w.given {
-		ok, answer := w.exchange("MAILBOX", mailboxes.FormatV2, disclosureRequest{method: "GET", path: "/messageexchange/MAILBOX/inbox/" + id})
+		ok, resp := w.exchange("MAILBOX", mailboxes.FormatV2, disclosureRequest{method: "GET", path: "/messageexchange/MAILBOX/inbox/" + id})
 		if !ok {
-			w.Errorf("a delivery cannot be fetched: %s", answer)
+			w.Errorf("a delivery cannot be fetched: %s", resp)
 		}
-		check("deliveries", withoutAddressedText(answer))
+		check("deliveries", withoutAddressedText(resp))
 	}
 }
 

@@ -73,31 +73,31 @@ func operatorRequests(w *disclosureRig) map[string]string {
 }
 
 // askOperators calls every operator route.
-func (w *disclosureRig) askOperators(check func(what, answer string), good func(string)) {
+func (w *disclosureRig) askOperators(check func(what, resp string), good func(string)) {
 	asking := operatorRequests(w)
 	for _, route := range w.edge.OperatorCalls() {
 		call := route.Pattern
-		said, known := asking[call]
+		text, known := asking[call]
 		if !known {
 			w.Errorf("%s: no request is known", call)
 			continue
 		}
 		method, path, _ := strings.Cut(call, " ")
 		if method != http.MethodPost {
-			path, said = path+"?"+said, ""
+			path, text = path+"?"+text, ""
 		}
-		r := httptest.NewRequestWithContext(w.Context(), method, path, strings.NewReader(said))
+		r := httptest.NewRequestWithContext(w.Context(), method, path, strings.NewReader(text))
 		r.Header.Set("Authorization", "Bearer auditor")
-		answer := httptest.NewRecorder()
-		w.edge.Operator().ServeHTTP(answer, r)
+		resp := httptest.NewRecorder()
+		w.edge.Operator().ServeHTTP(resp, r)
 		good(call)
-		if answer.Code != http.StatusOK {
-			w.Errorf("%s: %d %s", call, answer.Code, answer.Body)
+		if resp.Code != http.StatusOK {
+			w.Errorf("%s: %d %s", call, resp.Code, resp.Body)
 		}
 		if call != wholeRecord {
-			check(call, answer.Body.String())
-		} else if w.disclosed(answer.Body.String()) == "" {
-			w.Errorf("%s does not tell operators: %s", call, answer.Body)
+			check(call, resp.Body.String())
+		} else if w.disclosed(resp.Body.String()) == "" {
+			w.Errorf("%s does not tell operators: %s", call, resp.Body)
 		}
 	}
 }

@@ -73,8 +73,8 @@ func (w *disclosureRig) prescription(name string) string {
 // following orders and releases a prescription, and returns a message that refers to the release.
 func (w *disclosureRig) following(name string) string {
 	w.ordered()
-	_, answer := w.ask("Prescriptions/ReleasePrescriptions", "worker", "HTTP", disclosureRequest{method: "POST", path: eps + "/Task/$release", body: w.prescription("release.json")})
-	w.release = gjson.Get(answer[strings.Index(answer, `{"resourceType"`):], "id").String()
+	_, resp := w.ask("Prescriptions/ReleasePrescriptions", "worker", "HTTP", disclosureRequest{method: "POST", path: eps + "/Task/$release", body: w.prescription("release.json")})
+	w.release = gjson.Get(resp[strings.Index(resp, `{"resourceType"`):], "id").String()
 	return w.behind(name)
 }
 
@@ -108,8 +108,8 @@ func handedOver(body string) string {
 }
 
 func (w *disclosureRig) ordered() {
-	if ok, answer := w.ask("Prescriptions/ProcessMessage", "worker", "HTTP", w.asking["Prescriptions/ProcessMessage"](w)); !ok {
-		w.Fatal(answer)
+	if ok, resp := w.ask("Prescriptions/ProcessMessage", "worker", "HTTP", w.asking["Prescriptions/ProcessMessage"](w)); !ok {
+		w.Fatal(resp)
 	}
 }
 
@@ -153,8 +153,8 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 		return w.idIn("PointerProducer/CreatePointer", "/DocumentReference/", "]")
 	}
 	consentID := func(w *disclosureRig) string {
-		_, answer := w.ask("Preferences/FindConsent", "worker", "HTTP", w.asking["Preferences/FindConsent"](w))
-		_, rest, _ := strings.Cut(answer, `"resourceType":"Consent","id":"`)
+		_, resp := w.ask("Preferences/FindConsent", "worker", "HTTP", w.asking["Preferences/FindConsent"](w))
+		_, rest, _ := strings.Cut(resp, `"resourceType":"Consent","id":"`)
 		return rest[:min(36, len(rest))]
 	}
 	signalID := func(w *disclosureRig) string { return w.idIn("EventSignals/SubscribeSignals", `"id":"`, `"`) }
@@ -205,8 +205,8 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 		"Demographics/ReadPatient of a merged number": getRequest(pds + "/Patient/" + formerNumber),
 		"Demographics/ReadCoverage":                   getRequest(pds + "/Coverage?subscriber:identifier=NUMBER"),
 		"Demographics/ReplaceCoverage": func(w *disclosureRig) disclosureRequest {
-			_, answer := w.ask("Demographics/ReadCoverage", "patient", "HTTP", w.asking["Demographics/ReadCoverage"](w))
-			_, rest, _ := strings.Cut(answer, "Etag:[")
+			_, resp := w.ask("Demographics/ReadCoverage", "patient", "HTTP", w.asking["Demographics/ReadCoverage"](w))
+			_, rest, _ := strings.Cut(resp, "Etag:[")
 			version, _, _ := strings.Cut(rest, "]")
 			return sending("POST", pds+"/Coverage", saying(`{"resourceType":"Coverage","status":"active","identifier":[{"value":"UK 123/45"}],"subscriber":{"identifier":{"value":"NUMBER"}},
 			"beneficiary":{"identifier":{"value":"NUMBER"}},"period":{"end":"2030-01-01"},"payor":[{"identifier":{"value":"NHSBSA: Newcastle"}}]}`), "Content-Type", plain, "If-Match", version)(w)
@@ -298,8 +298,8 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 		},
 		"Prescriptions/SendTask": sending("POST", eps+"/Task", func(w *disclosureRig) string { return w.following("return.json") }),
 		"Prescriptions/SendClaim": sending("POST", eps+"/Claim", func(w *disclosureRig) string {
-			if ok, answer := w.ask("Prescriptions/ProcessMessage", "worker", "HTTP", disclosureRequest{method: "POST", path: eps + "/$process-message", body: handedOver(w.following("dispense.json"))}); !ok {
-				w.Error(answer)
+			if ok, resp := w.ask("Prescriptions/ProcessMessage", "worker", "HTTP", disclosureRequest{method: "POST", path: eps + "/$process-message", body: handedOver(w.following("dispense.json"))}); !ok {
+				w.Error(resp)
 			}
 			return w.prescription("claim.json")
 		}),

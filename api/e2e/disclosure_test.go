@@ -61,14 +61,14 @@ func TestDisclosurePaths(t *testing.T) {
 	for code, number := range people {
 		w := newDisclosureRig(t, code, number)
 		// An address in a query must not reach the log either.
-		if ok, answer := w.ask("Demographics/SearchPatients", "worker", "HTTP", getRequest(pds+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=LS1%206AE")(w)); !ok {
-			t.Errorf("a search by postcode: %.500s", answer)
+		if ok, resp := w.ask("Demographics/SearchPatients", "worker", "HTTP", getRequest(pds+"/Patient?family=Quincey&birthdate=eq1984-03-02&address-postalcode=LS1%206AE")(w)); !ok {
+			t.Errorf("a search by postcode: %.500s", resp)
 		}
-		check := func(what, answer string) {
-			if found := w.disclosed(answer); found != "" {
+		check := func(what, resp string) {
+			if found := w.disclosed(resp); found != "" {
 				leaky[what] = true
 				if code != "U" {
-					t.Errorf("%s of %s tells %s: %.3000s", what, code, found, answer)
+					t.Errorf("%s of %s tells %s: %.3000s", what, code, found, resp)
 				}
 			}
 		}
@@ -89,14 +89,14 @@ func TestDisclosurePaths(t *testing.T) {
 					if name == "outsider" && r.method != "GET" && r.method != "" {
 						continue // it stays a reader of what others wrote
 					}
-					ok, answer := w.ask(operation, name, over, r)
+					ok, resp := w.ask(operation, name, over, r)
 					if isWriter := name != "outsider" && caller.Mode != access.Patient; isWriter || r.body != "" {
-						answer = strings.ReplaceAll(answer, storyText, "") // see TestRestrictedPlacesDoNotInterfere
+						resp = strings.ReplaceAll(resp, storyText, "") // see TestRestrictedPlacesDoNotInterfere
 					}
-					check(what, answer)
+					check(what, resp)
 					good[what] = good[what] || ok
 					if testing.Verbose() && !ok && name == "worker" {
-						t.Logf("%s %s as %s over %s: %.900s", code, what, name, over, answer)
+						t.Logf("%s %s as %s over %s: %.900s", code, what, name, over, resp)
 					}
 				}
 			}
@@ -133,17 +133,17 @@ func TestAnInvalidatedNumber(t *testing.T) {
 	w := newDisclosureRig(t, "U", "9990000034")
 	w.put(t, w.person(`,"pds":{"invalidated":true}`))
 	for _, operation := range []string{"Summaries/UploadSummary", "PointerProducer/CreatePointer", "PointerProducer/UpsertPointer", "Prescriptions/ProcessMessage"} {
-		if ok, answer := w.ask(operation, "worker", "HTTP", w.asking[operation](w)); ok || !strings.HasPrefix(answer, "4") {
-			t.Errorf("%s: %s", operation, answer)
+		if ok, resp := w.ask(operation, "worker", "HTTP", w.asking[operation](w)); ok || !strings.HasPrefix(resp, "4") {
+			t.Errorf("%s: %s", operation, resp)
 		}
 	}
-	if ok, answer := w.ask("Safeguarding/StorePlan", "application", "HTTP", w.asking["Safeguarding/StorePlan"](w)); ok || !strings.HasPrefix(answer, "404") {
-		t.Error(answer)
+	if ok, resp := w.ask("Safeguarding/StorePlan", "application", "HTTP", w.asking["Safeguarding/StorePlan"](w)); ok || !strings.HasPrefix(resp, "404") {
+		t.Error(resp)
 	}
 	for _, operation := range []string{"Summaries/GetSummary", "PointerConsumer/SearchPointers", "Prescriptions/FindPrescriptions"} {
-		ok, answer := w.ask(operation, "outsider", "HTTP", w.asking[operation](w))
-		if found := w.disclosed(answer); !ok || found != "" || strings.Contains(answer, "Quincey") || !strings.Contains(answer, `"entry":[{`) {
-			t.Errorf("%s tells %q: %s", operation, found, answer)
+		ok, resp := w.ask(operation, "outsider", "HTTP", w.asking[operation](w))
+		if found := w.disclosed(resp); !ok || found != "" || strings.Contains(resp, "Quincey") || !strings.Contains(resp, `"entry":[{`) {
+			t.Errorf("%s tells %q: %s", operation, found, resp)
 		}
 	}
 }
@@ -242,8 +242,8 @@ func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Re
 		w.tokens[access.TokenID(name)] = c
 	}
 	w.grant(t, "app", "A83008", crisisPlan)
-	if status, answer := w.operate(t, "POST", "organisations", `{"ods":"A83008","asids":["200000000115"]}`); status != 200 {
-		t.Fatal(status, answer)
+	if status, resp := w.operate(t, "POST", "organisations", `{"ods":"A83008","asids":["200000000115"]}`); status != 200 {
+		t.Fatal(status, resp)
 	}
 	w.tokens[access.TokenID("auditor")], _ = access.PersonaCaller("app:auditor")
 	for _, id := range testMailboxes {
@@ -254,8 +254,8 @@ func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Re
 			t.Fatal(err)
 		}
 	}
-	if status, answer := w.operate(t, "POST", "events/system", `{"council":"A83008","mailbox":"MAILBOX"}`); status != 200 {
-		t.Fatal(status, answer)
+	if status, resp := w.operate(t, "POST", "events/system", `{"council":"A83008","mailbox":"MAILBOX"}`); status != 200 {
+		t.Fatal(status, resp)
 	}
 	w.put(t, w.person(""), strings.TrimSuffix(elsewhere.Replace(patientWithLocation(formerNumber, "U", "Quincey")), "}")+`,"pds":{"supersededBy":"`+number+`"}}`)
 	_, err = w.cluster.Update(t.Context(), record.Subject(number), record.RequestID{}, func(record.Reader) (record.Mutation, error) {
@@ -266,8 +266,8 @@ func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Re
 		t.Fatal(err)
 	}
 	for _, operation := range []string{"Prescriptions/ProcessMessage", "Summaries/UploadSummary", "PointerProducer/CreatePointer", "EventMessages/CreateSubscription"} {
-		if ok, answer := w.ask(operation, "worker", "HTTP", w.asking[operation](w)); !ok {
-			t.Errorf("%s: %.500s", operation, answer)
+		if ok, resp := w.ask(operation, "worker", "HTTP", w.asking[operation](w)); !ok {
+			t.Errorf("%s: %.500s", operation, resp)
 		}
 	}
 	ok, born := w.ask("Demographics/ProcessBirthDetails", "worker", "HTTP", w.asking["Demographics/ProcessBirthDetails"](w))
@@ -295,9 +295,9 @@ func (w *disclosureRig) applied(m record.Mutation) error {
 }
 
 // disclosed returns the hidden detail that a response discloses, or "".
-func (w *disclosureRig) disclosed(answer string) string {
-	answer = strings.ToLower(answer)
-	i := slices.IndexFunc(hidden, func(s string) bool { return strings.Contains(answer, strings.ToLower(s)) })
+func (w *disclosureRig) disclosed(resp string) string {
+	resp = strings.ToLower(resp)
+	i := slices.IndexFunc(hidden, func(s string) bool { return strings.Contains(resp, strings.ToLower(s)) })
 	if i < 0 {
 		return ""
 	}
@@ -388,16 +388,16 @@ func (w *disclosureRig) ask(operation, caller, over string, r disclosureRequest)
 		w.Fatal(err)
 	}
 	request.Header = h
-	answer, err := http.DefaultTransport.RoundTrip(request)
+	resp, err := http.DefaultTransport.RoundTrip(request)
 	if err != nil {
 		w.Fatal(err)
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		w.Fatal(err)
 	}
-	return answer.StatusCode < 300, fmt.Sprint(answer.StatusCode, " ", answer.Header, " ", string(text))
+	return resp.StatusCode < 300, fmt.Sprint(resp.StatusCode, " ", resp.Header, " ", string(text))
 }
 
 // call sends r over gRPC, converting it with the method's HTTP annotations.
@@ -455,10 +455,10 @@ func made(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {
 func fill(m protoreflect.Message, rule *annotations.HttpRule, r disclosureRequest, contentType string) {
 	path, query, _ := strings.Cut(r.path, "?")
 	template := rule.GetGet() + rule.GetPost() + rule.GetPut() + rule.GetPatch() + rule.GetDelete()
-	said := strings.Split(path, "/")
+	text := strings.Split(path, "/")
 	for i, part := range strings.Split(template, "/") {
-		if name, is := strings.CutPrefix(part, "{"); is && i < len(said) {
-			m.Set(m.Descriptor().Fields().ByName(protoreflect.Name(strings.TrimSuffix(name, "}"))), protoreflect.ValueOfString(said[i]))
+		if name, is := strings.CutPrefix(part, "{"); is && i < len(text) {
+			m.Set(m.Descriptor().Fields().ByName(protoreflect.Name(strings.TrimSuffix(name, "}"))), protoreflect.ValueOfString(text[i]))
 		}
 	}
 	if body := m.Descriptor().Fields().ByName("body"); body != nil {
@@ -479,11 +479,11 @@ func fill(m protoreflect.Message, rule *annotations.HttpRule, r disclosureReques
 // idIn runs an operation as a healthcare worker, and returns the response text between two delimiters.
 func (w *disclosureRig) idIn(operation, before, behind string) string {
 	w.Helper()
-	_, answer := w.ask(operation, "worker", "HTTP", w.asking[operation](w))
-	_, rest, found := strings.Cut(answer, before)
+	_, resp := w.ask(operation, "worker", "HTTP", w.asking[operation](w))
+	_, rest, found := strings.Cut(resp, before)
 	id, _, ended := strings.Cut(rest, behind)
 	if !found || !ended {
-		w.Errorf("%s: no %s in %.700s", operation, before, answer)
+		w.Errorf("%s: no %s in %.700s", operation, before, resp)
 	}
 	return id
 }

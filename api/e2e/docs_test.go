@@ -12,12 +12,12 @@ import (
 func TestPlainRoutesAreDescribed(t *testing.T) {
 	t.Parallel()
 	for _, path := range []string{"/openapi.json", "/openapi3.json"} {
-		answer := httptest.NewRecorder()
-		api.Pages(nil, nil).ServeHTTP(answer, httptest.NewRequest("GET", path, nil))
+		resp := httptest.NewRecorder()
+		api.Pages(nil, nil).ServeHTTP(resp, httptest.NewRequest("GET", path, nil))
 		for service, tag := range map[string]string{"mailboxes": "Mailboxes", "bulk": "Bulk", "access": "Tokens",
 			"organisations": "Organisations", "systems": "Systems", "retrieval": "Retrieval"} {
 			for _, line := range api.Rules()[service] {
-				if !strings.Contains(answer.Body.String(), `"`+tag+"_"+line.Operation+`"`) {
+				if !strings.Contains(resp.Body.String(), `"`+tag+"_"+line.Operation+`"`) {
 					t.Errorf("%s does not have %s of %s", path, line.Operation, service)
 				}
 			}
@@ -28,10 +28,10 @@ func TestPlainRoutesAreDescribed(t *testing.T) {
 // The page at /docs stays light however many services there are.
 func TestDescriptionIsCompressed(t *testing.T) {
 	t.Parallel()
-	request, answer := httptest.NewRequest("GET", "/openapi3.json", nil), httptest.NewRecorder()
+	request, resp := httptest.NewRequest("GET", "/openapi3.json", nil), httptest.NewRecorder()
 	request.Header.Set("Accept-Encoding", "gzip")
-	api.Pages(nil, nil).ServeHTTP(answer, request)
-	if answer.Code != 200 || answer.Header().Get("Content-Encoding") != "gzip" || answer.Body.Len() > 200_000 {
-		t.Errorf("%d, %d bytes, %v", answer.Code, answer.Body.Len(), answer.Header())
+	api.Pages(nil, nil).ServeHTTP(resp, request)
+	if resp.Code != 200 || resp.Header().Get("Content-Encoding") != "gzip" || resp.Body.Len() > 200_000 {
+		t.Errorf("%d, %d bytes, %v", resp.Code, resp.Body.Len(), resp.Header())
 	}
 }

@@ -44,19 +44,19 @@ func TestEarlyErrorsUseServiceFormat(t *testing.T) {
 			for name, values := range attempt.header {
 				r.Header[name] = values
 			}
-			answer, err := http.DefaultClient.Do(r)
+			resp, err := http.DefaultClient.Do(r)
 			if err != nil {
 				t.Fatal(err)
 			}
-			text, _ := io.ReadAll(answer.Body)
-			_ = answer.Body.Close()
+			text, _ := io.ReadAll(resp.Body)
+			_ = resp.Body.Close()
 			var body map[string]any
 			if err := json.Unmarshal(text, &body); err != nil {
 				t.Fatalf("%s: %v: %s", attempt.path[:40], err, text)
 			}
-			kind := answer.Header.Get("Content-Type")
-			if _, has := body[want.member]; !has || !strings.HasPrefix(kind, want.kind) || answer.StatusCode != attempt.status || !strings.Contains(string(text), want.system) {
-				t.Errorf("%s %.60s: %d %s: %s", attempt.method, attempt.path, answer.StatusCode, kind, text)
+			kind := resp.Header.Get("Content-Type")
+			if _, has := body[want.member]; !has || !strings.HasPrefix(kind, want.kind) || resp.StatusCode != attempt.status || !strings.Contains(string(text), want.system) {
+				t.Errorf("%s %.60s: %d %s: %s", attempt.method, attempt.path, resp.StatusCode, kind, text)
 			}
 		}
 	}

@@ -87,10 +87,10 @@ func TestUnary(t *testing.T) {
 	}
 }
 
-func checkDetail(t *testing.T, err error, code codes.Code, says string) {
+func checkDetail(t *testing.T, err error, code codes.Code, text string) {
 	t.Helper()
 	s := status.Convert(err)
-	if s.Code() != code || len(s.Details()) != 1 || !strings.Contains(fmt.Sprint(s.Details()[0]), says) {
+	if s.Code() != code || len(s.Details()) != 1 || !strings.Contains(fmt.Sprint(s.Details()[0]), text) {
 		t.Errorf("%v %v", s, s.Details())
 	}
 }
@@ -111,11 +111,11 @@ func TestHealth(t *testing.T) {
 	}
 	for _, want := range []healthv1.HealthCheckResponse_ServingStatus{healthv1.HealthCheckResponse_SERVING, healthv1.HealthCheckResponse_NOT_SERVING, healthv1.HealthCheckResponse_SERVING} {
 		full.Store(want != healthv1.HealthCheckResponse_SERVING)
-		if answer, err := client.Check(t.Context(), &healthv1.HealthCheckRequest{}); err != nil || answer.GetStatus() != want {
-			t.Error(answer, err)
+		if resp, err := client.Check(t.Context(), &healthv1.HealthCheckRequest{}); err != nil || resp.GetStatus() != want {
+			t.Error(resp, err)
 		}
-		if told, err := watch.Recv(); err != nil || told.GetStatus() != want {
-			t.Fatal(told, err)
+		if reported, err := watch.Recv(); err != nil || reported.GetStatus() != want {
+			t.Fatal(reported, err)
 		}
 	}
 }

@@ -84,8 +84,8 @@ func TestHostileStreams(t *testing.T) {
 	address, other := r.listen(t)
 	healthy := func(when string) {
 		t.Helper()
-		answer, err := healthv1.NewHealthClient(other).Check(t.Context(), &healthv1.HealthCheckRequest{})
-		if err != nil || answer.GetStatus() != healthv1.HealthCheckResponse_SERVING {
+		resp, err := healthv1.NewHealthClient(other).Check(t.Context(), &healthv1.HealthCheckRequest{})
+		if err != nil || resp.GetStatus() != healthv1.HealthCheckResponse_SERVING {
 			t.Fatalf("%s: %v", when, err)
 		}
 	}
@@ -248,7 +248,7 @@ func TestWatchesAreBounded(t *testing.T) {
 	address, other := r.listen(t)
 	const most = 100
 	w := newWire(t, address)
-	watch := func(stream uint32) (told bool) { // reports whether the watch was accepted
+	watch := func(stream uint32) (reported bool) { // reports whether the watch was accepted
 		_ = w.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: w.block("/grpc.health.v1.Health/Watch"), EndHeaders: true})
 		_ = w.WriteData(stream, true, []byte{0, 0, 0, 0, 0})
 		for {
@@ -320,8 +320,8 @@ func TestHalfAMessageInALocatorStream(t *testing.T) {
 		if err := silent.Send(&vertebrav1.StreamRequest{Id: 7}); err != nil {
 			t.Fatal(err)
 		}
-		if answer, err := silent.Recv(); err != nil || answer.GetId() != 7 {
-			t.Fatal(answer, err)
+		if resp, err := silent.Recv(); err != nil || resp.GetId() != 7 {
+			t.Fatal(resp, err)
 		}
 	}
 	ask()

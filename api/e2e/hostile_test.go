@@ -37,15 +37,15 @@ func sendRaw(t *testing.T, address, text string) (status int, body string) {
 	defer func() { _ = conn.Close() }()
 	_ = conn.SetDeadline(time.Now().Add(hangTimeout))
 	go func() { _, _ = io.WriteString(conn, text) }() // the server may close the connection early
-	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatalf("no answer and no end: %.80q", text)
 	}
 	if err != nil {
 		return 0, ""
 	}
-	data, _ := io.ReadAll(answer.Body)
-	return answer.StatusCode, string(data)
+	data, _ := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(data)
 }
 
 const patientPath = "/personal-demographics/FHIR/R4/Patient"
@@ -162,14 +162,14 @@ func TestNothingIsSmuggled(t *testing.T) {
 	}
 	reader := bufio.NewReader(conn)
 	for i, id := range []string{"", "11111111-1111-1111-1111-111111111111"} {
-		answer, err := http.ReadResponse(reader, nil)
+		resp, err := http.ReadResponse(reader, nil)
 		if err != nil {
 			t.Fatal(i, err)
 		}
-		_, _ = io.Copy(io.Discard, answer.Body)
-		_ = answer.Body.Close()
-		if answer.StatusCode/100 != 4 || answer.Header.Get("X-Request-Id") != id {
-			t.Errorf("answer %d: %d %v", i, answer.StatusCode, answer.Header)
+		_, _ = io.Copy(io.Discard, resp.Body)
+		_ = resp.Body.Close()
+		if resp.StatusCode/100 != 4 || resp.Header.Get("X-Request-Id") != id {
+			t.Errorf("answer %d: %d %v", i, resp.StatusCode, resp.Header)
 		}
 	}
 }
@@ -279,22 +279,22 @@ func TestHostileBodies(t *testing.T) {
 			q.Header.Set("X-Correlation-ID", "60E0B220-8136-4CA5-AE46-1D97EF59D068")
 			q.Header.Set("NHSD-Session-URID", "1")
 			q.Header.Set("If-Match", `W/"1"`)
-			answer, err := client.Do(q)
+			resp, err := client.Do(q)
 			if err != nil {
 				t.Errorf("%s %s, %s: %v", operation.method, operation.path, name, err)
 				continue
 			}
-			text, _ := io.ReadAll(answer.Body)
-			_ = answer.Body.Close()
+			text, _ := io.ReadAll(resp.Body)
+			_ = resp.Body.Close()
 			what := operation.method + " " + operation.path + ", " + name
-			if answer.StatusCode >= 500 || len(text) > 64<<10 {
-				t.Errorf("%s: %d and %d bytes: %.300s", what, answer.StatusCode, len(text), text)
+			if resp.StatusCode >= 500 || len(text) > 64<<10 {
+				t.Errorf("%s: %d and %d bytes: %.300s", what, resp.StatusCode, len(text), text)
 			}
-			kind := answer.Header.Get("Content-Type")
+			kind := resp.Header.Get("Content-Type")
 			if len(text) > 0 && !json.Valid(text) {
 				t.Errorf("%s: %s that is no JSON: %.200s", what, kind, text)
 			}
-			checkSafeResponse(t, what, answer.StatusCode, string(text))
+			checkSafeResponse(t, what, resp.StatusCode, string(text))
 		}
 	}
 	if log := r.log.String(); strings.Contains(log, "panic") || strings.Contains(log, "request failed") {
@@ -374,8 +374,8 @@ func TestUnauthenticatedUploadsDoNotStarveClients(t *testing.T) {
 	r.tokens[access.TokenID("known1")] = access.Caller{Mode: access.HealthcareWorker, Application: "known", User: "1", RoleIDs: []string{"1"}}
 	base := r.serve(t).URL
 	address := strings.TrimPrefix(base, "http://")
-	if answer, body := doAs(t, base, "known1", "GET", patientPath+"/9000000009", ""); answer.StatusCode != http.StatusNotFound {
-		t.Fatal(answer.StatusCode, body)
+	if resp, body := doAs(t, base, "known1", "GET", patientPath+"/9000000009", ""); resp.StatusCode != http.StatusNotFound {
+		t.Fatal(resp.StatusCode, body)
 	}
 	large := "{}" + strings.Repeat(" ", 998)
 	for status := 0; status != http.StatusTooManyRequests; {
@@ -389,12 +389,12 @@ func TestUnauthenticatedUploadsDoNotStarveClients(t *testing.T) {
 	}
 	r.tokens[access.TokenID("renewed1")] = r.tokens[access.TokenID("known1")]
 	for _, token := range []string{"known1", "renewed1"} { // a write-only client first uses each new token with a body
-		if answer, body := doAs(t, base, token, "POST", patientPath, large); answer.StatusCode == http.StatusTooManyRequests {
+		if resp, body := doAs(t, base, token, "POST", patientPath, large); resp.StatusCode == http.StatusTooManyRequests {
 			t.Errorf("%s: %s", token, body)
 		}
 	}
-	if answer, _ := doAs(t, base, "nobodys", "POST", patientPath, large); answer.StatusCode != http.StatusTooManyRequests {
-		t.Errorf("a token that is nobody's: %d", answer.StatusCode)
+	if resp, _ := doAs(t, base, "nobodys", "POST", patientPath, large); resp.StatusCode != http.StatusTooManyRequests {
+		t.Errorf("a token that is nobody's: %d", resp.StatusCode)
 	}
 }
 

@@ -52,8 +52,8 @@ func (w *disclosureRig) immunization(value string) string {
 }
 
 func (w *disclosureRig) vaccinate(value string) (id string) {
-	_, answer := w.ask("Immunisations/CreateImmunization", "application", "HTTP", disclosureRequest{method: "POST", path: imms, body: w.immunization(value)})
-	_, rest, _ := strings.Cut(answer, "/Immunization/")
+	_, resp := w.ask("Immunisations/CreateImmunization", "application", "HTTP", disclosureRequest{method: "POST", path: imms, body: w.immunization(value)})
+	_, rest, _ := strings.Cut(resp, "/Immunization/")
 	return rest[:min(36, len(rest))]
 }
 

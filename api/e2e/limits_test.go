@@ -50,17 +50,17 @@ func doURL(t testing.TB, method, url, body string, header ...string) (int, http.
 	for i := 0; i+1 < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
-	answer, err := http.DefaultTransport.RoundTrip(r)
+	resp, err := http.DefaultTransport.RoundTrip(r)
 	if err != nil {
 		t.Error(err)
 		return 0, nil, ""
 	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Error(err)
 	}
-	return answer.StatusCode, answer.Header, string(text)
+	return resp.StatusCode, resp.Header, string(text)
 }
 
 // A request over a limit gets an OperationOutcome, and its request ID is echoed.
@@ -463,11 +463,11 @@ func testOverload(t *testing.T) {
 		t.Error("_ping:", status, body)
 	}
 	for _, path := range []string{"/livez", "/readyz"} {
-		answer, err := http.Get(base + path)
-		if err != nil || answer.StatusCode != 200 {
+		resp, err := http.Get(base + path)
+		if err != nil || resp.StatusCode != 200 {
 			t.Error(path, err)
 		}
-		answer.Body.Close()
+		resp.Body.Close()
 	}
 	if health, err := healthv1.NewHealthClient(r.dial(t)).Check(t.Context(), nil); err != nil || health.GetStatus() != healthv1.HealthCheckResponse_SERVING {
 		t.Error("health:", err)
@@ -494,14 +494,14 @@ func refuseUnread(t *testing.T, base string) {
 		t.Fatal(err)
 	}
 	r.ContentLength = 1 << 20
-	answer, err := http.DefaultTransport.RoundTrip(r)
+	resp, err := http.DefaultTransport.RoundTrip(r)
 	if err != nil {
 		t.Error(err)
 		return
 	}
-	answer.Body.Close()
-	if answer.StatusCode != 429 {
-		t.Error("an unread write:", answer.StatusCode)
+	resp.Body.Close()
+	if resp.StatusCode != 429 {
+		t.Error("an unread write:", resp.StatusCode)
 	}
 }
 

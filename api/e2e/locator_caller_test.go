@@ -141,11 +141,11 @@ func TestStreamEndsWithItsToken(t *testing.T) {
 		if err := stream.Send(&vertebrav1.StreamRequest{Operations: []*vertebrav1.Operation{get("9000000009")}}); err != nil {
 			t.Fatal(err)
 		}
-		answer, err := stream.Recv()
+		resp, err := stream.Recv()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := answer.GetResults()[0].GetError().GetHttpStatus(); got != want {
+		if got := resp.GetResults()[0].GetError().GetHttpStatus(); got != want {
 			t.Errorf("%d, want %d", got, want)
 		}
 		r.cluster.Time = caller.Expires

@@ -46,15 +46,15 @@ func TestStream(t *testing.T) {
 	if err := stream.Send(batch); err != nil {
 		t.Fatal(err)
 	}
-	answer, err := stream.Recv()
+	resp, err := stream.Recv()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if answer.GetId() != 7 || answer.GetPosition().GetToken() == "" || len(answer.GetResults()) != len(batch.GetOperations()) {
-		t.Fatal(answer)
+	if resp.GetId() != 7 || resp.GetPosition().GetToken() == "" || len(resp.GetResults()) != len(batch.GetOperations()) {
+		t.Fatal(resp)
 	}
 	var got []string
-	for _, result := range answer.GetResults() {
+	for _, result := range resp.GetResults() {
 		if problem := result.GetError(); problem != nil {
 			got = append(got, codes.Code(problem.GetCode()).String())
 			if !strings.Contains(string(problem.GetOutcome()), "OperationOutcome") {
@@ -93,11 +93,11 @@ func TestALoadOutlivesItsLeader(t *testing.T) {
 	if err := stream.Send(batch); err != nil {
 		t.Fatal(err)
 	}
-	answer, err := stream.Recv()
+	resp, err := stream.Recv()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, result := range answer.GetResults() {
+	for i, result := range resp.GetResults() {
 		if result.GetHeld().GetRecords()[0].GetVersion() != 1 {
 			t.Errorf("person %d: %v", i+1, result)
 		}
@@ -137,11 +137,11 @@ func TestStreamIsBounded(t *testing.T) {
 	close(leave)
 	seen := map[uint64]bool{}
 	for range batches {
-		answer, err := stream.Recv()
+		resp, err := stream.Recv()
 		if err != nil {
 			t.Fatal(err)
 		}
-		seen[answer.GetId()] = true
+		seen[resp.GetId()] = true
 	}
 	if len(seen) != batches || most.Load() > limit {
 		t.Errorf("%d answers, %d batches at a time", len(seen), most.Load())
@@ -153,9 +153,9 @@ func TestStreamIsBounded(t *testing.T) {
 	if err := stream.Send(too); err != nil {
 		t.Fatal(err)
 	}
-	answer, err := stream.Recv()
-	if err != nil || len(answer.GetResults()) != 5 || answer.GetResults()[4].GetError().GetHttpStatus() != 413 {
-		t.Error(answer, err)
+	resp, err := stream.Recv()
+	if err != nil || len(resp.GetResults()) != 5 || resp.GetResults()[4].GetError().GetHttpStatus() != 413 {
+		t.Error(resp, err)
 	}
 }
 
@@ -173,12 +173,12 @@ func TestGetMany(t *testing.T) {
 		ask("9000000009", vertebrav1.Kind_KIND_RELATED_PERSONS), ask("9000000009"),
 		ask("9000000009", vertebrav1.Kind_KIND_COVERAGE), // not for a healthcare worker
 	}
-	answer, err := client.GetMany(t.Context(), &vertebrav1.GetManyRequest{Selections: selections})
-	if err != nil || len(answer.GetResults()) != len(selections) {
-		t.Fatal(answer, err)
+	resp, err := client.GetMany(t.Context(), &vertebrav1.GetManyRequest{Selections: selections})
+	if err != nil || len(resp.GetResults()) != len(selections) {
+		t.Fatal(resp, err)
 	}
 	var got []string
-	for _, result := range answer.GetResults() {
+	for _, result := range resp.GetResults() {
 		if problem := result.GetError(); problem != nil {
 			got = append(got, fmt.Sprint(problem.GetHttpStatus()))
 			continue
@@ -205,11 +205,11 @@ func TestResponsesAreBounded(t *testing.T) {
 	for range 10 {
 		request.Selections = append(request.Selections, get("9000000009").GetGet())
 	}
-	answer, err := vertebrav1.NewLocatorClient(r.dial(t)).GetMany(t.Context(), request)
+	resp, err := vertebrav1.NewLocatorClient(r.dial(t)).GetMany(t.Context(), request)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, result := range answer.GetResults() {
+	for i, result := range resp.GetResults() {
 		if fits := i*size < 10_000; fits != (result.GetHeld() != nil) || !fits && result.GetError().GetHttpStatus() != 413 {
 			t.Errorf("%d of %d bytes each: %.100v", i, size, result)
 		}
@@ -229,11 +229,11 @@ func TestWrite(t *testing.T) {
 		case o.GetPatchPerson() != nil:
 			request.Write = &vertebrav1.WriteRequest_PatchPerson{PatchPerson: o.GetPatchPerson()}
 		}
-		answer, err := locator.Write(t.Context(), request)
+		resp, err := locator.Write(t.Context(), request)
 		if err != nil {
 			return status.Code(err).String()
 		}
-		return fmt.Sprint(answer.GetHeld().GetRecords()[0].GetVersion())
+		return fmt.Sprint(resp.GetHeld().GetRecords()[0].GetVersion())
 	}
 	got := []string{
 		write(put("9000000009", "Smith")), write(patch("9000000009", 1, "60E0B220-8136-4CA5-AE46-1D97EF59D068", "female")),
@@ -267,11 +267,11 @@ func TestReadsShareAView(t *testing.T) {
 		if err := stream.Send(&vertebrav1.StreamRequest{Operations: operations}); err != nil {
 			t.Fatal(err)
 		}
-		answer, err := stream.Recv()
+		resp, err := stream.Recv()
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, result := range answer.GetResults() {
+		for _, result := range resp.GetResults() {
 			for _, record := range result.GetHeld().GetRecords() {
 				versions = append(versions, record.GetVersion())
 			}

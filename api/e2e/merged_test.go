@@ -65,8 +65,8 @@ func mergingRig(t *testing.T) (r *rig, send func(method, path, as, body string) 
 		if as == "app:deid" {
 			kind = "application/json"
 		}
-		status, _, answer := doURL(t, method, base+path, body, "Authorization", "Bearer "+as, "Content-Type", kind)
-		return status, answer
+		status, _, resp := doURL(t, method, base+path, body, "Authorization", "Bearer "+as, "Content-Type", kind)
+		return status, resp
 	}
 }
 
@@ -75,12 +75,12 @@ func released(t *testing.T, send func(method, path, as, body string) (int, strin
 	t.Helper()
 	var got strings.Builder
 	for _, letter := range slices.Sorted(maps.Keys(numberByLetter)) {
-		status, answer := send(http.MethodPost, "/de-id/v1/pseudonymise", "app:deid",
+		status, resp := send(http.MethodPost, "/de-id/v1/pseudonymise", "app:deid",
 			`{"domain":"dars-0001","type":"nhs-number","purpose":"research","values":["`+numberByLetter[letter]+`"]}`)
 		if status != http.StatusOK {
-			t.Fatal(status, answer)
+			t.Fatal(status, resp)
 		}
-		if len(gjson.Get(answer, "values").Array()) == 1 {
+		if len(gjson.Get(resp, "values").Array()) == 1 {
 			got.WriteString(letter)
 		}
 	}
@@ -120,8 +120,8 @@ func TestOptOutBindsEveryNumber(t *testing.T) {
 					continue
 				}
 				number := numberByLetter[strings.TrimSuffix(who, "!")]
-				if status, answer := send(http.MethodPost, optOut, "user:ndop", consentOf(number, "active")); status != http.StatusCreated {
-					t.Fatal(status, answer)
+				if status, resp := send(http.MethodPost, optOut, "user:ndop", consentOf(number, "active")); status != http.StatusCreated {
+					t.Fatal(status, resp)
 				}
 			}
 			if got := released(t, send); got != c.released {
@@ -155,21 +155,21 @@ func TestSharingCountsForEveryNumber(t *testing.T) {
 					r.loadOne(t, numberByLetter[who], numberByLetter[into])
 					continue
 				}
-				says := "inactive"
+				text := "inactive"
 				if step[1] == '!' {
-					says = "active"
+					text = "active"
 				}
 				method, path := http.MethodPost, optOut
 				if id := ids[who]; id != "" {
 					method, path = http.MethodPut, optOut+"/"+id
 				}
-				switch status, answer := send(method, path, "user:ndop", consentOf(numberByLetter[who], says)); {
-				case status == http.StatusUnprocessableEntity && strings.Contains(answer, "DUPLICATE_REJECTED"):
+				switch status, resp := send(method, path, "user:ndop", consentOf(numberByLetter[who], text)); {
+				case status == http.StatusUnprocessableEntity && strings.Contains(resp, "DUPLICATE_REJECTED"):
 					refused += step
 				case status >= 300:
-					t.Fatal(step, status, answer)
+					t.Fatal(step, status, resp)
 				default:
-					ids[who] = gjson.Get(answer, "id").String()
+					ids[who] = gjson.Get(resp, "id").String()
 				}
 			}
 			if got := released(t, send); got != c.released || refused != c.refused {
@@ -186,13 +186,13 @@ func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 	r, _ := mergingRig(t)
 	base, ids := r.serve(t).URL, map[string]string{}
 	send := func(method, path, body, request string) (int, string) {
-		status, _, answer := doURL(t, method, base+path, body, "Authorization", "Bearer user:ndop", "Content-Type", "application/fhir+json", "X-Request-ID", request)
-		return status, answer
+		status, _, resp := doURL(t, method, base+path, body, "Authorization", "Bearer user:ndop", "Content-Type", "application/fhir+json", "X-Request-ID", request)
+		return status, resp
 	}
 	for i, letter := range []string{"a", "b"} {
 		r.loadOne(t, numberByLetter[letter], "")
-		_, answer := send(http.MethodPost, optOut, consentOf(numberByLetter[letter], "active"), fmt.Sprintf("11111111-2222-4333-8444-55555555555%d", i))
-		ids[letter] = gjson.Get(answer, "id").String()
+		_, resp := send(http.MethodPost, optOut, consentOf(numberByLetter[letter], "active"), fmt.Sprintf("11111111-2222-4333-8444-55555555555%d", i))
+		ids[letter] = gjson.Get(resp, "id").String()
 	}
 	r.loadOne(t, numberByLetter["a"], numberByLetter["b"])
 	share := func() int {
@@ -200,8 +200,8 @@ func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 		return status
 	}
 	optedOut := func() bool {
-		_, answer := send(http.MethodGet, optOut+"?patient=https://demographics.spineservices.nhs.uk/STU3/Patient/"+numberByLetter["b"], "", "11111111-2222-4333-8444-555555555558")
-		return gjson.Get(answer, "entry.0.resource.status").String() == "active"
+		_, resp := send(http.MethodGet, optOut+"?patient=https://demographics.spineservices.nhs.uk/STU3/Patient/"+numberByLetter["b"], "", "11111111-2222-4333-8444-555555555558")
+		return gjson.Get(resp, "entry.0.resource.status").String() == "active"
 	}
 	decisions := 0
 	r.cluster.Before = func(_ context.Context, name string) error {
@@ -220,8 +220,8 @@ func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 		t.Errorf("sent again: %d, opted out %t", status, optedOut())
 	}
 	r.cluster.Time = r.cluster.Time.Add(time.Minute)
-	if status, answer := send(http.MethodPut, optOut+"/"+ids["a"], consentOf(numberByLetter["a"], "active"), "11111111-2222-4333-8444-555555555557"); status != http.StatusOK {
-		t.Fatal(status, answer)
+	if status, resp := send(http.MethodPut, optOut+"/"+ids["a"], consentOf(numberByLetter["a"], "active"), "11111111-2222-4333-8444-555555555557"); status != http.StatusOK {
+		t.Fatal(status, resp)
 	}
 	if status := share(); status != http.StatusOK || !optedOut() {
 		t.Errorf("sent once more: %d, opted out %t", status, optedOut())
@@ -249,7 +249,7 @@ func TestAccessesUnderEveryNumber(t *testing.T) {
 	}
 	r := &rig{edge: auditedEdge(t, over, l)}
 	base := r.serve(t).URL
-	told := func(body string) string {
+	reported := func(body string) string {
 		var organisations []string
 		for _, found := range regexp.MustCompile(`ods-organization-code","value":"ORG(\w+)"`).FindAllStringSubmatch(body, -1) {
 			organisations = append(organisations, found[1])
@@ -259,10 +259,10 @@ func TestAccessesUnderEveryNumber(t *testing.T) {
 	for _, c := range []struct{ into, person, auditor string }{{"", "ae e", "e ae"}, {numberByLetter["e"], "ae e a", "e ae a ae"}} {
 		r.loadOne(t, numberByLetter["a"], c.into)
 		_, _, own := doURL(t, http.MethodGet, base+"/access-record/FHIR/R4/AuditEvent?patient=https://fhir.nhs.uk/Id/nhs-number%7C"+numberByLetter["e"], "", "Authorization", "Bearer patient")
-		if got := told(own); got != c.person {
+		if got := reported(own); got != c.person {
 			t.Errorf("merged into %q: the person is told %q, want %q: %s", c.into, got, c.person, own)
 		}
-		if got := told(askAccesses(t, r.edge, "auditor", `{"nhsNumber":"`+numberByLetter["e"]+`"}`).Body.String()); got != c.auditor {
+		if got := reported(askAccesses(t, r.edge, "auditor", `{"nhsNumber":"`+numberByLetter["e"]+`"}`).Body.String()); got != c.auditor {
 			t.Errorf("merged into %q: the auditor is told %q, want %q", c.into, got, c.auditor)
 		}
 	}
@@ -276,8 +276,8 @@ func TestMergeCutOff(t *testing.T) {
 		r, send := mergingRig(t)
 		r.loadOne(t, old, "")
 		r.loadOne(t, retained, "")
-		if status, answer := send(http.MethodPost, optOut, "user:ndop", consentOf(old, "active")); status != http.StatusCreated {
-			t.Fatal(status, answer)
+		if status, resp := send(http.MethodPost, optOut, "user:ndop", consentOf(old, "active")); status != http.StatusCreated {
+			t.Fatal(status, resp)
 		}
 		client := vertebrav1.NewLocatorClient(r.dial(t))
 		merge := &vertebrav1.WriteRequest{Write: &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: mergedPerson(old, retained)}}}
@@ -468,9 +468,9 @@ func TestCreateBesideAWithdrawnNumber(t *testing.T) {
 		return strings.TrimSuffix(patientWithLocation(number, "U", "Zettler"), "}") + `,"pds":` + pds + `}`
 	}
 	r.put(t, withdrawn(numberByLetter["a"], `{"supersededBy":"`+numberByLetter["b"]+`"}`), withdrawn(numberByLetter["b"], `{"invalidated":true}`))
-	status, _, answer := doURL(t, http.MethodPost, r.serve(t).URL+"/personal-demographics/FHIR/R4/Patient", createPatientBody("Zettler", "LS1 6AE"), "Content-Type", "application/json")
+	status, _, resp := doURL(t, http.MethodPost, r.serve(t).URL+"/personal-demographics/FHIR/R4/Patient", createPatientBody("Zettler", "LS1 6AE"), "Content-Type", "application/json")
 	if status != http.StatusCreated {
-		t.Error(status, answer)
+		t.Error(status, resp)
 	}
 }
 
@@ -487,9 +487,9 @@ func TestLongChain(t *testing.T) {
 	for i, number := range numbers {
 		r.loadOne(t, number, strings.Join(numbers[i+1:min(i+2, len(numbers))], ""))
 	}
-	status, _, answer := doURL(t, http.MethodGet, r.serve(t).URL+"/personal-demographics/FHIR/R4/Patient/"+numbers[0], "")
-	if got := gjson.Get(answer, "id").Str; status != http.StatusOK || got != numbers[11] {
-		t.Error(status, answer)
+	status, _, resp := doURL(t, http.MethodGet, r.serve(t).URL+"/personal-demographics/FHIR/R4/Patient/"+numbers[0], "")
+	if got := gjson.Get(resp, "id").Str; status != http.StatusOK || got != numbers[11] {
+		t.Error(status, resp)
 	}
 }
 
@@ -504,10 +504,10 @@ func TestStoredMergeCycle(t *testing.T) {
 		{http.MethodGet, "/Patient/" + numberByLetter["b"] + "/RelatedPerson", ""},
 		{http.MethodPatch, "/Patient/" + numberByLetter["a"], `{"patches":[{"op":"replace","path":"/gender","value":"male"}]}`},
 	} {
-		status, _, answer := doURL(t, c.method, base+"/personal-demographics/FHIR/R4"+c.path, c.body,
+		status, _, resp := doURL(t, c.method, base+"/personal-demographics/FHIR/R4"+c.path, c.body,
 			"Content-Type", "application/json-patch+json", "If-Match", `W/"1"`)
-		if code := gjson.Get(answer, "issue.0.details.coding.0.code").Str; status != http.StatusNotFound || code != "INVALIDATED_RESOURCE" {
-			t.Errorf("%s %s: %d %s", c.method, c.path, status, answer)
+		if code := gjson.Get(resp, "issue.0.details.coding.0.code").Str; status != http.StatusNotFound || code != "INVALIDATED_RESOURCE" {
+			t.Errorf("%s %s: %d %s", c.method, c.path, status, resp)
 		}
 	}
 }
@@ -523,8 +523,8 @@ func TestEveryKindFollowsAChain(t *testing.T) {
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "nhsd-end-user-organisation-ods", "RX898")
 	client := vertebrav1.NewLocatorClient(r.dial(t))
 	for _, kind := range []vertebrav1.Kind{vertebrav1.Kind_KIND_PATIENT, vertebrav1.Kind_KIND_RELATED_PERSONS, vertebrav1.Kind_KIND_POINTERS, vertebrav1.Kind_KIND_SUMMARY} {
-		answer, err := client.Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: numberByLetter["a"], Kinds: []vertebrav1.Kind{kind}}})
-		if got := answer.GetHeld().GetNhsNumber(); got != numberByLetter["c"] {
+		resp, err := client.Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: numberByLetter["a"], Kinds: []vertebrav1.Kind{kind}}})
+		if got := resp.GetHeld().GetNhsNumber(); got != numberByLetter["c"] {
 			t.Errorf("%s: %q, %v", kind, got, err)
 		}
 	}

@@ -47,14 +47,14 @@ func TestOperatorHistory(t *testing.T) {
 		{`{"nhsNumber":"9000000009","more":1}`, 400, "INVALID_VALUE"},
 		{`{"nhsNumber":"` + strings.Repeat("9", 8000) + `"}`, 400, "INVALID_VALUE"},
 	} {
-		answer, err := http.Post(server.URL+"/admin/v1/history", "application/json", strings.NewReader(c.body))
+		resp, err := http.Post(server.URL+"/admin/v1/history", "application/json", strings.NewReader(c.body))
 		if err != nil {
 			t.Fatal(err)
 		}
-		body, err := io.ReadAll(answer.Body)
-		answer.Body.Close()
-		if err != nil || answer.StatusCode != c.status || gjson.GetBytes(body, "issue.0.details.coding.0.code").String() != c.code {
-			t.Errorf("%.60s: %d %s", c.body, answer.StatusCode, body)
+		body, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
+		if err != nil || resp.StatusCode != c.status || gjson.GetBytes(body, "issue.0.details.coding.0.code").String() != c.code {
+			t.Errorf("%.60s: %d %s", c.body, resp.StatusCode, body)
 		}
 		if c.status == 200 {
 			versions := gjson.GetBytes(body, "entry.#.response.etag").Array()
@@ -80,10 +80,10 @@ func TestOperatorHistoryIsWhole(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	status, answer := r.operate(t, "POST", "history", `{"nhsNumber":"`+number+`"}`)
-	found := gjson.Get(answer, "entry.#.response.etag").Array()
-	if status != 200 || gjson.Get(answer, "total").Int() != versions || len(found) != versions || found[versions-1].String() != `W/"1"` {
-		t.Errorf("%d: %d versions of %d: %.200s", status, len(found), versions, answer)
+	status, resp := r.operate(t, "POST", "history", `{"nhsNumber":"`+number+`"}`)
+	found := gjson.Get(resp, "entry.#.response.etag").Array()
+	if status != 200 || gjson.Get(resp, "total").Int() != versions || len(found) != versions || found[versions-1].String() != `W/"1"` {
+		t.Errorf("%d: %d versions of %d: %.200s", status, len(found), versions, resp)
 	}
 }
 
@@ -96,8 +96,8 @@ func TestOperatorOfEvents(t *testing.T) {
 		"events/system": {`{"asid":"200000000115","ods":"A83008"}`, `{"asid":"20000000115","ods":"A83008"}`},
 	} {
 		for i, want := range [2]int{200, 400} {
-			if status, answer := r.operate(t, "POST", path, bodies[i]); status != want {
-				t.Errorf("%s: %d %s", bodies[i], status, answer)
+			if status, resp := r.operate(t, "POST", path, bodies[i]); status != want {
+				t.Errorf("%s: %d %s", bodies[i], status, resp)
 			}
 		}
 	}
@@ -107,17 +107,17 @@ func TestOperatorOfEvents(t *testing.T) {
 func TestReplayToUnknownRecipient(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
-	if status, answer := r.operate(t, "POST", "mailboxes", `{"mailbox_id":"A","ods_code":"X1","password":"p","shared_key":"k"}`); status != 200 {
-		t.Fatal(status, answer)
+	if status, resp := r.operate(t, "POST", "mailboxes", `{"mailbox_id":"A","ods_code":"X1","password":"p","shared_key":"k"}`); status != 200 {
+		t.Fatal(status, resp)
 	}
 	_, hook := r.operate(t, "POST", "events/webhook", `{"criteria":"eventType=pds-record-change-2","url":"http://a/b"}`)
 	for whom, there := range map[string]bool{
 		`"mailbox":"B"`: false, `"webhook":"B"`: false, `"webhook":"11111111-1111-4111-8111-111111111111"`: false,
 		`"mailbox":"A"`: true, `"webhook":"` + gjson.Get(hook, "id").String() + `"`: true,
 	} {
-		status, answer := r.operate(t, "POST", "events/replay", `{"since":"2026-11-20T12:00:00Z",`+whom+`}`)
-		if refused := strings.Contains(answer, "there is no such mailbox or webhook"); status != 400 || refused == there { // the fake cluster does not support replay
-			t.Errorf("%s: %d %s", whom, status, answer)
+		status, resp := r.operate(t, "POST", "events/replay", `{"since":"2026-11-20T12:00:00Z",`+whom+`}`)
+		if refused := strings.Contains(resp, "there is no such mailbox or webhook"); status != 400 || refused == there { // the fake cluster does not support replay
+			t.Errorf("%s: %d %s", whom, status, resp)
 		}
 	}
 }
@@ -126,19 +126,19 @@ func TestReplayToUnknownRecipient(t *testing.T) {
 func TestOperatorListsWebhooks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
-	if status, answer := r.operate(t, "POST", "events/webhook", `{"criteria":"eventType=pds-record-change-2","url":"http://a/b"}`); status != 200 {
-		t.Fatal(status, answer)
+	if status, resp := r.operate(t, "POST", "events/webhook", `{"criteria":"eventType=pds-record-change-2","url":"http://a/b"}`); status != 200 {
+		t.Fatal(status, resp)
 	}
-	_, answer := r.operate(t, "GET", "events/webhooks", "")
-	id := gjson.Get(answer, "webhooks.0.id").String()
-	if gjson.Get(answer, "webhooks.0.url").String() != "http://a/b" || strings.Contains(answer, "ecret") {
-		t.Error(answer)
+	_, resp := r.operate(t, "GET", "events/webhooks", "")
+	id := gjson.Get(resp, "webhooks.0.id").String()
+	if gjson.Get(resp, "webhooks.0.url").String() != "http://a/b" || strings.Contains(resp, "ecret") {
+		t.Error(resp)
 	}
-	if status, answer := r.operate(t, "POST", "events/webhook", `{"id":"`+id+`"}`); status != 200 {
-		t.Error(status, answer)
+	if status, resp := r.operate(t, "POST", "events/webhook", `{"id":"`+id+`"}`); status != 200 {
+		t.Error(status, resp)
 	}
-	if _, answer := r.operate(t, "GET", "events/webhooks", ""); gjson.Get(answer, "webhooks").Exists() {
-		t.Error(answer)
+	if _, resp := r.operate(t, "GET", "events/webhooks", ""); gjson.Get(resp, "webhooks").Exists() {
+		t.Error(resp)
 	}
 }
 
@@ -149,10 +149,10 @@ func TestOperatorFaultIsLogged(t *testing.T) {
 		r := newRig(t, edge.Limits{})
 		r.cluster.Before = func(context.Context, string) error { return errors.New("a defect") }
 		body := map[string]string{"history": `{"nhsNumber":"9000000009"}`, "mailboxes": `{"mailbox_id":"X26HC005","password":"p"}`}[path]
-		status, answer := r.operate(t, "POST", path, body)
-		id := regexp.MustCompile(`[0-9a-f]{16}`).FindString(answer)
+		status, resp := r.operate(t, "POST", path, body)
+		id := regexp.MustCompile(`[0-9a-f]{16}`).FindString(resp)
 		if status != 500 || id == "" || !strings.Contains(r.log.String(), id) {
-			t.Errorf("%s: %d %s, log: %s", path, status, answer, r.log.String())
+			t.Errorf("%s: %d %s, log: %s", path, status, resp, r.log.String())
 		}
 	}
 }

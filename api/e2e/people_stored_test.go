@@ -59,11 +59,11 @@ func TestPeopleOfEarlierBuildsAreFound(t *testing.T) {
 			t.Fatal(err)
 		}
 		query := search.Query()
-		answer, err := node.Search(t.Context(), &query, cluster.Freshness{})
+		resp, err := node.Search(t.Context(), &query, cluster.Freshness{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return len(answer.Matches)
+		return len(resp.Matches)
 	}
 	const byPhone, byOldName = "family=Hart&phone=07700900123", "family=Oldham"
 	if found(byPhone) != 0 || found(byOldName) != 1 {

@@ -47,7 +47,7 @@ func TestLocatorPointers(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	locator := vertebrav1.NewLocatorClient(r.dial(t))
-	load := func(json string) (answer string) {
+	load := func(json string) (resp string) {
 		written, err := locator.Write(t.Context(), &vertebrav1.WriteRequest{Write: &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(json)}}})
 		if err != nil {
 			return err.Error()
@@ -75,8 +75,8 @@ func TestLocatorPointers(t *testing.T) {
 	r.grant(t, "sandbox", "RX898.001", crisisPlan, lloydGeorge)
 	get := func(number string, kinds []vertebrav1.Kind, headers ...string) (found []string, err error) {
 		ctx := metadata.AppendToOutgoingContext(t.Context(), headers...)
-		answer, err := locator.Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: number, Kinds: kinds}})
-		for _, rec := range answer.GetHeld().GetRecords() {
+		resp, err := locator.Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: number, Kinds: kinds}})
+		for _, rec := range resp.GetHeld().GetRecords() {
 			if rec.GetKind() == vertebrav1.Kind_KIND_POINTERS {
 				found = append(found, "bundle")
 				for _, id := range []string{"Y05868-1", "Y05868-2", "Y05868-3"} {
@@ -139,11 +139,11 @@ func TestPointersInABatch(t *testing.T) {
 		}}); err != nil {
 			t.Fatal(err)
 		}
-		answer, err := stream.Recv()
+		resp, err := stream.Recv()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if found := answer.GetResults()[1].GetHeld().GetRecords(); len(found) != 1 || !strings.Contains(string(found[0].GetJson()), id) {
+		if found := resp.GetResults()[1].GetHeld().GetRecords(); len(found) != 1 || !strings.Contains(string(found[0].GetJson()), id) {
 			t.Fatalf("%s is not there behind its load", id)
 		}
 		if got := written.take(); len(got) != 2 || !strings.HasPrefix(got[0], "locator/PutPerson") || !strings.HasSuffix(got[0], "for 9000000009: 200") {
@@ -192,9 +192,9 @@ func TestPointersThatCannotBeRead(t *testing.T) {
 	for person, want := range map[record.Subject]codes.Code{"": codes.OK, old: codes.Internal} {
 		over.person = person
 		edge := auditedEdge(t, over, openAuditLog(t, t.TempDir()))
-		answer, err := vertebrav1.NewLocatorClient((&rig{edge: edge}).dial(t)).Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: old, Kinds: []vertebrav1.Kind{vertebrav1.Kind_KIND_POINTERS}}})
+		resp, err := vertebrav1.NewLocatorClient((&rig{edge: edge}).dial(t)).Get(ctx, &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: old, Kinds: []vertebrav1.Kind{vertebrav1.Kind_KIND_POINTERS}}})
 		if status.Code(err) != want {
-			t.Errorf("damage of %q: %v %v", person, answer, err)
+			t.Errorf("damage of %q: %v %v", person, resp, err)
 		}
 	}
 }

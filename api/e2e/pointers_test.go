@@ -71,7 +71,7 @@ func newLocator(t *testing.T) *locator {
 
 // ask sends a request as the organisation Y05868 to one node. The request ID is unique and not a UUID, so it is never
 // deduplicated.
-func (l *locator) ask(t *testing.T, node int, method, path, body string) (status int, header http.Header, answer string) {
+func (l *locator) ask(t *testing.T, node int, method, path, body string) (status int, header http.Header, resp string) {
 	t.Helper()
 	r, err := http.NewRequest(method, l.base[node]+path, strings.NewReader(body))
 	if err != nil {

@@ -28,17 +28,17 @@ func TestOrdersOfRestrictedPeople(t *testing.T) {
 		if named := gjson.Get(order, `entry.#(resource.resourceType=="MedicationRequest").resource.dispenseRequest.performer.identifier.value`).String(); named != nominated {
 			t.Fatalf("the order is nominated to %q", named)
 		}
-		if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", order); status != http.StatusOK {
-			t.Fatal(status, answer)
+		if status, _, resp := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", order); status != http.StatusOK {
+			t.Fatal(status, resp)
 		}
 		r.put(t, patientWithLocation("9995000008", c.code, "Twitchett"))
 		caller, _ := access.PersonaCaller("user:dispenser")
 		caller.Organisation = c.token
 		r.tokens[access.TokenID("pharmacist")] = caller
 		release := strings.ReplaceAll(prescriptionMessage(t, "release.json"), `"`+nominated+`"`, `"`+c.message+`"`)
-		status, _, answer := ask("pharmacist", http.MethodPost, prescriptionBase+"/Task/$release", release)
-		address, signature := strings.Contains(answer, "KT11 2QY"), strings.Contains(answer, "c2lnbmF0dXJl")
-		if status != http.StatusOK || address != c.whole || signature != c.whole || !strings.Contains(answer, "Amoxicillin") {
+		status, _, resp := ask("pharmacist", http.MethodPost, prescriptionBase+"/Task/$release", release)
+		address, signature := strings.Contains(resp, "KT11 2QY"), strings.Contains(resp, "c2lnbmF0dXJl")
+		if status != http.StatusOK || address != c.whole || signature != c.whole || !strings.Contains(resp, "Amoxicillin") {
 			t.Errorf("%+v: %d, address %v, signature %v", c, status, address, signature)
 		}
 	}
@@ -52,8 +52,8 @@ func TestLocatorWithATokenForOneService(t *testing.T) {
 	client := vertebrav1.NewLocatorClient((&rig{edge: r.edge}).dial(t))
 	for api, want := range map[string]vertebrav1.Kind{"summary-care-record": vertebrav1.Kind_KIND_SUMMARY, "record-locator": vertebrav1.Kind_KIND_POINTERS, "x": 0} {
 		token := r.tokenOf(t, callerOf(access.Application, apiScopes[access.Application]+api))
-		answer, err := client.Get(requestContext(t, "authorization", "Bearer "+token), &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: someone}})
-		if records := answer.GetHeld().GetRecords(); (err == nil) != (want != 0) || err == nil && (len(records) != 1 || records[0].GetKind() != want) {
+		resp, err := client.Get(requestContext(t, "authorization", "Bearer "+token), &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: someone}})
+		if records := resp.GetHeld().GetRecords(); (err == nil) != (want != 0) || err == nil && (len(records) != 1 || records[0].GetKind() != want) {
 			t.Errorf("%s: %v %v", api, records, err)
 		}
 	}

@@ -43,11 +43,11 @@ func TestPrescriptionExamples(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				if status, _, answer := ask(m.persona, http.MethodPost, prescriptionBase+m.path, body); status != http.StatusOK {
-					t.Fatalf("%s: %d %.300s", m.file, status, answer)
+				if status, _, resp := ask(m.persona, http.MethodPost, prescriptionBase+m.path, body); status != http.StatusOK {
+					t.Fatalf("%s: %d %.300s", m.file, status, resp)
 				}
-				_, _, answer := ask("user:dispenser", http.MethodGet, prescriptionBase+"/Task?identifier=24F5DA-A83008-7EFE6Z", "")
-				if got := gjson.Get(answer, "entry.0.resource.businessStatus.coding.0.code").String(); got != m.status {
+				_, _, resp := ask("user:dispenser", http.MethodGet, prescriptionBase+"/Task?identifier=24F5DA-A83008-7EFE6Z", "")
+				if got := gjson.Get(resp, "entry.0.resource.businessStatus.coding.0.code").String(); got != m.status {
 					t.Errorf("after %s it is %q, want %s", m.file, got, m.status)
 				}
 			}

@@ -42,16 +42,16 @@ func prescriptionRig(t *testing.T) (*rig, func(persona, method, path, body strin
 		for i := 0; i+1 < len(header); i += 2 {
 			request.Header.Set(header[i], header[i+1])
 		}
-		answer, err := http.DefaultTransport.RoundTrip(request)
+		resp, err := http.DefaultTransport.RoundTrip(request)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		text, err := io.ReadAll(answer.Body)
+		defer resp.Body.Close()
+		text, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return answer.StatusCode, answer.Header, string(text)
+		return resp.StatusCode, resp.Header, string(text)
 	}
 }
 
@@ -76,10 +76,10 @@ func TestMalformedPrescriptionBodies(t *testing.T) {
 	for _, path := range []string{"/$process-message", "/$prepare", "/$verify-signature", "/$validate", "/Task/$release", "/Task", "/Claim", ""} {
 		for _, persona := range []string{"user:prescriber", "user:dispenser", "app:dispensing", "nobody"} {
 			for _, body := range bodies {
-				status, header, answer := ask(persona, http.MethodPost, prescriptionBase+path, body)
-				kind := gjson.Get(answer, "resourceType").String()
-				if status < 400 || status > 499 || kind != "OperationOutcome" && gjson.Get(answer, "type").String() != "transaction-response" || header.Get("Content-Type") != "application/fhir+json; fhirVersion=4.0" {
-					t.Errorf("%s %s %.60s: %d %s %.300s", persona, path, body, status, header.Get("Content-Type"), answer)
+				status, header, resp := ask(persona, http.MethodPost, prescriptionBase+path, body)
+				kind := gjson.Get(resp, "resourceType").String()
+				if status < 400 || status > 499 || kind != "OperationOutcome" && gjson.Get(resp, "type").String() != "transaction-response" || header.Get("Content-Type") != "application/fhir+json; fhirVersion=4.0" {
+					t.Errorf("%s %s %.60s: %d %s %.300s", persona, path, body, status, header.Get("Content-Type"), resp)
 				}
 			}
 		}
@@ -90,16 +90,16 @@ func TestMalformedPrescriptionBodies(t *testing.T) {
 func TestTrackerUsesPathID(t *testing.T) {
 	t.Parallel()
 	_, ask := prescriptionRig(t)
-	if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
-		t.Fatal(status, answer)
+	if status, _, resp := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
+		t.Fatal(status, resp)
 	}
 	for path, want := range map[string]int{
 		"24F5DA-A83008-7EFE6Z?id=E725A8-A83008-E4287S": http.StatusNotFound, "E725A8-A83008-E4287S?id=24F5DA-A83008-7EFE6Z": http.StatusOK,
 	} {
-		status, _, answer := ask("user:dispenser", http.MethodGet, "/clinical-prescription-tracker/RequestGroup/"+path, "",
+		status, _, resp := ask("user:dispenser", http.MethodGet, "/clinical-prescription-tracker/RequestGroup/"+path, "",
 			"nhsd-organization-uuid", "A83008", "nhsd-session-urid", "555086689106", "nhsd-identity-uuid", "1", "nhsd-session-jobrole", "R8000")
 		if status != want {
-			t.Errorf("%s: %d %s", path, status, answer)
+			t.Errorf("%s: %d %s", path, status, resp)
 		}
 	}
 }
@@ -109,13 +109,13 @@ func TestTrackerUsesPathID(t *testing.T) {
 func TestTrackerRedactsAddress(t *testing.T) {
 	t.Parallel()
 	const ordered, retained = "9995000008", "9990000042"
-	for code, told := range map[string][2]string{
+	for code, reported := range map[string][2]string{
 		"U": {"name,gender,birthDate,address", "name"}, "R": {"name,gender,birthDate", "name"}, "V": {"", ""},
 	} {
 		for _, merged := range []bool{false, true} {
 			r, ask := prescriptionRig(t)
-			if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
-				t.Fatal(status, answer)
+			if status, _, resp := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
+				t.Fatal(status, resp)
 			}
 			if merged {
 				r.put(t, patientWithLocation(retained, code, "Doughty"), string(mergedPerson(ordered, retained)))
@@ -123,17 +123,17 @@ func TestTrackerRedactsAddress(t *testing.T) {
 				r.put(t, patientWithLocation(ordered, code, "Doughty"))
 			}
 			for i, path := range []string{"/E725A8-A83008-E4287S", "?nhsNumber=" + ordered} {
-				_, _, answer := ask("user:dispenser", http.MethodGet, "/clinical-prescription-tracker/RequestGroup"+path, "",
+				_, _, resp := ask("user:dispenser", http.MethodGet, "/clinical-prescription-tracker/RequestGroup"+path, "",
 					"nhsd-organization-uuid", "A83008", "nhsd-session-urid", "555086689106", "nhsd-identity-uuid", "1", "nhsd-session-jobrole", "R8000")
 				var members []string
-				gjson.Get(answer, `entry.#(resource.resourceType=="Patient").resource`).ForEach(func(name, _ gjson.Result) bool {
+				gjson.Get(resp, `entry.#(resource.resourceType=="Patient").resource`).ForEach(func(name, _ gjson.Result) bool {
 					if !strings.Contains("resourceType id identifier", name.Str) {
 						members = append(members, name.Str)
 					}
 					return true
 				})
-				if got := strings.Join(members, ","); got != told[i] || !strings.Contains(answer, ordered) {
-					t.Errorf("%s, merged %v, %s: told %s, want %s", code, merged, path, got, told[i])
+				if got := strings.Join(members, ","); got != reported[i] || !strings.Contains(resp, ordered) {
+					t.Errorf("%s, merged %v, %s: told %s, want %s", code, merged, path, got, reported[i])
 				}
 			}
 		}
@@ -155,12 +155,12 @@ func TestRetryRecoversLostResponse(t *testing.T) {
 		repeat := func(path, persona, body string) string {
 			id := uuid.NewString()
 			for range 3 {
-				status, _, answer := ask(persona, http.MethodPost, prescriptionBase+path, body, "X-Request-ID", id)
+				status, _, resp := ask(persona, http.MethodPost, prescriptionBase+path, body, "X-Request-ID", id)
 				if status == http.StatusOK {
-					return answer
+					return resp
 				}
-				if status != http.StatusServiceUnavailable || gjson.Get(answer, "issue.0.code").String() != "transient" {
-					t.Fatalf("cut at %d: %s: %d %s", cut, path, status, answer)
+				if status != http.StatusServiceUnavailable || gjson.Get(resp, "issue.0.code").String() != "transient" {
+					t.Fatalf("cut at %d: %s: %d %s", cut, path, status, resp)
 				}
 				r.cluster.Time = r.cluster.Time.Add(alias.Hold) // let the previous attempt's hold expire
 			}
@@ -172,9 +172,9 @@ func TestRetryRecoversLostResponse(t *testing.T) {
 		if n := gjson.Get(released, `parameter.#(name=="passedPrescriptions").resource.total`).Int(); n != 1 {
 			t.Errorf("cut at %d: %d released: %s", cut, n, released)
 		}
-		status, _, answer := ask("app:dispensing", http.MethodPost, prescriptionBase+"/Task/$release", prescriptionMessage(t, "release-nominated.json"))
-		if status != http.StatusOK || gjson.Get(answer, "issue.0.details.coding.0.code").String() != "NO_MORE_PRESCRIPTIONS" {
-			t.Errorf("cut at %d: %d %s", cut, status, answer)
+		status, _, resp := ask("app:dispensing", http.MethodPost, prescriptionBase+"/Task/$release", prescriptionMessage(t, "release-nominated.json"))
+		if status != http.StatusOK || gjson.Get(resp, "issue.0.details.coding.0.code").String() != "NO_MORE_PRESCRIPTIONS" {
+			t.Errorf("cut at %d: %d %s", cut, status, resp)
 		}
 		if calls < cut {
 			return
@@ -191,16 +191,16 @@ func TestAStatusUpdateIsRetried(t *testing.T) {
 	for _, body := range []string{once, strings.Replace(once, entry, entry+","+another, 1)} {
 		_, ask := prescriptionRig(t)
 		post := func(id string) (int, string) {
-			got, _, answer := ask("app:dispensing", http.MethodPost, prescriptionBase+"/", body, "X-Request-ID", id)
-			return got, answer
+			got, _, resp := ask("app:dispensing", http.MethodPost, prescriptionBase+"/", body, "X-Request-ID", id)
+			return got, resp
 		}
 		id := uuid.NewString()
-		first, answer := post(id)
-		if again, repeated := post(id); first != 201 || again != first || repeated != answer {
-			t.Errorf("%d %s; again %d %s", first, answer, again, repeated)
+		first, resp := post(id)
+		if again, repeated := post(id); first != 201 || again != first || repeated != resp {
+			t.Errorf("%d %s; again %d %s", first, resp, again, repeated)
 		}
-		if other, answer := post(uuid.NewString()); other != 409 || gjson.Get(answer, "entry.0.response.status").String() != "409 Conflict" {
-			t.Errorf("in another request: %d %s", other, answer)
+		if other, resp := post(uuid.NewString()); other != 409 || gjson.Get(resp, "entry.0.response.status").String() != "409 Conflict" {
+			t.Errorf("in another request: %d %s", other, resp)
 		}
 	}
 }
@@ -216,8 +216,8 @@ func TestStatusUpdateIsAtomic(t *testing.T) {
 		status int
 		first  string
 	}{{strings.Replace(once, entry, entry+","+entry, 1), 409, "200 OK"}, {once, 201, "201 Created"}} {
-		status, _, answer := ask("app:dispensing", http.MethodPost, prescriptionBase+"/", c.body, "X-Request-ID", uuid.NewString())
-		if got := gjson.Get(answer, "entry.0.response.status").String(); status != c.status || got != c.first {
+		status, _, resp := ask("app:dispensing", http.MethodPost, prescriptionBase+"/", c.body, "X-Request-ID", uuid.NewString())
+		if got := gjson.Get(resp, "entry.0.response.status").String(); status != c.status || got != c.first {
 			t.Errorf("%d, the first of its entries is %q, want %d and %q", status, got, c.status, c.first)
 		}
 	}
@@ -240,8 +240,8 @@ func TestPrescriptionsAfterAMerge(t *testing.T) {
 	order := func(id string) {
 		t.Helper()
 		body := strings.ReplaceAll(prescriptionMessage(t, "order.json"), before, id)
-		if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", body); status != http.StatusOK {
-			t.Fatal(status, answer)
+		if status, _, resp := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", body); status != http.StatusOK {
+			t.Fatal(status, resp)
 		}
 	}
 	load(retained, "", "")
@@ -253,17 +253,17 @@ func TestPrescriptionsAfterAMerge(t *testing.T) {
 		"identifier=" + before + "&patient:identifier=" + retained: 1, "identifier=" + after + "&patient:identifier=" + old: 1,
 		"identifier=" + after + "&patient:identifier=9000000017": 0,
 	} {
-		_, _, answer := ask("user:dispenser", http.MethodGet, prescriptionBase+"/Task?"+query, "")
-		if got := gjson.Get(answer, "total"); !got.Exists() || got.Int() != want {
-			t.Errorf("%s: %.300s, want %d", query, answer, want)
+		_, _, resp := ask("user:dispenser", http.MethodGet, prescriptionBase+"/Task?"+query, "")
+		if got := gjson.Get(resp, "total"); !got.Exists() || got.Int() != want {
+			t.Errorf("%s: %.300s, want %d", query, resp, want)
 		}
 	}
 	load(retained, `"deceasedDateTime":"2026-11-19",`, `"announce":true`)
 	for _, id := range []string{before, after} {
 		body := strings.Replace(prescriptionMessage(t, "release.json"), before, id, 1)
-		_, _, answer := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task/$release", body)
-		if got := gjson.Get(answer, "issue.0.details.coding.0.code").String(); got != "PRESCRIPTION_CANCELLED" {
-			t.Errorf("%s is given out for somebody who has died: %.300s", id, answer)
+		_, _, resp := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task/$release", body)
+		if got := gjson.Get(resp, "issue.0.details.coding.0.code").String(); got != "PRESCRIPTION_CANCELLED" {
+			t.Errorf("%s is given out for somebody who has died: %.300s", id, resp)
 		}
 	}
 }
@@ -272,17 +272,17 @@ func TestPrescriptionsAfterAMerge(t *testing.T) {
 func TestADeathThatIsLoadedStopsPrescriptions(t *testing.T) {
 	t.Parallel()
 	r, ask := prescriptionRig(t)
-	if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
-		t.Fatal(status, answer)
+	if status, _, resp := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
+		t.Fatal(status, resp)
 	}
 	dead := strings.Replace(string(put("9995000008", "Smith").GetPutPerson().GetJson()), "{", `{"deceasedDateTime":"2026-11-19",`, 1)
 	write := &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(dead)}}
 	if _, err := vertebrav1.NewLocatorClient(r.dial(t)).Write(t.Context(), &vertebrav1.WriteRequest{Write: write}); err != nil {
 		t.Fatal(err)
 	}
-	_, _, answer := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task/$release", prescriptionMessage(t, "release.json"))
-	if got := gjson.Get(answer, "issue.0.details.coding.0.code").String(); got != "PRESCRIPTION_CANCELLED" {
-		t.Errorf("what was prescribed is given out: %.300s", answer)
+	_, _, resp := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task/$release", prescriptionMessage(t, "release.json"))
+	if got := gjson.Get(resp, "issue.0.details.coding.0.code").String(); got != "PRESCRIPTION_CANCELLED" {
+		t.Errorf("what was prescribed is given out: %.300s", resp)
 	}
 }
 
@@ -290,16 +290,16 @@ func TestADeathThatIsLoadedStopsPrescriptions(t *testing.T) {
 func TestAnAddressIsNoDeath(t *testing.T) {
 	t.Parallel()
 	r, ask := prescriptionRig(t)
-	if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
-		t.Fatal(status, answer)
+	if status, _, resp := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json")); status != http.StatusOK {
+		t.Fatal(status, resp)
 	}
 	person := strings.Replace(string(put("9995000008", "Smith").GetPutPerson().GetJson()), "{", `{"address":[{"use":"home","line":["deceasedDateTime"]}],`, 1)
 	write := &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: []byte(person)}}
 	if _, err := vertebrav1.NewLocatorClient(r.dial(t)).Write(t.Context(), &vertebrav1.WriteRequest{Write: write}); err != nil {
 		t.Fatal(err)
 	}
-	if status, _, answer := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task/$release", prescriptionMessage(t, "release.json")); status != http.StatusOK {
-		t.Errorf("what was prescribed is not given out: %.300s", answer)
+	if status, _, resp := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task/$release", prescriptionMessage(t, "release.json")); status != http.StatusOK {
+		t.Errorf("what was prescribed is not given out: %.300s", resp)
 	}
 }
 
@@ -313,9 +313,9 @@ func TestAuthorMismatchIsLogged(t *testing.T) {
 	} {
 		before := len(r.log.String())
 		body := strings.ReplaceAll(prescriptionMessage(t, m.name), "{notification}", uuid.NewString())
-		_, _, answer := ask("user:dispenser", http.MethodPost, prescriptionBase+m.path, body)
+		_, _, resp := ask("user:dispenser", http.MethodPost, prescriptionBase+m.path, body)
 		if logged := r.log.String()[before:]; !strings.Contains(logged, "operation="+m.operation+" user=true") {
-			t.Errorf("%s: %q, answered %.300s", m.name, logged, answer)
+			t.Errorf("%s: %q, answered %.300s", m.name, logged, resp)
 		}
 	}
 }
@@ -331,10 +331,10 @@ func TestACorrectedOrderIsNoRetry(t *testing.T) {
 		old, new string
 		want     int
 	}{{"", "", 200}, {`"type": "message"`, `"type": "message", "timestamp": "2026-11-20T12:00:00Z"`, 200}, {dose, `"Ten times as much"`, 400}} {
-		status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", strings.Replace(body, c.old, c.new, 1))
-		duplicate := gjson.Get(answer, "issue.0.details.coding.0.code").String() == "DUPLICATE_PRESCRIPTION_ID"
+		status, _, resp := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", strings.Replace(body, c.old, c.new, 1))
+		duplicate := gjson.Get(resp, "issue.0.details.coding.0.code").String() == "DUPLICATE_PRESCRIPTION_ID"
 		if status != c.want || duplicate != (c.want == 400) {
-			t.Errorf("%s: %d %.300s", c.new, status, answer)
+			t.Errorf("%s: %d %.300s", c.new, status, resp)
 		}
 	}
 }
@@ -352,8 +352,8 @@ func TestACorrectedNotificationIsNoRetry(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		status, _, answer := ask(persona, http.MethodPost, prescriptionBase+path, body)
-		return status, answer
+		status, _, resp := ask(persona, http.MethodPost, prescriptionBase+path, body)
+		return status, resp
 	}
 	post("user:prescriber", "/$process-message", prescriptionMessage(t, "order.json"), "", nil)
 	_, released := post("user:dispenser", "/Task/$release", prescriptionMessage(t, "release.json"), "", nil)
@@ -385,8 +385,8 @@ func TestACorrectedNotificationIsNoRetry(t *testing.T) {
 		{"/Claim", claim, "created", "2026-11-20T12:00:00Z", 200},
 		{"/Claim", claim, "item.0.detail.0.quantity.value", 5, 400},
 	} {
-		if got, answer := post("user:dispenser", c.path, c.body, c.member, c.value); got != c.want {
-			t.Errorf("%s %s: %d %.300s", c.path, c.member, got, answer)
+		if got, resp := post("user:dispenser", c.path, c.body, c.member, c.value); got != c.want {
+			t.Errorf("%s %s: %d %.300s", c.path, c.member, got, resp)
 		}
 	}
 }
@@ -400,14 +400,14 @@ func TestOneParametersIDForEachRelease(t *testing.T) {
 	for _, c := range []struct{ ordered, request, want string }{{first, request, first}, {second, uuid.NewString(), second}, {"", request, first}} {
 		if c.ordered != "" {
 			order := strings.ReplaceAll(prescriptionMessage(t, "order.json"), first, c.ordered)
-			if status, _, answer := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", order); status != http.StatusOK {
-				t.Fatal(status, answer)
+			if status, _, resp := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", order); status != http.StatusOK {
+				t.Fatal(status, resp)
 			}
 		}
-		_, _, answer := ask("app:dispensing", http.MethodPost, prescriptionBase+"/Task/$release", body, "X-Request-ID", c.request)
-		given := gjson.Get(answer, `parameter.#(name=="passedPrescriptions").resource.entry.#.resource.entry.1.resource.groupIdentifier.value`)
+		_, _, resp := ask("app:dispensing", http.MethodPost, prescriptionBase+"/Task/$release", body, "X-Request-ID", c.request)
+		given := gjson.Get(resp, `parameter.#(name=="passedPrescriptions").resource.entry.#.resource.entry.1.resource.groupIdentifier.value`)
 		if given.Raw != `["`+c.want+`"]` {
-			t.Errorf("given %s, want %s: %.300s", given.Raw, c.want, answer)
+			t.Errorf("given %s, want %s: %.300s", given.Raw, c.want, resp)
 		}
 	}
 }
@@ -420,11 +420,11 @@ func TestOneParametersIDForEachPrescription(t *testing.T) {
 	ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", prescriptionMessage(t, "order.json"))
 	body := prescriptionMessage(t, "release.json")
 	release := func(request string) string {
-		_, _, answer := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task/$release", body, "X-Request-ID", request)
-		if gjson.Get(answer, `parameter.#(name=="passedPrescriptions").resource.total`).Int() != 1 {
-			t.Fatalf("not released: %.300s", answer)
+		_, _, resp := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task/$release", body, "X-Request-ID", request)
+		if gjson.Get(resp, `parameter.#(name=="passedPrescriptions").resource.total`).Int() != 1 {
+			t.Fatalf("not released: %.300s", resp)
 		}
-		return gjson.Get(answer, "id").String()
+		return gjson.Get(resp, "id").String()
 	}
 	before := map[string]string{} // responses by request ID
 	for range 3 {
@@ -437,11 +437,11 @@ func TestOneParametersIDForEachPrescription(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if status, _, answer := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task", back); status != http.StatusOK {
-			t.Fatal(status, answer)
+		if status, _, resp := ask("user:dispenser", http.MethodPost, prescriptionBase+"/Task", back); status != http.StatusOK {
+			t.Fatal(status, resp)
 		}
-		for earlier, answer := range before {
-			if answer == given || release(earlier) != answer {
+		for earlier, resp := range before {
+			if resp == given || release(earlier) != resp {
 				t.Error("a request that comes again has another answer, or a new release that of the one that is over")
 			}
 		}

@@ -33,13 +33,13 @@ func doAs(t testing.TB, base, token, method, path, body string) (*http.Response,
 	q.Header.Set("X-Request-ID", "60E0B220-8136-4CA5-AE46-1D97EF59D068")
 	q.Header.Set("Content-Type", "application/fhir+json")
 	q.Header.Set("NHSD-Session-URID", "1")
-	answer, err := http.DefaultClient.Do(q)
+	resp, err := http.DefaultClient.Do(q)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = answer.Body.Close() }()
-	text, _ := io.ReadAll(answer.Body)
-	return answer, string(text)
+	defer func() { _ = resp.Body.Close() }()
+	text, _ := io.ReadAll(resp.Body)
+	return resp, string(text)
 }
 
 // Configured rate limits are enforced and reported in every response, and rejections use the service's error codes.
@@ -80,36 +80,36 @@ func TestRates(t *testing.T) {
 	base := r.serve(t).URL
 	const see = "Please see: https://digital.nhs.uk/developer/guides-and-documentation/reference-guide#rate-limits for more details."
 	for i := range 3 {
-		answer, body := doAs(t, base, "alpha1", "GET", patientPath+"/9000000009", "")
+		resp, body := doAs(t, base, "alpha1", "GET", patientPath+"/9000000009", "")
 		want, left := 200, fmt.Sprint(1-i)
 		if i == 2 {
 			want, left = 429, "0"
-			if !strings.Contains(body, `"diagnostics":"Your application, Alpha System, has exceeded its quota of 2 requests every 31 day(s) and is being rate limited. `+see+`"`) || !strings.Contains(body, `"code":"TOO_MANY_REQUESTS","display":"Too many requests"`) || answer.Header.Get("Retry-After") == "" {
-				t.Errorf("%v %s", answer.Header, body)
+			if !strings.Contains(body, `"diagnostics":"Your application, Alpha System, has exceeded its quota of 2 requests every 31 day(s) and is being rate limited. `+see+`"`) || !strings.Contains(body, `"code":"TOO_MANY_REQUESTS","display":"Too many requests"`) || resp.Header.Get("Retry-After") == "" {
+				t.Errorf("%v %s", resp.Header, body)
 			}
 		}
-		h := answer.Header
-		if answer.StatusCode != want || h.Get("RateLimit-Limit") != "2" || h.Get("RateLimit-Remaining") != left || h.Get("RateLimit-Reset") == "" {
-			t.Errorf("%d: %d %v", i, answer.StatusCode, h)
+		h := resp.Header
+		if resp.StatusCode != want || h.Get("RateLimit-Limit") != "2" || h.Get("RateLimit-Remaining") != left || h.Get("RateLimit-Reset") == "" {
+			t.Errorf("%d: %d %v", i, resp.StatusCode, h)
 		}
 	}
-	last := func(token, method, path, body string, times int) (answer *http.Response, text string) {
+	last := func(token, method, path, body string, times int) (resp *http.Response, text string) {
 		for range times {
-			answer, text = doAs(t, base, token, method, path, body)
-			if answer.StatusCode == 429 {
+			resp, text = doAs(t, base, token, method, path, body)
+			if resp.StatusCode == 429 {
 				break
 			}
 		}
-		return answer, text
+		return resp, text
 	}
-	if answer, body := last("beta1", "GET", patientPath+"/9000000009", "", 50); answer.StatusCode != 429 || !strings.Contains(body, "Your application, beta1, has created a spike in traffic and is being rate limited. Please reduce the frequency of your requests. "+see) || answer.Header.Get("Retry-After") != "1" {
-		t.Errorf("%d %v %s", answer.StatusCode, answer.Header, body)
+	if resp, body := last("beta1", "GET", patientPath+"/9000000009", "", 50); resp.StatusCode != 429 || !strings.Contains(body, "Your application, beta1, has created a spike in traffic and is being rate limited. Please reduce the frequency of your requests. "+see) || resp.Header.Get("Retry-After") != "1" {
+		t.Errorf("%d %v %s", resp.StatusCode, resp.Header, body)
 	}
-	if answer, _ := last("gamma1", "GET", patientPath+"/9000000009", "", 50); answer.StatusCode != 200 || answer.Header.Get("RateLimit-Limit") != "" {
-		t.Errorf("who is not limited: %d %v", answer.StatusCode, answer.Header)
+	if resp, _ := last("gamma1", "GET", patientPath+"/9000000009", "", 50); resp.StatusCode != 200 || resp.Header.Get("RateLimit-Limit") != "" {
+		t.Errorf("who is not limited: %d %v", resp.StatusCode, resp.Header)
 	}
-	if answer, body := last("maker1", "POST", patientPath, "{}", 50); answer.StatusCode != 429 || !strings.Contains(body, `"diagnostics":"There have been too many Create Patient requests. Please try again later."`) {
-		t.Errorf("%d %s", answer.StatusCode, body)
+	if resp, body := last("maker1", "POST", patientPath, "{}", 50); resp.StatusCode != 429 || !strings.Contains(body, `"diagnostics":"There have been too many Create Patient requests. Please try again later."`) {
+		t.Errorf("%d %s", resp.StatusCode, body)
 	}
 	if log := r.log.String(); strings.Contains(log, "request failed") {
 		t.Error(log)

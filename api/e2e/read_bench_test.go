@@ -60,14 +60,14 @@ func overLoopback(b *testing.B, h http.Handler) {
 	defer server.Close()
 	b.ReportAllocs()
 	for b.Loop() {
-		answer, err := http.DefaultTransport.RoundTrip(readRequest(server.URL))
+		resp, err := http.DefaultTransport.RoundTrip(readRequest(server.URL))
 		if err != nil {
 			b.Fatal(err)
 		}
-		if _, err := io.Copy(io.Discard, answer.Body); err != nil || answer.StatusCode != 200 {
-			b.Fatal(err, answer.StatusCode)
+		if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != 200 {
+			b.Fatal(err, resp.StatusCode)
 		}
-		answer.Body.Close()
+		resp.Body.Close()
 	}
 }
 
@@ -75,8 +75,8 @@ func direct(b *testing.B, h http.Handler) {
 	r := readRequest("http://node")
 	b.ReportAllocs()
 	for b.Loop() {
-		answer := discard{http.Header{}}
-		h.ServeHTTP(answer, r)
+		resp := discard{http.Header{}}
+		h.ServeHTTP(resp, r)
 	}
 }
 

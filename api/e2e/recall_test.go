@@ -107,11 +107,11 @@ func TestRecall(t *testing.T) {
 		s.vaccinate(open.number, "other", vaccineA, "2025-11-01")
 		s.load(mergedInto(old, open.number), mergedInto(oldHidden, hidden.number), withdrawn.line("U", "", `"invalidated":true`))
 		before := s.Now().Truncate(time.Millisecond)
-		answer := s.recall("lot="+url.QueryEscape(" AB1–23"), "total", "3", "withheld", "3", "next", "", "people",
+		resp := s.recall("lot="+url.QueryEscape(" AB1–23"), "total", "3", "withheld", "3", "next", "", "people",
 			`[{"nhsNumber":"`+open.number+`","when":"2025-10-13T10:20:00+00:00","code":"`+vaccineA+`","lot":"ab-12 3","organisation":"FX127","practice":"A83008"},`+
 				`{"nhsNumber":"`+restricted.number+`","when":"2025-10-11T10:20:00+00:00","code":"`+vaccineA+`","lot":"ab-12 3"},`+
 				`{"nhsNumber":"`+nth(7)+`","when":"2025-10-16T10:20:00+00:00","code":"`+vaccineA+`","lot":"ab-12 3","organisation":"FX127"}]`)
-		if asOf := answer.Get("asOf").Time(); asOf.Before(before) || asOf.After(s.Now()) {
+		if asOf := resp.Get("asOf").Time(); asOf.Before(before) || asOf.After(s.Now()) {
 			t.Errorf("as of %v, asked at %v", asOf, before)
 		}
 		if got := s.lastAccessed(); got != "3 FindRecipients" {

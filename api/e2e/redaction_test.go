@@ -52,64 +52,64 @@ func TestAddressRedaction(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	leaks := func(what, answer string) {
+	leaks := func(what, resp string) {
 		t.Helper()
 		for _, secret := range locationDetails {
-			if strings.Contains(strings.ToLower(answer), strings.ToLower(secret)) {
-				t.Errorf("%s says %s: %s", what, secret, answer)
+			if strings.Contains(strings.ToLower(resp), strings.ToLower(secret)) {
+				t.Errorf("%s says %s: %s", what, secret, resp)
 			}
 		}
 	}
 	for _, mode := range []access.Mode{access.HealthcareWorker, access.Application, access.PrivilegedApplication} {
 		token := r.tokenOf(t, callerOf(mode, apiScopes[mode]+"personal-demographics-service", apiScopes[mode]+"record-locator"))
 		ask := func(method, path, body string, headers ...string) (int, string) {
-			status, _, answer := doURL(t, method, r.base+pds+path, body, append([]string{"Authorization", "Bearer " + token}, headers...)...)
-			return status, answer
+			status, _, resp := doURL(t, method, r.base+pds+path, body, append([]string{"Authorization", "Bearer " + token}, headers...)...)
+			return status, resp
 		}
 		for number, code := range people {
 			person := "family=" + families[code] + "&gender=female&birthdate=1984-03-02"
 			total := func(more string) (int64, string) {
-				status, answer := ask("GET", "/Patient?"+person+more, "")
+				status, resp := ask("GET", "/Patient?"+person+more, "")
 				if status != 200 {
-					t.Errorf("%s: %d %s", more, status, answer)
+					t.Errorf("%s: %d %s", more, status, resp)
 				}
-				return gjson.Get(answer, "total").Int(), answer
+				return gjson.Get(resp, "total").Int(), resp
 			}
-			found, answer := total("")
+			found, resp := total("")
 			if found != 1 {
-				t.Errorf("%s is not found by name as %s: %s", code, mode, answer)
+				t.Errorf("%s is not found by name as %s: %s", code, mode, resp)
 			}
 			if code == "U" { // positive control: the criteria find an unrestricted patient
 				for _, where := range []string{"address-postalcode=LS1 6AE", "general-practitioner=Y12345", "managing-organization=Z99999"} {
-					if found, answer := total("&" + strings.ReplaceAll(where, " ", "%20")); found != 1 {
-						t.Errorf("%s: %s", where, answer)
+					if found, resp := total("&" + strings.ReplaceAll(where, " ", "%20")); found != 1 {
+						t.Errorf("%s: %s", where, resp)
 					}
 				}
 				continue
 			}
-			leaks("a search", answer)
+			leaks("a search", resp)
 			for _, where := range []string{"address-postalcode=LS1 6AE", "address-postalcode=ls16ae", "address-postalcode=LS1*", "address-postalcode=L*1*", "general-practitioner=Y12345",
 				"general-practitioner=Y1*", "managing-organization=Z99999"} {
 				for _, how := range []string{"", "&_fuzzy-match=true", "&_exact-match=true", "&_history=true", "&_max-results=1"} {
 					name, value, _ := strings.Cut(where, "=")
-					status, answer := ask("GET", "/Patient?"+person+how+"&"+name+"="+url.QueryEscape(value), "")
+					status, resp := ask("GET", "/Patient?"+person+how+"&"+name+"="+url.QueryEscape(value), "")
 					// A very restricted patient is found by family name and birth date, whether the place is right or not.
-					if status == 200 && ((gjson.Get(answer, "total").Int() != 0) != (code == "V") || gjson.Get(answer, "issue").Exists()) {
-						t.Errorf("%s of %s%s as %s: %s", where, code, how, mode, answer)
+					if status == 200 && ((gjson.Get(resp, "total").Int() != 0) != (code == "V") || gjson.Get(resp, "issue").Exists()) {
+						t.Errorf("%s of %s%s as %s: %s", where, code, how, mode, resp)
 					}
 				}
 			}
-			_, answer = ask("GET", "/Patient/"+number, "")
+			_, resp = ask("GET", "/Patient/"+number, "")
 			if mode != access.PrivilegedApplication || code == "V" { // a privileged application sees R in full
-				leaks("a read", answer)
+				leaks("a read", resp)
 			}
-			_, answer = ask("GET", "/Patient/"+number+"/RelatedPerson", "")
-			leaks("relatives", answer)
+			_, resp = ask("GET", "/Patient/"+number+"/RelatedPerson", "")
+			leaks("relatives", resp)
 			// The result of a patch must not reveal a hidden value.
 			patch := func(value string) string {
-				_, answer := ask("PATCH", "/Patient/"+number, `{"patches":[{"op":"test","path":"/address/0/postalCode","value":"`+value+`"},{"op":"replace","path":"/address/0/postalCode","value":"LS1 1AA"}]}`,
+				_, resp := ask("PATCH", "/Patient/"+number, `{"patches":[{"op":"test","path":"/address/0/postalCode","value":"`+value+`"},{"op":"replace","path":"/address/0/postalCode","value":"LS1 1AA"}]}`,
 					"Content-Type", "application/json-patch+json", "If-Match", `W/"1"`)
-				return answer
+				return resp
 			}
 			if right, wrong := patch("LS1 6AE"), patch("ZZ1 1ZZ"); right != wrong {
 				t.Errorf("a patch tells: %s or %s", right, wrong)
@@ -117,8 +117,8 @@ func TestAddressRedaction(t *testing.T) {
 			// Neither must the duplicate check of a create.
 			if mode == access.HealthcareWorker {
 				create := func(postcode string) string {
-					status, answer := ask("POST", "/Patient", createPatientBody(families[code], postcode), "Content-Type", "application/json")
-					return fmt.Sprint(status, answer)
+					status, resp := ask("POST", "/Patient", createPatientBody(families[code], postcode), "Content-Type", "application/json")
+					return fmt.Sprint(status, resp)
 				}
 				right, wrong := create("LS1 6AE"), create("LS2 9JT")
 				if right != wrong || !strings.Contains(right, "SINGLE_MATCH") {
@@ -160,9 +160,9 @@ func TestAddressRedactionOnRetry(t *testing.T) {
 		}
 		as("U", `{}`)
 		patch := func() (int, string, string) {
-			status, header, answer := doURL(t, "PATCH", r.base+pds+"/Patient/"+number, `{"patches":[{"op":"replace","path":"/gender","value":"unknown"}]}`,
+			status, header, resp := doURL(t, "PATCH", r.base+pds+"/Patient/"+number, `{"patches":[{"op":"replace","path":"/gender","value":"unknown"}]}`,
 				"Authorization", "Bearer "+token, "Content-Type", "application/json-patch+json", "If-Match", `W/"1"`)
-			return status, header.Get("ETag"), answer
+			return status, header.Get("ETag"), resp
 		}
 		if status, _, first := patch(); status != 200 || !strings.Contains(first, "1 Secret Street") {
 			t.Fatal(status, first)
@@ -172,7 +172,7 @@ func TestAddressRedactionOnRetry(t *testing.T) {
 		if status != 200 || version != `W/"2"` || gjson.Get(again, "id").String() != number || gjson.Get(again, "meta.versionId").String() != "2" {
 			t.Errorf("%v: %d %s %s", since, status, version, again)
 		}
-		if told := strings.Contains(again, "1 Secret Street"); told != (since.code == "U" && since.pds == `{}`) {
+		if reported := strings.Contains(again, "1 Secret Street"); reported != (since.code == "U" && since.pds == `{}`) {
 			t.Errorf("%v: %s", since, again)
 		}
 	}
@@ -194,8 +194,8 @@ func TestAddressRedactionAfterMerge(t *testing.T) {
 			}
 			token := r.tokenOf(t, callerOf(access.HealthcareWorker, apiScopes[access.HealthcareWorker]+"personal-demographics-service"))
 			ask := func(method, path, body string) string {
-				status, _, answer := doURL(t, method, r.base+pds+path, body, "Authorization", "Bearer "+token, "Content-Type", "application/json")
-				return fmt.Sprint(status, " ", gjson.Get(answer, "total"), gjson.Get(answer, "issue"))
+				status, _, resp := doURL(t, method, r.base+pds+path, body, "Authorization", "Bearer "+token, "Content-Type", "application/json")
+				return fmt.Sprint(status, " ", gjson.Get(resp, "total"), gjson.Get(resp, "issue"))
 			}
 			search = ask("GET", "/Patient?family=zettler&birthdate=1984-03-02&address-postalcode="+url.QueryEscape(postcode), "")
 			return search, ask("POST", "/Patient", createPatientBody("Zettler", postcode))

@@ -69,13 +69,13 @@ func TestAHoldIsSettled(t *testing.T) {
 		book := func(number string, headers ...string) personaResponse {
 			return r.as("X27", centre, "POST", "/Appointment", appointmentBody(number, slot), headers...)
 		}
-		switch answer := book(self, request...); {
+		switch resp := book(self, request...); {
 		case c.at == 4:
-			answer.is(200)
+			resp.is(200)
 		case c.fate == "slow":
-			answer.is(503)
+			resp.is(503)
 		default:
-			answer.is(504)
+			resp.is(504)
 		}
 		r.stepped.fault = nil
 		if c.retry {
@@ -122,26 +122,26 @@ func TestOneBookingForASlot(t *testing.T) {
 		var mu sync.Mutex // guards kept
 		kept := map[string]bool{}
 		// ask sends a request until its outcome is known; some clients give up sooner.
-		ask := func(tries int, method, path, body string) (answer personaResponse) {
+		ask := func(tries int, method, path, body string) (resp personaResponse) {
 			request := []string{"X-Request-Id", uuid.NewString(), "If-Match", `W/"1"`}
 			for range tries {
-				if answer = r.as("X27", centre, method, path, body, request...); answer.Code < 500 {
+				if resp = r.as("X27", centre, method, path, body, request...); resp.Code < 500 {
 					break
 				}
 			}
-			return answer
+			return resp
 		}
 		r.underFaults(uint64(round), func(i int) {
-			answer := ask(1+i%3*4, "POST", "/Appointment", appointmentBody([]string{self, someone}[i%2], slot))
-			switch id := answer.get("id"); {
-			case answer.Code == 200 && (i+round)%2 == 0:
+			resp := ask(1+i%3*4, "POST", "/Appointment", appointmentBody([]string{self, someone}[i%2], slot))
+			switch id := resp.get("id"); {
+			case resp.Code == 200 && (i+round)%2 == 0:
 				ask(3, "PUT", "/Appointment/"+id, `{"resourceType":"Appointment","status":"cancelled"}`)
-			case answer.Code == 200:
+			case resp.Code == 200:
 				mu.Lock()
 				defer mu.Unlock()
 				kept[id] = true
-			case answer.Code != 409 && answer.Code != 503 && answer.Code != 504:
-				t.Errorf("round %d: %d %s", round, answer.Code, answer.Body)
+			case resp.Code != 409 && resp.Code != 503 && resp.Code != 504:
+				t.Errorf("round %d: %d %s", round, resp.Code, resp.Body)
 			}
 		})
 		for id := range kept {

@@ -342,8 +342,8 @@ func referralRequests() map[string]func(*disclosureRig) disclosureRequest {
 		return disclosureRequest{method: method, path: bars + path, body: body, headers: append(barsHeaders("A83008", centre), "If-Match", `W/"1"`)}
 	}
 	get := func(w *disclosureRig, r disclosureRequest, path string) string {
-		_, answer := w.ask("", "application", "HTTP", r)
-		return gjson.Get(answer[max(0, strings.Index(answer, `{"resourceType"`)):], path).Str
+		_, resp := w.ask("", "application", "HTTP", r)
+		return gjson.Get(resp[max(0, strings.Index(resp, `{"resourceType"`)):], path).Str
 	}
 	registering := func(method, path, body string) disclosureRequest {
 		return disclosureRequest{method: method, path: bars + path, body: body, headers: barsHeaders("A83008", centre)}

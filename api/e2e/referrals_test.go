@@ -90,9 +90,9 @@ func TestReferralMessagesAreChecked(t *testing.T) {
 		{404, "not-found", updating(uuid.NewString(), "revoked")},
 		{400, "invariant", []string{msgHeader + "eventCoding.code", `"booking-response"`, "entry.1.resource", appointmentBody(self, uuid.NewString())}},
 	} {
-		answer := r.as("X27", centre, "POST", "/$process-message", referralMessage(self, c.edits...))
-		if answer.Code != c.status || answer.get("issue.0.code") != c.issue || strings.Contains(answer.Body.String(), "99900000") {
-			t.Errorf("%.200q: %d %s", c.edits, answer.Code, answer.Body)
+		resp := r.as("X27", centre, "POST", "/$process-message", referralMessage(self, c.edits...))
+		if resp.Code != c.status || resp.get("issue.0.code") != c.issue || strings.Contains(resp.Body.String(), "99900000") {
+			t.Errorf("%.200q: %d %s", c.edits, resp.Code, resp.Body)
 		}
 	}
 	r.mailed("")
@@ -397,19 +397,19 @@ func TestAPersonHasAHundredOpenBookings(t *testing.T) {
 		r.as("RR8", centre, "POST", "/Appointment", appointmentBody(self, slot.Str)).is(200) // an organisation without a service of its own
 	}
 	// Two requests race for the last permitted booking.
-	answers := make([]personaResponse, 2)
+	responses := make([]personaResponse, 2)
 	var ruled, clients sync.WaitGroup
-	ruled.Add(len(answers))
+	ruled.Add(len(responses))
 	r.stepped.fault = meetAtDecision(3, &ruled)
-	for i := range answers {
+	for i := range responses {
 		clients.Go(func() {
-			answers[i] = r.as("RR8", centre, "POST", "/Appointment", appointmentBody(self, slots[99+i].Str))
+			responses[i] = r.as("RR8", centre, "POST", "/Appointment", appointmentBody(self, slots[99+i].Str))
 		})
 	}
 	clients.Wait()
-	slices.SortFunc(answers, func(a, b personaResponse) int { return a.Code - b.Code })
-	answers[0].is(200)
-	answers[1].is(422, "issue.0.code", "too-costly")
+	slices.SortFunc(responses, func(a, b personaResponse) int { return a.Code - b.Code })
+	responses[0].is(200)
+	responses[1].is(422, "issue.0.code", "too-costly")
 	r.as("RR8", centre, "GET", slotsQuery("free"), "").is(200, "total", "1")
 }
 

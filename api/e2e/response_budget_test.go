@@ -70,11 +70,11 @@ func TestUnreadStreamsAreBounded(t *testing.T) {
 	}
 	for i, stream := range open {
 		for range batches {
-			answer, err := stream.Recv()
+			resp, err := stream.Recv()
 			if err != nil {
 				t.Fatal(i, err)
 			}
-			for _, result := range answer.GetResults() {
+			for _, result := range resp.GetResults() {
 				if len(result.GetHeld().GetRecords()) != 1 {
 					t.Fatal(i, result)
 				}

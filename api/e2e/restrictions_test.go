@@ -77,9 +77,9 @@ func TestMergeKeepsTheStricter(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			answer, err := stream.Recv()
-			if err != nil || answer.GetResults()[0].GetError() != nil || answer.GetResults()[1].GetError() != nil {
-				t.Fatalf("%s: %s: %v, %v", c.what, step, answer, err)
+			resp, err := stream.Recv()
+			if err != nil || resp.GetResults()[0].GetError() != nil || resp.GetResults()[1].GetError() != nil {
+				t.Fatalf("%s: %s: %v, %v", c.what, step, resp, err)
 			}
 		}
 		var hidden strings.Builder
@@ -221,14 +221,14 @@ func TestNewbornOfARestrictedMother(t *testing.T) {
 		if status != 201 || number == "" {
 			t.Fatal(status, born)
 		}
-		said := born
+		text := born
 		for _, path := range []string{"/Patient/" + number, "/Patient/" + number + "/RelatedPerson", "/Patient?family=Newborn&birthdate=eq" + day,
 			"/Patient?family=Newborn&birthdate=eq" + day + "&address-postalcode=LS16AE"} {
-			_, _, answer := doURL(t, "GET", base+path, "", "Authorization", "Bearer app")
-			said += answer
+			_, _, resp := doURL(t, "GET", base+path, "", "Authorization", "Bearer app")
+			text += resp
 		}
-		if told := strings.Contains(said, "Boar Lane") || strings.Contains(said, numberByLetter["a"]); told == c.hidden {
-			t.Errorf("%q: %s", c.steps, said)
+		if reported := strings.Contains(text, "Boar Lane") || strings.Contains(text, numberByLetter["a"]); reported == c.hidden {
+			t.Errorf("%q: %s", c.steps, text)
 		}
 	}
 }

@@ -321,13 +321,13 @@ func TestRulesEveryModeAndScope(t *testing.T) {
 			}
 			right := []string{apiScopes[mode] + s.api}
 			for _, scope := range strings.Fields(s.scopes) {
-				if refused, answer := r.refused(t, s, callerOf(mode, append(right, strings.Split(scope, "+")...)...)); refused == may && !ofOtherMode(scope, mode) {
-					t.Errorf("%s %s as %s with %s: %s", s.operation, s.path, mode, scope, answer)
+				if refused, resp := r.refused(t, s, callerOf(mode, append(right, strings.Split(scope, "+")...)...)); refused == may && !ofOtherMode(scope, mode) {
+					t.Errorf("%s %s as %s with %s: %s", s.operation, s.path, mode, scope, resp)
 				}
 			}
 			if s.scopes == "" {
-				if refused, answer := r.refused(t, s, callerOf(mode, right...)); refused == may {
-					t.Errorf("%s %s as %s: %s", s.operation, s.path, mode, answer)
+				if refused, resp := r.refused(t, s, callerOf(mode, right...)); refused == may {
+					t.Errorf("%s %s as %s: %s", s.operation, s.path, mode, resp)
 				}
 			}
 			if s.scopes == "" && s.api == "" {
@@ -341,14 +341,14 @@ func TestRulesEveryModeAndScope(t *testing.T) {
 					}
 				}
 			}
-			if refused, answer := r.refused(t, s, callerOf(mode, wrong...)); !refused {
-				t.Errorf("%s %s as %s without its scope: %s", s.operation, s.path, mode, answer)
+			if refused, resp := r.refused(t, s, callerOf(mode, wrong...)); !refused {
+				t.Errorf("%s %s as %s without its scope: %s", s.operation, s.path, mode, resp)
 			}
 		}
 		for _, mode := range []access.Mode{"", "root"} {
 			c := callerOf(mode, append(strings.Fields(s.scopes), apiScopes[access.Application]+s.api)...)
-			if refused, answer := r.refused(t, s, c); !refused {
-				t.Errorf("%s %s as nobody that there is: %s", s.operation, s.path, answer)
+			if refused, resp := r.refused(t, s, c); !refused {
+				t.Errorf("%s %s as nobody that there is: %s", s.operation, s.path, resp)
 			}
 		}
 	}
@@ -381,8 +381,8 @@ func TestRulesActivities(t *testing.T) {
 			c := callerOf(access.HealthcareWorker, append(strings.Fields(s.scopes), apiScopes[access.HealthcareWorker]+s.api)...)
 			c.UserRoles = []access.UserRole{{ID: "11", Organisation: "A83008", Code: "S8000:G8000:R8000", Activities: []string{activity}}}
 			tried++
-			if refused, answer := r.refused(t, s, c); refused == slices.Contains(strings.Fields(s.activity), activity) {
-				t.Errorf("%s %s with %s: %s", s.operation, s.path, activity, answer)
+			if refused, resp := r.refused(t, s, c); refused == slices.Contains(strings.Fields(s.activity), activity) {
+				t.Errorf("%s %s with %s: %s", s.operation, s.path, activity, resp)
 			}
 			c.UserRoles[0].ID, c.RoleIDs = "22", []string{"22"}
 			if status, _, body := doURL(t, s.method, r.base+s.path, s.body, "Authorization", "Bearer "+r.tokenOf(t, c), "NHSD-Session-URID", "11", "If-Match", `W/"1"`,

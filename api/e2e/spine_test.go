@@ -212,16 +212,16 @@ func (s *spine) ask(as, method, path, body string, headers ...string) *httptest.
 // expect checks a response's status, and pairs of a JSON path and its expected value.
 func (s *spine) expect(w *httptest.ResponseRecorder, status int, values ...string) gjson.Result {
 	s.t.Helper()
-	answer := gjson.Parse(w.Body.String())
+	resp := gjson.Parse(w.Body.String())
 	if w.Code != status {
 		s.t.Fatalf("status %d, want %d: %.1500s", w.Code, status, w.Body)
 	}
 	for i := 0; i < len(values); i += 2 {
-		if got := answer.Get(values[i]).String(); got != values[i+1] {
+		if got := resp.Get(values[i]).String(); got != values[i+1] {
 			s.t.Errorf("%s is %q, want %q: %.1500s", values[i], got, values[i+1], w.Body)
 		}
 	}
-	return answer
+	return resp
 }
 
 // load loads people as vertebra load does, one after the other.

@@ -32,7 +32,7 @@ func (s *spine) submit(from, localID string, parts ...string) {
 }
 
 // submissionReport waits for CLINIC's next report. It returns the counts in their order, and then each line with its code.
-func (s *spine) submissionReport(localID string) (said string) {
+func (s *spine) submissionReport(localID string) (text string) {
 	s.t.Helper()
 	s.await("a report", func() bool { return len(s.inbox()) > 0 })
 	path := "/messageexchange/CLINIC/inbox/" + s.inbox()[0].Str
@@ -42,11 +42,11 @@ func (s *spine) submissionReport(localID string) (said string) {
 	}
 	s.expect(s.ask("CLINIC", "PUT", path+"/status/acknowledged", ""), 200)
 	head, faults, _ := strings.Cut(w.Body.String(), "\n")
-	said = gjson.Get(head, "[lines,stored,replaced,unchanged,deleted,refused,unmatched,byStep.@values]").Raw
+	text = gjson.Get(head, "[lines,stored,replaced,unchanged,deleted,refused,unmatched,byStep.@values]").Raw
 	for fault := range strings.Lines(faults) {
-		said += fmt.Sprint(" ", gjson.Get(fault, "line"), ":", gjson.Get(fault, "code"))
+		text += fmt.Sprint(" ", gjson.Get(fault, "line"), ":", gjson.Get(fault, "code"))
 	}
-	return said
+	return text
 }
 
 // activities returns the identifiers of a patient's submitted resources.

@@ -59,16 +59,16 @@ func summaryRig(t *testing.T) (*rig, func(method, path, body string, header ...s
 		for i := 0; i+1 < len(header); i += 2 {
 			request.Header.Set(header[i], header[i+1])
 		}
-		answer, err := http.DefaultTransport.RoundTrip(request)
+		resp, err := http.DefaultTransport.RoundTrip(request)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		text, err := io.ReadAll(answer.Body)
+		defer resp.Body.Close()
+		text, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return answer.StatusCode, answer.Header, string(text)
+		return resp.StatusCode, resp.Header, string(text)
 	}
 }
 
@@ -334,9 +334,9 @@ func TestLocatorHoldsSummaries(t *testing.T) {
 	if err := stream.Send(&vertebrav1.StreamRequest{Operations: []*vertebrav1.Operation{line, line, bad}}); err != nil {
 		t.Fatal(err)
 	}
-	answer, err := stream.Recv()
-	if err != nil || answer.GetResults()[0].GetHeld().GetNhsNumber() != "9000000009" || answer.GetResults()[1].GetError() != nil || answer.GetResults()[2].GetError().GetHttpStatus() != 400 {
-		t.Fatal(answer, err)
+	resp, err := stream.Recv()
+	if err != nil || resp.GetResults()[0].GetHeld().GetNhsNumber() != "9000000009" || resp.GetResults()[1].GetError() != nil || resp.GetResults()[2].GetError().GetHttpStatus() != 400 {
+		t.Fatal(resp, err)
 	}
 	for _, kinds := range [][]vertebrav1.Kind{nil, {vertebrav1.Kind_KIND_SUMMARY}} {
 		held, err := client.Get(t.Context(), &vertebrav1.GetRequest{Selection: &vertebrav1.Selection{NhsNumber: "9000000009", Kinds: kinds}})

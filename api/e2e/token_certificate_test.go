@@ -78,16 +78,16 @@ func TestTokenBoundToCertificate(t *testing.T) {
 		q.Header.Set("Content-Type", contentType)
 		q.Header.Set("Authorization", "Bearer "+token)
 		q.Header.Set("X-Request-ID", "60E0B220-8136-4CA5-AE46-1D97EF59D068")
-		answer, err := web.Do(q)
+		resp, err := web.Do(q)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer answer.Body.Close()
-		text, err := io.ReadAll(answer.Body)
+		defer resp.Body.Close()
+		text, err := io.ReadAll(resp.Body)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return answer.StatusCode, string(text)
+		return resp.StatusCode, string(text)
 	}
 	form := func(jti string) string {
 		return url.Values{"grant_type": {"client_credentials"}, "client_assertion": {r.assertion(t, "app-1", jti)},

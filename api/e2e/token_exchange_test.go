@@ -237,12 +237,12 @@ func TestRefreshTriedAgain(t *testing.T) {
 			return nil
 		}
 		refresh := map[string]string{"grant_type": "refresh_token", "refresh_token": gjson.Get(body, "refresh_token").String()}
-		status, answer := r.exchange(t, refresh)
+		status, resp := r.exchange(t, refresh)
 		if status == 200 && step > 1 {
 			return // every step has been tried
 		}
 		if status != 503 {
-			t.Fatal(step, status, answer)
+			t.Fatal(step, status, resp)
 		}
 		r.cluster.Before = nil
 		if status, body = r.exchange(t, refresh); status != 200 {

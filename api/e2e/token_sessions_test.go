@@ -112,14 +112,14 @@ func TestSessionRevocationIsAudited(t *testing.T) {
 // the provider is unreachable, the last known roles apply.
 func TestRefreshedRoles(t *testing.T) {
 	t.Parallel()
-	var answer func(w http.ResponseWriter)
+	var resp func(w http.ResponseWriter)
 	asked := 0
 	directory := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked++
 		if r.URL.Path != "/users/555254239107" {
 			t.Error("asked for", r.URL.Path)
 		}
-		answer(w)
+		resp(w)
 	}))
 	defer directory.Close()
 	r, p := newExchangeRig(t, access.CIS2)
@@ -151,13 +151,13 @@ func TestRefreshedRoles(t *testing.T) {
 		refresh := func() (int, string) {
 			return r.exchange(t, map[string]string{"grant_type": "refresh_token", "refresh_token": gjson.Get(body, "refresh_token").String()})
 		}
-		answer = c.answer
+		resp = c.answer
 		status, renewed := refresh()
 		_, _, info := doURL(t, "GET", r.base+"/oauth2/userinfo", "", "Authorization", "Bearer "+gjson.Get(renewed, "access_token").String())
 		if role := gjson.Get(info, "nhsid_nrbac_roles.0.person_roleid").String(); status != c.status || role != c.role {
 			t.Errorf("%s: %d, role %q: %s", c.name, status, role, renewed)
 		}
-		answer = roles("11")
+		resp = roles("11")
 		if status != 200 {
 			renewed = body
 		}

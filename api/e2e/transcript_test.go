@@ -125,10 +125,10 @@ func (r *rig) loadOne(t *testing.T, number, into string) {
 	if into != "" {
 		json = mergedPerson(number, into)
 	}
-	answer, err := vertebrav1.NewLocatorClient(r.dial(t)).Write(t.Context(), &vertebrav1.WriteRequest{
+	resp, err := vertebrav1.NewLocatorClient(r.dial(t)).Write(t.Context(), &vertebrav1.WriteRequest{
 		Write: &vertebrav1.WriteRequest_PutPerson{PutPerson: &vertebrav1.PutPerson{Json: json}}})
 	if err != nil {
-		t.Fatal(answer, err)
+		t.Fatal(resp, err)
 	}
 }
 
@@ -150,30 +150,30 @@ func exchange(t *testing.T, base, text string) string {
 		r.Header.Add(name, strings.TrimSpace(value))
 	}
 	r.Header["User-Agent"] = nil
-	answer, err := http.DefaultTransport.RoundTrip(r)
+	resp, err := http.DefaultTransport.RoundTrip(r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close()
-	got, err := io.ReadAll(answer.Body)
+	defer resp.Body.Close()
+	got, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return show(answer, got)
+	return show(resp, got)
 }
 
-func show(answer *http.Response, body []byte) string {
+func show(resp *http.Response, body []byte) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "< %d\n", answer.StatusCode)
+	fmt.Fprintf(&out, "< %d\n", resp.StatusCode)
 	var names []string
-	for name := range answer.Header {
+	for name := range resp.Header {
 		if name != "Date" && name != "Content-Length" {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		fmt.Fprintf(&out, "< %s: %s\n", name, strings.Join(answer.Header[name], ", "))
+		fmt.Fprintf(&out, "< %s: %s\n", name, strings.Join(resp.Header[name], ", "))
 	}
 	for line := range bytes.Lines(bytes.TrimSpace(body)) {
 		fmt.Fprintf(&out, "< %s\n", bytes.TrimSpace(line))

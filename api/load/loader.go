@@ -140,8 +140,8 @@ func (l *loader) run(ctx context.Context) error {
 			if !more {
 				input = nil
 			}
-		case answer := <-l.answers():
-			if err := l.handleResponse(answer); err != nil {
+		case resp := <-l.responses():
+			if err := l.handleResponse(resp); err != nil {
 				return err
 			}
 		case err := <-l.broken():
@@ -172,11 +172,11 @@ func (l *loader) room(input chan *batch) chan *batch {
 	return input
 }
 
-func (l *loader) answers() chan *vertebrav1.StreamResponse {
+func (l *loader) responses() chan *vertebrav1.StreamResponse {
 	if l.session == nil {
 		return nil
 	}
-	return l.session.answers
+	return l.session.responses
 }
 
 func (l *loader) broken() chan error {
@@ -270,8 +270,8 @@ func (l *loader) reconnectLater(ctx context.Context, err error) error {
 func (l *loader) drain() {
 	for {
 		select {
-		case answer := <-l.session.answers:
-			_ = l.handleResponse(answer)
+		case resp := <-l.session.responses:
+			_ = l.handleResponse(resp)
 		default:
 			return
 		}
@@ -287,21 +287,21 @@ func (l *loader) closeSession() {
 }
 
 // handleResponse processes a response. It ignores unexpected ones, which may be duplicates after a reconnection.
-func (l *loader) handleResponse(answer *vertebrav1.StreamResponse) error {
-	at := slices.IndexFunc(l.window, func(b *batch) bool { return b.id == answer.Id })
+func (l *loader) handleResponse(resp *vertebrav1.StreamResponse) error {
+	at := slices.IndexFunc(l.window, func(b *batch) bool { return b.id == resp.Id })
 	if at < 0 || !l.window[at].due.IsZero() {
 		return nil
 	}
 	b := l.window[at]
-	if len(answer.Results) != len(b.open) {
-		return &RejectedError{status.Errorf(codes.Internal, "%d answers to %d lines", len(answer.Results), len(b.open))}
+	if len(resp.Results) != len(b.open) {
+		return &RejectedError{status.Errorf(codes.Internal, "%d answers to %d lines", len(resp.Results), len(b.open))}
 	}
 	l.failures = 0
 	// Each line is loaded, rejected or retried.
 	var again []line
 	var asked time.Duration
 	b.attempts++
-	for i, result := range answer.Results {
+	for i, result := range resp.Results {
 		failure := result.GetError()
 		verdict := verdictOfLine(failure, &b.open[i])
 		switch {

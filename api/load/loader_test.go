@@ -124,14 +124,14 @@ func TestRunGoesOnWhenTheStreamBreaks(t *testing.T) {
 				}
 				return broken
 			}
-			options, told := quick(), int64(0)
-			options.OnStreamError = func(error) { told++ }
+			options, reported := quick(), int64(0)
+			options.OnStreamError = func(error) { reported++ }
 			summary, err := Run(t.Context(), server.client(t), strings.NewReader(people(1000)), options)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if summary.Loaded != 1000 || len(server.people) != 1000 || summary.Reconnects == 0 || told != summary.Reconnects {
-				t.Errorf("%+v, %d people at the server, told of %d", summary, len(server.people), told)
+			if summary.Loaded != 1000 || len(server.people) != 1000 || summary.Reconnects == 0 || reported != summary.Reconnects {
+				t.Errorf("%+v, %d people at the server, told of %d", summary, len(server.people), reported)
 			}
 		})
 	}

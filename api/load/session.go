@@ -13,7 +13,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 )
 
-const maxAnswerBytes = 16 << 20
+const maxResponseBytes = 16 << 20
 
 // errStreamEnded means that the server closed the stream early.
 var errStreamEnded = status.Error(codes.Unavailable, "stream ended")
@@ -21,8 +21,8 @@ var errStreamEnded = status.Error(codes.Unavailable, "stream ended")
 // session is one stream with the goroutines that send and receive on it, so that the
 // loader itself never blocks on the network.
 type session struct {
-	outbox  chan *vertebrav1.StreamRequest
-	answers chan *vertebrav1.StreamResponse
+	outbox    chan *vertebrav1.StreamRequest
+	responses chan *vertebrav1.StreamResponse
 	// broken yields why the stream ended, once.
 	broken chan error
 	// cancel ends the session; ended is closed when its goroutines are gone.
@@ -34,11 +34,11 @@ type session struct {
 func openSession(ctx context.Context, client vertebrav1.LocatorClient, window int) *session {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &session{
-		outbox:  make(chan *vertebrav1.StreamRequest, window),
-		answers: make(chan *vertebrav1.StreamResponse, window),
-		broken:  make(chan error, 1),
-		cancel:  cancel,
-		ended:   make(chan struct{}),
+		outbox:    make(chan *vertebrav1.StreamRequest, window),
+		responses: make(chan *vertebrav1.StreamResponse, window),
+		broken:    make(chan error, 1),
+		cancel:    cancel,
+		ended:     make(chan struct{}),
 	}
 	go func() {
 		defer close(s.ended)
@@ -51,7 +51,7 @@ func openSession(ctx context.Context, client vertebrav1.LocatorClient, window in
 // converse opens the stream, then sends and receives until it breaks.
 func (s *session) converse(ctx context.Context, client vertebrav1.LocatorClient) error {
 	ctx, cancel := context.WithCancel(ctx)
-	stream, err := client.Stream(ctx, grpc.MaxCallRecvMsgSize(maxAnswerBytes))
+	stream, err := client.Stream(ctx, grpc.MaxCallRecvMsgSize(maxResponseBytes))
 	if err != nil {
 		cancel()
 		return err
@@ -72,7 +72,7 @@ func (s *session) converse(ctx context.Context, client vertebrav1.LocatorClient)
 		}
 	}()
 	for {
-		answer, err := stream.Recv()
+		resp, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			return errStreamEnded
 		}
@@ -80,7 +80,7 @@ func (s *session) converse(ctx context.Context, client vertebrav1.LocatorClient)
 			return err
 		}
 		select {
-		case s.answers <- answer:
+		case s.responses <- resp:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

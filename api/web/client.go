@@ -53,24 +53,24 @@ type Response struct {
 }
 
 // Do sends a request and returns its response.
-func (c Client) Do(r Request) (answer Response) {
+func (c Client) Do(r Request) (resp Response) {
 	ctx, cancel := context.WithTimeout(c.Browser.Context(), callTimeout)
 	defer cancel()
 	request, err := c.newRequest(ctx, r)
 	if err != nil {
 		return Response{Status: http.StatusBadRequest}
 	}
-	answer = Response{Header: http.Header{}, Curl: c.Curl(r)}
+	resp = Response{Header: http.Header{}, Curl: c.Curl(r)}
 	began := time.Now()
 	defer func() {
 		// Handlers abort a response by panicking, and there is no http.Server here to recover.
 		if recover() != nil {
-			answer.Cut, answer.Status = true, cmp.Or(answer.Status, http.StatusInternalServerError)
+			resp.Cut, resp.Status = true, cmp.Or(resp.Status, http.StatusInternalServerError)
 		}
-		answer.Status, answer.Took = cmp.Or(answer.Status, http.StatusOK), time.Since(began)
+		resp.Status, resp.Took = cmp.Or(resp.Status, http.StatusOK), time.Since(began)
 	}()
-	c.Handler.ServeHTTP(recorder{&answer}, request)
-	return answer
+	c.Handler.ServeHTTP(recorder{&resp}, request)
+	return resp
 }
 
 func (c Client) newRequest(ctx context.Context, r Request) (*http.Request, error) {
@@ -87,13 +87,13 @@ func (c Client) newRequest(ctx context.Context, r Request) (*http.Request, error
 
 // DoAll sends requests concurrently, and returns the responses in the same order.
 func (c Client) DoAll(requests ...Request) []Response {
-	answers := make([]Response, len(requests))
+	responses := make([]Response, len(requests))
 	var calls sync.WaitGroup
 	for i, r := range requests {
-		calls.Go(func() { answers[i] = c.Do(r) })
+		calls.Go(func() { responses[i] = c.Do(r) })
 	}
 	calls.Wait()
-	return answers
+	return responses
 }
 
 // headers returns all headers for r, including a new request ID.
@@ -178,20 +178,20 @@ func (a Response) Reason() string {
 var errTooLong = errors.New("web: the response is too long for a page")
 
 // recorder is the http.ResponseWriter of a call.
-type recorder struct{ answer *Response }
+type recorder struct{ resp *Response }
 
 // Header implements http.ResponseWriter.
-func (r recorder) Header() http.Header { return r.answer.Header }
+func (r recorder) Header() http.Header { return r.resp.Header }
 
 // WriteHeader implements http.ResponseWriter.
-func (r recorder) WriteHeader(status int) { r.answer.Status = cmp.Or(r.answer.Status, status) }
+func (r recorder) WriteHeader(status int) { r.resp.Status = cmp.Or(r.resp.Status, status) }
 
 // Write implements http.ResponseWriter.
 func (r recorder) Write(b []byte) (int, error) {
 	r.WriteHeader(http.StatusOK)
-	if r.answer.Cut = r.answer.Cut || len(r.answer.Body)+len(b) > maxResponseBytes; r.answer.Cut {
+	if r.resp.Cut = r.resp.Cut || len(r.resp.Body)+len(b) > maxResponseBytes; r.resp.Cut {
 		return 0, errTooLong
 	}
-	r.answer.Body = append(r.answer.Body, b...)
+	r.resp.Body = append(r.resp.Body, b...)
 	return len(b), nil
 }

@@ -23,8 +23,8 @@ type streamer struct {
 
 // WriteHeader implements http.ResponseWriter.
 func (s streamer) WriteHeader(status int) {
-	if s.answer.Status == 0 && status == http.StatusOK {
-		s.begin(s.answer.Header)
+	if s.resp.Status == 0 && status == http.StatusOK {
+		s.begin(s.resp.Header)
 	}
 	s.recorder.WriteHeader(status)
 }
@@ -32,7 +32,7 @@ func (s streamer) WriteHeader(status int) {
 // Write implements http.ResponseWriter.
 func (s streamer) Write(b []byte) (int, error) {
 	s.WriteHeader(http.StatusOK)
-	if s.answer.Status == http.StatusOK {
+	if s.resp.Status == http.StatusOK {
 		return s.browser.Write(b)
 	}
 	return s.recorder.Write(b)
@@ -40,7 +40,7 @@ func (s streamer) Write(b []byte) (int, error) {
 
 // FlushError is for http.ResponseController.
 func (s streamer) FlushError() error {
-	if s.answer.Status != http.StatusOK {
+	if s.resp.Status != http.StatusOK {
 		return nil
 	}
 	return http.NewResponseController(s.browser).Flush()

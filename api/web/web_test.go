@@ -56,11 +56,11 @@ func TestClient(t *testing.T) {
 			panic(http.ErrAbortHandler)
 		}
 	})}
-	answers := client.DoAll(Request{Target: "/a?name=o'brien"}, Request{Target: "/endless"}, Request{Target: "/broken"})
-	if !answers[0].OK() || answers[1].OK() || answers[2].OK() || len(answers[1].Body) > maxResponseBytes {
-		t.Errorf("whole: %v, endless: %v, broken off: %v", answers[0].OK(), answers[1].OK(), answers[2].OK())
+	responses := client.DoAll(Request{Target: "/a?name=o'brien"}, Request{Target: "/endless"}, Request{Target: "/broken"})
+	if !responses[0].OK() || responses[1].OK() || responses[2].OK() || len(responses[1].Body) > maxResponseBytes {
+		t.Errorf("whole: %v, endless: %v, broken off: %v", responses[0].OK(), responses[1].OK(), responses[2].OK())
 	}
-	if curl := answers[0].Curl; strings.Contains(curl, "secret") || !strings.HasSuffix(curl, `'https://node.example/a?name=o'\''brien'`) {
+	if curl := responses[0].Curl; strings.Contains(curl, "secret") || !strings.HasSuffix(curl, `'https://node.example/a?name=o'\''brien'`) {
 		t.Error(curl)
 	}
 }

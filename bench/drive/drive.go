@@ -92,11 +92,11 @@ func once(ctx context.Context, c Client) error {
 	}
 	began := time.Now()
 	err := c.Send(ctx)
-	answered := time.Now()
+	respondedAt := time.Now()
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	c.Record(answered, answered.Sub(began), err)
+	c.Record(respondedAt, respondedAt.Sub(began), err)
 	if err != nil {
 		return wait(ctx, faultPause)
 	}
@@ -123,11 +123,11 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Stats, error) {
 					a.late(time.Since(due))
 				}
 				err := c.Send(ctx)
-				answered := time.Now()
+				respondedAt := time.Now()
 				if ctx.Err() != nil {
 					return ctx.Err()
 				}
-				c.Record(answered, answered.Sub(due), err)
+				c.Record(respondedAt, respondedAt.Sub(due), err)
 			}
 		})
 	}

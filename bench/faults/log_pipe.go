@@ -114,13 +114,13 @@ func (w *logPipe) copy(reader io.Reader, log io.WriteCloser) {
 	piece := make([]byte, 64<<10)
 	for {
 		n, err := reader.Read(piece)
-		said := bytes.ReplaceAll(piece[:n], []byte{0}, nil)
-		_, failed := log.Write(said)
+		text := bytes.ReplaceAll(piece[:n], []byte{0}, nil)
+		_, failed := log.Write(text)
 		if err == nil {
 			err = failed
 		}
 		w.mu.Lock()
-		w.read += n - len(said)
+		w.read += n - len(text)
 		for w.stalled && err == nil {
 			w.parked = true
 			w.changed.Broadcast()

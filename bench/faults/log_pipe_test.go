@@ -21,13 +21,13 @@ func TestLogPipeStallsAndCloses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer end.Close()
-	say := func(line string) {
+	report := func(line string) {
 		t.Helper()
 		if _, err := end.WriteString(line); err != nil {
 			t.Fatal(err)
 		}
 	}
-	say("one\n")
+	report("one\n")
 	if err := w.stall(); err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func TestLogPipeStallsAndCloses(t *testing.T) {
 		t.Errorf("a stalled pipe: %v", err)
 	}
 	w.resume()
-	say("two\n")
+	report("two\n")
 	if err := errors.Join(w.flush(), w.closeReader()); err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func TestLogPipeStallsAndCloses(t *testing.T) {
 	if err := w.startReader(); err != nil {
 		t.Fatal(err)
 	}
-	say("three\n")
+	report("three\n")
 	if err := errors.Join(w.flush(), w.closeReader()); err != nil {
 		t.Fatal(err)
 	}

@@ -92,20 +92,20 @@ func (s *Subject) linearizable() porcupine.CheckResult {
 
 // firstViolation returns the first operation whose response made the history non-linearizable.
 func (s *Subject) firstViolation() operation {
-	answered := slices.DeleteFunc(byReturn(s.history()), func(o operation) bool { return !o.linearizable() })
+	responded := slices.DeleteFunc(byReturn(s.history()), func(o operation) bool { return !o.linearizable() })
 	m := model(register{1, s.FirstValue})
-	at := sort.Search(len(answered)-1, func(last int) bool {
-		return porcupine.CheckOperationsTimeout(m, porcupineOf(until(answered, last)), linearizabilityTimeout) == porcupine.Illegal
+	at := sort.Search(len(responded)-1, func(last int) bool {
+		return porcupine.CheckOperationsTimeout(m, porcupineOf(until(responded, last)), linearizabilityTimeout) == porcupine.Illegal
 	})
-	return answered[at]
+	return responded[at]
 }
 
 // until returns the history as it was known when answered[last] returned. Writes still in flight become ambiguous.
-func until(answered []operation, last int) (known []operation) {
-	for i, o := range answered {
+func until(responded []operation, last int) (known []operation) {
+	for i, o := range responded {
 		switch {
 		case i <= last:
-		case o.Kind == KindRead || o.Kind == kindSearch || o.Call > answered[last].Return:
+		case o.Kind == KindRead || o.Kind == kindSearch || o.Call > responded[last].Return:
 			continue
 		default:
 			o.Outcome, o.Return = ambiguous, forever

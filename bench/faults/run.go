@@ -235,10 +235,10 @@ func (l *Workload) Work(ctx context.Context) {
 		working.Go(func() { l.writeSteadily(ctx, count+1) })
 	}
 	for before := int64(0); Sleep(ctx, ProgressInterval) == nil; {
-		answered := l.answered()
-		l.Config.Logf("%v: %d operations completed, %.0f/s now, %d ambiguous, %d people", l.now().Round(time.Second), answered,
-			float64(answered-before)/ProgressInterval.Seconds(), l.counts[kindWrite][ambiguous].Load(), len(l.subjects.list()))
-		before = answered
+		responded := l.answered()
+		l.Config.Logf("%v: %d operations completed, %.0f/s now, %d ambiguous, %d people", l.now().Round(time.Second), responded,
+			float64(responded-before)/ProgressInterval.Seconds(), l.counts[kindWrite][ambiguous].Load(), len(l.subjects.list()))
+		before = responded
 	}
 	working.Wait()
 }

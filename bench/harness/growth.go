@@ -38,7 +38,7 @@ type GrowthResult struct {
 }
 
 // Grow runs the benchmark and passes each result to the callback. On error it returns the results so far.
-func Grow(ctx context.Context, g Growth, told func(GrowthResult) error) (all []GrowthResult, err error) {
+func Grow(ctx context.Context, g Growth, report func(GrowthResult) error) (all []GrowthResult, err error) {
 	g.Plan.Lab.Bare = true
 	cluster, err := faults.StartCluster(ctx, g.Plan.Lab)
 	if err != nil {
@@ -64,7 +64,7 @@ func Grow(ctx context.Context, g Growth, told func(GrowthResult) error) (all []G
 			}
 			one.LoadRate = loadRate
 			all = append(all, one)
-			if err := told(one); err != nil {
+			if err := report(one); err != nil {
 				return all, err
 			}
 		}

@@ -18,7 +18,7 @@ const (
 
 // awaitIdle waits for the compactions and index merges that follow a load, which would otherwise be charged to the workload.
 // It returns immediately if CPU time is unavailable.
-func awaitIdle(ctx context.Context, servers []meter.Server, said func(string)) error {
+func awaitIdle(ctx context.Context, servers []meter.Server, report func(string)) error {
 	began, second := time.Now(), time.NewTicker(time.Second)
 	defer second.Stop()
 	last := make([]time.Duration, len(servers))
@@ -40,7 +40,7 @@ func awaitIdle(ctx context.Context, servers []meter.Server, said func(string)) e
 			return nil
 		}
 		if time.Since(began) > restMost {
-			said(fmt.Sprintf("the nodes are still busy after %v", restMost))
+			report(fmt.Sprintf("the nodes are still busy after %v", restMost))
 			return nil
 		}
 		select {

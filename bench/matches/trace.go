@@ -63,7 +63,7 @@ type tracer struct {
 }
 
 // BatchTraces traces one file by NHS number and one by misspelt name, and passes each result to the callback.
-func BatchTraces(ctx context.Context, n Node, rows int, tell func(TraceResult)) error {
+func BatchTraces(ctx context.Context, n Node, rows int, notify func(TraceResult)) error {
 	t := &tracer{
 		Node: n, dice: rand.New(rand.NewPCG(n.Generator.Seed(), 30)),
 		mailbox:   call.Mailbox{ID: fmt.Sprintf("T%08X", uint32(n.Nonce)), Password: uuid.NewString(), Key: uuid.NewString()},
@@ -85,7 +85,7 @@ func BatchTraces(ctx context.Context, n Node, rows int, tell func(TraceResult)) 
 		if err != nil {
 			return fmt.Errorf("by %s: %w", by, err)
 		}
-		tell(result)
+		notify(result)
 	}
 	return nil
 }

@@ -173,7 +173,7 @@ func timelinePlots(r outcome.Run) (plots []template.HTML) {
 	for _, m := range r.Marks {
 		bands = append(bands, band{m.At, m.Until, m.Text})
 	}
-	answered, wrong := plot{title: "Completed per second", x: axis{label: "seconds"}, bands: bands, height: 160}, plot{title: "Failures per second", x: axis{label: "seconds"}, bands: bands, height: 90}
+	responded, wrong := plot{title: "Completed per second", x: axis{label: "seconds"}, bands: bands, height: 160}, plot{title: "Failures per second", x: axis{label: "seconds"}, bands: bands, height: 90}
 	latency := plot{title: "Tail latency by second: p99 of the slowest operation, or its maximum at low rates", x: axis{label: "seconds"}, y: axis{label: "ms", logarithmic: true}, bands: bands, height: 200}
 	failed := false
 	for _, kind := range []outcome.Kind{outcome.KindRead, outcome.KindSearch, outcome.KindWrite} {
@@ -192,10 +192,10 @@ func timelinePlots(r outcome.Run) (plots []template.HTML) {
 			}
 		}
 		if count.points != nil {
-			answered.lines, wrong.lines, latency.lines = append(answered.lines, count), append(wrong.lines, errors), append(latency.lines, p99)
+			responded.lines, wrong.lines, latency.lines = append(responded.lines, count), append(wrong.lines, errors), append(latency.lines, p99)
 		}
 	}
-	plots = []template.HTML{answered.svg(), latency.svg()}
+	plots = []template.HTML{responded.svg(), latency.svg()}
 	if failed {
 		plots = append(plots, wrong.svg())
 	}

@@ -66,11 +66,11 @@ func (c bareClient) call(ctx context.Context, method, key string, body []byte) (
 		return nil, err
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(response.Body)
+	resp, err := io.ReadAll(response.Body)
 	if err == nil && response.StatusCode != http.StatusOK {
 		err = errors.New(response.Status)
 	}
-	return answer, err
+	return resp, err
 }
 
 // serveBare is the server: GET and PUT of a key.

@@ -94,13 +94,13 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 			c.Measures = append(c.Measures, measure)
 		}
 	}
-	said := map[Verdict]bool{}
+	seen := map[Verdict]bool{}
 	for _, m := range c.Measures {
-		said[m.Verdict] = true
+		seen[m.Verdict] = true
 	}
-	if said[Faster] != said[Slower] {
+	if seen[Faster] != seen[Slower] {
 		c.Verdict = Faster
-		if said[Slower] {
+		if seen[Slower] {
 			c.Verdict = Slower
 		}
 	}

@@ -25,6 +25,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -138,16 +139,16 @@ func (s *sequence) between(at time.Time) (least, most int) {
 // check compares a restored cluster with the client's history.
 func (s *sequence) check(t *testing.T, n *cluster.Node, at time.Time) {
 	t.Helper()
-	count, versions := 0, make([]int, sequenceSubjects)
-	for i := range versions {
+	count, stored := 0, make([]int, sequenceSubjects)
+	for i := range stored {
 		body, version := Get(t, n, s.subject(i), cluster.Freshness{})
 		if want := fmt.Sprint(i+(int(version)-1)*sequenceSubjects, "|leeds"); version > 0 && body != want {
 			t.Errorf("%s: version %d is %q, want %q", s.name, version, body, want)
 		}
-		versions[i], count = int(version), count+int(version)
+		stored[i], count = int(version), count+int(version)
 	}
-	if !slices.IsSortedFunc(versions, func(a, b int) int { return b - a }) || versions[0]-versions[sequenceSubjects-1] > 1 {
-		t.Errorf("%s: the versions %v have a write without one that was acknowledged before it began", s.name, versions)
+	if !slices.IsSortedFunc(stored, func(a, b int) int { return b - a }) || stored[0]-stored[sequenceSubjects-1] > 1 {
+		t.Errorf("%s: the versions %v have a write without one that was acknowledged before it began", s.name, stored)
 	}
 	if least, most := s.between(at); count < least || count > most {
 		t.Errorf("%s: %d writes are restored; at %s %d were acknowledged and %d begun", s.name, count, archive.Stamp(at), least, most)

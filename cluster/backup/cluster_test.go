@@ -19,6 +19,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -89,8 +90,8 @@ func TestBackupAndRestore(t *testing.T) {
 // A shard gets a new base when its log no longer reaches back, its key is old, or its chain is damaged.
 func TestBackupTakesNewBases(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		versions := &KeySource{Versions: []int{1}}
-		keys, job := OpenKeyring(t, versions), backup.Job{Archive: t.TempDir()}
+		stored := &KeySource{Versions: []int{1}}
+		keys, job := OpenKeyring(t, stored), backup.Job{Archive: t.TempDir()}
 		n := StartPopulated(t, 200, func(c *cluster.Config) { c.Keys = keys })
 		a := OpenArchive(t, job.Archive, keys)
 		bases := func(after string, want ...int) {
@@ -120,7 +121,7 @@ func TestBackupTakesNewBases(t *testing.T) {
 		NoError(t, corruptFile(parts[0]))
 		bases("a bit was flipped", 1)
 
-		versions.Versions = []int{1, 2}
+		stored.Versions = []int{1, 2}
 		if err := n.ReloadKeys(t.Context()); err != nil {
 			t.Fatal(err)
 		}

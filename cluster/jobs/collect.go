@@ -7,6 +7,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
@@ -120,15 +121,15 @@ func (a *Supervisor) kept(ctx context.Context, r *shard.Replica) (uint64, error)
 func (j *jobs) Collect(ctx context.Context, floor uint64) error {
 	r, clock := j.Replica, j.Replica.Clock.Base
 	hurryAt := clock.Now().Add(hurryAfter)
-	for versions, left := firstStep, false; floor > 0; versions = min(versions+versions/16, pacedStep) {
+	for count, left := firstStep, false; floor > 0; count = min(count+count/16, pacedStep) {
 		began, step := clock.Now(), min(r.State.Floor(), floor)
 		hurried := began.After(hurryAt)
 		if hurried {
-			versions = hurriedStep
+			count = hurriedStep
 		}
 		var err error
 		if !left {
-			if step, err = r.State.FloorAfter(versions, floor); err != nil {
+			if step, err = r.State.FloorAfter(count, floor); err != nil {
 				return err
 			}
 		}
@@ -140,7 +141,7 @@ func (j *jobs) Collect(ctx context.Context, floor uint64) error {
 			return err // the floor stays below the step while a merge suspends collection
 		}
 		if !hurried {
-			if err := j.rest(ctx, versions, clock.Now().Sub(began)); err != nil {
+			if err := j.rest(ctx, count, clock.Now().Sub(began)); err != nil {
 				return err
 			}
 		}
@@ -150,9 +151,9 @@ func (j *jobs) Collect(ctx context.Context, floor uint64) error {
 
 // rest pays for a step of collection, and leaves the shard's apply loop to clients' writes for a while, however many
 // cores the share has.
-func (j *jobs) rest(ctx context.Context, versions int, took time.Duration) error {
+func (j *jobs) rest(ctx context.Context, count int, took time.Duration) error {
 	rested := j.Replica.Clock.Base.After(min(stepRest*took, mostStepRest))
-	err := j.Replica.Host.Workers.Scheduler.Spend(ctx, background.Collection, time.Duration(versions)*versionCost)
+	err := j.Replica.Host.Workers.Scheduler.Spend(ctx, background.Collection, time.Duration(count)*versionCost)
 	if err != nil {
 		return err
 	}

@@ -94,9 +94,9 @@ func TestBootstrapWarnsOfDifferentSettings(t *testing.T) {
 	for terms, warned := range map[string]bool{"6 shards": false, "8 shards": true} {
 		bubble(t, func(t *testing.T) {
 			n := newNetwork()
-			var said bytes.Buffer
+			var text bytes.Buffer
 			first, second := testConfig(n, 1), testConfig(n, 2)
-			first.Expect, first.BootstrapSettings, first.Logger = 2, "6 shards", slog.New(slog.NewTextHandler(&said, &slog.HandlerOptions{Level: slog.LevelWarn}))
+			first.Expect, first.BootstrapSettings, first.Logger = 2, "6 shards", slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelWarn}))
 			second.Expect, second.BootstrapSettings = 2, terms
 			g := startGossip(t, first)
 			go func() { _, _ = joinAndFound(t, second, g) }()
@@ -105,8 +105,8 @@ func TestBootstrapWarnsOfDifferentSettings(t *testing.T) {
 			if _, err := g.WaitForExpected(ctx, 2); (err != nil) != warned {
 				t.Errorf("with %s: %v", terms, err)
 			}
-			if got := strings.Count(said.String(), "do not agree"); got != map[bool]int{true: 1}[warned] {
-				t.Errorf("with %s it is said %d times: %s", terms, got, said.String())
+			if got := strings.Count(text.String(), "do not agree"); got != map[bool]int{true: 1}[warned] {
+				t.Errorf("with %s it is said %d times: %s", terms, got, text.String())
 			}
 		})
 	}

@@ -137,9 +137,9 @@ func TestACopiedFolderIsAConflict(t *testing.T) {
 				await(t, time.Minute, "the conflict is told", func() bool {
 					return len(watchers[0].of(Conflict, "n2")) > 0 && len(w.of(Conflict, "n2")) > 0
 				})
-				told, own := watchers[0].of(Conflict, "n2")[0], w.of(Conflict, "n2")[0]
-				if told.Was.Incarnation != incarnation || told.Self || told.Member.Incarnation != "inc2" || !told.Was.Started.After(told.Member.Started) {
-					t.Errorf("n1 was told %+v", told)
+				reported, own := watchers[0].of(Conflict, "n2")[0], w.of(Conflict, "n2")[0]
+				if reported.Was.Incarnation != incarnation || reported.Self || reported.Member.Incarnation != "inc2" || !reported.Was.Started.After(reported.Member.Started) {
+					t.Errorf("n1 was told %+v", reported)
 				}
 				if !own.Self || !own.Member.Started.After(own.Was.Started) {
 					t.Errorf("the second n2 was told %+v", own)
@@ -176,8 +176,8 @@ func TestANodeComesBackAtAnotherAddress(t *testing.T) {
 		}
 		defer func() {
 			for _, w := range append(watchers, w) {
-				if told := w.of(Conflict, "n2"); len(told) > 0 && told[0].WasAddress != "" && w != watchers[1] {
-					t.Errorf("a conflict: %+v", told)
+				if reported := w.of(Conflict, "n2"); len(reported) > 0 && reported[0].WasAddress != "" && w != watchers[1] {
+					t.Errorf("a conflict: %+v", reported)
 				}
 			}
 		}()

@@ -21,9 +21,9 @@ const (
 
 // contacts tracks reconnection attempts by address.
 type contacts struct {
-	mu       sync.Mutex
-	underWay map[string]bool
-	answered map[string]time.Time
+	mu        sync.Mutex
+	underWay  map[string]bool
+	responded map[string]time.Time
 	// reached holds the join addresses that have ever responded.
 	reached map[string]bool
 }
@@ -43,7 +43,7 @@ func (g *Gossip) reconnect() {
 			now := g.config.Clock.Now()
 			g.contacts.mu.Lock()
 			for _, address := range *joining {
-				if at, answered := g.contacts.answered[address]; !answered || now.Sub(at) >= namedEvery {
+				if at, responded := g.contacts.responded[address]; !responded || now.Sub(at) >= namedEvery {
 					missing = append(missing, address)
 				}
 			}
@@ -74,7 +74,7 @@ func (g *Gossip) contact(address string) {
 		return
 	}
 	if c.underWay == nil {
-		c.underWay, c.answered = map[string]bool{}, map[string]time.Time{}
+		c.underWay, c.responded = map[string]bool{}, map[string]time.Time{}
 	}
 	c.underWay[address] = true
 	go func() {
@@ -83,10 +83,10 @@ func (g *Gossip) contact(address string) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.underWay, address)
-		maps.DeleteFunc(c.answered, func(_ string, at time.Time) bool { return now.Sub(at) >= namedEvery })
+		maps.DeleteFunc(c.responded, func(_ string, at time.Time) bool { return now.Sub(at) >= namedEvery })
 		// Memberlist preserves only the text of the error.
 		if err == nil || strings.Contains(err.Error(), errForeignCluster.Error()) {
-			c.answered[address] = now
+			c.responded[address] = now
 		}
 	}()
 }

@@ -211,7 +211,7 @@ func (t *table) member(id string) Member {
 }
 
 // recordDeparture records that a node has failed or left gracefully.
-func (t *table) recordDeparture(id string, said bool) {
+func (t *table) recordDeparture(id string, announced bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	m, known := t.members[id]
@@ -220,7 +220,7 @@ func (t *table) recordDeparture(id string, said bool) {
 	}
 	kind := Lost
 	m.Liveness, m.Since = Failed, t.now()
-	if said {
+	if announced {
 		kind, m.Liveness = Left, Gone
 	}
 	t.members[id] = m

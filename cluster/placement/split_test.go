@@ -63,11 +63,11 @@ func TestWhenASplitIsDue(t *testing.T) {
 		{"another split under way", under, 2, Group{Shard: 2, Bytes: largeBytes}, ""},
 	} {
 		groups := []Group{c.group}
-		said := strings.Contains(Describe(c.p, nodes[:c.nodes], groups, Settings{}, time.Time{}).Text(), "shard 2 is due to be split: "+c.due)
+		text := strings.Contains(Describe(c.p, nodes[:c.nodes], groups, Settings{}, time.Time{}).Text(), "shard 2 is due to be split: "+c.due)
 		next, begun := c.p.WithDueSplit(groups, nodes[:c.nodes], Settings{AutoSplit: true}, time.Time{})
 		_, unasked := c.p.WithDueSplit(groups, nodes[:c.nodes], Settings{}, time.Time{})
-		if _, planned := next.SplitOf(2); said != (c.due != "") || begun != said || planned != said || unasked {
-			t.Errorf("%s: the status says so %t, it is begun %t, and without the setting %t", c.what, said, begun, unasked)
+		if _, planned := next.SplitOf(2); text != (c.due != "") || begun != text || planned != text || unasked {
+			t.Errorf("%s: the status says so %t, it is begun %t, and without the setting %t", c.what, text, begun, unasked)
 		}
 	}
 }

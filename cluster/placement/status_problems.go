@@ -73,12 +73,12 @@ func (s Status) shardProblems() []Problem {
 	var g problemGroups
 	for _, shard := range s.Shards {
 		voters, missing := shard.Voters(), slices.DeleteFunc(shard.with(Voter), func(r ReplicaStatus) bool { return r.Up })
-		answering := fmt.Sprintf("%d of %d voters %s", shard.Alive, voters, verb(shard.Alive, "answers", "answer"))
+		responding := fmt.Sprintf("%d of %d voters %s", shard.Alive, voters, verb(shard.Alive, "answers", "answer"))
 		switch {
 		case shard.Alive < majority(voters):
-			g.add(shard.ID, problemText{Outage, "", "takes", "take", "no writes: " + answering + ", and " + names(missing) + verb(len(missing), " does", " do") + " not"})
+			g.add(shard.ID, problemText{Outage, "", "takes", "take", "no writes: " + responding + ", and " + names(missing) + verb(len(missing), " does", " do") + " not"})
 		case !shard.acceptsWrites():
-			g.add(shard.ID, problemText{Outage, "", "has", "have", "no leader, though " + answering + ": an election should end this in seconds"})
+			g.add(shard.ID, problemText{Outage, "", "has", "have", "no leader, though " + responding + ": an election should end this in seconds"})
 		case shard.Alive < voters && shard.Alive == majority(voters):
 			g.add(shard.ID, problemText{Risk, "", "has", "have", "lost " + names(missing) + ": one failure more stops writes"})
 		case shard.Alive < voters:
@@ -115,21 +115,21 @@ type problemText struct {
 
 // problemGroups groups shards that have the same problem.
 type problemGroups struct {
-	said   []problemText
+	texts  []problemText
 	shards [][]ShardID
 }
 
 func (g *problemGroups) add(shard ShardID, what problemText) {
-	i := slices.Index(g.said, what)
+	i := slices.Index(g.texts, what)
 	if i < 0 {
-		i = len(g.said)
-		g.said, g.shards = append(g.said, what), append(g.shards, nil)
+		i = len(g.texts)
+		g.texts, g.shards = append(g.texts, what), append(g.shards, nil)
 	}
 	g.shards[i] = append(g.shards[i], shard)
 }
 
 func (g *problemGroups) problems() (found []Problem) {
-	for i, what := range g.said {
+	for i, what := range g.texts {
 		ids := g.shards[i]
 		text := shardNames(ids) + " " + verb(len(ids), what.one, what.many) + " " + what.rest
 		found = append(found, Problem{what.severity, ids, what.node, text})
@@ -205,57 +205,57 @@ func (s Status) centreProblems() (found []Problem) {
 }
 
 func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
-	say := func(severity Severity, format string, args ...any) {
+	report := func(severity Severity, format string, args ...any) {
 		found = append(found, Problem{Severity: severity, Node: n.ID, Text: fmt.Sprintf("%s (%s) ", n.ID, orDash(n.DataCentre)) + fmt.Sprintf(format, args...)})
 	}
 	held := len(s.ShardsToDrain(n.ID))
 	switch {
 	case n.State == Removed && held > 0:
-		say(Note, "is removed, but stays a member of %s until it is replaced", count(held, "shard"))
+		report(Note, "is removed, but stays a member of %s until it is replaced", count(held, "shard"))
 	case n.State == Removed:
 	case n.State == Lost && held == 0:
-		say(Note, "is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
+		report(Note, "is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
 	case n.State == Lost && n.Irreplaceable > 0:
 		which := "its replicas"
 		if n.Irreplaceable < held {
 			which = fmt.Sprintf("%d of its %d replicas", n.Irreplaceable, held)
 		}
-		say(Risk, "is lost since %s (%s); no other node can take %s: start it again, or add a node", clock(n.Since), formatElapsed(n.Since, s.At), which)
+		report(Risk, "is lost since %s (%s); no other node can take %s: start it again, or add a node", clock(n.Since), formatElapsed(n.Since, s.At), which)
 	case n.State == Lost && !s.MaintenanceUntil.IsZero():
-		say(Risk, "is lost since %s (%s); its replicas will be replaced after the maintenance window", clock(n.Since), formatElapsed(n.Since, s.At))
+		report(Risk, "is lost since %s (%s); its replicas will be replaced after the maintenance window", clock(n.Since), formatElapsed(n.Since, s.At))
 	case n.State == Lost && s.At.Before(n.ReplaceAt):
-		say(Risk, "is lost since %s (%s); at %s its replicas will be replaced", clock(n.Since), formatElapsed(n.Since, s.At), clock(n.ReplaceAt))
+		report(Risk, "is lost since %s (%s); at %s its replicas will be replaced", clock(n.Since), formatElapsed(n.Since, s.At), clock(n.ReplaceAt))
 	case n.State == Lost:
-		say(Risk, "is lost since %s (%s); its replicas are being replaced, %d left", clock(n.Since), formatElapsed(n.Since, s.At), held)
+		report(Risk, "is lost since %s (%s); its replicas are being replaced, %d left", clock(n.Since), formatElapsed(n.Since, s.At), held)
 	case !n.Up && held == 0:
-		say(Note, "does not answer and holds nothing: remove it with --lost, unless it comes back")
+		report(Note, "does not answer and holds nothing: remove it with --lost, unless it comes back")
 	case !n.Up:
-		say(Risk, "does not answer")
+		report(Risk, "does not answer")
 	case n.State == Draining && held == 0:
-		say(Note, "is drained: it may be removed")
+		report(Note, "is drained: it may be removed")
 	case n.State == Draining:
-		say(Note, "drains: %s and %s left", count(held, "replica"), count(n.Leads, "leader"))
+		report(Note, "drains: %s and %s left", count(held, "replica"), count(n.Leads, "leader"))
 	case n.State == Joining:
-		say(Note, "is joining: it gets shards when it is added")
+		report(Note, "is joining: it gets shards when it is added")
 	}
 	if n.Busy.ReadOnly && n.Up && n.State != Removed {
-		say(Risk, "is read-only: its disk is full or failing, %s free; free up disk space so that it can accept writes", size(n.Busy.DiskFreeBytes))
+		report(Risk, "is read-only: its disk is full or failing, %s free; free up disk space so that it can accept writes", size(n.Busy.DiskFreeBytes))
 	}
 	if n.Busy.ClockAhead && n.Up && n.State != Removed {
-		say(Risk, "has a clock over five minutes ahead of most others, and uses their time: correct the clock")
+		report(Risk, "has a clock over five minutes ahead of most others, and uses their time: correct the clock")
 	}
 	switch {
 	case !n.Up || n.State == Removed:
 	case n.Busy.Stopping:
-		say(Note, "is stopping")
+		report(Note, "is stopping")
 	case n.Busy.Slow && len(s.Nodes) == 1:
-		say(Note, "is slow to write: look at its disk")
+		report(Note, "is slow to write: look at its disk")
 	case n.Busy.ClockBehind:
-		say(Risk, "has a clock over five minutes behind most others, and others lead in its place: correct the clock")
+		report(Risk, "has a clock over five minutes behind most others, and others lead in its place: correct the clock")
 	case n.Busy.LinkCut:
-		say(Note, "avoids leading until its links work again")
+		report(Note, "avoids leading until its links work again")
 	case n.Busy.Slow:
-		say(Note, "is slow to write: others lead in its place")
+		report(Note, "is slow to write: others lead in its place")
 	}
 	return found
 }

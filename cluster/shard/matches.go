@@ -97,8 +97,8 @@ func (r *Replica) Lacks(entry uint64) bool {
 	return g != nil && g.LastIndex()+underWay < entry
 }
 
-// EachLag calls tell with the number of entries by which each peer lags. The lag is 0 if r is not the leader.
-func EachLag(r *Replica, tell func(peer string, entries uint64)) {
+// EachLag calls visit with the number of entries by which each peer lags. The lag is 0 if r is not the leader.
+func EachLag(r *Replica, visit func(peer string, entries uint64)) {
 	leads := r.Established()
 	term, last := r.Group().Term(), r.Group().LastIndex()
 	seen := map[string]bool{}
@@ -112,6 +112,6 @@ func EachLag(r *Replica, tell func(peer string, entries uint64)) {
 		if leads {
 			lag = last - min(r.AsLeader.Matches.In(term, of.ID), last)
 		}
-		tell(server.Node, lag)
+		visit(server.Node, lag)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // appendInParts sends ten entries in five parts to a peer that responds using the given function, and returns the
 // result.
-func appendInParts(t *testing.T, answer func(part int, r *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error)) (resp raft.AppendEntriesResponse, matched uint64, err error) {
+func appendInParts(t *testing.T, response func(part int, r *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error)) (resp raft.AppendEntriesResponse, matched uint64, err error) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, "a", "b")
 		defer c.close()
@@ -24,7 +24,7 @@ func appendInParts(t *testing.T, answer func(part int, r *raft.AppendEntriesRequ
 			for part := 0; ; part++ {
 				select {
 				case rpc := <-to.Consumer():
-					rpc.Respond(answer(part, rpc.Command.(*raft.AppendEntriesRequest)))
+					rpc.Respond(response(part, rpc.Command.(*raft.AppendEntriesRequest)))
 				case <-to.closed:
 					return
 				}
@@ -82,7 +82,7 @@ func TestAnAppendInPartsFailsAtTheFirstThatDoes(t *testing.T) {
 
 // Raft stops consuming futures after a rejection or a higher term, so the pipeline must close rather than block.
 func TestAPipelineEndsWithARefusal(t *testing.T) {
-	for _, answer := range []raft.AppendEntriesResponse{{Term: 3}, {Term: 4, Success: true}} {
+	for _, resp := range []raft.AppendEntriesResponse{{Term: 3}, {Term: 4, Success: true}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newTestCluster(t, "a", "b")
 			defer c.close()
@@ -92,7 +92,7 @@ func TestAPipelineEndsWithARefusal(t *testing.T) {
 				for {
 					select {
 					case rpc := <-to.Consumer():
-						rpc.Respond(&answer, nil)
+						rpc.Respond(&resp, nil)
 					case <-to.closed:
 						return
 					}

@@ -98,12 +98,12 @@ func BenchmarkAppend(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			var answered sync.WaitGroup
+			var responded sync.WaitGroup
 			go func() {
 				for {
 					select {
 					case <-p.Consumer():
-						answered.Done()
+						responded.Done()
 					case <-from.closed:
 						return
 					}
@@ -113,13 +113,13 @@ func BenchmarkAppend(b *testing.B) {
 			b.SetBytes(int64(size.bytes))
 			b.ReportAllocs()
 			for b.Loop() {
-				answered.Add(1)
+				responded.Add(1)
 				request := &raft.AppendEntriesRequest{Term: 1, Entries: []*raft.Log{{Index: 1, Term: 1, Data: data}}}
 				if _, err := p.AppendEntries(request, &raft.AppendEntriesResponse{}); err != nil {
 					b.Fatal(err)
 				}
 			}
-			answered.Wait()
+			responded.Wait()
 			_ = p.Close()
 		})
 	}

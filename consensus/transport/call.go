@@ -40,9 +40,9 @@ func (n *Node) CallWithFailover(ctx context.Context, to raft.ServerID, kind byte
 		return nil, err
 	}
 	if span := trace.SpanContextFromContext(ctx); span.IsSampled() && !s.untraced.Load() {
-		answer, err := s.call(ctx, kindTracedCall, appendSpan(nil, span), kind, body, elsewhere)
+		resp, err := s.call(ctx, kindTracedCall, appendSpan(nil, span), kind, body, elsewhere)
 		if !errors.Is(err, ErrUnsupported) {
-			return answer, err
+			return resp, err
 		}
 		s.untraced.Store(true) // an older release ignored the call; retry without the span
 	}
@@ -135,14 +135,14 @@ func (s *session) receiveCall(f frame) error {
 		defer s.serving[kind].Add(-1)
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		answer, err := s.node.config.OnCall(ctx, s.link.peer, kind, payload)
+		resp, err := s.node.config.OnCall(ctx, s.link.peer, kind, payload)
 		switch {
 		case err != nil:
 			s.reject(0, id, rejectedFailed, err.Error())
-		case len(answer) > s.node.config.Limits.CallBytes:
+		case len(resp) > s.node.config.Limits.CallBytes:
 			s.reject(0, id, rejectedFailed, ErrTooLarge.Error())
 		default:
-			s.reply(urgent, kindCallResponse, 0, id, func(b []byte) []byte { return append(b, answer...) })
+			s.reply(urgent, kindCallResponse, 0, id, func(b []byte) []byte { return append(b, resp...) })
 		}
 	})
 	return nil

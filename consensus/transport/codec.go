@@ -100,11 +100,11 @@ func encodeAppendResponse(buf []byte, r *raft.AppendEntriesResponse) []byte {
 
 func decodeAppendResponse(data []byte, from sender, r *raft.AppendEntriesResponse) error {
 	b := body{rest: data}
-	b.appendAnswer(from, r)
+	b.appendResponse(from, r)
 	return b.end()
 }
 
-func (b *body) appendAnswer(from sender, r *raft.AppendEntriesResponse) {
+func (b *body) appendResponse(from sender, r *raft.AppendEntriesResponse) {
 	r.RPCHeader = from.header(b.uint())
 	r.Term, r.LastLog = b.uint(), b.uint()
 	r.Success, r.NoRetryBackoff = b.bool(), b.bool()

@@ -71,9 +71,9 @@ func TestMessagesSurviveTheWire(t *testing.T) {
 	greeted := greeting{1, 1, classStream, "c", Peer{"a", "1"}, Peer{"b", "2"}, "host:1"}
 	gotGreeting, err := decodeGreeting(greeted.encode())
 	check(greeted, gotGreeting, err)
-	answer := response{crossed, 1, Peer{"b", "2"}, "host:2"}
-	gotResponse, err := decodeResponse(answer.encode())
-	check(answer, gotResponse, err)
+	resp := response{crossed, 1, Peer{"b", "2"}, "host:2"}
+	gotResponse, err := decodeResponse(resp.encode())
+	check(resp, gotResponse, err)
 	seen := []VisibleIndex{{1, 2, 3, 4, 5}, {1 << 31, 1 << 62, 7, 0, 0}}
 	gotSeen, err := decodeVisibles(encodeVisible(encodeVisible(nil, seen[0]), seen[1]))
 	check(seen, gotSeen, err)

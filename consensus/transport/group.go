@@ -112,15 +112,15 @@ func (g *Group) deliver(rpc raft.RPC) bool {
 // A server that is not a follower rewrites its term even if it is unchanged. Racing with a vote on the main loop, that
 // write could roll back a later term, and this node would then help the old leader commit entries that the new one
 // lacks. A follower can become a candidate during the call, so the term is pinned throughout.
-func (g *Group) beat(r *raft.AppendEntriesRequest, answer chan raft.RPCResponse) (*raft.AppendEntriesResponse, bool) {
+func (g *Group) beat(r *raft.AppendEntriesRequest, resp chan raft.RPCResponse) (*raft.AppendEntriesResponse, bool) {
 	handler := g.beats.Load()
 	whileFollowing := g.node.config.WhileFollowing
 	if handler == nil || whileFollowing == nil ||
-		!whileFollowing(g.id, r.Term, func() { (*handler)(raft.RPC{Command: r, RespChan: answer}) }) {
+		!whileFollowing(g.id, r.Term, func() { (*handler)(raft.RPC{Command: r, RespChan: resp}) }) {
 		return nil, false
 	}
 	select {
-	case a := <-answer:
+	case a := <-resp:
 		response, _ := a.Response.(*raft.AppendEntriesResponse)
 		return response, true
 	default:

@@ -159,10 +159,10 @@ func TestBothEndsHearOfANewIncarnation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net, told := newMemoryNetwork(), make(chan string, 10)
+				net, reported := newMemoryNetwork(), make(chan string, 10)
 				tells := func(id string, change func(*Config)) func(*Config) {
 					return func(c *Config) {
-						c.OnIncarnationMismatch = func(other Peer, called bool) { told <- fmt.Sprint(id, ": ", other.ServerID(), " ", called) }
+						c.OnIncarnationMismatch = func(other Peer, called bool) { reported <- fmt.Sprint(id, ": ", other.ServerID(), " ", called) }
 						if change != nil {
 							change(c)
 						}
@@ -171,9 +171,9 @@ func TestBothEndsHearOfANewIncarnation(t *testing.T) {
 				a, b := echo(t, net, "a", tells("a", nil)), echo(t, net, "b", tells("b", test.host))
 				_, _ = a.Call(t.Context(), test.target, 1, nil)
 				_, _ = a.Close(), b.Close()
-				close(told)
+				close(reported)
 				var got []string
-				for of := range told {
+				for of := range reported {
 					got = append(got, of)
 				}
 				slices.Sort(got)

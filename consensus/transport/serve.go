@@ -16,7 +16,7 @@ func (s *session) receive(f frame) error {
 	case kindBeats:
 		return s.receiveBeats(f)
 	case kindBeatResponses:
-		return s.receiveBeatAnswers(f)
+		return s.receiveBeatResponses(f)
 	case kindTerms:
 		return s.receiveTerms(f)
 	case kindVisible:
@@ -102,8 +102,8 @@ func (s *session) receiveRaft(f frame) error {
 // dispatch puts a request in the group's inbox and starts a goroutine to send the response. Raft's responses carry no
 // request ID, so one goroutine cannot serve them all. The cost is about a microsecond.
 func (s *session) dispatch(g *Group, id uint64, request any) {
-	answer := make(chan raft.RPCResponse, 1)
-	if !g.deliver(raft.RPC{Command: request, RespChan: answer}) {
+	resp := make(chan raft.RPCResponse, 1)
+	if !g.deliver(raft.RPC{Command: request, RespChan: resp}) {
 		s.reject(g.id, id, rejectedBusy, "")
 		return
 	}
@@ -113,7 +113,7 @@ func (s *session) dispatch(g *Group, id uint64, request any) {
 	}
 	s.node.run(func() {
 		select {
-		case r := <-answer:
+		case r := <-resp:
 			s.respond(p, g, id, r)
 		case <-g.closed:
 			s.reject(g.id, id, rejectedClosed, "")
@@ -147,7 +147,7 @@ func (s *session) receiveBeats(f frame) error {
 	b := body{rest: f.body}
 	buf := beginFrame(s.node.buffer(), kindBeatResponses, 0, 0)
 	empty := len(buf)
-	answer := make(chan raft.RPCResponse, 1)
+	resp := make(chan raft.RPCResponse, 1)
 	for len(b.rest) > 0 {
 		group, id, term, version := b.group(), b.uint(), b.uint(), b.uint()
 		if b.err != nil {
@@ -159,7 +159,7 @@ func (s *session) receiveBeats(f frame) error {
 			continue
 		}
 		beat := &raft.AppendEntriesRequest{RPCHeader: s.from.header(version), Term: term}
-		r, inline := g.beat(beat, answer)
+		r, inline := g.beat(beat, resp)
 		switch {
 		case !inline:
 			s.dispatch(g, id, beat)
@@ -180,8 +180,8 @@ func (s *session) appendBeatRefusal(buf []byte, id uint64, why rejectReason) []b
 	return append(appendUints(buf, id), byte(why))
 }
 
-// receiveBeatAnswers completes each heartbeat in a batch of responses.
-func (s *session) receiveBeatAnswers(f frame) error {
+// receiveBeatResponses completes each heartbeat in a batch of responses.
+func (s *session) receiveBeatResponses(f frame) error {
 	b := body{rest: f.body}
 	var r raft.AppendEntriesResponse
 	for len(b.rest) > 0 && b.err == nil {
@@ -193,7 +193,7 @@ func (s *session) receiveBeatAnswers(f frame) error {
 			s.calls.finish(frame{kind: kindRejection, id: id, body: from})
 			continue
 		}
-		b.appendAnswer(s.from, &r)
+		b.appendResponse(s.from, &r)
 		if b.err == nil {
 			s.calls.finish(frame{kind: kindAppendResponse, id: id, body: from[:len(from)-len(b.rest)]})
 		}

@@ -144,10 +144,10 @@ func TestASnapshotThatIsNotNeededIsAnswered(t *testing.T) {
 			asked := <-to.Consumer()
 			asked.Respond(&raft.InstallSnapshotResponse{Term: 2}, raft.ErrNothingNewToSnapshot)
 		}()
-		var answer raft.InstallSnapshotResponse
-		err := from.InstallSnapshot("b@1", "b", &raft.InstallSnapshotRequest{Term: 2, LastLogIndex: 9}, &answer, strings.NewReader(""))
-		if err != nil || !answer.Success || a.matchedBy("b", 1, 2) != 9 {
-			t.Errorf("%+v, matched to %d: %v", answer, a.matchedBy("b", 1, 2), err)
+		var resp raft.InstallSnapshotResponse
+		err := from.InstallSnapshot("b@1", "b", &raft.InstallSnapshotRequest{Term: 2, LastLogIndex: 9}, &resp, strings.NewReader(""))
+		if err != nil || !resp.Success || a.matchedBy("b", 1, 2) != 9 {
+			t.Errorf("%+v, matched to %d: %v", resp, a.matchedBy("b", 1, 2), err)
 		}
 	})
 }

@@ -239,12 +239,12 @@ func (n *Node) receiveSnapshot(c *streamConn, l *link, f frame) {
 	if c.writeFrame(kindGoAhead, 0, nil) != nil {
 		return
 	}
-	answer := make(chan raft.RPCResponse, 1)
-	if !g.deliver(raft.RPC{Command: request, Reader: io.LimitReader(c, request.Size), RespChan: answer}) {
+	resp := make(chan raft.RPCResponse, 1)
+	if !g.deliver(raft.RPC{Command: request, Reader: io.LimitReader(c, request.Size), RespChan: resp}) {
 		c.reject(rejectedBusy, "")
 		return
 	}
-	n.awaitRestore(c, g, answer)
+	n.awaitRestore(c, g, resp)
 }
 
 // checkConfiguration rejects an encoded configuration that would make raft panic.
@@ -261,12 +261,12 @@ func checkConfiguration(data []byte) (err error) {
 }
 
 // awaitRestore sends keep-alives until raft has restored the snapshot, and then sends the response.
-func (n *Node) awaitRestore(c *streamConn, g *Group, answer <-chan raft.RPCResponse) {
+func (n *Node) awaitRestore(c *streamConn, g *Group, resp <-chan raft.RPCResponse) {
 	ticker := time.NewTicker(n.config.Timing.Progress / 4)
 	defer ticker.Stop()
 	for {
 		select {
-		case r := <-answer:
+		case r := <-resp:
 			a, ok := r.Response.(*raft.InstallSnapshotResponse)
 			if ok && errors.Is(r.Error, raft.ErrNothingNewToSnapshot) { // the log already covers it; see consensus.Config
 				a.Success, r.Error = true, nil

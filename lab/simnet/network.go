@@ -324,10 +324,10 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 		return true
 	}
 	near, far := h.pair(there, address)
-	answered, out := make(chan bool, 1), h.To(there)
+	responded, out := make(chan bool, 1), h.To(there)
 	out.carry("dials", true, func() {
 		ok := accepted(far)
-		there.To(h).carry("answers", true, func() { answered <- ok })
+		there.To(h).carry("answers", true, func() { responded <- ok })
 	})
 	out.mu.Lock()
 	echo := out.Echo
@@ -339,7 +339,7 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 		})
 	}
 	select {
-	case ok := <-answered:
+	case ok := <-responded:
 		if ok {
 			return near, nil
 		}

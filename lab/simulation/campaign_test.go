@@ -132,7 +132,7 @@ func TestCampaign(t *testing.T) {
 	}
 	var mu sync.Mutex
 	all, began := totals{faults: map[string]int{}, checked: map[string]int{}, points: map[string]int{}}, time.Now()
-	seed, told := cmp.Or(*firstSeed, uint64(began.Unix())*1000), began
+	seed, reported := cmp.Or(*firstSeed, uint64(began.Unix())*1000), began
 	fmt.Printf("%d saved plans and fixed seeds\n", len(fixed))
 	if !*fixedOnly {
 		fmt.Printf("then new seeds from %d on\n", seed)
@@ -171,8 +171,8 @@ func TestCampaign(t *testing.T) {
 				if testing.Verbose() {
 					fmt.Printf("%s: %+v, %d faults: %v in %v\n", name, p.Shape, len(p.Faults), r.Simulated.Round(time.Second), cpu.Round(time.Second/10))
 				}
-				if time.Since(told) > 5*time.Minute {
-					told = time.Now()
+				if time.Since(reported) > 5*time.Minute {
+					reported = time.Now()
 					fmt.Printf("%d runs, %d failed, %.2f days\n", all.runs, all.failed, all.simulated.Hours()/24)
 				}
 				mu.Unlock()

@@ -38,13 +38,13 @@ func (d *deaths) work(w *world, ready func()) {
 			Registered: time.Now().Add(-3 * time.Hour), // not in the future of any clock
 		}
 		for _, event := range []call.Request{death.Register(), death.Cancel()} {
-			told := c.send(httpPort, event)
+			reported := c.send(httpPort, event)
 			record, issues := c.send(httpPort, p.read()), c.send(httpPort, call.New(http.MethodGet, "/data-quality/v1/Patient/"+p.number()))
-			if told.Status == 0 || !c.expect(http.StatusOK, "a read", record) || !c.expect(http.StatusOK, "a read of issues", issues) {
+			if reported.Status == 0 || !c.expect(http.StatusOK, "a read", record) || !c.expect(http.StatusOK, "a read of issues", issues) {
 				return
 			}
 			d.Looks = append(d.Looks, deathObservation{
-				w.bus.Now(), gjson.GetBytes(told.Body, "status").Str,
+				w.bus.Now(), gjson.GetBytes(reported.Body, "status").Str,
 				gjson.GetBytes(record.Body, "deceasedDateTime").Exists(), gjson.GetBytes(issues.Body, "issues.0").Exists(),
 			})
 		}

@@ -79,8 +79,8 @@ func (m *machine) address(port int) string { return fmt.Sprint(m.host.IP(), ":",
 func (m *machine) insert(disk *labdisk.Volatile) {
 	m.disk = disk
 	m.faultyDisk = labdisk.New(disk, func(d time.Duration) {
-		if told := m.onSync.Load(); told != nil {
-			(*told)()
+		if reported := m.onSync.Load(); reported != nil {
+			(*reported)()
 		}
 		m.world.bus.Pause(d, uint64(m.number), m.name, "sync")
 	})

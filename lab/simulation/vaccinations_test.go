@@ -55,22 +55,22 @@ func (v *vaccinations) work(w *world, ready func()) {
 	}
 	ready()
 	for nth := 0; c.rest(time.Minute); nth++ {
-		var answers [2]call.Response
+		var responses [2]call.Response
 		of := func(i int) care.Vaccination {
 			return care.Vaccination{Number: number(i), Identifier: fmt.Sprint(nth), Nth: nth}
 		}
 		var both sync.WaitGroup
 		for i := range clients {
-			both.Go(func() { answers[i] = clients[i].send(httpPort, of(i).Record()) })
+			both.Go(func() { responses[i] = clients[i].send(httpPort, of(i).Record()) })
 		}
 		both.Wait()
-		told := [2]int{answers[0].Status, answers[1].Status}
-		v.Doses = append(v.Doses, dose{told})
-		i := slices.Index(told[:], http.StatusCreated)
+		reported := [2]int{responses[0].Status, responses[1].Status}
+		v.Doses = append(v.Doses, dose{reported})
+		i := slices.Index(reported[:], http.StatusCreated)
 		if i < 0 {
 			return
 		}
-		id := path.Base(answers[i].Header.Get("Location"))
+		id := path.Base(responses[i].Header.Get("Location"))
 		held[i][id] = 1
 		if c.rng.IntN(2) == 0 {
 			held[i][id] = 2

@@ -11,8 +11,8 @@ import (
 
 // Attributes reach the caller from the application's registration, or from a gateway header.
 func TestAttributes(t *testing.T) {
-	told := access.Attributes{access.SharingConsent}
-	client, err := access.Client{APIKey: "a"}.Apply(access.ClientChange{APIKey: "a", Attributes: &told})
+	reported := access.Attributes{access.SharingConsent}
+	client, err := access.Client{APIKey: "a"}.Apply(access.ClientChange{APIKey: "a", Attributes: &reported})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,7 +20,7 @@ func TestAttributes(t *testing.T) {
 		t.Error(caller.Attributes)
 	}
 	session, _, err := newSession().Renew(client, access.Refresh{Secret: firstSecret, RequestID: "r", Salt: "s"}, at)
-	if err != nil || !slices.Equal(session.Caller.Attributes, told) {
+	if err != nil || !slices.Equal(session.Caller.Attributes, reported) {
 		t.Error("a user's token that is renewed:", session.Caller.Attributes, err)
 	}
 	unknown := access.Attributes{"return-everything"}

@@ -64,8 +64,8 @@ var ErrNoneOfThatName = errors.New("api: there is none of that name")
 
 // AsBadOperation converts err to a *BadOperationError if it matches one of the given errors, so that the operator sees its
 // text.
-func AsBadOperation(err error, told ...error) error {
-	for _, t := range told {
+func AsBadOperation(err error, reported ...error) error {
+	for _, t := range reported {
 		if errors.Is(err, t) {
 			return &BadOperationError{err.Error()}
 		}

@@ -17,7 +17,7 @@ type Batches interface {
 	All(ctx context.Context, name string, b Batch) ([]*vertebrav1.Result, error)
 	// Stream runs the batches from next concurrently until io.EOF, and sends the response to each. It stops calling
 	// next while there is no memory for more responses.
-	Stream(ctx context.Context, next func() (Batch, error), send func(answer any) error) error
+	Stream(ctx context.Context, next func() (Batch, error), send func(resp any) error) error
 	// Leaders returns the slot ranges that are led in this data centre, and the addresses of all nodes.
 	Leaders(ctx context.Context) (*vertebrav1.LeadersResponse, error)
 	// Authorise enforces the access policy of a counterpart, as the server does for a request to that operation.

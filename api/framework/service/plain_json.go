@@ -30,15 +30,15 @@ func BadField(field, message string) *fhir.Issue {
 }
 
 // ErrorList is an API.Encode function that converts an OperationOutcome to {"errors":[{"field":…,"message":…}]}.
-func ErrorList(_ RequestInfo, answer []byte) (body []byte, contentType string) {
-	if !bytes.HasPrefix(answer, []byte(`{"resourceType":"OperationOutcome"`)) {
-		return answer, ""
+func ErrorList(_ RequestInfo, resp []byte) (body []byte, contentType string) {
+	if !bytes.HasPrefix(resp, []byte(`{"resourceType":"OperationOutcome"`)) {
+		return resp, ""
 	}
-	issue := gjson.GetBytes(answer, "issue.0")
+	issue := gjson.GetBytes(resp, "issue.0")
 	message := cmp.Or(issue.Get("diagnostics").Str, issue.Get("details.coding.0.display").Str, issue.Get("code").Str)
 	body, err := json.Marshal(map[string][]map[string]string{"errors": {{"field": issue.Get("expression.0").Str, "message": message}}})
 	if err != nil {
-		return answer, ""
+		return resp, ""
 	}
 	return body, PlainJSON
 }

@@ -54,8 +54,8 @@ func (h RecordKind) Section(name string) Section {
 		if err != nil {
 			return err
 		}
-		answer, err := reading.Respond(r, n)
-		bundle := gjson.ParseBytes(answer.Body)
+		resp, err := reading.Respond(r, n)
+		bundle := gjson.ParseBytes(resp.Body)
 		textOf := func(resource []byte) Text {
 			t := TextOf(resource)
 			t.Parties.Reader = reading.Struck
@@ -64,10 +64,10 @@ func (h RecordKind) Section(name string) Section {
 		switch {
 		case err != nil:
 			return err
-		case answer.Status >= 400:
-			return &fhir.Issue{Status: answer.Status, Diagnostics: bundle.Get("issue.0.diagnostics").Str}
+		case resp.Status >= 400:
+			return &fhir.Issue{Status: resp.Status, Diagnostics: bundle.Get("issue.0.diagnostics").Str}
 		case bundle.Get(`entry.#(resource.resourceType=="Composition")`).Exists():
-			return found(textOf(answer.Body))
+			return found(textOf(resp.Body))
 		}
 		for _, entry := range bundle.Get("entry").Array() {
 			if mode := entry.Get("search.mode").Str; err == nil && (mode == "" || mode == "match") {

@@ -181,11 +181,11 @@ func (c *Cluster) apply(m record.Mutation) (index uint64, err error) {
 
 // UpdateAll implements backend.Cluster.
 func (c *Cluster) UpdateAll(ctx context.Context, asks []backend.Transaction) []backend.TransactionResult {
-	answers := make([]backend.TransactionResult, len(asks))
+	results := make([]backend.TransactionResult, len(asks))
 	for i, ask := range asks {
-		answers[i].TxnResult, answers[i].Err = c.Update(ctx, ask.Subject, ask.Request, ask.Rule)
+		results[i].TxnResult, results[i].Err = c.Update(ctx, ask.Subject, ask.Request, ask.Rule)
 	}
-	return answers
+	return results
 }
 
 // Search implements backend.Cluster by scanning the newest documents, regardless of freshness.

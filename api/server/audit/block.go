@@ -145,7 +145,7 @@ type Query struct {
 }
 
 // Filter returns the entries of b that match q. If q names a patient, other patients are removed from each entry.
-func (q *Query) Filter(b *Block) (answers []Record, err error) {
+func (q *Query) Filter(b *Block) (matches []Record, err error) {
 	for _, l := range b.Lines {
 		if !bytes.Contains(l.entry, []byte(q.Person)) {
 			continue
@@ -162,7 +162,7 @@ func (q *Query) Filter(b *Block) (answers []Record, err error) {
 		if q.Person != "" {
 			r.Subjects = []record.Subject{q.Person}
 		}
-		answers = append(answers, r)
+		matches = append(matches, r)
 	}
-	return answers, nil
+	return matches, nil
 }

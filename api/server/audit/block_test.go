@@ -45,7 +45,7 @@ func TestBlockRoundTrip(t *testing.T) {
 	person := record.Subject("9000000013")
 	question := Query{Person: person}
 	query := question.BlockSearch(time.UnixMicro(0), time.UnixMicro(1<<52), 10)
-	found, told := 0, 0
+	found, reported := 0, 0
 	for i, b := range blocks {
 		w, err := b.Write("home-1", time.Hour)
 		if err != nil {
@@ -59,13 +59,13 @@ func TestBlockRoundTrip(t *testing.T) {
 			t.Fatalf("%v %+v", err, decoded.After)
 		}
 		back = append(back, recordsIn(t, decoded.Lines)...)
-		answers, err := question.Filter(&decoded)
+		responses, err := question.Filter(&decoded)
 		if err != nil {
 			t.Fatal(err)
 		}
-		told += len(answers)
+		reported += len(responses)
 		if !query.Matches(w.Document) {
-			if len(answers) > 0 {
+			if len(responses) > 0 {
 				t.Errorf("block %d has answers and is not found", i)
 			}
 			continue
@@ -82,8 +82,8 @@ func TestBlockRoundTrip(t *testing.T) {
 	if len(back) != len(records) || back[4321].Request != records[4321].Request || back[17].Number != records[17].Number {
 		t.Errorf("%d records of %d", len(back), len(records))
 	}
-	if found == 0 || told != 52 {
-		t.Errorf("%d blocks found, %d accesses told", found, told)
+	if found == 0 || reported != 52 {
+		t.Errorf("%d blocks found, %d accesses told", found, reported)
 	}
 	again, err := DecodeBlockSearch(query.Args)
 	if err != nil || !slices.EqualFunc(again.Any, query.Any, func(a, b []index.Criterion) bool { return fmt.Sprint(a) == fmt.Sprint(b) }) {

@@ -314,26 +314,26 @@ func TestASharedWriteHangs(t *testing.T) {
 		l := openLog(t, testOptions(fs))
 		fs.writes = make(chan struct{})
 		const sharing = 5
-		answers := make(chan error, 1+sharing)
+		responses := make(chan error, 1+sharing)
 		for i := range 1 + sharing { // the others come during the write of the first
-			go func() { answers <- l.Append(anAccess(i)) }()
+			go func() { responses <- l.Append(anAccess(i)) }()
 			synctest.Wait()
 		}
 		fs.writes <- struct{}{}
-		if err := <-answers; err != nil {
+		if err := <-responses; err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(stalledAfter + time.Second)
-		if len(answers) != sharing-1 {
-			t.Errorf("%d callers were answered", len(answers))
+		if len(responses) != sharing-1 {
+			t.Errorf("%d callers were answered", len(responses))
 		}
-		for len(answers) > 0 {
-			if err := <-answers; !errors.Is(err, ErrUnwritable) {
+		for len(responses) > 0 {
+			if err := <-responses; !errors.Is(err, ErrUnwritable) {
 				t.Errorf("append: %v", err)
 			}
 		}
 		close(fs.writes)
-		if err := errors.Join(<-answers, l.Close()); err != nil {
+		if err := errors.Join(<-responses, l.Close()); err != nil {
 			t.Error(err)
 		}
 	})

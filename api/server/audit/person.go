@@ -111,16 +111,16 @@ func (v *PersonView) Add(r *Record) bool {
 	if _, known := v.known[id]; known {
 		return true
 	}
-	told, ok := v.redact(*r)
+	redacted, ok := v.redact(*r)
 	if !ok {
 		return true
 	}
-	if !isOwn(&told) {
+	if !isOwn(&redacted) {
 		v.known[id] = struct{}{}
-		v.others = append(v.others, told)
+		v.others = append(v.others, redacted)
 		return len(v.others) <= MaxResults
 	}
-	if v.own = append(v.own, told); len(v.own) >= 2*MaxResults {
+	if v.own = append(v.own, redacted); len(v.own) >= 2*MaxResults {
 		v.trim()
 	}
 	return true

@@ -48,21 +48,21 @@ func TestPersonView(t *testing.T) {
 			}
 			view.Add(&r) // a duplicate
 		}
-		answer, err := view.Response()
+		resp, err := view.Response()
 		if c.total < 0 {
 			if err == nil {
 				t.Errorf("%s: not refused", name)
 			}
 			continue
 		}
-		if total := gjson.GetBytes(answer.Body, "total").Int(); err != nil || total != c.total || gjson.GetBytes(answer.Body, "entry.#").Int() != total {
+		if total := gjson.GetBytes(resp.Body, "total").Int(); err != nil || total != c.total || gjson.GetBytes(resp.Body, "entry.#").Int() != total {
 			t.Errorf("%s: %d, want %d: %v", name, total, c.total, err)
 		}
-		if newest := gjson.GetBytes(answer.Body, "entry.0.resource.id").String(); c.total > 0 && newest != fmt.Sprint("n1.ab.", c.times-1) {
+		if newest := gjson.GetBytes(resp.Body, "entry.0.resource.id").String(); c.total > 0 && newest != fmt.Sprint("n1.ab.", c.times-1) {
 			t.Errorf("%s: begins with %s", name, newest)
 		}
 		for _, hidden := range []string{"5552542", "192.0.2.7", "60E0B220", "Smith", another} {
-			if strings.Contains(string(answer.Body), hidden) {
+			if strings.Contains(string(resp.Body), hidden) {
 				t.Errorf("%s: tells %s", name, hidden)
 			}
 		}
@@ -81,8 +81,8 @@ func TestPersonViewWithBoth(t *testing.T) {
 			t.Fatal(i)
 		}
 	}
-	answer, err := view.Response()
-	if err != nil || gjson.GetBytes(answer.Body, "total").Int() != audit.MaxResults || strings.Count(string(answer.Body), "RX1") != audit.MaxResults-1 {
-		t.Errorf("%v %.300s", err, answer.Body)
+	resp, err := view.Response()
+	if err != nil || gjson.GetBytes(resp.Body, "total").Int() != audit.MaxResults || strings.Count(string(resp.Body), "RX1") != audit.MaxResults-1 {
+		t.Errorf("%v %.300s", err, resp.Body)
 	}
 }

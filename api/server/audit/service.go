@@ -76,17 +76,17 @@ func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesReq
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		told := NewPersonView(numbers)
-		if told.pharmacies, err = s.pharmaciesOf(ctx, c.Store().View, q.Person); err != nil {
+		view := NewPersonView(numbers)
+		if view.pharmacies, err = s.pharmaciesOf(ctx, c.Store().View, q.Person); err != nil {
 			return fhir.Response{}, err
 		}
 		if page.Asked {
-			if err := s.readPage(ctx, told, q, page); err != nil {
+			if err := s.readPage(ctx, view, q, page); err != nil {
 				return fhir.Response{}, err
 			}
-			return told.Response()
+			return view.Response()
 		}
-		since, err := s.archive.Newest(ctx, q, numbers, told.Add)
+		since, err := s.archive.Newest(ctx, q, numbers, view.Add)
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -95,15 +95,15 @@ func (s *server) FindAccesses(ctx context.Context, r *vertebrav1.FindAccessesReq
 			return fhir.Response{}, err
 		}
 		for _, e := range extracts {
-			told.AddExport(e, q.Person)
+			view.AddExport(e, q.Person)
 		}
 		if since = later(since, looked); !since.IsZero() {
-			told.Continue(since, q.Person, parameters["date"])
+			view.Continue(since, q.Person, parameters["date"])
 		}
-		if err := told.linkOmitted(ctx, page); err != nil {
+		if err := view.linkOmitted(ctx, page); err != nil {
 			return fhir.Response{}, err
 		}
-		return told.Response()
+		return view.Response()
 	})
 }
 

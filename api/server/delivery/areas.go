@@ -32,11 +32,11 @@ func (d *Deliverer) loadSectors(ctx context.Context, r Request) (Response, error
 	if !d.Writes(versions.Release3) {
 		return Response{}, badOperation("a postcode file cannot be loaded until every node has been upgraded")
 	}
-	answer, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
+	resp, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
 		return events.LoadSectors(tx, r.Sectors)
 	})
 	if errors.Is(err, events.ErrInvalidSector) {
-		return answer, badOperation(err.Error())
+		return resp, badOperation(err.Error())
 	}
-	return answer, err
+	return resp, err
 }

@@ -21,16 +21,16 @@ import (
 
 // Each failure is logged with a fixed reason, and without the URL's path or any text from the remote server.
 func TestWhyAWebhookFails(t *testing.T) {
-	answering := func(answer func(http.ResponseWriter)) string {
-		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { answer(w) }))
+	responding := func(resp func(http.ResponseWriter)) string {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { resp(w) }))
 		t.Cleanup(s.Close)
 		return s.URL
 	}
 	status := func(code int) string {
-		return answering(func(w http.ResponseWriter) { w.Header().Set("Location", "/elsewhere"); w.WriteHeader(code) })
+		return responding(func(w http.ResponseWriter) { w.Header().Set("Location", "/elsewhere"); w.WriteHeader(code) })
 	}
 	raw := func(text string) string {
-		return answering(func(w http.ResponseWriter) {
+		return responding(func(w http.ResponseWriter) {
 			conn, _, _ := http.NewResponseController(w).Hijack()
 			_, _ = conn.Write([]byte(text))
 			_ = conn.Close()

@@ -95,7 +95,7 @@ type Webhook struct {
 //	POST /admin/v1/events/person {"nhsNumber"}
 //	GET  /admin/v1/events/webhooks?behind=
 func (d *Deliverer) Operate() (all []service.AdminCall) {
-	for path, answer := range map[string]func(context.Context, Request) (Response, error){
+	for path, resp := range map[string]func(context.Context, Request) (Response, error){
 		"resend": d.resend, "replay": d.replayTo, "stage": d.setStage, "area": d.setArea, "system": d.setSystem, "webhook": d.setWebhook,
 		"resume": d.resume, "person": d.person,
 	} {
@@ -108,7 +108,7 @@ func (d *Deliverer) Operate() (all []service.AdminCall) {
 			if service.DecodeOperation(body, &request) != nil {
 				return nil, badOperation("the body is not understood")
 			}
-			return answer(ctx, request)
+			return resp(ctx, request)
 		}})
 	}
 	return append(all,

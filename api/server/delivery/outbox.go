@@ -48,12 +48,12 @@ func (o *Outbox) SetVersionCheck(writes func(version int) bool) { o.writes.Store
 // SetLog sets the log for warnings. Call it before the node starts.
 func (o *Outbox) SetLog(log *slog.Logger) { o.log = cmp.Or(log, o.log) }
 
-// NewOutbox returns an Outbox with no subscriptions. told holds the services' notification hooks.
-func NewOutbox(post service.Mailboxes, told ...NotifyFunc) *Outbox {
+// NewOutbox returns an Outbox with no subscriptions. notify holds the services' notification hooks.
+func NewOutbox(post service.Mailboxes, notify ...NotifyFunc) *Outbox {
 	mailboxes := &mailboxDirectory{post: post}
 	mailboxes.Reset()
 	return &Outbox{
-		notifiers: told,
+		notifiers: notify,
 		post:      post,
 		book: events.Registry{
 			Index: events.NewIndex(), Areas: events.NewAreas(), Stages: &events.StageCache{}, Closures: &directory.Closures{},
@@ -169,8 +169,8 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 		return nil, err
 	}
 	all := notices
-	for _, told := range o.notifiers {
-		of, err := told(v, service.Event{Event: e.Event, Position: fmt.Sprintf("%d/%d/%d", e.Shard, e.Index, e.Ordinal)})
+	for _, notify := range o.notifiers {
+		of, err := notify(v, service.Event{Event: e.Event, Position: fmt.Sprintf("%d/%d/%d", e.Shard, e.Index, e.Ordinal)})
 		if err != nil {
 			return nil, err
 		}

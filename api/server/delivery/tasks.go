@@ -139,16 +139,16 @@ func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events
 	for name, value := range events.SignHook(hook.Secret, n.ID, d.Cluster.Now(), n.Body) {
 		request.Header.Set(name, value)
 	}
-	answer, err := d.client.Do(request)
+	resp, err := d.client.Do(request)
 	if err != nil {
 		return transportFailure(err)
 	}
-	defer answer.Body.Close()
-	_, _ = io.CopyN(io.Discard, answer.Body, 4<<10) // so that the connection can be used again
-	if answer.StatusCode/100 != 2 {
-		why = strings.TrimSpace(fmt.Sprintf("answered %d %s", answer.StatusCode, http.StatusText(answer.StatusCode)))
+	defer resp.Body.Close()
+	_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // so that the connection can be used again
+	if resp.StatusCode/100 != 2 {
+		why = strings.TrimSpace(fmt.Sprintf("answered %d %s", resp.StatusCode, http.StatusText(resp.StatusCode)))
 	}
-	if answer.StatusCode/100 == 3 {
+	if resp.StatusCode/100 == 3 {
 		why += ": redirects are not followed"
 	}
 	return why

@@ -73,7 +73,7 @@ func (s *batches) task(caller access.Caller, f cluster.Freshness, of service.Bat
 func (s *batches) newLoad(l *service.LoadSpec) *loadTransaction {
 	d := &loadTransaction{}
 	d.Transaction = Transaction{Subject: l.Subject, Rule: s.edge.Rule(l.Subject, func(tx *txn.Tx) (err error) {
-		d.answer, err = l.Rule(tx)
+		d.response, err = l.Rule(tx)
 		return err
 	})}
 	return d
@@ -119,12 +119,12 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 	case t.Do != nil:
 		return t.Do(ctx, t.call)
 	}
-	var answer fhir.Response
+	var resp fhir.Response
 	l := t.Load
 	if l.Rule == nil {
-		answer, err = l.Do(ctx, t.call)
-		answer.Body = nil // the client already has the resource
-		return string(t.Subject), t.loaded(answer), err
+		resp, err = l.Do(ctx, t.call)
+		resp.Body = nil // the client already has the resource
+		return string(t.Subject), t.loaded(resp), err
 	}
 	decision := s.newLoad(l)
 	once := func() error {
@@ -132,7 +132,7 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 		if errors.Is(err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil { // retry once, like decideAll
 			decided, err = s.edge.cluster.Update(ctx, t.Subject, record.RequestID{}, decision.Rule)
 		}
-		answer, err = decision.result(t.call, decided, err)
+		resp, err = decision.result(t.call, decided, err)
 		return err
 	}
 	if l.Around != nil {
@@ -140,12 +140,12 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 	} else {
 		err = once()
 	}
-	return string(t.Subject), t.loaded(answer), err
+	return string(t.Subject), t.loaded(resp), err
 }
 
 // loaded returns the result of a load.
-func (t *task) loaded(answer fhir.Response) []*vertebrav1.Record {
-	return []*vertebrav1.Record{{Kind: t.Kind, Json: answer.Body, Version: answer.Version}}
+func (t *task) loaded(resp fhir.Response) []*vertebrav1.Record {
+	return []*vertebrav1.Record{{Kind: t.Kind, Json: resp.Body, Version: resp.Version}}
 }
 
 // One implements service.Batches.

@@ -270,7 +270,7 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 	if refused == nil {
 		refused = s.edge.auditReady()
 	}
-	answers, done := make([]TransactionResult, len(numbers)), make([]func(*Exchange), len(numbers))
+	responses, done := make([]TransactionResult, len(numbers)), make([]func(*Exchange), len(numbers))
 	asks, asked := make([]Transaction, 0, len(numbers)), make([]int, 0, len(numbers))
 	for k, i := range numbers {
 		done[k] = s.edge.metrics.begin(tasks[i].call.operation)
@@ -278,16 +278,16 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 		if err == nil {
 			err = s.admitTask(ctx, &tasks[i])
 		}
-		answers[k].Err = err
+		responses[k].Err = err
 		if err == nil {
 			asks, asked = append(asks, s.pacedAsk(ctx, &tasks[i])), append(asked, k)
 		}
 	}
-	for n, answer := range s.decideAll(ctx, asks) {
-		answers[asked[n]] = answer
+	for n, resp := range s.decideAll(ctx, asks) {
+		responses[asked[n]] = resp
 	}
 	for k, i := range numbers {
-		results[i] = s.decided(ctx, &tasks[i], answers[k])
+		results[i] = s.decided(ctx, &tasks[i], responses[k])
 		done[k](tasks[i].call.Exchange)
 	}
 }
@@ -295,26 +295,26 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 // decideAll proposes transactions together, and retries once those whose outcome is unknown. That is safe because loads
 // are idempotent.
 func (s *batches) decideAll(ctx context.Context, asks []Transaction) []TransactionResult {
-	answers := s.edge.cluster.UpdateAll(ctx, asks)
+	results := s.edge.cluster.UpdateAll(ctx, asks)
 	var open []int
 	var again []Transaction
-	for i, answer := range answers {
-		if errors.Is(answer.Err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil {
+	for i, resp := range results {
+		if errors.Is(resp.Err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil {
 			open, again = append(open, i), append(again, asks[i])
 		}
 	}
 	if len(again) > 0 {
-		for n, answer := range s.edge.cluster.UpdateAll(ctx, again) {
-			answers[open[n]] = answer
+		for n, resp := range s.edge.cluster.UpdateAll(ctx, again) {
+			results[open[n]] = resp
 		}
 	}
-	return answers
+	return results
 }
 
 // decided returns the result of a batched transaction, or runs it again on its own if it needs more steps.
 func (s *batches) decided(ctx context.Context, t *task, a TransactionResult) *vertebrav1.Result {
-	answer, err := t.decision.result(t.call, a.TxnResult, a.Err)
-	number, records := string(t.Subject), t.loaded(answer)
+	resp, err := t.decision.result(t.call, a.TxnResult, a.Err)
+	number, records := string(t.Subject), t.loaded(resp)
 	if errors.Is(err, service.ErrNotBatchable) {
 		number, records, err = s.run(ctx, t)
 	}
@@ -345,7 +345,7 @@ func (s *batches) runGroup(
 	for n, i := range l.tasks {
 		tasks[i].call.shared = shared
 		if made.bytes() >= s.edge.limits.ResponseBytes {
-			tasks[i].reject(ErrAnswerTooLarge)
+			tasks[i].reject(ErrResponseTooLarge)
 		} else if !made.hasRoom() {
 			if shared != nil {
 				shared.close() // the wait may be long, and an open view pins deleted data

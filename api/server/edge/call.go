@@ -80,11 +80,11 @@ func (c *call) ReadPatient(ctx context.Context, n fhir.Number, rule func(record.
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		answer, err := rule(view, c.caller, n)
+		resp, err := rule(view, c.caller, n)
 		done()
 		by, superseded := supersededBy(err)
 		if !superseded {
-			return answer, err
+			return resp, err
 		}
 		n = by
 	}

@@ -12,8 +12,8 @@ import (
 // loadTransaction is the transaction that loads one resource.
 type loadTransaction struct {
 	Transaction
-	// answer is the response from the last run of the transaction function.
-	answer fhir.Response
+	// response is the response from the last run of the transaction function.
+	response fhir.Response
 }
 
 // result returns the response to a transaction that has finished.
@@ -22,7 +22,7 @@ func (d *loadTransaction) result(c *call, decided Commit, err error) (fhir.Respo
 		return fhir.Response{}, err
 	}
 	c.observe(decided.Position, 0)
-	return d.answer, nil
+	return d.response, nil
 }
 
 // replay builds the response to a retry, from a view of the outcome's subject that includes the original write.

@@ -138,7 +138,7 @@ func New(c Config) *Edge {
 		func() bool { return e.supports(versions.Release4) })
 	e.gate.writes.cores = e.scheduler.Cores()
 	e.gate.writes.roundTrip = c.Cluster.RemoteRoundTrip
-	e.credentials, e.responses = newCredentialCache(), newResponseBudget(e.limits, e.metrics.answerBytes)
+	e.credentials, e.responses = newCredentialCache(), newResponseBudget(e.limits, e.metrics.responseBytes)
 	e.rates = &rates{edge: e, ledger: c.Quotas, owns: map[string]*cached[applicationLimit]{}}
 	e.rates.limits.Store(&cached[quota.Limits]{})
 	e.gate.weightOf = e.rates.weight
@@ -176,7 +176,7 @@ func (e *Edge) Install(o Endpoints, metrics prometheus.Registerer) error {
 		return nil
 	}
 	m := e.metrics
-	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.answerBytes,
+	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.responseBytes,
 		e.faults.rejections, e.faults.warnings}
 	for _, s := range o.Services {
 		all = append(all, s.Hooks.Metrics...)

@@ -37,8 +37,8 @@ var (
 	ErrNotUpgraded = service.ErrNotUpgraded
 	// ErrBatchTooLarge means that a batch exceeds Limits.BatchOperations.
 	ErrBatchTooLarge = errors.New("api: too many operations in one batch")
-	// ErrAnswerTooLarge rejects an operation whose batch has reached the maximum response size.
-	ErrAnswerTooLarge = errors.New("api: the response is over the limit")
+	// ErrResponseTooLarge rejects an operation whose batch has reached the maximum response size.
+	ErrResponseTooLarge = errors.New("api: the response is over the limit")
 	// ErrQueryTooLong means that the path and query exceed Limits.QueryBytes.
 	ErrQueryTooLong = errors.New("api: path and query over the limit")
 	// ErrMalformedQuery means that the query string cannot be decoded.
@@ -147,7 +147,7 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "api.ErrTooManyCalls", Is: service.Equals(ErrTooManyCalls), Issue: always(tooManyRequests()), Retry: soon},
 		{Name: "api.ErrBodyTooLarge", Is: service.Equals(ErrBodyTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The request body is too large"))},
 		{Name: "api.ErrBatchTooLarge", Is: service.Equals(ErrBatchTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The batch has too many operations"))},
-		{Name: "api.ErrAnswerTooLarge", Is: service.Equals(ErrAnswerTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-costly", "The answer to the batch is too large for this operation: send it with the next"))},
+		{Name: "api.ErrResponseTooLarge", Is: service.Equals(ErrResponseTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-costly", "The answer to the batch is too large for this operation: send it with the next"))},
 		{Name: "api.ErrNotUpgraded", Is: service.Equals(ErrNotUpgraded), Issue: always(issues.ServiceUnavailable()), Retry: later},
 		{Name: "service.ErrCrowded", Is: service.Equals(service.ErrCrowded), Fault: true},
 		{Name: "api.ErrQueryTooLong", Is: service.Equals(ErrQueryTooLong), Issue: always(issues.WithStatus(http.StatusRequestURITooLong, "too-long", "The path and query are too long"))},

@@ -34,8 +34,8 @@ func TestAgeGrows(t *testing.T) {
 				a.observe(old)
 				time.Sleep(s)
 			}
-			if old, told := a.now(); old != c.old || told != c.told {
-				t.Errorf("%s: %v %v", c.says, old, told)
+			if old, reported := a.now(); old != c.old || reported != c.told {
+				t.Errorf("%s: %v %v", c.says, old, reported)
 			}
 		})
 	}

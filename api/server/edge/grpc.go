@@ -152,12 +152,12 @@ func (h *healthServer) Watch(r *healthv1.HealthCheckRequest, stream healthv1.Hea
 	defer h.watch(from, -1)
 	ticker := time.NewTicker(healthEvery)
 	defer ticker.Stop()
-	for told := healthv1.HealthCheckResponse_UNKNOWN; ; {
-		if now := h.status(r.GetService()); now != told {
+	for sent := healthv1.HealthCheckResponse_UNKNOWN; ; {
+		if now := h.status(r.GetService()); now != sent {
 			if err := stream.Send(&healthv1.HealthCheckResponse{Status: now}); err != nil {
 				return err
 			}
-			told = now
+			sent = now
 		}
 		select {
 		case <-ticker.C:

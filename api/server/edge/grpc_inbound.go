@@ -135,12 +135,12 @@ func (r *inboundTracker) unary(ctx context.Context, request any, _ *grpc.UnarySe
 	r.end(ctx)
 	x := exchangeOf(ctx)
 	x.message, _ = request.(proto.Message)
-	answer, err := handler(withExchange(ctx, x), request)
+	resp, err := handler(withExchange(ctx, x), request)
 	if err != nil || r.sending == nil {
 		x.memory.end()
-		return answer, err
+		return resp, err
 	}
-	return r.sending(ctx, x, answer)
+	return r.sending(ctx, x, resp)
 }
 
 // stream is a grpc.StreamServerInterceptor. The locator authenticates before it reads, so its clients may pause between

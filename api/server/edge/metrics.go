@@ -12,14 +12,14 @@ import (
 // metrics counts requests by service, operation and status. Durations use the monotonic clock, because the sandbox can
 // move the cluster's.
 type metrics struct {
-	requests    *prometheus.CounterVec
-	seconds     *prometheus.HistogramVec
-	inFlight    *prometheus.GaugeVec
-	limit       prometheus.Gauge
-	coreWait    prometheus.Gauge
-	shed        *prometheus.CounterVec
-	limited     *prometheus.CounterVec
-	answerBytes prometheus.Gauge
+	requests      *prometheus.CounterVec
+	seconds       *prometheus.HistogramVec
+	inFlight      *prometheus.GaugeVec
+	limit         prometheus.Gauge
+	coreWait      prometheus.Gauge
+	shed          *prometheus.CounterVec
+	limited       *prometheus.CounterVec
+	responseBytes prometheus.Gauge
 
 	mu sync.RWMutex
 	// of caches each operation's metrics, because a lookup by labels takes 1.5 µs.
@@ -53,7 +53,7 @@ func newMetrics() *metrics {
 			Help: "Requests rejected under overload, by class: write, read or bounded (a read that may be stale)."}, []string{"class"}),
 		limited: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_requests_limited_total",
 			Help: "Requests rejected by a rate limit, by kind of limit."}, []string{"limit"}),
-		answerBytes: prometheus.NewGauge(prometheus.GaugeOpts{Name: "vertebra_api_answer_bytes",
+		responseBytes: prometheus.NewGauge(prometheus.GaugeOpts{Name: "vertebra_api_answer_bytes",
 			Help: "Bytes of responses in memory that clients have not yet read."}),
 	}
 }

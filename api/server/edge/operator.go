@@ -73,7 +73,7 @@ func (o operators) accounted(calls http.Handler) http.Handler {
 		if r.Method != http.MethodGet {
 			op.effect = writes
 		}
-		answer := &auditingWriter{ResponseWriter: w, refusal: e.errorJSON, account: func(status int) error {
+		resp := &auditingWriter{ResponseWriter: w, refusal: e.errorJSON, account: func(status int) error {
 			x.status = status
 			if x.object != "" {
 				op.name += " " + x.object
@@ -84,7 +84,7 @@ func (o operators) accounted(calls http.Handler) http.Handler {
 			o.WriteError(w, err)
 			return
 		}
-		calls.ServeHTTP(answer, r.WithContext(withExchange(r.Context(), x)))
+		calls.ServeHTTP(resp, r.WithContext(withExchange(r.Context(), x)))
 	})
 }
 

@@ -317,7 +317,7 @@ func (e *Edge) Listener(l net.Listener) net.Listener { return clientListener{l, 
 
 type clientListener struct {
 	net.Listener
-	answers *responseBudget
+	results *responseBudget
 }
 
 // Accept implements net.Listener.
@@ -326,10 +326,10 @@ func (l clientListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &clientConn{Conn: conn, in: l.answers, unread: map[*responseMemory]struct{}{}}
-	l.answers.mu.Lock()
-	defer l.answers.mu.Unlock()
-	l.answers.open[c] = struct{}{}
+	c := &clientConn{Conn: conn, in: l.results, unread: map[*responseMemory]struct{}{}}
+	l.results.mu.Lock()
+	defer l.results.mu.Unlock()
+	l.results.open[c] = struct{}{}
 	return c, nil
 }
 

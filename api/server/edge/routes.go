@@ -155,7 +155,7 @@ func (c *routeCall) serve(ctx context.Context, route service.Route) error {
 			in.leave()
 		}
 	}()
-	answer, err := c.admit(ctx, route)
+	resp, err := c.admit(ctx, route)
 	if err != nil {
 		return err
 	}
@@ -165,22 +165,22 @@ func (c *routeCall) serve(ctx context.Context, route service.Route) error {
 		}
 	}
 	if route.Streams {
-		return answer(ctx)
+		return resp(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.on.edge.limits.Wait)
 	defer cancel()
-	return answer(ctx)
+	return resp(ctx)
 }
 
 // admit lets the service authenticate the caller, who is audited even if rejected.
 func (c *routeCall) admit(ctx context.Context, route service.Route) (func(context.Context) error, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.on.edge.limits.Wait)
 	defer cancel()
-	caller, answer, err := route.Admit(ctx, c)
+	caller, resp, err := route.Admit(ctx, c)
 	if caller.Application != "" {
 		c.setCaller(&caller)
 	}
-	return answer, err
+	return resp, err
 }
 
 // writeAudit writes the audit entry.

@@ -31,7 +31,7 @@ type serviceHost struct {
 }
 
 // Serve implements service.Server.
-func (s *serviceHost) Serve(ctx context.Context, o service.Operation, answer func(context.Context, service.Call) (fhir.Response, error)) (body *httpbody.HttpBody, failed error) {
+func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle func(context.Context, service.Call) (fhir.Response, error)) (body *httpbody.HttpBody, failed error) {
 	e, op := s.edge, operation{s.Name, o.Name, reads}
 	if o.Writes {
 		op.effect = writes
@@ -85,9 +85,9 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, answer fun
 	if !s.Enabled() {
 		return refuse(ErrNotUpgraded)
 	}
-	resp, err := answer(ctx, c)
+	resp, err := handle(ctx, c)
 	if err != nil && o.Body != nil {
-		resp, err = s.reconsider(ctx, c, o, answer, err)
+		resp, err = s.reconsider(ctx, c, o, handle, err)
 	}
 	if err == nil {
 		resp, err = c.redactResponse(resp)
@@ -183,20 +183,20 @@ func (s *serviceHost) translateError(err error) error {
 
 // translate translates the failure to a service's codes.
 func (f *Failure) translate(s *service.Module) {
-	var said error
+	var translated error
 	unknown := errors.Is(f.Cause, cluster.ErrOutcomeUnknown) || errors.Is(f.Cause, context.DeadlineExceeded)
 	switch {
 	case errors.As(f.Cause, new(bodyError)):
 		return
 	case s.Errors.Translate != nil:
-		said = s.Errors.Translate(f.Issue, unknown)
+		translated = s.Errors.Translate(f.Issue, unknown)
 	default:
-		said = s.Errors.Codes.Translate(f.Issue, unknown)
+		translated = s.Errors.Codes.Translate(f.Issue, unknown)
 	}
-	errors.As(said, &f.Issue)
+	errors.As(translated, &f.Issue)
 	f.Status = f.Issue.Status
-	if errors.As(said, new(bodyError)) {
-		f.Cause = said
+	if errors.As(translated, new(bodyError)) {
+		f.Cause = translated
 	}
 }
 

@@ -90,9 +90,9 @@ func (s *store) UpdateMany(ctx context.Context, updates []service.Update) error 
 	for i, u := range updates {
 		asks[i] = Transaction{Subject: u.Subject, Rule: s.edge.Rule(u.Subject, u.Func)}
 	}
-	for _, answer := range s.edge.cluster.UpdateAll(ctx, asks) {
-		if answer.Err != nil {
-			return answer.Err
+	for _, resp := range s.edge.cluster.UpdateAll(ctx, asks) {
+		if resp.Err != nil {
+			return resp.Err
 		}
 	}
 	return nil

@@ -139,10 +139,10 @@ func newFleet(nodes int) *fleet {
 // exchange exchanges reports between all nodes.
 func (f *fleet) exchange() {
 	for from, l := range f.ledgers {
-		told := l.Report()
+		reported := l.Report()
 		for to, other := range f.ledgers {
 			if to != from {
-				other.Merge(fmt.Sprint("n", from), told)
+				other.Merge(fmt.Sprint("n", from), reported)
 			}
 		}
 	}
@@ -246,8 +246,8 @@ func TestANodeThatIsGone(t *testing.T) {
 		t.Errorf("%d in the next minute", n)
 	}
 	f.clock.at = f.clock.at.Add(2 * time.Minute)
-	if told := f.ledgers[0].Report(); string(told) != "[]" || !f.ledgers[0].Idle() {
-		t.Errorf("kept: %s", told)
+	if reported := f.ledgers[0].Report(); string(reported) != "[]" || !f.ledgers[0].Idle() {
+		t.Errorf("kept: %s", reported)
 	}
 }
 
@@ -292,8 +292,8 @@ func TestQuotaAfterRollingRestarts(t *testing.T) {
 	}
 	f.clock.at = f.clock.at.Add(48 * time.Hour)
 	f.exchange()
-	if told := f.ledgers[0].Report(); string(told) != "[]" {
-		t.Errorf("kept: %s", told)
+	if reported := f.ledgers[0].Report(); string(reported) != "[]" {
+		t.Errorf("kept: %s", reported)
 	}
 }
 
@@ -302,12 +302,12 @@ func FuzzMerge(f *testing.F) {
 	f.Add([]byte(`[{"a":"a","p":"summaries","w":29402000,"u":3,"i":60000000000,"d":1.5}]`))
 	f.Add([]byte(`[{"a":"a","w":29402000,"i":60000000000,"l":{"n1":3,"n2":-1}}]`))
 	f.Add([]byte(`[{"u":-1},{"d":-1},{"i":-5,"u":1},{"d":1e308},{"d":1e308,"a":"a"}]`))
-	f.Fuzz(func(t *testing.T, told []byte) {
+	f.Fuzz(func(t *testing.T, reported []byte) {
 		at := newClock()
 		l := quota.NewLedger(at.now)
 		limits := &quota.Limits{Application: quota.Limit{Spike: 5, Quota: quota.Rate{Requests: 10, Interval: time.Minute}}}
 		for range 2 {
-			l.Merge("n1", told)
+			l.Merge("n1", reported)
 			if v := l.Take(limits, quota.Request{Application: "a"}); v.Remaining > 10 || v.RetryAfter < 0 {
 				t.Fatalf("%+v", v)
 			}

@@ -41,8 +41,8 @@ func (l *Ledger) detectRestart(node string, before, heard peerReport) {
 	}
 	full := len(heard.entries) >= maxReportEntries/2
 	for n, old := range before.entries {
-		switch _, told := heard.entries[n]; {
-		case told || old.over(heard.at):
+		switch _, reported := heard.entries[n]; {
+		case reported || old.over(heard.at):
 		case full: // the report may have been truncated
 			old.Demand = 0
 			heard.entries[n] = old

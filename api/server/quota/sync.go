@@ -91,9 +91,9 @@ func (l *Ledger) Idle() bool {
 }
 
 // Merge merges another node's report. It ignores a malformed one.
-func (l *Ledger) Merge(node string, told []byte) {
+func (l *Ledger) Merge(node string, report []byte) {
 	var entries []entry
-	if len(told) == 0 || json.Unmarshal(told, &entries) != nil || len(entries) > maxReportEntries {
+	if len(report) == 0 || json.Unmarshal(report, &entries) != nil || len(entries) > maxReportEntries {
 		return
 	}
 	heard := peerReport{l.now(), make(map[name]entry, len(entries))}

@@ -117,14 +117,14 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 		return nil, err
 	}
 	// Record the new permissions in the audit log.
-	says := []string{change.APIKey}
+	words := []string{change.APIKey}
 	if change.Scopes != nil {
-		says = append(says, "may", cmp.Or(strings.Join(*change.Scopes, " "), "nothing"))
+		words = append(words, "may", cmp.Or(strings.Join(*change.Scopes, " "), "nothing"))
 	}
 	if change.Privileged != nil {
-		says = append(says, "privileged", strconv.FormatBool(*change.Privileged))
+		words = append(words, "privileged", strconv.FormatBool(*change.Privileged))
 	}
-	service.AdminAudit(ctx).SetTarget(says...)
+	service.AdminAudit(ctx).SetTarget(words...)
 	if change.APIKey == "" || len(change.APIKey) > access.MaxAPIKeyBytes {
 		return nil, toOperatorError(access.ErrBadClient)
 	}

@@ -107,12 +107,12 @@ type Config struct {
 // Handler returns the handler of everything under Prefix.
 func Handler(c Config) http.Handler {
 	mux := http.NewServeMux()
-	handle := func(pattern string, present bool, answer func(context.Context, *http.Request) (any, error)) {
+	handle := func(pattern string, present bool, resp func(context.Context, *http.Request) (any, error)) {
 		if !present {
-			answer = func(context.Context, *http.Request) (any, error) { return nil, errNotImplemented }
+			resp = func(context.Context, *http.Request) (any, error) { return nil, errNotImplemented }
 		}
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			value, err := answer(r.Context(), r)
+			value, err := resp(r.Context(), r)
 			write(w, value, err)
 		})
 	}

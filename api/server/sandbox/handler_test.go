@@ -66,9 +66,9 @@ func newWorld() (*world, http.Handler) {
 }
 
 func post(h http.Handler, call, body string) (int, string) {
-	answer := httptest.NewRecorder()
-	h.ServeHTTP(answer, httptest.NewRequest(http.MethodPost, sandbox.Prefix+call, strings.NewReader(body)))
-	return answer.Code, strings.TrimSpace(answer.Body.String())
+	resp := httptest.NewRecorder()
+	h.ServeHTTP(resp, httptest.NewRequest(http.MethodPost, sandbox.Prefix+call, strings.NewReader(body)))
+	return resp.Code, strings.TrimSpace(resp.Body.String())
 }
 
 // A seed resets, loads and then waits, and remembers the generated patients.
@@ -221,13 +221,13 @@ func TestPersonas(t *testing.T) {
 func TestToken(t *testing.T) {
 	w, h := newWorld()
 	code, body := post(h, "token", `{"persona":"user:prescriber","ods":"RX1","roles":["R8001"],"scopes":["a"]}`)
-	var answer struct {
+	var resp struct {
 		Token string `json:"access_token"`
 	}
-	if err := json.Unmarshal([]byte(body), &answer); err != nil || code != 200 {
+	if err := json.Unmarshal([]byte(body), &resp); err != nil || code != 200 {
 		t.Fatal(code, body)
 	}
-	caller := w.tokens[access.TokenID(answer.Token)]
+	caller := w.tokens[access.TokenID(resp.Token)]
 	if caller.Mode != access.HealthcareWorker || caller.Organisation != "RX1" || caller.Roles[0] != "R8001" || caller.Scopes[0] != "a" {
 		t.Errorf("%+v", caller)
 	}

@@ -115,14 +115,14 @@ func (e *Endpoint) serveForm(ctx context.Context, w http.ResponseWriter, r *http
 	})
 	switch {
 	case failure != nil:
-		said := errorResponse{"temporarily_unavailable", "The request could not be processed", cmp.Or(failure.ID, e.messageID())}
+		resp := errorResponse{"temporarily_unavailable", "The request could not be processed", cmp.Or(failure.ID, e.messageID())}
 		if failure.Status == http.StatusInternalServerError { // RFC 6749, section 4.1.2.1
-			said.Error = "server_error"
+			resp.Error = "server_error"
 		}
 		if failure.Status == http.StatusTooManyRequests {
-			said.Description = failure.Text
+			resp.Description = failure.Text
 		}
-		write(w, failure.Status, said)
+		write(w, failure.Status, resp)
 	case refusal != nil:
 		if refusal.Status == http.StatusMethodNotAllowed {
 			w.Header().Set("Allow", http.MethodPost)

@@ -146,11 +146,11 @@ type call struct {
 }
 
 func (s *server) routes() []service.Route {
-	route := func(name, path string, writes bool, answer func(context.Context, call) error, methods ...string) service.Route {
+	route := func(name, path string, writes bool, resp func(context.Context, call) error, methods ...string) service.Route {
 		return service.Route{Name: name, Path: path, Writes: writes, Methods: methods, Streams: name == "ReadFile",
 			Admit: func(ctx context.Context, c service.HTTPCall) (access.Caller, func(context.Context) error, error) {
 				caller, err := c.Authorise(ctx)
-				return caller, func(ctx context.Context) error { return answer(ctx, call{c, caller}) }, err
+				return caller, func(ctx context.Context) error { return resp(ctx, call{c, caller}) }, err
 			}}
 	}
 	gated := func(handle func(context.Context, call) error) func(context.Context, call) error {

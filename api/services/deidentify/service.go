@@ -99,7 +99,7 @@ func (s *server) Reidentify(ctx context.Context, r *vertebrav1.ReidentifyRequest
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		answer, err := Reidentify(domain, q)
+		resp, err := Reidentify(domain, q)
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -108,7 +108,7 @@ func (s *server) Reidentify(ctx context.Context, r *vertebrav1.ReidentifyRequest
 		}
 		request := c.Request().ID(r.GetBody().GetData())
 		return c.Write(ctx, AuditSubject(q.Domain), request,
-			func(tx *txn.Tx) (fhir.Response, error) { return answer, Audit(tx, q, c.Caller(), request, s.env.Now()) },
-			func(record.Reader, record.Outcome) (fhir.Response, error) { return answer, nil })
+			func(tx *txn.Tx) (fhir.Response, error) { return resp, Audit(tx, q, c.Caller(), request, s.env.Now()) },
+			func(record.Reader, record.Outcome) (fhir.Response, error) { return resp, nil })
 	})
 }

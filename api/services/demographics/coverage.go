@@ -43,7 +43,7 @@ func SurvivorCoverage(r record.Reader, n fhir.Number, links string, now time.Tim
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	return c.answer(200, links, now), nil
+	return c.response(200, links, now), nil
 }
 
 // coverageVersion is one version of a patient's EHIC data.
@@ -76,10 +76,10 @@ func coverage(r record.Reader, n fhir.Number) (coverageVersion, error) {
 func replayCoverage(rec record.Record, o record.Outcome, links string, now time.Time) fhir.Response {
 	c := coverageVersion{number: fhir.Number(cmp.Or(string(o.Note), string(rec.Key.Subject))), version: rec.Version}
 	c.setBody(rec)
-	return c.answer(int(o.Status), links, now)
+	return c.response(int(o.Status), links, now)
 }
 
-func (c *coverageVersion) answer(status int, links string, now time.Time) fhir.Response {
+func (c *coverageVersion) response(status int, links string, now time.Time) fhir.Response {
 	set := fhir.Bundle{Timestamp: now, VersionID: c.version}
 	if c.body != nil {
 		set.Total, set.Entries = 1, []fhir.Entry{{
@@ -160,7 +160,7 @@ func ReplaceCoverage(tx *txn.Tx, req CoverageRequest) (fhir.Response, error) {
 	}
 	tx.SetOutcome(req.RequestID, outcome)
 	c.setBody(record.Record{Key: write.Key, Body: write.Body})
-	return c.answer(201, req.Links, req.Now), nil
+	return c.response(201, req.Links, req.Now), nil
 }
 
 const (

@@ -25,7 +25,7 @@ func (s *server) coverage(ctx context.Context, r record.Reader, _ access.Caller,
 	if c == nil {
 		c = &own
 	}
-	return c.answer(200, s.env.Server.BaseURL(), s.env.Now()), nil
+	return c.response(200, s.env.Server.BaseURL(), s.env.Now()), nil
 }
 
 // mergedCoverage returns the coverage of a patient with several NHS numbers: the card that was written last under any

@@ -26,10 +26,10 @@ func coverageRequest(body string, version uint64) demographics.CoverageRequest {
 
 func TestCoverage(t *testing.T) {
 	s := shelfWith(t)
-	answer, err := demographics.ReadCoverage(s, patient(fullNumber), fullNumber, publicBase, now())
+	resp, err := demographics.ReadCoverage(s, patient(fullNumber), fullNumber, publicBase, now())
 	const none = `{"resourceType":"Bundle","type":"searchset","meta":{"versionId":"4"},"timestamp":"2024-05-06T12:00:00+00:00","total":0}`
-	if err != nil || answer.Status != 200 || answer.Version != 4 || string(answer.Body) != none {
-		t.Fatalf("%v, %d, %s", err, answer.Version, answer.Body)
+	if err != nil || resp.Status != 200 || resp.Version != 4 || string(resp.Body) != none {
+		t.Fatalf("%v, %d, %s", err, resp.Version, resp.Body)
 	}
 	d, err := runReplaceCoverage(s, coverageRequest(coverageBody, 4))
 	if err != nil {
@@ -39,15 +39,15 @@ func TestCoverage(t *testing.T) {
 		t.Errorf("%d, version %d", d.Answer.Status, d.Answer.Version)
 	}
 	s.MustApply(t, d.Mutation)
-	answer, err = demographics.ReadCoverage(s, patient(fullNumber), fullNumber, publicBase, now())
-	if err != nil || answer.Version != 5 {
-		t.Fatal(err, answer.Version)
+	resp, err = demographics.ReadCoverage(s, patient(fullNumber), fullNumber, publicBase, now())
+	if err != nil || resp.Version != 5 {
+		t.Fatal(err, resp.Version)
 	}
 	for path, want := range map[string]string{
 		"total": "1", "meta.versionId": "5", "entry.0.resource.identifier.0.value": "ES1234",
 		"entry.0.fullUrl": "https://api.service.nhs.uk/personal-demographics/FHIR/R4/Coverage?subscriber:identifier=9990000018",
 	} {
-		if got := get(t, answer.Body, path); got != want {
+		if got := get(t, resp.Body, path); got != want {
 			t.Errorf("%s is %q, want %q", path, got, want)
 		}
 	}
@@ -122,8 +122,8 @@ func TestCoverageOfASupersededNumber(t *testing.T) {
 	if !errors.As(err, &superseded) {
 		t.Fatal(err)
 	}
-	if answer, err := demographics.SurvivorCoverage(s, superseded.By, publicBase, now()); err != nil || answer.Version != 4 {
-		t.Errorf("%v, version %d", err, answer.Version)
+	if resp, err := demographics.SurvivorCoverage(s, superseded.By, publicBase, now()); err != nil || resp.Version != 4 {
+		t.Errorf("%v, version %d", err, resp.Version)
 	}
 	req := coverageRequest(strings.Replace(coverageBody, fullNumber, deceasedNumber, 1), 4)
 	req.Caller = patient(deceasedNumber)
@@ -179,23 +179,23 @@ func TestRelatedPersons(t *testing.T) {
 		s := shelfWith(t, security(c.code))
 		related(s, "BBBB0002")
 		related(s, "AAAA0001")
-		answer, err := demographics.RelatedPersons(s, c.caller, fullNumber, publicBase, now())
-		if err != nil || answer.Status != 200 || answer.Version != 0 {
+		resp, err := demographics.RelatedPersons(s, c.caller, fullNumber, publicBase, now())
+		if err != nil || resp.Status != 200 || resp.Version != 0 {
 			t.Fatalf("%s: %v", c.name, err)
 		}
 		if c.n == 0 {
-			if string(answer.Body) != none {
-				t.Errorf("%s: %s", c.name, answer.Body)
+			if string(resp.Body) != none {
+				t.Errorf("%s: %s", c.name, resp.Body)
 			}
 			continue
 		}
-		if got := get(t, answer.Body, "entry.0.fullUrl"); got != "https://api.service.nhs.uk/personal-demographics/FHIR/R4/Patient/9990000018/RelatedPerson/AAAA0001" || get(t, answer.Body, "total") != "2" {
-			t.Errorf("%s: %s", c.name, answer.Body)
+		if got := get(t, resp.Body, "entry.0.fullUrl"); got != "https://api.service.nhs.uk/personal-demographics/FHIR/R4/Patient/9990000018/RelatedPerson/AAAA0001" || get(t, resp.Body, "total") != "2" {
+			t.Errorf("%s: %s", c.name, resp.Body)
 		}
 	}
 	s := shelfWith(t)
-	if answer, err := demographics.RelatedPersons(s, worker, fullNumber, publicBase, now()); err != nil || string(answer.Body) != none {
-		t.Errorf("%v: %s", err, answer.Body)
+	if resp, err := demographics.RelatedPersons(s, worker, fullNumber, publicBase, now()); err != nil || string(resp.Body) != none {
+		t.Errorf("%v: %s", err, resp.Body)
 	}
 	for number, want := range map[string]string{"12": "400 INVALID_RESOURCE_ID", absentNumber: "404 RESOURCE_NOT_FOUND"} {
 		if _, err := demographics.RelatedPersons(s, worker, number, publicBase, now()); issueOf(err) != want {

@@ -421,7 +421,7 @@ func Create(tx *txn.Tx, n NewPatient, c Creation) (fhir.Response, error) {
 	tx.BlindWrite(writes...)
 	tx.Emit(events...)
 	tx.SetOutcome(c.Request, record.Outcome{Status: 201, Version: 1, Subject: subject, Note: []byte(n.origin(c).notification)})
-	return n.answer(c, shown), nil
+	return n.response(c, shown), nil
 }
 
 // replayCreation returns the response to a retry. The patient may have been restricted or merged since, so it reads the
@@ -436,9 +436,9 @@ func (n NewPatient) replayCreation(r record.Reader, made origin, c Creation) (fh
 		return fhir.Response{}, err
 	}
 	c.NotificationID = made.notification
-	answer := n.answer(c, now.Body)
-	answer.Version = now.Version
-	return answer, nil
+	resp := n.response(c, now.Body)
+	resp.Version = now.Version
+	return resp, nil
 }
 
 func (n NewPatient) origin(c Creation) origin {
@@ -449,7 +449,7 @@ func (n NewPatient) origin(c Creation) origin {
 	return o
 }
 
-func (n NewPatient) answer(c Creation, body []byte) fhir.Response {
+func (n NewPatient) response(c Creation, body []byte) fhir.Response {
 	a := fhir.Response{Status: 201, Version: 1, Body: body}
 	if n.newborn {
 		a.Header = map[string]string{NotificationHeader: c.NotificationID}

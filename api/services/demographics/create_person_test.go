@@ -32,12 +32,12 @@ const newcomer = `{"resourceType":"Patient",
 // TestCreate checks which fields a create keeps, drops and generates.
 func TestCreate(t *testing.T) {
 	s := newShelf()
-	answer, err := s.create(t, newcomer, access.HealthcareWorker)
+	resp, err := s.create(t, newcomer, access.HealthcareWorker)
 	if err != nil {
 		t.Fatal(diagnostics(err))
 	}
-	if answer.Status != 201 || answer.Version != 1 || len(answer.Header) != 0 {
-		t.Errorf("answered %d version %d %v", answer.Status, answer.Version, answer.Header)
+	if resp.Status != 201 || resp.Version != 1 || len(resp.Header) != 0 {
+		t.Errorf("answered %d version %d %v", resp.Status, resp.Version, resp.Header)
 	}
 	for path, want := range map[string]string{
 		"id": joseph, "identifier.0.value": joseph, "meta.versionId": "1", "meta.security.0.code": "U", "resourceType": "Patient",
@@ -46,7 +46,7 @@ func TestCreate(t *testing.T) {
 		"extension.#": "1", "extension.0.url": "https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-NHSCommunication",
 		"identifier.0.extension.0.valueCodeableConcept.coding.0.code": "01", "address.0.extension.0.extension.#": "2",
 	} {
-		if got := gjson.GetBytes(answer.Body, path).String(); got != want {
+		if got := gjson.GetBytes(resp.Body, path).String(); got != want {
 			t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}
@@ -61,11 +61,11 @@ func TestCreateKeepsNothingEmpty(t *testing.T) {
 	body := strings.Replace(newcomer, `{"coding":[{"code":"fr"}]}`, `{"coding":[null,{"code":"fr","display":null,"extension":[{}]}],"text":" "}`, 1)
 	body = strings.Replace(body, `{"code":"PAF"}`, `{"code":"PAF","system":null}`, 1)
 	body = strings.Replace(body, `"telecom":[`, `"contact":[{"relationship":[{"coding":[{"code":"C"}]}],"telecom":[{"system":"phone","value":"1","use":null}],"period":{"start":"2020-01-01","end":null}}],"telecom":[`, 1)
-	answer, err := newShelf().create(t, body, access.HealthcareWorker)
+	resp, err := newShelf().create(t, body, access.HealthcareWorker)
 	if err != nil {
 		t.Fatal(diagnostics(err))
 	}
-	if text := string(answer.Body); strings.Contains(text, "null") || strings.Contains(text, "{}") || strings.Contains(text, "[]") || !strings.Contains(text, `{"coding":[{"code":"fr"}]}`) {
+	if text := string(resp.Body); strings.Contains(text, "null") || strings.Contains(text, "{}") || strings.Contains(text, "[]") || !strings.Contains(text, `{"coding":[{"code":"fr"}]}`) {
 		t.Error(text)
 	}
 	for place, kept := range map[string]string{`{"city":null}`: "", `{"city":"Leeds","district":null}`: `{"city":"Leeds"}`} {
@@ -73,9 +73,9 @@ func TestCreateKeepsNothingEmpty(t *testing.T) {
 		if err != nil {
 			t.Fatal(diagnostics(err))
 		}
-		answer, err := newShelf().createAs(t, n, record.RequestID{1}, jane)
-		if got := gjson.GetBytes(answer.Body, `extension.#(url=="http://hl7.org/fhir/StructureDefinition/patient-birthPlace").valueAddress`).Raw; got != kept || err != nil {
-			t.Errorf("%s is kept as %s: %v", place, answer.Body, err)
+		resp, err := newShelf().createAs(t, n, record.RequestID{1}, jane)
+		if got := gjson.GetBytes(resp.Body, `extension.#(url=="http://hl7.org/fhir/StructureDefinition/patient-birthPlace").valueAddress`).Raw; got != kept || err != nil {
+			t.Errorf("%s is kept as %s: %v", place, resp.Body, err)
 		}
 	}
 }
@@ -200,7 +200,7 @@ func TestCreateErrors(t *testing.T) {
 			t.Errorf("\nbody %s\ngot  %s\nwant %s", c.body, got, c.want)
 		}
 	}
-	for says, body := range map[string]string{
+	for words, body := range map[string]string{
 		"line 1 and 4":            set("address.0.line", []string{"1 High St", "", "", "Leeds"}),
 		"postcode and key":        without("address.0.line"),
 		"no fixed abode":          strings.NewReplacer("PAF", "UPRN", "LS1 6AE", "ZZ99 3VZ").Replace(without("address.0.line")),
@@ -211,7 +211,7 @@ func TestCreateErrors(t *testing.T) {
 		"registering authority 1": set("extension.0.extension.0.valueCodeableConcept.coding.0.code", "1"),
 	} {
 		if _, err := demographics.ParseCreate([]byte(body), noon()); err != nil {
-			t.Errorf("%s: %s", says, diagnostics(err))
+			t.Errorf("%s: %s", words, diagnostics(err))
 		}
 	}
 }
@@ -314,9 +314,9 @@ func TestRepeatedCreateIsARead(t *testing.T) {
 			t.Fatal(diagnostics(err))
 		}
 		s.load(t, resident{number: jane, names: named("usual", "Elsewhere"), birth: "1999-01-01", postcode: "ZE1 0AA", security: c.security, pds: c.pds}.seed())
-		answer, err := s.createAs(t, n, record.RequestID{1}, jayne)
+		resp, err := s.createAs(t, n, record.RequestID{1}, jayne)
 		got := diagnostics(err)
-		if gjson.GetBytes(answer.Body, "address").Exists() {
+		if gjson.GetBytes(resp.Body, "address").Exists() {
 			got += ", with an address"
 		}
 		if got != c.want {
@@ -332,16 +332,16 @@ func TestTakenNumber(t *testing.T) {
 	n, _ := demographics.ParseCreate([]byte(newcomer), noon())
 	request := record.RequestID{1}
 	for range 2 {
-		if answer, err := s.createAs(t, n, request, jane); !errors.Is(err, demographics.ErrNumberTaken) {
-			t.Fatalf("answered %s, %v", answer.Body, err)
+		if resp, err := s.createAs(t, n, request, jane); !errors.Is(err, demographics.ErrNumberTaken) {
+			t.Fatalf("answered %s, %v", resp.Body, err)
 		}
 	}
 	if _, err := s.createAs(t, n, record.RequestID{2}, anne); err != nil {
 		t.Fatal(diagnostics(err))
 	}
 	other, _ := demographics.ParseCreate([]byte(strings.Replace(newcomer, "LS1 6AE", "LS1 6AF", 1)), noon())
-	if answer, err := s.createAs(t, other, record.RequestID{3}, anne); !errors.Is(err, demographics.ErrNumberTaken) {
-		t.Fatalf("another request's person: %s, %v", answer.Body, err)
+	if resp, err := s.createAs(t, other, record.RequestID{3}, anne); !errors.Is(err, demographics.ErrNumberTaken) {
+		t.Fatalf("another request's person: %s, %v", resp.Body, err)
 	}
 	claim, _, err := runTakeClaim(s, n, jayne, request, noon(), jane)
 	if err != nil || claim.Number != jayne || claim.Repeated {
@@ -475,23 +475,23 @@ func TestBirth(t *testing.T) {
 	if err != nil {
 		t.Fatal(diagnostics(err))
 	}
-	answer, err := s.createAs(t, n, record.RequestID{1}, jane)
+	resp, err := s.createAs(t, n, record.RequestID{1}, jane)
 	if err != nil {
 		t.Fatal(diagnostics(err))
 	}
-	if answer.Status != 201 || answer.Header["notification-id"] != "0f3c3d9e-0000-4000-8000-000000000001" {
-		t.Errorf("answered %d %v", answer.Status, answer.Header)
+	if resp.Status != 201 || resp.Header["notification-id"] != "0f3c3d9e-0000-4000-8000-000000000001" {
+		t.Errorf("answered %d %v", resp.Status, resp.Header)
 	}
 	for path, want := range map[string]string{
 		"id": jane, "multipleBirthInteger": "1", "extension.#": "2", "birthDate": "2025-05-30",
 		`extension.#(url=="http://hl7.org/fhir/StructureDefinition/patient-birthPlace").valueAddress.city`: "Leeds",
 	} {
-		if got := gjson.GetBytes(answer.Body, path).String(); got != want {
+		if got := gjson.GetBytes(resp.Body, path).String(); got != want {
 			t.Errorf("%s is %s, want %s", path, got, want)
 		}
 	}
 	again, err := s.createAs(t, n, record.RequestID{1}, jayne)
-	if err != nil || again.Header["notification-id"] != answer.Header["notification-id"] || !bytes.Equal(again.Body, answer.Body) {
+	if err != nil || again.Header["notification-id"] != resp.Header["notification-id"] || !bytes.Equal(again.Body, resp.Body) {
 		t.Errorf("again: %v %v", again.Header, err)
 	}
 	related, err := demographics.RelatedPersons(s, access.Caller{Mode: access.HealthcareWorker}, jane, publicBase, noon())

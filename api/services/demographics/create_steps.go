@@ -47,7 +47,7 @@ func (s *server) create(ctx context.Context, c service.Call, newcomer NewPatient
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		answer, err := n.createUnder(ctx, claim)
+		resp, err := n.createUnder(ctx, claim)
 		var held *ClaimHeldError
 		switch {
 		case errors.Is(err, ErrNumberTaken):
@@ -60,7 +60,7 @@ func (s *server) create(ctx context.Context, c service.Call, newcomer NewPatient
 		if err == nil || errors.As(err, &refusal) { // otherwise the write may still be applied
 			n.release(ctx, claim)
 		}
-		return ignored.Warn(answer, newcomer.IgnoredFields()), err
+		return ignored.Warn(resp, newcomer.IgnoredFields()), err
 	}
 	return fhir.Response{}, ErrContended
 }

@@ -178,7 +178,7 @@ func TestFoundAsBefore(t *testing.T) {
 	}
 }
 
-func expectShared(t *testing.T, says string, p demographics.Person, shares bool) {
+func expectShared(t *testing.T, text string, p demographics.Person, shares bool) {
 	t.Helper()
 	writes, err := demographics.PersonWrites(p)
 	if err != nil {
@@ -186,7 +186,7 @@ func expectShared(t *testing.T, says string, p demographics.Person, shares bool)
 	}
 	w := writes[0]
 	if shared := w.SameDocument == 7; shared != shares || shared == (len(w.Document) > 0) || shared == (len(w.Postings) > 0) {
-		t.Errorf("%s: shares %d with %d bytes of document, want shared %v", says, w.SameDocument, len(w.Document), shares)
+		t.Errorf("%s: shares %d with %d bytes of document, want shared %v", text, w.SameDocument, len(w.Document), shares)
 	}
 }
 

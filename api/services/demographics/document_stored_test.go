@@ -79,8 +79,8 @@ func TestFindTheNumberThatReplaced(t *testing.T) {
 	s.keep(t, `"id":"`+jane+`","name":[{"family":"Mergeworth"}],"active":false,"link":[{"type":"replaced-by","other":{"reference":"Patient/`+jayne+`"}}]`)
 	s.keep(t, `"id":"`+jayne+`","name":[{"family":"Mergeworth"}]`)
 	s.remake(t)
-	answer, err := s.trace(t, "family=Mergeworth&birthdate=1975-06-07", access.HealthcareWorker)
-	if found := gjson.GetBytes(answer.Body, "entry.#.resource.id").Raw; err != nil || found != `["`+jayne+`"]` {
+	resp, err := s.trace(t, "family=Mergeworth&birthdate=1975-06-07", access.HealthcareWorker)
+	if found := gjson.GetBytes(resp.Body, "entry.#.resource.id").Raw; err != nil || found != `["`+jayne+`"]` {
 		t.Errorf("found are %s, %v", found, err)
 	}
 }
@@ -104,11 +104,11 @@ func (s *shelf) count(t testing.TB, query string) int {
 		t.Fatal(err)
 	}
 	values.Set("birthdate", "1975-06-07")
-	answer, err := s.trace(t, values.Encode(), access.HealthcareWorker)
+	resp, err := s.trace(t, values.Encode(), access.HealthcareWorker)
 	if err != nil {
 		t.Fatal(diagnostics(err))
 	}
-	return int(gjson.GetBytes(answer.Body, "total").Int())
+	return int(gjson.GetBytes(resp.Body, "total").Int())
 }
 
 // TestRepair checks that an unnormalised Patient gets exactly one new version.

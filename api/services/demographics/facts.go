@@ -19,18 +19,18 @@ func facts(number fhir.Number, version uint64, before, after *fhir.Value, was, i
 	now time.Time) []record.Event {
 	of := record.Subject(number)
 	var events []record.Event
-	tell := func(kind string, changed bool) {
+	emit := func(kind string, changed bool) {
 		if changed {
 			events = append(events, fact.Fact{Kind: kind, Subject: of, Version: version}.Event())
 		}
 	}
 	left, home := homeOf(before), homeOf(after)
-	tell(fact.AddressChange, normalisePostcode(left.Get("postalCode").Str()) != normalisePostcode(home.Get("postalCode").Str()) || !fhir.Equal(left.Get("line"), home.Get("line")))
-	tell(fact.GPChange, !fhir.Equal(before.Get("generalPractitioner"), after.Get("generalPractitioner")) &&
+	emit(fact.AddressChange, normalisePostcode(left.Get("postalCode").Str()) != normalisePostcode(home.Get("postalCode").Str()) || !fhir.Equal(left.Get("line"), home.Get("line")))
+	emit(fact.GPChange, !fhir.Equal(before.Get("generalPractitioner"), after.Get("generalPractitioner")) &&
 		practiceOf(before, now) != practiceOf(after, now))
-	tell(fact.Death, !fhir.Equal(before.Get("deceasedDateTime"), after.Get("deceasedDateTime")) ||
+	emit(fact.Death, !fhir.Equal(before.Get("deceasedDateTime"), after.Get("deceasedDateTime")) ||
 		!fhir.Equal(itemWithKey(before.Get("extension"), "url", extensionDeath), itemWithKey(after.Get("extension"), "url", extensionDeath)))
-	tell(fact.FlagsChange, securityOf(before) != securityOf(after))
+	emit(fact.FlagsChange, securityOf(before) != securityOf(after))
 	if is.State != people.Live && was != is {
 		events = append(events, fact.Fact{Kind: fact.NumberChange, Subject: of, Version: version, Related: string(is.MergedInto)}.Event())
 	}

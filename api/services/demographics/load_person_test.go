@@ -68,10 +68,10 @@ func TestLoadAsItIs(t *testing.T) {
 	s := newShelf()
 	const body = `{"resourceType":"Patient","meta":{"versionId":"58"},"id":"9990000018","extension":[{"url":"urn:a","valueDecimal":1.50}],"maritalStatus":{"coding":[null,{"display":"\u00e9"}]}}`
 	s.load(t, body)
-	answer, err := demographics.Read(s, access.Caller{Mode: access.HealthcareWorker}, jane)
+	resp, err := demographics.Read(s, access.Caller{Mode: access.HealthcareWorker}, jane)
 	want := strings.NewReplacer(`\u00e9`, "é", "null,", "").Replace(body) // FHIR has no null
-	if err != nil || answer.Version != 58 || string(answer.Body) != want {
-		t.Errorf("version %d %s, want %s: %v", answer.Version, answer.Body, want, err)
+	if err != nil || resp.Version != 58 || string(resp.Body) != want {
+		t.Errorf("version %d %s, want %s: %v", resp.Version, resp.Body, want, err)
 	}
 	s.load(t, `{"resourceType":"Patient","id":"9990000026","address":[{"id":"A","use":"home","line":["1 High Street","","","Leeds",""]},{"id":"B","use":"temp","line":["",""]}]}`)
 	if rec := s.Records[patientKey(jayne)]; !bytes.Contains(rec.Body, []byte(`"address":[{"id":"A","use":"home","line":["1 High Street","Leeds"]},{"id":"B","use":"temp"}]`)) {
@@ -152,11 +152,11 @@ func TestLoadRelatedPersons(t *testing.T) {
 		}
 	}
 	total := func() string {
-		answer, err := demographics.RelatedPersons(s, access.Caller{Mode: access.HealthcareWorker}, jane, publicBase, noon())
+		resp, err := demographics.RelatedPersons(s, access.Caller{Mode: access.HealthcareWorker}, jane, publicBase, noon())
 		if err != nil {
 			t.Fatal(err)
 		}
-		return gjson.GetBytes(answer.Body, "entry.#.resource.id").Raw
+		return gjson.GetBytes(resp.Body, "entry.#.resource.id").Raw
 	}
 	load(`{"resourceType":"RelatedPerson","id":"A1"}`, `{"resourceType":"RelatedPerson","id":"B2"}`)
 	if got := total(); got != `["A1","B2"]` {

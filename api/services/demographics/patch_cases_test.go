@@ -50,18 +50,18 @@ func runUpdateOrRead(t *testing.T, c gjson.Result) {
 		return true
 	})
 	check := func(request, expect gjson.Result) {
-		answer, err := serve(s, c.Get("mode").String(), request)
+		resp, err := serve(s, c.Get("mode").String(), request)
 		var issue *fhir.Issue
 		if errors.As(err, &issue) {
-			answer = fhir.Response{Status: issue.Status, Body: fhir.OutcomeJSON(issue)}
+			resp = fhir.Response{Status: issue.Status, Body: fhir.OutcomeJSON(issue)}
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		if want := expect.Get("status").Int(); int64(answer.Status) != want {
-			t.Errorf("status %d, want %d: %s", answer.Status, want, answer.Body)
+		if want := expect.Get("status").Int(); int64(resp.Status) != want {
+			t.Errorf("status %d, want %d: %s", resp.Status, want, resp.Body)
 		}
 		expect.Get("jsonpath").ForEach(func(path, want gjson.Result) bool {
-			if got := gjson.GetBytes(answer.Body, path.String()); !fits(got, want) {
+			if got := gjson.GetBytes(resp.Body, path.String()); !fits(got, want) {
 				t.Errorf("%s is %s, want %s", path, got.Raw, want.Raw)
 			}
 			return true
@@ -108,10 +108,10 @@ func serve(s *shelf, mode string, request gjson.Result) (fhir.Response, error) {
 	case rest == "RelatedPerson":
 		return demographics.RelatedPersons(s, caller, number, publicBase, now())
 	}
-	answer, err := demographics.Read(s, caller, number)
+	resp, err := demographics.Read(s, caller, number)
 	var superseded *people.SupersededError
 	if errors.As(err, &superseded) {
 		return demographics.ReadSurvivor(s, caller, superseded.By)
 	}
-	return answer, err
+	return resp, err
 }

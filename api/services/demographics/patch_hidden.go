@@ -17,12 +17,12 @@ type hiddenParts struct {
 }
 
 // removeHidden removes from the tree what an application with the given attributes may not see.
-func removeHidden(tree *fhir.Value, told access.Attributes) (c hiddenParts) {
+func removeHidden(tree *fhir.Value, allowed access.Attributes) (c hiddenParts) {
 	list := tree.Get("extension")
 	if list == nil {
 		return c
 	}
-	shown := plainViewOf(told)
+	shown := plainViewOf(allowed)
 	list.Items = slices.DeleteFunc(list.Items, func(e *fhir.Value) bool {
 		if shown.Has(classifyItem("extension", e.JSON())) && !isHiddenConsent(e) {
 			return false
@@ -30,7 +30,7 @@ func removeHidden(tree *fhir.Value, told access.Attributes) (c hiddenParts) {
 		c.extensions = append(c.extensions, e)
 		return true
 	})
-	if told.Has(access.ConfidentialRemovals) {
+	if allowed.Has(access.ConfidentialRemovals) {
 		return c
 	}
 	for _, e := range list.Items {

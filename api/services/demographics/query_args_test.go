@@ -190,7 +190,7 @@ func TestBadQueriesAreRefused(t *testing.T) {
 	good := search.Query().Args
 	text := string(good)
 	// Extra, missing, repeated, reordered, unknown and oversized arguments.
-	for says, args := range map[string]string{
+	for words, args := range map[string]string{
 		"none": "", "unknown field": text + "\x63\x01x", "repeated": text + "\x13\x0250", "longer": text + "x", "out of order": text + "\x02\x05jones",
 		"another question": strings.Replace(text, "search", "sorted", 1), "no limit": strings.TrimSuffix(text, "\x13\x0250"),
 		"limit 0": strings.Replace(text, "\x13\x0250", "\x13\x010", 1), "limit 51": strings.Replace(text, "\x13\x0250", "\x13\x0251", 1),
@@ -201,7 +201,7 @@ func TestBadQueriesAreRefused(t *testing.T) {
 		"a long name":          strings.Replace(text, "\x02\x05smith", "\x02\x81\x01"+strings.Repeat("s", 129), 1),
 	} {
 		if q, err := demographics.DecodeQuery([]byte(args)); q != nil || !errors.Is(err, demographics.ErrBadQuery) || args == text {
-			t.Errorf("%s: %v", says, err)
+			t.Errorf("%s: %v", words, err)
 		}
 	}
 	if q, err := demographics.DecodeQuery([]byte(strings.Replace(text, "\x13\x0250", "\x13\x011", 1))); err != nil || q.Limit != 1 {

@@ -14,14 +14,14 @@ import (
 
 func TestReadAnswersTheStoredBytes(t *testing.T) {
 	s := shelfWith(t)
-	answer, err := demographics.Read(s, worker, fullNumber)
+	resp, err := demographics.Read(s, worker, fullNumber)
 	if err != nil {
 		t.Fatal(err)
 	}
 	stored := s.patient(fullNumber)
-	if answer.Status != 200 || answer.Version != 4 || &answer.Body[0] != &stored[0] || len(answer.Body) != len(stored) {
+	if resp.Status != 200 || resp.Version != 4 || &resp.Body[0] != &stored[0] || len(resp.Body) != len(stored) {
 		t.Errorf("status %d, version %d, %d bytes of %d: an unrestricted person's body is what is stored, not a copy",
-			answer.Status, answer.Version, len(answer.Body), len(stored))
+			resp.Status, resp.Version, len(resp.Body), len(stored))
 	}
 	if allocs := testing.AllocsPerRun(100, func() {
 		if _, err := demographics.Read(s, worker, fullNumber); err != nil {
@@ -81,9 +81,9 @@ func TestReadOfASupersededNumberLeadsToTheRetainedOne(t *testing.T) {
 		if strings.ContainsAny(err.Error(), "0123456789") {
 			t.Errorf("%q names somebody", err)
 		}
-		answer, err := demographics.ReadSurvivor(s, caller, superseded.By)
-		if err != nil || answer.Version != 4 || get(t, answer.Body, "id") != fullNumber {
-			t.Errorf("%s: version %d, %v", caller.Mode, answer.Version, err)
+		resp, err := demographics.ReadSurvivor(s, caller, superseded.By)
+		if err != nil || resp.Version != 4 || get(t, resp.Body, "id") != fullNumber {
+			t.Errorf("%s: version %d, %v", caller.Mode, resp.Version, err)
 		}
 	}
 }
@@ -148,11 +148,11 @@ func TestViews(t *testing.T) {
 		{"REDACTED", worker, minimal, minimal},
 	} {
 		s := shelfWith(t, security(c.security))
-		answer, err := demographics.Read(s, c.caller, fullNumber)
+		resp, err := demographics.Read(s, c.caller, fullNumber)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := members(t, answer.Body); got != c.read {
+		if got := members(t, resp.Body); got != c.read {
 			t.Errorf("%s read by %s:\n%s\nwant\n%s", c.security, c.caller.Mode, got, c.read)
 		}
 		view, err := demographics.SearchView(c.caller, s.Records[record.Key{Subject: fullNumber, Table: record.Demographics}])
@@ -185,13 +185,13 @@ func TestConsentAndUnknownMembersOfARestrictedPatientAreHidden(t *testing.T) {
 		tree.Set("extension", fhir.NewArray(fhir.NewObject(fhir.Property{Name: "url", Value: fhir.NewString("https://hl7.org/fhir/R4/consent.html")})))
 		tree.Set("photo", fhir.NewString("of the front door"))
 	}
-	answer, err := demographics.Read(shelfWith(t, consent), worker, bareNumber)
-	if want := "resourceType, id, meta, photo"; err != nil || members(t, answer.Body) != want {
-		t.Errorf("%v: %s", err, answer.Body)
+	resp, err := demographics.Read(shelfWith(t, consent), worker, bareNumber)
+	if want := "resourceType, id, meta, photo"; err != nil || members(t, resp.Body) != want {
+		t.Errorf("%v: %s", err, resp.Body)
 	}
-	answer, err = demographics.Read(shelfWith(t, consent, security("R")), worker, bareNumber)
-	if want := "resourceType, id, meta"; err != nil || members(t, answer.Body) != want {
-		t.Errorf("%v: %s", err, answer.Body)
+	resp, err = demographics.Read(shelfWith(t, consent, security("R")), worker, bareNumber)
+	if want := "resourceType, id, meta"; err != nil || members(t, resp.Body) != want {
+		t.Errorf("%v: %s", err, resp.Body)
 	}
 }
 
@@ -233,9 +233,9 @@ func TestInternalReasonsForRemovalAreOtherReasons(t *testing.T) {
 				removal.Get("extension").At(0).Get("valueCodeableConcept").Get("coding").At(0).Set("code", fhir.NewString(stored))
 			}
 		})
-		answer, err := demographics.Read(s, worker, fullNumber)
-		if err != nil || get(t, answer.Body, code) != want {
-			t.Errorf("%q is shown as %q, %v", stored, get(t, answer.Body, code), err)
+		resp, err := demographics.Read(s, worker, fullNumber)
+		if err != nil || get(t, resp.Body, code) != want {
+			t.Errorf("%q is shown as %q, %v", stored, get(t, resp.Body, code), err)
 		}
 		if got := get(t, s.patient(fullNumber), code); got != stored {
 			t.Errorf("%q is stored as %q", stored, got)

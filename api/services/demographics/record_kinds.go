@@ -64,9 +64,9 @@ func (s *server) load(seed Seed) service.LoadSpec {
 	return service.LoadSpec{
 		Subject: seed.Subject(), Unbatched: merges,
 		Rule: func(tx *txn.Tx) (fhir.Response, error) {
-			answer, err := Merge(tx, seed)
-			answer.Body = nil // the client already has the resource
-			return answer, err
+			resp, err := Merge(tx, seed)
+			resp.Body = nil // the client already has the resource
+			return resp, err
 		},
 		Around: func(ctx context.Context, once func() error) error {
 			return seed.LoadMerged(once, func(at record.Subject, fn txn.Func) error { return s.env.Store.Update(ctx, at, fn) })

@@ -29,14 +29,14 @@ func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatient
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		answer, err := search.Bundle(hits, s.env.Server.BaseURL(), s.env.Now())
+		resp, err := search.Bundle(hits, s.env.Server.BaseURL(), s.env.Now())
 		if err != nil {
 			return fhir.Response{}, err
 		}
 		for _, h := range hits {
 			c.Audit().AddPatient(record.Subject(h.Match.Subject))
 		}
-		return answer, nil
+		return resp, nil
 	})
 }
 

@@ -46,8 +46,8 @@ func TestLoadKeepsARestriction(t *testing.T) {
 			s := newShelf()
 			s.load(t, as(stored, ""), line)
 			want := stored
-			if says, is := strings.CutPrefix(what, "says "); is {
-				want = says
+			if text, is := strings.CutPrefix(what, "says "); is {
+				want = text
 			}
 			rec := s.Records[patientKey(jane)]
 			standing, err := people.AccessStatusOf(rec)
@@ -89,16 +89,16 @@ func TestNewcomerBeginsRestricted(t *testing.T) {
 			t.Fatal(diagnostics(err))
 		}
 		s := newShelf()
-		answer, err := s.createAs(t, n, record.RequestID{1}, jane)
+		resp, err := s.createAs(t, n, record.RequestID{1}, jane)
 		if err != nil {
 			t.Fatal(diagnostics(err))
 		}
-		if got := gjson.GetBytes(answer.Body, "meta.security.0.code").String(); got != c.want {
+		if got := gjson.GetBytes(resp.Body, "meta.security.0.code").String(); got != c.want {
 			t.Errorf("%v: %s", c, got)
 		}
 		read, err := demographics.Read(s, access.Caller{Mode: access.HealthcareWorker}, jane)
-		if err != nil || string(read.Body) != string(answer.Body) || gjson.GetBytes(read.Body, "address").Exists() != (c.want == "U") {
-			t.Errorf("%v: created %s, read %s, %v", c, answer.Body, read.Body, err)
+		if err != nil || string(read.Body) != string(resp.Body) || gjson.GetBytes(read.Body, "address").Exists() != (c.want == "U") {
+			t.Errorf("%v: created %s, read %s, %v", c, resp.Body, read.Body, err)
 		}
 		kin, err := demographics.RelatedPersons(s, access.Caller{Mode: access.HealthcareWorker}, jane, publicBase, noon())
 		if err != nil || strings.Contains(string(kin.Body), anne) != (c.mother == "U" && c.want == "U") {

@@ -104,11 +104,11 @@ func replayPatient(caller access.Caller) func(record.Reader, record.Outcome) (fh
 			return fhir.Response{}, err
 		}
 		body, err := view(caller, rec, now)
-		answer := fhir.Response{Status: int(o.Status), Version: rec.Version, Body: body}
+		resp := fhir.Response{Status: int(o.Status), Version: rec.Version, Body: body}
 		if len(o.Note) > 0 {
-			answer.Header = map[string]string{NotificationHeader: string(o.Note)}
+			resp.Header = map[string]string{NotificationHeader: string(o.Note)}
 		}
-		return answer, err
+		return resp, err
 	}
 }
 

@@ -51,30 +51,30 @@ func runCase(t *testing.T, c gjson.Result, path string, search bool) {
 	if mode == "healthcare-worker" {
 		mode = access.HealthcareWorker
 	}
-	var answer fhir.Response
+	var resp fhir.Response
 	var err error
 	if search {
-		answer, err = s.trace(t, strings.TrimPrefix(path, "/Patient?"), mode)
+		resp, err = s.trace(t, strings.TrimPrefix(path, "/Patient?"), mode)
 	} else {
-		answer, err = s.create(t, c.Get("request.body").Raw, mode)
+		resp, err = s.create(t, c.Get("request.body").Raw, mode)
 	}
 	var issue *fhir.Issue
 	if errors.As(err, &issue) {
-		answer = fhir.Response{Status: issue.Status, Body: fhir.OutcomeJSON(issue)}
+		resp = fhir.Response{Status: issue.Status, Body: fhir.OutcomeJSON(issue)}
 	} else if err != nil {
 		t.Fatal(err)
 	}
-	if want := c.Get("expect.status").Int(); int64(answer.Status) != want {
-		t.Errorf("status %d, want %d: %s", answer.Status, want, answer.Body)
+	if want := c.Get("expect.status").Int(); int64(resp.Status) != want {
+		t.Errorf("status %d, want %d: %s", resp.Status, want, resp.Body)
 	}
 	c.Get("expect.jsonpath").ForEach(func(path, want gjson.Result) bool {
-		if got := gjson.GetBytes(answer.Body, path.String()); !fits(got, want) {
+		if got := gjson.GetBytes(resp.Body, path.String()); !fits(got, want) {
 			t.Errorf("%s is %s, want %s", path, got.Raw, want.Raw)
 		}
 		return true
 	})
 	c.Get("expect.absent").ForEach(func(_, path gjson.Result) bool {
-		if got := gjson.GetBytes(answer.Body, path.String()); got.Exists() {
+		if got := gjson.GetBytes(resp.Body, path.String()); got.Exists() {
 			t.Errorf("%s is there: %s", path, got.Raw)
 		}
 		return true

@@ -196,11 +196,11 @@ func TestTrace(t *testing.T) {
 		{"exact and fuzzy", "_exact-match=true&_fuzzy-match=true&family=smith&given=jane&birthdate=2010-10-22", []string{jane}},
 	} {
 		t.Run(c.says, func(t *testing.T) {
-			answer, err := s.trace(t, plus(c.query), access.HealthcareWorker)
+			resp, err := s.trace(t, plus(c.query), access.HealthcareWorker)
 			if err != nil {
 				t.Fatal(diagnostics(err))
 			}
-			got := ids(answer.Body)
+			got := ids(resp.Body)
 			slices.Sort(got)
 			if !slices.Equal(got, c.found) {
 				t.Errorf("found %v, want %v", got, c.found)
@@ -277,9 +277,9 @@ func TestSearchErrors(t *testing.T) {
 		{"birthdate=ge2010-10-22&family=Sm*&_max-results=1", "", "TOO_MANY_MATCHES: "},
 	} {
 		t.Run(c.query, func(t *testing.T) {
-			answer, err := s.trace(t, plus(c.query)[boolToInt(c.query == ""):], cmp.Or(c.mode, access.HealthcareWorker))
+			resp, err := s.trace(t, plus(c.query)[boolToInt(c.query == ""):], cmp.Or(c.mode, access.HealthcareWorker))
 			if err == nil {
-				t.Fatalf("answered %s", answer.Body)
+				t.Fatalf("answered %s", resp.Body)
 			}
 			if got := diagnostics(err); got != c.want {
 				t.Errorf("\ngot  %s\nwant %s", got, c.want)
@@ -311,11 +311,11 @@ func TestApplicationResultsRefusal(t *testing.T) {
 func TestBundle(t *testing.T) {
 	s := town(t)
 	ask := func(query string, mode access.Mode) string {
-		answer, err := s.trace(t, plus(query), mode)
+		resp, err := s.trace(t, plus(query), mode)
 		if err != nil {
 			t.Fatal(diagnostics(err))
 		}
-		return string(answer.Body)
+		return string(resp.Body)
 	}
 	const byName = "family=Smith&birthdate=2010-10-22"
 	if got, want := ask("family=Nobody&birthdate=2010-10-22", access.HealthcareWorker),
@@ -352,20 +352,20 @@ func TestBundle(t *testing.T) {
 // TestOrder checks that results are sorted by score and then number, with each patient once.
 func TestOrder(t *testing.T) {
 	s := town(t)
-	answer, err := s.trace(t, plus("_fuzzy-match=true&family=Smyth&given=Jane&birthdate=2010-10-22"), access.HealthcareWorker)
+	resp, err := s.trace(t, plus("_fuzzy-match=true&family=Smyth&given=Jane&birthdate=2010-10-22"), access.HealthcareWorker)
 	if err != nil {
 		t.Fatal(diagnostics(err))
 	}
-	if got := ids(answer.Body); !slices.Equal(got, []string{jayne, jane}) && !slices.Equal(got, []string{jane, jayne}) {
+	if got := ids(resp.Body); !slices.Equal(got, []string{jayne, jane}) && !slices.Equal(got, []string{jane, jayne}) {
 		t.Fatalf("found %v", got)
 	}
-	scores := gjson.GetBytes(answer.Body, "entry.#.search.score").Array()
+	scores := gjson.GetBytes(resp.Body, "entry.#.search.score").Array()
 	if scores[0].Float() < scores[1].Float() {
 		t.Errorf("scores rise: %v", scores)
 	}
-	answer, err = s.trace(t, plus("_fuzzy-match=true&family=Cuff&given=Jane&birthdate=1926-01-07"), access.HealthcareWorker)
-	if err != nil || gjson.GetBytes(answer.Body, "total").Int() != 1 || gjson.GetBytes(answer.Body, "entry.0.search.score").Raw != "1" {
-		t.Errorf("merged and retained: %s %v", answer.Body, err)
+	resp, err = s.trace(t, plus("_fuzzy-match=true&family=Cuff&given=Jane&birthdate=1926-01-07"), access.HealthcareWorker)
+	if err != nil || gjson.GetBytes(resp.Body, "total").Int() != 1 || gjson.GetBytes(resp.Body, "entry.0.search.score").Raw != "1" {
+		t.Errorf("merged and retained: %s %v", resp.Body, err)
 	}
 }
 
@@ -377,9 +377,9 @@ func TestRetainedRestricted(t *testing.T) {
 	for query, want := range map[string]int{
 		"family=Cuffe&birthdate=1926-01-07": 1, "family=Cuffe&birthdate=1926-01-07&address-postalcode=DN200PQ": 0,
 	} {
-		answer, err := s.trace(t, plus(query), access.HealthcareWorker)
-		if err != nil || len(ids(answer.Body)) != want {
-			t.Errorf("%s: %s %v", query, answer.Body, err)
+		resp, err := s.trace(t, plus(query), access.HealthcareWorker)
+		if err != nil || len(ids(resp.Body)) != want {
+			t.Errorf("%s: %s %v", query, resp.Body, err)
 		}
 	}
 }
@@ -396,11 +396,11 @@ func TestScores(t *testing.T) {
 		s.load(t, p.seed())
 	}
 	score := func(number, query string) float64 {
-		answer, err := s.trace(t, plus(query), access.HealthcareWorker)
+		resp, err := s.trace(t, plus(query), access.HealthcareWorker)
 		if err != nil {
 			t.Fatal(diagnostics(err))
 		}
-		found := gjson.GetBytes(answer.Body, `entry.#(resource.id=="`+number+`").search.score`)
+		found := gjson.GetBytes(resp.Body, `entry.#(resource.id=="`+number+`").search.score`)
 		if !found.Exists() {
 			t.Fatalf("%s not found by %s", number, query)
 		}
@@ -443,9 +443,9 @@ func TestLongGivenNames(t *testing.T) {
 	}
 	s := newShelf()
 	s.load(t, resident{number: jane, names: named("usual", "Smith", given...), birth: "1970-01-01"}.seed())
-	answer, err := s.trace(t, "family=Smith&birthdate=1970-01-01&given="+strings.Join(given, "&given="), access.HealthcareWorker)
-	if err != nil || gjson.GetBytes(answer.Body, "entry.0.search.score").Float() != 1 {
-		t.Errorf("%v %.200s", err, answer.Body)
+	resp, err := s.trace(t, "family=Smith&birthdate=1970-01-01&given="+strings.Join(given, "&given="), access.HealthcareWorker)
+	if err != nil || gjson.GetBytes(resp.Body, "entry.0.search.score").Float() != 1 {
+		t.Errorf("%v %.200s", err, resp.Body)
 	}
 }
 
@@ -454,9 +454,9 @@ func TestDottedCapitals(t *testing.T) {
 	s := newShelf()
 	s.load(t, resident{number: jane, names: named("usual", "\u0130lker", "\u0130pek"), birth: "1970-01-01"}.seed())
 	for _, query := range []string{"family=\u0130LKER&given=\u0130pek", "family=I\u0307LKER&given=I\u0307pek", "family=ilker"} {
-		answer, err := s.trace(t, query+"&birthdate=1970-01-01", access.HealthcareWorker)
-		if err != nil || len(ids(answer.Body)) != 1 {
-			t.Errorf("%+q: %v %.200s", query, err, answer.Body)
+		resp, err := s.trace(t, query+"&birthdate=1970-01-01", access.HealthcareWorker)
+		if err != nil || len(ids(resp.Body)) != 1 {
+			t.Errorf("%+q: %v %.200s", query, err, resp.Body)
 		}
 	}
 }

@@ -37,11 +37,11 @@ func TestNamesAsTheyAreTyped(t *testing.T) {
 
 func foundAs(t *testing.T, s *shelf, asked url.Values, recorded string, want int) {
 	t.Helper()
-	answer, err := s.trace(t, asked.Encode(), access.HealthcareWorker)
+	resp, err := s.trace(t, asked.Encode(), access.HealthcareWorker)
 	if err != nil {
 		t.Fatal(diagnostics(err))
 	}
-	if found := int(gjson.GetBytes(answer.Body, "total").Int()); found != want {
+	if found := int(gjson.GetBytes(resp.Body, "total").Int()); found != want {
 		t.Errorf("%q asked for as %v: %d found, want %d", recorded, asked, found, want)
 	}
 }

@@ -22,9 +22,9 @@ type result struct {
 
 func runWrite(r record.Reader, subject record.Subject, fn service.WriteFunc) (result, error) {
 	tx := txn.Begin(r, subject)
-	answer, err := fn(tx)
+	resp, err := fn(tx)
 	m, err := tx.End(err)
-	return result{m, answer}, err
+	return result{m, resp}, err
 }
 
 func runUpdate(r record.Reader, subject record.Subject, fn txn.Func) (result, error) {

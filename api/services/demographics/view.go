@@ -99,8 +99,8 @@ func plainView() fhir.Classes { return everything &^ fhir.ClassesOf(classConsent
 const everything = ^fhir.Classes(0)
 
 // plainViewOf is plainView for an application with those attributes.
-func plainViewOf(told access.Attributes) fhir.Classes {
-	if told.Has(access.SharingConsent) {
+func plainViewOf(allowed access.Attributes) fhir.Classes {
+	if allowed.Has(access.SharingConsent) {
 		return everything
 	}
 	return plainView()
@@ -174,7 +174,7 @@ func SearchView(caller access.Caller, rec record.Record) ([]byte, error) {
 }
 
 // view reduces a stored Patient to the given classes. It returns body itself if nothing is removed.
-func (a *attributes) view(body []byte, shown fhir.Classes, told access.Attributes) ([]byte, error) {
+func (a *attributes) view(body []byte, shown fhir.Classes, allowed access.Attributes) ([]byte, error) {
 	if !a.whole() || shown|fhir.ClassesOf(classConsent) != everything {
 		spliced, ok := fhir.Splice(make([]byte, 0, len(body)), body, a.Outline, shown)
 		if !ok {
@@ -183,8 +183,8 @@ func (a *attributes) view(body []byte, shown fhir.Classes, told access.Attribute
 		body = spliced
 	}
 	placeless := shown.Has(classExtension) && !shown.Has(classPlace) && bytes.Contains(body, []byte(extensionRemoval))
-	if a.Flags&flagInternalRemoval != 0 && !told.Has(access.ConfidentialRemovals) || !a.whole() && shown.Has(classConsent) || placeless {
-		return withoutSecrets(body, told, placeless)
+	if a.Flags&flagInternalRemoval != 0 && !allowed.Has(access.ConfidentialRemovals) || !a.whole() && shown.Has(classConsent) || placeless {
+		return withoutSecrets(body, allowed, placeless)
 	}
 	return body, nil
 }

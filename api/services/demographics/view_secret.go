@@ -40,12 +40,12 @@ func publicRemoval(code string) bool {
 // withoutSecrets redacts the reasons for removal and the consents that the application may not see. If placeless is
 // set, it drops the removal altogether, because it can reveal the patient's country. This is the only view that decodes
 // the JSON, and it is rarely needed.
-func withoutSecrets(body []byte, told access.Attributes, placeless bool) ([]byte, error) {
+func withoutSecrets(body []byte, allowed access.Attributes, placeless bool) ([]byte, error) {
 	tree, err := fhir.ParseJSON(body)
 	if err != nil {
 		return nil, fmt.Errorf("demographics: stored Patient: %w", err)
 	}
-	if !told.Has(access.ConfidentialRemovals) {
+	if !allowed.Has(access.ConfidentialRemovals) {
 		publishRemoval(tree)
 	}
 	if list := tree.Get("extension"); list != nil {

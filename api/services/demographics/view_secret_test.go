@@ -54,13 +54,13 @@ func TestAttributesRevealExtensions(t *testing.T) {
 		s := shelfWith(t, asked(c.consent, "AFN"))
 		caller := worker
 		caller.Attributes = c.told
-		answer, err := demographics.Read(s, caller, fullNumber)
+		resp, err := demographics.Read(s, caller, fullNumber)
 		if err != nil {
 			t.Fatal(err)
 		}
-		extensions := gjson.GetBytes(answer.Body, "extension").Array()
+		extensions := gjson.GetBytes(resp.Body, "extension").Array()
 		removal := extensions[len(extensions)-1].Get("extension.0.valueCodeableConcept.coding.0.code").Str
-		if int64(len(extensions)) != c.extensions || removal != c.removal || strings.Contains(string(answer.Body), consentURL) != (c.extensions == 6) {
+		if int64(len(extensions)) != c.extensions || removal != c.removal || strings.Contains(string(resp.Body), consentURL) != (c.extensions == 6) {
 			t.Errorf("consent %q, told %q: %d extensions, removed for %s", c.consent, c.told, len(extensions), removal)
 		}
 		if found, err := demographics.SearchView(caller, s.Records[record.Key{Subject: fullNumber, Table: record.Demographics}]); err != nil || strings.Contains(string(found), consentURL) {

@@ -86,11 +86,11 @@ func TestFormOfMessages(t *testing.T) {
 			for _, sent := range [][]byte{[]byte(message), asXML(t, message)} {
 				s := newShelf()
 				s.keep(t, channel(payload))
-				told := s.published(t, sent)
-				if len(told) != 1 || told[0].Workflow != "NEWBORNHEARING_1" {
-					t.Fatalf("%+v", told)
+				reported := s.published(t, sent)
+				if len(reported) != 1 || reported[0].Workflow != "NEWBORNHEARING_1" {
+					t.Fatalf("%+v", reported)
 				}
-				body, kind := arrived(t, s, told[0])
+				body, kind := arrived(t, s, reported[0])
 				if expected := map[string]string{events.FormatXML: string(asXML(t, message)), events.FormatJSON: message}[want]; body != expected || kind != want {
 					t.Errorf("payload %q: %s: %.300s\nwant %.300s", payload, kind, body, expected)
 				}
@@ -117,8 +117,8 @@ func TestOlderSubscriptionsGetJSON(t *testing.T) {
 	s.time = s.time.Add(1e9)
 	s.subscribe(t, explicit+"pds-change-of-gp-1", "M")
 	s.load(t, "", patient(number, "LS1 6AE", "Y3", "U"))
-	if told := s.told(t, 2); len(told) != 1 || told[0].ContentType != events.FormatXML {
-		t.Errorf("%+v", told)
+	if reported := s.told(t, 2); len(reported) != 1 || reported[0].ContentType != events.FormatXML {
+		t.Errorf("%+v", reported)
 	}
 }
 

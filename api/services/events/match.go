@@ -83,7 +83,7 @@ func (b *Registry) Match(r record.Reader, e Event) ([]Notice, error) {
 	if err != nil || !ok || o.suppressed() {
 		return nil, err
 	}
-	if tell, err := o.followMerge(r); err != nil || !tell {
+	if notify, err := o.followMerge(r); err != nil || !notify {
 		return nil, err
 	}
 	if o.relay != nil {
@@ -280,15 +280,15 @@ func (o *eventContext) setContent(n *Notice, event, form string) {
 		return
 	}
 	key := event + " " + form
-	told, done := o.rendered[key]
+	rendered, done := o.rendered[key]
 	if !done { // render once for all mailboxes
 		if o.rendered == nil {
 			o.rendered = map[string]rendering{}
 		}
-		told = o.render(event, form)
-		o.rendered[key] = told
+		rendered = o.render(event, form)
+		o.rendered[key] = rendered
 	}
-	n.Body, n.ContentType, n.Packed = told.body, told.form, told.packed
+	n.Body, n.ContentType, n.Packed = rendered.body, rendered.form, rendered.packed
 }
 
 // render encodes the event's message, and compresses it if it is large.

@@ -71,19 +71,19 @@ func TestOneCopyForEachMailbox(t *testing.T) {
 	s.subscribe(t, explicit+"pds-change-of-gp-1", "C")
 	s.subscribe(t, generic("GP_GP_GP", "Y2", "pds-change-of-gp-1"), "C")
 	s.load(t, "", patient(number, "LS1 6AE", "Y2", "U"))
-	told := s.told(t, 2)
-	if got := mailboxes(told); got != "A B B C" {
+	reported := s.told(t, 2)
+	if got := mailboxes(reported); got != "A B B C" {
 		t.Fatalf("%s: one for each mailbox and version of the event", got)
 	}
 	want := map[string]string{"A": one + "|t~~~" + two + "|u", "B": alone + "|", "C": ""}
-	for _, n := range told {
+	for _, n := range reported {
 		if n.Partner != want[n.Mailbox] {
 			t.Errorf("%s: %q, want %q", n.Mailbox, n.Partner, want[n.Mailbox])
 		}
 	}
 	again := s.told(t, 2)
-	for i := range told {
-		if told[i].ID != again[i].ID || string(told[i].Body) != string(again[i].Body) {
+	for i := range reported {
+		if reported[i].ID != again[i].ID || string(reported[i].Body) != string(again[i].Body) {
 			t.Error("the same event must make the same copy")
 		}
 	}
@@ -124,11 +124,11 @@ func TestRestrictedAddressStaysHidden(t *testing.T) {
 		s.subscribe(t, explicit+"pds-change-of-address-1&MessageHeader.event=pds-change-of-gp-1", "A")
 		s.subscribe(t, generic("COUNTRYCODE", "W92000004", "pds-change-of-address-1"), "WALES")
 		s.load(t, "", patient(number, "M1 1AA", "Y2", "U"))
-		told := s.told(t, len(s.events))
-		if got, want := mailboxes(told), map[bool]string{false: "A A WALES", true: "A A"}[hidden]; got != want {
+		reported := s.told(t, len(s.events))
+		if got, want := mailboxes(reported), map[bool]string{false: "A A WALES", true: "A A"}[hidden]; got != want {
 			t.Errorf("%s: %q are told, want %q", before, got, want)
 		}
-		for _, n := range told {
+		for _, n := range reported {
 			if body := string(n.Body); hidden && (strings.Contains(body, "CF10 1AA") || strings.Contains(body, "Y12345")) {
 				t.Errorf("%s: %s", before, body)
 			}
@@ -309,11 +309,11 @@ func TestBirth(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.apply(t, record.Mutation{Subject: number, Events: []record.Event{n.Relay.Event()}})
-	told := s.told(t, 1)
-	if got := mailboxes(told); got != "A WALES" {
+	reported := s.told(t, 1)
+	if got := mailboxes(reported); got != "A WALES" {
 		t.Fatal(got)
 	}
-	birth := jsonOf(t, told[0])
+	birth := jsonOf(t, reported[0])
 	checkKinds(t, birth, "MessageHeader Communication Patient RelatedPerson Patient EpisodeOfCare Organization EpisodeOfCare Organization "+
 		"Observation Observation Observation Observation Observation HealthcareService")
 	if got := gjson.GetBytes(birth, "entry.0.resource.extension.0.extension.0.valueIdentifier.value").Str; got != number {
@@ -388,15 +388,15 @@ func TestMessages(t *testing.T) {
 		s.load(t, "", patient(number, "LS1 6AE", "Y1", "U"))
 		s.subscribe(t, explicit+event, "A")
 		s.load(t, "", c.changed)
-		told := s.told(t, len(s.events))
-		if len(told) != 1 {
-			t.Errorf("%s: %d notices", event, len(told))
+		reported := s.told(t, len(s.events))
+		if len(reported) != 1 {
+			t.Errorf("%s: %d notices", event, len(reported))
 			continue
 		}
-		message := jsonOf(t, told[0])
+		message := jsonOf(t, reported[0])
 		checkKinds(t, message, c.want)
 		header := gjson.GetBytes(message, "entry.0.resource")
-		if header.Get("event.code").Str != event || header.Get("meta.versionId").Str != "2" || told[0].Workflow != c.workflow {
+		if header.Get("event.code").Str != event || header.Get("meta.versionId").Str != "2" || reported[0].Workflow != c.workflow {
 			t.Errorf("%s: %s %s", event, header.Get("event.code"), header.Get("meta.versionId"))
 		}
 	}
@@ -435,12 +435,12 @@ func TestIndexAgainstAll(t *testing.T) {
 	if got := mailboxes(s.told(t, len(s.events))); got != strings.Join(want, " ") || len(want) < 20 {
 		t.Errorf("%d wanted\n%s\n%s", len(want), want, got)
 	}
-	told := s.told(t, len(s.events))
+	reported := s.told(t, len(s.events))
 	s.book.Index.Reset()
 	for rec := range s.Scan(events.RegistrySubject, record.Subscriptions) {
 		s.book.Index.Put(rec.Key, rec.Body)
 	}
-	if !reflect.DeepEqual(s.told(t, len(s.events)), told) {
+	if !reflect.DeepEqual(s.told(t, len(s.events)), reported) {
 		t.Error("in another order")
 	}
 	for _, id := range ids {

@@ -16,7 +16,7 @@ import (
 
 // followMerge sets o.relay if a published event or birth names a merged number. It reports false for a message that was
 // relayed to a merged number, if that merge has since been undone.
-func (o *eventContext) followMerge(r record.Reader) (tell bool, err error) {
+func (o *eventContext) followMerge(r record.Reader) (notify bool, err error) {
 	if o.fact.Kind != fact.Message && o.fact.Kind != fact.Signal && o.fact.Kind != fact.BirthToMother {
 		return true, nil
 	}

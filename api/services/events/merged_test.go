@@ -126,9 +126,9 @@ func TestMergedNumbersAreNotified(t *testing.T) {
 				s.apply(t, record.Mutation{Subject: into, Writes: []record.Write{{Key: record.Key{Subject: into, Table: record.MergedNumbers}}}})
 			}
 		}
-		for what, tell := range map[string]func(*testing.T, string){"a publication about a": s.publish, "that a has a child": s.birth} {
+		for what, notify := range map[string]func(*testing.T, string){"a publication about a": s.publish, "that a has a child": s.birth} {
 			before := len(s.events)
-			tell(t, numbers["a"])
+			notify(t, numbers["a"])
 			if got := s.arrivals(t, before); got != c.published {
 				t.Errorf("%s: %s is told to %q, want %q", c.what, what, got, c.published)
 			}

@@ -42,14 +42,14 @@ func TestFirstSignals(t *testing.T) {
 	} {
 		_, err := events.ParseV1Signal([]byte(strings.Replace(first, c.old, c.new, 1)))
 		var refusal *events.SignalError
-		var said struct{ ValidationErrors map[string]string }
+		var text struct{ ValidationErrors map[string]string }
 		if errors.As(err, &refusal) {
-			if err := json.Unmarshal(refusal.JSON(), &said); err != nil {
+			if err := json.Unmarshal(refusal.JSON(), &text); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if _, named := said.ValidationErrors[c.want]; (err == nil) != (c.want == "") || c.want != "" && (!named || len(said.ValidationErrors) != 1) {
-			t.Errorf("%s for %s: %v %v", c.new, c.old, err, said)
+		if _, named := text.ValidationErrors[c.want]; (err == nil) != (c.want == "") || c.want != "" && (!named || len(text.ValidationErrors) != 1) {
+			t.Errorf("%s for %s: %v %v", c.new, c.old, err, text)
 		}
 	}
 }
@@ -94,18 +94,18 @@ func TestV1SignalsAreDeliveredUnchanged(t *testing.T) {
 		s.update(t, func(tx *txn.Tx) { events.PublishSignal(tx, e, record.RequestID{}) })
 		return s.told(t, 1)
 	}
-	told := publish()
-	if got := mailboxes(told); got != "A B" {
+	reported := publish()
+	if got := mailboxes(reported); got != "A B" {
 		t.Fatal(got)
 	}
-	for _, n := range told {
+	for _, n := range reported {
 		if string(n.Body) != first || n.ContentType != "application/json" {
 			t.Errorf("%s %s", n.ContentType, n.Body)
 		}
 	}
 	s.load(t, "", patient(number, "LS1 6AE", "Y1", "R"))
-	if told := publish(); len(told) > 0 {
-		t.Errorf("told of somebody who is sensitive: %+v", told)
+	if reported := publish(); len(reported) > 0 {
+		t.Errorf("told of somebody who is sensitive: %+v", reported)
 	}
 }
 
@@ -166,11 +166,11 @@ func TestLinksLeadHere(t *testing.T) {
 	}
 	s.load(t, "", patient(number, "LS1 6AE", "Y1", "U"))
 	s.load(t, "", patient(number, "LS1 6AE", "Y2", "U"))
-	told := s.told(t, len(s.events))
-	if len(told) == 0 {
+	reported := s.told(t, len(s.events))
+	if len(reported) == 0 {
 		t.Fatal("nothing is told")
 	}
-	for _, n := range told {
+	for _, n := range reported {
 		if body := string(n.Body); !strings.Contains(body, `"https://spine.example/personal-demographics/FHIR/R4/Patient/`+number+`"`) || strings.Contains(body, "api.service") {
 			t.Error(body)
 		}

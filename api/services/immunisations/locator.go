@@ -25,11 +25,11 @@ func (s *server) recordKind() service.RecordKind {
 		}
 		return service.KindReader{Struck: true, Respond: func(r record.Reader, n fhir.Number) (fhir.Response, error) {
 			q := query{person: n, maxBytes: maxLocatorBytes, wants: func(vaccine string) bool { return may.allow("S", vaccine) }}
-			answer, err := s.searchPerson(ctx, c, people.ViewFunc(c.View).WithView(r, n), q)
-			if gjson.GetBytes(answer.Body, "total").Int() == 0 {
-				answer.Status = service.StatusNoRecords
+			response, err := s.searchPerson(ctx, c, people.ViewFunc(c.View).WithView(r, n), q)
+			if gjson.GetBytes(response.Body, "total").Int() == 0 {
+				response.Status = service.StatusNoRecords
 			}
-			return answer, err
+			return response, err
 		}}, s.available()
 	}
 	load := func(line []byte) (service.LoadSpec, error) {

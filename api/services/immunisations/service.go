@@ -81,17 +81,17 @@ func (s *server) locate(ctx context.Context, c service.Call, name alias.Name) (n
 
 // changeRecord calls do with a change to the record of an id. If the record moves to its patient meanwhile, it calls
 // do once more; a record moves only once.
-func (s *server) changeRecord(ctx context.Context, c service.Call, id string, body []byte, do func(*change) (fhir.Response, error)) (answer fhir.Response, err error) {
+func (s *server) changeRecord(ctx context.Context, c service.Call, id string, body []byte, do func(*change) (fhir.Response, error)) (resp fhir.Response, err error) {
 	for range 2 {
 		var ch *change
 		if ch, err = s.beginOn(ctx, c, id, body); err != nil {
 			break
 		}
-		if answer, err = do(ch); !errors.Is(err, errMoved) {
+		if resp, err = do(ch); !errors.Is(err, errMoved) {
 			break
 		}
 	}
-	return answer, err
+	return resp, err
 }
 
 // beginOn prepares a change to the record with the given ID.
@@ -179,9 +179,9 @@ func (s *server) ReadImmunization(ctx context.Context, r *vertebrav1.Immunizatio
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		answer := s.response(record.Outcome{Status: 200, Version: found.version})
-		answer.Body = resource.JSON()
-		return answer, nil
+		resp := s.response(record.Outcome{Status: 200, Version: found.version})
+		resp.Body = resource.JSON()
+		return resp, nil
 	})
 }
 
@@ -223,11 +223,11 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 			if err := ch.prepareMove(ctx, d.person); err != nil {
 				return fhir.Response{}, err
 			}
-			answer, err := ch.update(ctx, id, d, check)
+			resp, err := ch.update(ctx, id, d, check)
 			if err == nil {
 				_, err = s.follow(ctx, c.Store(), vaccinations.Key(ch.person, id))
 			}
-			return answer, err
+			return resp, err
 		})
 	})
 }
@@ -250,17 +250,17 @@ func (ch *change) update(ctx context.Context, id string, d draft, check func(old
 		}
 		return ch.write(tx, old, &d, 200)
 	}
-	answer, err := ch.transact(ctx, replace)
+	resp, err := ch.transact(ctx, replace)
 	if !errors.Is(err, errNotCurrent) {
-		return answer, err
+		return resp, err
 	}
-	answer, err = ch.place(ctx, d, 200, check)
+	resp, err = ch.place(ctx, d, 200, check)
 	if taken := (duplicate{}); errors.As(err, &taken) && taken.person == ch.person { // another request may have restored it
-		if answer, err = ch.transact(ctx, replace); errors.Is(err, errNotCurrent) {
+		if resp, err = ch.transact(ctx, replace); errors.Is(err, errNotCurrent) {
 			err = taken
 		}
 	}
-	return answer, err
+	return resp, err
 }
 
 // checkUpdate checks the draft of a PUT against the record that it replaces, in the same order as the public API.

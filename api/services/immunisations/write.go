@@ -288,9 +288,9 @@ func (ch *change) register(tx *txn.Tx, id, identifier alias.Name) error {
 // put creates or replaces the record with the draft's identifier, and skips the write if nothing changes. If set,
 // replaces can reject the replacement.
 func (ch *change) put(ctx context.Context, d draft, replaces func(old vaccination) error) (fhir.Response, error) {
-	answer, err := ch.place(ctx, d, 201, replaces)
+	resp, err := ch.place(ctx, d, 201, replaces)
 	if taken := (duplicate{}); !errors.As(err, &taken) || !ch.moveTo(taken.person) {
-		return answer, err
+		return resp, err
 	}
 	d = ch.renumbered(d)
 	return ch.transact(ctx, func(tx *txn.Tx) error {
@@ -315,7 +315,7 @@ func (ch *change) put(ctx context.Context, d draft, replaces func(old vaccinatio
 // remove deletes the record that find returns, and then releases its identifier.
 func (ch *change) remove(ctx context.Context, find func(*txn.Tx) (vaccination, error)) (fhir.Response, error) {
 	var gone vaccination
-	answer, err := ch.transact(ctx, func(tx *txn.Tx) (err error) {
+	resp, err := ch.transact(ctx, func(tx *txn.Tx) (err error) {
 		if gone, err = find(tx); err != nil {
 			return err
 		}
@@ -327,5 +327,5 @@ func (ch *change) remove(ctx context.Context, find func(*txn.Tx) (vaccination, e
 		// An alias that is left behind is taken over by the next record with that identifier.
 		_ = ch.call.Store().RunProcedure(ctx, alias.NewRemoval(name, alias.Alias{Attempt: gone.attempt, Person: ch.person}))
 	}
-	return answer, err
+	return resp, err
 }

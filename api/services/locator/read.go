@@ -62,7 +62,7 @@ func (q *read) run(ctx context.Context, c service.Call) (by string, records []*v
 	_, err = c.ReadPatient(ctx, number, func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 		by, records = string(n), records[:0]
 		for i := range kinds {
-			answer, err := s.answer(ctx, &kinds[i], r, caller, n)
+			resp, err := s.readKind(ctx, &kinds[i], r, caller, n)
 			if err != nil && errors.As(err, new(*people.SupersededError)) {
 				if unread := collect(r, kinds, n); unread != nil {
 					err = unread // not joined, or the merge would be followed with records missing
@@ -71,8 +71,8 @@ func (q *read) run(ctx context.Context, c service.Call) (by string, records []*v
 			if err != nil {
 				return fhir.Response{}, err
 			}
-			if !kinds[i].optional || answer.Status != service.StatusNoRecords {
-				records = append(records, newRecord(kinds[i].Kind.Kind, answer))
+			if !kinds[i].optional || resp.Status != service.StatusNoRecords {
+				records = append(records, newRecord(kinds[i].Kind.Kind, resp))
 			}
 		}
 		return fhir.Response{}, nil
@@ -83,9 +83,9 @@ func (q *read) run(ctx context.Context, c service.Call) (by string, records []*v
 	return by, records, err
 }
 
-// answer returns the patient's records of one kind. It applies the kind's visibility rule to the records of other services;
+// readKind returns the patient's records of one kind. It applies the kind's visibility rule to the records of other services;
 // the demographics service redacts its own.
-func (s *server) answer(ctx context.Context, k *kindReader, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
+func (s *server) readKind(ctx context.Context, k *kindReader, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 	if k.Read == nil {
 		return k.RecordKind.Respond(ctx, r, caller, n)
 	}

@@ -55,8 +55,8 @@ func (s *server) patch(patch *vertebrav1.PatchPerson) service.BatchTask {
 			return s.admitPatch(ctx, c, patch.GetNhsNumber())
 		},
 		Do: func(ctx context.Context, c service.Call) (string, []*vertebrav1.Record, error) {
-			answer, err := s.patients.Person.Patch(ctx, c, patch)
-			return fhir.StringField(answer.Body, "id"), []*vertebrav1.Record{newRecord(vertebrav1.Kind_KIND_PATIENT, answer)}, err
+			resp, err := s.patients.Person.Patch(ctx, c, patch)
+			return fhir.StringField(resp.Body, "id"), []*vertebrav1.Record{newRecord(vertebrav1.Kind_KIND_PATIENT, resp)}, err
 		},
 	}
 }
@@ -76,6 +76,6 @@ func (s *server) admitPatch(ctx context.Context, c service.Call, number string) 
 	)
 }
 
-func newRecord(kind vertebrav1.Kind, answer fhir.Response) *vertebrav1.Record {
-	return &vertebrav1.Record{Kind: kind, Json: answer.Body, Version: answer.Version}
+func newRecord(kind vertebrav1.Kind, resp fhir.Response) *vertebrav1.Record {
+	return &vertebrav1.Record{Kind: kind, Json: resp.Body, Version: resp.Version}
 }

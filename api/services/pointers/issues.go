@@ -177,9 +177,9 @@ func (r result) response(id ID) fhir.Response {
 		issue.Status, issue.Coding.Code, issue.Coding.Display = 200, "RESOURCE_DELETED", "Resource deleted"
 		issue.Diagnostics = "The requested DocumentReference has been deleted"
 	}
-	answer := fhir.Response{Status: issue.Status, Body: fhir.OutcomeJSON(&issue)}
+	resp := fhir.Response{Status: issue.Status, Body: fhir.OutcomeJSON(&issue)}
 	if issue.Status == 201 {
-		answer.Header = map[string]string{"Location": "/producer/FHIR/R4/DocumentReference/" + string(id)}
+		resp.Header = map[string]string{"Location": "/producer/FHIR/R4/DocumentReference/" + string(id)}
 	}
-	return answer
+	return resp
 }

@@ -33,12 +33,12 @@ func replayed(o *record.Outcome) (fhir.Response, error) {
 // procedureResult holds a procedure's result, and the cleanup steps that the result does not depend on.
 type procedureResult struct {
 	done    bool
-	answer  fhir.Response
+	resp    fhir.Response
 	err     error
 	cleanup alias.Cleanup
 }
 
-func (e *procedureResult) end(a fhir.Response, err error) { e.done, e.answer, e.err = true, a, err }
+func (e *procedureResult) end(a fhir.Response, err error) { e.done, e.resp, e.err = true, a, err }
 
 // Response implements Procedure.
-func (e *procedureResult) Response() (fhir.Response, error) { return e.answer, e.err }
+func (e *procedureResult) Response() (fhir.Response, error) { return e.resp, e.err }

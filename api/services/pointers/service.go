@@ -52,7 +52,7 @@ func module(prefix, description string, proto service.Binding) service.Module {
 type server struct{ env *service.Env }
 
 // serve identifies the requester and loads its permission before it calls the handler.
-func (s server) serve(ctx context.Context, o service.Operation, answer func(context.Context, service.Call, Requester) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+func (s server) serve(ctx context.Context, o service.Operation, resp func(context.Context, service.Call, Requester) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	var q Requester
 	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (known access.Caller, err error) {
 		// A strict server does not trust gateway headers.
@@ -72,7 +72,7 @@ func (s server) serve(ctx context.Context, o service.Operation, answer func(cont
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return answer(ctx, c, q)
+		return resp(ctx, c, q)
 	})
 }
 
@@ -144,7 +144,7 @@ func (s server) read(ctx context.Context, c service.Call, id ID, rule func(recor
 	}
 	var half bool // the alias exists and its hold has expired
 	var tidy alias.Procedure
-	answer, err := c.Read(ctx, home, func(r record.Reader) (a fhir.Response, err error) {
+	resp, err := c.Read(ctx, home, func(r record.Reader) (a fhir.Response, err error) {
 		tidy, half = repair(r, id, s.env.Now())
 		if person, err = Locate(r, id); err == nil && person.Slot() == home.Slot() {
 			a, err = read(r)
@@ -152,13 +152,13 @@ func (s server) read(ctx context.Context, c service.Call, id ID, rule func(recor
 		return a, err
 	})
 	if err == nil && person.Slot() != home.Slot() {
-		answer, err = c.Read(ctx, person, read)
+		resp, err = c.Read(ctx, person, read)
 	}
 	var refusal *RequestError
 	if half && errors.As(err, &refusal) && refusal.Status() == 404 {
 		_ = c.Store().RunProcedure(ctx, tidy) // after a failure, the next read tries again
 	}
-	return answer, err
+	return resp, err
 }
 
 // runProcedure runs a procedure and returns its response.

@@ -243,13 +243,13 @@ func (s *simulation) look() {
 // judge checks that a response was true at some moment during its request.
 func (s *simulation) judge(c *client) {
 	_, err := c.procedure.Response()
-	answered := "done"
+	responded := "done"
 	var refusal *pointers.RequestError
 	switch {
 	case errors.As(err, &refusal):
-		answered = refusal.Error()
+		responded = refusal.Error()
 		if refusal.Status() == 400 {
-			answered = refusal.Issues[0].Diagnostics
+			responded = refusal.Issues[0].Diagnostics
 		}
 	case errors.Is(err, errUnknown), errors.Is(err, alias.ErrContended):
 		return
@@ -264,7 +264,7 @@ func (s *simulation) judge(c *client) {
 	}
 	existed, missing := s.existed >= begun, s.missing >= begun
 	good := false
-	switch c.name + " " + answered {
+	switch c.name + " " + responded {
 	case "upsert done", "delete done":
 		good = existed
 	case "upsert DUPLICATE_REJECTED":
@@ -275,7 +275,7 @@ func (s *simulation) judge(c *client) {
 		good = true // covered by TestSupersede
 	}
 	if !good {
-		s.Fatalf("%s answered %q: existed %t, missing %t during the call", c.name, answered, existed, missing)
+		s.Fatalf("%s answered %q: existed %t, missing %t during the call", c.name, responded, existed, missing)
 	}
 }
 

@@ -48,8 +48,8 @@ func (u *Update) OnResult(replay *record.Outcome, err error) {
 		u.end(replayed(replay))
 	case err != nil:
 		u.end(fhir.Response{}, err)
-	case u.answer.Status != 0:
-		u.end(u.answer, nil)
+	case u.resp.Status != 0:
+		u.end(u.resp, nil)
 	}
 }
 
@@ -102,7 +102,7 @@ func (u *Update) replace(tx *txn.Tx) (err error) {
 	}
 	a := old.attributes
 	a.category = u.draft.category
-	u.answer = updated.response(u.draft.ID)
+	u.resp = updated.response(u.draft.ID)
 	tx.Put(a.write(record.Write{Key: old.record.Key, Body: next.JSON()}))
 	tx.SetOutcome(u.request, outcome(updated, u.person, u.draft.ID))
 	return nil

@@ -123,11 +123,11 @@ func read(ctx context.Context, c service.Call, subject record.Subject, rule func
 		if err := checkOwnID(ctx, c, r, subject); err != nil {
 			return fhir.Response{}, err
 		}
-		answer, err := rule(r)
+		resp, err := rule(r)
 		if err == nil {
 			err = redact(ctx, c, r, subject, false)
 		}
-		return answer, err
+		return resp, err
 	})
 }
 
@@ -190,13 +190,13 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 			return fhir.Response{}, err
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		answer, err := s.change(ctx, c, update.form, update.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
+		resp, err := s.change(ctx, c, update.form, update.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
 			return Change(tx, update, request, s.env.Now())
 		})
 		if err == nil && len(update.numbers) > 1 {
-			err = s.spread(ctx, c.Store(), update, answer.Version)
+			err = s.spread(ctx, c.Store(), update, resp.Version)
 		}
-		return answer, err
+		return resp, err
 	})
 }
 

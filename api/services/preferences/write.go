@@ -34,7 +34,7 @@ func Create(tx *txn.Tx, c Creation, elsewhere bool, id ID, request record.Reques
 	}
 	version, body := c.create(tx, id, now)
 	tx.SetOutcome(request, record.Outcome{Status: 201, Version: version, Subject: c.Subject()})
-	return answer(201, id, version, body), nil
+	return newResponse(201, id, version, body), nil
 }
 
 // Update is a validated PUT /Consent/{id}.
@@ -87,7 +87,7 @@ func Change(tx *txn.Tx, u Update, request record.RequestID, now time.Time) (fhir
 	}
 	version, body := u.replace(tx, old, u.id, now)
 	tx.SetOutcome(request, record.Outcome{Status: 200, Version: version, Subject: old.Key.Subject})
-	return answer(200, u.id, version, body), nil
+	return newResponse(200, u.id, version, body), nil
 }
 
 // put stores the Consent as the next version of its patient's preference.
@@ -160,10 +160,10 @@ func Replay(r record.Reader, o record.Outcome) (fhir.Response, error) {
 		return fhir.Response{}, err
 	}
 	_, id, err := attributesOf(rec)
-	return answer(int(o.Status), id, rec.Version, rec.Body), err
+	return newResponse(int(o.Status), id, rec.Version, rec.Body), err
 }
 
-func answer(status int, id ID, version uint64, body []byte) fhir.Response {
+func newResponse(status int, id ID, version uint64, body []byte) fhir.Response {
 	a := fhir.Response{Status: status, Version: version, Body: body}
 	if status == 201 {
 		a.Header = map[string]string{"Location": location(id)}

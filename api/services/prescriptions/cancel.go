@@ -23,11 +23,11 @@ var cancelCodes = [endOfItemStatuses]CancelCode{
 // the cancellation has no effect.
 func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, error) {
 	place := p.itemIndex(c.Item)
-	if said := p.findChange(c.Message, EventCancel); said != nil {
-		if said.Item != place { // replaying the response would wrongly report this item as cancelled
+	if earlier := p.findChange(c.Message, EventCancel); earlier != nil {
+		if earlier.Item != place { // replaying the response would wrongly report this item as cancelled
 			return Result{}, InvalidCancellation
 		}
-		return p.replay(tx, said)
+		return p.replay(tx, earlier)
 	}
 	if p.isPlaceholder() {
 		return p.cancelEarly(tx, c, now)
@@ -37,13 +37,13 @@ func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, erro
 	}
 	issue := p.CurrentIssue()
 	item := &issue.Items[place]
-	answer := cancelCodes[item.Status]
+	resp := cancelCodes[item.Status]
 	if item.Pending() && !item.Cancellation.By.same(c.By) {
-		answer = CodeOtherPrescriber
+		resp = CodeOtherPrescriber
 	}
 	d := p.begin(EventCancel, c.Message, c.By, p.Current, now)
-	d.change.Item, d.change.CancelCode, d.change.Reason = place, answer, c.Reason
-	result := Result{Prescription: p, Issue: p.IssueNumber(), Item: place, CancelCode: answer}
+	d.change.Item, d.change.CancelCode, d.change.Reason = place, resp, c.Reason
+	result := Result{Prescription: p, Issue: p.IssueNumber(), Item: place, CancelCode: resp}
 	asked := c.cancellation(now)
 	// Mark the item in each issue that a dispenser has, unless another prescriber has already marked it.
 	var marked bool
@@ -54,7 +54,7 @@ func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, erro
 		}
 		item.Cancellation, marked = asked, true
 	}
-	if answer == CodeMarked {
+	if resp == CodeMarked {
 		var err error
 		if result.Holder, err = p.HolderOf(tx.Untracked(), result.Issue); err != nil {
 			return Result{}, err
@@ -65,7 +65,7 @@ func cancel(tx *txn.Tx, p *Prescription, c *Cancel, now time.Time) (Result, erro
 		d.cancelIn(i, place, asked)
 	}
 	d.advance()
-	if marked || d.touched() || answer == CodeAlreadyCancelled {
+	if marked || d.touched() || resp == CodeAlreadyCancelled {
 		marked = p.markReturnable(place, asked) || marked
 	}
 	if !marked && !d.touched() {

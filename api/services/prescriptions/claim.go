@@ -13,12 +13,12 @@ const amendDay = 5
 
 // claim applies a claim, or an amendment of the latest one.
 func claim(tx *txn.Tx, p *Prescription, c *Claim, now time.Time) (Result, error) {
-	if said := p.findChange(c.Message, EventClaim, EventAmendClaim); said != nil {
+	if earlier := p.findChange(c.Message, EventClaim, EventAmendClaim); earlier != nil {
 		same, err := p.matchesDocument(tx, documentClaim+string(c.Message), c.Same)
 		if err != nil {
 			return Result{}, err
 		}
-		return p.replayIf(tx, said, same && p.sameIssue(said, c.Issue))
+		return p.replayIf(tx, earlier, same && p.sameIssue(earlier, c.Issue))
 	}
 	event, fits := EventClaim, func(i *Issue) bool { return i.Status == Dispensed }
 	if c.Replaces != "" {

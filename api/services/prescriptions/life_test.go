@@ -381,13 +381,13 @@ func TestCancellationOfAnotherItemUnderOneID(t *testing.T) {
 			must2(t)(s.service().Cancel(background, first, none))
 		}
 		must2(t)(s.service().Order(background, o, none))
-		answer := must2(t)(s.service().Cancel(background, first, none)).CancelCode
+		resp := must2(t)(s.service().Cancel(background, first, none)).CancelCode
 		second := *first
 		second.Item = o.Items[0].ID
 		_, err := s.service().Cancel(background, &second, none)
 		refused(t, err, InvalidCancellation)
-		if again := must2(t)(s.service().Cancel(background, first, none)).CancelCode; again != answer {
-			t.Errorf("answer %s, then %s", answer.Code(), again.Code())
+		if again := must2(t)(s.service().Cancel(background, first, none)).CancelCode; again != resp {
+			t.Errorf("answer %s, then %s", resp.Code(), again.Code())
 		}
 		s.want(o.ID, "*0001(0007 0005)")
 	}
@@ -508,7 +508,7 @@ func TestUpdatesComeInAnyOrder(t *testing.T) {
 func TestLateUpdateAppliesToItsIssue(t *testing.T) {
 	s := newFakeShards(t)
 	o := repeats(1, 3, s.now)
-	said := s.now
+	text := s.now
 	must2(t)(s.service().Notify(background, s.notice(o, s.give(o), Dispensed, ItemDispensed, ItemDispensed), none))
 	s.pass(25 * day)
 	must2(t)(s.service().Release(background, &Release{ID: o.ID, By: pharmacy, Response: string(uuid(0x77))}, none))
@@ -517,9 +517,9 @@ func TestLateUpdateAppliesToItsIssue(t *testing.T) {
 		status string
 		shown  [2]string
 	}{
-		{said.Add(time.Hour), "Collected", [2]string{"Collected", ""}},
+		{text.Add(time.Hour), "Collected", [2]string{"Collected", ""}},
 		{s.now.Truncate(day), "With Pharmacy", [2]string{"Collected", "With Pharmacy"}},
-		{said.AddDate(-1, 0, 0), "Ready to Collect", [2]string{"Collected", "With Pharmacy"}},
+		{text.AddDate(-1, 0, 0), "Ready to Collect", [2]string{"Collected", "With Pharmacy"}},
 	} {
 		u := &Update{Task: string(uuid(i + 1)), ID: o.ID, Person: patient, Item: itemID(1), Status: c.status, At: c.at, By: pharmacy}
 		must2(t)(s.service().Update(background, u, none))

@@ -290,20 +290,20 @@ func TestWithdrawalOfEveryState(t *testing.T) {
 }
 
 func TestCancellationOfEveryState(t *testing.T) {
-	answers := map[string]string{
+	responses := map[string]string{
 		"0007": "R-0001", "0008": "R-0002", "0003": "R-0003", "0004": "R-0003", "0001": "R-0004", "0006": "R-0005", "0005": "R-0006", "0002": "R-0010",
 	}
 	each(func(status Status, items []ItemStatus) {
 		if status == Placeholder {
 			return
 		}
-		var answer string
+		var resp string
 		got := try(t, status, items, func(s *fakeShards, tx *txn.Tx, p *Prescription) (Result, error) {
 			d, err := cancel(tx, p, &Cancel{Message: "NEW", Item: itemID(1), Reason: "0001", By: doctor}, s.now)
-			answer = d.CancelCode.Code()
+			resp = d.CancelCode.Code()
 			return d, err
 		})
-		want, after := answers[items[0].Code()], stateOf(status, items...)
+		want, after := responses[items[0].Code()], stateOf(status, items...)
 		if items[0] == ItemToBeDispensed {
 			to := Cancelled
 			if items[1] == ItemToBeDispensed {
@@ -311,8 +311,8 @@ func TestCancellationOfEveryState(t *testing.T) {
 			}
 			after = stateOf(to, ItemCancelled, items[1])
 		}
-		if answer != want || got.after != after || got.refusal != nil {
-			t.Errorf("%s: %s %s, %v; want %s %s", stateOf(status, items...), answer, got.after, got.refusal, want, after)
+		if resp != want || got.after != after || got.refusal != nil {
+			t.Errorf("%s: %s %s, %v; want %s %s", stateOf(status, items...), resp, got.after, got.refusal, want, after)
 		}
 	})
 }

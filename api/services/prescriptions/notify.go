@@ -8,12 +8,12 @@ import (
 
 // notify applies a dispense notification, or an amendment of the latest one.
 func notify(tx *txn.Tx, p *Prescription, n *Notification, now time.Time) (Result, error) {
-	if said := p.findChange(n.Message, EventNotify, EventAmend); said != nil {
+	if earlier := p.findChange(n.Message, EventNotify, EventAmend); earlier != nil {
 		same, err := p.matchesDocument(tx, documentNotification+string(n.Message), n.Same)
 		if err != nil {
 			return Result{}, err
 		}
-		return p.replayIf(tx, said, same && p.sameIssue(said, n.Issue) && !p.releasedSince(said, n.Release))
+		return p.replayIf(tx, earlier, same && p.sameIssue(earlier, n.Issue) && !p.releasedSince(earlier, n.Release))
 	}
 	// The notification must list each item exactly once. Put them in the prescription's order.
 	sent := make([]NotifiedItem, len(p.Items))
@@ -160,8 +160,8 @@ func (d *draft) settle(place int) {
 
 // withdraw restores an issue to its state before the latest notification.
 func withdraw(tx *txn.Tx, p *Prescription, w *Withdraw, now time.Time) (Result, error) {
-	if said := p.findChange(w.Message, EventWithdraw); said != nil {
-		return p.replayIf(tx, said, sameUUID(said.Reference, string(w.Notification)))
+	if earlier := p.findChange(w.Message, EventWithdraw); earlier != nil {
+		return p.replayIf(tx, earlier, sameUUID(earlier.Reference, string(w.Notification)))
 	}
 	place, err := p.withdrawalIssue(w)
 	if err != nil {

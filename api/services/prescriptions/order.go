@@ -23,8 +23,8 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 		return Result{}, err
 	}
 	if found {
-		if said := held.findChange(o.Message, EventOrder); said != nil {
-			return held.replayOrder(tx, o, said)
+		if earlier := held.findChange(o.Message, EventOrder); earlier != nil {
+			return held.replayOrder(tx, o, earlier)
 		}
 		if !held.isPlaceholder() || held.Issues[0].Status != Placeholder { // an expired placeholder is final
 			return Result{}, Duplicate
@@ -62,7 +62,7 @@ func order(tx *txn.Tx, o *Order, version uint64, now time.Time) (Result, error) 
 
 // replayOrder handles an order with a known message ID. Different content is rejected as a duplicate, because the
 // prescriber would otherwise believe that the correction will be dispensed.
-func (p *Prescription) replayOrder(r record.Reader, o *Order, said *Change) (Result, error) {
+func (p *Prescription) replayOrder(r record.Reader, o *Order, earlier *Change) (Result, error) {
 	same, err := p.matchesDocument(r, documentOrder, o.Same)
 	switch {
 	case err != nil:
@@ -70,7 +70,7 @@ func (p *Prescription) replayOrder(r record.Reader, o *Order, said *Change) (Res
 	case !same:
 		return Result{}, Duplicate
 	}
-	return p.replay(r, said)
+	return p.replay(r, earlier)
 }
 
 // matchesDocument reports whether a stored document matches a new message with the same ID. A missing document matches.

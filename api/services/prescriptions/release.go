@@ -29,9 +29,9 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 		return Result{}, NotFound
 	}
 	p.CatchUp(now)
-	if said := p.findRelease(c.Response); said != nil {
-		replay, err := p.replay(tx, said)
-		if err == nil && !replay.Failed && !p.IssueAt(said.Issue).isOutUnder(c.Response) {
+	if earlier := p.findRelease(c.Response); earlier != nil {
+		replay, err := p.replay(tx, earlier)
+		if err == nil && !replay.Failed && !p.IssueAt(earlier.Issue).isOutUnder(c.Response) {
 			err = ReleaseEnded
 		}
 		return replay, err

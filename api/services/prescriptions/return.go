@@ -10,8 +10,8 @@ import (
 
 // applyReturn returns an issue from which nothing was dispensed, and applies its pending cancellations.
 func applyReturn(tx *txn.Tx, p *Prescription, t *Return, now time.Time) (Result, error) {
-	if said := p.findChange(t.Message, EventReturn); said != nil {
-		return p.replayIf(tx, said, p.sameIssue(said, t.Issue) && !p.releasedSince(said, t.Release))
+	if earlier := p.findChange(t.Message, EventReturn); earlier != nil {
+		return p.replayIf(tx, earlier, p.sameIssue(earlier, t.Issue) && !p.releasedSince(earlier, t.Release))
 	}
 	place, err := p.issueOf(t.Issue, releasedBy(t.Release), func(i *Issue) bool {
 		return isValidFrom(EventReturn, i.Status) && i.dispensedBy(t.By)

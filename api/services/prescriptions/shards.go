@@ -252,13 +252,13 @@ func (s Service) Claim(ctx context.Context, c *Claim, request record.RequestID) 
 
 // View calls look with a prescription and a view of its shard. It returns NotFound if the ID is unknown, or if an NHS
 // number is given and belongs to another patient.
-func (s Service) View(ctx context.Context, id ID, said record.Subject, look func(record.Reader, *Prescription) error) error {
+func (s Service) View(ctx context.Context, id ID, stated record.Subject, look func(record.Reader, *Prescription) error) error {
 	person, err := s.person(ctx, id)
 	if err != nil {
 		return err
 	}
-	if said != "" {
-		if same, err := s.samePatient(ctx, said, person); err != nil || !same {
+	if stated != "" {
+		if same, err := s.samePatient(ctx, stated, person); err != nil || !same {
 			return cmp.Or(err, error(NotFound))
 		}
 	}
@@ -304,12 +304,12 @@ func (s Service) person(ctx context.Context, id ID) (person record.Subject, err 
 }
 
 // updatePrescription runs a rule on a prescription, after checking that it belongs to the patient whom the message names.
-func (s Service) updatePrescription(ctx context.Context, id ID, said record.Subject, request record.RequestID, rule func(*txn.Tx, *Prescription) (Result, error)) (Result, error) {
+func (s Service) updatePrescription(ctx context.Context, id ID, stated record.Subject, request record.RequestID, rule func(*txn.Tx, *Prescription) (Result, error)) (Result, error) {
 	person, err := s.person(ctx, id)
 	if err != nil {
 		return Result{}, err
 	}
-	same, err := s.samePatient(ctx, said, person)
+	same, err := s.samePatient(ctx, stated, person)
 	if err != nil {
 		return Result{}, err
 	}

@@ -65,13 +65,13 @@ func applyUpdate(tx *txn.Tx, p *Prescription, place, k int, u *Update, now time.
 
 // issueAtTime returns the index of the latest issue that was released by the given time, or else of the latest released
 // one. It allows a day of slack, because clocks differ and some systems send only a date.
-func (p *Prescription) issueAtTime(said time.Time) int {
+func (p *Prescription) issueAtTime(stated time.Time) int {
 	place := p.Current
 	for i := p.Current; i >= 0; i-- {
 		issue := &p.Issues[i]
 		switch {
 		case issue.Release == "":
-		case !said.Before(issue.Released.Add(-day)):
+		case !stated.Before(issue.Released.Add(-day)):
 			return i
 		case p.Issues[place].Release == "":
 			place = i

@@ -143,17 +143,17 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 
 				Duplicates []fhir.Number `json:"duplicates,omitempty"`
 			}
-			answer := struct {
+			resp := struct {
 				Number    fhir.Number `json:"nhsNumber"`
 				Practice  string      `json:"practice,omitempty"`
 				Confirmed *string     `json:"confirmed"`
 				Issues    []found     `json:"issues"`
 			}{Number: n, Issues: []found{}}
 			if !state.Restricted && !state.Leaves.reachedBy(today(s.env.Now())) {
-				answer.Practice = state.Practice
+				resp.Practice = state.Practice
 			}
 			if state.Confirmed != 0 {
-				answer.Confirmed = new(state.Confirmed.String())
+				resp.Confirmed = new(state.Confirmed.String())
 			}
 			all, since := state.issuesOn(today(s.env.Now()))
 			for _, i := range all.sorted() {
@@ -161,9 +161,9 @@ func (s *server) ReadIssues(ctx context.Context, r *vertebrav1.PersonQualityRequ
 				if serious.has(i) {
 					one.Severity = "serious"
 				}
-				answer.Issues = append(answer.Issues, one)
+				resp.Issues = append(resp.Issues, one)
 			}
-			return service.JSONResponse(200, answer)
+			return service.JSONResponse(200, resp)
 		})
 	})
 }

@@ -145,9 +145,9 @@ func (s *state) dropDuplicates(others []fhir.Number, on day) {
 // requestCheck requests a duplicate check, which runs after the state is written.
 func (s *state) requestCheck() { s.Asked = s.stored.Version + 1 }
 
-// write stores the state if it has changed. If tell is set, it emits an event when the first serious issue appears or
+// write stores the state if it has changed. If emit is set, it emits an event when the first serious issue appears or
 // the last one is resolved. version is the Patient's.
-func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error {
+func (s state) write(tx *txn.Tx, now time.Time, emit bool, version uint64) error {
 	all, since := s.issuesOn(today(now))
 	s.Since[implausibleAge] = since[implausibleAge]
 	if s.Leaves.reachedBy(today(now)) {
@@ -155,7 +155,7 @@ func (s state) write(tx *txn.Tx, now time.Time, tell bool, version uint64) error
 	}
 	if is := all&serious != 0; is != s.Serious {
 		s.Serious = is
-		if tell {
+		if emit {
 			tx.Emit(fact.Fact{Kind: fact.QualityChange, Subject: s.stored.Key.Subject, Version: version}.Event())
 		}
 	}

@@ -125,7 +125,7 @@ type operation struct {
 }
 
 // serve checks the caller, the headers, the target and the content type, in that order, and then calls the handler.
-func (s *server) serve(ctx context.Context, o operation, answer func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+func (s *server) serve(ctx context.Context, o operation, resp func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	var sent headers
 	admit := func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		caller, err := identify()
@@ -163,7 +163,7 @@ func (s *server) serve(ctx context.Context, o operation, answer func(context.Con
 		if o.body != nil && !isJSON(o.body.GetContentType()) {
 			return fhir.Response{}, fhir.SpineCodes.UnsupportedType(contentType)
 		}
-		return answer(ctx, c)
+		return resp(ctx, c)
 	})
 }
 

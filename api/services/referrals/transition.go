@@ -70,38 +70,38 @@ type transition struct {
 // starts again on that patient's shard; a record moves only once.
 func (s *server) runTransition(ctx context.Context, c *call, t *transition) (fhir.Response, error) {
 	parsed := *t
-	answer, err := s.execute(ctx, c, t)
+	resp, err := s.execute(ctx, c, t)
 	if errors.Is(err, errMoved) {
 		return s.execute(ctx, c, &parsed)
 	}
-	return answer, err
+	return resp, err
 }
 
 // execute takes a transition through its steps.
-func (s *server) execute(ctx context.Context, c *call, t *transition) (answer fhir.Response, err error) {
+func (s *server) execute(ctx context.Context, c *call, t *transition) (resp fhir.Response, err error) {
 	if err := s.findPatient(ctx, c, t); err != nil {
-		return answer, err
+		return resp, err
 	}
 	if err := s.findBasis(ctx, c, t); err != nil {
-		return answer, err
+		return resp, err
 	}
 	retry, err := c.claim(ctx)
 	if err != nil {
-		return answer, err
+		return resp, err
 	}
 	if retry {
-		if answer, err := s.replayResponse(ctx, c, t); err != nil || answer.Status != 0 {
-			return answer, err
+		if resp, err := s.replayResponse(ctx, c, t); err != nil || resp.Status != 0 {
+			return resp, err
 		}
 	}
-	answer, err = s.attempt(ctx, c, t)
+	resp, err = s.attempt(ctx, c, t)
 	if issue := new(fhir.Issue); errors.As(err, &issue) && issue.Status == 409 {
 		// The conflict may be with a concurrent attempt of the same request.
 		if first, unread := s.replayResponse(ctx, c, t); unread != nil || first.Status != 0 {
 			return first, unread
 		}
 	}
-	return answer, err
+	return resp, err
 }
 
 // claim binds the X-Request-Id to this request, and reports whether it is a retry. It rejects reuse of the ID.
@@ -124,7 +124,7 @@ func (c *call) claim(ctx context.Context) (retry bool, err error) {
 }
 
 // replayResponse returns the response that the request has already received, or the zero Answer.
-func (s *server) replayResponse(ctx context.Context, c *call, t *transition) (answer fhir.Response, err error) {
+func (s *server) replayResponse(ctx context.Context, c *call, t *transition) (resp fhir.Response, err error) {
 	numbers := slices.Clone(t.person.numbers)
 	for _, moved := range t.person.states {
 		if moved.Adopted && (t.event == referralResponse || strings.EqualFold(moved.ID, t.id)) {
@@ -132,12 +132,12 @@ func (s *server) replayResponse(ctx context.Context, c *call, t *transition) (an
 		}
 	}
 	for _, n := range numbers {
-		answer, err = s.write(ctx, c, t, record.Subject(n), func(*txn.Tx) (fhir.Response, error) { return fhir.Response{}, nil })
-		if err != nil || answer.Status != 0 {
+		resp, err = s.write(ctx, c, t, record.Subject(n), func(*txn.Tx) (fhir.Response, error) { return fhir.Response{}, nil })
+		if err != nil || resp.Status != 0 {
 			break
 		}
 	}
-	return answer, err
+	return resp, err
 }
 
 // write runs a deduplicated transaction, whose stored outcome is the resulting state.
@@ -156,7 +156,7 @@ func (s *server) write(ctx context.Context, c *call, t *transition, person recor
 }
 
 // attempt takes steps 2 to 6.
-func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fhir.Response, err error) {
+func (s *server) attempt(ctx context.Context, c *call, t *transition) (resp fhir.Response, err error) {
 	if t.creates() {
 		err = cmp.Or(t.person.checkAlive(), s.checkNotClosed(ctx, c))
 	}
@@ -167,19 +167,19 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 		err = tooLong("The " + t.kind + " itself may have 900 KiB of the message")
 	}
 	if err := t.faults.Reject(err, invalidContent); err != nil {
-		return answer, err
+		return resp, err
 	}
 	if t.claimant != nil {
-		return answer, s.identify(ctx, c, t)
+		return resp, s.identify(ctx, c, t)
 	}
 	if t.event == referralRequest && t.number == "" {
 		if err := c.indexRequest(ctx, t); err != nil {
-			return answer, err
+			return resp, err
 		}
 	}
 	if t.by == patient {
 		if err := t.keepPatientsFields(ctx, c); err != nil {
-			return answer, err
+			return resp, err
 		}
 	}
 	books := t.creates() && t.kind == appointment
@@ -192,13 +192,13 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 			t.next.ID, err = s.hold(ctx, c, t.next)
 		}
 		if err != nil {
-			return answer, err
+			return resp, err
 		}
 	}
 
 	var made state
 	if err = s.address(ctx, c, t); err == nil {
-		answer, err = s.write(ctx, c, t, t.next.person(), func(tx *txn.Tx) (a fhir.Response, err error) {
+		resp, err = s.write(ctx, c, t, t.next.person(), func(tx *txn.Tx) (a fhir.Response, err error) {
 			var resource *fhir.Value
 			if made, resource, err = s.apply(tx, c, t); err == nil {
 				a = s.response(c, t, made, resource)
@@ -211,11 +211,11 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (answer fh
 	slot := t.next.slotKey()
 	switch {
 	case books:
-		s.finishHold(ctx, c, t.next, answer, err)
+		s.finishHold(ctx, c, t.next, resp, err)
 	case err == nil && made.Kind == appointment && !made.hasSlot():
 		_ = c.Store().Update(ctx, slot.Subject, endHold(slot, made.ID, false))
 	}
-	return answer, err
+	return resp, err
 }
 
 // finishHold books or frees a held slot, given the result of the transaction that was to create its booking.
@@ -529,7 +529,7 @@ func (t *transition) advance(old state, c *call) (state, error) {
 		return next, tooMany(maxVersions, "changes of one "+t.kind+" that do not end it")
 	case t.event == referralResponse:
 		next.FirstRequest = cmp.Or(old.FirstRequest, t.next.FirstRequest)
-		if !next.hasRequest(t.answeredRequest()) {
+		if !next.hasRequest(t.respondsTo()) {
 			return next, conflict("The referral has been updated since the request that this message answers")
 		}
 	case t.sent == nil && match != "":

@@ -216,7 +216,7 @@ func (c *call) indexRequest(ctx context.Context, t *transition) error {
 // referralsRequestedBy returns the ids of the referrals that a response may be about, according to the requestIndex.
 func (c *call) referralsRequestedBy(ctx context.Context, t *transition) (ids []string, err error) {
 	const most = 16 // there are several only if a sender reuses a Bundle.id
-	subject := requestIndex(c.target.party, t.source.party, t.answeredRequest())
+	subject := requestIndex(c.target.party, t.source.party, t.respondsTo())
 	err = c.current(ctx, subject, func(r record.Reader) error {
 		for rec, err := range r.Scan(subject, record.ReferralRequests) {
 			if err != nil || len(ids) == most {

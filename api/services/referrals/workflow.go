@@ -95,8 +95,8 @@ func (t *transition) plan(c *call) error {
 	return nil
 }
 
-// answeredRequest returns the Bundle.id that a response names.
-func (t *transition) answeredRequest() string {
+// respondsTo returns the Bundle.id that a response names.
+func (t *transition) respondsTo() string {
 	return t.sent.header.Get("response").Get("identifier").Str()
 }
 
@@ -105,7 +105,7 @@ func (t *transition) recordAmong(p person, target party) (found state) {
 	if t.event != referralResponse {
 		return p.state(t.kind, t.id)
 	}
-	request := t.answeredRequest()
+	request := t.respondsTo()
 	best := 0 // senders choose Bundle ids, and two may choose the same
 	for _, s := range p.states {
 		fit := 1

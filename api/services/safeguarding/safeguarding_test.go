@@ -196,7 +196,7 @@ func TestAccesses(t *testing.T) {
 }
 
 func TestMergeResponses(t *testing.T) {
-	var answers []fhir.Response
+	var responses []fhir.Response
 	for i, authority := range []string{leeds, bradford} {
 		s := newShelf()
 		s.store(t, "CPP", authority)
@@ -204,9 +204,9 @@ func TestMergeResponses(t *testing.T) {
 			s.ask(t, fmt.Sprintf("R%d%02d", i, n), at.Add(time.Duration(2*n+i)*time.Minute))
 		}
 		both, _ := s.ask(t, "R999", at.Add(time.Hour))
-		answers = append(answers, fhir.Response{Status: 200, Body: []byte(both)})
+		responses = append(responses, fhir.Response{Status: 200, Body: []byte(both)})
 	}
-	a, err := mergeResponses(answers)
+	a, err := mergeResponses(responses)
 	if err != nil || gjson.GetBytes(a.Body, "plans.#.localAuthority.code").Raw != `["`+leeds+`","`+bradford+`"]` {
 		t.Error(string(a.Body), err)
 	}
@@ -214,7 +214,7 @@ func TestMergeResponses(t *testing.T) {
 	if len(organisations) != 25 || fmt.Sprint(organisations[:4]) != "[R999 R119 R019 R118]" {
 		t.Error(organisations)
 	}
-	if one, err := mergeResponses(answers[:1]); err != nil || string(one.Body) != string(answers[0].Body) {
+	if one, err := mergeResponses(responses[:1]); err != nil || string(one.Body) != string(responses[0].Body) {
 		t.Error("of one number:", string(one.Body), err)
 	}
 }

@@ -63,8 +63,8 @@ func TestExampleRefusals(t *testing.T) {
 		{permit, "uat/set_acs/spine_error/1-nhsNumberNotFound.request.json", "uat/set_acs/spine_error/1-nhsNumberNotFound.response.json"},
 		{raise, "uat/send_alert/bad_request/1-missingNhsNumber.request.json", "uat/send_alert/bad_request/1-missingNhsNumber.response.json"},
 	} {
-		answer := example(t, c.answer)
-		want := "400 " + at(answer, "issue.0.code") + " " + at(answer, "issue.0.details.text")
+		resp := example(t, c.answer)
+		want := "400 " + at(resp, "issue.0.code") + " " + at(resp, "issue.0.details.text")
 		if got := textOf(c.ask(example(t, c.request))); got != want {
 			t.Errorf("%s: %q, want %q", c.request, got, want)
 		}

@@ -43,9 +43,9 @@ func ParseFind(parameters map[string][]string) (fhir.Number, error) {
 
 // Find returns the response to GET /DocumentReference. n is the requested NHS number, answerID is the ID of the Bundle,
 // and links is the cluster's base URL.
-func Find(f Latest, n fhir.Number, answerID, links string) fhir.Response {
+func Find(f Latest, n fhir.Number, responseID, links string) fhir.Response {
 	if f.Current == "" {
-		return emptySearchset(answerID)
+		return emptySearchset(responseID)
 	}
 	// The attachment URL is not escaped, because clients compare it literally.
 	s := f.state
@@ -65,15 +65,15 @@ func Find(f Latest, n fhir.Number, answerID, links string) fhir.Response {
 	patient = append(patient, `,"identifier":[{"system":"`+numberSystem+`","value":`...)
 	patient = append(fhir.AppendString(patient, string(n)), `}]}`...)
 	// The Patient is only the target of a reference, so the total does not count it.
-	return fhir.Response{Status: 200, Body: fhir.Bundle{ID: answerID, Total: 1, Entries: []fhir.Entry{
+	return fhir.Response{Status: 200, Body: fhir.Bundle{ID: responseID, Total: 1, Entries: []fhir.Entry{
 		{FullURL: base + "/DocumentReference/" + id, Resource: b, Mode: "match"},
 		{FullURL: f.Patient, Resource: patient},
 	}}.JSON()}
 }
 
 // emptySearchset returns an empty searchset.
-func emptySearchset(answerID string) fhir.Response {
-	return fhir.Response{Status: 200, Body: fhir.Bundle{ID: answerID}.JSON()}
+func emptySearchset(responseID string) fhir.Response {
+	return fhir.Response{Status: 200, Body: fhir.Bundle{ID: responseID}.JSON()}
 }
 
 // documentType has a leading space in its display, as in the national service's responses.

@@ -145,8 +145,8 @@ func TestLocatorResponse(t *testing.T) {
 	held := func() string {
 		found, err := summaries.ReadLatest(c, ann)
 		c.must(t, err)
-		answer, err := summaries.LocatorResponse(c, found, ann)
-		return answered(t, answer, err)
+		resp, err := summaries.LocatorResponse(c, found, ann)
+		return answered(t, resp, err)
 	}
 	if got := held(); got != `{"resourceType":"Bundle","type":"searchset","total":0}` {
 		t.Error("nothing held:", got)

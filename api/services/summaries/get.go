@@ -40,9 +40,9 @@ func ParseGet(parameters map[string][]string) (Selection, error) {
 
 // Get returns the response to GET /Bundle: the current summary if the identifier matches, and otherwise an empty
 // searchset. f must come from r.
-func Get(r record.Reader, f Latest, s Selection, answerID string) (fhir.Response, error) {
+func Get(r record.Reader, f Latest, s Selection, responseID string) (fhir.Response, error) {
 	if f.Current == "" || f.Current != s.ID {
-		return emptySearchset(answerID), nil
+		return emptySearchset(responseID), nil
 	}
 	return f.summary(r, s.Number)
 }

@@ -131,8 +131,8 @@ func (c *fakeShard) get(t testing.TB, number, id string) string {
 	if err != nil {
 		return textOf(err)
 	}
-	answer, err := summaries.Get(c, found, s, answerID)
-	return answered(t, answer, err)
+	resp, err := summaries.Get(c, found, s, answerID)
+	return answered(t, resp, err)
 }
 
 // answered returns the response body or the error text.

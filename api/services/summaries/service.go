@@ -57,13 +57,13 @@ func (s *server) FindSummary(ctx context.Context, r *vertebrav1.FindSummaryReque
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		answerID, err := service.NewUUID(s.env.Random)
+		responseID, err := service.NewUUID(s.env.Random)
 		if err != nil {
 			return fhir.Response{}, err
 		}
 		ctx = prefetch.With(ctx, findHint)
 		return newest(ctx, c, c.View, number, func(_ record.Reader, found Latest) (fhir.Response, error) {
-			return Find(found, number, answerID, s.env.Server.BaseURL()), nil
+			return Find(found, number, responseID, s.env.Server.BaseURL()), nil
 		})
 	})
 }
@@ -76,13 +76,13 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		answerID, err := service.NewUUID(s.env.Random)
+		responseID, err := service.NewUUID(s.env.Random)
 		if err != nil {
 			return fhir.Response{}, err
 		}
 		ctx = prefetch.With(ctx, getHint)
 		return newest(ctx, c, c.View, selection.Number, func(r record.Reader, found Latest) (fhir.Response, error) {
-			return Get(r, found, selection, answerID)
+			return Get(r, found, selection, responseID)
 		})
 	})
 }
@@ -90,7 +90,7 @@ func (s *server) GetSummary(ctx context.Context, r *vertebrav1.GetSummaryRequest
 // newest returns the response that rule builds for the newest summary under any of the patient's NHS numbers. It fails
 // if permission is withheld under any of them. The response is redacted.
 func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Number, rule func(record.Reader, Latest) (fhir.Response, error)) (fhir.Response, error) {
-	var answer fhir.Response
+	var resp fhir.Response
 	var newest Latest
 	var hidden *people.Redaction
 	err := in.Each(ctx, n, func(r record.Reader, of people.Holder) error {
@@ -100,7 +100,7 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 			return err
 		}
 		newest = found
-		answer, err = rule(r, found)
+		resp, err = rule(r, found)
 		return err
 	})
 	if err != nil {
@@ -109,8 +109,8 @@ func newest(ctx context.Context, c service.Call, in people.ViewFunc, n fhir.Numb
 	if hidden.OfFormerIdentity() {
 		c.Redact(summaryRule, people.Holder{Restrictions: hidden}) // the server withholds the whole response
 	}
-	answer.Body, err = summaryRule.Show(visibility.Read, hidden.For(c.Caller()).WithParties(newest.parties()), answer.Body)
-	return answer, err
+	resp.Body, err = summaryRule.Show(visibility.Read, hidden.For(c.Caller()).WithParties(newest.parties()), resp.Body)
+	return resp, err
 }
 
 // UploadSummary implements vertebrav1.SummariesServer.
@@ -159,9 +159,9 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 			}, Replay)
 		}
 		request := c.Request().ID(body.GetData())
-		answer, err := set(change, request)
+		resp, err := set(change, request)
 		if err != nil || change.Refuses() {
-			return answer, err
+			return resp, err
 		}
 		numbers, err := s.env.Store.Within(0).Numbers(ctx, change.Number())
 		if err != nil {
@@ -174,7 +174,7 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 				return fhir.Response{}, err
 			}
 		}
-		return answer, nil
+		return resp, nil
 	})
 }
 
@@ -199,9 +199,9 @@ func recordKind() service.RecordKind {
 		Kind: vertebrav1.Kind_KIND_SUMMARY, Operation: "GetSummary", Type: "Bundle", Rule: summaryRule, Hint: getHint,
 		LoadOperation: "UploadSummary",
 		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
-			return service.KindReader{Struck: true, Respond: func(r record.Reader, n fhir.Number) (answer fhir.Response, err error) {
+			return service.KindReader{Struck: true, Respond: func(r record.Reader, n fhir.Number) (resp fhir.Response, err error) {
 				if err = Allow("GetSummary", c.Caller()); err == nil {
-					answer, err = newest(ctx, c, people.ViewFunc(c.View).WithView(r, n), n, func(r record.Reader, found Latest) (fhir.Response, error) {
+					resp, err = newest(ctx, c, people.ViewFunc(c.View).WithView(r, n), n, func(r record.Reader, found Latest) (fhir.Response, error) {
 						return LocatorResponse(r, found, n)
 					})
 				}
@@ -209,7 +209,7 @@ func recordKind() service.RecordKind {
 				if errors.As(err, &refusal) {
 					return DeniedResponse(refusal), nil
 				}
-				return answer, err
+				return resp, err
 			}}, nil
 		},
 		Load: func(resource []byte) (service.LoadSpec, error) {

@@ -83,9 +83,9 @@ func (c *Console) audit(w http.ResponseWriter, r *http.Request) {
 			question, line = map[string]any{"from": from, "nhsNumber": string(number)}, "echo "+string(number)+" | vertebra audit person"
 		}
 		p.Command = command(r, line+flag+" --reason "+web.Quote(p.Reason)+" --from "+from.Format(time.RFC3339))
-		answer := c.call(r, "/admin/v1/accesses", question, header)
-		p.Answer, status = &answer, answer.Status
-		p.Rows, p.Total = accessesIn(answer.Body)
+		resp := c.call(r, "/admin/v1/accesses", question, header)
+		p.Answer, status = &resp, resp.Status
+		p.Rows, p.Total = accessesIn(resp.Body)
 		p.Rows, p.More = p.Rows[:min(len(p.Rows), maxRows)], len(p.Rows) > maxRows
 	}
 	c.pages.Render(w, status, "audit", c.page(r, "Audit log", auditPath, p))

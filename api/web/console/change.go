@@ -32,7 +32,7 @@ type changePage struct {
 // change shows the forms for a GET, the dry run for a GET with a verb, and makes the change for a POST that confirms it.
 func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Status) {
 	p := changePage{Status: s, Intent: placement.Intent{Verb: r.FormValue("verb"), Node: r.FormValue("node"), From: r.FormValue("from"), To: r.FormValue("to")}}
-	answer := func(status int) { c.pages.Render(w, status, "change", c.page(r, "Change the cluster", changePath, p)) }
+	resp := func(status int) { c.pages.Render(w, status, "change", c.page(r, "Change the cluster", changePath, p)) }
 	shard, err := strconv.ParseUint(r.FormValue("shard"), 10, 16)
 	p.Intent.Shard = placement.ShardID(shard)
 	from, to := p.Intent.From, p.To
@@ -42,7 +42,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 	body := map[string]any{}
 	switch node, centre := p.Intent.Node, r.FormValue("dc"); {
 	case p.Verb == "":
-		answer(http.StatusOK)
+		resp(http.StatusOK)
 		return
 	case centre != "" && (p.Verb == "add" || p.Verb == "drain" || p.Verb == "remove"):
 		p.Title, p.Subject, p.DataCentre = web.Capital(p.Verb)+" the data centre "+centre, centre, centre
@@ -86,7 +86,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 	p.Command = command(r, "vertebra cluster "+p.Verb+" "+line)
 	if p.Outlook, err = c.config.Preview(p.Intent); err != nil {
 		p.Refusal = web.Sentence(err.Error())
-		answer(http.StatusConflict)
+		resp(http.StatusConflict)
 		return
 	}
 	seen := sha256.New()
@@ -96,13 +96,13 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 	}
 	switch p.Seen = fmt.Sprintf("%.8x", seen.Sum(nil)); {
 	case r.Method != http.MethodPost:
-		answer(http.StatusOK)
+		resp(http.StatusOK)
 	case !strings.EqualFold(strings.TrimSpace(r.PostFormValue("sure")), p.Subject):
 		p.Problem = "Nothing was changed: type " + p.Subject + " to confirm."
-		answer(http.StatusBadRequest)
+		resp(http.StatusBadRequest)
 	case r.PostFormValue("seen") != p.Seen:
 		p.Problem = "Nothing was changed: the cluster has changed since the dry run. Review the new result and confirm again."
-		answer(http.StatusConflict)
+		resp(http.StatusConflict)
 	default:
 		if done := c.call(r, "/cluster/v1/"+strings.TrimPrefix(target+"/"+p.Verb, "/"), body, nil); !done.OK() {
 			c.notice(w, r, done.Status, "The cluster did not confirm the change", done.Reason())

@@ -180,7 +180,7 @@ func (c *Console) nodesAndCertificates(s placement.Status) (rows []nodeRow, cert
 		}
 	}
 	slices.SortStableFunc(certificates, func(a, b certificate) int { return cmp.Compare(a.Ends, b.Ends) })
-	var answering []nodeRow
+	var responding []nodeRow
 	for _, n := range s.Members() {
 		row := nodeRow{NodeStatus: n, Word: "serving", Class: "well"}
 		if entries, known := lag[n.ID]; known {
@@ -204,12 +204,12 @@ func (c *Console) nodesAndCertificates(s placement.Status) (rows []nodeRow, cert
 			row.Word, row.Class = string(n.State), "note"
 		}
 		if n.Up {
-			answering = append(answering, row)
+			responding = append(responding, row)
 		} else {
 			rows = append(rows, row)
 		}
 	}
-	return append(rows, answering...), certificates
+	return append(rows, responding...), certificates
 }
 
 // DiskPercent is how full the node's disk is.

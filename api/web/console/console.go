@@ -153,9 +153,9 @@ func command(r *http.Request, line string) string {
 
 // status returns the cluster's status, or the reason why it is unavailable.
 func (c *Console) status(r *http.Request) (s placement.Status, problem string) {
-	answer := c.call(r, "/cluster/v1/status", nil, nil)
-	if !answer.OK() || json.Unmarshal(answer.Body, &s) != nil {
-		return s, web.Capital(answer.Reason())
+	resp := c.call(r, "/cluster/v1/status", nil, nil)
+	if !resp.OK() || json.Unmarshal(resp.Body, &s) != nil {
+		return s, web.Capital(resp.Reason())
 	}
 	return s, ""
 }

@@ -92,11 +92,11 @@ func TestMeter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		seconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "vertebra_api_request_seconds", Buckets: []float64{.001, .01, .1, 1}}, []string{"service", "operation"})
-		answered := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_requests_total"}, []string{"service", "operation", "status"})
-		registry.MustRegister(seconds, answered)
+		responded := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_requests_total"}, []string{"service", "operation", "status"})
+		registry.MustRegister(seconds, responded)
 		call := func(operation, status string, took float64) {
 			seconds.WithLabelValues("people", operation).Observe(took)
-			answered.WithLabelValues("people", operation, status).Inc()
+			responded.WithLabelValues("people", operation, status).Inc()
 		}
 		call("Patch", "503", 5) // before the first sample, so in no interval
 		c := consoleOf(statusOf(t, 2, 1))

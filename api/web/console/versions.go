@@ -23,10 +23,10 @@ func (c *Console) versions(w http.ResponseWriter, r *http.Request) {
 	case !ok:
 		p.Problem, status = notANumber, http.StatusBadRequest
 	default:
-		answer := c.call(r, "/admin/v1/history", map[string]string{"nhsNumber": string(number)}, nil)
-		p.Answer, status, p.Command = &answer, answer.Status, command(r, "echo "+string(number)+" | vertebra history")
-		if answer.OK() {
-			p.History = web.ReadHistory(answer, utc)
+		resp := c.call(r, "/admin/v1/history", map[string]string{"nhsNumber": string(number)}, nil)
+		p.Answer, status, p.Command = &resp, resp.Status, command(r, "echo "+string(number)+" | vertebra history")
+		if resp.OK() {
+			p.History = web.ReadHistory(resp, utc)
 		}
 	}
 	c.pages.Render(w, status, "versions", c.page(r, "Versions of a record", versionsPath, p))

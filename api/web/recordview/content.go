@@ -47,12 +47,12 @@ func searchContent(client web.Client, number, words string, summary summary) con
 		sections = "pointers,vaccinations,prescriptions,referrals,activities"
 		found.NotSearched = []web.Fact{{Label: "summary", Values: []string{"It has not been opened"}}}
 	}
-	answer := client.Do(web.Request{Target: "/record-search/v1/Patient/" + number + query("_content", words, "sections", sections)})
-	found.Calls, found.Total = []web.Response{answer}, int(answer.Get("total").Int())
-	for _, hit := range answer.Get("hits").Array() {
+	resp := client.Do(web.Request{Target: "/record-search/v1/Patient/" + number + query("_content", words, "sections", sections)})
+	found.Calls, found.Total = []web.Response{resp}, int(resp.Get("total").Int())
+	for _, hit := range resp.Get("hits").Array() {
 		found.Items = append(found.Items, contentHit{hit.Get("section").Str, hit.Get("date").Str, web.Texts(hit.Get("passages"))})
 	}
-	for _, refusal := range answer.Get("notSearched").Array() {
+	for _, refusal := range resp.Get("notSearched").Array() {
 		found.NotSearched = append(found.NotSearched, web.Fact{Label: refusal.Get("section").Str, Values: []string{refusal.Get("reason").Str}})
 	}
 	return found

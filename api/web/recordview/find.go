@@ -100,23 +100,23 @@ func (v *view) found(w http.ResponseWriter, r *http.Request, s session, line str
 	}
 	body.Calls = v.client(r, s).DoAll(requests...)
 	understood, seen := t.names[0], map[string]bool{}
-	for i, answer := range body.Calls {
+	for i, resp := range body.Calls {
 		search := searches[i]
 		body.BySound = body.BySound || search.bySound
-		tooMany := answer.Get("issue.0.details.coding.0.code").Str == "TOO_MANY_MATCHES"
+		tooMany := resp.Get("issue.0.details.coding.0.code").Str == "TOO_MANY_MATCHES"
 		switch {
-		case answer.Status == http.StatusUnauthorized:
+		case resp.Status == http.StatusUnauthorized:
 			endSession(w, r, endedURL)
 			return
 		case tooMany && search.bySound:
 			body.TooManyClose = true
 		case tooMany:
 			body.TooMany = true
-		case answer.Status == http.StatusBadRequest && i > 0: // the API rejected an unlikely interpretation
-		case !answer.OK() && body.Failed == nil:
+		case resp.Status == http.StatusBadRequest && i > 0: // the API rejected an unlikely interpretation
+		case !resp.OK() && body.Failed == nil:
 			body.Failed = &body.Calls[i]
 		}
-		for _, entry := range answer.Get("entry").Array() {
+		for _, entry := range resp.Get("entry").Array() {
 			h := search.hit(entry, v.Now())
 			if seen[h.Number()] {
 				continue

@@ -22,18 +22,18 @@ type subscriber struct{ Owner, Endpoint, Criteria, Since string }
 
 func (v *view) readOperatorPanels(r *http.Request, number string) (p operatorPanels) {
 	body := `{"nhsNumber":"` + number + `"}`
-	answers := web.Client{Handler: v.Operator, Browser: r}.DoAll(
+	responses := web.Client{Handler: v.Operator, Browser: r}.DoAll(
 		web.Request{Method: http.MethodPost, Target: "/admin/v1/history", Body: body},
 		web.Request{Method: http.MethodPost, Target: "/admin/v1/events/person", Body: body})
-	for i := range answers {
-		answers[i].Curl = strings.Replace(answers[i].Curl, web.Origin(r), v.Console, 1)
+	for i := range responses {
+		responses[i].Curl = strings.Replace(responses[i].Curl, web.Origin(r), v.Console, 1)
 	}
-	p.HistoryCall.Calls, p.EventsCall.Calls = answers[:1], answers[1:]
-	p.History = web.ReadHistory(answers[0], web.Date)
-	for _, e := range answers[1].Get("events").Array() {
+	p.HistoryCall.Calls, p.EventsCall.Calls = responses[:1], responses[1:]
+	p.History = web.ReadHistory(responses[0], web.Date)
+	for _, e := range responses[1].Get("events").Array() {
 		p.Events = append(p.Events, timelineEntry{At: e.Get("time").Str, What: e.Get("type").Str})
 	}
-	for _, s := range answers[1].Get("subscriptions").Array() {
+	for _, s := range responses[1].Get("subscriptions").Array() {
 		p.Subscribers = append(p.Subscribers, subscriber{s.Get("owner").Str, s.Get("endpoint").Str, s.Get("criteria").Str, s.Get("created").Str})
 	}
 	return p

@@ -77,7 +77,7 @@ func personCaller(agent gjson.Result, subject string) string {
 // readAccesses fetches the access record. The API rejects a period with too many accesses, so it tries shorter ones in
 // turn.
 func readAccesses(client web.Client, names organisationNames, subject string, now time.Time) (a accesses) {
-	var answer web.Response
+	var resp web.Response
 	for _, period := range []struct {
 		words  string
 		length time.Duration
@@ -86,13 +86,13 @@ func readAccesses(client web.Client, names organisationNames, subject string, no
 		{"30 seconds", 30 * time.Second}, // in a sandbox, the refreshes of one open record can fill two minutes
 	} {
 		a.Period = period.words
-		answer = client.Do(web.Request{Target: "/access-record/FHIR/R4/AuditEvent" + query("patient", subject, "date", "ge"+now.Add(-period.length).UTC().Format(time.RFC3339))})
-		if answer.Status != http.StatusBadRequest {
+		resp = client.Do(web.Request{Target: "/access-record/FHIR/R4/AuditEvent" + query("patient", subject, "date", "ge"+now.Add(-period.length).UTC().Format(time.RFC3339))})
+		if resp.Status != http.StatusBadRequest {
 			break
 		}
 	}
-	a.Calls, a.Incomplete = []web.Response{answer}, !answer.Get("total").Exists()
-	for _, event := range answer.Resources("AuditEvent") {
+	a.Calls, a.Incomplete = []web.Response{resp}, !resp.Get("total").Exists()
+	for _, event := range resp.Resources("AuditEvent") {
 		var callers []string
 		for _, agent := range event.Get("agent").Array() {
 			if strings.HasSuffix(agent.Get("who.identifier.system").Str, "nhs-number") {

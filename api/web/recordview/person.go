@@ -65,10 +65,10 @@ func (p panel[T]) Failed() *web.Response {
 }
 
 // panelOf builds a panel from the resources of one type in a response.
-func panelOf[T any](answer web.Response, resourceType string, read func(gjson.Result) T) panel[T] {
-	p := panel[T]{Calls: []web.Response{answer}}
-	if answer.OK() {
-		for _, resource := range answer.Resources(resourceType) {
+func panelOf[T any](resp web.Response, resourceType string, read func(gjson.Result) T) panel[T] {
+	p := panel[T]{Calls: []web.Response{resp}}
+	if resp.OK() {
+		for _, resource := range resp.Resources(resourceType) {
 			p.Items = append(p.Items, read(resource))
 		}
 	}
@@ -120,17 +120,17 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	case p.Restricted():
 		p.Summary = readSummary(client, client.Do(findSummary(subject)), ground, true)
 	default:
-		answers := client.DoAll(findSummary(subject),
+		responses := client.DoAll(findSummary(subject),
 			web.Request{Target: "/electronic-prescriptions/FHIR/R4/Task" + query("patient:identifier", subject)},
 			web.Request{Target: "/record-locator/consumer/FHIR/R4/DocumentReference" + query("subject:identifier", subject),
 				Header: map[string]string{organisationHeader: s.Organisation}},
 			findVaccinations(subject), findIssues(p.Number()))
-		p.Summary = readSummary(client, answers[0], ground, false)
-		p.Prescriptions = readPrescriptions(client, answers[1], p.Number())
-		p.Vaccinations = panelOf(answers[3], "Immunization", readVaccination)
-		p.Pointers = panelOf(answers[2], "DocumentReference", readPointer)
+		p.Summary = readSummary(client, responses[0], ground, false)
+		p.Prescriptions = readPrescriptions(client, responses[1], p.Number())
+		p.Vaccinations = panelOf(responses[3], "Immunization", readVaccination)
+		p.Pointers = panelOf(responses[2], "DocumentReference", readPointer)
 		p.Referrals = withEReferrals(client, pointedReferrals(client, p.Pointers, p.Number()), p.Number())
-		p.Issues = readIssues(answers[4])
+		p.Issues = readIssues(responses[4])
 		p.Content = searchContent(client, p.Number(), words, p.Summary)
 		if v.Operator != nil {
 			p.operatorPanels = v.readOperatorPanels(r, p.Number())

@@ -19,9 +19,9 @@ func findIssues(number string) web.Request {
 }
 
 // readIssues builds the panel of data-quality issues.
-func readIssues(answer web.Response) panel[string] {
-	p := panel[string]{Calls: []web.Response{answer}}
-	for _, code := range web.Texts(answer.Get("issues.#.code")) {
+func readIssues(resp web.Response) panel[string] {
+	p := panel[string]{Calls: []web.Response{resp}}
+	for _, code := range web.Texts(resp.Get("issues.#.code")) {
 		p.Items = append(p.Items, cmp.Or(issueDescriptions[code], code))
 	}
 	return p

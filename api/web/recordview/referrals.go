@@ -78,15 +78,15 @@ func pointedReferrals(client web.Client, pointers panel[pointer], number string)
 		requests, p.Truncated = requests[:maxReferrals], true
 	}
 	var failed []web.Response
-	for _, answer := range client.DoAll(requests...) {
-		about := web.Texts(answer.Get("[subject.reference,participant.#.actor.reference]|@flatten"))
+	for _, resp := range client.DoAll(requests...) {
+		about := web.Texts(resp.Get("[subject.reference,participant.#.actor.reference]|@flatten"))
 		switch {
-		case answer.Status >= 500 || answer.Status == http.StatusTooManyRequests || answer.Cut:
-			failed = append(failed, answer)
-		case answer.Refused():
+		case resp.Status >= 500 || resp.Status == http.StatusTooManyRequests || resp.Cut:
+			failed = append(failed, resp)
+		case resp.Refused():
 			p.Truncated = true
-		case answer.OK() && slices.Contains(about, "Patient/"+number): // a pointer could name another patient's referral
-			p.Calls, p.Items = append(p.Calls, answer), append(p.Items, readReferral(gjson.ParseBytes(answer.Body)))
+		case resp.OK() && slices.Contains(about, "Patient/"+number): // a pointer could name another patient's referral
+			p.Calls, p.Items = append(p.Calls, resp), append(p.Items, readReferral(gjson.ParseBytes(resp.Body)))
 		}
 	}
 	p.Calls = append(p.Calls, failed...)

@@ -89,11 +89,11 @@ func (v *view) signIn(w http.ResponseWriter, r *http.Request) {
 
 // persona returns a session for a sandbox persona. On failure it writes an error page.
 func (v *view) persona(w http.ResponseWriter, r *http.Request, name string) (s session, ok bool) {
-	answer := v.client(r, session{}).Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/token", Body: `{"persona":"` + name + `"}`})
-	if !answer.OK() {
-		v.notice(w, r, answer.Status, web.Notice{Heading: "The sandbox could not issue a token", Text: answer.Reason(), Calls: []web.Response{answer}})
+	resp := v.client(r, session{}).Do(web.Request{Method: http.MethodPost, Target: "/sandbox/v1/token", Body: `{"persona":"` + name + `"}`})
+	if !resp.OK() {
+		v.notice(w, r, resp.Status, web.Notice{Heading: "The sandbox could not issue a token", Text: resp.Reason(), Calls: []web.Response{resp}})
 		return s, false
 	}
 	caller, _ := access.PersonaCaller(name)
-	return session{Token: answer.Get("access_token").Str, Organisation: caller.Organisation, User: "a clinician at " + caller.Organisation}, true
+	return session{Token: resp.Get("access_token").Str, Organisation: caller.Organisation, User: "a clinician at " + caller.Organisation}, true
 }

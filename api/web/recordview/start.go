@@ -36,8 +36,8 @@ func (v *view) start(w http.ResponseWriter, r *http.Request) {
 	}
 	for _, number := range candidates {
 		read := web.Request{Target: patientsPath + "/" + number}
-		answer := client.Do(read)
-		p := web.Patient{Result: gjson.ParseBytes(answer.Body), Now: v.Now()}
+		resp := client.Do(read)
+		p := web.Patient{Result: gjson.ParseBytes(resp.Body), Now: v.Now()}
 		born, err := time.Parse(time.DateOnly, p.Get("birthDate").Str)
 		if p.Number() != number || p.Restricted() || p.Died() != "" || err != nil {
 			continue
@@ -48,7 +48,7 @@ func (v *view) start(w http.ResponseWriter, r *http.Request) {
 		body.Find = client.Curl(web.Request{Target: patientsPath + query("family", family, "birthdate", "eq"+p.Get("birthDate").Str)})
 		if !p.Get(`telecom.#(use=="temp")`).Exists() { // a second temporary contact would be rejected
 			body.Correct = client.Curl(web.Request{Method: http.MethodPatch, Target: read.Target,
-				Header: map[string]string{"If-Match": answer.Header.Get("ETag"), "Content-Type": "application/json-patch+json"},
+				Header: map[string]string{"If-Match": resp.Header.Get("ETag"), "Content-Type": "application/json-patch+json"},
 				Body:   `{"patches":[{"op":"add","path":"/telecom/-","value":{"system":"email","use":"temp","value":"try.me@example.com"}}]}`})
 			break
 		}

@@ -142,7 +142,7 @@ func plants() []plant {
 		},
 		{
 			name: "a restarted node forgets what its log has", leases: true,
-			edits: []edit{{"consensus/group.go", "tell(max(last, g.feed.applied.load()))", "tell(last - last)"}},
+			edits: []edit{{"consensus/group.go", "hook(max(last, g.feed.applied.load()))", "hook(last - last)"}},
 			pkg:   "./cluster", test: "^TestARestartedNodeKnowsItsLog$",
 		},
 		{

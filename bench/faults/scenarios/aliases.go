@@ -152,7 +152,7 @@ func (r *aliasRun) make(ctx context.Context, p *pair, dice *rand.Rand) {
 }
 
 // create retries one client's request until its outcome is known. Retries go to random nodes.
-func (r *aliasRun) create(ctx context.Context, p *pair, i, at int, dice *rand.Rand) (told int, disturbed bool) {
+func (r *aliasRun) create(ctx context.Context, p *pair, i, at int, dice *rand.Rand) (status int, disturbed bool) {
 	c := newPointerClient()
 	defer c.Close()
 	a, again := c.Retry(ctx, pointerRequest(http.MethodPut, p.id, p.people[i]), pairTimeout, 100*time.Millisecond, func() *faults.Node {
@@ -175,7 +175,7 @@ func (r *aliasRun) create(ctx context.Context, p *pair, i, at int, dice *rand.Ra
 func (r *aliasRun) read(ctx context.Context, p *pair, at int, done <-chan struct{}) {
 	c := newPointerClient()
 	defer c.Close()
-	reads, answered := 0, 0
+	reads, responded := 0, 0
 	for over := false; !over && ctx.Err() == nil; {
 		select {
 		case <-done:
@@ -187,10 +187,10 @@ func (r *aliasRun) read(ctx context.Context, p *pair, at int, done <-chan struct
 		a, _ := c.SendTo(ctx, r.lab.Nodes[at%len(r.lab.Nodes)], call.New(http.MethodGet, consumerPath+"/"+p.id))
 		switch {
 		case a.Status == http.StatusOK:
-			answered++
+			responded++
 			r.checkRead(p, a.Body)
 		case a.Status == http.StatusNotFound:
-			answered++
+			responded++
 			if before {
 				r.addFinding("%s: read as absent after it was there", p.id)
 			}
@@ -203,7 +203,7 @@ func (r *aliasRun) read(ctx context.Context, p *pair, at int, done <-chan struct
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.result.Reads, r.result.Answered = r.result.Reads+reads, r.result.Answered+answered
+	r.result.Reads, r.result.Answered = r.result.Reads+reads, r.result.Answered+responded
 }
 
 // checkRead checks a read response against earlier ones.
@@ -222,8 +222,8 @@ func (r *aliasRun) checkRead(p *pair, body []byte) {
 // check checks that exactly one create won, and that reads agree with it.
 func (r *aliasRun) check(p *pair) {
 	won := 0
-	for i, told := range p.statuses {
-		switch told {
+	for i, status := range p.statuses {
+		switch status {
 		case http.StatusCreated:
 			won++
 			if about := p.about.Load(); about != nil && about != p.people[i] {

@@ -50,8 +50,8 @@ type Outage struct {
 }
 
 // Failover repeatedly fails the node that leads most shards, and measures how long writes are unavailable. how is
-// "kill", "stop", or "hang" for a hung disk. It calls told after each outage.
-func Failover(ctx context.Context, c faults.Config, how string, times int, told func(Outage)) (outages Outages, err error) {
+// "kill", "stop", or "hang" for a hung disk. It calls report after each outage.
+func Failover(ctx context.Context, c faults.Config, how string, times int, report func(Outage)) (outages Outages, err error) {
 	err = faults.WithLab(ctx, c, "failover", func(l *faults.Lab) error {
 		f := &failover{load: faults.NewWorkload(l, c), how: how, dice: rand.New(rand.NewPCG(c.Seed, 3)), shards: map[uint32][]*probe{}}
 		if err := f.populate(ctx); err != nil {
@@ -62,7 +62,7 @@ func Failover(ctx context.Context, c faults.Config, how string, times int, told 
 			if err != nil {
 				return err
 			}
-			told(outage)
+			report(outage)
 			outages = append(outages, outage)
 		}
 		return nil

@@ -218,19 +218,19 @@ func (b *mailboxBench) post(ctx context.Context, n *faults.Node, path, to, chunk
 	if chunk != "" {
 		request.Header.Set("mex-Chunk-Range", chunk)
 	}
-	answer, err := b.ask(request, bigSender)
+	resp, err := b.ask(request, bigSender)
 	if err != nil {
 		return "", err
 	}
-	defer answer.Body.Close()
+	defer resp.Body.Close()
 	var taken struct {
 		ID string `json:"message_id"`
 	}
-	if answer.StatusCode != http.StatusAccepted {
-		text, _ := io.ReadAll(io.LimitReader(answer.Body, 1000))
-		return "", fmt.Errorf("%s: %s", answer.Status, text)
+	if resp.StatusCode != http.StatusAccepted {
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1000))
+		return "", fmt.Errorf("%s: %s", resp.Status, text)
 	}
-	return taken.ID, json.NewDecoder(answer.Body).Decode(&taken)
+	return taken.ID, json.NewDecoder(resp.Body).Decode(&taken)
 }
 
 // ask sends a request as a mailbox's owner. It avoids call.Client, which buffers whole bodies.
@@ -276,19 +276,19 @@ func (b *mailboxBench) downloadChunk(ctx context.Context, id string, n int, into
 	if err != nil {
 		return err
 	}
-	answer, err := b.ask(request, bigRecipient)
+	resp, err := b.ask(request, bigRecipient)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
+	defer resp.Body.Close()
 	want := http.StatusPartialContent
 	if n == b.result.Chunks {
 		want = http.StatusOK
 	}
-	if answer.StatusCode != want {
-		return fmt.Errorf("got status %s", answer.Status)
+	if resp.StatusCode != want {
+		return fmt.Errorf("got status %s", resp.Status)
 	}
-	_, err = io.Copy(into, answer.Body)
+	_, err = io.Copy(into, resp.Body)
 	return err
 }
 

@@ -233,18 +233,18 @@ func (h *releaseBench) check(ctx context.Context) (records int64) {
 		h.addFinding("replicas differ: %s", d)
 	}
 	for _, n := range h.lab.Nodes {
-		var answer struct {
+		var resp struct {
 			Records  int64    `json:"records"`
 			Findings []string `json:"findings"`
 		}
-		err := n.CallAdmin(ctx, faults.CheckTimeout, http.MethodPost, "/admin/v1/audit", struct{}{}, func(d *json.Decoder) error { return d.Decode(&answer) })
-		if err != nil || answer.Records == 0 {
+		err := n.CallAdmin(ctx, faults.CheckTimeout, http.MethodPost, "/admin/v1/audit", struct{}{}, func(d *json.Decoder) error { return d.Decode(&resp) })
+		if err != nil || resp.Records == 0 {
 			h.addFinding("%s audits nothing: %v", n.ID, err)
 		}
-		for _, w := range answer.Findings {
+		for _, w := range resp.Findings {
 			h.addFinding("%s: %s", n.ID, w)
 		}
-		records += answer.Records
+		records += resp.Records
 	}
 	return records
 }

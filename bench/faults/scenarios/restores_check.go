@@ -37,10 +37,10 @@ func (b *restoreBench) restore(ctx context.Context, moment []string, exactly boo
 	n := lone.Nodes[0]
 	defer func() { err = errors.Join(err, n.Stop(), n.Release()) }()
 	arguments := slices.Concat([]string{"backup", "restore", b.archive, "--data", n.DataPath(), "--node-id", n.ID, "--dc", n.DataCentre, "--exactly=" + strconv.FormatBool(exactly)}, moment)
-	said, err := exec.CommandContext(ctx, n.Binary, arguments...).CombinedOutput()
-	stamp := restoredAt.FindSubmatch(said)
+	output, err := exec.CommandContext(ctx, n.Binary, arguments...).CombinedOutput()
+	stamp := restoredAt.FindSubmatch(output)
 	if err != nil || stamp == nil {
-		return fmt.Errorf("faults: %v: %w: %s", arguments, err, said)
+		return fmt.Errorf("faults: %v: %w: %s", arguments, err, output)
 	}
 	at, err := time.Parse(time.RFC3339Nano, string(stamp[1]))
 	if err := errors.Join(err, lone.StartAll(ctx)); err != nil {
@@ -75,8 +75,8 @@ func (b *restoreBench) restore(ctx context.Context, moment []string, exactly boo
 			b.AddFinding(notRestrictive, nil, "%s: restriction %d, requested at %v, in force: %v", which, i, g.asked, restricted)
 		}
 	}
-	if said, err := exec.CommandContext(ctx, n.Binary, "cluster", "check", "--admin", n.Admin).CombinedOutput(); err != nil {
-		b.AddFinding(checkFinds, nil, "%s: %v: %s", which, err, said)
+	if output, err := exec.CommandContext(ctx, n.Binary, "cluster", "check", "--admin", n.Admin).CombinedOutput(); err != nil {
+		b.AddFinding(checkFinds, nil, "%s: %v: %s", which, err, output)
 	}
 	post, box := &eventBench{}, inbox{lone, faults.Client{Client: call.NewClient(nil, faults.CheckTimeout)}, restoredBox}
 	defer box.reader.Close()

@@ -79,15 +79,15 @@ type wipeBench struct {
 
 // load loads the file and waits until it is indexed.
 func (m *wipeBench) load(ctx context.Context) error {
-	told := time.Now()
+	reportedAt := time.Now()
 	file, err := os.Open(m.wipe.File)
 	if err != nil {
 		return err
 	}
 	defer file.Close() // read only
 	summary, err := m.lab.Nodes[0].Load(ctx, file, func(s bulk.Summary) {
-		if time.Since(told) > faults.ProgressInterval {
-			told = time.Now()
+		if time.Since(reportedAt) > faults.ProgressInterval {
+			reportedAt = time.Now()
 			m.config.Logf("%d people loaded, %.0f/s", s.Loaded, s.PerSecond())
 		}
 	})
@@ -164,7 +164,7 @@ func (m *wipeBench) follow(ctx context.Context, began time.Time) error {
 			*at = time.Since(began).Seconds()
 		}
 	}
-	for told := time.Now(); m.seen.Ready*m.seen.Held*m.seen.Searchable == 0; {
+	for reportedAt := time.Now(); m.seen.Ready*m.seen.Held*m.seen.Searchable == 0; {
 		if f, err := meter.ReadMetrics(ctx, m.lost.Admin); err == nil {
 			pull.look(f, time.Now())
 		}
@@ -172,8 +172,8 @@ func (m *wipeBench) follow(ctx context.Context, began time.Time) error {
 		done(&m.seen.Ready, m.seen.Ready == 0 && m.lost.Ready(ctx))
 		done(&m.seen.Held, m.seen.Held == 0 && m.held(ctx))
 		done(&m.seen.Searchable, m.seen.Ready > 0 && m.seen.Searchable == 0 && m.searches(ctx))
-		if time.Since(told) > faults.ProgressInterval {
-			told = time.Now()
+		if time.Since(reportedAt) > faults.ProgressInterval {
+			reportedAt = time.Now()
 			m.config.Logf("%.0f s: %.1f MB pulled, ready %.1f, held %.1f", time.Since(began).Seconds(), m.seen.PulledBytes/1e6, m.seen.Ready, m.seen.Held)
 		}
 		if err := faults.Sleep(ctx, faults.ReadyInterval); err != nil {

@@ -44,7 +44,7 @@ const fieldName, fieldTown, fieldSubject index.Field = 1, 2, 3
 func testProfile() *index.Profile {
 	return &index.Profile{Number: 1, Name: "test", Composites: []index.Composite{
 		{Number: 1, Parts: []index.Part{{Field: fieldName}}, Covers: true},
-		{Number: 2, Parts: []index.Part{{Field: fieldTown}}},
+		{Number: 2, Parts: []index.Part{{Field: fieldTown}}, Selective: true},
 	}}
 }
 
@@ -98,9 +98,9 @@ func TestStrategies(t *testing.T) {
 		name, town        string
 		matches, attempts int
 	}{
-		{"jones", "leeds", 1, 1},
+		{"jones", "leeds", 1, 2}, // the town is wide, so the name's postings are scanned instead
 		{"jones", "york", 0, 1},
-		{"smith", "york", 1, 2},   // the name is wide, so the town's postings are scanned instead
+		{"smith", "york", 1, 1},
 		{"smith", "leeds", 51, 1}, // the search stops after the limit
 	} {
 		s := New(t.Context(), queryFor(equals(fieldName, c.name), equals(fieldTown, c.town)), true, true)

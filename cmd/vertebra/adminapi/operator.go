@@ -94,13 +94,13 @@ func (c *Client) Status(ctx context.Context) (s placement.Status, err error) {
 func (c *Client) Call(ctx context.Context, method, path string, body, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, ClusterCallTimeout+DialTimeout)
 	defer cancel()
-	answer, err := c.send(ctx, method, path, body)
+	resp, err := c.send(ctx, method, path, body)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if err := json.NewDecoder(io.LimitReader(answer.Body, maxResponseBytes)).Decode(into); err != nil {
-		return fmt.Errorf("%s: invalid response: %w", answer.Request.URL.Host, err)
+	defer resp.Body.Close()
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(into); err != nil {
+		return fmt.Errorf("%s: invalid response: %w", resp.Request.URL.Host, err)
 	}
 	return nil
 }
@@ -130,26 +130,26 @@ func (c *Client) send(ctx context.Context, method, path string, body any) (*http
 	if c.onSlow != nil {
 		defer time.AfterFunc(c.probeTimeout, func() { c.onSlow(address) }).Stop()
 	}
-	answer, err := c.http.Do(request)
+	resp, err := c.http.Do(request)
 	if err != nil {
 		return nil, explainTransportError(address, err)
 	}
-	if answer.StatusCode == http.StatusOK {
-		return answer, nil
+	if resp.StatusCode == http.StatusOK {
+		return resp, nil
 	}
-	defer answer.Body.Close()
-	failed := &CallError{Status: answer.StatusCode}
-	text, err := io.ReadAll(io.LimitReader(answer.Body, MaxClusterBytes))
+	defer resp.Body.Close()
+	failed := &CallError{Status: resp.StatusCode}
+	text, err := io.ReadAll(io.LimitReader(resp.Body, MaxClusterBytes))
 	if err == nil && json.Unmarshal(text, failed) == nil && failed.Text == "" {
 		failed.Text = OutcomeText(text)
 	}
 	switch {
 	case failed.Text == edge.NoSuchPath:
-		failed.Text = fmt.Sprintf("%s is a node's port for clients: set --admin or VERTEBRA_OPERATOR_ADMIN to its admin port", answer.Request.URL.Host)
+		failed.Text = fmt.Sprintf("%s is a node's port for clients: set --admin or VERTEBRA_OPERATOR_ADMIN to its admin port", resp.Request.URL.Host)
 	case bytes.Contains(text, []byte("HTTP request to an HTTPS server")):
-		failed.Text = fmt.Sprintf("%s requires TLS: if it is a node's admin port, set --certs to a directory with an operator's certificate", answer.Request.URL.Host)
+		failed.Text = fmt.Sprintf("%s requires TLS: if it is a node's admin port, set --certs to a directory with an operator's certificate", resp.Request.URL.Host)
 	case failed.Text == "":
-		failed.Text = fmt.Sprintf("%s returned %s: is it the admin port of a node?", answer.Request.URL.Host, answer.Status)
+		failed.Text = fmt.Sprintf("%s returned %s: is it the admin port of a node?", resp.Request.URL.Host, resp.Status)
 	}
 	return nil, failed
 }
@@ -215,11 +215,11 @@ func (c *Client) get(ctx context.Context, at int, address, path string) health {
 	if err != nil {
 		return health{at: at, err: err}
 	}
-	var said []byte
-	answer, err := c.http.Do(request)
+	var text []byte
+	resp, err := c.http.Do(request)
 	if err == nil {
-		said, err = io.ReadAll(io.LimitReader(answer.Body, maxResponseBytes))
-		_ = answer.Body.Close()
+		text, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
+		_ = resp.Body.Close()
 	}
 	if err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -227,7 +227,7 @@ func (c *Client) get(ctx context.Context, at int, address, path string) health {
 	if err != nil {
 		return health{at: at, err: explainTransportError(address, err)}
 	}
-	return health{at: at, healthy: answer.StatusCode == http.StatusOK, status: answer.StatusCode, body: said}
+	return health{at: at, healthy: resp.StatusCode == http.StatusOK, status: resp.StatusCode, body: text}
 }
 
 // errProbeTimeout means that a health probe timed out.
@@ -261,12 +261,12 @@ func OutcomeText(body []byte) string {
 
 // Compare runs a replica comparison and calls each for every result. It fails unless it receives the final line.
 func (c *Client) Compare(ctx context.Context, each func(ComparisonLine)) error {
-	answer, err := c.send(ctx, http.MethodPost, "check", struct{}{})
+	resp, err := c.send(ctx, http.MethodPost, "check", struct{}{})
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	lines := bufio.NewScanner(answer.Body)
+	defer resp.Body.Close()
+	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, maxComparisonBytes)
 	for lines.Scan() {
 		var line ComparisonLine
@@ -365,12 +365,12 @@ func (o *Operator) Stream(ctx context.Context, path string, headers http.Header,
 	}
 	defer client.Close()
 	client.headers = headers
-	answer, err := client.send(ctx, http.MethodPost, path, body)
+	resp, err := client.send(ctx, http.MethodPost, path, body)
 	if err != nil {
 		return Usage(err)
 	}
-	defer answer.Body.Close()
-	return read(answer)
+	defer resp.Body.Close()
+	return read(resp)
 }
 
 // Usage converts a 400 response to a usage error.

@@ -71,7 +71,7 @@ func checkNames(ctx context.Context, o *adminapi.Operator, typed NameArgs) error
 	}
 	var registered registry.Registrations
 	err := o.Call(ctx, http.MethodGet, "registrations", nil, &registered)
-	if _, answered := errors.AsType[*adminapi.CallError](err); err != nil && !answered {
+	if _, responded := errors.AsType[*adminapi.CallError](err); err != nil && !responded {
 		return err
 	}
 	mistakes, warnings := typed.Validate(registered)
@@ -167,8 +167,8 @@ func unknownName(noun, name string, near []string) string {
 // orNearest replaces a 404 error with one that suggests similar registered names. It returns other errors unchanged.
 func orNearest(ctx context.Context, o *adminapi.Operator, of nameKind, name string, err error) error {
 	var registered registry.Registrations
-	failed, answered := errors.AsType[*adminapi.CallError](err)
-	if !answered || failed.Status != http.StatusNotFound || o.Call(ctx, http.MethodGet, "registrations", nil, &registered) != nil {
+	failed, responded := errors.AsType[*adminapi.CallError](err)
+	if !responded || failed.Status != http.StatusNotFound || o.Call(ctx, http.MethodGet, "registrations", nil, &registered) != nil {
 		return err
 	}
 	others := slices.DeleteFunc(of.known(registered), func(known string) bool { return known == name })

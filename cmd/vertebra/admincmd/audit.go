@@ -116,12 +116,12 @@ func printAccesses(ctx context.Context, o *adminapi.Operator, q auditQuery, requ
 	if q.reason != "" {
 		headers.Set("Vertebra-Reason", q.reason)
 	}
-	return o.Stream(ctx, "accesses", headers, request, func(answer *http.Response) error {
-		if kind := answer.Header.Get("Content-Type"); kind != archive.ContentType { // other versions may send an error with a success status
-			text, _ := io.ReadAll(io.LimitReader(answer.Body, adminapi.MaxClusterBytes))
-			return fmt.Errorf("audit: %s did not return audit entries: %s", answer.Request.URL.Host, cmp.Or(adminapi.OutcomeText(text), "the response has content type "+kind))
+	return o.Stream(ctx, "accesses", headers, request, func(resp *http.Response) error {
+		if kind := resp.Header.Get("Content-Type"); kind != archive.ContentType { // other versions may send an error with a success status
+			text, _ := io.ReadAll(io.LimitReader(resp.Body, adminapi.MaxClusterBytes))
+			return fmt.Errorf("audit: %s did not return audit entries: %s", resp.Request.URL.Host, cmp.Or(adminapi.OutcomeText(text), "the response has content type "+kind))
 		}
-		if _, err := io.Copy(o.Stdout, answer.Body); err != nil {
+		if _, err := io.Copy(o.Stdout, resp.Body); err != nil {
 			return fmt.Errorf("audit: the response was cut off: %w", err)
 		}
 		return nil

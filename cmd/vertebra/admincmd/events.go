@@ -45,22 +45,22 @@ func eventsCall(o *adminapi.Operator, use, short string, args cobra.PositionalAr
 		if err != nil {
 			return cli.UsageError(err)
 		}
-		var answer delivery.Response
-		err = o.Call(ctx, http.MethodPost, "events/"+path, r, &answer)
+		var resp delivery.Response
+		err = o.Call(ctx, http.MethodPost, "events/"+path, r, &resp)
 		if err != nil || print == nil {
 			return err
 		}
-		return print(answer)
+		return print(resp)
 	})
 }
 
 func deadLettersCommand(o *adminapi.Operator) *cobra.Command {
 	return cli.Command("dead-letters", "List abandoned deliveries and why they failed", cobra.NoArgs, func(ctx context.Context, _ []string) error {
-		var answer delivery.Response
-		if err := o.Call(ctx, http.MethodGet, "events/dead-letters", nil, &answer); err != nil {
+		var resp delivery.Response
+		if err := o.Call(ctx, http.MethodGet, "events/dead-letters", nil, &resp); err != nil {
 			return err
 		}
-		for _, l := range answer.Letters {
+		for _, l := range resp.Letters {
 			since := time.UnixMicro(l.Since).UTC().Format(time.RFC3339)
 			if _, err := fmt.Fprintf(o.Stdout, "%s\t%s\t%s\t%s\t%s\n", l.ID, since, l.Kind, l.To, l.Reason); err != nil {
 				return err

@@ -30,9 +30,9 @@ func HistoryCommand(p *cli.Program) *cobra.Command {
 			if read, ok := fhir.ReadNumber(number); ok {
 				number = string(read)
 			}
-			err = o.Stream(ctx, "history", nil, map[string]string{"nhsNumber": number}, func(answer *http.Response) error {
+			err = o.Stream(ctx, "history", nil, map[string]string{"nhsNumber": number}, func(resp *http.Response) error {
 				out := bufio.NewWriterSize(o.Stdout, 64<<10)
-				return errors.Join(indentBundle(out, answer.Body), out.Flush())
+				return errors.Join(indentBundle(out, resp.Body), out.Flush())
 			})
 			if err != nil {
 				return fmt.Errorf("history: %w", err)

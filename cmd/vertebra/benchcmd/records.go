@@ -71,11 +71,11 @@ const recordPermission = `{"seed":{"nrlPermissions":[{"appId":"sandbox","odsCode
 func prepareSandbox(ctx context.Context, address string) (token string, err error) {
 	c := call.NewClient(http.Header{"Content-Type": {"application/json"}}, 0)
 	defer c.Close()
-	var answer call.Response
+	var resp call.Response
 	for _, ask := range [][2]string{{"seed", recordPermission}, {"token", `{"persona":"healthcare-worker"}`}} {
-		answer, err = c.Send(ctx, address, call.Request{Method: http.MethodPost, Path: "/sandbox/v1/" + ask[0], Body: []byte(ask[1])})
-		if err == nil && answer.Status >= 300 {
-			err = fmt.Errorf("%s is not a sandbox: /sandbox/v1/%s returned %d %s", address, ask[0], answer.Status, http.StatusText(answer.Status))
+		resp, err = c.Send(ctx, address, call.Request{Method: http.MethodPost, Path: "/sandbox/v1/" + ask[0], Body: []byte(ask[1])})
+		if err == nil && resp.Status >= 300 {
+			err = fmt.Errorf("%s is not a sandbox: /sandbox/v1/%s returned %d %s", address, ask[0], resp.Status, http.StatusText(resp.Status))
 		}
 		if err != nil {
 			return "", err
@@ -84,7 +84,7 @@ func prepareSandbox(ctx context.Context, address string) (token string, err erro
 	var given struct {
 		AccessToken string `json:"access_token"`
 	}
-	err = json.Unmarshal(answer.Body, &given)
+	err = json.Unmarshal(resp.Body, &given)
 	return given.AccessToken, err
 }
 

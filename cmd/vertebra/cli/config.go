@@ -194,16 +194,16 @@ func readEnviron(flags *pflag.FlagSet, environ []string, over map[string]rawSett
 			unknown = append(unknown, name)
 			continue
 		}
-		says := rawSetting{texts: []string{value}, from: name}
+		raw := rawSetting{texts: []string{value}, from: name}
 		if _, isList := flags.Lookup(setting).Value.(pflag.SliceValue); isList {
-			says.texts, says.list = nil, true
+			raw.texts, raw.list = nil, true
 			for item := range strings.SplitSeq(value, ",") {
 				if item = strings.TrimSpace(item); item != "" {
-					says.texts = append(says.texts, item)
+					raw.texts = append(raw.texts, item)
 				}
 			}
 		}
-		over[setting] = says
+		over[setting] = raw
 	}
 	slices.Sort(unknown)
 	return unknown

@@ -290,11 +290,11 @@ func (c *Session) postNode(ctx context.Context, id, verb string, body any) error
 
 // post sends a POST request and prints the confirmation.
 func (c *Session) post(ctx context.Context, path string, body any) error {
-	var answer adminapi.CallDone
-	if err := c.Client.Call(ctx, http.MethodPost, path, body, &answer); err != nil {
+	var resp adminapi.CallDone
+	if err := c.Client.Call(ctx, http.MethodPost, path, body, &resp); err != nil {
 		return err
 	}
-	return c.print(answer, answer.Done)
+	return c.print(resp, resp.Done)
 }
 
 func (c *Session) explainCommand() *cobra.Command {

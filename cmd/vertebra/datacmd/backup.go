@@ -80,7 +80,7 @@ func createBackupCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		// The polled node may not have applied the job yet, so only an outcome ends the wait.
-		heard, said, told := time.Now(), "", time.Now()
+		heard, line, printedAt := time.Now(), "", time.Now()
 		for poll := backupPoll; ; poll = min(poll+backupPoll/5, 4*backupPoll) { // each poll is audited
 			var r backup.Report
 			err := o.Call(ctx, http.MethodGet, "backup", nil, &r)
@@ -92,9 +92,9 @@ func createBackupCommand(p *cli.Program) *cobra.Command {
 				return fmt.Errorf("backup %s has failed: %s", job.ID, r.Failed.Error)
 			case r.Job != nil && r.Job.ID == job.ID:
 				heard = time.Now()
-				if describeJob(r) != said && time.Since(told) > adminapi.ProbeTimeout {
-					said, told = describeJob(r), heard
-					fmt.Fprintln(o.Stderr, said)
+				if describeJob(r) != line && time.Since(printedAt) > adminapi.ProbeTimeout {
+					line, printedAt = describeJob(r), heard
+					fmt.Fprintln(o.Stderr, line)
 				}
 			case time.Since(heard) > backupSilence:
 				return errors.Join(fmt.Errorf("the outcome of backup %s is unknown: see vertebra backup status and vertebra backup list", job.ID), err)

@@ -211,13 +211,13 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 		return err
 	}
 	var mu sync.Mutex
-	done, told := 0, time.Now()
+	done, printedAt := 0, time.Now()
 	r.OnShardLoaded = func(cluster.ShardID) {
 		mu.Lock()
 		defer mu.Unlock()
 		done++
-		if time.Since(told) > adminapi.ProbeTimeout {
-			told = time.Now()
+		if time.Since(printedAt) > adminapi.ProbeTimeout {
+			printedAt = time.Now()
 			fmt.Fprintf(r.Stderr, "%d of %d shards are restored\n", done, len(m.Cut.Shards))
 		}
 	}

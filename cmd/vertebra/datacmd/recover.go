@@ -145,20 +145,20 @@ func oldNodesWarning(others []placement.Node) string {
 func reachableNodes(ctx context.Context, nodes []placement.Node) (up []string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	answers := make([]bool, len(nodes))
+	responses := make([]bool, len(nodes))
 	var asking sync.WaitGroup
 	for i, of := range nodes {
 		asking.Go(func() {
 			var dialer net.Dialer
 			conn, err := dialer.DialContext(ctx, "tcp", of.Addresses.Peer)
-			if answers[i] = err == nil; answers[i] {
+			if responses[i] = err == nil; responses[i] {
 				_ = conn.Close()
 			}
 		})
 	}
 	asking.Wait()
 	for i, of := range nodes {
-		if answers[i] {
+		if responses[i] {
 			up = append(up, fmt.Sprintf("%s (%s)", of.ID, of.Addresses.Peer))
 		}
 	}

@@ -66,10 +66,10 @@ func (q *Queue) Dropped() uint64 {
 }
 
 // OnResumed sets a function to call with the number of dropped lines each time that output resumes.
-func (q *Queue) OnResumed(tell func(missing uint64)) {
+func (q *Queue) OnResumed(notify func(missing uint64)) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.resumed = tell
+	q.resumed = notify
 }
 
 // Close waits up to flushTime for queued lines to be written. The goroutine exits once any blocked write returns.
@@ -89,7 +89,7 @@ func (q *Queue) Close() {
 
 func (q *Queue) run() {
 	var batch []byte // swapped with q.queued to reuse both buffers
-	told := uint64(0)
+	reported := uint64(0)
 	for {
 		var written chan struct{}
 		select {
@@ -109,9 +109,9 @@ func (q *Queue) run() {
 			if !q.write(batch) {
 				return
 			}
-			if dropped > told && resumed != nil {
-				resumed(dropped - told)
-				told = dropped
+			if dropped > reported && resumed != nil {
+				resumed(dropped - reported)
+				reported = dropped
 			}
 		}
 		if written != nil {

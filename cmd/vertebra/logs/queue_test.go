@@ -44,8 +44,8 @@ func TestLinesDoNotWaitForTheirReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &reader{stands: make(chan struct{})}
 		q := NewQueue(r)
-		var told []uint64
-		q.OnResumed(func(missing uint64) { told = append(told, missing) })
+		var reported []uint64
+		q.OnResumed(func(missing uint64) { reported = append(reported, missing) })
 		line := func(i int) []byte { return fmt.Appendf(nil, "%07d %s\n", i, strings.Repeat("x", 1015)) }
 		began := time.Now()
 		const lines = 5000
@@ -64,8 +64,8 @@ func TestLinesDoNotWaitForTheirReader(t *testing.T) {
 		q.Close()
 		came := strings.SplitAfter(strings.TrimSuffix(r.String(), "\n"), "\n")
 		missing := lines + 1 - len(came)
-		if q.Dropped() != uint64(missing) || missing < lines/2 || len(told) != 1 || told[0] != uint64(missing) {
-			t.Errorf("%d lines are missing, %d counted, %d told", missing, q.Dropped(), told)
+		if q.Dropped() != uint64(missing) || missing < lines/2 || len(reported) != 1 || reported[0] != uint64(missing) {
+			t.Errorf("%d lines are missing, %d counted, %d told", missing, q.Dropped(), reported)
 		}
 		for i, text := range came[:len(came)-1] {
 			if text != string(line(i)) {

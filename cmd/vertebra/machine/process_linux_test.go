@@ -22,8 +22,8 @@ func TestHugeHeap(t *testing.T) {
 	if os.Getenv(inside) == "" {
 		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestHugeHeap$")
 		child.Env = append(os.Environ(), inside+"=1")
-		if said, err := child.CombinedOutput(); err != nil {
-			t.Errorf("%v: %s", err, said)
+		if text, err := child.CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, text)
 		}
 		return
 	}

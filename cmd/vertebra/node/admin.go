@@ -126,14 +126,14 @@ func withDataCheck(node *cluster.Node, others http.Handler) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", others)
 	mux.HandleFunc("POST /admin/v1/audit", func(w http.ResponseWriter, r *http.Request) {
-		answer := struct {
+		resp := struct {
 			Records  uint64   `json:"records"`
 			Findings []string `json:"findings"`
 		}{Findings: []string{}}
 		var err error
-		answer.Records, err = node.CheckRecords(r.Context(), api.Checks(), func(finding string) {
-			if len(answer.Findings) < maxAuditFindings {
-				answer.Findings = append(answer.Findings, finding)
+		resp.Records, err = node.CheckRecords(r.Context(), api.Checks(), func(finding string) {
+			if len(resp.Findings) < maxAuditFindings {
+				resp.Findings = append(resp.Findings, finding)
 			}
 		})
 		if err != nil {
@@ -141,7 +141,7 @@ func withDataCheck(node *cluster.Node, others http.Handler) http.Handler {
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
+		_ = json.NewEncoder(w).Encode(resp) // fails only if the client has disconnected
 	})
 	return mux
 }

@@ -22,11 +22,11 @@ import (
 func backupCalls(backups *backup.Service) []service.AdminCall {
 	call := func(pattern string, do func(context.Context, io.Reader) (any, error)) service.AdminCall {
 		return service.AdminCall{Pattern: pattern, MaxBodyBytes: adminapi.MaxClusterBytes, Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
-			answer, err := do(ctx, body)
+			resp, err := do(ctx, body)
 			if refused, ok := errors.AsType[*cluster.RefusedError](err); ok {
 				return nil, &service.BadOperationError{Reason: refused.Reason}
 			}
-			return answer, err
+			return resp, err
 		}}
 	}
 	report := func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {

@@ -35,8 +35,8 @@ func TestCertificateExpiryIsReported(t *testing.T) {
 		if err := certs.Revoke(others, "clients", nil, time.Now(), rand.Reader); err != nil {
 			t.Fatal(err)
 		}
-		var said cmdtest.LockedBuffer
-		log := slog.New(slog.NewTextHandler(&said, nil))
+		var output cmdtest.LockedBuffer
+		log := slog.New(slog.NewTextHandler(&output, nil))
 		var later atomic.Int64
 		c := certificates{now: func() time.Time { return time.Now().Add(time.Duration(later.Load())) }}
 		var err error
@@ -70,11 +70,11 @@ func TestCertificateExpiryIsReported(t *testing.T) {
 		look := func(after time.Duration, lines int, severity placement.Severity) {
 			t.Helper()
 			later.Store(int64(after))
-			before := strings.Count(said.String(), "level=WARN")
+			before := strings.Count(output.String(), "level=WARN")
 			time.Sleep(3 * WatchEvery)
 			synctest.Wait()
-			if got := strings.Count(said.String(), "level=WARN") - before; got != lines {
-				t.Errorf("after %v: %d lines in the log, want %d:\n%s", after, got, lines, said.String())
+			if got := strings.Count(output.String(), "level=WARN") - before; got != lines {
+				t.Errorf("after %v: %d lines in the log, want %d:\n%s", after, got, lines, output.String())
 			}
 			found := c.notices()
 			if severity == "" && len(found) > 0 || severity != "" && (len(found) != 1 || found[0].Severity != severity) {

@@ -213,9 +213,9 @@ func (c *ClusterAPI) call(do func(context.Context, ClusterOperator, *http.Reques
 		defer cancel()
 		r.Body = http.MaxBytesReader(w, r.Body, adminapi.MaxClusterBytes)
 		operator, err := c.attached()
-		var answer any
+		var resp any
 		if err == nil {
-			answer, err = do(ctx, operator, r)
+			resp, err = do(ctx, operator, r)
 		}
 		if r.Method != http.MethodGet {
 			c.log.Info("operator's call", "path", r.URL.Path, "by", edge.OperatorName(r), "error", err)
@@ -226,7 +226,7 @@ func (c *ClusterAPI) call(do func(context.Context, ClusterOperator, *http.Reques
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Cache-Control", "no-store")
-		_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
+		_ = json.NewEncoder(w).Encode(resp) // fails only if the client has disconnected
 	})
 }
 
@@ -309,15 +309,15 @@ func ToCallError(err error) *adminapi.CallError {
 }
 
 func writeCallError(w http.ResponseWriter, err error) {
-	answer := ToCallError(err)
+	resp := ToCallError(err)
 	var again *cluster.RetryError
 	if errors.As(err, &again) {
 		w.Header().Set("Retry-After", strconv.Itoa(int(math.Ceil(again.After.Seconds()))))
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(answer.Status)
-	_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
+	w.WriteHeader(resp.Status)
+	_ = json.NewEncoder(w).Encode(resp) // fails only if the client has disconnected
 }
 
 // ClusterOperator is the part of a running node that the admin API uses. Its methods work on any node, are safe for

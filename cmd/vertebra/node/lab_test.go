@@ -23,8 +23,8 @@ func TestLabFollowsItsFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmdtest.ReplaceFile(t, s.LabDisk, `{}`)
-	var said cmdtest.LockedBuffer
-	log, err := logs.New(&said, "text", "info")
+	var text cmdtest.LockedBuffer
+	log, err := logs.New(&text, "text", "info")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,12 +49,12 @@ func TestLabFollowsItsFiles(t *testing.T) {
 	}
 	cmdtest.ReplaceFile(t, s.WAN, `{"cuts":"all"}`)
 	cmdtest.ReplaceFile(t, s.LabDisk, `{"fsyncDelay":"soon"}`)
-	testenv.Eventually(t, "both complaints", func() bool { return strings.Count(said.String(), "level=ERROR") == 2 })
+	testenv.Eventually(t, "both complaints", func() bool { return strings.Count(text.String(), "level=ERROR") == 2 })
 	if l.Network.Link("n1", "n2").Conditions().Cut != wan.Drop || l.Disk.Faults().FsyncDelay == 0 {
 		t.Error("a bad file changed something")
 	}
-	if strings.Count(said.String(), "LAB ONLY") < 6 {
-		t.Errorf("said %s", said.String())
+	if strings.Count(text.String(), "LAB ONLY") < 6 {
+		t.Errorf("said %s", text.String())
 	}
 }
 

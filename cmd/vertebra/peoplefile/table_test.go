@@ -82,7 +82,7 @@ func TestColumns(t *testing.T) {
 // An error in a row names the column, omits the value, and affects no other row.
 func TestDamagedRows(t *testing.T) {
 	const head, good = "NHS Number,Surname,First name,DOB,Sex,Address,Phone\n", "9990000018,Fernsby,Jo,1980-05-06,F,x,\n"
-	for row, says := range map[string]string{
+	for row, text := range map[string]string{
 		"9.99E+09,Secret,Jo,1980-05-06,F,x,":               "NHS Number was rounded by a spreadsheet",
 		"9990000019,Secret,Jo,1980-05-06,F,x,":             "NHS Number is not a valid NHS number",
 		",Secret,Jo,1980-05-06,F,x,":                       "NHS Number is empty",
@@ -102,8 +102,8 @@ func TestDamagedRows(t *testing.T) {
 		"9990000026,\x1b[1mSecret,Jo,1980-05-06,F,y,":      "Surname contains a control character",
 	} {
 		texts, faults, _, err := records(t, head+good+row+"\n"+good+good, Options{})
-		if err != nil || len(texts) != 3 || len(faults) != 1 || !strings.HasPrefix(faults[0], "3: ") || !strings.Contains(faults[0], says) || strings.Contains(faults[0], "Secret") {
-			t.Errorf("%s: %d people, %q, %v; want %q", row, len(texts), faults, err, says)
+		if err != nil || len(texts) != 3 || len(faults) != 1 || !strings.HasPrefix(faults[0], "3: ") || !strings.Contains(faults[0], text) || strings.Contains(faults[0], "Secret") {
+			t.Errorf("%s: %d people, %q, %v; want %q", row, len(texts), faults, err, text)
 		}
 	}
 	for row, family := range map[string]string{
@@ -123,7 +123,7 @@ func TestDamagedRows(t *testing.T) {
 // A table that is ambiguous, or would erase required fields, is rejected with advice before any row is loaded.
 func TestTablesThatAreRefused(t *testing.T) {
 	const head = "NHS no,Surname,DOB\n"
-	for input, says := range map[string]string{
+	for input, text := range map[string]string{
 		head + "9990000018,A,3/4/1975\n":                               "--dates dmy",
 		head + "9990000018,A,13/4/1975\n9990000026,B,4/13/1975\n":      "lines 2 and 3",
 		"Surname,DOB\nA,1975-04-03\n":                                  "without a column for the NHS number",
@@ -135,8 +135,8 @@ func TestTablesThatAreRefused(t *testing.T) {
 	} {
 		_, _, _, err := records(t, input, Options{})
 		var kind *KindError
-		if !errors.As(err, &kind) || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "Secret") {
-			t.Errorf("%q: %v, want %q", input, err, says)
+		if !errors.As(err, &kind) || !strings.Contains(err.Error(), text) || strings.Contains(err.Error(), "Secret") {
+			t.Errorf("%q: %v, want %q", input, err, text)
 		}
 	}
 	for order, born := range map[tabular.DateOrder]string{tabular.DayFirst: "1975-04-03", tabular.MonthFirst: "1975-03-04"} {

@@ -43,14 +43,14 @@ func TestFixedSettings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var said bytes.Buffer
-		s.WarnBootstrapOnly(test.formed, slog.New(slog.NewTextHandler(&said, nil)))
-		if got := strings.Count(said.String(), "level=WARN"); got != len(test.want) {
-			t.Errorf("%+v: %d warnings: %s", test, got, said.String())
+		var text bytes.Buffer
+		s.WarnBootstrapOnly(test.formed, slog.New(slog.NewTextHandler(&text, nil)))
+		if got := strings.Count(text.String(), "level=WARN"); got != len(test.want) {
+			t.Errorf("%+v: %d warnings: %s", test, got, text.String())
 		}
 		for _, want := range test.want {
-			if !strings.Contains(said.String(), want) {
-				t.Errorf("%+v: said %q", test, said.String())
+			if !strings.Contains(text.String(), want) {
+				t.Errorf("%+v: said %q", test, text.String())
 			}
 		}
 	}
@@ -180,10 +180,10 @@ func TestSettingsParsing(t *testing.T) {
 		if name != "dc" {
 			args = append(args, "--dc", "leeds")
 		}
-		check := func(said string, s node.Settings, err error) {
+		check := func(text string, s node.Settings, err error) {
 			t.Helper()
 			if test.want == nil && (err == nil || !strings.Contains(err.Error(), name)) || test.want != nil && (err != nil || !test.want(s)) {
-				t.Errorf("%s: %+v, %v", said, s, err)
+				t.Errorf("%s: %+v, %v", text, s, err)
 			}
 		}
 		s, err := newSettingsProgram().serveSettings(t, append(args, "--config", cmdtest.WriteFile(t, test.line+"\n"))...)

@@ -128,12 +128,12 @@ func run(p plugin, names []string, files []*descriptorpb.FileDescriptorProto, ou
 	command := exec.Command("go", "tool", p.tool)
 	command.Stdin = bytes.NewReader(request)
 	command.Stderr = os.Stderr
-	answer, err := command.Output()
+	resp, err := command.Output()
 	if err != nil {
 		return err
 	}
 	var response pluginpb.CodeGeneratorResponse
-	if err := proto.Unmarshal(answer, &response); err != nil {
+	if err := proto.Unmarshal(resp, &response); err != nil {
 		return err
 	}
 	if response.Error != nil {

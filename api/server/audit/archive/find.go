@@ -208,12 +208,12 @@ func (a *Archive) eachMatch(ctx context.Context, q *audit.Query, blocks []audit.
 		for n < min(len(blocks), blocksPerView) && blocks[n].Key.Subject == blocks[0].Key.Subject {
 			n++
 		}
-		answers, err := a.matchesIn(ctx, q, blocks[:n])
+		matches, err := a.matchesIn(ctx, q, blocks[:n])
 		if err != nil {
 			return err
 		}
-		for i := range answers {
-			if err := yield(&answers[i]); err != nil {
+		for i := range matches {
+			if err := yield(&matches[i]); err != nil {
 				return err
 			}
 		}
@@ -222,7 +222,7 @@ func (a *Archive) eachMatch(ctx context.Context, q *audit.Query, blocks []audit.
 	return nil
 }
 
-func (a *Archive) matchesIn(ctx context.Context, q *audit.Query, blocks []audit.FoundBlock) (answers []audit.Record, err error) {
+func (a *Archive) matchesIn(ctx context.Context, q *audit.Query, blocks []audit.FoundBlock) (matches []audit.Record, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	view, err := a.Cluster.View(ctx, blocks[0].Key.Subject, cluster.Freshness{})
@@ -246,7 +246,7 @@ func (a *Archive) matchesIn(ctx context.Context, q *audit.Query, blocks []audit.
 		if err != nil {
 			return nil, err
 		}
-		answers = append(answers, some...)
+		matches = append(matches, some...)
 	}
-	return answers, nil
+	return matches, nil
 }

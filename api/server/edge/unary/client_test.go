@@ -216,7 +216,7 @@ type client struct {
 	window       int64 // connection window for responses
 	streamWindow int64
 	credit       int64 // connection window for requests
-	answers      map[uint32]*response
+	results      map[uint32]*response
 	pings, pongs int
 	lastPing     [8]byte
 	goAways      []string
@@ -250,7 +250,7 @@ func (r *rig) open() *client {
 		r.t.Fatal(err)
 	}
 	c := &client{
-		t: r.t, conn: conn, nextID: 1, paused: make(chan chan struct{}, 1), answers: map[uint32]*response{},
+		t: r.t, conn: conn, nextID: 1, paused: make(chan chan struct{}, 1), results: map[uint32]*response{},
 		window: firstWindow, streamWindow: firstWindow, credit: firstWindow,
 	}
 	c.frames, c.encoder = http2.NewFramer(&c.unsent, nil), hpack.NewEncoder(&c.block)
@@ -345,10 +345,10 @@ func (c *client) grant(id uint32, bytes int) {
 }
 
 func (c *client) stream(id uint32) *response {
-	if c.answers[id] == nil {
-		c.answers[id] = &response{}
+	if c.results[id] == nil {
+		c.results[id] = &response{}
 	}
-	return c.answers[id]
+	return c.results[id]
 }
 
 func (c *client) answer(id uint32) response {

@@ -133,7 +133,7 @@ type messagesServer struct {
 }
 
 // serve checks the interaction's headers before it calls the handler.
-func (s *messagesServer) serve(ctx context.Context, o service.Operation, i events.Interaction, answer func(context.Context, service.Call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+func (s *messagesServer) serve(ctx context.Context, o service.Operation, i events.Interaction, resp func(context.Context, service.Call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		err := events.CheckHeaders(i, c.Request().Header, c.Caller(), func(asid string) (ods string, err error) {
 			err = s.env.Store.Within(settingsAge)(ctx, events.SystemKey(asid).Subject, func(r record.Reader) error {
@@ -145,7 +145,7 @@ func (s *messagesServer) serve(ctx context.Context, o service.Operation, i event
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return answer(ctx, c)
+		return resp(ctx, c)
 	})
 }
 

@@ -71,7 +71,7 @@ func subscribers(caller access.Caller) error { return events.MaySubscribe(caller
 func anyCaller(access.Caller) error          { return nil }
 
 // serve checks the token, the IDs, the permission and the content type, in that order, and then calls the handler.
-func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func(access.Caller) error, types []string, answer func(context.Context, service.Call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func(access.Caller) error, types []string, resp func(context.Context, service.Call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	o.NoCorrelationID = true
 	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		caller, err := identify()
@@ -98,7 +98,7 @@ func (s *signalsServer) serve(ctx context.Context, o service.Operation, may func
 		}
 		return caller, nil
 	}
-	return s.env.Server.Serve(ctx, o, answer)
+	return s.env.Server.Serve(ctx, o, resp)
 }
 
 // typeOf returns the media type of a body. A gRPC request has it in the body's message.

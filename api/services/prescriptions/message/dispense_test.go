@@ -151,17 +151,17 @@ func TestReturnAcceptsAnyReleaseID(t *testing.T) {
 
 // The dispensing time may be in any time zone.
 func TestWhenItWasHandedOver(t *testing.T) {
-	for said, want := range map[string]string{
+	for text, want := range map[string]string{
 		"2026-07-01T12:30:00+01:00": "2026-07-01T11:30:00Z", "2026-07-01T00:30:00.123456+01:00": "2026-06-30T23:30:00.123456Z",
 		"2026-07-01T11:30:00-00:00": "2026-07-01T11:30:00Z", "2026-07-01": "2026-06-30T23:00:00Z",
 	} {
 		n, err := noticeOf(t, func(_ *Bundle, lines []*fhir.Value) {
 			for _, line := range lines {
-				line.Set("whenHandedOver", fhir.NewString(said))
+				line.Set("whenHandedOver", fhir.NewString(text))
 			}
 		})
 		if got := n.HandedOver.Format("2006-01-02T15:04:05.999999Z07:00"); err != nil || got != want {
-			t.Errorf("%s is %s, %v", said, got, err)
+			t.Errorf("%s is %s, %v", text, got, err)
 		}
 	}
 }

@@ -44,9 +44,9 @@ func FuzzMessage(f *testing.F) {
 		}
 		if c, err := ParseCancel(b); err == nil {
 			for a := range cancelTexts {
-				answer, err := CancelResponse(c, prescriptions.Result{CancelCode: a}, noon)
+				resp, err := CancelResponse(c, prescriptions.Result{CancelCode: a}, noon)
 				sendable(t, err)
-				if _, err := fhir.ParseJSON(answer.Body); err != nil {
+				if _, err := fhir.ParseJSON(resp.Body); err != nil {
 					t.Fatalf("the answer is no JSON: %v", err)
 				}
 			}
@@ -72,11 +72,11 @@ func kept(t *testing.T, o prescriptions.Order) {
 		p.Items = append(p.Items, prescriptions.Item{ID: item.ID})
 	}
 	view, _ := ClinicalView(TrackedPrescription{Prescription: p, Order: o.Body}, 1)
-	for _, answer := range [][]byte{
+	for _, resp := range [][]byte{
 		ReleaseResponse("r", []prescriptions.Result{{Prescription: p, Issue: 1, Body: o.Body}}), view,
 		RequestGroups([]TrackedPrescription{{Prescription: p, Order: o.Body}}), Tasks([]*prescriptions.Prescription{p}, "id", noon),
 	} {
-		if _, err := fhir.ParseJSON(answer); err != nil {
+		if _, err := fhir.ParseJSON(resp); err != nil {
 			t.Fatalf("an answer is no JSON: %v", err)
 		}
 	}

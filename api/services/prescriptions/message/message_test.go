@@ -221,8 +221,8 @@ func TestWhatIsPreparedIsWhatIsVerified(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	answer := tree(t, body)
-	raw, err := base64.StdEncoding.DecodeString(answer.Get("parameter").At(0).Get("valueString").Str())
+	resp := tree(t, body)
+	raw, err := base64.StdEncoding.DecodeString(resp.Get("parameter").At(0).Get("valueString").Str())
 	digest := base64.StdEncoding.EncodeToString(algorithms[0].sum(fragments(b)))
 	if err != nil || string(raw) != algorithms[0].signedInfo(digest) {
 		t.Errorf("%s %v", raw, err)

@@ -55,10 +55,10 @@ func readOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.O
 }
 
 // sameBy returns a function that reports whether another message has the same canonical form as b.
-func (b *Bundle) sameBy(said func(*Bundle) []string) func(body []byte) bool {
+func (b *Bundle) sameBy(fields func(*Bundle) []string) func(body []byte) bool {
 	return func(body []byte) bool {
 		other, err := ReadBundle(body)
-		return err == nil && slices.Equal(said(other), said(b))
+		return err == nil && slices.Equal(fields(other), fields(b))
 	}
 }
 

@@ -218,8 +218,8 @@ func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, c
 	if !ok || key.N.BitLen() > maxSignerBits {
 		return certificateUnusable
 	}
-	signed, said := parseTime(at(b.resource("Provenance"), "signature").Get("when"))
-	if !said {
+	signed, dated := parseTime(at(b.resource("Provenance"), "signature").Get("when"))
+	if !dated {
 		signed = certificate.NotBefore
 	}
 	if signed.Before(certificate.NotBefore) || signed.After(certificate.NotAfter) {

@@ -124,9 +124,9 @@ func TestARevokedPrescriberSignsNoMore(t *testing.T) {
 		if got := orderOf(t, body, asked).SignatureFails; got != c.fails {
 			t.Errorf("revoked at %s: the signature fails: %v", c.revoked, got)
 		}
-		answer, err := asked.Verification(body, nil)
-		if err != nil || strings.Contains(string(answer), certificateRevoked) == c.verifies {
-			t.Errorf("revoked at %s: %s %v", c.revoked, answer, err)
+		resp, err := asked.Verification(body, nil)
+		if err != nil || strings.Contains(string(resp), certificateRevoked) == c.verifies {
+			t.Errorf("revoked at %s: %s %v", c.revoked, resp, err)
 		}
 	}
 }
@@ -143,9 +143,9 @@ func TestAGiantKeySignsNothing(t *testing.T) {
 	if s.certificate, err = x509.ParseCertificate(der); err != nil {
 		t.Fatal(err)
 	}
-	answer, err := Signatures{Verified: true}.Verification(s.sign(t, algorithms[0], fixture(t, "order.json")), nil)
-	if err != nil || !strings.Contains(string(answer), certificateUnusable) {
-		t.Errorf("%s %v", answer, err)
+	resp, err := Signatures{Verified: true}.Verification(s.sign(t, algorithms[0], fixture(t, "order.json")), nil)
+	if err != nil || !strings.Contains(string(resp), certificateUnusable) {
+		t.Errorf("%s %v", resp, err)
 	}
 }
 
@@ -161,9 +161,9 @@ func TestOnlyWhoIsCertifiedSigns(t *testing.T) {
 		if got := orderOf(t, body, asked).SignatureFails; got != c.fails {
 			t.Errorf("%s: the signature fails: %v", c.who, got)
 		}
-		answer, err := asked.Verification(body, nil)
-		if err != nil || strings.Contains(string(answer), certificateUntrusted) != c.fails {
-			t.Errorf("%s: %s %v", c.who, answer, err)
+		resp, err := asked.Verification(body, nil)
+		if err != nil || strings.Contains(string(resp), certificateUntrusted) != c.fails {
+			t.Errorf("%s: %s %v", c.who, resp, err)
 		}
 	}
 }

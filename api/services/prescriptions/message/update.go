@@ -49,10 +49,10 @@ func ParseUpdates(body []byte) ([]UpdateEntry, error) {
 	for i, e := range entries {
 		updates[i].FullURL = e.Get("fullUrl").Str()
 		updates[i].Update, updates[i].Err = parseUpdate(e.Get("resource"))
-		said := func(other UpdateEntry) bool {
+		same := func(other UpdateEntry) bool {
 			return other.Update.Task == updates[i].Update.Task && other.Update.ID == updates[i].Update.ID
 		}
-		if updates[i].Err == nil && slices.ContainsFunc(updates[:i], said) {
+		if updates[i].Err == nil && slices.ContainsFunc(updates[:i], same) {
 			updates[i].Err = prescriptions.Duplicate
 		}
 	}
@@ -122,7 +122,7 @@ func UpdateResponse(entries []UpdateEntry, now time.Time) fhir.Response {
 	if len(entries) == 0 {
 		status = statusOK // nothing was created
 	}
-	answers := make([]*fhir.Value, len(entries))
+	responses := make([]*fhir.Value, len(entries))
 	for i, e := range entries {
 		line, outcome := "201 Created", fhir.Object("severity", "information", "code", "informational", "diagnostics", "No issues detected during validation.")
 		if !e.Done {
@@ -140,9 +140,9 @@ func UpdateResponse(entries []UpdateEntry, now time.Time) fhir.Response {
 			}
 			outcome = fhir.Object("severity", "error", "code", nonEmpty(issue.Type), "details", details, "diagnostics", nonEmpty(issue.Diagnostics))
 		}
-		answers[i] = fhir.Object("fullUrl", nonEmpty(e.FullURL), "response", fhir.Object("status", nonEmpty(line),
+		responses[i] = fhir.Object("fullUrl", nonEmpty(e.FullURL), "response", fhir.Object("status", nonEmpty(line),
 			"outcome", fhir.Object("resourceType", "OperationOutcome", "meta", fhir.Object("lastUpdated", instant(now)), "issue", list(outcome))))
 	}
-	body := fhir.Object("resourceType", "Bundle", "type", "transaction-response", "entry", list(answers...))
+	body := fhir.Object("resourceType", "Bundle", "type", "transaction-response", "entry", list(responses...))
 	return fhir.Response{Status: status, Body: body.JSON(), ContentType: ContentType}
 }

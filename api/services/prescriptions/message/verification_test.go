@@ -48,9 +48,9 @@ func TestCopyIsVerifiedAgainstOriginal(t *testing.T) {
 		"with another medicine":           {strings.Replace(given(cut(signed)), "Amoxicillin", "Morphine", 1), restricted, false},
 		"with the address that was tried": {string(guessed.JSON()), restricted, false},
 	} {
-		answer, err := Signatures{Verified: true}.Verification([]byte(c.copy), c.originals)
-		if holds := err == nil && strings.Contains(string(answer), "informational"); holds != c.holds {
-			t.Errorf("%s: %s %v", name, answer, err)
+		resp, err := Signatures{Verified: true}.Verification([]byte(c.copy), c.originals)
+		if holds := err == nil && strings.Contains(string(resp), "informational"); holds != c.holds {
+			t.Errorf("%s: %s %v", name, resp, err)
 		}
 	}
 }

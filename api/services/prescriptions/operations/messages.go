@@ -44,7 +44,9 @@ func (p *call) cancel(ctx context.Context, b *message.Bundle) (fhir.Response, er
 // logSenderMismatch logs, without personal data, that a message's sender differs from the token. That is not an error, because
 // systems send messages on behalf of their users.
 func (p *call) logSenderMismatch(ctx context.Context, by prescriptions.Actor) {
-	differ := func(said, known string) bool { return said != "" && known != "" && !strings.EqualFold(said, known) }
+	differ := func(stated, known string) bool {
+		return stated != "" && known != "" && !strings.EqualFold(stated, known)
+	}
 	role := by.Role != "" && len(p.Caller().RoleIDs) > 0 && !slices.Contains(p.Caller().RoleIDs, by.Role)
 	user, organisation := differ(by.User, p.Caller().User), differ(by.Organisation, p.Caller().Organisation)
 	if user || role || organisation {

@@ -223,7 +223,7 @@ type call struct {
 }
 
 // serve handles a request. Unless the operation has its own admission check, it uses message.Admit.
-func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.HttpBody, answer func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.HttpBody, resp func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	o.Body = body
 	if o.Admit == nil {
 		// Over gRPC the content type is a field of the body.
@@ -239,7 +239,7 @@ func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.
 		}
 	}
 	return s.env.Server.Serve(ctx, o, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		return answer(ctx, &call{Call: c, server: s, operation: o.Name, body: body.GetData(), store: c.Store()})
+		return resp(ctx, &call{Call: c, server: s, operation: o.Name, body: body.GetData(), store: c.Store()})
 	})
 }
 

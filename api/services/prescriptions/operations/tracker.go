@@ -114,7 +114,7 @@ func (s *server) ViewPrescription(ctx context.Context, r *vertebrav1.ViewPrescri
 }
 
 // view handles a request to the clinical tracker.
-func (s *server) view(ctx context.Context, name string, answer func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
+func (s *server) view(ctx context.Context, name string, resp func(context.Context, *call) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: name, Admit: admittingBy(viewer)}, nil, func(ctx context.Context, p *call) (fhir.Response, error) {
 		if err := message.Permit(message.Viewing, p.Caller()); err != nil {
 			return fhir.Response{}, err
@@ -122,7 +122,7 @@ func (s *server) view(ctx context.Context, name string, answer func(context.Cont
 		if err := message.CheckViewer(func(name string) (string, bool) { return p.Request().Header(name), true }); err != nil {
 			return fhir.Response{}, err
 		}
-		return answer(ctx, p)
+		return resp(ctx, p)
 	})
 }
 
