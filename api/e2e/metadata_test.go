@@ -115,7 +115,14 @@ func TestDiscoveryDocuments(t *testing.T) {
 		{patients + "/metadata", token, r.base + "/oauth2/token"},
 		{patients + "/metadata", "implementation.url", r.base + patients},
 		{patients + "/metadata", `rest.0.resource.0.searchParam.#(name=="birthdate").type`, "date"},
-		{producer + "/metadata", "rest.0.resource.0.updateCreate", "true"},
+		{patients + "/metadata", `rest.0.resource.0.searchParam.#(name=="identifier").type`, "token"},
+		{patients + "/metadata", `rest.0.resource.0.searchParam.#(name=="history")`, ""},
+		{patients + "/metadata", "rest.0.resource.0.conditionalCreate", ""},
+		{patients + "/metadata", "patchFormat", `["application/json-patch+json"]`},
+		{producer + "/metadata", "patchFormat", ""},
+		{producer + "/metadata", "rest.0.resource.0.conditionalCreate", "true"},
+		{producer + "/metadata", "rest.0.resource.0.updateCreate", ""}, // a PUT to an unknown ID is a 404
+		{producer + "/metadata", "rest.0.documentation", "Further routes: `PUT DocumentReference`"},
 		{producer + "/metadata", "rest.0.resource.0.searchParam.#.name", `["subject:identifier","type"]`},
 		{"/cpis/metadata", "rest.0.documentation", "Further routes: `PUT plans/{nhs_number}/{plan_type}`"},
 	} {

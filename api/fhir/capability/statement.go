@@ -40,6 +40,10 @@ type Details struct {
 	Definitions map[string]string
 	// Parameters holds the search parameters, by resource type, of routes that no .proto file declares.
 	Parameters map[string][]string
+	// IgnoredParameters lists query parameters that are accepted but have no effect. The statement omits them.
+	IgnoredParameters []string
+	// ConditionalCreate lists the resource types whose create honours If-None-Exist.
+	ConditionalCreate []string
 	// If FlatOperations is set, the operations on resource types are also listed with the system's operations.
 	FlatOperations bool
 }
@@ -62,12 +66,15 @@ type Statement struct {
 
 // JSON returns the CapabilityStatement.
 func (s Statement) JSON() []byte {
-	var acceptUnknown, instantiates *fhir.Value
+	var acceptUnknown, instantiates, patchFormat *fhir.Value
 	if s.FHIRVersion == STU3 {
 		acceptUnknown = fhir.NewString("extensions")
 	}
 	if s.Instantiates != "" {
 		instantiates = fhir.Array(fhir.NewString(s.Instantiates))
+	}
+	if slices.ContainsFunc(s.Routes, func(r Route) bool { return r.Method == "PATCH" }) {
+		patchFormat = fhir.Array(fhir.NewString("application/json-patch+json"))
 	}
 	if s.Formats == nil {
 		s.Formats = []string{"json"}
@@ -78,7 +85,7 @@ func (s Statement) JSON() []byte {
 		"software", fhir.Object("name", "Vertebra", "version", s.SoftwareVersion),
 		"implementation", fhir.Object("description", cmp.Or(s.Description, "Vertebra: "+s.Service), "url", optional(s.URL)),
 		"fhirVersion", s.FHIRVersion, "acceptUnknown", acceptUnknown, "format", list(s.Formats, fhir.NewString),
-		"rest", fhir.Array(s.rest()),
+		"patchFormat", patchFormat, "rest", fhir.Array(s.rest()),
 	).JSON()
 }
 
@@ -87,8 +94,7 @@ type resource struct {
 	name                     string
 	interactions, parameters []string
 	// operations are the paths of the routes.
-	operations   []string
-	updateCreate bool
+	operations []string
 }
 
 // interactions lists FHIR's interactions on a resource type, in the order in which a statement names them. The key is
@@ -123,8 +129,6 @@ func (s Statement) classify() (system *resource, types []*resource, others []str
 			}
 		case name == "" && key == "POST ":
 			system.interactions = []string{"transaction"}
-		case name != "" && key == "PUT ":
-			of(name).updateCreate = true
 		case name != "" && slices.ContainsFunc(interactions, func(i struct{ route, code string }) bool { return i.route == key }):
 			r := of(name)
 			r.interactions = append(r.interactions, key)
@@ -160,10 +164,13 @@ func (s Statement) resource(r *resource) *fhir.Value {
 		}
 	}
 	element := fhir.Object("type", r.name, "interaction", list(codes, interaction))
-	if r.updateCreate {
-		element.Set("updateCreate", &fhir.Value{Kind: fhir.KindBool, Text: "true"})
+	if slices.Contains(s.ConditionalCreate, r.name) {
+		element.Set("conditionalCreate", &fhir.Value{Kind: fhir.KindBool, Text: "true"})
 	}
-	if parameters := slices.DeleteFunc(r.parameters, isResultParameter); len(parameters) > 0 {
+	parameters := slices.DeleteFunc(r.parameters, func(name string) bool {
+		return isResultParameter(name) || slices.Contains(s.IgnoredParameters, name)
+	})
+	if len(parameters) > 0 {
 		element.Set("searchParam", list(parameters, searchParameter))
 	}
 	if r.operations != nil && s.FHIRVersion != STU3 {
@@ -186,7 +193,9 @@ func (s Statement) operation(path string) *fhir.Value {
 
 // isResultParameter reports whether a query parameter shapes or pages the result instead of selecting resources.
 func isResultParameter(name string) bool {
-	return slices.Contains([]string{"_include", "_sort", "_count", "_elements", "_after", "_max-results", "next-page-token"}, name)
+	return slices.Contains([]string{
+		"_include", "_sort", "_count", "_elements", "_summary", "_format", "_after", "_max-results", "next-page-token",
+	}, name)
 }
 
 // searchParameter returns the element for a search parameter, whose type follows from FHIR's naming conventions.

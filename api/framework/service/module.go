@@ -53,6 +53,9 @@ type API struct {
 	ContentTypeOptional bool
 	// BodyLimits raises the maximum body size, in bytes, for paths relative to Prefix.
 	BodyLimits map[string]int
+	// FormSearches lists paths such as /Patient/_search, relative to Prefix. The server handles a POST of a form to one
+	// of them as a GET of its parent, with the form added to the query.
+	FormSearches []string
 	// RateLimit is the default number of requests per second for each application, or 0 for no limit.
 	RateLimit int
 	// NoCorrelationID stops the server from generating a correlation ID for a request that has none.

@@ -134,6 +134,12 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodHead { // served as GET; net/http drops the body
 		inner.Method, x.method = http.MethodGet, http.MethodGet
 	}
+	if isFormSearch(r, service, rest) {
+		if err := g.convertFormSearch(inner, x, service); err != nil {
+			g.reject(ctx, w, x, err)
+			return
+		}
+	}
 	defer func() { x.memory.end() }()
 	g.routes[cmp.Or(service.base, service.API.Prefix)].ServeHTTP(w, inner)
 }

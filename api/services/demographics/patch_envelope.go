@@ -15,7 +15,7 @@ const (
 	maxPatchOperations = 100
 )
 
-// parsePatches returns the operations in the envelope {"patches":[...]}.
+// parsePatches returns the operations in the envelope {"patches":[...]}, or in a bare JSON Patch array.
 func parsePatches(body []byte) ([]*fhir.Value, error) {
 	if len(body) > maxPatchBytes {
 		return nil, issues.InvalidUpdate("the request is too large")
@@ -30,6 +30,9 @@ func parsePatches(body []byte) ([]*fhir.Value, error) {
 		return nil, issues.InvalidUpdate("the request is not valid JSON - " + fhir.Truncate(syntax.Error()))
 	}
 	patches := envelope.Get("patches").List()
+	if envelope.Kind == fhir.KindArray {
+		patches = envelope.Items
+	}
 	switch {
 	case len(patches) == 0:
 		return nil, issues.InvalidUpdate("No patches found")

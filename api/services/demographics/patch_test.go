@@ -60,7 +60,12 @@ func TestPatchEnvelope(t *testing.T) {
 		{"patches before version", func(r *demographics.PatchRequest) { r.Body, r.IfMatch = []byte(`{}`), `W/"9"` }, "400 INVALID_UPDATE Invalid update with error - No patches found"},
 		{"empty patches", func(r *demographics.PatchRequest) { r.Body = []byte(`{"patches":[]}`) }, "400 INVALID_UPDATE Invalid update with error - No patches found"},
 		{"no body", func(r *demographics.PatchRequest) { r.Body = []byte(" \n") }, "400 INVALID_UPDATE Invalid update with error - No patches found"},
-		{"a bare list", func(r *demographics.PatchRequest) { r.Body = []byte(`[` + replace + `]`) }, "400 INVALID_UPDATE Invalid update with error - No patches found"},
+		{"a bare list", func(r *demographics.PatchRequest) { r.Body = []byte(`[` + replace + `]`) }, ""},
+		{"an empty bare list", func(r *demographics.PatchRequest) { r.Body = []byte(`[]`) },
+			"400 INVALID_UPDATE Invalid update with error - No patches found"},
+		{"too many in a bare list", func(r *demographics.PatchRequest) {
+			r.Body = []byte(`[` + strings.Repeat(replace+",", 100) + replace + `]`)
+		}, "400 INVALID_UPDATE Invalid update with error - more than 100 patches"},
 		{"no JSON", func(r *demographics.PatchRequest) { r.Body = []byte(`{"patches":[{"op":}]}`) },
 			"400 INVALID_UPDATE Invalid update with error - the request is not valid JSON - not a JSON value at byte 18 in 'patches/0/op'"},
 		{"a duplicate", func(r *demographics.PatchRequest) { r.Body = []byte(`{"patches":[],"patches":[]}`) },

@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -19,9 +20,13 @@ const searchReads = 16
 
 // SearchPatients implements vertebrav1.DemographicsServer.
 func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatientsRequest) (*httpbody.HttpBody, error) {
+	query := params.WithoutFormat(service.Parameters(r))
+	if identifiers := query[paramIdentifier]; len(identifiers) > 0 && len(query) == 1 {
+		return s.findByIdentifier(ctx, identifiers)
+	}
 	op := service.Operation{Name: "SearchPatients", Admit: s.admission(ctx, OpSearch, "", nil)}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		search, err := ParseSearch(service.Parameters(r), c.Caller())
+		search, err := ParseSearch(query, c.Caller())
 		if err != nil {
 			return fhir.Response{}, err
 		}

@@ -7,8 +7,10 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/capability"
 	"vertebra/api/fhir/ignored"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -34,7 +36,10 @@ func (c Config) New(env *service.Env) service.Module {
 		Name:    "demographics",
 		Records: s.recordTypes(),
 		API: service.API{
-			Prefix: basePath, NoCorrelationID: true, StatusNeedsKey: true,
+			Prefix: basePath, NoCorrelationID: true, StatusNeedsKey: true, FormSearches: []string{"/Patient/_search"},
+			Capability: capability.Details{
+				Parameters: map[string][]string{"Patient": {paramIdentifier}}, IgnoredParameters: []string{paramNoise},
+			},
 			Proto: service.Bind[vertebrav1.DemographicsServer](s,
 				vertebrav1.RegisterDemographicsServer, vertebrav1.RegisterDemographicsHandlerServer),
 		},
@@ -147,7 +152,7 @@ func (s *server) withSandboxPatient(admit service.Admission, about func() (strin
 
 // ReadCoverage implements vertebrav1.DemographicsServer.
 func (s *server) ReadCoverage(ctx context.Context, r *vertebrav1.ReadCoverageRequest) (*httpbody.HttpBody, error) {
-	about := func() (string, error) { return CoverageNumber(service.Parameters(r)) }
+	about := func() (string, error) { return CoverageNumber(params.WithoutFormat(service.Parameters(r))) }
 	read := service.Operation{Name: "ReadCoverage", Admit: s.withSandboxPatient(s.admission(ctx, OpReadCoverage, "", nil), about)}
 	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		number, err := about()

@@ -32,6 +32,8 @@ type Placement struct {
 	targets       targets
 	// taken is set if the ID already has a pointer.
 	taken *alias.TakenError
+	// If set, precondition runs first in the transaction that creates the pointer, and its error ends the procedure.
+	precondition txn.Func
 }
 
 type phase uint8
@@ -103,6 +105,11 @@ func (p *Placement) find(tx *txn.Tx) (err error) {
 
 // place writes the pointer. The alias.Placement adds the precondition that it is new.
 func (p *Placement) place(tx *txn.Tx, n alias.Name, attempt alias.Attempt) (err error) {
+	if p.precondition != nil {
+		if err := p.precondition(tx); err != nil {
+			return err
+		}
+	}
 	p.targets, err = p.draft.targets(tx, p.requester, p.known)
 	if err != nil {
 		return err

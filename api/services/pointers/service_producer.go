@@ -2,12 +2,14 @@ package pointers
 
 import (
 	"context"
+	"net/http"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/ignored"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -23,6 +25,7 @@ func NewProducer(env *service.Env) service.Module {
 		service.Fault("pointers.ErrNoID", ErrNoID),
 		service.Fault("pointers.ErrBadPermission", ErrBadPermission),
 	}
+	m.API.Capability.ConditionalCreate = []string{"DocumentReference"}
 	m.Storage.Queries = map[string]index.QueryMaker{documentQuery: makeDocumentQuery}
 	m.Hooks = service.Hooks{Seed: seedPermissions, Admin: s.adminCalls()}
 	return m
@@ -59,17 +62,31 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 		if draft.merged, err = draft.mergedTargets(ctx, c.Store().View); err != nil {
 			return fhir.Response{}, err
 		}
-		p, err := NewPlacement(draft, q, c.Request().ID(body.GetData()), s.env.Random, s.env.Now())
-		if err != nil {
-			return fhir.Response{}, err
+		request := c.Request().ID(body.GetData())
+		var resp fhir.Response
+		if query := c.Request().Header(headerCondition); query != "" && draft.ID == "" {
+			resp, err = s.createIfNoneExist(ctx, c, draft, q, request, query)
+		} else {
+			resp, err = s.create(ctx, c, draft, q, request, nil)
 		}
-		p.Join(s.env.Cluster.SameShard)
-		resp, err := runProcedure(ctx, c, p)
-		if err == nil {
-			err = draft.supersedeMerged(ctx, c)
+		if err != nil || resp.Status == http.StatusOK { // the condition matched, so nothing was stored
+			return resp, err
 		}
+		err = draft.supersedeMerged(ctx, c)
 		return ignored.Warn(resp, draft.IgnoredFields(q.KeepDates)), err
 	})
+}
+
+// create stores a draft as a new pointer. precondition may be nil.
+func (s *producer) create(ctx context.Context, c service.Call, d Draft, q Requester, request record.RequestID,
+	precondition txn.Func) (fhir.Response, error) {
+	p, err := NewPlacement(d, q, request, s.env.Random, s.env.Now())
+	if err != nil {
+		return fhir.Response{}, err
+	}
+	p.precondition = precondition
+	p.Join(s.env.Cluster.SameShard)
+	return runProcedure(ctx, c, p)
 }
 
 // UpdatePointer implements vertebrav1.PointerProducerServer.

@@ -4,7 +4,21 @@ defaults:
 operations:
   ReadPatient:
     headers: {ETag: "The record's version, for If-Match.", Vertebra-Position: "The position of this read. Send it with a later read to get data at least as new."}
+  SearchPatients:
+    parameters:
+      - name: identifier
+        in: query
+        description: "https://fhir.nhs.uk/Id/nhs-number|<NHS number>. It must be the only criterion, and the rules of a read apply."
+  SearchPatientsByForm:
+    route: POST /personal-demographics/FHIR/R4/Patient/_search
+    summary: Search for patients, with the parameters in a form.
+    description: It is the same as the GET with these parameters and those of the URL.
+    parameters:
+      - {name: X-Request-ID, in: header, required: true, description: A UUID.}
+      - {name: NHSD-Session-URID, in: header, description: "The user's role, for users with several."}
+    reads: {schema: PatientSearch, types: [application/x-www-form-urlencoded]}
   PatchPatient:
+    description: The body may also be the bare array of operations. If-Match names the version that they apply to.
     reads: {schema: Patches, types: [application/json-patch+json]}
     headers: {ETag: The new version.}
   CreatePatient:
@@ -13,6 +27,17 @@ operations:
   ProcessBirthDetails:
     also: [200]
 schemas:
+  PatientSearch:
+    type: object
+    description: Any other parameter of the GET is accepted too.
+    additionalProperties: true
+    properties:
+      identifier: {type: string}
+      family: {type: string}
+      given: {type: string}
+      gender: {type: string}
+      birthdate: {type: string}
+      address-postalcode: {type: string}
   Patches:
     type: object
     required: [patches]
@@ -35,6 +60,16 @@ examples:
     operation: SearchPatients
     as: user:clinician
     parameters: {family: Kennworth, given: Meghan, birthdate: eq1987-10-21, _fuzzy-match: "true"}
+  - name: search-patients-by-number
+    summary: By NHS number
+    operation: SearchPatients
+    as: user:clinician
+    parameters: {identifier: "https://fhir.nhs.uk/Id/nhs-number|9993997404"}
+  - name: search-patients-by-form
+    summary: Without her details in a URL
+    operation: SearchPatientsByForm
+    as: user:clinician
+    body: '{"family": "Kenworth", "birthdate": "eq1987-10-21"}'
   - name: match-patient
     summary: By a Patient with a misspelt name
     operation: MatchPatient

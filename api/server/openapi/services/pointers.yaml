@@ -4,7 +4,15 @@ defaults:
   parameters:
     - {name: NHSD-End-User-Organisation-ODS, in: header, required: true, example: A83008, description: The organisation that the caller acts for.}
 operations:
-  CreatePointer: {answers: {schema: OperationOutcome}, headers: {Location: Ends in the pointer's id.}}
+  CreatePointer:
+    description: >-
+      If one pointer matches If-None-Exist, the response is 200 with that DocumentReference, and nothing is created. If several
+      match, it is 412.
+    parameters:
+      - {name: If-None-Exist, in: header, description: "A query with identifier, type, category or subject:identifier."}
+    also: [200]
+    answers: {schema: Resource}
+    headers: {Location: Ends in the pointer's id.}
   UpsertPointer: {answers: {schema: OperationOutcome}, headers: {Location: Ends in the pointer's id.}}
   UpdatePointer: {answers: {schema: OperationOutcome}}
   DeletePointer: {answers: {schema: OperationOutcome}}
