@@ -20,7 +20,7 @@
 //
 // Each fault names the [Rule] that it breaks. Most rules protect the patient. The few rules of form can be overridden for
 // one application: the server then calls [Faults.Repair] on the body of a rejected write, and handles the corrected body
-// as if the client had sent it.
+// as if the client had sent it. The national rules are only named here: their services evaluate them.
 //
 // The work is linear in the size of the value and stops after [MaxFaults] faults. A path is formatted only for a fault.
 // A fault never quotes a value from the resource, so it cannot disclose an NHS number. All functions are safe for

@@ -20,12 +20,18 @@ var r4 = Rules{Release: schema.R4}
 func TestRuleNamesAreStable(t *testing.T) {
 	t.Parallel()
 	const protective = "service type unknown-field empty-value missing-field code date format reference one-patient amount narrative"
-	if got := strings.Join((^FormRules).Names(), " "); got != protective {
+	if got := strings.Join((^(FormRules | NationalRules)).Names(), " "); got != protective {
 		t.Errorf("protective rules: %s", got)
 	}
 	const form = `["empty-description","code-case","white-space","missing-title"]`
 	if got, err := json.Marshal(FormRules); err != nil || string(got) != form {
 		t.Errorf("rules of form: %s, %v", got, err)
+	}
+	const national = "pointer-stability pointer-content-type pointer-format pointer-setting pointer-author " +
+		"pointer-type-display order-medicine-code order-repeat-intent order-repeat-count order-acute-repeat " +
+		"order-long-id order-category order-role-id order-user-id order-gmp-number order-telecom"
+	if got := strings.Join(NationalRules.Names(), " "); got != national {
+		t.Errorf("national rules: %s", got)
 	}
 	var set RuleSet
 	if err := json.Unmarshal([]byte(`["of-a-later-release","code-case"]`), &set); err != nil || set != 1<<CodeCase {

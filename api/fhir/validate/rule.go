@@ -9,8 +9,9 @@ import (
 // Rule identifies the rule that a fault breaks. Its name appears in metrics and stored overrides, and never changes.
 type Rule uint8
 
-// The rules. Those before EmptyDescription protect the patient, and always reject. The others are rules of form, whose
-// faults [Faults.Repair] can correct without guessing what the sender meant.
+// The rules, in three groups. The first protects the patient, and always rejects. The second holds the rules of form,
+// whose faults [Faults.Repair] can correct without guessing what the sender meant. The third holds the national rules,
+// which the services evaluate themselves, and which warn unless an operator enforces them.
 const (
 	// ServiceCheck stands for every check that a service makes itself.
 	ServiceCheck Rule = iota
@@ -31,6 +32,23 @@ const (
 	WhiteSpace
 	MissingTitle
 
+	PointerStability
+	PointerContentType
+	PointerFormat
+	PointerSetting
+	PointerAuthor
+	PointerTypeDisplay
+	OrderMedicineCode
+	OrderRepeatIntent
+	OrderRepeatCount
+	OrderAcuteRepeat
+	OrderLongID
+	OrderCategory
+	OrderRoleID
+	OrderUserID
+	OrderGMPNumber
+	OrderTelecom
+
 	ruleCount
 )
 
@@ -42,11 +60,23 @@ func (r Rule) String() string {
 		DanglingReference: "reference", OnePatient: "one-patient", NegativeAmount: "amount", ActiveContent: "narrative",
 		EmptyDescription: "empty-description", CodeCase: "code-case", WhiteSpace: "white-space",
 		MissingTitle: "missing-title",
+
+		PointerStability: "pointer-stability", PointerContentType: "pointer-content-type",
+		PointerFormat: "pointer-format", PointerSetting: "pointer-setting", PointerAuthor: "pointer-author",
+		PointerTypeDisplay: "pointer-type-display",
+
+		OrderMedicineCode: "order-medicine-code", OrderRepeatIntent: "order-repeat-intent",
+		OrderRepeatCount: "order-repeat-count", OrderAcuteRepeat: "order-acute-repeat", OrderLongID: "order-long-id",
+		OrderCategory: "order-category", OrderRoleID: "order-role-id", OrderUserID: "order-user-id",
+		OrderGMPNumber: "order-gmp-number", OrderTelecom: "order-telecom",
 	}[r]
 }
 
 // IsForm reports whether the rule only enforces form.
 func (r Rule) IsForm() bool { return FormRules.Has(r) }
+
+// IsNational reports whether the rule is a national rule.
+func (r Rule) IsNational() bool { return NationalRules.Has(r) }
 
 // ParseRule returns the rule with the given name, and reports whether there is one.
 func ParseRule(name string) (Rule, bool) {
@@ -59,10 +89,13 @@ func ParseRule(name string) (Rule, bool) {
 }
 
 // RuleSet is a set of rules. In JSON it is a list of names.
-type RuleSet uint32
+type RuleSet uint64
 
 // FormRules is the set of all rules of form.
-const FormRules RuleSet = 1<<ruleCount - 1<<EmptyDescription
+const FormRules RuleSet = 1<<PointerStability - 1<<EmptyDescription
+
+// NationalRules is the set of all national rules.
+const NationalRules RuleSet = 1<<ruleCount - 1<<PointerStability
 
 // Has reports whether the rule is in the set.
 func (s RuleSet) Has(r Rule) bool { return s&(1<<r) != 0 }

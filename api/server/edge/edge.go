@@ -154,7 +154,7 @@ type Endpoints struct {
 	Pages map[string]Page
 	// ApplicationName returns an application's display name, or "".
 	ApplicationName func(ctx context.Context, application string) (string, error)
-	// Override returns the rules of form that only warn for an application.
+	// Override returns the rules of form that only warn for an application, and the national rules that reject.
 	Override func(ctx context.Context, application string) (validate.RuleSet, error)
 }
 

@@ -5,15 +5,11 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"strings"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/service"
 )
-
-// headerWarning lists the rules of form that an accepted write broke, each with the first field that broke it.
-const headerWarning = "Vertebra-Validation-Warning"
 
 // reconsider handles the error of a request that has a body. If validation rejected the body for faults of form that an
 // override allows, it corrects them and runs the handler once more. It also counts the rejection or the warning.
@@ -34,12 +30,7 @@ func (s *serviceHost) reconsider(ctx context.Context, c *call, o service.Operati
 			var response fhir.Response
 			if response, err = handle(ctx, c); err == nil {
 				s.CountWarning(application, corrected)
-				if own := response.Header[headerWarning]; own != "" { // the service has a warning too
-					response.Header[headerWarning] = warningText(corrected) + ", " + own
-				} else {
-					c.setHeader(headerWarning, warningText(corrected))
-				}
-				return response, nil
+				return corrected.Warn(response), nil
 			}
 		}
 	}
@@ -59,18 +50,16 @@ func (c *call) asSent(body []byte) []byte {
 	return body
 }
 
-// warningText returns the value of headerWarning, a dictionary as in RFC 8941.
-func warningText(corrected validate.Faults) string {
-	members := make([]string, len(corrected))
-	for i, f := range corrected {
-		members[i] = f.Rule.String() + `="` + f.Path + `"`
-	}
-	return strings.Join(members, ", ")
-}
-
 // Override implements service.Validation.
 func (s *serviceHost) Override(ctx context.Context, application string) (validate.RuleSet, error) {
-	return s.edge.override(ctx, application)
+	rules, err := s.edge.override(ctx, application)
+	return rules & validate.FormRules, err
+}
+
+// Enforced implements service.Validation.
+func (s *serviceHost) Enforced(ctx context.Context, application string) (validate.RuleSet, error) {
+	rules, err := s.edge.override(ctx, application)
+	return rules & validate.NationalRules, err
 }
 
 // CountRejection implements service.Validation.
@@ -82,6 +71,6 @@ func (s *serviceHost) CountRejection(application string, faults validate.Faults)
 }
 
 // CountWarning implements service.Validation.
-func (s *serviceHost) CountWarning(application string, corrected validate.Faults) {
-	s.edge.faults.add(s.edge.cluster.Now(), application, s.Name, corrected, true)
+func (s *serviceHost) CountWarning(application string, faults validate.Faults) {
+	s.edge.faults.add(s.edge.cluster.Now(), application, s.Name, faults, true)
 }

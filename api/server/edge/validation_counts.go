@@ -30,7 +30,9 @@ type FaultCount struct {
 	Service     string `json:"service"`
 	Rule        string `json:"rule"`
 	// Form is true if an override can make the rule warn.
-	Form     bool  `json:"form"`
+	Form bool `json:"form"`
+	// National is true if the rule warns unless an override enforces it.
+	National bool  `json:"national,omitempty"`
 	Rejected int64 `json:"rejected"`
 	Warned   int64 `json:"warned"`
 	// Last is the time of the latest such write, and Field the first field in it that broke the rule.
@@ -66,7 +68,7 @@ func newFaultCounts() *faultCounts {
 			Help: "Writes and submitted lines rejected by validation, once for each rule that they broke."},
 			[]string{"service", "rule"}),
 		warnings: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_validation_warnings_total",
-			Help: "Writes and submitted lines accepted under an override, once for each rule that they broke."},
+			Help: "Writes and submitted lines accepted with a warning, once for each rule that they broke."},
 			[]string{"service", "rule"}),
 	}
 }
@@ -106,7 +108,8 @@ func (c *faultCounts) row(key faultKey) *FaultCount {
 		delete(c.rows, oldest)
 	}
 	key.application = strings.Clone(key.application)
-	row := &FaultCount{Application: key.application, Service: key.service, Rule: key.rule.String(), Form: key.rule.IsForm()}
+	row := &FaultCount{Application: key.application, Service: key.service, Rule: key.rule.String(),
+		Form: key.rule.IsForm(), National: key.rule.IsNational()}
 	c.rows[key] = row
 	return row
 }

@@ -26,7 +26,7 @@ import (
 //	POST /admin/v1/organisations {"ods", "name", "asids"}
 //	GET, DELETE /admin/v1/organisations?ods=
 //	GET /admin/v1/registrations
-//	POST /admin/v1/validation/overrides {"application", "rules"}
+//	POST /admin/v1/validation/overrides {"application", "rules", "enforce"}
 //	GET /admin/v1/validation/overrides
 //	DELETE /admin/v1/validation/overrides?application=
 //

@@ -50,7 +50,7 @@ func ParseCreate(body []byte, q Requester) (Draft, error) {
 		return Draft{}, err
 	}
 	d.ID = ""
-	return d, d.authorise(q)
+	return d, d.admit(q)
 }
 
 // ParseUpsert parses the body of a create request in which the client chooses the ID.
@@ -66,7 +66,7 @@ func ParseUpsert(body []byte, q Requester) (Draft, error) {
 	if d.ID.Producer() != q.Organisation() {
 		return Draft{}, badRequest("The id of the provided DocumentReference does not include the expected ODS code for this organisation")
 	}
-	return d, d.authorise(q)
+	return d, d.admit(q)
 }
 
 // ParseUpdate parses the body of an update of the pointer that the path names. The immutable fields are not validated
@@ -86,7 +86,23 @@ func ParseUpdate(path string, body []byte, q Requester) (Draft, error) {
 	case d.ID.Producer() != q.Organisation():
 		return Draft{}, notPermitted("The id of the provided DocumentReference does not include the expected ODS code for this organisation")
 	}
-	return d, nil
+	return d, d.checkNational(q)
+}
+
+// admit applies the last checks of a new pointer.
+func (d Draft) admit(q Requester) error {
+	if err := d.authorise(q); err != nil {
+		return err
+	}
+	return d.checkNational(q)
+}
+
+// checkNational applies the national rules, if the requester has them.
+func (d Draft) checkNational(q Requester) error {
+	if q.national == nil {
+		return nil
+	}
+	return q.national(d.nationalFaults())
 }
 
 // parseDocument checks the structure of a DocumentReference. It returns the fields that are stored, and the resource as
@@ -169,13 +185,7 @@ func codingKey(concept *fhir.Value) string {
 
 // authorise checks that the requester is the custodian and may use the type, and that the category matches the type.
 func (d Draft) authorise(q Requester) error {
-	category := snomed + "|"
-	for _, t := range knownTypes {
-		if t.Key() == d.kind {
-			category += t.Category
-			break
-		}
-	}
+	category := snomed + "|" + knownType(d.kind).Category
 	switch {
 	case d.custodian != q.Organisation():
 		return badRequest("The custodian of the provided DocumentReference does not match the expected ODS code for this organisation",

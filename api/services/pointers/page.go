@@ -33,6 +33,9 @@ func (s server) findPage(ctx context.Context, c service.Call, search Search) (fh
 		Name:    []string{"SearchPointers", strconv.Itoa(int(search.audience)), string(search.Person), search.custodian, search.filter},
 		Invalid: reject(400, "invalid", CodeInvalidParameter, paramPage+" must come from a next link", paramPage),
 	}
+	if search.categories != "" { // other cursors stay valid on nodes of earlier releases
+		list.Name = append(list.Name, search.categories)
+	}
 	from, err := s.env.Pager.Open(ctx, list, search.pageToken)
 	if err != nil {
 		return fhir.Response{}, err
@@ -66,6 +69,9 @@ func (s Search) pageQuery(token string) url.Values {
 	}
 	if s.filter != "" {
 		query.Set(paramType, s.filter)
+	}
+	if s.categories != "" {
+		query.Set(paramCategory, s.categories)
 	}
 	return query
 }

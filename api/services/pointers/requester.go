@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 )
 
@@ -22,6 +23,8 @@ type Requester struct {
 	KeepDates bool
 	// IgnoreMissing skips the checks of a superseded pointer (supersede-ignore-delete-fail).
 	IgnoreMissing bool
+	// If set, national receives a valid pointer's faults under the national rules, and returns an error if they reject it.
+	national func(validate.Faults) error
 }
 
 // Organisation returns ODS or ODS.EXT, the form used in IDs and custodians.

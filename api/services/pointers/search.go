@@ -45,6 +45,9 @@ func (s Search) Response(found SearchResults, links string) fhir.Response {
 	return fhir.Response{Status: 200, Body: s.bundle(found.pointers, links)}
 }
 
+// linkEscaper escapes a client's text in the self link, where the national service leaves bars and commas as they are.
+var linkEscaper = strings.NewReplacer("%", "%25", "&", "%26", "#", "%23", "+", "%2B", " ", "%20")
+
 // maxFoundBytes limits the size of results without pages.
 const maxFoundBytes = 256 * MaxBytes
 
@@ -66,11 +69,11 @@ func (s Search) pointers(r record.Reader, under record.Subject, found []storedPo
 		if !s.matches(p) {
 			continue
 		}
-		if size += len(rec.Body); size > maxFoundBytes && s.audience != Count {
+		if size += len(rec.Body); size > maxFoundBytes && !s.countOnly {
 			return nil, reject(400, "too-costly", CodeInvalidParameter,
 				fmt.Sprintf("The DocumentReferences found are larger than %d MB together: search for one type or custodian", maxFoundBytes>>20), paramType)
 		}
-		if s.reserve != nil && s.audience != Count {
+		if s.reserve != nil && !s.countOnly {
 			if err := s.reserve(len(rec.Body)); err != nil {
 				return nil, err
 			}
@@ -84,7 +87,7 @@ func (s Search) pointers(r record.Reader, under record.Subject, found []storedPo
 func (s Search) matches(p storedPointer) bool {
 	ods, _, _ := strings.Cut(p.organisation, ".")
 	switch {
-	case !s.requester.allowsType(p.kind), s.filter != "" && s.filter != p.kind:
+	case !s.requester.allowsType(p.kind), s.filter != "" && s.filter != p.kind, !s.allowsCategory(p.category):
 		return false
 	case s.audience == Producer:
 		return p.organisation == s.requester.Organisation()
@@ -92,9 +95,19 @@ func (s Search) matches(p storedPointer) bool {
 	return s.custodian == "" || s.custodian == ods
 }
 
+// allowsCategory reports whether the search has no categories, or has this one.
+func (s Search) allowsCategory(category string) bool {
+	for wanted := range strings.SplitSeq(s.categories, ",") {
+		if strings.TrimSpace(wanted) == category {
+			return true
+		}
+	}
+	return s.categories == ""
+}
+
 // bundle encodes the searchset. A count has only the total, and only consumers get a self link.
 func (s Search) bundle(found []storedPointer, baseURL string) []byte {
-	if s.audience == Count {
+	if s.countOnly {
 		return fhir.Bundle{Total: len(found)}.JSON()
 	}
 	entries := make([]fhir.Entry, 0, 32) // a constant capacity keeps this on the stack
@@ -109,6 +122,9 @@ func (s Search) bundle(found []storedPointer, baseURL string) []byte {
 		}
 		if s.filter != "" {
 			url += "&" + paramType + "=" + s.filter
+		}
+		if s.categories != "" {
+			url += "&" + paramCategory + "=" + linkEscaper.Replace(s.categories)
 		}
 		b.Links = []fhir.Link{{Relation: "self", URL: url}}
 	}

@@ -25,6 +25,8 @@ const (
 	paramSubject   = "subject:identifier"
 	paramCustodian = "custodian:identifier"
 	paramType      = "type"
+	paramCategory  = "category"
+	paramSummary   = "_summary"
 	paramPage      = "next-page-token"
 )
 
@@ -42,7 +44,11 @@ type Search struct {
 	// If set, custodian limits the search to one ODS code.
 	custodian string
 	// If set, filter limits the search to one type.
-	filter    string
+	filter string
+	// If set, categories limits the search to those that it lists, separated by commas.
+	categories string
+	// countOnly is set if the response has only the total.
+	countOnly bool
 	requester Requester
 	// If set, count is the page size for a result that is too large, and pageToken the cursor.
 	count     int
@@ -104,7 +110,7 @@ func (p *params) known(name string) bool {
 		return true
 	case paramCustodian:
 		return p.audience == Consumer
-	case paramType, paramPage, paging.CountParameter:
+	case paramType, paramCategory, paramSummary, paramPage, paging.CountParameter:
 		return p.audience != Count
 	}
 	return false
@@ -115,10 +121,13 @@ func (p *params) search(q Requester) (Search, error) {
 	number, hasSubject := p.pattern(paramSubject, numberSystem, subjectPattern, isNumeric)
 	custodian, _ := p.pattern(paramCustodian, odsSystem, custodianPattern, isWord)
 	// Ignoring a malformed filter would widen the search.
-	for _, name := range [...]string{paramType, paramPage} {
+	for _, name := range [...]string{paramType, paramCategory, paramSummary, paramPage} {
 		if slices.Contains(p.mistyped, name) {
 			p.fault(name, "Input should be a valid string")
 		}
+	}
+	if summary, sent := p.values[paramSummary]; sent && summary != "count" && p.audience == Consumer {
+		p.fault(paramSummary, "Input should be 'count'")
 	}
 	if p.audience == Consumer {
 		var names []string
@@ -154,7 +163,11 @@ func (p *params) search(q Requester) (Search, error) {
 		}
 		s.filter = kind
 	}
-	if n, err := strconv.Atoi(p.values[paging.CountParameter]); err == nil && n > 0 && p.audience != Count {
+	if p.audience != Count {
+		s.categories = p.values[paramCategory]
+	}
+	s.countOnly = p.audience == Count || p.values[paramSummary] == "count"
+	if n, err := strconv.Atoi(p.values[paging.CountParameter]); err == nil && n > 0 && !s.countOnly {
 		s.count, s.pageToken = min(n, maxPageCount), p.values[paramPage]
 	}
 	return s, nil

@@ -12,11 +12,13 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/capability"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -51,7 +53,8 @@ func module(prefix, description string, proto service.Binding) service.Module {
 // server holds the code that both APIs share.
 type server struct{ env *service.Env }
 
-// serve identifies the requester and loads its permission before it calls the handler.
+// serve identifies the requester and loads its permission before it calls the handler. It adds the warnings of the
+// national rules to the response.
 func (s server) serve(ctx context.Context, o service.Operation, resp func(context.Context, service.Call, Requester) (fhir.Response, error)) (*httpbody.HttpBody, error) {
 	var q Requester
 	o.Admit = func(header access.Headers, identify func() (access.Caller, error)) (known access.Caller, err error) {
@@ -72,7 +75,12 @@ func (s server) serve(ctx context.Context, o service.Operation, resp func(contex
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return resp(ctx, c, q)
+		if !o.Writes {
+			return resp(ctx, c, q)
+		}
+		national := service.NewNationalCheck(s.env, c)
+		q.national = func(faults validate.Faults) error { return national.Apply(ctx, faults, rejectNational) }
+		return national.Finish(resp(ctx, c, q))
 	})
 }
 
@@ -88,6 +96,9 @@ func (s server) permitted(ctx context.Context, c service.Call, q Requester) (Req
 	})
 	if err == nil {
 		c.Request().ActFor(q.ODS)
+	}
+	if !s.env.Supports(versions.Release5) {
+		q.Types = slices.DeleteFunc(slices.Clone(q.Types), func(kind string) bool { return kind == clinicalSummary })
 	}
 	return q, err
 }
@@ -256,6 +267,9 @@ func (s *consumer) kinds() []service.RecordKind {
 		Load: func(resource []byte) (service.LoadSpec, error) {
 			draft, q, err := ParseLoad(resource)
 			return service.LoadSpec{Subject: draft.Person, Do: func(ctx context.Context, c service.Call) (fhir.Response, error) {
+				if draft.kind == clinicalSummary && !s.env.Supports(versions.Release5) {
+					return fhir.Response{}, service.ErrNotUpgraded
+				}
 				return draft.underOwner(ctx, c, func(d Draft) (resp fhir.Response, owner record.Subject, err error) {
 					now := s.env.Now()
 					making, err := NewPlacement(d, q, c.Request().ID(nil), s.env.Random, now)

@@ -1,5 +1,7 @@
 package pointers
 
+import "strings"
+
 // snomed is the code system of categories and of most types.
 const (
 	snomed = "http://snomed.info/sct"
@@ -23,8 +25,12 @@ const (
 	clinicalNote        = "823651000000106"
 	diagnosticStudies   = "721981007"
 	diagnosticProcedure = "103693007"
+	recordHeadings      = "716931000000107"
 	recordArtifact      = "419891008"
 )
+
+// clinicalSummary is the one type that nodes before versions.Release5 do not know, and would leave out of a search.
+const clinicalSummary = snomed + "|887181000000106"
 
 var knownTypes = []PointerType{
 	{snomed, "736253002", "Mental health crisis plan", carePlan},
@@ -43,6 +49,18 @@ var knownTypes = []PointerType{
 	{nicip, "MAXIB", "MRI Axilla Both", diagnosticProcedure},
 	{snomed, "3457005", "Patient referral", recordArtifact},
 	{snomed, "749001000000101", "Appointment", recordArtifact},
+	{snomed, "887181000000106", "Clinical summary", recordHeadings},
+}
+
+// knownType returns the type with the given system|code, or the zero type.
+func knownType(key string) PointerType {
+	system, code, _ := strings.Cut(key, "|")
+	for _, t := range knownTypes {
+		if t.System == system && t.Code == code {
+			return t
+		}
+	}
+	return PointerType{}
 }
 
 // KnownTypes lists every type as system|code.
@@ -67,6 +85,8 @@ func categoryDisplay(code string) string {
 		return "Diagnostic studies report"
 	case diagnosticProcedure:
 		return "Diagnostic procedure"
+	case recordHeadings:
+		return "Record headings"
 	case recordArtifact:
 		return "Record artifact"
 	}

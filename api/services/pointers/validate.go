@@ -15,6 +15,8 @@ const (
 	asidSystem      = "https://fhir.nhs.uk/Id/nhsSpineASID"
 	stabilitySystem = "https://fhir.nhs.uk/England/CodeSystem/England-NRLContentStability"
 	stabilityURL    = "https://fhir.nhs.uk/England/StructureDefinition/Extension-England-ContentStability"
+	mechanismSystem = "https://fhir.nhs.uk/England/CodeSystem/England-NRLRetrievalMechanism"
+	mechanismURL    = "https://fhir.nhs.uk/England/StructureDefinition/Extension-England-NRLRetrievalMechanism"
 	categorySet     = "https://fhir.nhs.uk/England/CodeSystem/England-NRLRecordCategory"
 )
 
@@ -64,6 +66,7 @@ func checkBusinessRules(document *fhir.Value) error {
 	v.relatesTo()
 	v.asid()
 	v.category()
+	v.mechanisms()
 	v.stability()
 	if len(v.issues) == 0 {
 		v.checkStorable() // last, so that the national service's errors take precedence
@@ -164,30 +167,67 @@ func (v *validator) category() {
 	}
 }
 
-// stability requires the content stability extension on all contents if the first has an extension. It stops at the
-// first failure.
+// mechanismCodes lists the ways in which a document can be retrieved.
+var mechanismCodes = []string{"SSP", "Direct", "LDR", "InContext"}
+
+func isMechanism(extension *fhir.Value) bool { return extension.Get("url").Str() == mechanismURL }
+
+// mechanisms checks that each content has at most one retrieval mechanism, and a known one. It stops at the first
+// failure.
+func (v *validator) mechanisms() {
+	isUnknown := func(coding *fhir.Value) bool {
+		return coding.Get("system").Str() != mechanismSystem || !slices.Contains(mechanismCodes, coding.Get("code").Str())
+	}
+	for i, content := range v.document.Get("content").List() {
+		extensions := content.Get("extension").List()
+		first := slices.IndexFunc(extensions, isMechanism)
+		if first < 0 {
+			continue
+		}
+		at := fmt.Sprintf("content[%d].extension", i)
+		if slices.ContainsFunc(extensions[first+1:], isMechanism) {
+			v.add("value", CodeInvalidResource, "Invalid content retrieval extension: there must be at most one", at)
+			return
+		}
+		codings := extensions[first].Get("valueCodeableConcept").Get("coding").List()
+		if len(codings) == 0 || slices.ContainsFunc(codings, isUnknown) {
+			v.add("value", CodeInvalidResource, "Invalid content retrieval extension: the system must be '"+mechanismSystem+
+				"', and the code one of "+strings.Join(mechanismCodes, ", "), at)
+			return
+		}
+	}
+}
+
+// otherExtensions returns the extensions of a content, without its retrieval mechanism.
+func otherExtensions(content *fhir.Value) []*fhir.Value {
+	return slices.DeleteFunc(slices.Clone(content.Get("extension").List()), isMechanism)
+}
+
+// stability requires the content stability extension on all contents if the first has an extension. It does not count
+// retrieval mechanisms, and stops at the first failure.
 func (v *validator) stability() {
 	contents := v.document.Get("content").List()
-	if len(contents[0].Get("extension").List()) == 0 {
+	if len(otherExtensions(contents[0])) == 0 {
 		return
 	}
 	for i, content := range contents {
-		extensions := content.Get("extension").List()
+		extensions := otherExtensions(content)
 		at := fmt.Sprintf("content[%d]", i)
 		if len(extensions) != 1 {
 			v.add("invalid", CodeInvalidResource,
 				fmt.Sprintf("Invalid content extension length: %d Extension must only contain a single value", len(extensions)), at+".extension")
 			return
 		}
+		stability := fmt.Sprintf("%s.extension[%d]", at, slices.Index(content.Get("extension").List(), extensions[0]))
 		coding := extensions[0].Get("valueCodeableConcept").Get("coding").At(0)
 		if coding == nil {
 			v.add("required", CodeInvalidResource,
-				"Missing "+at+".extension[0].valueCodeableConcept.coding, extension must have at least one coding.",
+				"Missing "+stability+".valueCodeableConcept.coding, extension must have at least one coding.",
 				at+".extension.valueCodeableConcept.coding")
 			return
 		}
 		system, code, display, url := coding.Get("system"), coding.Get("code"), coding.Get("display"), extensions[0].Get("url")
-		inCoding := at + ".extension[0].valueCodeableConcept.coding[0]."
+		inCoding := stability + ".valueCodeableConcept.coding[0]."
 		before := len(v.issues)
 		switch {
 		case system.Str() != stabilitySystem:
@@ -201,7 +241,7 @@ func (v *validator) stability() {
 				" Extension display must be the same as code either 'static' or 'dynamic'", inCoding+"display")
 		case url.Str() != stabilityURL:
 			v.add("value", CodeInvalidResource,
-				"Invalid content extension url: "+quoted(url)+" Extension url must be '"+stabilityURL+"'", at+".extension[0].url")
+				"Invalid content extension url: "+quoted(url)+" Extension url must be '"+stabilityURL+"'", stability+".url")
 		}
 		if len(v.issues) > before {
 			return

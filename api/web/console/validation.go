@@ -46,13 +46,23 @@ func ruleCountsOf(all []gauge) (counts []ruleCount) {
 type faultRow struct {
 	ruleCount
 	Application, Last, Field string
-	// If set, Command makes the rule warn for the application.
-	Command string
+	// If set, Command overrides the rule for the application, and Action says how.
+	Action, Command string
 }
 
-type overrideRow struct{ Application, Rules, Since, Command string }
+// offer sets the command that adds the row's rule to a list of its application, unless the list has it. The command
+// replaces the list, so it repeats the other rules.
+func (row *faultRow) offer(r *http.Request, action, verb string, listed []string) {
+	if row.Application == "" || slices.Contains(listed, row.Rule) {
+		return
+	}
+	words := slices.Concat([]string{"vertebra validation", verb, web.Quote(row.Application)}, listed, []string{row.Rule})
+	row.Action, row.Command = action, command(r, strings.Join(words, " "))
+}
 
-// validation shows which applications send invalid writes, and for which of them rules only warn.
+type overrideRow struct{ Application, Rules, Enforced, Since, Command string }
+
+// validation shows which applications send invalid writes, and which of them have an override.
 func (c *Console) validation(w http.ResponseWriter, r *http.Request) {
 	body := struct {
 		Node                        string
@@ -66,13 +76,17 @@ func (c *Console) validation(w http.ResponseWriter, r *http.Request) {
 		OverrideAnswer: c.call(r, "/admin/v1/validation/overrides", nil, nil),
 		FaultCommand:   command(r, "vertebra validation faults"), ListCommand: command(r, "vertebra validation list"),
 	}
-	warns := map[string][]string{}
+	warns, enforces := map[string][]string{}, map[string][]string{}
 	for _, o := range body.OverrideAnswer.Get("overrides").Array() {
 		application := o.Get("application").Str
 		for _, rule := range o.Get("rules").Array() {
 			warns[application] = append(warns[application], rule.Str)
 		}
+		for _, rule := range o.Get("enforce").Array() {
+			enforces[application] = append(enforces[application], rule.Str)
+		}
 		body.Overrides = append(body.Overrides, overrideRow{application, strings.Join(warns[application], ", "),
+			strings.Join(enforces[application], ", "),
 			o.Get("since").Time().UTC().Format(time.DateTime), command(r, "vertebra validation clear "+web.Quote(application))})
 	}
 	faults := body.FaultAnswer.Get("faults").Array()
@@ -82,10 +96,11 @@ func (c *Console) validation(w http.ResponseWriter, r *http.Request) {
 			Application: f.Get("application").Str, Field: f.Get("field").Str,
 			Last: f.Get("last").Time().UTC().Format(time.DateTime),
 		}
-		// The command replaces the application's rules, so it repeats those that warn already.
-		if set := warns[row.Application]; f.Get("form").Bool() && row.Application != "" && !slices.Contains(set, row.Rule) {
-			words := slices.Concat([]string{"vertebra validation warn", web.Quote(row.Application)}, set, []string{row.Rule})
-			row.Command = command(r, strings.Join(words, " "))
+		switch {
+		case f.Get("form").Bool():
+			row.offer(r, "Only warn", "warn", warns[row.Application])
+		case f.Get("national").Bool():
+			row.offer(r, "Enforce", "enforce", enforces[row.Application])
 		}
 		body.Faults = append(body.Faults, row)
 	}

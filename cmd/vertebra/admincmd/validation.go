@@ -1,16 +1,19 @@
 package admincmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"vertebra/api/fhir/validate"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/registry"
 	"vertebra/cmd/vertebra/adminapi"
@@ -29,6 +32,13 @@ set before, on every node and without a restart. Vertebra corrects the faults be
 
 The rules that protect patients cannot be overridden.`
 
+const enforceHelp = `Make national rules reject instead of warn, for one application.
+
+The national services reject some pointers and prescription orders that Vertebra accepts with a warning.
+The rules replace those that were enforced before, on every node and without a restart. The
+application's rules of form do not change. The national rules are:
+`
+
 const faultsHelp = `List the rejections and warnings of one node, by application, service and rule.
 
 The counts are those of the node that responds, since it started. The latest come first.`
@@ -41,19 +51,19 @@ func ValidationCommand(p *cli.Program) *cobra.Command {
 	o := &adminapi.Operator{Program: p}
 	warn := cli.Command("warn APPLICATION RULE...", "Make rules of form warn instead of reject, for one application",
 		cobra.MinimumNArgs(2), func(ctx context.Context, args []string) error {
-			var set registry.Override
-			change := registry.OverrideChange{Application: args[0], Rules: args[1:]}
-			if err := o.Call(ctx, http.MethodPost, overridesPath, change, &set); err != nil {
-				return err
-			}
-			return printOverrides(o, set)
+			return setOverride(ctx, o, registry.OverrideChange{Application: args[0], Rules: args[1:]})
 		})
 	warn.Long = warnHelp
-	enforce := cli.Command("clear APPLICATION", "Enforce all rules for an application again", cobra.ExactArgs(1),
+	enforce := cli.Command("enforce APPLICATION RULE...", "Make national rules reject instead of warn, for one application",
+		cobra.MinimumNArgs(2), func(ctx context.Context, args []string) error {
+			return setOverride(ctx, o, registry.OverrideChange{Application: args[0], Enforce: args[1:]})
+		})
+	enforce.Long = enforceHelp + "\n  " + strings.Join(validate.NationalRules.Names(), "\n  ")
+	remove := cli.Command("clear APPLICATION", "Give all rules their default effect for an application again", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) error {
 			return o.Call(ctx, http.MethodDelete, overridesPath+"?application="+url.QueryEscape(args[0]), nil, &struct{}{})
 		})
-	list := cli.Command("list", "List the applications for which rules only warn", cobra.NoArgs,
+	list := cli.Command("list", "List the applications that have an override", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error {
 			var all registry.Overrides
 			if err := o.Call(ctx, http.MethodGet, overridesPath, nil, &all); err != nil {
@@ -64,16 +74,32 @@ func ValidationCommand(p *cli.Program) *cobra.Command {
 	faults := cli.Command("faults", "List the rejections and warnings of one node", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error { return printFaults(ctx, o) })
 	faults.Long = faultsHelp
-	group := cli.Group("validation", "See which writes fail validation, and override rules of form", faults, warn, list, enforce)
+	group := cli.Group("validation", "See which writes fail validation, and override rules",
+		faults, warn, enforce, list, remove)
 	o.Flags(group.PersistentFlags())
 	return group
 }
 
+func setOverride(ctx context.Context, o *adminapi.Operator, change registry.OverrideChange) error {
+	var set registry.Override
+	if err := o.Call(ctx, http.MethodPost, overridesPath, change, &set); err != nil {
+		return err
+	}
+	return printOverrides(o, set)
+}
+
+// printOverrides prints a table, which has a column for enforced rules only if there are any.
 func printOverrides(o *adminapi.Operator, overrides ...registry.Override) error {
 	table := tabwriter.NewWriter(o.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "APPLICATION\tSINCE\tRULES THAT WARN")
+	headings := []string{"APPLICATION", "SINCE", "RULES THAT WARN", "RULES ENFORCED"}
+	if !slices.ContainsFunc(overrides, func(set registry.Override) bool { return set.Enforce != 0 }) {
+		headings = headings[:len(headings)-1]
+	}
+	names := func(rules validate.RuleSet) string { return cmp.Or(strings.Join(rules.Names(), " "), "-") }
+	fmt.Fprintln(table, strings.Join(headings, "\t"))
 	for _, set := range overrides {
-		fmt.Fprintf(table, "%s\t%s\t%s\n", set.Application, set.Since.Format(time.RFC3339), strings.Join(set.Rules.Names(), " "))
+		cells := []string{set.Application, set.Since.Format(time.RFC3339), names(set.Rules), names(set.Enforce)}
+		fmt.Fprintln(table, strings.Join(cells[:len(headings)], "\t"))
 	}
 	return table.Flush()
 }

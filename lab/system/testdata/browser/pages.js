@@ -265,7 +265,7 @@ test("an auditor asks who looked, and an operator what changed", async () => {
   await shows(page, "m.okafor@example.com", "ins");
   await inspect(page, "versions");
   await follow(page, "Validation");
-  await shows(page, "Every rule is enforced");
+  await shows(page, "Every rule has its default effect");
   await inspect(page, "validation");
 });
 
