@@ -21,7 +21,7 @@ import (
 func inCentres(centres ...string) func(*cluster.Config) {
 	return func(c *cluster.Config) {
 		CompactOften(c)
-		c.Shards, c.AutoLeases, c.DataCentre = 2, true, centres[c.NodeID[1]-'1']
+		c.Shards, c.ReadLeases, c.DataCentre = 2, true, centres[c.NodeID[1]-'1']
 	}
 }
 

@@ -115,9 +115,6 @@ type Config struct {
 	// then need no round trip, but writes wait for every lease holder. It assumes bounded clock drift; see
 	// docs/operations/cluster.md.
 	ReadLeases bool
-	// AutoLeases applies if ReadLeases is false. In a cluster of several data centres, a replica then takes a lease
-	// while its reads outweigh the shard's writes.
-	AutoLeases bool
 	// If set, Notices returns external problems, such as expiring certificates, to show in every node's status. It is
 	// called often, from any goroutine.
 	Notices func() []placement.Problem

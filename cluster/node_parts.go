@@ -85,8 +85,7 @@ func newHost(c *Config, disk shard.Disk, failed func(*shard.Replica, error)) *sh
 		Scheduler:       scheduler,
 		ElectionTimeout: c.ElectionTimeout,
 		Limits:          c.RaftLimits,
-		AlwaysLease:     c.Network != nil && c.ReadLeases,
-		AutoLease:       c.Network != nil && c.AutoLeases,
+		ReadLeases:      c.Network != nil && c.ReadLeases,
 		Failed:          failed,
 	})
 }

@@ -225,41 +225,35 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 	})
 }
 
-// With AutoLeases, leases start when a second data centre joins. A follower takes one when it serves reads, but not
-// under a write-only load.
-func TestLeasesStartAutomatically(t *testing.T) {
+// One read gives a node leases on all its replicas. They outlast a load of writes, and end a minute after the last read.
+func TestLeasesFollowTheNodesReads(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		auto := func(c *cluster.Config) { c.Shards, c.ReadLeases, c.AutoLeases = 1, false, true }
-		nodes := StartCluster(t, 3, auto, func(c *cluster.Config) { c.DataCentre = "leeds" })
-		Until(t, "all have registered", func() bool {
-			return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return !HasRegistered(n) })
-		})
-		for _, n := range nodes {
-			if n.Host().EarlierLeases() || len(n.Control().Directory.Load().Leasing) > 0 {
-				t.Errorf("%s reckons with leases in one data centre", n.Identity().Node)
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards, c.ReadLeases = 4, true })
+		for i := range 40 { // a replica takes no lease before it has received an entry
+			subject := record.Subject(fmt.Sprint("s", i))
+			Update(t, nodes[0], subject, record.RequestID{}, Put(subject, "ann", "leeds"))
+		}
+		Settle(t, nodes[0])
+		reader := nodes[2]
+		leased := func() (count int) {
+			for _, s := range reader.Table().Shards()[1:] {
+				if s.Local().LastLease().ValidAt(time.Now()) {
+					count++
+				}
+			}
+			return count
+		}
+		Get(t, reader, "s0", cluster.Freshness{})
+		for range 50 {
+			Pause(t, time.Second)
+			Update(t, nodes[0], "s0", record.RequestID{}, Put("s0", "ann", "york"))
+			if got := leased(); got != 4 {
+				t.Fatalf("%d of 4 replicas have a lease", got)
 			}
 		}
-		StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", auto))
-		Until(t, "all know that there are read leases", func() bool {
-			return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
-				r := n.Table().Shards()[1].Local()
-				return !r.MayBeLeased(r.Group().Membership.Members())
-			})
-		})
-		leader, _ := leading(t, nodes)
-		reader := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
-		Update(t, leader, "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
-		takeLease(t, reader, "ann")
-		written := 0
-		Until(t, "the lease has ended, although the follower is still read", func() bool {
-			for range 3 {
-				written++
-				Update(t, leader, "ann", record.RequestID{}, Put("ann", fmt.Sprint(written), "york"))
-			}
-			if body, _ := Get(t, reader, "ann", cluster.Freshness{}); body != fmt.Sprint(written, "|york") {
-				t.Fatalf("%q was read after write %d", body, written)
-			}
-			return leader.Table().Shards()[1].Local().GrantedLeases(time.Now()) == 0
-		})
+		Pause(t, 12*time.Second)
+		if got := leased(); got != 0 {
+			t.Errorf("%d replicas of a node that nobody reads have a lease", got)
+		}
 	})
 }

@@ -19,7 +19,7 @@ var patientHint = &prefetch.Hint{Keys: []record.Key{PatientKey("")}}
 // startWithoutReplica starts a cluster with one shard, and returns the node that has no replica of it.
 func startWithoutReplica(t testing.TB, version int) *cluster.Node {
 	nodes := StartCluster(t, 4, func(c *cluster.Config) {
-		c.Shards, c.Voters, c.AutoLeases = 1, 3, true
+		c.Shards, c.Voters, c.ReadLeases = 1, 3, true
 		if c.NodeID == "n2" {
 			c.MaxVersion = version
 		}

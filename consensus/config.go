@@ -93,8 +93,8 @@ type LogHooks struct {
 	// uncommitted.
 	OnOpen func(last uint64)
 	// OnStore is called for each command before it is stored, and therefore before it is acknowledged. If storing it
-	// fails, the group stops.
-	OnStore func(index uint64, footprint Footprint)
+	// fails, the group stops. The hook may keep data, which [EntryPayloads] decodes, but must not modify it.
+	OnStore func(index uint64, footprint Footprint, data []byte)
 	// OnTruncate is called before a conflicting suffix is deleted. The entries at or above from will never be
 	// committed.
 	OnTruncate func(from uint64)

@@ -167,7 +167,7 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// announce passes each command's footprint to the OnStore hook.
+// announce passes each command to the OnStore hook.
 func (s *logStore) announce(logs []*raft.Log) error {
 	if s.hooks.OnStore == nil {
 		return nil
@@ -180,7 +180,7 @@ func (s *logStore) announce(logs []*raft.Log) error {
 		if err != nil {
 			return err
 		}
-		s.hooks.OnStore(l.Index, footprint)
+		s.hooks.OnStore(l.Index, footprint, l.Data)
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func newHookedStore(t testing.TB) *hookedStore {
 	}
 	c := Config{
 		LogHooks: LogHooks{
-			OnStore:    func(i uint64, f Footprint) { report("store %d %v", i, f.Hashes) },
+			OnStore:    func(i uint64, f Footprint, _ []byte) { report("store %d %v", i, f.Hashes) },
 			OnTruncate: func(from uint64) { report("truncate from %d", from) },
 			OnCompact:  func(to uint64) { report("compact to %d", to) },
 		},

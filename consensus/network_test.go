@@ -174,7 +174,7 @@ func (r *replica) say(format string, args ...any) {
 	r.said = append(r.said, fmt.Sprintf(format, args...))
 }
 
-func (r *replica) stored(index uint64, f Footprint) {
+func (r *replica) stored(index uint64, f Footprint, _ []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(f.Hashes) > 0 || f.Whole {

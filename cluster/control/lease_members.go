@@ -19,9 +19,7 @@ import (
 //   - A lease is granted only if all servers of the shard honour leases, so any next leader waits for it.
 //   - A node with leases disabled waits too, while any node has them enabled or until it has read the control group.
 //
-// Leases therefore start when the last node enables them, and can be disabled by a rolling restart. A node in automatic
-// mode enables them once it knows of a second data centre, and keeps them until it exits. Its record is the same as for
-// the explicit setting, so every release with leases understands it.
+// Leases therefore start when the last node enables them, and can be disabled by a rolling restart.
 
 const leasingSubjects = record.ControlPrefix + "read-leases/"
 
@@ -33,7 +31,7 @@ func (r *registration) honoursLeases() bool {
 	if r.peers.Transport == nil {
 		return false
 	}
-	if r.leases.Honoured() || r.leasesAreDue() || !r.registered.Load() {
+	if r.leases.Honoured() || !r.registered.Load() {
 		return true
 	}
 	e := r.directory.Load()
@@ -47,14 +45,6 @@ func (r *registration) honoursLeases() bool {
 
 // HonoursLeases implements shard.Host.EarlierLeases.
 func (g *Control) HonoursLeases() bool { return g.registration.honoursLeases() }
-
-// leasesAreDue reports whether automatic mode should now enable leases because there are several data centres.
-func (r *registration) leasesAreDue() bool {
-	return r.leases.Auto && !r.leases.Honoured() &&
-		slices.ContainsFunc(r.directory.Load().Nodes, func(of placement.Node) bool {
-			return of.State != placement.Removed && of.DataCentre != r.dataCentre
-		})
-}
 
 // PrepareShutdown prepares for shutdown by transferring all leadership and waiting for read leases to expire.
 func (g *Control) PrepareShutdown() {

@@ -39,7 +39,7 @@ func (g *Control) planLoop(ctx context.Context) {
 			return
 		}
 		wait = planEvery
-		if !registered || g.registration.leasesAreDue() || g.Versions.raiseIsDue(g.startup.identity.Node) {
+		if !registered || g.Versions.raiseIsDue(g.startup.identity.Node) {
 			if registered = g.registration.tryRegister(ctx); !registered {
 				wait = planSoon // the cluster version cannot rise until this succeeds
 			}

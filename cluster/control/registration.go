@@ -15,16 +15,15 @@ import (
 )
 
 // registration registers this node with the control group and detects its removal. Only planLoop's goroutine registers;
-// leasesAreDue and honoursLeases may be called concurrently.
+// honoursLeases may be called concurrently.
 type registration struct {
-	table      *shard.Table
-	directory  *Directory
-	peers      *Connections
-	startup    *startup
-	versions   *Versions
-	leases     *shard.LeaseSetting
-	dataCentre string
-	fatal      *fatalError
+	table     *shard.Table
+	directory *Directory
+	peers     *Connections
+	startup   *startup
+	versions  *Versions
+	leases    *shard.LeaseSetting
+	fatal     *fatalError
 
 	records recordStore
 	// registered is set once this node's lease setting is stored in the control group and all earlier writes are
@@ -39,19 +38,17 @@ func newRegistration(
 	startup *startup,
 	versions *Versions,
 	leases *shard.LeaseSetting,
-	dataCentre string,
 	fatal *fatalError,
 ) *registration {
 	return &registration{
-		table:      table,
-		directory:  directory,
-		peers:      peers,
-		startup:    startup,
-		versions:   versions,
-		leases:     leases,
-		dataCentre: dataCentre,
-		fatal:      fatal,
-		records:    recordStore{table},
+		table:     table,
+		directory: directory,
+		peers:     peers,
+		startup:   startup,
+		versions:  versions,
+		leases:    leases,
+		fatal:     fatal,
+		records:   recordStore{table},
 	}
 }
 
@@ -184,9 +181,6 @@ func (r *registration) learnCluster(ctx context.Context) error {
 // storeLeaseSetting stores whether this node honours read leases, then waits until all earlier control group writes are
 // visible locally.
 func (r *registration) storeLeaseSetting(ctx context.Context) error {
-	if r.leasesAreDue() {
-		r.leases.Honour() // before any other node can rely on it
-	}
 	honoured := r.leases.Honoured()
 	err := r.records.set(ctx, controlKey("read-leases/"+r.startup.identity.Node), func(old []byte) ([]byte, error) {
 		switch stored := string(old) == "on"; {

@@ -1,6 +1,10 @@
 package shard
 
-import "time"
+import (
+	"time"
+
+	"vertebra/cluster/versions"
+)
 
 // Level is the consistency level of a read.
 type Level uint8
@@ -21,4 +25,26 @@ type Freshness struct {
 	Level    Level
 	MaxAge   time.Duration
 	Position Position
+
+	scope scope
+}
+
+// scope selects the pending writes for which a leased reader waits.
+type scope uint8
+
+const (
+	// scopeUsual is the slot for a view, and the whole shard for a search.
+	scopeUsual scope = iota
+	// scopeConflicts is the subject for a view, and the writes that could change the result for a search.
+	scopeConflicts
+	// scopeShard is the whole shard.
+	scopeShard
+)
+
+// forPeer returns f as another node may receive it. Earlier releases know only scopeUsual.
+func (f Freshness) forPeer(h *Host) Freshness {
+	if h.Places.Version() < versions.Release5 {
+		f.scope = scopeUsual
+	}
+	return f
 }

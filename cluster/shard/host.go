@@ -36,8 +36,8 @@ type HostConfig struct {
 
 	ElectionTimeout time.Duration
 	Limits          consensus.Limits
-	// AlwaysLease and AutoLease become the fields of [LeaseSetting].
-	AlwaysLease, AutoLease bool
+	// ReadLeases enables read leases.
+	ReadLeases bool
 	// Failed is called when a replica's raft group fails permanently.
 	Failed func(*Replica, error)
 }
@@ -99,7 +99,7 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 		Clock:           ClusterClock{Base: c.Clock},
 		Disk:            c.Disk,
 		Counts:          newMetrics(),
-		ReadLeases:      LeaseSetting{Always: c.AlwaysLease, Auto: c.AutoLease},
+		ReadLeases:      LeaseSetting{enabled: c.ReadLeases},
 		Background:      Background{Ctx: ctx, stop: stop},
 		failed:          c.Failed,
 	}
@@ -107,9 +107,6 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
 	h.refresher = refresher{host: h}
 	h.hedge = hedge{host: h}
-	if c.AlwaysLease {
-		h.ReadLeases.Honour()
-	}
 	return h
 }
 

@@ -168,6 +168,8 @@ func (r *Replica) grant(to raft.ServerID, term uint64, members consensus.Members
 	roundTrip, measured := r.Host.Peers.RoundTrip(string(to))
 	if !measured {
 		roundTrip = leaseSlow
+	} else if roundTrip > maxLeaseRoundTrip {
+		return false
 	}
 	g := &r.AsLeader.grants
 	g.mu.Lock()

@@ -144,7 +144,6 @@ func (r *Replica) Votes() bool {
 func (m machine) effects(c *record.Command, result record.Result) {
 	if c.Kind == record.KindMutation && result.Conflict == nil && result.Replay == nil {
 		m.replica.changes.Add(1)
-		m.replica.lease.demand.countWrite(&c.Mutation)
 		if m.replica.settings != nil {
 			m.replica.settings.ApplyControl(&c.Mutation)
 		}

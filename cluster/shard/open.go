@@ -6,9 +6,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/shard/pending"
 	"vertebra/consensus"
 	"vertebra/storage"
-	"vertebra/storage/record"
 )
 
 // OpenReplica opens the shard's local state. Call [Replica.Join] next to start raft. newJobs creates the replica's
@@ -24,8 +24,8 @@ func (s *Shard) OpenReplica(newJobs func(*Replica) Jobs, control settings) (*Rep
 	if control != nil {
 		return r, control.ReloadControl(state)
 	}
-	if h.ReadLeases.Always || h.ReadLeases.Auto {
-		r.lease.touched = newSlotTracker(SlotRange{0, record.Slots - 1}) // a merge may add any slot
+	if h.ReadLeases.Honoured() {
+		r.lease.pending = new(pending.List)
 	}
 	return r, h.Workers.Indexer.open(r)
 }
@@ -84,8 +84,8 @@ func (r *Replica) Join(servers []raft.Server) error {
 		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), link{group, &r.AsLeader.fills}, h.Peers
 		config.KeepFrom, config.ShortestRTT = r.keepLogFrom, group.ShortestRTT
 	}
-	if r.lease.touched != nil {
-		config.LogHooks = r.lease.touched.Hooks()
+	if r.lease.pending != nil {
+		config.LogHooks = r.lease.pending.Hooks()
 	}
 	applied := r.State.AppliedIndex()
 	opened, err := consensus.Open(config)
@@ -95,8 +95,8 @@ func (r *Replica) Join(servers []raft.Server) error {
 		}
 		return err
 	}
-	if Asserts && r.lease.touched != nil {
-		Assert(r.lease.touched.all.Load() >= applied, "entries from before the start count as touching every slot")
+	if Asserts && r.lease.pending != nil {
+		Assert(r.lease.pending.Above(0).ForSubject("") >= applied, "entries from before the start conflict with every read")
 	}
 	r.raft.Store(opened)
 	r.AdvanceVisible() // catch up on events from before the group was published

@@ -8,16 +8,18 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/background"
+	"vertebra/cluster/shard/pending"
 	"vertebra/consensus"
-	"vertebra/storage/record"
 )
 
 // A read lease lets a replica serve linearizable reads without contacting other nodes. While the lease is valid, no
 // entry becomes visible anywhere until it is in the holder's log. The granting leader and all later leaders enforce
 // this (lease_grants.go).
 //
-// Lease requests are piggybacked on requests for the visible index. Only replicas that are being read request one, so
-// writes never wait for an idle replica (lease_demand.go). docs/operations/cluster.md states the assumptions about clocks.
+// A leased read waits only for the entries in that log that could change its result (package pending). Lease requests are
+// piggybacked on requests for the visible index. Only a node that is being read makes them, so writes never wait for an
+// idle one. docs/operations/cluster.md states the assumptions about clocks.
 
 const (
 	// HolderLeaseDuration is how long the holder uses a lease, counted from its request. The margin to LeaderLeaseDuration tolerates clock
@@ -29,24 +31,20 @@ const (
 	LeaderLeaseDuration = 480 * time.Millisecond
 	// LeaseRenewalAge is the age at which a read triggers a background renewal.
 	LeaseRenewalAge = 100 * time.Millisecond
-	// leaseWanted is the longest interval between reads that justifies a lease.
-	leaseWanted = time.Second
+	// maxLeaseRoundTrip is the longest round trip over which a lease is granted. Beyond it, the lease would lapse between
+	// renewals, and only slow the writes.
+	maxLeaseRoundTrip = HolderLeaseDuration / 2
 	// leaseWaitTimeout is how long a leased read waits for a logged entry to become visible before it contacts the leader.
-	leaseWaitTimeout = 50 * time.Millisecond
+	leaseWaitTimeout = 200 * time.Millisecond
 	// leaseMargin is the minimum time between a renewal and the expiry.
 	leaseMargin = 50 * time.Millisecond
 )
 
 // lease is a replica's read lease.
 type lease struct {
-	// touched is nil if leases are disabled.
-	touched *SlotTracker
+	// pending is nil if leases are disabled.
+	pending *pending.List
 	held    atomic.Pointer[HeldLease]
-	// With LeaseSetting.Always, asked is the uptime of the last linearizable read, and wanted is the uptime until which
-	// to request leases.
-	asked, wanted atomic.Int64
-	// demand is used with LeaseSetting.Auto.
-	demand leaseDemand
 }
 
 // HeldLease is the holder's record of a read lease. It is immutable.
@@ -68,54 +66,43 @@ func (l *lease) hold(since time.Time, term uint64) {
 	}
 }
 
-// wholeShard is the pseudo-slot for a read of the entire shard, such as a search.
-const wholeShard record.Slot = record.ControlSlot
-
-// leased reports whether a lease guarantees that every write to slot acknowledged before the call is visible locally.
+// checkLease reports whether the replica has a valid lease. If so, every write that was acknowledged before the call is
+// either visible locally or in the returned snapshot.
 //
 // The guarantee only has to hold at one instant during the request. It is therefore safe for the lease to expire, or
 // for the process to pause, before the state is read.
-func (r *Replica) leased(ctx context.Context, slot record.Slot) bool {
-	if !r.lease.isTaken(r.Host) {
-		return false
+func (r *Replica) checkLease() (ahead pending.Snapshot, valid bool) {
+	if r.lease.pending == nil {
+		return ahead, false
 	}
 	now := r.Clock.Base.Now()
-	r.lease.countRead(r.Host, now)
+	r.Host.ReadLeases.noteRead(r.Host.Uptime(now))
 	held := r.lease.held.Load()
 	if !held.ValidAt(now) {
-		return false
+		return ahead, false
 	}
 	if now.Sub(held.Since) > LeaseRenewalAge {
 		r.RefreshAsync()
 	}
 	if held.term != 0 {
-		return r.leads(held)
+		return ahead, r.leads(held)
 	}
-	need := r.lease.touched.Newest(slot)
-	if r.Visible.Load() >= need {
-		return true
-	}
-	bounded, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
-	defer cancel()
-	return r.Visible.Wait(bounded, need) == nil
+	return r.lease.pending.Above(r.Visible.Load()), true
 }
 
-// isTaken reports whether leases are enabled for the replica.
-func (l *lease) isTaken(h *Host) bool { return l.touched != nil && h.ReadLeases.Honoured() }
-
-// countRead records a linearizable read.
-func (l *lease) countRead(h *Host, now time.Time) {
-	if !h.ReadLeases.Always {
-		l.demand.reads.Add(1)
-		return
-	}
-	uptime := h.Uptime(now)
-	if before := l.asked.Load(); uptime-time.Duration(before) > LeaseRenewalAge/10 { // limit cache-line contention
-		l.asked.Store(int64(uptime))
-		if before != 0 && uptime-time.Duration(before) < leaseWanted {
-			l.wanted.Store(int64(uptime + leaseWanted))
+// awaitLogged waits until an entry in the local log is visible, and reports whether that happened in time. If not, the
+// caller needs a read barrier, because the entry may never be committed.
+func (r *Replica) awaitLogged(ctx context.Context, index uint64) bool {
+	if r.Visible.Load() < index {
+		defer background.Waiting(ctx).Done()
+		bounded, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
+		defer cancel()
+		if r.Visible.Wait(bounded, index) != nil {
+			return false
 		}
 	}
+	r.Host.Counts.leased.Inc()
+	return true
 }
 
 // renewalDelay follows a refresh that started at began. It reports whether that obtained a lease that would expire
@@ -138,23 +125,13 @@ func (r *Replica) leads(held *HeldLease) bool {
 	return leading && term == held.term
 }
 
-// covers reports whether the lease lets a replica at the given visible index serve any read without waiting.
-func (l *lease) covers(now time.Time, visible uint64) bool {
-	return l.touched != nil && l.held.Load().ValidAt(now) && visible >= l.touched.last.Load()
-}
-
 // wantsLease reports whether to request a lease. A restarted replica waits until it has received entries, because raft
 // may still be backing off from it, and its lease would then block writes.
 func (r *Replica) wantsLease(now time.Time) bool {
-	if !r.lease.isTaken(r.Host) || !r.lease.touched.follows.Load() || r.Host.ReadLeases.retiring.Load() {
+	if r.lease.pending == nil || !r.lease.pending.Follows() || !r.Host.ReadLeases.isWanted(r.Host.Uptime(now)) {
 		return false
 	}
-	uptime := r.Host.Uptime(now)
-	wanted := uptime < time.Duration(r.lease.wanted.Load())
-	if !r.Host.ReadLeases.Always {
-		wanted = r.lease.demand.pays(uptime, r.Established())
-	}
-	return wanted && r.MayBeLeased(r.Group().Membership.Members())
+	return r.MayBeLeased(r.Group().Membership.Members())
 }
 
 // MayBeLeased reports whether the shard can use leases. Every potential leader must honour them, so the configuration

@@ -4,9 +4,6 @@ import (
 	"testing"
 	"time"
 	"unicode"
-
-	"vertebra/consensus"
-	"vertebra/storage/record"
 )
 
 // A lease expires across a suspend, which only the wall clock shows, and even if the wall clock is set back.
@@ -68,37 +65,6 @@ func TestSlowHolderIsSuspended(t *testing.T) {
 	}
 }
 
-// When in doubt, the tracker reports the newer entry.
-func TestSlotTracker(t *testing.T) {
-	slots := SlotRange{Low: 10, High: 19}
-	touched := newSlotTracker(slots)
-	expect := func(what string, of10, of11, last uint64) {
-		t.Helper()
-		if a, b, c := touched.Newest(10), touched.Newest(11), touched.last.Load(); a != of10 || b != of11 || c != last {
-			t.Errorf("%s: %d %d %d, want %d %d %d", what, a, b, c, of10, of11, last)
-		}
-	}
-	hooks := touched.Hooks()
-	hooks.OnOpen(5)
-	expect("the log was opened", 5, 5, 5)
-	hooks.OnStore(6, consensus.Footprint{Hashes: []uint64{10}})
-	hooks.OnStore(7, consensus.Footprint{Hashes: []uint64{12, 11}})
-	expect("written", 6, 7, 7)
-	hooks.OnTruncate(7)
-	expect("taken back", 6, 6, 6)
-	hooks.OnStore(7, consensus.Footprint{Whole: true})
-	expect("everything", 7, 7, 7)
-	hooks.OnStore(8, consensus.Footprint{Hashes: []uint64{0xfeedbeef}})
-	expect("what an earlier build noted", 8, 8, 8)
-	hooks.OnStore(9, consensus.Footprint{})
-	expect("a marker", 8, 8, 9)
-	for _, slot := range []record.Slot{wholeShard, 0, 20} {
-		if newest := touched.Newest(slot); newest != 9 {
-			t.Errorf("slot %d: %d", slot, newest)
-		}
-	}
-}
-
 // A holder that rarely renews is not considered stuck because it lacks a brand-new entry.
 func TestInfrequentRenewalsKeepTheLease(t *testing.T) {
 	now := time.Now()
@@ -150,50 +116,6 @@ func TestLateness(t *testing.T) {
 		}
 		if l.isSlow(now.Add(leaseSuspension)) {
 			t.Errorf("%s: it is slow for good", name)
-		}
-	}
-}
-
-func TestLeaseDemand(t *testing.T) {
-	// A phase gives the numbers of reads, writes and audit blocks per tick.
-	type phase struct{ ticks, reads, writes, blocks int }
-	const second = int(time.Second / LeaseRenewalAge)
-	busy := phase{second, 1000, 0, 0}
-	for name, test := range map[string]struct {
-		phases      []phase
-		leads, pays bool
-	}{
-		"not read":                  {[]phase{{second, 0, 0, 0}}, false, false},
-		"read once":                 {[]phase{{1, 1, 0, 0}, {4 * second, 0, 0, 0}}, false, true},
-		"read once, long ago":       {[]phase{{1, 1, 0, 0}, {6 * second, 0, 0, 0}}, false, false},
-		"a pause":                   {[]phase{busy, {15 * second, 0, 0, 0}}, false, true},
-		"no longer read":            {[]phase{busy, {21 * second, 0, 0, 0}}, false, false},
-		"mostly read":               {[]phase{{second, 2000, 1000, 0}}, false, true},
-		"mostly written":            {[]phase{busy, {second, 1000, 2000, 0}}, false, false},
-		"each read for a write":     {[]phase{busy, {5 * second, 1, 1, 0}}, false, false},
-		"a few writes after reads":  {[]phase{busy, {7, 0, 1, 0}}, false, false},
-		"a few reads after writes":  {[]phase{{second, 0, 1000, 0}, {9, 1, 0, 0}}, false, true},
-		"the audit log is written":  {[]phase{{second, 1, 0, 3}}, false, true},
-		"the leader, while written": {[]phase{{second, 1, 1000, 0}}, true, true},
-	} {
-		var d leaseDemand
-		uptime, pays := time.Hour, false
-		for _, p := range test.phases {
-			for range p.ticks {
-				d.reads.Add(int64(p.reads))
-				for i := range p.writes + p.blocks {
-					key := record.Key{Table: record.Demographics}
-					if i < p.blocks {
-						key.Table = record.AuditBlocks
-					}
-					d.countWrite(&record.Mutation{Writes: []record.Write{{Key: key}}})
-				}
-				uptime += LeaseRenewalAge
-				pays = d.pays(uptime, test.leads)
-			}
-		}
-		if pays != test.pays {
-			t.Errorf("%s: pays is %v", name, pays)
 		}
 	}
 }

@@ -28,8 +28,11 @@ func appendKey(b []byte, k record.Key) []byte {
 
 // A request starts with the shard ID, which the dispatcher strips before it calls a decoder.
 
+// scopeShift is the position of the scope in the byte that holds the level.
+const scopeShift = 6
+
 func appendFreshness(b []byte, id ShardID, f Freshness) []byte {
-	b = append(b, byte(f.Level))
+	b = append(b, byte(f.Level)|byte(f.scope)<<scopeShift)
 	b = binary.AppendVarint(b, int64(f.MaxAge))
 	at := f.Position.Of(id)
 	b = binary.AppendUvarint(b, uint64(at.Generation))
@@ -37,14 +40,43 @@ func appendFreshness(b []byte, id ShardID, f Freshness) []byte {
 }
 
 func (c *decoder) freshness(id ShardID) Freshness {
-	f := Freshness{Level: Level(c.Byte()), MaxAge: time.Duration(c.Varint())}
+	both := c.Byte()
+	f := Freshness{Level: Level(both & (1<<scopeShift - 1)), MaxAge: time.Duration(c.Varint()), scope: scope(both >> scopeShift)}
 	if at := (LogPosition{id, uint32(c.Uvarint()), c.Uvarint()}); at.Index > 0 {
 		f.Position = Position{}.With(at)
 	}
-	if f.Level > Positioned {
+	if f.Level > Positioned || f.scope > scopeShard {
 		c.Bad = true
 	}
 	return f
+}
+
+// appendSkipped appends the subjects that a leased reader did not wait for, if the request asked for them.
+func appendSkipped(b []byte, f Freshness, skipped subjectSet) []byte {
+	if f.scope != scopeConflicts {
+		return b
+	}
+	b = binary.AppendUvarint(b, uint64(len(skipped)))
+	for _, subject := range skipped {
+		b = record.AppendBytes(b, subject)
+	}
+	return b
+}
+
+// cutSkipped removes what appendSkipped wrote from the start of a response.
+func cutSkipped(b []byte, f Freshness) (skipped subjectSet, rest []byte, err error) {
+	if f.scope != scopeConflicts {
+		return nil, b, nil
+	}
+	c := decoder{record.Decoder{Rest: b}}
+	var subjects []record.Subject
+	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
+		subjects = append(subjects, record.Subject(c.Bytes()))
+	}
+	if c.Bad {
+		return nil, nil, ErrPeerCodec
+	}
+	return newSubjectSet(subjects), c.Rest, nil
 }
 
 // viewRequest is the request of a CallView or, if hint is set, of a CallHintedView.

@@ -32,7 +32,7 @@ type RemoteRead struct {
 // is as for callNearest.
 func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.Subject, f Freshness,
 	request *record.RequestID) (*View, error) {
-	req, kind := viewRequest{freshness: f, subject: subject}, CallView
+	req, kind := viewRequest{freshness: f.forPeer(s.Host), subject: subject}, CallView
 	if request != nil {
 		req.request = *request
 	}
@@ -41,6 +41,10 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 	}
 	began := s.Host.Clock.Base.Now()
 	resp, server, err := s.callNearest(ctx, tried, kind, appendViewRequest(make([]byte, 0, 96), s.ID, req))
+	if err != nil {
+		return nil, err
+	}
+	skipped, resp, err := cutSkipped(resp, req.freshness)
 	if err != nil {
 		return nil, err
 	}
@@ -54,10 +58,10 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 		age += s.Host.Clock.Base.Now().Sub(began)
 	}
 	if f.Level == Bounded && age > f.MaxAge {
-		return s.viewRemote(ctx, tried, subject, Freshness{Position: f.Position}, request)
+		return s.viewRemote(ctx, tried, subject, Freshness{Position: f.Position, scope: f.scope}, request)
 	}
 	reading := &RemoteRead{ctx: ctx, shard: s, server: server, at: place.Index, subject: subject, Bundle: b}
-	return &View{Reading: reading, Place: place, age: age}, nil
+	return &View{Reading: reading, Place: place, age: age, skipped: skipped, guarded: len(skipped) > 0}, nil
 }
 
 // remoteReadTimeout is the timeout for a remote read. It allows for a leadership confirmation and the network round trip.
@@ -248,7 +252,7 @@ func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte,
 	if r.IsStuck() || r.behind() {
 		return nil, ErrNoReplica // another replica can respond without catching up
 	}
-	view, err := r.viewAs(ctx, req.freshness, req.subject.Slot())
+	view, err := r.viewAs(ctx, req.freshness, req.subject)
 	if err != nil {
 		return nil, r.NoReplicaIfClosed(AsNoReplica(err))
 	}
@@ -261,7 +265,8 @@ func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	resp := binary.AppendUvarint(nil, uint64(view.Place.Generation))
+	resp := appendSkipped(nil, req.freshness, view.ahead.SubjectsIn(req.subject.Slot()))
+	resp = binary.AppendUvarint(resp, uint64(view.Place.Generation))
 	resp = binary.AppendUvarint(resp, view.Place.Index)
 	resp = binary.AppendVarint(resp, int64(view.age))
 	return appendBundle(resp, b), nil

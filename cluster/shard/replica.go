@@ -23,7 +23,7 @@ import (
 //
 // A log entry goes through these steps:
 //
-//  1. Raft stores it (WatchedLog). If read leases are enabled, [SlotTracker] records its slots.
+//  1. Raft stores it (WatchedLog). If read leases are enabled, a [pending.List] holds it until step 4.
 //  2. Once it is committed, machine.Apply writes it to the state as part of a batch.
 //  3. In-memory state derived from it is updated, and the fed index advances.
 //  4. [Replica.AdvanceVisible] advances the visible index: on the leader as far as leases allow, and on a follower as far as the
@@ -195,6 +195,9 @@ func (r *Replica) AdvanceVisible() {
 	if Asserts {
 		Assert(r.Visible.Load() <= r.feed.fed.Load(), "the visible index does not exceed the fed index")
 		Assert(r.feed.fed.Load() <= r.State.AppliedIndex(), "the fed index does not exceed the applied index")
+	}
+	if r.lease.pending != nil {
+		r.lease.pending.Release(r.Visible.Load())
 	}
 	r.Host.Workers.Indexer.wake()
 	r.showSplit(to)

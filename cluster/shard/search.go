@@ -28,6 +28,8 @@ type SearchResult struct {
 	Omitted error
 	// routes is the routing snapshot that the search used.
 	routes *routes
+	// skipped has the subjects whose pending writes the search did not wait for.
+	skipped subjectSet
 }
 
 // IsRemote reports whether any shard was searched remotely, in which case reading its matches costs a round trip.
@@ -57,11 +59,28 @@ func (f *SearchResult) add(part SearchResult, limit int) {
 	f.TooMany = f.TooMany || part.TooMany || len(best) > limit
 	f.Position = f.Position.Join(part.Position)
 	f.Age = older(f.Age, part.Age)
+	if len(part.skipped) > 0 {
+		f.skipped = newSubjectSet(append(f.skipped, part.skipped...))
+	}
 }
 
 // ViewAtSearch returns a view of a subject's shard at the position of the search, so that the records read still match the
-// query. If that position has been collected, which takes at least a minute, it returns a later view.
+// query. If that position has been collected, which takes at least a minute, it returns a later view. So it does for a
+// subject that is not a match and had a pending write.
 func (t *Table) ViewAtSearch(ctx context.Context, found SearchResult, subject record.Subject) (*View, error) {
+	if found.skipped.has(subject) {
+		return t.View(ctx, subject, Freshness{})
+	}
+	v, err := t.viewAtPosition(ctx, found, subject)
+	if err != nil {
+		return nil, err
+	}
+	v.skipped = found.skipped
+	v.guarded = len(found.skipped) > 0
+	return v, nil
+}
+
+func (t *Table) viewAtPosition(ctx context.Context, found SearchResult, subject record.Subject) (*View, error) {
 	s := cmp.Or(found.routes, t.routes.Load()).shardOf(subject)
 	at := found.Position.Of(s.ID)
 	if r := s.Local(); r != nil && found.Servers[s.ID] == "" {
@@ -107,7 +126,15 @@ func (t *Table) Search(ctx context.Context, q *index.Query, f Freshness) (Search
 
 func (t *Table) searchOnce(ctx context.Context, q *index.Query, f Freshness) (SearchResult, error) {
 	ctx, hop := t.Host.startSpan(ctx, spanSearch)
+	f.scope = t.Host.scopeOfSearch(q)
 	found, err := t.search(ctx, q, f)
+	if err == nil {
+		err = found.checkSurvivors()
+	}
+	if errors.Is(err, errSearchConflict) {
+		f.scope = scopeUsual
+		found, err = t.search(ctx, q, f)
+	}
 	hop.End(err)
 	return found, err
 }
@@ -186,16 +213,44 @@ var errNotIndexed = fmt.Errorf("%w: its search index is behind", ErrNoReplica)
 //
 // It returns ErrNoReplica if a replica closes before its view is open, or if the index is unavailable and there is no
 // fallback.
-func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in []*Replica) (found SearchResult, err error) {
-	if found.Age, err = awaitAll(ctx, in, f); err != nil {
+func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in []*Replica) (SearchResult, error) {
+	age, ahead, err := awaitAll(ctx, in, f, t.Host.searchNeeds(q, f))
+	if err != nil {
 		return SearchResult{}, err
 	}
+	var hits []record.Subject
+	var onHit func(record.Subject)
+	if len(ahead) > 0 {
+		onHit = func(subject record.Subject) { hits = append(hits, subject) }
+	}
+	found, err := t.searchVisible(ctx, q, in, onHit)
+	if err != nil {
+		return SearchResult{}, err
+	}
+	found.Age = age
+	if f.scope != scopeConflicts {
+		return found, nil
+	}
+	found.skipped = skippedAt(found.Position, in, ahead)
+	if slices.ContainsFunc(hits, found.skipped.has) {
+		f.scope = scopeUsual
+		return t.SearchLocal(ctx, q, f, in)
+	}
+	return found, nil
+}
+
+// searchVisible searches the replicas at their visible indexes. If set, onHit receives the subject of each document that
+// matches.
+func (t *Table) searchVisible(
+	ctx context.Context, q *index.Query, in []*Replica, onHit func(record.Subject),
+) (found SearchResult, err error) {
 	whole := AreAll(in, func(r *Replica) bool { return r.Jobs.HasAllTerms(ctx) })
 	reindexed := (len(q.Narrow) > 0 || q.Sieve != nil) && AreAll(in, func(r *Replica) bool { return r.Jobs.IsReindexed(ctx) })
 	ticket := t.Host.Workers.searches.Ticket(candidates.Slots(t.Host.Workers.Scheduler.Cores()))
+	source := candidates.Source{Ticket: ticket, OnHit: onHit}
 	s := candidates.New(ctx, q, whole, reindexed)
 	for {
-		if found.Position, err = t.Host.attemptSearch(ctx, s, in, ticket); !errors.Is(err, candidates.ErrWide) {
+		if found.Position, err = t.Host.attemptSearch(ctx, s, in, source); !errors.Is(err, candidates.ErrWide) {
 			break
 		}
 		s = s.Next()
@@ -209,7 +264,7 @@ func (t *Table) SearchLocal(ctx context.Context, q *index.Query, f Freshness, in
 		if s = candidates.New(ctx, q.WithoutEngine(), whole, false); s.NeedsIndex() {
 			return SearchResult{}, errNotIndexed
 		}
-		if found.Position, err = t.Host.attemptSearch(ctx, s, in, ticket); errors.Is(err, ErrTooBroad) {
+		if found.Position, err = t.Host.attemptSearch(ctx, s, in, source); errors.Is(err, ErrTooBroad) {
 			err = errNotIndexed
 		}
 	}

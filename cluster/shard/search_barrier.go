@@ -8,58 +8,88 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/pending"
 )
 
 // awaitAll waits until all replicas satisfy f and returns the greatest age. It waits concurrently, so the cost is one
 // round trip to the farthest leader.
-func awaitAll(ctx context.Context, in []*Replica, f Freshness) (oldest time.Duration, err error) {
-	ages := make([]time.Duration, len(in))
+//
+// A replica with a lease waits only for the index that need returns. ahead has the entries that were pending at each
+// replica, and is empty if there were none.
+func awaitAll(
+	ctx context.Context, in []*Replica, f Freshness, need func(pending.Snapshot) uint64,
+) (oldest time.Duration, ahead []pending.Snapshot, err error) {
 	var waiting errgroup.Group
 	var unconfirmed []*Replica
+	ages := make([]time.Duration, len(in))
 	for i, r := range in {
-		switch {
-		case len(in) == 1 || r.isFresh(f): // no goroutine needed
-			if ages[i], err = r.await(ctx, f, wholeShard); err != nil {
-				_ = waiting.Wait() // the first error is enough
-				return 0, r.NoReplicaIfClosed(err)
-			}
-		case r.needsBarrier(f):
-			unconfirmed = append(unconfirmed, r)
-		default:
+		if !r.hasReached(f.Position) {
 			waiting.Go(func() (err error) {
-				ages[i], err = r.await(ctx, f, wholeShard)
+				ages[i], _, err = r.await(ctx, f, pending.Snapshot.ForShard)
 				return r.NoReplicaIfClosed(err)
 			})
+			continue
 		}
+		var recent bool
+		if ages[i], recent = r.isRecent(f); recent {
+			continue
+		}
+		entries, leased := r.checkLease()
+		if !leased {
+			unconfirmed = append(unconfirmed, r)
+			continue
+		}
+		if !entries.IsEmpty() {
+			if ahead == nil {
+				ahead = make([]pending.Snapshot, len(in))
+			}
+			ahead[i] = entries
+		}
+		r.awaitLeased(ctx, f, need(entries), &waiting)
 	}
-	if len(unconfirmed) > 0 {
-		err = readBarrierAll(ctx, unconfirmed)
-	}
+	err = confirmEach(ctx, unconfirmed, f, &waiting)
 	if failed := waiting.Wait(); err != nil || failed != nil {
-		return 0, cmp.Or(err, failed)
+		return 0, nil, cmp.Or(err, failed)
 	}
 	for _, age := range ages {
 		oldest = older(oldest, age)
 	}
-	return oldest, background.Yield(ctx) // jobs that shared a barrier must not all search at once
+	return oldest, ahead, background.Yield(ctx) // jobs that shared a barrier must not all search at once
 }
 
-// needsBarrier reports whether a read barrier is all that f requires of a replica, and no lease can replace it. If so,
-// it counts the read towards the demand for a lease.
-func (r *Replica) needsBarrier(f Freshness) bool {
-	at := f.Position.Of(r.ID)
-	if f.Level != Linearizable || at.Index > r.Visible.Load() || at.Generation > r.State.Bounds().Generation {
-		return false
+// awaitLeased waits for an entry in the log of a leased replica, in a goroutine of waiting unless it is visible.
+func (r *Replica) awaitLeased(ctx context.Context, f Freshness, index uint64, waiting *errgroup.Group) {
+	if r.Visible.Load() >= index {
+		r.Host.Counts.leased.Inc()
+		return
 	}
-	if !r.lease.isTaken(r.Host) {
-		return true
+	waiting.Go(func() error {
+		if r.awaitLogged(ctx, index) {
+			return nil
+		}
+		return r.NoReplicaIfClosed(r.barrierFor(ctx, f))
+	})
+}
+
+// confirmEach runs the read barriers of the replicas without a lease, possibly in goroutines of waiting.
+func confirmEach(ctx context.Context, replicas []*Replica, f Freshness, waiting *errgroup.Group) error {
+	var shared []*Replica
+	for _, r := range replicas {
+		switch g := r.Group(); {
+		case len(replicas) == 1 || g != nil && g.Leadership.IsSoleVoter() && g.Leadership.Established():
+			if err := r.barrierFor(ctx, f); err != nil {
+				return r.NoReplicaIfClosed(err)
+			}
+		case f.Level == Linearizable:
+			shared = append(shared, r)
+		default:
+			waiting.Go(func() error { return r.NoReplicaIfClosed(r.barrierFor(ctx, f)) })
+		}
 	}
-	now := r.Clock.Base.Now()
-	if r.lease.held.Load().ValidAt(now) {
-		return false
+	if len(shared) == 0 {
+		return nil
 	}
-	r.lease.countRead(r.Host, now)
-	return true
+	return readBarrierAll(ctx, shared)
 }
 
 // readBarrierAll is like [Replica.ReadBarrier] on each replica. They share a groupBarrier, and only those that it

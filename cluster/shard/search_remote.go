@@ -141,6 +141,7 @@ func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, aw
 // searchAt has a node search its part.
 func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Freshness) (SearchResult, error) {
 	began := t.Host.Clock.Base.Now()
+	f = f.forPeer(t.Host)
 	req := record.AppendBytes(record.AppendBytes(nil, q.Name), q.Args)
 	req = binary.AppendUvarint(req, uint64(len(p.shards)))
 	for _, s := range p.shards {
@@ -151,7 +152,12 @@ func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Fre
 	if err != nil {
 		return SearchResult{}, err
 	}
+	skipped, resp, err := cutSkipped(resp, f)
+	if err != nil {
+		return SearchResult{}, err
+	}
 	found, err := decodeSearchResult(resp)
+	found.skipped = skipped
 	if found.Age > 0 {
 		found.Age += t.Host.Clock.Base.Now().Sub(began)
 	}
@@ -197,7 +203,8 @@ func (t *Table) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 		if r == nil {
 			return nil, ErrNoReplica
 		}
-		f.Level, f.MaxAge, f.Position = part.Level, part.MaxAge, f.Position.Join(part.Position)
+		part.Position = f.Position.Join(part.Position)
+		f = part
 		in = append(in, r)
 	}
 	if err := c.end(); err != nil {
@@ -208,7 +215,7 @@ func (t *Table) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return appendSearchResult(nil, found), nil
+	return appendSearchResult(appendSkipped(nil, f, found.skipped), found), nil
 }
 
 func appendSearchResult(b []byte, f SearchResult) []byte {

@@ -8,12 +8,13 @@ import (
 	"vertebra/storage"
 )
 
-// attemptSearch runs one attempt on the replicas and returns the position that it read.
+// attemptSearch runs one attempt on the replicas and returns the position that it read. It completes base with
+// the replicas' state.
 func (h *Host) attemptSearch(
-	ctx context.Context, s *candidates.Search, in []*Replica, ticket *candidates.Ticket,
+	ctx context.Context, s *candidates.Search, in []*Replica, base candidates.Source,
 ) (at Position, err error) {
-	defer ticket.Release()
-	source := searchSource{ctx: ctx, replicas: in}
+	defer base.Ticket.Release()
+	source := searchSource{Source: base, ctx: ctx, replicas: in}
 	defer func() {
 		if failed := source.close(); failed != nil {
 			err = errors.Join(err, failed)
@@ -27,7 +28,6 @@ func (h *Host) attemptSearch(
 	if err != nil {
 		return at, err
 	}
-	source.Ticket = ticket
 	source.Backfilled = func(i int, name string) (bool, error) { return in[i].Jobs.BackfilledAt(source.Views[i], name) }
 	return at, FromIndex(s.Run(source.Source))
 }

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // Table routes reads, searches and transactions to the shards of a cluster.
@@ -38,9 +39,16 @@ func (t *Table) ShardOf(subject record.Subject) *Shard { return t.routes.Load().
 
 // View opens a view of the subject's shard that satisfies f, on the local replica if possible and otherwise on the
 // nearest. It returns ErrUnavailable if no leader is confirmed in time, and ErrStale if no replica is fresh enough.
+//
+// Under a lease, the view is current for every subject in the slot of the given one. If ctx has a [prefetch.Hint], it is
+// current only for that subject, and fails to read another that has a pending write.
 func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (*View, error) {
 	routes := t.routes.Load()
-	s, f := routes.shardOf(subject), routes.fresh(f)
+	s := routes.shardOf(subject)
+	f = routes.fresh(f)
+	if prefetch.From(ctx) != nil {
+		f.scope = scopeConflicts
+	}
 	var moved time.Time
 	for {
 		view, err := s.View(ctx, subject, f, nil)

@@ -44,8 +44,10 @@ func (r *Replica) TryStallRefresh() (resume func()) {
 // LastLease returns the replica's latest read lease, which may have expired, or nil if it never had one.
 func (r *Replica) LastLease() *HeldLease { return r.lease.held.Load() }
 
-// LeasedReadIndex returns the log index for which a leased read of slot would wait. Leases must be enabled.
-func (r *Replica) LeasedReadIndex(slot record.Slot) uint64 { return r.lease.touched.Newest(slot) }
+// LeasedReadIndex returns the log index that a leased read of slot would need. Leases must be enabled.
+func (r *Replica) LeasedReadIndex(slot record.Slot) uint64 {
+	return r.lease.pending.Above(0).ForSlot(slot)
+}
 
 // InspectGrant calls inspect with the expiry of the last lease granted to server, which cannot be renewed meanwhile. It
 // never blocks, and does nothing if there is no such lease or the grants are in use.

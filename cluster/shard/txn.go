@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -79,7 +80,9 @@ func (d *Txn) RetryUntilFinal(ctx context.Context, res TxnResult, err error) (Tx
 				return TxnResult{}, d.failure(Retry(ErrContended, time.Second))
 			}
 		}
-		d.TakeTurn(ctx)
+		if !errors.Is(err, errUnconfirmed) {
+			d.TakeTurn(ctx)
+		}
 		res, err = d.attempt(ctx, true)
 	}
 	return res, d.failure(err)
@@ -113,6 +116,9 @@ func (s *Shard) enter(ctx context.Context, subject record.Subject) error {
 // applied, or it produced no mutation on a view that may have been stale.
 var ErrRetryTxn = errors.New("cluster: retry the transaction")
 
+// errUnconfirmed is the ErrRetryTxn of an attempt that produced no mutation, and so competed with no other writer.
+var errUnconfirmed = fmt.Errorf("%w: its view may be stale", ErrRetryTxn)
+
 // Txn is an optimistic transaction. It commits the result of a [TxnFunc] in these steps:
 //
 //  1. Wait in this node's queue for the subject.
@@ -122,9 +128,12 @@ var ErrRetryTxn = errors.New("cluster: retry the transaction")
 //  5. Propose the mutation to the leader. Its preconditions are checked when it is applied.
 //  6. Wait until the mutation is visible on the leader.
 //
-// An error from the function is returned only if the view was current, which the leader establishes by confirming its
-// term after step 4. If the read set has changed, steps 2 to 6 are repeated on a linearizable view. A retry also takes
-// a [Turn] in the leader's queue; otherwise the node farthest from the leader could starve.
+// An error from the function is returned only if the view was current. The leader establishes that by confirming its
+// term after step 4. Another node repeats steps 2 to 4 on a linearizable view, which under a lease needs no message
+// unless a pending entry writes something that the function reads.
+//
+// If the read set has changed, steps 2 to 6 are repeated on a linearizable view. Such a retry also takes a [Turn] in the
+// leader's queue; otherwise the node farthest from the leader could starve.
 //
 // Forwarding the whole request to the leader would cost the same round trip, and would require sending the request and
 // the authenticated caller.
@@ -135,6 +144,8 @@ type Txn struct {
 	Rule    TxnFunc
 	// turn is the transaction's place in the leader's queue, if any.
 	turn Turn
+	// scope widens to the whole shard once a view has proved too narrow.
+	scope scope
 	// waited is set once opening a view has timed out.
 	waited bool
 	// Idempotent means that the last mutation stores its outcome under Request, so that retrying it is safe.
@@ -182,6 +193,9 @@ func (d *Txn) attempt(ctx context.Context, fresh bool) (TxnResult, error) {
 	mutation, res, ruleErr := d.Evaluate(view)
 	consulted = true
 	view.Close()
+	if view.late && fresh {
+		d.scope = scopeShard
+	}
 	if !mutation.IsZero() && ruleErr == nil {
 		result, err := d.Shard.Propose(ctx, d.command(mutation), d.turn)
 		d.turn = Turn{} // the proposal released it
@@ -194,7 +208,7 @@ func (d *Txn) attempt(ctx context.Context, fresh bool) (TxnResult, error) {
 // confirmed as current unless the result is a replayed outcome.
 func (d *Txn) finishReadOnly(res TxnResult, ruleErr error, proof func() bool) (TxnResult, error) {
 	if res.Replay == nil && !errors.Is(ruleErr, ErrMoved) && !proof() {
-		return TxnResult{}, ErrRetryTxn
+		return TxnResult{}, errUnconfirmed
 	}
 	return res, ruleErr
 }
@@ -202,8 +216,7 @@ func (d *Txn) finishReadOnly(res TxnResult, ruleErr error, proof func() bool) (T
 // view opens the transaction's view, and returns a function that reports whether the view was current.
 func (d *Txn) view(ctx context.Context, fresh bool) (*View, func(context.Context) bool, error) {
 	if fresh {
-		view, err := d.Shard.View(ctx, d.Subject, Freshness{}, &d.Request)
-		return view, func(context.Context) bool { return true }, err
+		return d.freshView(ctx)
 	}
 	if r := d.Shard.Serving(); r != nil {
 		view, proof, err := r.firstView(ctx)
@@ -214,6 +227,27 @@ func (d *Txn) view(ctx context.Context, fresh bool) (*View, func(context.Context
 	}
 	view, err := d.Shard.View(ctx, d.Subject, Freshness{Level: Positioned}, &d.Request)
 	return view, func(context.Context) bool { return false }, err
+}
+
+// freshView opens a linearizable view. Under a lease that holds only for the subject's slot, and no precondition checks
+// what a rejection has read. A local view therefore refuses other subjects with pending writes. A remote one does not know
+// them, so it counts as current only if the function stays within the slot.
+func (d *Txn) freshView(ctx context.Context) (*View, func(context.Context) bool, error) {
+	view, err := d.Shard.View(ctx, d.Subject, Freshness{scope: d.scope}, &d.Request)
+	if err != nil {
+		return nil, nil, err
+	}
+	view.guarded = true
+	strayed := false
+	if view.Of == nil && d.scope != scopeShard {
+		view.onRead = func(subject record.Subject) { strayed = strayed || subject.Slot() != d.Subject.Slot() }
+	}
+	return view, func(context.Context) bool {
+		if strayed {
+			d.scope = scopeShard
+		}
+		return !strayed
+	}, nil
 }
 
 // firstView opens a local view for a transaction's first attempt. The returned function confirms afterwards that the

@@ -3,9 +3,11 @@ package shard
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"time"
 
+	"vertebra/cluster/shard/pending"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -25,17 +27,41 @@ type View struct {
 	Reading StateReader
 	Place   LogPosition
 	age     time.Duration
-	// Of is the local replica, or nil for a remote view. slot is the slot for which the view was opened.
-	Of   *Replica
-	slot record.Slot
+	// Of is the local replica, or nil for a remote view.
+	Of *Replica
+	// ahead holds the entries that a leased view did not wait for, and skipped the subjects of such entries if the view
+	// is remote or comes from a search. If guarded is set, reading one of those subjects fails.
+	ahead   pending.Snapshot
+	skipped subjectSet
+	guarded bool
+	// If set, onRead is called with the subject of each read.
+	onRead func(record.Subject)
 	// shares allows mutations to refer to an unchanged search record instead of repeating it.
 	shares bool
-	// late is set when a read finds that the replica was dropped or the position collected.
+	// late is set when a read finds that the replica was dropped, the position collected or the subject changed.
 	late bool
+}
+
+// errPendingWrite means that a view was used for a subject whose latest write it may lack.
+var errPendingWrite = fmt.Errorf("%w: the view did not wait for a write to this subject", ErrUnavailable)
+
+// guard returns an error if the view must not be used for a subject.
+func (v *View) guard(subject record.Subject) error {
+	if v.onRead != nil {
+		v.onRead(subject)
+	}
+	if v.guarded && (v.skipped.has(subject) || v.ahead.ForSubject(subject) != 0) {
+		v.late = true
+		return Retry(errPendingWrite, time.Second)
+	}
+	return nil
 }
 
 // Get returns a record and whether it exists.
 func (v *View) Get(key record.Key) (record.Record, bool, error) {
+	if err := v.guard(key.Subject); err != nil {
+		return record.Record{}, false, err
+	}
 	r, found, err := v.Reading.Get(key)
 	if v.shares {
 		r.SameDocument = r.Index
@@ -61,6 +87,10 @@ func (v *View) Scan(subject record.Subject, table record.Table) iter.Seq2[record
 // ScanFrom is like Scan but starts at the first record whose Rest is at or after from.
 func (v *View) ScanFrom(subject record.Subject, table record.Table, from string) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
+		if err := v.guard(subject); err != nil {
+			yield(record.Record{}, err)
+			return
+		}
 		for found, err := range v.Reading.ScanFrom(subject, table, from) {
 			if !yield(found, v.readError(err)) {
 				return
@@ -88,6 +118,10 @@ func (v *View) ControlRecords(table record.Table) (all []record.Record, err erro
 // History yields the retained versions of a record, newest first.
 func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
+		if err := v.guard(key.Subject); err != nil {
+			yield(record.Record{}, err)
+			return
+		}
 		last := uint64(0)
 		for found, err := range v.Reading.History(key) {
 			if err == nil && found.Version == last && last != 0 {
@@ -104,14 +138,7 @@ func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
 // Covers reports whether v is local and as fresh for subject as for the subject that it was opened for. If so, it can
 // also serve a read of subject that was requested before v was opened.
 func (v *View) Covers(subject record.Subject) bool {
-	slot := subject.Slot()
-	switch {
-	case v.Of == nil || !v.Holds(subject):
-		return false
-	case slot == v.slot || v.Of.lease.held.Load() == nil: // without a lease, the barrier covered the whole shard
-		return true
-	}
-	return v.Of.lease.touched.Newest(slot) <= v.Place.Index
+	return v.Of != nil && v.Holds(subject) && v.ahead.ForSlot(subject.Slot()) == 0
 }
 
 // Holds reports whether the view owns the subject's slot. It returns true for a remote view, where the remote node
@@ -149,7 +176,7 @@ func (s *Shard) View(ctx context.Context, subject record.Subject, f Freshness, r
 func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
 	r := s.Serving()
 	if r != nil {
-		v, err := r.viewAs(ctx, f, subject.Slot())
+		v, err := r.viewAs(ctx, f, subject)
 		if err == nil {
 			s.Host.Counts.here.Inc()
 			s.Host.Counts.views.Add(1)
@@ -165,12 +192,21 @@ func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, r
 	return v, err
 }
 
-// viewAs opens a local view once slot satisfies f.
-func (r *Replica) viewAs(ctx context.Context, f Freshness, slot record.Slot) (*View, error) {
+// viewAs opens a local view once subject satisfies f.
+func (r *Replica) viewAs(ctx context.Context, f Freshness, subject record.Subject) (*View, error) {
 	if r.State.Bounds().MergeTarget != 0 {
 		return nil, ErrMoved
 	}
-	age, err := r.await(ctx, f, slot)
+	slot := subject.Slot()
+	age, ahead, err := r.await(ctx, f, func(ahead pending.Snapshot) uint64 {
+		switch f.scope {
+		case scopeConflicts:
+			return ahead.ForSubject(subject)
+		case scopeShard:
+			return ahead.ForShard()
+		}
+		return ahead.ForSlot(slot)
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -182,59 +218,10 @@ func (r *Replica) viewAs(ctx context.Context, f Freshness, slot record.Slot) (*V
 		v.Close()
 		return nil, ErrMoved
 	}
-	v.age, v.slot = age, slot
+	v.age = age
+	v.ahead = ahead.Above(v.Place.Index)
+	v.guarded = f.scope == scopeConflicts
 	return v, nil
-}
-
-// await blocks until slot, which may be wholeShard, satisfies f locally. It returns the staleness bound.
-func (r *Replica) await(ctx context.Context, f Freshness, slot record.Slot) (age time.Duration, err error) {
-	if at := f.Position.Of(r.ID); at.Index > 0 {
-		// A position beyond the leader's visible index was not issued by this shard, and waiting for it could hang.
-		if at.Index > r.Visible.Load() || at.Generation > r.State.Bounds().Generation {
-			if err := r.ReadBarrier(ctx); err != nil {
-				return 0, err
-			}
-			if at.Index > r.Visible.Load() || at.Generation > r.State.Bounds().Generation {
-				return 0, ErrBadPosition
-			}
-		}
-	}
-	switch f.Level {
-	case Positioned:
-		return AgeUnknown, nil
-	case Bounded:
-		if age, known := r.Age(); known && age <= f.MaxAge {
-			return age, nil
-		}
-	}
-	if r.leased(ctx, slot) {
-		r.Host.Counts.leased.Inc()
-		return 0, nil
-	}
-	if f.Level != Bounded {
-		return 0, r.ReadBarrier(ctx)
-	}
-	// Let later bounded reads use this barrier, also on the leader.
-	asked := r.Clock.Base.Now()
-	if err = r.ReadBarrier(ctx); err == nil {
-		r.MarkFresh(asked)
-	}
-	return 0, err
-}
-
-// isFresh reports whether await can satisfy f without contacting another node.
-func (r *Replica) isFresh(f Freshness) bool {
-	if g := r.Group(); g != nil && g.Leadership.IsSoleVoter() && g.Leadership.Established() {
-		return true
-	}
-	if r.Visible.Load() < f.Position.Of(r.ID).Index {
-		return false
-	}
-	if f.Level == Linearizable {
-		return r.lease.covers(r.Clock.Base.Now(), r.Visible.Load())
-	}
-	age, known := r.Age()
-	return f.Level == Positioned || f.Level == Bounded && known && age <= f.MaxAge
 }
 
 // Age returns an upper bound on the replica's staleness. It is unknown until the first successful poll.

@@ -26,7 +26,6 @@ var (
 	election   = flag.Duration("election", 0, "a campaign takes only seeds whose clusters begin with this election timeout: 1s or 2s")
 	rest       = flag.Int("rest", 0, "a campaign takes only seeds whose clients rest 2, 4 or 6 times as long as usual")
 	leasesOnly = flag.Bool("leases", false, "a campaign takes only seeds whose clusters have read leases")
-	autoOnly   = flag.Bool("auto-leases", false, "a campaign takes only seeds whose clusters take read leases by themselves")
 	known      = flag.Bool("known", true, "a campaign begins with the saved plans and the fixed seeds")
 	fixedOnly  = flag.Bool("fixed", false, "a campaign runs the saved plans and the fixed seeds, and no new seeds")
 	recording  = flag.Bool("record", false, "a campaign adds each new seed that fails to the fixed seeds")
@@ -62,8 +61,7 @@ func runInSubprocess(t *testing.T, p plan, folder string) (r result, cpu time.Du
 // matchesFilters reports whether a shape passes the campaign's filter flags.
 func matchesFilters(s shape) bool {
 	return cmp.Or(*nodeCount, s.Nodes) == s.Nodes && cmp.Or(*shardCount, s.Shards) == s.Shards && cmp.Or(*rest, s.Rest) == s.Rest &&
-		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly) &&
-		(s.AutoLeases && s.Centres > 1 || !*autoOnly)
+		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly)
 }
 
 // totals accumulates a campaign's results.

@@ -48,18 +48,14 @@ type machine struct {
 // settings are a node's startup options.
 type settings struct {
 	ElectionTimeout time.Duration
-	// ReadLeases and AutoLeases are those of cluster.Config.
+	// ReadLeases is that of cluster.Config.
 	ReadLeases bool
-	AutoLeases bool `json:",omitempty"`
 	// Knows is the newest cluster version that the node supports; 0 means the current one.
 	Knows int
 }
 
-// drawLeases selects the read lease mode: always or automatic with a probability of 40% each, and otherwise never.
-func (s *settings) drawLeases(d *rand.Rand) {
-	mode := d.IntN(5)
-	s.ReadLeases, s.AutoLeases = mode < 2, mode == 2 || mode == 3
-}
+// drawLeases enables read leases with a probability of 80%.
+func (s *settings) drawLeases(d *rand.Rand) { s.ReadLeases = d.IntN(5) < 4 }
 
 // life is one period between starting and stopping a machine.
 type life struct {

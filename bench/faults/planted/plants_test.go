@@ -132,12 +132,12 @@ func plants() []plant {
 		},
 		{
 			name: "a leased read does not wait for what the log has", leases: true,
-			edits: []edit{{"cluster/shard/slot_tracker.go", "return max(t.all.Load(), t.slots[slot-t.low].Load())", "return t.all.Load()"}},
+			edits: []edit{{"cluster/shard/view.go", "return ahead.ForSlot(slot)", "return 0"}},
 			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
 		},
 		{
 			name: "a leased search does not wait for what the log has", leases: true,
-			edits: []edit{{"cluster/shard/slot_tracker.go", "return t.last.Load()", "return t.all.Load()"}},
+			edits: []edit{{"cluster/shard/search_conflicts.go", "return ahead.ForSearch(matches)", "return 0 * ahead.ForSearch(matches)"}},
 			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
 		},
 		{
@@ -177,7 +177,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a bounded read takes any age",
-			edits: []edit{{"cluster/shard/view.go", "if age, known := r.Age(); known && age <= f.MaxAge {", "if age, known := r.Age(); known {"}},
+			edits: []edit{{"cluster/shard/await.go", "if age, known := r.Age(); known && age <= f.MaxAge {", "if age, known := r.Age(); known {"}},
 			mix:   "pause", nodes: 3, during: 30 * time.Second,
 		},
 		{

@@ -13,6 +13,7 @@ func (s *Search) own(view *storage.View, subject record.Subject) {
 		s.owners = map[record.Subject]*storage.View{}
 	}
 	s.owners[subject] = view
+	s.noteHit(subject)
 }
 
 // checkOwners converts the recorded subjects to matches with the query's SubjectCheck.

@@ -38,6 +38,8 @@ type Source struct {
 	Backfilled func(i int, name string) (bool, error)
 	// If set, Ticket paces the search.
 	Ticket *Ticket
+	// If set, OnHit is called with the subject of each document that matches.
+	OnHit func(record.Subject)
 }
 
 // Search is one attempt at a search. It takes its candidates from scans and open, or from sieve.
@@ -330,10 +332,17 @@ func (s *Search) consider(view *storage.View, key record.Key, document index.Doc
 		s.own(view, key.Subject)
 		return nil
 	}
-	// m.Of may alias the iterator's buffer, and a map assignment replaces the key even if an equal one exists.
+	s.noteHit(key.Subject)
+	// m.Subject may alias the iterator's buffer, and a map assignment replaces the key even if an equal one exists.
 	of := strings.Clone(m.Subject)
 	s.scores[of] = max(s.scores[of], m.Score)
 	return nil
+}
+
+func (s *Search) noteHit(subject record.Subject) {
+	if s.source.OnHit != nil {
+		s.source.OnHit(record.Subject(strings.Clone(string(subject)))) // it may alias the iterator's buffer
+	}
 }
 
 // countCandidate counts a candidate. It returns an error if a limit is exceeded or the search must end.

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// LeaseMode is the value of --read-leases: a boolean or "auto".
+// LeaseMode is the value of --read-leases: a boolean, or "auto", which means true.
 type LeaseMode string
 
 // Values of --read-leases.
@@ -30,6 +30,9 @@ func (m LeaseMode) Chosen() string {
 	}
 	return string(m)
 }
+
+// Enabled reports whether the mode uses leases.
+func (m LeaseMode) Enabled() bool { return m != "false" }
 
 // Set implements pflag.Value.
 func (m *LeaseMode) Set(text string) error {

@@ -142,7 +142,7 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.Int("copy-rate", 32, "limit in MiB per second for snapshot transfers, backups, splits and backfills together")
 	flags.String("memory", "", "memory budget, such as 8GiB (default 90% of the cgroup limit or of the machine's memory)")
 	cli.AddLeaseFlag(flags, "serve linearizable reads locally, at the cost of writes waiting for every lease holder: "+
-		"true, false, or auto (for read-heavy shards in a cluster of several data centres)")
+		"true or false; auto means true")
 	flags.Bool("hold-version", false, "after an upgrade, store only what the previous release can read, until vertebra cluster finalise")
 	flags.Bool("audit", true, "record every access in the audit log; disable only for benchmarks")
 	flags.Duration("audit-retention", 8*365*24*time.Hour, "how long to keep audit entries")

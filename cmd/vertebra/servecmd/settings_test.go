@@ -159,7 +159,7 @@ func TestSettingsParsing(t *testing.T) {
 		{"read-leases:", "VERTEBRA_READ_LEASES=", func(s node.Settings) bool { return s.ReadLeases == cli.LeasesAuto }},
 		{"read-leases: Auto", "VERTEBRA_READ_LEASES=AUTO", func(s node.Settings) bool { return s.ReadLeases == cli.LeasesAuto }},
 		{"read-leases: True", "VERTEBRA_READ_LEASES=1", func(s node.Settings) bool { return s.ReadLeases == cli.LeasesAlways }},
-		{"read-leases: false", "VERTEBRA_READ_LEASES=0", func(s node.Settings) bool { return s.ReadLeases.Chosen() == "false" }},
+		{"read-leases: false", "VERTEBRA_READ_LEASES=0", func(s node.Settings) bool { return !s.ReadLeases.Enabled() }},
 		{"audit: off", "VERTEBRA_AUDIT=no", nil},
 		{"public-url: http://a, http://b", "", nil},
 		{"public-url: ['http://a, http://b']", "", nil},

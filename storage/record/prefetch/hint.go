@@ -7,6 +7,9 @@ import (
 )
 
 // Hint lists records of the subject for which a view is opened. It must not be modified once it is in use.
+//
+// A hint also declares that the reader needs no other subject. Its view then waits for no write to another subject, and
+// fails to read one for which a write is pending.
 type Hint struct {
 	// Keys are single records. Their Subject is ignored.
 	Keys []record.Key
