@@ -123,7 +123,8 @@ func TestDiscoveryDocuments(t *testing.T) {
 		{producer + "/metadata", "rest.0.resource.0.conditionalCreate", "true"},
 		{producer + "/metadata", "rest.0.resource.0.updateCreate", ""}, // a PUT to an unknown ID is a 404
 		{producer + "/metadata", "rest.0.documentation", "Further routes: `PUT DocumentReference`"},
-		{producer + "/metadata", "rest.0.resource.0.searchParam.#.name", `["subject:identifier","type"]`},
+		{producer + "/metadata", "rest.0.resource.0.searchParam.#.name", `["category","subject:identifier","type"]`},
+		{consumerPath + "/metadata", "rest.0.resource.0.searchParam.#.name", `["category","subject:identifier","custodian:identifier","type"]`},
 		{"/cpis/metadata", "rest.0.documentation", "Further routes: `PUT plans/{nhs_number}/{plan_type}`"},
 	} {
 		if _, _, body := doURL(t, "GET", r.base+c.path, ""); fmt.Sprint(gjson.Get(body, c.field)) != c.want {

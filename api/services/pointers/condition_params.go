@@ -73,7 +73,7 @@ func (c *condition) add(name, value string) error {
 			return (&params{audience: Producer}).badType()
 		}
 		c.criteria = append(c.criteria, func(p storedPointer) bool { return p.kind == value })
-	case "category":
+	case paramCategory:
 		categories := strings.Split(value, ",")
 		if slices.Contains(categories, "") {
 			return badCondition(name, "A value is required")

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
+	fhirparams "vertebra/api/fhir/params"
 	"vertebra/api/framework/paging"
 	"vertebra/storage/record"
 )
@@ -118,6 +119,9 @@ func (p *params) known(name string) bool {
 
 // search validates the parameters in the same order as the national service.
 func (p *params) search(q Requester) (Search, error) {
+	if fhirparams.IsJSON(p.values[fhirparams.Format]) {
+		delete(p.values, fhirparams.Format)
+	}
 	number, hasSubject := p.pattern(paramSubject, numberSystem, subjectPattern, isNumeric)
 	custodian, _ := p.pattern(paramCustodian, odsSystem, custodianPattern, isWord)
 	// Ignoring a malformed filter would widen the search.

@@ -35,7 +35,9 @@ func module(prefix, description string, proto service.Binding) service.Module {
 		Name: "pointers",
 		API: service.API{
 			Prefix: prefix, Proto: proto, NoCorrelationID: true, PlainStatus: true,
-			Capability: capability.Details{Description: description},
+			Capability: capability.Details{
+				Description: description, Parameters: map[string][]string{"DocumentReference": {paramCategory}},
+			},
 		},
 		Access: service.Access{Policy: accessPolicy},
 		Errors: service.ErrorFormat{

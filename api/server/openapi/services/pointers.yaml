@@ -16,6 +16,11 @@ operations:
   UpsertPointer: {answers: {schema: OperationOutcome}, headers: {Location: Ends in the pointer's id.}}
   UpdatePointer: {answers: {schema: OperationOutcome}}
   DeletePointer: {answers: {schema: OperationOutcome}}
+  SearchOwnPointers: &search
+    parameters:
+      - {name: category, in: query, description: "system|code, or several with commas."}
+      - {name: _summary, in: query, description: "count returns only the total."}
+  SearchPointers: *search
   SearchOwnPointersByBody: {reads: {schema: PointerSearch, types: [application/json]}}
   SearchPointersByBody: {reads: {schema: PointerSearch, types: [application/json]}}
   CountPointers: {summary: Count the pointers about a person.}
@@ -23,7 +28,12 @@ schemas:
   PointerSearch:
     type: object
     required: ["subject:identifier"]
-    properties: {"subject:identifier": {type: string}, "custodian:identifier": {type: string}, type: {type: string}}
+    properties:
+      subject:identifier: {type: string}
+      custodian:identifier: {type: string}
+      type: {type: string}
+      category: {type: string}
+      _summary: {type: string}
 examples:
   - name: create-pointer
     summary: The practice holds a crisis plan
