@@ -2,9 +2,11 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
+	"time"
 )
 
 // Client sends requests to a cluster as one caller. It is safe for concurrent use, and should be reused.
@@ -16,8 +18,12 @@ type Client struct {
 // pool holds what the clients of one call of New share: the connections, the routes and the background goroutines.
 type pool struct {
 	config    Config
-	transport *http.Transport
-	routes    *routes
+	transport *transport
+	// roundTripper is transport, inside the caller's wrapper if there is one.
+	roundTripper http.RoundTripper
+	routes       *routes
+	// checks holds the current *healthCheck of an endpoint.
+	checks sync.Map
 	// ctx is cancelled by Close.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -33,7 +39,14 @@ func New(ctx context.Context, config Config) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &pool{config: config, transport: config.newTransport(), routes: newRoutes(config.Endpoints)}
+	p := &pool{config: config, transport: newTransport(config), routes: newRoutes(config.Endpoints)}
+	p.roundTripper = p.transport
+	if config.WrapTransport != nil {
+		p.roundTripper = config.WrapTransport(p.transport)
+	}
+	if p.roundTripper == nil {
+		return nil, errors.New("client: Config.WrapTransport returned nil")
+	}
 	s, err := newSession(p, config.Credentials)
 	if err != nil {
 		return nil, err
@@ -54,7 +67,11 @@ func (c *Client) connect(ctx context.Context) error {
 		return nil
 	}
 	// The short timeout keeps one dead endpoint from delaying the start. The long one allows for a slow network.
-	if c.pool.probeAll(ctx, probeTimeout) != nil {
+	short := probeTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		short = min(short, time.Until(deadline)/4)
+	}
+	if c.pool.probeAll(ctx, short) != nil {
 		if err := c.pool.probeAll(ctx, c.pool.config.AttemptTimeout); err != nil {
 			return fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
@@ -64,7 +81,7 @@ func (c *Client) connect(ctx context.Context) error {
 	}
 	d := &discovery{client: c}
 	d.fetchNodes(ctx, 3)
-	_ = c.pool.probeAll(ctx, probeTimeout) // the routes record the failures
+	_ = c.pool.probeAll(ctx, short) // the routes record the failures
 	c.pool.spawn(d.run)
 	return ctx.Err()
 }
@@ -81,7 +98,13 @@ func (c *Client) As(credentials Credentials) (*Client, error) {
 
 // Token returns a valid access token, for use with gRPC or another HTTP client. It is cached, so call Token for each
 // request. The token is empty if the credentials consist only of headers.
-func (c *Client) Token(ctx context.Context) (string, error) { return c.session.token(ctx) }
+func (c *Client) Token(ctx context.Context) (string, error) {
+	token, err := c.session.token(ctx)
+	if _, described := errors.AsType[*Error](err); !described && errors.Is(err, context.DeadlineExceeded) {
+		return "", &Error{kind: ErrUnavailable, stopped: err, signIn: true}
+	}
+	return token, err
+}
 
 // Close cancels the requests in progress and closes the connections.
 func (c *Client) Close() error {
@@ -89,7 +112,7 @@ func (c *Client) Close() error {
 	c.pool.cancel()
 	c.pool.mu.Unlock()
 	c.pool.background.Wait()
-	c.pool.transport.CloseIdleConnections()
+	c.pool.transport.discardAllBut(nil)
 	return nil
 }
 

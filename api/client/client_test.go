@@ -1,8 +1,10 @@
 package client
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"net/http"
 	"os/exec"
 	"slices"
@@ -36,6 +38,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 		"negative":        func(c *Config) { c.MaxAttempts = -1 },
 		"Key or KeyFile":  func(c *Config) { c.Credentials.APIKey = "app" },
 		"RSA private key": func(c *Config) { c.Credentials = Credentials{APIKey: "app", KeyFile: "doc.go"} },
+		"returned nil":    func(c *Config) { c.WrapTransport = func(http.RoundTripper) http.RoundTripper { return nil } },
 		"certificate":     func(c *Config) { c.TLS = nil },
 	} {
 		simulate(t, func(t *testing.T, f *fakeCluster) {
@@ -92,6 +95,41 @@ func TestPagesUseOnlyTheQueryOfALink(t *testing.T) {
 			t.Errorf("%d requests for the first resource", n)
 		}
 	})
+}
+
+func TestSearchesTellMatchesFromOtherEntries(t *testing.T) {
+	const warning = `{"resource": {"resourceType": "OperationOutcome"}}`
+	for bundle, want := range map[string]string{
+		`"total": 2, "entry": [{"resource": 1, "search": {"score": 0.75}}, ` + warning + `]`: "match 0.75 2,outcome 0 2",
+		`"entry": [{"resource": 2}, {"resource": 1, "search": {"mode": "match"}}]`:           "include 0 -1,match 0 -1",
+		`"entry": [{"resource": 1}, {"resource": 2, "search": {"mode": "include"}}]`:         "match 0 -1,include 0 -1",
+	} {
+		simulate(t, func(t *testing.T, f *fakeCluster) {
+			f.handle = func(w http.ResponseWriter, _ *http.Request) {
+				fmt.Fprintf(w, `{"resourceType": "Bundle", %s}`, bundle)
+			}
+			c, ctx := f.connect(), t.Context()
+			var got []string
+			for e := range c.SearchPatientEntries(ctx, nil) {
+				got = append(got, fmt.Sprint(e.Mode, " ", e.Score, e.Total))
+			}
+			if strings.Join(got, ",") != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+			for i, resources := range []iter.Seq2[json.RawMessage, error]{
+				c.SearchPatients(ctx, nil), c.SearchPointers(ctx, nhsNumber, nil), c.TrackPrescriptions(ctx, nil),
+				c.Subscriptions(ctx),
+			} {
+				var matches []byte
+				for resource := range resources {
+					matches = append(matches, resource...)
+				}
+				if string(matches) != "1" {
+					t.Errorf("search %d yields %s", i, matches)
+				}
+			}
+		})
+	}
 }
 
 func TestReadSummaryRestartsIfTheSummaryIsReplaced(t *testing.T) {

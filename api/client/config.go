@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 )
@@ -45,30 +43,10 @@ type Config struct {
 	OnRetry func(ctx context.Context, err error)
 	// If set, DialContext opens the TCP connections.
 	DialContext func(ctx context.Context, network, address string) (net.Conn, error)
-}
-
-// LoadTLS returns a TLS configuration from PEM files. If caFile is empty, the system's CAs are trusted. If certFile and
-// keyFile are empty, the client presents no certificate.
-func LoadTLS(caFile, certFile, keyFile string) (*tls.Config, error) {
-	config := &tls.Config{MinVersion: tls.VersionTLS13}
-	if caFile != "" {
-		data, err := os.ReadFile(caFile)
-		if err != nil {
-			return nil, fmt.Errorf("client: %w", err)
-		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(data) {
-			return nil, fmt.Errorf("client: %s contains no PEM certificate", caFile)
-		}
-	}
-	if certFile != "" || keyFile != "" {
-		cert, err := tls.LoadX509KeyPair(certFile, keyFile)
-		if err != nil {
-			return nil, fmt.Errorf("client: %w", err)
-		}
-		config.Certificates = []tls.Certificate{cert}
-	}
-	return config, nil
+	// If set, WrapTransport is called once with the client's transport, and returns the one to use. That receives every
+	// attempt, sign-in and health check, with its credentials and patient data. It must be safe for concurrent use, and
+	// must neither repeat requests nor follow redirects. A test double can respond without calling next.
+	WrapTransport func(next http.RoundTripper) http.RoundTripper
 }
 
 // normalize validates c, and returns it with defaults and with canonical endpoints.
@@ -112,23 +90,4 @@ func parseEndpoint(endpoint string) (*url.URL, error) {
 
 func isLoopback(u *url.URL) bool {
 	return u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()
-}
-
-// newTransport returns the connection pool for all nodes. The client calls it directly, because an http.Client would
-// follow redirects and put URLs, which contain NHS numbers, in its errors.
-func (c Config) newTransport() *http.Transport {
-	t := &http.Transport{
-		DialContext:         c.DialContext,
-		TLSClientConfig:     c.TLS.Clone(),
-		TLSHandshakeTimeout: 10 * time.Second,
-		ForceAttemptHTTP2:   true,
-		MaxIdleConnsPerHost: 1024,
-		IdleConnTimeout:     time.Minute, // a node closes idle connections after two
-		// Pings detect a dead machine. TCP alone would keep its connection in use for about 15 minutes.
-		HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
-	}
-	if t.DialContext == nil {
-		t.DialContext = (&net.Dialer{Timeout: 3 * time.Second}).DialContext
-	}
-	return t
 }

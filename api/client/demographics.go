@@ -12,7 +12,7 @@ import (
 const (
 	patientsPath = "/personal-demographics/FHIR/R4/Patient"
 	// nhsNumberPrefix precedes an NHS number in a search parameter.
-	nhsNumberPrefix = "https://fhir.nhs.uk/Id/nhs-number|"
+	nhsNumberPrefix = nhsNumberSystem + "|"
 )
 
 // Patch is a JSON Patch operation: add, replace, remove or test.
@@ -31,7 +31,12 @@ func (c *Client) ReadPatient(ctx context.Context, nhsNumber string, opts ...Opti
 // broad yields ErrTooManyMatches.
 func (c *Client) SearchPatients(ctx context.Context, query url.Values,
 	opts ...Option) iter.Seq2[json.RawMessage, error] {
-	return c.Resources(ctx, Request{Path: patientsPath, Query: query}, opts...)
+	return c.matches(ctx, Request{Path: patientsPath, Query: query}, opts)
+}
+
+// SearchPatientEntries is like SearchPatients, but yields each Patient with its score and the total.
+func (c *Client) SearchPatientEntries(ctx context.Context, query url.Values, opts ...Option) iter.Seq2[Entry, error] {
+	return c.Entries(ctx, Request{Path: patientsPath, Query: query}, opts...)
 }
 
 // CreatePatient registers a Patient. The response's ID is the new NHS number. It returns ErrConflict if the patient

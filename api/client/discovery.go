@@ -77,6 +77,7 @@ func (d *discovery) fetchNodes(ctx context.Context, maxAttempts int) {
 	case !failed:
 		if members := parseMembers(c.endpoint, resp.Body); len(members) > 0 {
 			p.routes.setMembers(members, p.config.EndpointsOnly)
+			p.transport.discardAllBut(p.routes.list())
 		}
 	case !failure.isRejection():
 		d.nextFetch = time.Now().Add(min(failure.RetryAfter, rejectedInterval))
@@ -112,20 +113,30 @@ func (p *pool) probeAll(ctx context.Context, timeout time.Duration) error {
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
-		wg.Go(func() {
-			resp, sentAt, err := p.send(ctx, n.Endpoint, Request{Path: "/readyz", Header: http.Header{}}, timeout)
-			h := ready
-			if err != nil {
-				h, errs[i] = unreachable, fmt.Errorf("%s: %w", n.Endpoint, err)
-			} else if resp.Status >= 500 { // a gateway may reject this path although it works
-				h = unready
-			}
-			p.routes.observe(n.Endpoint, h, time.Since(sentAt))
-		})
+		wg.Go(func() { errs[i] = p.probe(ctx, n.Endpoint, timeout) })
 	}
 	wg.Wait()
 	if slices.Contains(errs, nil) {
 		return nil
 	}
 	return errors.Join(errs...)
+}
+
+// probe checks one endpoint and records the result. It fails if there is no response.
+func (p *pool) probe(ctx context.Context, endpoint string, timeout time.Duration) error {
+	start := time.Now()
+	x := &exchange{endpoint: endpoint, timeout: timeout}
+	x.req = Request{Method: http.MethodGet, Path: "/readyz", Header: http.Header{}}
+	resp, err := p.send(ctx, x)
+	if err != nil {
+		p.transport.discardFailed(endpoint, start)
+		p.routes.observe(endpoint, healthAfter(err), 0)
+		return fmt.Errorf("%s: %w", endpoint, err)
+	}
+	h := ready
+	if resp.Status >= 500 { // a gateway may reject this path although it works
+		h = unready
+	}
+	p.routes.observe(endpoint, h, time.Since(*x.sentAt.Load()))
+	return nil
 }

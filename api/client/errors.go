@@ -31,7 +31,8 @@ var (
 	ErrTooManyMatches = errors.New("client: too many matches")
 	// ErrRateLimited is the status 429.
 	ErrRateLimited = errors.New("client: rate limit exceeded")
-	// ErrUnavailable means that no node served the request: none responded, or the status is 408, 502, 503 or 504.
+	// ErrUnavailable means that no node served the request: none responded before the deadline, or the status is 408,
+	// 502, 503 or 504.
 	ErrUnavailable = errors.New("client: cluster unavailable")
 	// ErrClosed means that the client has been closed.
 	ErrClosed = errors.New("client: closed")

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -31,10 +32,14 @@ type fakeCluster struct {
 	t       *testing.T
 	config  Config
 	servers sync.Map // fakeServer by host
+	// http1 and clientAuth apply to the servers that start afterwards.
+	http1      bool
+	clientAuth tls.ClientAuthType
 
 	mu      sync.Mutex
 	members []member
-	latency map[string]time.Duration
+	// latency delays all requests to a host, and work all except health checks.
+	latency, work map[string]time.Duration
 	// handle serves all requests except health checks and discovery, and requests records them.
 	handle   http.HandlerFunc
 	requests []*http.Request
@@ -64,10 +69,31 @@ type fakeServer struct {
 	listener *bufconn.Listener
 }
 
+// keepAliveListener lets HTTP/1.1 reuse connections. The server interrupts a read after each response, and TLS treats
+// the timeout error of bufconn as permanent.
+type keepAliveListener struct{ net.Listener }
+
+func (l keepAliveListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return keepAliveConn{conn}, err
+}
+
+type keepAliveConn struct{ net.Conn }
+
+func (c keepAliveConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if isTimeout(err) {
+		err = os.ErrDeadlineExceeded
+	}
+	return n, err
+}
+
 func (f *fakeCluster) start(host string) fakeServer {
 	listener := bufconn.Listen(1 << 20)
 	config := &http.Server{Handler: f, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
-	server := fakeServer{&httptest.Server{Listener: listener, Config: config, EnableHTTP2: true}, listener}
+	server := fakeServer{&httptest.Server{Listener: keepAliveListener{listener}, Config: config}, listener}
+	server.EnableHTTP2 = !f.http1
+	server.TLS = &tls.Config{ClientAuth: f.clientAuth}
 	server.StartTLS()
 	f.servers.Store(host, server)
 	f.t.Cleanup(func() { f.kill(host) })
@@ -85,6 +111,9 @@ func (f *fakeCluster) kill(host string) {
 func (f *fakeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	latency := f.latency[r.Host]
+	if r.URL.Path != "/readyz" {
+		latency += f.work[r.Host]
+	}
 	f.mu.Unlock()
 	pacing.Sleep(r.Context(), latency)
 	_ = r.ParseForm()

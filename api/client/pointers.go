@@ -32,7 +32,7 @@ func (c *Client) SearchPointers(ctx context.Context, nhsNumber string, filter ur
 	query := url.Values{}
 	maps.Copy(query, filter)
 	query.Set("subject:identifier", nhsNumberPrefix+nhsNumber)
-	return c.Resources(ctx, Request{Path: consumerPath, Query: query, NHSNumber: nhsNumber}, opts...)
+	return c.matches(ctx, Request{Path: consumerPath, Query: query, NHSNumber: nhsNumber}, opts)
 }
 
 // UpdatePointer replaces one of the organisation's own DocumentReferences.

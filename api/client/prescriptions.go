@@ -16,6 +16,7 @@ const (
 )
 
 // PreparePrescription returns the digest of an order, for the prescriber to sign. It stores nothing.
+// SignPrescription does both steps.
 func (c *Client) PreparePrescription(ctx context.Context, order []byte, opts ...Option) (*Response, error) {
 	return c.post(ctx, prescribingPath+"/$prepare", "", order, opts)
 }
@@ -27,7 +28,8 @@ func (c *Client) SendPrescriptionMessage(ctx context.Context, bundle []byte, opt
 }
 
 // ReleasePrescriptions releases the prescription that a Parameters resource names, or those nominated to the pharmacy.
-// If none is waiting, the response is an OperationOutcome with the code NO_MORE_PRESCRIPTIONS.
+// If none is waiting, the response is an OperationOutcome with the code NO_MORE_PRESCRIPTIONS. An order with an
+// invalid signature is not an error either: ParseRelease lists it in Release.Failed.
 func (c *Client) ReleasePrescriptions(ctx context.Context, parameters []byte, opts ...Option) (*Response, error) {
 	return c.post(ctx, dispensingPath+"/Task/$release", "", parameters, opts)
 }
@@ -47,5 +49,5 @@ func (c *Client) ClaimPrescription(ctx context.Context, claim []byte, opts ...Op
 func (c *Client) TrackPrescriptions(ctx context.Context, query url.Values,
 	opts ...Option) iter.Seq2[json.RawMessage, error] {
 	patient := strings.TrimPrefix(query.Get("patient:identifier"), nhsNumberPrefix)
-	return c.Resources(ctx, Request{Path: dispensingPath + "/Task", Query: query, NHSNumber: patient}, opts...)
+	return c.matches(ctx, Request{Path: dispensingPath + "/Task", Query: query, NHSNumber: patient}, opts)
 }

@@ -154,3 +154,6 @@ func (r Request) validate() error {
 func (r Request) writes() bool {
 	return r.Method != http.MethodGet && r.Method != http.MethodHead || strings.HasSuffix(r.Path, "/$export")
 }
+
+// repeatable reports whether the request may be sent again although it may have been applied.
+func (r Request) repeatable() bool { return r.Idempotent || !r.writes() }

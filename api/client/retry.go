@@ -1,15 +1,11 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptrace"
-	"sync/atomic"
 	"time"
 
 	"vertebra/consensus/pacing"
@@ -18,13 +14,7 @@ import (
 const (
 	minBackoff = 20 * time.Millisecond
 	maxBackoff = 2 * time.Second
-	// maxResponseBytes is the size of the largest decompressed chunk that a mailbox returns.
-	maxResponseBytes = 512 << 20
-	// maxPreallocation limits the memory that a Content-Length reserves before the body arrives.
-	maxPreallocation = 1 << 20
 )
-
-var errResponseTooLarge = errors.New("the response is over 512 MiB")
 
 // call is one request with the state of its retries. It belongs to the goroutine that runs it.
 //
@@ -37,7 +27,7 @@ var errResponseTooLarge = errors.New("the response is over 512 MiB")
 //   - Any other failure is final.
 //
 // The Retry-After of a 429 delays the whole call, because rate limits apply across the cluster. That of a 503 applies
-// only to the node that sent it.
+// only to the node that sent it. A call does not wait for a retry that would begin after its deadline.
 type call struct {
 	req Request
 	// If set, session supplies the access token.
@@ -49,6 +39,9 @@ type call struct {
 	// If set, maxAttempts applies in addition to Config.MaxAttempts.
 	maxAttempts int
 
+	deadline time.Time
+	// attempts includes the one in progress.
+	attempts int
 	// endpoint and token are those of the last attempt. renewed is set once a token has been rejected.
 	endpoint, token string
 	renewed         bool
@@ -66,25 +59,29 @@ func (p *pool) run(ctx context.Context, c *call) (*Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.config.Timeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
-	deadline, _ := ctx.Deadline()
+	c.deadline, _ = ctx.Deadline()
 	c.notBefore = map[string]time.Time{}
 	endpoint := p.routes.pick(c)
-	for attempts, backoff := 1, minBackoff; ; attempts, backoff = attempts+1, pacing.Double(backoff, maxBackoff) {
+	for backoff := minBackoff; ; backoff = pacing.Double(backoff, maxBackoff) {
+		c.attempts++
 		resp, failure, retry := p.attempt(ctx, c, endpoint)
 		if failure == nil {
 			return resp, nil
 		}
-		if !retry || attempts == p.config.MaxAttempts || attempts == c.maxAttempts {
+		if !retry || c.attempts == p.config.MaxAttempts || c.attempts == c.maxAttempts {
 			return nil, c.finish(failure, p.stopReason(ctx))
 		}
 		delay := backoff/2 + rand.N(backoff/2)
 		if failure.kind == ErrRateLimited {
-			if failure.RetryAfter > time.Until(deadline) {
+			if failure.RetryAfter > time.Until(c.deadline) {
 				return nil, c.finish(failure, nil)
 			}
 			delay += failure.RetryAfter
 		}
 		c.notBefore[endpoint] = time.Now().Add(failure.RetryAfter)
+		if failure.RetryAfter > 0 && c.mustWaitTooLong(p.routes.pick(c)) {
+			return nil, c.finish(failure, p.stopReason(ctx))
+		}
 		pacing.Sleep(ctx, delay)
 		endpoint = p.routes.pick(c)
 		pacing.Sleep(ctx, time.Until(c.notBefore[endpoint]))
@@ -96,6 +93,9 @@ func (p *pool) run(ctx context.Context, c *call) (*Response, error) {
 		}
 	}
 }
+
+// mustWaitTooLong reports whether an endpoint has asked for a delay that ends after the call's deadline.
+func (c *call) mustWaitTooLong(endpoint string) bool { return c.notBefore[endpoint].After(c.deadline) }
 
 // attempt sends the request to one endpoint. If that fails, it reports whether a retry is both safe and useful.
 func (p *pool) attempt(ctx context.Context, c *call, endpoint string) (_ *Response, _ *Error, retry bool) {
@@ -109,20 +109,17 @@ func (p *pool) attempt(ctx context.Context, c *call, endpoint string) (_ *Respon
 		return nil, new(*failure), !failure.isRejection()
 	}
 	c.endpoint = endpoint
-	resp, sentAt, err := p.send(ctx, endpoint, req, p.config.AttemptTimeout)
-	repeatable := req.Idempotent || !req.writes()
+	x := &exchange{endpoint: endpoint, req: req, timeout: p.config.AttemptTimeout}
+	// A signature is valid once, and a GET that starts an export must not start two.
+	x.singleUse = c.sign != nil || req.Method == http.MethodGet && !req.repeatable()
+	start := time.Now()
+	resp, err := p.sendWatched(ctx, c, x)
 	if err != nil {
-		sent := !sentAt.IsZero()
-		c.outcomeUnknown = c.outcomeUnknown || sent && req.writes()
-		switch {
-		case ctx.Err() != nil:
-			return nil, &Error{}, false
-		case errors.Is(err, errResponseTooLarge), errors.Is(err, ErrInvalid):
-			return nil, &Error{cause: err}, false
-		}
-		p.routes.markFailed(endpoint, unreachable)
-		return nil, &Error{kind: ErrUnavailable, cause: err}, repeatable || !sent
+		c.outcomeUnknown = c.outcomeUnknown || x.sent() && req.writes()
+		failure, retry := p.noResponse(ctx, x, start, err)
+		return nil, failure, retry
 	}
+	p.routes.markServed(endpoint)
 	if resp.Status/100 == 2 {
 		return resp, nil, false
 	}
@@ -133,10 +130,11 @@ func (p *pool) attempt(ctx context.Context, c *call, endpoint string) (_ *Respon
 	switch {
 	case failure.kind == ErrUnavailable:
 		p.routes.markFailed(endpoint, unready)
-		retry = repeatable
+		retry = req.repeatable()
 	case failure.kind == ErrRateLimited:
-		retry = repeatable
+		retry = req.repeatable()
 	case failure.kind == ErrUnauthenticated && c.session != nil && !c.renewed:
+		p.transport.discardOldCertificate()
 		c.renewed, retry = true, c.session.discard(c.token)
 	case failure.Code == "RESOURCE_VERSION_MISMATCH":
 		// The server looks for the request ID before it compares versions, so no earlier attempt was applied. Other
@@ -144,6 +142,22 @@ func (p *pool) attempt(ctx context.Context, c *call, endpoint string) (_ *Respon
 		c.outcomeUnknown = false
 	}
 	return nil, failure, retry
+}
+
+// noResponse records that an attempt which began at start got no response, and reports whether to retry it.
+func (p *pool) noResponse(ctx context.Context, x *exchange, start time.Time, err error) (_ *Error, retry bool) {
+	switch {
+	case ctx.Err() != nil:
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) && p.routes.markStalled(x.endpoint, start) {
+			p.transport.discardFailed(x.endpoint, start)
+		}
+		return &Error{}, false
+	case errors.Is(err, errResponseTooLarge), errors.Is(err, ErrInvalid):
+		return &Error{cause: err}, false
+	}
+	p.transport.discardFailed(x.endpoint, start)
+	p.routes.markFailed(x.endpoint, healthAfter(err))
+	return &Error{kind: ErrUnavailable, cause: err}, x.req.repeatable() || !x.sent()
 }
 
 // authorize returns a copy of the request with the credentials for one attempt.
@@ -167,6 +181,9 @@ func (c *call) finish(e *Error, stopped error) error {
 	if stopped != nil && !errors.Is(e.cause, stopped) {
 		e.stopped = stopped
 	}
+	if e.kind == nil && e.Response.Status == 0 && errors.Is(stopped, context.DeadlineExceeded) {
+		e.kind = ErrUnavailable
+	}
 	return e
 }
 
@@ -176,36 +193,4 @@ func (p *pool) stopReason(ctx context.Context) error {
 		return ErrClosed
 	}
 	return ctx.Err()
-}
-
-// send makes one HTTP request and reads its response. sentAt is the time at which the request got a connection. If it
-// is zero, the server cannot have received the request.
-func (p *pool) send(ctx context.Context, endpoint string, req Request,
-	timeout time.Duration) (_ *Response, sentAt time.Time, _ error) {
-	if deadline, ok := ctx.Deadline(); !ok || time.Until(deadline) > timeout {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
-	}
-	var connected atomic.Value
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GotConn: func(httptrace.GotConnInfo) { connected.Store(time.Now()) },
-	})
-	out, err := http.NewRequestWithContext(ctx, req.Method, endpoint, bytes.NewReader(req.Body))
-	if err != nil {
-		return nil, sentAt, errors.Join(ErrInvalid, err)
-	}
-	out.URL.Path, out.URL.RawQuery, out.Header = out.URL.Path+req.Path, req.Query.Encode(), req.Header
-	resp, err := p.transport.RoundTrip(out)
-	sentAt, _ = connected.Load().(time.Time)
-	if err != nil {
-		return nil, sentAt, err
-	}
-	defer resp.Body.Close()
-	body := bytes.NewBuffer(make([]byte, 0, min(max(resp.ContentLength, 0), maxPreallocation)+bytes.MinRead))
-	_, err = body.ReadFrom(io.LimitReader(resp.Body, maxResponseBytes+1))
-	if body.Len() > maxResponseBytes {
-		err = errResponseTooLarge
-	}
-	return &Response{Status: resp.StatusCode, Header: resp.Header, Body: body.Bytes()}, sentAt, err
 }

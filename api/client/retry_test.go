@@ -99,7 +99,7 @@ func TestRetryAfterIsHonoured(t *testing.T) {
 		{"3600", []int{429}, 0, ErrRateLimited},
 		{"5", []int{503, 503}, 0, nil},
 		{"5", []int{503, 503, 503}, 5 * time.Second, nil},
-		{"3600", []int{503, 503, 503}, time.Minute, context.DeadlineExceeded},
+		{"3600", []int{503, 503, 503}, 0, ErrUnavailable},
 	} {
 		simulate(t, func(t *testing.T, f *fakeCluster) {
 			f.handle = respondWith(tc.retryAfter, tc.statuses...)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"vertebra/storage/record"
@@ -34,9 +35,19 @@ const (
 	ready health = iota
 	unready
 	unreachable
+	// silent is a node that let a request time out. Trying it is slow, so any other node is better.
+	silent
 	// unverified is a discovered node that has never completed a health check. It receives no other request.
 	unverified
 )
+
+// healthAfter returns the health of a node whose request got no response.
+func healthAfter(err error) health {
+	if isTimeout(err) {
+		return silent
+	}
+	return unreachable
+}
 
 // route holds what the client knows about one endpoint.
 type route struct {
@@ -46,6 +57,10 @@ type route struct {
 	health     health
 	// roundTrip is the node's own round-trip time. distance is the shortest of any ready node in its data centre.
 	roundTrip, distance time.Duration
+	// served is when the node last completed a request, in Unix nanoseconds. It is written under a read lock.
+	served atomic.Int64
+	// Until avoidUntil, other ready nodes are preferred, even if this one passes its health checks.
+	avoidUntil time.Time
 }
 
 // routes chooses the endpoint for each attempt. Any node serves any request, so outdated routes cost only time.
@@ -81,7 +96,8 @@ func (rs *routes) pick(c *call) (endpoint string) {
 		}
 	}
 	slot, routed := record.Subject(c.req.NHSNumber).Slot(), c.req.NHSNumber != ""
-	var best [7]int64
+	now := time.Now()
+	var best [10]int64
 	for _, r := range rs.all {
 		if r.health == unverified {
 			continue
@@ -91,8 +107,11 @@ func (rs *routes) pick(c *call) (endpoint string) {
 			retryAt = t.UnixNano()
 		}
 		rank := [...]int64{
+			penalty(c.mustWaitTooLong(r.endpoint)),
+			penalty(r.health == silent),
 			retryAt,
 			int64(r.health),
+			penalty(now.Before(r.avoidUntil)),
 			penalty(c.preferConfigured && !r.configured),
 			int64(max(r.distance-nearest, nearMargin)),
 			penalty(routed && c.req.writes() && !r.member.Leads.contains(slot)),
@@ -126,16 +145,67 @@ func (rs *routes) markFailed(endpoint string, h health) {
 	}
 }
 
+// markServed records that an endpoint has completed a request.
+func (rs *routes) markServed(endpoint string) {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	if r := rs.find(endpoint); r != nil {
+		r.served.Store(time.Now().UnixNano())
+	}
+}
+
+// markStalled is called when an attempt that began at start has used up its call's time. It makes other calls avoid the
+// endpoint for a while and returns true, unless the wait was too short to judge, or the node served other requests.
+func (rs *routes) markStalled(endpoint string, start time.Time) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.find(endpoint)
+	if r == nil || time.Since(start) < leastPatience(r.roundTrip) || r.served.Load() > start.UnixNano() {
+		return false
+	}
+	r.avoidUntil = time.Now().Add(refreshInterval)
+	return true
+}
+
+// describe returns an endpoint's round-trip time, and whether the client has no other endpoint to use.
+func (rs *routes) describe(endpoint string) (roundTrip time.Duration, alone bool) {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	alone = true
+	for _, r := range rs.all {
+		if r.endpoint == endpoint {
+			roundTrip = r.roundTrip
+		} else if r.health != unverified {
+			alone = false
+		}
+	}
+	return roundTrip, alone
+}
+
+func (rs *routes) isSilent(endpoint string) bool {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	r := rs.find(endpoint)
+	return r != nil && r.health == silent
+}
+
+// anyReachable reports whether any node responded to its latest request.
+func (rs *routes) anyReachable() bool {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	return slices.ContainsFunc(rs.all, func(r *route) bool { return r.health < unreachable })
+}
+
 // observe records the result of a health check.
 func (rs *routes) observe(endpoint string, h health, roundTrip time.Duration) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	r := rs.find(endpoint)
-	if r == nil || r.health == unverified && h == unreachable {
+	if r == nil || r.health == unverified && h >= unreachable {
 		return
 	}
 	r.health = h
-	if h == unreachable {
+	if h >= unreachable {
 		return
 	}
 	if r.roundTrip > 0 { // one slow response does not make a node distant

@@ -17,7 +17,7 @@ func (c *Client) Subscribe(ctx context.Context, subscription []byte, opts ...Opt
 
 // Subscriptions iterates over the application's Subscriptions to signals.
 func (c *Client) Subscriptions(ctx context.Context, opts ...Option) iter.Seq2[json.RawMessage, error] {
-	return c.Resources(ctx, Request{Path: subscriptionsPath}, opts...)
+	return c.matches(ctx, Request{Path: subscriptionsPath}, opts)
 }
 
 // Unsubscribe deletes a Subscription to signals.
