@@ -138,7 +138,27 @@ func plants() []plant {
 		{
 			name: "a leased search does not wait for what the log has", leases: true,
 			edits: []edit{{"cluster/shard/search_conflicts.go", "return ahead.ForSearch(matches)", "return 0 * ahead.ForSearch(matches)"}},
-			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
+			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
+		},
+		{
+			name: "a leased read ignores a pending write to its subject", leases: true,
+			edits: []edit{{"cluster/shard/pending/snapshot.go", "return e.writesSubject(subject, slot)", "return slot > record.Slots"}},
+			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
+		},
+		{
+			name: "a leased search ignores pending writes to its hits", leases: true,
+			edits: []edit{{"cluster/shard/search.go", "if slices.ContainsFunc(hits, found.skipped.has) {", "if len(hits) < 0 {"}},
+			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
+		},
+		{
+			name: "a leased search ignores pending writes to survivors", leases: true,
+			edits: []edit{{"cluster/shard/search.go", "err = found.checkSurvivors()", "_ = found"}},
+			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
+		},
+		{
+			name: "a rejection ignores pending writes to what it has read", leases: true,
+			edits: []edit{{"cluster/shard/txn.go", "view.guarded = true", "view.guarded = false"}},
+			pkg:   "./cluster", test: "^TestLeasedReadsAreCurrentThroughFaults$",
 		},
 		{
 			name: "a restarted node forgets what its log has", leases: true,
