@@ -37,13 +37,13 @@ const (
 	scopeUsual scope = iota
 	// scopeConflicts is the subject for a view, and the writes that could change the result for a search.
 	scopeConflicts
-	// scopeShard is the whole shard.
+	// scopeShard is the whole shard. It is never sent to another node.
 	scopeShard
 )
 
 // forPeer returns f as another node may receive it. Earlier releases know only scopeUsual.
 func (f Freshness) forPeer(h *Host) Freshness {
-	if h.Places.Version() < versions.Release5 {
+	if f.scope != scopeConflicts || h.Places.Version() < versions.Release5 {
 		f.scope = scopeUsual
 	}
 	return f

@@ -45,7 +45,7 @@ func (c *decoder) freshness(id ShardID) Freshness {
 	if at := (LogPosition{id, uint32(c.Uvarint()), c.Uvarint()}); at.Index > 0 {
 		f.Position = Position{}.With(at)
 	}
-	if f.Level > Positioned || f.scope > scopeShard {
+	if f.Level > Positioned || f.scope > scopeConflicts {
 		c.Bad = true
 	}
 	return f

@@ -32,6 +32,13 @@ type RemoteRead struct {
 // is as for callNearest.
 func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.Subject, f Freshness,
 	request *record.RequestID) (*View, error) {
+	if f.scope == scopeShard { // no request can ask for that, but the leader's position implies it
+		visible, err := s.VisibleNow(ctx)
+		if err != nil {
+			return nil, err
+		}
+		f.Position = f.Position.With(LogPosition{Shard: s.ID, Index: visible})
+	}
 	req, kind := viewRequest{freshness: f.forPeer(s.Host), subject: subject}, CallView
 	if request != nil {
 		req.request = *request

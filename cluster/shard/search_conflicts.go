@@ -50,25 +50,26 @@ func (h *Host) searchNeeds(q *index.Query, f Freshness) func(pending.Snapshot) u
 	if f.scope != scopeConflicts {
 		return pending.Snapshot.ForShard
 	}
-	var matcher *index.Matcher
-	matches := func(table record.Table, document index.Document) bool {
-		profile := h.Profiles[table]
-		if profile != nil && profile.Number != q.Profile.Number {
-			return false
-		}
+	matches := h.pendingTest(q)
+	return func(ahead pending.Snapshot) uint64 { return ahead.ForSearch(matches) }
+}
+
+// pendingTest returns a function that accepts every document that a search for q could return.
+func (h *Host) pendingTest(q *index.Query) func(record.Table, index.Document) bool {
+	var matcher *index.Matcher // most searches meet no pending document
+	return func(table record.Table, document index.Document) bool {
 		if matcher == nil {
 			matcher = q.Matcher()
 		}
 		if !matcher.Matches(document) {
 			return false
 		}
-		if profile == nil { // Check may not understand the document
-			return true
+		if profile := h.Profiles[table]; profile == nil || profile.Number != q.Profile.Number {
+			return true // Check may not understand the document
 		}
 		_, accepted := q.Check(document)
 		return accepted
 	}
-	return func(ahead pending.Snapshot) uint64 { return ahead.ForSearch(matches) }
 }
 
 // skippedAt returns the subjects of the pending entries that a search at a position has not seen. ahead is parallel to in,
