@@ -115,6 +115,10 @@ type Config struct {
 	// then need no round trip, but writes wait for every lease holder. It assumes bounded clock drift; see
 	// docs/operations/cluster.md.
 	ReadLeases bool
+	// SpreadLeaders balances leaders over the data centres that write, whatever their distances. By default a cluster with
+	// read leases places them where writes are fastest, which may be one data centre. It applies to the whole cluster
+	// while any running node has it.
+	SpreadLeaders bool
 	// If set, Notices returns external problems, such as expiring certificates, to show in every node's status. It is
 	// called often, from any goroutine.
 	Notices func() []placement.Problem

@@ -105,6 +105,9 @@ func (n *Node) controlConfig() control.Config {
 		Stalled:     n.disk.stalledFor,
 		Notices:     n.notices,
 
+		// Without leases a write does not wait for the farthest replica, as the planner's costs assume.
+		SpreadLeaders: c.SpreadLeaders || !c.ReadLeases,
+
 		Load: func() membership.Load { return n.watchdog.latest() },
 		Open: func(ctx context.Context, req control.OpenRequest) error { return n.replicas.openEmpty(ctx, req) },
 

@@ -21,6 +21,8 @@ type Config struct {
 	Knows   int
 	// HoldVersion keeps the cluster version from rising until the operator finalises the upgrade; see [Versions].
 	HoldVersion bool
+	// SpreadLeaders keeps the planner from placing leaders by measured cost, on whichever node it runs.
+	SpreadLeaders bool
 	// Shards and Settings apply when a cluster is bootstrapped. Asked, if not 0, must match the initial shard count in
 	// a bootstrap node's data directory.
 	Shards, Asked int

@@ -126,6 +126,14 @@ func (w *Connections) RoundTrip(server string) (time.Duration, bool) {
 	return w.Transport.RTT(raft.ServerID(server))
 }
 
+// ShortestRoundTrip returns the shortest recent round trip to a server.
+func (w *Connections) ShortestRoundTrip(server string) (time.Duration, bool) {
+	if !w.connectable.Load() {
+		return 0, false
+	}
+	return w.Transport.ShortestRTT(raft.ServerID(server))
+}
+
 // Call implements shard.Peers.
 func (w *Connections) Call(ctx context.Context, server string, kind byte, body []byte) ([]byte, error) {
 	return w.CallUnless(ctx, server, kind, body, failoverOf(kind))

@@ -26,6 +26,8 @@ type groupsResponse struct {
 	Backlogs []placement.Backlog `json:"backlogs,omitempty"`
 	// Health is nil in the report of an earlier release, whose groups have no Lag either.
 	Health *placement.Health `json:"health,omitempty"`
+	// Locality is sent from versions.Release5 on.
+	Locality *placement.Locality `json:"locality,omitempty"`
 }
 
 // groups builds this node's report. It omits groups with an uncommitted configuration, which could still be rolled
@@ -34,6 +36,7 @@ func (g *Control) groups() (report groupsResponse) {
 	self, _ := placement.ParseServer(g.Host.Server)
 	report.Origins = map[shard.ShardID]map[string]float64{}
 	report.Notices, report.Health = g.config.Notices(), g.Monitor.report()
+	report.Locality = g.locality()
 	for _, backlog := range g.Jobs.Backlogs.Report() {
 		report.Backlogs = append(report.Backlogs, placement.Backlog(backlog))
 	}

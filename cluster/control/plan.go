@@ -123,7 +123,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	state := p.directory.Load()
 	settings := state.Settings
 	settings.Origins, settings.PinnedLeaders = gathered.Origins, gathered.PinnedLeaders
-	settings.WideIDs = gathered.WideIDs
+	settings.WideIDs, settings.Geography = gathered.WideIDs, gathered.Geography
 	for i := range nodes {
 		if stored, known := state.Node(nodes[i].ID); known {
 			nodes[i].State, nodes[i].Since = stored.State, stored.Since

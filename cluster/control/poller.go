@@ -58,7 +58,7 @@ func (p *poller) nodes() []placement.Node {
 	return nodes
 }
 
-// gatherGroups collects reports from all live nodes. It returns the groups, the settings with write origins filled in,
+// gatherGroups collects reports from all live nodes. It returns the groups, the settings with measurements filled in,
 // and the nodes' problems and backlogs. It sets Down on each element of nodes that does not respond.
 func (p *poller) gatherGroups(
 	ctx context.Context, nodes []placement.Node,
@@ -141,6 +141,7 @@ func (p *poller) combineReports(
 	byShard := map[placement.ShardID]placement.Group{}
 	holding := map[placement.ShardID][]placement.Server{}
 	reports := nodeReports{health: map[string]*placement.Health{}}
+	localities := map[string]*placement.Locality{}
 	for i, report := range polled {
 		p.table.ApplyClaims(report.Claims...)
 		for _, notice := range report.Notices {
@@ -150,6 +151,7 @@ func (p *poller) combineReports(
 		}
 		reports.backlogs = append(reports.backlogs, report.Backlogs...)
 		reports.health[nodes[i].ID] = report.Health
+		localities[nodes[i].ID] = report.Locality
 		for _, g := range report.Leads {
 			if report.Health == nil {
 				g.Lag = lagOfEarlierRelease(g)
@@ -165,6 +167,7 @@ func (p *poller) combineReports(
 			settings.Origins[placement.ShardID(id)] = from
 		}
 	}
+	settings.Geography = placement.NewGeography(nodes, localities)
 	groups := make([]placement.Group, 0, len(byShard))
 	for _, id := range slices.Sorted(maps.Keys(byShard)) {
 		g := byShard[id]

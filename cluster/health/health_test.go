@@ -26,6 +26,11 @@ func (f *fakeNetwork) RoundTrip(server string) (time.Duration, bool) {
 	return f.trip, f.connected || server == witness.Server().String()
 }
 
+func (f *fakeNetwork) ShortestRoundTrip(server string) (time.Duration, bool) {
+	trip, up := f.RoundTrip(server)
+	return trip / 2, up
+}
+
 func (f *fakeNetwork) FetchHealth(_ context.Context, server string) (*placement.Health, error) {
 	if server != witness.Server().String() || f.earlierRelease {
 		return nil, errors.New("no response")
@@ -67,6 +72,34 @@ func TestLinks(t *testing.T) {
 		if state != step.state || (relay != "") != (state == placement.LinkCut) ||
 			links.IsCut() != step.avoids || (links.CheckStranded() != nil) != step.stranded {
 			t.Errorf("%s: the link is %s, relay %q, cut %v, %v", step.name, state, relay, links.IsCut(), links.CheckStranded())
+		}
+	}
+}
+
+func TestDistanceIsTheFastestPingOfALastingConnection(t *testing.T) {
+	network := &fakeNetwork{}
+	links := NewLinks(network, slog.New(slog.DiscardHandler))
+	quick := fakeNetwork{connected: true, trip: 2 * time.Millisecond}
+	busy := fakeNetwork{connected: true, trip: 2 * time.Second}
+	for _, step := range []struct {
+		name    string
+		network fakeNetwork
+		rounds  int
+		want    time.Duration
+	}{
+		{"a new connection", busy, tripSamples - 1, 0},
+		{"enough samples", quick, 1, time.Millisecond},
+		{"a busy period", busy, tripSamples - 1, time.Millisecond},
+		{"a lasting delay", busy, 1, time.Second},
+		{"no connection", fakeNetwork{}, 1, 0},
+		{"connected again", quick, 1, 0},
+	} {
+		*network = step.network
+		for range step.rounds {
+			links.Check(t.Context(), []placement.Node{far}, true)
+		}
+		if got := links.Distances()[far.DataCentre]; got != step.want {
+			t.Errorf("%s: the distance is %v, want %v", step.name, got, step.want)
 		}
 	}
 }

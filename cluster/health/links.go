@@ -34,6 +34,8 @@ const (
 type Network interface {
 	// RoundTrip returns the measured round-trip time, or false if there is no working connection.
 	RoundTrip(server string) (time.Duration, bool)
+	// ShortestRoundTrip is like RoundTrip, but returns the shortest of the recent pings.
+	ShortestRoundTrip(server string) (time.Duration, bool)
 	// FetchHealth returns a peer's report. It connects if necessary, and never uses a relay.
 	FetchHealth(ctx context.Context, server string) (*placement.Health, error)
 }
@@ -60,6 +62,7 @@ type peerLink struct {
 	node      placement.Node
 	up        bool
 	trips     []time.Duration // the latest samples on the current connection
+	shortest  []time.Duration // likewise, of ShortestRoundTrip
 	witness   string
 	witnessed int // consecutive rounds
 }
@@ -68,6 +71,7 @@ type peerLink struct {
 type linkView struct {
 	links         map[placement.Server]placement.Link
 	relays        map[string]string // witnesses of cut links, by server ID
+	distances     map[string]time.Duration
 	cut, stranded bool
 }
 
@@ -88,6 +92,7 @@ func (l *Links) Check(ctx context.Context, peers []placement.Node, followsContro
 		reports = l.fetch(ctx, l.witnesses())
 	}
 	view := &linkView{links: map[placement.Server]placement.Link{}, relays: map[string]string{}}
+	view.distances = l.shortestByCentre()
 	l.recovering = max(l.recovering-1, 0)
 	othersFollow := false
 	for server, p := range l.peers {
@@ -128,13 +133,42 @@ func (l *Links) measure() (down []string) {
 	for server, p := range l.peers {
 		var trip time.Duration
 		if trip, p.up = l.network.RoundTrip(server); p.up {
-			p.trips = append(p.trips[max(len(p.trips)+1-tripSamples, 0):], trip)
+			p.trips = withSample(p.trips, trip)
 		} else {
 			p.trips, down = nil, append(down, server)
+		}
+		if shortest, up := l.network.ShortestRoundTrip(server); up {
+			p.shortest = withSample(p.shortest, shortest)
+		} else {
+			p.shortest = nil
 		}
 	}
 	return down
 }
+
+// withSample appends a sample, and keeps the latest tripSamples.
+func withSample(samples []time.Duration, sample time.Duration) []time.Duration {
+	return append(samples[max(len(samples)+1-tripSamples, 0):], sample)
+}
+
+// shortestByCentre computes the result of Distances.
+func (l *Links) shortestByCentre() map[string]time.Duration {
+	distances := map[string]time.Duration{}
+	for _, p := range l.peers {
+		if len(p.shortest) < tripSamples {
+			continue
+		}
+		trip := slices.Min(p.shortest)
+		if other, known := distances[p.node.DataCentre]; !known || trip < other {
+			distances[p.node.DataCentre] = trip
+		}
+	}
+	return distances
+}
+
+// Distances returns the round trip to each data centre with a node that has been connected for tripSamples rounds. It
+// is that of the fastest ping in that time, which busy cores and queues hardly affect.
+func (l *Links) Distances() map[string]time.Duration { return maps.Clone(l.view.Load().distances) }
 
 // witnesses returns the connected peers to ask in this round.
 func (l *Links) witnesses() (ask []string) {

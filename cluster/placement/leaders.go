@@ -16,7 +16,7 @@ func (d *draft) leaders(p Placement) []Leader {
 	chosen := make([]int, len(d.shards))
 	led := make([]int, len(d.nodes))
 	for i, s := range d.shards {
-		near[i] = d.nearVoters(p, s.ID)
+		near[i] = d.candidates(p, s)
 		preferred := p.Leader(s.ID)
 		chosen[i] = slices.IndexFunc(d.nodes, func(n Node) bool { return n.ID == preferred })
 		if !slices.Contains(near[i], chosen[i]) {
@@ -40,38 +40,48 @@ func (d *draft) leaders(p Placement) []Leader {
 	return leaders
 }
 
-// nearVoters returns the indexes of the eligible leaders near the shard's writers. If an operator has pinned an
+// candidates returns the indexes of the nodes among which a shard's leadership is balanced. If an operator has pinned an
 // eligible node, it returns only that node.
-func (d *draft) nearVoters(p Placement, shard ShardID) (near []int) {
+func (d *draft) candidates(p Placement, s Shard) []int {
 	leaving := Server{}
-	if m, under := p.MoveOf(shard); under && !m.Abandoned {
+	if m, under := p.MoveOf(s.ID); under && !m.Abandoned {
 		leaving = m.Remove
 	}
-	writes := 0.0
-	for _, n := range d.settings.Origins[shard] {
+	var eligible []int
+	replicas := p.ReplicasOf(s.ID)
+	for i, n := range d.nodes {
+		votes := slices.Contains(replicas, Replica{s.ID, n.Server(), Voter})
+		if !votes || !n.acceptsReplicas() || n.Load.Slow || n.Server() == leaving {
+			continue
+		}
+		if n.ID == d.settings.PinnedLeaders[s.ID] {
+			return []int{i}
+		}
+		eligible = append(eligible, i)
+	}
+	return d.nearVoters(p, s.ID, d.cheapVoters(p, s, eligible))
+}
+
+// nearVoters returns those of the voters that are near the shard's writers.
+func (d *draft) nearVoters(p Placement, shard ShardID, voters []int) (near []int) {
+	origins := d.settings.Origins[shard]
+	var writes, most float64
+	for _, n := range origins {
 		writes += n
 	}
-	may := map[int]float64{} // node index to its data centre's share of the shard's writes
-	best := 0.0
-	replicas, preferred := p.ReplicasOf(shard), p.Leader(shard)
-	for i, n := range d.nodes {
-		if n.acceptsReplicas() && !n.Load.Slow && n.Server() != leaving && slices.Contains(replicas, Replica{shard, n.Server(), Voter}) {
-			if n.ID == d.settings.PinnedLeaders[shard] {
-				return []int{i}
-			}
-			may[i] = 0
-			if writes > 0 {
-				may[i] = d.settings.Origins[shard][n.DataCentre] / writes
-			}
-			best = max(best, may[i])
-		}
+	if writes == 0 {
+		return voters
 	}
-	for i, n := range d.nodes {
+	for _, i := range voters {
+		most = max(most, origins[d.nodes[i].DataCentre])
+	}
+	preferred := p.Leader(shard)
+	for _, i := range voters {
 		margin := nearMargin
-		if n.ID == preferred {
+		if d.nodes[i].ID == preferred {
 			margin = stayMargin
 		}
-		if share, ok := may[i]; ok && best-share < margin {
+		if (most-origins[d.nodes[i].DataCentre])/writes < margin {
 			near = append(near, i)
 		}
 	}

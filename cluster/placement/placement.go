@@ -153,6 +153,8 @@ type Settings struct {
 	// Origins holds each shard's recent write volume by data centre, in any unit that is consistent within the shard.
 	// It is measured, not stored.
 	Origins map[ShardID]map[string]float64 `json:"-"`
+	// If set, Geography restricts leaders to the voters from which writes are fastest. It is measured, not stored.
+	Geography *Geography `json:"-"`
 	// PinnedLeaders holds the leaders that an operator has recently pinned.
 	PinnedLeaders map[ShardID]string `json:"-"`
 	// WideIDs reports that all nodes support shard IDs above 1,023. It follows from the cluster version.

@@ -40,9 +40,14 @@ func (n *Node) RTT(id raft.ServerID) (rtt time.Duration, ok bool) {
 }
 
 // ShortestRTT is like [Node.RTT], but returns the shortest recent round trip, which busy cores hardly affect.
-func (g *Group) ShortestRTT(id raft.ServerID) (rtt time.Duration, ok bool) {
-	if s := g.node.currentSession(id); s != nil {
+func (n *Node) ShortestRTT(id raft.ServerID) (rtt time.Duration, ok bool) {
+	if s := n.currentSession(id); s != nil {
 		rtt = time.Duration(s.rtt.shortest.Load())
 	}
 	return rtt, rtt > 0
+}
+
+// ShortestRTT returns the result of [Node.ShortestRTT].
+func (g *Group) ShortestRTT(id raft.ServerID) (rtt time.Duration, ok bool) {
+	return g.node.ShortestRTT(id)
 }

@@ -66,6 +66,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		HoldVersion:     s.HoldVersion,
 		ElectionTimeout: s.ElectionTimeout, Logger: with.Log, Network: network, Clock: s.Clock,
 		ReadLeases:         s.ReadLeases.Enabled(),
+		SpreadLeaders:      s.SpreadLeaders,
 		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Exchange: quotaExchange(ports.quotas),
 		Cores: s.resources.cores, CoreWait: s.resources.coreWait,
 		CacheBytes: s.resources.memory.Cache, MemTableBytes: s.resources.memory.MemTable,
