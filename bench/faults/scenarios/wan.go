@@ -205,6 +205,10 @@ type place struct {
 	shard uint32
 }
 
+// adaptTime is how long the nodes take to measure new round trips and move their leaders. It also exceeds boundSeconds,
+// so that their estimates of replica staleness are current.
+const adaptTime = 35 * time.Second
+
 // setDelays enables or disables the delays between data centres.
 func (m *wanBench) setDelays(ctx context.Context, apart bool) error {
 	links := ThreeCentres()
@@ -215,8 +219,7 @@ func (m *wanBench) setDelays(ctx context.Context, apart bool) error {
 		return err
 	}
 	m.config.Logf("apart: %v", apart)
-	// Wait for the nodes to update their estimates of round-trip times and replica staleness.
-	if err := faults.Sleep(ctx, 2*boundSeconds*time.Second); err != nil {
+	if err := faults.Sleep(ctx, adaptTime); err != nil {
 		return err
 	}
 	return m.lab.WaitHealthy(ctx, m.distance.Timeout)
