@@ -30,6 +30,8 @@ type eventContext struct {
 	signals []CloudEvent
 	// people holds the patient's versions around the change.
 	people history
+	// replaced is the version before the change, even if it was restricted. It only tells which parts have changed.
+	replaced person
 	// mother and notification are set for a birth.
 	mother       person
 	notification fact.Notification
@@ -61,6 +63,7 @@ func newEventContext(r record.Reader, e Event, links string) (o eventContext, ok
 	if o.fact.Kind != fact.TestSignal {
 		o.people, err = readHistory(r, o.fact.Subject, o.fact.Version, o.at)
 	}
+	o.replaced = o.people.before
 	if o.people.before.restricted() {
 		o.people.before = person{} // never disclose details from a restricted version
 	}
@@ -111,7 +114,7 @@ func (o *eventContext) describe() bool {
 			}
 			e.VersionID = fmt.Sprintf(`W/"%d"`, o.fact.Version)
 			if !o.anyPatient(person.restricted) { // a matching filter would reveal the practice
-				e.Filtering = map[string]string{"gpcode": o.people.after.practice}
+				e.Filtering = o.filtering()
 			}
 		}
 		o.signals = append(o.signals, e)

@@ -37,7 +37,7 @@ func ParseFilter(s string) (f Filter, ok bool) {
 		if term == nil || len(f.Terms) == maxTerms {
 			return Filter{}, false
 		}
-		f.Terms = append(f.Terms, Term{term[1], term[2] + term[3] + term[4]})
+		f.Terms = append(f.Terms, Term{term[1], foldBoolean(term[2] + term[3] + term[4])})
 		rest = strings.TrimRight(rest[len(term[0]):], " ")
 	}
 	return f, true

@@ -84,7 +84,7 @@ func filteringOf(v *fhir.Value) (map[string]string, bool) {
 		if p.Value.Kind == fhir.KindObject || p.Value.Kind == fhir.KindArray {
 			return nil, false
 		}
-		values[p.Name] = p.Value.Text
+		values[p.Name] = foldBoolean(p.Value.Text)
 	}
 	return values, true
 }
@@ -109,11 +109,11 @@ func MayPublish(caller access.Caller, eventType string) error {
 func (e CloudEvent) value(attribute string) (string, bool) {
 	switch attribute {
 	case "id":
-		return e.ID, true
+		return foldBoolean(e.ID), true
 	case "source":
-		return e.Source, true
+		return foldBoolean(e.Source), true
 	case "subject":
-		return e.Subject, e.Subject != ""
+		return foldBoolean(e.Subject), e.Subject != ""
 	case "type":
 		return e.Type, true
 	}

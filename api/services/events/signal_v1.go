@@ -17,9 +17,12 @@ func v1Signals() []string {
 	return []string{"pds-change-of-gp-1", "pds-death-notification-1", "nhs-number-change-1"}
 }
 
-// SignalWarning returns a warning if the criteria select a version 1 signal, or "".
+// SignalWarning returns a warning if the criteria select a version 1 signal or can never match, or "".
 func SignalWarning(criteria string) string {
 	filter, _ := ParseFilter(criteria)
+	if attributes := filter.unmatchable(); attributes != nil {
+		return "no " + filter.Type + " signal from Vertebra can meet the condition on " + strings.Join(attributes, ", ")
+	}
 	if !slices.Contains(v1Signals(), filter.Type) {
 		return ""
 	}

@@ -29,20 +29,20 @@ const (
 )
 
 // review ends an open role if its patient has died or its time is over, and otherwise schedules the next review.
-func (r role) review(tx *txn.Tx, patient person, now time.Time) error {
+func (r role) review(tx *txn.Tx, patient, proxy person, now time.Time) error {
 	if patient.dead {
-		return r.deactivate(tx, reasonDeath, now)
+		return r.deactivate(tx, patient, proxy, reasonDeath, now)
 	}
 	if end := r.end(patient.birth); now.Before(end) { // the birth date has been corrected
 		r.put(tx, end)
 		return nil
 	}
-	return r.deactivate(tx, reasonLapsed, now)
+	return r.deactivate(tx, patient, proxy, reasonLapsed, now)
 }
 
-func (r role) deactivate(tx *txn.Tx, reason string, now time.Time) error {
+func (r role) deactivate(tx *txn.Tx, patient, proxy person, reason string, now time.Time) error {
 	patch{status: inactive, extensions: []*fhir.Value{reasonExtension(reason)}}.applyTo(r.consent)
-	return r.save(tx, person{}, now)
+	return r.save(tx, patient, proxy, now)
 }
 
 // due is the task for a role that needs a review, for retiredTask, and for the record with which earlier releases
@@ -55,6 +55,11 @@ func (s *server) due(_ record.Reader, key record.Key, _ time.Time) (service.Job,
 		}
 		patient, failed := loadPerson(ctx, s.env.Store.View, n)
 		if isRole(key) {
+			var proxy person
+			i := slices.IndexFunc(patient.roles, func(r role) bool { return r.key == key })
+			if failed == nil && i >= 0 {
+				proxy, failed = loadPerson(ctx, s.env.Store.View, patient.roles[i].proxy())
+			}
 			return func(tx *txn.Tx, key record.Key, now time.Time) error {
 				r, err := getRole(tx, key)
 				if err != nil || !r.open() {
@@ -64,7 +69,7 @@ func (s *server) due(_ record.Reader, key record.Key, _ time.Time) (service.Job,
 					r.put(tx, now.Add(retryAfter))
 					return nil
 				}
-				return r.review(tx, patient, now)
+				return r.review(tx, patient, proxy, now)
 			}
 		}
 		for i := 0; i < len(patient.numbers) && failed == nil && patient.dead; i++ { // the death may have been withdrawn
@@ -91,15 +96,19 @@ func scheduleTask(tx *txn.Tx, key record.Key, at time.Time) {
 }
 
 // endSome ends up to maxEndedAtOnce open roles under the transaction's subject, and reports whether more remain. If
-// proxy is set, it ends only that proxy's.
+// proxy is set, it ends only that proxy's. Its signals lack the proxy's practice, which is in another shard.
 func endSome(tx *txn.Tx, proxy fhir.Number, reason string, now time.Time) (more bool, err error) {
 	if tx.Version(guardKey(tx.Subject())) == 0 {
 		return false, nil
 	}
+	patient, err := localPerson(tx)
+	if err != nil {
+		return false, err
+	}
 	roles, err := rolesUnder(tx, tx.Subject())
 	roles = slices.DeleteFunc(roles, func(r role) bool { return !r.open() || proxy != "" && r.proxy() != proxy })
 	for i := 0; i < min(len(roles), maxEndedAtOnce) && err == nil; i++ {
-		err = roles[i].deactivate(tx, reason, now)
+		err = roles[i].deactivate(tx, patient, person{}, reason, now)
 	}
 	return len(roles) > maxEndedAtOnce, err
 }

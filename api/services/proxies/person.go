@@ -86,6 +86,27 @@ func (p person) visible() bool {
 	return p.exists() && roleVisibility.Allows(visibility.Read, p.Security)
 }
 
+// practice returns the ODS code by which subscribers can filter, or nil if there is none or it must stay hidden.
+func (p person) practice(now time.Time) *fhir.Value {
+	code := people.CurrentPractice(p.body, now)
+	if code == "" || !p.exists() || p.Security != people.Unrestricted {
+		return nil
+	}
+	return fhir.NewString(code)
+}
+
+// localPerson reads the patient of a transaction, without their roles. It returns the zero person for a merged number,
+// whose surviving record may be in another shard.
+func localPerson(tx *txn.Tx) (p person, err error) {
+	n := fhir.Number(tx.Subject())
+	holder, err := people.HolderOf(tx.Untracked(), n)
+	if err != nil || holder.Into != "" {
+		return p, err
+	}
+	rec, _, err := tx.Untracked().Get(people.Key(n))
+	return person{Holder: holder, body: bytes.Clone(rec.Body)}, err
+}
+
 func (p person) has(n fhir.Number) bool { return slices.Contains(p.numbers, n) }
 
 // isCaller reports whether the caller is signed in as this person.

@@ -219,8 +219,8 @@ func (r role) put(tx *txn.Tx, review time.Time) {
 	}
 }
 
-// save stores a new or changed role of the patient, and emits its signal.
-func (r role) save(tx *txn.Tx, patient person, now time.Time) error {
+// save stores a new or changed role of the two people, and emits its signal. Either is the zero person if unknown.
+func (r role) save(tx *txn.Tx, patient, proxy person, now time.Time) error {
 	version, stamp := strconv.FormatUint(tx.Version(r.key)+1, 10), string(fhir.AppendTimestamp(nil, now))
 	r.consent.Set("id", fhir.NewString(r.id()))
 	meta := objectIn(r.consent, "meta")
@@ -238,7 +238,8 @@ func (r role) save(tx *txn.Tx, patient person, now time.Time) error {
 	seed := sha256.Sum256([]byte(r.id() + "/" + version + "/" + stamp))
 	id, err := service.NewUUID(bytes.NewReader(seed[:]))
 	signal := fhir.Object("specversion", "1.0", "id", id, "source", "uk.nhs.validated-relationships-service", "type", kind,
-		"time", now.UTC().Format(time.RFC3339), "subject", string(r.key.Subject), "dataref", r.url)
+		"time", now.UTC().Format(time.RFC3339), "subject", string(r.key.Subject), "dataref", r.url,
+		"filtering", fhir.Object("patient_ods_code", patient.practice(now), "proxy_ods_code", proxy.practice(now)))
 	tx.Emit(fact.Fact{Kind: fact.Signal, Subject: r.key.Subject, Detail: signal.JSON()}.Event())
 	return err
 }

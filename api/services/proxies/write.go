@@ -62,7 +62,7 @@ func (s *server) create(ctx context.Context, c service.Call, p proposal, request
 			tx.Put(record.Write{Key: created.requestKey(), Body: p.request.JSON()})
 		}
 		tx.SetOutcome(request, record.Outcome{Status: 201, Subject: subject, Note: []byte(name.ID)})
-		return respond(name.ID), created.save(tx, patient, s.env.Now())
+		return respond(name.ID), created.save(tx, patient, proxy, s.env.Now())
 	}, func(_ record.Reader, o record.Outcome) (fhir.Response, error) { return respond(string(o.Note)), nil })
 }
 
@@ -145,7 +145,7 @@ func (s *server) patch(ctx context.Context, c service.Call, id string, p patch, 
 			return fhir.Response{}, err
 		}
 		tx.SetOutcome(request, record.Outcome{Status: 200, Subject: tx.Subject()})
-		return response, current.save(tx, patient, now)
+		return response, current.save(tx, patient, found.performer, now)
 	}, func(record.Reader, record.Outcome) (fhir.Response, error) { return response, nil })
 	if err == nil && !visible {
 		return fhir.Response{}, absent

@@ -133,7 +133,7 @@ func (s *server) apply(ctx context.Context, c service.Call, body []byte) (none f
 		a.tasks.cancelApplications(tx, a.Number, reasonReplaced, now)
 		rest.Signal{
 			ID: id.ID, Source: "uk.nhs.register-with-a-gp-surgery-service", Type: "gpreg-change-gp-req-1",
-			URL: s.tasksURL() + "/" + id.ID,
+			URL: s.tasksURL() + "/" + id.ID, Filtering: fhir.Object("generalpractitioner", practice),
 		}.Emit(tx, now)
 		return a.create(tx, id, draft.resource, rest.OrganisationOf(c.Caller()), now)
 	})

@@ -126,9 +126,10 @@ func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.Subs
 			return fhir.Response{}, err
 		}
 		now, request := s.env.Now(), c.Request().ID(r.GetBody().GetData())
-		return write(ctx, c, events.RegistrySubject, request, func(tx *txn.Tx) (fhir.Response, error) {
+		resp, err := write(ctx, c, events.RegistrySubject, request, func(tx *txn.Tx) (fhir.Response, error) {
 			return events.SubscribeSignals(tx, q, id, c.Caller(), request, now)
 		})
+		return q.Warn(resp), err
 	})
 }
 
@@ -166,9 +167,10 @@ func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.Replac
 			return fhir.Response{}, err
 		}
 		now, request := s.env.Now(), c.Request().ResourceID(r.GetId(), r.GetBody().GetData())
-		return write(ctx, c, events.RegistrySubject, request, func(tx *txn.Tx) (fhir.Response, error) {
+		resp, err := write(ctx, c, events.RegistrySubject, request, func(tx *txn.Tx) (fhir.Response, error) {
 			return events.ReplaceSignals(tx, q, r.GetId(), c.Caller(), request, now)
 		})
+		return q.Warn(resp), err
 	})
 }
 
