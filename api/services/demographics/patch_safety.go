@@ -74,7 +74,8 @@ func isListItem(path fhir.Pointer) bool {
 	return len(path) == 2 && listKey(list) != "" || list == "extension" || list == "telecom"
 }
 
-// testsItem reports whether o tests the item at path or its parent, either whole or by ID or URL.
+// testsItem reports whether o tests the item at path, its parent or another part of the same extension, either whole or
+// by ID or URL.
 func testsItem(o fhir.PatchOperation, path fhir.Pointer) bool {
 	if o.Op != fhir.PatchTest {
 		return false
@@ -82,6 +83,9 @@ func testsItem(o fhir.PatchOperation, path fhir.Pointer) bool {
 	tested := o.Path
 	if last := tested[len(tested)-1]; len(tested)%2 == 1 && (last == "id" || last == "url") {
 		tested = tested[:len(tested)-1]
+	}
+	if isPartPath(path) && isPartPath(tested) {
+		return tested[1] == path[1]
 	}
 	within := len(tested) >= 2 && len(tested) <= len(path) && len(tested)%2 == 0
 	return within && tested.String() == path[:len(tested)].String()
@@ -115,7 +119,7 @@ func checkIdentified(_ *fhir.Value, operations []fhir.PatchOperation) error {
 		}
 	}
 	for _, o := range operations {
-		if changesItem(o) && !named[o.Path[:2].String()] {
+		if changesItem(o) && !identifiesPart(o) && !named[o.Path[:2].String()] {
 			return unnamedItem(o)
 		}
 	}

@@ -103,7 +103,12 @@ func (u *update) apply(o *fhir.PatchOperation) error {
 			return nil
 		}
 	}
-	if !u.isNamed(*o) {
+	named := u.isNamed(*o)
+	if identifiesPart(*o) {
+		if err := u.placePart(o, named); err != nil {
+			return err
+		}
+	} else if !named {
 		return unnamedItem(*o)
 	}
 	if len(o.Path) == 3 && o.Path[2] == key && key != "" && o.Op == fhir.PatchRemove {
