@@ -72,7 +72,7 @@ func (f Latest) summaryAt(r record.Reader, key record.Key, n fhir.Number) (fhir.
 	if err == nil && !found {
 		err = fmt.Errorf("%w: the current summary is missing", txn.ErrCorrupt)
 	}
-	body := rec.Body
+	body := completeInstants(rec.Body)
 	if n != f.number {
 		body = bytes.ReplaceAll(body, identifying(f.number), identifying(n))
 	}
