@@ -200,6 +200,34 @@ func TestAuditPopulations(t *testing.T) {
 	})
 }
 
+func TestEveryFormOfEvaluateMeasure(t *testing.T) {
+	t.Parallel()
+	s := newSpine(t)
+	s.load(citizen(1, "U"), citizen(2, "U"))
+	const (
+		canonical = "https://audits.example/Measure/a"
+		named     = `{"name":"measure","valueString":"` + canonical + `"}`
+		period    = `{"name":"periodStart","valueDate":"2024-04-01"},{"name":"periodEnd","valueDate":"2025-03-31"}`
+		byURL     = "/Measure/$evaluate-measure"
+	)
+	parameters := func(list string) string { return `{"resourceType":"Parameters","parameter":[` + list + `]}` }
+	create := func(g measureGroup) string {
+		body := withJSON(measureOf(g), "url", `"`+canonical+`"`)
+		return "/Measure/" + s.expect(s.ask(analyst, "POST", measuresPath, body), 201).Get("id").Str + "/$evaluate-measure"
+	}
+	older := create(everyPatient)
+	create(measureGroup{"Patient?birthdate=1951", "Patient", "Patient"})
+	s.expectTally(s.kickOff(analyst, "POST", older, parameters(period)), "none:[2 2 2]")
+	s.expectTally(s.kickOff(analyst, "POST", byURL, parameters(period+","+named)), "none:[1 1 1]")
+	s.expectTally(s.kickOff(analyst, "GET", "/Measure"+auditPeriod+"&measure="+canonical, ""), "none:[1 1 1]")
+
+	s.expect(s.ask(analyst, "GET", measuresPath+auditPeriod+"&measure=urn:other", ""), 404)
+	s.expect(s.ask(analyst, "POST", bulkBase+byURL, parameters(period)), 400)
+	for _, list := range []string{period + "," + named, period + "," + period, period + `,{"name":"reportType"}`} {
+		s.expect(s.ask(analyst, "POST", bulkBase+older, parameters(list)), 400)
+	}
+}
+
 func TestAuditAccess(t *testing.T) {
 	t.Parallel()
 	s := newSpine(t)

@@ -123,7 +123,11 @@ func (s Statement) classify() (system *resource, types []*resource, others []str
 		switch {
 		case route.Path == "metadata":
 		case strings.HasPrefix(strings.TrimPrefix(rest, "*/"), "$"):
-			of(name).operations = appendNew(of(name).operations, route.Path)
+			operation := route.Path[strings.IndexByte(route.Path, '$'):]
+			// An operation on both the type and its instances is listed once.
+			if r := of(name); !slices.ContainsFunc(r.operations, func(path string) bool { return strings.HasSuffix(path, operation) }) {
+				r.operations = append(r.operations, route.Path)
+			}
 			if name != "" && (s.FlatOperations || s.FHIRVersion == STU3) { // STU3 has no operations on a resource
 				system.operations = appendNew(system.operations, route.Path)
 			}

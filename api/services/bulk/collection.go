@@ -118,6 +118,25 @@ func (c collection[T]) search(r record.Reader, application, name string, visit f
 		}
 		return err
 	}
+	return c.each(r, application, func(item T, _ uint64) { visit(item) })
+}
+
+// newest returns the item that was stored last among those that match, or a 404 error.
+func (c collection[T]) newest(r record.Reader, application string, matches func(T) bool) (found T, err error) {
+	var latest uint64
+	err = c.each(r, application, func(item T, index uint64) {
+		if index >= latest && matches(item) {
+			found, latest = item, index
+		}
+	})
+	if err == nil && found.identity().ID == "" {
+		err = notFound(c.noun)
+	}
+	return found, err
+}
+
+// each visits every item of an application, with the log index at which it was stored.
+func (c collection[T]) each(r record.Reader, application string, visit func(item T, index uint64)) error {
 	for rec, err := range r.Scan(c.subject(application), c.items.ID) {
 		if err != nil {
 			return err
@@ -127,7 +146,7 @@ func (c collection[T]) search(r record.Reader, application, name string, visit f
 			if err != nil {
 				return err
 			}
-			visit(item)
+			visit(item, rec.Index)
 		}
 	}
 	return nil

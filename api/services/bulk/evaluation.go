@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/services/bulk/measure"
+	"vertebra/storage/record"
 )
 
 // auditPurpose is the purpose of the pseudonymised export whose rows a clinical audit sees.
@@ -43,14 +44,62 @@ func auditDomain(caller access.Caller) (string, error) {
 	return domains[0], nil
 }
 
-// parseEvaluation parses the query of $evaluate-measure.
-func parseEvaluation(rawQuery string) (p measure.Period, err error) {
-	query, err := url.ParseQuery(rawQuery)
+// evaluationParameters returns the parameters of $evaluate-measure, from the query and from the body of a POST. It also
+// returns that body.
+func (c call) evaluationParameters() (url.Values, []byte, error) {
+	query, err := url.ParseQuery(c.Request().RawQuery())
 	if err != nil {
-		return p, invalid("The query has a semicolon or a malformed percent sign")
+		return nil, nil, invalid("The query has a semicolon or a malformed percent sign")
 	}
+	if c.Request().Method() != "POST" {
+		return query, nil, nil
+	}
+	body, raw, err := c.resource("Parameters")
+	if err != nil {
+		return nil, nil, err
+	}
+	if list := body.Get("parameter"); list != nil && list.Kind != fhir.KindArray {
+		return nil, nil, invalid("Parameters.parameter must be a list")
+	}
+	for _, p := range body.Get("parameter").List() {
+		name := p.Get("name").Str()
+		value := cmp.Or(p.Get("valueDate"), p.Get("valueString"), p.Get("valueCode"), p.Get("valueCanonical"), p.Get("valueUri"))
+		if value.Str() == "" {
+			return nil, nil, invalid("The parameter '%s' must have a valueDate, valueString or valueCode", quoted(name))
+		}
+		query.Add(name, value.Str())
+	}
+	return query, raw, nil
+}
+
+// measureToEvaluate returns the Measure in the request's path, or else the one with the given canonical URL.
+func (s *server) measureToEvaluate(ctx context.Context, c call, canonical []string) (m storedMeasure, err error) {
+	inPath := len(c.Request().Arguments()) > 0
+	switch {
+	case inPath && canonical != nil:
+		return m, unsupported("The parameter 'measure' is not supported: the path names the Measure")
+	case inPath:
+		return measures.requested(ctx, s.env.Store, c)
+	case len(canonical) != 1 || canonical[0] == "":
+		return m, invalid("The parameter measure must be given once, with the url of a Measure")
+	}
+	err = s.env.Store.View(ctx, record.ControlPrefix, func(r record.Reader) error {
+		m, err = measures.newest(r, c.caller.Application, func(m storedMeasure) bool { return c.canonical(m) == canonical[0] })
+		return err
+	})
+	return m, err
+}
+
+// canonical returns the url of a Measure, which defaults to its address.
+func (c call) canonical(m storedMeasure) string {
+	return cmp.Or(fhir.StringField([]byte(m.Resource), "url"), c.measuresURL()+"/"+m.ID)
+}
+
+// parseEvaluation parses the parameters of $evaluate-measure, apart from the Measure.
+func parseEvaluation(query url.Values) (p measure.Period, err error) {
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		switch {
+		case name == "measure":
 		case name != "periodStart" && name != "periodEnd" && name != "reportType":
 			return p, unsupported("The parameter '%s' is not supported: use periodStart, periodEnd and reportType", quoted(name))
 		case len(query[name]) > 1:
@@ -68,11 +117,15 @@ func (s *server) evaluateMeasure(ctx context.Context, c call) error {
 	if err != nil {
 		return err
 	}
-	period, err := parseEvaluation(c.Request().RawQuery())
+	query, body, err := c.evaluationParameters()
 	if err != nil {
 		return err
 	}
-	m, err := measures.requested(ctx, s.env.Store, c)
+	period, err := parseEvaluation(query)
+	if err != nil {
+		return err
+	}
+	m, err := s.measureToEvaluate(ctx, c, query["measure"])
 	if err != nil {
 		return err
 	}
@@ -80,9 +133,8 @@ func (s *server) evaluateMeasure(ctx context.Context, c call) error {
 	if _, err := s.config.Domain(ctx, s.env, domain, nil); err != nil {
 		return err
 	}
-	canonical := cmp.Or(fhir.StringField([]byte(m.Resource), "url"), c.measuresURL()+"/"+m.ID)
-	e := &evaluation{Measure: m.ID, URL: canonical, Groups: m.Groups, Period: period}
-	return s.begin(ctx, c, nil, order{Domain: domain, Purpose: auditPurpose, Types: e.types(), Evaluation: e}, m.ID)
+	e := &evaluation{Measure: m.ID, URL: c.canonical(m), Groups: m.Groups, Period: period}
+	return s.begin(ctx, c, body, order{Domain: domain, Purpose: auditPurpose, Types: e.types(), Evaluation: e}, m.ID)
 }
 
 // filters returns the distinct filters of all populations.

@@ -176,9 +176,10 @@ func (s *server) routes() []service.Route {
 		route("DeleteGroup", "Group/*", true, groups.deleter(s.env), del),
 		route("CreateMeasure", "Measure", true, gated(s.createMeasure), post),
 		route("SearchMeasures", "Measure", false, gated(s.searchMeasures), get),
+		route("EvaluateMeasure", "Measure/$evaluate-measure", true, gated(s.evaluateMeasure), get, post),
 		route("ReadMeasure", "Measure/*", false, gated(s.readMeasure), get),
 		route("DeleteMeasure", "Measure/*", true, gated(measures.deleter(s.env)), del),
-		route("EvaluateMeasure", "Measure/*/$evaluate-measure", true, gated(s.evaluateMeasure), get),
+		route("EvaluateMeasure", "Measure/*/$evaluate-measure", true, gated(s.evaluateMeasure), get, post),
 	}
 }
 
@@ -265,6 +266,7 @@ func capabilities() capability.Details {
 			"Patient/$export": standard + "OperationDefinition/patient-export",
 			"Group/*/$export": standard + "OperationDefinition/group-export",
 
+			"Measure/$evaluate-measure":   "http://hl7.org/fhir/OperationDefinition/Measure-evaluate-measure",
 			"Measure/*/$evaluate-measure": "http://hl7.org/fhir/OperationDefinition/Measure-evaluate-measure",
 		},
 	}

@@ -66,6 +66,9 @@ operations:
   EvaluateMeasure:
     route: GET /bulk-data/FHIR/R4/Measure/{measure}/$evaluate-measure
     summary: Start a clinical audit, whose report has rounded counts by practice.
+    description: >-
+      A POST with Parameters does the same. So does /Measure/$evaluate-measure, with the url of a Measure in the
+      parameter measure.
     answers: *begun
     headers: *job
     parameters:
