@@ -227,6 +227,51 @@ func TestWorklistOrderAndFilters(t *testing.T) {
 	}
 }
 
+func TestWorklistsAreFilteredByWhetherASpecialtyIsAssigned(t *testing.T) {
+	t.Parallel()
+	r := newERSRig(t)
+	const indicator = "specialtyAssignedIndicator"
+	for code, want := range map[string]string{
+		"ASSIGNED":     r.shortlist(self),
+		"NOT_ASSIGNED": r.shortlist(self, "parameter.1.resource.contained.0.parameter.1", ""),
+	} {
+		if got := r.worklist(referrer, awaitingBooking, codingArg(indicator, code)); !slices.Equal(got, []string{want}) {
+			t.Errorf("%s: got %v, want %s", code, got, want)
+		}
+	}
+	r.ers(referrer, "POST", ersWorklist, ersParameters(codingArg("listType", awaitingBooking), codingArg(indicator, "X"))).is(422)
+}
+
+func TestEReferralResponsesHaveTheFieldsOfTheNationalSchemas(t *testing.T) {
+	t.Parallel()
+	r := newERSRig(t)
+	const profiles = "https://fhir.nhs.uk/STU3/StructureDefinition/eRS-"
+	ubrn, other := r.shortlist(self), r.shortlist(self)
+	id := r.read(referrer, ubrn).is(200, "supportingInfo", "[]").get("identifier.0.value")
+	if !strings.HasPrefix(id, "r.") || len(id) != 38 || id == r.read(referrer, other).get("identifier.0.value") {
+		t.Errorf("the request ID is %q", id)
+	}
+	r.slotAt(nearClinic)
+	r.ers(referrer, "GET", "/Slot?schedule.actor:HealthcareService="+nearClinic, "").is(200,
+		"meta.profile.#", "1", "entry.#.resource.meta.profile.#", "[1,1]", "entry.#.resource.identifier.0.system",
+		`["https://fhir.nhs.uk/Id/alternative-slot","https://fhir.nhs.uk/Id/ers-schedule"]`)
+	r.choose(referrer, ubrn, nearClinic).is(201)
+	r.read(referrer, ubrn).is(200, "identifier.0.value", id)
+
+	for status, response := range map[int]personaResponse{
+		401: r.call("", "GET", ersBase+"/ReferralRequest/"+ubrn, ""),
+		403: r.call("app", "GET", ersBase+"/ReferralRequest/"+ubrn, ""),
+		404: r.ers(referrer, "GET", "/Nothing", ""),
+		405: r.ers(referrer, "DELETE", "/Slot", ""),
+		422: r.ers(referrer, "POST", ersWorklist, ersParameters()),
+	} {
+		response.is(status, "meta.profile.0", profiles+"OperationOutcome-1")
+		if response.get("issue.0.details.coding.0.code") == "" || response.get("issue.0.details.coding.0.display") == "" {
+			t.Errorf("%d has no complete coding: %s", status, response.Body)
+		}
+	}
+}
+
 func TestEReferralsOverTime(t *testing.T) {
 	t.Parallel()
 	const day = 24 * time.Hour

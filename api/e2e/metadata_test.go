@@ -63,7 +63,7 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 		"/register-with-a-gp-surgery/FHIR/R4": "Task create read update search-type",
 		"/identity/FHIR/R4": "Patient $merge $unmerge $restrict $invalidate $new-identity $not-duplicate $review-list $review " +
 			"$identity-link",
-		"/directory-of-services/FHIR/R4":          "HealthcareService search-type $set-capacity",
+		"/directory-of-services/FHIR/R4":          "HealthcareService read search-type $set-capacity",
 		"/implant-registry/FHIR/R4":               "DeviceUseStatement create read update search-type",
 		"/pathology-laboratory-reporting/FHIR/R4": "Bundle create",
 		"/patient-data-manager/FHIR/R4":           "Bundle read; DiagnosticReport search-type",

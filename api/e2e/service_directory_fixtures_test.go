@@ -32,6 +32,7 @@ func capacityBody(status, minutes string) string {
 func serviceDirectorySamples() []sample {
 	return []sample{
 		{"servicedirectory", "FindServices", "GET", findDentists, "", "WAPS", "", "", "", ""},
+		{"servicedirectory", "ReadListedService", "GET", serviceDirectory + "/1", "", "WAPS", "", "", "", ""},
 		{"servicedirectory", "SetCapacity", "POST", capacityPath("1"), "{}", "WAP", "", "", "", ""},
 	}
 }
@@ -47,7 +48,8 @@ func serviceDirectoryRequests() map[string]func(*disclosureRig) disclosureReques
 		}
 	}
 	return map[string]func(*disclosureRig) disclosureRequest{
-		"ServiceDirectory/FindServices": prepared(disclosureRequest{method: "GET", path: findDentists + "&postcode=LS16AE"}),
+		"ServiceDirectory/FindServices":      prepared(disclosureRequest{method: "GET", path: findDentists + "&postcode=LS16AE"}),
+		"ServiceDirectory/ReadListedService": prepared(disclosureRequest{method: "GET", path: serviceDirectory + "/dentist"}),
 		"ServiceDirectory/SetCapacity": prepared(
 			disclosureRequest{method: "POST", path: capacityPath("dentist"), body: capacityBody("red", "60")}),
 	}

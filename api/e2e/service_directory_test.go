@@ -219,3 +219,22 @@ func TestServiceDirectoryIsUnavailableOnALaggingNode(t *testing.T) {
 	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return laggingCluster{c} }, "app")
 	r.call("app", "GET", findDentists, "").is(503)
 }
+
+func TestServiceDirectoryFindsAndReadsAProvidersServices(t *testing.T) {
+	t.Parallel()
+	r := newDentistRig(t)
+	r.as("X26", centre, "PUT", "/HealthcareService/2", dentistBody("X26", "2", 53, -1, "type", "")).is(201)
+	r.as("X26", centre, "PUT", "/HealthcareService/3", dentistBody("X26", "3", 53, -1, "active", "false")).is(201)
+	const byProvider = serviceDirectory + "?organization.identifier=" + odsCode + "|"
+	r.call("app", "GET", byProvider+"x26&_format=application/fhir+json", "").is(200,
+		"entry.#.resource.id", `["1","2","2000099991"]`, "entry.0.fullUrl", "https://spine.example"+serviceDirectory+"/1")
+	r.call("app", "GET", byProvider+"X26&service-type=dentist", "").is(200, "total", "1")
+	r.call("app", "GET", byProvider+"ZZ999", "").is(200, "total", "0")
+	r.call("app", "GET", byProvider, "").is(400)
+	r.call("app", "GET", byProvider+"X26&_format=xml", "").is(400)
+
+	r.call("app", "GET", serviceDirectory+"/1", "").is(200, "comment", "For staff", "extension.0.valueCode", "green")
+	r.call("patient-access:"+self, "GET", serviceDirectory+"/1", "").is(200, "id", "1", "comment", "")
+	r.call("app", "GET", serviceDirectory+"/3", "").is(404)
+	r.call("app", "GET", serviceDirectory+"/4", "").is(404)
+}

@@ -4,9 +4,14 @@ package fhir
 func OutcomeJSON(i *Issue) []byte { return OutcomesJSON(i) }
 
 // OutcomesJSON returns an OperationOutcome with the given issues, in order.
-func OutcomesJSON(issues ...*Issue) []byte {
+func OutcomesJSON(issues ...*Issue) []byte { return OutcomeWithMeta(nil, issues...) }
+
+// OutcomeWithMeta is like OutcomesJSON, and adds a meta element unless that is nil.
+func OutcomeWithMeta(meta *Value, issues ...*Issue) []byte {
 	b := make([]byte, 0, 512*len(issues))
-	b = append(b, `{"resourceType":"OperationOutcome","issue":[`...)
+	b = append(b, `{"resourceType":"OperationOutcome"`...)
+	b = appendValue(b, "meta", meta)
+	b = append(b, `,"issue":[`...)
 	for n, i := range issues {
 		if n > 0 {
 			b = append(b, ',')

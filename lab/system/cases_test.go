@@ -20,8 +20,8 @@ func TestSharedCases(t *testing.T) {
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
 	args := []string{filepath.Join(cases, "run"), "--base", p.base()}
 	for _, name := range []string{
-		"demographics-and-pointers", "services", "clients", "clients-2", "clients-3", "clients-4", "own-records",
-		"bulk-data", "immunisations", "referrals-and-booking", "deaths-and-data-quality",
+		"demographics-and-pointers", "services", "clients", "clients-2", "clients-3", "clients-4", "clients-5",
+		"own-records", "bulk-data", "immunisations", "referrals-and-booking", "deaths-and-data-quality",
 		"registration-and-registries", "retrieval-and-directory", "choice-and-audits",
 	} {
 		args = append(args, filepath.Join(cases, name+".json"))

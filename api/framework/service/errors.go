@@ -35,6 +35,8 @@ type ErrorFormat struct {
 	Translate func(issue *fhir.Issue, unknown bool) error
 	// If set, Render renders the errors that are not an *fhir.Issue, for a service that does not use FHIR.
 	Render func(Failure) (body []byte, contentType string)
+	// If set, Meta returns the meta element of an OperationOutcome that is sent at the given time.
+	Meta func(now time.Time) *fhir.Value
 	// RenderRoute renders all errors of requests to API.Routes.
 	RenderRoute func(Failure) (body []byte, contentType string)
 	// If set, Unrouted returns the error for a request that matches no route, or nil for the default. path is relative

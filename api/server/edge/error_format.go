@@ -36,6 +36,7 @@ func (e *Edge) formatFailure(f *Failure, x *Exchange) {
 	}
 	if s.path.Translate != nil {
 		f.ContentType, f.Issue = s.path.ContentType, s.path.Translate(f.Issue, errors.As(f.Cause, new(*fhir.Issue)))
+		e.addMeta(f, s.Errors)
 		return
 	}
 	switch {
@@ -51,10 +52,18 @@ func (e *Edge) formatFailure(f *Failure, x *Exchange) {
 			f.Issue = s.Errors.Codes.Translate(f.Issue, false)
 		}
 	}
+	e.addMeta(f, s.Errors)
 	if _, plain := x.carrier.(httpCarrier); plain && s.API.Encode != nil {
 		if body, contentType := s.API.Encode(x.requestInfo(), f.outcome()); contentType != "" {
 			f.Body, f.ContentType = body, contentType
 		}
+	}
+}
+
+// addMeta gives the failure's OperationOutcome the meta element of a service, unless it has a body of its own.
+func (e *Edge) addMeta(f *Failure, format service.ErrorFormat) {
+	if format.Meta != nil && f.Body == nil && !errors.As(f.Cause, new(bodyError)) {
+		f.Body = fhir.OutcomeWithMeta(format.Meta(e.cluster.Now()), f.Issue)
 	}
 }
 

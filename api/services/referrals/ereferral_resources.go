@@ -1,17 +1,23 @@
 package referrals
 
 import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 )
 
 const (
 	ersPatientSystem = "http://fhir.nhs.net/Id/nhs-number"
 	ersServiceSystem = "http://fhir.nhs.net/Id/ers-service"
+	ersRequestSystem = "https://fhir.nhs.uk/Id/ers-request-id"
 	ubrnSystem       = "https://fhir.nhs.uk/Id/UBRN"
 	// ersDefinition and ersCodeSystem start the URLs of the national profiles and code systems.
 	ersDefinition = "https://fhir.nhs.uk/STU3/StructureDefinition/"
@@ -47,11 +53,17 @@ func ersMeta(profile string, version uint64) *fhir.Value {
 
 // ersCoding returns a code of a national system, with its words as the display.
 func ersCoding(system, code string) *fhir.Value {
-	words := strings.Split(code, "_")
+	return fhir.Object("system", ersCodeSystem+system+"-1", "code", code, "display", displayOf(code))
+}
+
+// displayOf returns the words of a code, such as "Not Booked" for NOT_BOOKED.
+func displayOf(code string) string {
+	words := strings.FieldsFunc(code, func(r rune) bool { return r == '_' })
 	for i, word := range words {
-		words[i] = word[:1] + strings.ToLower(word[1:])
+		_, initial := utf8.DecodeRuneInString(word)
+		words[i] = word[:initial] + strings.ToLower(word[initial:])
 	}
-	return fhir.Object("system", ersCodeSystem+system+"-1", "code", code, "display", strings.Join(words, " "))
+	return cmp.Or(strings.Join(words, " "), code)
 }
 
 // localConcept returns a code of a system below the base URL, or nil for an empty code.
@@ -59,7 +71,7 @@ func (s *ersServer) localConcept(system, code string) *fhir.Value {
 	if code == "" {
 		return nil
 	}
-	return concept(coding(s.url("CodeSystem/"+system), code))
+	return concept(fhir.Object("system", s.url("CodeSystem/"+system), "code", code, "display", displayOf(code)))
 }
 
 // reasonOf returns the reason for a rejection or a cancellation, or nil.
@@ -147,9 +159,17 @@ func (v ersView) referralRequest(e episode) *fhir.Value {
 		status = "cancelled"
 	}
 	return fhir.Object("resourceType", "ReferralRequest", "id", c.UBRN, "meta", ersMeta("ReferralRequest", r.Version),
-		"contained", contained, "extension", extensions, "status", status, "intent", "plan",
+		"contained", contained, "extension", extensions, "identifier", fhir.Array(requestIdentifier(c.UBRN)),
+		"status", status, "intent", "plan",
 		"subject", identifiedBy(ersPatientSystem, r.Number), "authoredOn", timestamp(r.Created),
-		"specialty", v.localConcept("SPECIALTY", c.Specialty))
+		"specialty", v.localConcept("SPECIALTY", c.Specialty), "supportingInfo", fhir.Array())
+}
+
+// requestIdentifier returns the national ID of a referral. It is derived from the UBRN, so it needs no storage.
+func requestIdentifier(ubrn string) *fhir.Value {
+	seed := sha256.Sum256([]byte(ersRequestSystem + "|" + ubrn))
+	id, _ := service.NewUUID(bytes.NewReader(seed[:])) // the seed is long enough
+	return identifier(ersRequestSystem, "r."+id)
 }
 
 // shortlist shows the provider of a restricted patient only its own service, because the others surround their home.

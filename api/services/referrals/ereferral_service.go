@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
 	"strings"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -36,7 +38,7 @@ func (n Config) NewEReferrals(env *service.Env) service.Module {
 				vertebrav1.RegisterEReferralsServer, vertebrav1.RegisterEReferralsHandlerServer),
 		},
 		Access:  service.Access{Policy: ersPolicy},
-		Errors:  service.ErrorFormat{Codes: ersCodes, Translate: translateERSIssue},
+		Errors:  service.ErrorFormat{Codes: ersCodes, Translate: translateERSIssue, Meta: ersErrorMeta},
 		Storage: service.Storage{Queries: map[string]index.QueryMaker{worklistQuery: makeWorklistQuery}},
 	}
 }
@@ -172,8 +174,10 @@ func (c *call) findPredecessors(ctx context.Context) error {
 var ersCodes = fhir.ErrorCodes{System: ersCodeSystem + "APIErrorCode-1"}
 
 func ersError(status int, kind, code, text string) *fhir.Issue {
-	return ersCodes.Coded(status, kind, code, "", text)
+	return ersCodes.Coded(status, kind, code, displayOf(code), text)
 }
+
+func ersErrorMeta(time.Time) *fhir.Value { return ersMeta("OperationOutcome", 0) }
 
 func ersForbidden(text string) error     { return ersError(403, "forbidden", "FORBIDDEN", text) }
 func brokenRule(code, text string) error { return ersError(422, "business-rule", code, text) }
@@ -206,5 +210,11 @@ func translateERSIssue(issue *fhir.Issue, unknown bool) error {
 	case issue.Status == 422 && issue.Type == "too-costly":
 		return brokenRule("INAPPROPRIATE_VALUE", issue.Diagnostics)
 	}
-	return ersCodes.Translate(issue, unknown)
+	translated := ersCodes.Translate(issue, unknown)
+	if translated.Coding.Code != "" {
+		return translated
+	}
+	// The national schema requires a code in every error.
+	code := strings.ToUpper(strings.ReplaceAll(http.StatusText(translated.Status), " ", "_"))
+	return ersError(translated.Status, translated.Type, code, translated.Diagnostics)
 }

@@ -16,6 +16,11 @@ import (
 
 const defaultSlotCount, maxSlotCount = 20, 100
 
+// slotIdentifierSystems holds the system of the national identifier of each resource in a list of slots.
+var slotIdentifierSystems = map[string]string{
+	"Slot": "https://fhir.nhs.uk/Id/alternative-slot", "Schedule": "https://fhir.nhs.uk/Id/ers-schedule",
+}
+
 // slotPage is a request for a page of a service's free slots.
 type slotPage struct {
 	service     string
@@ -92,13 +97,22 @@ func (c ersCall) checkShortlisted(ctx context.Context, number string) error {
 
 // freeSlots returns a page of the future free slots of c.target, followed by their Schedule.
 func (s *ersServer) freeSlots(ctx context.Context, c ersCall, wanted slotPage) (fhir.Bundle, error) {
-	bundle := fhir.Bundle{KeepEmptyEntry: true}
+	bundleID, err := service.NewUUID(s.env.Random)
+	if err != nil {
+		return fhir.Bundle{}, err
+	}
+	bundle := fhir.Bundle{ID: bundleID, KeepEmptyEntry: true, Meta: fhir.Object("lastUpdated", timestamp(c.now),
+		"profile", fhir.Array(fhir.NewString("http://hl7.org/fhir/STU3/StructureDefinition/Bundle")))}
+	schedule := fhir.Object("reference", "Schedule/"+wanted.service)
 	add := func(mode, kind, id string, elements ...any) {
-		resource := fhir.Object(append([]any{"resourceType", kind, "id", id}, elements...)...)
+		profile := fhir.NewString("https://fhir.hl7.org.uk/STU3/StructureDefinition/CareConnect-" + kind + "-1")
+		common := []any{"resourceType", kind, "id", id, "meta", fhir.Object("profile", fhir.Array(profile)),
+			"identifier", fhir.Array(identifier(slotIdentifierSystems[kind], id))}
+		resource := fhir.Object(append(common, elements...)...)
 		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: s.url(kind + "/" + id), Value: resource, Mode: mode})
 	}
 	first := slotKey(c.target.party, slotID(c.now, [10]byte{}))
-	err := c.current(ctx, first.Subject, func(r record.Reader) error {
+	err = c.current(ctx, first.Subject, func(r record.Reader) error {
 		for rec, err := range r.ScanFrom(first.Subject, first.Table, first.Rest) {
 			if err != nil {
 				return err
@@ -115,7 +129,7 @@ func (s *ersServer) freeSlots(ctx context.Context, c ersCall, wanted slotPage) (
 				if err != nil {
 					return err
 				}
-				add("match", "Slot", stored.Get("id").Str(), "schedule", stored.Get("schedule"), "status", "free",
+				add("match", "Slot", stored.Get("id").Str(), "schedule", schedule, "status", "free",
 					"start", stored.Get("start"), "end", stored.Get("end"))
 			}
 			bundle.Total++

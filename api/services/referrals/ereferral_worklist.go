@@ -84,12 +84,18 @@ func (s state) worklistEntry() (d index.Document, postings []record.Posting) {
 	return d, postings
 }
 
+// The codes of the filter specialtyAssignedIndicator.
+const specialtyAssigned, specialtyNotAssigned = "ASSIGNED", "NOT_ASSIGNED"
+
 // worklistFilter selects the entries of a worklist. It is the argument of worklistQuery.
 type worklistFilter struct {
 	List          string   `json:"list"`
 	Organisations []string `json:"organisations"`
 	Service       string   `json:"service,omitempty"`
 	Specialty     string   `json:"specialty,omitempty"`
+	// If set, Assigned selects the entries with or without a specialty. A node of an older release ignores it, and
+	// readListed then drops the others.
+	Assigned string `json:"assigned,omitempty"`
 	// Low and High bound fieldOrder.
 	Low  int64 `json:"low"`
 	High int64 `json:"high"`
@@ -99,6 +105,7 @@ func (w worklistFilter) accepts(d index.Document) bool {
 	list, owner, _ := strings.Cut(d.First(fieldList), "/")
 	return list == w.List && slices.Contains(w.Organisations, owner) &&
 		(w.Specialty == "" || strings.EqualFold(w.Specialty, d.First(fieldSpecialty))) &&
+		(w.Assigned == "" || (w.Assigned == specialtyAssigned) == (d.First(fieldSpecialty) != "")) &&
 		(w.Service == "" || slices.Contains(slices.Collect(d.Values(fieldService)), w.Service))
 }
 
@@ -133,6 +140,7 @@ func parseWorklist(body []byte, query parameters, as side) (w worklistFilter, er
 	var f form
 	args := f.arguments(f.body(body, "Parameters"), "listType")
 	w.List, w.Specialty = f.code(args, "listType"), f.code(args, "specialty")
+	w.Assigned = f.code(args, "specialtyAssignedIndicator")
 	if p := f.take(args, "service"); p != nil {
 		w.Service = f.service("service", identifierOf(p))
 	}
@@ -141,6 +149,8 @@ func parseWorklist(body []byte, query parameters, as side) (w worklistFilter, er
 		f.fail(inappropriateValue("listType", "must be one of "+strings.Join(slices.Sorted(maps.Keys(worklistItems)), ", ")))
 	case (w.List == listForReview) != (as == receiver):
 		f.fail(ersForbidden("The header NHSD-eRS-Business-Function does not suit the listType"))
+	case w.Assigned != "" && w.Assigned != specialtyAssigned && w.Assigned != specialtyNotAssigned:
+		f.fail(invalidValue("specialtyAssignedIndicator", "must be ASSIGNED or NOT_ASSIGNED"))
 	case len(args) > 0:
 		f.fail(inappropriateValue(fhir.Truncate(slices.Sorted(maps.Keys(args))[0]), "is not a supported filter"))
 	}
@@ -161,8 +171,12 @@ func (s *ersServer) FetchWorklist(ctx context.Context, r *vertebrav1.FetchWorkli
 			return resp, err
 		}
 		w.Organisations = c.actsFor
+		name := []string{fetch.name, c.organisation, w.List, w.Service, w.Specialty}
+		if w.Assigned != "" { // other cursors stay valid on nodes of earlier releases
+			name = append(name, w.Assigned)
+		}
 		page, err := s.env.Pager.Parse(ctx, paging.List{
-			Name:    []string{fetch.name, c.organisation, w.List, w.Service, w.Specialty},
+			Name:    name,
 			Invalid: invalidValue("_after", "must come from the Link header of the same worklist"),
 		}, query, maxWorklistCount)
 		if err != nil {
@@ -248,7 +262,7 @@ func (s *ersServer) worklistResource(list string, listed []state, notes []string
 			subject.SetFirst("reference", fhir.NewString("#"+id))
 			if !contained[id] {
 				contained[id] = true
-				patients = append(patients, fhir.Object("resourceType", "Patient", "id", id,
+				patients = append(patients, fhir.Object("resourceType", "Patient", "id", id, "meta", ersMeta("Patient", 0),
 					"identifier", fhir.Array(subject.Get("identifier"))))
 			}
 		}

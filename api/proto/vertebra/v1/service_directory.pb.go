@@ -45,6 +45,10 @@ type FindServicesRequest struct {
 	Count *string `protobuf:"bytes,9,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
 	// The cursor from the next link of the previous page.
 	After *string `protobuf:"bytes,10,opt,name=after,json=_after,proto3,oneof" json:"after,omitempty"`
+	// The provider, as https://fhir.nhs.uk/Id/ods-organization-code|<ODS code>.
+	Organization *string `protobuf:"bytes,11,opt,name=organization,json=organization.identifier,proto3,oneof" json:"organization,omitempty"`
+	// json, application/json or application/fhir+json. It changes nothing.
+	Format *string `protobuf:"bytes,12,opt,name=format,json=_format,proto3,oneof" json:"format,omitempty"`
 	// Unknown and repeated parameters are rejected.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -151,11 +155,69 @@ func (x *FindServicesRequest) GetAfter() string {
 	return ""
 }
 
+func (x *FindServicesRequest) GetOrganization() string {
+	if x != nil && x.Organization != nil {
+		return *x.Organization
+	}
+	return ""
+}
+
+func (x *FindServicesRequest) GetFormat() string {
+	if x != nil && x.Format != nil {
+		return *x.Format
+	}
+	return ""
+}
+
 func (x *FindServicesRequest) GetFurther() []*Parameter {
 	if x != nil {
 		return x.Further
 	}
 	return nil
+}
+
+type ReadListedServiceRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadListedServiceRequest) Reset() {
+	*x = ReadListedServiceRequest{}
+	mi := &file_vertebra_v1_service_directory_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadListedServiceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadListedServiceRequest) ProtoMessage() {}
+
+func (x *ReadListedServiceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_vertebra_v1_service_directory_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadListedServiceRequest.ProtoReflect.Descriptor instead.
+func (*ReadListedServiceRequest) Descriptor() ([]byte, []int) {
+	return file_vertebra_v1_service_directory_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ReadListedServiceRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
 }
 
 type SetCapacityRequest struct {
@@ -169,7 +231,7 @@ type SetCapacityRequest struct {
 
 func (x *SetCapacityRequest) Reset() {
 	*x = SetCapacityRequest{}
-	mi := &file_vertebra_v1_service_directory_proto_msgTypes[1]
+	mi := &file_vertebra_v1_service_directory_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -181,7 +243,7 @@ func (x *SetCapacityRequest) String() string {
 func (*SetCapacityRequest) ProtoMessage() {}
 
 func (x *SetCapacityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_service_directory_proto_msgTypes[1]
+	mi := &file_vertebra_v1_service_directory_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -194,7 +256,7 @@ func (x *SetCapacityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetCapacityRequest.ProtoReflect.Descriptor instead.
 func (*SetCapacityRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_service_directory_proto_rawDescGZIP(), []int{1}
+	return file_vertebra_v1_service_directory_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SetCapacityRequest) GetId() string {
@@ -215,7 +277,7 @@ var File_vertebra_v1_service_directory_proto protoreflect.FileDescriptor
 
 const file_vertebra_v1_service_directory_proto_rawDesc = "" +
 	"\n" +
-	"#vertebra/v1/service_directory.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1evertebra/v1/demographics.proto\"\xfd\x03\n" +
+	"#vertebra/v1/service_directory.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\x1a\x1evertebra/v1/demographics.proto\"\xeb\x04\n" +
 	"\x13FindServicesRequest\x12'\n" +
 	"\fservice_type\x18\x01 \x01(\tH\x00R\fservice-type\x88\x01\x01\x12!\n" +
 	"\tspecialty\x18\x02 \x01(\tH\x01R\tspecialty\x88\x01\x01\x12 \n" +
@@ -227,7 +289,10 @@ const file_vertebra_v1_service_directory_proto_rawDesc = "" +
 	"\bcapacity\x18\b \x01(\tH\aR\bcapacity\x88\x01\x01\x12\x1a\n" +
 	"\x05count\x18\t \x01(\tH\bR\x06_count\x88\x01\x01\x12\x1a\n" +
 	"\x05after\x18\n" +
-	" \x01(\tH\tR\x06_after\x88\x01\x01\x120\n" +
+	" \x01(\tH\tR\x06_after\x88\x01\x01\x122\n" +
+	"\forganization\x18\v \x01(\tH\n" +
+	"R\x17organization.identifier\x88\x01\x01\x12\x1c\n" +
+	"\x06format\x18\f \x01(\tH\vR\a_format\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x0f\n" +
 	"\r_service_typeB\f\n" +
 	"\n" +
@@ -240,12 +305,17 @@ const file_vertebra_v1_service_directory_proto_rawDesc = "" +
 	"\b_open_atB\v\n" +
 	"\t_capacityB\b\n" +
 	"\x06_countB\b\n" +
-	"\x06_after\"N\n" +
+	"\x06_afterB\x0f\n" +
+	"\r_organizationB\t\n" +
+	"\a_format\"*\n" +
+	"\x18ReadListedServiceRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"N\n" +
 	"\x12SetCapacityRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
-	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body2\xaf\x02\n" +
+	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body2\xc1\x03\n" +
 	"\x10ServiceDirectory\x12\x80\x01\n" +
-	"\fFindServices\x12 .vertebra.v1.FindServicesRequest\x1a\x14.google.api.HttpBody\"8\x82\xd3\xe4\x93\x022\x120/directory-of-services/FHIR/R4/HealthcareService\x12\x97\x01\n" +
+	"\fFindServices\x12 .vertebra.v1.FindServicesRequest\x1a\x14.google.api.HttpBody\"8\x82\xd3\xe4\x93\x022\x120/directory-of-services/FHIR/R4/HealthcareService\x12\x8f\x01\n" +
+	"\x11ReadListedService\x12%.vertebra.v1.ReadListedServiceRequest\x1a\x14.google.api.HttpBody\"=\x82\xd3\xe4\x93\x027\x125/directory-of-services/FHIR/R4/HealthcareService/{id}\x12\x97\x01\n" +
 	"\vSetCapacity\x12\x1f.vertebra.v1.SetCapacityRequest\x1a\x14.google.api.HttpBody\"Q\x82\xd3\xe4\x93\x02K:\x04body\"C/directory-of-services/FHIR/R4/HealthcareService/{id}/$set-capacityB+Z)vertebra/api/proto/vertebra/v1;vertebrav1b\x06proto3"
 
 var (
@@ -260,22 +330,25 @@ func file_vertebra_v1_service_directory_proto_rawDescGZIP() []byte {
 	return file_vertebra_v1_service_directory_proto_rawDescData
 }
 
-var file_vertebra_v1_service_directory_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_vertebra_v1_service_directory_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_vertebra_v1_service_directory_proto_goTypes = []any{
-	(*FindServicesRequest)(nil), // 0: vertebra.v1.FindServicesRequest
-	(*SetCapacityRequest)(nil),  // 1: vertebra.v1.SetCapacityRequest
-	(*Parameter)(nil),           // 2: vertebra.v1.Parameter
-	(*httpbody.HttpBody)(nil),   // 3: google.api.HttpBody
+	(*FindServicesRequest)(nil),      // 0: vertebra.v1.FindServicesRequest
+	(*ReadListedServiceRequest)(nil), // 1: vertebra.v1.ReadListedServiceRequest
+	(*SetCapacityRequest)(nil),       // 2: vertebra.v1.SetCapacityRequest
+	(*Parameter)(nil),                // 3: vertebra.v1.Parameter
+	(*httpbody.HttpBody)(nil),        // 4: google.api.HttpBody
 }
 var file_vertebra_v1_service_directory_proto_depIdxs = []int32{
-	2, // 0: vertebra.v1.FindServicesRequest.further:type_name -> vertebra.v1.Parameter
-	3, // 1: vertebra.v1.SetCapacityRequest.body:type_name -> google.api.HttpBody
+	3, // 0: vertebra.v1.FindServicesRequest.further:type_name -> vertebra.v1.Parameter
+	4, // 1: vertebra.v1.SetCapacityRequest.body:type_name -> google.api.HttpBody
 	0, // 2: vertebra.v1.ServiceDirectory.FindServices:input_type -> vertebra.v1.FindServicesRequest
-	1, // 3: vertebra.v1.ServiceDirectory.SetCapacity:input_type -> vertebra.v1.SetCapacityRequest
-	3, // 4: vertebra.v1.ServiceDirectory.FindServices:output_type -> google.api.HttpBody
-	3, // 5: vertebra.v1.ServiceDirectory.SetCapacity:output_type -> google.api.HttpBody
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
+	1, // 3: vertebra.v1.ServiceDirectory.ReadListedService:input_type -> vertebra.v1.ReadListedServiceRequest
+	2, // 4: vertebra.v1.ServiceDirectory.SetCapacity:input_type -> vertebra.v1.SetCapacityRequest
+	4, // 5: vertebra.v1.ServiceDirectory.FindServices:output_type -> google.api.HttpBody
+	4, // 6: vertebra.v1.ServiceDirectory.ReadListedService:output_type -> google.api.HttpBody
+	4, // 7: vertebra.v1.ServiceDirectory.SetCapacity:output_type -> google.api.HttpBody
+	5, // [5:8] is the sub-list for method output_type
+	2, // [2:5] is the sub-list for method input_type
 	2, // [2:2] is the sub-list for extension type_name
 	2, // [2:2] is the sub-list for extension extendee
 	0, // [0:2] is the sub-list for field type_name
@@ -294,7 +367,7 @@ func file_vertebra_v1_service_directory_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_vertebra_v1_service_directory_proto_rawDesc), len(file_vertebra_v1_service_directory_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

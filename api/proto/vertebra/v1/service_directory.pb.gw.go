@@ -70,6 +70,45 @@ func local_request_ServiceDirectory_FindServices_0(ctx context.Context, marshale
 	return msg, metadata, err
 }
 
+func request_ServiceDirectory_ReadListedService_0(ctx context.Context, marshaler runtime.Marshaler, client ServiceDirectoryClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ReadListedServiceRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	val, ok := pathParams["id"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "id")
+	}
+	protoReq.Id, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "id", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.ReadListedService(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_ServiceDirectory_ReadListedService_0(ctx context.Context, marshaler runtime.Marshaler, server ServiceDirectoryServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ReadListedServiceRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	val, ok := pathParams["id"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "id")
+	}
+	protoReq.Id, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "id", err)
+	}
+	msg, err := server.ReadListedService(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 func request_ServiceDirectory_SetCapacity_0(ctx context.Context, marshaler runtime.Marshaler, client ServiceDirectoryClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq SetCapacityRequest
@@ -140,6 +179,26 @@ func RegisterServiceDirectoryHandlerServer(ctx context.Context, mux *runtime.Ser
 			return
 		}
 		forward_ServiceDirectory_FindServices_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	mux.Handle(http.MethodGet, pattern_ServiceDirectory_ReadListedService_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/vertebra.v1.ServiceDirectory/ReadListedService", runtime.WithHTTPPathPattern("/directory-of-services/FHIR/R4/HealthcareService/{id}"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_ServiceDirectory_ReadListedService_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_ServiceDirectory_ReadListedService_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 	mux.Handle(http.MethodPost, pattern_ServiceDirectory_SetCapacity_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
@@ -218,6 +277,23 @@ func RegisterServiceDirectoryHandlerClient(ctx context.Context, mux *runtime.Ser
 		}
 		forward_ServiceDirectory_FindServices_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodGet, pattern_ServiceDirectory_ReadListedService_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/vertebra.v1.ServiceDirectory/ReadListedService", runtime.WithHTTPPathPattern("/directory-of-services/FHIR/R4/HealthcareService/{id}"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_ServiceDirectory_ReadListedService_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_ServiceDirectory_ReadListedService_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	mux.Handle(http.MethodPost, pattern_ServiceDirectory_SetCapacity_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -239,11 +315,13 @@ func RegisterServiceDirectoryHandlerClient(ctx context.Context, mux *runtime.Ser
 }
 
 var (
-	pattern_ServiceDirectory_FindServices_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3}, []string{"directory-of-services", "FHIR", "R4", "HealthcareService"}, ""))
-	pattern_ServiceDirectory_SetCapacity_0  = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"directory-of-services", "FHIR", "R4", "HealthcareService", "id", "$set-capacity"}, ""))
+	pattern_ServiceDirectory_FindServices_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3}, []string{"directory-of-services", "FHIR", "R4", "HealthcareService"}, ""))
+	pattern_ServiceDirectory_ReadListedService_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4}, []string{"directory-of-services", "FHIR", "R4", "HealthcareService", "id"}, ""))
+	pattern_ServiceDirectory_SetCapacity_0       = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5}, []string{"directory-of-services", "FHIR", "R4", "HealthcareService", "id", "$set-capacity"}, ""))
 )
 
 var (
-	forward_ServiceDirectory_FindServices_0 = runtime.ForwardResponseMessage
-	forward_ServiceDirectory_SetCapacity_0  = runtime.ForwardResponseMessage
+	forward_ServiceDirectory_FindServices_0      = runtime.ForwardResponseMessage
+	forward_ServiceDirectory_ReadListedService_0 = runtime.ForwardResponseMessage
+	forward_ServiceDirectory_SetCapacity_0       = runtime.ForwardResponseMessage
 )

@@ -20,8 +20,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	ServiceDirectory_FindServices_FullMethodName = "/vertebra.v1.ServiceDirectory/FindServices"
-	ServiceDirectory_SetCapacity_FullMethodName  = "/vertebra.v1.ServiceDirectory/SetCapacity"
+	ServiceDirectory_FindServices_FullMethodName      = "/vertebra.v1.ServiceDirectory/FindServices"
+	ServiceDirectory_ReadListedService_FullMethodName = "/vertebra.v1.ServiceDirectory/ReadListedService"
+	ServiceDirectory_SetCapacity_FullMethodName       = "/vertebra.v1.ServiceDirectory/SetCapacity"
 )
 
 // ServiceDirectoryClient is the client API for ServiceDirectory service.
@@ -34,8 +35,10 @@ const (
 // Over gRPC, HTTP headers are metadata with lower-case names. Requests require authorization, and may use x-request-id.
 // A gRPC error has one status detail: a google.api.HttpBody with the OperationOutcome.
 type ServiceDirectoryClient interface {
-	// Find services, nearest first. The search needs service-type or specialty.
+	// Find services, nearest first. The search needs service-type, specialty or organization.identifier.
 	FindServices(ctx context.Context, in *FindServicesRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Read a service as a search shows it.
+	ReadListedService(ctx context.Context, in *ReadListedServiceRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Set the capacity of one of the caller's services, for up to five days.
 	SetCapacity(ctx context.Context, in *SetCapacityRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
@@ -52,6 +55,16 @@ func (c *serviceDirectoryClient) FindServices(ctx context.Context, in *FindServi
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
 	err := c.cc.Invoke(ctx, ServiceDirectory_FindServices_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *serviceDirectoryClient) ReadListedService(ctx context.Context, in *ReadListedServiceRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, ServiceDirectory_ReadListedService_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -78,8 +91,10 @@ func (c *serviceDirectoryClient) SetCapacity(ctx context.Context, in *SetCapacit
 // Over gRPC, HTTP headers are metadata with lower-case names. Requests require authorization, and may use x-request-id.
 // A gRPC error has one status detail: a google.api.HttpBody with the OperationOutcome.
 type ServiceDirectoryServer interface {
-	// Find services, nearest first. The search needs service-type or specialty.
+	// Find services, nearest first. The search needs service-type, specialty or organization.identifier.
 	FindServices(context.Context, *FindServicesRequest) (*httpbody.HttpBody, error)
+	// Read a service as a search shows it.
+	ReadListedService(context.Context, *ReadListedServiceRequest) (*httpbody.HttpBody, error)
 	// Set the capacity of one of the caller's services, for up to five days.
 	SetCapacity(context.Context, *SetCapacityRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedServiceDirectoryServer()
@@ -94,6 +109,9 @@ type UnimplementedServiceDirectoryServer struct{}
 
 func (UnimplementedServiceDirectoryServer) FindServices(context.Context, *FindServicesRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindServices not implemented")
+}
+func (UnimplementedServiceDirectoryServer) ReadListedService(context.Context, *ReadListedServiceRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadListedService not implemented")
 }
 func (UnimplementedServiceDirectoryServer) SetCapacity(context.Context, *SetCapacityRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetCapacity not implemented")
@@ -137,6 +155,24 @@ func _ServiceDirectory_FindServices_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ServiceDirectory_ReadListedService_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadListedServiceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ServiceDirectoryServer).ReadListedService(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ServiceDirectory_ReadListedService_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ServiceDirectoryServer).ReadListedService(ctx, req.(*ReadListedServiceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ServiceDirectory_SetCapacity_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetCapacityRequest)
 	if err := dec(in); err != nil {
@@ -165,6 +201,10 @@ var ServiceDirectory_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FindServices",
 			Handler:    _ServiceDirectory_FindServices_Handler,
+		},
+		{
+			MethodName: "ReadListedService",
+			Handler:    _ServiceDirectory_ReadListedService_Handler,
 		},
 		{
 			MethodName: "SetCapacity",

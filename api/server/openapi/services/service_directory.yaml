@@ -7,6 +7,11 @@ examples:
     operation: FindServices
     as: user:clinician
     parameters: {service-type: minor-injuries, postcode: LS1 6AE, age: "9", open-at: now}
+  - name: read-listed-service
+    summary: Read a service that a search has found
+    operation: ReadListedService
+    as: user:clinician
+    parameters: {id: "2000100003"}
   - name: set-capacity
     summary: Report that the unit is busy for two hours
     operation: SetCapacity

@@ -136,9 +136,12 @@ func searchset(id string, now time.Time, total int, entries []fhir.Entry) []byte
 		Total: total, Entries: entries, SearchFirst: true}.JSON()
 }
 
+// OutcomeMeta returns the meta element that the national profile requires of every OperationOutcome.
+func OutcomeMeta(now time.Time) *fhir.Value { return fhir.Object("lastUpdated", instant(now)) }
+
 // SuccessOutcome returns the OperationOutcome for a successful request.
 func SuccessOutcome(now time.Time) []byte {
-	return fhir.Object("resourceType", "OperationOutcome", "meta", fhir.Object("lastUpdated", instant(now)),
+	return fhir.Object("resourceType", "OperationOutcome", "meta", OutcomeMeta(now),
 		"issue", list(fhir.Object("severity", "information", "code", "informational"))).JSON()
 }
 

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
@@ -41,7 +42,7 @@ func (c Config) New(env *service.Env) service.Module {
 		},
 		Access: service.Access{Policy: message.Policy()},
 		// The handlers convert these errors to responses, so one that reaches the server is a bug.
-		Errors: service.ErrorFormat{Unrouted: unrouted, Mappings: []service.ErrorMapping{
+		Errors: service.ErrorFormat{Unrouted: unrouted, Meta: message.OutcomeMeta, Mappings: []service.ErrorMapping{
 			{Name: "prescriptions.Refusal", Is: service.Is[prescriptions.Refusal], Fault: true},
 			{Name: "prescriptions.HeldError", Is: service.Is[*prescriptions.HeldError], Fault: true},
 			service.Fault("prescriptions.ErrIDFormat", prescriptions.ErrIDFormat),
@@ -87,7 +88,11 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 		switch b.Event {
 		case message.OrderEvent:
 			var result prescriptions.Result
+			national := service.NewNationalCheck(s.env, p.Call)
 			order, err := message.ParseOrder(b, s.signatures, s.env.Now())
+			if err == nil {
+				err = national.Apply(ctx, b.NationalFaults(), message.RejectNational)
+			}
 			if err == nil {
 				p.logSenderMismatch(ctx, order.By)
 				err = s.checkNomination(ctx, order.Nominated)
@@ -98,7 +103,7 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 				}
 			}
 			response, err := p.done(result, err)
-			return withWarning(response, b, cmp.Or(result.At, s.env.Now())), err
+			return national.Finish(withWarning(response, b, cmp.Or(result.At, s.env.Now())), err)
 		case message.UpdateEvent:
 			return p.cancel(ctx, b)
 		case message.DispenseEvent:
@@ -129,7 +134,7 @@ func (s *server) checkNomination(ctx context.Context, pharmacy string) error {
 
 // PrepareOrder implements vertebrav1.PrescriptionsServer.
 func (s *server) PrepareOrder(ctx context.Context, r *vertebrav1.PrepareOrderRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "PrepareOrder"}, r.GetBody(), func(_ context.Context, p *call) (fhir.Response, error) {
+	return s.serve(ctx, service.Operation{Name: "PrepareOrder"}, r.GetBody(), func(ctx context.Context, p *call) (fhir.Response, error) {
 		if err := message.Permit(message.Preparing, p.Caller()); err != nil {
 			return fhir.Response{}, err
 		}
@@ -137,8 +142,11 @@ func (s *server) PrepareOrder(ctx context.Context, r *vertebrav1.PrepareOrderReq
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		response, err := respond(message.Prepare(b, s.env.Now()))
-		return withWarning(response, b, s.env.Now()), err
+		digest, err := message.Prepare(b, s.env.Now())
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		return p.checked(ctx, b, b.NationalFaults(), digest)
 	})
 }
 
@@ -154,11 +162,21 @@ func (s *server) VerifySignature(ctx context.Context, r *vertebrav1.VerifySignat
 
 // ValidateMessage implements vertebrav1.PrescriptionsServer.
 func (s *server) ValidateMessage(ctx context.Context, r *vertebrav1.ValidateMessageRequest) (*httpbody.HttpBody, error) {
-	return s.serve(ctx, service.Operation{Name: "ValidateMessage"}, r.GetBody(), func(_ context.Context, p *call) (fhir.Response, error) {
-		response, err := p.done(prescriptions.Result{}, message.Validate(p.body, s.env.Now()))
+	return s.serve(ctx, service.Operation{Name: "ValidateMessage"}, r.GetBody(), func(ctx context.Context, p *call) (fhir.Response, error) {
+		if err := message.Validate(p.body, s.env.Now()); err != nil {
+			return p.reject(err)
+		}
 		b, _ := message.ReadBundle(p.body) // only an order can have a warning
-		return withWarning(response, b, s.env.Now()), err
+		faults := b.NationalFaults()
+		return p.checked(ctx, b, faults, message.ValidationOutcome(faults, s.env.Now()))
 	})
+}
+
+// checked responds with a body to a valid message that is not stored, unless its national faults reject it.
+func (p *call) checked(ctx context.Context, b *message.Bundle, faults validate.Faults, body []byte) (fhir.Response, error) {
+	national := service.NewNationalCheck(p.server.env, p.Call)
+	response, err := respond(body, national.Apply(ctx, faults, message.RejectNational))
+	return national.Finish(withWarning(response, b, p.server.env.Now()), err)
 }
 
 // DescribePrescriptions implements vertebrav1.PrescriptionsServer.
@@ -246,7 +264,6 @@ func (s *server) serve(ctx context.Context, o service.Operation, body *httpbody.
 const (
 	headerRequestID     = "X-Request-Id"
 	headerCorrelationID = "X-Correlation-Id"
-	headerWarning       = "Vertebra-Validation-Warning"
 )
 
 // admittingBy returns an admission check that validates the request IDs, and identifies the caller with by.
@@ -291,10 +308,10 @@ func (p *call) reject(err error) (fhir.Response, error) {
 
 // withWarning adds the warning, if any, about a message that arrived at the given time to a successful response.
 func withWarning(response fhir.Response, b *message.Bundle, arrived time.Time) fhir.Response {
-	if warning := b.Warning(arrived); warning != "" && response.Status == 200 {
-		response.Header = map[string]string{headerWarning: warning}
+	if response.Status != 200 {
+		return response
 	}
-	return response
+	return validate.Warn(response, b.Warning(arrived))
 }
 
 // respond returns a 200 response with the service's content type, unless err is set.

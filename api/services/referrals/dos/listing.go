@@ -21,6 +21,7 @@ const (
 	ageExtension      = "urn:vertebra:age-range"
 	capacityExtension = "urn:vertebra:capacity"
 	publicExtension   = "urn:vertebra:public"
+	commentExtension  = "http://hl7.org/fhir/StructureDefinition/contactpoint-comment"
 )
 
 // listing holds the fields that a search compares. It is immutable, and shares no memory with the resource.
@@ -38,11 +39,15 @@ type listing struct {
 // listingOf returns nil for a service that no search can find.
 func listingOf(id string, resource *fhir.Value) *listing {
 	types, specialties := codesOf(resource.Get("type")), codesOf(resource.Get("specialty"))
-	if active := resource.Get("active"); active != nil && !isTrue(active) || types == nil && specialties == nil {
+	provider := providerOf(resource)
+	if active := resource.Get("active"); active != nil && !isTrue(active) {
+		return nil
+	}
+	if types == nil && specialties == nil && provider == "" {
 		return nil
 	}
 	l := &listing{
-		id: strings.Clone(id), number: identifierIn(resource, numberSystem), provider: providerOf(resource),
+		id: strings.Clone(id), number: identifierIn(resource, numberSystem), provider: provider,
 		types: types, specialties: specialties, takesEReferrals: TakesEReferrals(resource),
 		cell: nowhere, ages: agesOf(resource), hours: hoursOf(resource),
 	}
@@ -53,6 +58,9 @@ func listingOf(id string, resource *fhir.Value) *listing {
 	}
 	return l
 }
+
+// providerCodes returns an ODS code as the key of an index.
+func providerCodes(provider string) []Code { return []Code{{Code: strings.ToUpper(provider)}} }
 
 // TakesEReferrals reports whether a HealthcareService takes part in e-referrals.
 func TakesEReferrals(resource *fhir.Value) bool {

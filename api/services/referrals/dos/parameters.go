@@ -24,7 +24,9 @@ const (
 	maxAge                 = 150
 )
 
-// criteria returns the names of the parameters that select services.
+const providerParameter = "organization.identifier"
+
+// criteria returns the names of the parameters that select services, except for providerParameter.
 func criteria() []string {
 	return []string{"service-type", "specialty", "location.near", "postcode", "distance", "age", "open-at", "capacity"}
 }
@@ -39,9 +41,17 @@ func parseQuery(sent map[string]string, now time.Time) (Query, error) {
 			}
 		}
 	}
-	switch {
-	case q.Types == nil && q.Specialties == nil:
-		return q, rest.Invalid("The search needs service-type or specialty")
+	if token, ok := sent[providerParameter]; ok {
+		var err error
+		if q.Provider, err = rest.ParseOrganisation(token, providerParameter); err != nil {
+			return q, err
+		}
+	}
+	switch format, hasFormat := sent[params.Format]; {
+	case hasFormat && !params.IsJSON(format):
+		return q, rest.Invalid(params.Format + " must be json, application/json or application/fhir+json")
+	case q.Types == nil && q.Specialties == nil && q.Provider == "":
+		return q, rest.Invalid("The search needs service-type or specialty, or else organization.identifier")
 	case sent["postcode"] != "" && q.From != nil:
 		return q, rest.Invalid("postcode cannot be combined with location.near")
 	case sent["postcode"] == "" && sent["distance"] != "":

@@ -32,13 +32,13 @@ func readService(r record.Reader, id string) (*fhir.Value, error) {
 
 // register mirrors the services that a search can find. It is safe for concurrent use.
 type register struct {
-	mu                  sync.RWMutex
-	byID                map[string]*listing
-	byType, bySpecialty codeIndex
+	mu                              sync.RWMutex
+	byID                            map[string]*listing
+	byType, bySpecialty, byProvider codeIndex
 }
 
 func newRegister() *register {
-	return &register{byID: map[string]*listing{}, byType: codeIndex{}, bySpecialty: codeIndex{}}
+	return &register{byID: map[string]*listing{}, byType: codeIndex{}, bySpecialty: codeIndex{}, byProvider: codeIndex{}}
 }
 
 // Put implements mirror.Mirror. A corrupt record counts as deleted.
@@ -57,11 +57,13 @@ func (r *register) Put(key record.Key, body []byte) {
 		delete(r.byID, id)
 		r.byType.remove(old.types, old)
 		r.bySpecialty.remove(old.specialties, old)
+		r.byProvider.remove(providerCodes(old.provider), old)
 	}
 	if next != nil {
 		r.byID[next.id] = next
 		r.byType.add(next.types, next)
 		r.bySpecialty.add(next.specialties, next)
+		r.byProvider.add(providerCodes(next.provider), next)
 	}
 }
 
@@ -86,6 +88,9 @@ func (r *register) candidates(q Query) []*listing {
 	r.mu.RLock()
 	consider(r.byType, q.Types)
 	consider(r.bySpecialty, q.Specialties)
+	if q.Provider != "" {
+		consider(r.byProvider, []AnyOf{providerCodes(q.Provider)})
+	}
 	found := make([]*listing, 0, fewest)
 	for _, code := range codes {
 		for listings := range index[code].within(near) {

@@ -46,7 +46,7 @@ func publicView(resource *fhir.Value) *fhir.Value {
 	}
 	var contacts []*fhir.Value
 	for _, contact := range items(resource.Get("telecom")) {
-		if isTrue(extensionOf(contact, publicExtension).Get("valueBoolean")) {
+		if isPublic(contact) {
 			contact = pick(contact, "system", "value", "use", "rank", "period")
 			contact.Set("extension", fhir.Array(fhir.Object("url", publicExtension, "valueBoolean", true)))
 			contacts = append(contacts, contact)
@@ -56,6 +56,12 @@ func publicView(resource *fhir.Value) *fhir.Value {
 		view.Set("telecom", fhir.NewArray(contacts...))
 	}
 	return view
+}
+
+// isPublic reports whether a contact is marked as public, by Vertebra's extension or as in the national directory.
+func isPublic(contact *fhir.Value) bool {
+	return isTrue(extensionOf(contact, publicExtension).Get("valueBoolean")) ||
+		extensionOf(contact, commentExtension).Get("valueString").Str() == "Public"
 }
 
 // pick copies the named fields of an object, without the extensions inside them, which could hold anything.

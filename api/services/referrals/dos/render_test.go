@@ -15,6 +15,8 @@ const staffService = `{"resourceType":"HealthcareService","id":"1","name":"Clini
 	"contained":[{"resourceType":"Practitioner","id":"secret"},{"resourceType":"Location","id":"site",
 		"telecom":[{"value":"secret"}],"address":{"city":"Leeds"},"position":{"latitude":53,"longitude":-1}}],
 	"telecom":[{"value":"secret"},{"value":"secret","extension":[{"url":"urn:vertebra:public","valueBoolean":false}]},
+		{"value":"secret","extension":[{"url":"` + commentExtension + `","valueString":"Non-public"}]},
+		{"value":"999","extension":[{"url":"` + commentExtension + `","valueString":"Public"}]},
 		{"value":"111","extension":[{"url":"secret"},{"url":"urn:vertebra:public","valueBoolean":true}]}],
 	"availableTime":[{"allDay":true,"extension":[{"url":"secret"}]}],
 	"extension":[{"url":"secret"},{"url":"urn:vertebra:capacity","valueCode":"green"},
@@ -24,7 +26,8 @@ func TestPatientsSeeOnlyPublicFields(t *testing.T) {
 	want := parse(t, `{"resourceType":"HealthcareService","id":"1","name":"Clinic","type":[{"coding":[{"code":"a"}]}],
 		"location":[{"reference":"#site"}],"availableTime":[{"allDay":true}],"contained":[
 			{"resourceType":"Location","id":"site","address":{"city":"Leeds"},"position":{"latitude":53,"longitude":-1}}],
-		"telecom":[{"value":"111","extension":[{"url":"urn:vertebra:public","valueBoolean":true}]}],
+		"telecom":[{"value":"999","extension":[{"url":"urn:vertebra:public","valueBoolean":true}]},
+			{"value":"111","extension":[{"url":"urn:vertebra:public","valueBoolean":true}]}],
 		"extension":[{"url":"urn:vertebra:age-range","valueRange":{"low":{"value":16}}},
 			{"url":"urn:vertebra:capacity","valueCode":"red"}]}`)
 	if got := entryOf(Match{Resource: parse(t, staffService), Capacity: "red"}, true).Value; !fhir.Equal(got, want) {

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/mirror"
 	"vertebra/api/framework/paging"
+	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/storage/record"
 )
@@ -36,7 +37,7 @@ func (a AnyOf) matches(codes []Code) bool {
 
 // Query selects services. Criteria that are not set match every service.
 type Query struct {
-	// Every element of Types and Specialties must match. A query without any finds nothing.
+	// Every element of Types and Specialties must match. A query without any needs a Provider.
 	Types, Specialties []AnyOf
 	// Provider is an ODS code.
 	Provider string
@@ -87,6 +88,23 @@ func Search(ctx context.Context, env *service.Env, q Query) (result Result, err 
 		return err
 	})
 	return result, err
+}
+
+// readListed returns the service with an ID, or a 404 error if no search would find it.
+func readListed(ctx context.Context, env *service.Env, id string) (m Match, err error) {
+	err = env.Mirrored(ctx, directory.MaxAge, func(r record.Reader, mirrors mirror.Set) error {
+		resource, err := readService(r, id)
+		if err != nil {
+			return err
+		}
+		h, ok := newSearch(Query{}, mirrors, env.Now()).match(listingOf(id, resource))
+		if !ok {
+			return rest.NotFound(resourceType)
+		}
+		m = Match{Number: h.number, Provider: h.provider, Resource: resource, Capacity: h.capacity}
+		return nil
+	})
+	return m, err
 }
 
 // newMirrors declares the mirrors that a search reads.

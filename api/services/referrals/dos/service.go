@@ -7,6 +7,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/params"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/paging"
@@ -18,11 +19,7 @@ import (
 	"vertebra/storage/record"
 )
 
-const (
-	prefix = "/directory-of-services/FHIR/R4"
-	// registerPath is where a service can be read by its ID.
-	registerPath = "/booking-and-referral/FHIR/R4/" + resourceType + "/"
-)
+const prefix = "/directory-of-services/FHIR/R4"
 
 var idPattern = regexp.MustCompile(`^[A-Za-z0-9.-]{1,64}$`)
 
@@ -38,6 +35,9 @@ func New(env *service.Env) service.Module {
 		},
 		Access: service.Access{Policy: access.Policy{{
 			Operation: "FindServices", Worker: access.Open, Application: access.Open, Privileged: access.Open,
+			Patient: access.Open, Proxy: true,
+		}, {
+			Operation: "ReadListedService", Worker: access.Open, Application: access.Open, Privileged: access.Open,
 			Patient: access.Open, Proxy: true,
 		}, {
 			Operation: "SetCapacity",
@@ -68,7 +68,7 @@ func (s *server) FindServices(ctx context.Context, r *vertebrav1.FindServicesReq
 		base, bundle := s.env.Server.BaseURL(), fhir.Bundle{Total: found.Total}
 		for _, m := range found.Matches {
 			entry := entryOf(m, c.Caller().Mode == access.Patient)
-			entry.FullURL = base + registerPath + m.Resource.Get("id").Str()
+			entry.FullURL = base + prefix + "/" + resourceType + "/" + m.Resource.Get("id").Str()
 			bundle.Entries = append(bundle.Entries, entry)
 		}
 		if found.Next != "" {
@@ -78,10 +78,27 @@ func (s *server) FindServices(ctx context.Context, r *vertebrav1.FindServicesReq
 	})
 }
 
+// ReadListedService implements vertebrav1.ServiceDirectoryServer.
+func (s *server) ReadListedService(ctx context.Context,
+	r *vertebrav1.ReadListedServiceRequest) (*httpbody.HttpBody, error) {
+	op := service.Operation{Name: "ReadListedService"}
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		if !idPattern.MatchString(r.GetId()) {
+			return fhir.Response{}, rest.NotFound(resourceType)
+		}
+		m, err := readListed(ctx, s.env, r.GetId())
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		return fhir.Response{Status: 200, Body: entryOf(m, c.Caller().Mode == access.Patient).Value.JSON()}, nil
+	})
+}
+
 // readQuery parses a search, looks up its postcode and opens its cursor.
 func (s *server) readQuery(ctx context.Context,
 	r *vertebrav1.FindServicesRequest) (q Query, page paging.Request, err error) {
-	sent, err := rest.Query(r, append(criteria(), paging.CountParameter, paging.AfterParameter)...)
+	sent, err := rest.Query(r,
+		append(criteria(), providerParameter, params.Format, paging.CountParameter, paging.AfterParameter)...)
 	if err != nil {
 		return q, page, err
 	}
@@ -101,6 +118,9 @@ func (s *server) readQuery(ctx context.Context,
 	list := paging.List{Name: []string{"FindServices"}, Invalid: rest.BadCursor()}
 	for _, name := range criteria() {
 		list.Name = append(list.Name, sent[name])
+	}
+	if q.Provider != "" { // other cursors stay valid on nodes of earlier releases
+		list.Name = append(list.Name, q.Provider)
 	}
 	page, err = s.env.Pager.Parse(ctx, list, rest.Values(sent), maxCount)
 	q.After = page.Position
