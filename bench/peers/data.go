@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
 
 	"vertebra/api/fhir"
 	"vertebra/bench/people"
@@ -81,6 +82,17 @@ func (d data) change(write uint64) change {
 	person := d.persons[min(i, len(d.keys)-1)]
 	person.Family = d.persons[write*2_654_435_761%uint64(len(d.persons))].Family
 	return change{person, d.valueOf(&person, write)}
+}
+
+// writeOf returns the number of the write that stored a record, or 0 if the record has none.
+func writeOf(value []byte) uint64 {
+	const digits = 20
+	at := bytes.Index(value, []byte(`"0000000000`)) + 1
+	if at == 0 || len(value) < at+digits {
+		return 0
+	}
+	write, _ := strconv.ParseUint(string(value[at:at+digits]), 10, 64) // 0 if it is not a number
+	return write
 }
 
 // isOf reports whether value is a record of patient i, ignoring white space and field order.

@@ -17,4 +17,12 @@
 //
 // Every read is checked. Clients share CPUs with the servers, so server CPU time per operation is the most reliable
 // figure.
+//
+// # Three data centres
+//
+//	cd bench/peers && go run . centres [--quick] [--systems vertebra,etcd] [--json FILE]
+//
+// The command centres runs one system at a time, with a member and clients in each of three simulated data centres. It
+// prints its method, the latencies in each data centre, and the pauses after the loss of one, as Markdown. The type
+// centresRun outlines the measurement.
 package main

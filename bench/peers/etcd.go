@@ -23,6 +23,8 @@ type etcd struct {
 	endpoints []string
 	// If leads is set, clients send their writes to the leader.
 	leads bool
+	// If set, advertised holds the addresses at which the members reach each other, in place of their own.
+	advertised []string
 }
 
 func (e *etcd) name() string { return "etcd" }
@@ -33,9 +35,14 @@ func (e *etcd) start(ctx context.Context, dir string, addresses []string) error 
 	if out, err := build.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: building it: %v: %s", errMissing, err, out)
 	}
-	var cluster []string
+	var cluster, advertised []string
 	for k := range voters {
-		cluster = append(cluster, fmt.Sprintf("e%d=http://%s", k, addresses[2*k]))
+		address := addresses[2*k]
+		if e.advertised != nil {
+			address = e.advertised[k]
+		}
+		advertised = append(advertised, "http://"+address)
+		cluster = append(cluster, fmt.Sprintf("e%d=%s", k, advertised[k]))
 	}
 	for k := range voters {
 		peer, client := "http://"+addresses[2*k], "http://"+addresses[2*k+1]
@@ -44,7 +51,8 @@ func (e *etcd) start(ctx context.Context, dir string, addresses []string) error 
 			return err
 		}
 		p, err := run(data+".log", nil, binary, "--name", fmt.Sprintf("e%d", k), "--data-dir", data, "--log-level", "error",
-			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--listen-client-urls", client, "--advertise-client-urls", client,
+			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", advertised[k],
+			"--listen-client-urls", client, "--advertise-client-urls", client,
 			"--initial-cluster", strings.Join(cluster, ","), "--initial-cluster-state", "new", "--quota-backend-bytes", fmt.Sprint(8<<30))
 		if err != nil {
 			return err
@@ -100,7 +108,7 @@ func (e *etcd) connections(ctx context.Context, n int) (clients []etcdClient, cl
 		}
 	}
 	dial := func(endpoint string) (*clientv3.Client, error) {
-		c, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop(), DialOptions: dialOptions()})
+		c, err := dialEtcd(endpoint)
 		if err == nil {
 			opened = append(opened, c)
 		}
@@ -123,6 +131,11 @@ func (e *etcd) connections(ctx context.Context, n int) (clients []etcdClient, cl
 		clients = append(clients, etcdClient{own, writes})
 	}
 	return clients, closeAll, nil
+}
+
+func dialEtcd(endpoint string) (*clientv3.Client, error) {
+	config := clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop(), DialOptions: dialOptions()}
+	return clientv3.New(config)
 }
 
 // leader returns the endpoint of the member that leads.

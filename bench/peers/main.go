@@ -90,17 +90,27 @@ func serve(arguments []string) {
 
 func main() {
 	serve(os.Args[1:])
-	s, err := parse(os.Args[1:])
+	command, err := commandOf(os.Args[1:])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := compare(ctx, s); err != nil {
+	if err := command(ctx); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+}
+
+// commandOf returns the comparison that the arguments select.
+func commandOf(arguments []string) (func(context.Context) error, error) {
+	if len(arguments) > 0 && arguments[0] == centresCommand {
+		s, err := parseCentres(arguments[1:])
+		return func(ctx context.Context) error { return compareCentres(ctx, s) }, err
+	}
+	s, err := parse(arguments)
+	return func(ctx context.Context) error { return compare(ctx, s) }, err
 }
 
 func parse(arguments []string) (s settings, err error) {
@@ -239,7 +249,7 @@ func compare(ctx context.Context, s settings) (err error) {
 	if s.JSON == "" {
 		return nil
 	}
-	return r.write(s.JSON)
+	return writeJSON(s.JSON, r)
 }
 
 // measureAll runs the workload. Traces are measured for every shape and path, with and without concurrent updates.

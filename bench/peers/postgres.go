@@ -57,6 +57,13 @@ func owner() (*syscall.Credential, error) {
 }
 
 func (p *postgres) start(ctx context.Context, dir string, addresses []string) error {
+	return p.startServers(ctx, dir, addresses, addresses[:1], "synchronous_standby_names=*", "synchronous_commit=on")
+}
+
+// startServers starts a primary with the given settings at the first address, and standbys at the following ones.
+// upstreams has the address at which each standby reaches the primary. The standbys are called standby1, standby2 and
+// so on.
+func (p *postgres) startServers(ctx context.Context, dir string, addresses, upstreams []string, settings ...string) error {
 	var paths [3]string
 	for i, name := range []string{"initdb", "pg_basebackup", "postgres"} {
 		path, err := programs(name)
@@ -82,14 +89,14 @@ func (p *postgres) start(ctx context.Context, dir string, addresses []string) er
 		}
 		return nil
 	}
-	var ports [2]string
+	ports := make([]string, 1+len(upstreams))
 	for i := range ports {
 		if _, ports[i], err = net.SplitHostPort(addresses[i]); err != nil {
 			return err
 		}
 	}
 	p.port = ports[0]
-	primary, standby := filepath.Join(dir, "primary"), filepath.Join(dir, "standby")
+	primary := filepath.Join(dir, "primary")
 	if err := call(paths[0], "-D", primary, "-U", "postgres", "--auth", "trust", "--no-sync", "--encoding", "UTF8", "--locale", "C"); err != nil {
 		return err
 	}
@@ -103,21 +110,28 @@ func (p *postgres) start(ctx context.Context, dir string, addresses []string) er
 		p.servers = append(p.servers, started)
 		return err
 	}
-	if err := server(primary, ports[0], "synchronous_standby_names=*", "synchronous_commit=on"); err != nil {
+	if err := server(primary, ports[0], settings...); err != nil {
 		return err
 	}
 	if err := await(ctx, p.answers); err != nil {
 		return err
 	}
-	source := fmt.Sprintf("host=127.0.0.1 port=%s user=postgres application_name=standby", ports[0])
-	if err := call(paths[1], "-d", source, "-D", standby, "--write-recovery-conf", "--checkpoint=fast", "--no-sync"); err != nil {
-		return err
-	}
-	if err := server(standby, ports[1]); err != nil {
-		return err
+	for k, upstream := range upstreams {
+		name := fmt.Sprintf("standby%d", k+1)
+		standby := filepath.Join(dir, name)
+		err := call(paths[1], "-d", p.source(), "-D", standby, "--write-recovery-conf", "--checkpoint=fast", "--no-sync")
+		if err != nil {
+			return err
+		}
+		source := fmt.Sprintf("primary_conninfo=%s?application_name=%s", postgresURL(upstream), name)
+		if err := server(standby, ports[k+1], source, "hot_standby_feedback=on"); err != nil {
+			return err
+		}
 	}
 	return await(ctx, p.prepare)
 }
+
+func postgresURL(address string) string { return "postgresql://postgres@" + address + "/postgres" }
 
 // source returns the primary's connection string.
 func (p *postgres) source() string {
@@ -134,7 +148,7 @@ func (p *postgres) answers(ctx context.Context) error {
 	return conn.Close(ctx)
 }
 
-// prepare creates the tables once the standby is synchronous. Until then, commits would block.
+// prepare creates the tables once every standby is synchronous. Until then, commits would block.
 func (p *postgres) prepare(ctx context.Context) error {
 	conn, err := p.dial(ctx)
 	if err != nil {
@@ -142,11 +156,12 @@ func (p *postgres) prepare(ctx context.Context) error {
 	}
 	defer conn.Close(ctx)
 	var synchronous int
-	if err := conn.QueryRow(ctx, `SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'`).Scan(&synchronous); err != nil {
+	const count = `SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')`
+	if err := conn.QueryRow(ctx, count).Scan(&synchronous); err != nil {
 		return err
 	}
-	if synchronous == 0 {
-		return errors.New("no synchronous standby yet")
+	if synchronous < len(p.servers)-1 {
+		return errors.New("a standby is not synchronous yet")
 	}
 	_, err = conn.Exec(ctx, strings.TrimSpace(schema))
 	return err
@@ -161,7 +176,7 @@ CREATE TABLE IF NOT EXISTS patient (nhs text PRIMARY KEY, body jsonb NOT NULL);
 
 func (p *postgres) processes() []int { return pidsOf(p.servers) }
 
-// stop ends the standby first: the primary waits for it.
+// stop ends the standbys first: the primary waits for them.
 func (p *postgres) stop() error {
 	var all []*launch.Process
 	for _, server := range p.servers {

@@ -140,8 +140,8 @@ func (r result) beside(all []result, system string, updating bool) (other result
 	return other
 }
 
-func (r report) write(path string) error {
-	text, err := json.MarshalIndent(r, "", "  ")
+func writeJSON(path string, report any) error {
+	text, err := json.MarshalIndent(report, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func TestResultIsTheMedian(t *testing.T) {
 // The report's JSON field names are stable.
 func TestReportsForm(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "report.json")
-	if err := (report{Results: []result{{System: "vertebra", Workload: "read", Client: streamed, Clients: 2}}}).write(path); err != nil {
+	if err := writeJSON(path, report{Results: []result{{System: "vertebra", Workload: "read", Client: streamed, Clients: 2}}}); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(path)

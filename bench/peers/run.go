@@ -96,7 +96,12 @@ func (c *comparison) fill(ctx context.Context, s system, ours *vertebra) error {
 			}
 		}
 	}
-	clients, closeAll, err := s.connect(ctx, streamed, fillers)
+	return writeAll(ctx, s, fillers, c.data.keys, func(i int) []byte { return c.data.value(i, c.write.Add(1)) })
+}
+
+// writeAll writes the record of every key, with n streamed clients.
+func writeAll(ctx context.Context, s system, n int, keys []string, record func(i int) []byte) error {
+	clients, closeAll, err := s.connect(ctx, streamed, n)
 	if err != nil {
 		return err
 	}
@@ -105,8 +110,8 @@ func (c *comparison) fill(ctx context.Context, s system, ours *vertebra) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, one := range clients {
 		group.Go(func() error {
-			for i := int(next.Add(1) - 1); i < len(c.data.keys); i = int(next.Add(1) - 1) {
-				if err := retried(ctx, func() error { return one.write(ctx, c.data.keys[i], c.data.value(i, c.write.Add(1))) }); err != nil {
+			for i := int(next.Add(1) - 1); i < len(keys); i = int(next.Add(1) - 1) {
+				if err := retried(ctx, func() error { return one.write(ctx, keys[i], record(i)) }); err != nil {
 					return err
 				}
 			}

@@ -21,7 +21,7 @@ import (
 // voters is how many copies every replicated system keeps.
 const voters = 3
 
-// vertebra is a three-node cluster in one data centre, with versions, request ids, postings and access control enabled.
+// vertebra is a three-node cluster, with versions, request ids, postings and access control enabled.
 type vertebra struct {
 	batchSizes
 	binary string
@@ -29,6 +29,8 @@ type vertebra struct {
 	leases bool
 	// If defaults is set, the nodes keep their default number of shards and their default read leases.
 	defaults bool
+	// If set, wanFile is the file of simulated links, and each node has a data centre of its own.
+	wanFile string
 	// versions holds the version of each record after its last PATCH.
 	versions []uint64
 	// If leads is set, clients send writes directly to the shard's leader.
@@ -56,6 +58,11 @@ func (v *vertebra) name() string {
 	return "vertebra"
 }
 
+// nodePorts is the number of a node's addresses: HTTP, gRPC, admin, peer and gossip, in that order.
+const nodePorts = 5
+
+func nodeID(k int) string { return fmt.Sprintf("n%d", k+1) }
+
 func (v *vertebra) start(ctx context.Context, dir string, addresses []string) (err error) {
 	if v.isApart {
 		if v.apart, err = startAlone(ctx, filepath.Join(dir, "alone"), v.shards); err != nil {
@@ -65,15 +72,20 @@ func (v *vertebra) start(ctx context.Context, dir string, addresses []string) (e
 	if !v.isServed {
 		return nil
 	}
-	const ports = 5
 	for k := range voters {
-		a := addresses[ports*k:]
-		id := fmt.Sprintf("n%d", k+1)
-		arguments := []string{"serve", "--node-id", id, "--dc", "dc1", "--data", filepath.Join(dir, id),
+		a := addresses[nodePorts*k:]
+		id, dc := nodeID(k), centreName(0)
+		if v.wanFile != "" {
+			dc = centreName(k)
+		}
+		arguments := []string{"serve", "--node-id", id, "--dc", dc, "--data", filepath.Join(dir, id),
 			"--http", a[0], "--grpc", a[1], "--admin", a[2], "--peer", a[3], "--gossip", a[4], "--access", "gateway",
 			"--bootstrap-expect", fmt.Sprint(voters), "--join", addresses[4]}
 		if !v.defaults {
 			arguments = append(arguments, "--shards", fmt.Sprint(v.shards))
+		}
+		if v.wanFile != "" {
+			arguments = append(arguments, "--wan", v.wanFile)
 		}
 		if v.leases {
 			arguments = append(arguments, "--read-leases")

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"vertebra/bench/meter"
+	"vertebra/cluster/placement"
+	"vertebra/consensus/pacing"
+	"vertebra/lab/launch"
+	"vertebra/lab/wan"
+)
+
+// vertebraCentres is Vertebra with its default settings and a node in each data centre.
+type vertebraCentres struct {
+	vertebra
+	// settle limits each wait for the duplicate checks, the placement of leaders, and read leases.
+	settle time.Duration
+	// withdrawn is the number of withdrawn read leases when the leaders were last placed.
+	withdrawn float64
+}
+
+func (v *vertebraCentres) describe() (title, configuration string) {
+	return "Vertebra", "Default settings behind a gateway, so it places its own leaders and writes the audit log.\n" +
+		"Clients use their own node: linearizable FHIR reads and searches over HTTP, and writes over gRPC.\n" +
+		"A majority syncs each write. The leaders include that of the control group."
+}
+
+func (v *vertebraCentres) deploy(ctx context.Context, dir string, addresses []string, l links) error {
+	file := wan.File{Nodes: map[string]wan.Place{}, Links: l.rules}
+	for k := range voters {
+		a := addresses[nodePorts*k:]
+		file.Nodes[nodeID(k)] = wan.Place{DataCentre: centreName(k), Peer: a[3], Gossip: a[4]}
+	}
+	v.wanFile = filepath.Join(dir, "wan.json")
+	if err := file.Write(v.wanFile); err != nil {
+		return err
+	}
+	return v.start(ctx, dir, addresses)
+}
+
+// distantFillers is how many clients fill a system whose writes cross data centres.
+const distantFillers = voters * batchOperations
+
+func (v *vertebraCentres) load(ctx context.Context, d data, record func(i int) []byte) error {
+	if err := writeAll(ctx, &v.vertebra, distantFillers, d.keys, record); err != nil {
+		return err
+	}
+	if !meter.AwaitDuplicateChecks(ctx, v.admin, v.settle) {
+		fmt.Fprintln(os.Stderr, "duplicate checks may still be running; see --settle")
+	}
+	return ctx.Err()
+}
+
+// placeLeaders waits until the cluster is healthy, and for a limited time until it has placed its leaders.
+func (v *vertebraCentres) placeLeaders(ctx context.Context) (leaders string, err error) {
+	deadline := time.Now().Add(min(v.settle, patience/2))
+	err = await(ctx, func(ctx context.Context) error {
+		command := exec.CommandContext(ctx, v.binary, "cluster", "status", "--json", "--admin", v.admin[0].Admin)
+		out, err := command.Output()
+		if err != nil {
+			return fmt.Errorf("cluster status: %w", err)
+		}
+		var status placement.Status
+		if err := json.Unmarshal(out, &status); err != nil {
+			return err
+		}
+		var placed bool
+		leaders, placed = leadersOf(status)
+		if !status.Healthy || !placed && time.Now().Before(deadline) {
+			return errors.New("the cluster is unhealthy, or is still moving its leaders")
+		}
+		return nil
+	})
+	if err != nil {
+		return "", err
+	}
+	return leaders, v.awaitLeases(ctx)
+}
+
+// awaitLeases waits if the previous phase cost a node its read leases, so that it does not affect the next one.
+func (v *vertebraCentres) awaitLeases(ctx context.Context) error {
+	const denial = 10 * time.Second // how long a leader first denies a lease to a node that was silent
+	var withdrawn float64
+	for _, node := range v.admin {
+		metrics, err := meter.ReadMetrics(ctx, node.Admin)
+		if err != nil {
+			return err
+		}
+		withdrawn += metrics.Sum("vertebra_cluster_leases_withdrawn_total")
+	}
+	if withdrawn > v.withdrawn {
+		pacing.Sleep(ctx, min(v.settle, denial))
+	}
+	v.withdrawn = withdrawn
+	return ctx.Err()
+}
+
+// leadersOf returns how many raft groups each data centre leads, and whether no leader is due to move.
+func leadersOf(status placement.Status) (leaders string, placed bool) {
+	led := map[string]int{}
+	placed = status.Settled
+	for _, shard := range status.Shards {
+		led[shard.Leader]++
+		placed = placed && shard.Leader == shard.Preferred
+	}
+	var counts []string
+	for k := range voters {
+		if n := led[nodeID(k)]; n > 0 {
+			counts = append(counts, fmt.Sprintf("%d in %s", n, centreName(k)))
+		}
+	}
+	return strings.Join(counts, ", "), placed
+}
+
+// idleConnections is how many HTTP connections each data centre's client keeps.
+const idleConnections = 256
+
+func (v *vertebraCentres) open(ctx context.Context, centre int) (site, error) {
+	conns, err := v.dial(ctx, centre)
+	if err != nil {
+		return site{}, err
+	}
+	transport := &http.Transport{MaxIdleConnsPerHost: idleConnections, DisableCompression: true}
+	fhir := &fhirClient{http: &http.Client{Transport: transport}, address: v.http[centre]}
+	return site{read: fhir.read, search: fhir.trace, write: unaryClient{conns}.write, close: func() {
+		transport.CloseIdleConnections()
+		_ = conns.Close() // no request is in progress
+	}}, nil
+}
+
+func (v *vertebraCentres) servers() []*launch.Process { return v.nodes }
