@@ -1,0 +1,138 @@
+package cluster_test
+
+import (
+	"fmt"
+	"maps"
+	"testing"
+	"time"
+
+	"vertebra/cluster"
+	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/placement"
+	"vertebra/cluster/versions"
+	"vertebra/storage/record"
+)
+
+// measuredAfter is long enough for the nodes to measure their links, and for the planner to act on the result.
+const measuredAfter = 45 * time.Second
+
+// startDistant starts a cluster with three data shards in three data centres, and lets it place its leaders.
+func startDistant(t *testing.T, count int) (*Centres, []*cluster.Node) {
+	centres := NewCentres(t, count)
+	nodes := StartCluster(t, count, centres.Configure, func(c *cluster.Config) { c.Shards = 3 })
+	Settle(t, nodes[0])
+	writeEverywhere(t, nodes, measuredAfter)
+	return centres, nodes
+}
+
+// writeEverywhere writes through each of the nodes in turn, for some time.
+func writeEverywhere(t *testing.T, nodes []*cluster.Node, d time.Duration) {
+	for i, end := 0, time.Now().Add(d); time.Now().Before(end); i++ {
+		subject := record.Subject(fmt.Sprint("s", i))
+		Update(t, nodes[i%len(nodes)], subject, record.RequestID{}, Put(subject, "ann", "leeds"))
+		Pause(t, 500*time.Millisecond)
+	}
+}
+
+// tenure identifies a shard's leader and its term.
+type tenure struct {
+	node string
+	term uint64
+}
+
+// tenures returns the tenure of each shard that has a leader.
+func tenures(nodes []*cluster.Node) map[cluster.ShardID]tenure {
+	found := map[cluster.ShardID]tenure{}
+	for _, n := range nodes {
+		for _, s := range n.Table().Shards() {
+			if r := s.LocalLeader(); r != nil {
+				found[s.ID] = tenure{n.Config().NodeID, r.Group().Term()}
+			}
+		}
+	}
+	return found
+}
+
+// expectLeads checks how many data shards each node leads, and that the status finds nothing wrong with that. The control
+// group waits only for a majority, which costs 25% more from dc2 than from dc1, so a leader in dc2 may stay.
+func expectLeads(t *testing.T, n *cluster.Node, want map[string]int) {
+	t.Helper()
+	s, err := n.Status(t.Context())
+	NoError(t, err)
+	got := map[string]int{}
+	if control, _ := s.Node(s.Shards[0].Leader); control.DataCentre == "dc3" {
+		t.Errorf("the control group is led from dc3:\n%s", s.Text())
+	}
+	for _, shard := range s.Shards[1:] {
+		if shard.Leader == shard.Preferred {
+			got[shard.Leader]++
+		}
+	}
+	if !maps.Equal(got, want) || !s.Healthy || !s.Settled || len(s.Problems) > 0 {
+		t.Fatalf("the nodes lead %v, want %v:\n%s", got, want, s.Text())
+	}
+}
+
+func TestLeadersGatherInTheCheapestDataCentre(t *testing.T) {
+	t.Parallel()
+	for count, want := range map[int]map[string]int{3: {"n1": 3}, 6: {"n1": 1, "n4": 2}} {
+		RunSimulated(t, fmt.Sprint(count, " nodes"), func(t *testing.T) {
+			_, nodes := startDistant(t, count)
+			expectLeads(t, nodes[1], want)
+			before := tenures(nodes)
+			writeEverywhere(t, nodes, 30*time.Second)
+			if after := tenures(nodes); !maps.Equal(before, after) {
+				t.Errorf("the leaders %v became %v", before, after)
+			}
+		})
+	}
+}
+
+func TestGatheredLeadersFollowOutagesAndOperators(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		centres, nodes := startDistant(t, 3)
+		before := tenures(nodes)
+		restore := centres.Isolate(1)
+		Pause(t, 10*time.Second)
+		restore()
+		Pause(t, measuredAfter)
+		if after := tenures(nodes); !maps.Equal(before, after) {
+			t.Errorf("after an outage of dc2, the leaders %v became %v", before, after)
+		}
+
+		RetryUntilLeader(t, func() error { return nodes[0].Control().Operator.TransferLeader(t.Context(), 1, "n3") })
+		restore = centres.Isolate(0)
+		Until(t, "dc1 is lost", func() bool {
+			n, _ := nodes[1].Control().Directory.Load().Node("n1")
+			return n.State == placement.Lost
+		})
+		restore()
+		Pause(t, 15*time.Second+measuredAfter) // the nodes reconnect first
+		expectLeads(t, nodes[1], map[string]int{"n1": 2, "n3": 1})
+	})
+}
+
+// One node suffices to keep leaders spread, and it need not be the planner.
+func TestLeadersStaySpread(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*cluster.Config){
+		"by a setting":       func(c *cluster.Config) { c.SpreadLeaders = true },
+		"without leases":     func(c *cluster.Config) { c.ReadLeases = false },
+		"beside release 0.4": func(c *cluster.Config) { c.MaxVersion = versions.Release4 },
+	} {
+		RunSimulated(t, name, func(t *testing.T) {
+			centres := NewCentres(t, 3)
+			nodes := StartCluster(t, 3, centres.Configure, TwoShards, func(c *cluster.Config) {
+				if c.NodeID == "n3" {
+					change(c)
+				}
+			})
+			Pause(t, measuredAfter)
+			s, err := nodes[0].Status(t.Context())
+			NoError(t, err)
+			if n, _ := s.Node("n3"); n.Leads == 0 {
+				t.Errorf("the farthest node leads nothing:\n%s", s.Text())
+			}
+		})
+	}
+}
