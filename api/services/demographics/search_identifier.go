@@ -3,7 +3,6 @@ package demographics
 import (
 	"context"
 	"errors"
-	"net/http"
 	"strings"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
@@ -36,7 +35,7 @@ func (s *server) findByIdentifier(ctx context.Context, identifiers []string) (*h
 	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		resp, err := c.ReadPatient(prefetch.With(ctx, readHint), fhir.Number(number), s.searchsetOf)
 		if isAbsent(err) {
-			return fhir.Response{Status: http.StatusOK, Body: fhir.Bundle{Timestamp: s.env.Now()}.JSON()}, nil
+			return fhir.Response{Status: 200, Body: fhir.Bundle{Timestamp: s.env.Now()}.JSON()}, nil
 		}
 		return resp, err
 	})
@@ -60,11 +59,11 @@ func (s *server) searchsetOf(r record.Reader, caller access.Caller, n fhir.Numbe
 	}
 	entry := fhir.Entry{FullURL: s.env.Server.BaseURL() + basePath + "/Patient/" + string(n), Score: 1, Resource: read.Body}
 	set := fhir.Bundle{Timestamp: s.env.Now(), Total: 1, Entries: []fhir.Entry{entry}, SearchFirst: true}
-	return fhir.Response{Status: http.StatusOK, Body: set.JSON()}, nil
+	return fhir.Response{Status: 200, Body: set.JSON()}, nil
 }
 
 // isAbsent reports whether a read responds to err with 404.
 func isAbsent(err error) bool {
 	issue, ok := errors.AsType[*fhir.Issue](err)
-	return ok && issue.Status == http.StatusNotFound || errors.Is(err, people.ErrCircle)
+	return ok && issue.Status == 404 || errors.Is(err, people.ErrCircle)
 }

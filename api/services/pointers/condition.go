@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"math/rand/v2"
-	"net/http"
 	"slices"
 	"time"
 
@@ -168,7 +167,7 @@ func (a *conditionAttempt) respond(ctx context.Context, c service.Call, person r
 		}
 	}
 	if len(a.found) > 1 {
-		return fhir.Response{}, reject(http.StatusPreconditionFailed, "multiple-matches", CodeBadRequest,
+		return fhir.Response{}, reject(412, "multiple-matches", CodeBadRequest,
 			"Several DocumentReferences match the query in "+headerCondition)
 	}
 	match := a.found[0]
@@ -178,5 +177,5 @@ func (a *conditionAttempt) respond(ctx context.Context, c service.Call, person r
 	}
 	c.Redact(pointerRule, holder)
 	location := created.response(ID(match.Key.Rest)).Header
-	return fhir.Response{Status: http.StatusOK, Header: location, Body: match.Body}, nil
+	return fhir.Response{Status: 200, Header: location, Body: match.Body}, nil
 }

@@ -2,7 +2,6 @@ package pointers
 
 import (
 	"context"
-	"net/http"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -69,7 +68,7 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 		} else {
 			resp, err = s.create(ctx, c, draft, q, request, nil)
 		}
-		if err != nil || resp.Status == http.StatusOK { // the condition matched, so nothing was stored
+		if err != nil || resp.Status == 200 { // the condition matched, so nothing was stored
 			return resp, err
 		}
 		err = draft.supersedeMerged(ctx, c)
