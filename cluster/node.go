@@ -42,6 +42,7 @@ type Node struct {
 	peers     *peerServer
 	metrics   *nodeMetrics
 
+	deferred deferredTasks
 	closing  sync.Once
 	closeErr error // set within closing
 }
@@ -171,6 +172,7 @@ func (n *Node) Retire(ctx context.Context) {
 // is freed. No acknowledged write depends on it, so the process may exit.
 func (n *Node) Close() error {
 	n.closing.Do(func() {
+		n.deferred.close()
 		n.control.PrepareShutdown()
 		n.replicas.markOpened()
 		n.host.Background.End()

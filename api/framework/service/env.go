@@ -38,6 +38,9 @@ type Env struct {
 	Reserve func(ctx context.Context, bytes int) error
 	// Scheduler paces work that no request waits for.
 	Scheduler *background.Scheduler
+	// Defer runs a short task that a response need not wait for, with a context that belongs to no request and ends after
+	// a second. A crash loses the task, so it must only speed up what would happen anyway.
+	Defer func(task func(context.Context))
 	// Supports reports whether every node supports a release, which package versions names. Until then, a service must
 	// not store what an older node would misread.
 	Supports func(version int) bool

@@ -15,6 +15,7 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/index"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 	"vertebra/storage/record/recordtest"
 )
 
@@ -31,6 +32,8 @@ type Cluster struct {
 	Before func(ctx context.Context, name string) error
 	// If set, Applied is called after each mutation. Update returns its error, although the mutation was applied.
 	Applied func(m record.Mutation) error
+	// If set, Deferred receives the tasks of Defer, which otherwise run before it returns.
+	Deferred func(task func(context.Context))
 
 	mu    sync.Mutex
 	shelf *recordtest.FakeShard // created on first use
@@ -52,6 +55,15 @@ func (c *Cluster) lock() (s *recordtest.FakeShard, unlock func()) {
 		c.shelf = recordtest.New()
 	}
 	return c.shelf, c.mu.Unlock
+}
+
+// Defer implements backend.Cluster.
+func (c *Cluster) Defer(task func(context.Context)) {
+	if c.Deferred != nil {
+		c.Deferred(task)
+		return
+	}
+	task(context.Background())
 }
 
 // Now implements backend.Cluster.
@@ -93,8 +105,9 @@ func (c *Cluster) Scheduler() *background.Scheduler { return nil }
 // Leaders implements backend.Cluster.
 func (c *Cluster) Leaders() []cluster.LeaderRange { return nil }
 
-// View implements backend.Cluster.
-func (c *Cluster) View(ctx context.Context, _ record.Subject, f cluster.Freshness) (backend.View, error) {
+// View implements backend.Cluster. Under a [prefetch.Hint], the view fails to read any other subject, as a node's view does
+// while that subject has a pending write.
+func (c *Cluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
 	if err := c.before(ctx, "View"); err != nil {
 		return nil, err
 	}
@@ -104,7 +117,11 @@ func (c *Cluster) View(ctx context.Context, _ record.Subject, f cluster.Freshnes
 	if err != nil {
 		return nil, err
 	}
-	return &view{c, at, age}, nil
+	v := &view{c, at, age}
+	if prefetch.From(ctx) != nil {
+		return &hintedView{view: v, subject: subject}, nil
+	}
+	return v, nil
 }
 
 // ControlRecords implements backend.Cluster.

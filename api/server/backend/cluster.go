@@ -35,6 +35,8 @@ type Cluster interface {
 	Search(ctx context.Context, q *index.Query, f cluster.Freshness) (SearchResult, error)
 	// ControlRecords linearizably reads all records of a table in the control group.
 	ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error)
+	// Defer runs a short task that a response need not wait for; see [cluster.Node.Defer].
+	Defer(task func(context.Context))
 	// Now returns the cluster's time, which records and timers use.
 	Now() time.Time
 	// Backfilled reports whether a backfill has finished in every shard.
@@ -145,6 +147,22 @@ func Read[T any](r record.Reader, key record.Key) (value T, version uint64, foun
 		err = json.Unmarshal(rec.Body, &value)
 	}
 	return value, rec.Version, found, err
+}
+
+// ReadStaleFirst decodes a JSON record from data that may be up to age old. It confirms a miss with a linearizable read,
+// because the record may be new.
+func ReadStaleFirst[T any](
+	ctx context.Context, c Cluster, key record.Key, age time.Duration,
+) (value T, found bool, err error) {
+	read := func(v View) (err error) {
+		value, _, found, err = Read[T](v, key)
+		return err
+	}
+	err = WithView(ctx, c, key.Subject, cluster.Freshness{Level: cluster.Bounded, MaxAge: age}, read)
+	if err == nil && !found {
+		err = WithView(ctx, c, key.Subject, cluster.Freshness{}, read)
+	}
+	return value, found, err
 }
 
 // ViewFunc returns a people.ViewFunc with the given freshness.

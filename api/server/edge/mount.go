@@ -34,6 +34,7 @@ func (e *Edge) Mount(newModule func(*service.Env) service.Module) Mounted {
 		Server: s, Store: &store{edge: e}, Cluster: s, Validation: s, Batches: &batches{serviceHost: s},
 		Now: func() time.Time { return e.cluster.Now() }, Random: e.random, Log: e.log, Scheduler: e.scheduler,
 		Pager: e.pager, Reserve: e.reserve, Mirrored: e.mirrored, Supports: e.supports,
+		Defer: func(task func(context.Context)) { e.cluster.Defer(task) },
 	})
 	if e.rules == nil {
 		e.rules = map[string]access.Policy{}

@@ -55,6 +55,9 @@ func (c memoryCluster) Search(_ context.Context, q *index.Query, _ cluster.Fresh
 	return backend.SearchResult{Matches: matches, TooMany: len(matches) > q.Limit, View: view}, nil
 }
 
+// Defer implements backend.Cluster. It runs the task before it returns.
+func (memoryCluster) Defer(task func(context.Context)) { task(context.Background()) }
+
 // Now implements backend.Cluster.
 func (c memoryCluster) Now() time.Time { return c.now }
 

@@ -56,8 +56,12 @@ func (s *server) create(ctx context.Context, c service.Call, newcomer NewPatient
 		case errors.As(err, &held):
 			continue // with a renewed claim
 		}
-		var refusal *fhir.Issue
-		if err == nil || errors.As(err, &refusal) { // otherwise the write may still be applied
+		// A deferred release may end the claim of the client's retry. That is harmless only once the patient exists.
+		// After an error other than a rejection the write may still be applied, so the claim is left to expire.
+		switch {
+		case err == nil:
+			n.env.Defer(func(ctx context.Context) { n.release(ctx, claim) })
+		case service.Is[*fhir.Issue](err):
 			n.release(ctx, claim)
 		}
 		return ignored.Warn(resp, newcomer.IgnoredFields()), err
