@@ -25,15 +25,6 @@ type Registry struct {
 // followAge is the maximum staleness of a registration read from the local replica of the control group.
 const followAge = time.Second
 
-// readStaleFirst tries a stale read, and repeats a miss as a linearizable read in case the record is new.
-func readStaleFirst[T any](look func(cluster.Freshness) (T, bool, error)) (T, bool, error) {
-	thing, found, err := look(cluster.Freshness{Level: cluster.Bounded, MaxAge: followAge})
-	if err == nil && !found {
-		thing, found, err = look(cluster.Freshness{})
-	}
-	return thing, found, err
-}
-
 func applicationKey(apiKey string) record.Key {
 	return record.Key{Subject: record.Subject(record.ControlPrefix + "application/" + apiKey), Table: record.Applications}
 }
@@ -43,7 +34,7 @@ func (r Registry) Application(ctx context.Context, apiKey string) (access.Client
 	if len(apiKey) > access.MaxAPIKeyBytes {
 		return access.Client{}, false, nil
 	}
-	return readStaleFirst(func(f cluster.Freshness) (access.Client, bool, error) { return r.ReadApplication(ctx, apiKey, f) })
+	return backend.ReadStaleFirst[access.Client](ctx, r.Cluster, applicationKey(apiKey), followAge)
 }
 
 // ReadApplication reads an application with the given freshness.
@@ -68,9 +59,7 @@ func IssuerKey(name string) record.Key {
 
 // Issuer returns a registered identity provider.
 func (r Registry) Issuer(ctx context.Context, name string) (access.Issuer, bool, error) {
-	return readStaleFirst(func(f cluster.Freshness) (access.Issuer, bool, error) {
-		return read[access.Issuer](ctx, r.Cluster, IssuerKey(name), f)
-	})
+	return backend.ReadStaleFirst[access.Issuer](ctx, r.Cluster, IssuerKey(name), followAge)
 }
 
 // read reads a value of the control group.

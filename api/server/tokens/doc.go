@@ -5,6 +5,7 @@
 // The invariants are:
 //
 //   - An assertion is accepted once in the whole cluster. Its ID is stored until a minute after it expires.
+//   - An application's token may be stored before its assertion has been accepted, but is never disclosed before.
 //   - A session and its newest access token are written in one mutation, so a refresh token cannot be consumed without
 //     producing a token.
 //   - Reusing a refresh token ends its session. Attempts with one request ID are one refresh, in any order; see

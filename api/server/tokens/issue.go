@@ -1,6 +1,7 @@
 package tokens
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -12,7 +13,9 @@ import (
 	"time"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/api/server/backend"
 	"vertebra/api/server/tokens/published"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -34,7 +37,17 @@ func (e *Endpoint) issue(ctx context.Context, form url.Values, requestID string,
 	if err != nil {
 		return tokenResponse{}, err
 	}
-	caller := client.Grant(now)
+	if q.Grant == access.GrantCredentials {
+		token, err := access.NewToken(e.random)
+		if err != nil {
+			return tokenResponse{}, err
+		}
+		caller := client.Grant(now)
+		if err := e.redeem(ctx, assertion, token, caller, now); err != nil {
+			return tokenResponse{}, err
+		}
+		return tokenResponse{AccessToken: token, ExpiresIn: seconds(caller.Expires.Sub(now)), TokenType: "Bearer"}, nil
+	}
 	var session access.Session
 	var stated *access.StatedRoles
 	if q.Grant == access.GrantExchange { // before consuming the assertion, so that the client can retry
@@ -43,21 +56,50 @@ func (e *Endpoint) issue(ctx context.Context, form url.Values, requestID string,
 		}
 		c.Identified(&session.Caller)
 	}
+	// Both grants change a user's records, so they must wait until the assertion has proved unused.
 	if err := e.useAssertion(ctx, assertion, now); err != nil {
 		return tokenResponse{}, err
 	}
-	switch q.Grant {
-	case access.GrantExchange:
+	if q.Grant == access.GrantExchange {
 		return e.beginSession(ctx, session, stated, now)
-	case access.GrantRefresh:
-		return e.renewSession(ctx, q.Refresh, requestID, client, now, c)
 	}
-	token, err := access.NewToken(e.random)
-	if err != nil {
-		return tokenResponse{}, err
+	return e.renewSession(ctx, q.Refresh, requestID, client, now, c)
+}
+
+// redeem consumes an assertion and stores an application's token. After an error the token may be stored all the same, so
+// the caller must not disclose it.
+//
+// The two transactions are in different shards and run in parallel, unless the assertion is likely to be rejected.
+// Otherwise every replay of an assertion would add a record to the control group.
+func (e *Endpoint) redeem(ctx context.Context, a access.Assertion, token string, caller access.Caller, now time.Time) error {
+	store := func() error { return Store{Cluster: e.cluster}.PutToken(ctx, access.TokenID(token), caller) }
+	if !e.seemsAcceptable(ctx, a, now) {
+		if err := e.useAssertion(ctx, a, now); err != nil {
+			return err
+		}
+		return store()
 	}
-	err = Store{Cluster: e.cluster}.PutToken(ctx, access.TokenID(token), caller)
-	return tokenResponse{AccessToken: token, ExpiresIn: seconds(caller.Expires.Sub(now)), TokenType: "Bearer"}, err
+	stored := make(chan error, 1)
+	go func() { stored <- service.RecoverPanic(store) }()
+	err := e.useAssertion(ctx, a, now)
+	return cmp.Or(err, <-stored)
+}
+
+// seemsAcceptable reports whether useAssertion would succeed according to the nearest replica, which may be stale.
+func (e *Endpoint) seemsAcceptable(ctx context.Context, a access.Assertion, now time.Time) bool {
+	key, used := assertionKey(a), false
+	nearest := cluster.Freshness{Level: cluster.Positioned}
+	err := backend.WithView(ctx, e.cluster, key.Subject, nearest, func(v backend.View) (err error) {
+		_, used, err = v.Get(key)
+		return err
+	})
+	return err == nil && !used && a.CheckLifetime(now) == nil
+}
+
+// assertionKey returns the key of the record that marks an assertion as used.
+func assertionKey(a access.Assertion) record.Key {
+	sum := sha256.Sum256([]byte(a.APIKey + "\x00" + a.ID)) // a jti is unique only per issuer
+	return record.Key{Subject: record.Subject("assertion/" + hex.EncodeToString(sum[:])), Table: record.UsedAssertions}
 }
 
 // authenticate verifies an assertion and returns the application that signed it. It counts the request against that
@@ -87,8 +129,7 @@ func seconds(d time.Duration) string { return strconv.Itoa(int(d / time.Second))
 // useAssertion consumes an assertion for the whole cluster, by storing its ID until just after it expires. The
 // transaction has its own request ID, so that a retry after a leader change is not mistaken for reuse.
 func (e *Endpoint) useAssertion(ctx context.Context, a access.Assertion, now time.Time) error {
-	sum := sha256.Sum256([]byte(a.APIKey + "\x00" + a.ID)) // a jti is unique only per issuer
-	key := record.Key{Subject: record.Subject("assertion/" + hex.EncodeToString(sum[:])), Table: record.UsedAssertions}
+	key := assertionKey(a)
 	var request record.RequestID
 	if _, err := io.ReadFull(e.random, request[:]); err != nil {
 		return fmt.Errorf("tokens: make a request id: %w", err)

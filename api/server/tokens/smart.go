@@ -59,16 +59,15 @@ func (s SMART) issue(ctx context.Context, form url.Values, c Call) (*smartRespon
 	if err != nil {
 		return nil, err
 	}
-	if err := e.useAssertion(ctx, assertion, now); err != nil {
-		return nil, err
-	}
 	token, err := access.NewSMARTToken(e.random)
 	if err != nil {
 		return nil, err
 	}
 	caller := client.GrantSMART(access.SMARTGrant{Prefix: s.Prefix, Types: types}, now)
-	response := &smartResponse{AccessToken: token, TokenType: "Bearer", ExpiresIn: int(caller.Expires.Sub(now) / time.Second), Scope: scope}
-	return response, Store{Cluster: e.cluster}.PutToken(ctx, access.TokenID(token), caller)
+	if err := e.redeem(ctx, assertion, token, caller, now); err != nil {
+		return nil, err
+	}
+	return &smartResponse{AccessToken: token, TokenType: "Bearer", ExpiresIn: int(caller.Expires.Sub(now) / time.Second), Scope: scope}, nil
 }
 
 // isAudience reports whether a URL names this endpoint at one of the cluster's addresses.

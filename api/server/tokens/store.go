@@ -8,7 +8,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
@@ -53,13 +52,14 @@ func putToken(tx *txn.Tx, id string, caller access.Caller) error {
 }
 
 // Token implements access.Tokens. It reports expired and revoked tokens as not found.
+//
+// A token's record never changes, so only a miss needs a linearizable read. The local replica must still be recent,
+// because it also supplies the revocations.
 func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error) {
 	caller, found := s.Cache.get(id)
 	if !found {
-		err := backend.WithView(ctx, s.Cluster, tokenKey(id).Subject, cluster.Freshness{}, func(v backend.View) (err error) {
-			caller, _, found, err = backend.Read[access.Caller](v, tokenKey(id))
-			return err
-		})
+		var err error
+		caller, found, err = backend.ReadStaleFirst[access.Caller](ctx, s.Cluster, tokenKey(id), revocationCacheAge)
 		if err != nil || !found {
 			return access.Caller{}, false, err
 		}
