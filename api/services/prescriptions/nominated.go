@@ -76,7 +76,8 @@ func (p plan) extend(tx *txn.Tx, key record.Key, more []Candidate, now time.Time
 func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, error) {
 	p := plan{pharmacy: c.By.Organisation}
 	key := planKey(c.Response)
-	err := s.Shards.View(ctx, key.Subject, func(r record.Reader) (err error) {
+	hint := &prefetch.Hint{Keys: []record.Key{key}}
+	err := s.Shards.View(prefetch.With(ctx, hint), key.Subject, func(r record.Reader) (err error) {
 		held, _, err := plans.Get(r, key)
 		if held.version != 0 {
 			p = held

@@ -250,8 +250,8 @@ func (s Service) Claim(ctx context.Context, c *Claim, request record.RequestID) 
 	})
 }
 
-// View calls look with a prescription and a view of its shard. It returns NotFound if the ID is unknown, or if an NHS
-// number is given and belongs to another patient.
+// View calls look with a prescription and a view of its patient's records. It returns NotFound if the ID is unknown, or if
+// an NHS number is given and belongs to another patient.
 func (s Service) View(ctx context.Context, id ID, stated record.Subject, look func(record.Reader, *Prescription) error) error {
 	person, err := s.person(ctx, id)
 	if err != nil {
@@ -262,7 +262,7 @@ func (s Service) View(ctx context.Context, id ID, stated record.Subject, look fu
 			return cmp.Or(err, error(NotFound))
 		}
 	}
-	return s.Shards.View(ctx, person, func(r record.Reader) error {
+	return s.Shards.View(prefetch.With(ctx, id.hint()), person, func(r record.Reader) error {
 		p, found, err := loadVisible(r, person, id)
 		switch {
 		case err != nil:
@@ -293,7 +293,7 @@ func (s Service) ForPatient(ctx context.Context, person record.Subject, do func(
 
 // person returns the NHS number under which a prescription is stored.
 func (s Service) person(ctx context.Context, id ID) (person record.Subject, err error) {
-	err = s.Shards.View(ctx, id.aliasSubject(), func(r record.Reader) error {
+	err = s.Shards.View(prefetch.With(ctx, id.hint()), id.aliasSubject(), func(r record.Reader) error {
 		found := false
 		if person, found, err = patientOf(r, id); err == nil && !found {
 			err = NotFound
