@@ -83,8 +83,8 @@ func (d Dispenser) release(parameters ...object) ([]byte, error) {
 }
 
 // Notification returns the argument of SendPrescriptionMessage that reports what was handed over for a prescription
-// from Release.Passed. Every item needs a supply, unless it is cancelled or expired, and may have one for each pack. The
-// prescription's new status follows from those of its items.
+// from Release.Passed. Every item needs a supply, unless it is cancelled or expired, and may have one for each pack.
+// The prescription's new status follows from those of its items.
 func (d Dispenser) Notification(p Prescription, handedOver time.Time, supplies ...Supply) ([]byte, error) {
 	supplies, err := d.checkNotification(p, handedOver, supplies)
 	if err != nil {

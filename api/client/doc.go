@@ -11,8 +11,8 @@
 //
 // The common operations have methods, and [Client.Do] sends any other. Resources are FHIR JSON, so the package works
 // with any FHIR library. [ParsePatient], [ParsePointer], [ParseRelease], [ParsePrescription] and [ParseEvent] return
-// views of the fields that most callers need. The package uses the HTTP API, because tokens and mailboxes are not served
-// over gRPC.
+// views of the fields that most callers need. The package uses the HTTP API, because tokens and mailboxes are not
+// served over gRPC.
 //
 // Each method that writes is applied at most once, however often the client retries it. If the client gives up without
 // learning the result, the error matches [ErrOutcomeUnknown].

@@ -67,7 +67,9 @@ func ExampleClient_SearchPatientEntries() {
 	c := connectTo(cannedResponses{"Patient": `{"resourceType": "Bundle", "total": 1,
 		"entry": [{"search": {"score": 0.93}, "resource": ` + megan + `}]}`})
 	defer c.Close()
-	query := url.Values{"family": {"Kenwurth"}, "given": {"Megan"}, "birthdate": {"eq1987-10-21"}, "_fuzzy-match": {"true"}}
+	query := url.Values{
+		"family": {"Kenwurth"}, "given": {"Megan"}, "birthdate": {"eq1987-10-21"}, "_fuzzy-match": {"true"},
+	}
 	for entry, err := range c.SearchPatientEntries(context.Background(), query) {
 		if must(entry, err).Mode == client.ModeMatch {
 			fmt.Println(must(client.ParsePatient(entry.Resource)).NHSNumber, entry.Score, entry.Total)

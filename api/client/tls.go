@@ -13,8 +13,9 @@ import (
 // LoadTLS returns a TLS configuration from PEM files. If caFile is empty, the system's CAs are trusted. If certFile and
 // keyFile are empty, the client presents no certificate.
 //
-// The configuration's GetClientCertificate reads the certificate and key for each new connection, so they can be renewed
-// while the program runs. It keeps the last valid pair while the files are missing or do not match. The CAs are read once.
+// The configuration's GetClientCertificate reads the certificate and key for each new connection, so they can be
+// renewed while the program runs. It keeps the last valid pair while the files are missing or do not match, and takes
+// precedence over Certificates. The CAs are read once.
 func LoadTLS(caFile, certFile, keyFile string) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS13}
 	if caFile != "" {
@@ -68,7 +69,7 @@ func (f *certificateFiles) load() (*tls.Certificate, error) {
 	return f.pair, nil
 }
 
-// get is the GetClientCertificate of a tls.Config. Like crypto/tls, it offers no certificate that the server cannot use.
+// get implements GetClientCertificate. Like crypto/tls, it offers no certificate that the server cannot use.
 func (f *certificateFiles) get(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	pair, _ := f.load() // a renewal replaces two files, so they can briefly disagree
 	if info.SupportsCertificate(pair) != nil {

@@ -145,7 +145,8 @@ func TestViewsRejectOtherData(t *testing.T) {
 
 func FuzzViews(f *testing.F) {
 	for _, seed := range append([]string{formerlyJones, release, preparedDigest("RS256", testSignedInfo, time.Now()),
-		`<Bundle><entry><resource><MessageHeader><event><code value="t"/></event></MessageHeader></resource></entry></Bundle>`,
+		`<Bundle><entry><resource><MessageHeader><event><code value="t"/></event>
+		</MessageHeader></resource></entry></Bundle>`,
 	}, signals...) {
 		f.Add([]byte(seed))
 	}

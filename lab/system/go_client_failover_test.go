@@ -35,7 +35,7 @@ import (
 func TestGoClientSurvivesTheLossOfEachNode(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()
-	binary, program, dir := builtBinary(t), buildGuideProgram(t), t.TempDir()
+	binary, program, dir := builtBinary(t), buildGuideProgram(t, guideExamples(t)[0]), t.TempDir()
 	runIn(t, dir, binary, "certs", "dev", "--out", "certs", "--nodes", "n1,n2,n3")
 	nodes, certs := threeNodes(t), filepath.Join(dir, "certs")
 	serveThree(t, binary, nodes, "--certs", certs, "--access", "strict", "--shards", "3")
@@ -86,8 +86,8 @@ func TestGoClientSurvivesTheLossOfEachNode(t *testing.T) {
 	t.Logf("%d updates, of which the slowest took %v", count, updates.slowest)
 }
 
-// buildGuideProgram builds the first example of the guide outside the repository, and returns the program's path.
-func buildGuideProgram(t *testing.T) string {
+// buildGuideProgram builds an example of the manual outside the repository, and returns the program's path.
+func buildGuideProgram(t *testing.T, source string) string {
 	t.Helper()
 	root := resultOf(filepath.Abs("../..")).must(t)
 	dir := resultOf(os.MkdirTemp("", "vertebra-client")).must(t) // programs may not be able to run from t.TempDir
@@ -98,7 +98,7 @@ func buildGuideProgram(t *testing.T) string {
 	for name, content := range map[string]string{
 		"go.mod":  strings.Replace(read("go.mod"), "module vertebra", header, 1),
 		"go.sum":  read("go.sum"),
-		"main.go": guideExamples(t)[0],
+		"main.go": source,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)

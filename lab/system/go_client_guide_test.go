@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net/url"
 	"os"
 	"regexp"
@@ -14,10 +15,13 @@ import (
 )
 
 // guideExamples returns the Go blocks of the guide to the Go client. The first is a whole program.
-func guideExamples(t *testing.T) (blocks []string) {
+func guideExamples(t *testing.T) []string { return guideBlocks(t, "go-client.md", "go") }
+
+// guideBlocks returns the code blocks of a guide that are in one language.
+func guideBlocks(t *testing.T, name, language string) (blocks []string) {
 	t.Helper()
-	guide := resultOf(os.ReadFile("../../docs/guides/go-client.md")).must(t)
-	for _, match := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllSubmatch(guide, -1) {
+	guide := resultOf(os.ReadFile("../../docs/guides/" + name)).must(t)
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllSubmatch(guide, -1) {
 		blocks = append(blocks, string(match[1]))
 	}
 	return blocks
@@ -77,4 +81,16 @@ func countPointers(ctx context.Context, c *client.Client, nhsNumber string) (*cl
 		Query:     url.Values{"subject:identifier": {"https://fhir.nhs.uk/Id/nhs-number|" + nhsNumber}},
 		NHSNumber: nhsNumber,
 	}, client.WithHeader("NHSD-End-User-Organisation-ODS", "A83008"))
+}
+
+func describePatient(ctx context.Context, c *client.Client, nhsNumber string) (string, error) {
+	resp, err := c.ReadPatient(ctx, nhsNumber)
+	if err != nil {
+		return "", err
+	}
+	p, err := client.ParsePatient(resp.Body)
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%s, born %s, of %s, at %s", p.Name, p.BirthDate, p.Address.Postcode, p.Practice), nil
 }

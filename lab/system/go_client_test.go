@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -115,6 +116,8 @@ func TestGoClientWritesOnce(t *testing.T) {
 	t.Run("prescriptions", s.checkPrescriptions)
 	t.Run("subscriptions", s.checkSubscriptions)
 	t.Run("mailboxes", s.checkMailboxes)
+	t.Run("events", s.checkEventViews)
+	t.Run("instalments", s.checkInstalments)
 }
 
 func (s lossySandbox) as(t *testing.T, persona string) *client.Client {
@@ -132,7 +135,19 @@ func (s lossySandbox) checkDemographics(t *testing.T) {
 	ctx, c := t.Context(), s.as(t, "user:clinician")
 	nhsNumber := resultOf(c.CreatePatient(ctx, s.example("create-patient"))).must(t).ID()
 	resultOf(c.CreatePatient(ctx, s.example("create-patient"))).mustFail(t, client.ErrConflict)
-	expectItems(t, 1, c.SearchPatients(ctx, url.Values{"family": {"Okonedo"}, "birthdate": {"eq1984-03-09"}}))
+	query := url.Values{"family": {"Okonedo"}, "birthdate": {"eq1984-03-09"}}
+	found := resultOf(client.ParsePatient(expectItems(t, 1, c.SearchPatients(ctx, query))[0])).must(t)
+	if found.NHSNumber != nhsNumber || found.Name.Family != "Okonedo" || found.Version != "1" || found.Restricted {
+		t.Errorf("found %+v", found)
+	}
+	entry := expectItems(t, 1, c.SearchPatientEntries(ctx, query))[0]
+	if entry.Mode != client.ModeMatch || entry.Score != 1 || entry.Total != 1 {
+		t.Errorf("the entry has the mode %s, the score %v and the total %d", entry.Mode, entry.Score, entry.Total)
+	}
+	description := resultOf(describePatient(ctx, c, examplePatient)).must(t)
+	if !regexp.MustCompile(`^\pL.* \pL+, born \d{4}-\d\d-\d\d, of \w+ \w{3}, at \w{6}$`).MatchString(description) {
+		t.Errorf("the patient is %q", description)
+	}
 	collectItems(c.SearchPatients(ctx, nil)).mustFail(t, client.ErrInvalid)
 	if err := addEmail(ctx, c, nhsNumber, "tomasz@example.com"); err != nil {
 		t.Fatal(err)
@@ -148,7 +163,11 @@ func (s lossySandbox) checkDemographics(t *testing.T) {
 func (s lossySandbox) checkPointers(t *testing.T) {
 	ctx, c := t.Context(), s.as(t, "user:clinician")
 	id := resultOf(c.CreatePointer(ctx, s.example("create-pointer"))).must(t).ID()
-	expectItems(t, 1, c.SearchPointers(ctx, examplePatient, nil))
+	p := resultOf(client.ParsePointer(expectItems(t, 1, c.SearchPointers(ctx, examplePatient, nil))[0])).must(t)
+	got := []string{p.ID, p.NHSNumber, p.Status, p.Type.Code, p.Category.Code, p.Custodian, p.Attachments[0].ContentType}
+	if !slices.Equal(got, []string{id, examplePatient, "current", "736253002", "734163000", "A83008", "application/pdf"}) {
+		t.Errorf("the pointer has %q", got)
+	}
 	resultOf(c.UpdatePointer(ctx, id, resultOf(sjson.SetBytes(s.example("update-pointer"), "id", id)).must(t))).must(t)
 	if body := resultOf(c.ReadPointer(ctx, id)).must(t).Body; !gjson.GetBytes(body, "description").Exists() {
 		t.Errorf("after the update: %s", body)
@@ -163,9 +182,24 @@ func (s lossySandbox) checkPointers(t *testing.T) {
 func (s lossySandbox) checkSummaries(t *testing.T) {
 	ctx, c := t.Context(), s.as(t, "user:clinician")
 	resultOf(c.ReadSummary(ctx, examplePatient)).mustFail(t, client.ErrNotFound)
+	if status := resultOf(c.ReadSummaryStatus(ctx, examplePatient)).must(t); status.State != client.SummaryAbsent {
+		t.Errorf("before the upload: %+v", status)
+	}
 	resultOf(c.UploadSummary(ctx, s.example("upload-summary"))).must(t)
 	if body := resultOf(c.ReadSummary(ctx, examplePatient)).must(t).Body; !strings.Contains(string(body), "Allergies") {
 		t.Errorf("the summary is %s", body)
+	}
+	for code, want := range map[string]string{
+		"Ask": "available true 36", "Yes": "available false 36", "No": "denied false 0",
+	} {
+		body := resultOf(sjson.SetBytes(s.example("set-permission"), "parameter.0.part.1.valueCoding.code", code)).must(t)
+		resultOf(c.Do(ctx, client.Request{
+			Method: "POST", Path: "/summary-care-record/FHIR/R4/$setPermission", Body: body, Idempotent: true,
+		}, client.WithHeader("NHSD-Session-URID", "555254240100"))).must(t)
+		status := resultOf(c.ReadSummaryStatus(ctx, examplePatient)).must(t)
+		if got := fmt.Sprint(status.State, " ", status.AskFirst, len(status.ID)); got != want {
+			t.Errorf("with the permission %s: %s", code, got)
+		}
 	}
 }
 
