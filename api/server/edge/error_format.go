@@ -36,7 +36,9 @@ func (e *Edge) formatFailure(f *Failure, x *Exchange) {
 	}
 	if s.path.Translate != nil {
 		f.ContentType, f.Issue = s.path.ContentType, s.path.Translate(f.Issue, errors.As(f.Cause, new(*fhir.Issue)))
-		e.addMeta(f, s.Errors)
+		if first, _ := e.services.At(s.base); first != nil { // only a service's first prefix has its ErrorFormat
+			e.addMeta(f, first.Errors)
+		}
 		return
 	}
 	switch {
