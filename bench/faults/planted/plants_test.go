@@ -126,6 +126,16 @@ func plants() []plant {
 			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
 		},
 		{
+			name: "a new leader ignores the silent node's lease", leases: true,
+			edits: []edit{{"cluster/shard/lease_earlier.go", "until = end", "until = now"}},
+			pkg:   "./cluster", test: "^TestSilentHolderServesNoStaleRead$",
+		},
+		{
+			name: "a lease counts from the silence at one voter", leases: true,
+			edits: []edit{{"cluster/shard/failover_rules.go", "heard[majority-1]", "heard[0]"}},
+			pkg:   "./cluster", test: "^TestSilentHolderServesNoStaleRead$",
+		},
+		{
 			name: "a new leader forgets the read leases of the last one", leases: true,
 			edits: []edit{{"cluster/shard/lease_grants.go", "if r.ID != 0 && r.Host.EarlierLeases() {", "if r.ID == 0 {"}},
 			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
