@@ -13,6 +13,7 @@ import (
 type configuration struct {
 	index    uint64
 	removed  time.Time // see Members
+	changed  time.Time // see Members
 	servers  []raft.Server
 	voters   []raft.Server
 	voterIDs []raft.ServerID
@@ -22,6 +23,9 @@ type configuration struct {
 // make builds the configuration that follows was. If was is nil, the predecessor is unknown.
 func (l *latestConfiguration) make(was *configuration, servers []raft.Server, index uint64) *configuration {
 	c := &configuration{index: index, servers: servers}
+	if index > 1 {
+		c.changed = l.clock.Now()
+	}
 	isGone := func(s raft.Server) bool {
 		return !slices.ContainsFunc(servers, func(l raft.Server) bool { return l.ID == s.ID })
 	}

@@ -22,6 +22,8 @@ type Members struct {
 	// Removed is when this node last learned that a server had been removed, or may have been, as after a restart. It
 	// is zero if none ever was.
 	Removed time.Time
+	// Changed is like Removed for any change of the configuration.
+	Changed time.Time
 }
 
 // membership reads and changes a group's configuration, which core.servers tracks.
@@ -38,7 +40,7 @@ func (m *membership) Members() Members {
 		// Recheck the configuration afterwards, in case another entry replaced it and was committed at the same index.
 		committed := now.index <= max(m.raft.CommitIndex(), m.snapshots.index())
 		if m.servers.current.Load() == now {
-			return Members{now.servers, now.index, committed, now.removed}
+			return Members{now.servers, now.index, committed, now.removed, now.changed}
 		}
 	}
 }

@@ -225,6 +225,9 @@ func TestRemovedServers(t *testing.T) {
 			if step.removed < 0 && !removed.IsZero() || step.removed >= 0 && removed.Sub(began) != step.removed {
 				t.Errorf("at %d: %v", step.index, removed.Sub(began))
 			}
+			if changed := l.load().changed; changed.Equal(time.Now()) != (step.index > 1) {
+				t.Errorf("at %d: changed at %v", step.index, changed)
+			}
 			time.Sleep(time.Second)
 		}
 	})

@@ -15,9 +15,14 @@ import (
 )
 
 // isRelayable reports whether an RPC may go through a third node. The exceptions measure the link itself, or depend on
-// the caller's identity. Raft's messages are never relayed; leadership moves instead.
+// the caller's identity. Raft's messages are never relayed; leadership moves instead. A new leader also relies
+// on every request for a read lease arriving directly from its holder.
 func isRelayable(kind byte) bool {
-	return kind != shard.CallVisible && kind != shard.CallClock && kind != shard.CallHealth && kind != shard.CallRelay
+	switch kind {
+	case shard.CallVisible, shard.CallClock, shard.CallHealth, shard.CallRelay, shard.CallSilence:
+		return false
+	}
+	return true
 }
 
 // relay sends an RPC to a server through another. As for a direct call, transport.ErrPeerDown and transport.ErrPeerBusy

@@ -28,8 +28,12 @@ const Tick = 125 * time.Millisecond
 // OnTick returns a channel that fires at the next wall-clock multiple of period. Waking the process costs more than
 // most periodic work, so aligning the timers lets one wake-up serve them all.
 func OnTick(clock Clock, period time.Duration) <-chan time.Time {
-	now := clock.Now()
-	return clock.After(period - now.Sub(now.Truncate(period)))
+	return clock.After(untilTick(clock.Now(), period))
+}
+
+// untilTick returns the time until the next wall-clock multiple of period.
+func untilTick(now time.Time, period time.Duration) time.Duration {
+	return period - now.Sub(now.Truncate(period))
 }
 
 // passed returns the larger of the monotonic and wall-clock intervals between two readings. Either alone can be too

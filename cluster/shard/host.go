@@ -75,6 +75,7 @@ type Host struct {
 	rounds    roundBatcher
 	refresher refresher
 	hedge     hedge
+	failover  failover
 	failed    func(*Replica, error)
 }
 
@@ -107,6 +108,8 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
 	h.refresher = refresher{host: h}
 	h.hedge = hedge{host: h}
+	h.failover.host = h
+	h.failover.survey = survey{host: h, shards: map[*Shard]surveyedShard{}, reports: map[string]*silenceReport{}}
 	return h
 }
 
@@ -143,6 +146,10 @@ type Peers interface {
 	Others() []string
 	// RoundTrip returns the measured round-trip time, or false if there is no connection.
 	RoundTrip(server string) (time.Duration, bool)
+	// Contact returns when this node last heard from a server directly.
+	Contact(server string) transport.Contact
+	// Abandon makes the pending calls treat a server as unresponsive; see CallUnless.
+	Abandon(server string)
 	Loads() map[string]placement.Load
 }
 

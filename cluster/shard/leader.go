@@ -49,7 +49,7 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 		if leader == "" {
 			leader = s.leaderAt(attempt)
 		}
-		if leader == silent && !s.Follows(leader) {
+		if leader == silent && !s.Follows(leader) || s.avoids(leader) {
 			leader = "" // avoid a second timeout while a new leader is being elected
 		}
 		if r := s.LocalLeader(); r != nil {

@@ -27,8 +27,8 @@ type leaseGrants struct {
 	blocked atomic.Bool
 	// timing means that the latency of an entry is being measured, so acknowledgements must be inspected.
 	timing atomic.Bool
-	// waking means that a timer is set for the next lease expiry.
-	waking bool
+	// wakeAt is when the earliest timer for a lease expiry fires, or zero if none is known to be set.
+	wakeAt time.Time
 	// hold freezes the visible index while a cluster-wide snapshot is taken.
 	hold hold
 }
@@ -88,6 +88,7 @@ func (g *leaseGrants) begin(r *Replica, term uint64) bool {
 	}
 	if r.ID != 0 && r.Host.EarlierLeases() {
 		g.earlier = r.Clock.Base.Now().Add(LeaderLeaseDuration)
+		r.surveySilentMembers()
 	}
 	return true
 }
@@ -107,7 +108,7 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 		}
 	}
 	if now.Before(g.earlier) {
-		wait(r.minMatchIndex(now), g.earlier)
+		g.eachEarlierLease(r, now, to, wait)
 	} else {
 		g.earlier = time.Time{}
 	}
@@ -124,36 +125,23 @@ func (g *leaseGrants) free(r *Replica, to uint64) uint64 {
 	if free == to {
 		g.blocked.Store(to < r.feed.fed.Load()) // a call with a higher index may already be blocked
 	} else {
-		g.lookAgain(r, next)
+		g.lookAgain(r, now.Add(next))
 	}
 	return free
 }
 
-// minMatchIndex returns the lowest match index in the group, which covers every holder of a previous leader's lease. It
-// returns 0 if a server was removed so recently that it could still hold one.
-func (r *Replica) minMatchIndex(now time.Time) uint64 {
-	members := r.Group().Membership.Members()
-	if now.Sub(members.Removed) < LeaderLeaseDuration {
-		return 0
-	}
-	had := r.feed.fed.Load()
-	for _, s := range members.Servers {
-		if string(s.ID) != r.Server {
-			had = min(had, r.AsLeader.Matches.In(r.AsLeader.grants.term, s.ID))
-		}
-	}
-	return had
-}
-
 // lookAgain schedules another attempt to advance the visible index. The caller must hold g.mu.
-func (g *leaseGrants) lookAgain(r *Replica, after time.Duration) {
-	if g.waking {
+func (g *leaseGrants) lookAgain(r *Replica, at time.Time) {
+	if !g.wakeAt.IsZero() && !at.Before(g.wakeAt) {
 		return
 	}
-	g.waking = r.Host.Background.Run(func() {
-		pacing.SleepOn(r.Ctx, r.Clock.Base, after)
+	g.wakeAt = at
+	r.Host.Background.Run(func() {
+		pacing.SleepOn(r.Ctx, r.Clock.Base, at.Sub(r.Clock.Base.Now()))
 		g.mu.Lock()
-		g.waking = false
+		if g.wakeAt.Equal(at) {
+			g.wakeAt = time.Time{}
+		}
 		g.mu.Unlock()
 		r.AdvanceVisible()
 	})

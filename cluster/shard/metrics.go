@@ -16,6 +16,7 @@ type Metrics struct {
 	here, near, far, hedged prometheus.Counter
 	hedgedTotal             prometheus.Counter
 	leased, suspended       prometheus.Counter
+	failovers               prometheus.Counter
 	slowApplies             *prometheus.CounterVec
 	pulledBytes             *prometheus.GaugeVec
 	fsync, apply, proof     *prometheus.HistogramVec
@@ -47,6 +48,10 @@ func newMetrics() Metrics {
 		suspended: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "vertebra_cluster_leases_withdrawn_total", Help: "Times that a replica lost its read lease because it delayed writes.",
 		}),
+		failovers: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "vertebra_cluster_failover_elections_total",
+			Help: "Elections that this node started before the election timeout, because a majority had lost the leader.",
+		}),
 		pulledBytes: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "vertebra_cluster_snapshot_pulled_bytes", Help: "Uncompressed bytes received in the shard's latest snapshot transfer.",
 		}, []string{"shard"}),
@@ -65,7 +70,10 @@ func (c *Metrics) LocalViews() uint64 { return c.views.Load() }
 
 // Collectors returns the metrics for registration.
 func (c *Metrics) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.hedgedTotal, c.leased, c.suspended, c.pulledBytes, c.slowApplies}
+	return []prometheus.Collector{
+		c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.hedgedTotal, c.leased, c.suspended, c.failovers,
+		c.pulledBytes, c.slowApplies,
+	}
 }
 
 // countRemote counts a read served by another node.

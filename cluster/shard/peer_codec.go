@@ -192,6 +192,8 @@ const (
 	CallBackup byte = 30
 	// CallMeasure has a node measure the bandwidth of some of its links.
 	CallMeasure byte = 31
+	// CallSilence asks a node about its replicas and its contact with their members. It needs versions.Release5.
+	CallSilence byte = 32
 )
 
 // EncodeResponse builds an RPC response: the status for err, followed by body if err is nil.

@@ -29,6 +29,17 @@ type Shard struct {
 // Local returns the local replica, or nil. Its raft group may not be open yet.
 func (s *Shard) Local() *Replica { return s.local.Load() }
 
+// openReplica returns the local replica if its raft group is open, and nil otherwise. s may be nil.
+func (s *Shard) openReplica() *Replica {
+	if s == nil {
+		return nil
+	}
+	if r := s.Local(); r != nil && r.Group() != nil {
+		return r
+	}
+	return nil
+}
+
 // Attach makes r the local replica, so that requests can reach it. The caller serialises Attach and Detach.
 func (s *Shard) Attach(r *Replica) { s.local.Store(r) }
 
@@ -66,12 +77,18 @@ func (s *Shard) Follows(leader string) bool {
 	return known == leader
 }
 
-// leaderChanged reports whether the local replica knows of a leader other than the given one. Outstanding proposals to the
-// old leader may have committed, so only those with a request ID are retried.
+// avoids reports whether a server is silent and has been replaced, so that a request to it would only wait.
+func (s *Shard) avoids(server string) bool {
+	return s.Host.failover.isReplaced(server) && (s.openReplica() == nil || !s.Follows(server))
+}
+
+// leaderChanged reports whether this node knows of a leader other than the given one. Outstanding proposals to the old
+// leader may have committed, so only those with a request ID are retried.
 func (s *Shard) leaderChanged(leader string) bool {
-	r := s.Local()
-	if r == nil || r.Group() == nil {
-		return false
+	r := s.openReplica()
+	if r == nil {
+		hint := s.leaderHint.Load()
+		return hint != nil && *hint != leader && s.Host.failover.isReplaced(leader)
 	}
 	known, _ := r.Group().Leader()
 	return known != "" && known != leader

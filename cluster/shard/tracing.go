@@ -215,6 +215,8 @@ func CallName(kind byte) string {
 		return "health"
 	case CallMeasure:
 		return "measure"
+	case CallSilence:
+		return "silence"
 	case CallRelay:
 		return "relay"
 	case CallWalk:

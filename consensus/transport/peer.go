@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -19,6 +20,9 @@ type peer struct {
 	id      raft.ServerID
 	streams chan struct{} // semaphore for outgoing streams
 	served  chan struct{} // semaphore for incoming streams
+	heard   atomic.Int64  // node uptime when the last frame or connection arrived, or 0
+	// shortest and longest are the extremes of the recent round trips on the current or last connection.
+	shortest, longest atomic.Int64
 
 	mu               sync.Mutex
 	closed           error
@@ -30,6 +34,7 @@ type peer struct {
 	notBefore        time.Time
 	unreachableSince time.Time // when it became unreachable, or zero
 	outageLogged     bool      // the outage has been logged
+	brokenAt         time.Time // when the connection broke; see Contact.Broken
 
 	visibleMu sync.Mutex
 	visible   map[uint32]VisibleIndex // not yet sent
@@ -44,6 +49,8 @@ type attempt struct {
 	greeted bool // the greeting may have gone out
 	done    chan struct{}
 	err     error // valid once done is closed
+	// abandoned is closed, under the peer's lock, to release the callers that wait for the dial.
+	abandoned chan struct{}
 }
 
 func (p *peer) current() *session {
@@ -89,6 +96,8 @@ func (p *peer) connect(ctx context.Context) (*session, error) {
 	}
 	select {
 	case <-a.done:
+	case <-a.abandoned:
+		return nil, errPeerHung
 	case <-patience:
 		return nil, errPeerHung
 	case <-ctx.Done():
@@ -114,7 +123,7 @@ func (p *peer) tryLocked() (*attempt, error) {
 		return nil, ErrPeerDown
 	}
 	ctx, cancel := context.WithTimeout(p.node.ctx, p.node.config.Timing.Dial)
-	a := &attempt{cancel: cancel, done: make(chan struct{})}
+	a := &attempt{cancel: cancel, done: make(chan struct{}), abandoned: make(chan struct{})}
 	if !p.node.run(func() { p.dial(ctx, a) }) {
 		cancel()
 		return nil, ErrClosed
@@ -194,6 +203,8 @@ func (p *peer) takeLocked(s *session) (old *session) {
 	}
 	p.failures, p.notBefore, p.silent = 0, time.Time{}, false
 	p.unreachableSince, p.outageLogged = time.Time{}, false
+	p.brokenAt = time.Time{}
+	p.noteHeard(p.node.uptime(time.Now()))
 	s.start()
 	return old
 }
@@ -246,6 +257,9 @@ func (p *peer) lost(s *session) {
 	defer p.mu.Unlock()
 	if p.session == s {
 		p.session, p.silent = nil, s.silent.Load()
+		if !p.silent {
+			p.brokenAt = time.Now()
+		}
 		p.failLocked()
 	}
 }

@@ -40,6 +40,7 @@ func (s *session) receive(f frame) error {
 			return fmt.Errorf("%w: pong", ErrCorrupt)
 		}
 		s.rtt.add(s.node.uptime(time.Now()) - int64(binary.LittleEndian.Uint64(f.body)))
+		s.peer.noteRoundTrips(&s.rtt)
 		return nil
 	case kindProbe:
 		s.receiveProbe(f)

@@ -92,7 +92,9 @@ func (s *session) read() {
 	for {
 		f, err := r.read()
 		if err == nil {
-			s.lastReceived.Store(s.node.uptime(time.Now()))
+			now := s.node.uptime(time.Now())
+			s.lastReceived.Store(now)
+			s.peer.noteHeard(now) // before the frame is handled, which read leases rely on
 			s.node.count.framesIn.Add(1)
 			s.node.count.bytesIn.Add(int64(len(f.body) + frameHeader))
 			s.in.unsampled.Add(int64(len(f.body) + frameHeader))

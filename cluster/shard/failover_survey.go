@@ -1,0 +1,208 @@
+package shard
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/pacing"
+)
+
+const (
+	// surveyPause is the pause between two requests to one node.
+	surveyPause = 15 * time.Millisecond
+	// surveyTime is how long a shard stays in the survey. After it, a new leader has no use for reports.
+	surveyTime = LeaderLeaseDuration
+	// reportLife is how long a report counts towards an election.
+	reportLife = 250 * time.Millisecond
+)
+
+// silenceRequest asks a node about its replicas of some shards, and its contact with some servers.
+type silenceRequest struct {
+	Shards  []ShardID `json:"shards"`
+	Servers []string  `json:"servers"`
+}
+
+// silenceReport is the response to a silenceRequest. It omits the shards of which the node has no replica.
+type silenceReport struct {
+	Shards  map[ShardID]replicaReport `json:"shards"`
+	Servers map[string]contactReport  `json:"servers"`
+	// received is when the report arrived, on the requester's clock.
+	received time.Time
+}
+
+// replicaReport is a replica's part in an election.
+type replicaReport struct {
+	Term   uint64 `json:"term"`
+	Leader string `json:"leader,omitempty"`
+	// Last is the index of its last log entry.
+	Last     uint64 `json:"last"`
+	MayStand bool   `json:"mayStand,omitempty"`
+}
+
+// contactReport is a node's contact with a server.
+type contactReport struct {
+	Silence time.Duration `json:"silence"`
+	Doubts  bool          `json:"doubts,omitempty"`
+}
+
+// HandleSilence handles CallSilence.
+func (t *Table) HandleSilence(body []byte) ([]byte, error) {
+	return HandleJSON(body, func(req silenceRequest) (silenceReport, error) {
+		report := silenceReport{Shards: map[ShardID]replicaReport{}, Servers: map[string]contactReport{}}
+		for _, id := range req.Shards {
+			if r := t.ShardByID(id).openReplica(); r != nil {
+				report.Shards[id] = r.electionReport()
+			}
+		}
+		// The silences are read after the terms, so that they cover every message that was handled in an earlier term.
+		for _, server := range req.Servers {
+			report.Servers[server] = contactReport{t.Host.Peers.Contact(server).Silence, t.Host.failover.doubts(server)}
+		}
+		return report, nil
+	})
+}
+
+// electionReport returns the replica's part in an election. A triggered election skips the pre-vote, in which voters check
+// the candidate for divergence, so a replica may stand only if its log has been compared with its current leader's.
+func (r *Replica) electionReport() replicaReport {
+	g := r.Group()
+	report := replicaReport{Term: g.Term(), Last: g.LastIndex()}
+	report.Leader, _ = g.Leader()
+	met := r.asFollower.met.Load()
+	compared := met != nil && *met == leaderTerm{report.Leader, report.Term}
+	unfit := r.IsStuck() || r.restoring.Load() || r.Host.Disk.IsReadOnly() || r.Host.ReadLeases.retiring.Load()
+	report.MayStand = compared && !unfit
+	return report
+}
+
+// heardFrom returns the latest time at which the reporter can have heard from a server before it entered a shard's term.
+// It returns false unless the report was made in that term or a later one. The report may be nil.
+func (report *silenceReport) heardFrom(server string, id ShardID, term uint64) (time.Time, bool) {
+	if report == nil || report.Shards[id].Term < term {
+		return time.Time{}, false
+	}
+	contact, listed := report.Servers[server]
+	return report.received.Add(-contact.Silence), listed
+}
+
+// survey polls the voters of the shards that have a silent member. Each node gets one request at a time, for all its
+// shards, from a goroutine of its own, so that a silent node delays no other's report.
+type survey struct {
+	host *Host
+
+	mu     sync.Mutex
+	shards map[*Shard]surveyedShard
+	// reports has an entry for each node that is being polled, which is nil until the node responds.
+	reports map[string]*silenceReport
+}
+
+// surveyedShard is a shard in the survey.
+type surveyedShard struct {
+	until time.Time
+	// voters are asked about members.
+	voters, members []string
+}
+
+// add polls a shard's voters for the next surveyTime, and returns them.
+func (v *survey) add(s *Shard) (voters []string) {
+	entry := surveyedShard{until: v.host.Clock.Base.Now().Add(surveyTime)}
+	if r := s.openReplica(); r != nil {
+		for _, server := range r.Group().Membership.Members().Servers {
+			entry.members = append(entry.members, string(server.ID))
+			if server.Suffrage == raft.Voter {
+				entry.voters = append(entry.voters, string(server.ID))
+			}
+		}
+	} else {
+		for _, replica := range s.RemoteReplicas() { // any of them can name the leader
+			entry.voters = append(entry.voters, replica.server)
+		}
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.shards[s] = entry
+	for _, voter := range entry.voters {
+		if _, polled := v.reports[voter]; !polled && voter != v.host.Server {
+			v.reports[voter] = nil
+			v.host.Background.Run(func() { v.poll(voter) })
+		}
+	}
+	return entry.voters
+}
+
+// latest returns a node's latest report, or nil. The caller must not modify it.
+func (v *survey) latest(server string) *silenceReport {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.reports[server]
+}
+
+// recent is like latest, but returns nil for a report that is older than reportLife.
+func (v *survey) recent(server string) *silenceReport {
+	report := v.latest(server)
+	if report == nil || v.host.Clock.Base.Now().Sub(report.received) > reportLife {
+		return nil
+	}
+	return report
+}
+
+// poll requests reports from a node for as long as one of its shards is in the survey.
+func (v *survey) poll(server string) {
+	for {
+		req, shards := v.nextRequest(server)
+		if len(shards) == 0 {
+			return
+		}
+		if v.fetch(server, req) {
+			for _, s := range shards {
+				if r := s.Local(); r != nil && r.AsLeader.grants.blocked.Load() {
+					r.AdvanceVisible()
+				}
+			}
+		}
+		if !pacing.SleepOn(v.host.Background.Ctx, v.host.Clock.Base, surveyPause) {
+			return
+		}
+	}
+}
+
+// nextRequest returns the request for a node and the shards that it concerns. If there are none, it ends the polling.
+func (v *survey) nextRequest(server string) (req silenceRequest, shards []*Shard) {
+	now := v.host.Clock.Base.Now()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for s, entry := range v.shards {
+		if now.After(entry.until) {
+			delete(v.shards, s)
+		} else if slices.Contains(entry.voters, server) {
+			shards = append(shards, s)
+			req.Shards = append(req.Shards, s.ID)
+			req.Servers = append(req.Servers, entry.members...)
+		}
+	}
+	if len(shards) == 0 {
+		delete(v.reports, server)
+	}
+	slices.Sort(req.Servers)
+	req.Servers = slices.Compact(req.Servers)
+	return req, shards
+}
+
+// fetch stores a node's report, and reports whether the node responded.
+func (v *survey) fetch(server string, req silenceRequest) bool {
+	ctx, cancel := context.WithTimeout(v.host.Background.Ctx, surveyTime)
+	defer cancel()
+	report := new(silenceReport)
+	if v.host.CallJSON(ctx, server, CallSilence, req, report) != nil {
+		return false
+	}
+	report.received = v.host.Clock.Base.Now()
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.reports[server] = report
+	return true
+}
