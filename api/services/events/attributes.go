@@ -15,10 +15,10 @@ import (
 // changedPrefix starts the boolean attributes that say which parts of a record have changed.
 const changedPrefix = "changed_"
 
-// changedFields maps those attributes to the fields of a Patient. changed_security has no field of its own.
+// changedFields maps those attributes to the fields of a Patient. changed_gp and changed_security are derived.
 var changedFields = map[string]string{
 	"changed_name": "name", "changed_address": "address", "changed_birthdate": "birthDate", "changed_gender": "gender",
-	"changed_gp": "generalPractitioner", "changed_telecom": "telecom",
+	"changed_telecom": "telecom",
 }
 
 // signalAttributes lists the attributes in the filtering of each signal that Vertebra sends. It lacks the types that
@@ -56,6 +56,7 @@ func (o *eventContext) filtering() map[string]string {
 	values["registeredgpodscode"] = after.practice
 	values["nhsnumber"] = string(o.fact.Subject)
 	values["changed_security"] = strconv.FormatBool(!before.known() || before.standing.Security != after.standing.Security)
+	values["changed_gp"] = strconv.FormatBool(!before.known() || before.practice != after.practice)
 	for attribute, field := range changedFields {
 		values[attribute] = strconv.FormatBool(!before.known() || !sameField(before.body, after.body, field))
 	}

@@ -1,10 +1,10 @@
 package referrals
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
@@ -200,6 +200,12 @@ func inappropriateValue(field, problem string) error {
 	return fieldError("business-rule", "INAPPROPRIATE_VALUE", field, problem)
 }
 
+// ersStatusCodes holds the codes of errors that have none of their own, by HTTP status.
+var ersStatusCodes = map[int]string{
+	401: "UNAUTHORISED", 404: "NOT_FOUND", 405: "METHOD_NOT_ALLOWED", 409: "CONFLICT", 412: "PRECONDITION_FAILED",
+	413: "INAPPROPRIATE_VALUE", 415: "UNSUPPORTED_MEDIA_TYPE",
+}
+
 // translateERSIssue translates an error of the server, or of the rules that all referrals share, to ersCodes.
 func translateERSIssue(issue *fhir.Issue, unknown bool) error {
 	switch {
@@ -215,6 +221,6 @@ func translateERSIssue(issue *fhir.Issue, unknown bool) error {
 		return translated
 	}
 	// The national schema requires a code in every error.
-	code := strings.ToUpper(strings.ReplaceAll(http.StatusText(translated.Status), " ", "_"))
+	code := cmp.Or(ersStatusCodes[translated.Status], "INVALID_VALUE")
 	return ersError(translated.Status, translated.Type, code, translated.Diagnostics)
 }
