@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -43,19 +44,55 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	if !*look {
 		t.Skip("takes minutes: run with -planted")
 	}
+	b := builds{t: t, overlay: overlay(t, switched(t, withDelays(plants()))), binaries: map[string]string{}}
 	for _, p := range plants() {
 		t.Run(p.name, func(t *testing.T) {
-			if p.mix+p.test == "" {
+			switch {
+			case p.test != "":
+				p.foundByTest(t, b.get(t, p.pkg, "test", "-c", "-vet=off"))
+			case p.mix != "":
+				p.foundByRuns(t, b.get(t, "./cmd/vertebra", "build"))
+			default:
 				t.Skip("it is left to the simulator")
-			}
-			overlay := overlay(t, mutate(t, append(p.edits, p.slow...)))
-			if p.test != "" {
-				p.foundByTest(t, overlay)
-			} else {
-				p.foundByRuns(t, overlay)
 			}
 		})
 	}
+}
+
+// delayOnly is appended to a bug's name to switch on its injected delay without the bug.
+const delayOnly = ", delay only"
+
+// withDelays adds each bug's delay to its edits, and also lists that delay alone.
+func withDelays(all []plant) (variants []plant) {
+	for _, p := range all {
+		variants = append(variants, plant{name: p.name, edits: slices.Concat(p.edits, p.slow)})
+		if len(p.slow) > 0 {
+			variants = append(variants, plant{name: p.name + delayOnly, edits: p.slow})
+		}
+	}
+	return variants
+}
+
+// builds builds each program once, with every bug behind its switch.
+type builds struct {
+	t        *testing.T // owns the files
+	overlay  string
+	binaries map[string]string // by package
+}
+
+// get returns the program that a go command builds from a package.
+func (b *builds) get(t *testing.T, pkg string, command ...string) string {
+	t.Helper()
+	if b.binaries[pkg] == "" {
+		binary := filepath.Join(b.t.TempDir(), "vertebra")
+		build := exec.CommandContext(t.Context(), "go", append(command, "-overlay", b.overlay, "-o", binary, pkg)...)
+		build.Dir = root
+		if out, err := build.CombinedOutput(); err != nil {
+			t.Fatalf("build: %v\n%s", err, out)
+		}
+		b.binaries[pkg] = binary
+	}
+	return b.binaries[pkg]
 }
 
 // mutate returns the edited contents of the affected files.
@@ -107,16 +144,16 @@ func write(t *testing.T, path string, text []byte) {
 	}
 }
 
-// foundByTest checks that the test compiles and fails with the bug. If the bug needs an injected delay, the test must
+// foundByTest checks that the test fails with the bug. If the bug needs an injected delay, the test must
 // pass with the delay alone.
-func (p plant) foundByTest(t *testing.T, overlaid string) {
+func (p plant) foundByTest(t *testing.T, binary string) {
 	t.Helper()
 	if len(p.slow) > 0 {
-		if out, err := p.runTest(t, overlay(t, mutate(t, p.slow))); err != nil {
+		if out, err := p.runTest(t, binary, p.name+delayOnly); err != nil {
 			t.Fatalf("found without the bug: %v\n%s", err, out)
 		}
 	}
-	out, err := p.runTest(t, overlaid)
+	out, err := p.runTest(t, binary, p.name)
 	if err == nil || !strings.Contains(out, "--- FAIL: ") {
 		t.Fatalf("not found: %v\n%s", err, out)
 	}
@@ -127,25 +164,26 @@ func (p plant) foundByTest(t *testing.T, overlaid string) {
 	}
 }
 
-// runTest runs the plant's test with an overlay, and returns its output.
-func (p plant) runTest(t *testing.T, overlay string) (string, error) {
-	command := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", overlay, "-count", "1",
-		"-timeout", "10m", "-run", p.test, p.pkg)
-	command.Dir = root
+// runTest runs the plant's test with a bug switched on, and returns its output.
+func (p plant) runTest(t *testing.T, binary, bug string) (string, error) {
+	command := exec.CommandContext(t.Context(), binary, "-test.timeout", "10m", "-test.failfast", "-test.run", p.test)
+	command.Dir = filepath.Join(root, p.pkg)
+	command.Env = append(os.Environ(), switchName+"="+bug)
 	out, err := command.CombinedOutput()
 	return string(out), err
 }
 
 // foundByRuns runs clusters with the bug until one reports a violation. If the bug needs an injected delay, the delay
 // alone must cause none.
-func (p plant) foundByRuns(t *testing.T, overlaid string) {
+func (p plant) foundByRuns(t *testing.T, binary string) {
 	t.Helper()
 	if len(p.slow) > 0 {
-		if r := p.run(t, built(t, overlay(t, mutate(t, p.slow))), 1); len(r.Findings) > 0 {
+		t.Setenv(switchName, p.name+delayOnly)
+		if r := p.run(t, binary, 1); len(r.Findings) > 0 {
 			t.Fatalf("found without the bug: %v", r.Findings[0])
 		}
 	}
-	binary := built(t, overlaid)
+	t.Setenv(switchName, p.name) // the nodes inherit it
 	for seed := range uint64(attempts) {
 		if r := p.run(t, binary, seed+1); len(r.Findings) > 0 {
 			t.Logf("found with seed %d in %d operations: %v", r.Seed, r.Answered, r.Findings[0])
@@ -165,16 +203,4 @@ func (p plant) run(t *testing.T, binary string, seed uint64) faults.Result {
 		t.Fatalf("seed %d: %v", seed, err)
 	}
 	return r
-}
-
-// built builds the program with an overlay.
-func built(t *testing.T, overlay string) string {
-	t.Helper()
-	binary := filepath.Join(t.TempDir(), "vertebra")
-	build := exec.CommandContext(t.Context(), "go", "build", "-overlay", overlay, "-o", binary, "./cmd/vertebra")
-	build.Dir = root
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
-	return binary
 }

@@ -52,7 +52,7 @@ func plants() []plant {
 			name: "the proof takes any term",
 			edits: []edit{
 				{"consensus/quorum/confirmation.go", "case term > c.report.Term:", "case false:"},
-				{"consensus/quorum/confirmation.go", "case term == c.report.Term:", "default:"},
+				{"consensus/quorum/confirmation.go", "case term == c.report.Term:", "case term > 0:"},
 			},
 			pkg: "./consensus", test: "Proof|Simulation",
 		},
