@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/index"
@@ -33,13 +34,11 @@ func startFarReader(t *testing.T, nodes int, changes ...func(*cluster.Config)) *
 	Populate(t, f.nodes[0], 12)
 	Settle(t, f.nodes[0])
 	for _, s := range f.nodes[0].Table().Shards()[1:] {
-		Until(t, "a shard is led from outside dc3", func() bool {
-			leader := f.leaderOf(s.ID)
-			if leader != nil && leader.Config().DataCentre == "dc3" {
-				_ = leader.Table().ShardByID(s.ID).Local().Transfer(t.Context(), "")
-				return false
-			}
-			return leader != nil
+		at := slices.IndexFunc(f.nodes, func(n *cluster.Node) bool {
+			return n.Config().DataCentre == "dc1" && n.Table().ShardByID(s.ID).Local() != nil
+		})
+		RetryUntilLeader(t, func() error { // pins the leader, so that the planner does not move it to dc3
+			return f.nodes[0].Control().Operator.TransferLeader(t.Context(), placement.ShardID(s.ID), f.nodes[at].Config().NodeID)
 		})
 	}
 	for _, n := range f.nodes {

@@ -144,6 +144,20 @@ func TestSearchWaitsForAFollowerThatIsBehind(t *testing.T) {
 
 // Two nodes of five are no majority, although the leader and its follower still reach each other.
 func TestSearchNeedsAMajority(t *testing.T) {
+	checkNeedsMajority(t, func(t *testing.T, n *cluster.Node, replicas []*shard.Replica) error {
+		_, err := n.Table().SearchLocal(t.Context(), nameQuery(t, "ann"), cluster.Freshness{}, replicas)
+		return err
+	})
+}
+
+func TestReadNeedsAMajority(t *testing.T) {
+	checkNeedsMajority(t, func(t *testing.T, _ *cluster.Node, replicas []*shard.Replica) error {
+		return replicas[0].ReadBarrier(t.Context())
+	})
+}
+
+// checkNeedsMajority runs read on the replicas of one leader's shards, with a majority and without.
+func checkNeedsMajority(t *testing.T, read func(*testing.T, *cluster.Node, []*shard.Replica) error) {
 	t.Parallel()
 	for name, atLeader := range map[string]bool{"at the leader": true, "at a follower": false} {
 		RunSimulated(t, name, func(t *testing.T) {
@@ -159,18 +173,14 @@ func TestSearchNeedsAMajority(t *testing.T) {
 				n = nodes[0]
 			}
 			replicas := replicasLedBy(n, nodes[0]) // five nodes lead six shards, so there are at least two
-			search := func() error {
-				_, err := n.Table().SearchLocal(t.Context(), nameQuery(t, "ann"), cluster.Freshness{}, replicas)
-				return err
-			}
-			NoError(t, search())
+			NoError(t, read(t, n, replicas))
 			for _, other := range nodes[2:] {
 				links[other.Identity().Node].SetCut(true)
 				defer links[other.Identity().Node].SetCut(false)
 			}
 			began := time.Now()
-			if err := search(); !errors.Is(err, cluster.ErrUnavailable) || time.Since(began) > shard.ConfirmTimeout {
-				t.Errorf("a search of %d shards returned %v after %v", len(replicas), err, time.Since(began))
+			if err := read(t, n, replicas); !errors.Is(err, cluster.ErrUnavailable) || time.Since(began) > shard.ConfirmTimeout {
+				t.Errorf("reading %d shards returned %v after %v", len(replicas), err, time.Since(began))
 			}
 		})
 	}
