@@ -96,8 +96,8 @@ func (f *failingCentre) fail(killed bool) (survivors []*cluster.Node) {
 	return survivors
 }
 
-// pauses returns the longest times, over all nodes and shards, until the first write is acknowledged, and until a write that
-// began at once has ended. failure is the error of such a write.
+// pauses returns the longest times, over all nodes and shards, until the first write is acknowledged, and until a
+// write that began at once has ended. failure is the error of such a write.
 func (f *failingCentre) pauses(nodes []*cluster.Node) (accepted, waited time.Duration, failure error) {
 	began := time.Now()
 	var mu sync.Mutex

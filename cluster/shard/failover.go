@@ -168,7 +168,8 @@ func (w *leaderWatch) elect(ctx context.Context, r *Replica, leader string, late
 			continue
 		}
 		if report := w.survey.recent(voter); report != nil && report.Shards[r.ID].Term != 0 {
-			b.others = append(b.others, voterState{report.Shards[r.ID], report.Servers[leader].Doubts, rankOf(voter, r.ID)})
+			state := voterState{report.Shards[r.ID], report.Servers[leader].Doubts, rankOf(voter, r.ID)}
+			b.others = append(b.others, state)
 		} else if !w.doubts(voter) {
 			b.awaited++
 		}

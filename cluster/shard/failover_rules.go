@@ -27,8 +27,8 @@ const (
 	rivalPatience = 150 * time.Millisecond
 )
 
-// overdue returns how long ago a peer passed its limit, or a negative duration if it has not. Silence counts only for the
-// time attentive, in which this node is known to have been running.
+// overdue returns how long ago a peer passed its limit, or a negative duration if it has not. Silence counts only
+// for the time attentive, in which this node is known to have been running.
 func overdue(c transport.Contact, attentive, electionTimeout time.Duration) time.Duration {
 	if !c.Known {
 		return math.MaxInt64

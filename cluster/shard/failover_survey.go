@@ -66,8 +66,9 @@ func (t *Table) HandleSilence(body []byte) ([]byte, error) {
 	})
 }
 
-// electionReport returns the replica's part in an election. A triggered election skips the pre-vote, in which voters check
-// the candidate for divergence, so a replica may stand only if its log has been compared with its current leader's.
+// electionReport returns the replica's part in an election. A triggered election skips the pre-vote, in which
+// voters check the candidate for divergence, so a replica may stand only if its log has been compared with its current
+// leader's.
 func (r *Replica) electionReport() replicaReport {
 	g := r.Group()
 	report := replicaReport{Term: g.Term(), Last: g.LastIndex()}
