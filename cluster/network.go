@@ -120,9 +120,7 @@ func (p *peerServer) serveStream(ctx context.Context, from transport.Peer, kind 
 }
 
 // refreshLoop periodically refreshes the list of live peers and each replica's staleness bound, until ctx is done.
-// It also starts the watch for silent leaders.
 func refreshLoop(ctx context.Context, table *shard.Table, refreshLiveness func()) {
-	table.Host.Background.Run(func() { table.WatchLeaders(ctx) })
 	for {
 		select {
 		case <-shard.OnTick(table.Host.Clock.Base, shard.RefreshInterval):

@@ -41,7 +41,7 @@ const (
 	// empty.
 	Aliases Table = 14
 	// AliasFences fences aborted attempts to create a record, so that they can never succeed. Subject is the patient;
-	// Rest is the Subject of the ID's alias.
+	// Rest is the Subject of the ID's alias. The record with an empty Rest changes with each conditional create.
 	AliasFences Table = 15
 	// MergedNumbers lists the NHS numbers that were merged into a patient's. Rest is empty.
 	MergedNumbers Table = 16
