@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
@@ -37,9 +38,10 @@ func startFailingCentre(t *testing.T, count, centre int, changes ...func(*cluste
 	Settle(t, f.nodes[0])
 	for _, s := range f.nodes[0].Table().Shards() {
 		voter := f.voterInCentre(s.ID)
-		Until(t, "the failing data centre leads", func() bool {
-			return f.nodes[0].Control().Operator.TransferLeader(t.Context(), placement.ShardID(s.ID), voter) == nil
+		RetryUntilLeader(t, func() error {
+			return f.nodes[0].Control().Operator.TransferLeader(t.Context(), placement.ShardID(s.ID), voter)
 		})
+		Until(t, "the failing data centre leads", func() bool { return tenures(f.nodes)[s.ID].node == voter })
 		NoError(t, f.write(t.Context(), f.nodes[0], s.ID, "first"))
 	}
 	for _, n := range f.nodes {
@@ -144,17 +146,23 @@ func (f *failingCentre) pauses(nodes []*cluster.Node) (accepted, waited time.Dur
 // failoverElections returns the number of elections that the nodes have started for silent leaders.
 func failoverElections(t *testing.T, nodes []*cluster.Node) (count float64) {
 	for _, n := range nodes {
-		registry := prometheus.NewRegistry()
-		registry.MustRegister(n.Collector())
-		families, err := registry.Gather()
-		NoError(t, err)
-		for _, family := range families {
-			if family.GetName() == "vertebra_cluster_failover_elections_total" {
-				count += family.GetMetric()[0].GetCounter().GetValue()
-			}
-		}
+		count += metricsNamed(t, n, "vertebra_cluster_failover_elections_total")[0].GetCounter().GetValue()
 	}
 	return count
+}
+
+// metricsNamed returns a node's series of one metric.
+func metricsNamed(t *testing.T, n *cluster.Node, name string) []*dto.Metric {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(n.Collector())
+	families, err := registry.Gather()
+	NoError(t, err)
+	for _, family := range families {
+		if family.GetName() == name {
+			return family.GetMetric()
+		}
+	}
+	return nil
 }
 
 // sumOfTerms returns a number that grows with every election.

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -22,6 +23,10 @@ func startDistant(t *testing.T, count int) (*Centres, []*cluster.Node) {
 	nodes := StartCluster(t, count, centres.Configure, func(c *cluster.Config) { c.Shards = 3 })
 	Settle(t, nodes[0])
 	writeEverywhere(t, nodes, measuredAfter)
+	Until(t, "the preferred nodes lead", func() bool { // a transfer that fails is not repeated for 45 seconds
+		s, err := nodes[0].Status(t.Context())
+		return err == nil && !slices.ContainsFunc(s.Shards, func(of placement.ShardStatus) bool { return of.Leader != of.Preferred })
+	})
 	return centres, nodes
 }
 

@@ -122,7 +122,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	// Take the states and the settings from one snapshot, or a new read-only data centre could be given votes.
 	state := p.directory.Load()
 	settings := state.Settings
-	settings.Origins, settings.PinnedLeaders = gathered.Origins, gathered.PinnedLeaders
+	settings.Origins = gathered.Origins
 	settings.WideIDs, settings.Geography = gathered.WideIDs, gathered.Geography
 	for i := range nodes {
 		if stored, known := state.Node(nodes[i].ID); known {
@@ -130,6 +130,8 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 		}
 	}
 	changed, err := p.records.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
+		// An operator pins a leader and then stores it in the placement. Older pins would undo that transfer.
+		settings.PinnedLeaders = p.directory.Load().PinnedAt(p.now())
 		earlier := now.Moves
 		now, changed := now.ObserveSlots(shardsOf(p.claims()))
 		for _, g := range groups {
