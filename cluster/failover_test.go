@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	dto "github.com/prometheus/client_model/go"
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
@@ -146,23 +145,26 @@ func (f *failingCentre) pauses(nodes []*cluster.Node) (accepted, waited time.Dur
 // failoverElections returns the number of elections that the nodes have started for silent leaders.
 func failoverElections(t *testing.T, nodes []*cluster.Node) (count float64) {
 	for _, n := range nodes {
-		count += metricsNamed(t, n, "vertebra_cluster_failover_elections_total")[0].GetCounter().GetValue()
+		count += metricsNamed(t, n, "vertebra_cluster_failover_elections_total")[0]
 	}
 	return count
 }
 
-// metricsNamed returns a node's series of one metric.
-func metricsNamed(t *testing.T, n *cluster.Node, name string) []*dto.Metric {
+// metricsNamed returns the values of a node's series of one counter or gauge.
+func metricsNamed(t *testing.T, n *cluster.Node, name string) (values []float64) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(n.Collector())
 	families, err := registry.Gather()
 	NoError(t, err)
 	for _, family := range families {
-		if family.GetName() == name {
-			return family.GetMetric()
+		if family.GetName() != name {
+			continue
+		}
+		for _, m := range family.GetMetric() {
+			values = append(values, m.GetCounter().GetValue()+m.GetGauge().GetValue())
 		}
 	}
-	return nil
+	return values
 }
 
 // sumOfTerms returns a number that grows with every election.

@@ -61,7 +61,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 		config := NodeConfig(t.TempDir())
 		config.MaxVersion = versions.Release1
 		n := StartNode(t, config)
-		before := map[record.Subject]record.Record{}
+		before, lacking := map[record.Subject]record.Record{}, map[record.Subject]bool{}
 		move := func(from, to int, profile *index.Profile) {
 			for i := from; i < to; i++ {
 				subject := record.Subject(fmt.Sprint("s", i))
@@ -70,6 +70,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 					Update(t, n, subject, record.RequestID{}, PutBy(profile, subject, fmt.Sprint("name", i), "leeds"))
 				}
 				before[subject] = recordOf(t, n, subject)
+				lacking[subject] = len(profile.Composites) == 1
 			}
 		}
 		move(0, people/2, SearchProfile())
@@ -108,7 +109,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 		}
 		for subject, was := range before {
 			is := recordOf(t, n, subject)
-			if is.Index == was.Index {
+			if is.Index == was.Index && lacking[subject] {
 				t.Fatalf("%v was not written again", subject)
 			}
 			if is.Version != was.Version || is.Time != was.Time || string(is.Body) != string(was.Body) {

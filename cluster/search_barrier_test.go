@@ -7,6 +7,7 @@ import (
 	"runtime/pprof"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -184,4 +185,27 @@ func checkNeedsMajority(t *testing.T, read func(*testing.T, *cluster.Node, []*sh
 			}
 		})
 	}
+}
+
+// A follower that showed a committed entry before its leader would let a later read at the leader go back in time.
+func TestAFollowerShowsNothingBeforeItsLeader(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, OneShard)
+		Update(t, nodes[0], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
+		Settle(t, nodes[0])
+		leader, _ := leading(t, nodes)
+		follower := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
+		Get(t, follower, "ann", cluster.Freshness{})
+		r := follower.Table().Shards()[1].Local()
+		before := r.FedIndex()
+		resume := leader.Table().Shards()[1].Local().StallApply()
+		var writer sync.WaitGroup
+		defer writer.Wait()
+		defer resume()
+		writer.Go(func() { _, _ = leader.Update(t.Context(), "ann", record.RequestID{}, Put("ann", "ann", "york")) })
+		Until(t, "the follower has applied the write", func() bool { return r.FedIndex() > before })
+		if body, _ := Get(t, follower, "ann", cluster.Freshness{Level: shard.Positioned}); body != "ann|leeds" {
+			t.Errorf("the follower shows %q, which the leader does not", body)
+		}
+	})
 }

@@ -317,6 +317,10 @@ func TestSplitOfThreeNodes(t *testing.T) {
 			clients.verify()
 			awaitSplitCleanup(t, nodes...)
 			CompareAll(t, nodes[3])
+			// Replaying that log would write slots that the node's other replicas own.
+			if copies := len(metricsNamed(t, nodes[3], "vertebra_cluster_snapshot_pulled_bytes")); copies < 4 {
+				t.Errorf("the fourth node has copied the state of only %d of 4 shards", copies)
+			}
 		})
 	}
 }

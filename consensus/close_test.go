@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -31,7 +32,7 @@ func closeWhileApplyIsSlow(t *testing.T, names []string, cutOff bool) {
 	var proposing sync.WaitGroup
 	for range 200 {
 		proposing.Go(func() {
-			if _, err := a.group.Propose(context.Background(), Proposal{Payload: make([]byte, 8<<10)}); err != nil &&
+			if _, err := a.group.Propose(context.Background(), Proposal{Payload: incompressible(8 << 10)}); err != nil &&
 				!errors.Is(err, ErrOutcomeUnknown) && !errors.Is(err, ErrClosed) && !errors.Is(err, ErrNotLeader) {
 				t.Error(err)
 			}
@@ -84,7 +85,7 @@ func TestAFollowerHoldsAFewEntriesToApply(t *testing.T) {
 		b.machine.gate = gate
 		b.machine.mu.Unlock()
 		for range 100 {
-			propose(t, a.group, string(make([]byte, size)))
+			propose(t, a.group, string(incompressible(size)))
 		}
 		<-time.After(time.Second)
 		b.group.backlog.mu.Lock()
@@ -102,4 +103,11 @@ func TestAFollowerHoldsAFewEntriesToApply(t *testing.T) {
 			t.Errorf("%d entries were applied", got)
 		}
 	})
+}
+
+// incompressible returns a payload that keeps its size in the log.
+func incompressible(size int) []byte {
+	payload := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(payload)
+	return payload
 }

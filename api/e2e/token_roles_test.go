@@ -172,6 +172,6 @@ func TestStatedRolesBeginWithTheCluster(t *testing.T) {
 		if refresh, roles, _ = r.refreshed(t, refresh); roles != want {
 			t.Errorf("at version %d the roles are %q, not %q", u.version, roles, want)
 		}
-		u.version++
+		u.version = versions.Release2
 	}
 }

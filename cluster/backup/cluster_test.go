@@ -178,7 +178,7 @@ func TestRejectedBackups(t *testing.T) {
 func TestNoBackupWithAnOlderBuild(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartPopulated(t, 1, func(c *cluster.Config) { c.MaxVersion = versions.Release1 })
-		Until(t, "the node has told its build", func() bool { return n.Writes(versions.Release1) })
+		Until(t, "the node has registered its version", func() bool { return n.Control().Directory.Load().NodeVersions["n1"] != 0 })
 		if _, err := n.Backups().Create(t.Context(), backup.Job{Archive: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "n1 runs a build") {
 			t.Error(err)
 		}

@@ -105,6 +105,9 @@ var correctedValues = regexp.MustCompile(strings.Join([]string{
 	`format-[34].zip //record-search/v1/Patient/9995000008\?_content=asthma body`,
 	// Each instalment is a MedicationDispense of its own, which moves the entries after it.
 	`format-[34].zip //patient-record/\S+/9995000008/\$everything(\?_count=1)? body.(total|entry.(#|2[2-9]|[3-9]\d))`,
+	// A partial lastUpdated is completed to an instant, and a service's fullUrl is one that its finder can read.
+	`format-[12].zip //summary-care-record/\S+ body\S+meta.lastUpdated$`,
+	`format-4.zip //directory-of-services/\S+ body.entry.\d+.fullUrl$`,
 }, "|"))
 
 func unpackRecording(t *testing.T, file string) (dir string, rec recording) {

@@ -109,11 +109,7 @@ func plants() []plant {
 		{
 			name: "a follower shows what is applied", leases: true,
 			edits: []edit{{"cluster/shard/replica.go", "to = min(to, r.asFollower.announced.Load())", "marker = r.asFollower.announced.Load()"}},
-			slow: []edit{{
-				"cluster/shard/replica.go", "\tterm, marker, leading := r.Tenure()\n\tif leading {\n",
-				"\tterm, marker, leading := r.Tenure()\n\tif leading {\n\t\ttime.Sleep(300 * time.Millisecond)\n",
-			}},
-			mix: "none", nodes: 3, during: 20 * time.Second,
+			pkg:   "./cluster", test: "^TestAFollowerShowsNothingBeforeItsLeader$",
 		},
 		{
 			name:  "copies of a restricted person's address leave in answers",
