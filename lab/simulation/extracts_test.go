@@ -13,6 +13,7 @@ import (
 
 	"vertebra/bench/call"
 	"vertebra/bench/workloads"
+	"vertebra/cluster/versions"
 )
 
 // extracts is a workload that exports one practice while its patients change, with the previous export's time as
@@ -33,12 +34,12 @@ func (e *extracts) work(w *world, ready func()) {
 		"Nhsd-Scopes": {"bulk:export bulk:group bulk:call"}, "Content-Type": {"application/fhir+json"}}), w.client("extracted", clinician())
 	defer c.Close()
 	defer clerk.Close()
-	versions, changed, everybody := map[string]uint64{}, map[string]uint64{}, map[string]uint64{}
+	current, changed, everybody := map[string]uint64{}, map[string]uint64{}, map[string]uint64{}
 	for i := range extractedPeople {
 		p := patient{Place: firstExtracted + i}
 		clerk.load(p.resource("X99999"))
-		versions[p.number()] = clerk.send(httpPort, p.read()).Version()
-		changed[p.number()], everybody[p.number()] = versions[p.number()], 1
+		current[p.number()] = clerk.send(httpPort, p.read()).Version()
+		changed[p.number()], everybody[p.number()] = current[p.number()], 1
 	}
 	ready() // an older release rejects the service until the upgrade is over
 	made := c.send(httpPort, post(workloads.BulkData+"/Group", `{"resourceType":"Group","modifierExtension":[{"url":"http://hl7.org/fhir/uv/bulkdata/StructureDefinition/member-filter",`+
@@ -57,18 +58,22 @@ func (e *extracts) work(w *world, ready func()) {
 			return
 		}
 		number := patient{Place: firstExtracted + c.rng.IntN(extractedPeople)}.number()
-		patch := call.Patch(number, fmt.Sprint(versions[number]), fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 1+versions[number]%9))
+		patch := call.Patch(number, fmt.Sprint(current[number]), fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 1+current[number]%9))
 		if !clerk.expect(http.StatusOK, "a change", clerk.send(httpPort, patch)) {
 			return
 		}
 		if got, at := e.fetch(c, poll); got != nil {
+			if !calls && w.plan.Shape.Knows != 0 && w.plan.Shape.Knows < versions.Release4 {
+				// The upgrade compresses every Patient, after which one export repeats its unchanged version.
+				maps.DeleteFunc(got, func(number string, version uint64) bool { return want[number] == 0 && version == current[number] })
+			}
 			e.Jobs = append(e.Jobs, extractJob{w.bus.Now(), want, got})
 			if !calls {
 				changed, since = map[string]uint64{}, "&_since="+at
 			}
 		}
-		versions[number]++
-		changed[number] = versions[number]
+		current[number]++
+		changed[number] = current[number]
 	}
 }
 
