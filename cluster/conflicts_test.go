@@ -10,7 +10,6 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/index"
@@ -37,9 +36,7 @@ func startFarReader(t *testing.T, nodes int, changes ...func(*cluster.Config)) *
 		at := slices.IndexFunc(f.nodes, func(n *cluster.Node) bool {
 			return n.Config().DataCentre == "dc1" && n.Table().ShardByID(s.ID).Local() != nil
 		})
-		RetryUntilLeader(t, func() error { // pins the leader, so that the planner does not move it to dc3
-			return f.nodes[0].Control().Operator.TransferLeader(t.Context(), placement.ShardID(s.ID), f.nodes[at].Config().NodeID)
-		})
+		pinLeader(t, f.nodes, s.ID, f.nodes[at].Config().NodeID)
 	}
 	for _, n := range f.nodes {
 		Find(t, n, FieldName, "nobody", 1)

@@ -36,11 +36,7 @@ func startFailingCentre(t *testing.T, count, centre int, changes ...func(*cluste
 	f.nodes = StartCluster(t, count, append([]func(*cluster.Config){f.Configure, TwoShards}, changes...)...)
 	Settle(t, f.nodes[0])
 	for _, s := range f.nodes[0].Table().Shards() {
-		voter := f.voterInCentre(s.ID)
-		RetryUntilLeader(t, func() error {
-			return f.nodes[0].Control().Operator.TransferLeader(t.Context(), placement.ShardID(s.ID), voter)
-		})
-		Until(t, "the failing data centre leads", func() bool { return tenures(f.nodes)[s.ID].node == voter })
+		pinLeader(t, f.nodes, s.ID, f.voterInCentre(s.ID))
 		NoError(t, f.write(t.Context(), f.nodes[0], s.ID, "first"))
 	}
 	for _, n := range f.nodes {

@@ -23,11 +23,16 @@ func startDistant(t *testing.T, count int) (*Centres, []*cluster.Node) {
 	nodes := StartCluster(t, count, centres.Configure, func(c *cluster.Config) { c.Shards = 3 })
 	Settle(t, nodes[0])
 	writeEverywhere(t, nodes, measuredAfter)
-	Until(t, "the preferred nodes lead", func() bool { // a transfer that fails is not repeated for 45 seconds
-		s, err := nodes[0].Status(t.Context())
+	awaitPreferred(t, nodes[0])
+	return centres, nodes
+}
+
+// awaitPreferred waits until each shard has its preferred leader. A transfer that fails is not repeated for 45 seconds.
+func awaitPreferred(t *testing.T, n *cluster.Node) {
+	Until(t, "the preferred nodes lead", func() bool {
+		s, err := n.Status(t.Context())
 		return err == nil && !slices.ContainsFunc(s.Shards, func(of placement.ShardStatus) bool { return of.Leader != of.Preferred })
 	})
-	return centres, nodes
 }
 
 // writeEverywhere writes through each of the nodes in turn, for some time.
@@ -56,6 +61,15 @@ func tenures(nodes []*cluster.Node) map[cluster.ShardID]tenure {
 		}
 	}
 	return found
+}
+
+// pinLeader makes a node the leader of a shard. A transfer fails while one of the planner's is in progress.
+func pinLeader(t *testing.T, nodes []*cluster.Node, id cluster.ShardID, node string) {
+	t.Helper()
+	Until(t, "the transfer is accepted", func() bool {
+		return nodes[0].Control().Operator.TransferLeader(t.Context(), placement.ShardID(id), node) == nil
+	})
+	Until(t, "the pinned node leads", func() bool { return tenures(nodes)[id].node == node })
 }
 
 // expectLeads checks how many data shards each node leads, and that the status finds nothing wrong with that. The control
@@ -101,11 +115,15 @@ func TestGatheredLeadersFollowOutagesAndOperators(t *testing.T) {
 		Pause(t, 10*time.Second)
 		restore()
 		Pause(t, measuredAfter)
-		if after := tenures(nodes); !maps.Equal(before, after) {
+		after := tenures(nodes)
+		if before[0].node == "n2" { // dc2 may lead the control group
+			after[0] = before[0]
+		}
+		if !maps.Equal(before, after) {
 			t.Errorf("after an outage of dc2, the leaders %v became %v", before, after)
 		}
 
-		RetryUntilLeader(t, func() error { return nodes[0].Control().Operator.TransferLeader(t.Context(), 1, "n3") })
+		pinLeader(t, nodes, 1, "n3")
 		restore = centres.Isolate(0)
 		Until(t, "dc1 is lost", func() bool {
 			n, _ := nodes[1].Control().Directory.Load().Node("n1")
@@ -113,6 +131,7 @@ func TestGatheredLeadersFollowOutagesAndOperators(t *testing.T) {
 		})
 		restore()
 		Pause(t, 15*time.Second+measuredAfter) // the nodes reconnect first
+		awaitPreferred(t, nodes[0])
 		expectLeads(t, nodes[1], map[string]int{"n1": 2, "n3": 1})
 	})
 }
