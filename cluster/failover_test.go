@@ -42,7 +42,12 @@ func startFailingCentre(t *testing.T, count, centre int, changes ...func(*cluste
 	for _, n := range f.nodes {
 		Find(t, n, FieldName, "nobody", 1)
 	}
-	Pause(t, 5*time.Second)
+	Pause(t, 3*time.Second)
+	for id, led := range tenures(f.nodes) {
+		if led.node != f.voterInCentre(id) {
+			t.Fatalf("%s leads shard %d in spite of the pin", led.node, id)
+		}
+	}
 	return f
 }
 

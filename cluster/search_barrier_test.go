@@ -193,19 +193,18 @@ func TestAFollowerShowsNothingBeforeItsLeader(t *testing.T) {
 		nodes := StartCluster(t, 3, OneShard)
 		Update(t, nodes[0], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
 		Settle(t, nodes[0])
-		leader, _ := leading(t, nodes)
-		follower := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
-		Get(t, follower, "ann", cluster.Freshness{})
-		r := follower.Table().Shards()[1].Local()
-		before := r.FedIndex()
-		resume := leader.Table().Shards()[1].Local().StallApply()
+		pinLeader(t, nodes, 1, "n1")
+		leader, follower := nodes[0].Table().Shards()[1].Local(), nodes[1].Table().Shards()[1].Local()
+		resume := leader.StallApply()
 		var writer sync.WaitGroup
 		defer writer.Wait()
 		defer resume()
-		writer.Go(func() { _, _ = leader.Update(t.Context(), "ann", record.RequestID{}, Put("ann", "ann", "york")) })
-		Until(t, "the follower has applied the write", func() bool { return r.FedIndex() > before })
-		if body, _ := Get(t, follower, "ann", cluster.Freshness{Level: shard.Positioned}); body != "ann|leeds" {
-			t.Errorf("the follower shows %q, which the leader does not", body)
+		writer.Go(func() { _, _ = nodes[0].Update(t.Context(), "ann", record.RequestID{}, Put("ann", "ann", "york")) })
+		Until(t, "the follower has applied more than the leader shows", func() bool {
+			return follower.FedIndex() > leader.Visible.Load()
+		})
+		if shown, allowed := follower.Visible.Load(), leader.Visible.Load(); shown > allowed {
+			t.Errorf("the follower shows entry %d, and the leader only %d (still leading: %v)", shown, allowed, leader.Established())
 		}
 	})
 }
