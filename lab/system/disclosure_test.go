@@ -120,10 +120,11 @@ func commandsTried(data, token, file string) map[string]string {
 		"ready":                 "",
 		"version":               "",
 
-		"validation clear":  "!other",
-		"validation faults": "",
-		"validation list":   "",
-		"validation warn":   "sender code-case",
+		"validation clear":   "!other",
+		"validation enforce": "sender pointer-format",
+		"validation faults":  "",
+		"validation list":    "",
+		"validation warn":    "sender code-case",
 
 		"directory load":          "!--as epraccur " + file,
 		"directory system add":    "!" + file,
