@@ -205,7 +205,11 @@ func TestRollbackKeepsEveryService(t *testing.T) {
 			continue // the route is new
 		}
 		services[serviceOf(reads[i].path)]++
-		if got.status != want.status || got.etag != want.etag || want.etag != "" && !sameResource(got.body, want.body) {
+		same := sameResource(got.body, want.body)
+		if serviceOf(reads[i].path) == "referrals" { // this release derives more fields as it reads an e-referral
+			same = isPartOf(gjson.Parse(got.body), gjson.Parse(want.body))
+		}
+		if got.status != want.status || got.etag != want.etag || want.etag != "" && !same {
 			t.Errorf("GET %s after the rollback:\n%d %s %.700s\nbefore:\n%s %.700s",
 				reads[i].path, got.status, got.etag, got.body, want.etag, want.body)
 		}
@@ -307,6 +311,23 @@ func sameResource(a, b string) bool {
 		return gjson.Get(body, `@pretty:{"sortKeys":true}`).Raw
 	}
 	return canonical(a) == canonical(b)
+}
+
+// isPartOf reports whether two JSON values are equal, apart from the fields that only whole has.
+func isPartOf(part, whole gjson.Result) bool {
+	switch {
+	case part.IsObject():
+		fields := whole.Map()
+		for name, value := range part.Map() {
+			if !isPartOf(value, fields[name]) {
+				return false
+			}
+		}
+		return whole.IsObject()
+	case part.IsArray():
+		return whole.IsArray() && slices.EqualFunc(part.Array(), whole.Array(), isPartOf)
+	}
+	return part.Raw == whole.Raw
 }
 
 // serviceOf returns the first segment of a transcript's path, or "" for demographics.
