@@ -288,9 +288,17 @@ const (
 	Unmatched Table = 124
 	// Removals records the deletion of a patient's resources. Rest is the resource type and ID.
 	Removals Table = 125
+	// Erasures holds an [Erasure] for each erased person, and the backup destinations that have received them. It is in
+	// the control group.
+	Erasures Table = 155
+	// LegalHolds lists the legal holds on a patient's records, under each of their NHS numbers. Rest is empty.
+	LegalHolds Table = 156
+	// Retention holds the retention periods that operators have set, and the progress of the jobs that expire and erase
+	// records. It is in the control group.
+	Retention Table = 157
 	// LastTable is the highest table owned by a service. A node serves remote reads only for tables up to its own
 	// release's LastTable, so a higher table would appear empty during a rolling upgrade.
-	LastTable = Removals
+	LastTable = Retention
 
 	// OutboxCursors holds the position of the last event that a shard's outbox has delivered. Subject is internal to
 	// the shard; Rest is empty. This table and the next five belong to package cluster.
