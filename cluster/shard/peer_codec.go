@@ -194,6 +194,8 @@ const (
 	CallMeasure byte = 31
 	// CallSilence asks a node about its replicas and its contact with their members. It needs versions.Release5.
 	CallSilence byte = 32
+	// CallRestored asks a node what it was restored from. Only a node whose restored cluster has yet to form sends it.
+	CallRestored byte = 33
 )
 
 // EncodeResponse builds an RPC response: the status for err, followed by body if err is nil.

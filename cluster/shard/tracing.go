@@ -217,6 +217,8 @@ func CallName(kind byte) string {
 		return "measure"
 	case CallSilence:
 		return "silence"
+	case CallRestored:
+		return "restored"
 	case CallRelay:
 		return "relay"
 	case CallWalk:
