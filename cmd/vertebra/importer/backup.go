@@ -22,9 +22,16 @@ import (
 func (j *job) checkArchive(ctx context.Context) error {
 	clusters, err := j.Archive.Clusters(ctx)
 	for _, c := range clusters {
-		if c.ID != j.state.Cluster {
-			return fmt.Errorf("the archive already has data of cluster %s: import into an empty directory or prefix", c.ID)
+		if c.ID == j.state.Cluster {
+			continue
 		}
+		const advice = "import into an empty directory or prefix"
+		backups, unreadable, err := c.Backups(ctx)
+		if err == nil && len(backups)+len(unreadable) == 0 {
+			return fmt.Errorf("the folder %s of the archive holds an unfinished import or first backup: "+
+				"remove it if it was abandoned, or %s", c.ID, advice)
+		}
+		return fmt.Errorf("the archive already has data of cluster %s: %s", c.ID, advice)
 	}
 	return err
 }
@@ -94,6 +101,9 @@ func (j *job) commit(ctx context.Context) (archive.Backup, error) {
 		j.OnProgress(Progress{Step: Verifying, Done: done.Load(), Total: int64(len(manifests))})
 	}
 	if err := cmp.Or(group.Wait(), j.checkArchive(ctx)); err != nil {
+		return archive.Backup{}, err
+	}
+	if err := j.checkFiles(ctx, true); err != nil {
 		return archive.Backup{}, err
 	}
 	backup := archive.Backup{

@@ -15,5 +15,7 @@
 //   - A checkpoint is taken only while no partition is in progress, and after the output so far has been synced.
 //   - A partition's file is removed only after a checkpoint has recorded it as done.
 //   - A checkpoint precedes the first write to the archive. A repeated write therefore has the same keys and values.
+//   - Each checkpoint, each resume and the backup are preceded by a check that the files have not changed.
+//   - Whatever is reported about the input is stored too, and a resumed import reports it again.
 //   - The backup's own object is written last, so an unfinished import cannot be restored.
 package importer

@@ -10,17 +10,21 @@ import (
 
 // Input is a source of patients.
 type Input struct {
+	// If set, Path names the regular file that Records reads. The import fails if its content changes.
+	Path string
 	// Records yields the records that end after an offset, as load.Scan does. It is called at most once.
 	Records func(offset int64) iter.Seq2[load.Record, error]
 	// KeepsMerges reports whether the format cannot state a merge. It is called after Records has yielded a record.
 	KeepsMerges func() bool
+	// If set, Notes returns the remarks about the input as a whole. It is called after Records has ended.
+	Notes func() []string
 }
 
-// Options configures Run. The callbacks are required, and run on Run's goroutine.
+// Options configures Run. The callbacks run on Run's goroutine. They are required, OnNote only with Input.Notes.
 type Options struct {
 	Inputs []Input
-	// Identity describes the inputs, the archive and the build. Run resumes an import with the same identity. If it is
-	// empty, the import cannot be resumed.
+	// Identity describes the number and format of the inputs, the archive and the build. Run resumes an import with
+	// the same identity whose files have the same content. If it is empty, the import cannot be resumed.
 	Identity string
 	// Patients is an estimate of the number of lines, or 0 if there is none.
 	Patients int64
@@ -39,7 +43,9 @@ type Options struct {
 	OnStart func(resumed bool) error
 	// OnBad receives each line that is left out, with the position of its input. Invalid lines come first, and those
 	// that conflict with earlier lines afterwards. OnWarning receives each merge that leads to no valid record.
+	// OnNote receives the Notes of the inputs. A resumed import first repeats the reports of the earlier runs.
 	OnBad, OnWarning func(input int, line load.BadLine)
+	OnNote           func(input int, note string)
 	OnProgress       func(Progress)
 
 	// If set, checkpointDue replaces the clock that decides when to take a checkpoint.
@@ -72,6 +78,8 @@ type Progress struct {
 	Step Step
 	// Done and Total measure the step in any unit. During Reading, they count lines and Total is Options.Patients.
 	Done, Total int64
+	// If set, File is being checked for changes, and Done and Total count its bytes.
+	File string
 }
 
 // Counts holds the totals of an import, including those before a resume.

@@ -52,6 +52,12 @@ func (j *job) read(ctx context.Context) error {
 		if err := cmp.Or(r.read(ctx), r.await(0)); err != nil {
 			return err
 		}
+		var notes []string
+		if input := j.Inputs[r.input]; input.Notes != nil {
+			notes = input.Notes()
+		}
+		j.state.Notes = append(j.state.Notes, notes)
+		j.reportNotes(r.input)
 	}
 	return nil
 }
@@ -80,7 +86,7 @@ func (r *inputReader) read(ctx context.Context) error {
 		if !j.isCheckpointDue() {
 			err = r.await(4 * len(j.workers))
 		} else if err = r.await(0); err == nil {
-			err = j.checkpoint()
+			err = j.checkpoint(ctx)
 		}
 		if err != nil {
 			return err
@@ -109,6 +115,8 @@ func (r *inputReader) await(limit int) (err error) {
 			if rec.Fault != "" {
 				j.state.Bad++
 				j.OnBad(r.input, load.BadLine{Line: rec.Line, Entry: rec.Entry, Reason: rec.Fault})
+				at := position{int64(r.input), rec.End, rec.Line, rec.Entry}
+				err = cmp.Or(err, j.spools[findings].Add(0, at.append([]byte{findingInvalid}), []byte(rec.Fault)))
 			}
 			j.state.Lines, j.state.Offset = j.state.Lines+1, rec.End
 		}
@@ -153,16 +161,37 @@ func (r *inputReader) parse(records []load.Record, keepsMerges bool) error {
 
 // The kinds of finding, which begin their keys.
 const (
-	findingRejection = iota
+	findingInvalid = iota
+	findingRejection
 	findingWarning
 )
 
-// reportFindings reports the rejections and then the warnings of loading, each in input order.
-func (j *job) reportFindings() error {
+// repeatReports reports what the earlier runs had reported at their last checkpoint.
+func (j *job) repeatReports() error {
+	for input := range j.state.Notes {
+		j.reportNotes(input)
+	}
+	if j.state.Step <= Merging {
+		return j.reportFindings(findingInvalid, findingInvalid)
+	}
+	return j.reportFindings(findingInvalid, findingWarning)
+}
+
+func (j *job) reportNotes(input int) {
+	for _, note := range j.state.Notes[input] {
+		j.OnNote(input, note)
+	}
+}
+
+// reportFindings reports the findings of the kinds from first to last, each kind in input order.
+func (j *job) reportFindings(first, last byte) error {
 	if err := j.spools[findings].Flush(0); err != nil {
 		return err
 	}
 	return j.spools[findings].Read(0, func(key, reason []byte) error {
+		if key[0] < first || key[0] > last {
+			return nil
+		}
 		at, report := decodePosition(key[1:]), j.OnBad
 		if key[0] == findingWarning {
 			report = j.OnWarning

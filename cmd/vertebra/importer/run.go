@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"runtime"
 	"strconv"
@@ -43,7 +44,7 @@ const (
 	byBirth         // each patient's records, by birth date and NHS number
 	byKey           // stored keys, in the ranges of the layout
 	links           // the two numbers of each merge
-	findings        // rejections and warnings of steps 2 and 3, by position
+	findings        // invalid lines, rejections and warnings, by kind and position
 	spoolCount
 )
 
@@ -60,6 +61,8 @@ type job struct {
 	workers []*worker
 	// checkpointed is the time of the last checkpoint.
 	checkpointed time.Time
+	// checked describes each input's file as it was before this run last computed its checksum.
+	checked map[int]fs.FileInfo
 }
 
 // Run imports the inputs, or resumes an interrupted import of them. It rejects an archive that holds another cluster,
@@ -69,13 +72,22 @@ func Run(ctx context.Context, o Options) (summary Summary, err error) {
 	if err != nil {
 		return Summary{}, err
 	}
-	j := &job{Options: o, dir: dir, checkpointed: time.Now()}
+	j := &job{Options: o, dir: dir, checkpointed: time.Now(), checked: map[int]fs.FileInfo{}}
 	defer func() {
 		keep := err != nil && !errors.Is(err, ErrNoPatients) && dir.hasCheckpoint()
 		summary.Resumable = keep && j.workers != nil && !errors.Is(err, spool.ErrCorrupt) && !archive.IsDamage(err)
+		if errors.Is(err, errChanged) || errors.Is(err, errCannotResume) {
+			summary.Resumable, err = false, j.adviseRestart(err)
+		}
 		err = errors.Join(err, dir.close(keep))
 	}()
 	if err := j.start(ctx); err != nil {
+		return Summary{}, err
+	}
+	if err := j.checkFiles(ctx, true); err != nil {
+		return Summary{}, err
+	}
+	if err := j.repeatReports(); err != nil {
 		return Summary{}, err
 	}
 	for j.state.Step < Verifying {
@@ -145,6 +157,7 @@ func (j *job) firstState(identity string, workers int) state {
 		Backup:     archive.NewID(now),
 		Started:    now,
 		Partitions: maxPartitions,
+		Checksums:  map[int]uint64{},
 		Step:       Reading,
 	}
 	if j.Patients > 0 {
@@ -166,7 +179,7 @@ func (j *job) runStep(ctx context.Context) (err error) {
 	case Merging:
 		err = j.eachPartition(ctx, func(ctx context.Context, w *worker, n int) error { return w.load(ctx, byGroup, n, nil) })
 		if err == nil {
-			err = j.reportFindings()
+			err = j.reportFindings(findingRejection, findingWarning)
 		}
 		if err == nil && j.state.People == 0 {
 			err = ErrNoPatients
@@ -183,7 +196,7 @@ func (j *job) runStep(ctx context.Context) (err error) {
 		return err
 	}
 	j.state.Step, j.state.Next = j.state.Step+1, 0
-	return j.checkpoint()
+	return j.checkpoint(ctx)
 }
 
 // eachPartition processes the remaining partitions of the current step on all workers. It lets the workers finish
@@ -229,7 +242,7 @@ func (j *job) eachPartition(ctx context.Context, process func(context.Context, *
 		if j.state.Next == input.Partitions() {
 			return nil
 		}
-		if err := j.checkpoint(); err != nil {
+		if err := j.checkpoint(ctx); err != nil {
 			return err
 		}
 	}
@@ -243,7 +256,10 @@ func (j *job) isCheckpointDue() bool {
 }
 
 // checkpoint flushes the spools, saves the state if the import can be resumed, and removes the finished partitions.
-func (j *job) checkpoint() error {
+func (j *job) checkpoint(ctx context.Context) error {
+	if err := j.checkFiles(ctx, false); err != nil {
+		return err
+	}
 	var group errgroup.Group
 	group.SetLimit(4 * len(j.workers)) // most of them wait for the disk
 	for i, s := range j.spools {

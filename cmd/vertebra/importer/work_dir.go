@@ -22,6 +22,9 @@ const (
 	checkpointName = "checkpoint"
 )
 
+// errCannotResume means that the checkpoint is corrupt, or belongs to another import.
+var errCannotResume = errors.New("cannot resume the unfinished import")
+
 // state is the content of a checkpoint.
 type state struct {
 	Identity string `json:"identity"`
@@ -31,6 +34,9 @@ type state struct {
 	// Started is the time that the rules see.
 	Started    time.Time `json:"started"`
 	Partitions int       `json:"partitions"`
+	// Checksums holds the hash of each input that is a file, and Notes the remarks about each finished input.
+	Checksums map[int]uint64 `json:"checksums"`
+	Notes     [][]string     `json:"notes"`
 
 	// Next is the step's first unfinished partition. During Reading it is an input, which is finished up to Offset.
 	Step    Step                       `json:"step"`
@@ -109,7 +115,7 @@ func (d *workDir) load(s *state, identity string) (found bool, _ error) {
 		err = errors.New("the files, the options or the release have changed")
 	}
 	if err != nil {
-		return false, fmt.Errorf("cannot resume the unfinished import: %w; to start again, remove %s", err, d.path)
+		return false, fmt.Errorf("%w: %w", errCannotResume, err)
 	}
 	return true, nil
 }

@@ -121,11 +121,15 @@ func (s *importSettings) run(ctx context.Context, p *cli.Program, paths []string
 		return err
 	}
 	if !files.hasStream {
-		o.Identity, o.Patients = fmt.Sprintf("%q %q %q %#v", release.Current().Short(), s.To, files.identities, format), files.lines
+		o.Identity, o.Patients = fmt.Sprintf("%q %q %d %#v", release.Current().Short(), s.To, len(paths), format), files.lines
 	}
 	var reports []*progress
 	for _, path := range paths {
-		o.Inputs = append(o.Inputs, fileInput(p, path, format))
+		input := fileInput(p, path, format)
+		if files.isFile[path] {
+			input.Path = path
+		}
+		o.Inputs = append(o.Inputs, input)
 		if path == "-" {
 			path = "standard input"
 		}
@@ -133,6 +137,7 @@ func (s *importSettings) run(ctx context.Context, p *cli.Program, paths []string
 	}
 	o.OnBad = func(input int, line load.BadLine) { reports[input].bad(line) }
 	o.OnWarning = func(input int, line load.BadLine) { reports[input].warn(line) }
+	o.OnNote = func(input int, note string) { fmt.Fprintf(p.Stderr, "%s: %s\n", reports[input].name, note) }
 	o.OnProgress = ImportProgress(p.Stderr)
 	o.Archive = o.Archive.WithRetryLog(func(err error) { fmt.Fprintf(p.Stderr, "%v; retrying\n", err) })
 	o.OnStart = func(resumed bool) error {
@@ -167,6 +172,7 @@ func (s *importSettings) run(ctx context.Context, p *cli.Program, paths []string
 // fileInput returns an input that opens a file, or standard input for "-", when its turn comes.
 func fileInput(p *cli.Program, path string, format peoplefile.Options) importer.Input {
 	var keepsMerges bool
+	var notes []string
 	records := func(offset int64) iter.Seq2[load.Record, error] {
 		return func(yield func(load.Record, error) bool) {
 			file, err := OpenPeople(p, path, format)
@@ -181,10 +187,14 @@ func fileInput(p *cli.Program, path string, format peoplefile.Options) importer.
 					return
 				}
 			}
-			file.Note(p.Stderr)
+			notes = file.Notes()
 		}
 	}
-	return importer.Input{Records: records, KeepsMerges: func() bool { return keepsMerges }}
+	return importer.Input{
+		Records:     records,
+		KeepsMerges: func() bool { return keepsMerges },
+		Notes:       func() []string { return notes },
+	}
 }
 
 // readError adds a file's name to an error from reading it. An unsuitable file is a usage error.
@@ -203,13 +213,17 @@ func ImportProgress(out io.Writer) func(importer.Progress) {
 	var began time.Time
 	printed := time.Now()
 	return func(p importer.Progress) {
-		if p.Step != first.Step {
+		if p.Step != first.Step && p.File == "" {
 			first, began = p, time.Now()
 		}
 		if time.Since(printed) < cli.ProgressEvery {
 			return
 		}
 		printed = time.Now()
+		if p.File != "" {
+			fmt.Fprintf(out, "computing the checksum of %s, %d %%\n", p.File, 100*p.Done/p.Total)
+			return
+		}
 		text := fmt.Sprintf("step %d of %d, %v", p.Step, importer.Verifying, p.Step)
 		if p.Step == importer.Reading {
 			text += fmt.Sprintf(", %d lines", p.Done)

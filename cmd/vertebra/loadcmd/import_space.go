@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"github.com/dustin/go-humanize"
 
@@ -20,8 +19,8 @@ const sampleBytes = 2 << 20
 
 // survey describes the files of an import.
 type survey struct {
-	// identities change when a file does.
-	identities []string
+	// isFile holds the paths of the regular files.
+	isFile map[string]bool
 	// hasStream is set if an input can be read only once. The other fields then leave it out.
 	hasStream bool
 	// lines and bytes are estimates for the files' records, as JSON.
@@ -30,6 +29,7 @@ type survey struct {
 
 // surveyFiles reads the start of each file, so that an unsuitable one is rejected before any work is done.
 func surveyFiles(ctx context.Context, paths []string, format peoplefile.Options) (s survey, _ error) {
+	s.isFile = map[string]bool{}
 	for _, path := range paths {
 		info, err := os.Stat(path)
 		switch {
@@ -42,11 +42,10 @@ func surveyFiles(ctx context.Context, paths []string, format peoplefile.Options)
 		case !info.Mode().IsRegular():
 			s.hasStream = true
 		default:
-			absolute, err := filepath.Abs(path)
-			if err := cmp.Or(err, s.sample(path, info.Size(), format), ctx.Err()); err != nil {
+			if err := cmp.Or(s.sample(path, info.Size(), format), ctx.Err()); err != nil {
 				return s, err
 			}
-			s.identities = append(s.identities, fmt.Sprintln(absolute, info.Size(), info.ModTime().UnixNano()))
+			s.isFile[path] = true
 		}
 	}
 	return s, nil
