@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,6 +68,9 @@ type Options struct {
 	// OnBroken is called once if the files become unreadable or bleve's background work stops. The caller should remove
 	// the directory and reopen the engine. It must return quickly.
 	OnBroken func(error)
+
+	// rootGuard is set by Open for an encrypted index that already exists.
+	rootGuard *rootGuard
 }
 
 func (o Options) withDefaults() Options {
@@ -231,6 +235,10 @@ func (e *Engine) openVerified() (err error) {
 			e.positions[uint16(key[1])<<8|uint16(key[2])] = binary.BigEndian.Uint64(value)
 		}
 	}
+	if e.name == "" && hasSegments(e.options.Dir) {
+		// Bleve only logs that it cannot load its snapshot. It would start again from nothing, and reuse those names.
+		return fmt.Errorf("%w: %s", ErrDamaged, filepath.Join(e.options.Dir, rootFile))
+	}
 	formats := encodeFormats(e.profiles)
 	if e.name != "" && !bytes.Equal(internal[formatsKey], formats) {
 		return ErrOutdated
@@ -242,16 +250,35 @@ func (e *Engine) openVerified() (err error) {
 	if err := e.Verify(context.Background(), pace); err != nil {
 		return err
 	}
-	if err := e.index.Open(); err != nil || e.name != "" {
+	return e.start(formats)
+}
+
+// start starts bleve's background loops, and stores the engine's name and the formats of its profiles.
+func (e *Engine) start(formats []byte) error {
+	if e.name == "" {
+		e.name = rand.Text()
+	} else if e.options.Sealer != nil {
+		e.options.rootGuard = &rootGuard{advanced: make(chan struct{})}
+		defer close(e.options.rootGuard.advanced)
+	} else {
+		return e.index.Open()
+	}
+	if err := e.index.Open(); err != nil {
 		return err
 	}
-	e.name = rand.Text()
 	first := bleve.NewBatch()
 	first.SetInternal([]byte(nameKey), []byte(e.name))
 	if formats != nil {
 		first.SetInternal([]byte(formatsKey), formats)
 	}
 	return e.index.Batch(first)
+}
+
+// hasSegments reports whether a directory has any segment files. When it opens, bleve removes those that belong to no
+// snapshot.
+func hasSegments(dir string) bool {
+	entries, _ := os.ReadDir(dir) // bleve has just read it
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return filepath.Ext(e.Name()) == segmentExtension })
 }
 
 // Name returns a random identifier assigned when the index was created. It lets the caller detect that the directory
@@ -269,6 +296,9 @@ const failurePause = time.Second
 // engine is marked as failed. Bleve retries other errors immediately, so fail pauses; a full disk would otherwise log
 // thousands of errors per second.
 func (e *Engine) fail(err error) {
+	if isFirstRootWrite(err) {
+		return
+	}
 	e.counts.failures.Add(1)
 	e.log.Error("search index background work failed", "error", err)
 	if errors.Is(err, scorch.ErrAsyncPanic) || errors.Is(err, ErrDamaged) {

@@ -62,6 +62,8 @@ type Query struct {
 	Certain bool
 	// SubjectCheck, if set, derives each hit's Match from its subject's own record, overriding the one from Check.
 	SubjectCheck *SubjectCheck
+	// If set, Tally reduces the matches to totals on the nodes that find them. Set it with [Query.Tallied].
+	Tally *Tally
 	// ShardOf, if set, restricts the search to this subject's shard.
 	ShardOf string
 	// AllowPartial lets the search leave out shards that have no leader, which its result then reports. Set it only if

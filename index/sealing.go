@@ -1,8 +1,11 @@
 package index
 
 import (
+	"errors"
 	"path/filepath"
+	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // Sealer encrypts bleve's files piece by piece, with a separate key for each file. It must be safe for concurrent use.
@@ -33,15 +36,49 @@ func optionsOf(path []byte) *Options {
 	return &Options{}
 }
 
+// segmentExtension ends the name of a segment's file.
+const segmentExtension = ".zap"
+
+// rootGuard stops bleve from writing the snapshot that it has loaded back to the root file, as it does when it starts.
+// That write seals the snapshot's values under a new key, but skips an empty list of deleted documents. The list would
+// stay under the old key, and the snapshot could never be loaded again.
+//
+// So the engine begins with a batch, which makes a newer snapshot, and the guard rejects the first write. Bleve then
+// tries again with the newest snapshot.
+type rootGuard struct {
+	tripped atomic.Bool
+	// advanced is closed once the newer snapshot exists.
+	advanced chan struct{}
+}
+
+var errFirstRootWrite = errors.New("index: the loaded snapshot is not written again")
+
+// rejects reports whether this is the first write to the root file. If so, it waits for the newer snapshot.
+func (g *rootGuard) rejects() bool {
+	if g.tripped.Swap(true) {
+		return false
+	}
+	<-g.advanced
+	return true
+}
+
+// isFirstRootWrite reports whether an error comes from a rootGuard. Bleve passes on only its text.
+func isFirstRootWrite(err error) bool {
+	return strings.Contains(err.Error(), errFirstRootWrite.Error())
+}
+
 // sealFile is bleve's WriterHook. Bleve passes every term and document that it writes through the returned function,
 // which is therefore also the place to pace a merge. A segment in memory has no path, and is not sealed.
 func sealFile(path []byte) (id string, seal func([]byte) []byte, err error) {
 	o := optionsOf(path)
+	if o.rootGuard != nil && filepath.Base(string(path)) == rootFile && o.rootGuard.rejects() {
+		return "", nil, errFirstRootWrite
+	}
 	encrypt := func(piece []byte) []byte { return piece }
 	if o.Sealer != nil {
 		id, encrypt, err = o.Sealer.NewFile()
 	}
-	if err != nil || o.Spend == nil || filepath.Ext(string(path)) != ".zap" {
+	if err != nil || o.Spend == nil || filepath.Ext(string(path)) != segmentExtension {
 		return id, encrypt, err
 	}
 	work := startWork(o.Spend)
