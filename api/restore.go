@@ -18,8 +18,9 @@ func RestoredKinds() service.Catalogue {
 }
 
 // Comparisons returns the tables of RestoredKinds, in order, with their protections for a restored cluster of the given
-// version.
-func Comparisons(version int) (all []recovery.TableComparison) {
+// version. The protections take effect at now, and their results depend on nothing else but the records, so that every
+// node that restores a shard gets the same.
+func Comparisons(version int, now time.Time) (all []recovery.TableComparison) {
 	services := declared()
 	followed := func(protect service.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
 		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
@@ -27,7 +28,7 @@ func Comparisons(version int) (all []recovery.TableComparison) {
 			err := protect(tx, later)
 			for _, s := range services {
 				if err == nil && !tx.Pending().IsZero() && s.Hooks.OnMutation != nil && s.Since <= version {
-					err = s.Hooks.OnMutation(tx, time.Now())
+					err = s.Hooks.OnMutation(tx, now)
 				}
 			}
 			return tx.End(err)

@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/transfer"
 	"vertebra/storage"
@@ -74,7 +75,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := n.control.Connect(starting, placement.Server(n.identity), mayBootstrap); err != nil {
+	if err := n.control.Connect(starting, placement.Server(n.identity), mayBootstrap, n.finishRestore); err != nil {
 		return nil, err
 	}
 	n.table.InitRoutes(n.BootstrapInfo().Shards)
@@ -103,6 +104,11 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 		run(func() { n.replicas.tidyLoop(ctx, follow) })
 	}
 	return n, nil
+}
+
+// finishRestore turns the shards that the node has restored into replicas of the cluster that has just formed.
+func (n *Node) finishRestore(ctx context.Context, share *control.RestoreShare) error {
+	return recovery.FinishRestore(ctx, n.config.FS, n.host.Store, n.config.Dir, n.identity, share)
 }
 
 // Failed returns a channel that receives the node's first fatal error, such as a failure to write the log or apply an

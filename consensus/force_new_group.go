@@ -76,8 +76,11 @@ func (g *Group) beginAt(first uint64) error {
 		return fmt.Errorf("consensus: describing the state: %w", err)
 	}
 	term, data := (max(owed.Term, now)/eraTerms+1)*eraTerms, encodeSnapshotData(g.feed.applied.load(), meta)
-	self := raft.Server{ID: raft.ServerID(g.config.ServerID), Address: raft.ServerAddress(g.config.Address)}
-	snapshot, err := firstSnapshot(first, term, []raft.Server{self}, data)
+	servers := g.config.Bootstrap
+	if servers == nil {
+		servers = []raft.Server{{ID: raft.ServerID(g.config.ServerID), Address: raft.ServerAddress(g.config.Address)}}
+	}
+	snapshot, err := firstSnapshot(first, term, servers, data)
 	if err != nil {
 		return err
 	}

@@ -98,7 +98,8 @@ func ReadRange(log Log, after, through EntryID, maxBytes int) (entries []RawEntr
 	return entries, nil
 }
 
-// BootstrapFromState creates a single-server group from a state that has no log, starting at log index first. [ForceNewGroup] does
+// BootstrapFromState creates a group from a state that has no log, starting at log index first. Its servers are those of
+// c.Bootstrap, which must all make the same call on identical states, or else this server alone. [ForceNewGroup] does
 // the same for a replica with a log. The call may be repeated until the group is first opened.
 func BootstrapFromState(c Config, first uint64) error {
 	c = c.withDefaults()

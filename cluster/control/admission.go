@@ -20,7 +20,7 @@ func (g *Control) admitNode(ctx context.Context, request joinRequest) (joinRespo
 	if !e.Stored {
 		return joinResponse{}, shard.Retry(shard.ErrUnavailable, time.Second)
 	}
-	resp := joinResponse{Shards: g.startup.formed.Shards, Settings: e.Settings}
+	resp := joinResponse{Shards: g.startup.formed.Shards, Settings: e.Settings, Parent: g.startup.formed.Parent}
 	if len(e.Placement.ReplicasOn(candidate.Server())) > 0 { // a bootstrap node that crashed early, whose votes are needed
 		resp.Settings = g.startup.formed.Settings // it must compute the initial placement from the original settings
 		if resp.Founders = g.startup.formed.Founders; resp.Founders == nil {

@@ -28,8 +28,12 @@ type formation struct {
 	Settings placement.Settings `json:"settings"`
 	// Cluster is the cluster ID, or 0 until it has been read from the control group.
 	Cluster uint64 `json:"cluster,omitempty"`
-	// Restored means that the directory came from a backup, so Shards need not match the node's configuration.
+	// Restored means that the directory was restored or recovered, so Shards need not match the node's configuration.
 	Restored bool `json:"restored,omitempty"`
+	// Parent, if not 0, is the ID of the cluster from whose backup this one was restored.
+	Parent uint64 `json:"parent,omitempty"`
+	// Unstarted is set from a restore onto one node until that node has found no other cluster with its Parent.
+	Unstarted bool `json:"unstarted,omitempty"`
 }
 
 const formationNote = "formation"
@@ -51,11 +55,17 @@ func (g *Control) BootstrapInfo() BootstrapInfo {
 }
 
 // Connect rejoins or joins a cluster or, if mayBootstrap is set, may bootstrap one with the expected nodes. Without a
-// Network, the node forms a cluster of one.
-func (g *Control) Connect(ctx context.Context, identity placement.Server, mayBootstrap bool) error {
+// Network, the node forms a cluster of one. If the data directory has a share of a restore, Connect waits for the other
+// restored nodes instead, and then calls finish.
+func (g *Control) Connect(
+	ctx context.Context, identity placement.Server, mayBootstrap bool, finish FinishRestore,
+) error {
 	g.Host.Server = identity.String()
-	return g.startup.connect(ctx, identity, mayBootstrap)
+	return g.startup.connect(ctx, identity, mayBootstrap, finish)
 }
+
+// FinishRestore stores the changes of [RestoreShare.Found] in the data directory.
+type FinishRestore func(context.Context, *RestoreShare) error
 
 // InitialPlacement returns the placement with which the cluster was bootstrapped. It is empty on a node that joined
 // later.
@@ -75,6 +85,8 @@ type startup struct {
 	identity placement.Server
 	formed   formation
 	initial  placement.Placement
+	// restore is nil unless the node was restored together with others.
+	restore *restoreAgreement
 }
 
 func newStartup(
@@ -87,7 +99,9 @@ func newStartup(
 	return &startup{host: host, directory: directory, peers: peers, config: config, fatal: fatal}
 }
 
-func (s *startup) connect(ctx context.Context, identity placement.Server, mayBootstrap bool) error {
+func (s *startup) connect(
+	ctx context.Context, identity placement.Server, mayBootstrap bool, finish FinishRestore,
+) error {
 	s.identity = identity
 	if s.config.Network != nil && !mayBootstrap {
 		joins := *s.config.Network
@@ -99,22 +113,35 @@ func (s *startup) connect(ctx context.Context, identity placement.Server, mayBoo
 	} else if len(by) > 0 {
 		return barredBy(string(by))
 	}
+	if err := s.loadRestoreShare(); err != nil {
+		return err
+	}
 	formed, known, err := s.loadFormation()
 	if err != nil {
 		return err
 	}
+	isShare := !known && s.restore != nil
+	if isShare {
+		if err := s.restore.checkSettings(); err != nil {
+			return err
+		}
+		formed.Parent, formed.Unstarted = s.restore.share.Parent, true
+	}
 	if c := s.config.Network; c != nil {
-		if err := s.openGossip(c, known); err != nil {
+		if err := s.openGossip(c, known || isShare, formed); err != nil {
 			return err
 		}
 		if err := s.openTransport(c); err != nil {
 			return err
 		}
 	}
-	if !known {
-		if formed, err = s.form(ctx); err != nil {
-			return err
-		}
+	if isShare {
+		formed, err = s.formRestored(ctx, finish)
+	} else if !known {
+		formed, err = s.form(ctx)
+	}
+	if err != nil {
+		return err
 	}
 	if len(formed.Founders) > 0 {
 		if err := s.planInitial(formed); err != nil {
@@ -122,11 +149,32 @@ func (s *startup) connect(ctx context.Context, identity placement.Server, mayBoo
 		}
 	}
 	s.formed = formed
-	if s.peers.Gossip != nil {
-		s.peers.Gossip.SetCluster(formed.Cluster)
-		s.peers.RefreshLiveness()
+	s.announce()
+	if formed.Unstarted {
+		if err := s.awaitNoSiblings(ctx); err != nil {
+			return err
+		}
+		s.announce()
 	}
 	return nil
+}
+
+// announce tells gossip which cluster the node belongs to.
+func (s *startup) announce() {
+	if gossip := s.peers.Gossip; gossip != nil {
+		gossip.SetParent(s.formed.Parent, s.formed.Unstarted)
+		gossip.SetCluster(s.formed.Cluster)
+		s.peers.RefreshLiveness()
+	}
+}
+
+// formRestored forms a cluster with the other nodes of a restore.
+func (s *startup) formRestored(ctx context.Context, finish FinishRestore) (formation, error) {
+	if err := s.restore.form(ctx, finish); err != nil {
+		return formation{}, err
+	}
+	formed, _, err := s.loadFormation()
+	return formed, err
 }
 
 func (s *startup) loadFormation() (formed formation, known bool, err error) {
@@ -202,16 +250,21 @@ func (s *startup) bootstrap(members []membership.Member) formation {
 	formed := formation{Shards: s.config.Shards, Settings: s.config.Settings}
 	var ids []string
 	for _, m := range members {
-		formed.Founders = append(formed.Founders, placement.Node{
-			ID: m.ID, Incarnation: m.Incarnation, DataCentre: m.DataCentre, State: placement.Active, Version: m.Version,
-			Addresses: placement.Addresses{HTTP: m.HTTP, GRPC: m.GRPC, Peer: m.Peer, Gossip: m.Address},
-		})
+		formed.Founders = append(formed.Founders, founderOf(m))
 		ids = append(ids, m.ID)
 	}
 	// This is the only sign of a mistake if the node should have joined a cluster, or all bootstrap nodes lost their
 	// disks.
 	s.host.Log.Info("a new cluster is formed, without data: if these nodes had data, check that their data directories are mounted", "nodes", ids, "shards", formed.Shards)
 	return formed
+}
+
+// founderOf returns the first record of a node that forms a cluster.
+func founderOf(m membership.Member) placement.Node {
+	return placement.Node{
+		ID: m.ID, Incarnation: m.Incarnation, DataCentre: m.DataCentre, State: placement.Active, Version: m.Version,
+		Addresses: placement.Addresses{HTTP: m.HTTP, GRPC: m.GRPC, Peer: m.Peer, Gossip: m.Address},
+	}
 }
 
 // planInitial computes the initial placement, identically on every bootstrap node, so that raft groups can open before
@@ -234,17 +287,21 @@ func (s *startup) planInitial(formed formation) error {
 // FirstServers returns the bootstrap configuration of a shard's raft group.
 func (g *Control) FirstServers(id shard.ShardID) (servers []raft.Server) {
 	for _, r := range g.startup.initial.ReplicasOf(placement.ShardID(id)) {
-		suffrage := raft.Voter
-		if r.Role == placement.Learner {
-			suffrage = raft.Nonvoter
-		}
 		at := slices.IndexFunc(g.startup.formed.Founders, func(of placement.Node) bool { return of.Server() == r.Server })
-		servers = append(servers, raft.Server{
-			Suffrage: suffrage, ID: raft.ServerID(r.Server.String()),
-			Address: raft.ServerAddress(g.startup.formed.Founders[at].Addresses.Peer),
-		})
+		servers = append(servers, raftServer(r, g.startup.formed.Founders[at]))
 	}
 	return servers
+}
+
+// raftServer returns the entry of a raft configuration for a replica on a node.
+func raftServer(r placement.Replica, node placement.Node) raft.Server {
+	suffrage := raft.Voter
+	if r.Role == placement.Learner {
+		suffrage = raft.Nonvoter
+	}
+	return raft.Server{
+		Suffrage: suffrage, ID: raft.ServerID(r.Server.String()), Address: raft.ServerAddress(node.Addresses.Peer),
+	}
 }
 
 // The messages of shard.CallJoin.
@@ -259,6 +316,8 @@ type (
 		Settings placement.Settings `json:"settings"`
 		// Founders is sent to a bootstrap node that crashed before it stored the list.
 		Founders []placement.Node `json:"founders,omitempty"`
+		// Parent is that of the cluster's formation. Earlier releases omit and ignore it.
+		Parent uint64 `json:"parent,omitempty"`
 		// Refused, if set, is the reason for rejecting the node.
 		Refused string `json:"refused,omitempty"`
 	}
@@ -309,7 +368,7 @@ func (s *startup) joinCluster(ctx context.Context) (formation, error) {
 			if resp.Refused != "" {
 				return formation{}, fmt.Errorf("%w: %s", ErrNotAdmitted, resp.Refused)
 			}
-			return formation{Shards: resp.Shards, Founders: resp.Founders, Settings: resp.Settings}, nil
+			return formation{Shards: resp.Shards, Founders: resp.Founders, Settings: resp.Settings, Parent: resp.Parent}, nil
 		}
 		select {
 		case <-s.host.Clock.Base.After(joinEvery):

@@ -28,9 +28,9 @@ func ancestorsKey() record.Key { return controlKey("ancestors") }
 // maxAncestors bounds the list.
 const maxAncestors = 64
 
-// addAncestor records that the cluster with the hexadecimal id former is succeeded by next. It does nothing if there
-// was no id, or if an interrupted attempt has changed the id already.
-func addAncestor(m *record.Mutation, v record.Reader, former []byte, next uint64) error {
+// addAncestor records that the cluster with the hexadecimal id former is succeeded by next at the given time. It does
+// nothing if there was no id, or if an interrupted attempt has changed the id already.
+func addAncestor(m *record.Mutation, v record.Reader, former []byte, next uint64, at time.Time) error {
 	if len(former) == 0 {
 		return nil
 	}
@@ -45,7 +45,7 @@ func addAncestor(m *record.Mutation, v record.Reader, former []byte, next uint64
 				return nil, err
 			}
 		}
-		all = slices.Insert(all, 0, Ancestor{id, time.Now().UTC()})
+		all = slices.Insert(all, 0, Ancestor{id, at})
 		return json.Marshal(all[:min(len(all), maxAncestors)])
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -26,7 +27,7 @@ type SoleNodeChanges struct {
 // MakeSoleNode returns the changes that make self the only server of its cluster. v and log belong to the control
 // group. All other nodes are marked as removed, so they cannot rejoin with their data. cluster is the new cluster ID,
 // which separates the two clusters in gossip if the others restart. states must hold every shard, none of them frozen;
-// pending merges are dropped.
+// pending merges are dropped. If the node's data centre was read-only, it becomes a voting one.
 func MakeSoleNode(
 	v *storage.View, log *storage.Log, self placement.Server, cluster uint64, states []*storage.Shard,
 ) (l SoleNodeChanges, err error) {
@@ -48,6 +49,7 @@ func MakeSoleNode(
 		return l, err
 	}
 	formed.Founders, formed.Cluster, l.Change.Subject = nil, cluster, placementKey().Subject
+	formed.Restored = true // a node that joined may have any number of shards in its settings
 	for _, of := range nodes {
 		was, _, failed := v.Get(nodeKey(of.ID))
 		err = errors.Join(err, failed)
@@ -63,25 +65,27 @@ func MakeSoleNode(
 	if len(formed.Founders) == 0 {
 		return l, fmt.Errorf("cluster: the control group does not know the node %s", self.Node)
 	}
+	centre := formed.Founders[0].DataCentre
+	formed.Settings = withVotesIn(formed.Settings, centre)
+	err = errors.Join(err, changeRecord(&l.Change, v, settingsKey(), func(old []byte) ([]byte, error) {
+		settings, err := placement.DecodeSettings(old)
+		if err != nil || !slices.Contains(settings.ReadingCentres, centre) {
+			return nil, err
+		}
+		return placement.EncodeSettings(withVotesIn(settings, centre))
+	}))
 	places, found, failed := v.Get(placementKey())
 	if failed != nil || !found {
 		return l, errors.Join(errors.New("cluster: the control group has no placement"), failed)
 	}
 	now, failed := placement.DecodePlacement(places.Body)
 	err = errors.Join(err, failed)
-	now.Version++
-	now.Replicas, now.Leaders, now.Moves, now.Merges, now.Vacancies = nil, nil, nil, nil, nil
-	for _, was := range now.Shards {
-		if !slices.ContainsFunc(states, func(s *storage.Shard) bool { return placement.ShardID(s.ID()) == was.ID }) {
-			now.Retired = max(now.Retired, was.ID)
-		}
-	}
+	bounds := map[shard.ShardID]*storage.Bounds{}
 	for _, s := range states {
-		if b := s.Bounds(); b.Generation > 0 {
-			now.Formed, now.Retired = formed.Shards, max(now.Retired, placement.ShardID(b.Absorbed))
-		}
+		bounds[shard.ShardID(s.ID())] = s.Bounds()
 	}
-	now.Shards, now.Splits = placed(states)
+	now = withShards(now, formed.Shards, bounds)
+	now.Splits = pendingSplits(states)
 	for i := range now.Shards {
 		now.Replicas = append(now.Replicas, placement.Replica{Shard: now.Shards[i].ID, Server: self, Role: placement.Voter})
 	}
@@ -90,7 +94,7 @@ func MakeSoleNode(
 	put(placementKey(), places.Version, body, failed)
 	id, _, failed := v.Get(ClusterIDKey())
 	put(ClusterIDKey(), id.Version, strconv.AppendUint(nil, cluster, 16), failed)
-	err = errors.Join(err, addAncestor(&l.Change, v, id.Body, cluster))
+	err = errors.Join(err, addAncestor(&l.Change, v, id.Body, cluster, time.Now().UTC()))
 	claims := shard.ClaimsOf(states)
 	note, failed := json.Marshal(formed)
 	routes, _ := json.Marshal(claims) // cannot fail
@@ -98,9 +102,36 @@ func MakeSoleNode(
 	return l, errors.Join(err, failed)
 }
 
-// placed derives the shards and pending splits from the stored states, since the stored placement may be ahead of or
-// behind them.
-func placed(states []*storage.Shard) (_ []placement.Shard, splits []placement.Split) {
+// withVotesIn returns the settings without the read-only role of a data centre.
+func withVotesIn(s placement.Settings, centre string) placement.Settings {
+	s.ReadingCentres = slices.DeleteFunc(slices.Clone(s.ReadingCentres), func(name string) bool { return name == centre })
+	return s
+}
+
+// withShards returns the next version of a placement, with no replicas and no changes in progress. Its shards come from
+// the bounds of their states, since the stored placement may be ahead of or behind them. formed is the initial number
+// of data shards.
+func withShards(was placement.Placement, formed int, bounds map[shard.ShardID]*storage.Bounds) placement.Placement {
+	next := placement.Placement{Version: was.Version + 1, Formed: was.Formed, Retired: was.Retired, NextMove: was.NextMove}
+	for _, s := range was.Shards {
+		if bounds[shard.ShardID(s.ID)] == nil {
+			next.Retired = max(next.Retired, s.ID)
+		}
+	}
+	var claims []shard.Claim
+	for _, id := range slices.Sorted(maps.Keys(bounds)) {
+		b := bounds[id]
+		if b.Generation > 0 {
+			next.Formed, next.Retired = formed, max(next.Retired, placement.ShardID(b.Absorbed))
+		}
+		claims = append(claims, shard.ClaimOf(id, b))
+	}
+	next.Shards = shardsOf(claims)
+	return next
+}
+
+// pendingSplits returns the splits that the states have begun.
+func pendingSplits(states []*storage.Shard) (splits []placement.Split) {
 	for _, s := range states {
 		if b := s.Bounds(); b.PendingChild != 0 {
 			splits = append(splits, placement.Split{
@@ -109,7 +140,7 @@ func placed(states []*storage.Shard) (_ []placement.Shard, splits []placement.Sp
 			})
 		}
 	}
-	return shardsOf(shard.ClaimsOf(states)), splits
+	return splits
 }
 
 // BarPreviousCluster bars the previous cluster, so that its nodes exit on contact with the new one. Use it for a
@@ -153,8 +184,8 @@ func RemoveLostNodes(v *storage.View, lost []string) (m record.Mutation, err err
 	return m, err
 }
 
-// ReadState reads the placement and all nodes, including removed ones, from a view of the control group. later holds
-// logged but unapplied writes, each of which takes effect only if it is its record's next version.
+// ReadState reads the placement, the settings and all nodes, including removed ones, from a view of the control group.
+// later holds logged but unapplied writes, each of which takes effect only if it is its record's next version.
 func ReadState(v *storage.View, later ...record.Write) (e ClusterState, err error) {
 	newest := map[record.Key]record.Write{}
 	for found, err := range v.Records(record.Settings, record.ControlSlot, record.ControlSlot) {
@@ -171,6 +202,8 @@ func ReadState(v *storage.View, later ...record.Write) (e ClusterState, err erro
 	for key, w := range newest {
 		if key == placementKey() {
 			e.Placement, err = placement.DecodePlacement(w.Body)
+		} else if key == settingsKey() {
+			e.Settings, err = placement.DecodeSettings(w.Body)
 		} else if isNodeKey(key) {
 			var of placement.Node
 			of, err = placement.DecodeNode(w.Body)

@@ -34,37 +34,48 @@ func (g *Control) ClusterID(ctx context.Context) (id string, err error) {
 func ClusterIDKey() record.Key { return controlKey("cluster-id") }
 
 // ResetMembers returns the changes that replace all nodes in a restored control group with self, in preparation for
-// [MakeSoleNode]. The node is registered with the backup's cluster version, so that older releases cannot join.
-func ResetMembers(v *storage.View, self placement.Node, version int) (l SoleNodeChanges, err error) {
-	formed := formation{Founders: []placement.Node{self}, Restored: true}
-	l.Change.Subject = placementKey().Subject
-	for found, err := range v.Records(record.Settings, record.ControlSlot, record.ControlSlot) {
-		switch key := found.Key; {
-		case err != nil:
-		case key == nodeKey(self.ID), key == versionKey(self.ID):
-		case isNodeKey(key), isVersionKey(key), isHoldKey(key), isPinnedKey(key), isLeasingKey(key):
-			l.Change.Writes = append(l.Change.Writes, record.Write{Key: key})
-		case key == settingsKey():
-			formed.Settings, err = placement.DecodeSettings(found.Body)
-		case key == placementKey():
-			var p placement.Placement
-			p, err = placement.DecodePlacement(found.Body)
-			formed.Shards = cmp.Or(p.Formed, shard.InitialShardCount(claimsIn(p)))
-		}
-		if err != nil {
-			return l, err
-		}
+// [MakeSoleNode]. version is the backup's cluster version, and parent is the ID of its cluster.
+func ResetMembers(v *storage.View, self placement.Node, version int, parent uint64) (l SoleNodeChanges, err error) {
+	was, err := ReadState(v)
+	if err != nil {
+		return l, err
 	}
-	if slices.Contains(formed.Settings.ReadingCentres, self.DataCentre) {
+	if slices.Contains(was.Settings.ReadingCentres, self.DataCentre) {
 		return l, fmt.Errorf("the cluster has no voters in the data centre %s: name another", self.DataCentre)
 	}
-	node, err := placement.EncodeNode(self)
-	for _, w := range []record.Write{{Key: nodeKey(self.ID), Body: node}, {Key: versionKey(self.ID), Body: []byte(strconv.Itoa(version))}} {
-		old, _, failed := v.Get(w.Key)
-		w.Version, err = old.Version+1, errors.Join(err, failed)
-		l.Change.Writes = append(l.Change.Writes, w)
+	if l.Change, err = replaceNodes(v, []placement.Node{self}, version); err != nil {
+		return l, err
 	}
-	note, failed := json.Marshal(formed)
+	note, err := json.Marshal(formation{
+		Shards:   cmp.Or(was.Placement.Formed, shard.InitialShardCount(claimsIn(was.Placement))),
+		Founders: []placement.Node{self}, Settings: was.Settings, Restored: true, Parent: parent, Unstarted: parent != 0,
+	})
 	l.Notes = map[string][]byte{formationNote: note}
-	return l, errors.Join(err, failed)
+	return l, err
+}
+
+// replaceNodes returns the mutation that replaces all nodes in a restored control group. The new ones are registered
+// with the backup's cluster version, so that older releases cannot join.
+func replaceNodes(v *storage.View, nodes []placement.Node, version int) (m record.Mutation, err error) {
+	m.Subject = placementKey().Subject
+	kept := map[record.Key]bool{}
+	for _, n := range nodes {
+		kept[nodeKey(n.ID)], kept[versionKey(n.ID)] = true, true
+		err = errors.Join(err,
+			changeRecord(&m, v, nodeKey(n.ID), func([]byte) ([]byte, error) { return placement.EncodeNode(n) }),
+			changeRecord(&m, v, versionKey(n.ID), setVersion(version)))
+	}
+	if err != nil {
+		return m, err
+	}
+	for found, err := range v.Records(record.Settings, record.ControlSlot, record.ControlSlot) {
+		if err != nil {
+			return m, err
+		}
+		key := found.Key
+		if !kept[key] && (isNodeKey(key) || isVersionKey(key) || isHoldKey(key) || isPinnedKey(key) || isLeasingKey(key)) {
+			m.Writes = append(m.Writes, record.Write{Key: key})
+		}
+	}
+	return m, nil
 }

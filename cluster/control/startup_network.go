@@ -14,7 +14,7 @@ import (
 )
 
 // openGossip starts gossip. A node that already belongs to a cluster takes no part in bootstrapping.
-func (s *startup) openGossip(c *Network, belongs bool) (err error) {
+func (s *startup) openGossip(c *Network, belongs bool, formed formation) (err error) {
 	expect := c.Expect
 	if belongs {
 		expect = 0
@@ -29,6 +29,7 @@ func (s *startup) openGossip(c *Network, belongs bool) (err error) {
 		Node: membership.Node{
 			ID: s.identity.Node, Incarnation: s.identity.Incarnation, DataCentre: s.host.DataCentre,
 			HTTP: c.HTTP, GRPC: c.GRPC, Peer: c.PeerAddress, Version: s.config.Version,
+			Parent: formed.Parent, Restoring: formed.Unstarted,
 		},
 		Expect: expect, BootstrapSettings: string(terms), Bind: c.Gossip, Advertise: c.GossipAdvertise, BootstrapDelay: c.Listen,
 		Transport: c.GossipTransport, Keys: c.Keys, Insecure: len(c.Keys) == 0, Cluster: c.Cluster,
@@ -94,6 +95,7 @@ func (s *startup) openTransport(c *Network) (err error) {
 		Resolve: s.peers.addressOf, OnIncarnationMismatch: s.onNewIncarnation, Logger: s.host.Log,
 	}
 	s.config.ConfigureTransport(&config)
+	s.serveRestored(&config)
 	s.peers.Transport, err = transport.Open(config)
 	s.peers.connectable.Store(err == nil)
 	return err

@@ -56,6 +56,9 @@ func (s *startup) bootstrapWaitReason() string {
 	if by := s.peers.Gossip.SuspendedBy(); by != "" {
 		return by + " belongs to a cluster that included this node, whose data directory is now empty or not mounted: this node will not form a new cluster, and waits for " + by + " to let it in"
 	}
+	if restored := s.peers.Gossip.RestoringNode(); restored != "" {
+		return restored + " was restored from a backup and has yet to start: this node will not form an empty cluster beside it; see the log of " + restored
+	}
 	if seed := s.peers.Gossip.MissingSeed(); seed != "" {
 		return seed + ", the first join address, does not respond and may belong to an existing cluster: this node will not form a new one without it"
 	}

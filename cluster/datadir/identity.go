@@ -120,8 +120,8 @@ func (d *Dir) identify() (Identity, error) {
 	if under, err := log.Stable(recoveryNote); err != nil || len(under) > 0 {
 		return Identity{}, cmp.Or(err, ErrRecovering)
 	}
-	if under, err := log.Stable(restoreNote); err != nil || len(under) > 0 {
-		return Identity{}, cmp.Or(err, ErrRestoring)
+	if err := checkRestoreLoaded(log); err != nil {
+		return Identity{}, err
 	}
 	var found Identity
 	if err := json.Unmarshal(raw, &found); err != nil {

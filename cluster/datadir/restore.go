@@ -23,6 +23,9 @@ type Restore struct {
 	// Of describes the cluster and the point in time.
 	Of     string        `json:"of"`
 	Source RestoreSource `json:"source,omitzero"`
+	// Loaded is set when a node has all of its share of a restore. It may then start, and ends the restore once it has
+	// found the other nodes. Earlier releases still reject the directory.
+	Loaded bool `json:"loaded,omitempty"`
 }
 
 // RestoreSource records how a restore's request was resolved. The archive may grow before a retry, and the same
@@ -33,6 +36,8 @@ type RestoreSource struct {
 	Time    time.Time `json:"time"`
 	// Later is true if the restore reapplies later protections.
 	Later bool `json:"later,omitempty"`
+	// Until is the newest point in time that the restore reads. It is zero in the record of an earlier release.
+	Until time.Time `json:"until,omitzero"`
 }
 
 // UnfinishedRestore returns the source of the restore in progress in dir. It reports false if there is none, or if the
@@ -136,6 +141,28 @@ func WithScratch(fs storage.FS, dir string, keys *sealed.Keyring, use func(*stor
 		return err
 	}
 	return errors.Join(use(store), store.Close(), fs.RemoveAll(scratch))
+}
+
+// EndLoading sets Loaded and stores the notes, in one atomic write.
+func (r Restore) EndLoading(store *storage.Store, notes map[string][]byte) (err error) {
+	r.Loaded = true
+	if notes[restoreNote], err = json.Marshal(r); err != nil {
+		return err
+	}
+	return store.Log(0).SetStables(notes)
+}
+
+// checkRestoreLoaded returns ErrRestoring if a directory has a restore that its node cannot finish.
+func checkRestoreLoaded(log *storage.Log) error {
+	raw, err := log.Stable(restoreNote)
+	if err != nil || len(raw) == 0 {
+		return err
+	}
+	var r Restore
+	if json.Unmarshal(raw, &r) != nil || !r.Loaded {
+		return ErrRestoring
+	}
+	return nil
 }
 
 // End marks the restore as finished and stores the notes, in one atomic write.

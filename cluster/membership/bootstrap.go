@@ -74,7 +74,8 @@ func (g *Gossip) WaitForExpected(ctx context.Context, n int) ([]Member, error) {
 		members, plans, changed := g.table.snapshot()
 		founders := bootstrapNodes(members, plans, n, g.config.Node.ID)
 		mine := g.publisher.founding()
-		if next := mine.next(founders, plans, g.config.BootstrapSettings, left <= 0); next != mine {
+		mayVote := left <= 0 && g.RestoringNode() == ""
+		if next := mine.next(founders, plans, g.config.BootstrapSettings, mayVote); next != mine {
 			if next.vote != mine.vote {
 				g.voted = founders
 			}

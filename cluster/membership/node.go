@@ -27,6 +27,10 @@ type Node struct {
 	// directory.
 	Started time.Time
 	Load    Load
+	// Parent, if not 0, is the ID of the cluster from whose backup the node's cluster was restored. Restoring is set
+	// until such a node has first started. Earlier releases ignore both.
+	Parent    uint64
+	Restoring bool
 }
 
 // Load is a node's load and health.
@@ -87,6 +91,7 @@ const (
 	flagServing
 	flagStopping
 	flagLinkCut
+	flagRestoring
 )
 
 // encode serialises the metadata. New fields must be appended, since decoders ignore trailing bytes.
@@ -104,12 +109,16 @@ func (c nodeMeta) encode() []byte {
 	if c.founding.founded {
 		flags |= flagFounded
 	}
+	if n.Restoring {
+		flags |= flagRestoring
+	}
 	for _, number := range []uint64{flags, c.founding.expect, c.founding.seen, c.founding.vote} {
 		b = binary.AppendUvarint(b, number)
 	}
 	b = binary.AppendUvarint(n.Load.append(b), c.founding.cluster)
-	room := max(memberlist.MetaMaxSize-len(b)-2, 0) / nameBytes * nameBytes
-	return record.AppendBytes(b, c.barred[:min(len(c.barred), room)])
+	parent := binary.AppendUvarint(nil, n.Parent)
+	room := max(memberlist.MetaMaxSize-len(b)-2-len(parent), 0) / nameBytes * nameBytes
+	return append(record.AppendBytes(b, c.barred[:min(len(c.barred), room)]), parent...)
 }
 
 func decodeMeta(b []byte) (c nodeMeta, err error) {
@@ -124,6 +133,7 @@ func decodeMeta(b []byte) (c nodeMeta, err error) {
 	n.Started = time.UnixMilli(d.Varint()).UTC()
 	flags := d.Uvarint()
 	c.leaving, c.founding.founded = flags&flagLeaving != 0, flags&flagFounded != 0
+	n.Restoring = flags&flagRestoring != 0
 	for _, number := range []*uint64{&c.founding.expect, &c.founding.seen, &c.founding.vote} {
 		*number = d.Uvarint()
 	}
@@ -133,6 +143,9 @@ func decodeMeta(b []byte) (c nodeMeta, err error) {
 	}
 	if len(d.Rest) > 0 { // likewise
 		c.barred = string(d.Bytes())
+	}
+	if len(d.Rest) > 0 { // likewise
+		n.Parent = d.Uvarint()
 	}
 	if d.Bad || n.ID == "" || n.Incarnation == "" {
 		return nodeMeta{}, errMalformed

@@ -29,6 +29,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 				ID: "n" + rapid.StringN(0, 40, 200).Draw(t, "id"), Incarnation: "i", DataCentre: text.Draw(t, "dc"), HTTP: text.Draw(t, "http"),
 				GRPC: text.Draw(t, "grpc"), Peer: text.Draw(t, "peer"), Version: text.Draw(t, "version"),
 				Started: time.UnixMilli(rapid.Int64Range(0, 1<<45).Draw(t, "started")).UTC(), Load: drawLoad(t),
+				Parent: rapid.Uint64().Draw(t, "parent"), Restoring: rapid.Bool().Draw(t, "restoring"),
 			},
 			founding: bootstrapState{rapid.Uint64().Draw(t, "expect"), rapid.Uint64().Draw(t, "seen"), rapid.Uint64().Draw(t, "vote"), rapid.Bool().Draw(t, "founded"), rapid.Uint64().Draw(t, "cluster")},
 			leaving:  rapid.Bool().Draw(t, "leaving"),
@@ -40,14 +41,15 @@ func TestMetadataRoundTrip(t *testing.T) {
 				t.Fatalf("%+v became %+v: %v", c, got, err)
 			}
 		}
-		unbarred := len(encoded) - 1 // the length in a release without barred names
+		parentless := len(encoded) - len(binary.AppendUvarint(nil, c.node.Parent))
+		unbarred := parentless - 1 // the length in a release without barred names
 		older := unbarred - len(binary.AppendUvarint(nil, c.founding.cluster))
-		c.founding.cluster = 0
+		c.founding.cluster, c.node.Parent = 0, 0
 		if got, err := decodeMeta(encoded[:older]); err != nil || got != c {
 			t.Fatalf("an older build's %+v became %+v: %v", c, got, err)
 		}
 		for cut := range encoded {
-			if _, err := decodeMeta(encoded[:cut]); err == nil && cut != older && cut != unbarred {
+			if _, err := decodeMeta(encoded[:cut]); err == nil && cut != older && cut != unbarred && cut != parentless {
 				t.Fatalf("%d of %d bytes were taken for a card", cut, len(encoded))
 			}
 		}

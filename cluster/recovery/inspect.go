@@ -30,6 +30,8 @@ type SurvivingState struct {
 	Cluster string
 	// Archives are the locations of the schedule and of the last backup.
 	Archives []string
+	// ReadOnlyCentre is the node's data centre if that is read-only, which it ceases to be in a recovery.
+	ReadOnlyCentre string
 }
 
 // SurvivingShard describes a stopped node's replica of one shard.
@@ -127,6 +129,8 @@ func inspectStore(store *storage.Store) (r SurvivingState, err error) {
 			r.Removed = append(r.Removed, of.ID)
 		} else if of.ID != r.Identity.Node {
 			r.Others = append(r.Others, of)
+		} else if slices.Contains(known.Settings.ReadingCentres, of.DataCentre) {
+			r.ReadOnlyCentre = of.DataCentre
 		}
 	}
 	r.Shards = slices.DeleteFunc(r.Shards, func(s SurvivingShard) bool {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
@@ -158,4 +159,41 @@ func TestInspectAcrossEras(t *testing.T) {
 			t.Errorf("%+v, %v", surviving, err)
 		}
 	})
+}
+
+// The voting data centre is lost, and the node of a read-only one becomes the cluster.
+func TestRecoverFromReadOnlyCentre(t *testing.T) {
+	readOnly := func(c *cluster.Config) { c.Shards, c.Voters, c.ReadingCentres = 2, 1, []string{"dc-n2", "dc-n3"} }
+	for name, start := range map[string]func(*testing.T) []*cluster.Node{
+		"bootstrap node": func(t *testing.T) []*cluster.Node { return StartCluster(t, 2, readOnly) },
+		"node that joined with other settings": func(t *testing.T) []*cluster.Node {
+			first := StartCluster(t, 1, readOnly)[0]
+			return []*cluster.Node{first, Join(t, first, NetworkConfig(t, t.TempDir(), "n2", OneShard))}
+		},
+	} {
+		RunSimulated(t, name, func(t *testing.T) {
+			const people = 10
+			nodes := start(t)
+			Populate(t, nodes[0], people)
+			Until(t, "the read-only node has every shard", func() bool { return len(LocalShards(nodes[1])) == 2 })
+			Pause(t, 5*time.Second) // the moves end
+			CheckAllPatients(t, nodes, people)
+			CloseNode(t, nodes[0])
+			CloseNode(t, nodes[1])
+
+			config := nodes[1].Config()
+			config.Network = NewNetwork(t)
+			surviving, err := recovery.Inspect(config.Dir, nil)
+			if err != nil || surviving.ReadOnlyCentre != "dc-n2" {
+				t.Fatalf("%+v, %v", surviving, err)
+			}
+			NoError(t, recovery.Recover(t.Context(), config.Dir, nil))
+			one := StartNode(t, config)
+			Populate(t, one, 2*people)
+			CheckAllPatients(t, []*cluster.Node{one}, 2*people)
+			if left := one.Control().Directory.Load().Settings.ReadingCentres; len(left) != 1 || left[0] != "dc-n3" {
+				t.Errorf("the read-only data centres are %v", left)
+			}
+		})
+	}
 }

@@ -1,12 +1,16 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash"
+	"maps"
 	"runtime"
 	"slices"
+	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -34,7 +38,8 @@ import (
 //   5. Start each shard's log in a new era, above every index in the archive.
 //   6. Clear the record of step 1.
 //
-// After a crash the steps are repeated, and the parts and entries that are already on disk are kept.
+// After a crash the steps are repeated, and the parts and entries that are already on disk are kept. restore_share.go
+// has the steps of a restore onto several nodes.
 
 // RestoreOptions holds the parameters of a restore.
 type RestoreOptions struct {
@@ -48,6 +53,9 @@ type RestoreOptions struct {
 	Keys *sealed.Keyring
 	// NodeID and DataCentre describe the new node.
 	NodeID, DataCentre string
+	// If set, Nodes has the ID and data centre of every node of the new cluster, including this one. The restore then
+	// loads only this node's share, and every other node must restore its own with the same options.
+	Nodes []placement.Node
 	// Drop lists tables of the control group to empty, and Set records to write to it.
 	Drop []record.Table
 	Set  map[record.Key][]byte
@@ -55,6 +63,10 @@ type RestoreOptions struct {
 	Later *LaterChanges
 	// If set, OnShardLoaded is called for each loaded shard, possibly concurrently.
 	OnShardLoaded func(shard.ShardID)
+	// If set, OnPlanned is called once a restore with Nodes knows its share.
+	OnPlanned func(Share)
+
+	amender amender
 }
 
 // Restore restores a point in time from an archive. It checks the listings for missing objects before it writes
@@ -70,31 +82,44 @@ func Restore(ctx context.Context, r RestoreOptions) (err error) {
 		return err
 	}
 	of := fmt.Sprintf("the cluster %s at %s", r.Moment.Backup.Cluster, archive.Stamp(cut.Time))
-	if r.Later != nil {
+	if len(r.Nodes) > 0 {
+		terms := r.terms()
+		of = fmt.Sprintf("%s with %s and the erasures %s, on %s,", terms.Moment, terms.Later, terms.Records, terms.Nodes)
+	} else if r.Later != nil {
 		of += " with later protections"
 	}
 	store, goal, err := datadir.BeginRestore(r.FS, r.Dir, r.Keys, datadir.Restore{
 		Recovery: datadir.Recovery{Self: datadir.Identity{Node: r.NodeID}, Era: era}, Of: of,
-		Source: datadir.RestoreSource{Request: r.Request, Cluster: r.Moment.Backup.Cluster, Time: cut.Time, Later: r.Later != nil},
+		Source: datadir.RestoreSource{
+			Request: r.Request, Cluster: r.Moment.Backup.Cluster, Time: cut.Time, Later: r.Later != nil, Until: r.Until(),
+		},
 	})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	faultpoint.Reach(ctx, faultpoint.RestoreBegun)
-
-	states := make([]*storage.Shard, len(chains))
-	loading, loadCtx := errgroup.WithContext(ctx)
-	loading.SetLimit(min(runtime.GOMAXPROCS(0), 8))
-	for i, chain := range chains {
-		loading.Go(func() (err error) {
-			if states[i], err = loadShard(loadCtx, store, chain, cut.Shards[i]); err == nil && r.OnShardLoaded != nil {
-				r.OnShardLoaded(shard.ShardID(cut.Shards[i].Shard))
-			}
-			return err
-		})
+	switch {
+	case goal.Loaded:
+		return nil
+	case len(r.Nodes) > 0:
+		return r.restoreShare(ctx, store, chains, goal)
 	}
-	if err := loading.Wait(); err != nil {
+	return r.restoreAll(ctx, store, chains, goal)
+}
+
+// restoreAll performs steps 2 to 6.
+func (r RestoreOptions) restoreAll(
+	ctx context.Context, store *storage.Store, chains []archive.Contents, goal datadir.Restore,
+) error {
+	var all []int
+	for i := range chains {
+		all = append(all, i)
+	}
+	states, err := r.loadAll(ctx, all, func(ctx context.Context, i int) (*storage.Shard, error) {
+		return loadShard(ctx, store, chains[i], r.Moment.Cut.Shards[i])
+	})
+	if err != nil {
 		return err
 	}
 	faultpoint.Reach(ctx, faultpoint.RestoreLoaded)
@@ -121,6 +146,31 @@ func Restore(ctx context.Context, r RestoreOptions) (err error) {
 		return err
 	}
 	return goal.End(r.FS, store, r.Dir, notes)
+}
+
+// loadAll calls load concurrently for some positions in the cut. It returns the states at their positions.
+func (r RestoreOptions) loadAll(
+	ctx context.Context, positions []int, load func(context.Context, int) (*storage.Shard, error),
+) ([]*storage.Shard, error) {
+	states := make([]*storage.Shard, len(r.Moment.Cut.Shards))
+	loading, ctx := errgroup.WithContext(ctx)
+	loading.SetLimit(min(runtime.GOMAXPROCS(0), 8))
+	for _, i := range positions {
+		loading.Go(func() (err error) {
+			states[i], err = load(ctx, i)
+			if err == nil && r.OnShardLoaded != nil {
+				r.OnShardLoaded(shard.ShardID(states[i].ID()))
+			}
+			return err
+		})
+	}
+	return states, loading.Wait()
+}
+
+// parentOf returns the ID of a point in time's cluster as a number.
+func parentOf(m archive.Moment) uint64 {
+	id, _ := strconv.ParseUint(m.Backup.Cluster, 16, 64) // a cluster generates its ID in this form
+	return id
 }
 
 // eraAfter returns the first era that is used by neither the cut nor any backup in the archive.
@@ -205,11 +255,18 @@ func loadShard(
 	return state, state.Flush()
 }
 
-// applyAfterCut applies the mutation that rule returns to a restored state, and reports whether there was one. The
-// mutation gets an index after the cut and bypasses the log, which is safe because other nodes receive this state as a
-// snapshot.
-func applyAfterCut(
-	state *storage.Shard, cut archive.ShardCut, rule func(*storage.View) (record.Mutation, error),
+// amender applies mutations to restored states. They get indexes after the cut and bypass the log, which is safe
+// because other nodes either receive the state as a snapshot or apply the same mutations.
+type amender struct {
+	// If set, time replaces the clock, and sum receives each mutation.
+	time time.Time
+	sum  hash.Hash
+}
+
+// apply applies the mutation that rule returns to a state whose cut is at the given index, and reports whether there
+// was one.
+func (a amender) apply(
+	state *storage.Shard, cut uint64, rule func(*storage.View) (record.Mutation, error),
 ) (bool, error) {
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {
@@ -220,33 +277,46 @@ func applyAfterCut(
 	if err != nil || m.IsZero() {
 		return false, err
 	}
-	m.Time = time.Now().UnixMicro()
-	results, err := state.Apply(max(state.AppliedIndex(), cut.Index)+1, state.AppliedTerm(), []record.Command{{Kind: record.KindMutation, Mutation: m}})
+	m.Time = cmp.Or(a.time, time.Now()).UnixMicro()
+	command := record.Command{Kind: record.KindMutation, Mutation: m}
+	if a.sum != nil {
+		effects := command
+		effects.Mutation.Reads = nil
+		encoded, err := effects.AppendBinary(nil)
+		if err != nil {
+			return false, err
+		}
+		a.sum.Write(encoded)
+	}
+	results, err := state.Apply(max(state.AppliedIndex(), cut)+1, state.AppliedTerm(), []record.Command{command})
 	if err == nil && results[0].Conflict != nil {
 		err = errors.New("a record was changed meanwhile")
 	}
 	return true, err
 }
 
+// amendControl is like [amender.apply] for the control group.
+func (r RestoreOptions) amendControl(
+	state *storage.Shard, rule func(*storage.View) (record.Mutation, error),
+) (bool, error) {
+	return r.amender.apply(state, r.Moment.Cut.Shards[0].Index, func(v *storage.View) (record.Mutation, error) {
+		m, err := rule(v)
+		if !m.IsZero() {
+			m.Subject = backup.PlanKey().Subject
+		}
+		return m, err
+	})
+}
+
 // dropBatchSize is how many records one mutation of a restore deletes.
 const dropBatchSize = 1024
 
-// adopt rewrites the control group for the new cluster, and returns the notes to store in the data directory.
-func (r RestoreOptions) adopt(
-	store *storage.Store, states []*storage.Shard, goal datadir.Restore,
-) (notes map[string][]byte, err error) {
-	change := func(rule func(*storage.View) (record.Mutation, error)) (bool, error) {
-		return applyAfterCut(states[0], r.Moment.Cut.Shards[0], func(v *storage.View) (record.Mutation, error) {
-			m, err := rule(v)
-			if !m.IsZero() {
-				m.Subject = backup.PlanKey().Subject
-			}
-			return m, err
-		})
-	}
+// resetControl applies Drop and Set to the control group. It also drops the schedule, because a trial restore must not
+// write to the original's archive or delete from it.
+func (r RestoreOptions) resetControl(state *storage.Shard) (err error) {
 	for _, table := range r.Drop {
 		for more := true; more; {
-			more, err = change(func(v *storage.View) (m record.Mutation, _ error) {
+			more, err = r.amendControl(state, func(v *storage.View) (m record.Mutation, _ error) {
 				for found, err := range v.Records(table, record.ControlSlot, record.ControlSlot) {
 					if err != nil || len(m.Writes) == dropBatchSize {
 						return m, err
@@ -256,29 +326,51 @@ func (r RestoreOptions) adopt(
 				return m, nil
 			})
 			if err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
+	_, err = r.amendControl(state, func(v *storage.View) (m record.Mutation, _ error) {
+		m.Writes = []record.Write{{Key: backup.PlanKey()}}
+		for _, key := range r.setKeys() {
+			old, _, err := v.Get(key)
+			if err != nil {
+				return m, err
+			}
+			m.Writes = append(m.Writes, record.Write{Key: key, Version: old.Version + 1, Body: r.Set[key]})
+		}
+		return m, nil
+	})
+	return err
+}
+
+// setKeys returns the keys of Set in a fixed order.
+func (r RestoreOptions) setKeys() []record.Key {
+	return slices.SortedFunc(maps.Keys(r.Set), func(a, b record.Key) int {
+		return cmp.Or(cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Table, b.Table), cmp.Compare(a.Rest, b.Rest))
+	})
+}
+
+// adopt rewrites the control group for a new cluster of one, and returns the notes to store in the data directory.
+func (r RestoreOptions) adopt(
+	store *storage.Store, states []*storage.Shard, goal datadir.Restore,
+) (notes map[string][]byte, err error) {
+	if err := r.resetControl(states[0]); err != nil {
+		return nil, err
+	}
 	self := placement.Node{ID: goal.Self.Node, Incarnation: goal.Self.Incarnation, DataCentre: r.DataCentre, State: placement.Active, Since: time.Now().UTC()}
 	self.Addresses.Peer = goal.Self.String() // a placeholder until the node starts and registers its addresses
-	_, err = change(func(v *storage.View) (record.Mutation, error) {
-		changes, err := control.ResetMembers(v, self, r.Moment.Cut.Version)
+	_, err = r.amendControl(states[0], func(v *storage.View) (record.Mutation, error) {
+		changes, err := control.ResetMembers(v, self, r.Moment.Cut.Version, parentOf(r.Moment))
 		if err != nil {
 			return record.Mutation{}, err
 		}
-		// Drop the schedule: a trial restore must not write to the original's archive or delete from it.
-		writes := append(changes.Change.Writes, record.Write{Key: backup.PlanKey()})
-		for key, body := range r.Set {
-			old, _, failed := v.Get(key)
-			writes, err = append(writes, record.Write{Key: key, Version: old.Version + 1, Body: body}), errors.Join(err, failed)
-		}
-		return record.Mutation{Writes: writes}, errors.Join(err, store.Log(0).SetStables(changes.Notes))
+		return changes.Change, store.Log(0).SetStables(changes.Notes)
 	})
 	if err != nil {
 		return nil, err
 	}
-	_, err = change(func(v *storage.View) (record.Mutation, error) {
+	_, err = r.amendControl(states[0], func(v *storage.View) (record.Mutation, error) {
 		changes, err := control.MakeSoleNode(v, store.Log(0), placement.Server(goal.Self), goal.Cluster, states)
 		notes = changes.Notes
 		return changes.Change, err
@@ -305,6 +397,15 @@ func ReadAsOf(
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	return readShard(ctx, store, chains[0], m.Cut.Shards[at], read)
+}
+
+// readInMemory is like readShard with a store in memory. It is for the control group, which holds no patient records.
+func readInMemory(ctx context.Context, chain archive.Contents, to archive.ShardCut, read func(*storage.View) error) error {
+	store, err := storage.Open("/control", storage.Options{FS: storage.NewMemFS()})
+	if err != nil {
+		return err
+	}
+	return errors.Join(readShard(ctx, store, chain, to, read), store.Close())
 }
 
 // readShard loads a shard into a store and calls read with a view of it.

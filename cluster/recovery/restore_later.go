@@ -25,6 +25,8 @@ type LaterChanges struct {
 	// Omissions describe, for the operator, the later data whose protections are not reapplied. Restore adds the shards
 	// that it cannot read in full.
 	Omissions []string
+	// until is the argument of FindLater.
+	until time.Time
 }
 
 // LaterSource is the newest point in time of one cluster.
@@ -48,13 +50,17 @@ type TableComparison struct {
 // maxLeaderSkew is a generous bound on the clock skew between leaders.
 const maxLeaderSkew = time.Hour
 
-// compareLater compares every shard of every later source with the restored shards.
+// compareLater compares the shards of every later source with the restored ones. states has the order of the cut, with
+// nil for each shard to leave out.
 func (r RestoreOptions) compareLater(ctx context.Context, states []*storage.Shard) error {
 	if r.Later == nil {
 		return nil
 	}
 	for _, source := range r.Later.Sources {
 		for _, s := range source.Moment.Cut.Shards {
+			if !r.overlaps(s, states) {
+				continue
+			}
 			err := r.compareSlots(ctx, source, s, states)
 			if archive.IsDamage(err) {
 				err = r.compareIntact(ctx, source, s, states, err)
@@ -65,6 +71,16 @@ func (r RestoreOptions) compareLater(ctx context.Context, states []*storage.Shar
 		}
 	}
 	return nil
+}
+
+// overlaps reports whether a later shard shares slots with one of the states.
+func (r RestoreOptions) overlaps(later archive.ShardCut, states []*storage.Shard) bool {
+	for i, state := range states {
+		if state != nil && sharesSlots(later, r.Moment.Cut.Shards[i]) {
+			return true
+		}
+	}
+	return false
 }
 
 // compareIntact falls back to the newest point in time at which the slots of a damaged shard can be read, and records
@@ -145,7 +161,10 @@ func (r RestoreOptions) compare(
 			if at < 0 {
 				return fmt.Errorf("%w: the cut has no shard with slot %d", archive.ErrDamaged, slot)
 			}
-			made, err := applyAfterCut(states[at], cuts[at], func(restored *storage.View) (record.Mutation, error) {
+			if states[at] == nil {
+				continue
+			}
+			made, err := r.amender.apply(states[at], cuts[at].Index, func(restored *storage.View) (record.Mutation, error) {
 				was, _, err := restored.Get(now.Key)
 				if err != nil || was.Version == now.Version && was.Time == now.Time && bytes.Equal(was.Body, now.Body) {
 					return record.Mutation{}, err

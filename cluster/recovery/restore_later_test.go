@@ -32,7 +32,7 @@ func laterChanges(t *testing.T, location, id string, confirmed ...string) (chang
 	t.Helper()
 	r := RestoreOptionsFor(t, OpenArchive(t, location, nil), archive.Choice{Backup: id})
 	var err error
-	if r.Later, err = recovery.FindLater(t.Context(), r.Archive, r.Moment, false, confirmed); err != nil {
+	if r.Later, err = recovery.FindLater(t.Context(), r.Archive, r.Moment, false, confirmed, time.Time{}); err != nil {
 		t.Fatal(err)
 	}
 	var names []string

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/hashicorp/raft"
+
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
@@ -139,10 +141,15 @@ func (r ShardRestoreOptions) check(
 	return chains[0], r.Moment.Cut.Shards[at], nil
 }
 
-// startEra starts an era on a restored state, with self as the only voter.
-func startEra(store *storage.Store, state *storage.Shard, self datadir.Identity, era uint64) error {
+// startEra starts an era on a restored state, with the given servers or else with self as the only voter.
+func startEra(
+	store *storage.Store, state *storage.Shard, self datadir.Identity, era uint64, servers ...raft.Server,
+) error {
 	id := uint32(state.ID())
-	group := consensus.Config{Group: id, ServerID: self.String(), Address: self.String(), Log: store.Log(id), Machine: offline{state}}
+	group := consensus.Config{
+		Group: id, ServerID: self.String(), Address: self.String(), Log: store.Log(id), Machine: offline{state},
+		Bootstrap: servers,
+	}
 	if err := consensus.BootstrapFromState(group, era<<datadir.EraBits); err != nil {
 		return fmt.Errorf("shard %d: %w", id, err)
 	}

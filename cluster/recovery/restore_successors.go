@@ -3,7 +3,6 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -21,10 +20,12 @@ import (
 //
 // A descendant that ran alongside its ancestor is probably a test copy, whose passwords and revocations must not reach
 // production. It is listed as an omission, unless its id is among the confirmed successors.
+//
+// If until is not zero, later points in time are ignored, so that the result does not change as the archive grows.
 func FindLater(
-	ctx context.Context, a *archive.Archive, m archive.Moment, isNewest bool, confirmed []string,
+	ctx context.Context, a *archive.Archive, m archive.Moment, isNewest bool, confirmed []string, until time.Time,
 ) (*LaterChanges, error) {
-	later, end := &LaterChanges{}, m.Cut.Time
+	later, end := &LaterChanges{until: until}, m.Cut.Time
 	if !isNewest {
 		newest, err := later.newestOf(ctx, a, m.Backup.Cluster)
 		if err != nil {
@@ -103,15 +104,21 @@ func (l *LaterChanges) candidates(
 // and returns the newest one whose description is readable.
 func (l *LaterChanges) newestOf(ctx context.Context, a *archive.Archive, cluster string) (archive.Moment, error) {
 	m, err := a.Find(ctx, archive.Choice{Cluster: cluster})
-	if damage := err; archive.IsDamage(damage) {
-		m, _, err = a.Cluster(cluster).NewestIntact(ctx, time.Time{}, func(archive.ShardCut) bool { return false })
+	damage, tooNew := err, err == nil && !l.until.IsZero() && m.Cut.Time.After(l.until)
+	if !tooNew && !archive.IsDamage(damage) {
+		return m, err
+	}
+	m, _, err = a.Cluster(cluster).NewestIntact(ctx, l.until, func(archive.ShardCut) bool { return false })
+	if tooNew {
+		l.omit("cluster %s after %s, which is the limit of this restore", cluster, archive.Stamp(l.until))
+	} else {
 		l.omit("cluster %s after %s, which cannot be read: %v", cluster, archive.Stamp(m.Cut.Time), damage)
 	}
 	return m, err
 }
 
 // descent reports whether the cluster of a backup descends from another, and when it was created if that is known. It
-// loads the backup's control group, which holds no patient records, into memory.
+// loads the backup's control group into memory.
 func descent(
 	ctx context.Context, a *archive.Archive, b archive.Backup, from string,
 ) (created time.Time, descends bool, err error) {
@@ -119,16 +126,12 @@ func descent(
 	if err != nil {
 		return created, false, err
 	}
-	store, err := storage.Open("/control", storage.Options{FS: storage.NewMemFS()})
-	if err != nil {
-		return created, false, err
-	}
-	err = readShard(ctx, store, chains[0], b.Shards[0], func(v *storage.View) error {
+	err = readInMemory(ctx, chains[0], b.Shards[0], func(v *storage.View) error {
 		ancestors, err := control.Ancestors(v)
 		for _, ancestor := range ancestors {
 			created, descends = ancestors[0].Forked, descends || strconv.FormatUint(ancestor.Cluster, 16) == from
 		}
 		return err
 	})
-	return created, descends, errors.Join(err, store.Close())
+	return created, descends, err
 }

@@ -38,15 +38,24 @@ func (f momentFlags) choice() (archive.Choice, error) {
 	if f.at != "" && f.backup != "" {
 		return want, cli.UsageError(&cli.SettingError{Name: "at", Reason: "cannot be combined with --backup"})
 	}
-	if f.at != "" {
-		// Also accept the format of logs and status output. Require a zone, because a guess could be an hour off.
-		text := strings.Replace(strings.ToUpper(strings.Join(strings.Fields(f.at), " ")), " UTC", "Z", 1)
-		var err error
-		if want.At, err = time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1)); err != nil {
-			return want, cli.UsageError(&cli.SettingError{Name: "at", Reason: "must be a time with seconds and a zone, such as 2026-12-24T06:00:00Z or 2026-06-24T07:00:00+01:00"})
-		}
+	var err error
+	want.At, err = parseMoment("at", f.at)
+	return want, err
+}
+
+// parseMoment parses the time in a flag, which may be empty. It also accepts the format of logs and status output. It
+// requires a zone, because a guess could be an hour off.
+func parseMoment(flag, value string) (time.Time, error) {
+	if value == "" {
+		return time.Time{}, nil
 	}
-	return want, nil
+	text := strings.Replace(strings.ToUpper(strings.Join(strings.Fields(value), " ")), " UTC", "Z", 1)
+	at, err := time.Parse(time.RFC3339, strings.Replace(text, " ", "T", 1))
+	if err != nil {
+		const reason = "must be a time with seconds and a zone, such as 2026-12-24T06:00:00Z or 2026-06-24T07:00:00+01:00"
+		return at, cli.UsageError(&cli.SettingError{Name: flag, Reason: reason})
+	}
+	return at, nil
 }
 
 func (f momentFlags) find(ctx context.Context, a *archive.Archive) (archive.Moment, error) {
@@ -70,13 +79,17 @@ type restoreOptions struct {
 	shard           uint16
 	exactly, dryRun bool
 	successors      []string
+	nodes           []string
+	// untilFlag is the value of --until. until is that time, or the one with which an unfinished restore began.
+	untilFlag string
+	until     time.Time
 }
 
 func restoreCommand(p *cli.Program) *cobra.Command {
 	r := &restoreOptions{Program: p}
 	var cmd *cobra.Command
-	cmd = archiveCommand("restore ARCHIVE --data DIR --node-id NAME --dc NAME", "Restore a point in time into an empty data directory, as a new cluster",
-		cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, keys *sealed.Keyring, _ []string) (err error) {
+	cmd = archiveCommand("restore ARCHIVE --data DIR --node-id NAME --nodes NAME=DC,...", "Restore a point in time into an empty data directory, as a new cluster",
+		cobra.ExactArgs(1), func(ctx context.Context, a *archive.Archive, keys *sealed.Keyring, args []string) (err error) {
 			r.Archive, r.Keys = a, keys
 			ofShard := cmd.Flags().Changed("shard")
 			if err := r.check(ofShard); err != nil {
@@ -88,14 +101,23 @@ func restoreCommand(p *cli.Program) *cobra.Command {
 				}
 			}
 			if ofShard {
-				return r.suggestIntact(ctx, r.oneShard(ctx), func(s archive.ShardCut) bool { return s.Shard == r.shard })
+				err = r.suggestIntact(ctx, r.oneShard(ctx), func(s archive.ShardCut) bool { return s.Shard == r.shard })
+			} else {
+				err = r.suggestIntact(ctx, r.whole(ctx), nil)
 			}
-			return r.suggestIntact(ctx, r.whole(ctx), nil)
+			if errors.Is(err, archive.ErrKey) && keys != nil && isUnencrypted(ctx, args[0]) {
+				return &cli.StatusError{Status: cli.ExitFailed, Err: fmt.Errorf("backup restore: %w; to encrypt the data "+
+					"directory of an unencrypted backup, pass --new-encryption-key-file instead", err)}
+			}
+			return err
 		})
 	flags := cmd.Flags()
 	flags.StringVar(&r.Dir, "data", "", "empty directory to restore into; with --shard, a stopped node's data directory")
 	flags.StringVar(&r.NodeID, "node-id", "", "name of the restored node")
-	flags.StringVar(&r.DataCentre, "dc", "", "data centre of the restored node")
+	flags.StringVar(&r.DataCentre, "dc", "", "data centre of the restored node; required without --nodes")
+	flags.StringSliceVar(&r.nodes, "nodes", nil, "all nodes of the new cluster with their data centres, such as n1=leeds,n2=london,n3=cardiff; "+
+		"run the command on each, and it restores only that node's shards (default: all shards, as a cluster of one)")
+	flags.StringVar(&r.untilFlag, "until", "", "ignore points in time after this one, so that all nodes read the same from an archive that still grows")
 	flags.StringVar(&r.newKeys, "new-encryption-key-file", "", "file with the keys that encrypt the data directory (default: those of the archive)")
 	flags.BoolVar(&r.exactly, "exactly", false, "undo later restrictions, opt-outs and revocations too; by default they are reapplied. With --shard, discard newer local data")
 	flags.Uint16Var(&r.shard, "shard", 0, "restore only this shard, which has lost its majority, and keep the rest of the cluster")
@@ -104,6 +126,16 @@ func restoreCommand(p *cli.Program) *cobra.Command {
 	r.moment.flags(flags)
 	_ = cmd.MarkFlagRequired("data") // an error only when the flag does not exist
 	return cmd
+}
+
+// isUnencrypted reports whether an archive has a backup that can be read without keys.
+func isUnencrypted(ctx context.Context, location string) bool {
+	a, err := archive.Open(location, nil)
+	if err != nil {
+		return false
+	}
+	backups, _, err := a.Backups(ctx)
+	return err == nil && len(backups) > 0
 }
 
 func (r *restoreOptions) check(ofShard bool) error {
@@ -115,6 +147,12 @@ func (r *restoreOptions) check(ofShard bool) error {
 	}
 	if len(r.successors) > 0 && (ofShard || r.exactly) {
 		return &cli.SettingError{Name: "successor", Reason: "cannot be combined with --shard or --exactly"}
+	}
+	if ofShard && (len(r.nodes) > 0 || r.untilFlag != "") {
+		return &cli.SettingError{Name: "shard", Reason: "cannot be combined with --nodes or --until"}
+	}
+	if err := r.checkNodes(); err != nil {
+		return err
 	}
 	for i, id := range r.successors {
 		r.successors[i] = strings.ToLower(strings.TrimSpace(id))
@@ -139,15 +177,32 @@ func (r *restoreOptions) selectMoment(ctx context.Context) (resumed *datadir.Res
 	if err != nil {
 		return nil, err
 	}
+	if r.until, err = parseMoment("until", r.untilFlag); err != nil {
+		return nil, err
+	}
 	r.Request = fmt.Sprintf("%s %q %q %t", archive.Stamp(want.At), want.Backup, want.Cluster, r.exactly)
+	if !r.until.IsZero() {
+		r.Request += " " + archive.Stamp(r.until)
+	}
 	flags := r.moment
 	if begun, ok := datadir.UnfinishedRestore(r.Dir, r.Keys); ok && begun.Request == r.Request {
 		resumed, flags.cluster = &begun, begun.Cluster
 		if want.Backup == "" {
 			flags.at = archive.Stamp(begun.Time)
 		}
+		if len(r.Nodes) > 0 {
+			r.until = begun.Until
+		}
 		fmt.Fprintf(r.Stdout, "resuming the restore of %s; for a newer point in time, empty the directory\n", archive.Stamp(begun.Time))
 	}
+	r.Moment, err = flags.find(ctx, r.Archive)
+	if err != nil || r.until.IsZero() || !r.Moment.Cut.Time.After(r.until) {
+		return resumed, err
+	}
+	if want.Backup != "" {
+		return nil, cli.UsageError(&cli.SettingError{Name: "until", Reason: "is before the time of that backup"})
+	}
+	flags.at, flags.cluster = archive.Stamp(r.until), r.Moment.Backup.Cluster
 	r.Moment, err = flags.find(ctx, r.Archive)
 	return resumed, err
 }
@@ -205,38 +260,64 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot read the later changes (--exactly restores without them): %w", err)
 	}
+	if len(r.Nodes) > 0 && r.untilFlag == "" {
+		fmt.Fprintf(r.Stdout, "every node must read the same: pass --until %s to all of them\n", archive.Stamp(r.Until()))
+	}
+	r.Drop, r.Set = api.AfterRestore()
 	if r.dryRun {
-		printOmissions(r.Stdout, later)
-		_, err := fmt.Fprintln(r.Stdout, "Nothing was written.")
+		return r.printPlan(ctx, later)
+	}
+	r.reportProgress()
+	if err := recovery.Restore(ctx, r.RestoreOptions); err != nil {
 		return err
 	}
+	if len(later.Sources) > 0 {
+		printUndone(r.Stdout, later.Tables)
+	}
+	printOmissions(r.Stdout, later)
+	next := "is a new cluster of one. Start it, then add nodes with empty data folders."
+	if len(r.Nodes) > 0 {
+		next = "has its shards. Start it: the cluster forms when all of its nodes are restored and running."
+	}
+	_, err = fmt.Fprintf(r.Stdout, `%s %s
+Restrictions, opt-outs and revocations after %s are undone: reapply them before you admit clients.
+Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
+No backups are taken until: vertebra backup schedule
+`, r.NodeID, next, archive.Stamp(r.Until()))
+	return err
+}
+
+// printPlan ends a dry run.
+func (r *restoreOptions) printPlan(ctx context.Context, later *recovery.LaterChanges) error {
+	if len(r.Nodes) > 0 {
+		share, err := recovery.PlanShare(ctx, r.RestoreOptions)
+		if err != nil {
+			return err
+		}
+		r.printShare(share)
+	}
+	printOmissions(r.Stdout, later)
+	_, err := fmt.Fprintln(r.Stdout, "Nothing was written.")
+	return err
+}
+
+// reportProgress makes the restore print how many shards it has loaded, every few seconds.
+func (r *restoreOptions) reportProgress() {
 	var mu sync.Mutex
-	done, printedAt := 0, time.Now()
+	done, total, printedAt := 0, len(r.Moment.Cut.Shards), time.Now()
+	r.OnPlanned = func(share recovery.Share) {
+		done, total = 1, share.Shards // the plan comes from the control group
+		r.printShare(share)
+	}
 	r.OnShardLoaded = func(cluster.ShardID) {
 		mu.Lock()
 		defer mu.Unlock()
 		done++
 		if time.Since(printedAt) > adminapi.ProbeTimeout {
 			printedAt = time.Now()
-			fmt.Fprintf(r.Stderr, "%d of %d shards are restored\n", done, len(m.Cut.Shards))
+			fmt.Fprintf(r.Stderr, "%d of %d shards are restored\n", done, total)
 		}
 	}
-	r.Drop, r.Set = api.AfterRestore()
-	if err := recovery.Restore(ctx, r.RestoreOptions); err != nil {
-		return err
-	}
-	known := m.Cut.Time
-	if len(later.Sources) > 0 {
-		known = later.Sources[len(later.Sources)-1].Moment.Cut.Time
-		printUndone(r.Stdout, later.Tables)
-	}
-	printOmissions(r.Stdout, later)
-	_, err = fmt.Fprintf(r.Stdout, `%s is a new cluster of one. Start it, then add nodes with empty data folders.
-Restrictions, opt-outs and revocations after %s are undone: reapply them before you admit clients.
-Tokens and sessions have ended. No webhook is called until: vertebra events webhook resume
-No backups are taken until: vertebra backup schedule
-`, r.NodeID, archive.Stamp(known))
-	return err
 }
 
 // findLater finds and prints the sources of later protections, and sets Later if there are any. A resumed restore
@@ -245,7 +326,7 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 	if r.exactly {
 		return &recovery.LaterChanges{}, nil
 	}
-	later, err := recovery.FindLater(ctx, r.Archive, r.Moment, r.moment.at+r.moment.backup == "", r.successors)
+	later, err := recovery.FindLater(ctx, r.Archive, r.Moment, r.moment.at+r.moment.backup == "", r.successors, r.until)
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +334,12 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 		later.Sources = nil
 	}
 	if len(later.Sources) > 0 || resumed != nil && resumed.Later {
-		r.Later, later.Tables = later, api.Comparisons(r.Moment.Cut.Version)
+		r.Later = later
+		now := time.Now()
+		if len(r.Nodes) > 0 { // every replica must get the same records
+			now = r.Until()
+		}
+		later.Tables = api.Comparisons(r.Moment.Cut.Version, now)
 	}
 	for _, source := range later.Sources {
 		m := source.Moment

@@ -77,6 +77,9 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 			done = " is the only voter of these shards now. Start it: the cluster gives them further voters. Recover them on no other node."
 			err = recovery.RecoverShards(ctx, data, keys, ids, lost)
 		} else {
+			if remains.ReadOnlyCentre != "" {
+				done += fmt.Sprintf("\nThe data centre %s is no longer read-only: its nodes vote.", remains.ReadOnlyCentre)
+			}
 			err = recovery.Recover(ctx, data, keys, node.AuditDir)
 		}
 		if err != nil {

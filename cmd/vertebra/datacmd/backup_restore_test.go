@@ -1,0 +1,61 @@
+package datacmd
+
+import (
+	"encoding/base64"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"vertebra/cmd/vertebra/cli"
+	"vertebra/cmd/vertebra/cmdtest"
+	"vertebra/cmd/vertebra/loadcmd"
+)
+
+func runCommand(t *testing.T, command func(*cli.Program) *cobra.Command, args ...string) (status int, output string) {
+	var out cmdtest.LockedBuffer
+	p := &cli.Program{Stdout: &out, Stderr: &out}
+	cmd := command(p)
+	cmd.SilenceUsage, cmd.SilenceErrors = true, true
+	status = p.Execute(t.Context(), cmd, args)
+	return status, out.String()
+}
+
+func TestRestoreAnImport(t *testing.T) {
+	t.Parallel()
+	location, patients := t.TempDir(), cmdtest.WriteFile(t, `{"resourceType":"Patient","id":"9990000018"}`+"\n")
+	if status, out := runCommand(t, loadcmd.ImportCommand, patients, "--to", location, "--shards", "2"); status != 0 {
+		t.Fatal(out)
+	}
+	keys := cmdtest.WriteFile(t, "1 "+base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32))))
+	const six = "--nodes n1=a,n2=a,n3=b,n4=b,n5=c,n6=c"
+	dir := t.TempDir()
+	for _, c := range []struct {
+		data, flags string
+		status      int
+		want        string
+	}{
+		{"a", six + " --dry-run", 0, "n1 holds 2 of these shards"},
+		{"a", six + " --dry-run", 0, "pass --until 2"},
+		{"a", six, 0, "n1 has its shards"},
+		{"a", six, 0, "n1 has its shards"},
+		{"a", "--nodes n1=a,n2=b,n3=c", cli.ExitFailed, "repeat that restore, or empty the directory"},
+		{"a", "--dc a", cli.ExitFailed, "repeat that restore, or empty the directory"},
+		{"b", "--nodes n1=a,n2=b --dry-run", 0, "WARNING: the cluster keeps 3 replicas"},
+		{"b", "--nodes n2=a,n3=b", cli.ExitUsage, "must include this node"},
+		{"b", "--nodes n1=a,n1=b", cli.ExitUsage, "names n1 twice"},
+		{"b", "--nodes n1,n2", cli.ExitUsage, "such as n1=leeds"},
+		{"b", six + " --dc b", cli.ExitUsage, "puts n1 in a"},
+		{"b", six + " --until yesterday", cli.ExitUsage, "with seconds and a zone"},
+		{"b", six + " --until 2001-01-01T00:00:00Z", cli.ExitFailed, "nothing so old"},
+		{"b", "--nodes n1=a --until 2999-01-01T00:00:00Z", 0, "n1 is a new cluster of one"},
+		{"c", "--dc a --encryption-key-file " + keys, cli.ExitFailed, "pass --new-encryption-key-file instead"},
+		{"c", six + " --new-encryption-key-file " + keys, 0, "n1 has its shards"},
+	} {
+		args := append([]string{location, "--node-id", "n1", "--data", filepath.Join(dir, c.data)}, strings.Fields(c.flags)...)
+		if status, out := runCommand(t, restoreCommand, args...); status != c.status || !strings.Contains(out, c.want) {
+			t.Errorf("%s: status %d, output %q; want %d and %q", c.flags, status, out, c.status, c.want)
+		}
+	}
+}
