@@ -44,6 +44,16 @@ offline:
   args: []
   node: 0
 
+# If archive is set, all nodes stop, and a Job for each restores its shards into its empty volume.
+restore:
+  archive: ""
+  # The data centre of each node, in all releases together. The default is the nodes of this release, in dataCentre.
+  nodes: {}
+  # Further flags of vertebra backup restore, such as --at and --until.
+  args: []
+  # Set this if encryption.secretName is set, and the archive is not encrypted.
+  unencrypted: false
+
 tls:
   # The Secret with the files of the --certs directory. The default is RELEASE-certs.
   secretName: ""

@@ -56,7 +56,7 @@ names added nodes, which could find each other while the original ones are down.
   {{- if or (not $ready) (dig "metadata" "deletionTimestamp" "" $pod) }}{{ $unready = append $unready $name }}{{ end }}
 {{- end }}
 {{- /* If no pod is ready, there is no majority to protect, and the upgrade may be the repair. */}}
-{{- if and $unready (lt (len $unready) $kept) (not .Values.offline.args) (ne (int .Values.confirm.unready) $revision) }}
+{{- if and $unready (lt (len $unready) $kept) (not (include "vertebra.stopped" .)) (ne (int .Values.confirm.unready) $revision) }}
   {{- $advice := "wait, or check with \"vertebra cluster can-stop\" and add --set confirm.unready" }}
   {{- fail (printf "a rollout could stop a majority while these pods are not ready: %s; %s=%d" (join ", " $unready) $advice $revision) }}
 {{- end }}

@@ -5,9 +5,14 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 
 {{/* Sets the values that "helm upgrade --reuse-values" leaves out for a release of chart 0.1, as values.yaml does. */}}
 {{- define "vertebra.completeValues" -}}
-{{- range $name, $value := dict "stopWaitSeconds" 3600 "minReadySeconds" 30 "confirm" dict "offline" dict }}
+{{- range $name, $value := dict "stopWaitSeconds" 3600 "minReadySeconds" 30 "confirm" dict "offline" dict "restore" dict }}
   {{- if not (hasKey $.Values $name) }}{{ $_ := set $.Values $name $value }}{{ end }}
 {{- end }}
+{{- end }}
+
+{{/* Is not empty while Jobs need the nodes' volumes, so that no node runs. */}}
+{{- define "vertebra.stopped" -}}
+{{- if or .Values.offline.args .Values.restore.archive }}true{{ end }}
 {{- end }}
 
 {{/* The labels of the nodes' pods. The Jobs' pods must not match them. */}}
@@ -105,6 +110,20 @@ volumeMounts:
 {{- end }}
 {{- range .Values.extraVolumes }}
 - {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The claim of the given name, unless it exists. A restore needs an empty volume, which the StatefulSet then uses. */}}
+{{- define "vertebra.missingClaim" -}}
+{{- if not (lookup "v1" "PersistentVolumeClaim" .root.Release.Namespace .name) }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ .name }}
+  labels: {{- include "vertebra.selector" .root | nindent 4 }}
+  annotations: {helm.sh/resource-policy: keep}
+spec: {{- include "vertebra.claim" .root | nindent 2 }}
 {{- end }}
 {{- end }}
 

@@ -26,15 +26,5 @@ spec:
         {{- include "vertebra.volumes" . | nindent 8 }}
         - name: data
           persistentVolumeClaim: {claimName: {{ $claim }}}
-{{- if not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim) }}
----
-# A restore needs an empty volume, which the StatefulSet then uses.
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: {{ $claim }}
-  labels: {{- include "vertebra.selector" . | nindent 4 }}
-  annotations: {helm.sh/resource-policy: keep}
-spec: {{- include "vertebra.claim" . | nindent 2 }}
-{{- end }}
+{{- include "vertebra.missingClaim" (dict "root" . "name" $claim) }}
 {{- end }}

@@ -11,7 +11,7 @@ metadata:
     vertebra/joins-only: {{ include "vertebra.joinsOnly" . | quote }}
 spec:
   serviceName: {{ .Release.Name }}-nodes
-  replicas: {{ if .Values.offline.args }}0{{ else }}{{ .Values.nodes }}{{ end }}
+  replicas: {{ if include "vertebra.stopped" . }}0{{ else }}{{ .Values.nodes }}{{ end }}
   # No node is ready until a majority is running, so they must start together. Updates still go one at a time.
   podManagementPolicy: Parallel
   # With a partition, a pod that is deleted during a rollout returns with the new revision, which may be its repair.
