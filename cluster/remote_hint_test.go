@@ -20,6 +20,8 @@ var patientHint = &prefetch.Hint{Keys: []record.Key{PatientKey("")}}
 func startWithoutReplica(t testing.TB, version int) *cluster.Node {
 	nodes := StartCluster(t, 4, func(c *cluster.Config) {
 		c.Shards, c.Voters, c.ReadLeases = 1, 3, true
+		none := func(record.Record) (shard.BatchTxn, bool) { return shard.BatchTxn{}, false }
+		c.Backfills = []cluster.Backfill{{Name: "labels", Since: versions.Release5, Table: record.Pointers, TxnFor: none}}
 		if c.NodeID == "n2" {
 			c.MaxVersion = version
 		}
@@ -57,6 +59,8 @@ func TestHintsDoNotChangeReads(t *testing.T) {
 			"one of many": {Keys: []record.Key{{Subject: "other", Table: 3, Rest: "1"}}},
 			"repeated":    {Keys: []record.Key{{Table: 3, Rest: "1"}}, Tables: []record.Table{3, 1, 3}},
 			"large table": {Keys: []record.Key{{Table: 10, Rest: "2"}}, Tables: []record.Table{10}},
+			"links":       {Tables: []record.Table{1}, Links: []prefetch.Link{{From: 1, To: 3}, {From: 1, To: 1, Member: "m"}}},
+			"selection":   {Keys: []record.Key{{Table: 3, Rest: "1"}}, Selection: &record.Selection{Table: 3}},
 			"large keys":  {Keys: []record.Key{{Table: 20, Rest: "0"}, {Table: 20, Rest: "1"}}},
 		} {
 			view, err := n.View(prefetch.With(t.Context(), hint), "s", cluster.Freshness{})
@@ -74,13 +78,52 @@ func TestHintsDoNotChangeReads(t *testing.T) {
 	})
 }
 
+// A selection yields its records once and in order, whether they come with the view or in pages.
+func TestRemoteSelection(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		n := startWithoutReplica(t, versions.Newest)
+		Until(t, "the backfill has finished", func() bool {
+			done, _ := n.Backfilled(t.Context(), "labels")
+			return done
+		})
+		for i, size := range []int{10, 300_000, 10, 300_000, 10, 300_000} {
+			key := record.Key{Subject: "s", Table: record.Pointers, Rest: fmt.Sprint(i)}
+			w := record.Write{Key: key, Version: 1, Body: make([]byte, size)}
+			w.Postings = []record.Posting{record.Labelled(key, record.Label(i%2))}
+			Update(t, n, "s", record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+				return record.Mutation{Writes: []record.Write{w}}, nil
+			})
+		}
+		selection := func(backfill string, label record.Label) *record.Selection {
+			return &record.Selection{Table: record.Pointers, Backfill: backfill, Labels: [][]record.Label{{label}}}
+		}
+		small, large, unfinished := selection("labels", 0), selection("labels", 1), selection("other", 0)
+		last := []record.Key{{Table: record.Pointers, Rest: "4"}}
+		for i, hint := range []*prefetch.Hint{nil, {Keys: last, Selection: small}, {Selection: large}} {
+			view, err := n.View(prefetch.With(t.Context(), hint), "s", cluster.Freshness{})
+			NoError(t, err)
+			for s, want := range map[*record.Selection]string{small: "024", large: "135", unfinished: "012345"} {
+				got := ""
+				for rec, err := range s.Scan(view, "s") {
+					NoError(t, err)
+					got += rec.Key.Rest
+				}
+				if got != want {
+					t.Errorf("hint %d: got the records %s, want %s", i, got, want)
+				}
+			}
+			view.Close()
+		}
+	})
+}
+
 func TestHintsWaitForClusterVersion(t *testing.T) {
 	t.Parallel()
 	for version, want := range map[int]int{versions.Release3: 3, versions.Release4: 1} {
 		RunSimulated(t, fmt.Sprint(version), func(t *testing.T) {
 			n := startWithoutReplica(t, version)
 			Update(t, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
-			storeRecords(t, n, "s", map[record.Table][]int{record.Prescriptions: {500, 500}})
+			storeRecords(t, n, "s", map[record.Table][]int{record.RelatedPersons: {500, 500}})
 			view, err := n.View(prefetch.With(t.Context(), patientHint), "s", cluster.Freshness{})
 			NoError(t, err)
 			defer view.Close()

@@ -19,10 +19,10 @@ func TestRecordsAreReadElsewhere(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 5, func(c *cluster.Config) { c.Shards, c.Voters = 1, 3 })
 		sizes := map[record.Subject]map[record.Table][]int{
-			"few":      {1: {900}, 10: {500, 500, 500}},
-			"summary":  {1: {900}, 10: {500, 500, 500}, 20: {50_000}},
+			"few":      {1: {900}, 3: {500, 500, 500}},
+			"summary":  {1: {900}, 3: {500, 500, 500}, 20: {50_000}},
 			"large":    {1: {20_000}, 3: {100}, 10: {500}},
-			"many":     {1: {900}, 10: {9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000}, 20: {100}},
+			"many":     {1: {900}, 3: {9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000, 9_000}, 20: {100}},
 			"audit":    {1: {900}, record.AuditBlocks: {500, 500}},
 			"mountain": {10: {400_000, 1, 400_000}},
 		}
@@ -50,7 +50,7 @@ func TestRecordsAreReadElsewhere(t *testing.T) {
 				}
 				if away, ok := v.Reading.(*shard.RemoteRead); ok {
 					elsewhere++
-					large := subject == "summary" && !away.Bundle.Holds(20) && away.Bundle.Holds(1) && away.Bundle.Holds(10)
+					large := subject == "summary" && !away.Bundle.Holds(20) && away.Bundle.Holds(1) && away.Bundle.Holds(3)
 					if subject == "few" && !away.Bundle.Complete || subject == "summary" && !large {
 						t.Errorf("%s came with %d records, without tables %v", subject, len(away.Bundle.Records), away.Bundle.Partial)
 					}

@@ -142,11 +142,13 @@ func (c *postingGaps) applyPosting(shard ShardID, p record.Posting, k record.Key
 
 // advance must be called before a state is published. It clears the cache if the state is the shard's first, if the
 // bounds have changed, or if a wipe or an import has raised the read cache's epoch.
-func (c *postingGaps) advance(state shardMeta, epoch uint64) {
+func (c *postingGaps) advance(state shardMeta, epoch uint64) (cleared bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.list.Load() == nil || c.bounds != state.Bounds || c.epoch != epoch {
-		c.recent, c.horizon, c.bounds, c.epoch = nil, state.index, state.Bounds, epoch
-		c.store(nil)
+	if c.list.Load() != nil && c.bounds == state.Bounds && c.epoch == epoch {
+		return false
 	}
+	c.recent, c.horizon, c.bounds, c.epoch = nil, state.index, state.Bounds, epoch
+	c.store(nil)
+	return true
 }

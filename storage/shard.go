@@ -35,6 +35,7 @@ type Shard struct {
 	recent                        recentKeys   // used only by Apply
 	writes                        stripeWrites // used by the store's readCache
 	gaps                          postingGaps
+	lists                         listVersions
 
 	sameTerms atomic.Pointer[SameTermsFunc] // see CompareTerms
 }
@@ -81,7 +82,9 @@ func (s *Shard) readMeta(o *pebble.IterOptions) (k shardMeta, found bool, err er
 
 // publish makes the applied state visible to readers.
 func (s *Shard) publish(k shardMeta) {
-	s.gaps.advance(k, s.store.reads.epoch.Load())
+	if cleared := s.gaps.advance(k, s.store.reads.epoch.Load()); cleared {
+		s.lists.reset(k.index)
+	}
 	if was := s.bounds.Load(); was == nil || *was != k.Bounds { // before the index, so that a view at it sees them
 		bounds := k.Bounds
 		s.bounds.Store(&bounds)

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"cmp"
 	"iter"
 
@@ -30,6 +31,37 @@ func (v *View) Postings(field uint16, low, high []byte) iter.Seq2[Posting, error
 			v.postings(s, yield)
 		}
 	}
+}
+
+// VerifiedPostings is like Postings, but Document is nil exactly if the record's visible version lacks the posting.
+func (v *View) VerifiedPostings(field uint16, low, high []byte) iter.Seq2[Posting, error] {
+	return func(yield func(Posting, error) bool) {
+		s := valueSpan(v.shard.id, field, low, high)
+		if record.IsWorkList(field) && !v.bounds.MigratingKeys() {
+			v.workList(s, yield)
+			return
+		}
+		v.postings(s, func(p Posting, err error) bool {
+			if err == nil && p.Document == nil {
+				p.Document, err = v.documentWith(p.Key, field, p.Value)
+			}
+			return yield(p, err) && err == nil
+		})
+	}
+}
+
+// documentWith returns a copy of a record's search document, which may be empty, if the record's visible version has a
+// posting. Otherwise it returns nil.
+func (v *View) documentWith(key record.Key, field uint16, value []byte) ([]byte, error) {
+	d, r, err := v.document(key)
+	for err == nil && len(r.Rest) > 0 {
+		listed, _ := record.PostingOf(r.Uvarint(), r.Bytes())
+		if listed.Field == field && bytes.Equal(listed.Value, value) {
+			return append([]byte{}, d.document...), r.err()
+		}
+		err = r.err()
+	}
+	return nil, err
 }
 
 // PostingsFrom is like Postings but starts at the posting from, inclusive. Postings with equal values have a stable

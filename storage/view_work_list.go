@@ -5,8 +5,6 @@ import (
 	"cmp"
 
 	"github.com/cockroachdb/pebble/v2"
-
-	"vertebra/storage/record"
 )
 
 // workListScan scans the postings of a work list. It skips the view's gaps, and adds those that it finds to the shard's
@@ -78,7 +76,7 @@ func (w *workListScan) read(s span, yield func(Posting, error) bool) bool {
 }
 
 // posting returns the iterator's posting, and reports whether the record's visible version has it. If so, the posting
-// includes the document.
+// includes the document, which may be empty but is not nil.
 func (w *workListScan) posting() (p Posting, current bool, err error) {
 	field, p, err := cutPosting(w.it.Key())
 	if err != nil {
@@ -88,16 +86,8 @@ func (w *workListScan) posting() (p Posting, current bool, err error) {
 	if p.Document = cutCover(cover, w.view.at); err != nil || p.Document != nil {
 		return p, true, err
 	}
-	d, r, err := w.view.document(p.Key)
-	for err == nil && len(r.Rest) > 0 {
-		listed, _ := record.PostingOf(r.Uvarint(), r.Bytes())
-		if listed.Field == field && bytes.Equal(listed.Value, p.Value) {
-			p.Document = cloned(d.document)
-			return p, true, r.err()
-		}
-		err = r.err()
-	}
-	return p, false, err
+	p.Document, err = w.view.documentWith(p.Key, field, p.Value)
+	return p, p.Document != nil, err
 }
 
 // endRun ends the current run before the key end, and starts another after it. It caches the run if that will save

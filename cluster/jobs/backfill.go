@@ -131,9 +131,22 @@ func (a *Supervisor) Backfilled(ctx context.Context, name string) (bool, error) 
 	return true, nil
 }
 
-// BackfilledAt implements shard.Jobs.
+// backfillName identifies the marker of a backfill in one generation of a shard.
+type backfillName struct {
+	name  string
+	claim shard.Claim
+}
+
+// BackfilledAt implements shard.Jobs. It caches the marker's key, which takes about one hash for each shard of the cluster
+// to derive.
 func (j *jobs) BackfilledAt(view *storage.View, name string) (bool, error) {
-	note, _, err := view.Get(markerKey(shard.ClaimOf(j.Replica.ID, view.Bounds()), backfillNotes+name))
+	of := backfillName{name, shard.ClaimOf(j.Replica.ID, view.Bounds())}
+	key, known := j.backfillKeys.Load(of)
+	if !known {
+		key = markerKey(of.claim, backfillNotes+name)
+		j.backfillKeys.Store(of, key)
+	}
+	note, _, err := view.Get(key.(record.Key))
 	return err == nil && string(note.Body) == BackfillDone, err
 }
 

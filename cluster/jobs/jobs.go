@@ -22,6 +22,8 @@ type jobs struct {
 	queues  queueState
 	// whole and made cache true results of HasAllTerms and IsReindexed.
 	whole, made atomic.Bool
+	// backfillKeys maps a backfillName to the record.Key of its marker.
+	backfillKeys sync.Map
 	// reindexing and backfills are owned by ReindexLoop. reindexing is nil until reindexing starts.
 	reindexing *reindexing
 	backfills  map[string]*backfillProgress

@@ -15,7 +15,11 @@ func FuzzPeerCodec(f *testing.F) {
 	key := record.Key{Subject: "9000000009", Table: record.Demographics, Rest: "r"}
 	f.Add(appendResult(nil, record.Result{Index: 7, Conflict: &record.Conflict{CurrentVersion: 3}}))
 	f.Add(appendReadRequest(nil, id, 9, 1, key, 2)[1:])
-	for _, hint := range []*prefetch.Hint{nil, {Keys: []record.Key{key}, Tables: []record.Table{record.Pointers}}} {
+	selection := &record.Selection{Table: record.Pointers, Backfill: "b", Labels: [][]record.Label{{1, 2}, nil}}
+	for _, hint := range []*prefetch.Hint{
+		nil, {Keys: []record.Key{key}, Tables: []record.Table{record.Pointers}},
+		{Selection: selection}, {Links: []prefetch.Link{{From: 1, To: 2, Member: "m", Suffix: "s"}}},
+	} {
 		req := viewRequest{Freshness{Level: Bounded, MaxAge: 5}, key.Subject, hint, record.RequestID{1}}
 		f.Add(appendViewRequest(nil, id, req)[1:])
 	}

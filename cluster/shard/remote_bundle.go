@@ -3,6 +3,8 @@ package shard
 import (
 	"slices"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -36,22 +38,27 @@ func (b *bundle) holdsKey(key record.Key) bool {
 	return b.Holds(key.Table) || b.hint != nil && slices.ContainsFunc(b.hint.Keys, same) && b.hasRequested(key.Table)
 }
 
+// holdsSelection reports whether b has all of the subject's records in a selection.
+func (b *bundle) holdsSelection(s *record.Selection) bool {
+	return b.hint != nil && b.hint.Selection != nil && b.hint.Selection.Equal(s) && b.hasRequested(s.Table)
+}
+
 // hasRequested reports whether no requested record of the table was left out.
 func (b *bundle) hasRequested(table record.Table) bool {
 	return b.Complete || len(b.Partial) > 0 && !slices.Contains(b.Partial, byte(table))
 }
 
 // bundleBytes limits the total size of prefetched records, and bundleRecordBytes the size of each. Nearly all patients
-// fit. An occasional large record, such as a summary, is fetched on demand.
+// fit. An occasional large record is fetched on demand.
 const (
 	bundleBytes       = 64 << 10
 	bundleRecordBytes = 16 << 10
 )
 
 // bundleOf collects the records and the outcome that a request asks for.
-func bundleOf(from *storage.View, req viewRequest) (b bundle, err error) {
+func bundleOf(r *Replica, from *storage.View, req viewRequest) (b bundle, err error) {
 	if req.hint != nil {
-		b, err = bundleOfHint(from, req.subject, req.hint)
+		b, err = bundleOfHint(r, from, req.subject, req.hint)
 	} else {
 		b, err = bundleOfSubject(from, req.subject)
 	}
@@ -65,9 +72,21 @@ func bundleOf(from *storage.View, req viewRequest) (b bundle, err error) {
 	return b, err
 }
 
-// bundleOfHint collects the records that a hint lists. Its keys are read through the read cache. They may add up to
-// readBytes, because the reader is likely to need each of them.
-func bundleOfHint(from *storage.View, subject record.Subject, hint *prefetch.Hint) (bundle, error) {
+// withWholeTables returns a hint that nodes before versions.Release5 understand.
+func withWholeTables(hint *prefetch.Hint) *prefetch.Hint {
+	whole := &prefetch.Hint{Keys: hint.Keys, Tables: slices.Clone(hint.Tables)}
+	if hint.Selection != nil {
+		whole.Tables = append(whole.Tables, hint.Selection.Table)
+	}
+	for _, link := range hint.Links {
+		whole.Tables = append(whole.Tables, link.To)
+	}
+	return whole
+}
+
+// bundleOfHint collects the records that a hint lists. Those outside its tables are read through the read cache. They may
+// add up to readBytes, because the reader is likely to need each of them.
+func bundleOfHint(r *Replica, from *storage.View, subject record.Subject, hint *prefetch.Hint) (bundle, error) {
 	// The reader's scan of a table must not find a record twice.
 	tables := slices.Clone(hint.Tables)
 	slices.Sort(tables)
@@ -75,41 +94,99 @@ func bundleOfHint(from *storage.View, subject record.Subject, hint *prefetch.Hin
 	if err != nil {
 		return b, err
 	}
-	size := 0
-	for _, key := range hint.Keys {
-		if slices.Contains(hint.Tables, key.Table) {
-			continue
-		}
-		key.Subject = subject
-		found, exists, err := from.Get(key)
-		switch n := len(found.Body) + len(found.Attributes); {
-		case err != nil:
-			return b, err
-		case size+n > readBytes:
-			b.Complete, b.Partial = false, append(b.Partial, byte(key.Table))
-		case exists:
-			size += n
-			b.Records = append(b.Records, found)
+	c := hintCollector{bundle: b, from: from, subject: subject, tables: hint.Tables}
+	if err := c.addKeys(hint.Keys); err != nil {
+		return b, err
+	}
+	if s := hint.Selection; s != nil && !slices.Contains(hint.Tables, s.Table) {
+		for found, err := range selected(r, from, subject, s, "") {
+			if err != nil {
+				return b, err
+			}
+			if !c.add(found) {
+				break
+			}
 		}
 	}
-	return b, nil
+	err = c.addKeys(linkedKeys(c.Records, hint.Links))
+	return c.bundle, err
 }
 
-// bundleOfSubject collects a subject's records in all tables of the services.
+// hintCollector adds single records to a bundle that already has some whole tables.
+type hintCollector struct {
+	bundle
+	from    *storage.View
+	subject record.Subject
+	tables  []record.Table
+	size    int
+}
+
+// add adds a record, or reports false if it is too large.
+func (c *hintCollector) add(found record.Record) bool {
+	n := len(found.Body) + len(found.Attributes)
+	if c.size+n > readBytes {
+		c.Complete, c.Partial = false, append(c.Partial, byte(found.Key.Table))
+		return false
+	}
+	c.size += n
+	c.Records = append(c.Records, found)
+	return true
+}
+
+// addKeys adds the records that exist, outside the tables that are complete or known to be incomplete.
+func (c *hintCollector) addKeys(keys []record.Key) error {
+	for _, key := range keys {
+		if slices.Contains(c.tables, key.Table) || slices.Contains(c.Partial, byte(key.Table)) {
+			continue
+		}
+		key.Subject = c.subject
+		found, exists, err := c.from.Get(key)
+		if err != nil {
+			return err
+		}
+		if exists {
+			c.add(found)
+		}
+	}
+	return nil
+}
+
+// linkedKeys returns the keys to which links lead from some records.
+func linkedKeys(records []record.Record, links []prefetch.Link) (keys []record.Key) {
+	for _, link := range links {
+		for _, found := range records {
+			if found.Key.Table != link.From {
+				continue
+			}
+			rest := found.Key.Rest
+			if link.Member != "" {
+				rest = gjson.GetBytes(found.Body, gjson.Escape(link.Member)).Str
+			}
+			keys = append(keys, record.Key{Table: link.To, Rest: rest + link.Suffix})
+		}
+	}
+	return keys
+}
+
+// bundleOfSubject collects a subject's records in the tables of the services, except for those that keep growing. A reader
+// needs few of those, and says which in a hint.
 func bundleOfSubject(from *storage.View, subject record.Subject) (b bundle, err error) {
 	tables, err := from.CandidateTables(subject, record.LastTable)
 	if err != nil {
 		return b, err
 	}
-	// Every node adds an audit block to every shard about once a second, and has no use for the oldest ones.
-	audit := slices.Index(tables, record.AuditBlocks)
-	if audit >= 0 {
-		tables = slices.Delete(tables, audit, audit+1)
-	}
+	var omitted []byte
+	tables = slices.DeleteFunc(tables, func(table record.Table) bool {
+		// Every node adds an audit block to every shard about once a second.
+		grows := table.GrowsWithHistory() || table == record.AuditBlocks
+		if grows {
+			omitted = append(omitted, byte(table))
+		}
+		return grows
+	})
 	b, err = bundleOfTables(from, subject, tables)
-	if audit >= 0 {
-		b.Complete, b.Partial = false, append(b.Partial, byte(record.AuditBlocks))
-	}
+	b.Partial = append(b.Partial, omitted...)
+	b.Complete = len(b.Partial) == 0
 	return b, err
 }
 

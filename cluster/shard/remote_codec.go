@@ -102,6 +102,9 @@ func decodeViewRequest(b []byte, id ShardID, kind byte) (viewRequest, error) {
 	req := viewRequest{freshness: c.freshness(id), subject: record.Subject(c.Bytes())}
 	if kind == CallHintedView {
 		req.hint = c.hint()
+		if len(c.Rest) > len(req.request) {
+			c.hintExtension(req.hint)
+		}
 	}
 	if len(c.Rest) != len(req.request) {
 		return req, ErrPeerCodec
@@ -120,7 +123,56 @@ func appendHint(b []byte, h *prefetch.Hint) []byte {
 	for _, table := range h.Tables {
 		b = append(b, byte(table))
 	}
+	if h.Selection == nil && len(h.Links) == 0 {
+		return b
+	}
+	// The rest needs versions.Release5.
+	b = binary.AppendUvarint(b, uint64(len(h.Links)))
+	for _, link := range h.Links {
+		b = append(b, byte(link.From), byte(link.To))
+		b = record.AppendBytes(record.AppendBytes(b, link.Member), link.Suffix)
+	}
+	if h.Selection == nil {
+		return append(b, 0)
+	}
+	return appendSelection(append(b, 1), h.Selection)
+}
+
+// hintExtension decodes a hint's links and selection.
+func (c *decoder) hintExtension(h *prefetch.Hint) {
+	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
+		link := prefetch.Link{From: record.Table(c.Byte()), To: record.Table(c.Byte())}
+		link.Member = string(c.Bytes())
+		link.Suffix = string(c.Bytes())
+		h.Links = append(h.Links, link)
+	}
+	if c.Byte() != 0 {
+		h.Selection = c.selection()
+	}
+}
+
+func appendSelection(b []byte, s *record.Selection) []byte {
+	b = record.AppendBytes(append(b, byte(s.Table)), s.Backfill)
+	b = binary.AppendUvarint(b, uint64(len(s.Labels)))
+	for _, allowed := range s.Labels {
+		b = binary.AppendUvarint(b, uint64(len(allowed)))
+		for _, label := range allowed {
+			b = binary.AppendUvarint(b, uint64(label))
+		}
+	}
 	return b
+}
+
+func (c *decoder) selection() *record.Selection {
+	s := &record.Selection{Table: record.Table(c.Byte()), Backfill: string(c.Bytes())}
+	for n := c.Uvarint(); n > 0 && !c.Bad; n-- {
+		var allowed []record.Label
+		for k := c.Uvarint(); k > 0 && !c.Bad; k-- {
+			allowed = append(allowed, record.Label(c.Uvarint()))
+		}
+		s.Labels = append(s.Labels, allowed)
+	}
+	return s
 }
 
 func (c *decoder) hint() *prefetch.Hint {

@@ -16,8 +16,8 @@ import (
 )
 
 // RemoteRead reads a remote replica at a fixed log index. Versions are looked up by index, so the remote node keeps no
-// state for the reader. The first response brings the records that the context's [prefetch.Hint] lists, or else all of
-// the subject's records, which covers most transactions.
+// state for the reader. The first response brings the records that the context's [prefetch.Hint] lists, or else those
+// of the subject's records that do not grow with its history, which covers most transactions.
 type RemoteRead struct {
 	ctx     context.Context
 	shard   *Shard
@@ -45,6 +45,9 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 	}
 	if hint := prefetch.From(ctx); hint != nil && s.Host.Places.Version() >= versions.Release4 {
 		req.hint, kind = hint, CallHintedView
+		if s.Host.Places.Version() < versions.Release5 {
+			req.hint = withWholeTables(hint)
+		}
 	}
 	began := s.Host.Clock.Base.Now()
 	resp, server, err := s.callNearest(ctx, tried, kind, appendViewRequest(make([]byte, 0, 96), s.ID, req))
@@ -170,6 +173,10 @@ func (r *RemoteRead) History(key record.Key) iter.Seq2[record.Record, error] {
 // pages iterates over the result of a remote read, fetching one size-limited page at a time.
 func (r *RemoteRead) pages(what byte, key record.Key) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
+		var selection string // it precedes the first Rest to read
+		if what == readSelection {
+			selection = key.Rest
+		}
 		for skip := 0; ; {
 			page, err := r.ask(what, key, skip)
 			if err != nil {
@@ -184,8 +191,8 @@ func (r *RemoteRead) pages(what byte, key record.Key) iter.Seq2[record.Record, e
 			if page.Complete || len(page.Records) == 0 {
 				return
 			}
-			if what == readScan { // seeking is cheaper than skipping
-				key.Rest = page.Records[len(page.Records)-1].Key.Rest + "\x00"
+			if what != readHistory { // seeking is cheaper than skipping
+				key.Rest = selection + page.Records[len(page.Records)-1].Key.Rest + "\x00"
 				continue
 			}
 			skip += len(page.Records)
@@ -244,6 +251,8 @@ const (
 	readGet byte = iota + 1
 	readScan
 	readHistory
+	// readSelection needs versions.Release5. The Rest of its key is an encoded selection, followed by the first Rest to read.
+	readSelection
 )
 
 // HandleView handles CallView and CallHintedView. It returns the view's position and prefetches the subject's records.
@@ -264,7 +273,7 @@ func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte,
 		return nil, r.NoReplicaIfClosed(AsNoReplica(err))
 	}
 	defer view.Close()
-	b, err := bundleOf(view.State(), req)
+	b, err := bundleOf(r, view.State(), req)
 	err = view.readError(err)
 	if view.late {
 		err = ErrNoReplica
@@ -314,7 +323,10 @@ func (s *Shard) HandleRead(ctx context.Context, body []byte) ([]byte, error) {
 	if !view.Bounds().Owns(key.Slot()) {
 		return nil, ErrMoved
 	}
-	b, err := readOf(view, what, key, skip)
+	if state != r.State {
+		r = nil // its markers do not describe the absorbed shard
+	}
+	b, err := readOf(r, view, what, key, skip)
 	if err != nil {
 		return nil, AsNoReplica(err)
 	}
@@ -324,7 +336,8 @@ func (s *Shard) HandleRead(ctx context.Context, body []byte) ([]byte, error) {
 // readBytes is the soft limit on a page. It leaves room in the RPC for one more record of the maximum size.
 const readBytes = 512 << 10
 
-func readOf(view *storage.View, what byte, key record.Key, skip int) (b bundle, err error) {
+// readOf reads one page. r is as for selected.
+func readOf(r *Replica, view *storage.View, what byte, key record.Key, skip int) (b bundle, err error) {
 	var all iter.Seq2[record.Record, error]
 	switch what {
 	case readGet:
@@ -338,6 +351,13 @@ func readOf(view *storage.View, what byte, key record.Key, skip int) (b bundle, 
 		all = view.ScanFrom(key.Subject, key.Table, key.Rest)
 	case readHistory:
 		all = view.History(key)
+	case readSelection:
+		c := decoder{record.Decoder{Rest: []byte(key.Rest)}}
+		s := c.selection()
+		if c.Bad || s.Table != key.Table {
+			return b, ErrPeerCodec
+		}
+		all = selected(r, view, key.Subject, s, string(c.Rest))
 	default:
 		return b, ErrPeerCodec
 	}

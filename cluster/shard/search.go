@@ -247,7 +247,7 @@ func (t *Table) searchVisible(
 	whole := AreAll(in, func(r *Replica) bool { return r.Jobs.HasAllTerms(ctx) })
 	reindexed := (len(q.Narrow) > 0 || q.Sieve != nil) && AreAll(in, func(r *Replica) bool { return r.Jobs.IsReindexed(ctx) })
 	ticket := t.Host.Workers.searches.Ticket(candidates.Slots(t.Host.Workers.Scheduler.Cores()))
-	source := candidates.Source{Ticket: ticket, OnHit: onHit}
+	source := candidates.Source{Ticket: ticket, OnHit: onHit, Tallies: &t.tallies}
 	s := candidates.New(ctx, q, whole, reindexed)
 	for {
 		if found.Position, err = t.Host.attemptSearch(ctx, s, in, source); !errors.Is(err, candidates.ErrWide) {

@@ -18,7 +18,7 @@ import (
 //     survivor may be on another node, so each part reports what it skipped.
 //
 // In the second case the search is repeated, and waits for all pending entries. So does a query of the recall index, whose
-// documents are not in the log.
+// documents are not in the log, and a tally, which does not remember its hits.
 
 // errSearchConflict means that a search has consulted a subject with a pending write.
 var errSearchConflict = errors.New("cluster: the search has read a subject with a pending write")
@@ -39,7 +39,7 @@ func (s subjectSet) has(subject record.Subject) bool {
 
 // scopeOfSearch returns the scope with which a search begins.
 func (h *Host) scopeOfSearch(q *index.Query) scope {
-	if recall := h.Workers.Recalled.Profile; recall != nil && recall.Number == q.Profile.Number {
+	if recall := h.Workers.Recalled.Profile; q.Tally != nil || recall != nil && recall.Number == q.Profile.Number {
 		return scopeUsual
 	}
 	return scopeConflicts

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/candidates"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -21,6 +22,7 @@ type Table struct {
 	learning sync.Mutex
 	watchers []chan struct{}
 	covers   coverCache
+	tallies  candidates.TallyCache
 }
 
 // NewTable returns a table without routes. [Table.InitRoutes] adds them once the number of shards is known.

@@ -217,13 +217,24 @@ func (c *Cluster) Search(ctx context.Context, q *index.Query, f cluster.Freshnes
 		return backend.SearchResult{}, err
 	}
 	found := backend.SearchResult{Position: position(at), Age: age}
+	var totals index.Totals
 	for key, document := range shelf.Documents {
 		if uint8(key.Table) != q.Profile.Number || !q.Matches(document) { // a profile has the number of its table
 			continue
 		}
-		if match, ok := q.Check(document); ok {
+		switch match, ok := q.Check(document); {
+		case !ok:
+		case q.Tally == nil:
 			found.Matches = append(found.Matches, match)
+		case q.Tally.Owners == nil:
+			q.Tally.Add(&totals, match.Subject, index.TreatAsUsual)
+		default:
+			own := shelf.Records[record.Key{Subject: key.Subject, Table: record.Table(q.Tally.Owners.Table)}]
+			q.Tally.Add(&totals, match.Subject, q.Tally.Owners.Treat(own.Attributes))
 		}
+	}
+	if q.Tally != nil {
+		found.Matches = totals.Matches("")
 	}
 	slices.SortFunc(found.Matches, func(a, b index.Match) int { return cmp.Compare(a.Subject, b.Subject) })
 	found.TooMany = len(found.Matches) > q.Limit

@@ -34,8 +34,11 @@ type Source struct {
 	Index *index.Searcher
 	// Derived is like RecallIndexing.Documents.
 	Derived map[record.Table]func(record.Record) index.Document
-	// Backfilled reports whether the named backfill is complete in Views[i]. Only a Query.SubjectCheck needs it.
+	// Backfilled reports whether the named backfill is complete in Views[i]. Only a Query.SubjectCheck and
+	// Tally.Owners need it.
 	Backfilled func(i int, name string) (bool, error)
+	// If set, Tallies caches each shard's part of a Query.Tally.
+	Tallies *TallyCache
 	// If set, Ticket paces the search.
 	Ticket *Ticket
 	// If set, OnHit is called with the subject of each document that matches.
@@ -54,9 +57,12 @@ type Search struct {
 	owners  map[record.Subject]*storage.View // subjects awaiting Query.SubjectCheck
 	matcher *index.Matcher
 	scores  map[string]float64
+	totals  index.Totals            // replaces scores in a tally
 	passed  int                     // postings scanned
 	looked  int                     // candidates examined
 	done    map[record.Key]struct{} // the first candidates, up to maxDone
+	// tallySource names the searched shards in the matches of a tally.
+	tallySource string
 	// If next is set, the attempt ends with ErrWide after enough candidates, and next returns the attempt to make instead.
 	enough int
 	next   func() *Search
@@ -103,6 +109,7 @@ func New(ctx context.Context, q *index.Query, whole, reindexed bool) *Search {
 	}
 	s := newScanningSearch(ctx, q, scans)
 	switch {
+	case q.Tally != nil: // its scans are meant to be long
 	case canSift:
 		s.enough, s.next = siftFrom, func() *Search { return newSiftingSearch(ctx, q) }
 	case canNarrow:
@@ -170,7 +177,9 @@ func newSiftingSearch(ctx context.Context, q *index.Query) *Search {
 }
 
 // Full reports whether the matches exceed the query's limit.
-func (s *Search) Full() bool { return len(s.scores)+len(s.owners) > s.query.Limit }
+func (s *Search) Full() bool {
+	return len(s.scores)+len(s.owners) > s.query.Limit || len(s.totals.Apart) > maxApart
+}
 
 // NeedsIndex reports whether Run needs Source.Index.
 func (s *Search) NeedsIndex() bool { return s.open != nil }
@@ -180,6 +189,9 @@ func (s *Search) Next() *Search { return s.next() }
 
 // Matches returns the distinct subjects that Run has found, in no order.
 func (s *Search) Matches() (all []index.Match) {
+	if s.query.Tally != nil && !s.Full() {
+		return s.totals.Matches(s.tallySource)
+	}
 	for subject, score := range s.scores {
 		all = append(all, index.Match{Subject: subject, Score: score})
 	}
@@ -189,6 +201,9 @@ func (s *Search) Matches() (all []index.Match) {
 // Run makes the attempt. It may return ErrWide, ErrTooBroad or ErrBusy.
 func (s *Search) Run(source Source) error {
 	s.source = source
+	if s.query.Tally != nil {
+		return s.tally()
+	}
 	if err := s.considerAll(); err != nil {
 		return err
 	}

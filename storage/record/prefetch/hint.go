@@ -1,7 +1,9 @@
 package prefetch
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"vertebra/storage/record"
 )
@@ -15,9 +17,33 @@ type Hint struct {
 	Keys []record.Key
 	// Tables are fetched whole. That is more expensive than a key, because a scan bypasses the read cache.
 	Tables []record.Table
+	// If set, the records of Selection are fetched.
+	Selection *record.Selection
+	// Links are records whose keys depend on the others.
+	Links []Link
 	// RejectsRepeats means that a transaction function fails once its request has been applied, as it does if the
 	// request names the version to replace. The request's stored outcome is then read only after a failure.
 	RejectsRepeats bool
+}
+
+// Link names one record for each record that the rest of a hint fetches from the table From.
+type Link struct {
+	From record.Table
+	// The linked record is in the table To. Its Rest is that of the first record, followed by Suffix. If Member is set,
+	// that string member of the first record's JSON body replaces its Rest.
+	To             record.Table
+	Member, Suffix string
+}
+
+// Join returns a hint for the records of both, or nil if either is nil. It keeps only one selection.
+func Join(a, b *Hint) *Hint {
+	if a == nil || b == nil {
+		return nil
+	}
+	return &Hint{
+		Keys: slices.Concat(a.Keys, b.Keys), Tables: slices.Concat(a.Tables, b.Tables),
+		Selection: cmp.Or(a.Selection, b.Selection), Links: slices.Concat(a.Links, b.Links),
+	}
 }
 
 type contextKey struct{}
