@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/framework/alias"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
@@ -104,9 +105,27 @@ func (s *spine) fillWorkList(n, rejected int) {
 	ended := s.template(first, record.RegistrationTasks)[1:]
 	ended[0].KeepHistory = true
 	id := open[0].Key.Rest
-	edits := func(i int) []string { return []string{first, citizenNumber(i), id, fmt.Sprintf("%08x%s", i, id[8:])} }
+	ids := taskIDs(n, id[8:])
+	edits := func(i int) []string { return []string{first, citizenNumber(i), id, ids[i]} }
 	s.storeCopies(open, n-1, edits)
 	s.storeCopies(ended, rejected-1, edits)
+}
+
+// taskIDs returns an ID with the given end for each of n citizens. As for a real Task, its alias is in their slot.
+func taskIDs(n int, end string) []string {
+	ids, waiting := make([]string, n), map[record.Slot][]int{}
+	for i := range n {
+		slot := record.Subject(citizenNumber(i)).Slot()
+		waiting[slot] = append(waiting[slot], i)
+	}
+	for next := 0; n > 0; next++ {
+		name := alias.Name{Kind: "Task", ID: fmt.Sprintf("%08x%s", next, end)}
+		if slot := name.Subject().Slot(); len(waiting[slot]) > 0 {
+			ids[waiting[slot][0]], waiting[slot] = name.ID, waiting[slot][1:]
+			n--
+		}
+	}
+	return ids
 }
 
 // fillDeathList stores n unresolved registrations, received a second apart.

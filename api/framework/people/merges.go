@@ -80,7 +80,7 @@ func (s ViewFunc) Each(ctx context.Context, n fhir.Number, ask func(record.Reade
 
 // Numbers returns the numbers that Each visits.
 func (s ViewFunc) Numbers(ctx context.Context, n fhir.Number) (numbers []fhir.Number, err error) {
-	err = s.Each(ctx, n, func(_ record.Reader, of Holder) error {
+	err = s.Each(prefetch.With(ctx, numbersHint), n, func(_ record.Reader, of Holder) error {
 		numbers = append(numbers, of.Number)
 		return nil
 	})

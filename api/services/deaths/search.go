@@ -61,6 +61,7 @@ func (g registration) document() index.Document {
 
 const (
 	queryName = "deaths/1"
+	tallyName = "deaths/tally"
 	// searchLimit limits one search, maxTotal a list's total, and maxInStatistics the registrations in the statistics.
 	searchLimit     = 10_000
 	maxTotal        = 100_000
@@ -97,8 +98,38 @@ func makeQuery(args []byte) (*index.Query, error) {
 	return nil, fmt.Errorf("%w: invalid query arguments", txn.ErrCorrupt)
 }
 
+// tallyQuery is a tally of a selection that has a status. It lists the first sort keys above after, which begins with
+// the time from. If first is 0, it counts the registrations instead.
+func (s selection) tallyQuery(from int64, after string, first int) *index.Query {
+	q := s.query(from, lastStamp)
+	q.Check = func(d index.Document) (index.Match, bool) {
+		return index.Match{Subject: d.First(fieldSortKey), Score: 1}, s.reason == "" || d.First(fieldReason) == s.reason
+	}
+	t := index.Tally{Most: maxTotal}
+	if first > 0 {
+		t = index.Tally{First: first, After: after, Ordered: true}
+	}
+	return q.Tallied(t, tallyName, fmt.Appendf(nil, "%s|%s|%d|%d|%s", s.status, s.reason, from, first, after))
+}
+
+// makeTally is the index.QueryMaker of tallyName.
+func makeTally(args []byte) (*index.Query, error) {
+	if parts := strings.SplitN(string(args), "|", 5); len(parts) == 5 {
+		from, _ := strconv.ParseInt(parts[2], 10, 64)
+		first, _ := strconv.Atoi(parts[3])
+		q := selection{parts[0], parts[1]}.tallyQuery(from, parts[4], min(first, searchLimit))
+		if string(q.Args) == string(args) {
+			return q, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: invalid query arguments", txn.ErrCorrupt)
+}
+
 // count returns the number of selected registrations, up to maxTotal.
 func (s selection) count(ctx context.Context, env *service.Env, age time.Duration) (total int, err error) {
+	if totals, ok, err := service.Tally(ctx, env, age, s.tallyQuery(0, "", 0)); ok || err != nil {
+		return min(totals.Count, maxTotal), err
+	}
 	err = service.Sweep(ctx, env.Store, age, 0, lastStamp, s.query, func(found []index.Match, _ int64) bool {
 		total += len(found)
 		return total < maxTotal
@@ -123,6 +154,9 @@ func (s selection) sortKeys(ctx context.Context, env *service.Env, after string,
 		if from, err = strconv.ParseInt(received, 10, 64); err != nil || stamp(from) != received || !isNumber(number) {
 			return nil, service.BadField("after", "must be what an earlier answer had as next")
 		}
+	}
+	if totals, ok, err := service.Tally(ctx, env, 0, s.tallyQuery(from, after, most)); ok || err != nil {
+		return totals.First, err
 	}
 	err = service.Sweep(ctx, env.Store, 0, from, lastStamp, s.query, func(found []index.Match, _ int64) bool {
 		for _, match := range found {

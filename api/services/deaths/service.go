@@ -48,7 +48,7 @@ func (c Config) New(env *service.Env) service.Module {
 		Errors: service.ErrorFormat{Codes: errorCodes, Mappings: []service.ErrorMapping{
 			service.Contended("deaths.ErrContended", service.Equals(ErrContended), issues.ServiceUnavailable()),
 		}},
-		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
+		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery, tallyName: makeTally}},
 		Hooks: service.Hooks{
 			Tasks: s.tasks(), Admin: s.adminCalls(), Metrics: s.metrics(),
 			TaskWork: map[record.Table]background.Kind{record.DeathRegistrations: background.Rematch},

@@ -42,7 +42,16 @@ func backfills() []service.Backfill {
 			}
 			return rec.Key.Subject, func(tx *txn.Tx) error { return reindex(tx, rec.Key) }
 		}},
+		{Name: people.ConcealedBackfill, Since: versions.Release5, Table: record.Demographics, Update: backfillConcealed},
 	}
+}
+
+// backfillConcealed gives a restricted, merged or invalidated patient the posting that says so.
+func backfillConcealed(rec record.Record) (record.Subject, txn.Func) {
+	if standing, err := people.AccessStatusOf(rec); err != nil || !standing.IsConcealed() {
+		return "", nil
+	}
+	return rec.Key.Subject, func(tx *txn.Tx) error { return reindex(tx, rec.Key) }
 }
 
 // reindex rebuilds a patient's search document and postings, keeping the record's version and time.

@@ -95,6 +95,9 @@ func addPostings(w *record.Write) error {
 	if standing.IsUnusual() {
 		w.Postings = append(w.Postings, people.UnusualPosting(w.Key.Subject))
 	}
+	if standing.IsConcealed() {
+		w.Postings = append(w.Postings, standing.ConcealedPosting(w.Key.Subject))
+	}
 	return err
 }
 

@@ -98,7 +98,9 @@ func TestPersonWrites(t *testing.T) {
 				of = v
 			}
 		}
-		searched := slices.DeleteFunc(slices.Clone(w.Postings), func(p record.Posting) bool { return p.Field == people.FieldUnusual })
+		searched := slices.DeleteFunc(slices.Clone(w.Postings), func(p record.Posting) bool {
+			return p.Field == people.FieldUnusual || p.Field == record.FieldConcealed
+		})
 		if unusual := len(searched) < len(w.Postings); unusual != (c.of != jane) {
 			t.Errorf("%s: unusual is %v", c.says, unusual)
 		}

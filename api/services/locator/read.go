@@ -56,8 +56,12 @@ func (s *server) get(selection *vertebrav1.Selection) service.BatchTask {
 // read.
 func (q *read) run(ctx context.Context, c service.Call) (by string, records []*vertebrav1.Record, err error) {
 	s, kinds, number := q.server, q.kinds, fhir.Number(q.selection.GetNhsNumber())
-	if len(kinds) == 1 {
-		ctx = prefetch.With(ctx, kinds[0].Hint)
+	if len(kinds) > 0 {
+		hint := kinds[0].Hint
+		for _, kind := range kinds[1:] {
+			hint = prefetch.Join(hint, kind.Hint)
+		}
+		ctx = prefetch.With(ctx, hint)
 	}
 	_, err = c.ReadPatient(ctx, number, func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 		by, records = string(n), records[:0]

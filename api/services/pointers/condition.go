@@ -28,9 +28,6 @@ const (
 // errRaced means that another conditional create has overtaken an attempt, which has created nothing.
 var errRaced = errors.New("pointers: a concurrent conditional create came first")
 
-// conditionHint lists the records that the search for a condition usually reads.
-var conditionHint = &prefetch.Hint{Keys: append(people.KeysOfEach(), alias.GuardKey("")), Tables: searchHint.Tables}
-
 // conditionAttempt is one attempt at a conditional create. Its steps are:
 //
 //  1. Read the guard and search the pointers under each of the patient's NHS numbers. A match ends the request. The
@@ -85,7 +82,8 @@ func (s *producer) createIfNoneExist(ctx context.Context, c service.Call, d Draf
 
 // search is step 1. It also rejects a condition that names another patient.
 func (a *conditionAttempt) search(ctx context.Context, view people.ViewFunc, person record.Subject) error {
-	err := view.Each(prefetch.With(ctx, conditionHint), fhir.Number(person), func(r record.Reader, of people.Holder) error {
+	ctx = prefetch.With(ctx, a.wanted.hint(alias.GuardKey("")))
+	err := view.Each(ctx, fhir.Number(person), func(r record.Reader, of people.Holder) error {
 		under := record.Subject(of.Number)
 		guard, _, err := r.Get(alias.GuardKey(under))
 		if err != nil {
@@ -108,7 +106,7 @@ func (a *conditionAttempt) search(ctx context.Context, view people.ViewFunc, per
 
 // collect appends the matches under one NHS number to found, until that has two.
 func (c condition) collect(r record.Reader, under record.Subject, found []record.Record) ([]record.Record, error) {
-	for rec, err := range r.Scan(under, record.Pointers) {
+	for rec, err := range c.wanted.scan(r, under) {
 		if err != nil || len(found) > 1 {
 			return found, err
 		}

@@ -24,6 +24,8 @@ type condition struct {
 	// subjects holds the NHS numbers that the condition names. Each must be one of the patient's.
 	subjects []fhir.Number
 	criteria []func(storedPointer) bool
+	// wanted follows the last criterion of each kind.
+	wanted wanted
 }
 
 // parseCondition parses the value of If-None-Exist.
@@ -32,7 +34,7 @@ func parseCondition(header string, q Requester) (condition, error) {
 	if err != nil {
 		return condition{}, badCondition(headerCondition, "The query is malformed")
 	}
-	c := condition{requester: q}
+	c := condition{requester: q, wanted: q.wanted(Producer)}
 	for _, name := range slices.Sorted(maps.Keys(fhirparams.WithoutFormat(query))) {
 		for _, value := range query[name] {
 			if err := c.add(name, value); err != nil {
@@ -73,18 +75,21 @@ func (c *condition) add(name, value string) error {
 			return (&params{audience: Producer}).badType()
 		}
 		c.criteria = append(c.criteria, func(p storedPointer) bool { return p.kind == value })
+		c.wanted.types = labelsOf(value)
 	case paramCategory:
 		categories := strings.Split(value, ",")
 		if slices.Contains(categories, "") {
 			return badCondition(name, "A value is required")
 		}
 		c.criteria = append(c.criteria, func(p storedPointer) bool { return slices.Contains(categories, p.category) })
+		c.wanted.categories = labelsOf(categories...)
 	case "identifier":
 		id := parseIdentifierToken(value)
 		if id.value == "" {
 			return badCondition(name, "A value is required")
 		}
 		c.criteria = append(c.criteria, id.identifies)
+		c.wanted.identifiers = labelsOf(id.value)
 	default:
 		return badCondition(quoted(fhir.NewString(name)), "Extra inputs are not permitted")
 	}
@@ -137,8 +142,7 @@ func parseIdentifierToken(text string) identifierToken {
 
 // identifies reports whether the token matches the pointer's masterIdentifier or one of its identifiers.
 func (t identifierToken) identifies(p storedPointer) bool {
-	all := append(gjson.GetBytes(p.record.Body, "identifier").Array(), gjson.GetBytes(p.record.Body, "masterIdentifier"))
-	return slices.ContainsFunc(all, func(id gjson.Result) bool {
+	return slices.ContainsFunc(identifiersOf(p.record.Body), func(id gjson.Result) bool {
 		return id.Get("value").Str == t.value && (!t.hasSystem || id.Get("system").Str == t.system)
 	})
 }

@@ -46,9 +46,9 @@ func hashURL(url string) string {
 // shortType omits the code system that nearly all pointer types have.
 func shortType(kind string) string { return strings.TrimPrefix(kind, snomed) }
 
-// write completes the write of a pointer with its attributes and, if it is current, with a posting for each URL.
+// write completes the write of a pointer with its attributes, its labels and, if it is current, a posting for each URL.
 func (a attributes) write(w record.Write) record.Write {
-	w.Attributes = a.encode()
+	w.Attributes, w.Postings = a.encode(), a.labelled(w.Key, w.Body)
 	if gjson.GetBytes(w.Body, "status").Str != "current" {
 		return w
 	}
@@ -68,20 +68,21 @@ func (a attributes) write(w record.Write) record.Write {
 	return w
 }
 
-// URLBackfill returns the backfill that indexes the URLs of pointers from older releases. It keeps their versions and
-// times.
+// URLBackfill returns the backfill that indexes the URLs of pointers from older releases.
 func URLBackfill() service.Backfill {
-	return service.Backfill{Name: "pointer-urls", Since: versions.Release3, Table: record.Pointers,
-		Update: func(rec record.Record) (record.Subject, txn.Func) {
-			return rec.Key.Subject, func(tx *txn.Tx) error {
-				p, found, err := load(tx, rec.Key.Subject, ID(rec.Key.Rest))
-				now := p.record
-				if found {
-					tx.Put(p.write(record.Write{Key: now.Key, Version: now.Version, Reindexes: now.Index, Body: bytes.Clone(now.Body)}))
-				}
-				return err
-			}
-		}}
+	return service.Backfill{Name: "pointer-urls", Since: versions.Release3, Table: record.Pointers, Update: reindex}
+}
+
+// reindex returns the transaction that rebuilds a pointer's postings, and keeps its version and time.
+func reindex(rec record.Record) (record.Subject, txn.Func) {
+	return rec.Key.Subject, func(tx *txn.Tx) error {
+		p, found, err := load(tx, rec.Key.Subject, ID(rec.Key.Rest))
+		now := p.record
+		if found {
+			tx.Put(p.write(record.Write{Key: now.Key, Version: now.Version, Reindexes: now.Index, Body: bytes.Clone(now.Body)}))
+		}
+		return err
+	}
 }
 
 type documentArgs struct {

@@ -98,7 +98,7 @@ func (s *consumer) section(kind service.RecordKind) service.Section {
 
 // each visits the matching pointers under one NHS number.
 func (s Search) each(r record.Reader, under fhir.Number, visit func(storedPointer) error) error {
-	for rec, err := range r.Scan(record.Subject(under), record.Pointers) {
+	for rec, err := range s.wanted().scan(r, record.Subject(under)) {
 		if err != nil {
 			return err
 		}

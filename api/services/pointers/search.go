@@ -26,7 +26,7 @@ type SearchResults struct {
 // Collect adds the matching pointers under one NHS number to the results. Pointers do not move when patients are
 // merged, so a search calls it for each of the patient's numbers.
 //
-// It is a single scan that filters on the attributes, and decodes no JSON.
+// It finds the pointers by their labels, filters on the attributes, and decodes no JSON.
 func (s Search) Collect(r record.Reader, under record.Subject, before SearchResults) (SearchResults, error) {
 	found, err := s.pointers(r, under, before.pointers)
 	for i := len(before.pointers); i < len(found); i++ {
@@ -57,7 +57,7 @@ func (s Search) pointers(r record.Reader, under record.Subject, found []storedPo
 	for i := range found {
 		size += len(found[i].record.Body)
 	}
-	for rec, err := range r.Scan(under, record.Pointers) {
+	for rec, err := range s.wanted().scan(r, under) {
 		if err != nil {
 			return nil, err
 		}
@@ -85,14 +85,13 @@ func (s Search) pointers(r record.Reader, under record.Subject, found []storedPo
 
 // matches reports whether the pointer matches and the requester may see it.
 func (s Search) matches(p storedPointer) bool {
-	ods, _, _ := strings.Cut(p.organisation, ".")
 	switch {
 	case !s.requester.allowsType(p.kind), s.filter != "" && s.filter != p.kind, !s.allowsCategory(p.category):
 		return false
 	case s.audience == Producer:
 		return p.organisation == s.requester.Organisation()
 	}
-	return s.custodian == "" || s.custodian == ods
+	return s.custodian == "" || s.custodian == odsOf(p.organisation)
 }
 
 // allowsCategory reports whether the search has no categories, or has this one.

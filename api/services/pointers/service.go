@@ -110,7 +110,7 @@ func (s server) find(ctx context.Context, c service.Call, search Search, err err
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	ctx = prefetch.With(ctx, searchHint)
+	ctx = prefetch.With(ctx, search.wanted().hint())
 	if search.pageToken != "" {
 		return s.findPage(ctx, c, search)
 	}
@@ -165,7 +165,7 @@ func (s server) read(ctx context.Context, c service.Call, id ID, rule func(recor
 		return a, err
 	})
 	if err == nil && person.Slot() != home.Slot() {
-		resp, err = c.Read(ctx, person, read)
+		resp, err = c.Read(prefetch.With(ctx, hintFor(id)), person, read)
 	}
 	var refusal *RequestError
 	if half && errors.As(err, &refusal) && refusal.Status() == 404 {
@@ -240,7 +240,7 @@ func (s *consumer) ReadPointer(ctx context.Context, r *vertebrav1.ReadPointerReq
 func (s *consumer) kinds() []service.RecordKind {
 	return []service.RecordKind{{
 		Kind: vertebrav1.Kind_KIND_POINTERS, Operation: "SearchPointers", Type: "DocumentReference", Rule: pointerRule,
-		Hint: searchHint, LoadOperation: "UpsertPointer",
+		Hint: wanted{}.hint(), LoadOperation: "UpsertPointer",
 		Read: func(ctx context.Context, c service.Call) (service.KindReader, error) {
 			q, err := s.requester(ctx, c)
 			if err != nil {

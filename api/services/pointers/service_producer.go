@@ -7,11 +7,13 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/ignored"
+	"vertebra/api/framework/alias"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/index"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // NewProducer returns the producer API, which also declares the storage and error mappings of both APIs.
@@ -26,6 +28,7 @@ func NewProducer(env *service.Env) service.Module {
 	}
 	m.API.Capability.ConditionalCreate = []string{"DocumentReference"}
 	m.Storage.Queries = map[string]index.QueryMaker{documentQuery: makeDocumentQuery}
+	m.Storage.Backfills = []service.Backfill{labelBackfill()}
 	m.Hooks = service.Hooks{Seed: seedPermissions, Admin: s.adminCalls()}
 	return m
 }
@@ -58,7 +61,7 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 		if err := service.RejectInvalidated(ctx, s.env.Store, fhir.Number(draft.Person), numberInvalidated()); err != nil {
 			return fhir.Response{}, err
 		}
-		if draft.merged, err = draft.mergedTargets(ctx, c.Store().View); err != nil {
+		if draft.merged, err = draft.mergedTargets(prefetch.With(ctx, draft.hint()), c.Store().View); err != nil {
 			return fhir.Response{}, err
 		}
 		request := c.Request().ID(body.GetData())
@@ -85,7 +88,11 @@ func (s *producer) create(ctx context.Context, c service.Call, d Draft, q Reques
 	}
 	p.precondition = precondition
 	p.Join(s.env.Cluster.SameShard)
-	return runProcedure(ctx, c, p)
+	hint := d.hint()
+	if precondition != nil {
+		hint.Keys = append(hint.Keys, alias.GuardKey(""))
+	}
+	return runProcedure(prefetch.With(ctx, hint), c, p)
 }
 
 // UpdatePointer implements vertebrav1.PointerProducerServer.
@@ -101,7 +108,7 @@ func (s *producer) UpdatePointer(ctx context.Context, r *vertebrav1.UpdatePointe
 		}
 		return draft.underOwner(ctx, c, func(d Draft) (fhir.Response, record.Subject, error) {
 			update := NewUpdate(d, c.Request().ID(body), s.env.Now())
-			resp, err := runProcedure(ctx, c, update)
+			resp, err := runProcedure(prefetch.With(ctx, hintFor(d.ID)), c, update)
 			return ignored.Warn(resp, d.IgnoredFields(!update.ignoresDate)), update.person, err
 		})
 	})
@@ -114,7 +121,7 @@ func (s *producer) DeletePointer(ctx context.Context, r *vertebrav1.DeletePointe
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		return runProcedure(ctx, c, NewDeletion(id, c.Request().ResourceID(r.GetId(), nil)))
+		return runProcedure(prefetch.With(ctx, hintFor(id)), c, NewDeletion(id, c.Request().ResourceID(r.GetId(), nil)))
 	})
 }
 

@@ -123,6 +123,12 @@ func (p *Prescription) encode(w *record.Write) (err error) {
 	if w.Attributes, err = p.attributes(); err != nil {
 		return fmt.Errorf("encode the packs of a prescription: %w", err)
 	}
+	p.addPostings(w)
+	return nil
+}
+
+// addPostings fills in the search document, the postings and the due time of a write.
+func (p *Prescription) addPostings(w *record.Write) {
 	if p.Deleted.IsZero() {
 		issue := p.CurrentIssue()
 		written := p.Written.UTC().Format(dateForm)
@@ -137,11 +143,11 @@ func (p *Prescription) encode(w *record.Write) (err error) {
 		for _, posting := range profile().Postings(document) {
 			w.Postings = append(w.Postings, record.Posting(posting))
 		}
+		w.Postings = append(w.Postings, record.Labelled(w.Key))
 	}
 	if due, _ := p.nextDue(); !due.IsZero() {
 		w.Postings = append(w.Postings, record.Due(due))
 	}
-	return nil
 }
 
 // sameUUID reports whether two UUIDs are equal, ignoring case.

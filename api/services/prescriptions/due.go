@@ -1,6 +1,7 @@
 package prescriptions
 
 import (
+	"strings"
 	"time"
 
 	"vertebra/api/fhir/calendar"
@@ -137,13 +138,12 @@ func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 	}
 	if !p.Deleted.IsZero() {
 		tx.Delete(key) // the alias stays, because it may be in another shard
-		for rec, err := range tx.Untracked().Scan(p.Person, record.PrescriptionDocuments) {
-			if err != nil {
+		first := p.documentKey("")
+		for rec, err := range tx.Untracked().ScanFrom(first.Subject, first.Table, first.Rest) {
+			if err != nil || !strings.HasPrefix(rec.Key.Rest, first.Rest) {
 				return err
 			}
-			if len(rec.Key.Rest) > keyLength && rec.Key.Rest[:keyLength] == p.ID.Key() {
-				tx.BlindDelete(rec.Key)
-			}
+			tx.BlindDelete(rec.Key)
 		}
 		return nil
 	}

@@ -82,7 +82,7 @@ func (s Service) survivorIsDead(ctx context.Context, person record.Subject) (dea
 func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) error {
 	more, err := s.survivorIsDead(ctx, person)
 	for more && err == nil {
-		ctx := prefetch.With(ctx, nil) // the transaction reads every prescription
+		ctx := prefetch.With(ctx, nil) // the transaction reads every visible prescription
 		_, err = s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) (err error) {
 			more, err = StopAtDeath(tx, s.Shards.Now())
 			return err
@@ -172,6 +172,7 @@ func (s Service) deletePlaceholder(ctx context.Context, id ID, person record.Sub
 
 // Cancel cancels an item, or stores the cancellation until the order arrives.
 func (s Service) Cancel(ctx context.Context, c *Cancel, request record.RequestID) (Result, error) {
+	ctx = prefetch.With(ctx, c.ID.hint())
 	for range tries {
 		result, err := s.updatePrescription(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 			return cancel(tx, p, c, s.Shards.Now())
@@ -224,6 +225,7 @@ func (s Service) Release(ctx context.Context, c *Release, request record.Request
 
 // Notify applies a dispense notification.
 func (s Service) Notify(ctx context.Context, n *Notification, request record.RequestID) (Result, error) {
+	ctx = prefetch.With(ctx, n.ID.stateHint())
 	return s.updatePrescription(ctx, n.ID, n.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return notify(tx, p, n, s.Shards.Now())
 	})
@@ -231,6 +233,7 @@ func (s Service) Notify(ctx context.Context, n *Notification, request record.Req
 
 // Return makes a released prescription available again.
 func (s Service) Return(ctx context.Context, t *Return, request record.RequestID) (Result, error) {
+	ctx = prefetch.With(ctx, t.ID.stateHint())
 	return s.updatePrescription(ctx, t.ID, t.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return applyReturn(tx, p, t, s.Shards.Now())
 	})
@@ -238,6 +241,7 @@ func (s Service) Return(ctx context.Context, t *Return, request record.RequestID
 
 // Withdraw undoes the latest dispense notification.
 func (s Service) Withdraw(ctx context.Context, w *Withdraw, request record.RequestID) (Result, error) {
+	ctx = prefetch.With(ctx, w.ID.stateHint())
 	return s.updatePrescription(ctx, w.ID, w.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return withdraw(tx, p, w, s.Shards.Now())
 	})
@@ -245,6 +249,7 @@ func (s Service) Withdraw(ctx context.Context, w *Withdraw, request record.Reque
 
 // Claim applies a reimbursement claim.
 func (s Service) Claim(ctx context.Context, c *Claim, request record.RequestID) (Result, error) {
+	ctx = prefetch.With(ctx, c.ID.stateHint())
 	return s.updatePrescription(ctx, c.ID, c.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		return claim(tx, p, c, s.Shards.Now())
 	})
@@ -277,7 +282,7 @@ func (s Service) View(ctx context.Context, id ID, stated record.Subject, look fu
 
 // ForPatient calls do for each visible prescription under an NHS number.
 func (s Service) ForPatient(ctx context.Context, person record.Subject, do func(record.Reader, *Prescription) error) error {
-	return s.Shards.View(ctx, person, func(r record.Reader) error {
+	return s.Shards.View(prefetch.With(ctx, trackerHint), person, func(r record.Reader) error {
 		for one, err := range All(r, person) {
 			if err != nil {
 				return err

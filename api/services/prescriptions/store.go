@@ -62,7 +62,7 @@ func DecodeRecord(rec record.Record) (*Prescription, bool, error) {
 // All yields a patient's prescriptions in ID order, except deleted ones and placeholders.
 func All(r record.Reader, person record.Subject) iter.Seq2[*Prescription, error] {
 	return func(yield func(*Prescription, error) bool) {
-		for p, err := range Retained(r, person) {
+		for p, err := range decodeAll(visible.Scan(r, person), false) {
 			if (err != nil || p.Deleted.IsZero()) && !yield(p, err) {
 				return
 			}
@@ -77,8 +77,13 @@ func Retained(r record.Reader, person record.Subject) iter.Seq2[*Prescription, e
 
 // scan is like Retained, but includes the placeholders if placeholders is set.
 func scan(r record.Reader, person record.Subject, placeholders bool) iter.Seq2[*Prescription, error] {
+	return decodeAll(r.Scan(person, record.Prescriptions), placeholders)
+}
+
+// decodeAll decodes some prescriptions, and skips the placeholders unless placeholders is set.
+func decodeAll(records iter.Seq2[record.Record, error], placeholders bool) iter.Seq2[*Prescription, error] {
 	return func(yield func(*Prescription, error) bool) {
-		for rec, err := range r.Scan(person, record.Prescriptions) {
+		for rec, err := range records {
 			if err != nil {
 				yield(nil, err)
 				return

@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // updateKept is the retention period of a status update, which matches that of the documents.
@@ -17,6 +18,7 @@ const updateKept = documentMonths * 31 * 24 * time.Hour
 //
 // Updates are valid in any status. They are not logged, because a year of them could exceed MaxChanges.
 func (s Service) Update(ctx context.Context, u *Update, request record.RequestID) (Result, error) {
+	ctx = prefetch.With(ctx, u.ID.stateHint(u.key(""), u.ID.documentKey(documentProgress+u.Item)))
 	result, err := s.updatePrescription(ctx, u.ID, u.Person, request, func(tx *txn.Tx, p *Prescription) (Result, error) {
 		now := s.Shards.Now()
 		if p.findChange(MessageID(u.Task), EventUpdate) != nil {
@@ -80,9 +82,14 @@ func (p *Prescription) issueAtTime(stated time.Time) int {
 	return place
 }
 
+// key returns the key under which the update's ID is stored.
+func (u *Update) key(person record.Subject) record.Key {
+	return record.Key{Subject: person, Table: record.PrescriptionUpdates, Rest: u.ID.Key() + "/" + u.Task}
+}
+
 // storeUpdateID stores an update's ID, or returns Duplicate if it is known.
 func storeUpdateID(tx *txn.Tx, u *Update, now time.Time) error {
-	key := record.Key{Subject: tx.Subject(), Table: record.PrescriptionUpdates, Rest: u.ID.Key() + "/" + u.Task}
+	key := u.key(tx.Subject())
 	if tx.Version(key) != 0 {
 		return Duplicate
 	}

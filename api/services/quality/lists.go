@@ -36,10 +36,10 @@ const (
 	fieldBadPhoneEnds index.Field = 8
 )
 
-// profile indexes by practice and not by issue. Every posting slows down loads, and a practice is small enough to scan.
+// profile indexes by practice and not by issue. Every posting slows down loads, and some issues begin without a write.
 var profile = sync.OnceValue(func() *index.Profile {
 	return &index.Profile{Number: 110, Name: "quality", Composites: []index.Composite{
-		{Number: 11000, Parts: []index.Part{{Field: fieldPractice}, {Field: fieldNumber}}, Covers: true},
+		{Number: record.FieldPracticeQuality, Parts: []index.Part{{Field: fieldPractice}, {Field: fieldNumber}}, Covers: true},
 		{Number: 11001, Parts: []index.Part{{Field: fieldNumber}}, Covers: true}, // the count of all people
 	}}
 })
@@ -65,6 +65,7 @@ func (s state) document() index.Document {
 
 const (
 	queryName = "quality/1"
+	tallyName = "quality/tally"
 	// searchLimit limits one search. lastNumber is the largest ten-digit number.
 	searchLimit = 5000
 	lastNumber  = 9_999_999_999
@@ -88,16 +89,59 @@ func (s selection) query(low, high int64) *index.Query {
 		Profile: profile(), Limit: searchLimit, Any: [][]index.Criterion{all},
 		Name: queryName, Args: fmt.Appendf(nil, "%s|%d|%d|%d|%d", s.practice, s.having, int32(s.on), low, high),
 		Check: func(d index.Document) (index.Match, bool) {
-			number := func(f index.Field) int64 {
-				n, _ := strconv.ParseInt(cmp.Or(d.First(f), "0"), 36, 32) // an error would allocate
-				return n
+			has := documentIssues(d, s.on)
+			if s.having != 0 && has&s.having == 0 {
+				return index.Match{}, false
 			}
-			has := issues(number(fieldIssues)).with(implausibleAge, day(number(fieldTooOld)).reachedBy(s.on)).with(unconfirmed, day(number(fieldStale)).reachedBy(s.on))
-			ends := contactEnds{day(number(fieldMobileEnds)), day(number(fieldEmailEnds)), day(number(fieldBadPhoneEnds))}
-			has = ends.change(has, s.on)
-			return index.Match{Subject: d.First(fieldNumber) + " " + strconv.FormatInt(int64(has), 36), Score: 1}, s.having == 0 || has&s.having != 0
+			return index.Match{Subject: d.First(fieldNumber) + " " + strconv.FormatInt(int64(has), 36), Score: 1}, true
 		},
 	}
+}
+
+// documentIssues returns a patient's issues on a day.
+func documentIssues(d index.Document, on day) issues {
+	var v [fieldBadPhoneEnds + 1]int64
+	for f, text := range d.All() {
+		if f >= fieldIssues && f <= fieldBadPhoneEnds {
+			v[f], _ = strconv.ParseInt(text, 36, 32)
+		}
+	}
+	has := issues(v[fieldIssues]).
+		with(implausibleAge, day(v[fieldTooOld]).reachedBy(on)).with(unconfirmed, day(v[fieldStale]).reachedBy(on))
+	return contactEnds{day(v[fieldMobileEnds]), day(v[fieldEmailEnds]), day(v[fieldBadPhoneEnds])}.change(has, on)
+}
+
+// tallyQuery is a tally of one practice. It lists the first patients from the NHS number low, in the form of query. If
+// first is 0, it instead counts the patients with each set of issues, whose item has no NHS number.
+func (s selection) tallyQuery(low int64, first int) *index.Query {
+	q := s.query(low, lastNumber)
+	if first == 0 {
+		q.Check = func(d index.Document) (index.Match, bool) {
+			return index.Match{Subject: " " + strconv.FormatInt(int64(documentIssues(d, s.on)), 36), Score: 1}, true
+		}
+	}
+	t := index.Tally{Groups: first == 0, First: first, Ordered: first > 0}
+	return q.Tallied(t, tallyName, fmt.Appendf(nil, "%s|%d|%d|%d|%d", s.practice, s.having, int32(s.on), low, first))
+}
+
+// page returns at least the first patients from the NHS number low, in order, or all if there are fewer.
+func (s selection) page(ctx context.Context, env *service.Env, low int64, first int) (found []index.Match, _ error) {
+	if low > lastNumber {
+		return nil, nil
+	}
+	totals, ok, err := service.Tally(ctx, env, 0, s.tallyQuery(low, first))
+	if ok || err != nil {
+		for _, item := range totals.First {
+			found = append(found, index.Match{Subject: item})
+		}
+		return found, err
+	}
+	err = service.Sweep(ctx, env.Store, 0, low, lastNumber, s.query, func(more []index.Match, _ int64) bool {
+		found = append(found, more...)
+		return len(found) < first
+	})
+	slices.SortFunc(found, func(a, b index.Match) int { return strings.Compare(a.Subject, b.Subject) })
+	return found, err
 }
 
 func issuesOf(m index.Match) (number string, has issues) {
@@ -107,13 +151,23 @@ func issuesOf(m index.Match) (number string, has issues) {
 }
 
 // makeQuery is the index.QueryMaker of queryName.
-func makeQuery(args []byte) (*index.Query, error) {
+func makeQuery(args []byte) (*index.Query, error) { return rebuild(args, selection.query) }
+
+// makeTally is the index.QueryMaker of tallyName.
+func makeTally(args []byte) (*index.Query, error) {
+	return rebuild(args, func(s selection, low, first int64) *index.Query {
+		return s.tallyQuery(low, int(max(0, min(first, searchLimit))))
+	})
+}
+
+// rebuild returns the query that has the given arguments: a selection and two numbers.
+func rebuild(args []byte, build func(s selection, a, b int64) *index.Query) (*index.Query, error) {
 	var s selection
-	var low, high int64
+	var a, b int64
 	var numbers string
 	s.practice, numbers, _ = strings.Cut(string(args), "|")
-	_, err := fmt.Sscanf(numbers, "%d|%d|%d|%d", &s.having, &s.on, &low, &high)
-	if q := s.query(low, high); err == nil && slices.Equal(q.Args, args) {
+	_, err := fmt.Sscanf(numbers, "%d|%d|%d|%d", &s.having, &s.on, &a, &b)
+	if q := build(s, a, b); err == nil && slices.Equal(q.Args, args) {
 		return q, nil
 	}
 	return nil, fmt.Errorf("%w: invalid query arguments", txn.ErrCorrupt)
@@ -148,16 +202,35 @@ func (t *tally) add(ctx context.Context, env *service.Env, practice string, most
 	began := time.Now()
 	return service.Sweep(ctx, env.Store, 0, t.Next, lastNumber, selection{practice: practice, on: today(t.AsOf)}.query, func(found []index.Match, upTo int64) bool {
 		for _, match := range found {
-			_, has := issuesOf(match)
-			for i := range issueKinds {
-				if has.has(i) {
-					t.Issues[i]++
-				}
-			}
+			t.addPeople(match, 1)
 		}
-		t.People, t.Next = t.People+len(found), upTo+1
+		t.Next = upTo + 1
 		return time.Since(began) < most
 	})
+}
+
+// addPeople counts some patients who have the issues of a match.
+func (t *tally) addPeople(like index.Match, count int) {
+	_, has := issuesOf(like)
+	for i := range issueKinds {
+		if has.has(i) {
+			t.Issues[i] += count
+		}
+	}
+	t.People += count
+}
+
+// addPractice counts all patients of a practice.
+func (t *tally) addPractice(ctx context.Context, env *service.Env, practice string) error {
+	totals, ok, err := service.Tally(ctx, env, 0, selection{practice: practice, on: today(t.AsOf)}.tallyQuery(0, 0))
+	if !ok && err == nil {
+		return t.add(ctx, env, practice, math.MaxInt64)
+	}
+	for item, count := range totals.Groups {
+		t.addPeople(index.Match{Subject: item}, count)
+	}
+	t.Next = lastNumber + 1
+	return err
 }
 
 // summary is the response form of a tally.

@@ -2,7 +2,6 @@ package quality
 
 import (
 	"context"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,7 +45,7 @@ func (c Config) New(env *service.Env) service.Module {
 		Access: service.Access{Policy: table, Allow: allow},
 		Errors: service.ErrorFormat{Codes: errorCodes},
 		Storage: service.Storage{
-			Queries: map[string]index.QueryMaker{queryName: makeQuery},
+			Queries: map[string]index.QueryMaker{queryName: makeQuery, tallyName: makeTally},
 			Backfills: []service.Backfill{
 				{Name: backfillName, Since: versions.Release2, Table: record.Demographics, Update: backfill},
 				{Name: "ended-registrations", Since: versions.Release4, Table: record.Demographics, Update: backfillLeaves},
@@ -220,15 +219,11 @@ func (s *server) ListIssues(ctx context.Context, r *vertebrav1.ListIssuesRequest
 		var found []index.Match
 		asked.on = today(s.env.Now())
 		if asked.having != 0 { // 0 if the code and severity contradict each other
-			err = service.Sweep(ctx, s.env.Store, 0, after+1, lastNumber, asked.query, func(more []index.Match, _ int64) bool {
-				found = append(found, more...)
-				return len(found) <= limit
-			})
+			found, err = asked.page(ctx, s.env, after+1, limit+1)
 		}
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		slices.SortFunc(found, func(a, b index.Match) int { return strings.Compare(a.Subject, b.Subject) })
 		type listed struct {
 			Number string   `json:"nhsNumber"`
 			Issues []string `json:"issues"`
@@ -315,7 +310,7 @@ func (s *server) SummariseIssues(ctx context.Context, r *vertebrav1.SummariseIss
 		if practice == "" {
 			t, err = s.count(ctx, false)
 		} else if t, err = s.begin(ctx); err == nil {
-			err = t.add(ctx, s.env, practice, math.MaxInt64)
+			err = t.addPractice(ctx, s.env, practice)
 		}
 		if err != nil {
 			return fhir.Response{}, err

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -34,26 +35,27 @@ type walks struct {
 type walk struct {
 	id      string
 	expires time.Time
-	// hits is never modified, and has no views.
-	hits []hit
+	// The hits of the stretch have no views.
+	stretch
 }
 
-// find returns the hits of a walk, or nil.
-func (w *walks) find(id string, now time.Time) []hit {
+// find returns the stretch of a walk, or an empty one.
+func (w *walks) find(id string, now time.Time) stretch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.all = slices.DeleteFunc(w.all, func(one walk) bool { return !now.Before(one.expires) })
 	if i := slices.IndexFunc(w.all, func(one walk) bool { return one.id == id }); i >= 0 {
-		return w.all[i].hits
+		return w.all[i].stretch
 	}
-	return nil
+	return stretch{}
 }
 
-// keep stores the hits of a walk, and drops the oldest walks to make room.
-func (w *walks) keep(id string, found []hit, now time.Time) {
-	kept := make([]hit, len(found))
-	for i, h := range found {
-		kept[i] = hit{position: h.position, number: h.number}
+// keep stores the stretch of a walk, and drops the oldest walks to make room.
+func (w *walks) keep(id string, found stretch, now time.Time) {
+	kept := found
+	kept.hits = make([]hit, len(found.hits))
+	for i, h := range found.hits {
+		kept.hits[i] = hit{position: h.position, number: h.number}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -72,27 +74,43 @@ func after(all []hit, position string) []hit {
 	return all[sort.Search(len(all), func(i int) bool { return all[i].position > position }):]
 }
 
-// walkHits returns the hits of a work list, and the ID of the walk. The last page always searches, so that it has the
-// newest Tasks.
+// walkHits returns a stretch of a work list that includes a page, and the ID of the walk. The last page always searches,
+// so that it has the newest Tasks.
 func (s *server) walkHits(ctx context.Context, c service.Call, wanted selection,
-	page paging.Request) (all []hit, id string, err error) {
-	if all = s.walks.find(page.Note, s.env.Now()); len(after(all, page.Position)) > page.Count {
-		return all, page.Note, nil
+	page paging.Request) (found stretch, id string, err error) {
+	found = s.walks.find(page.Note, s.env.Now())
+	if found.from <= page.Position && len(after(found.hits, page.Position)) > page.Count {
+		return found, page.Note, nil
 	}
+	if found, err = s.search(ctx, c, wanted, page); err != nil || len(after(found.hits, page.Position)) <= 2*pageSize {
+		return found, page.Note, err
+	}
+	if id = page.Note; id == "" {
+		if id, err = service.NewUUID(s.env.Random); err != nil {
+			return stretch{}, "", err
+		}
+	}
+	s.walks.keep(id, found, s.env.Now())
+	return found, id, nil
+}
+
+// search returns a stretch that includes a page. Without a tally, that is the whole list.
+func (s *server) search(ctx context.Context, c service.Call, wanted selection, page paging.Request) (stretch, error) {
 	limit := maxListed
 	if page.Asked {
 		limit = listParts * listParts * searchLimit
 	}
-	if all, err = hits(ctx, c, wanted, limit); err != nil || len(after(all, page.Position)) <= 2*pageSize {
-		return all, page.Note, err
-	}
-	if id = page.Note; id == "" {
-		if id, err = service.NewUUID(s.env.Random); err != nil {
-			return nil, "", err
+	if s.env.Supports(versions.Release5) {
+		found, ok, err := tallyStretch(ctx, c, wanted, page.Position)
+		if found.total > limit {
+			return stretch{}, tooManyTasks()
+		}
+		if ok || err != nil {
+			return found, err
 		}
 	}
-	s.walks.keep(id, all, s.env.Now())
-	return all, id, nil
+	all, err := hits(ctx, c, wanted, limit)
+	return stretch{total: len(all), hits: all}, err
 }
 
 // workList returns one page of an organisation's Tasks.
@@ -107,12 +125,13 @@ func (s *server) workList(ctx context.Context, c service.Call, wanted selection,
 	if err != nil {
 		return b, err
 	}
-	all, id, err := s.walkHits(ctx, c, wanted, page)
+	found, id, err := s.walkHits(ctx, c, wanted, page)
 	if err != nil {
 		return b, err
 	}
-	b.Total = len(all)
-	if all = after(all, page.Position); len(all) > page.Count {
+	b.Total = found.total
+	all := after(found.hits, page.Position)
+	if len(all) > page.Count {
 		all = all[:page.Count]
 		next := paging.Cursor{Position: all[len(all)-1].position, Note: id}
 		if b.Links, err = page.NextLink(ctx, s.tasksURL(), next); err != nil {

@@ -57,7 +57,7 @@ func (c Config) New(env *service.Env) service.Module {
 			rule("UpdateRegistrationTask"), rule("SearchRegistrationTasks"),
 		}),
 		Errors:  service.ErrorFormat{Codes: fhir.SpineCodes},
-		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery}},
+		Storage: service.Storage{Queries: map[string]index.QueryMaker{queryName: makeQuery, tallyName: makeTally}},
 		Hooks: service.Hooks{
 			Tasks:  map[record.Table]service.Task{tasks.ID: s.onDue},
 			Timers: map[record.Table]service.Timer{record.RegistrationNotices: deleteRecord},

@@ -124,7 +124,7 @@ type hit struct {
 func (h hit) read(ctx context.Context, wanted selection) (task, error) {
 	all := taskSet{}
 	p, err := people.Resolve(ctx, h.view, access.Caller{}, fhir.Number(h.number), all.add)
-	_, id, _ := strings.Cut(h.position, "_")
+	id := h.id()
 	switch {
 	case errors.Is(err, people.ErrCircle):
 		return task{}, nil
@@ -143,15 +143,24 @@ func hits(ctx context.Context, c service.Call, wanted selection, limit int) ([]h
 		case tooMany && pending[0].Subpart == 0:
 			pending = append(pending, pending[0].parts()...)
 		case tooMany || len(more) > limit:
-			return nil, rest.TooMany(maxListed, "Tasks in a work list: search by status or code")
+			return nil, tooManyTasks()
 		case err != nil:
 			return nil, err
 		default:
 			all = more
 		}
 	}
+	return inOrder(all), nil
+}
+
+func tooManyTasks() error {
+	return rest.TooMany(maxListed, "Tasks in a work list: search by status or code")
+}
+
+// inOrder sorts hits by position, and keeps one for each Task.
+func inOrder(all []hit) []hit {
 	slices.SortFunc(all, func(a, b hit) int { return cmp.Compare(a.position, b.position) })
-	return slices.CompactFunc(all, func(a, b hit) bool { return a.position == b.position }), nil
+	return slices.CompactFunc(all, func(a, b hit) bool { return a.position == b.position })
 }
 
 // parts divides a whole list or a part.
@@ -183,8 +192,7 @@ func appendHits(ctx context.Context, c service.Call, wanted selection, all []hit
 		exceptions[m.Subject] = true
 	}
 	for _, m := range found[0].Matches {
-		h := hit{view: found[1].View}
-		h.position, h.number, _ = strings.Cut(m.Subject, " ")
+		h := hitOf(m.Subject, found[1].View)
 		if !wanted.includes(h.number) {
 			continue
 		}

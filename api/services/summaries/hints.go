@@ -6,9 +6,22 @@ import (
 	"vertebra/storage/record/prefetch"
 )
 
-// The records that finding and getting a summary usually read. The key of the current summary's event is not known in
-// advance, so they list its table.
+// The records that the operations usually read.
 var (
-	findHint = &prefetch.Hint{Keys: people.KeysOfEach(stateKey("")), Tables: []record.Table{record.SummaryEvents}}
-	getHint  = &prefetch.Hint{Keys: people.KeysOfEach(stateKey(""), summaryKey("")), Tables: findHint.Tables}
+	findHint = latestHint()
+	getHint  = latestHint(summaryKey(""))
+	// writeHint is for permissions and alerts.
+	writeHint = &prefetch.Hint{Keys: []record.Key{people.Key(""), people.DecisionKey(""), stateKey("")}}
 )
+
+// latestHint lists a patient's numbers, the records that ReadLatest reads, and more.
+func latestHint(more ...record.Key) *prefetch.Hint {
+	currentEvent := prefetch.Link{From: record.SummaryStates, Member: "current", To: record.SummaryEvents}
+	return &prefetch.Hint{Keys: people.KeysOfEach(append(more, stateKey(""))...), Links: []prefetch.Link{currentEvent}}
+}
+
+// hint lists the records that Store reads.
+func (u Upload) hint() *prefetch.Hint {
+	return latestHint(people.DecisionKey(""), summaryKey(""), eventKey("", u.id),
+		replacedKey("", u.id), replacedKey("", u.composition), replacedKey("", u.replaces))
+}

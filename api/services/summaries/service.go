@@ -127,6 +127,7 @@ func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryR
 		}
 		// Read the patient's other numbers. The transaction reports a denial in the right order.
 		var others OtherNumbers
+		ctx = prefetch.With(ctx, findHint)
 		others.denial = s.env.Store.Within(0).Each(ctx, upload.number, func(r record.Reader, of people.Holder) error {
 			if of.Number == upload.number {
 				return nil // checked in the transaction
@@ -134,7 +135,7 @@ func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryR
 			return others.Add(r, of.Number)
 		})
 		request := c.Request().ID(body.GetData())
-		return c.Write(ctx, upload.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
+		return c.Write(prefetch.With(ctx, upload.hint()), upload.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
 			return Store(tx, upload, others, request)
 		}, Replay)
 	})
@@ -154,7 +155,7 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 			return fhir.Response{}, err
 		}
 		set := func(change PermissionChange, request record.RequestID) (fhir.Response, error) {
-			return c.Write(ctx, change.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
+			return c.Write(prefetch.With(ctx, writeHint), change.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
 				return SetPermission(tx, change, request)
 			}, Replay)
 		}
@@ -187,7 +188,7 @@ func (s *server) RaiseAlert(ctx context.Context, r *vertebrav1.RaiseAlertRequest
 			return fhir.Response{}, err
 		}
 		request := c.Request().ID(body.GetData())
-		return c.Write(ctx, alert.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
+		return c.Write(prefetch.With(ctx, writeHint), alert.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
 			return RaiseAlert(tx, alert, request)
 		}, Replay)
 	})

@@ -23,3 +23,11 @@ func timersBackfill() service.Backfill {
 			return rec.Key.Subject, prescriptions.BackfillTimers(rec, readEnd)
 		}}
 }
+
+// visibleBackfill returns the backfill that lists the visible prescriptions of releases before 0.5 apart from the others.
+func visibleBackfill() service.Backfill {
+	return service.Backfill{Name: prescriptions.VisibleBackfill, Since: versions.Release5, Table: record.Prescriptions,
+		Update: func(rec record.Record) (record.Subject, txn.Func) {
+			return rec.Key.Subject, prescriptions.BackfillVisible(rec)
+		}}
+}

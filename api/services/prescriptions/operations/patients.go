@@ -18,6 +18,7 @@ import (
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 const (
@@ -84,7 +85,8 @@ func (s *patientServer) ListOwnPrescriptions(ctx context.Context, _ *vertebrav1.
 			return fhir.Response{}, fhir.SpineCodes.InvalidNumber()
 		}
 		var views []message.PatientView
-		patient, err := people.Resolve(ctx, c.View, c.Caller(), n, func(r record.Reader, h people.Holder) (err error) {
+		hinted := prefetch.With(ctx, prescriptions.OrdersHint())
+		patient, err := people.Resolve(hinted, c.View, c.Caller(), n, func(r record.Reader, h people.Holder) (err error) {
 			views, err = addNewest(views, r, record.Subject(h.Number), s.env.Now())
 			return err
 		})

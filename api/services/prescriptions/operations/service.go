@@ -55,6 +55,7 @@ func (c Config) New(env *service.Env) service.Module {
 				ProductLotBackfill(PacksBackfill, versions.Release2),
 				ProductLotBackfill("numeric-lots", versions.Release3),
 				timersBackfill(),
+				visibleBackfill(),
 			},
 		},
 		Hooks: service.Hooks{
