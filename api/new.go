@@ -59,7 +59,7 @@ type Config struct {
 	Metrics prometheus.Registerer
 	// If set, Log receives internal errors.
 	Log *slog.Logger
-	// If set, CoreWait replaces the runtime's measure of scheduling latency since the previous call. It is not called
+	// If set, CoreWait replaces the runtime's measure of scheduling latency since the previous call. It may be called
 	// concurrently.
 	CoreWait func() time.Duration
 	// If set, Tracer creates a span for each request.

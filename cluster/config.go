@@ -72,9 +72,9 @@ type Config struct {
 	BulkShare float64
 	// Cores is the number of cores that the node can use; 0 means GOMAXPROCS.
 	Cores int
-	// If set, CoreWait returns how long goroutines have waited for a core since its last call. The watchdog uses it to
-	// tell busy cores from a slow disk.
-	CoreWait func() time.Duration
+	// If set, CoreWait returns a function that reports how long goroutines have waited for a core since its last
+	// call. The node uses that to tell busy cores from a slow disk, and to admit the writes that other nodes forward.
+	CoreWait func() func() time.Duration
 	// Documents holds the functions that rebuild a table's search records when their format has changed since an
 	// earlier release (index.Profile.DocumentVersion). A table without a function keeps its search records.
 	Documents map[record.Table]func(record.Reader, record.Record, time.Time) (index.Document, error)
@@ -216,4 +216,12 @@ func (c Config) checkProfiles() error {
 		}
 	}
 	return nil
+}
+
+// coreWait returns a new function that measures the wait for a core, or nil if the node has no such measure.
+func (c *Config) coreWait() func() time.Duration {
+	if c.CoreWait == nil {
+		return nil
+	}
+	return c.CoreWait()
 }

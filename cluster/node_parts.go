@@ -46,9 +46,9 @@ func newNode(config Config) *Node {
 		TrialRestore: n.trialRestore().Restore,
 	})
 	n.watchdog = newWatchdog(n.table, n.disk, watchdogConfig{
-		nodeID: c.NodeID, cores: c.Cores, coreWait: c.CoreWait, hasCutLink: n.control.Monitor.HasCutLink,
+		nodeID: c.NodeID, cores: c.Cores, coreWait: c.coreWait(), hasCutLink: n.control.Monitor.HasCutLink,
 	})
-	n.peers = newPeerServer(n.table, n.replicas, peerHandlers{
+	n.peers = newPeerServer(n.table, n.replicas, newForwardedQueue(n.host, c), peerHandlers{
 		clock:       n.control.HandleClock,
 		control:     n.control.HandleRPC,
 		backup:      n.backups.Handle,

@@ -10,6 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"vertebra/cluster/admission"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
@@ -17,13 +18,14 @@ import (
 	"vertebra/storage/record"
 )
 
-// peerServer dispatches the requests, streams and raft events that arrive from other nodes. It has no mutable state,
-// and runs on the transport's goroutines.
+// peerServer dispatches the requests, streams and raft events that arrive from other nodes. It runs
+// on the transport's goroutines.
 type peerServer struct {
-	host     *shard.Host
-	table    *shard.Table
-	replicas *replicaSet
-	handlers peerHandlers
+	host      *shard.Host
+	table     *shard.Table
+	replicas  *replicaSet
+	handlers  peerHandlers
+	forwarded *admission.Queue
 }
 
 // peerHandlers serves the requests that package shard does not.
@@ -38,8 +40,8 @@ type peerHandlers struct {
 	ready       func(context.Context) error
 }
 
-func newPeerServer(table *shard.Table, replicas *replicaSet, handlers peerHandlers) *peerServer {
-	return &peerServer{host: table.Host, table: table, replicas: replicas, handlers: handlers}
+func newPeerServer(table *shard.Table, replicas *replicaSet, forwarded *admission.Queue, handlers peerHandlers) *peerServer {
+	return &peerServer{host: table.Host, table: table, replicas: replicas, forwarded: forwarded, handlers: handlers}
 }
 
 // errPanicked means that the handler of a peer request panicked.
@@ -108,10 +110,8 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 		return shard.EncodeResponse(nil, p.handlers.ready(ctx))
 	case shard.CallProve:
 		return s.HandleProve(ctx)
-	case shard.CallPropose:
-		return s.HandlePropose(ctx, p.host.Places.Centre(from.Node), body)
-	case shard.CallProposeAll:
-		return s.HandleProposeAll(ctx, p.host.Places.Centre(from.Node), body)
+	case shard.CallPropose, shard.CallProposeAll:
+		return p.handleForwarded(ctx, s, from, kind, body)
 	case shard.CallTurn:
 		if s.LocalLeader() == nil {
 			return s.NotLeaderResponse(), nil

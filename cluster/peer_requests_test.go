@@ -26,7 +26,7 @@ func TestPeerRequestPanicIsRecovered(t *testing.T) {
 	table.InitRoutes(1)
 	replicas := newReplicaSet(table, nil, replicaSetConfig{})
 	replicas.markOpened()
-	server := newPeerServer(table, replicas, peerHandlers{})
+	server := newPeerServer(table, replicas, newForwardedQueue(table.Host, &Config{Cores: 1}), peerHandlers{})
 	command, err := (&record.Command{Kind: record.KindWipe}).AppendBinary(nil)
 	if err != nil {
 		t.Fatal(err)

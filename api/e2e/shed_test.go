@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"regexp"
-	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,21 +26,22 @@ import (
 	"vertebra/api/server/edge"
 )
 
-// overloadWrites brings the bound on writes into force, and keeps it used up until release is called.
+// overloadWrites fills the queue of writes. It stays full until release is called, provided that no time passes.
 func overloadWrites(t *testing.T, r *rig, base string) (release func()) {
 	var stuck sync.WaitGroup
+	var full atomic.Bool
 	leave := make(chan struct{})
 	r.cluster.Before = func(context.Context, string) error { <-leave; return io.EOF }
-	for range 65 + 16*runtime.GOMAXPROCS(0) {
-		stuck.Go(func() { ask(t, base, http.MethodPost, "/Patient", newcomer, "Content-Type", "application/json") })
-	}
-	synctest.Wait()
-	r.cluster.Before = nil
 	r.coreWait.Store(int64(5 * time.Millisecond))
-	for range 2 {
-		time.Sleep(time.Second / 2)
-		ask(t, base, http.MethodGet, "/Patient/9000000009", "") // requests drive the gate's adjustments
+	time.Sleep(time.Second)
+	for !full.Load() {
+		stuck.Go(func() {
+			status, _, _ := ask(t, base, http.MethodPost, "/Patient", newcomer, "Content-Type", "application/json")
+			full.Store(status == http.StatusTooManyRequests)
+		})
+		synctest.Wait()
 	}
+	r.cluster.Before = nil
 	return func() { close(leave); stuck.Wait() }
 }
 

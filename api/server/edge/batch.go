@@ -157,7 +157,15 @@ func (s *batches) One(ctx context.Context, name string, writing bool, f *vertebr
 	failure := s.edge.guard(ctx, x, op, func(ctx context.Context) error {
 		freshness, unreadable := parseFreshness(f)
 		class := op.class(freshness)
-		caller, flow, err := s.enter(ctx, class, x)
+		place, err := s.edge.writes.enter(ctx, class, s.edge.credentials.application(x.root()))
+		defer place.Leave()
+		var caller access.Caller
+		var flow *flow
+		if err == nil {
+			caller, flow, err = s.enter(ctx, class, x)
+		} else {
+			s.edge.metrics.shed.WithLabelValues(class.String()).Inc()
+		}
 		if err == nil {
 			defer s.edge.gate.leave(class, flow)
 			err = unreadable
@@ -191,6 +199,11 @@ func (s *batches) do(ctx context.Context, t *task) (*vertebrav1.Held, *Failure) 
 	var records []*vertebrav1.Record
 	failure := s.edge.guard(ctx, t.call.Exchange, t.call.operation, func(ctx context.Context) (err error) {
 		class := t.call.operation.class(t.call.freshness)
+		place, err := s.edge.writes.wait(ctx, class, t.call.caller.Application)
+		if err != nil {
+			return err
+		}
+		defer place.Leave()
 		flow, err := s.edge.gate.queue(ctx, class, t.call.caller.Application)
 		if err != nil {
 			return err

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster"
+	"vertebra/cluster/admission"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
@@ -26,6 +28,16 @@ func (s *batches) classify(tasks []task) {
 	for i := range tasks {
 		tasks[i].background = true
 	}
+}
+
+// admitBatch waits until a stream's batch of writes may be parsed. The caller's session may end during the wait, so it
+// then authenticates the caller again. The place must be left even after an error.
+func (s *batches) admitBatch(ctx context.Context, application string, f cluster.Freshness) (*admission.Place, error) {
+	place, err := s.edge.writes.batches.Wait(ctx, application)
+	if err == nil && place.Waited() {
+		err = s.identifyAgain(ctx, f)
+	}
+	return place, err
 }
 
 // admitLoad waits until a group of loaded records may begin, or ctx ends. The caller calls done after the group.

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster"
+	"vertebra/cluster/admission"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
@@ -118,6 +119,14 @@ func (s *batches) batch(ctx context.Context, hands *workerPool, b service.Batch,
 			continue
 		}
 		tasks[i] = s.task(caller, freshness, taskOf(b, caller, i))
+		if i == 0 && tasks[i].Writes {
+			var place *admission.Place
+			place, err = s.admitBatch(ctx, caller.Application, freshness)
+			defer place.Leave()
+			if err != nil {
+				tasks[i].reject(err)
+			}
+		}
 		if loading = loading && tasks[i].Writes; loading && tasks[i].Load != nil {
 			_ = parsing.Pace(ctx) // the tasks check ctx themselves
 		}
@@ -251,8 +260,14 @@ func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []tas
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.edge.limits.Wait)
 	defer cancel()
+	application := tasks[numbers[0]].call.caller.Application
+	place, err := s.edge.writes.wait(ctx, classWrite, application)
+	if err != nil {
+		s.decideSome(ctx, numbers, tasks, results, err)
+		return
+	}
+	defer place.Leave()
 	for len(numbers) > 0 {
-		application := tasks[numbers[0]].call.caller.Application
 		flow, places, err := s.edge.gate.queueSome(ctx, classWrite, application, len(numbers))
 		if err != nil {
 			places = len(numbers)

@@ -44,6 +44,7 @@ type Edge struct {
 	// gate limits concurrent requests, and rates limits their frequency. known attributes a request to an application
 	// before it is authenticated.
 	gate        *gate
+	writes      writeAdmission
 	rates       *rates
 	credentials *credentialCache
 	// writeRoutes lets the gate reject a write before its body is read.
@@ -101,8 +102,8 @@ type Config struct {
 	Public bool
 	// If set, Log receives internal errors.
 	Log *slog.Logger
-	// If set, CoreWait replaces the runtime's measure of scheduling latency since the previous call. It is not called
-	// concurrently.
+	// If set, CoreWait replaces the runtime's measure of scheduling latency since the previous call. It may be
+	// called concurrently.
 	CoreWait func() time.Duration
 	// If set, Tracer creates a span for each request.
 	Tracer trace.Tracer
@@ -126,22 +127,22 @@ func New(c Config) *Edge {
 	if e.log == nil {
 		e.log = slog.New(slog.DiscardHandler)
 	}
-	if c.CoreWait == nil {
-		c.CoreWait = newCoreWait().since
+	coreWait := CoreWait
+	if c.CoreWait != nil {
+		coreWait = func() func() time.Duration { return c.CoreWait }
 	}
-	e.gate = newGate(e.limits, c.CoreWait, e.metrics.adjusted)
+	e.gate = newGate(e.limits, coreWait(), e.metrics.adjusted)
 	e.members = c.Cluster.Members
 	e.scheduler = c.Cluster.Scheduler()
 	e.loadGroups = make(chan struct{}, max(2, e.scheduler.Cores()))
 	e.builders = make(chan struct{}, max(2, e.scheduler.Cores()))
 	e.pager = paging.New(func(ctx context.Context) ([]byte, error) { return archive.Secret(ctx, c.Cluster, c.Random) },
 		func() bool { return e.supports(versions.Release4) })
-	e.gate.writes.cores = e.scheduler.Cores()
-	e.gate.writes.roundTrip = c.Cluster.RemoteRoundTrip
 	e.credentials, e.responses = newCredentialCache(), newResponseBudget(e.limits, e.metrics.responseBytes)
 	e.rates = &rates{edge: e, ledger: c.Quotas, owns: map[string]*cached[applicationLimit]{}}
 	e.rates.limits.Store(&cached[quota.Limits]{})
 	e.gate.weightOf = e.rates.weight
+	e.initWrites(coreWait)
 	return e
 }
 
@@ -177,7 +178,7 @@ func (e *Edge) Install(o Endpoints, metrics prometheus.Registerer) error {
 	}
 	m := e.metrics
 	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.responseBytes,
-		e.faults.rejections, e.faults.warnings}
+		e.faults.rejections, e.faults.warnings, e.writes.gauge()}
 	for _, s := range o.Services {
 		all = append(all, s.Hooks.Metrics...)
 	}

@@ -10,8 +10,8 @@ import (
 // class determines how early a request is shed under overload. Health checks and admin requests bypass the gate.
 type class uint8
 
-// The classes, in the order in which they are shed. Writes have a bound of their own (writeBound). Within it they compete
-// equally with linearizable reads, so that a flood of reads cannot starve them.
+// The classes, in the order in which they are shed. Writes wait in a queue before they reach the gate (writeAdmission).
+// At the gate they compete equally with linearizable reads, so that a flood of reads cannot starve them.
 const (
 	// classWrite is for transactions.
 	classWrite class = iota
@@ -36,7 +36,7 @@ const (
 	gateInterval = 250 * time.Millisecond
 	// minGateLimit is the minimum limit, unless Limits.Concurrent is lower.
 	minGateLimit = 64
-	// minLimitBesideWrites replaces minGateLimit while the bound on writes is in force and most requests are writes.
+	// minLimitBesideWrites replaces minGateLimit while more writes are rejected by their queue than reads arrive.
 	// Rejecting the excess can keep the cores contended by itself, and shedding reads would not relieve them.
 	minLimitBesideWrites = 512
 )
@@ -56,9 +56,9 @@ type gate struct {
 
 	mu       sync.Mutex
 	limit    int
-	writes   writeBound
 	inside   [3]int // by class
 	arrived  [3]int // calls of enter in this interval, by class
+	excess   int    // writes that their queue rejected in this interval
 	flows    map[string]*flow
 	sequence uint64     // the sequence number of the last waiter
 	queued   []*flow    // flows with waiters
@@ -90,11 +90,11 @@ func (g *gate) enter(c class, name string) (*flow, error) {
 	g.adjust(time.Now())
 	g.arrived[c]++
 	f := g.flow(name)
-	if !g.admits(c) || !f.fits(c, g.level) {
+	if !g.hasRoom(c) || !f.fits(c, g.level) {
 		f.refused[c]++
 		return nil, ErrTooManyCalls
 	}
-	g.admit(f, c)
+	g.occupy(f, c)
 	return f, nil
 }
 
@@ -104,7 +104,7 @@ func (g *gate) rejects(c class, name string) bool {
 	defer g.mu.Unlock()
 	g.adjust(time.Now())
 	f := g.flow(name)
-	if g.admits(c) && f.fits(c, g.level) {
+	if g.hasRoom(c) && f.fits(c, g.level) {
 		return false
 	}
 	g.arrived[c]++
@@ -112,7 +112,14 @@ func (g *gate) rejects(c class, name string) bool {
 	return true
 }
 
-// full reports whether the class has filled its pool. It ignores the bound on writes, and the applications' shares.
+// noteExcess records that a write was rejected before it reached the gate.
+func (g *gate) noteExcess() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.excess++
+}
+
+// full reports whether the class has filled its pool. It ignores the applications' shares.
 func (g *gate) full(c class) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -139,19 +146,8 @@ func (g *gate) move(c class, from *flow, name string) (*flow, error) {
 	return to, nil
 }
 
-// admit admits a request.
-func (g *gate) admit(f *flow, c class) {
-	if c == classWrite {
-		g.writes.begin()
-	}
-	g.occupy(f, c)
-}
-
 // release ends a request that held the given number of permits.
 func (g *gate) release(f *flow, c class, places int) {
-	if c == classWrite {
-		g.writes.end()
-	}
 	g.inside[c] -= places
 	f.inside[c] -= places
 }
@@ -168,8 +164,8 @@ func (g *gate) queue(ctx context.Context, c class, name string) (*flow, error) {
 	g.mu.Lock()
 	g.adjust(time.Now())
 	f := g.flow(name)
-	if len(f.waiting[c]) == 0 && g.admits(c) && f.fits(c, g.level) {
-		g.admit(f, c)
+	if len(f.waiting[c]) == 0 && g.hasRoom(c) && f.fits(c, g.level) {
+		g.occupy(f, c)
 		g.mu.Unlock()
 		return f, nil
 	}
@@ -225,8 +221,7 @@ func (g *gate) dequeueFlow(f *flow) {
 // leave returns the permit of a request.
 func (g *gate) leave(c class, f *flow) { g.leaveSome(c, f, 1) }
 
-// leaveSome returns the permits from one call of queueSome. They count as one write against the bound on writes, so
-// that a load does not use it up.
+// leaveSome returns the permits from one call of queueSome.
 func (g *gate) leaveSome(c class, f *flow, places int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -247,7 +242,7 @@ func (g *gate) serve() {
 		if from == nil {
 			return
 		}
-		g.admit(from, next.class)
+		g.occupy(from, next.class)
 		close(next.in)
 		from.waiting[next.class] = from.waiting[next.class][1:]
 		g.dequeueFlow(from)
@@ -258,15 +253,12 @@ func (g *gate) serve() {
 // the others.
 func (g *gate) first(f *flow) (next waiter, ok bool) {
 	for c, line := range f.waiting {
-		if len(line) > 0 && (!ok || line[0].sequence < next.sequence) && g.admits(class(c)) && f.fits(class(c), g.level) {
+		if len(line) > 0 && (!ok || line[0].sequence < next.sequence) && g.hasRoom(class(c)) && f.fits(class(c), g.level) {
 			next, ok = line[0], true
 		}
 	}
 	return next, ok
 }
-
-// admits reports whether a request of the class may enter.
-func (g *gate) admits(c class) bool { return g.hasRoom(c) && (c != classWrite || g.writes.admits()) }
 
 // hasRoom reports whether the class has a free permit. An empty gate always has one, so no waiter can wait for ever.
 func (g *gate) hasRoom(c class) bool {
@@ -298,19 +290,17 @@ func (g *gate) adjust(now time.Time) {
 	}
 	wait := g.coreWait()
 	standing := min(wait, g.before)
-	g.writes.adjust(now, now.Sub(g.set), wait)
 	g.set, g.before = now, wait
-	// While excess writes drain, lowering the limit would only reject reads.
-	draining := g.writes.limit > 0 && g.writes.inProgress > g.writes.limit && g.writes.inProgress > g.total()/2
-	if standing > g.wait && !draining {
+	if standing > g.wait {
 		g.limit = max(min(minGateLimit, g.maxLimit), min(g.limit, g.total())*3/4)
 	} else {
 		g.limit = min(g.maxLimit, g.limit+g.limit/8+1)
 	}
-	if g.writes.limit > 0 && g.arrived[classWrite] > g.arrived[classRead]+g.arrived[classBounded] {
+	if g.excess > g.arrived[classRead]+g.arrived[classBounded] {
 		g.limit = max(g.limit, min(minLimitBesideWrites, g.maxLimit))
 	}
 	g.arrived = [3]int{}
+	g.excess = 0
 	g.share()
 	g.serve()
 	g.adjusted(g.limit, wait)

@@ -111,9 +111,6 @@ func (g *gate) levelOf(pool int) float64 {
 	}
 	// Linearizable reads are admitted only while the last eighth of the limit is free.
 	places := g.bound(min(pool, int(classRead)))
-	if pool == int(classWrite) && g.writes.limit > 0 {
-		places = min(places, g.writes.limit)
-	}
 	room := float64(places) * (8 - newcomerEighths) / 8
 	if len(wants) < 2 || float64(all) <= room {
 		return math.Inf(1)

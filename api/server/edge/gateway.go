@@ -373,7 +373,7 @@ func (g *gateway) routingError(ctx context.Context, _ *runtime.ServeMux, _ runti
 		return
 	}
 	x := exchangeOf(ctx)
-	in, err := g.edge.enter(classRead, x) // some services authenticate the caller first
+	in, err := g.edge.enter(ctx, classRead, x) // some services authenticate the caller first
 	if err == nil {
 		defer in.leave()
 		err = s.Unrouted(ctx, x, rest)

@@ -20,7 +20,7 @@ func (e *Edge) serveNodes(ctx context.Context, w http.ResponseWriter, r *http.Re
 		if r.Method != http.MethodGet {
 			return ErrUnsupportedMethod
 		}
-		permit, err := e.enter(classRead, x)
+		permit, err := e.enter(ctx, classRead, x)
 		if err != nil {
 			return err
 		}

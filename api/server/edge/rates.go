@@ -15,6 +15,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
+	"vertebra/cluster/admission"
 	"vertebra/storage/record"
 )
 
@@ -189,20 +190,35 @@ type permit struct {
 	edge  *Edge
 	class class
 	flow  *flow
+	place *admission.Place // nil for a read
 }
 
 // enter takes a permit for the application that last used the request's credentials. Authentication happens after
 // admission, and a flood of anonymous requests must not lock out known clients.
-func (e *Edge) enter(c class, x *Exchange) (permit, error) {
+//
+// A write first waits for a place.
+func (e *Edge) enter(ctx context.Context, c class, x *Exchange) (permit, error) {
 	e.scheduler.NoteRequest()
-	f, err := e.gate.enter(c, e.credentials.application(x))
-	if err != nil {
-		e.metrics.shed.WithLabelValues(c.String()).Inc()
+	application := e.credentials.application(x)
+	place, err := e.writes.enter(ctx, c, application)
+	var f *flow
+	if err == nil {
+		f, err = e.gate.enter(c, application)
+	} else {
+		e.gate.noteExcess()
 	}
-	return permit{e, c, f}, err
+	if err != nil {
+		place.Leave()
+		e.metrics.shed.WithLabelValues(c.String()).Inc()
+		return permit{}, err
+	}
+	return permit{e, c, f, place}, nil
 }
 
-func (p *permit) leave() { p.edge.gate.leave(p.class, p.flow) }
+func (p *permit) leave() {
+	p.edge.gate.leave(p.class, p.flow)
+	p.place.Leave()
+}
 
 // identified charges the permit and the request to the authenticated application.
 func (p *permit) identified(ctx context.Context, x *Exchange, op operation, application string) (err error) {
@@ -299,7 +315,7 @@ func (e *Edge) identifyEarly(ctx context.Context, x *Exchange) string {
 	if x.header(headerAuthorization) == "" && x.header(headerApplication) == "" {
 		return ""
 	}
-	in, err := e.enter(classRead, x)
+	in, err := e.enter(ctx, classRead, x)
 	if err != nil {
 		return ""
 	}

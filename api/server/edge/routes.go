@@ -145,7 +145,7 @@ func (c *routeCall) serve(ctx context.Context, route service.Route) error {
 	if err := c.on.edge.auditReady(); err != nil {
 		return err
 	}
-	in, err := c.on.edge.enter(class, c.Exchange)
+	in, err := c.on.edge.enter(ctx, class, c.Exchange)
 	if err != nil {
 		return err
 	}

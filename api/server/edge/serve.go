@@ -63,10 +63,10 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle fun
 		freshness.Level = cluster.Linearizable
 	}
 	c.freshness = freshness
-	in, err := e.enter(op.class(freshness), c.Exchange)
+	in, err := e.enter(ctx, op.class(freshness), c.Exchange)
 	if err != nil {
 		failure = e.fail(ctx, c.Exchange, op, err)
-		if o.Writes {
+		if o.Writes && errors.Is(err, ErrTooManyCalls) {
 			s.rememberRejection(c, o, failure)
 		}
 		return nil, failure

@@ -16,10 +16,10 @@ import (
 
 // rejection holds what is needed to shed the writes of one route from their headers alone. It is immutable.
 //
-// Serve sheds the route's first write, and leaves a rejection in its writeRoute. The gate is then asked about later
-// requests before they are routed or decoded. If it has no room, they get the response, metrics and audit entry that
-// Serve would have given them. Otherwise they continue to Serve, which takes the permit: a slow upload must not hold
-// one.
+// Serve sheds the route's first write, and leaves a rejection in its writeRoute. The queue and the gate are then
+// asked about later requests before they are routed or decoded. If there is no room, those get the response, metrics and
+// audit entry that Serve would have given them. Otherwise they continue to Serve, which takes the permit: a slow upload
+// must not hold one.
 type rejection struct {
 	operation operation
 	// correlate is set if the response needs a correlation ID.
@@ -47,9 +47,15 @@ func (s *serviceHost) rememberRejection(c *call, o service.Operation, failure *F
 	route.rejection.Store(r)
 }
 
-// shedsWrite reports whether the gate rejects a write now, and counts it if so.
+// shedsWrite reports whether the queue or the gate rejects a write now, and counts it if so.
 func (e *Edge) shedsWrite(x *Exchange) bool {
-	if e.auditReady() != nil || !e.gate.rejects(classWrite, e.credentials.application(x)) {
+	if e.auditReady() != nil {
+		return false
+	}
+	application := e.credentials.application(x)
+	if e.writes.single.Full(application) {
+		e.gate.noteExcess()
+	} else if !e.gate.rejects(classWrite, application) {
 		return false
 	}
 	e.scheduler.NoteRequest()
@@ -90,7 +96,7 @@ func (e *Edge) rejectWrite(ctx context.Context, x *Exchange, r *rejection, decod
 	return x.failed
 }
 
-// shed rejects an HTTP write if the gate has no room for it, and reports whether it did.
+// shed rejects an HTTP write if there is no room for it, and reports whether it did.
 func (g *gateway) shed(
 	ctx context.Context, w http.ResponseWriter, r *http.Request, x *Exchange, write *rejection,
 ) bool {

@@ -8,7 +8,9 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -26,6 +28,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
+	"vertebra/cluster/admission"
 )
 
 const (
@@ -34,7 +37,7 @@ const (
 	shedRequestID = "60E0B220-8136-4CA5-AE46-1D97EF59D068"
 )
 
-// shedRig is an edge whose bound on writes is used up. Its service has one write, and one search that is sent by POST.
+// shedRig is an edge whose queue of writes is full. Its service has one write, and one search that is sent by POST.
 type shedRig struct {
 	vertebrav1.UnimplementedDemographicsServer
 	reflection.GRPCServer
@@ -44,6 +47,8 @@ type shedRig struct {
 	patch   grpc.MethodHandler
 	// calls counts the requests that reached the service, and decoded the gRPC messages that were decoded.
 	calls, decoded int
+	// drain empties the queue.
+	drain func()
 }
 
 // newShedRig returns a rig. Unless early is set, only Serve sheds writes.
@@ -74,8 +79,30 @@ func newShedRig(t testing.TB, log AuditLog, early bool) *shedRig {
 	}
 	e.RegisterGRPC(r, nil)
 	e.gate.set = time.Now().Add(24 * time.Hour) // prevent adjustments
-	e.gate.writes.limit, e.gate.writes.inProgress = minWrites, minWrites
+	r.fillQueue(t)
 	return r
+}
+
+// fillQueue gives the edge a queue with one place, and fills it.
+func (r *shedRig) fillQueue(t testing.TB) {
+	queue := admission.New(admission.Config{
+		Places: func() int { return 1 }, Stall: time.Hour, CoreWait: func() time.Duration { return time.Second },
+	})
+	r.edge.writes.single = queue
+	ctx, cancel := context.WithCancel(t.Context())
+	var writes sync.WaitGroup
+	for !queue.Full("") {
+		writes.Go(func() {
+			place, _ := queue.Wait(ctx, "")
+			<-ctx.Done()
+			place.Leave()
+		})
+		runtime.Gosched()
+	}
+	r.drain = func() {
+		cancel()
+		writes.Wait()
+	}
 }
 
 func (r *shedRig) RegisterService(desc *grpc.ServiceDesc, _ any) {
@@ -190,10 +217,10 @@ func TestWritesAreShedBeforeTheyAreRouted(t *testing.T) {
 			t.Errorf("%s: the audit log is %+v", protocol, log)
 		}
 		g := r.edge.gate
-		if g.arrived[classWrite] != 5 || g.flow("").refused[classWrite] != 5 {
-			t.Errorf("%s: the gate counted %v, and rejected %v", protocol, g.arrived, g.flow("").refused)
+		if g.excess != 5 {
+			t.Errorf("%s: the gate counted %d rejected writes", protocol, g.excess)
 		}
-		g.writes.inProgress--
+		r.drain()
 		if patch() != 200 || g.total() != 0 {
 			t.Errorf("%s: a write is rejected although there is room, or keeps its permit", protocol)
 		}

@@ -26,7 +26,7 @@ func (c *tokenCall) Run(ctx context.Context, name string, changes bool, work fun
 		class, c.operation.effect = classWrite, writes
 	}
 	failure := c.edge.guard(ctx, c.x, c.operation, func(ctx context.Context) (err error) {
-		if c.in, err = c.edge.enter(class, c.x); err != nil {
+		if c.in, err = c.edge.enter(ctx, class, c.x); err != nil {
 			return err
 		}
 		defer c.in.leave()

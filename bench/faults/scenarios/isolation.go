@@ -4,16 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
+	"os/exec"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 	"vertebra/bench/people"
-	"vertebra/cluster/placement"
 )
 
 // IsolationRun configures Isolation.
@@ -24,6 +22,8 @@ type IsolationRun struct {
 	OldBinary     string
 	Turns, People int
 	ReadRate      float64
+	// Readers returns a command that calls IsolationReads with its standard input and output.
+	Readers func(context.Context) *exec.Cmd
 	// For is the minimum duration of the work, Baseline how long the capacity and reads alone are measured, and Settle
 	// the wait after the first load.
 	For, Baseline, Settle time.Duration
@@ -76,14 +76,17 @@ func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolat
 	if work.kind != kindQuality { // which measures the very work that the wait is for
 		_ = faults.Sleep(ctx, b.run.Settle)
 	}
-	b.result.Alone = b.readsBeside(ctx, func() { _ = faults.Sleep(ctx, b.run.Baseline) })
+	var err error
+	b.result.Alone, err = b.readsBeside(ctx, func() error { return faults.Sleep(ctx, b.run.Baseline) })
+	if err != nil {
+		return err
+	}
 	if work.prepare != nil {
 		if err := work.prepare(b, ctx); err != nil {
 			return err
 		}
 	}
-	var err error
-	b.result.Beside = b.readsBeside(ctx, func() {
+	b.result.Beside, err = b.readsBeside(ctx, func() (err error) {
 		began, total := time.Now(), 0
 		for err == nil && time.Since(began) < b.run.For {
 			var done int
@@ -91,6 +94,7 @@ func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolat
 			total += done
 		}
 		b.result.Rate = float64(total) / time.Since(began).Seconds()
+		return err
 	})
 	if err == nil && work.kind == kindOverload {
 		b.result.ThroughputAfter = b.throughput(ctx)
@@ -129,14 +133,6 @@ func (b *isolationBench) cpu() (total time.Duration) {
 	return total
 }
 
-// readsBeside sends reads for as long as work runs.
-func (b *isolationBench) readsBeside(ctx context.Context, work func()) (reads RequestSummary) {
-	during(ctx, work, func(running context.Context) {
-		reads = offer(running, b.run.ReadRate, b.lab.Config.Seed, func(i int) int { return b.clients.read(ctx, i) })
-	})
-	return reads
-}
-
 // during runs observe with a context that ends when work returns, and waits for both.
 func during(ctx context.Context, work func(), observe func(context.Context)) {
 	running, stop := context.WithCancel(ctx)
@@ -145,53 +141,4 @@ func during(ctx context.Context, work func(), observe func(context.Context)) {
 	work()
 	stop()
 	observer.Wait()
-}
-
-// throughput measures closed-loop writes per second. With its warm-up, it takes five seconds at most.
-func (b *isolationBench) throughput(ctx context.Context) float64 {
-	span := min(b.run.Baseline, 3*time.Second)
-	b.clients.throughput(ctx, span*2/3)
-	return b.clients.throughput(ctx, span)
-}
-
-// measureCapacity measures the normal throughput of writes, and then the highest.
-func (b *isolationBench) measureCapacity(ctx context.Context) error {
-	if b.result.Throughput = b.throughput(ctx); b.result.Throughput == 0 {
-		return errors.Join(errors.New("no write succeeded"), ctx.Err())
-	}
-	var written atomic.Int64
-	before := b.cpu()
-	b.result.Capacity = findCapacity(ctx, b.result.Throughput, b.run.Baseline, func(i int) int {
-		status := b.clients.write(ctx, i)
-		if status == http.StatusOK {
-			written.Add(1)
-		}
-		return status
-	})
-	b.result.WriteCPU = (b.cpu() - before) / time.Duration(max(written.Load(), 1))
-	return faults.Sleep(ctx, b.run.Baseline) // so that the overload meets nodes that are not yet rejecting writes
-}
-
-// overload offers writes at twice the capacity.
-func (b *isolationBench) overload(ctx context.Context) (int, error) {
-	during(ctx, func() {
-		offering, stop := context.WithTimeout(ctx, b.run.For)
-		defer stop()
-		b.result.Writes = offer(offering, 2*b.result.Capacity, b.lab.Config.Seed+1, func(i int) int { return b.clients.write(ctx, i) })
-	}, func(running context.Context) {
-		leaders := map[placement.ShardID]string{}
-		for last := false; !last; _ = faults.Sleep(running, 250*time.Millisecond) {
-			last = running.Err() != nil
-			status, _ := b.lab.Status(ctx) // the next status shows a change that this one misses
-			for _, shard := range status.Shards {
-				if was := leaders[shard.ID]; was != "" && was != shard.Leader {
-					b.result.LeaderChanges++
-				}
-				leaders[shard.ID] = shard.Leader
-			}
-		}
-	})
-	w := b.result.Writes
-	b.result.Offered = float64(w.Succeeded+w.Rejected+w.Failed) / b.run.For.Seconds()
-	return w.Succeeded, ctx.Err()
 }

@@ -23,9 +23,11 @@ const (
 	closedLoopClients = 64
 	// maxOffered bounds the requests that an open loop has in progress. Further arrivals count as failed.
 	maxOffered = 8192
+	// rejectedPause is how long a closed-loop client waits after a rejection.
+	rejectedPause = 250 * time.Millisecond
 )
 
-// RequestSummary describes the requests of one open loop. The percentiles are of those that succeeded.
+// RequestSummary describes the requests of one loop. The percentiles are of those that succeeded.
 type RequestSummary struct {
 	Succeeded int `json:"succeeded"`
 	// Rejected requests got 429 with Retry-After. Failed ones got another error, or could not be sent.
@@ -37,29 +39,47 @@ type RequestSummary struct {
 
 // offer calls send at a rate until ctx ends, however long earlier calls take, and waits for them. send receives the
 // number of the request, and returns its HTTP status. Latency counts from when the request was due.
-func offer(ctx context.Context, rate float64, seed uint64, send func(i int) int) (s RequestSummary) {
-	var mu sync.Mutex
+func offer(ctx context.Context, rate float64, seed uint64, send func(i int) int) RequestSummary {
 	var inProgress atomic.Int64
-	latencies := measured.NewHistogram()
+	requests := requestTally{latencies: measured.NewHistogram()}
 	drive.Offer(ctx, rate, seed, func(i int, due time.Time) {
 		status := 0
 		if inProgress.Add(1) <= maxOffered {
 			status = send(i)
 		}
 		inProgress.Add(-1)
-		mu.Lock()
-		defer mu.Unlock()
-		switch status {
-		case http.StatusOK:
-			s.Succeeded++
-			latencies.Record(time.Since(due))
-		case http.StatusTooManyRequests:
-			s.Rejected++
-		default:
-			s.Failed++
-		}
+		requests.add(status, due)
 	})
-	s.P50, s.P99 = latencies.At(50), latencies.At(99)
+	return requests.summary()
+}
+
+// requestTally builds a RequestSummary. It is safe for concurrent use.
+type requestTally struct {
+	mu        sync.Mutex
+	counts    RequestSummary
+	latencies measured.Histogram
+}
+
+// add records a request that has just ended with an HTTP status.
+func (t *requestTally) add(status int, began time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch status {
+	case http.StatusOK:
+		t.counts.Succeeded++
+		t.latencies.Record(time.Since(began))
+	case http.StatusTooManyRequests:
+		t.counts.Rejected++
+	default:
+		t.counts.Failed++
+	}
+}
+
+func (t *requestTally) summary() RequestSummary {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.counts
+	s.P50, s.P99 = t.latencies.At(50), t.latencies.At(99)
 	return s
 }
 
@@ -131,8 +151,8 @@ func (c *isolationClients) read(ctx context.Context, i int) (status int) {
 	return status
 }
 
-// write sends a PATCH that changes no searchable field.
-func (c *isolationClients) write(ctx context.Context, i int) (status int) {
+// write sends a PATCH that changes no searchable field. If set, application replaces the usual one.
+func (c *isolationClients) write(ctx context.Context, i int, application string) (status int) {
 	p := <-c.writable
 	defer func() { c.writable <- p }()
 	if p.version == 0 {
@@ -141,29 +161,42 @@ func (c *isolationClients) write(ctx context.Context, i int) (status int) {
 		}
 	}
 	body := fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 4+p.version%5)
-	status, version := c.send(ctx, i, call.Patch(p.number, strconv.FormatUint(p.version, 10), body))
+	patch := call.Patch(p.number, strconv.FormatUint(p.version, 10), body)
+	if application != "" {
+		patch.Header.Set("Nhsd-Application-Id", application)
+	}
+	status, version := c.send(ctx, i, patch)
 	if status != http.StatusTooManyRequests {
 		p.version = version
 	}
 	return status
 }
 
-// throughput returns the writes per second that closed-loop clients achieve.
-func (c *isolationClients) throughput(ctx context.Context, span time.Duration) float64 {
+// closedLoop has a number of clients write, each as soon as its last write has ended.
+func (c *isolationClients) closedLoop(ctx context.Context, writers int, span time.Duration) RequestSummary {
 	var clients sync.WaitGroup
-	var succeeded atomic.Int64
-	began := time.Now()
-	for i := range closedLoopClients {
+	requests := requestTally{latencies: measured.NewHistogram()}
+	end := time.Now().Add(span)
+	for i := range writers {
 		clients.Go(func() {
-			for more := true; more; more = time.Since(began) < span && ctx.Err() == nil {
-				if c.write(ctx, i) == http.StatusOK {
-					succeeded.Add(1)
+			for more := true; more; more = time.Now().Before(end) && ctx.Err() == nil {
+				began := time.Now()
+				status := c.write(ctx, i, "")
+				requests.add(status, began)
+				if status == http.StatusTooManyRequests {
+					_ = faults.Sleep(ctx, rejectedPause) // the loop checks ctx
 				}
 			}
 		})
 	}
 	clients.Wait()
-	return float64(succeeded.Load()) / time.Since(began).Seconds()
+	return requests.summary()
+}
+
+// throughput returns the writes per second of a closed loop.
+func (c *isolationClients) throughput(ctx context.Context, writers int, span time.Duration) float64 {
+	began := time.Now()
+	return float64(c.closedLoop(ctx, writers, span).Succeeded) / time.Since(began).Seconds()
 }
 
 // findCapacity returns the highest rate at which requests succeed. A closed loop understates it, because larger batches

@@ -36,6 +36,10 @@ type IsolationTurn struct {
 	WriteCPU        time.Duration  `json:"writeCPU,omitzero"`
 	Writes          RequestSummary `json:"writes,omitzero"`
 	LeaderChanges   int            `json:"leaderChanges"`
+	// Others are the writes of a second application during an overload or a flood.
+	Others RequestSummary `json:"others,omitzero"`
+	// BesideFew are the reads beside the few writers with whom a flood is compared. Throughput is then their rate.
+	BesideFew RequestSummary `json:"besideFew,omitzero"`
 }
 
 func (t IsolationTurn) build() string {
@@ -46,7 +50,8 @@ func (t IsolationTurn) build() string {
 }
 
 func (t IsolationTurn) failedReads() int {
-	return t.Alone.Failed + t.Alone.Rejected + t.Beside.Failed + t.Beside.Rejected
+	return t.Alone.Failed + t.Alone.Rejected + t.Beside.Failed + t.Beside.Rejected +
+		t.BesideFew.Failed + t.BesideFew.Rejected
 }
 
 // estimate returns the value of a percentile in milliseconds, or NaN if it rests on too few requests.
@@ -91,19 +96,35 @@ func (t IsolationTurn) figures() []isolationFigure {
 			{"CPU per patient, ms", faults.Milliseconds(t.LoadCPU), false},
 		}...)
 	case kindOverload:
-		return append(all, []isolationFigure{
+		all = append(all, []isolationFigure{
 			{"capacity, writes/s", t.Capacity, false},
 			{"CPU per write, ms", faults.Milliseconds(t.WriteCPU), false},
 			{"offered / capacity", faults.Ratio(t.Offered, t.Capacity), false},
 			{"goodput / capacity", faults.Ratio(t.Rate, t.Capacity), false},
 			{"throughput within 5 s / before", faults.Ratio(t.ThroughputAfter, t.Throughput), false},
+		}...)
+	case kindFlood:
+		all = append(all, []isolationFigure{
+			{"reads beside 32 writers, p99 ms", t.BesideFew.tail(), false},
+			{"p99 beside 1,024 writers / 32", t.Beside.tail() / t.BesideFew.tail(), false},
+			{"writes/s of 32 writers", t.Throughput, false},
+		}...)
+	case kindStreams:
+	default:
+		return all
+	}
+	if t.Kind != kindStreams {
+		all = append(all, []isolationFigure{
 			{"accepted writes, p99 ms", t.Writes.tail(), false},
 			{"rejected writes", float64(t.Writes.Rejected), true},
 			{"failed writes", float64(t.Writes.Failed), true},
-			{"leader changes", float64(t.LeaderChanges), true},
 		}...)
 	}
-	return all
+	return append(all, []isolationFigure{
+		{"second application, writes", float64(t.Others.Succeeded), true},
+		{"second application, rejected or failed", float64(t.Others.Rejected + t.Others.Failed), true},
+		{"leader changes", float64(t.LeaderChanges), true},
+	}...)
 }
 
 // IsolationTurns is the result of Isolation.

@@ -28,6 +28,7 @@ import (
 
 const (
 	kindOverload, kindLoad, kindQuality = "overload", "load", "quality"
+	kindFlood, kindStreams              = "flood", "streams"
 	// stepTimeout bounds one step of background work.
 	stepTimeout = 30 * time.Minute
 	// traceService is the mailbox that accepts batch traces.
@@ -50,6 +51,8 @@ type isolationWork struct {
 func isolationWorks() []isolationWork {
 	return []isolationWork{
 		{kindOverload, "writes", (*isolationBench).measureCapacity, (*isolationBench).overload},
+		{kindFlood, "writes", (*isolationBench).measureFewWriters, (*isolationBench).flood},
+		{kindStreams, "patients", nil, (*isolationBench).streams},
 		{kindLoad, "patients", nil, (*isolationBench).load},
 		{kindQuality, "timers", (*isolationBench).awaitChecks, (*isolationBench).checks},
 		{"export", "resources", nil, (*isolationBench).export},
@@ -71,20 +74,25 @@ func IsolationKinds() (kinds []string) {
 
 // load loads further patients through the first node.
 func (b *isolationBench) load(ctx context.Context) (int, error) {
-	lines, to := io.Pipe()
-	defer lines.Close()
 	first := b.loaded
 	b.loaded += b.run.People
+	return b.loadRange(ctx, b.lab.Nodes[0], first, b.run.People)
+}
+
+// loadRange loads count generated patients through a node, and returns how many it accepted.
+func (b *isolationBench) loadRange(ctx context.Context, n *faults.Node, first, count int) (int, error) {
+	lines, to := io.Pipe()
+	defer lines.Close()
 	go func() {
 		out, generator := bufio.NewWriterSize(to, 1<<20), people.New(b.lab.Config.Seed)
-		for i := range b.run.People {
+		for i := range count {
 			if _, err := out.Write(append(generator.Person(first+i).AppendLine(nil), '\n')); err != nil {
 				break
 			}
 		}
 		to.CloseWithError(out.Flush())
 	}()
-	summary, err := b.lab.Nodes[0].Load(ctx, lines, nil)
+	summary, err := n.Load(ctx, lines, nil)
 	return int(summary.Loaded), err
 }
 

@@ -2,11 +2,14 @@ package benchcmd
 
 import (
 	"context"
+	"os"
+	"os/exec"
 	"runtime"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	faultlab "vertebra/bench/faults"
@@ -23,10 +26,13 @@ func isolationScenario(checks ...func(*scenarioSettings, *cli.SettingErrors)) sc
 		long: `Every measurement starts a new cluster on loopback and loads --people while no requests
 arrive. It then sends linearizable reads to all nodes at --rate, first alone and then beside
 one kind of work, which is repeated for at least --for. Latency counts from when a read was due.
+The reads come from a process of their own.
 
 For an overload it raises the rate of PATCH requests until no more succeed, and then offers
-twice that capacity. It compares the throughput of 64 clients before the overload and within
-five seconds after it. A write that gets 429 counts as rejected, not as failed.
+three times that capacity. It compares the throughput of 64 clients before the overload and
+within five seconds after it. A flood is a closed loop of 1,024 writers, which is compared with
+one of 32. Streams are 96 loads at once. During all three, a second application writes 20 times
+a second. A write that gets 429 counts as rejected, not as failed.
 
 With --old-binary the two programs take turns. The report shows medians of --runs turns, and
 the totals of failures and leader changes.
@@ -60,10 +66,25 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 		run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
 			// The kernel divides the cores by thread. With too few threads, requests queue here instead of at the nodes.
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(4 * runtime.NumCPU()))
+			program, err := os.Executable()
+			if err != nil {
+				return nil, err
+			}
+			readers := func(ctx context.Context) *exec.Cmd { return exec.CommandContext(ctx, program, "bench", readersCommand) }
 			return scenarios.Isolation(ctx, c, scenarios.IsolationRun{
 				Kinds: s.Beside, OldBinary: s.OldBinary, Turns: s.Runs, People: s.People, ReadRate: float64(s.Rate),
-				For: s.For, Baseline: s.Each, Settle: s.Steady,
+				For: s.For, Baseline: s.Each, Settle: s.Steady, Readers: readers,
 			})
 		},
 	}
+}
+
+// readersCommand is the hidden command with which bench isolation starts its readers.
+const readersCommand = "isolation-readers"
+
+func (p *benchProgram) benchReadersCommand() *cobra.Command {
+	cmd := cli.Command(readersCommand, "Send the reads of bench isolation", cobra.NoArgs,
+		func(ctx context.Context, _ []string) error { return scenarios.IsolationReads(ctx, p.Stdin, p.Stdout) })
+	cmd.Hidden = true
+	return cmd
 }

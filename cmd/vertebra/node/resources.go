@@ -13,7 +13,7 @@ import (
 type resources struct {
 	memory   machine.Budget
 	cores    int
-	coreWait func() time.Duration
+	coreWait func() func() time.Duration
 }
 
 // limits returns the limits of the API server that depend on the memory budget.
@@ -29,7 +29,7 @@ func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 	}
 	budget := machine.NewBudget(total)
 	budget.LimitGarbage()
-	s.resources = resources{memory: budget, cores: machine.AddSpareProcessors(), coreWait: edge.CoreWait()}
+	s.resources = resources{memory: budget, cores: machine.AddSpareProcessors(), coreWait: edge.CoreWait}
 	if s.Cores > 0 {
 		s.resources.cores = min(s.resources.cores, s.Cores)
 	}

@@ -1,0 +1,11 @@
+// Package admission lets a node start only as many writes as its cores can run, so that reads and raft's heartbeats do
+// not wait behind a flood of them. The other writes wait in a [Queue], where they cost nothing.
+//
+// Go gives goroutines no priorities, and cannot say whether a write waits for a core, a disk or another node. A queue
+// therefore watches how long goroutines wait for a core. While they do not wait, its limit grows every few
+// milliseconds, so writes that wait for something else keep nobody out. While they do, it falls to a floor: a few
+// writes for each core, plus those that are on their way to another data centre. The floor leaves room for syncs of
+// about ten milliseconds. Behind a much slower disk, a flood completes fewer writes than the cores could run.
+//
+// The package imports no other from this repository.
+package admission

@@ -1,0 +1,57 @@
+package admission
+
+import "time"
+
+const (
+	// interval is the time between adjustments of the limit.
+	interval = 10 * time.Millisecond
+	// contendedWait is the wait for a core from which the cores count as contended.
+	contendedWait = 500 * time.Microsecond
+	// caution is how long after contention the limit grows slowly. An interval has few samples, and so may look calm by
+	// chance.
+	caution = 250 * time.Millisecond
+	// maxLimit is the limit while the cores keep up.
+	maxLimit = 1 << 16
+	// rateWindow is roughly the time over which the rate of writes is averaged.
+	rateWindow = 500 * time.Millisecond
+)
+
+// limit decides how many writes may be in progress.
+type limit struct {
+	places    int
+	adjusted  time.Time
+	contended time.Time // the end of the last interval with contention
+	completed int       // since adjusted
+	perSecond float64   // moving average of completed writes
+}
+
+// due reports whether the limit should be adjusted.
+func (l *limit) due(now time.Time) bool { return now.Sub(l.adjusted) >= interval }
+
+// adjust ends an interval, given the number of writes that now hold a place.
+func (l *limit) adjust(c *Config, now time.Time, held int) {
+	elapsed := now.Sub(l.adjusted)
+	weight := min(1, float64(elapsed)/float64(rateWindow))
+	l.perSecond += weight * (float64(l.completed)/elapsed.Seconds() - l.perSecond)
+	l.adjusted = now
+	l.completed = 0
+	switch {
+	case c.CoreWait != nil && c.CoreWait() >= contendedWait:
+		l.contended = now
+		l.places = max(l.floor(c), min(l.places, held)/2)
+	case now.Sub(l.contended) < caution:
+		l.places = min(l.places+l.places/16+1, maxLimit)
+	default:
+		l.places = min(2*l.places, maxLimit)
+	}
+}
+
+// floor returns the limit for contended cores. By Little's law, the writes that are crossing between data centres
+// number their rate times the round trip.
+func (l *limit) floor(c *Config) int {
+	places := c.Places()
+	if c.RoundTrip != nil {
+		places += int(l.perSecond * c.RoundTrip().Seconds())
+	}
+	return max(1, places)
+}

@@ -1,0 +1,213 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+const ms = time.Millisecond
+
+// busyQueue returns a queue whose cores are always contended, and whose limit is at its floor.
+func busyQueue(places int, c Config) *Queue {
+	c.Places = func() int { return places }
+	c.CoreWait = func() time.Duration { return 5 * ms }
+	if c.Stall == 0 {
+		c.Stall = time.Hour
+	}
+	q := New(c)
+	time.Sleep(interval)
+	return q
+}
+
+// closedLoop runs writers of each client until the time is up, and returns the writes that each client completed and
+// the number that were rejected.
+func closedLoop(q *Queue, writers map[string]int, span time.Duration, write func()) (done map[string]int, rejected int) {
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	done = map[string]int{}
+	end := time.Now().Add(span)
+	for name, count := range writers {
+		for range count {
+			all.Go(func() {
+				for time.Now().Before(end) {
+					p, err := q.Enter(context.Background(), name)
+					if err == nil {
+						write()
+						p.Leave()
+					}
+					mu.Lock()
+					if err != nil {
+						rejected++
+					} else if time.Now().Before(end) {
+						done[name]++
+					}
+					mu.Unlock()
+					if err != nil {
+						time.Sleep(250 * ms)
+					}
+				}
+			})
+		}
+	}
+	all.Wait()
+	return done, rejected
+}
+
+// The model has one core, which a write needs for a millisecond. A read would wait for every runnable write.
+func TestFloodKeepsTheRunQueueShort(t *testing.T) {
+	for _, test := range []struct {
+		name            string
+		wait, roundTrip time.Duration
+	}{
+		{"one data centre", 2 * ms, 0},
+		{"a slow disk", 10 * ms, 0},
+		{"three data centres", 70 * ms, 70 * ms},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var runnable, samples, long atomic.Int64
+			core := make(chan struct{}, 1)
+			q := New(Config{
+				Places: func() int { return 8 }, Stall: 250 * ms,
+				RoundTrip: func() time.Duration { return test.roundTrip },
+				CoreWait:  func() time.Duration { return time.Duration(max(0, runnable.Load()-1)) * ms },
+			})
+			time.Sleep(interval)
+			steady := time.Now().Add(2 * time.Second)
+			done, rejected := closedLoop(q, map[string]int{"": 600}, 5*time.Second, func() {
+				ahead := runnable.Add(1)
+				if time.Now().After(steady) {
+					samples.Add(1)
+					if ahead > 100 {
+						long.Add(1)
+					}
+				}
+				core <- struct{}{}
+				time.Sleep(ms)
+				<-core
+				runnable.Add(-1)
+				time.Sleep(test.wait)
+			})
+			if rejected > 0 || done[""] < 3500 || long.Load() > samples.Load()/4 {
+				t.Errorf("%s: %d writes completed and %d were rejected; %d of %d met a long run queue",
+					test.name, done[""], rejected, long.Load(), samples.Load())
+			}
+		})
+	}
+}
+
+func TestWritesThatWaitForSomethingElseKeepNobodyOut(t *testing.T) {
+	for _, test := range []struct {
+		name     string
+		config   Config
+		latency  time.Duration
+		complete int // at least, of 200 writers in four seconds
+	}{
+		{"idle cores", Config{Stall: time.Hour}, time.Second, 600},
+		{"a shard without a leader", Config{Stall: 50 * ms, CoreWait: func() time.Duration { return ms }}, time.Second, 300},
+		{"another data centre", Config{
+			Stall: time.Hour, CoreWait: func() time.Duration { return ms }, RoundTrip: func() time.Duration { return 60 * ms },
+		}, 50 * ms, 4000},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			test.config.Places = func() int { return 8 }
+			q := New(test.config)
+			time.Sleep(interval)
+			done, _ := closedLoop(q, map[string]int{"": 200}, 4*time.Second, func() { time.Sleep(test.latency) })
+			if done[""] < test.complete {
+				t.Errorf("%s: %d writes completed, want at least %d", test.name, done[""], test.complete)
+			}
+		})
+	}
+}
+
+func TestPlacesAreSharedByWeight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := busyQueue(13, Config{Weight: func(name string) float64 { return map[string]float64{"heavy": 3}[name] }})
+		writers := map[string]int{"flood": 2000, "heavy": 100, "quiet": 1}
+		done, rejected := closedLoop(q, writers, 4*time.Second, func() { time.Sleep(10 * ms) })
+		ratio := float64(done["heavy"]) / float64(done["flood"])
+		if rejected == 0 || ratio < 2.3 || ratio > 3.7 || done["quiet"] < 190 {
+			t.Errorf("completed %v, rejected %d", done, rejected)
+		}
+	})
+}
+
+func TestWaitingIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := busyQueue(1, Config{})
+		first, _ := q.Enter(t.Context(), "flood")
+		began := time.Now()
+		var all sync.WaitGroup
+		enter := func(ctx context.Context, client string, want time.Duration) {
+			all.Go(func() {
+				if _, err := q.Enter(ctx, client); !errors.Is(err, ErrFull) || time.Since(began) != want {
+					t.Errorf("%s: %v after %v, want ErrFull after %v", client, err, time.Since(began), want)
+				}
+			})
+			synctest.Wait()
+		}
+		for range minWaiting {
+			enter(t.Context(), "flood", MaxWait)
+		}
+		if !q.Full("flood") || q.Full("other") {
+			t.Errorf("full for the flood: %t, and for another client: %t", q.Full("flood"), q.Full("other"))
+		}
+		enter(t.Context(), "flood", 0)
+		enter(t.Context(), "other", MaxWait)
+		hurried, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		enter(hurried, "other", time.Second/2)
+		all.Go(func() { // a stream is neither rejected nor timed out
+			p, err := q.Wait(t.Context(), "flood")
+			if err != nil || !p.Waited() {
+				t.Errorf("a stream's write: %v", err)
+			}
+			p.Leave()
+		})
+		time.Sleep(2 * MaxWait)
+		first.Leave()
+		all.Wait()
+	})
+}
+
+// Whatever is cancelled, rejected or stalled, the limit holds and nothing leaks.
+func TestQueueLeaksNothing(t *testing.T) {
+	for seed := range uint64(10) {
+		synctest.Test(t, func(t *testing.T) {
+			q := busyQueue(4, Config{Stall: 30 * ms})
+			random := rand.New(rand.NewPCG(seed, 0))
+			var all sync.WaitGroup
+			for range 500 {
+				time.Sleep(time.Duration(random.IntN(3)) * ms)
+				client := fmt.Sprint(random.IntN(5))
+				patience, latency := time.Duration(random.IntN(80))*ms, time.Duration(random.IntN(50))*ms
+				all.Go(func() {
+					ctx, cancel := context.WithTimeout(t.Context(), patience)
+					defer cancel()
+					p, _ := q.Enter(ctx, client)
+					time.Sleep(latency)
+					p.Leave()
+				})
+				q.mu.Lock()
+				if q.held.Len() > 4 || q.waiting > 0 && q.held.Len() < 4 {
+					t.Errorf("seed %d: %d writes hold a place, and %d wait", seed, q.held.Len(), q.waiting)
+				}
+				q.mu.Unlock()
+			}
+			all.Wait()
+			time.Sleep(2 * interval)
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			if q.held.Len()+q.waiting+len(q.clients)+len(q.queued) > 0 || q.weights != 0 || q.ticking {
+				t.Errorf("seed %d: %d held, %d waiting, %d clients", seed, q.held.Len(), q.waiting, len(q.clients))
+			}
+		})
+	}
+}

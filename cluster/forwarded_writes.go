@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"vertebra/cluster/admission"
+	"vertebra/cluster/shard"
+	"vertebra/consensus/transport"
+)
+
+const (
+	// forwardedPerCore is the number of other nodes' writes that may be in progress for each contended core. They cost
+	// less than a client's, because the sender has already run their rules.
+	forwardedPerCore = 24
+	// forwardedStall is the time after which such a write is waiting for something other than a core.
+	forwardedStall = 250 * time.Millisecond
+)
+
+// newForwardedQueue returns the queue of the writes that other nodes forward. A sender limits its writes by its own
+// cores, so idle senders could otherwise flood a busy leader. Clients' writes have a queue of their own, because two
+// nodes that filled a shared one with writes for each other would both wait.
+func newForwardedQueue(host *shard.Host, c *Config) *admission.Queue {
+	places := forwardedPerCore * c.Cores
+	return admission.New(admission.Config{
+		Places: func() int { return places }, Stall: forwardedStall,
+		CoreWait: c.coreWait(), RoundTrip: host.RemoteRoundTrip,
+	})
+}
+
+// handleForwarded handles CallPropose and CallProposeAll. The control group's writes never wait in the queue.
+func (p *peerServer) handleForwarded(
+	ctx context.Context, s *shard.Shard, from transport.Peer, kind byte, body []byte,
+) ([]byte, error) {
+	if s.ID != 0 {
+		place, err := p.forwarded.Enter(ctx, from.Node)
+		if err != nil {
+			return shard.EncodeResponse(nil, shard.Retry(ErrOverloaded, time.Second))
+		}
+		defer place.Leave()
+	}
+	centre := p.host.Places.Centre(from.Node)
+	if kind == shard.CallProposeAll {
+		return s.HandleProposeAll(ctx, centre, body)
+	}
+	return s.HandlePropose(ctx, centre, body)
+}
