@@ -41,6 +41,8 @@ type Config struct {
 	Quotas *quota.Ledger
 	// Signatures is the policy for prescription signatures.
 	Signatures message.Signatures
+	// Synthetic is set for a sandbox and for a benchmark's own cluster. Only they accept invented accesses.
+	Synthetic bool
 	// Providers configures the retrieval proxy.
 	Providers Providers
 	// Audiences reports whether a URL is a valid audience for signed assertions. If it is nil, the node issues no
