@@ -148,8 +148,15 @@ func (l *Log) DeleteRange(first, last uint64) error {
 		return fmt.Errorf("storage: log: %w", err)
 	}
 	l.known = false
+	// Tables are deleted only once the deletion is flushed, and a node that is short of space appends nothing.
+	if bytes, err := l.db.EstimateDiskUsage(l.entryKey(first), high); err == nil && bytes >= largeDeletionBytes {
+		_, _ = l.db.AsyncFlush() // the next flush has the same effect
+	}
 	return nil
 }
+
+// largeDeletionBytes is the size from which deleted entries free their space without waiting for further appends.
+const largeDeletionBytes = 32 << 20
 
 // SetStable durably stores a named value. A name that contains a slash belongs to the replica and is removed by
 // DropShard. Other names belong to the node and are preserved.

@@ -3,10 +3,12 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"time"
 
 	"vertebra/lab/testenv"
 )
@@ -177,6 +179,32 @@ func writeLog(t *testing.T, l *Log, r *rand.Rand, group uint32, life uint64) {
 	for _, step := range steps {
 		if err := step(); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+// Deleting a long log frees its space even if nothing is appended afterwards.
+func TestDeletingALongLogFreesItsSpace(t *testing.T) {
+	s := openLog(t, NewMemFS(), true)
+	defer s.Close()
+	entry, log := make([]byte, 1<<20), s.Log(1)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(entry)
+	const entries = largeDeletionBytes>>20 + 2
+	for index := range uint64(entries) {
+		if err := log.Append(index+1, [][]byte{entry}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// A log that is long enough to matter has left level 0.
+	compacted := s.logs.Compact(t.Context(), log.entryKey(1), log.entryKey(entries), false)
+	if err := errors.Join(compacted, log.DeleteRange(1, entries)); err != nil {
+		t.Fatal(err)
+	}
+	poll := time.NewTicker(5 * time.Millisecond)
+	defer poll.Stop()
+	for deadline := time.Now().Add(time.Minute); s.logs.Metrics().Total().TablesSize > largeDeletionBytes/2; <-poll.C {
+		if time.Now().After(deadline) {
+			t.Fatalf("the log still has %d bytes", s.logs.Metrics().Total().TablesSize)
 		}
 	}
 }

@@ -115,7 +115,7 @@ func (s *Snapshot) divide(add func(pair) error, end func(PartInfo) error) (Manif
 			low, at = high, newPartSum()
 			return end(parts[len(parts)-1])
 		}
-		err := s.walk(all, func(kv pair) error {
+		err := s.walk(all, s.Pace, func(kv pair) error {
 			if at.bytes >= s.bytes || at.bytes >= s.bytes/2 && endsPart(kv.key) {
 				if err := endAt(bytes.Clone(kv.key)); err != nil {
 					return err
@@ -142,8 +142,8 @@ func endsPart(key []byte) bool {
 	return xxhash.Sum64(key[:recordSplit(key)])%1024 == 0
 }
 
-// walk calls each for every key in r, throttled by Pace.
-func (s *Snapshot) walk(r span, each func(pair) error) error {
+// walk calls each for every key in r, throttled by pace unless that is nil.
+func (s *Snapshot) walk(r span, pace func(bytes int) error, each func(pair) error) error {
 	const stride = 256 << 10
 	read := 0
 	for kv, err := range scan(s.db, r) {
@@ -153,10 +153,10 @@ func (s *Snapshot) walk(r span, each func(pair) error) error {
 		if err := each(kv); err != nil {
 			return err
 		}
-		if read += len(kv.key) + len(kv.value); read < stride || s.Pace == nil {
+		if read += len(kv.key) + len(kv.value); read < stride || pace == nil {
 			continue
 		}
-		if err := s.Pace(read); err != nil {
+		if err := pace(read); err != nil {
 			return err
 		}
 		read = 0
@@ -165,7 +165,11 @@ func (s *Snapshot) walk(r span, each func(pair) error) error {
 }
 
 // Part builds the given part for [Importer.Add]. It is an sstable followed by a checksum, and is owned by the caller.
-func (s *Snapshot) Part(number int) ([]byte, error) {
+func (s *Snapshot) Part(number int) ([]byte, error) { return s.PacedPart(number, s.Pace) }
+
+// PacedPart is like Part, but calls pace instead of Pace, so that concurrent calls can be throttled and aborted
+// separately.
+func (s *Snapshot) PacedPart(number int, pace func(bytes int) error) ([]byte, error) {
 	m, err := s.Manifest()
 	if err != nil {
 		return nil, err
@@ -176,7 +180,7 @@ func (s *Snapshot) Part(number int) ([]byte, error) {
 	part := &m.Parts[number]
 	w := newTableWriter(s.store, part.span())
 	sum := newPartSum()
-	err = s.walk(part.span(), func(kv pair) error {
+	err = s.walk(part.span(), pace, func(kv pair) error {
 		sum.add(kv)
 		return w.set(kv.key, kv.value)
 	})

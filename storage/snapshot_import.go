@@ -158,25 +158,45 @@ func (i *Importer) Missing() (parts []int) {
 // Add verifies and stores a part. It returns [ErrPart] if the part does not match the manifest, in which case the
 // caller should fetch it again. Adding a part twice has no effect.
 func (i *Importer) Add(number int, part []byte) error {
-	if number < 0 || number >= len(i.manifest.Parts) {
-		return fmt.Errorf("%w: %d of %d", ErrPart, number, len(i.manifest.Parts))
-	}
-	table, err := stripChecksum(part)
+	checked, err := i.Check(number, part)
 	if err != nil {
 		return err
 	}
-	if err := checkTable(i.store, table, &i.manifest, &i.manifest.Parts[number]); err != nil {
-		return err
+	return i.AddChecked(checked)
+}
+
+// CheckedPart is a part that matches an importer's manifest.
+type CheckedPart struct {
+	number int
+	table  []byte
+}
+
+// Check is the first half of Add, which only computes. The result refers to part.
+func (i *Importer) Check(number int, part []byte) (CheckedPart, error) {
+	if number < 0 || number >= len(i.manifest.Parts) {
+		return CheckedPart{}, fmt.Errorf("%w: %d of %d", ErrPart, number, len(i.manifest.Parts))
 	}
+	table, err := stripChecksum(part)
+	if err != nil {
+		return CheckedPart{}, err
+	}
+	if err := checkTable(i.store, table, &i.manifest, &i.manifest.Parts[number]); err != nil {
+		return CheckedPart{}, err
+	}
+	return CheckedPart{number, table}, nil
+}
+
+// AddChecked is the second half of Add. It stores a part that this importer's Check has accepted.
+func (i *Importer) AddChecked(part CheckedPart) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.have[number] {
+	if i.have[part.number] {
 		return nil
 	}
-	if err := WriteFile(i.store.fs, i.partPath(number), table); err != nil {
+	if err := WriteFile(i.store.fs, i.partPath(part.number), part.table); err != nil {
 		return fmt.Errorf("storage: import: %w", noSpace(err))
 	}
-	i.have[number] = true
+	i.have[part.number] = true
 	return nil
 }
 
