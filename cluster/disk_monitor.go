@@ -28,6 +28,7 @@ type diskMonitor struct {
 
 	contention contention
 	readOnly   atomic.Bool // a copy of state.ReadOnly
+	short      atomic.Bool // set while there is no space to spare for copies
 	// outOfSpace is set after a write fails for lack of space, regardless of the reported free space.
 	outOfSpace atomic.Bool
 	// abandoned is cancelled if the node closes while a write is waiting for space.
@@ -60,6 +61,9 @@ func newDiskMonitor(c *Config, closing func() bool) *diskMonitor {
 
 // IsReadOnly implements [shard.Disk].
 func (d *diskMonitor) IsReadOnly() bool { return d.readOnly.Load() }
+
+// HasRoom implements [shard.Disk].
+func (d *diskMonitor) HasRoom() bool { return !d.short.Load() }
 
 // CPUDelay implements [shard.Disk].
 func (d *diskMonitor) CPUDelay() time.Duration { return d.contention.cpuDelay() }
@@ -156,6 +160,10 @@ func (d *diskMonitor) measureSpace() {
 	}
 	d.freeBytes, d.usedBytes = usage.Available, usage.Total-min(usage.Available, usage.Total)
 	d.readOnly.Store(d.state.ReadOnly)
+	short := d.state.ReadOnly || usage.Available < d.thresholds.Spare(usage.Total)
+	if wasShort := d.short.Swap(short); short && !wasShort {
+		d.log.Warn("disk space is short; copies of busy shards may have to start again", "available_bytes", usage.Available)
+	}
 	if was.Full && !d.state.Full {
 		close(d.spaceFreed)
 		d.spaceFreed = make(chan struct{})

@@ -29,6 +29,7 @@ func DataDir(n *Node) *datadir.Dir                               { return n.dir 
 var (
 	Erase          = (*replicaSet).erase
 	EraseEnded     = (*replicaSet).eraseEnded
+	FinishErase    = (*replicaSet).finishErase
 	Holdings       = (*replicaSet).holdings
 	Notices        = (*Node).notices
 	OnGroupFailure = (*replicaSet).onGroupFailure

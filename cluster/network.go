@@ -105,6 +105,7 @@ func newSnapshotSource(host *shard.Host, replicas *replicaSet, bytesPerSecond in
 		Pace: func(ctx context.Context, bytes int) error {
 			return host.Workers.Scheduler.WaitBytes(ctx, background.Copy, bytes, background.NoLimit)
 		},
+		Cores: host.Workers.Scheduler.CopyCores, HasRoom: host.Disk.HasRoom,
 		BytesPerSecond: max(bytesPerSecond, 0), Clock: host.Clock.Base, Logger: host.Log,
 	})
 }

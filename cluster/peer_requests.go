@@ -79,6 +79,8 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 		return p.handleVisible(string(from.ServerID()), body), nil
 	case shard.CallSilence:
 		return shard.EncodeResponse(p.table.HandleSilence(body))
+	case shard.CallCopy:
+		return shard.EncodeResponse(p.table.HandleCopy(body))
 	case shard.CallSearch:
 		return shard.EncodeResponse(p.table.HandleSearch(ctx, body))
 	case shard.CallExchange, shard.CallJoin, shard.CallGroups, shard.CallOpen, shard.CallStep, shard.CallChecksum, shard.CallSplit, shard.CallMerge:

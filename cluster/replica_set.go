@@ -13,6 +13,7 @@ import (
 
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
+	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
@@ -170,10 +171,11 @@ func (rs *replicaSet) openReplicas(initial placement.Placement) error {
 			return fmt.Errorf("%w: the data directory holds shard %d but not its slot range", datadir.ErrDamaged, id)
 		}
 		if was := list[id]; was.How == datadir.Erasing {
-			next := datadir.Holding{}
-			if was.Leader != nil {
-				next = datadir.Holding{How: datadir.Added, Move: was.Move, Leader: was.Leader}
+			if rs.mayEraseLater(id) {
+				rs.host.Background.Run(func() { rs.resumeErase(rs.host.Background.Ctx, id) }) // waits for rs.mu
+				continue
 			}
+			next := afterErase(was)
 			if err := rs.erase(rs.host.Background.Ctx, id, next); err != nil {
 				return fmt.Errorf("cluster: shard %d: %w", id, err)
 			}
@@ -344,6 +346,7 @@ func (rs *replicaSet) erase(ctx context.Context, id ShardID, next datadir.Holdin
 			}
 		}
 	}
+	faultpoint.Reach(ctx, faultpoint.ReplicaErasing)
 	var leader consensus.LogEnd
 	if next.Leader != nil {
 		leader = *next.Leader

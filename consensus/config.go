@@ -124,14 +124,14 @@ type Limits struct {
 	AppendEntries   int           // entries in one message to a follower and in one Apply; 64
 	CacheEntries    int           // recent entries kept in memory; 1024
 	CacheBytes      int           // size of that cache; 8 MiB
-	NodeCacheBytes  int           // if set, the size of those caches in all groups of a node; see ForGroups
-	NodeLogBytes    uint64        // if set, the size of the logs of all groups of a node; see ForGroups
+	NodeCacheBytes  int           // if set, the size of those caches in all groups of a node; see Config.NodeGroups
+	NodeLogBytes    uint64        // if set, the size of the logs of all groups of a node; see Config.NodeGroups
 	SnapshotEntries uint64        // entries after which the log is compacted; 16384
 	SnapshotBytes   uint64        // bytes after which the log is compacted; 256 MiB
 	TrailingEntries uint64        // entries kept for slow followers after compaction; 4096
-	TrailingBytes   uint64        // their approximate size; 64 MiB
+	TrailingBytes   uint64        // their size; 64 MiB
 	RetainedEntries uint64        // most entries retained for KeepFrom or KeepForArchive; 262144
-	RetainedBytes   uint64        // their approximate size; 512 MiB
+	RetainedBytes   uint64        // their size; 512 MiB
 	UnappliedBytes  int           // a follower's unapplied entries in memory, plus one batch; 16 MiB
 	ConfirmRounds   int           // leadership confirmation rounds in flight; 2
 	TransferWait    time.Duration // how long a proposal waits for a transfer of leadership to end; 2 s
@@ -151,8 +151,8 @@ const (
 	defaultTrailingBytes, minTrailingBytes = 64 << 20, 8 << 20
 )
 
-// ForGroups returns the limits for one of n groups that share NodeCacheBytes and NodeLogBytes.
-func (l Limits) ForGroups(n int) Limits {
+// forGroups returns the limits for one of n groups that share NodeCacheBytes and NodeLogBytes.
+func (l Limits) forGroups(n int) Limits {
 	if l.NodeCacheBytes > 0 {
 		setDefault(&l.CacheBytes, min(max(l.NodeCacheBytes/max(n, 1), minCacheBytes), defaultCacheBytes))
 	}
@@ -161,7 +161,19 @@ func (l Limits) ForGroups(n int) Limits {
 		setDefault(&l.SnapshotBytes, min(max(share/2, minSnapshotBytes), defaultSnapshotBytes))
 		setDefault(&l.TrailingBytes, min(max(share/2, minTrailingBytes), defaultTrailingBytes))
 	}
+	setDefault(&l.CacheBytes, defaultCacheBytes)
+	setDefault(&l.SnapshotBytes, defaultSnapshotBytes)
+	setDefault(&l.TrailingBytes, defaultTrailingBytes)
 	return l
+}
+
+// sharedLimits returns the limits with the group's current share of the node's budgets. CacheBytes, SnapshotBytes and
+// TrailingBytes get their defaults only here.
+func (c *Config) sharedLimits() Limits {
+	if c.NodeGroups == nil {
+		return c.Limits.forGroups(1)
+	}
+	return c.Limits.forGroups(c.NodeGroups())
 }
 
 func setDefault[T comparable](field *T, value T) {
@@ -203,13 +215,20 @@ type Config struct {
 
 	// OnAppended is called when the log is durable through an entry. The rules for LogHooks apply.
 	OnAppended func(index, term uint64)
-	// KeepFrom, if set, is called at each compaction. It returns the lowest index needed by a member that is receiving
-	// a snapshot, or 0. The log is retained from there, within Limits.RetainedEntries and RetainedBytes. It must not block or
-	// modify the group.
+	// KeepFrom, if set, is called at each compaction. It returns the lowest index needed by a lagging member, or 0.
+	// The log is retained from there, within Limits.RetainedEntries and RetainedBytes. It must not block or modify the
+	// group.
 	KeepFrom func() uint64
 	// KeepForArchive is like KeepFrom, for entries not yet copied to the backup archive. The limits apply to each
 	// separately.
 	KeepForArchive func() uint64
+	// KeepForCopy is like KeepFrom, but no limit applies, so it must return 0 once the disk is short of space. It is
+	// given the log's first index, and may wait briefly for other nodes. It is called before each compaction, and every
+	// few seconds while it holds one back.
+	KeepForCopy func(ctx context.Context, first uint64) uint64
+	// NodeGroups, if set, returns the number of groups that now share Limits.NodeCacheBytes and NodeLogBytes. It is
+	// called for each append, and must not block.
+	NodeGroups func() int
 	// If set, ShortestRTT returns the shortest recent round trip to a server, or false if that is unknown. It lets the
 	// leader distinguish CPU load from network latency. It must not block.
 	ShortestRTT func(raft.ServerID) (time.Duration, bool)
@@ -240,11 +259,8 @@ func (c Config) withDefaults() Config {
 	setDefault(&l.DeepQueue, 128)
 	setDefault(&l.AppendEntries, 64)
 	setDefault(&l.CacheEntries, 1024)
-	setDefault(&l.CacheBytes, defaultCacheBytes)
 	setDefault(&l.SnapshotEntries, 16384)
-	setDefault(&l.SnapshotBytes, defaultSnapshotBytes)
 	setDefault(&l.TrailingEntries, 4096)
-	setDefault(&l.TrailingBytes, defaultTrailingBytes)
 	setDefault(&l.RetainedEntries, 1<<18)
 	setDefault(&l.RetainedBytes, 512<<20)
 	setDefault(&l.UnappliedBytes, 16<<20)

@@ -4,50 +4,117 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
 
 // compactor compacts the log when it has grown by enough entries or bytes. Raft's own trigger counts only entries, and
 // during a bulk load 16,000 of them are gigabytes.
+//
+// A compaction keeps the longest of these suffixes:
+//
+//   - the trailing entries, for slow followers
+//   - what Config.KeepFrom or KeepForArchive asks for, if that is within the limits for retention
+//   - what Config.KeepForCopy asks for, however much that is
+//
+// The last can fill a disk, which stops the writes that trigger compaction. While it is what holds the log, the
+// compactor therefore asks again every copyRecheck.
 type compactor struct {
 	*core
 	due chan struct{} // capacity 1
+	// held receives a value when a compaction has been held back for a copy. Its capacity is 1.
+	held chan struct{}
 
 	mu             sync.Mutex
-	entries, bytes uint64
-	average        uint64 // mean entry size between the last two compactions, or 0
+	entries, bytes uint64 // since the last compaction
+	copyFrom       uint64 // the last result of Config.KeepForCopy
+	postponed      uint64 // the compaction point that copyFrom has lowered, or 0
 }
 
+// copyRecheck is the interval at which a log that is retained for a copy is reconsidered.
+const copyRecheck = 2 * time.Second
+
 func (c *compactor) count(entries, bytes int) {
+	limits := c.config.sharedLimits()
 	c.mu.Lock()
 	c.entries += uint64(entries)
 	c.bytes += uint64(bytes)
-	over := c.entries >= c.config.Limits.SnapshotEntries || c.bytes >= c.config.Limits.SnapshotBytes
+	over := c.entries >= limits.SnapshotEntries || c.bytes >= limits.SnapshotBytes
 	c.mu.Unlock()
 	if over {
-		select {
-		case c.due <- struct{}{}:
-		default:
-		}
+		signal(c.due)
+	}
+}
+
+func signal(to chan<- struct{}) {
+	select {
+	case to <- struct{}{}:
+	default:
 	}
 }
 
 func (c *compactor) compactWhenDue() {
+	var recheck <-chan time.Time
 	for {
 		select {
 		case <-c.due:
+			c.compact()
+		case <-c.held:
+			if recheck == nil {
+				recheck = c.config.Clock.After(copyRecheck)
+			}
+		case <-recheck:
+			recheck = nil
+			c.releaseIfUnneeded()
 		case <-c.ctx.Done():
 			return
 		}
-		if err := c.Snapshot(); err != nil {
-			c.mu.Lock() // retry after half the usual growth
-			c.entries += c.config.Limits.SnapshotEntries / 2
-			c.bytes += c.config.Limits.SnapshotBytes / 2
-			c.mu.Unlock()
-			c.config.Logger.Info("log compaction failed; will retry", "error", err)
-		}
 	}
+}
+
+// compact takes a snapshot. After a failure, the next attempt is due after half the usual growth.
+func (c *compactor) compact() {
+	err := c.Snapshot()
+	if err == nil {
+		return
+	}
+	limits := c.config.sharedLimits()
+	c.mu.Lock()
+	c.entries += limits.SnapshotEntries / 2
+	c.bytes += limits.SnapshotBytes / 2
+	c.mu.Unlock()
+	c.config.Logger.Info("log compaction failed; will retry", "error", err)
+}
+
+// releaseIfUnneeded completes a postponed compaction once no copy holds it back.
+func (c *compactor) releaseIfUnneeded() {
+	c.mu.Lock()
+	to := c.postponed
+	c.mu.Unlock()
+	if to == 0 {
+		return
+	}
+	if from := c.askCopies(); from > 0 && from <= to {
+		signal(c.held)
+		return
+	}
+	if err := c.logs.compact(to); err != nil {
+		c.config.Logger.Info("cannot delete the log that a copy no longer needs", "error", err)
+	}
+}
+
+// askCopies calls Config.KeepForCopy, and records the result for compactionLimit, which must not block.
+func (c *compactor) askCopies() (from uint64) {
+	if c.config.KeepForCopy == nil {
+		return 0
+	}
+	first, _ := c.logs.FirstIndex()
+	from = c.config.KeepForCopy(c.ctx, first)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.copyFrom = from
+	return from
 }
 
 // Snapshot flushes the state and compacts the log, keeping a tail for slow followers. It runs automatically when the
@@ -56,15 +123,19 @@ func (c *compactor) Snapshot() error {
 	if err := c.closedErr(); err != nil {
 		return err
 	}
-	settings := c.raft.ReloadableConfig()
-	settings.TrailingLogs = c.config.Limits.TrailingEntries
+	c.askCopies()
 	c.mu.Lock()
-	if c.entries > 0 && c.bytes > 0 {
-		c.average = max(1, c.bytes/c.entries)
-		settings.TrailingLogs = min(settings.TrailingLogs, c.config.Limits.TrailingBytes/c.average)
-	}
 	c.entries, c.bytes = 0, 0
 	c.mu.Unlock()
+	limits, last := c.config.sharedLimits(), c.LastIndex()
+	if err := c.measure(limits, last); err != nil {
+		return fmt.Errorf("consensus: measuring the log: %w", err)
+	}
+	settings := c.raft.ReloadableConfig()
+	settings.TrailingLogs = limits.TrailingEntries
+	if from := c.logs.fitting(limits.TrailingBytes); from > 0 {
+		settings.TrailingLogs = min(settings.TrailingLogs, max(last+1, from)-from)
+	}
 	if err := c.raft.ReloadConfig(settings); err != nil {
 		return fmt.Errorf("consensus: configuring raft: %w", err)
 	}
@@ -74,14 +145,25 @@ func (c *compactor) Snapshot() error {
 	return nil
 }
 
-// compactionLimit lowers raft's compaction point to retain the entries needed by the backup archive or by a member that is
-// receiving a snapshot. Otherwise a slow transfer would be out of date on arrival and restart forever. Retention is
-// bounded, so that a stalled transfer cannot fill the disk. Beyond the bound nothing extra is kept, because a partial
-// range is useless.
+// measure makes sure that the sizes are known of all entries that a compaction may keep within a limit.
+func (c *compactor) measure(limits Limits, last uint64) error {
+	err := c.logs.measure(last-min(last, limits.TrailingEntries), limits.TrailingBytes)
+	for _, needs := range []func() uint64{c.config.KeepFrom, c.config.KeepForArchive} {
+		if needs == nil || err != nil {
+			continue
+		}
+		if from := needs(); from > 0 && last < from+limits.RetainedEntries {
+			err = c.logs.measure(from, limits.RetainedBytes)
+		}
+	}
+	return err
+}
+
+// compactionLimit lowers raft's compaction point to retain the entries that the backup archive or a lagging member
+// needs. Beyond the limits for retention nothing extra is kept for either, because a partial range is useless.
 func (c *compactor) compactionLimit(to, last uint64) uint64 {
-	c.mu.Lock()
-	average := c.average
-	c.mu.Unlock()
+	to = c.holdForCopy(to)
+	limits := &c.config.Limits
 	keep := func(needs func() uint64, givenUp string) uint64 {
 		if needs == nil {
 			return to
@@ -90,7 +172,7 @@ func (c *compactor) compactionLimit(to, last uint64) uint64 {
 		if from == 0 || from > to {
 			return to
 		}
-		if held := last - from + 1; held > c.config.Limits.RetainedEntries || held*average > c.config.Limits.RetainedBytes {
+		if held := last - from + 1; held > limits.RetainedEntries || from < c.logs.fitting(limits.RetainedBytes) {
 			c.config.Logger.Warn(givenUp, "from", from, "entries", held)
 			return to
 		}
@@ -99,4 +181,17 @@ func (c *compactor) compactionLimit(to, last uint64) uint64 {
 	return min(
 		keep(c.config.KeepFrom, "log retention limit exceeded; a replica that is catching up will need a new snapshot"),
 		keep(c.config.KeepForArchive, "log retention limit exceeded; dropping entries that are not yet backed up"))
+}
+
+// holdForCopy lowers a compaction point to retain what a copy needs, and schedules the rest for later.
+func (c *compactor) holdForCopy(to uint64) uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.copyFrom == 0 || c.copyFrom > to {
+		c.postponed = 0
+		return to
+	}
+	c.postponed = to
+	signal(c.held)
+	return c.copyFrom - 1
 }

@@ -1,9 +1,14 @@
 package consensus
 
 import (
+	"context"
 	"fmt"
+	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // Entries needed by a member that is receiving a snapshot are retained, within limits.
@@ -44,5 +49,110 @@ func TestLogIsRetainedDuringSnapshotTransfer(t *testing.T) {
 				t.Errorf("the log begins at %d and ends at %d, want it from %d", first, last, want)
 			}
 		})
+	}
+}
+
+// indexOnly is a ledger whose snapshots omit its payloads, which would exceed the limit for metadata.
+type indexOnly struct{ *ledger }
+
+// SnapshotMeta implements StateMachine.
+func (indexOnly) SnapshotMeta() ([]byte, error) { return []byte{0}, nil }
+
+// proposeSized proposes incompressible payloads of one size.
+func proposeSized(t *testing.T, g *Group, count, size int) {
+	t.Helper()
+	payload, rng := make([]byte, size), rand.NewChaCha8([32]byte{})
+	for range count {
+		_, _ = rng.Read(payload)
+		propose(t, g, string(payload))
+	}
+}
+
+// The limits count the bytes of the entries that are kept, however their sizes vary and even if they predate a restart.
+func TestRetentionCountsBytes(t *testing.T) {
+	const small, large, limit = 100, 200_000, 1_500_000
+	for name, c := range map[string]struct {
+		before, after [2]int // the number and size of the entries before and after a first compaction
+		kept          bool
+	}{
+		"a few large entries after many small ones": {[2]int{200, small}, [2]int{3, large}, true},
+		"small entries after too many large ones":   {[2]int{7, large}, [2]int{200, 2000}, false},
+	} {
+		for _, restart := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", restart ", restart), func(t *testing.T) {
+				log := newMemoryLog()
+				config := loneConfig(log, &ledger{})
+				config.Machine = indexOnly{&ledger{}}
+				config.Limits = Limits{TrailingEntries: 2, RetainedBytes: limit}
+				config.KeepForArchive = func() uint64 { return 2 }
+				g := openLone(t, config)
+				proposeSized(t, g, c.before[0], c.before[1])
+				must(t, g.Compactor.Snapshot())
+				if restart {
+					must(t, g.Close(t.Context()))
+					g = openLone(t, config)
+				}
+				proposeSized(t, g, c.after[0], c.after[1])
+				must(t, g.Compactor.Snapshot())
+				if first, last, _ := log.Bounds(); (first == 2) != c.kept {
+					t.Errorf("the log has %d to %d", first, last)
+				}
+			})
+		}
+	}
+}
+
+func TestTrailingEntriesAreLimitedByTheirOwnSize(t *testing.T) {
+	log := newMemoryLog()
+	config := loneConfig(log, &ledger{})
+	config.Machine = indexOnly{&ledger{}}
+	config.Limits = Limits{TrailingBytes: 700_000}
+	g := openLone(t, config)
+	proposeSized(t, g, 200, 100)
+	proposeSized(t, g, 10, 200_000)
+	must(t, g.Compactor.Snapshot())
+	if first, last, _ := log.Bounds(); last-first+1 != 3 {
+		t.Errorf("the log has %d to %d, want three entries", first, last)
+	}
+}
+
+// A copy keeps the log beyond the limits. When it lets go, the log is deleted without waiting for another write.
+func TestLogIsRetainedForACopyUntilReleased(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := newMemoryLog()
+		config := loneConfig(log, &ledger{})
+		config.Limits = Limits{TrailingEntries: 5, RetainedEntries: 10, RetainedBytes: 1000}
+		var from atomic.Uint64
+		from.Store(3)
+		config.KeepForCopy = func(context.Context, uint64) uint64 { return from.Load() }
+		g := openLone(t, config)
+		proposeSized(t, g, 100, 1000)
+		must(t, g.Compactor.Snapshot())
+		time.Sleep(time.Minute)
+		if first, _, _ := log.Bounds(); first != 3 {
+			t.Errorf("during the copy, the log begins at %d", first)
+		}
+		from.Store(0)
+		time.Sleep(2 * copyRecheck)
+		if first, last, _ := log.Bounds(); last-first+1 != 5 {
+			t.Errorf("after the copy, the log has %d to %d", first, last)
+		}
+	})
+}
+
+// A group's share of the node's log follows the number of groups while it runs.
+func TestLogBudgetFollowsTheNodesGroups(t *testing.T) {
+	var groups atomic.Int64
+	config := loneConfig(newMemoryLog(), &ledger{})
+	config.Limits = Limits{NodeLogBytes: 1 << 30, NodeCacheBytes: 64 << 20}
+	config.NodeGroups = func() int { return int(groups.Load()) }
+	g := newGroup(config.withDefaults())
+	defer g.cancel()
+	for _, n := range []int64{2, 96} {
+		groups.Store(n)
+		g.Compactor.count(1, 20<<20)
+		if due := len(g.Compactor.due) > 0; due != (n == 96) {
+			t.Errorf("with %d groups, compaction is due: %v", n, due)
+		}
 	}
 }

@@ -34,6 +34,7 @@ type logStore struct {
 	onFailure       func(error)             // called on the first failed write
 	onDurable       func(last uint64) error // after each durable append
 	servers         *latestConfiguration
+	cacheBytes      func() int // the current size of the cache
 
 	// writing is held while the log and the bounds below change together. An append may wait for a throttle or for disk space.
 	writing condlock.Mutex
@@ -41,6 +42,7 @@ type logStore struct {
 	mu          sync.RWMutex
 	first, last uint64
 	cache       logCache
+	sizes       logSizes
 	broken      error // first write error; all later writes fail
 
 	scratch []byte   // the encoded entries of one append
@@ -58,7 +60,9 @@ func openLogStore(log Log, c Config, compactable func() uint64, servers *latestC
 	s := &logStore{log: log, hooks: c.LogHooks, onAppended: c.OnAppended,
 		compactable: compactable, servers: servers, first: first, last: last,
 		compactionLimit: func(to, _ uint64) uint64 { return to }}
-	s.cache = logCache{maxEntries: c.Limits.CacheEntries, maxBytes: c.Limits.CacheBytes}
+	s.cacheBytes = func() int { return c.sharedLimits().CacheBytes }
+	s.cache = logCache{maxEntries: c.Limits.CacheEntries, maxBytes: s.cacheBytes()}
+	s.sizes.horizon = max(c.Limits.RetainedBytes, c.Limits.TrailingBytes, defaultTrailingBytes)
 	return s, nil
 }
 
@@ -153,7 +157,11 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		s.first = first.Index
 	}
 	s.last = last.Index
+	s.cache.maxBytes = s.cacheBytes()
 	s.cache.add(logs)
+	for _, l := range logs {
+		s.sizes.add(l.Index, uint64(logEntrySize(l)))
+	}
 	s.mu.Unlock()
 	for _, l := range logs {
 		s.servers.appended(l)
@@ -223,7 +231,7 @@ func (s *logStore) DeleteRange(low, high uint64) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if low <= s.first && high <= s.compactable() {
-		return s.drop(low, min(s.compactionLimit(high, s.last), s.compactable()-1)) // keep the snapshot's last entry
+		return s.dropUnneeded(low, high)
 	}
 	if committed := s.committed(); low <= committed {
 		return s.fail(&DivergedError{Committed: committed})
@@ -234,9 +242,25 @@ func (s *logStore) DeleteRange(low, high uint64) error {
 	}
 	s.mu.Lock()
 	s.cache.truncate(low)
+	s.sizes.truncate(low)
 	s.mu.Unlock()
 	s.servers.truncate(low)
 	return s.delete(low, high)
+}
+
+// compact repeats a compaction that has retained more than raft asked for.
+func (s *logStore) compact(to uint64) error {
+	if err := s.usable(); err != nil {
+		return err
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	return s.dropUnneeded(s.first, to)
+}
+
+// dropUnneeded deletes as much of a prefix as need not be retained. It always keeps the snapshot's last entry.
+func (s *logStore) dropUnneeded(low, high uint64) error {
+	return s.drop(low, min(s.compactionLimit(high, s.last), max(s.compactable(), 1)-1))
 }
 
 // drop deletes a prefix.
@@ -246,6 +270,7 @@ func (s *logStore) drop(low, high uint64) error {
 	}
 	s.mu.Lock()
 	s.cache.compact(high)
+	s.sizes.compact(high)
 	s.mu.Unlock()
 	if err := s.delete(low, high); err != nil {
 		return err

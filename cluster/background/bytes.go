@@ -18,12 +18,28 @@ const (
 	copyBurst = 50 * time.Millisecond
 	// copyDebt bounds how long callers are delayed by bytes that others took without waiting in full.
 	copyDebt = time.Second
+	// copyRatePerCore is the part of the copy rate, in bytes per second, for which a copy gets a core.
+	copyRatePerCore = 32 << 20
 )
 
 // SetCopyRate limits the bytes per second of all callers of WaitBytes together. Zero or less means no limit. The rate
 // protects disks and networks, and therefore also applies to an idle node.
 func (s *Scheduler) SetCopyRate(bytesPerSecond int64) {
 	s.copies.SetRate(bytesPerSecond)
+	s.copyRate.Store(bytesPerSecond)
+}
+
+// CopyCores returns the number of cores that a copy may use to reach the copy rate. WaitBytes still keeps their total
+// within the share.
+func (s *Scheduler) CopyCores() int {
+	if s == nil {
+		return 1
+	}
+	rate := s.copyRate.Load()
+	if rate <= 0 {
+		return s.cores
+	}
+	return int(min((rate-1)/copyRatePerCore+1, int64(s.cores)))
 }
 
 // WaitBytes waits until both the copy rate and the share allow work on the given number of bytes, but no longer than

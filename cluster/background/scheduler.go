@@ -33,9 +33,10 @@ const (
 //
 // It is safe for concurrent use. Work may report to a nil Scheduler, which never makes it wait.
 type Scheduler struct {
-	copies  *pacing.ByteLimiter
-	cores   int
-	started time.Time
+	copies   *pacing.ByteLimiter
+	copyRate atomic.Int64 // the rate of copies, in bytes per second
+	cores    int
+	started  time.Time
 	// busyUntil is the time since started at which the node becomes idle, unless another request arrives.
 	busyUntil    atomic.Int64
 	peersServing atomic.Bool

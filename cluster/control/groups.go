@@ -10,6 +10,7 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 )
 
 // groupsResponse is a node's report on its replicas.
@@ -28,6 +29,8 @@ type groupsResponse struct {
 	Health *placement.Health `json:"health,omitempty"`
 	// Locality is sent from versions.Release5 on.
 	Locality *placement.Locality `json:"locality,omitempty"`
+	// Copies lists the node's replicas that are being copied. It is sent from versions.Release5 on.
+	Copies []placement.Copy `json:"copies,omitempty"`
 }
 
 // groups builds this node's report. It omits groups with an uncommitted configuration, which could still be rolled
@@ -36,7 +39,7 @@ func (g *Control) groups() (report groupsResponse) {
 	self, _ := placement.ParseServer(g.Host.Server)
 	report.Origins = map[shard.ShardID]map[string]float64{}
 	report.Notices, report.Health = g.config.Notices(), g.Monitor.report()
-	report.Locality = g.locality()
+	report.Locality, report.Copies = g.locality(), g.copies(self.Node)
 	for _, backlog := range g.Jobs.Backlogs.Report() {
 		report.Backlogs = append(report.Backlogs, placement.Backlog(backlog))
 	}
@@ -93,4 +96,22 @@ func (g *Control) groups() (report groupsResponse) {
 	}
 	report.Claims = g.Table.Claims() // read last, so that they are as recent as the configurations
 	return report
+}
+
+// copies describes the snapshots that this node, which has the given ID, is receiving or catching up after.
+func (g *Control) copies(node string) (copies []placement.Copy) {
+	if g.Directory.Version() < versions.Release5 {
+		return nil
+	}
+	for _, s := range g.Table.Shards() {
+		r := s.Local()
+		if r == nil {
+			continue
+		}
+		if c, copying := r.CopyStatus(); copying {
+			c.Node = node
+			copies = append(copies, c)
+		}
+	}
+	return copies
 }

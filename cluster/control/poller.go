@@ -40,6 +40,7 @@ func newPoller(
 type nodeReports struct {
 	notices  []placement.Problem
 	backlogs []placement.Backlog
+	copies   []placement.Copy
 	health   map[string]*placement.Health // by node ID
 }
 
@@ -150,6 +151,7 @@ func (p *poller) combineReports(
 			reports.notices = append(reports.notices, notice)
 		}
 		reports.backlogs = append(reports.backlogs, report.Backlogs...)
+		reports.copies = append(reports.copies, report.Copies...)
 		reports.health[nodes[i].ID] = report.Health
 		localities[nodes[i].ID] = report.Locality
 		for _, g := range report.Leads {

@@ -34,6 +34,7 @@ func (g *Control) status(ctx context.Context, measure bool) (placement.Status, e
 	s.AddProblems(upgradeProblems(nodes, g.Versions.supportedVersions())...)
 	s.AddProblems(g.Versions.problems()...)
 	s.AddBacklogs(reports.backlogs...)
+	s.AddCopies(reports.copies...)
 	if gossip := g.Connections.Gossip; gossip != nil {
 		members := gossip.Members()
 		risks, foreign := ancestorNodes(gossip.ForeignNodes(), g.Directory.Load().ancestors)

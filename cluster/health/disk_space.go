@@ -27,6 +27,13 @@ func (r DiskThresholds) Levels(total uint64) (leading, following, again uint64) 
 	return leading, leading / 4, leading + leading/4
 }
 
+// Spare returns the free space below which a node stops keeping logs and files for copies. It is well above the level
+// at which writes stop, because freeing the space takes some seconds.
+func (r DiskThresholds) Spare(total uint64) uint64 {
+	leading, _, _ := r.Levels(total)
+	return 2 * leading
+}
+
 // DiskState describes the restrictions caused by low disk space.
 type DiskState struct {
 	// A ReadOnly node accepts no writes and leads no shards. A Full node also stops appending to its logs.

@@ -19,6 +19,8 @@ type Status struct {
 	Moves   []MoveStatus  `json:"moves"`
 	Splits  []SplitStatus `json:"splits,omitempty"`
 	Merges  []MergeStatus `json:"merges,omitempty"`
+	// Copies lists the replicas that are receiving a snapshot or catching up after one, sorted by shard.
+	Copies []Copy `json:"copies,omitempty"`
 	// Links lists the links between running nodes that are down, cut, narrow or slow.
 	Links []LinkStatus `json:"links,omitempty"`
 	// Backlogs lists the background work that waits on the reachable nodes, sorted by kind.

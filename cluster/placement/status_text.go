@@ -55,6 +55,7 @@ func (s Status) Text() string {
 			return fmt.Sprintf("%d\t%d\t%s\t%s\t%s\t%s\t%s", m.ID, m.Shard, orDash(m.Remove.Node), orDash(m.Add.Node), m.Step, formatElapsed(m.Started, s.At), reason)
 		})
 	}
+	copyTable(&b, s.Copies)
 	if len(s.Splits) > 0 {
 		table(&b, "SPLIT\tNEW\tFOR\tWHY\tWAITS BECAUSE", len(s.Splits), func(i int) string {
 			split := s.Splits[i]

@@ -118,6 +118,9 @@ func (h *Host) SetCluster(peers Peers, places ClusterMap, earlierLeases func() b
 	h.Peers, h.Places, h.EarlierLeases = peers, places, earlierLeases
 }
 
+// openGroups returns the number of the node's open replicas, including that of the control group.
+func (h *Host) openGroups() int { return len(*h.Workers.Indexer.replicas.Load()) + 1 }
+
 // BackgroundWork groups the work that runs off the write path.
 type BackgroundWork struct {
 	Scheduler *background.Scheduler
@@ -181,6 +184,8 @@ type Disk interface {
 	WaitForLogSpace(ctx context.Context) error
 	// IsReadOnly reports whether there is too little disk space to accept writes.
 	IsReadOnly() bool
+	// HasRoom reports whether there is enough disk space to keep old logs and files for a copy.
+	HasRoom() bool
 	// Hangs reports whether the disk has been stalled for some time.
 	Hangs() bool
 }
@@ -193,6 +198,7 @@ func (healthyDisk) RecordApply(time.Time, time.Duration)  {}
 func (healthyDisk) CPUDelay() time.Duration               { return 0 }
 func (healthyDisk) WaitForLogSpace(context.Context) error { return nil }
 func (healthyDisk) IsReadOnly() bool                      { return false }
+func (healthyDisk) HasRoom() bool                         { return true }
 func (healthyDisk) Hangs() bool                           { return false }
 
 // Background tracks the goroutines that the node waits for when it closes.

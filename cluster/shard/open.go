@@ -67,10 +67,8 @@ func (r *Replica) Join(servers []raft.Server) error {
 		OnLeadership:   func(bool, uint64) { r.AdvanceVisible(); r.Jobs.Wake() },
 		OnFailure:      func(err error) { h.failed(r, err) },
 		KeepForArchive: r.keepForArchive,
+		NodeGroups:     h.openGroups,
 		Observers:      h.Counts.observers(r.ID),
-	}
-	if table := r.Shard.table; table != nil {
-		config.Limits = h.Limits.ForGroups(len(table.Shards()))
 	}
 	if r.State.Bounds().Generation > 0 { // the log may predate a split and write another local replica's slots
 		config.InitialState = binary.AppendUvarint(nil, 1)
@@ -81,8 +79,8 @@ func (r *Replica) Join(servers []raft.Server) error {
 	}
 	if group != nil {
 		r.link.Store(group)
-		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), link{group, &r.AsLeader.fills}, h.Peers
-		config.KeepFrom, config.ShortestRTT = r.keepLogFrom, group.ShortestRTT
+		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), link{group, r}, h.Peers
+		config.KeepFrom, config.KeepForCopy, config.ShortestRTT = r.keepLogFrom, r.keepForCopy, group.ShortestRTT
 	}
 	if r.lease.pending != nil {
 		config.LogHooks = r.lease.pending.Hooks()

@@ -55,6 +55,9 @@ type Replica struct {
 	indexing   indexed
 	// restoring is set while a snapshot is being pulled from another node.
 	restoring atomic.Bool
+	// copying is the progress of this replica's copy, and claims is the log that other members need for theirs.
+	copying   copyProgress
+	claims    copyClaims
 	reshaping reshaping
 	// activity exposes the operations in progress to the watchdog.
 	activity activity

@@ -30,15 +30,9 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	}
 	hop := startSnapshotSpan(r)
 	defer func() { hop.End(err) }()
-	from := &SnapshotSources{Replica: r}
-	gauge := r.Host.Counts.pulledBytes.WithLabelValues(strconv.Itoa(int(r.ID)))
-	counted := func(p transfer.Progress) { gauge.Set(float64(p.Bytes)) }
-	importer, manifest, err := transfer.Pull(r.Ctx, from.dial, r.Host.Store, transfer.PullRequest{
-		Shard: storage.ShardID(r.ID), MinIndex: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
-	}, func(p transfer.Progress) {
-		from.recordProgress(p)
-		counted(p)
-	})
+	r.copying.begin(r.Clock.Base.Now(), atLeast)
+	defer func() { r.copying.end(r.Clock.Base.Now(), err == nil) }()
+	importer, manifest, err := r.pull(atLeast)
 	if err != nil {
 		return err
 	}
@@ -64,6 +58,28 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	r.Host.Log.Info("installed a snapshot from another node", "shard", r.ID, "index", manifest.Index, "bytes", manifest.Bytes())
 	r.AdvanceVisible()
 	return nil
+}
+
+// errCopyStalled ends a pull for which the log is no longer retained. The leader then offers a newer snapshot, and the
+// parts that have not changed are kept.
+var errCopyStalled = errors.New("cluster: the snapshot transfer has stalled")
+
+// pull fetches a snapshot at or above index atLeast.
+func (r *Replica) pull(atLeast uint64) (*storage.Importer, storage.Manifest, error) {
+	ctx, abandon := context.WithCancelCause(r.Ctx)
+	defer abandon(nil)
+	from := &SnapshotSources{Replica: r}
+	gauge := r.Host.Counts.pulledBytes.WithLabelValues(strconv.Itoa(int(r.ID)))
+	return transfer.Pull(ctx, from.dial, r.Host.Store, transfer.PullRequest{
+		Shard: storage.ShardID(r.ID), MinIndex: atLeast, Clock: r.Clock.Base, Logger: r.Host.Log,
+		Cores: r.Host.Workers.Scheduler.CopyCores, HasRoom: func() bool { return !r.Host.Disk.IsReadOnly() },
+	}, func(p transfer.Progress) {
+		from.recordProgress(p)
+		gauge.Set(float64(p.Bytes))
+		if r.copying.note(r.Clock.Base.Now(), p) {
+			abandon(errCopyStalled)
+		}
+	})
 }
 
 // SnapshotSources chooses the replica from which to pull a snapshot, nearest first. After a disconnection it retries
@@ -102,7 +118,11 @@ func (s *SnapshotSources) dial(ctx context.Context, head []byte) (net.Conn, erro
 		return nil, transport.ErrPeerDown
 	}
 	s.asked = servers[0]
-	return s.Replica.Host.Peers.Stream(ctx, s.asked, StreamSnapshot, head)
+	conn, err := s.Replica.Host.Peers.Stream(ctx, s.asked, StreamSnapshot, head)
+	if err == nil {
+		s.Replica.copying.connected()
+	}
+	return conn, err
 }
 
 // Servers lists the sources, best first. A slow node counts as having failed twice.

@@ -15,6 +15,8 @@ import (
 type snapshotOffers struct {
 	mu sync.Mutex
 	of map[raft.ServerID]uint64 // log index of the offered snapshot
+	// skipped holds the claim for which each member was last spared a snapshot, with the leader's term.
+	skipped map[raft.ServerID]match
 }
 
 // begin records that a member was offered a snapshot at a log index.
@@ -27,9 +29,30 @@ func (f *snapshotOffers) begin(member raft.ServerID, at uint64) {
 	f.of[member] = at
 }
 
+// offered returns the log index of the snapshot that a member was last offered, or 0.
+func (f *snapshotOffers) offered(member raft.ServerID) uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.of[member]
+}
+
+// skip records that a member is spared a snapshot. It returns false if that has been tried for the same claim.
+func (f *snapshotOffers) skip(member raft.ServerID, claim match) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.skipped[member] == claim {
+		return false
+	}
+	if f.skipped == nil {
+		f.skipped = map[raft.ServerID]match{}
+	}
+	f.skipped[member] = claim
+	return true
+}
+
 // keepLogFrom returns the lowest log index that a lagging member needs, or 0 if there is none. A member needs the log
 // from its match index or its snapshot, whichever is later. Unreachable members are ignored so that they cannot block
-// compaction.
+// compaction. Unlike keepForCopy it needs no response from the member, and the limits for retention apply.
 func (r *Replica) keepLogFrom() (from uint64) {
 	term, _, leading := r.Tenure()
 	if !leading || r.Host.Disk.IsReadOnly() {
@@ -52,14 +75,36 @@ func (r *Replica) keepLogFrom() (from uint64) {
 	return from
 }
 
-// link wraps a replica's raft transport to record snapshot offers.
+// link wraps a replica's raft transport to record snapshot offers, and to avoid needless ones.
 type link struct {
 	*transport.Group
-	fills *snapshotOffers
+	replica *Replica
 }
 
 // InstallSnapshot implements raft.Transport.
-func (l link) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	l.fills.begin(id, args.LastLogIndex)
+//
+// Raft learns that a copy has finished only from the response to its offer. If that connection breaks, or the receiver
+// restarts, raft offers its newest snapshot, and the shard would be copied again although the log has been retained. So
+// if the log reaches back to the member's claim, the offer is not sent but reported as successful. Raft then sends an
+// append, whose rejection tells it where the member's log ends. That raft counts the member as having the snapshot's
+// entries commits nothing, because they are committed already.
+func (l link) InstallSnapshot(
+	id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
+	r, offers := l.replica, &l.replica.AsLeader.fills
+	if offered := offers.offered(id); offered > 0 && r.Group() != nil {
+		heard := r.fetchClaim(r.Ctx, id)
+		claim := r.claims.update(r.Clock.Base.Now(), id, heard)
+		if heard == nil && claim.From > 0 {
+			return transport.ErrPeerDown // a new offer would replace the copy that the member is about to resume
+		}
+		reached := claim.From > 0 && max(claim.From, offered) >= r.Group().Stats().FirstIndex
+		if reached && offers.skip(id, match{args.Term, claim.From}) {
+			resp.Term, resp.Success = args.Term, true
+			return nil
+		}
+	}
+	offers.begin(id, args.LastLogIndex)
 	return l.Group.InstallSnapshot(id, at, args, resp, data)
 }

@@ -69,3 +69,10 @@ func (h *Host) RoundState(server string) (pending, sent bool) {
 	at := h.rounds.peers[server]
 	return at != nil, at != nil && at.inFlight > 0 && !at.gathering
 }
+
+// StallCopy makes it seem that the replica's copy last made progress longer ago than is allowed.
+func StallCopy(r *Replica) {
+	r.copying.mu.Lock()
+	defer r.copying.mu.Unlock()
+	r.copying.advanced = r.copying.advanced.Add(-2 * copyStallTimeout)
+}

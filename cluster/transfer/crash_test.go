@@ -76,7 +76,7 @@ func TestSourceCrash(t *testing.T) {
 			if m.Index != later || !crashed {
 				t.Fatalf("pulled %d", m.Index)
 			}
-			if resumed := parts > 2; resumed != (later == 40) {
+			if resumed := parts >= 2; resumed != (later == 40) {
 				t.Fatalf("went on with %d parts", parts)
 			}
 		})

@@ -36,11 +36,20 @@ const (
 	// maxPartBytes limits a part on the wire. A part ends, at the latest, with the record that takes it to 32 MiB
 	// uncompressed.
 	maxPartBytes = 96 << 20
-	// window is the maximum number of parts that a receiver has requested but not yet stored.
-	window = 3
-	// maxWanted is the maximum number of part requests that a source queues.
+	// maxWanted is the maximum number of part requests that a source queues. Older releases have the same limit.
 	maxWanted = 8
+	// inTransit is the number of parts that a receiver requests besides those being built: one is being sent and one
+	// stored.
+	inTransit = 2
 )
+
+// workers returns the number of parts that are built, or checked, at once. If cores is nil, it is 1.
+func workers(cores func() int) int {
+	if cores == nil {
+		return 1
+	}
+	return min(max(cores(), 1), maxWanted-inTransit)
+}
 
 // request is the header that opens a stream.
 type request struct {

@@ -20,6 +20,12 @@ type PullRequest struct {
 	// MinIndex is the minimum log index of the snapshot.
 	MinIndex uint64
 
+	// If set, Cores returns the number of parts that may be checked at once. It is called for each connection.
+	Cores func() int
+	// If set, HasRoom reports whether the disk can spare the space for another part. If it cannot, the pull fails as
+	// on a full disk.
+	HasRoom func() bool
+
 	// Backoff is the initial reconnection delay. It doubles with each failure up to MaxBackoff, and resets when a part
 	// arrives. The defaults are 100 ms and 5 s.
 	Backoff, MaxBackoff time.Duration
@@ -38,7 +44,7 @@ type Progress struct {
 	Bytes, BytesTotal uint64
 	Received          uint64
 	Connections       int
-	// LastErr is the error that ended the last connection. It is cleared when the next part arrives.
+	// LastErr is the error that has just ended a connection, and is nil in every other report.
 	LastErr error
 }
 
@@ -54,7 +60,7 @@ type Progress struct {
 // and the last failure.
 //
 // dial opens a stream to [Source.Serve] with the given header. If progress is not nil, it is called on the caller's
-// goroutine after each part and each failure, and must not block.
+// goroutine after each manifest, part and failure, and must not block.
 func Pull(ctx context.Context, dial func(ctx context.Context, head []byte) (net.Conn, error), store *storage.Store, request PullRequest, progress func(Progress)) (*storage.Importer, storage.Manifest, error) {
 	request.Timing = request.Timing.withDefaults()
 	request.Backoff = cmp.Or(request.Backoff, 100*time.Millisecond)
@@ -111,8 +117,9 @@ func (p *pullState) run(ctx context.Context) error {
 			return err
 		}
 		p.request.Logger.Info("snapshot transfer interrupted; will retry", "shard", p.request.Shard, "error", err)
-		p.state.LastErr = err
-		p.report(p.state)
+		failed := p.state
+		failed.LastErr = err
+		p.report(failed)
 		if p.state.Received > received {
 			backoff = p.request.Backoff
 		}

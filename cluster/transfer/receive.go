@@ -12,11 +12,22 @@ import (
 )
 
 // receiveSession is the receiver's side of one connection. A separate goroutine reads from it, so that the source does not
-// mistake a slow disk for a dead connection. The request window bounds the buffered data.
+// mistake a slow disk for a dead connection. Others check the parts, and the caller's goroutine stores them. The window
+// bounds the buffered data.
 type receiveSession struct {
 	*pullState
-	line  *frameConn
-	parts chan receivedPart
+	line *frameConn
+	// window is the maximum number of parts that are requested but not yet stored.
+	window  int
+	parts   chan receivedPart
+	checked chan checkedPart
+}
+
+// checkedPart is the result of checking a received part of the given size.
+type checkedPart struct {
+	part  storage.CheckedPart
+	bytes int
+	err   error
 }
 
 type receivedPart struct {
@@ -45,8 +56,14 @@ func (p *pullState) connect(ctx context.Context) error {
 		return err
 	}
 	l.stallTimeout = p.request.Timing.StallTimeout // not applied to the manifest, which needs a full scan
-	r := &receiveSession{pullState: p, line: l, parts: make(chan receivedPart, window)}
+	p.report(p.state)
+	cores := workers(p.request.Cores)
+	r := &receiveSession{pullState: p, line: l, window: cores + inTransit, checked: make(chan checkedPart)}
+	r.parts = make(chan receivedPart, r.window)
 	all.start(end, r.readParts)
+	for range cores {
+		all.Go(func() { r.checkParts(ctx) })
+	}
 	return r.fetch(ctx, caller)
 }
 
@@ -85,7 +102,6 @@ func (p *pullState) begin(l *frameConn) error {
 	}
 	p.importer, p.manifest, p.encoded = importer, m, encoded
 	p.updateProgress()
-	p.report(p.state)
 	return nil
 }
 
@@ -109,14 +125,14 @@ func (r *receiveSession) fetch(ctx, caller context.Context) error {
 		if caller.Err() != nil {
 			return context.Cause(caller)
 		}
-		for ; asked < min(added+window, len(missing)); asked++ {
+		for ; asked < min(added+r.window, len(missing)); asked++ {
 			if err := r.line.write(kindWant, binary.AppendUvarint(nil, uint64(missing[asked]))); err != nil {
 				r.awaitEnd(ctx) // the source's error explains more than the failed write
 				return errors.Join(context.Cause(ctx), err)
 			}
 		}
 		select {
-		case part := <-r.parts:
+		case part := <-r.checked:
 			if err := r.add(part); err != nil {
 				return err
 			}
@@ -139,8 +155,31 @@ func (r *receiveSession) awaitEnd(ctx context.Context) {
 	pacing.SleepOn(ctx, r.request.Clock, r.request.Timing.KeepaliveInterval)
 }
 
-func (r *receiveSession) add(part receivedPart) error {
-	err := r.importer.Add(part.number, part.content)
+// checkParts checks received parts until ctx is done.
+func (r *receiveSession) checkParts(ctx context.Context) {
+	for {
+		select {
+		case received := <-r.parts:
+			part, err := r.importer.Check(received.number, received.content)
+			select {
+			case r.checked <- checkedPart{part, len(received.content), err}:
+			case <-ctx.Done():
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// add stores a part that has passed its check.
+func (r *receiveSession) add(checked checkedPart) error {
+	if r.request.HasRoom != nil && !r.request.HasRoom() {
+		return localError{storage.ErrNoSpace}
+	}
+	err := checked.err
+	if err == nil {
+		err = r.importer.AddChecked(checked.part)
+	}
 	if errors.Is(err, storage.ErrPart) {
 		r.damaged++
 		return fmt.Errorf("%w: %w", ErrProtocol, err)
@@ -149,8 +188,7 @@ func (r *receiveSession) add(part receivedPart) error {
 		return localError{err}
 	}
 	r.damaged = 0
-	r.state.LastErr = nil
-	r.state.Received += uint64(len(part.content))
+	r.state.Received += uint64(checked.bytes)
 	r.updateProgress()
 	r.report(r.state)
 	return nil

@@ -9,7 +9,7 @@ import (
 	"vertebra/consensus/pacing"
 )
 
-// serveSession is the source's side of one connection. Five goroutines read requests, build parts, send parts, send
+// serveSession is the source's side of one connection. Separate goroutines read requests, build parts, send parts, send
 // keepalives and watch for a hung disk. Building therefore overlaps with sending, and requests are always read
 // promptly.
 type serveSession struct {
@@ -33,14 +33,14 @@ func (s *serveSession) run(ctx context.Context) error {
 	ctx, end := context.WithCancelCause(ctx)
 	var all group
 	all.start(end, func() error { return s.readRequests() })
-	all.start(end, func() error { return s.buildParts(ctx) })
+	all.start(end, func() error { return s.buildParts(ctx, func(build func() error) { all.start(end, build) }) })
 	all.start(end, func() error { return s.sendParts(ctx) })
 	all.start(end, func() error { s.line.sendKeepalives(ctx); return nil })
 	all.start(end, func() error {
 		// Fail the pull if a disk read hangs, so that the receiver can try another source.
 		timing := s.source.config.Timing
 		for {
-			if since := s.held.reading.Load(); since != 0 && s.held.elapsed()-since > int64(timing.IOTimeout) {
+			if s.held.longestRead() > timing.IOTimeout {
 				return ErrStalled
 			}
 			if !pacing.SleepOn(ctx, s.source.config.Clock, timing.KeepaliveInterval) {
@@ -86,8 +86,9 @@ func (s *serveSession) readRequests() error {
 	}
 }
 
-// buildParts builds the requested parts, staying one part ahead of the sender.
-func (s *serveSession) buildParts(ctx context.Context) error {
+// buildParts calls start with a function that builds each requested part, staying one part for each core ahead of the
+// sender. Parts may finish in any order.
+func (s *serveSession) buildParts(ctx context.Context, start func(func() error)) error {
 	select {
 	case <-s.held.manifestReady:
 	case <-ctx.Done():
@@ -96,16 +97,28 @@ func (s *serveSession) buildParts(ctx context.Context) error {
 	if s.held.err != nil {
 		return s.held.err
 	}
+	building, handedOver := 0, make(chan struct{}, maxWanted)
 	for number := range s.wanted {
-		content, err := s.held.part(ctx, number)
-		if err != nil {
-			return err
+		for ; building >= workers(s.source.config.Cores); building-- {
+			select {
+			case <-handedOver:
+			case <-ctx.Done():
+				return nil
+			}
 		}
-		select {
-		case s.made <- madePart{number, content}:
-		case <-ctx.Done():
+		building++
+		start(func() error {
+			content, err := s.held.part(ctx, number)
+			if err != nil {
+				return err
+			}
+			select {
+			case s.made <- madePart{number, content}:
+				handedOver <- struct{}{}
+			case <-ctx.Done():
+			}
 			return nil
-		}
+		})
 	}
 	return nil
 }

@@ -1,10 +1,12 @@
 package transfer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,13 +29,19 @@ type sharedSnapshot struct {
 	manifest      []byte
 	err           error
 
-	opened time.Time
-	// reading is the start of the current disk read, in nanoseconds since opened, or 0 if there is none.
-	reading atomic.Int64
+	hadRoom bool // the result of SourceConfig.HasRoom when the snapshot was opened
+	opened  time.Time
 
-	buildLock chan struct{}   // lock held while building a part
-	pacing    context.Context // cancels the current build; guarded by the lock above
+	mu sync.Mutex
+	// readers has an element for each goroutine that builds the manifest or a part. It is the start of that
+	// goroutine's current disk read, in nanoseconds since opened, or 0 while it is throttled.
+	readers map[*atomic.Int64]bool
+	// readerLeft is closed and replaced when an element of readers is removed.
+	readerLeft chan struct{}
 }
+
+// errNoRoom means that a snapshot was closed to free disk space. The receiver sees it as ErrFailed.
+var errNoRoom = errors.New("the disk has too little space to keep the snapshot")
 
 // acquire returns a snapshot at or above the requested index, reusing an open one if possible. The caller must release
 // it.
@@ -82,25 +90,18 @@ func (s *Source) open(r request) (*sharedSnapshot, error) {
 	}
 	h := &sharedSnapshot{
 		source: s, shard: r.shard, index: snapshot.Index(), snapshot: snapshot, users: 2,
-		manifestReady: make(chan struct{}), buildLock: make(chan struct{}, 1), pacing: s.ctx,
-		opened: s.config.Clock.Now(),
-	}
-	snapshot.Pace = func(bytes int) error { // runs on the goroutine that builds the manifest or a part
-		h.reading.Store(0)
-		defer h.beginRead()
-		select {
-		case <-h.manifestReady:
-		default:
-			bytes /= manifestSpeedup
-		}
-		return s.config.Pace(h.pacing, bytes)
+		manifestReady: make(chan struct{}), hadRoom: s.config.HasRoom(), opened: s.config.Clock.Now(),
+		readers: map[*atomic.Int64]bool{}, readerLeft: make(chan struct{}),
 	}
 	s.held = append(s.held, h)
 	// Finish the manifest even if the pull disconnects: it takes a full scan, and the receiver will retry.
 	s.working.Go(func() {
-		h.beginRead()
-		m, err := snapshot.Manifest()
-		h.reading.Store(0)
+		var m storage.Manifest
+		err := h.read(s.ctx, manifestSpeedup, func(pace func(int) error) (err error) {
+			snapshot.Pace = pace
+			m, err = snapshot.Manifest()
+			return err
+		})
 		h.manifest, h.err = sealManifest(m.AppendBinary(nil)), err
 		how := broken
 		if err != nil {
@@ -112,24 +113,77 @@ func (s *Source) open(r request) (*sharedSnapshot, error) {
 	return h, nil
 }
 
-// beginRead records the start of a disk read.
-func (h *sharedSnapshot) beginRead() { h.reading.Store(h.elapsed()) }
-
 // elapsed returns the monotonic nanoseconds since the snapshot was opened. The result is at least 1.
 func (h *sharedSnapshot) elapsed() int64 { return int64(h.source.config.Clock.Now().Sub(h.opened)) + 1 }
 
 // part builds one part of the snapshot.
-func (h *sharedSnapshot) part(ctx context.Context, number int) ([]byte, error) {
-	select {
-	case h.buildLock <- struct{}{}:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+func (h *sharedSnapshot) part(ctx context.Context, number int) (content []byte, err error) {
+	err = h.read(ctx, 1, func(pace func(int) error) error {
+		content, err = h.snapshot.PacedPart(number, pace)
+		return err
+	})
+	return content, err
+}
+
+// read waits for a core and runs scan, whose pace function throttles it to speedup times the copy rate.
+func (h *sharedSnapshot) read(ctx context.Context, speedup int, scan func(pace func(bytes int) error) error) error {
+	began := new(atomic.Int64)
+	for left := h.enter(began); left != nil; left = h.enter(began) {
+		select {
+		case <-left:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
-	defer func() { <-h.buildLock }()
-	h.pacing = ctx
-	h.beginRead()
-	defer h.reading.Store(0)
-	return h.snapshot.Part(number)
+	defer h.leave(began)
+	if err := h.checkRoom(); err != nil {
+		return err
+	}
+	began.Store(h.elapsed())
+	return scan(func(bytes int) error {
+		began.Store(0)
+		defer func() { began.Store(h.elapsed()) }()
+		return cmp.Or(h.source.config.Pace(ctx, bytes/speedup), h.checkRoom())
+	})
+}
+
+// enter adds a reader and returns nil. If there are too many, it returns a channel that is closed when one leaves.
+func (h *sharedSnapshot) enter(reader *atomic.Int64) <-chan struct{} {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.readers) >= workers(h.source.config.Cores) {
+		return h.readerLeft
+	}
+	h.readers[reader] = true
+	return nil
+}
+
+func (h *sharedSnapshot) leave(reader *atomic.Int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.readers, reader)
+	close(h.readerLeft)
+	h.readerLeft = make(chan struct{})
+}
+
+// longestRead returns the age of the oldest unfinished disk read.
+func (h *sharedSnapshot) longestRead() (longest time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for reader := range h.readers {
+		if began := reader.Load(); began != 0 {
+			longest = max(longest, time.Duration(h.elapsed()-began))
+		}
+	}
+	return longest
+}
+
+// checkRoom returns errNoRoom if the disk has run short of space since the snapshot was opened.
+func (h *sharedSnapshot) checkRoom() error {
+	if h.hadRoom && !h.source.config.HasRoom() {
+		return errNoRoom
+	}
+	return nil
 }
 
 // releaseReason is the reason for releasing a snapshot.

@@ -27,6 +27,13 @@ type SourceConfig struct {
 	// If set, Pace replaces BytesPerSecond for reads. It blocks until the given number of bytes may be read, and an
 	// error aborts the read.
 	Pace func(ctx context.Context, bytes int) error
+	// If set, Cores returns the number of parts of a snapshot that may be built at once. It is called for each part,
+	// and must not block.
+	Cores func() int
+	// If set, HasRoom reports whether the disk has space for the obsolete files that a snapshot keeps. It must not
+	// block. A snapshot is closed when that stops being true, but one that was opened without room is completed,
+	// because the copy may be what frees the disk.
+	HasRoom func() bool
 	// Idle is how long an unused snapshot stays open; the default is 1 min.
 	Idle time.Duration
 	// Limit is the maximum number of open snapshots; the default is 2. Each pins files that compaction would delete.
@@ -71,6 +78,9 @@ func NewSource(config SourceConfig) *Source {
 	}
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
+	}
+	if config.HasRoom == nil {
+		config.HasRoom = func() bool { return true }
 	}
 	if config.Pace == nil {
 		reads := newLimiter(config.BytesPerSecond)
@@ -123,12 +133,13 @@ func (s *Source) Serve(ctx context.Context, peer string, head []byte, conn net.C
 	}
 	log = log.With("index", h.index)
 	log.Info("sending a snapshot")
-	err = (&serveSession{source: s, line: l, held: h, wanted: make(chan int, maxWanted), made: make(chan madePart)}).run(ctx)
+	session := &serveSession{source: s, line: l, held: h, wanted: make(chan int, maxWanted), made: make(chan madePart)}
+	err = session.run(ctx)
 	how := broken
 	switch {
 	case errors.Is(err, errDone):
 		err, how = nil, done
-	case errors.Is(err, storage.ErrCorrupt):
+	case errors.Is(err, storage.ErrCorrupt), errors.Is(err, errNoRoom):
 		how = failed
 	}
 	s.release(h, how)

@@ -1,0 +1,81 @@
+package shard
+
+import (
+	"testing"
+	"time"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/transfer"
+)
+
+func TestCopyProgress(t *testing.T) {
+	var c copyProgress
+	var at replicaPosition
+	now := time.Unix(1e9, 0)
+	expect := func(what string, want placement.Copy, from uint64) {
+		t.Helper()
+		if got, claim := c.observe(now, at); got != want || claim.From != from {
+			t.Errorf("%s: got %+v and a claim from %d, want %+v and %d", what, got, claim.From, want, from)
+		}
+	}
+	pulled := func(bytes uint64, err error) (abandoned bool) {
+		return c.note(now, transfer.Progress{Index: 120, Bytes: bytes, Received: bytes, BytesTotal: 1000, LastErr: err})
+	}
+	pass := func(d time.Duration) { now = now.Add(d) }
+
+	c.begin(now, 100)
+	expect("begun", placement.Copy{Phase: placement.CopyWaiting}, 100)
+	c.connected()
+	pass(2 * time.Hour)
+	expect("a long scan", placement.Copy{Phase: placement.CopyPreparing}, 100)
+	pulled(0, nil)
+	for bytes := uint64(10); bytes <= 400; bytes += 10 {
+		pass(time.Minute)
+		pulled(bytes, nil)
+	}
+	receiving := placement.Copy{Phase: placement.CopyReceiving, Bytes: 400, BytesTotal: 1000, SecondsLeft: 3600}
+	expect("ten bytes a minute", receiving, 100)
+	if pulled(400, transfer.ErrLost) {
+		t.Error("one failure abandons the pull")
+	}
+	pass(copyStallTimeout + time.Second)
+	if !pulled(400, transfer.ErrBusy) {
+		t.Error("a stalled pull continues")
+	}
+	expect("stalled", placement.Copy{Phase: placement.CopyWaiting, Stalled: true, Bytes: 400, BytesTotal: 1000}, 0)
+	c.end(now, false)
+	c.begin(now, 100)
+	expect("a retry is no progress", placement.Copy{Phase: placement.CopyWaiting, Stalled: true}, 0)
+	if c.note(now, transfer.Progress{LastErr: transfer.ErrBusy}) {
+		t.Error("a retry is abandoned before it can try a second source")
+	}
+	pulled(1000, nil)
+	c.end(now, true)
+
+	catchingUp := placement.Copy{Phase: placement.CopyCatchingUp, Bytes: 1000, BytesTotal: 1000, EntriesBehind: 900}
+	at = replicaPosition{logged: 100, applied: 120, announced: 1000}
+	expect("installed", catchingUp, 100)
+	pass(time.Minute)
+	at = replicaPosition{logged: 520, applied: 500, announced: 1100}
+	catchingUp.EntriesBehind, catchingUp.SecondsLeft = 600, 120
+	expect("gaining 300 entries a minute", catchingUp, 500)
+	pass(copyStallTimeout + time.Second)
+	catchingUp.Stalled, catchingUp.SecondsLeft = true, 0
+	expect("stalled while catching up", catchingUp, 0)
+	at.current = true
+	expect("caught up", placement.Copy{}, 0)
+}
+
+func TestOnlyTheClaimOfACopyOutlastsSilence(t *testing.T) {
+	var claims copyClaims
+	now := time.Unix(1e9, 0)
+	claims.update(now, "copying", &CopyClaim{From: 5, Copying: true})
+	claims.update(now, "lagging", &CopyClaim{From: 5})
+	now = now.Add(copyStallTimeout)
+	if copying, lagging := claims.update(now, "copying", nil), claims.update(now, "lagging", nil); copying.From != 5 || lagging.From != 0 {
+		t.Errorf("silent members claim %+v and %+v", copying, lagging)
+	}
+	if claim := claims.update(now.Add(time.Second), "copying", nil); claim.From != 0 {
+		t.Errorf("the claim %+v never expires", claim)
+	}
+}
