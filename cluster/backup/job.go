@@ -12,14 +12,16 @@ import (
 
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/faultpoint"
+	"vertebra/cluster/versions"
+	"vertebra/consensus"
 )
 
 // job is a backup in progress. It has these stages:
 //
 //  1. The leader writes the job's marker, and every node reads it.
 //  2. Each shard gets a chain: one that an earlier leader completed for this job, that of the last backup, or a new one.
-//  3. Each chain is read back in full, and replaced if it is damaged. Meanwhile chains are extended from time to time,
-//     so that replicas need not keep their logs for long.
+//  3. Each chain is read back, and replaced if it is damaged. Objects that the last backup has verified are only read in
+//     rotation. Meanwhile chains are extended from time to time, so that replicas need not keep their logs for long.
 //  4. All chains are extended to one cut, the backup is written, and the plan records it.
 //
 // The run's main goroutine owns the job. Within a step, each task belongs to one goroutine.
@@ -36,6 +38,8 @@ type job struct {
 	tasks       map[uint16]*task
 	// ready is set if the previous step completed stage 3.
 	ready bool
+	// distrusts is set if the archive may have damage that this leader does not know of, so that all of it is read.
+	distrusts bool
 }
 
 // task is the part of a job that concerns one shard.
@@ -53,10 +57,15 @@ type task struct {
 
 // readBack is the state of the goroutine that reads a chain back.
 type readBack struct {
-	// done is set after the first pass, and publishes err and bytes, the size of the chain at that time.
+	// If verified is not nil, the last backup has read the chain, and since is its entry in that backup's cut.
+	verified *archive.VerifiedChain
+	since    consensus.EntryID
+	// done is set after the first pass. It publishes err, the size of the chain at that time, and the position of its
+	// rotation.
 	done  atomic.Bool
 	err   error
 	bytes int64
+	next  int
 	// through is the log index up to which the chain has been read.
 	through atomic.Uint64
 }
@@ -85,6 +94,7 @@ var errOutgrown = errors.New("the chain is due for a new base")
 
 // follow makes r.job track the requested job, which may be nil.
 func (r *run) follow(requested *Job) {
+	r.wasIdle = r.wasIdle || requested == nil
 	if r.job != nil && (requested == nil || r.job.ID != requested.ID) {
 		r.job.stop()
 		r.job = nil
@@ -103,6 +113,7 @@ func (r *run) advance(ctx context.Context, p Plan, cut timedCut) error {
 		return r.conclude(ctx, p)
 	}
 	if j.prepared.IsZero() {
+		j.distrusts = r.mayHaveUnknownDamage(p)
 		if err := r.prepare(ctx, j); err != nil {
 			return err
 		}
@@ -145,6 +156,15 @@ func (r *run) advance(ctx context.Context, p Plan, cut timedCut) error {
 		return err
 	}
 	return r.conclude(ctx, p)
+}
+
+// mayHaveUnknownDamage reports whether an earlier leader may have found damage that is not repaired. Only the leader
+// that found it knows the chain, but it then requests a backup, which is either still in the plan or has failed.
+func (r *run) mayHaveUnknownDamage(p Plan) bool {
+	if p.Failed != nil && p.Failed.Archive == r.location {
+		return true
+	}
+	return p.schedules(r.location) && (!r.wasIdle || p.Verified != nil && p.Verified.Error != "")
 }
 
 func (t *task) verified() bool {
@@ -278,9 +298,12 @@ func (r *run) readBackFailed(ctx context.Context, t *task, err error) error {
 // then keeps reading new segments, which leaves few for commit.
 func (r *run) startReadBack(j *job, name string, reused bool) *readBack {
 	ctx, from, check := j.life, r.service.paced(r.at, readBackCost).Chain(name), &readBack{}
+	if reused && !j.distrusts {
+		check.verified, check.since = r.lastVerified(name)
+	}
 	r.service.host.Background.Run(func() {
 		j.readers <- struct{}{}
-		check.err = r.readWholeChain(ctx, from, reused, check)
+		check.err = r.readFirstPass(ctx, from, reused, check)
 		<-j.readers
 		check.done.Store(true)
 		for check.err == nil && r.service.wait(ctx, extendPaces*r.service.pace) {
@@ -292,7 +315,21 @@ func (r *run) startReadBack(j *job, name string, reused bool) *readBack {
 	return check
 }
 
-func (r *run) readWholeChain(ctx context.Context, from archive.Chain, reused bool, check *readBack) error {
+// lastVerified returns the last backup's record of a chain and its entry in that backup's cut, or nil if there is none.
+func (r *run) lastVerified(name string) (*archive.VerifiedChain, consensus.EntryID) {
+	if r.backup == nil {
+		return nil, consensus.EntryID{}
+	}
+	verified, found := r.backup.Verified[name]
+	i := slices.IndexFunc(r.backup.Shards, func(s archive.ShardCut) bool { return s.Chain == name })
+	if !found || i < 0 {
+		return nil, consensus.EntryID{}
+	}
+	return &verified, r.backup.Shards[i].EntryID
+}
+
+// readFirstPass reads a chain up to its present end.
+func (r *run) readFirstPass(ctx context.Context, from archive.Chain, reused bool, check *readBack) error {
 	contents, err := from.Contents(ctx)
 	if err != nil {
 		return err
@@ -308,7 +345,11 @@ func (r *run) readWholeChain(ctx context.Context, from archive.Chain, reused boo
 	}
 	check.bytes = contents.BaseBytes + contents.LogBytes
 	check.through.Store(end.Index)
-	return contents.ReadBack(ctx, end)
+	if check.verified == nil {
+		return contents.ReadBack(ctx, end)
+	}
+	check.next, err = contents.ReadBackSince(ctx, *check.verified, check.since, end)
+	return err
 }
 
 func (b *readBack) readRest(ctx context.Context, contents archive.Contents) error {
@@ -349,6 +390,9 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 		chains[id] = t.chain
 	}
 	b.Cut, _ = onChains(cut, chains)
+	if cut.Version >= versions.Release5 {
+		b.Verified = map[string]archive.VerifiedChain{}
+	}
 	var mu sync.Mutex
 	err := each(b.Shards, func(to archive.ShardCut) error {
 		t := j.tasks[to.Shard]
@@ -364,6 +408,9 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 		b.Bytes += contents.BaseBytes + contents.LogBytes
 		b.Added += contents.BaseBytes + contents.LogBytes
 		b.Key = min(cmp.Or(b.Key, contents.Key), contents.Key)
+		if b.Verified != nil {
+			b.Verified[to.Chain] = contents.Verified(t.check.next)
+		}
 		if t.reused {
 			b.Added -= t.check.bytes
 		} else {

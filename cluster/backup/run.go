@@ -51,6 +51,8 @@ type run struct {
 	shipped        time.Time // when the log was last shipped
 	lastSeen       time.Time // the time of the last backup that the run wrote or looked for
 	job            *job
+	// wasIdle is set once the plan has had no job, so that later jobs were not requested by an earlier leader.
+	wasIdle bool
 
 	mu sync.Mutex
 	// cuts holds the unshipped cuts, oldest first, and always the last one. cutErr is why there is no later one.

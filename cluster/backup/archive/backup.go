@@ -53,6 +53,9 @@ type Backup struct {
 	Bases int `json:"bases"`
 	// Key is the oldest key version that the backup needs, or 0 if it is not encrypted.
 	Key uint32 `json:"key,omitempty"`
+	// Verified records how far each chain has been read back, by the chain's name. The next backup reads a chain that
+	// is not listed in full.
+	Verified map[string]VerifiedChain `json:"verified,omitempty"`
 }
 
 // Kind returns "full" or "incremental".
