@@ -314,6 +314,12 @@ func (a *applier) write(m *record.Mutation) error {
 			return err
 		}
 	}
+	for _, p := range m.Purges {
+		g := garbage{key: record.Key{Subject: m.Subject, Table: p.Table, Rest: p.Rest}, purge: p.Scope}
+		if err := a.putOrdered(spaceGarbage, m.Subject, &a.replaced, g.append(a.value[:0])); err != nil {
+			return err
+		}
+	}
 	if m.Request.IsZero() {
 		return nil
 	}

@@ -250,7 +250,13 @@ func (c *checker) records() error {
 func (c *checker) version(k record.Key, index uint64, value []byte) error {
 	c.report.Versions++
 	h, _, body, err := cutVersionValue(value)
-	if err == nil && h.flags&flagCompressed != 0 {
+	switch {
+	case err != nil:
+	case isDelta(h, body):
+		if _, err = expandDelta(c.seek, k, index, nil, body); err != nil && !errors.Is(err, ErrCorrupt) {
+			return err
+		}
+	case h.flags&flagCompressed != 0:
 		_, err = decompress(nil, body)
 	}
 	if err != nil || h.deleted() != (h.version == 0) {

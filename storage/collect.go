@@ -39,14 +39,15 @@ func (a *applier) collect(floor uint64) (err error) {
 		if err != nil {
 			return err
 		}
-		if err := a.delete(g.key.Subject, kv.key); err != nil {
-			return err
-		}
 		at, _, err := cutIndexed(kv.key)
 		if err != nil {
 			return err
 		}
-		if err := a.drop(g, at, &left); err != nil {
+		done, err := a.drop(g, at, &left)
+		if err != nil || !done {
+			return err // the next command continues with the same marker
+		}
+		if err := a.delete(g.key.Subject, kv.key); err != nil {
 			return err
 		}
 		a.shard.collected.Store(at - 1)
@@ -60,12 +61,20 @@ func (s *Shard) garbageSpan(floor uint64) span {
 	return indexSpan(spaceGarbage, s.id, s.collected.Load(), floor)
 }
 
-// drop removes a replaced version. If it was replaced by a deletion and no older version remains, the deletion is
-// removed too.
-func (a *applier) drop(g garbage, at uint64, left *int) error {
-	if a.next.movedAway(g.key.Subject) {
-		return nil // the record's new shard has a copy of the marker
+// drop removes the versions that a marker stands for, and reports whether none remains.
+func (a *applier) drop(g garbage, at uint64, left *int) (done bool, err error) {
+	switch {
+	case a.next.movedAway(g.key.Subject):
+		return true, nil // the record's new shard has a copy of the marker
+	case g.purge != 0:
+		return a.purge(g, at, left)
 	}
+	return true, a.dropReplaced(g, at, left)
+}
+
+// dropReplaced removes a replaced version. If it was replaced by a deletion and no older version remains, the deletion
+// is removed too.
+func (a *applier) dropReplaced(g garbage, at uint64, left *int) error {
 	if err := a.dropVersion(g.key, g.replaced, at, left); err != nil || !g.deletion {
 		return err
 	}

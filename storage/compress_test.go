@@ -63,7 +63,7 @@ func FuzzCompress(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if got, _ := decompress(nil, body); len(got) > maxCompressedBody {
+		if got, _ := decompress(nil, body); len(got) > record.MaxMutationBytes {
 			t.Fatalf("%d bytes became %d", len(body), len(got))
 		}
 		w := record.Write{Key: record.Key{Table: record.Demographics}, Version: 1, Body: body}

@@ -146,7 +146,7 @@ func (w *queueWalk) run(yield func(record.Record, error) bool) (more bool) {
 		value, err := w.it.ValueAndErr()
 		var r record.Record
 		if err == nil {
-			r, err = cutVersion(pair{key: key, value: value})
+			r, err = w.view.cutVersion(pair{key: key, value: value})
 		}
 		if err != nil {
 			yield(record.Record{}, err)

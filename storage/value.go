@@ -116,6 +116,8 @@ type garbage struct {
 	key      record.Key
 	replaced uint64 // log index of the version replaced
 	deletion bool
+	// If purge is set, the marker stands for all replaced versions in that scope instead. See record.Purge.
+	purge record.PurgeScope
 }
 
 func (g garbage) append(b []byte) []byte {
@@ -123,14 +125,15 @@ func (g garbage) append(b []byte) []byte {
 	if g.deletion {
 		b = append(b, 1)
 	} else {
-		b = append(b, 0)
+		b = append(b, byte(g.purge)<<1)
 	}
 	return appendKeyValue(b, g.key)
 }
 
 func cutGarbage(b []byte) (garbage, error) {
 	r := valueReader{record.Decoder{Rest: b}}
-	g := garbage{replaced: r.Uvarint(), deletion: r.Byte() == 1, key: r.key()}
+	replaced, kind := r.Uvarint(), r.Byte()
+	g := garbage{replaced: replaced, deletion: kind == 1, purge: record.PurgeScope(kind >> 1), key: r.key()}
 	return g, r.err()
 }
 

@@ -160,19 +160,29 @@ func (v *View) get(key record.Key, unless byte) (record.Record, bool, error) {
 	if err != nil || h.flags&unless != 0 {
 		return record.Record{}, false, err
 	}
-	r, err := newRecord(key, index, h, attributes, body)
+	r, err := v.newRecord(key, index, h, attributes, body)
 	return r, err == nil, err
 }
 
-// newRecord copies attributes and the original body into a single allocation.
-func newRecord(key record.Key, index uint64, h versionHeader, attributes, body []byte) (_ record.Record, err error) {
+// newRecord copies attributes and the original body into a single allocation. A delta moves the view's iterator.
+func (v *View) newRecord(key record.Key, index uint64, h versionHeader, attributes, body []byte) (record.Record, error) {
 	n := len(attributes)
 	var b []byte
-	if h.flags&flagCompressed == 0 {
+	var err error
+	switch {
+	case h.flags&flagCompressed == 0:
 		b = make([]byte, n+len(body))
 		copy(b, attributes)
 		copy(b[n:], body)
-	} else if b, err = decompress(attributes, body); err != nil {
+	case isDelta(h, body):
+		if err := v.open(); err != nil {
+			return record.Record{}, err
+		}
+		b, err = expandDelta(v.it, key, index, attributes, body)
+	default:
+		b, err = decompress(attributes, body)
+	}
+	if err != nil {
 		return record.Record{}, fmt.Errorf("%w: compressed body", err)
 	}
 	return record.Record{
@@ -297,13 +307,13 @@ func (v *View) ScanFrom(subject record.Subject, table record.Table, from string)
 		return v.queued(s.low, low)
 	}
 	s.low = low
-	return cutAll(v.visible(s, nil))
+	return v.cutAll(v.visible(s, nil))
 }
 
 // Records yields copies of a table's records in the slots from low to high inclusive, in slot order.
 func (v *View) Records(table record.Table, low, high record.Slot) iter.Seq2[record.Record, error] {
 	s := slotSpan(max(low, v.bounds.Low), min(high, v.bounds.High))
-	return cutAll(v.visible(s, func(key []byte) []byte {
+	return v.cutAll(v.visible(s, func(key []byte) []byte {
 		if tableOf(key) == table {
 			return nil
 		}
@@ -312,14 +322,14 @@ func (v *View) Records(table record.Table, low, high record.Slot) iter.Seq2[reco
 }
 
 // cutAll decodes versions into records, skipping deletions.
-func cutAll(versions iter.Seq2[pair, error]) iter.Seq2[record.Record, error] {
+func (v *View) cutAll(versions iter.Seq2[pair, error]) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		for kv, err := range versions {
 			if err != nil {
 				yield(record.Record{}, err)
 				return
 			}
-			r, err := cutVersion(kv)
+			r, err := v.cutVersion(kv)
 			if err == nil && r.Version == 0 {
 				continue
 			}
@@ -330,7 +340,7 @@ func cutAll(versions iter.Seq2[pair, error]) iter.Seq2[record.Record, error] {
 	}
 }
 
-func cutVersion(kv pair) (record.Record, error) {
+func (v *View) cutVersion(kv pair) (record.Record, error) {
 	key, index, err := cutRecord(kv.key)
 	if err != nil {
 		return record.Record{}, err
@@ -339,7 +349,7 @@ func cutVersion(kv pair) (record.Record, error) {
 	if err != nil {
 		return record.Record{}, err
 	}
-	return newRecord(key, index, h, attributes, body)
+	return v.newRecord(key, index, h, attributes, body)
 }
 
 // History yields copies of a record's retained versions, newest first. A deletion appears with Version 0 and no body.
@@ -354,7 +364,7 @@ func (v *View) History(key record.Key) iter.Seq2[record.Record, error] {
 		for kv, err := range v.scan(s) {
 			var r record.Record
 			if err == nil {
-				r, err = cutVersion(kv)
+				r, err = v.cutVersion(kv)
 			}
 			if !yield(r, err) || err != nil {
 				return

@@ -75,6 +75,14 @@ func (m *Mutation) check() error {
 	if len(m.Subject) > MaxSubjectBytes {
 		return ErrTooLarge
 	}
+	for _, p := range m.Purges {
+		if !p.valid() {
+			return fmt.Errorf("%w: purge of scope %d in table %d", ErrCorrupt, p.Scope, p.Table)
+		}
+		if len(p.Rest) > MaxRestBytes {
+			return ErrTooLarge
+		}
+	}
 	for k := range keys {
 		if len(k.Subject) > MaxSubjectBytes || len(k.Rest) > MaxRestBytes {
 			return ErrTooLarge
@@ -132,6 +140,13 @@ func (m *Mutation) append(b []byte) []byte {
 		b = AppendBytes(b, m.Events[i].Type)
 		b = AppendBytes(b, string(m.Events[i].Subject))
 		b = AppendBytes(b, m.Events[i].Body)
+	}
+	if len(m.Purges) == 0 { // a mutation ends its command, so this list can be omitted for releases that lack it
+		return b
+	}
+	b = binary.AppendUvarint(b, uint64(len(m.Purges)))
+	for _, p := range m.Purges {
+		b = AppendBytes(append(b, byte(p.Scope), byte(p.Table)), p.Rest)
 	}
 	return b
 }
@@ -309,7 +324,21 @@ func (r *reader) mutation() Mutation {
 	m.Events = list(r, func() Event {
 		return Event{Type: string(r.Bytes()), Subject: r.subject(), Body: r.bytes()}
 	})
+	if len(r.Rest) > 0 {
+		m.Purges = list(r, r.purge)
+		if len(m.Purges) == 0 {
+			r.Fail()
+		}
+	}
 	return m
+}
+
+func (r *reader) purge() Purge {
+	p := Purge{Scope: PurgeScope(r.Byte()), Table: Table(r.Byte()), Rest: string(r.Bytes())}
+	if !p.valid() {
+		r.Fail()
+	}
+	return p
 }
 
 func (r *reader) write() Write {

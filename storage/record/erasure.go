@@ -34,8 +34,8 @@ type ErasureDestination struct {
 	Index uint64 `json:"index,omitempty"`
 	// Problem is the error of the last attempt to record one.
 	Problem string `json:"problem,omitempty"`
-	// Forgotten means that an operator has declared the archive gone. It lasts until the next backup there.
-	Forgotten bool `json:"forgotten,omitempty"`
+	// If set, Forgotten is when an operator declared the archive gone. A later backup there undoes that.
+	Forgotten time.Time `json:"forgotten,omitzero"`
 }
 
 // ErasureDestinationsKey returns the key of the JSON list of destinations.

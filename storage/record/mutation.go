@@ -42,11 +42,13 @@ type Mutation struct {
 	Appends []Append
 	// Events are written in the same batch as the change that caused them.
 	Events []Event
+	// Purges drop the history of Subject's records. They require cluster version 39.
+	Purges []Purge
 }
 
 // IsZero reports whether the mutation would change nothing.
 func (m *Mutation) IsZero() bool {
-	return len(m.Writes) == 0 && len(m.Appends) == 0 && len(m.Events) == 0
+	return len(m.Writes) == 0 && len(m.Appends) == 0 && len(m.Events) == 0 && len(m.Purges) == 0
 }
 
 // Read is a precondition: the record must still have the version that the transaction read.
@@ -114,6 +116,34 @@ func PostingOf(code uint64, value []byte) (Posting, bool) {
 type Append struct {
 	Key  Key
 	Body []byte
+}
+
+// Purge makes garbage of every version that its mutation or an earlier one has replaced, whatever their
+// Write.KeepHistory. That includes the history of records that were deleted long ago. It changes no current version, and
+// the history stays readable until garbage collection reaches the mutation.
+type Purge struct {
+	Scope PurgeScope
+	// Table and Rest select the records, as far as Scope uses them.
+	Table Table
+	Rest  string
+}
+
+// PurgeScope says which of a subject's records a [Purge] covers.
+type PurgeScope uint8
+
+// The scopes of a purge. The numbers are stored in the log and the state.
+const (
+	// PurgeRecord covers the one record with Table and Rest.
+	PurgeRecord PurgeScope = 1
+	// PurgeTable covers all records in Table.
+	PurgeTable PurgeScope = 2
+	// PurgeSubject covers the records in all tables of the services.
+	PurgeSubject PurgeScope = 3
+)
+
+// valid reports whether the purge has a scope, and names no table of packages cluster and storage.
+func (p Purge) valid() bool {
+	return p.Scope >= PurgeRecord && p.Scope <= PurgeSubject && p.Table < OutboxCursors
 }
 
 // Event is a notification emitted by a mutation.
