@@ -1,8 +1,13 @@
 package api
 
 import (
+	"time"
+
+	"vertebra/api/framework/alias"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
+	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
 	"vertebra/storage/record"
 )
@@ -31,12 +36,48 @@ func catalogueOf(all edge.Services) service.Catalogue {
 // serverRecords declares the tables that belong to no service.
 func serverRecords() []service.RecordType {
 	return append(systemsRegister().RecordTypes(),
-		service.RecordType{Table: record.RateLimits, Description: "limits and quotas"},
-		service.InternalTables("the state of the cluster and of a sandbox", record.Settings, record.Seeds),
-		service.InternalTables("client-chosen IDs, which lead to records in other tables", record.Aliases, record.AliasFences),
+		service.RecordType{Table: record.RateLimits, Description: "limits and quotas"}.
+			Kept(service.KeptAsConfiguration()),
+		service.InternalTables("the state of the cluster and of a sandbox", record.Settings, record.Seeds).
+			Kept(service.KeptAsConfiguration()),
+		service.InternalTables("client-chosen IDs, which lead to records in other tables",
+			record.Aliases, record.AliasFences).
+			Kept(service.KeptForEver("an ID must not be used twice", aliasTrace())),
 		service.InternalTables("short-lived credentials, which a restore drops or outlasts",
-			record.Tokens, record.Sessions, record.UsedAssertions),
+			record.Tokens, record.Sessions, record.UsedAssertions).Kept(service.Retention{
+			Period: "at most 12 hours", Why: "they expire",
+			Erasure: service.ErasureLeaves,
+			Remains: "the NHS number in a token or session, until it expires",
+		}),
+		service.InternalTables("events, and deliveries that are waiting or have failed",
+			record.Events, record.OutboxQueue, record.DeadLetters).Kept(service.Retention{
+			Period:  "events 7 days; the newest 1,000 dead letters of each target",
+			Why:     "operators can replay and resend them",
+			Erasure: service.ErasureLeaves,
+			Remains: "events, which may hold any detail, for 7 days; they are no longer delivered",
+			Traces:  delivery.Traces(),
+		}),
+		service.InternalTables("the outcomes of requests", record.Outcomes).Kept(service.Retention{
+			Period: "24 hours", Why: "recognises retries",
+			Erasure: service.ErasureLeaves,
+			Remains: "the NHS number and IDs of records, for 24 hours",
+		}),
 		service.InternalTables("the audit log, which stays with the NHS number that was accessed",
-			record.AuditLogs, record.AuditBlocks, record.AuditSecrets, record.AuditIndexes),
+			record.AuditLogs, record.AuditBlocks, record.AuditSecrets, record.AuditIndexes).Kept(service.Retention{
+			Period: "8 years, or `--audit-retention`", Why: "accountability for every access",
+			Erasure: service.ErasureLeaves,
+			Remains: "every entry, with the NHS number, until it expires",
+		}),
 	)
+}
+
+// aliasTrace removes the aliases that lead to an erased person.
+func aliasTrace() service.Trace {
+	erase := func(tx *txn.Tx, rec record.Record, erased func(string) bool, _ time.Time) error {
+		if erased(string(alias.PersonOf(rec))) {
+			tx.Delete(rec.Key)
+		}
+		return nil
+	}
+	return service.Trace{Table: record.Aliases, Erase: erase}
 }

@@ -1,10 +1,15 @@
 package api
 
 import (
+	"flag"
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"vertebra/api/framework/service"
@@ -110,5 +115,90 @@ func TestUnstatedLifeEventsAreInvalid(t *testing.T) {
 		if changed.Validate() == nil {
 			t.Errorf("%s: Validate succeeded", name)
 		}
+	}
+}
+
+func TestEveryRecordTypeStatesItsRetention(t *testing.T) {
+	settings, traced := map[string]bool{}, map[record.Table]bool{}
+	for _, s := range declared() {
+		for _, kind := range s.Records {
+			for _, table := range kind.Retention.Expiring {
+				if s.Hooks.Timers[table] == nil && s.Hooks.Tasks[table] == nil {
+					t.Errorf("%s: the expiring table %d has no timer in its service", kind.Description, table)
+				}
+			}
+		}
+	}
+	for _, kind := range Catalogue() {
+		name, r := kind.Description+kind.Internal, kind.Retention
+		if len(kind.Tables()) == 0 {
+			continue
+		}
+		if err := r.Validate(); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if kind.Life != nil && r.Erasure != service.ErasureDeletes {
+			t.Errorf("%s: an erasure must delete a patient's own records", name)
+		}
+		if r.Setting.Name != "" && (kind.Life == nil || settings[r.Setting.Name]) {
+			t.Errorf("%s: a setting needs a patient's records, and a name of its own", name)
+		}
+		settings[r.Setting.Name] = true
+		for _, trace := range r.Traces {
+			if !slices.Contains(kind.Tables(), trace.Table) || traced[trace.Table] {
+				t.Errorf("%s: table %d is another type's, or has two traces", name, trace.Table)
+			}
+			traced[trace.Table] = true
+		}
+	}
+	if (service.Retention{}).Validate() == nil {
+		t.Error("a retention that states nothing is valid")
+	}
+}
+
+var rewrite = flag.Bool("rewrite", false, "write the generated tables into the manual")
+
+// retentionTables returns the manual's tables by their first line: the schedule, and what an erasure leaves.
+func retentionTables() map[string]string {
+	const schedule = "| records | kept | why | setting, in years |\n"
+	const remains = "| records | what remains of an erased person |\n"
+	tables := map[string]string{schedule: "|---|---|---|---|\n", remains: "|---|---|\n"}
+	for _, kind := range Catalogue() {
+		name, r, setting := kind.Description+kind.Internal, kind.Retention, ""
+		if r.Setting.Name != "" {
+			setting = fmt.Sprintf("`%s`, %d to %d ", r.Setting.Name, r.Setting.MinYears, r.Setting.MaxYears)
+		}
+		if len(kind.Tables()) > 0 {
+			tables[schedule] += fmt.Sprintf("| %s | %s | %s | %s|\n", name, r.Period, r.Why, setting)
+		}
+		if r.Remains != "" {
+			tables[remains] += fmt.Sprintf("| %s | %s |\n", name, r.Remains)
+		}
+	}
+	return tables
+}
+
+func TestManualHasTheRetentionSchedule(t *testing.T) {
+	const path = "../docs/operations/retention.md"
+	stored, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	page := string(stored)
+	for heading, rows := range retentionTables() {
+		before, after, found := strings.Cut(page, heading)
+		if !found {
+			t.Fatalf("the page lacks the table %q", heading)
+		}
+		_, after, _ = strings.Cut(after, "\n\n")
+		page = before + heading + rows + "\n" + after
+	}
+	if *rewrite {
+		err = os.WriteFile(path, []byte(page), 0o644)
+	} else if page != string(stored) {
+		t.Error("the tables are out of date: run go test ./api -run TestManualHasTheRetentionSchedule -rewrite")
+	}
+	if err != nil {
+		t.Fatal(err)
 	}
 }

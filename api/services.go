@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
+	"vertebra/api/server/backend"
 	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/registry"
@@ -44,11 +45,14 @@ import (
 	"vertebra/api/services/referrals/dos"
 	"vertebra/api/services/registration"
 	"vertebra/api/services/results"
+	"vertebra/api/services/retention"
 	"vertebra/api/services/retrieval"
 	"vertebra/api/services/safeguarding"
 	"vertebra/api/services/sds"
 	"vertebra/api/services/submissions"
 	"vertebra/api/services/summaries"
+	"vertebra/cluster"
+	"vertebra/cluster/datadir"
 	"vertebra/storage/record"
 )
 
@@ -134,11 +138,37 @@ func services(e *Edge) edge.Services {
 	add(patientrecord.Config{Records: catalogueOf(all), TokenPath: tokens.Path}.New)
 	add(locator.Config{Records: catalogueOf(all)}.New)
 	identities := identity.Config{
-		Records: catalogueOf(all), Patients: demographics.BackOffice{}, Numbers: e.config.Numbers,
+		Records: catalogueOf(all).With(nil, serverRecords()...), Patients: demographics.BackOffice{},
+		Numbers: e.config.Numbers, RegisterErasure: retention.Register,
 	}
 	add(identities.NewCoordinator)
 	add(identities.New)
+	add(retention.Config{
+		Records: catalogueOf(all).With(nil, serverRecords()...), EraseAgain: identities.EraseAgain, Local: e.localView(),
+	}.New)
+	for i := range all {
+		applyLegalHolds(&all[i].Module, e.supportsVersion)
+	}
 	return all
+}
+
+// localView returns the function that opens a view of a node's own replica, which may be stale but includes what a restore
+// has written. It is nil for an Edge that no Node has opened.
+func (e *Edge) localView() people.ViewFunc {
+	if e.config.followers == nil {
+		return nil
+	}
+	return func(ctx context.Context, subject record.Subject, look func(record.Reader) error) error {
+		c, stale := e.config.Cluster, cluster.Freshness{Level: cluster.Positioned}
+		return backend.WithView(ctx, c, subject, stale, func(v backend.View) error {
+			// A restore starts a new era of log indexes, after its own writes.
+			own, isNode := v.(*cluster.View)
+			if isNode && own.Of != nil && own.Place.Index>>datadir.EraBits == own.Of.State.AppliedIndex()>>datadir.EraBits {
+				return look(v)
+			}
+			return backend.ViewFunc(c, cluster.Freshness{})(ctx, subject, look)
+		})
+	}
 }
 
 // demographicsUnrouted mirrors the national API, whose gateway forwards certain paths to the service. An unknown

@@ -50,7 +50,7 @@ type lifeDriver struct {
 const lifeMailbox = "A83008GP"
 
 func lifeDrivers() map[record.Table]lifeDriver {
-	all := map[record.Table]lifeDriver{people.MergeListTable: {}, record.DeathRegistrations: {}}
+	all := map[record.Table]lifeDriver{people.MergeListTable: {}, record.DeathRegistrations: {}, record.LegalHolds: {}}
 	for _, some := range []map[record.Table]lifeDriver{demographicDrivers(), clinicalDrivers(), choiceDrivers()} {
 		maps.Copy(all, some)
 	}

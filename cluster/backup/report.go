@@ -17,6 +17,8 @@ type Report struct {
 	Plan
 	// Progress is nil while the leader of the control group is unreachable.
 	Progress *Progress `json:"progress,omitempty"`
+	// ErasureRisks describes erasures that a restore has not applied yet, or would not apply.
+	ErasureRisks []string `json:"erasureRisks,omitempty"`
 }
 
 // Progress is the part of the status that only the leader of the control group has.
@@ -78,6 +80,11 @@ func (s *Service) Report(ctx context.Context) (r Report, err error) {
 	if r.Plan, err = s.plan(); err != nil {
 		return r, err
 	}
+	erasures, err := s.erasureState()
+	if err != nil {
+		return r, err
+	}
+	r.ErasureRisks = erasures.risks()
 	if leader := s.table.ShardByID(0).Leader(); leader != "" && (r.Schedule != nil || r.Job != nil) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -104,6 +111,9 @@ func (r Report) Describe(status *placement.Status) {
 	status.Backups = &placement.Backups{}
 	if r.Last != nil {
 		status.Backups.Last = r.Last.Time
+	}
+	for _, text := range r.ErasureRisks {
+		status.AddProblems(placement.Problem{Severity: placement.Risk, Text: text})
 	}
 	if r.Schedule == nil {
 		return

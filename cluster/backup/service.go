@@ -79,15 +79,19 @@ func New(node *control.Control, config Config) *Service {
 	return s
 }
 
-// Run keeps a run going for each archive in the plan while this node leads the control group. It returns when ctx is
-// done.
+// Run keeps a run going for each archive in the plan, and records erasures, while this node leads the control group. It
+// returns when ctx is done.
 func (s *Service) Run(ctx context.Context) {
+	erasures := &erasureRecorder{service: s}
 	for s.wait(ctx, s.pace) {
 		var wanted []string
 		if r := s.table.ShardByID(0).Local(); r != nil && r.Established() {
 			p, err := s.plan()
 			if err != nil {
 				continue
+			}
+			if err := erasures.step(ctx, p); err != nil && ctx.Err() == nil {
+				s.host.Log.Info("cannot update the backup destinations of erasures yet", "error", err)
 			}
 			if p.Schedule != nil {
 				wanted = append(wanted, p.Schedule.Archive)

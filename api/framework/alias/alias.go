@@ -85,6 +85,11 @@ func Locate(r record.Reader, n Name) (a Alias, found bool, err error) {
 	return a, true, nil
 }
 
+// PersonOf returns the subject to which a stored alias leads, or "" if it is corrupt.
+func PersonOf(rec record.Record) record.Subject {
+	return record.Subject(rec.Body[min(head, len(rec.Body)):])
+}
+
 // take claims the alias if it is absent or still names the fenced attempt. If another attempt holds it, take returns
 // that alias.
 func take(tx *txn.Tx, n Name, ours Alias, refused Attempt) (held *Alias, err error) {

@@ -22,6 +22,9 @@ const (
 	// DecidedNewIdentity means that the number is invalid for good, because its patient has a new identity. The decision
 	// does not name the new number.
 	DecidedNewIdentity DecisionKind = "new-identity"
+	// DecidedErasure means that the number is invalid for good, because an operator has erased its patient. It requires
+	// versions.Release5.
+	DecidedErasure DecisionKind = "erasure"
 )
 
 // Decision is the back office's latest decision about the status of an NHS number. It is written in the transaction
@@ -40,6 +43,14 @@ func DecisionKey(n fhir.Number) record.Key { return decisions.Key(record.Subject
 func DecisionOf(r record.Reader, n fhir.Number) (Decision, error) {
 	d, _, err := decisions.Get(r, DecisionKey(n))
 	return d, err
+}
+
+// IsFinal reports whether the number is invalid for good, and accepts no more records.
+func (d Decision) IsFinal() bool { return d.Kind == DecidedNewIdentity || d.Kind == DecidedErasure }
+
+// IsErasure reports whether the body of the record at DecisionKey, which may be empty, holds DecidedErasure.
+func IsErasure(decision []byte) bool {
+	return len(decision) > 0 && DecisionKind(fhir.StringField(decision, "kind")) == DecidedErasure
 }
 
 // Put stores the decision about the transaction's subject.

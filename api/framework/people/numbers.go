@@ -59,7 +59,7 @@ func HolderOf(r record.Reader, n fhir.Number) (Holder, error) {
 		if h.Restrictions, err = redactionOf(r, rec, VeryRestricted); err == nil {
 			var decision Decision
 			decision, err = DecisionOf(r, n)
-			h.Restrictions.former = decision.Kind == DecidedNewIdentity
+			h.Restrictions.former = decision.IsFinal()
 		}
 	case standing.Security != Unrestricted:
 		h.Restrictions, err = redactionOf(r, rec, standing.Security)

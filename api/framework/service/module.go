@@ -141,6 +141,8 @@ type Hooks struct {
 	// Guard runs before OnMutation, and also for the steps of Store.RunProcedure. It may add preconditions, and rejects
 	// the transaction by returning an error.
 	Guard txn.Func
+	// Ready runs before every request of a client, and rejects it by returning an error. It must be quick.
+	Ready func() error
 	// OnPublish stores a valid event message before it is forwarded to subscribers, and runs again for a retry. An
 	// error rejects the message, so it must return nil for a message that does not concern the service.
 	OnPublish PublishHook

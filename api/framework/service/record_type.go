@@ -17,6 +17,8 @@ type RecordType struct {
 	// Internal is set instead of Table and Description for tables that no client or operator sees, and gives the reason.
 	Internal string
 
+	// Retention says how long the records are kept, and what the erasure of a person does to them. It must be stated.
+	Retention Retention
 	// Life says what a patient's life events do to the records. It is nil only if their subjects are not patients.
 	Life *LifeEvents
 	// Visibility has a rule for each resource type that the records hold. No view discloses a type without a rule.
@@ -52,6 +54,20 @@ type RecallSource struct {
 // InternalTables declares tables that no client or operator sees.
 func InternalTables(reason string, tables ...record.Table) RecordType {
 	return RecordType{Internal: reason, Auxiliary: tables}
+}
+
+// Kept returns the record type with its retention.
+func (t RecordType) Kept(r Retention) RecordType {
+	t.Retention = r
+	return t
+}
+
+// Tables returns Table, if it is set, and Auxiliary.
+func (t RecordType) Tables() []record.Table {
+	if t.Table == 0 {
+		return t.Auxiliary
+	}
+	return append([]record.Table{t.Table}, t.Auxiliary...)
 }
 
 // Catalogue lists the record types of several services, in the order of the services.

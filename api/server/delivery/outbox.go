@@ -179,6 +179,16 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 			all = append(all, o.addressed(n, e.Subject)...)
 		}
 	}
+	if len(all) == 0 {
+		return nil, nil
+	}
+	erased, err := isErased(string(e.Subject), func(key record.Key) (record.Record, error) {
+		rec, _, err := v.Get(key)
+		return rec, err
+	})
+	if err != nil || erased {
+		return nil, err
+	}
 	if writes := o.writes.Load(); writes != nil && (*writes)(versions.Release2) {
 		for i := range all {
 			all[i].AuditPatients = peopleOf(e.Subject, all[i].RecheckPatients)
@@ -325,12 +335,16 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 	return tx.End(o.post.Deliver(tx, now, drafts))
 }
 
-// withheld reports whether a delivery concerns a patient that has since become restricted. An abandoned delivery
-// becomes a dead letter regardless, and is checked if an operator resends it.
+// withheld reports whether a delivery concerns a patient that has since been erased or become restricted. An abandoned
+// delivery becomes a dead letter despite a restriction, and is checked if an operator resends it.
 func withheld(d cluster.Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
 	n, err := events.DecodeNotice(d.Body)
-	if err != nil || n.FailureReason != "" && !d.Resent {
+	if err != nil {
 		return false, nil // Deliver reports the error
+	}
+	erased, err := isErased(n.Patient(), get)
+	if err != nil || erased || n.FailureReason != "" && !d.Resent {
+		return erased, err
 	}
 	return n.ShouldWithhold(get)
 }

@@ -197,8 +197,16 @@ func (e *Edge) writeAudit(x *Exchange, op operation, failed *Failure) error {
 	return e.audit.Append(entry)
 }
 
-// auditReady returns an error if requests must be rejected because the audit log is unwritable.
+// auditReady returns an error if clients' requests must be rejected, because the audit log is unwritable or a service's
+// Ready hook fails.
 func (e *Edge) auditReady() error {
+	for i := range e.services {
+		if ready := e.services[i].Hooks.Ready; ready != nil {
+			if err := ready(); err != nil {
+				return err
+			}
+		}
+	}
 	if e.audit == nil {
 		return nil
 	}

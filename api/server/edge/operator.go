@@ -80,7 +80,7 @@ func (o operators) accounted(calls http.Handler) http.Handler {
 			}
 			return e.writeAudit(x, op, nil)
 		}}
-		if err := e.auditReady(); err != nil {
+		if err := e.audit.Ready(); err != nil {
 			o.WriteError(w, err)
 			return
 		}

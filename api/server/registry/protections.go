@@ -14,16 +14,20 @@ import (
 func (s Systems) RecordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Applications, Description: "applications",
-		Reapply: service.NarrowAccess(narrowApplication), Reapplied: "keys and rights taken away",
+		Retention: service.KeptAsConfiguration(),
+		Reapply:   service.NarrowAccess(narrowApplication), Reapplied: "keys and rights taken away",
 	}, {
 		Table: record.Issuers, Description: "identity providers",
-		Reapply: service.NarrowAccess(narrowIssuer), Reapplied: "trust taken away",
+		Retention: service.KeptAsConfiguration(),
+		Reapply:   service.NarrowAccess(narrowIssuer), Reapplied: "trust taken away",
 	}, {
 		Table: record.Organisations, Description: "organisations",
-		Reapply: s.narrowOrganisation, Reapplied: "systems taken away",
+		Retention: service.KeptAsConfiguration(),
+		Reapply:   s.narrowOrganisation, Reapplied: "systems taken away",
 	}, {
 		Table: record.ValidationOverrides, Description: "validation overrides",
-		Reapply: service.NarrowAccess(narrowOverride), Reapplied: "rules enforced again",
+		Retention: service.KeptAsConfiguration(),
+		Reapply:   service.NarrowAccess(narrowOverride), Reapplied: "rules enforced again",
 	}}
 }
 

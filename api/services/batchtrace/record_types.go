@@ -9,6 +9,10 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{
 		service.InternalTables("the progress of batch traces",
-			record.Traces, record.TraceParts),
+			record.Traces, record.TraceParts).Kept(service.Retention{
+			Period: "1 hour after the last progress", Why: "resumes an interrupted trace",
+			Erasure: service.ErasureLeaves,
+			Remains: "rows of a trace in progress, until it ends",
+		}),
 	}
 }

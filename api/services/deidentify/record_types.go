@@ -9,6 +9,10 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{
 		service.InternalTables("the keys of pseudonym domains, and the log of their use",
-			record.PseudonymKeys, record.Reidentifications),
+			record.PseudonymKeys, record.Reidentifications).Kept(service.Retention{
+			Period: "for ever", Why: "old pseudonyms must stay reversible, and each reversal accountable",
+			Erasure: service.ErasureLeaves,
+			Remains: "pseudonyms that were issued can still be reversed to the NHS number",
+		}),
 	}
 }

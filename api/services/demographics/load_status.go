@@ -56,7 +56,7 @@ func (s Seed) nextStatus(tx *txn.Tx, old record.Record) (people.Status, error) {
 	into, merges := s.Merges()
 	switch {
 	case err != nil:
-	case decision.Kind == people.DecidedNewIdentity, decision.Kind == people.DecidedMerge,
+	case decision.IsFinal(), decision.Kind == people.DecidedMerge,
 		decision.Kind == people.DecidedUnmerge && into == record.Subject(decision.Other):
 		err = undoError(undoesDecision)
 	case invalid && merges && !s.statesValidity:

@@ -27,7 +27,7 @@ func (c Config) NewCoordinator(env *service.Env) service.Module {
 			{Name: "merged-deaths", Since: versions.Release4, Table: record.Demographics, Update: backfillDeath},
 		}},
 		Hooks: service.Hooks{
-			OnMutation: s.onMutation, Guard: s.fence,
+			OnMutation: s.onMutation, Guard: s.fence, Admin: s.adminCalls(),
 			Tasks: map[record.Table]service.Task{record.IdentityOperations: s.task},
 		},
 	}
@@ -45,7 +45,8 @@ type followUp struct {
 
 var followUps = txn.Table[followUp]{ID: record.IdentityOperations}
 
-// deathTask is the Rest of the follow-up of a death. That of an unmerge is unmergeTask and the Patient's version.
+// deathTask is the Rest of the follow-up of a death or a merge. That of an unmerge is unmergeTask and the Patient's
+// version.
 const deathTask, unmergeTask = "death", "unmerge/"
 
 // schedule stores the follow-up, due now. Versions do not restart after a deletion, so that a late run of an earlier
@@ -82,6 +83,14 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 	n := fhir.Number(patient.Key.Subject)
 	was, _ := people.AccessStatusOf(old)
 	is, _ := people.AccessStatusOf(patient)
+	if erases(tx, n) {
+		return nil
+	}
+	if was.Status.State == people.Invalidated {
+		if err := rejectErased(tx, n); err != nil {
+			return err
+		}
+	}
 	moved := was.Status != is.Status
 	death := people.DeathOf(patient.Body)
 	died := death.Dead && (moved || death != people.DeathOf(old.Body))
@@ -201,7 +210,7 @@ func (s *server) follow(ctx context.Context, store service.Store, key record.Key
 	case err != nil || written == 0:
 		return err
 	case f.UnmergedFrom == "":
-		return s.afterDeath(ctx, store, n, f.OwnDeath)
+		return errors.Join(s.afterDeath(ctx, store, n, f.OwnDeath), spreadHolds(ctx, store, n))
 	}
 	return s.afterUnmerge(ctx, store, service.Unmerge{
 		Number: n, From: f.UnmergedFrom, Since: time.UnixMicro(f.MergedAt), Until: time.UnixMicro(written),

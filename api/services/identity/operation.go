@@ -24,6 +24,7 @@ const (
 	kindNewIdentity  = "new-identity"
 	kindNotDuplicate = "not-duplicate"
 	kindReview       = "review"
+	kindErase        = "erase"
 )
 
 // operation is the plan and the progress of one request of the back office.
@@ -55,6 +56,8 @@ type operation struct {
 	Cause  string      `json:"cause,omitempty"`
 	Secret []byte      `json:"secret,omitempty"`
 	New    fhir.Number `json:"new,omitempty"`
+	// Erases lists the numbers that an erasure covers, each after the one that it is merged into.
+	Erases []erasedNumber `json:"erases,omitempty"`
 
 	// Done names the steps that are complete.
 	Done []string `json:"done,omitempty"`
@@ -202,6 +205,8 @@ func (p procedure) steps() []step {
 		return p.newIdentitySteps()
 	case kindNotDuplicate:
 		return p.notDuplicateSteps()
+	case kindErase:
+		return p.eraseSteps()
 	}
 	return p.reviewSteps()
 }

@@ -80,8 +80,10 @@ func (p *planner) read(ctx context.Context, n fhir.Number, name string) (all per
 	case err != nil:
 	case !all[0].Known:
 		err = rest.Error(404, "not-found", "No patient has the NHS number in "+name)
-	case all[0].decision.Kind == people.DecidedNewIdentity:
+	case all[0].decision.IsFinal():
 		err = rest.BusinessRule("The NHS number in " + name + " has been invalidated for good")
+	case all.survivor().decision.Kind == people.DecidedErasure:
+		err = rest.BusinessRule("The NHS number in " + name + " is merged into one that has been erased")
 	}
 	return all, err
 }

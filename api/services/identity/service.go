@@ -22,9 +22,11 @@ const prefix = "/identity/FHIR/R4"
 
 // Config configures the coordinator and the back office's API.
 type Config struct {
-	// Records lists the record types of all other services.
+	// Records lists the record types of the server and of all other services.
 	Records  service.Catalogue
 	Patients Patients
+	// RegisterErasure records a completed erasure, in a transaction on record.ErasureRegister. It is idempotent.
+	RegisterErasure func(tx *txn.Tx, e record.Erasure, now time.Time) error
 	// Numbers allocates the NHS number of a new identity.
 	Numbers func() (fhir.Number, error)
 }
@@ -46,6 +48,8 @@ type Patients interface {
 	Correct(tx *txn.Tx, details *fhir.Value, wrong bool, now time.Time) error
 	SetSecurity(tx *txn.Tx, security people.Security, now time.Time) error
 	Invalidate(tx *txn.Tx, now time.Time) error
+	// Erase replaces the Patient, if there is one, with an invalidated one that has no details. It emits no event.
+	Erase(tx *txn.Tx) error
 	// Create stores the Patient of a new identity, and reports false if the number is in use.
 	Create(tx *txn.Tx, former []byte, details *fhir.Value, security people.Security, now time.Time) (bool, error)
 }
@@ -55,11 +59,16 @@ type server struct {
 	Config
 	env    *service.Env
 	fenced fencedTables
+	// erasable lists the record types whose records an erasure deletes.
+	erasable service.Catalogue
 }
 
 func newServer(c Config, env *service.Env) *server {
+	erasable := slices.DeleteFunc(c.Records.With(nil, recordTypes()...), func(t service.DeclaredType) bool {
+		return t.Retention.Erasure != service.ErasureDeletes
+	})
 	c.Records = c.Records.Personal()
-	return &server{Config: c, env: env, fenced: newFencedTables(c.Records)}
+	return &server{Config: c, env: env, fenced: newFencedTables(c.Records, erasable), erasable: erasable}
 }
 
 // New returns the back office's API. The module of NewCoordinator owns its tables and resumes its operations.
@@ -81,7 +90,19 @@ func (c Config) New(env *service.Env) service.Module {
 func recordTypes() []service.RecordType {
 	return []service.RecordType{service.InternalTables(
 		"the back office's procedures and notes, which stay with their NHS number; a restore reports their effects",
-		record.IdentityOperations, record.IdentityNotes)}
+		record.IdentityOperations, record.IdentityNotes).Kept(service.Retention{
+		Period: "procedures 30 days; notes for ever", Why: "later decisions depend on earlier ones",
+		Erasure: service.ErasureDeletes,
+		Remains: "the NHS number: in procedures for 30 days, and in the notes about other patients for ever",
+	}), {
+		Table: record.LegalHolds, Description: "legal holds",
+		Retention: service.Retention{Period: "until released", Why: "the case decides", Erasure: service.ErasureDeletes},
+		Life: &service.LifeEvents{
+			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
+			Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityLeaves,
+		},
+		Reapply: reapplyHolds, Reapplied: "holds placed",
+	}}
 }
 
 // permissions admits users with the back office's role and the operation's own scope.

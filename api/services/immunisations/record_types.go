@@ -10,6 +10,7 @@ func recordTypes(kind service.RecordKind) []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Immunisations, Description: "vaccinations",
 		Auxiliary: []record.Table{record.ImmunisationIdentifiers},
+		Retention: service.KeptAsHealthRecord("vaccinations", placeholderTrace()),
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
@@ -19,5 +20,5 @@ func recordTypes(kind service.RecordKind) []service.RecordType {
 		Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("vaccinations")},
 		Recall: service.RecallSource{Administrations: Administrations, Type: "Immunization"},
 	}, service.InternalTables("a setting that operators change",
-		record.VaccineTypes)}
+		record.VaccineTypes).Kept(service.KeptAsConfiguration())}
 }

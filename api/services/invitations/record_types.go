@@ -9,6 +9,7 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.InvitationPreferences, Description: "invitation preferences",
+		Retention: service.KeptForEver("a refusal must outlast the records that it covers"),
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityCarries,

@@ -9,6 +9,7 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.NewbornResults, Description: "newborn screenings",
+		Retention: service.KeptAsHealthRecord("newborn-screenings"),
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,

@@ -10,7 +10,9 @@ func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.DirectoryOrganisations, Description: "organisations in the directory",
 		Auxiliary: []record.Table{record.DirectoryIndexes},
+		Retention: service.KeptAsConfiguration(),
 	}, {
 		Table: record.DirectoryPostcodes, Description: "positions of postcodes",
+		Retention: service.KeptAsConfiguration(),
 	}}
 }

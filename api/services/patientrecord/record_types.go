@@ -9,6 +9,7 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.CardKeys, Description: "keys of vaccination certificates",
-		Reapply: service.NarrowAccess(withoutWithdrawn), Reapplied: "keys withdrawn",
+		Retention: service.KeptAsConfiguration(),
+		Reapply:   service.NarrowAccess(withoutWithdrawn), Reapplied: "keys withdrawn",
 	}}
 }

@@ -8,8 +8,11 @@ import (
 // recordTypes declares the service's kinds of record.
 func (s *consumer) recordTypes() []service.RecordType {
 	kinds := s.kinds()
+	retention := service.KeptAsHealthRecord("pointers")
+	retention.Period = "until deleted"
 	return []service.RecordType{{
 		Table: record.Pointers, Description: "pointers",
+		Retention: retention,
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
@@ -19,6 +22,7 @@ func (s *consumer) recordTypes() []service.RecordType {
 		Kinds: kinds, Sections: []service.Section{s.section(kinds[0])},
 	}, {
 		Table: record.PointerPermissions, Description: "permissions for pointers",
-		Reapply: service.NarrowAccess(narrowPermission), Reapplied: "rights taken away",
+		Retention: service.KeptAsConfiguration(),
+		Reapply:   service.NarrowAccess(narrowPermission), Reapplied: "rights taken away",
 	}}
 }

@@ -9,6 +9,8 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Preferences, Auxiliary: []record.Table{record.PreferenceIDs}, Description: "data preferences",
+		Retention: service.KeptForEver("an opt-out must outlast the records that it covers",
+			service.TraceByBody(record.PreferenceIDs)),
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,

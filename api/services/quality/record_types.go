@@ -9,6 +9,10 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{
 		service.InternalTables("derived from the Patient records whenever they change",
-			record.Quality, record.QualityQueues, record.QualitySummaries),
+			record.Quality, record.QualityQueues, record.QualitySummaries).Kept(service.Retention{
+			Period: "as long as the Patient", Why: "derived data",
+			Erasure: service.ErasureLeaves,
+			Remains: "the NHS number, marked as gone, for ever",
+		}),
 	}
 }

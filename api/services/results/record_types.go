@@ -10,6 +10,7 @@ func (s *server) recordTypes() []service.RecordType {
 	types := []string{reportRule.Type}
 	return []service.RecordType{{
 		Table: record.ResultDocuments, Auxiliary: []record.Table{record.Results}, Description: "laboratory results",
+		Retention: service.KeptAsHealthRecord("results"),
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,

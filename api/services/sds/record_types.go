@@ -9,6 +9,7 @@ import (
 func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.DirectorySystems, Description: "systems in the directory",
-		Reapply: service.NarrowAccess(narrow), Reapplied: "interactions and addresses taken away",
+		Retention: service.KeptAsConfiguration(),
+		Reapply:   service.NarrowAccess(narrow), Reapplied: "interactions and addresses taken away",
 	}}
 }

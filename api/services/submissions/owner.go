@@ -194,9 +194,9 @@ func (p placement) add(tx *txn.Tx, organisation string, now time.Time) error {
 	if err != nil || fence.Version >= p.state {
 		return err
 	}
-	// A number that was given up for a new identity after the line was matched accepts no writes. The line is rejected,
-	// so that it neither blocks the provider's file nor counts as stored.
-	if d, err := people.DecisionOf(tx.Untracked(), p.person); err != nil || d.Kind == people.DecidedNewIdentity {
+	// A number that was erased or given up for a new identity after the line was matched accepts no writes. The line is
+	// rejected, so that it neither blocks the provider's file nor counts as stored.
+	if d, err := people.DecisionOf(tx.Untracked(), p.person); err != nil || d.IsFinal() {
 		if err == nil && p.line != nil {
 			p.line.verdict = lineResult{outcome: rejected, reason: numberWithdrawn}
 		}

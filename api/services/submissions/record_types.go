@@ -12,6 +12,7 @@ func (s *server) recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Activities, Description: "submitted activity",
 		Auxiliary: []record.Table{record.ActivityOwners, record.ResearchErasures},
+		Retention: service.KeptAsHealthRecord("activity", ownerTrace()),
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
@@ -19,7 +20,11 @@ func (s *server) recordTypes() []service.RecordType {
 		},
 		Visibility: Visibility(), Export: exportSpec(), Activity: true,
 	}, service.InternalTables("the progress of submissions, and lines that match no patient",
-		record.Submissions, record.Unmatched)}
+		record.Submissions, record.Unmatched).Kept(service.Retention{
+		Period: "lines 30 days", Why: "matching is retried every night",
+		Erasure: service.ErasureLeaves,
+		Remains: "lines that were never matched to the person, for 30 days",
+	})}
 }
 
 // exportSpec describes the submitted resources. A record's attributes start with the resource type.

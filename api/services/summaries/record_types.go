@@ -10,6 +10,7 @@ func recordTypes(kind service.RecordKind) []service.RecordType {
 	return []service.RecordType{{
 		Table: record.SummaryStates, Description: "summaries and who may see them",
 		Auxiliary: []record.Table{record.Summaries, record.SummaryEvents, record.SummaryAlerts},
+		Retention: service.KeptAsHealthRecord("summaries"),
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,

@@ -9,6 +9,7 @@
 //	CLUSTER/backups/ID                   a backup: a chain and a log index for each shard, written last
 //	CLUSTER/cuts/ID/TIME                 the backup's journal: later cuts, and recent log entries of all shards
 //	CLUSTER/jobs/ID                      marks a backup in progress
+//	CLUSTER/erasures/TIME-ID             the erasure of a person, which a restore applies again
 //	CLUSTER/writers/EPOCH                a leader's claim to be the only writer
 //	CLUSTER/conflicts/ID                 records that a second copy of the cluster tried to write
 //

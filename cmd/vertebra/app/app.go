@@ -52,6 +52,8 @@ func (a *Application) RootCommand() *cobra.Command {
 		admincmd.EventsCommand(p),
 		admincmd.DeathsCommand(p),
 		admincmd.CardsCommand(p),
+		admincmd.RetentionCommand(p),
+		admincmd.ErasureCommand(p),
 		directorycmd.Command(p),
 		certscmd.Command(p),
 		cli.ManualCommand(),

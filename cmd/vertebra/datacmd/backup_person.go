@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -45,6 +46,14 @@ func personAsOfCommand(p *cli.Program) *cobra.Command {
 			m, err := moment.find(ctx, a)
 			if err != nil {
 				return err
+			}
+			erasures, err := a.Cluster(m.Backup.Cluster).Erasures(ctx, m.Cut.Time)
+			if err != nil {
+				fmt.Fprintln(p.Stderr, "WARNING: could not check whether the person has been erased:", err)
+			}
+			names := func(e record.Erasure) bool { return slices.Contains(e.Subjects, string(number)) }
+			if slices.ContainsFunc(erasures, names) {
+				return errors.New("the person has been erased")
 			}
 			keys, err := sealed.OpenKeyring(ctx, ephemeralKey{}) // so that files left by a crash are unreadable
 			if err != nil {

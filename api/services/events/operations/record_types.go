@@ -11,11 +11,23 @@ func recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Subscriptions, Description: "subscriptions",
 		Auxiliary: []record.Table{record.SubscriptionAliases, record.SubscriptionOwners, record.SubscriptionQueues},
+		Retention: service.Retention{
+			Period: "until deleted", Why: "they belong to their subscriber",
+			Erasure: service.ErasureDeletes,
+			Remains: "the NHS number in the criteria of a webhook or signal subscription, until it is deleted",
+			Traces:  []service.Trace{service.TraceByBody(record.SubscriptionAliases)},
+		},
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionSuspends, NewIdentity: service.NewIdentityLeaves,
 			Retire: events.EndSubscriptions,
 		},
-	}, service.InternalTables("the settings and the queues of event delivery",
-		record.Systems, record.EventStages, record.Areas, record.EventParts, record.Hooks, record.HookQueues)}
+	}, service.InternalTables("the settings of event delivery",
+		record.Systems, record.EventStages, record.Areas).Kept(service.KeptAsConfiguration()),
+		service.InternalTables("large events, and the queues of webhooks",
+			record.EventParts, record.Hooks, record.HookQueues).Kept(service.Retention{
+			Period: "events 30 days; queues until delivered, or 3 days", Why: "delivery may be repeated",
+			Erasure: service.ErasureDeletes,
+			Traces:  []service.Trace{events.HookTrace(), events.TransferTrace()},
+		})}
 }

@@ -17,6 +17,11 @@ func (s *server) recordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Prescriptions, Description: "prescriptions",
 		Auxiliary: []record.Table{record.PrescriptionDocuments, record.PrescriptionUpdates},
+		Retention: service.Retention{
+			Period: "1 year after they are hidden, and at least 18 months", Why: "the periods of the national service",
+			Erasure:  service.ErasureDeletes,
+			Expiring: []record.Table{record.Prescriptions, record.PrescriptionUpdates},
+		},
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathEnds,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
@@ -27,5 +32,9 @@ func (s *server) recordTypes() []service.RecordType {
 		Part: message.RecordPart("ViewPrescription", func() time.Time { return s.env.Now() }), Sections: s.sections(),
 		Recall: service.RecallSource{Administrations: Administrations, Type: "MedicationDispense", Backfill: PacksBackfill},
 	}, service.InternalTables("the results of nominated releases, for retries",
-		record.PrescriptionReleases)}
+		record.PrescriptionReleases).Kept(service.Retention{
+		Period: "36 days", Why: "a retry must return the same prescriptions",
+		Erasure: service.ErasureLeaves,
+		Remains: "the NHS number and prescription IDs, for 36 days",
+	})}
 }

@@ -27,7 +27,10 @@ var idPattern = regexp.MustCompile(`^[A-Za-z0-9.-]{1,64}$`)
 func New(env *service.Env) service.Module {
 	return service.Module{
 		Name: "servicedirectory", Since: versions.Release4,
-		Records: []service.RecordType{{Table: capacityTable.ID, Description: "capacities of healthcare services"}},
+		Records: []service.RecordType{{
+			Table: capacityTable.ID, Description: "capacities of healthcare services",
+			Retention: service.KeptAsConfiguration(),
+		}},
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),
 			Proto: service.Bind[vertebrav1.ServiceDirectoryServer](&server{env: env},

@@ -1,0 +1,241 @@
+package e2e
+
+import (
+	"crypto/rand"
+	"fmt"
+	mathrand "math/rand/v2"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api"
+	"vertebra/api/framework/access"
+	"vertebra/api/server/backend"
+	"vertebra/api/services/mailboxes"
+	"vertebra/cluster"
+	"vertebra/cluster/clustertest"
+	"vertebra/cluster/versions"
+	"vertebra/storage/record"
+)
+
+// erasureRig is a cluster in simulated time, with a driver for every kind of record. Requests go to the first node.
+type erasureRig struct {
+	*lifeWorld
+	spines []*spine
+}
+
+// newErasureRig starts a cluster on a fixed date. The test must run in clustertest.Simulate.
+func newErasureRig(t *testing.T, count int) *erasureRig {
+	var services sync.Map
+	nodes := clustertest.StartCluster(t, count, func(c *cluster.Config) {
+		own := api.NewNode()
+		services.Store(c.NodeID, own)
+		c.Shards = 2
+		*c = own.Configure(*c)
+	})
+	w := &erasureRig{}
+	for i, node := range nodes {
+		own, _ := services.Load(fmt.Sprint("n", i+1))
+		w.spines = append(w.spines, openSpine(t, own.(*api.Node), node))
+	}
+	s := w.spines[0]
+	for _, each := range w.spines {
+		clustertest.Until(t, "the cluster's version", func() bool { return each.Writes(versions.Release5) })
+	}
+	clustertest.Settle(t, nodes[0])
+	s.pass(time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC).Sub(s.Now()))
+	(&secretWorld{spine: s}).register()
+	for _, id := range []string{lifeMailbox, "CLINIC", "B86016GP"} {
+		s.change(string(mailboxes.RegistrySubject(id)), practiceMailbox(id))
+	}
+	w.lifeWorld = &lifeWorld{
+		clinicalRig: clinicalRig{spine: s}, rng: mathrand.New(mathrand.NewPCG(1, 0)), store: s.env().Store,
+		lifeModel: lifeModel{owners: map[string]*lifeNumber{}, marks: map[string]*lifeRecord{}}, happened: map[string]int{},
+	}
+	drivers := lifeDrivers()
+	for _, declared := range api.Catalogue().Personal() {
+		driver := drivers[declared.Table]
+		for d := &driver; d != nil; d = d.other {
+			w.kinds = append(w.kinds, &lifeKind{declared.RecordType, *d})
+		}
+	}
+	return w
+}
+
+// openSpine opens the services of a node that has started.
+func openSpine(t *testing.T, services *api.Node, node *cluster.Node, changes ...func(*spine)) *spine {
+	s := &spine{Node: backend.Node{Node: node}, t: t, metrics: prometheus.NewRegistry(), callers: map[string]access.Caller{}}
+	for _, change := range changes {
+		change(s)
+	}
+	services.Started(node)
+	var err error
+	s.edge, err = services.Open(api.Config{
+		Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
+		Metrics: s.metrics, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 },
+	})
+	if err == nil {
+		s.handler, err = s.edge.Handler()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// newPatient loads a patient.
+func (w *erasureRig) newPatient() *lifeNumber {
+	n := w.add(w.drawDetails(w.rng).with("number", nth(100+len(w.numbers))))
+	w.load(n.loadLine("", ""))
+	return n
+}
+
+// newFullPatient loads a patient, and writes every kind of record for them.
+func (w *erasureRig) newFullPatient() *lifeNumber {
+	n := w.newPatient()
+	for _, kind := range w.kinds {
+		if kind.write != nil {
+			w.writeRecord(kind, n)
+		}
+	}
+	return n
+}
+
+// recordDeath registers a death. The back office confirms it if the patient's recent care has made it doubtful.
+func (w *erasureRig) recordDeath(n *lifeNumber) {
+	w.registerDeath(n)
+	if w.registration(n.registration).Get("status").Str == "unresolved" {
+		w.expect(w.resolve(n.registration, `{"nhsNumber":"`+n.number+`"}`), 200, "status", "matched")
+	}
+}
+
+// admin sends an admin request. The fields of its body are name and text in turn.
+func (s *spine) admin(method, path string, fields ...string) *httptest.ResponseRecorder {
+	var members []string
+	for pair := range slices.Chunk(fields, 2) {
+		members = append(members, fmt.Sprintf("%q:%q", pair[0], pair[1]))
+	}
+	return s.adminJSON(method, path, "{"+strings.Join(members, ",")+"}")
+}
+
+func (s *spine) adminJSON(method, path, body string) *httptest.ResponseRecorder {
+	resp := httptest.NewRecorder()
+	s.edge.Operator().ServeHTTP(resp, httptest.NewRequest(method, "/admin/v1/"+path, strings.NewReader(body)))
+	return resp
+}
+
+// erasureCode returns the code of a dry run.
+func (s *spine) erasureCode(number string) string {
+	s.t.Helper()
+	return s.expect(s.admin("POST", "erasures/plan", "nhsNumber", number), 200).Get("confirm").Str
+}
+
+func (s *spine) erase(number, code string) *httptest.ResponseRecorder {
+	return s.admin("POST", "erasures", "nhsNumber", number, "reason", "Order 12", "confirm", code)
+}
+
+// hold places a legal hold, or releases it if path is "holds/release".
+func (s *spine) hold(path, number string) *httptest.ResponseRecorder {
+	return s.admin("POST", path, "nhsNumber", number, "reference", "Case 7", "reason", "Inquest")
+}
+
+// awaitRegister lets time pass until a value of the list of erasures is as wanted.
+func (s *spine) awaitRegister(path, want string) {
+	s.t.Helper()
+	for range 120 {
+		if s.expect(s.admin("GET", "erasures"), 200).Get(path).String() == want {
+			return
+		}
+		clustertest.Pause(s.t, time.Second)
+	}
+	s.t.Fatalf("%s is not %q: %s", path, want, s.admin("GET", "erasures").Body)
+}
+
+// storedText is the decoded text of one version, search document, posting or event.
+type storedText struct {
+	key  record.Key
+	what string
+	text string
+}
+
+// storedTexts returns everything in a node's replicas. A scan does not show deleted records, so it also reads the history of
+// the keys in earlier.
+func (s *spine) storedTexts(earlier []storedText) (all []storedText) {
+	check := func(err error) {
+		if err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	add := func(key record.Key, what string, parts ...[]byte) {
+		all = append(all, storedText{key, what, strings.ToLower(fmt.Sprintf("%s %s %s", string(key.Subject), key.Rest, parts))})
+	}
+	for _, shard := range s.Table().Shards() {
+		state := shard.Local().State
+		view, err := state.View(state.AppliedIndex())
+		check(err)
+		keys := map[record.Key]bool{}
+		for _, e := range earlier {
+			if e.what == "version" && view.Bounds().Owns(e.key.Slot()) {
+				keys[e.key] = true
+			}
+		}
+		for table := range record.Events {
+			if table == record.Documents {
+				continue
+			}
+			for rec, err := range view.Records(table, 0, record.ControlSlot) {
+				check(err)
+				keys[rec.Key] = true
+			}
+		}
+		fields := map[uint16]bool{}
+		for key := range keys {
+			for rec, err := range view.History(key) {
+				check(err)
+				add(key, "version", rec.Attributes, rec.Body)
+			}
+			document, postings, _, err := view.SearchRecord(key)
+			check(err)
+			if document != nil {
+				add(key, "document", document)
+			}
+			for _, p := range postings {
+				fields[p.Field] = true
+			}
+		}
+		for field := range uint16(512) {
+			fields[field] = true
+		}
+		for field := range fields {
+			for p, err := range view.Postings(field, nil, nil) {
+				check(err)
+				add(p.Key, "posting", p.Value)
+			}
+		}
+		for e, err := range view.Events(0) {
+			check(err)
+			add(record.Key{Subject: e.Subject, Table: record.Events}, "event", e.Body)
+		}
+		view.Close()
+	}
+	return all
+}
+
+// versionsOf returns the sorted versions under an NHS number in some tables.
+func versionsOf(all []storedText, number string, tables ...record.Table) (texts []string) {
+	for _, e := range all {
+		if e.what == "version" && string(e.key.Subject) == number && slices.Contains(tables, e.key.Table) {
+			texts = append(texts, e.text)
+		}
+	}
+	slices.Sort(texts)
+	return texts
+}
+
+// collectGarbage lets enough time pass for all replaced versions and expired events to go.
+func (w *erasureRig) collectGarbage() { clustertest.Pause(w.t, 150*time.Second) }

@@ -1,0 +1,106 @@
+package retention
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"vertebra/api/framework/rest"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/storage/record"
+)
+
+// periods holds the years after a death that operators have set, by service.RetentionSetting.Name.
+type periods map[string]int
+
+var schedules = txn.Table[periods]{ID: record.Retention}
+
+func scheduleKey() record.Key { return schedules.Key(jobsSubject, "schedule") }
+
+// firstPassAfter is the time that an operator has to correct a period before it deletes anything.
+const firstPassAfter = time.Hour
+
+// scheduleStatus is the schedule of the kinds of record that operators can see.
+type scheduleStatus struct {
+	Kinds []kindStatus `json:"kinds"`
+	// LastPass is when the expiry last finished a pass over all patients.
+	LastPass time.Time `json:"lastPass,omitzero"`
+}
+
+// kindStatus is the retention of one kind of record.
+type kindStatus struct {
+	Records string `json:"records"`
+	Default string `json:"default"`
+	// Setting is empty if the period is fixed. Years is 0 while the default applies.
+	Setting  string `json:"setting,omitempty"`
+	MinYears int    `json:"minYears,omitempty"`
+	MaxYears int    `json:"maxYears,omitempty"`
+	Years    int    `json:"years,omitempty"`
+}
+
+func (s *server) showSchedule(ctx context.Context, _ url.Values, _ io.Reader) (any, error) {
+	var status scheduleStatus
+	err := s.env.Store.View(ctx, jobsSubject, func(r record.Reader) error {
+		set, _, err := schedules.Get(r, scheduleKey())
+		if err != nil {
+			return err
+		}
+		for _, kind := range s.Records {
+			if setting := kind.Retention.Setting; kind.Internal == "" {
+				status.Kinds = append(status.Kinds, kindStatus{
+					kind.Description, kind.Retention.Period,
+					setting.Name, setting.MinYears, setting.MaxYears, set[setting.Name],
+				})
+			}
+		}
+		progress, _, err := expiries.Get(r, expiryKey())
+		status.LastPass = progress.LastPass
+		return err
+	})
+	return status, err
+}
+
+// setPeriod sets one period, or with 0 years restores its default. The expiry starts again from the first patient.
+func (s *server) setPeriod(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+	var req struct {
+		Setting string `json:"setting"`
+		Years   *int   `json:"years"`
+	}
+	if err := service.DecodeOperation(body, &req); err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(s.Records, func(t service.DeclaredType) bool { return t.Retention.Setting.Name == req.Setting })
+	if at < 0 || req.Setting == "" {
+		return nil, &service.BadOperationError{Reason: "no such setting: vertebra retention show lists them"}
+	}
+	bounds := s.Records[at].Retention.Setting
+	if req.Years == nil || *req.Years != 0 && (*req.Years < bounds.MinYears || *req.Years > bounds.MaxYears) {
+		reason := fmt.Sprintf("the period of %s must be %d to %d years", bounds.Name, bounds.MinYears, bounds.MaxYears)
+		return nil, &service.BadOperationError{Reason: reason}
+	}
+	if !s.env.Cluster.Enabled() {
+		return nil, rest.Error(409, "conflict", "Periods can be set once every node has been upgraded")
+	}
+	service.AdminAudit(ctx).SetTarget(req.Setting, strconv.Itoa(*req.Years))
+	now := s.env.Now()
+	return struct{}{}, s.env.Store.Update(ctx, jobsSubject, func(tx *txn.Tx) error {
+		set, _, err := schedules.Get(tx, scheduleKey())
+		if err != nil || set[req.Setting] == *req.Years {
+			return err
+		}
+		if set == nil {
+			set = periods{}
+		}
+		if set[req.Setting] = *req.Years; *req.Years == 0 {
+			delete(set, req.Setting)
+		}
+		schedules.Put(tx, scheduleKey(), set)
+		expiries.Put(tx, expiryKey(), expiry{}, record.Due(now.Add(firstPassAfter)))
+		return nil
+	})
+}

@@ -1,0 +1,247 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"vertebra/cluster/versions"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+const (
+	// recordTimeout limits one attempt to record erasures at a destination.
+	recordTimeout = 20 * time.Second
+	// recordRetry is the number of paces before a failed attempt is repeated.
+	recordRetry = 10
+)
+
+// erasureRecorder copies the register of erasures to every archive in which the cluster has a backup. It runs on the leader
+// of the control group, and its progress is in the list of destinations. It writes to an archive without a claim, because
+// each erasure has an object of its own, whose content never changes.
+type erasureRecorder struct {
+	service *Service
+	// busy is set while a goroutine writes to the archives.
+	busy atomic.Bool
+}
+
+// erasureState is what the control group knows about erasures.
+type erasureState struct {
+	// newest is the log index of the newest erasure, or 0.
+	newest       uint64
+	destinations []record.ErasureDestination
+	// reapplying reports that a restore's erasures have not all been applied. unarmed is a list of them without a timer.
+	reapplying bool
+	unarmed    record.Record
+	unchecked  string
+}
+
+// readControl calls read with a view of the local replica of the control group, which may be stale.
+func (s *Service) readControl(read func(*storage.View) error) error {
+	r := s.table.ShardByID(0).Local()
+	if r == nil || r.State.AppliedIndex() == 0 {
+		return errors.New("this node has no replica of the control group yet")
+	}
+	view, err := r.State.View(r.State.AppliedIndex())
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	return read(view)
+}
+
+func (s *Service) erasureState() (state erasureState, err error) {
+	err = s.readControl(func(v *storage.View) (err error) {
+		head, _, headErr := v.Get(record.Key{Subject: record.ErasureRegister, Table: record.Erasures})
+		unchecked, _, uncheckedErr := v.Get(record.UncheckedErasuresKey())
+		state.newest, state.unchecked = head.Index, string(unchecked.Body)
+		for list, err := range v.Scan(record.RestoredErasures, record.Erasures) {
+			var postings []record.Posting
+			if err == nil {
+				_, postings, _, err = v.SearchRecord(list.Key)
+			}
+			if err != nil {
+				return err
+			}
+			if state.reapplying = true; len(postings) == 0 {
+				state.unarmed = list
+			}
+		}
+		state.destinations, _, err = readRecord[[]record.ErasureDestination](v, record.ErasureDestinationsKey())
+		return cmp.Or(headErr, uncheckedErr, err)
+	})
+	return state, err
+}
+
+// isBehind reports whether a destination lacks an erasure.
+func (e erasureState) isBehind(d record.ErasureDestination) bool {
+	return d.Forgotten.IsZero() && d.Index < e.newest
+}
+
+// risks returns what an operator must know about erasures.
+func (e erasureState) risks() (risks []string) {
+	if e.reapplying {
+		risks = append(risks, "erasures are being applied again, which needs every node upgraded and every shard available; "+
+			"after a restore, no client is served until then")
+	}
+	if e.unchecked != "" {
+		risks = append(risks, "the restore could not check for erased people ("+e.unchecked+
+			"): erase them again, and then run vertebra erasure checked")
+	}
+	for _, d := range e.destinations {
+		if e.isBehind(d) && d.Problem != "" {
+			risks = append(risks, fmt.Sprintf("an erasure is not recorded in %s, so a restore from there would undo it: %s",
+				d.Archive, d.Problem))
+		}
+	}
+	return risks
+}
+
+// step does the leader's work for one pace. It waits for the control group, but never for an archive.
+func (r *erasureRecorder) step(life context.Context, p Plan) error {
+	s := r.service
+	if s.directory.Version() < versions.Release5 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(life, probeTimeout)
+	defer cancel()
+	state, err := s.erasureState()
+	if err == nil && state.unarmed.Version != 0 {
+		err = r.arm(ctx, state.unarmed)
+	}
+	if err != nil || p.Schedule == nil && p.Last == nil && len(state.destinations) == 0 {
+		return err
+	}
+	id, err := s.clusterID(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(state.destinations, withDestinations(state.destinations, p, id)) {
+		return r.update(ctx, func(all *[]record.ErasureDestination) { *all = withDestinations(*all, p, id) })
+	}
+	behind := slices.DeleteFunc(slices.Clone(state.destinations), func(d record.ErasureDestination) bool {
+		return !state.isBehind(d)
+	})
+	if len(behind) > 0 && r.busy.CompareAndSwap(false, true) {
+		s.host.Background.Run(func() {
+			defer r.busy.Store(false)
+			if each(behind, func(d record.ErasureDestination) error { return r.record(life, d) }) != nil {
+				s.wait(life, recordRetry*s.pace)
+			}
+		})
+	}
+	return nil
+}
+
+// arm sets the timer of a list of erasures that a restore has written.
+func (r *erasureRecorder) arm(ctx context.Context, list record.Record) error {
+	due := []record.Posting{record.Due(r.service.host.Clock.Now())}
+	rule := func(v record.Reader) (record.Mutation, error) {
+		current, _, err := v.Get(list.Key)
+		if err != nil || current.Index != list.Index {
+			return record.Mutation{}, err
+		}
+		return record.Mutation{
+			Reads:  []record.Read{{Key: list.Key, Version: list.Version}},
+			Writes: []record.Write{{Key: list.Key, Version: list.Version + 1, Body: list.Body, Postings: due}},
+		}, nil
+	}
+	_, err := r.service.table.Update(ctx, list.Key.Subject, record.RequestID{}, rule)
+	return err
+}
+
+// withDestinations returns a copy of the destinations that has the plan's archives, and none of another cluster: a
+// restored cluster may be a trial, which must not write to the original's archives.
+func withDestinations(all []record.ErasureDestination, p Plan, cluster string) []record.ErasureDestination {
+	all = slices.DeleteFunc(slices.Clone(all), func(d record.ErasureDestination) bool { return d.Cluster != cluster })
+	add := func(archive string, usedAfter func(time.Time) bool) {
+		at := slices.IndexFunc(all, func(d record.ErasureDestination) bool { return d.Archive == archive })
+		if at < 0 {
+			all = append(all, record.ErasureDestination{Archive: archive, Cluster: cluster})
+		} else if !all[at].Forgotten.IsZero() && usedAfter(all[at].Forgotten) {
+			all[at] = record.ErasureDestination{Archive: archive, Cluster: cluster}
+		}
+	}
+	if p.Schedule != nil {
+		add(p.Schedule.Archive, func(time.Time) bool { return true })
+	}
+	if p.Last != nil {
+		add(p.Last.Archive, p.Last.Time.After)
+	}
+	return all
+}
+
+func (r *erasureRecorder) update(ctx context.Context, change func(*[]record.ErasureDestination)) error {
+	return updateRecord(ctx, r.service.table.Update, record.ErasureDestinationsKey(),
+		func(all *[]record.ErasureDestination) error {
+			change(all)
+			return nil
+		})
+}
+
+// record writes the erasures that a destination lacks, and stores how far it came.
+func (r *erasureRecorder) record(life context.Context, d record.ErasureDestination) error {
+	writing, cancel := context.WithTimeout(life, recordTimeout)
+	defer cancel()
+	reached, failed := r.write(writing, d)
+	ctx, cancel := context.WithTimeout(life, probeTimeout)
+	defer cancel()
+	return errors.Join(failed, r.update(ctx, func(all *[]record.ErasureDestination) {
+		at := slices.Index(*all, d)
+		if at < 0 {
+			return // an operator or another leader has changed it
+		}
+		(*all)[at].Index, (*all)[at].Problem = reached, ""
+		if failed != nil {
+			(*all)[at].Problem = failed.Error()
+		}
+	}))
+}
+
+// write writes erasures in the order of the log, and returns the index up to which the destination has all of them.
+func (r *erasureRecorder) write(ctx context.Context, d record.ErasureDestination) (reached uint64, _ error) {
+	at, err := r.service.open(ctx, d.Archive)
+	if err != nil {
+		return d.Index, err
+	}
+	exists, err := at.Exists(ctx)
+	if err == nil && !exists {
+		err = errors.New("it has no backup of this cluster: mount it, or run vertebra erasure forget-destination")
+	}
+	if err == nil {
+		_, err = r.service.owner.checkOwner(ctx, at, false)
+	}
+	if err != nil {
+		return d.Index, err
+	}
+	var lacking []record.Record
+	err = r.service.readControl(func(v *storage.View) error {
+		for rec, err := range v.ScanFrom(record.ErasureRegister, record.Erasures, "\x00") {
+			if err != nil {
+				return err
+			}
+			if rec.Index > d.Index {
+				lacking = append(lacking, rec)
+			}
+		}
+		return nil
+	})
+	slices.SortFunc(lacking, func(a, b record.Record) int { return cmp.Compare(a.Index, b.Index) })
+	reached = d.Index
+	for i := 0; i < len(lacking) && err == nil; i++ { // no two have the same index, because each rewrites the head
+		var e record.Erasure
+		if err = json.Unmarshal(lacking[i].Body, &e); err == nil {
+			err = at.PutErasure(ctx, e)
+		}
+		if err == nil {
+			reached = lacking[i].Index
+		}
+	}
+	return reached, err
+}
