@@ -4,9 +4,13 @@ import (
 	"crypto/rand"
 	"time"
 
+	"vertebra/api/framework/people"
+	"vertebra/api/load"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/offline"
 	"vertebra/api/services/demographics"
+	"vertebra/api/services/prescriptions/message"
+	"vertebra/api/services/prescriptions/operations"
 	"vertebra/api/services/quality"
 	"vertebra/index"
 )
@@ -26,6 +30,15 @@ func offlineRules() offline.Rules {
 		Decode:       func(b []byte, now time.Time) (offline.Seed, error) { return demographics.DecodeSeed(b, now) },
 		Read:         demographics.ReadSurvivor,
 		RequestCheck: quality.RequestCheck,
+		Records: []offline.RecordRule{
+			{Type: "Bundle", NumberPath: `entry.#(resource.resourceType=="Patient").resource.identifier.#(system=="` +
+				people.NumberSystem + `").value`},
+			{Type: "DocumentReference", NumberPath: "subject.identifier.value", UniqueID: true},
+			{
+				Type: load.PrescriptionHistory, Service: "prescriptions", NumberPath: "nhsNumber", UniqueID: true,
+				Load: operations.Config{Signatures: message.Signatures{Verified: true}}.LoadHistory,
+			},
+		},
 		NeedChecks: func(patients [][]byte, documents []index.Document) []bool {
 			return quality.NeedChecks(patients, demographics.NewScreen(documents))
 		},

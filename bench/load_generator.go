@@ -32,6 +32,8 @@ type LoadSettings struct {
 	Uniform bool
 	// NationalDensity reports whether the patients are generated at national density.
 	NationalDensity bool
+	// Years is the length of the history with which a new cluster's patients are loaded.
+	Years int `json:",omitempty"`
 	// Generators is the number of programs that generate load together, and Generator is this one's index, from 0. They
 	// change disjoint sets of patients. Zero means one.
 	Generator, Generators int `json:",omitempty"`

@@ -19,6 +19,7 @@ type batch struct {
 	// end and endLine are the input position after the batch.
 	end, endLine         int64
 	loaded, vaccinations int64
+	others, accesses     int64
 	bad                  []BadLine
 	// attempts counts the responses so far, for the backoff.
 	attempts int

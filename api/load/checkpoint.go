@@ -33,6 +33,9 @@ type Checkpoint struct {
 	Bad    int64 `json:"bad"`
 	// Vaccinations is the part of Loaded that is vaccinations.
 	Vaccinations int64 `json:"vaccinations,omitempty"`
+	// Others and AccessesLeftOut are as in Summary.
+	Others          int64 `json:"others,omitempty"`
+	AccessesLeftOut int64 `json:"accessesLeftOut,omitempty"`
 	// Head is the SHA-256 of the input's first HeadBytes bytes.
 	HeadBytes int    `json:"headBytes"`
 	Head      string `json:"head"`

@@ -2,7 +2,7 @@
 // benchmark harness use it.
 //
 //   - When [Run] succeeds, every line has been stored or reported as bad.
-//   - Lines for one patient are applied in input order. Different patients, pointers and vaccinations are unordered.
+//   - Lines for one patient are applied in input order. So are their summaries. Other lines are unordered.
 //   - Transient failures are retried with the same batch ids until Options.StallTimeout passes without progress. This is
 //     safe because puts are idempotent.
 //   - An invalid line is skipped, and reported with its number and a reason that never quotes its content.

@@ -127,7 +127,7 @@ func faultOf(text []byte) string {
 }
 
 // subjectOf returns a line's ordering key. For a Patient, whether bare, wrapped or in a Bundle, that is the NHS number.
-// Pointers and vaccinations use their own identifiers, so they are unordered relative to the patient. The server
+// Other lines use their own identifiers, so they are unordered relative to the patient. The server
 // determines the real subject.
 func subjectOf(text []byte) string {
 	if id := gjson.GetBytes(text, "resource.id"); id.Exists() {
@@ -136,6 +136,8 @@ func subjectOf(text []byte) string {
 	switch gjson.GetBytes(text, "resourceType").String() {
 	case "DocumentReference":
 		return "pointer/" + gjson.GetBytes(text, "id").String()
+	case PrescriptionHistory, AccessHistory:
+		return "history/" + gjson.GetBytes(text, "id").String()
 	case "Immunization":
 		identifier := gjson.GetBytes(text, "identifier.0")
 		return vaccinationPrefix + identifier.Get("system").String() + "|" + identifier.Get("value").String()

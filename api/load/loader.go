@@ -118,6 +118,7 @@ type loader struct {
 	written             time.Time
 	loadedNow           int64
 	vaccinationsNow     int64
+	othersNow           int64
 	retries, reconnects int64
 	broke               error // the last stream error
 }
@@ -311,7 +312,13 @@ func (l *loader) handleResponse(resp *vertebrav1.StreamResponse) error {
 			if strings.HasPrefix(b.open[i].subject, vaccinationPrefix) {
 				b.vaccinations++
 				l.vaccinationsNow++
+			} else if isOtherRecord(b.open[i].text) {
+				b.others++
+				l.othersNow++
 			}
+		case reasonOf(failure) == CodeAccessesLeftOut:
+			accesses, _ := Accesses(b.open[i].text)
+			b.accesses += accesses
 		case verdict == abortLoad:
 			return &RejectedError{status.Error(codes.Code(failure.Code), reasonOf(failure))}
 		case verdict == skipLine:
@@ -362,6 +369,8 @@ func (l *loader) settle() error {
 		l.done.Offset, l.done.Line = b.end, b.endLine
 		l.done.Loaded += b.loaded
 		l.done.Vaccinations += b.vaccinations
+		l.done.Others += b.others
+		l.done.AccessesLeftOut += b.accesses
 		l.done.Bad += int64(len(b.bad))
 		l.window[0] = nil
 		l.window = l.window[1:]
@@ -397,6 +406,7 @@ func (l *loader) summary() Summary {
 		Loaded: l.done.Loaded, Bad: l.done.Bad,
 		ResumedAt: l.resumed.Line, ResumedOffset: l.resumed.Offset,
 		LoadedNow: l.loadedNow, Vaccinations: l.done.Vaccinations, VaccinationsNow: l.vaccinationsNow,
+		Others: l.done.Others, OthersNow: l.othersNow, AccessesLeftOut: l.done.AccessesLeftOut,
 		Elapsed: time.Since(l.started),
 		Retries: l.retries, Reconnects: l.reconnects,
 	}

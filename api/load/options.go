@@ -68,6 +68,10 @@ type Summary struct {
 	Elapsed   time.Duration
 	// Vaccinations and VaccinationsNow are the parts of Loaded and LoadedNow that are vaccinations.
 	Vaccinations, VaccinationsNow int64
+	// Others and OthersNow are the parts that are neither vaccinations nor patients as they are now.
+	Others, OthersNow int64
+	// AccessesLeftOut counts the invented accesses that the cluster does not accept. Their lines are not Bad.
+	AccessesLeftOut int64
 	// Retries counts retried batches, and Reconnects broken streams.
 	Retries, Reconnects int64
 }

@@ -92,6 +92,9 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 	}
 	text := string(out)
 	can := capabilities{wan: strings.Contains(text, "--wan"), disk: strings.Contains(text, "--lab-disk"), help: text}
+	if c.InventedAccesses && !strings.Contains(text, "--lab-history") {
+		return nil, fmt.Errorf("faults: %s is too old to load a history", filepath.Base(c.Binary))
+	}
 	can.wan, can.disk = can.wan && !c.Bare, can.disk && !c.Bare
 	l := &Lab{Dir: dir, Config: c, supports: can}
 	for k := range c.Nodes {
@@ -171,6 +174,9 @@ func (l *Lab) arguments(n *Node, member string, expect int) []string {
 	arguments = append([]string{"serve"}, l.supports.supportedFlags(arguments)...)
 	if l.Config.ReadLeases != "" {
 		arguments = append(arguments, "--read-leases="+l.Config.ReadLeases)
+	}
+	if l.Config.InventedAccesses {
+		arguments = append(arguments, "--lab-history")
 	}
 	if l.Config.NoAudit {
 		arguments = append(arguments, "--audit=false")

@@ -34,6 +34,8 @@ type Config struct {
 	ReadLeases string
 	// NoAudit turns the nodes' audit log off.
 	NoAudit bool `json:",omitempty"`
+	// InventedAccesses lets the nodes' audit logs accept a generated history.
+	InventedAccesses bool `json:",omitempty"`
 	// If set, Import writes the patients with which the first node starts. The other nodes then join it.
 	Import func(io.Writer) error `json:"-"`
 	// Bare disables network and disk fault injection, so that nodes have the same overhead as in production.

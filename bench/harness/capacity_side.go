@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"vertebra/bench"
@@ -37,22 +36,15 @@ type side struct {
 // start starts and loads the clusters. The caller must stop the side, even after an error.
 func (s *side) start(ctx context.Context, clusters int) error {
 	lab := s.plan.Lab
-	people := func(w io.Writer) error { return writePeople(w, s.plan.Load, 0, s.plan.Load.People) }
-	if s.plan.Import {
-		lab.Import = people
-	}
 	for range clusters {
 		s.plan.OnProgress(fmt.Sprintf("starting %d nodes with %d shards and %d people", lab.Nodes, lab.Shards, s.plan.Load.People))
-		cluster, err := faults.StartCluster(ctx, lab)
+		cluster, err := s.plan.startCluster(ctx, lab)
 		if err != nil {
 			return err
 		}
 		s.clusters = append(s.clusters, cluster)
 		s.addServers(cluster)
-		if s.plan.Import {
-			continue
-		}
-		if err := fill(ctx, cluster, people); err != nil {
+		if err := s.plan.loadPeople(ctx, cluster, 0, s.plan.Load.People); err != nil {
 			return err
 		}
 	}

@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +39,7 @@ type GrowthResult struct {
 // Grow runs the benchmark and passes each result to the callback. On error it returns the results so far.
 func Grow(ctx context.Context, g Growth, report func(GrowthResult) error) (all []GrowthResult, err error) {
 	g.Plan.Lab.Bare = true
-	cluster, err := faults.StartCluster(ctx, g.Plan.Lab)
+	cluster, err := g.Plan.startCluster(ctx, g.Plan.Lab)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +47,7 @@ func Grow(ctx context.Context, g Growth, report func(GrowthResult) error) (all [
 	held := 0
 	for _, size := range g.People {
 		began := time.Now()
-		if err := fill(ctx, cluster, func(w io.Writer) error { return writePeople(w, g.Plan.Load, held, size) }); err != nil {
+		if err := g.Plan.loadPeople(ctx, cluster, held, size); err != nil {
 			return all, err
 		}
 		loadRate := float64(size-held) / time.Since(began).Seconds()
@@ -70,18 +69,6 @@ func Grow(ctx context.Context, g Growth, report func(GrowthResult) error) (all [
 		}
 	}
 	return all, nil
-}
-
-func writePeople(w io.Writer, load bench.LoadSettings, from, to int) error {
-	buffered, generator := bufio.NewWriterSize(w, 1<<18), load.Population().Generator()
-	var line []byte
-	for i := from; i < to; i++ {
-		line = append(generator.Person(i).AppendLine(line[:0]), '\n')
-		if _, err := buffered.Write(line); err != nil {
-			return err
-		}
-	}
-	return buffered.Flush()
 }
 
 // ask runs one mix at the cluster's current size.

@@ -81,6 +81,7 @@ func (p Plan) settings(system string, nodes []bench.Target) outcome.Settings {
 		System: system, Workload: p.Load.Mix.Name, Client: client, Clients: p.Load.Clients, Rate: p.Rate,
 		People: p.Load.People, Seed: p.Load.Seed, Nodes: len(nodes), WarmUp: p.WarmUp.Seconds(), Measure: p.Measure.Seconds(),
 		Freshness: "linearizable", Links: p.Links, Command: p.Command, NationalDensity: p.Load.NationalDensity,
+		Years: p.Load.Years,
 	}
 	if p.MaxAge > 0 {
 		s.Freshness = "max-age=" + p.MaxAge.String()

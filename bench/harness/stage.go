@@ -91,9 +91,8 @@ func (s *Stage) targets(ctx context.Context) (targets []bench.Target, err error)
 	lab.Bare = len(s.plan.Links) == 0 && len(s.plan.Faults) == 0
 	if s.plan.Import {
 		s.plan.OnProgress(fmt.Sprintf("importing %d people", s.plan.Load.People))
-		lab.Import = func(w io.Writer) error { return writePeople(w, s.plan.Load, 0, s.plan.Load.People) }
 	}
-	if s.cluster, err = faults.StartCluster(ctx, lab); err != nil {
+	if s.cluster, err = s.plan.startCluster(ctx, lab); err != nil {
 		return nil, err
 	}
 	for _, n := range nodesOf(s.cluster) {
@@ -131,7 +130,10 @@ func (s *Stage) connect(ctx context.Context) (targets []bench.Target, err error)
 // populate loads patients, and any other data that the mix needs, into a new cluster.
 func (s *Stage) populate(ctx context.Context) error {
 	began, mix := time.Now(), s.plan.Load.Mix
-	if err := fill(ctx, s.cluster, func(w io.Writer) error { return writeLines(w, s.plan.Load, !s.plan.Import) }); err != nil {
+	if err := s.plan.loadPeople(ctx, s.cluster, 0, s.plan.Load.People); err != nil {
+		return err
+	}
+	if err := fill(ctx, s.cluster, func(w io.Writer) error { return writeRecords(w, s.plan.Load) }); err != nil {
 		return err
 	}
 	if !s.plan.Import {
@@ -163,7 +165,7 @@ func (p Plan) settle(ctx context.Context, servers []meter.Server, loaded int) er
 			return err
 		}
 	}
-	if loaded >= largeLoad && !meter.AwaitDuplicateChecks(ctx, servers, p.Settle) {
+	if (loaded >= largeLoad || p.Load.Years > 0) && !meter.AwaitDuplicateChecks(ctx, servers, p.Settle) {
 		p.OnProgress("duplicate checks may still be running")
 	}
 	return awaitIdle(ctx, servers, p.OnProgress)
@@ -184,14 +186,8 @@ func fill(ctx context.Context, cluster *faults.Cluster, write func(io.Writer) er
 	return nil
 }
 
-// writeLines writes all people if asked, and their records when the mix needs them: people first,
-// since a record needs its person.
-func writeLines(w io.Writer, c bench.LoadSettings, withPeople bool) error {
-	if withPeople {
-		if err := writePeople(w, c, 0, c.People); err != nil {
-			return err
-		}
-	}
+// writeRecords writes the records that the mix needs.
+func writeRecords(w io.Writer, c bench.LoadSettings) error {
 	buffered, records, generator := bufio.NewWriterSize(w, 1<<18), bench.NewRecords(c.Seed), c.Population().Generator()
 	var line []byte
 	for i := range c.People {

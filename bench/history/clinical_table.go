@@ -49,7 +49,8 @@ var regularMedicines = [...]medicine{
 	{"Gabapentin 300mg capsules", capsule, 84, "One capsule three times a day"},
 	{"Folic acid 5mg tablets", tablet, 28, "take one each day"},
 	{"Mirtazapine 15mg tablets", tablet, 28, "One to be taken at bedtime"},
-	{"Alendronic acid 70mg tablets", tablet, 4, "One weekly on the same day, sitting upright, with a full glass of water"},
+	{"Alendronic acid 70mg tablets", tablet, 4,
+		"One weekly on the same day, sitting upright, with a full glass of water"},
 	{"Gliclazide 80mg tablets", tablet, 56, "One with breakfast and one with the evening meal"},
 	{"Allopurinol 100mg tablets", tablet, 28, "One daily after food to prevent gout"},
 	{"Indapamide 2.5mg tablets", tablet, 28, "1 mane"},
@@ -102,7 +103,8 @@ var (
 	}
 	patientNotes = [...]string{
 		"Please book a blood test before your next request", "Your medication review is due",
-		"The surgery is closed for training on the first Wednesday afternoon of the month", "Flu clinics are open for booking",
+		"The surgery is closed for training on the first Wednesday afternoon of the month",
+		"Flu clinics are open for booking",
 	}
 )
 

@@ -63,10 +63,12 @@ func (s *script) notificationMessage(status term) object {
 		"response", object{"identifier", s.released, "code", "ok"})
 	organisation := d.organisation("extension", list{object{
 		"url", structures + "Extension-ODS-OrganisationRelationships",
-		"extension", list{object{"url", "reimbursementAuthority", "valueIdentifier", identifier(ids+"ods-organization-code", reimburser)}},
+		"extension", list{object{"url", "reimbursementAuthority",
+			"valueIdentifier", identifier(ids+"ods-organization-code", reimburser)}},
 	}})
 	s.notified = d.uuid(s.rng)
-	return d.bundle(s.notified, s.now, d.entries(d.entry(d.uuid(s.rng), header), supplies, list{d.entry(siteID, organisation)}))
+	return d.bundle(s.notified, s.now, d.entries(d.entry(d.uuid(s.rng), header), supplies,
+		list{d.entry(siteID, organisation)}))
 }
 
 // supply returns the MedicationDispense for the item at an index. If the issue stays active, half of the first item is
@@ -85,13 +87,16 @@ func (s *script) supply(i int, status term, performer object) object {
 		quantity = 0
 	}
 	information := object{"url", structures + "Extension-EPS-DispensingInformation", "extension", list{
-		object{"url", "dispenseStatus", "valueCoding", d.coding(codes+"medicationdispense-type", term{"0008", "Item with dispenser"})},
+		object{"url", "dispenseStatus", "valueCoding", d.coding(codes+"medicationdispense-type",
+			term{"0008", "Item with dispenser"})},
 	}}
-	request := s.request(d.supplier, l, "active", s.patient(), logical("sds-role-profile-id", s.prescriber.role), information)
+	request := s.request(d.supplier, l, "active", s.patient(), logical("sds-role-profile-id", s.prescriber.role),
+		information)
 	return object{
 		"resourceType", "MedicationDispense",
 		"contained", list{performer, append(request, "id", "m1")},
-		"extension", list{d.extension("Extension-EPS-TaskBusinessStatus", "EPS-task-business-status", status), s.repeats()},
+		"extension", list{d.extension("Extension-EPS-TaskBusinessStatus", "EPS-task-business-status", status),
+			s.repeats()},
 		"identifier", list{identifier(ids+"prescription-dispense-item-number", l.supply)},
 		"status", "completed",
 		"statusReasonCodeableConcept", when(status == notDispensed,
@@ -102,7 +107,8 @@ func (s *script) supply(i int, status term, performer object) object {
 		"authorizingPrescription", list{object{"reference", "#m1"}},
 		"type", d.concept(codes+"medicationdispense-type", kind),
 		"quantity", l.amount(quantity),
-		"daysSupply", when(d.verbose, object{"value", 28, "unit", "Day", "system", "http://unitsofmeasure.org", "code", "d"}),
+		"daysSupply", when(d.verbose, object{"value", 28, "unit", "Day", "system", "http://unitsofmeasure.org", "code",
+			"d"}),
 		"whenHandedOver", d.time(s.now),
 		"dosageInstruction", l.instructions(d.supplier),
 	}
@@ -125,13 +131,15 @@ func (s *script) task(status string, code term, reason object, focus string) obj
 		"status", status, "statusReason", reason, "intent", "order",
 		"code", d.concept("http://hl7.org/fhir/CodeSystem/task-code", code),
 		"focus", object{"type", "Bundle", "identifier", identifier(uuidSystem, focus)},
-		"for", s.patient(), "authoredOn", d.time(s.now), "requester", object{"reference", "#requester"}, "owner", d.reference(),
+		"for", s.patient(), "authoredOn", d.time(s.now), "requester", object{"reference", "#requester"},
+		"owner", d.reference(),
 		"reasonCode", d.concept(snomed, term{"33633005", "Prescription of drug"}),
 	}
 }
 
 func (s *script) returnMessage() object {
-	reason := pick(s.rng, term{"0002", "Unable to dispense medication on prescriptions"}, term{"0003", "Patient requested release"})
+	reason := pick(s.rng, term{"0002", "Unable to dispense medication on prescriptions"},
+		term{"0003", "Patient requested release"})
 	return s.task("rejected", term{"fulfill", "Fulfill the focal request"},
 		s.dispenser.concept(codes+"EPS-task-dispense-return-status-reason", reason), s.released)
 }
@@ -147,7 +155,8 @@ func (s *script) claimMessage(replaced string) object {
 	d := s.dispenser
 	exemption := [...]term{
 		{"0004", "is 60 years of age or over"}, {"0001", "Patient has paid appropriate charges"},
-		{"0006", "has a valid medical exemption certificate"}, {"0007", "has a valid prescription pre-payment certificate"},
+		{"0006", "has a valid medical exemption certificate"},
+		{"0007", "has a valid prescription pre-payment certificate"},
 	}[s.index%4]
 	var details list
 	for i, l := range s.lines {
@@ -157,25 +166,31 @@ func (s *script) claimMessage(replaced string) object {
 	return object{
 		"resourceType", "Claim", "id", d.uuid(s.rng), "contained", s.sender("provider"),
 		"extension", list{
-			object{"url", structures + "Extension-Provenance-agent", "valueReference", logical("sds-user-id", s.onDuty().user)},
-			when(replaced != "", object{"url", structures + "Extension-replacementOf", "valueIdentifier", identifier(uuidSystem, replaced)}),
+			object{"url", structures + "Extension-Provenance-agent",
+				"valueReference", logical("sds-user-id", s.onDuty().user)},
+			when(replaced != "", object{"url", structures + "Extension-replacementOf",
+				"valueIdentifier", identifier(uuidSystem, replaced)}),
 		},
 		"identifier", list{identifier(uuidSystem, s.claimed)}, "status", "active",
 		"type", d.concept(hl7+"claim-type", term{"pharmacy", "Pharmacy"}), "use", "claim",
 		"patient", s.patient(), "created", d.time(s.now), "provider", object{"reference", "#provider"},
 		"priority", d.concept(hl7+"processpriority", term{"normal", "Normal"}),
-		"prescription", object{"extension", list{object{"url", structures + "Extension-DM-GroupIdentifier", "extension", list{
-			object{"url", "shortForm", "valueIdentifier", s.shortForm()},
-			object{"url", "UUID", "valueIdentifier", identifier(ids+"prescription", s.long)},
-		}}}},
-		"payee", object{"type", d.concept(hl7+"payeetype", term{"provider", "Provider"}), "party", object{"reference", "#organisation"}},
+		"prescription", object{"extension", list{object{"url", structures + "Extension-DM-GroupIdentifier",
+			"extension", list{
+				object{"url", "shortForm", "valueIdentifier", s.shortForm()},
+				object{"url", "UUID", "valueIdentifier", identifier(ids+"prescription", s.long)},
+			}}}},
+		"payee", object{"type", d.concept(hl7+"payeetype", term{"provider", "Provider"}),
+			"party", object{"reference", "#organisation"}},
 		"insurance", list{object{"sequence", 1, "focal", true, "coverage", logical("ods-organization-code", reimburser)}},
 		"item", list{object{
-			"extension", list{d.extension("Extension-EPS-TaskBusinessStatus", "EPS-task-business-status", dispensed), s.repeats()},
+			"extension", list{d.extension("Extension-EPS-TaskBusinessStatus", "EPS-task-business-status", dispensed),
+				s.repeats()},
 			"sequence", 1, "productOrService", d.concept(snomed, term{"16076005", "Prescription"}),
 			"programCode", list{
 				d.concept(codes+"prescription-charge-exemption", exemption),
-				d.concept(codes+"DM-exemption-evidence", pick(s.rng, term{"evidence-seen", "Evidence Seen"}, term{"no-evidence-seen", "No Evidence Seen"})),
+				d.concept(codes+"DM-exemption-evidence",
+					pick(s.rng, term{"evidence-seen", "Evidence Seen"}, term{"no-evidence-seen", "No Evidence Seen"})),
 			},
 			"detail", details,
 		}},
@@ -189,8 +204,10 @@ func (s *script) claimDetail(sequence int, l line) object {
 	}
 	return object{
 		"extension", list{
-			object{"url", structures + "Extension-ClaimSequenceIdentifier", "valueIdentifier", identifier(ids+"claim-sequence-identifier", d.uuid(s.rng))},
-			object{"url", structures + "Extension-ClaimMedicationRequestReference", "valueReference", logical("prescription-order-item-number", l.id)},
+			object{"url", structures + "Extension-ClaimSequenceIdentifier",
+				"valueIdentifier", identifier(ids+"claim-sequence-identifier", d.uuid(s.rng))},
+			object{"url", structures + "Extension-ClaimMedicationRequestReference",
+				"valueReference", logical("prescription-order-item-number", l.id)},
 		},
 		"sequence", sequence, "productOrService", d.concept(snomed, synthetic(l.name)),
 		"modifier", list{d.concept(codes+"medicationdispense-type", itemDispensed)},

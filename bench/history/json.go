@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// object is a JSON object, as alternating names and values. A value is a string, an int, a bool, an object or a list.
+// object is a JSON object, as alternating names and values. A value is a string, an int, a bool, an object, a list,
+// or JSON as bytes.
 // A field is omitted if its value is nil, an empty string or a list without items.
 type object []any
 
@@ -36,6 +37,8 @@ func appendJSON(b []byte, value any, sorted bool) []byte {
 	switch v := value.(type) {
 	case string:
 		return appendString(b, v)
+	case []byte:
+		return append(b, v...)
 	case int:
 		return strconv.AppendInt(b, int64(v), 10)
 	case bool:

@@ -85,7 +85,8 @@ func (s *script) request(by *supplier, l line, status string, patient, requester
 		}}),
 		"groupIdentifier", object{
 			"extension", list{object{
-				"url", structures + "Extension-DM-PrescriptionId", "valueIdentifier", identifier(ids+"prescription", s.long),
+				"url", structures + "Extension-DM-PrescriptionId",
+				"valueIdentifier", identifier(ids+"prescription", s.long),
 			}},
 			"system", ids + "prescription-order-number", "value", s.ID,
 		},
@@ -100,7 +101,8 @@ func (s *script) request(by *supplier, l line, status string, patient, requester
 			},
 			"numberOfRepeatsAllowed", when(s.Issues > 1 || by.verbose, s.Issues-1),
 			"quantity", l.amount(l.quantity),
-			"expectedSupplyDuration", object{"value", 28, "unit", "day", "system", "http://unitsofmeasure.org", "code", "d"},
+			"expectedSupplyDuration", object{"value", 28, "unit", "day", "system", "http://unitsofmeasure.org", "code",
+				"d"},
 			"performer", when(s.nominated, logical("ods-organization-code", s.pharmacy.ods)),
 		},
 		"substitution", object{"allowedBoolean", false},
@@ -111,7 +113,8 @@ func (m medicine) instructions(by *supplier) list {
 	oral := m.unit == tablet || m.unit == capsule
 	return list{object{
 		"text", m.dosage,
-		"timing", when(by.verbose && oral, object{"repeat", object{"frequency", 1 + m.quantity/56, "period", 1, "periodUnit", "d"}}),
+		"timing", when(by.verbose && oral, object{"repeat", object{"frequency", 1 + m.quantity/56, "period", 1,
+			"periodUnit", "d"}}),
 		"route", when(by.verbose && oral, by.concept(snomed, term{"26643006", "Oral"})),
 	}}
 }
@@ -123,7 +126,8 @@ func (s *script) orderMessage() object {
 	if s.course != acute && gp.displays {
 		review = object{
 			"url", "https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-MedicationRepeatInformation",
-			"extension", list{object{"url", "authorisationExpiryDate", "valueDateTime", s.start.AddDate(0, 11, 0).Format(time.DateOnly)}},
+			"extension", list{object{"url", "authorisationExpiryDate",
+				"valueDateTime", s.start.AddDate(0, 11, 0).Format(time.DateOnly)}},
 		}
 	}
 	var items, focus list
@@ -140,7 +144,8 @@ func (s *script) orderMessage() object {
 	}
 	header := gp.entry(gp.uuid(s.rng), gp.header(term{"prescription-order", "Prescription Order"}, focus))
 	provenance := gp.entry(gp.uuid(s.rng), object{
-		"resourceType", "Provenance", "target", focus, "recorded", gp.time(s.now), "agent", list{object{"who", requester}},
+		"resourceType", "Provenance", "target", focus, "recorded", gp.time(s.now),
+		"agent", list{object{"who", requester}},
 		"signature", list{object{
 			"type", list{object{"system", "urn:iso-astm:E1762-95:2013", "code", "1.2.840.10065.1.12.1.1"}},
 			"when", gp.time(s.now), "who", requester, "data", unsigned,
@@ -157,5 +162,6 @@ func (s *script) cancellationMessage(l line) object {
 	request := append(s.request(gp.supplier, l, "cancelled", patient, requester, nil),
 		"statusReason", gp.concept(codes+"medicationrequest-status-reason", reason))
 	header := gp.header(term{"prescription-order-update", "Prescription Order Update"}, list{reference(l.id)})
-	return gp.bundle(gp.uuid(s.rng), s.now, gp.entries(gp.entry(gp.uuid(s.rng), header), list{gp.entry(l.id, request)}, parties))
+	return gp.bundle(gp.uuid(s.rng), s.now, gp.entries(gp.entry(gp.uuid(s.rng), header), list{gp.entry(l.id, request)},
+		parties))
 }

@@ -57,8 +57,10 @@ var fates = [...]struct {
 }{
 	{790, []step{(*script).order, (*script).release, (*script).dispense, (*script).claim}},
 	{40, []step{(*script).order, (*script).release, (*script).owe, (*script).dispense, (*script).claim}},
-	{20, []step{(*script).order, (*script).release, (*script).giveBack, (*script).release, (*script).dispense, (*script).claim}},
-	{10, []step{(*script).order, (*script).release, (*script).dispense, (*script).withdraw, (*script).dispense, (*script).claim}},
+	{20, []step{(*script).order, (*script).release, (*script).giveBack, (*script).release, (*script).dispense,
+		(*script).claim}},
+	{10, []step{(*script).order, (*script).release, (*script).dispense, (*script).withdraw, (*script).dispense,
+		(*script).claim}},
 	{10, []step{(*script).order, (*script).release, (*script).dispense, (*script).claim, (*script).amendClaim}},
 	{15, []step{(*script).postDate, (*script).release, (*script).dispense, (*script).claim}},
 	{20, []step{(*script).order, (*script).release, (*script).dispense}},
@@ -109,8 +111,16 @@ func (p *Patient) Prescriptions(span Span) iter.Seq2[Prescription, error] {
 		if p.dead {
 			return
 		}
-		for at, rng := range p.events(streamPrescriptions, p.use, span) {
-			s := p.newScript(rng, at, span.Until)
+		var today time.Time
+		ordinal := 0
+		for at, rng := range p.events(streamPrescriptions, p.use, Span{span.From.Truncate(day), span.Until}) {
+			if ordinal++; !at.Truncate(day).Equal(today) {
+				today, ordinal = at.Truncate(day), 0
+			}
+			if at.Before(span.From) {
+				continue
+			}
+			s := p.newScript(rng, at, span.Until, ordinal)
 			s.run()
 			if (len(s.Messages) > 0 || s.err != nil) && !yield(s.Prescription, s.err) {
 				return
@@ -119,14 +129,24 @@ func (p *Patient) Prescriptions(span Span) iter.Seq2[Prescription, error] {
 	}
 }
 
-func (p *Patient) newScript(rng *rand.Rand, at, until time.Time) *script {
+// prescriptionID returns the ID of the prescription with the given place among the patient's on one day. Random IDs
+// would collide in a nation. These have 27 bits for the patient, 12 for the day and 5 for the place, and are then
+// scrambled by a multiplication that is one to one.
+func (p *Patient) prescriptionID(at time.Time, ordinal int) string {
+	days := uint64(at.Unix()) / uint64(day/time.Second)
+	n := (p.index<<17 | days%(1<<12)<<5 | uint64(ordinal)) + p.generator.rng(streamPrescriptions, 0, 0).Uint64()
+	n = n * 0x9e3779b97f4a7c15 % (1 << 44)
+	key := fmt.Sprintf("%06X-%s-%05X", n>>20, (strings.ToUpper(p.practice.ods) + "000000")[:6], n%(1<<20))
+	return key + string(prescriptions.CheckCharacter(key))
+}
+
+func (p *Patient) newScript(rng *rand.Rand, at, until time.Time, ordinal int) *script {
 	s := &script{
 		Patient: p, rng: rng, now: at, until: until, written: at, start: at, dispenser: p.pharmacy,
 		long: p.practice.uuid(rng), course: acute, nominated: rng.IntN(10) > 0,
 		prescriber: &p.practice.staff[rng.IntN(1+rng.IntN(staffSize))],
 	}
-	key := fmt.Sprintf("%06X-%s-%05X", rng.IntN(1<<24), (strings.ToUpper(p.practice.ods) + "000000")[:6], rng.IntN(1<<20))
-	s.ID, s.Issues = key+string(prescriptions.CheckCharacter(key)), 1
+	s.ID, s.Issues = p.prescriptionID(at, ordinal), 1
 	switch draw := rng.IntN(100); {
 	case p.use < 50 || draw < 20:
 	case draw < 96:
@@ -144,7 +164,8 @@ func (p *Patient) newScript(rng *rand.Rand, at, until time.Time) *script {
 			m = common(rng, acuteMedicines[:])
 		}
 		if !slices.ContainsFunc(s.lines, func(l line) bool { return l.medicine == m }) {
-			note := pick(rng, "", "", "", "", "", "Delivery requested", "Monitored dosage system", "Brand as before if possible")
+			note := pick(rng, "", "", "", "", "", "Delivery requested", "Monitored dosage system",
+				"Brand as before if possible")
 			s.lines = append(s.lines, line{medicine: m, id: p.practice.uuid(rng), note: note})
 		}
 	}

@@ -15,8 +15,12 @@ import (
 	"vertebra/bench/people"
 )
 
-// staffSize is the number of workers at a site.
-const staffSize = 4
+const (
+	// staffSize is the number of workers at a site.
+	staffSize = 4
+	// donors is the number of synthetic patients whose names and addresses are borrowed.
+	donors = 1 << 20
+)
 
 // site is a practice or a pharmacy.
 type site struct {
@@ -59,19 +63,21 @@ func digits(rng *rand.Rand, n int) string {
 func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))] }
 
 func (g *Generator) practice(ods string) *site {
-	return g.site(ods, term{"76", "GP PRACTICE"}, "Dr", []string{"Surgery", "Medical Centre", "Health Centre", "Practice"},
+	return g.site(ods, term{"76", "GP PRACTICE"},
+		"Dr", []string{"Surgery", "Medical Centre", "Health Centre", "Practice"},
 		term{"R8000", "Clinical Practitioner Access Role"}, term{"R0260", "General Medical Practitioner"})
 }
 
 // pharmacy returns a pharmacy whose code has a form that no real one has, so that none downloads its prescriptions.
 func (g *Generator) pharmacy(n int) *site {
-	return g.site(fmt.Sprintf("ZQ%04X", n), term{"182", "PHARMACY"}, "", []string{"Pharmacy", "Chemist", "Late Night Pharmacy"},
-		term{"R8003", "Health Professional Access Role"}, term{"R1290", "Pharmacist"}, term{"R8008", "Admin/Clinical Support Access Role"})
+	return g.site(fmt.Sprintf("ZQ%04X", n), term{"182", "PHARMACY"}, "",
+		[]string{"Pharmacy", "Chemist", "Late Night Pharmacy"},
+		term{"R8003", "Health Professional Access Role"}, term{"R1290", "Pharmacist"},
+		term{"R8008", "Admin/Clinical Support Access Role"})
 }
 
 // site borrows the names and the address of synthetic patients.
 func (g *Generator) site(ods string, role term, title string, kinds []string, jobs ...term) *site {
-	const donors = 1 << 20
 	rng := g.rng(streamSite, xxhash.Sum64String(ods), 0)
 	s := &site{
 		supplier: &suppliers[rng.IntN(len(suppliers))], ods: ods, role: role,
@@ -117,7 +123,8 @@ func (s *supplier) postal(use string, a address) list {
 	if !s.verbose && len(lines) > 1 {
 		lines, city = lines[:len(lines)-1], lines[len(lines)-1]
 	}
-	return list{object{"use", use, "type", when(s.verbose, "both"), "line", lines, "city", city, "postalCode", a.postcode}}
+	return list{object{"use", use, "type", when(s.verbose, "both"), "line", lines, "city", city,
+		"postalCode", a.postcode}}
 }
 
 func (s *site) telecom() list {

@@ -78,7 +78,8 @@ func (s *summary) document(previous string) object {
 		"category", list{gp.concept(snomed, term{"163171000000105", "Care Professional Documentation"})},
 		"subject", s.subject, "date", gp.time(s.at), "author", list{s.author},
 		"title", when(gp.verbose, "General Practice Summary"),
-		"relatesTo", when(previous != "", list{object{"code", "replaces", "targetIdentifier", object{"value", previous}}}),
+		"relatesTo", when(previous != "", list{object{"code", "replaces",
+			"targetIdentifier", object{"value", previous}}}),
 		"section", s.sections(stable, author),
 	})
 	return object{
@@ -105,11 +106,14 @@ func (s *summary) sections(stable *rand.Rand, author *worker) list {
 	since := s.at.AddDate(-1, 0, 0).Format(dateLayout)
 	return list{
 		s.heading(author),
-		s.table("Allergies and Adverse Reactions", "Allergies", reactions, "Date", "Description", "Certainty", "Severity", "Supporting Information"),
-		s.table("Acute Medications (For the 12 month period "+since+" to "+s.at.Format(dateLayout)+")", "AcuteMeds", acutes, medication...),
+		s.table("Allergies and Adverse Reactions", "Allergies", reactions, "Date", "Description", "Certainty",
+			"Severity", "Supporting Information"),
+		s.table("Acute Medications (For the 12 month period "+since+" to "+s.at.Format(dateLayout)+")",
+			"AcuteMeds", acutes, medication...),
 		s.table("Current Repeat Medications", "RepeatMeds", repeats, medication...),
 		s.table("Diagnoses", "Diagnoses", problems, "Date", "Description", "Additional Information"),
-		s.table("Clinical Observations and Findings", "Observations", results, "Date", "Description", "Value", "Additional Information"),
+		s.table("Clinical Observations and Findings", "Observations", results, "Date", "Description", "Value",
+			"Additional Information"),
 	}
 }
 
@@ -160,7 +164,8 @@ func (s *summary) addCondition(rng *rand.Rand, at time.Time, name string) {
 	if gp.displays {
 		var entry object
 		entry, encounter = s.resource(rng, object{
-			"resourceType", "Encounter", "status", "finished", "class", gp.coding(hl7+"v3-NullFlavor", term{"UNK", "Unknown"}),
+			"resourceType", "Encounter", "status", "finished",
+			"class", gp.coding(hl7+"v3-NullFlavor", term{"UNK", "Unknown"}),
 			"participant", list{object{
 				"type", list{gp.concept(hl7+"v3-ParticipationType", term{"AUT", "author"})},
 				"period", object{"start", gp.time(at)}, "individual", s.author,
@@ -172,7 +177,8 @@ func (s *summary) addCondition(rng *rand.Rand, at time.Time, name string) {
 		"resourceType", "Condition", "identifier", list{object{"value", gp.uuid(rng)}},
 		"clinicalStatus", gp.concept(hl7+"condition-clinical", term{"active", "Active"}),
 		"category", list{gp.concept(snomed, term{"163001000000103", "Diagnoses"})},
-		"code", gp.concept(snomed, synthetic(name)), "subject", s.subject, "encounter", encounter, "onsetDateTime", gp.time(at),
+		"code", gp.concept(snomed, synthetic(name)), "subject", s.subject, "encounter", encounter,
+		"onsetDateTime", gp.time(at),
 	})
 	s.coded = append(s.coded, entry)
 }
@@ -221,7 +227,8 @@ func (s *summary) heading(author *worker) object {
 	m.line(1, `<h3 id="Disclaimer">This summary comes from the general practice record, and may be incomplete.</h3>`)
 	m.line(1, `<p id="CreateTime">Summary Created: `, s.at.Format(dateLayout+" 15:04"), "</p>")
 	m.line(1, `<p id="Author">Created by: `, html.EscapeString(gp.text(author.name())), "</p>")
-	m.line(1, `<p id="Practice">`, html.EscapeString(gp.name+", "+strings.Join(gp.address.lines, ", ")), ", ", gp.address.postcode, "</p>")
+	m.line(1, `<p id="Practice">`, html.EscapeString(gp.name+", "+strings.Join(gp.address.lines, ", ")), ", ",
+		gp.address.postcode, "</p>")
 	return m.section("General Practice Summary", "Title")
 }
 

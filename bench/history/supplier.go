@@ -36,7 +36,8 @@ type supplier struct {
 }
 
 var suppliers = [...]supplier{
-	{software: "Alder Clinical", version: "9.21.4", timeLayout: "2006-01-02T15:04:05+00:00", displays: true, indent: "    "},
+	{software: "Alder Clinical", version: "9.21.4", timeLayout: "2006-01-02T15:04:05+00:00", displays: true,
+		indent: "    "},
 	{
 		software: "Birchwood One", version: "2024.3.118", timeLayout: "2006-01-02T15:04:05.000Z",
 		capitals: true, displays: true, verbose: true, freshIDs: true,

@@ -77,6 +77,8 @@ type Settings struct {
 	Seed   uint64 `json:"seed"`
 	// NationalDensity reports whether the patients were generated at national density.
 	NationalDensity bool `json:"national_density,omitempty"`
+	// Years is the length of the patients' history.
+	Years int `json:"years,omitempty"`
 	// Nodes, Shards and Replicas are the cluster's; 0 where they are not known.
 	Nodes    int `json:"nodes,omitempty"`
 	Shards   int `json:"shards,omitempty"`

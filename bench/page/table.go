@@ -181,6 +181,9 @@ func describe(r outcome.Run) string {
 	if s.NationalDensity {
 		text += " at national density"
 	}
+	if s.Years > 0 {
+		text += fmt.Sprintf(" with a %d-year history", s.Years)
+	}
 	if s.Nodes > 0 {
 		text += fmt.Sprintf(", %d nodes", s.Nodes)
 	}

@@ -74,7 +74,7 @@ func Compare(old, new outcome.Run, r Rule) Comparison {
 		{"workload", a.Workload, b.Workload}, {"client", a.Client, b.Client}, {"clients", a.Clients, b.Clients}, {"rate", a.Rate, b.Rate},
 		{"people", a.People, b.People}, {"nodes", a.Nodes, b.Nodes}, {"shards", a.Shards, b.Shards}, {"freshness", a.Freshness, b.Freshness},
 		{"replicas", a.Replicas, b.Replicas}, {"links", fmt.Sprint(a.Links), fmt.Sprint(b.Links)}, {"faults", a.Faults, b.Faults},
-		{"national density", a.NationalDensity, b.NationalDensity},
+		{"national density", a.NationalDensity, b.NationalDensity}, {"years", a.Years, b.Years},
 	} {
 		if s.old != s.new {
 			doubts = append(doubts, fmt.Sprintf("the runs differ in %s %v and %v", s.what, s.old, s.new))

@@ -23,7 +23,7 @@ type Seed interface {
 	Subject() record.Subject
 	// Merges returns the NHS number into which the line merges the patient, if any.
 	Merges() (into record.Subject, merged bool)
-	// Append appends the encoding that [Engine.Load] accepts. If keepsMerge is set, that load never undoes a merge.
+	// Append appends the encoding that Rules.Decode accepts. If keepsMerge is set, that load never undoes a merge.
 	Append(b []byte, keepsMerge bool) []byte
 	// Store loads the patient, running each transaction through update.
 	Store(update func(record.Subject, txn.Func) error) error
@@ -39,6 +39,8 @@ type Rules struct {
 	NeedChecks func(patients [][]byte, documents []index.Document) []bool
 	// RequestCheck schedules a duplicate check of the transaction's patient.
 	RequestCheck func(*txn.Tx, time.Time) error
+	// Records lists the types of line that can be loaded besides patients.
+	Records []RecordRule
 }
 
 // maxTaskRounds limits how often tasks may schedule further tasks. The cluster runs any that remain.
@@ -52,6 +54,10 @@ type Engine struct {
 	tasks      map[record.Table]service.Task
 	mappings   []service.ErrorMapping
 	otherTypes map[string]bool
+	// records has the completed Rules.Records by type, and clinical their tables. env is what they load with.
+	records  map[string]RecordRule
+	clinical map[record.Table]bool
+	env      *service.Env
 }
 
 // New returns an empty engine whose clock stays at now. mount constructs the services for a cluster.
@@ -65,8 +71,15 @@ func New(now time.Time, rules Rules, mount func(edge.Cluster) (*edge.Edge, edge.
 		tasks:      map[record.Table]service.Task{},
 		mappings:   services.Errors(),
 		otherTypes: map[string]bool{},
+		records:    map[string]RecordRule{},
+		clinical:   map[record.Table]bool{},
 	}
+	server.Mount(func(env *service.Env) service.Module {
+		e.env = env
+		return service.Module{}
+	})
 	for _, s := range services {
+		e.addRecordRules(s.Module)
 		maps.Copy(e.tasks, s.Hooks.Tasks)
 		for _, t := range s.Records {
 			for _, kind := range t.Kinds {
@@ -92,26 +105,38 @@ func (e *Engine) issueOf(err error) *fhir.Issue {
 	return issues.UnknownError("none")
 }
 
-// Parse parses a line, or returns the issue with which a node rejects it as a patient.
-func (e *Engine) Parse(line []byte) (seed Seed, rejection *fhir.Issue) {
+// Parse finds the patient of a line, or returns the issue with which a node rejects it. The result aliases text.
+func (e *Engine) Parse(text []byte) (line Line, rejection *fhir.Issue) {
+	rule, isRecord := e.records[fhir.StringField(text, "resourceType")]
 	rejection = e.issueOf(service.RecoverPanic(func() (err error) {
-		seed, err = e.rules.Parse(line, e.cluster.now)
+		if isRecord {
+			line, err = rule.line(e.env, text)
+		} else if line.seed, err = e.rules.Parse(text, e.cluster.now); err == nil {
+			line.Subject = line.seed.Subject()
+			if into, merges := line.seed.Merges(); merges {
+				line.MergedInto = into
+			}
+		}
 		return err
 	}))
-	return seed, rejection
+	return line, rejection
 }
 
-// OtherType returns a line's resource type, and reports whether a node loads that type as something other than a
-// patient.
+// OtherType returns a line's resource type, and reports whether only a node can load that type.
 func (e *Engine) OtherType(line []byte) (string, bool) {
 	resourceType := fhir.StringField(line, "resourceType")
-	return resourceType, e.otherTypes[resourceType]
+	_, loadable := e.records[resourceType]
+	return resourceType, e.otherTypes[resourceType] && !loadable
 }
 
-// Load loads an encoded seed, which it does not retain, and runs the tasks that follow from it. It returns the issue
+// Load loads an encoded Line, which it does not retain, and runs the tasks that follow from it. It returns the issue
 // with which a node would reject the line, if any.
 func (e *Engine) Load(ctx context.Context, encoded []byte) (rejection *fhir.Issue, _ error) {
-	seed, err := e.rules.Decode(encoded, e.cluster.now)
+	if IsRecord(encoded) {
+		rejection = e.loadRecord(ctx, encoded[1:])
+		return rejection, e.runDue(ctx)
+	}
+	seed, err := e.rules.Decode(encoded[1:], e.cluster.now)
 	if err != nil {
 		return nil, err
 	}

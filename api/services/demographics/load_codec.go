@@ -57,8 +57,8 @@ func DecodeSeed(b []byte, now time.Time) (Seed, error) {
 	return s, nil
 }
 
-func (s *Seed) flags() [4]*bool {
-	return [...]*bool{&s.statesValidity, &s.alive, &s.keepsMerge, &s.announce}
+func (s *Seed) flags() [5]*bool {
+	return [...]*bool{&s.statesValidity, &s.alive, &s.keepsMerge, &s.announce, &s.earlier}
 }
 
 func decodeValues(d *record.Decoder) Values {

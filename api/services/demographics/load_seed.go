@@ -38,6 +38,8 @@ type Seed struct {
 	byBackOffice bool
 	// announce makes the load emit events.
 	announce bool
+	// earlier means that the seed is an earlier version, which is ignored if the patient has that version or a later one.
+	earlier bool
 	// now is when the seed was parsed, or zero.
 	now time.Time
 	// security is the confidentiality that the input specifies, or 0.
@@ -248,7 +250,7 @@ func (s *Seed) parsePDS(v *fhir.Value) error {
 	if !isObject(pds) {
 		return seedError(pds, "pds")
 	}
-	if err := onlyMembers(pds, "history", "hidden", "supersededBy", "invalidated", "announce"); err != nil {
+	if err := onlyMembers(pds, "history", "hidden", "supersededBy", "invalidated", "announce", "earlier"); err != nil {
 		return err
 	}
 	if err := s.readStatus(pds); err != nil {
@@ -258,6 +260,12 @@ func (s *Seed) parsePDS(v *fhir.Value) error {
 		return seedError(announce, "pds/announce")
 	}
 	s.announce = pds.Get("announce") != nil && pds.Get("announce").Text == "true"
+	if earlier := pds.Get("earlier"); earlier != nil {
+		if earlier.Kind != fhir.KindBool || s.status.State == people.Superseded {
+			return seedError(earlier, "pds/earlier")
+		}
+		s.earlier = earlier.Text == "true"
+	}
 	var err error
 	if s.register.History, err = readValues(pds.Get("history"), "pds/history"); err != nil {
 		return err

@@ -157,6 +157,9 @@ func Merge(tx *txn.Tx, s Seed) (fhir.Response, error) {
 	if err != nil {
 		return fhir.Response{}, err
 	}
+	if s.earlier && old.Version >= max(s.version, 1) {
+		return fhir.Response{Status: 200, Version: old.Version}, nil
+	}
 	if _, merged := people.SupersededBy(old); !merged && s.status.State != people.Superseded {
 		return s.replace(tx, old)
 	}

@@ -14,11 +14,24 @@ import (
 type Config struct {
 	// Records lists the record types of the other services.
 	Records service.Catalogue
+	// Histories lists the types of line that can be loaded although the locator cannot read them.
+	Histories []History
+}
+
+// History describes a type of line in a generated history.
+type History struct {
+	// Type is the line's resourceType.
+	Type string
+	// If set, Scope is required in addition to access.LoadScope.
+	Scope string
+	// If set, Counterpart is the operation whose rate limit applies.
+	Counterpart service.Counterpart
+	Load        func(env *service.Env, line []byte) (service.LoadSpec, error)
 }
 
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
-	s := &server{env: env}
+	s := &server{env: env, histories: c.Histories}
 	for _, t := range c.Records {
 		for _, kind := range t.Kinds {
 			s.kinds = append(s.kinds, Kind{RecordKind: kind, Service: t.Service})
@@ -51,8 +64,9 @@ func batched(operation string) access.Rule {
 
 type server struct {
 	vertebrav1.UnsafeLocatorServer
-	env   *service.Env
-	kinds []Kind
+	env       *service.Env
+	kinds     []Kind
+	histories []History
 	// patients is the kind of Patient records.
 	patients *Kind
 }

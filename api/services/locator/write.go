@@ -3,6 +3,7 @@ package locator
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
@@ -20,6 +21,9 @@ func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.Ba
 		return t
 	}
 	of, kind := s.patients, fhir.StringField(put.GetJson(), "resourceType")
+	if i := slices.IndexFunc(s.histories, func(h History) bool { return h.Type == kind }); i >= 0 {
+		return s.putHistory(t, caller, &s.histories[i], put.GetJson())
+	}
 	for i := range s.kinds {
 		if s.kinds[i].Type == kind && s.kinds[i].Load != nil {
 			of = &s.kinds[i]
@@ -36,6 +40,24 @@ func (s *server) put(caller access.Caller, put *vertebrav1.PutPerson) service.Ba
 		return t
 	}
 	t.Subject, t.Load, t.Kind = loading.Subject, &loading, of.Kind
+	return t
+}
+
+// putHistory completes the task that loads a line of a generated history.
+func (s *server) putHistory(t service.BatchTask, caller access.Caller, h *History, line []byte) service.BatchTask {
+	if h.Scope != "" && !slices.Contains(caller.Scopes, h.Scope) {
+		t.Err, t.Body = fhir.SpineCodes.Forbidden("Loading a "+h.Type+" needs the scope "+h.Scope), line
+		return t
+	}
+	t.Admit = func(context.Context, service.Call) ([]service.Counterpart, error) {
+		return []service.Counterpart{cmp.Or(h.Counterpart, service.Counterpart{Service: s.patients.Service})}, nil
+	}
+	loading, err := h.Load(s.env, line)
+	if err != nil {
+		t.Err = err
+		return t
+	}
+	t.Subject, t.Load = loading.Subject, &loading
 	return t
 }
 

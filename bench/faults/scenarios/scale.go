@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"vertebra/bench/faults"
+	"vertebra/bench/history"
+	"vertebra/bench/people"
 )
 
 // ScaleConfig configures [Scale].
@@ -16,6 +19,8 @@ type ScaleConfig struct {
 	// People is the number of patients, and Think the delay between a client's requests.
 	People int
 	Think  time.Duration
+	// If Years is set, as many patients again are loaded with a history of that length, which the shards carry along.
+	Years int
 	// Steady is the length of the quiet phases. Timeout bounds replica moves.
 	Steady, Timeout time.Duration
 }
@@ -24,6 +29,7 @@ type ScaleConfig struct {
 // clients' statistics for each phase, including the phases before an error.
 func Scale(ctx context.Context, c faults.Config, g ScaleConfig) (phases faults.Phases, err error) {
 	binary := c.Binary
+	c.InventedAccesses = g.Years > 0
 	if g.Old != "" {
 		c.Binary = g.Old // use only the flags that both binaries support
 	}
@@ -39,6 +45,9 @@ func Scale(ctx context.Context, c faults.Config, g ScaleConfig) (phases faults.P
 					}
 				}
 			}
+		}
+		if err := s.loadHistory(ctx); err != nil {
+			return err
 		}
 		s.config.Logf("%d people are created", s.growth.People)
 		if err := s.traffic.CreatePatients(ctx, s.lab, s.growth.People); err != nil {
@@ -64,6 +73,27 @@ type scaleBench struct {
 	traffic *faults.Traffic
 	// calling is the clients' context.
 	calling context.Context
+}
+
+// loadHistory loads the patients with a history, if there are any. Their NHS numbers are apart from those that the
+// nodes allocate.
+func (s *scaleBench) loadHistory(ctx context.Context) error {
+	if s.growth.Years == 0 {
+		return nil
+	}
+	s.config.Logf("%d people are loaded with a %d-year history", s.growth.People, s.growth.Years)
+	population := history.Population{
+		Generator: history.New(people.New(s.config.Seed).Isolated()), End: s.growth.People,
+		Span: history.Years(s.growth.Years, history.Today()),
+	}
+	lines, out := io.Pipe()
+	defer lines.Close()
+	go func() { _ = out.CloseWithError(population.Write(ctx, out)) }() // the loader reports the error
+	summary, err := s.lab.Nodes[0].Load(ctx, lines, nil)
+	if err == nil && summary.Bad > 0 {
+		err = fmt.Errorf("%d lines of the history were rejected", summary.Bad)
+	}
+	return err
 }
 
 // grow runs the phases. The first has already begun.

@@ -23,6 +23,7 @@ type capacitySettings struct {
 	Workload []string      `koanf:"workload"`
 	People   int           `koanf:"people"`
 	National bool          `koanf:"national-density"`
+	Years    int           `koanf:"years"`
 	Import   bool          `koanf:"import"`
 	Audit    bool          `koanf:"audit"`
 	Clients  int           `koanf:"clients"`
@@ -73,6 +74,7 @@ Exit status: 0 success, 1 error, 2 invalid usage.`,
 	flags.StringSlice("read-leases", []string{"true", "false"}, "values of the nodes' --read-leases: true, false or auto")
 	flags.StringSlice("workload", []string{"reads", "trace-exact", "compare-and-set"}, "workloads to run")
 	flags.Int("people", 500, "number of patients on each side")
+	flags.Int("years", 0, cli.YearsUsage)
 	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Bool("import", false, "import the patients instead of loading them, which is faster for many")
 	flags.Bool("audit", false, "keep the nodes' audit log on")
@@ -112,6 +114,7 @@ func (s *capacitySettings) capacity() (harness.Capacity, error) {
 	between("nodes", 3, cli.MaxBootstrapNodes, s.Nodes...)
 	between("shards", 1, maxMeasuredShards, s.Shards...)
 	between("people", 16, cli.MaxPatients, s.People)
+	cli.CheckYears(&f, s.Years)
 	between("clients", 1, 1024, s.Clients)
 	between("turns", 3, 60, s.Turns)
 	f.Check(s.Share > 0 && s.Share <= 1, "capacity-share", "%v must be above 0 and at most 1", s.Share)
@@ -130,7 +133,7 @@ func (s *capacitySettings) capacity() (harness.Capacity, error) {
 		Lab: config, WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle, Import: s.Import,
 		Load: bench.LoadSettings{
 			Protocol: bench.HTTP, Clients: s.Clients, People: s.People, Seed: config.Seed, Uniform: true,
-			NationalDensity: s.National, Nonce: uint64(time.Now().UnixNano()),
+			NationalDensity: s.National, Years: s.Years, Nonce: uint64(time.Now().UnixNano()),
 		},
 	}
 	return c, nil

@@ -65,6 +65,7 @@ type scenarioSettings struct {
 	Beside        []string      `koanf:"beside"`
 	How           string        `koanf:"how"`
 	People        int           `koanf:"people"`
+	Years         int           `koanf:"years"`
 	Sample        int           `koanf:"sample"`
 	Runs          int           `koanf:"runs"`
 	Times         int           `koanf:"times"`

@@ -27,6 +27,7 @@ type growthSettings struct {
 	Shards   int           `koanf:"shards"`
 	Seed     uint64        `koanf:"seed"`
 	National bool          `koanf:"national-density"`
+	Years    int           `koanf:"years"`
 	Binary   string        `koanf:"binary"`
 	JSON     string        `koanf:"json"`
 }
@@ -55,6 +56,7 @@ Exit status: 0 success, 1 error, 2 invalid usage.`,
 	flags.Duration("settle", 5*time.Minute, "longest wait for the duplicate checks that follow a load of 5,000 patients or more")
 	flags.Int("nodes", 1, "number of nodes")
 	flags.Int("shards", 2, "number of data shards")
+	flags.Int("years", 0, cli.YearsUsage)
 	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Uint64("seed", 1, "random seed for patients and operations")
 	flags.String("binary", "", "vertebra binary to run (default this one)")
@@ -87,6 +89,7 @@ func (s *growthSettings) growth() (g harness.Growth, err error) {
 	f.Check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
 	f.Check(s.Nodes >= 1 && s.Nodes <= cli.MaxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, cli.MaxNodes)
 	f.Check(s.Shards >= 1 && s.Shards <= maxMeasuredShards, "shards", "%d is not between 1 and %d", s.Shards, maxMeasuredShards)
+	cli.CheckYears(&f, s.Years)
 	g.Mixes = demographicMixes(s.Workload, &f)
 	config, err := labConfig(s.Binary)
 	f.Check(err == nil, "binary", "%v", err)
@@ -96,7 +99,7 @@ func (s *growthSettings) growth() (g harness.Growth, err error) {
 		Lab: config, WarmUp: s.WarmUp, Measure: s.Measure, Environment: runEnvironment(),
 		Load: bench.LoadSettings{Protocol: bench.HTTP, Clients: s.Clients, Seed: s.Seed, Uniform: true, Nonce: uint64(time.Now().UnixNano())},
 	}
-	g.Plan.Load.NationalDensity, g.Plan.Settle = s.National, s.Settle
+	g.Plan.Load.NationalDensity, g.Plan.Load.Years, g.Plan.Settle = s.National, s.Years, s.Settle
 	return g, errors.Join(f...)
 }
 

@@ -42,6 +42,7 @@ type runSettings struct {
 	People   int           `koanf:"people"`
 	Seed     uint64        `koanf:"seed"`
 	National bool          `koanf:"national-density"`
+	Years    int           `koanf:"years"`
 	WarmUp   time.Duration `koanf:"warm-up"`
 	Settle   time.Duration `koanf:"settle"`
 	Import   bool          `koanf:"import"`
@@ -155,6 +156,7 @@ func addRunFlags(flags *pflag.FlagSet) {
 	flags.Bool("uniform", false, "choose patients uniformly instead of from a Zipf distribution")
 	flags.Duration("max-age", 0, "maximum staleness of reads; 0 means linearizable")
 	flags.Int("people", 2000, "number of patients")
+	flags.Int("years", 0, cli.YearsUsage)
 	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Uint64("seed", 1, "random seed for patients, operations and arrival times")
 	flags.Duration("settle", 5*time.Minute, "longest wait for the duplicate checks that follow a load of 5,000 patients or more")
@@ -181,6 +183,8 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 	f.Check(s.MaxAge >= 0 && s.MaxAge%time.Second == 0, "max-age", "%v is not a whole number of seconds", s.MaxAge)
 	f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
 	f.Check(!s.Import || s.Nodes == 1 && len(s.HTTP) == 0, "import", "requires a new cluster with --nodes 1")
+	cli.CheckYears(&f, s.Years)
+	f.Check(s.Years == 0 || !s.Running(), "years", "cannot be used with --http: load the history beforehand")
 	f.Check(s.Drain >= 0, "drain", "%v is negative", s.Drain)
 	f.Check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
 	f.Check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
@@ -203,7 +207,7 @@ func (s *runSettings) plan(p *benchProgram) (plan harness.Plan, err error) {
 		Lab: config, Token: s.Token, MaxAge: s.MaxAge, Rate: s.Rate, Flat: s.Flat,
 		WarmUp: s.WarmUp, Measure: s.Measure, Settle: s.Settle, Import: s.Import,
 		Load: bench.LoadSettings{Mix: mix, Protocol: protocol, Clients: s.Clients, People: s.People, Seed: s.Seed, Batch: s.Batch,
-			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform, NationalDensity: s.National},
+			Nonce: uint64(time.Now().UnixNano()), Uniform: s.Uniform, NationalDensity: s.National, Years: s.Years},
 		OnProgress: func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }, Environment: runEnvironment(), Command: withoutToken(os.Args[1:]),
 	}
 	if s.Apart {

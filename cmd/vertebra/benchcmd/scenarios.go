@@ -147,7 +147,10 @@ cluster.
 
 Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			defaults: map[string]string{"shards": "6"},
-			numbers:  []numberFlag{{"people", 5000, 0, cli.MaxPatients, "number of patients to load, at least 16"}},
+			numbers: []numberFlag{
+				{"people", 5000, 0, cli.MaxPatients, "number of patients to load, at least 16"},
+				{"years", 0, 0, cli.MaxYears, "also load as many patients with this many years of history"},
+			},
 			flags: func(f *pflag.FlagSet) {
 				steadyClients(f)
 				f.String("old-binary", "", "older binary that every second node runs until it is restarted")
@@ -157,7 +160,9 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 				oldBinary(s, f)
 			},
 			run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
-				return scenarios.Scale(ctx, c, scenarios.ScaleConfig{Old: s.OldBinary, People: max(s.People, 16), Think: s.Think, Steady: s.Steady, Timeout: s.Patience})
+				return scenarios.Scale(ctx, c, scenarios.ScaleConfig{
+					Old: s.OldBinary, People: max(s.People, 16), Years: s.Years, Think: s.Think, Steady: s.Steady, Timeout: s.Patience,
+				})
 			},
 		},
 		{

@@ -10,6 +10,17 @@ type PatientGenerator func(i int, line []byte) []byte
 // MaxPatients is the number of distinct NHS numbers that the generator can assign.
 const MaxPatients = people.MaxPeople
 
+// MaxYears limits the history of synthetic patients.
+const MaxYears = 30
+
+// YearsUsage is the help text of --years.
+const YearsUsage = "years of history per patient: prescriptions, summaries, pointers, changes and accesses"
+
+// CheckYears adds an error to f unless years is a valid value of --years.
+func CheckYears(f *SettingErrors, years int) {
+	f.Check(years >= 0 && years <= MaxYears, "years", "%d is not between 0 and %d", years, MaxYears)
+}
+
 // MaxVaccinations limits the vaccinations per synthetic patient.
 const MaxVaccinations = 100
 

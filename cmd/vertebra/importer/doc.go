@@ -3,8 +3,9 @@
 // Each step sorts its output on disk (package spool), so that the next one finds together what a rule needs:
 //
 //  1. Parse the lines, and sort them by NHS number and position.
-//  2. Load each number's lines in order (package offline), and sort the records by birth date. Set aside the lines of
-//     numbers that any line merges, sorted by their group: the numbers that merges connect.
+//  2. Load each number's lines in order (package offline), and sort the records by birth date. Summaries,
+//     pointers and prescriptions go straight to the stored keys, unless another patient has their ID. Set aside the
+//     lines of numbers that any line merges, sorted by their group: the numbers that merges connect.
 //  3. Load the lines of each group in order, in the same way.
 //  4. Run the duplicate checks of each birth date, and sort the stored keys (storage.Layout).
 //  5. Write the keys to the archive as snapshot parts.

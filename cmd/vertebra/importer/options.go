@@ -2,6 +2,7 @@ package importer
 
 import (
 	"iter"
+	"time"
 
 	"vertebra/api/load"
 	"vertebra/cluster/backup/archive"
@@ -50,6 +51,8 @@ type Options struct {
 
 	// If set, checkpointDue replaces the clock that decides when to take a checkpoint.
 	checkpointDue func() bool
+	// If set, started replaces the time that the rules see.
+	started time.Time
 }
 
 // Step is a step of an import.
@@ -89,6 +92,10 @@ type Counts struct {
 	Bad   int64 `json:"bad"`
 	// People counts the distinct NHS numbers that have a Patient.
 	People int64 `json:"people"`
+	// Others counts the summaries, pointers and prescriptions that were accepted.
+	Others int64 `json:"others"`
+	// AccessesLeftOut counts the invented accesses, which an import never stores. Their lines are not Bad.
+	AccessesLeftOut int64 `json:"accessesLeftOut"`
 	// Postponed counts the tasks that are left to the cluster.
 	Postponed int64 `json:"postponed"`
 }

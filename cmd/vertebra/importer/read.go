@@ -118,6 +118,8 @@ func (r *inputReader) await(limit int) (err error) {
 				at := position{int64(r.input), rec.End, rec.Line, rec.Entry}
 				err = cmp.Or(err, j.spools[findings].Add(0, at.append([]byte{findingInvalid}), []byte(rec.Fault)))
 			}
+			accesses, _ := load.Accesses(rec.Text)
+			j.state.AccessesLeftOut += accesses
 			j.state.Lines, j.state.Offset = j.state.Lines+1, rec.End
 		}
 		j.OnProgress(Progress{Step: Reading, Done: j.state.Lines, Total: j.Patients})
@@ -131,10 +133,10 @@ func (r *inputReader) parse(records []load.Record, keepsMerges bool) error {
 	var key, value []byte
 	for i := range records {
 		rec := &records[i]
-		if rec.Fault != "" {
+		if _, invented := load.Accesses(rec.Text); invented || rec.Fault != "" {
 			continue
 		}
-		seed, rejection := engine.Parse(rec.Text)
+		line, rejection := engine.Parse(rec.Text)
 		if rejection != nil {
 			rec.Fault = load.Reason(rejection)
 			if resourceType, other := engine.OtherType(rec.Text); other {
@@ -142,16 +144,20 @@ func (r *inputReader) parse(records []load.Record, keepsMerges bool) error {
 			}
 			continue
 		}
-		key = position{int64(r.input), rec.End, rec.Line, rec.Entry}.append(append(key[:0], seed.Subject()...))
+		at := position{int64(r.input), rec.End, rec.Line, rec.Entry}
+		if err := addID(spools[ids], line, at); err != nil {
+			return err
+		}
+		key = at.append(append(key[:0], line.Subject...))
 		value = append(value[:0], 0)
-		if into, merges := seed.Merges(); merges {
+		if line.MergedInto != "" {
 			// The value starts with the merged number, because a group's key does not have it.
-			value = record.AppendBytes(value[:0], seed.Subject())
-			if err := spools[links].Add(0, key[:numberBytes], []byte(into)); err != nil {
+			value = record.AppendBytes(value[:0], line.Subject)
+			if err := spools[links].Add(0, key[:numberBytes], []byte(line.MergedInto)); err != nil {
 				return err
 			}
 		}
-		value = seed.Append(value, keepsMerges)
+		value = line.Append(value, keepsMerges)
 		if err := addGrouped(spools[byNumber], numberBytes, key, value); err != nil {
 			return err
 		}

@@ -45,6 +45,7 @@ const (
 	byKey           // stored keys, in the ranges of the layout
 	links           // the two numbers of each merge
 	findings        // invalid lines, rejections and warnings, by kind and position
+	ids             // the patient of each line with a unique ID, by ID and position
 	spoolCount
 )
 
@@ -122,7 +123,8 @@ func (j *job) start(ctx context.Context) error {
 	}
 	n := j.state.Partitions
 	j.layout = storage.NewLayout(bounds, n)
-	for i, partitions := range [...]int{byNumber: n, byGroup: n, byBirth: n, byKey: j.layout.Ranges(), links: 1, findings: 1} {
+	counts := [...]int{byNumber: n, byGroup: n, byBirth: n, byKey: j.layout.Ranges(), links: 1, findings: 1, ids: 1}
+	for i, partitions := range counts {
 		if !resumed {
 			j.state.Extents[i] = make([]spool.Extent, partitions)
 		}
@@ -155,7 +157,7 @@ func (j *job) firstState(identity string, workers int) state {
 		Identity:   identity,
 		Cluster:    strconv.FormatUint(rand.Uint64()|1, 16), // never 0
 		Backup:     archive.NewID(now),
-		Started:    now,
+		Started:    cmp.Or(j.started, now),
 		Partitions: maxPartitions,
 		Checksums:  map[int]uint64{},
 		Step:       Reading,
@@ -172,12 +174,9 @@ func (j *job) runStep(ctx context.Context) (err error) {
 	case Reading:
 		err = j.read(ctx)
 	case Loading:
-		var groups mergeGroups
-		if groups, err = readMergeGroups(j.spools[links]); err == nil {
-			err = j.eachPartition(ctx, func(ctx context.Context, w *worker, n int) error { return w.load(ctx, byNumber, n, groups) })
-		}
+		err = j.loadNumbers(ctx)
 	case Merging:
-		err = j.eachPartition(ctx, func(ctx context.Context, w *worker, n int) error { return w.load(ctx, byGroup, n, nil) })
+		err = j.eachPartition(ctx, func(ctx context.Context, w *worker, n int) error { return w.load(ctx, byGroup, n, nil, nil) })
 		if err == nil {
 			err = j.reportFindings(findingRejection, findingWarning)
 		}
@@ -197,6 +196,21 @@ func (j *job) runStep(ctx context.Context) (err error) {
 	}
 	j.state.Step, j.state.Next = j.state.Step+1, 0
 	return j.checkpoint(ctx)
+}
+
+// loadNumbers runs the step Loading.
+func (j *job) loadNumbers(ctx context.Context) error {
+	groups, err := readMergeGroups(j.spools[links])
+	if err != nil {
+		return err
+	}
+	taken, err := readTakenIDs(j.spools[ids])
+	if err != nil {
+		return err
+	}
+	return j.eachPartition(ctx, func(ctx context.Context, w *worker, n int) error {
+		return w.load(ctx, byNumber, n, groups, taken)
+	})
 }
 
 // eachPartition processes the remaining partitions of the current step on all workers. It lets the workers finish
@@ -236,6 +250,7 @@ func (j *job) eachPartition(ctx context.Context, process func(context.Context, *
 		for _, w := range j.workers {
 			j.state.Bad += w.counts.Bad
 			j.state.People += w.counts.People
+			j.state.Others += w.counts.Others
 			j.state.Postponed += w.counts.Postponed
 			w.counts = Counts{}
 		}

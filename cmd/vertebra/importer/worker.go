@@ -49,10 +49,14 @@ func readGroups(s *spool.Spool, n, prefixBytes int, visit func(key, value []byte
 }
 
 // load loads the seeds in a partition of the given spool. It moves those of the numbers in groups to byGroup instead.
-func (w *worker) load(ctx context.Context, from, n int, groups mergeGroups) error {
+func (w *worker) load(ctx context.Context, from, n int, groups mergeGroups, taken takenIDs) error {
 	merges := map[record.Subject][]byte{} // the position of each number's last merge
 	visit := func(key, value []byte) error {
 		at := key[numberBytes:]
+		if taken[string(at)] {
+			w.counts.Bad++
+			return w.addFinding(findingRejection, at, takenReason)
+		}
 		if group, merged := groups[number(key)]; merged {
 			w.key = append(append(w.key[:0], group[:]...), at...)
 			return addGrouped(w.spools[byGroup], numberBytes, w.key, value)
@@ -64,6 +68,8 @@ func (w *worker) load(ctx context.Context, from, n int, groups mergeGroups) erro
 		case rejection != nil && err == nil:
 			w.counts.Bad++
 			err = w.addFinding(findingRejection, at, load.Reason(rejection))
+		case offline.IsRecord(d.Rest):
+			w.counts.Others++
 		case len(merged) > 0:
 			merges[record.Subject(merged)] = bytes.Clone(at)
 		}
@@ -89,7 +95,7 @@ func (w *worker) addFinding(kind byte, at []byte, reason string) error {
 	return w.spools[findings].Add(0, append([]byte{kind}, at...), []byte(reason))
 }
 
-// sortByBirth passes a subject's records on to the duplicate checks, or encodes them if it can have no duplicates.
+// sortByBirth passes a subject's records on to the duplicate checks, and encodes those that the checks do not need.
 func (w *worker) sortByBirth(subject record.Subject, versions []offline.Version) error {
 	if slices.ContainsFunc(versions, func(v offline.Version) bool { return v.Key.Table == record.Demographics }) {
 		w.counts.People++
@@ -98,6 +104,16 @@ func (w *worker) sortByBirth(subject record.Subject, versions []offline.Version)
 	if birth == "" {
 		return w.encode(versions)
 	}
+	isClinical := func(v offline.Version) bool { return w.engine.IsClinical(v.Key.Table) }
+	for i := range versions {
+		if !isClinical(versions[i]) {
+			continue
+		}
+		if err := w.encode(versions[i : i+1]); err != nil {
+			return err
+		}
+	}
+	versions = slices.DeleteFunc(versions, isClinical)
 	w.key, w.value = append(append(w.key[:0], birth...), subject...), offline.AppendVersions(w.value[:0], versions)
 	return addGrouped(w.spools[byBirth], dateBytes, w.key, w.value)
 }

@@ -156,9 +156,13 @@ func (s *importSettings) run(ctx context.Context, p *cli.Program, paths []string
 	} else if err != nil {
 		return err
 	}
-	fmt.Fprintf(p.Stdout, "imported %d people from %d lines in %v, %d lines left out\nbackup %s has %d data shards and %s\n",
-		summary.People, summary.Lines, time.Since(started).Round(time.Millisecond), summary.Bad,
+	fmt.Fprintf(p.Stdout, "imported %s from %d lines in %v, %d lines left out\nbackup %s has %d data shards and %s\n",
+		countText(summary.People+summary.Others, 0, summary.Others), summary.Lines,
+		time.Since(started).Round(time.Millisecond), summary.Bad,
 		summary.Backup.ID, s.Shards, humanize.IBytes(uint64(summary.Backup.Bytes)))
+	if summary.AccessesLeftOut > 0 {
+		fmt.Fprintln(p.Stdout, accessesNote(summary.AccessesLeftOut))
+	}
 	if summary.Postponed > 0 {
 		fmt.Fprintf(p.Stderr, "%d duplicate checks are left to the cluster, because too many people share a birth date\n",
 			summary.Postponed)

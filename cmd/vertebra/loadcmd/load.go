@@ -151,7 +151,8 @@ func runLoad(ctx context.Context, p *cli.Program, path string, s Settings) error
 	fmt.Fprintln(p.Stdout, SummaryLine(summary))
 	file.Note(p.Stderr)
 	if code := status.Code(err); code == codes.PermissionDenied || code == codes.Unauthenticated && s.Key == "" {
-		err = fmt.Errorf("%w (use --application for a node with --access gateway; otherwise use --application and --key, or a token, with the scope %s)", err, access.LoadScope)
+		err = fmt.Errorf("%w (use --application for a node with --access gateway; otherwise use --application and --key, or a token, with the scope %s, "+
+			"and %s for prescriptions)", err, access.LoadScope, load.HistoryScope)
 	}
 	switch {
 	case errors.As(err, new(*peoplefile.KindError)):
@@ -211,7 +212,8 @@ func (s *Settings) caller() metadata.MD {
 	case s.Token != "":
 		return metadata.Pairs("authorization", "Bearer "+s.Token)
 	case s.Application != "":
-		return metadata.Pairs("nhsd-access-mode", "application-restricted", "nhsd-application-id", s.Application, "nhsd-scopes", access.LoadScope)
+		return metadata.Pairs("nhsd-access-mode", "application-restricted", "nhsd-application-id", s.Application,
+			"nhsd-scopes", access.LoadScope+" "+load.HistoryScope)
 	}
 	return nil
 }
@@ -326,7 +328,7 @@ func dryRun(ctx context.Context, p *cli.Program, file *openFile, s Settings) err
 		return fmt.Errorf("after line %d: %w", summary.Line, err)
 	}
 	fmt.Fprintf(p.Stdout, "would load %s and leave out %d; nothing was loaded\n",
-		countText(summary.Loaded, summary.Vaccinations), summary.Bad)
+		countText(summary.Loaded, summary.Vaccinations, summary.Others), summary.Bad)
 	if summary.Bad > 0 {
 		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d would be left out", summary.Bad)}
 	}
@@ -374,7 +376,7 @@ func (s *checkingStream) Recv() (*vertebrav1.StreamResponse, error) {
 
 func checkPerson(text []byte) *vertebrav1.Result {
 	switch gjson.GetBytes(text, "resourceType").String() {
-	case "Bundle", "DocumentReference", "Immunization":
+	case "Bundle", "DocumentReference", "Immunization", load.PrescriptionHistory, load.AccessHistory:
 		return &vertebrav1.Result{}
 	}
 	var issue *fhir.Issue

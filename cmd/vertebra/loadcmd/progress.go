@@ -110,7 +110,7 @@ func (s *progress) advance(now load.Summary) {
 		}
 	}
 	if s.bar != nil {
-		s.bar.Describe(fmt.Sprintf("%s, %.0f/s", countText(now.Loaded, now.Vaccinations), now.PerSecond()))
+		s.bar.Describe(fmt.Sprintf("%s, %.0f/s", countText(now.Loaded, now.Vaccinations, now.Others), now.PerSecond()))
 		_ = s.bar.Set64(now.Offset - s.start) // fails when the file has grown: the bar stays full
 		return
 	}
@@ -129,7 +129,7 @@ func (s *progress) end() {
 
 // progressLine formats the progress of a load, with the estimated remaining time if the size is known.
 func progressLine(name string, start, size int64, now load.Summary) string {
-	text := fmt.Sprintf("%s: %s, %.0f/s", name, countText(now.Loaded, now.Vaccinations), now.PerSecond())
+	text := fmt.Sprintf("%s: %s, %.0f/s", name, countText(now.Loaded, now.Vaccinations, now.Others), now.PerSecond())
 	if done := now.Offset - start; size > 0 && done > 0 {
 		left := time.Duration(float64(now.Elapsed) * float64(size-now.Offset) / float64(done))
 		text += fmt.Sprintf(", %d %%, %v left", 100*now.Offset/size, left.Round(time.Second))
@@ -137,8 +137,14 @@ func progressLine(name string, start, size int64, now load.Summary) string {
 	return text
 }
 
-// countText describes a number of loaded lines, of which some are vaccinations.
-func countText(lines, vaccinations int64) string {
+// countText describes a number of loaded lines, of which some are vaccinations and some other records.
+func countText(lines, vaccinations, others int64) string {
+	switch {
+	case others == lines && lines > 0:
+		return fmt.Sprintf("%d other records", lines)
+	case others > 0:
+		return fmt.Sprintf("%s and %d other records", countText(lines-others, vaccinations, 0), others)
+	}
 	switch vaccinations {
 	case 0:
 		return fmt.Sprintf("%d people", lines)
@@ -151,12 +157,19 @@ func countText(lines, vaccinations int64) string {
 // SummaryLine formats the final totals of a load.
 func SummaryLine(s load.Summary) string {
 	text := fmt.Sprintf("loaded %s in %v (%.0f records/s), %d lines left out",
-		countText(s.LoadedNow, s.VaccinationsNow), s.Elapsed.Round(time.Millisecond), s.PerSecond(), s.Bad)
+		countText(s.LoadedNow, s.VaccinationsNow, s.OthersNow), s.Elapsed.Round(time.Millisecond), s.PerSecond(), s.Bad)
 	if s.ResumedAt > 0 {
 		text += fmt.Sprintf("; %d in all, resumed after line %d", s.Loaded, s.ResumedAt)
 	}
 	if s.Retries > 0 || s.Reconnects > 0 {
 		text += fmt.Sprintf("; %d retries, %d reconnects", s.Retries, s.Reconnects)
 	}
+	if s.AccessesLeftOut > 0 {
+		text += "; " + accessesNote(s.AccessesLeftOut)
+	}
 	return text
+}
+
+func accessesNote(accesses int64) string {
+	return fmt.Sprintf("%d invented accesses left out, because they are only for a sandbox or a benchmark", accesses)
 }

@@ -300,7 +300,11 @@ func isContainer(first []byte) bool {
 
 var typePattern = regexp.MustCompile(`^[A-Z][A-Za-z]{1,40}$`)
 
-// isUnsupported reports whether kind is a resource type other than Patient, DocumentReference and Bundle.
+// isUnsupported reports whether kind is a resource type that a load skips.
 func isUnsupported(kind string) bool {
-	return typePattern.MatchString(kind) && kind != "Patient" && kind != "DocumentReference" && kind != "Bundle"
+	switch kind {
+	case "Patient", "DocumentReference", "Bundle", load.PrescriptionHistory, load.AccessHistory:
+		return false
+	}
+	return typePattern.MatchString(kind)
 }
