@@ -7,7 +7,7 @@ import (
 // obsoleteVersion is a version that a purge removes.
 type obsoleteVersion struct {
 	key record.Key
-	// next is the index of the version that replaced it, or 0 for a deletion that hides nothing any more.
+	// next is the index of the next newer version that stays, or 0 for a deletion that hides nothing any more.
 	index, next uint64
 }
 
@@ -50,20 +50,14 @@ func purgedSpans(g garbage) (spans []span) {
 	return spans
 }
 
-// obsoleteIn returns the versions in a span that no read at or above an index needs. Those of each record are complete
-// and oldest first, so that a deletion never goes before what it hides. It stops once it has enough.
+// obsoleteIn returns the versions in a span that no read at or above an index needs, and stops once it has enough. Those
+// of a record are newest first, so that a delta goes before its base. A deletion follows all that it hides.
 func (a *applier) obsoleteIn(s span, at uint64, enough int) (all []obsoleteVersion, _ error) {
-	var newestFirst []obsoleteVersion // of the current record
-	var newer obsoleteVersion
-	flush := func() {
-		for i := len(newestFirst) - 1; i >= 0; i-- {
-			all = append(all, newestFirst[i])
-		}
-		newestFirst = newestFirst[:0]
-	}
+	var current obsoleteVersion    // the version of the record that is visible at the index
+	var deletion []obsoleteVersion // current, if it is a deletion
 	for kv, err := range scan(a.reader, s) {
-		if err != nil {
-			return nil, err
+		if err != nil || len(all) >= enough {
+			return all, err
 		}
 		key, index, err := cutRecord(kv.key)
 		if err != nil {
@@ -72,24 +66,18 @@ func (a *applier) obsoleteIn(s span, at uint64, enough int) (all []obsoleteVersi
 		if index > at {
 			continue
 		}
-		if key == newer.key {
-			newer = obsoleteVersion{key, index, newer.index}
-			newestFirst = append(newestFirst, newer)
+		if key == current.key {
+			all = append(all, obsoleteVersion{key, index, current.index})
 			continue
-		}
-		flush()
-		if len(all) >= enough {
-			break
 		}
 		h, _, _, err := cutVersionValue(kv.value)
 		if err != nil {
 			return nil, err
 		}
-		newer = obsoleteVersion{key: key, index: index}
+		all, deletion, current = append(all, deletion...), nil, obsoleteVersion{key: key, index: index}
 		if h.deleted() {
-			newestFirst = append(newestFirst, newer)
+			deletion = append(deletion, current)
 		}
 	}
-	flush()
-	return all, nil
+	return append(all, deletion...), nil
 }

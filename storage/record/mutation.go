@@ -121,6 +121,8 @@ type Append struct {
 // Purge makes garbage of every version that its mutation or an earlier one has replaced, whatever their
 // Write.KeepHistory. That includes the history of records that were deleted long ago. It changes no current version, and
 // the history stays readable until garbage collection reaches the mutation.
+//
+// A summary may be stored as a delta from its history, so a purge may cover it only once it has been deleted.
 type Purge struct {
 	Scope PurgeScope
 	// Table and Rest select the records, as far as Scope uses them.

@@ -203,12 +203,35 @@ func (t expiryTurn) delete(ctx context.Context, own holding, tables []record.Tab
 				return nil
 			}
 			deleted, err = service.DeleteRecords(tx, tables, nil)
-			// Every batch purges, because a later pass would not find a table that a crash has left with only history.
-			for i := 0; i < len(tables) && deleted > 0; i++ {
-				tx.Purge(record.Purge{Scope: record.PurgeTable, Table: tables[i]})
+			if err != nil {
+				return err
 			}
-			return err
+			return purgeEmptied(tx, tables)
 		})
 	}
 	return err
+}
+
+// purgeEmptied purges the tables whose last records the transaction deletes. A later pass would not find a table that has
+// only history, and a record that remains may depend on its history.
+func purgeEmptied(tx *txn.Tx, tables []record.Table) error {
+	deleted := map[record.Table]int{}
+	for _, w := range tx.Pending().Writes {
+		deleted[w.Key.Table]++
+	}
+	for _, table := range tables {
+		stored := 0
+		for _, err := range tx.Untracked().Scan(tx.Subject(), table) {
+			if err != nil {
+				return err
+			}
+			if stored++; stored > deleted[table] {
+				break
+			}
+		}
+		if stored > 0 && stored == deleted[table] {
+			tx.Purge(record.Purge{Scope: record.PurgeTable, Table: table})
+		}
+	}
+	return nil
 }
