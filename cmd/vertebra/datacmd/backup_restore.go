@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"strings"
 	"sync"
 	"text/tabwriter"
@@ -22,6 +23,9 @@ import (
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage/sealed"
 )
+
+// erasuresUnchecked ends the output of a command that may bring back the records of erased people.
+const erasuresUnchecked = "Erasures were not checked. Once the node runs: vertebra erasure reapply"
 
 // momentFlags select a point in time in an archive.
 type momentFlags struct{ at, backup, cluster string }
@@ -264,6 +268,7 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 		fmt.Fprintf(r.Stdout, "every node must read the same: pass --until %s to all of them\n", archive.Stamp(r.Until()))
 	}
 	r.Drop, r.Set = api.AfterRestore()
+	maps.Copy(r.Set, findErasures(ctx, r.Stdout, r.Archive, m, later))
 	if r.dryRun {
 		return r.printPlan(ctx, later)
 	}
@@ -392,7 +397,8 @@ func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
 		return err
 	}
 	done := "This node is the shard's only voter now. Start it: the cluster gives the shard further voters. Restore it on no other node.\n" +
-		"The shard's later writes are lost, including the messages that other shards delivered to its mailboxes."
+		"The shard's later writes are lost, including the messages that other shards delivered to its mailboxes.\n" +
+		erasuresUnchecked
 	if r.dryRun {
 		done = "Nothing was written."
 	}

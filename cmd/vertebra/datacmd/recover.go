@@ -85,7 +85,7 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return fmt.Errorf("recover: %w", err)
 		}
-		_, err = fmt.Fprintf(p.Stdout, "%s%s\n%s", remains.Identity.Node, done, oldNodesWarning(givenUp))
+		_, err = fmt.Fprintf(p.Stdout, "%s%s\n%s%s\n", remains.Identity.Node, done, oldNodesWarning(givenUp), erasuresUnchecked)
 		return err
 	})
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a node that is not running")
