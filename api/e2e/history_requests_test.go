@@ -80,7 +80,7 @@ func (r *historyRig) demographicRequests(p *historyPatient, add addRequest) {
 	})
 	add("ReadCoverage", 200, 0, func() recorded { return r.ask(owner, "GET", pds+"/Coverage?subscriber:identifier="+p.number, "") })
 	add("ReadRelatedPersons", 200, 0, func() recorded { return r.get(patient + "/" + p.number + "/RelatedPerson") })
-	add("ProcessBirthDetails", 201, 0, func() recorded {
+	add("ProcessBirthDetails", 201, 4, func() recorded {
 		r.cluster.serial++
 		born := time.Date(2010, 1, r.cluster.serial, 0, 0, 0, 0, time.UTC).Format(time.DateOnly)
 		return r.ask("user:clinician", "POST", patient+"/$process-birth-details", birthNotification(p.number, "Newborn", born))
@@ -212,7 +212,7 @@ func (r *historyRig) eventRequests(p *historyPatient, add addRequest) {
 	send := func(method, at, body string, headers ...string) recorded {
 		return r.ask("nems:A83008", method, nems+at, body, append(headers, "Content-Type", "application/fhir+json")...)
 	}
-	add("CreateSubscription", 201, 0, func() recorded {
+	add("CreateSubscription", 201, 2, func() recorded {
 		w := send("POST", "/Subscription", `{"resourceType":"Subscription","status":"requested","reason":"Direct care",
 			"channel":{"type":"message","endpoint":"A83008OT001"},"contact":[{"system":"url","value":"`+practice+`","use":"work"}],
 			"criteria":"/Bundle?type=message&serviceType=GP&Patient.identifier=http://fhir.nhs.net/Id/nhs-number|`+p.number+
