@@ -4,17 +4,20 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/tokens"
 	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
 
@@ -31,6 +34,9 @@ type Node struct {
 	outbox    *delivery.Outbox
 	followers followers
 	edge      atomic.Pointer[Edge]
+	// auditObjects reads and writes the audit archive. keeper seals and moves audit entries; it is set before edge.
+	auditObjects archive.Objects
+	keeper       *archive.Keeper
 }
 
 // NewNode returns the services of a node that has not started.
@@ -62,8 +68,18 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 	tasks := map[record.Table]func(*Edge) cluster.TimerTask{
 		record.Hooks:        func(e *Edge) cluster.TimerTask { return e.Deliverer.Task },
 		record.AuditIndexes: func(e *Edge) cluster.TimerTask { return e.Indexer.Due },
+		record.AuditChains:  func(*Edge) cluster.TimerTask { return n.keeper.Due },
 	}
-	c.TaskWork = mergeMaps(c.TaskWork, map[record.Table]background.Kind{record.AuditIndexes: background.AuditIndex})
+	c.TaskWork = mergeMaps(c.TaskWork, map[record.Table]background.Kind{
+		record.AuditIndexes: background.AuditIndex, record.AuditChains: background.AuditIndex,
+	})
+	others := c.Notices
+	c.Notices = func() []placement.Problem {
+		if others == nil {
+			return n.auditObjects.Problems()
+		}
+		return slices.Concat(others(), n.auditObjects.Problems())
+	}
 	for i, s := range n.declared {
 		c.Documents = mergeMaps(c.Documents, s.Storage.Documents)
 		for table, timer := range s.Hooks.Timers {
@@ -101,13 +117,19 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 func (n *Node) Outbox() *delivery.Outbox { return n.outbox }
 
 // Started tells the services which node they run on.
-func (n *Node) Started(node *cluster.Node) { n.outbox.SetVersionCheck(node.Writes) }
+func (n *Node) Started(node *cluster.Node) {
+	n.outbox.SetVersionCheck(node.Writes)
+	n.auditObjects.Destinations = node.Backups().Destinations()
+}
 
 // Open creates the node's Edge. Tasks can run from then on.
 func (n *Node) Open(c Config) (*Edge, error) {
 	c.followers = n.followers
 	e, err := New(c)
 	if err == nil {
+		log, _ := c.Audit.(*audit.Log)
+		e.accesses.Objects = &n.auditObjects
+		n.keeper = archive.NewKeeper(c.Cluster, &n.auditObjects, log.Retention, e.config.Log)
 		n.edge.Store(e)
 	}
 	return e, err

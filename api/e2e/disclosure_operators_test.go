@@ -26,6 +26,8 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		wholeRecord:                         `{"nhsNumber":"` + w.number + `"}`,
 		"POST /admin/v1/accesses":           `{}`,
 		"POST /admin/v1/accesses/log":       `{"log":"n1@ab"}`,
+		"POST /admin/v1/accesses/verify":    `{}`,
+		"POST /admin/v1/accesses/archive":   `{}`,
 		"POST /admin/v1/mailboxes":          `{"mailbox_id":"OTHER","ods_code":"RR8","password":"password","shared_key":"key"}`,
 		"GET /admin/v1/deaths/review":       "",
 		"GET /admin/v1/mailboxes":           "",

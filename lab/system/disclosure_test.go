@@ -65,6 +65,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"access permission":     "a A83008 --type http://snomed.info/sct|736253002",
 		"access session end":    "9990000042",
 		"access show":           "a",
+		"audit archive":         "",
 		"audit export":          "--token-file " + token,
 		"audit person":          "--token-file " + token,
 		"audit user":            "1 --token-file " + token,

@@ -65,7 +65,8 @@ func blockLength(lines []Line) int {
 	return len(lines)
 }
 
-func (b *Block) last() time.Time {
+// End returns the time of the block's newest entry.
+func (b *Block) End() time.Time {
 	last := int64(0)
 	for _, l := range b.Lines {
 		last = max(last, l.Time)
@@ -109,14 +110,18 @@ func DecodeBlock(body []byte) (b Block, err error) {
 	if err != nil {
 		return Block{}, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	c = record.Decoder{Rest: plain}
-	before, size := Line{Number: b.After}, 0
+	decode := decodeDelta
+	if version == 1 {
+		decode = func(c *record.Decoder, _ Line) Line { return decodeLine(c, b.After) }
+	}
+	return decodeLines(b, plain, Line{Number: b.After}, decode)
+}
+
+// decodeLines returns b with the lines in plain, of which the first follows before.
+func decodeLines(b Block, plain []byte, before Line, decode func(*record.Decoder, Line) Line) (Block, error) {
+	c, size := record.Decoder{Rest: plain}, 0
 	for len(c.Rest) > 0 && size <= maxBlockBytes { // prefix compression can also expand greatly
-		if version == 1 {
-			before = decodeLine(&c, b.After)
-		} else {
-			before = decodeDelta(&c, before)
-		}
+		before = decode(&c, before)
 		b.Lines = append(b.Lines, before)
 		size += len(before.entry)
 	}

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bytes"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -101,7 +102,7 @@ func (b *Block) Write(home record.Subject, keep time.Duration) (record.Write, er
 		return record.Write{}, err
 	}
 	w := record.Write{Key: b.Key(home), Version: 1, Body: body}
-	last := b.last()
+	last := b.End()
 	at := last.UTC().Format(timeForm)
 	document := index.Document(nil).With(fieldBlock, string(home)+separator+w.Key.Rest).With(fieldTime, at)
 	w.Postings = []record.Posting{{Field: postingTime, Value: []byte(at)}, record.Due(last.Add(keep))}
@@ -164,6 +165,30 @@ func (q *Query) BlockSearch(from, to time.Time, limit int) *index.Query {
 	return makeBlocks(string(q.Person), q.User, from.UTC().Format(timeForm), to.UTC().Format(timeForm), limit, []byte(args))
 }
 
+// filedArgument marks the arguments of a FiledBlockSearch.
+const filedArgument = "\x00filed"
+
+// FiledBlockSearch returns a search for up to limit blocks that are filed between from and to. A block is filed at its
+// end, unless it is late (see [PrepareBlockWrite]). Each block is therefore in only one of several adjacent ranges.
+func FiledBlockSearch(from, to time.Time, limit int) *index.Query {
+	return onlyFiled(new(Query).BlockSearch(from, to, limit), to.UTC().Format(timeForm))
+}
+
+// onlyFiled makes a search skip the blocks that are filed after to.
+func onlyFiled(q *index.Query, to string) *index.Query {
+	check := q.Check
+	q.Args = append(q.Args, filedArgument...)
+	q.Check = func(d index.Document) (index.Match, bool) {
+		for at := range d.Values(fieldTime) {
+			if at > to {
+				return index.Match{}, false
+			}
+		}
+		return check(d)
+	}
+	return q
+}
+
 func makeBlocks(person, user, from, to string, limit int, args []byte) *index.Query {
 	within := index.Criterion{Fields: []index.Field{fieldTime}, Op: index.Range, Values: []string{from, to}}
 	now, before := []index.Criterion{within}, []index.Criterion{within}
@@ -198,6 +223,7 @@ func named(begin, marks index.Field, name string) []index.Criterion {
 
 // DecodeBlockSearch is the index.QueryMaker of QueryBlocks.
 func DecodeBlockSearch(args []byte) (*index.Query, error) {
+	args, filed := bytes.CutSuffix(args, []byte(filedArgument))
 	parts := strings.Split(string(args), "\x00")
 	if len(parts) != 5 {
 		return nil, ErrCorrupt
@@ -211,13 +237,19 @@ func DecodeBlockSearch(args []byte) (*index.Query, error) {
 	if err != nil || limit < 1 {
 		return nil, ErrCorrupt
 	}
-	return makeBlocks(parts[0], parts[1], parts[2], parts[3], limit, slices.Clone(args)), nil
+	q := makeBlocks(parts[0], parts[1], parts[2], parts[3], limit, slices.Clone(args))
+	if filed {
+		q = onlyFiled(q, parts[3])
+	}
+	return q, nil
 }
 
 // FoundBlock is a search result: a block's key and the time of its last entry, in Unix seconds.
 type FoundBlock struct {
 	Key  record.Key
 	Time int64
+	// If set, Sealed holds the block, which was found in a volume.
+	Sealed *SealedBlock
 }
 
 // ParseFound decodes a search match. Sorting matches as text sorts the blocks by time.
@@ -227,5 +259,6 @@ func ParseFound(of string) (b FoundBlock, ok bool) {
 		return b, false
 	}
 	at, err := time.Parse(timeForm, parts[0])
-	return FoundBlock{record.Key{Subject: record.Subject(parts[1]), Table: record.AuditBlocks, Rest: parts[2]}, at.Unix()}, err == nil
+	key := record.Key{Subject: record.Subject(parts[1]), Table: record.AuditBlocks, Rest: parts[2]}
+	return FoundBlock{Key: key, Time: at.Unix()}, err == nil
 }

@@ -7,5 +7,8 @@
 // rebuilding the chain. Entries are encrypted with AES-256-GCM, using a cluster secret that is not in the directory.
 // Outside the ciphertext, patients appear only as keyed hashes.
 //
+// The replicated entries have a chain of their own. Old blocks are packed into a [Volume], and a signed [Link] adds
+// each volume to the chain of its home.
+//
 // The package does not use the network, and reaches files only through [FS].
 package audit

@@ -61,7 +61,7 @@ func (b *Block) IndexEntries(rest string) (places []IndexEntry, first, last int6
 	if !ok || len(b.Lines) == 0 {
 		return nil, 0, 0
 	}
-	last = b.last().Unix()
+	last = b.End().Unix()
 	first = last
 	for _, l := range b.Lines {
 		first = min(first, l.Time/1e6)

@@ -57,10 +57,14 @@ type Options struct {
 type Log struct {
 	options Options
 	key     ed25519.PrivateKey
+	// clusterKeys signs the blocks that are shipped from the log.
+	clusterKeys *Keys
 	// hasher supplies the key for the hashers of the pooled drafts.
 	hasher *hasher
 	drafts sync.Pool
 	disk   disk
+	// retention is a time.Duration.
+	retention atomic.Int64
 
 	mu           sync.Mutex // guards the fields below, except the channels
 	changed      sync.Cond
@@ -363,6 +367,20 @@ func (l *Log) logger() *slog.Logger {
 
 // Key returns the node's public signing key.
 func (l *Log) Key() ed25519.PublicKey { return l.key.Public().(ed25519.PublicKey) }
+
+// ClusterKeys returns the keys of the replicated log.
+func (l *Log) ClusterKeys() *Keys { return l.clusterKeys }
+
+// SetRetention records how long the cluster keeps the entries that this node ships.
+func (l *Log) SetRetention(keep time.Duration) { l.retention.Store(int64(keep)) }
+
+// Retention returns the value of SetRetention, or 0 if there is none or l is nil.
+func (l *Log) Retention() time.Duration {
+	if l == nil {
+		return 0
+	}
+	return time.Duration(l.retention.Load())
+}
 
 // Name returns the log's name.
 func (l *Log) Name() string { return l.options.Name }

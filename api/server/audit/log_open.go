@@ -76,6 +76,9 @@ func Open(o Options) (_ *Log, err error) {
 	if l.hasher, err = newHasher(o.Secret); err != nil {
 		return nil, err
 	}
+	if l.clusterKeys, err = NewKeys(o.Secret); err != nil {
+		return nil, err
+	}
 	l.encoder.chain = newChain(link{}, 0)
 	if err := l.recover(numbers); err != nil {
 		return nil, err

@@ -59,6 +59,8 @@ type IndexHeader struct {
 	// Taken is the cursor of earlier releases, which index blocks in key order. It maps each log to the key of the last
 	// block that they may skip.
 	Taken map[string]string `json:"taken"`
+	// Chained is set once the home has a chain. Every later block must be signed.
+	Chained bool `json:"chained,omitempty"`
 }
 
 // Run is a sorted part of the index.
@@ -129,11 +131,12 @@ func DecodePeopleIndex(rec record.Record) (x PeopleIndex, err error) {
 	if err := json.Unmarshal(rec.Body, &x); err != nil {
 		return x, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	x.IndexHeader, err = decodeIndexHeader(rec)
+	x.IndexHeader, err = DecodeIndexHeader(rec)
 	return x, err
 }
 
-func decodeIndexHeader(rec record.Record) (h IndexHeader, err error) {
+// DecodeIndexHeader decodes the attributes of an index record.
+func DecodeIndexHeader(rec record.Record) (h IndexHeader, err error) {
 	if err := json.Unmarshal(rec.Attributes, &h); err != nil {
 		return h, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
@@ -155,7 +158,7 @@ func (x *PeopleIndex) Write(home record.Subject, version uint64, due time.Time) 
 // PrepareBlockWrite adjusts the write of a new block so that the index cannot miss it. indexed is the current index record. The
 // result may include an update to that record.
 func PrepareBlockWrite(block record.Write, indexed record.Record) (writes []record.Write, err error) {
-	heed, err := decodeIndexHeader(indexed)
+	heed, err := DecodeIndexHeader(indexed)
 	if err != nil {
 		return nil, err
 	}
@@ -192,14 +195,20 @@ func PrepareBlockWrite(block record.Write, indexed record.Record) (writes []reco
 type Finder func(from, to time.Time, limit int) (blocks []FoundBlock, all bool, err error)
 
 // Step performs one unit of indexing, merging or cleanup, and reports whether more work is ready. write stores run
-// records, and must fail if the index record has changed. The caller stores the index record afterwards. damaged is the
-// number of corrupt blocks skipped.
-func (x *PeopleIndex) Step(v record.Reader, home record.Subject, now time.Time, sizes StepSizes, find Finder, write func([]record.Write) error) (more bool, damaged int, err error) {
+// records, and must fail if the index record has changed. The caller stores the index record afterwards. sealed
+// reports whether a volume now has blocks that end in [from, to]. damaged is the number of corrupt blocks skipped.
+func (x *PeopleIndex) Step(
+	v record.Reader, home record.Subject, now time.Time, sizes StepSizes,
+	find Finder, sealed func(from, to int64) (bool, error), write func([]record.Write) error,
+) (more bool, damaged int, err error) {
 	x.upgradeState(now)
+	if x.Chained && x.Closed-x.Through >= VolumeSpan { // only indexed blocks are sealed, so a few must not wait for more
+		sizes.MinBlocks = 1
+	}
 	if removed, err := x.remove(v, home, write); removed > 0 || err != nil {
 		return true, 0, err
 	}
-	if err := x.expire(v, home, find); err != nil {
+	if err := x.expire(v, home, find, sealed); err != nil {
 		return false, 0, err
 	}
 	if x.Merge == nil && len(x.Runs) >= sizes.Runs {
@@ -272,7 +281,9 @@ func (x *PeopleIndex) remove(v record.Reader, home record.Subject, write func([]
 
 // expire drops the oldest run if all its blocks have expired. Checking the newest block is not enough, because the
 // retention period may have been shortened.
-func (x *PeopleIndex) expire(v record.Reader, home record.Subject, find Finder) error {
+func (x *PeopleIndex) expire(
+	v record.Reader, home record.Subject, find Finder, sealed func(from, to int64) (bool, error),
+) error {
 	if x.Merge != nil || len(x.Runs) == 0 {
 		return nil
 	}
@@ -282,7 +293,11 @@ func (x *PeopleIndex) expire(v record.Reader, home record.Subject, find Finder) 
 		return err
 	}
 	left, all, err := find(time.Unix(oldest.First, 0), time.Unix(oldest.Last, 0), 1)
-	if err == nil && all && len(left) == 0 {
+	if err != nil || !all || len(left) > 0 {
+		return err
+	}
+	kept, err := sealed(oldest.First, oldest.Last) // after the search, because blocks may be sealed meanwhile
+	if err == nil && !kept {
 		x.Runs = slices.DeleteFunc(x.Runs, func(r Run) bool { return r.Number == oldest.Number })
 	}
 	return err
@@ -298,7 +313,7 @@ func (x *PeopleIndex) indexNextBlocks(v record.Reader, home record.Subject, now 
 		if span > 0 {
 			to = min(to, x.Through+span)
 		}
-		blocks, through, err = oldestBlocks(find, x.Through+1, to, sizes.Blocks)
+		blocks, through, err = OldestBlocks(find, x.Through+1, to, sizes.Blocks)
 	}
 	if err != nil {
 		return false, 0, err
@@ -354,9 +369,9 @@ func (x *PeopleIndex) indexNextBlocks(v record.Reader, home record.Subject, now 
 	return true, damaged, nil
 }
 
-// oldestBlocks narrows [from, to] until it has at most limit blocks or is a single second. It returns the blocks in
+// OldestBlocks narrows [from, to] until it has at most limit blocks or is a single second. It returns the blocks in
 // time order, and the new end of the range.
-func oldestBlocks(find Finder, from, to int64, limit int) (blocks []FoundBlock, through int64, err error) {
+func OldestBlocks(find Finder, from, to int64, limit int) (blocks []FoundBlock, through int64, err error) {
 	for from <= to {
 		blocks, all, err := find(time.Unix(from, 0), time.Unix(to, 0), limit)
 		if err != nil || all {
@@ -524,71 +539,4 @@ func (x *PeopleIndex) merge(v record.Reader, home record.Subject, sizes StepSize
 	x.Runs = append(slices.DeleteFunc(x.Runs, func(r Run) bool { return slices.Contains(m.Of, r.Number) }), m.Into)
 	x.Merge = nil
 	return nil
-}
-
-// pieceReader reads the pieces of a run one after the other.
-type pieceReader struct {
-	run    Run
-	read   bool
-	piece  uint32
-	places []IndexEntry // contents of the current piece
-}
-
-// within returns the entries that belong to the given piece of a run with 1<<bits pieces.
-func (r *pieceReader) within(v record.Reader, home record.Subject, piece uint32, bits int) ([]IndexEntry, error) {
-	if coarse := piece >> (bits - r.run.Bits); !r.read || r.piece != coarse {
-		var err error
-		if r.places, err = readPiece(v, home, r.run.Number, coarse, nil); err != nil {
-			return nil, err
-		}
-		r.read, r.piece = true, coarse
-	}
-	from, _ := slices.BinarySearchFunc(r.places, piece, func(p IndexEntry, piece uint32) int { return int(int64(pieceOf(p.Mark, bits)) - int64(piece)) })
-	to := from
-	for to < len(r.places) && pieceOf(r.places[to].Mark, bits) == piece {
-		to++
-	}
-	return r.places[from:to], nil
-}
-
-// readPiece returns the entries of a piece. If only is set, it returns just those with that mark.
-func readPiece(v record.Reader, home record.Subject, run uint64, piece uint32, only *uint32) (places []IndexEntry, err error) {
-	for n, more := 0, true; more; n++ {
-		rec, found, err := v.Get(pieceKey(home, run, piece, n))
-		if err != nil || !found { // an empty piece has no record
-			return places, err
-		}
-		var some []IndexEntry
-		if some, more, err = decodePiece(rec.Body, only); err != nil {
-			return nil, err
-		}
-		places = append(places, some...)
-	}
-	return places, nil
-}
-
-// Find returns the blocks that may match q, oldest first, including those with only the patient's own accesses. It
-// returns false if the patient is in too many blocks for the index to list.
-func (x *PeopleIndex) Find(v record.Reader, home record.Subject, q *Query) (places []IndexEntry, listed bool, err error) {
-	wanted := mark([]byte(q.Person))
-	from, to := q.BlockTimeRange()
-	for _, run := range x.Runs {
-		if run.Last < from.Unix() || run.First > q.To.Unix() {
-			continue
-		}
-		some, err := readPiece(v, home, run.Number, pieceOf(wanted, run.Bits), &wanted)
-		if err != nil {
-			return nil, false, err
-		}
-		for _, p := range some {
-			if p.Overflow {
-				return nil, false, nil
-			}
-			if p.Time >= from.Unix() && p.Time <= to.Unix() {
-				places = append(places, p)
-			}
-		}
-	}
-	sortIndexEntries(places)
-	return slices.Compact(places), true, nil
 }

@@ -30,8 +30,8 @@ import (
 // AuditCommand returns the audit command.
 func AuditCommand(p *cli.Program) *cobra.Command {
 	o := &adminapi.Operator{Program: p}
-	cmd := cli.Group("audit", "Query, export and verify the audit log",
-		auditPersonCommand(o), auditUserCommand(o), auditExportCommand(o), auditVerifyCommand(o))
+	cmd := cli.Group("audit", "Query, export, verify and archive the audit log",
+		auditPersonCommand(o), auditUserCommand(o), auditExportCommand(o), auditVerifyCommand(o), auditArchiveCommand(o))
 	o.Flags(cmd.PersistentFlags())
 	return cmd
 }
@@ -122,7 +122,8 @@ func printAccesses(ctx context.Context, o *adminapi.Operator, q auditQuery, requ
 			return fmt.Errorf("audit: %s did not return audit entries: %s", resp.Request.URL.Host, cmp.Or(adminapi.OutcomeText(text), "the response has content type "+kind))
 		}
 		if _, err := io.Copy(o.Stdout, resp.Body); err != nil {
-			return fmt.Errorf("audit: the response was cut off: %w", err)
+			return fmt.Errorf("audit: the response was cut off: %w; "+
+				"vertebra cluster status shows whether a shard or the audit archive is unavailable", err)
 		}
 		return nil
 	})
@@ -132,8 +133,16 @@ func auditVerifyCommand(o *adminapi.Operator) *cobra.Command {
 	var data, from, key string
 	var source cli.KeySource
 	var ask bool
-	cmd := cli.Command("verify (--data DIR | --from FILE)", "Check a node's audit log, or an export, for tampering",
+	var whole clusterCheck
+	cmd := cli.Command("verify (--data DIR | --from FILE | --cluster)",
+		"Check a node's audit log, an export or the cluster's audit log for tampering",
 		cobra.NoArgs, func(ctx context.Context, _ []string) error {
+			if whole.on {
+				return whole.run(ctx, o, key)
+			}
+			if whole != (clusterCheck{}) {
+				return cli.UsageError(errors.New("audit verify: --since, --until and --witness need --cluster"))
+			}
 			report, err := verifyAudit(ctx, o, source, data, from, key, ask)
 			if err != nil {
 				return err
@@ -151,21 +160,26 @@ func auditVerifyCommand(o *adminapi.Operator) *cobra.Command {
 			fmt.Fprintf(o.Stdout, "log %s, lines %d to %d, %d accesses, %s; key %x: %d findings\n",
 				report.Log, report.First, report.Last, report.Accesses, ends, []byte(report.Key), len(report.Findings))
 			if len(report.Findings) > 0 {
-				return &cli.StatusError{Status: cli.ExitFindings, Err: errors.New("audit verify: the audit log has been altered")}
+				return errAuditAltered()
 			}
 			return nil
 		})
 	cmd.Long = `Check that no line of a node's audit log, or of an export, was removed, changed, moved or added.
 
 With --ask, the command fetches the node's public key and last known log position from the
-cluster. That also detects a log that was truncated or recreated. The exit status is 3 if there
-are findings.`
+cluster. That also detects a log that was truncated or recreated.
+
+With --cluster, it checks the entries of any age in the shards and the archive against their
+signed chains, and says which entries are not chained.
+
+The exit status is 3 if there are findings.`
 	flags := cmd.Flags()
 	flags.StringVar(&data, "data", "", "data directory of a node, which may be running")
 	source.Flags(flags)
 	flags.StringVar(&from, "from", "", "file with the output of 'audit export', 'audit person' or 'audit user'")
-	flags.StringVar(&key, "key", "", "the node's public key, in hexadecimal")
+	flags.StringVar(&key, "key", "", "the public key of the node, or with --cluster of the chains, in hexadecimal")
 	flags.BoolVar(&ask, "ask", false, "verify against the key and log position stored in the cluster at --admin")
+	whole.flags(cmd)
 	return cmd
 }
 

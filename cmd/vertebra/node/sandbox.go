@@ -59,7 +59,8 @@ type sandboxStore struct{ node *cluster.Node }
 func (s sandboxStore) Reset(ctx context.Context) error {
 	for {
 		err := s.node.Wipe(ctx, record.Applications, record.Issuers, record.Organisations, record.Tokens, record.Sessions, record.PseudonymKeys,
-			record.AuditLogs, record.AuditBlocks, record.AuditIndexes, record.AuditSecrets)
+			record.AuditLogs, record.AuditBlocks, record.AuditIndexes, record.AuditSecrets,
+			record.AuditChains, record.AuditManifests, record.AuditPages)
 		if !errors.Is(err, cluster.ErrOutcomeUnknown) || ctx.Err() != nil {
 			return err
 		}

@@ -1,3 +1,4 @@
-// Package archive ships each node's audit entries to the patients' shards, indexes them, and serves queries over them.
-// Package audit defines the log, block and index formats.
+// Package archive ships each node's audit entries to the patients' shards, indexes them, seals them into chains, moves
+// old ones to a folder or bucket, and serves queries and verification over all of them. Package audit defines the
+// formats.
 package archive

@@ -20,7 +20,11 @@ import (
 // Archive queries the audit entries stored in a cluster. It finds candidate blocks in batches and filters their
 // entries. Auditors get all entries, oldest first. Patients get the newest first, filtered by [audit.PersonView]. It is
 // safe for concurrent use.
-type Archive struct{ Cluster backend.Cluster }
+type Archive struct {
+	Cluster backend.Cluster
+	// Objects reads the entries that have moved. If it is nil, a query that needs them fails.
+	Objects *Objects
+}
 
 var _ audit.Archive = (*Archive)(nil)
 
@@ -61,9 +65,10 @@ func (a *Archive) Numbers(ctx context.Context, person record.Subject) ([]record.
 
 // each yields the entries that match q, for each number in turn.
 func (a *Archive) each(ctx context.Context, q audit.Query, numbers []record.Subject, yield func(*audit.Record) error) error {
+	r := &reader{Archive: a}
 	for _, n := range numbers {
 		q.Person = n
-		err := a.eachBlock(ctx, &q, func(blocks []audit.FoundBlock) error { return a.eachMatch(ctx, &q, blocks, yield) })
+		err := r.eachBlock(ctx, &q, func(blocks []audit.FoundBlock) error { return r.eachMatch(ctx, &q, blocks, yield) })
 		if errors.Is(err, cluster.ErrTooBroad) { // the default error text is meant for patient searches
 			return errTooBroad()
 		}
@@ -75,21 +80,25 @@ func (a *Archive) each(ctx context.Context, q audit.Query, numbers []record.Subj
 }
 
 // eachBlock yields the blocks that may match q, oldest first.
-func (a *Archive) eachBlock(ctx context.Context, q *audit.Query, yield func([]audit.FoundBlock) error) error {
+func (r *reader) eachBlock(ctx context.Context, q *audit.Query, yield func([]audit.FoundBlock) error) error {
 	if q.Person == "" {
 		from, to := q.BlockTimeRange()
-		return a.searchRange(ctx, "", q, from, to, yield)
+		return r.searchRange(from, to, func(from, to time.Time) ([]audit.FoundBlock, error) {
+			blocks, err := r.blocksWithin(ctx, "", q, from, to)
+			// A late block also has postings in a later range.
+			return slices.DeleteFunc(blocks, func(b audit.FoundBlock) bool { return b.Time < from.Unix() }), err
+		}, yield)
 	}
-	homes, err := a.homesOf(ctx, q.Person)
+	homes, err := r.homesOf(ctx, q.Person)
 	if err != nil {
 		return err
 	}
 	if len(homes) == 1 {
-		return a.eachBlockIn(ctx, homes[0], q, yield)
+		return r.eachBlockIn(ctx, homes[0], q, yield)
 	}
 	var all []audit.FoundBlock
 	for _, home := range homes {
-		err := a.eachBlockIn(ctx, home, q, func(blocks []audit.FoundBlock) error {
+		err := r.eachBlockIn(ctx, home, q, func(blocks []audit.FoundBlock) error {
 			all = append(all, blocks...)
 			return nil
 		})
@@ -103,38 +112,50 @@ func (a *Archive) eachBlock(ctx context.Context, q *audit.Query, yield func([]au
 
 // eachBlockIn yields the blocks of one home that may match a patient's query. It reads the home's index, and searches
 // only for unindexed blocks.
-func (a *Archive) eachBlockIn(
+func (r *reader) eachBlockIn(
 	ctx context.Context, home record.Subject, q *audit.Query, yield func([]audit.FoundBlock) error,
 ) error {
 	from, to := q.BlockTimeRange()
-	indexed, err := a.indexedBlocks(ctx, home, q, math.MaxInt)
+	indexed, err := r.indexedBlocks(ctx, home, q, math.MaxInt)
 	if err != nil || indexed.unused {
 		return err
 	}
-	if indexed.through.IsZero() {
-		return a.searchRange(ctx, home, q, from, to, yield)
+	known := blockSet{}
+	if !indexed.through.IsZero() {
+		if err := yield(known.addNew(indexed.blocks)); err != nil {
+			return err
+		}
+		// Search up to the present regardless of q.To, because a late block has postings after the time of its entries.
+		to = indexed.latest
+		if behind := indexed.through.Add(time.Second); from.Before(behind) {
+			from = behind
+		}
 	}
-	known := make(map[record.Key]bool, len(indexed.blocks))
-	for _, b := range indexed.blocks {
-		known[b.Key] = true
-	}
-	if err := yield(indexed.blocks); err != nil {
-		return err
-	}
-	// Search up to the present regardless of q.To, because a late block has postings after the time of its entries.
-	if behind := indexed.through.Add(time.Second); from.Before(behind) {
-		from = behind
-	}
-	return a.searchRange(ctx, home, q, from, indexed.latest, func(blocks []audit.FoundBlock) error {
-		return yield(slices.DeleteFunc(blocks, func(b audit.FoundBlock) bool { return known[b.Key] }))
+	return r.searchRange(from, to, func(from, to time.Time) ([]audit.FoundBlock, error) {
+		blocks, err := r.blocksWithin(ctx, home, q, from, to)
+		return known.addNew(blocks), err
+	}, yield)
+}
+
+// blockSet holds the keys and times of the blocks that a query has found. A block can be found in the index, at each
+// time at which it has postings, and in its volume.
+type blockSet map[audit.FoundBlock]bool
+
+// addNew adds blocks to the set, and removes from the slice those that were in it.
+func (s blockSet) addNew(blocks []audit.FoundBlock) []audit.FoundBlock {
+	return slices.DeleteFunc(blocks, func(b audit.FoundBlock) bool {
+		b.Sealed = nil
+		known := s[b]
+		s[b] = true
+		return known
 	})
 }
 
-// searchRange yields the blocks that end in [from, to] in batches, splitting a range that has too many.
+// searchRange yields the results of search for [from, to] in batches, splitting a range that has too many.
 func (a *Archive) searchRange(
-	ctx context.Context, home record.Subject, q *audit.Query, from, to time.Time, yield func([]audit.FoundBlock) error,
+	from, to time.Time, search func(from, to time.Time) ([]audit.FoundBlock, error), yield func([]audit.FoundBlock) error,
 ) error {
-	blocks, err := a.blocksWithin(ctx, home, q, from, to)
+	blocks, err := search(from, to)
 	if err == nil {
 		return yield(blocks)
 	}
@@ -142,15 +163,46 @@ func (a *Archive) searchRange(
 		return err
 	}
 	middle := a.divide(from, to)
-	if err := a.searchRange(ctx, home, q, from, middle, yield); err != nil {
+	if err := a.searchRange(from, middle, search, yield); err != nil {
 		return err
 	}
-	return a.searchRange(ctx, home, q, middle.Add(time.Second), to, yield)
+	return a.searchRange(middle.Add(time.Second), to, search, yield)
 }
 
 // blocksWithin returns the blocks that end in [from, to] in time order, or cluster.ErrTooBroad if there are too many
-// for one search. If home is empty, it searches all homes.
-func (a *Archive) blocksWithin(
+// for one search. If home is empty, it searches all homes. It reads the volumes second, so that it finds a block that
+// is sealed meanwhile.
+func (r *reader) blocksWithin(
+	ctx context.Context, home record.Subject, q *audit.Query, from, to time.Time,
+) ([]audit.FoundBlock, error) {
+	blocks, err := r.storedWithin(ctx, home, q, from, to)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	homes := []record.Subject{home}
+	if home == "" {
+		if homes, err = r.allHomes(ctx); err != nil {
+			return nil, err
+		}
+	}
+	sealed, err := r.sealedWithin(ctx, homes, q, from, to)
+	if err != nil {
+		return nil, err
+	}
+	blocks = blockSet{}.addNew(append(sealed, blocks...))
+	slices.SortFunc(blocks, func(a, b audit.FoundBlock) int { // the order of foundBlocks
+		if a.Time != b.Time {
+			return cmp.Compare(a.Time, b.Time)
+		}
+		return cmp.Or(cmp.Compare(a.Key.Subject+separator, b.Key.Subject+separator), cmp.Compare(a.Key.Rest, b.Key.Rest))
+	})
+	return blocks, nil
+}
+
+// storedWithin is like blocksWithin, but finds only the blocks that are not sealed.
+func (a *Archive) storedWithin(
 	ctx context.Context, home record.Subject, q *audit.Query, from, to time.Time,
 ) ([]audit.FoundBlock, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -202,13 +254,15 @@ func foundBlocks(found backend.SearchResult) ([]audit.FoundBlock, error) {
 }
 
 // eachMatch yields the matching entries of blocks. Consecutive blocks of one home share a view.
-func (a *Archive) eachMatch(ctx context.Context, q *audit.Query, blocks []audit.FoundBlock, yield func(*audit.Record) error) error {
+func (r *reader) eachMatch(
+	ctx context.Context, q *audit.Query, blocks []audit.FoundBlock, yield func(*audit.Record) error,
+) error {
 	for len(blocks) > 0 {
 		n := 1
 		for n < min(len(blocks), blocksPerView) && blocks[n].Key.Subject == blocks[0].Key.Subject {
 			n++
 		}
-		matches, err := a.matchesIn(ctx, q, blocks[:n])
+		matches, err := r.matchesIn(ctx, q, blocks[:n])
 		if err != nil {
 			return err
 		}
@@ -222,26 +276,16 @@ func (a *Archive) eachMatch(ctx context.Context, q *audit.Query, blocks []audit.
 	return nil
 }
 
-func (a *Archive) matchesIn(ctx context.Context, q *audit.Query, blocks []audit.FoundBlock) (matches []audit.Record, err error) {
+func (r *reader) matchesIn(
+	ctx context.Context, q *audit.Query, found []audit.FoundBlock,
+) (matches []audit.Record, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	view, err := a.Cluster.View(ctx, blocks[0].Key.Subject, cluster.Freshness{})
+	blocks, err := r.readBlocks(ctx, found)
 	if err != nil {
 		return nil, err
 	}
-	defer view.Close()
-	for _, b := range blocks {
-		rec, found, err := view.Get(b.Key)
-		if err != nil {
-			return nil, err
-		}
-		if !found { // expired since the search
-			continue
-		}
-		block, err := audit.DecodeBlock(rec.Body)
-		if err != nil {
-			return nil, err
-		}
+	for _, block := range blocks {
 		some, err := q.Filter(&block)
 		if err != nil {
 			return nil, err

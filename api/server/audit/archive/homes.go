@@ -43,15 +43,21 @@ func homeOf(c backend.Topology, count int, subject record.Subject) homeID {
 
 // subject returns the first name audit/N, or audit/COUNT/N for an added home, that lies in the home's range.
 func (h homeID) subject(c backend.Topology) record.Subject {
-	prefix := "audit/"
-	if h.count > 0 {
-		prefix += strconv.Itoa(h.count) + "/"
-	}
 	for n := 0; ; n++ {
-		if name := record.Subject(prefix + strconv.Itoa(n)); homeOf(c, h.count, name) == h {
+		if name := homeName(h.count, n); homeOf(c, h.count, name) == h {
 			return name
 		}
 	}
+}
+
+// maxHomeName bounds the search for the names of all homes. Far fewer names reach every slot.
+const maxHomeName = 64 * record.Slots
+
+func homeName(count, n int) record.Subject {
+	if count == 0 {
+		return record.Subject("audit/" + strconv.Itoa(n))
+	}
+	return record.Subject("audit/" + strconv.Itoa(count) + "/" + strconv.Itoa(n))
 }
 
 // homeCount returns the homeID.count of a round.
@@ -113,6 +119,32 @@ func listHomeCounts(ctx context.Context, c backend.Cluster, doublings uint8) err
 
 // homesOf returns a patient's home under each count, starting with the original one.
 func (a *Archive) homesOf(ctx context.Context, person record.Subject) (homes []record.Subject, err error) {
+	counts, err := a.homeCounts(ctx)
+	for _, count := range counts {
+		homes = append(homes, homeOf(a.Cluster, count, person).subject(a.Cluster))
+	}
+	return homes, err
+}
+
+// allHomes returns every home that may have blocks.
+func (a *Archive) allHomes(ctx context.Context) (homes []record.Subject, err error) {
+	counts, err := a.homeCounts(ctx)
+	first, _ := a.Cluster.ShardCounts()
+	for _, count := range counts {
+		// One pass finds what homeID.subject would find for each home.
+		named := map[homeID]bool{}
+		for n := 0; len(named) < cmp.Or(count, first) && n < maxHomeName; n++ {
+			name := homeName(count, n)
+			if home := homeOf(a.Cluster, count, name); !named[home] {
+				named[home], homes = true, append(homes, name)
+			}
+		}
+	}
+	return homes, err
+}
+
+// homeCounts returns each homeID.count that may be in use, starting with 0.
+func (a *Archive) homeCounts(ctx context.Context) (counts []int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	key := homeCountsKey()
@@ -121,11 +153,8 @@ func (a *Archive) homesOf(ctx context.Context, person record.Subject) (homes []r
 		if err != nil {
 			return err
 		}
-		counts, err := decodeHomeCounts(rec.Body)
-		for _, count := range slices.Insert(counts, 0, 0) {
-			homes = append(homes, homeOf(a.Cluster, count, person).subject(a.Cluster))
-		}
+		counts, err = decodeHomeCounts(rec.Body)
 		return err
 	})
-	return homes, err
+	return slices.Insert(counts, 0, 0), err
 }

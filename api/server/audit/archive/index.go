@@ -12,6 +12,8 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
+	"vertebra/index"
 	"vertebra/storage/record"
 )
 
@@ -88,8 +90,37 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 	if s.index, err = audit.DecodePeopleIndex(rec); err != nil {
 		return nil, err
 	}
-	find := func(from, to time.Time, limit int) ([]audit.FoundBlock, bool, error) {
-		q := (&audit.Query{}).BlockSearch(from, to, limit)
+	if over.Supports(versions.Release5) {
+		s.index.Chained = true
+	}
+	find := finder(ctx, over, home, new(audit.Query).BlockSearch)
+	sealed := func(from, to int64) (found bool, err error) {
+		err = backend.WithView(ctx, over, home, cluster.Freshness{}, func(v backend.View) error {
+			for each, err := range volumesWithin(v, home, from, to) {
+				if found = err == nil && each.manifest[0].First <= to; found || err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		return found, err
+	}
+	var damaged int
+	s.More, damaged, err = s.index.Step(view, home, over.Now(), sizes, find, sealed, func(writes []record.Write) error {
+		_, err := over.Update(ctx, home, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return s.write(v, writes) })
+		return err
+	})
+	if damaged > 0 {
+		log.Error("skipped corrupt audit blocks while indexing; queries will not return their entries", "blocks", damaged)
+	}
+	return s, err
+}
+
+// finder returns the audit.Finder that runs a kind of search in a home's shard.
+func finder(ctx context.Context, over backend.Cluster, home record.Subject,
+	search func(from, to time.Time, limit int) *index.Query) audit.Finder {
+	return func(from, to time.Time, limit int) ([]audit.FoundBlock, bool, error) {
+		q := search(from, to, limit)
 		q.ShardOf = string(home)
 		found, err := over.Search(ctx, q, cluster.Freshness{})
 		if errors.Is(err, cluster.ErrTooBroad) {
@@ -101,15 +132,6 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 		blocks, err := foundBlocks(found)
 		return blocks, !found.TooMany, err
 	}
-	var damaged int
-	s.More, damaged, err = s.index.Step(view, home, over.Now(), sizes, find, func(writes []record.Write) error {
-		_, err := over.Update(ctx, home, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return s.write(v, writes) })
-		return err
-	})
-	if damaged > 0 {
-		log.Error("skipped corrupt audit blocks while indexing; queries will not return their entries", "blocks", damaged)
-	}
-	return s, err
 }
 
 // write returns a mutation that applies only if the index record is unchanged. This fences off a deposed leader.
@@ -121,26 +143,47 @@ func (s *PendingStep) write(v record.Reader, writes []record.Write) (record.Muta
 	return record.Mutation{Subject: s.home, Reads: []record.Read{{Key: audit.IndexKey(s.home), Version: s.was}}, Writes: writes}, err
 }
 
-// Finish returns the mutation that commits the step and schedules the next.
+// Finish returns the mutation that commits the step and schedules the next. It also starts the home's chain.
 func (s *PendingStep) Finish(v record.Reader, now time.Time) (record.Mutation, error) {
 	write, err := s.index.Write(s.home, s.was+1, now.Add(s.Delay))
 	if err != nil {
 		return record.Mutation{}, err
 	}
-	return s.write(v, []record.Write{write})
+	m, err := s.write(v, []record.Write{write})
+	if err != nil || !s.index.Chained {
+		return m, err
+	}
+	timers, err := txn.Run(v, s.home, func(tx *txn.Tx) error { return startTimers(tx, now) })
+	m.Writes = append(m.Writes, timers.Writes...) // the index record's version guards them
+	return m, err
 }
 
-// putBlock writes a block so that its home's index cannot miss it. It creates the index if there is none and all
-// nodes support it.
-func (s *Shipper) putBlock(tx *txn.Tx, home homeID, block record.Write) error {
+// putBlock writes a block so that its home's index cannot miss it, unless it has been sealed already. It creates the
+// index if there is none and all nodes support it.
+func (s *Shipper) putBlock(tx *txn.Tx, b *addressedBlock, block record.Write) error {
 	indexed, found, err := tx.Get(audit.IndexKey(tx.Subject()))
+	var header audit.IndexHeader
+	if found {
+		header, err = audit.DecodeIndexHeader(indexed)
+	}
+	if err != nil {
+		return err
+	}
+	end := b.block.End()
+	if header.Chained && end.Unix() <= header.Closed {
+		_, sealed, err := newVolumeFinder(tx.Untracked(), b.subject).find(audit.FoundBlock{Key: block.Key, Time: end.Unix()})
+		if sealed || err != nil {
+			return err
+		}
+	}
+	if header.Chained || s.Cluster.Supports(versions.Release5) {
+		block.Attributes = s.Log.ClusterKeys().SignBlock(block.Key, block.Body, end.Add(s.Keep))
+	}
 	writes := []record.Write{block}
 	switch {
-	case err != nil:
-		return err
 	case found:
 		writes, err = audit.PrepareBlockWrite(block, indexed)
-	case home.count > 0: // an added home has an index from its first block on
+	case b.home.count > 0: // an added home has an index from its first block on
 		now := s.Cluster.Now()
 		fresh := audit.NewCompleteIndex(now.Add(-usualDelay))
 		var write record.Write

@@ -27,7 +27,7 @@ const (
 
 // newestWalk scans a patient's candidate blocks in one home, newest first.
 type newestWalk struct {
-	archive  *Archive
+	reader   *reader
 	home     record.Subject
 	question audit.Query
 	now      time.Time // cluster time
@@ -38,7 +38,7 @@ type newestWalk struct {
 
 // Newest implements audit.Archive.
 func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Subject, yield func(*audit.Record) bool) (since time.Time, err error) {
-	until := time.Now().Add(patientQueryBudget)
+	r, until := &reader{Archive: a}, time.Now().Add(patientQueryBudget)
 	for _, n := range numbers {
 		q.Person = n
 		homes, err := a.homesOf(ctx, n)
@@ -46,7 +46,7 @@ func (a *Archive) Newest(ctx context.Context, q audit.Query, numbers []record.Su
 			return since, err
 		}
 		for _, home := range slices.Backward(homes) {
-			w := newestWalk{archive: a, home: home, question: q, now: a.Cluster.Now(), until: until, yield: yield}
+			w := newestWalk{reader: r, home: home, question: q, now: a.Cluster.Now(), until: until, yield: yield}
 			left, err := w.run(ctx)
 			switch {
 			case errors.Is(err, errEnough):
@@ -83,10 +83,12 @@ func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 	if w.question.Paged {
 		own = math.MaxInt
 	}
-	indexed, err := w.archive.indexedBlocks(ctx, w.home, &w.question, own)
+	indexed, err := w.reader.indexedBlocks(ctx, w.home, &w.question, own)
 	if err != nil || indexed.unused {
 		return since, err
 	}
+	known := blockSet{}
+	indexed.blocks = known.addNew(indexed.blocks)
 	if !indexed.through.IsZero() {
 		if behind := indexed.through.Add(time.Second); from.Before(behind) {
 			from = behind
@@ -95,14 +97,10 @@ func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 		case indexed.late.IsZero(): // a late block may have postings at any later time
 			to = indexed.latest
 		case to.Before(indexed.late):
-			if since, err = w.search(ctx, indexed.late, indexed.late, nil); err != nil || !since.IsZero() {
+			if since, err = w.search(ctx, indexed.late, indexed.late, known); err != nil || !since.IsZero() {
 				return since, err
 			}
 		}
-	}
-	known := make(map[record.Key]bool, len(indexed.blocks))
-	for _, b := range indexed.blocks {
-		known[b.Key] = true
 	}
 	if since, err = w.search(ctx, from, to, known); err != nil || !since.IsZero() {
 		return since, err
@@ -110,8 +108,8 @@ func (w *newestWalk) run(ctx context.Context) (since time.Time, err error) {
 	return w.read(ctx, indexed.blocks)
 }
 
-// search reads the blocks that end in [from, to], except those in known.
-func (w *newestWalk) search(ctx context.Context, from, to time.Time, known map[record.Key]bool) (since time.Time, err error) {
+// search reads the blocks that end in [from, to], except those in known, and adds them to it.
+func (w *newestWalk) search(ctx context.Context, from, to time.Time, known blockSet) (since time.Time, err error) {
 	to = to.Truncate(time.Second)
 	for span, fits := longestSpan, 0; !to.Before(from); {
 		if since = to.Add(time.Second); w.mayEnd(since) {
@@ -122,7 +120,7 @@ func (w *newestWalk) search(ctx context.Context, from, to time.Time, known map[r
 			first = from
 		}
 		began := time.Now()
-		blocks, err := w.archive.blocksWithin(ctx, w.home, &w.question, first, to)
+		blocks, err := w.reader.blocksWithin(ctx, w.home, &w.question, first, to)
 		if errors.Is(err, cluster.ErrTooBroad) && to.Sub(first) > shortestSpan {
 			span, fits = min(to.Sub(first)/4, firstSpan), 0
 			continue
@@ -133,8 +131,7 @@ func (w *newestWalk) search(ctx context.Context, from, to time.Time, known map[r
 		if fits++; fits == 4 || time.Since(began) < quickSearch {
 			span, fits = min(4*span, longestSpan), 0
 		}
-		blocks = slices.DeleteFunc(blocks, func(b audit.FoundBlock) bool { return known[b.Key] })
-		if since, err = w.read(ctx, blocks); err != nil || !since.IsZero() {
+		if since, err = w.read(ctx, known.addNew(blocks)); err != nil || !since.IsZero() {
 			return since, err
 		}
 		w.stepped = w.stepped || to.Before(w.newest())
@@ -150,7 +147,7 @@ func (w *newestWalk) read(ctx context.Context, blocks []audit.FoundBlock) (since
 		if since = time.Unix(some[0].Time+1, 0); w.mayEnd(since) {
 			return since, nil
 		}
-		if err := w.archive.eachMatch(ctx, &w.question, some, w.visit); err != nil {
+		if err := w.reader.eachMatch(ctx, &w.question, some, w.visit); err != nil {
 			return since, err
 		}
 		w.stepped = w.stepped || since.Before(w.newest())

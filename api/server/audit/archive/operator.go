@@ -3,10 +3,12 @@ package archive
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"vertebra/api/fhir"
@@ -14,6 +16,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
 	"vertebra/cluster"
+	backups "vertebra/cluster/backup/archive"
 	"vertebra/storage/record"
 )
 
@@ -25,6 +28,8 @@ const ContentType = "application/fhir+ndjson"
 //
 //	POST /admin/v1/accesses {"nhsNumber"|"user", "from", "to"}   export signed AuditEvents, one per line
 //	POST /admin/v1/accesses/log {"log": "node@incarnation"}      get a log's anchor
+//	POST /admin/v1/accesses/verify VerifyRequest                 check the replicated log; one HomeReport per line
+//	POST /admin/v1/accesses/archive PlanChange                   change and get the Plan
 func (a *Archive) Operate(log *audit.Log) []service.AdminCall {
 	return []service.AdminCall{
 		{Pattern: "POST /admin/v1/accesses", Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
@@ -72,7 +77,48 @@ func (a *Archive) Operate(log *audit.Log) []service.AdminCall {
 			}
 			return anchor, err
 		}},
+		{Pattern: "POST /admin/v1/accesses/verify", MaxBodyBytes: maxVerifyBytes, Handle: a.serveVerify},
+		{Pattern: "POST /admin/v1/accesses/archive", Handle: a.servePlan},
 	}
+}
+
+// maxVerifyBytes fits the ends of the most homes that a cluster can have.
+const maxVerifyBytes = 1 << 20
+
+func (a *Archive) serveVerify(_ context.Context, _ url.Values, body io.Reader) (any, error) {
+	var req VerifyRequest
+	if err := service.DecodeOperation(body, &req); err != nil {
+		return nil, err
+	}
+	if !req.To.IsZero() && req.From.After(req.To) {
+		return nil, &service.BadOperationError{Reason: "from is after to"}
+	}
+	for home := range req.Ends {
+		if !strings.HasPrefix(string(home), "audit/") || len(home) > len(homeName(record.Slots, maxHomeName)) {
+			return nil, &service.BadOperationError{Reason: "ends has a name that is not that of a home"}
+		}
+	}
+	return service.Stream{ContentType: "application/x-ndjson", Write: func(ctx context.Context, out io.Writer) error {
+		lines := json.NewEncoder(out)
+		err := a.Verify(ctx, req, func(r HomeReport) error { return lines.Encode(r) })
+		if away, ok := errors.AsType[archiveError](err); ok { // earlier lines may have been sent
+			return lines.Encode(HomeReport{Error: away.Error()})
+		}
+		return err
+	}}, nil
+}
+
+func (a *Archive) servePlan(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
+	var change PlanChange
+	if err := service.DecodeOperation(body, &change); err != nil {
+		return nil, err
+	}
+	if location, err := backups.Normalize(change.Location); err == nil { // an invalid one may contain credentials
+		service.AdminAudit(ctx).SetTarget(location)
+	} else if change.Off {
+		service.AdminAudit(ctx).SetTarget("off")
+	}
+	return a.ChangePlan(ctx, change)
 }
 
 // request is an auditor's query, optionally limited to a patient or a user.

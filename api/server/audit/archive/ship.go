@@ -18,6 +18,7 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 const (
@@ -28,8 +29,6 @@ const (
 	shipPace = time.Second / 16
 	// shipLines is the approximate limit on entries per round.
 	shipLines = 20_000
-	// shipParts exceeds the number of blocks that a round can write to one home.
-	shipParts = 1 << 12
 	// shipConcurrency limits concurrent block writes.
 	shipConcurrency = 4
 	// shipTimeout is the timeout for one write.
@@ -98,6 +97,7 @@ type addressedBlock struct {
 func (s *Shipper) Run(ctx context.Context) {
 	tick := time.NewTicker(shipEvery)
 	defer tick.Stop()
+	s.Log.SetRetention(s.Keep)
 	for {
 		select {
 		case <-tick.C:
@@ -107,6 +107,7 @@ func (s *Shipper) Run(ctx context.Context) {
 		}
 		if now := s.retained.Swap(nil); now != nil {
 			s.Keep, s.KeepLocal = now[0], now[1]
+			s.Log.SetRetention(s.Keep)
 		}
 		_, err := s.step(ctx, s.isDue(time.Now()))
 		if err != nil && !s.failing && ctx.Err() == nil {
@@ -306,18 +307,19 @@ func (s *Shipper) blocks(r *round, lines []audit.Line) (map[homeID][]addressedBl
 func (s *Shipper) writeBlock(ctx context.Context, b addressedBlock) error {
 	ctx, cancel := context.WithTimeout(ctx, shipTimeout)
 	defer cancel()
-	for taken := true; taken; b.block.Part += shipParts {
+	for taken := true; taken; b.block.Part += audit.PartStride {
 		write, err := b.block.Write(b.subject, s.Keep)
 		if err != nil {
 			return err
 		}
-		err = backend.Update(ctx, s.Cluster, b.subject, func(tx *txn.Tx) error {
+		hint := &prefetch.Hint{Keys: []record.Key{write.Key, audit.IndexKey(b.subject)}}
+		err = backend.Update(prefetch.With(ctx, hint), s.Cluster, b.subject, func(tx *txn.Tx) error {
 			old, found, err := tx.Get(write.Key)
 			taken = found && !b.block.EqualsEncoded(old.Body)
 			if err != nil || found {
 				return err
 			}
-			return s.putBlock(tx, b.home, write)
+			return s.putBlock(tx, &b, write)
 		})
 		if err != nil {
 			return err
