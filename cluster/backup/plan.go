@@ -199,15 +199,18 @@ func isInside(path, dir string) bool {
 	return false
 }
 
-// checkDirectory rejects an archive inside the data directory, and optionally one that does not exist. A hung mount
-// delays it for probeTimeout at most, and is reported by the requests that follow.
+// checkDirectory rejects an archive that would be lost with the node, and optionally one that does not exist. A hung
+// mount delays it for probeTimeout at most, and is reported by the requests that follow.
 func (s *Service) checkDirectory(location string, mustExist bool) error {
 	if !filepath.IsAbs(location) {
 		return nil
 	}
 	result := make(chan error, 1)
 	go func() {
+		volatile := volatileReason(location)
 		switch _, err := os.Stat(location); {
+		case volatile != "":
+			result <- reject("%s is in %s: choose a place that outlives the node", location, volatile)
 		case isInside(location, s.config.DataDir):
 			result <- reject("the archive must be outside the node's data directory, or it would be lost with the node")
 		case mustExist && errors.Is(err, fs.ErrNotExist):
