@@ -27,6 +27,7 @@ const (
 // plans moves and executes their steps. Each round starts from stored state, so any node can take over at any time.
 func (g *Control) planLoop(ctx context.Context) {
 	registered := false
+	rises := versionLog{log: g.Host.Log}
 	for wait := planSoon; ; {
 		select {
 		case <-g.Host.Clock.Base.After(wait):
@@ -39,6 +40,7 @@ func (g *Control) planLoop(ctx context.Context) {
 			return
 		}
 		wait = planEvery
+		rises.observe(g.Directory.Load())
 		if !registered || g.Versions.raiseIsDue(g.startup.identity.Node) {
 			if registered = g.registration.tryRegister(ctx); !registered {
 				wait = planSoon // the cluster version cannot rise until this succeeds
