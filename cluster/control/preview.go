@@ -22,6 +22,10 @@ func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
 			return placement.Forecast{}, err
 		}
 		e = &next
+	case intent.Verb == "replicas":
+		next := *e
+		next.Settings.Voters = min(intent.Replicas, len(nodes))
+		e = &next
 	case intent.Verb == "transfer":
 		_, err = e.voter(intent.Shard, intent.To)
 		return placement.Forecast{}, err
@@ -53,6 +57,8 @@ func (g *Control) Preview(intent placement.Intent) (placement.Forecast, error) {
 		nodes[at], err = g.Operator.added(nodes[at])
 	case intent.Verb == "drain":
 		nodes[at], err = g.Operator.draining(nodes[at])
+	case intent.Verb == "remove":
+		nodes[at].State = placement.Removed
 	default:
 		err = refuse("there is no dry run of that change")
 	}

@@ -4,8 +4,8 @@ import "time"
 
 // Intent is a change that an operator wants to preview.
 type Intent struct {
-	// Verb is the command of `vertebra cluster`: add or drain for Node; add, drain or remove for DataCentre; move,
-	// transfer, split or merge for Shard; or maintenance.
+	// Verb is the command of `vertebra cluster`: add, drain or remove for Node or DataCentre; move, transfer, split or
+	// merge for Shard; replicas; or maintenance. The removal of a node is previewed as if it were permitted.
 	Verb  string
 	Node  string
 	Shard ShardID
@@ -18,6 +18,8 @@ type Intent struct {
 	ReadOnly   bool
 	// Window is the length of a maintenance window. Zero closes the window.
 	Window time.Duration
+	// Replicas is the new number of voters per shard.
+	Replicas int
 }
 
 // Forecast is the predicted result of planning, assuming that no node changes state.
@@ -30,6 +32,8 @@ type Forecast struct {
 	Split Split
 	// Merge is the merge that would start, if any.
 	Merge Merge
+	// Warnings names each data centre whose loss would stop a shard after the moves.
+	Warnings []string
 }
 
 // Simulate plans to completion, as if the pending moves, the requested moves and all later ones succeeded instantly.
@@ -48,6 +52,6 @@ func Simulate(p Placement, nodes []Node, settings Settings, now time.Time, asked
 		o.Moves = append(o.Moves, Move{Shard: c.shard, Add: c.add, As: c.as, Remove: c.remove, Reason: c.reason})
 		d.apply(c)
 	}
-	o.Blocked = d.unmet()
+	o.Blocked, o.Warnings = d.unmet(), d.criticalCentres()
 	return o
 }

@@ -118,6 +118,7 @@ func (s *Status) AddHealth(reports map[string]*Health) {
 	})
 	s.AddProblems(slices.Concat(s.linkProblems(), s.narrowLinkProblems(), s.voterProblems())...)
 	s.AddProblems(s.quorumProblems()...)
+	s.AddProblems(s.criticalCentres()...)
 }
 
 // linkProblems reports cut and slow links, with one line for all those of one node.

@@ -25,6 +25,15 @@ const (
 // CallDone is the response to a request that returns only a confirmation.
 type CallDone struct {
 	Done string `json:"done"`
+	// Warnings names each data centre whose loss will stop a shard once the change is complete.
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// MoveStarted is the response to a request for a move.
+type MoveStarted struct {
+	placement.Move
+	// Warnings is as in CallDone.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // QuorumLosses describes the shards that would lose their quorum without node, or returns "" if there are none.

@@ -239,11 +239,12 @@ func (c *Session) moveCommand() *cobra.Command {
 		if err != nil {
 			return nil, err
 		}
-		var m placement.Move
+		var m adminapi.MoveStarted
 		if err := c.Client.Call(ctx, http.MethodPost, fmt.Sprintf("shards/%d/move", shard), body, &m); err != nil {
 			return nil, err
 		}
-		return moveGoal(m), c.print(m, fmt.Sprintf("move %d of shard %d: %s", m.ID, m.Shard, m.Reason))
+		c.warn(m.Warnings)
+		return moveGoal(m.Move), c.print(m, fmt.Sprintf("move %d of shard %d: %s", m.ID, m.Shard, m.Reason))
 	})
 	cmd.Flags().StringVar(&body.From, "from", "", "node to remove the replica from")
 	cmd.Flags().StringVar(&body.To, "to", "", "node to add the replica to")
@@ -294,7 +295,15 @@ func (c *Session) post(ctx context.Context, path string, body any) error {
 	if err := c.Client.Call(ctx, http.MethodPost, path, body, &resp); err != nil {
 		return err
 	}
+	c.warn(resp.Warnings)
 	return c.print(resp, resp.Done)
+}
+
+// warn prints the warnings about a change to standard error.
+func (c *Session) warn(warnings []string) {
+	for _, text := range warnings {
+		fmt.Fprintln(c.Stderr, "warning: after this change,", text)
+	}
 }
 
 func (c *Session) explainCommand() *cobra.Command {

@@ -26,7 +26,26 @@ func centreCall(verb, done string) func(context.Context, ClusterOperator, *http.
 			return nil, badCall("readOnly applies only when a data centre is added")
 		}
 		intent := placement.Intent{Verb: verb, DataCentre: name, ReadOnly: body.ReadOnly}
-		return adminapi.CallDone{Done: fmt.Sprintf("data centre %s %s", name, done)}, o.ChangeCentres(ctx, intent)
+		resp := adminapi.CallDone{Done: fmt.Sprintf("data centre %s %s", name, done), Warnings: warningsOf(o, intent)}
+		return resp, o.ChangeCentres(ctx, intent)
+	}
+}
+
+// forecastTimeout limits the delay of a change by its forecast, which is slow if it has thousands of moves.
+const forecastTimeout = 5 * time.Second
+
+// warningsOf returns the warnings about a change that is about to be made, or one that says that they are unknown.
+func warningsOf(o ClusterOperator, intent placement.Intent) []string {
+	result := make(chan []string, 1)
+	go func() {
+		forecast, _ := o.Preview(intent) // the change itself reports why it is rejected
+		result <- forecast.Warnings
+	}()
+	select {
+	case warnings := <-result:
+		return warnings
+	case <-time.After(forecastTimeout):
+		return []string{"check whether the status names a data centre whose loss would stop writes: the forecast took too long"}
 	}
 }
 

@@ -75,8 +75,8 @@ func (c *ClusterAPI) Route(mux routes) {
 	mux.Handle("GET /cluster/v1/status", c.call(func(ctx context.Context, o ClusterOperator, _ *http.Request) (any, error) { return o.Status(ctx) }))
 	mux.Handle("GET /cluster/v1/can-stop", c.call(canStopCall))
 	mux.Handle("POST /cluster/v1/explain", c.call(explainCall))
-	mux.Handle("POST /cluster/v1/nodes/{id}/add", c.call(nodeCall(" is added", ClusterOperator.AddNode)))
-	mux.Handle("POST /cluster/v1/nodes/{id}/drain", c.call(nodeCall(" drains", ClusterOperator.DrainNode)))
+	mux.Handle("POST /cluster/v1/nodes/{id}/add", c.call(nodeCall("add", " is added", ClusterOperator.AddNode)))
+	mux.Handle("POST /cluster/v1/nodes/{id}/drain", c.call(nodeCall("drain", " drains", ClusterOperator.DrainNode)))
 	mux.Handle("POST /cluster/v1/nodes/{id}/remove", c.call(removeCall))
 	mux.Handle("POST /cluster/v1/shards/{id}/move", c.call(moveCall))
 	mux.Handle("POST /cluster/v1/shards/{id}/transfer", c.call(transferCall))
@@ -113,13 +113,14 @@ func explainCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, 
 }
 
 // nodeCall returns a handler that applies do to the node named in the path.
-func nodeCall(done string, do func(o ClusterOperator, ctx context.Context, id string) error) func(context.Context, ClusterOperator, *http.Request) (any, error) {
+func nodeCall(verb, done string, do func(o ClusterOperator, ctx context.Context, id string) error) func(context.Context, ClusterOperator, *http.Request) (any, error) {
 	return func(ctx context.Context, o ClusterOperator, r *http.Request) (any, error) {
 		id, err := nodeOfCall(r, &struct{}{})
 		if err != nil {
 			return nil, err
 		}
-		return adminapi.CallDone{Done: id + done}, do(o, ctx, id)
+		warnings := warningsOf(o, placement.Intent{Verb: verb, Node: id})
+		return adminapi.CallDone{Done: id + done, Warnings: warnings}, do(o, ctx, id)
 	}
 }
 
@@ -143,7 +144,8 @@ func removeCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, e
 			return nil, &adminapi.CallError{Status: http.StatusConflict, Code: adminapi.CodeStopsShards, Text: reason}
 		}
 	}
-	return adminapi.CallDone{Done: id + " is removed"}, o.RemoveNode(ctx, id, body.Lost)
+	warnings := warningsOf(o, placement.Intent{Verb: "remove", Node: id})
+	return adminapi.CallDone{Done: id + " is removed", Warnings: warnings}, o.RemoveNode(ctx, id, body.Lost)
 }
 
 func moveCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, error) {
@@ -158,7 +160,9 @@ func moveCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, err
 	if body.From == "" && body.To == "" || body.From == body.To {
 		return nil, badCall("a move is from a node, to another, or both")
 	}
-	return o.MoveReplica(ctx, shard, body.From, body.To)
+	warnings := warningsOf(o, placement.Intent{Verb: "move", Shard: shard, From: body.From, To: body.To})
+	move, err := o.MoveReplica(ctx, shard, body.From, body.To)
+	return adminapi.MoveStarted{Move: move, Warnings: warnings}, err
 }
 
 func transferCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/adminapi"
 )
 
@@ -13,7 +14,11 @@ func replicasCall(ctx context.Context, o ClusterOperator, r *http.Request) (any,
 	if err := readCall(r, &body); err != nil {
 		return nil, err
 	}
-	return adminapi.CallDone{Done: fmt.Sprintf("replicas of each shard: %d", body.Replicas)}, o.SetReplicas(ctx, body.Replicas, body.Force)
+	done := adminapi.CallDone{
+		Done:     fmt.Sprintf("replicas of each shard: %d", body.Replicas),
+		Warnings: warningsOf(o, placement.Intent{Verb: "replicas", Replicas: body.Replicas}),
+	}
+	return done, o.SetReplicas(ctx, body.Replicas, body.Force)
 }
 
 func splitCall(ctx context.Context, o ClusterOperator, r *http.Request) (any, error) {
