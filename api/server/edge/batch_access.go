@@ -44,7 +44,7 @@ func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.C
 	}
 	var caller access.Caller
 	err = service.RecoverPanic(func() (err error) { // a panic must not leak the permit
-		caller, err = s.identify(ctx, x)
+		caller, err = s.identify(forAuthentication(ctx, class), x)
 		return err
 	})
 	if err == nil && caller.Application == flow.name {

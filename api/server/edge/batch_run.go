@@ -21,10 +21,11 @@ import (
 func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*vertebrav1.Result, error) {
 	tasks := make([]task, 0, min(b.Size, s.edge.limits.BatchOperations))
 	x := exchangeOf(ctx)
-	failure := s.begin(ctx, x, b.Size > 0, func(caller access.Caller) error {
-		freshness, err := parseFreshness(b.Freshness)
-		if err != nil {
-			return err
+	freshness, unreadable := parseFreshness(b.Freshness)
+	identifying := forAuthentication(ctx, operation{effect: reads}.class(freshness))
+	failure := s.begin(identifying, x, b.Size > 0, func(caller access.Caller) error {
+		if unreadable != nil {
+			return unreadable
 		}
 		if b.Size > s.edge.limits.BatchOperations {
 			return ErrBatchTooLarge
@@ -37,6 +38,7 @@ func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*ver
 	if failure != nil {
 		return nil, s.auditRejection(x, b, failure)
 	}
+	s.identifyWrites(ctx, freshness, tasks)
 	hands := newWorkerPool(&s.idle)
 	defer hands.close()
 	x.memory = &responseMemory{in: s.edge.responses, application: s.edge.credentials.application(x)}
@@ -54,7 +56,8 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 	if s.edge.audit != nil {
 		_ = origin.source() // cache it before concurrent use
 	}
-	if failure := s.begin(ctx, origin, false, func(access.Caller) error { return nil }); failure != nil {
+	identifying := forAuthentication(ctx, classBounded) // each batch is authenticated again, with its own freshness
+	if failure := s.begin(identifying, origin, false, func(access.Caller) error { return nil }); failure != nil {
 		if origin.caller == nil {
 			return failure
 		}
@@ -131,6 +134,7 @@ func (s *batches) batch(ctx context.Context, hands *workerPool, b service.Batch,
 			_ = parsing.Pace(ctx) // the tasks check ctx themselves
 		}
 	}
+	s.identifyWrites(ctx, freshness, tasks)
 	results, position := s.doAll(ctx, hands, "Stream", tasks, made)
 	return b.Response(results, positionMessage(position))
 }
@@ -372,7 +376,7 @@ func (s *batches) runGroup(
 		// A batch can wait for as long as its client reads no responses, and the user's session may end meanwhile.
 		if !tasks[i].background && tasks[i].Err == nil && time.Since(authenticated) > authenticationAge {
 			authenticated = time.Now()
-			if err := s.identifyAgain(ctx, tasks[i].call.freshness); err != nil {
+			if err := s.identifyAgain(ctx, freshnessOfAll(tasks, l.tasks[n:])); err != nil {
 				rejectAll(tasks, l.tasks[n:], err)
 			}
 		}

@@ -110,6 +110,7 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle fun
 // admit authenticates and authorises the caller, with the operation's checks or the default ones.
 func (s *serviceHost) admit(ctx context.Context, c *call, o service.Operation) error {
 	identify := func() (known access.Caller, err error) {
+		ctx := forAuthentication(ctx, c.operation.class(c.freshness))
 		if s.Access.TokenOptional {
 			known, err = authenticate(ctx, s.edge.access, c.lookup)
 		} else {

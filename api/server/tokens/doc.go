@@ -11,5 +11,7 @@
 //   - Reusing a refresh token ends its session. Attempts with one request ID are one refresh, in any order; see
 //     access.Session.
 //   - Revocations have sequence numbers, so no clocks are compared.
+//   - A user's token is checked against revocations that are at most two seconds old, unless the request accepts stale
+//     data.
 //   - Each transaction has the records that it depends on as preconditions, including the revocations and the issuer.
 package tokens

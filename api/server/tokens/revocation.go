@@ -35,7 +35,7 @@ type revocation struct {
 }
 
 const (
-	// revocationCacheAge is how long a node caches the revocations.
+	// revocationCacheAge is how long a node caches the revocations, and how old the replica that supplies them may be.
 	revocationCacheAge = time.Second
 	// maxRevocations bounds the users of one record.
 	maxRevocations = 2000
@@ -98,7 +98,7 @@ func EndSessions(c backend.Cluster) []service.AdminCall {
 const maxUserBytes = 200
 
 // endSessions revokes all of a user's sessions. Refresh tokens stop working immediately, and access tokens after
-// revocationCacheAge.
+// twice revocationCacheAge.
 func endSessions(ctx context.Context, c backend.Cluster, user string) error {
 	if backend.HasOlder(c, versions.Release2) {
 		return fhir.GenericError(409, "conflict", "A node of an older build would let the user go on: upgrade all nodes first")
@@ -124,37 +124,44 @@ type cachedRevocations struct {
 	again atomic.Bool
 }
 
-// revoked reports whether a token's session has been revoked. About once a second, one caller refreshes the cache from
-// the local replica of the control group. If that fails, the previous copy stays in use. Without one, ended returns the
-// error, so that a revoked token is not accepted.
+type staleReadKey struct{}
+
+// ForStaleRead returns a context for authenticating a read that accepts stale data. A [Store] then checks the token
+// against the revocations that this node has, so a node that is cut off can still serve the read. For every other
+// request, a user's token is an error unless the revocations are recent.
+func ForStaleRead(ctx context.Context) context.Context {
+	return context.WithValue(ctx, staleReadKey{}, true)
+}
+
+// revoked reports whether a token's session has been revoked. Once the cached revocations have reached half of
+// revocationCacheAge, one caller reads them again while the others still use them.
 func (s Store) revoked(ctx context.Context, c access.Caller, now time.Time) (bool, error) {
 	if userOf(c) == "" {
 		return false, nil
 	}
-	var cached *cachedRevocations
-	if s.Cache != nil {
-		cached = s.Cache.ends.Load()
+	cache := s.Cache
+	if cache == nil {
+		cache = &Cache{}
 	}
-	if cached != nil {
-		stale := now.Sub(cached.read) > revocationCacheAge || now.Before(cached.read)
-		if !stale || !cached.again.CompareAndSwap(false, true) {
+	slot, freshness := &cache.current, cluster.Freshness{Level: cluster.Bounded, MaxAge: revocationCacheAge}
+	if ctx.Value(staleReadKey{}) != nil {
+		slot, freshness = &cache.local, cluster.Freshness{Level: cluster.Positioned}
+	}
+	if cached := slot.Load(); cached != nil {
+		age := now.Sub(cached.read)
+		usable := age >= 0 && age <= revocationCacheAge
+		if usable && (age < revocationCacheAge/2 || !cached.again.CompareAndSwap(false, true)) {
 			return cached.ends.revoked(c), nil
 		}
 	}
 	fresh := &cachedRevocations{read: now}
-	local := cluster.Freshness{Level: cluster.Positioned}
-	err := backend.WithView(ctx, s.Cluster, revocationsKey.Subject, local, func(v backend.View) (err error) {
+	err := backend.WithView(ctx, s.Cluster, revocationsKey.Subject, freshness, func(v backend.View) (err error) {
 		fresh.ends, _, err = endsTable.Get(v, revocationsKey)
 		return err
 	})
 	if err != nil {
-		if cached == nil {
-			return false, err
-		}
-		fresh.ends = cached.ends
+		return false, err
 	}
-	if s.Cache != nil {
-		s.Cache.ends.Store(fresh)
-	}
+	slot.Store(fresh)
 	return fresh.ends.revoked(c), nil
 }

@@ -8,6 +8,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
+	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
@@ -53,13 +54,13 @@ func putToken(tx *txn.Tx, id string, caller access.Caller) error {
 
 // Token implements access.Tokens. It reports expired and revoked tokens as not found.
 //
-// A token's record never changes, so only a miss needs a linearizable read. The local replica must still be recent,
-// because it also supplies the revocations.
+// A token's record never changes, so the local replica may supply it at any age, and only a miss needs a linearizable
+// read. What can be out of date is the list of revocations; see [ForStaleRead].
 func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error) {
 	caller, found := s.Cache.get(id)
 	if !found {
 		var err error
-		caller, found, err = backend.ReadStaleFirst[access.Caller](ctx, s.Cluster, tokenKey(id), revocationCacheAge)
+		caller, found, err = s.readToken(ctx, id)
 		if err != nil || !found {
 			return access.Caller{}, false, err
 		}
@@ -75,13 +76,28 @@ func (s Store) Token(ctx context.Context, id string) (access.Caller, bool, error
 	return caller, true, nil
 }
 
+// readToken reads a token's record from the local replica, and confirms a miss.
+func (s Store) readToken(ctx context.Context, id string) (caller access.Caller, found bool, err error) {
+	key := tokenKey(id)
+	read := func(v backend.View) (err error) {
+		caller, _, found, err = backend.Read[access.Caller](v, key)
+		return err
+	}
+	err = backend.WithView(ctx, s.Cluster, key.Subject, cluster.Freshness{Level: cluster.Positioned}, read)
+	if err == nil && !found {
+		err = backend.WithView(ctx, s.Cluster, key.Subject, cluster.Freshness{}, read)
+	}
+	return caller, found, err
+}
+
 // maxCached bounds a Cache: about 10 MB.
 const maxCached = 20_000
 
 // Cache caches tokens, which are immutable, and the list of revocations. Misses are not cached, because that could
 // reject a new token. It is safe for concurrent use. The zero value is ready to use, and a nil *Cache caches nothing.
 type Cache struct {
-	ends atomic.Pointer[cachedRevocations]
+	// current holds revocations from a replica that was known to be recent, and local those from a replica of any age.
+	current, local atomic.Pointer[cachedRevocations]
 
 	mu sync.RWMutex
 	// Two generations approximate LRU: when younger is full, it replaces older.

@@ -31,9 +31,43 @@ func TestTokenNeedsTheRevocations(t *testing.T) {
 			t.Fatalf("before any revocations were read: found = %v, err = %v", found, err)
 		}
 	}
-	s.Cache.ends.Store(&cachedRevocations{})
-	if _, found, err := s.Token(t.Context(), "token"); !found || err != nil {
-		t.Errorf("with an earlier copy of the revocations: found = %v, err = %v", found, err)
+	for age, want := range map[time.Duration]error{0: nil, revocationCacheAge + 1: errUnreadable, -1: errUnreadable} {
+		s.Cache.current.Store(&cachedRevocations{read: s.Cluster.Now().Add(-age)})
+		if _, found, err := s.Token(t.Context(), "token"); found != (want == nil) || !errors.Is(err, want) {
+			t.Errorf("with revocations that are %v old: found = %v, err = %v", age, found, err)
+		}
+	}
+}
+
+func TestTokensOnANodeThatIsCutOff(t *testing.T) {
+	c := &apitest.Cluster{Time: time.Unix(1_000_000, 0)}
+	s := Store{Cluster: c, Cache: &Cache{}}
+	err := errors.Join(
+		s.PutToken(t.Context(), "application", access.Caller{Application: "clinic"}),
+		s.PutToken(t.Context(), "user", access.Caller{User: "1"}),
+		s.PutToken(t.Context(), "revoked", access.Caller{User: "2"}),
+		endSessions(t.Context(), c, "2"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Stale, c.Leaderless = time.Hour, true
+	stale, current := ForStaleRead(t.Context()), t.Context()
+	for i, step := range []struct {
+		ctx   context.Context
+		token string
+		found bool
+		err   error
+	}{
+		{stale, "application", true, nil},
+		{stale, "user", true, nil},
+		{stale, "revoked", false, nil},
+		{stale, "unknown", false, cluster.ErrUnavailable},
+		{current, "user", false, cluster.ErrUnavailable}, // although a stale read has filled the cache
+		{current, "application", true, nil},              // it cannot be revoked
+	} {
+		if _, found, err := s.Token(step.ctx, step.token); found != step.found || !errors.Is(err, step.err) {
+			t.Errorf("step %d, %s: found = %v, err = %v", i, step.token, found, err)
+		}
 	}
 }
 

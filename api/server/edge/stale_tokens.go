@@ -1,0 +1,42 @@
+package edge
+
+import (
+	"context"
+	"slices"
+
+	"vertebra/api/server/tokens"
+	"vertebra/cluster"
+)
+
+// forAuthentication returns the context in which the caller of a request is authenticated. Only a read that accepts
+// stale data may rely on revocations that are out of date.
+func forAuthentication(ctx context.Context, of class) context.Context {
+	if of == classBounded {
+		return tokens.ForStaleRead(ctx)
+	}
+	return ctx
+}
+
+// identifyWrites authenticates the caller again if a batch that accepts stale data contains writes, and rejects the
+// writes if that fails.
+func (s *batches) identifyWrites(ctx context.Context, f cluster.Freshness, tasks []task) {
+	isWrite := func(t task) bool { return t.Writes && t.Err == nil }
+	if f.Level == cluster.Linearizable || !slices.ContainsFunc(tasks, isWrite) {
+		return
+	}
+	if err := s.identifyAgain(ctx, cluster.Freshness{}); err != nil {
+		for i := range tasks {
+			if isWrite(tasks[i]) {
+				tasks[i].reject(err)
+			}
+		}
+	}
+}
+
+// freshnessOfAll returns the freshness that some tasks of one batch need together. There must be at least one index.
+func freshnessOfAll(tasks []task, indexes []int) cluster.Freshness {
+	if slices.ContainsFunc(indexes, func(i int) bool { return tasks[i].Writes }) {
+		return cluster.Freshness{}
+	}
+	return tasks[indexes[0]].call.freshness
+}
