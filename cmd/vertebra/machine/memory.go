@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"os"
@@ -34,27 +35,45 @@ type Budget struct {
 	Go int64
 }
 
-// NewBudget divides total bytes. If total is 0, it uses nine tenths of the cgroup's limit or of the machine's memory,
-// whichever is less.
+// NewBudget divides total bytes. If total is 0 or exceeds the memory limit, it uses nine tenths of that limit, which is
+// the least of the cgroup's limits and the machine's memory.
 func NewBudget(total int64) Budget {
-	if total == 0 {
-		total = detectMemory(memlimit.FromCgroup, memlimit.FromSystem)
-	}
-	return divide(total, storeOutsideHeap)
+	return divide(chooseTotal(total, memoryLimit(memorySources()...)), storeOutsideHeap)
 }
 
-// detectMemory returns nine tenths of the smallest limit that a source reports. The rest is for the kernel.
-func detectMemory(sources ...memlimit.Provider) int64 {
-	least := uint64(math.MaxInt64)
+func memorySources() []memlimit.Provider {
+	return []memlimit.Provider{memlimit.FromCgroup, ownCgroups().memoryHigh, memlimit.FromSystem}
+}
+
+// memoryLimit returns the smallest limit that a source reports, or 0 if none does.
+func memoryLimit(sources ...memlimit.Provider) int64 {
+	var least uint64
 	for _, source := range sources {
-		if limit, err := source(); err == nil && limit > 0 {
-			least = min(least, limit)
+		if limit, err := source(); err == nil {
+			least = lowerLimit(least, min(limit, math.MaxInt64))
 		}
 	}
-	if least == math.MaxInt64 {
-		return assumedMemory
+	return int64(least)
+}
+
+// chooseTotal returns the budget for a setting and a limit, either of which may be 0. The default leaves a tenth of the
+// limit to the kernel.
+func chooseTotal(setting, limit int64) int64 {
+	switch {
+	case limit == 0:
+		return cmp.Or(setting, assumedMemory)
+	case setting == 0 || setting > limit:
+		return max(limit/10*9, MinMemory)
 	}
-	return max(int64(least/10*9), MinMemory)
+	return setting
+}
+
+// within returns the budget of a running node under a limit, which may be 0. Only Go's part can still shrink.
+func (b Budget) within(limit int64) Budget {
+	if total := chooseTotal(b.Total, limit); total < b.Total {
+		b.Total, b.Go = total, int64(float64(b.Go)*float64(total)/float64(b.Total))
+	}
+	return b
 }
 
 // divide gives the cache an eighth of the budget, and up to a quarter of a medium one. A small budget is needed for the

@@ -49,12 +49,12 @@ func TestDetectMemory(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		got := detectMemory(
+		limit := memoryLimit(
 			func() (uint64, error) {
 				return fromCgroup(filepath.Join(root, "mountinfo"), filepath.Join(root, "cgroup"))
 			},
 			func() (uint64, error) { return uint64(test.machine * mib), nil })
-		if got != test.want*mib {
+		if got := chooseTotal(0, limit); got != test.want*mib {
 			t.Errorf("%s: %d MiB, want %d", test.name, got/mib, test.want)
 		}
 	}

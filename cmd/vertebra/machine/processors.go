@@ -13,9 +13,21 @@ const spareProcessors = 2
 //
 // It changes nothing if GOMAXPROCS is set, or under a CPU quota, where more threads would get the process throttled.
 func AddSpareProcessors() (cores int) {
-	cores = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
-	if os.Getenv("GOMAXPROCS") == "" && cores == runtime.NumCPU() {
-		runtime.GOMAXPROCS(cores + spareProcessors)
+	cores, spare := divideProcessors(runtime.GOMAXPROCS(0), runtime.NumCPU(), ownCgroups().cpuQuota())
+	if os.Getenv("GOMAXPROCS") == "" && spare > 0 {
+		runtime.GOMAXPROCS(cores + spare)
 	}
 	return cores
+}
+
+// divideProcessors returns the numbers of cores and of spare processors, given Go's choice of GOMAXPROCS, the number of
+// CPUs, and the quota or 0. Go never chooses fewer than two, so its choice does not reveal every quota.
+func divideProcessors(chosen, cpus, quota int) (cores, spare int) {
+	switch cores = min(chosen, cpus); {
+	case quota > 0:
+		return min(cores, quota), 0
+	case cores < cpus:
+		return cores, 0
+	}
+	return cores, spareProcessors
 }

@@ -17,32 +17,48 @@ const residentInterval = 2 * time.Second
 
 // usage is a measurement of the process's memory, in bytes.
 type usage struct {
-	// outside is the resident memory that Go does not manage: the C allocator's, the code and mapped files.
+	// outside is the resident memory that Go does not manage and the kernel cannot drop, such as the C allocator's.
 	outside int64
 	// live is the part of the heap that the last collection kept.
 	live int64
 }
 
-// LimitResident lowers Go's memory limit whenever the memory outside Go exceeds its part of the budget, until ctx ends.
-// That part is only an estimate, because it depends on fragmentation and on the size of the search index.
-// LimitResident returns at once if GOMEMLIMIT is set or the system has no /proc.
-func (b Budget) LimitResident(ctx context.Context) {
-	self, err := procfs.Self()
-	if err != nil || os.Getenv("GOMEMLIMIT") != "" {
+// LimitResident adjusts Go's memory limit until ctx ends. It lowers the limit while the cgroup allows less than the
+// budget, or the memory outside Go exceeds its part of the budget. That part is only an estimate, because it depends on
+// fragmentation. LimitResident returns at once if GOMEMLIMIT is set.
+func (b Budget) LimitResident(ctx context.Context) { b.limitResident(ctx, readOwnLimits) }
+
+func (b Budget) limitResident(ctx context.Context, read func() limits) {
+	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
+	allowed, readAt := b, time.Now()
 	for pacing.Sleep(ctx, residentInterval) {
-		if stat, err := self.Stat(); err == nil {
-			if limit := b.goLimit(usageOf(int64(stat.ResidentMemory()))); limit != debug.SetMemoryLimit(-1) {
-				debug.SetMemoryLimit(limit)
-			}
+		if time.Since(readAt) >= limitsInterval {
+			allowed, readAt = b.within(read().memory), time.Now()
+		}
+		if limit := allowed.goLimit(usageOf(unreclaimable())); limit != debug.SetMemoryLimit(-1) {
+			debug.SetMemoryLimit(limit)
 		}
 	}
 }
 
+// unreclaimable returns the resident memory without the mapped files, which the kernel drops when memory is short. It
+// returns 0 if the system has no /proc.
+func unreclaimable() int64 {
+	self, err := procfs.Self()
+	if err != nil {
+		return 0
+	}
+	status, err := self.NewStatus()
+	if err != nil {
+		return 0
+	}
+	return int64(status.RssAnon + status.RssShmem)
+}
+
 // goLimit returns the limit that leaves a sixteenth of the budget free, for growth between two measurements. It stops at
-// twice the live heap or half of b.Go: below that, collecting garbage would take the cores from requests, whereas the
-// kernel can reclaim mapped files cheaply.
+// twice the live heap or half of b.Go: below that, collecting garbage would take the cores from requests.
 func (b Budget) goLimit(u usage) int64 {
 	return min(b.Go, max(b.Total-b.Total/16-u.outside, 2*u.live, b.Go/2))
 }

@@ -70,7 +70,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Exchange: quotaExchange(ports.quotas),
 		Cores: s.resources.cores, CoreWait: s.resources.coreWait,
 		CacheBytes: s.resources.memory.Cache, MemTableBytes: s.resources.memory.MemTable,
-		Keys: keys, EncryptExisting: s.EncryptExisting, ExtraDirs: []string{AuditDir}, Notices: s.Certificates().notices,
+		Keys: keys, EncryptExisting: s.EncryptExisting, ExtraDirs: []string{AuditDir}, Notices: s.watchLimits(ctx, with.Log),
 	}))
 	if err != nil {
 		return nil, err
