@@ -93,6 +93,14 @@ func TestDeployUnitFitsTheProgram(t *testing.T) {
 	if filepath.Base(command[0]) != "vertebra" || command[1] != "serve" || parses(command[1:]) != nil {
 		t.Errorf("%v: %v", command, parses(command[1:]))
 	}
+	reload := strings.Fields(one("ExecReload"))
+	if parses(reload[1:]) != nil || reload[len(reload)-1] != "/run/"+one("RuntimeDirectory")+"/reload.sock" {
+		t.Errorf("%v: %v", reload, parses(reload[1:]))
+	}
+	if one("Type") != "notify" || one("TimeoutStartSec") != "infinity" ||
+		!strings.Contains(one("RestrictAddressFamilies"), "AF_UNIX") {
+		t.Error("systemd does not wait until the node reports that it is ready")
+	}
 	if files, err := strconv.Atoi(one("LimitNOFILE")); err != nil || files < machine.RecommendedOpenFiles {
 		t.Errorf("%d files of %d wanted", files, machine.RecommendedOpenFiles)
 	}

@@ -2,7 +2,9 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os/exec"
 
 	"github.com/spf13/pflag"
 
@@ -40,6 +42,9 @@ func (k KeySource) Open(ctx context.Context) (*sealed.Keyring, error) {
 		return keys, nil
 	case k.Command != "":
 		keys, err := sealed.OpenKeyring(ctx, sealed.CommandSource{Command: k.Command})
+		if errors.As(err, new(*exec.ExitError)) {
+			err = fmt.Errorf("%w (its output may contain keys, and is not shown: run it by hand as this user)", err)
+		}
 		if err != nil {
 			return nil, &SettingError{KeyCommandFlag, err.Error()}
 		}

@@ -102,6 +102,7 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 		}
 		defer monitor.Close()
 	}
+	go s.Systemd.report(ctx, ready.ready)
 	console := s.mountConsole(admin, registry)
 	node, err := p.StartNode(ctx, s, Deps{log, registry, ready.ready, admin.Cluster.Attach, ready.setDetail, admin.Address()})
 	if err != nil {
@@ -109,6 +110,7 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 	}
 	defer stopWithTimeout(&err, StopTimeout, node.Stop)
 	admin.Cluster.Reloader.Store(&Reloader{Node: node, Log: log, Now: s})
+	s.Systemd.serveReloads(ctx, admin.Cluster.Reloader.Load())
 	if node.calls != nil {
 		defer console.Watch(node.calls, node.url)()
 	}

@@ -128,6 +128,8 @@ type Settings struct {
 	OnPeers func(peer, gossip string) `koanf:"-"`
 	// If set, OnReady is called when the node is ready.
 	OnReady func() `koanf:"-"`
+	// If set, Systemd receives the node's readiness and may ask for reloads.
+	Systemd *Systemd `koanf:"-"`
 	// audiences are the URLs of the token endpoint; the nodes of a sandbox share them.
 	Audiences *Audiences `koanf:"-"`
 	// Fault injects a fault into a sandbox node. It is nil in serve.

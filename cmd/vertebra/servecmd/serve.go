@@ -74,6 +74,7 @@ file.`,
 		}
 		s.ReadAgain = again
 		log := nodeLogger(p, &s)
+		s.Systemd = node.NewSystemd(p.Environ, log)
 		return runServe(cmd.Context(), p, s, log)
 	})
 	return cmd

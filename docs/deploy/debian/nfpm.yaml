@@ -12,7 +12,7 @@ description: |
   A sharded key-value store and search index, replicated with raft, that
   clinical systems use over FHIR R4 or gRPC. One program is the node and the
   operator's command line.
-depends: [passwd, procps] # procps provides /bin/kill for ExecReload
+depends: [passwd]
 recommends: [ca-certificates]
 contents:
   - {src: vertebra, dst: /usr/bin/vertebra}
