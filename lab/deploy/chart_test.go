@@ -31,6 +31,7 @@ type release struct {
 	budget         policy.PodDisruptionBudget
 	backup         batch.Job
 	generators     []batch.Job
+	restores       []batch.Job
 	custom         map[string][]map[string]any // the specs of custom resources, by kind
 }
 
@@ -73,6 +74,9 @@ func render(t *testing.T, name string, flags ...string) *release {
 			if strings.Contains(document, "vertebra/generator") {
 				r.generators = append(r.generators, batch.Job{})
 				into = &r.generators[len(r.generators)-1]
+			} else if strings.Contains(document, "component: restore") {
+				r.restores = append(r.restores, batch.Job{})
+				into = &r.restores[len(r.restores)-1]
 			}
 		case "cert-manager.io/v1 Certificate", "monitoring.coreos.com/v1 ServiceMonitor",
 			"monitoring.coreos.com/v1 PrometheusRule":
@@ -208,9 +212,32 @@ func TestChartDoesNotBootstrapAddedNodes(t *testing.T) {
 // helm upgrade --reuse-values passes only the values of the installed chart.
 func TestChartAcceptsTheValuesOfItsFirstVersion(t *testing.T) {
 	got := render(t, "db", "--set=stopWaitSeconds=null,minReadySeconds=null,confirm=null,offline=null,shareMachines=null",
-		"--set=bench=null")
+		"--set=bench=null,restore=null")
 	if want := render(t, "db"); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got.nodes, want.nodes)
+	}
+}
+
+func TestChartRestoresEveryNode(t *testing.T) {
+	r := render(t, "db", "--set=restore.archive=/archive,restore.args={--exactly},encryption.secretName=keys",
+		"--set=backup.archive=/archive,dataCentreLabel=zone,restore.nodes.db-0=a,restore.nodes.db-1=b",
+		"--set=restore.nodes.db-2=c,restore.nodes.other-0=d")
+	if len(r.restores) != 3 || *r.nodes.Spec.Replicas != 0 || r.backup.Name != "" {
+		t.Fatalf("%d Jobs restore beside %d nodes and the Job %q", len(r.restores), *r.nodes.Spec.Replicas, r.backup.Name)
+	}
+	pod := r.restores[1].Spec.Template.Spec
+	const want = "backup restore /archive --data=/data/node --nodes=db-0=a,db-1=b,db-2=c,other-0=d " +
+		"--encryption-key-file=/encryption/keys --exactly --node-id=db-1"
+	if got := strings.Join(pod.Containers[0].Args, " "); got != want {
+		t.Errorf("the arguments are %s", got)
+	}
+	if claim := volumeNamed(pod, "data").PersistentVolumeClaim.ClaimName; claim != "data-db-1" || pod.NodeSelector["zone"] != "b" {
+		t.Errorf("the Job has the claim %s and the machines %v", claim, pod.NodeSelector)
+	}
+	plain := render(t, "db", "--set=restore.archive=/archive,restore.unencrypted=true,encryption.secretName=keys")
+	args := plain.restores[0].Spec.Template.Spec.Containers[0].Args
+	if !slices.Contains(args, "--nodes=db-0=dc1,db-1=dc1,db-2=dc1") || !slices.Contains(args, "--new-encryption-key-file=/encryption/keys") {
+		t.Errorf("with the default nodes and an unencrypted archive, the arguments are %v", args)
 	}
 }
 

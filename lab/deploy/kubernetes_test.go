@@ -412,31 +412,33 @@ func (o *operator) readEverything(nodes int) {
 	o.vertebra("cluster", "check")
 }
 
-// restore follows the manual: it stops the nodes, deletes their volumes, and restores the archive into the first.
+// restore follows the manual: it stops the nodes, deletes their volumes, and restores the archive into new ones.
 func (o *operator) restore() {
 	o.vertebra("backup", "create", "/archive")
 	o.voters, o.polled = nil, time.Now().Add(time.Hour) // all nodes stop on purpose
-	offline := func(args string) {
-		o.set("offline.args={" + args + "}")
-		o.api.must(http.MethodDelete, podsPath+"?labelSelector=app.kubernetes.io/component=node", `{"gracePeriodSeconds":20}`)
-		var job string
-		o.await("the Job has succeeded, and no node runs", func() error {
+	// awaitJobs waits until that many pods with the given subcommand have succeeded.
+	awaitJobs := func(count int, command string) {
+		var outputs []string
+		o.await("the Jobs have succeeded, and no node runs", func() error {
+			outputs = nil
 			for name, p := range o.agent.pods {
 				if p.spec.Subdomain != "" {
 					return errors.New(name + " exists")
 				}
-				if p.process != nil && !p.running() && p.Err() == nil && strings.Join(p.spec.Containers[0].Args, ",") == args {
-					job = p.output()
+				if p.process != nil && !p.running() && p.Err() == nil && slices.Contains(p.spec.Containers[0].Args, command) {
+					outputs = append(outputs, p.output())
 				}
 			}
-			if job == "" {
-				return errors.New("it has not")
+			if len(outputs) < count {
+				return fmt.Errorf("only %d have", len(outputs))
 			}
 			return nil
 		})
-		o.t.Log(job)
+		o.t.Log(outputs)
 	}
-	offline("recover,--data=/data/node")
+	o.set("offline.args={recover,--data=/data/node}")
+	o.api.must(http.MethodDelete, podsPath+"?labelSelector=app.kubernetes.io/component=node", `{"gracePeriodSeconds":20}`)
+	awaitJobs(1, "recover")
 	o.api.must(http.MethodDelete, "/apis/batch/v1/namespaces/"+namespace+"/jobs", `{"propagationPolicy":"Background"}`)
 	for i := range 3 {
 		claim := fmt.Sprint("data-db-", i)
@@ -450,10 +452,9 @@ func (o *operator) restore() {
 		})
 		check(o.t, os.RemoveAll("/run/claims/"+claim+"/node"))
 	}
-	offline("backup,restore,/archive,--data=/data/node,--node-id=db-0,--dc=dc1")
-	_, err := o.helm("--set-json", "offline.args=[]", "--set", "backup.archive=")
+	_, err := o.helm("--set-json", "offline.args=[]", "--set", "restore.archive=/archive")
 	check(o.t, err)
-	o.awaitRollout(3)
-	o.add("db-1", "db-2")
+	awaitJobs(3, "restore")
+	o.set("restore.archive=,backup.archive=")
 	o.readEverything(3)
 }

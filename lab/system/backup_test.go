@@ -101,7 +101,8 @@ func (w *pageWalk) shipped() string {
 }
 
 // TestBackupPages runs docs/operations/backup.md and the runbook's section against real processes. A patient's phone number
-// changes before and after the restored moment, and a webhook receives each change.
+// changes before and after the restored moment, and a webhook receives each change. Another patient is restricted
+// after it, which three nodes must reapply alike.
 func TestBackupPages(t *testing.T) {
 	testenv.RequireLong(t)
 	_, noWeed := exec.LookPath("weed")
@@ -109,9 +110,14 @@ func TestBackupPages(t *testing.T) {
 		t.Parallel() // the bucket's server needs environment variables, which a parallel test cannot set
 	}
 	const pageTime, pageBucket, number = "2026-12-24T06:00:00Z", "s3://backups/spine?endpoint=https://s3.example:8333", "9990000042"
+	const pageUntil, restrictedLater = "2026-12-24T06:00:07.004Z", "9990000018"
 	dir := t.TempDir()
-	folder, data, people := filepath.Join(dir, "backups"), filepath.Join(dir, "restored"), filepath.Join(dir, "people")
-	w := &pageWalk{t: t, binary: builtBinary(t), names: map[string]string{"/mnt/backups": folder, "/var/lib/vertebra": data}}
+	folder, people := filepath.Join(dir, "backups"), filepath.Join(dir, "people")
+	w := &pageWalk{t: t, binary: builtBinary(t), names: map[string]string{"/mnt/backups": folder}}
+	centres := map[string]string{"n1": "leeds", "n2": "london", "n3": "cardiff"}
+	for id := range centres {
+		w.names["data/"+id] = filepath.Join(dir, id)
+	}
 	if noWeed == nil {
 		w.names[pageBucket] = "s3://" + labbucket.Bucket + "/spine?endpoint=" + labbucket.Start(t)
 	} else {
@@ -120,10 +126,13 @@ func TestBackupPages(t *testing.T) {
 	node := startServe(t, w.binary, filepath.Join(dir, "live"), "--replicas", "2")
 	w.admin = node.admin
 	person := strings.Replace(restrictedPerson, `"code":"R"`, `"code":"U"`, 1)
-	if err := os.WriteFile(people, []byte(w.syntheticPatients(100)+person+"\n"), 0o600); err != nil {
-		t.Fatal(err)
+	load := func(lines ...string) {
+		if err := os.WriteFile(people, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		w.must("load", people, "--grpc", node.grpc, "--application", "test")
 	}
-	w.must("load", people, "--grpc", node.grpc, "--application", "test")
+	load(w.syntheticPatients(100)+person, strings.ReplaceAll(person, number, restrictedLater))
 	var signals atomic.Int32
 	receiver := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { signals.Add(1) }))
 	defer receiver.Close()
@@ -149,6 +158,7 @@ func TestBackupPages(t *testing.T) {
 			change(1, "01632960002")
 			w.names[pageTime] = w.shipped()
 			change(2, "01632960003")
+			load(strings.ReplaceAll(restrictedPerson, number, restrictedLater))
 			w.shipped()
 		case strings.Contains(command, "backup delete"):
 			w.names[command[strings.LastIndexByte(command, ' ')+1:]] = strings.Fields(w.must("backup", "verify", folder))[0]
@@ -163,22 +173,25 @@ func TestBackupPages(t *testing.T) {
 
 	_, section, _ := strings.Cut(deployFile(t, "RUNBOOK.md"), "\n## Back up and restore\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	gossip, before := freeAddresses(t, 1)[0], int32(0)
+	before := int32(0)
 	w.walk(section, func(command string) bool {
 		switch {
 		case strings.HasSuffix(command, "backup status"):
 			w.shipped()
-		case strings.Contains(command, "backup restore"):
+		case strings.Contains(command, "--dry-run"):
 			awaitLong(t, "the live cluster has sent its signals", func() bool { return signals.Load() >= 2 })
+			w.names[pageUntil] = w.shipped()
 			node.Kill()
 			before = signals.Load()
-		case strings.Contains(command, "n1.yaml"):
-			node = startServe(t, w.binary, data, "--dc", "leeds", "--gossip", gossip, "--join", gossip, "--replicas", "2")
+		case strings.Contains(command, "n3.yaml"):
+			node = startRestored(t, w.binary, dir, centres)
 			w.admin = node.admin
 			change(2, "01632960004") // the version of that moment
+			if _, out := w.run(restrictedLater, "history"); !strings.Contains(out, `"code": "R"`) {
+				t.Errorf("the restriction was not reapplied: %s", out)
+			}
 			return true
-		case strings.Contains(command, "n2.yaml"):
-			startServe(t, w.binary, filepath.Join(dir, "n2"), "--node-id", "n2", "--join", gossip, "--bootstrap-expect", "0")
+		case strings.Contains(command, ".yaml"):
 			return true
 		case strings.Contains(command, "webhook resume"):
 			if out := w.must("events", "webhook", "list"); signals.Load() != before || !strings.Contains(out, "paused") {
@@ -218,6 +231,25 @@ func TestBackupPages(t *testing.T) {
 			t.Errorf("%v: status %d: %s", c.arguments, status, out)
 		}
 	}
+}
+
+// startRestored starts the nodes whose data directories are in dir, and returns one of them once all are ready.
+func startRestored(t *testing.T, binary, dir string, centres map[string]string) *process {
+	var nodes []*process
+	var seed string
+	for id, centre := range centres {
+		ports := freeAddresses(t, 5)
+		p := &process{t: t, http: ports[0], grpc: ports[1], admin: ports[2]}
+		seed = cmp.Or(seed, ports[4])
+		p.launch(exec.Command(binary, "serve", "--node-id", id, "--dc", centre, "--data", filepath.Join(dir, id),
+			"--access", "gateway", "--election-timeout", "2s", "--http", p.http, "--grpc", p.grpc, "--admin", p.admin,
+			"--peer", ports[3], "--gossip", ports[4], "--join", seed))
+		nodes = append(nodes, p)
+	}
+	for _, p := range nodes {
+		p.waitReady()
+	}
+	return nodes[0]
 }
 
 // SyntheticPatients returns synthetic patients in the format that `load` reads.
