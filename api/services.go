@@ -136,7 +136,7 @@ func services(e *Edge) edge.Services {
 	}.New)
 	add(recordsearch.Config{Records: catalogueOf(all)}.New)
 	add(patientrecord.Config{Records: catalogueOf(all), TokenPath: tokens.Path}.New)
-	add(locator.Config{Records: catalogueOf(all)}.New)
+	add(locator.Config{Records: catalogueOf(all), Histories: histories(e, prescribing)}.New)
 	identities := identity.Config{
 		Records: catalogueOf(all).With(nil, serverRecords()...), Patients: demographics.BackOffice{},
 		Numbers: e.config.Numbers, RegisterErasure: retention.Register,
