@@ -177,10 +177,11 @@ func (p *ports) open(s Settings, with Deps) error {
 		Cluster: over, Access: who, Random: random, Domains: domains,
 		Signatures: s.signatures(with.Registry), Providers: s.providers(),
 		Audiences: audiences, Audit: p.accesses.log(), Quotas: p.quotas,
-		Public:  s.LinkURL != "" || len(s.PublicURLs) > 0,
-		Links:   sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
-		Numbers: api.Numbers(random, s.Sandbox),
-		Metrics: p.calls, Log: with.Log, Tracer: p.tracer, Limits: s.resources.limits(),
+		Public:    s.LinkURL != "" || len(s.PublicURLs) > 0,
+		Links:     sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
+		Numbers:   api.Numbers(random, s.Sandbox),
+		Synthetic: s.Sandbox || s.LabHistory,
+		Metrics:   p.calls, Log: with.Log, Tracer: p.tracer, Limits: s.resources.limits(),
 	})
 	if err != nil {
 		return err

@@ -140,9 +140,12 @@ type Settings struct {
 	WAN string `koanf:"wan"`
 	// LabDisk is a file of simulated disk faults. Only serve uses it.
 	LabDisk string `koanf:"lab-disk"`
-	// Only dev uses Nodes, Patients, Seed, Import and Load.
+	// LabHistory makes the node accept invented accesses, as a sandbox does. Only serve uses it.
+	LabHistory bool `koanf:"lab-history"`
+	// Only dev uses Nodes, Patients, Years, Seed, Import and Load.
 	Nodes    int    `koanf:"nodes"`
 	Patients int    `koanf:"patients"`
+	Years    int    `koanf:"years"`
 	Seed     uint64 `koanf:"seed"`
 	Import   bool   `koanf:"import"`
 	Load     string `koanf:"load"`
@@ -166,6 +169,7 @@ func (s *Settings) Validate() error {
 	s.checkCommon(&f)
 	if s.Sandbox {
 		f.Check(s.Nodes >= 1 && s.Nodes <= cli.MaxNodes, "nodes", "%d is not between 1 and %d", s.Nodes, cli.MaxNodes)
+		cli.CheckYears(&f, s.Years)
 		f.Check(!s.Import || s.Nodes == 1, "import", "requires a sandbox with one node")
 		f.Check(s.WAN == "" || s.Nodes > 1, "wan", "requires more than one node: set --nodes")
 		f.Check(s.Access == AccessSandbox || s.Access == AccessStrict, "access", "%q is neither sandbox nor strict", s.Access)
@@ -228,6 +232,8 @@ func (s *Settings) checkServe(f *cli.SettingErrors) {
 	}
 	f.Check(s.Access == AccessStrict || s.Access == AccessGateway, "access", "%q is neither strict nor gateway", s.Access)
 	s.checkReach(f)
+	f.Check(!s.LabHistory || s.Access == AccessGateway && cli.IsLoopback(s.HTTP) && cli.IsLoopback(s.GRPC) && cli.IsLoopback(s.Peer),
+		"lab-history", "is only for a benchmark's own cluster, with --access gateway and loopback addresses")
 	f.Check(s.DrainPeriod >= 0 && s.DrainPeriod <= time.Hour, "drain-period", "%v is not between 0 and 1h", s.DrainPeriod)
 	f.Check(s.StopWait >= 0 && s.StopWait <= 24*time.Hour, "stop-wait", "%v is not between 0 and 24h", s.StopWait)
 	f.Check(s.Cores >= 0, "cores", "%d is negative", s.Cores)

@@ -18,6 +18,8 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/sandbox"
+	"vertebra/bench/history"
+	"vertebra/bench/people"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/loadcmd"
 	"vertebra/cmd/vertebra/node"
@@ -43,6 +45,7 @@ func DevCommand(p *node.Runner) *cobra.Command {
 	flags.String("data", "", "data directory (default a temporary directory, removed at exit)")
 	flags.Int("patients", 1000, "number of synthetic patients to load")
 	flags.Uint64("seed", 1, "random seed for the synthetic patients")
+	flags.Int("years", 0, cli.YearsUsage)
 	flags.Bool("import", false, "import the synthetic patients of a new sandbox: faster for many, but without audit entries")
 	flags.String("load", "", "patient file or Synthea folder to load; patients without an NHS number get a test number")
 	flags.String("wan", "", "simulated network between data centres: uk, wide, or a file name")
@@ -121,7 +124,7 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 				return fmt.Errorf("example mailboxes and permissions: %w", err)
 			}
 		}
-		if err := adoptImported(s.Data); err != nil {
+		if err := adoptImported(ctx, f.runner, s, into); err != nil {
 			return err
 		}
 		if err := LoadSynthetic(ctx, f.runner, s, into); err != nil {
@@ -188,7 +191,7 @@ func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into lo
 	if had >= s.Patients {
 		return nil
 	}
-	people, stop := generatePeople(ctx, p.People(s.Seed), had, s.Patients)
+	people, stop := generate(syntheticLines(ctx, &p.Program, s, had, history.Population.Write))
 	report := io.Discard // the banner has the number of patients
 	if s.LevelVar != nil && s.LevelVar.Level() <= slog.LevelInfo {
 		report = p.Stderr
@@ -201,14 +204,28 @@ func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into lo
 	return os.WriteFile(note, fmt.Appendln(nil, s.Patients, s.Seed), 0o600)
 }
 
-// generatePeople returns the synthetic patients in [from, to) as NDJSON. stop ends the generator and waits for it.
-func generatePeople(ctx context.Context, all cli.PatientGenerator, from, to int) (_ io.Reader, stop func()) {
+// syntheticLines returns a function that writes the synthetic patients from the given one on. If they have a history,
+// it writes them with part.
+func syntheticLines(ctx context.Context, p *cli.Program, s node.Settings, from int,
+	part func(history.Population, context.Context, io.Writer) error) func(io.Writer) error {
+	return func(w io.Writer) error {
+		if s.Years == 0 {
+			all := p.People(s.Seed)
+			return loadcmd.WritePeople(ctx, w, func(i int, line []byte) []byte { return all(from+i, line) }, s.Patients-from)
+		}
+		return part(history.Population{
+			Generator: history.New(people.New(s.Seed)), First: from, End: s.Patients, Span: history.Years(s.Years, history.Today()),
+		}, ctx, w)
+	}
+}
+
+// generate returns the lines that write writes. stop ends the generator and waits for it.
+func generate(write func(io.Writer) error) (_ io.Reader, stop func()) {
 	people, out := io.Pipe()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		some := func(i int, line []byte) []byte { return all(from+i, line) }
-		_ = out.CloseWithError(loadcmd.WritePeople(ctx, out, some, to-from))
+		_ = out.CloseWithError(write(out))
 	}()
 	return people, func() {
 		_ = people.Close()

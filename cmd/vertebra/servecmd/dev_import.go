@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"iter"
 	"os"
 	"path/filepath"
 
 	"vertebra/api/load"
+	"vertebra/bench/history"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/recovery"
 	"vertebra/cmd/vertebra/cli"
@@ -22,13 +24,22 @@ import (
 // importedMarkerFile becomes syntheticMarkerFile once an imported sandbox has its fixtures.
 const importedMarkerFile = "imported"
 
-// adoptImported marks any imported patients as loaded.
-func adoptImported(data string) error {
-	err := os.Rename(filepath.Join(data, importedMarkerFile), filepath.Join(data, syntheticMarkerFile))
-	if errors.Is(err, fs.ErrNotExist) {
+// adoptImported loads the past accesses to any imported patients, which an import leaves out, and marks the patients as
+// loaded.
+func adoptImported(ctx context.Context, p *node.Runner, s node.Settings, into loadcmd.Settings) error {
+	marker := filepath.Join(s.Data, importedMarkerFile)
+	if _, err := os.Stat(marker); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return err
+	if s.Years > 0 {
+		accesses, stop := generate(syntheticLines(ctx, &p.Program, s, 0, history.Population.WriteAccesses))
+		defer stop()
+		source := loadcmd.Source{Reader: accesses, Name: "invented accesses", Size: -1}
+		if err := fill(ctx, p, source, into, io.Discard); err != nil {
+			return err
+		}
+	}
+	return os.Rename(marker, filepath.Join(s.Data, syntheticMarkerFile))
 }
 
 // importSynthetic restores an import of the synthetic patients into the node's data directory, unless that has data.
@@ -52,7 +63,7 @@ func importSynthetic(ctx context.Context, p *cli.Program, s node.Settings) (err 
 	memory, _ := machine.ParseMemory(s.Memory) // validated with the settings
 	budget := machine.NewBudget(memory)
 	budget.LimitGarbage()
-	people, stop := generatePeople(ctx, p.People(s.Seed), 0, s.Patients)
+	people, stop := generate(syntheticLines(ctx, p, s, 0, history.Population.WriteStored))
 	defer stop()
 	report := func(_ int, line load.BadLine) {
 		fmt.Fprintf(p.Stderr, "synthetic patients:%d: %s\n", line.Line, line.Reason)

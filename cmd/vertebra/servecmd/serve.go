@@ -65,6 +65,7 @@ file.`,
 	flags.StringSlice("public-url", nil, "base URL that clients use to reach this node; repeatable")
 	flags.String("wan", "", "testing only: file of simulated network delays and partitions")
 	flags.String("lab-disk", "", "testing only: file of simulated disk faults")
+	flags.Bool("lab-history", false, "testing only: accept invented accesses in the audit log")
 	addNodeFlags(flags, node.AccessStrict)
 	cmd.RunE = cli.WithExitStatus(func(cmd *cobra.Command, _ []string) error {
 		again := settingsReader(p, flags)
