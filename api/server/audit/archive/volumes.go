@@ -269,7 +269,8 @@ func (r *reader) pagesWithin(
 				if err == nil {
 					err = add(v, each)
 				}
-				if manifests++; err == nil && tooBroad() {
+				manifests++
+				if err == nil && tooBroad() {
 					err = cluster.ErrTooBroad
 				}
 				if err != nil {
