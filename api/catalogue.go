@@ -63,7 +63,8 @@ func serverRecords() []service.RecordType {
 			Remains: "the NHS number and IDs of records, for 24 hours",
 		}),
 		service.InternalTables("the audit log, which stays with the NHS number that was accessed",
-			record.AuditLogs, record.AuditBlocks, record.AuditSecrets, record.AuditIndexes).Kept(service.Retention{
+			record.AuditLogs, record.AuditBlocks, record.AuditSecrets, record.AuditIndexes,
+			record.AuditChains, record.AuditManifests, record.AuditPages).Kept(service.Retention{
 			Period: "8 years, or `--audit-retention`", Why: "accountability for every access",
 			Erasure: service.ErasureLeaves,
 			Remains: "every entry, with the NHS number, until it expires",

@@ -17,9 +17,6 @@ import (
 // Before a replica compacts its log, it therefore asks the other members what they need. Followers ask too, because any
 // of them may lead by then. The receiver judges its own progress, and the replica that keeps the log its own disk.
 
-// CallCopy fetches the [CopyClaim] of a node's replica. It needs versions.Release5.
-const CallCopy byte = 36
-
 // CopyClaim is the response to CallCopy: the log that a replica needs in order to catch up.
 type CopyClaim struct {
 	// From is the first entry that it needs, or 0 if it has caught up or has stalled.

@@ -196,6 +196,8 @@ const (
 	CallSilence byte = 32
 	// CallRestored asks a node what it was restored from. Only a node whose restored cluster has yet to form sends it.
 	CallRestored byte = 33
+	// CallCopy fetches the [CopyClaim] of a node's replica. It needs versions.Release5.
+	CallCopy byte = 36
 )
 
 // EncodeResponse builds an RPC response: the status for err, followed by body if err is nil.

@@ -179,6 +179,8 @@ func CallName(kind byte) string {
 	switch kind {
 	case CallProve:
 		return "prove"
+	case CallCopy:
+		return "copy"
 	case CallPropose:
 		return "propose"
 	case CallSettle:

@@ -288,6 +288,14 @@ const (
 	Unmatched Table = 124
 	// Removals records the deletion of a patient's resources. Rest is the resource type and ID.
 	Removals Table = 125
+	// AuditChains holds a hash chain over sealed audit blocks, under the subject of their AuditBlocks, as do the next two.
+	// Rest is a link's number, or names the chain's head or one
+	// of its timers. The control group has the end of each chain, and the plan for moving old entries to an archive.
+	AuditChains Table = 150
+	// AuditManifests describes each volume of sealed blocks. Rest is the volume's end time and the number of its link.
+	AuditManifests Table = 151
+	// AuditPages holds the volumes that have not moved to an archive. Rest is the link's number and the page number.
+	AuditPages Table = 152
 	// Erasures holds an [Erasure] for each erased person, and the backup destinations that have received them. It is in
 	// the control group.
 	Erasures Table = 155
