@@ -30,6 +30,7 @@ func newReminders(env *service.Env) service.Module {
 		Name: "reminders",
 		Records: []service.RecordType{{
 			Table: reminders.ID, Description: "reminders",
+			Retention: service.Retention{Period: "until due", Why: "the message replaces it", Erasure: service.ErasureDeletes},
 			Life: &service.LifeEvents{
 				Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 				Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityLeaves,

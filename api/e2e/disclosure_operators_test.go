@@ -7,6 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
@@ -18,10 +21,12 @@ const wholeRecord = "POST /admin/v1/history"
 
 // operatorRequests returns the query, for reads, or the body to send to each operator route.
 func operatorRequests(w *disclosureRig) map[string]string {
-	cardKey := ""
+	cardKey, erasure := "", ""
 	if w.rig != nil { // allDisclosurePaths needs only the routes
 		cardKey = w.idIn("PatientRecord/ReadCardKeys", `"kid":"`, `"`)
+		erasure = w.prepareErasure()
 	}
+	hold := `{"nhsNumber":"` + w.number + `","reference":"case 7","reason":"inquest"}`
 	return map[string]string{
 		wholeRecord:                         `{"nhsNumber":"` + w.number + `"}`,
 		"POST /admin/v1/accesses":           `{}`,
@@ -62,6 +67,18 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"POST /admin/v1/events/resend":      `{"id":"0"}`,
 		"POST /admin/v1/events/replay":      `{"mailbox":"MAILBOX","since":"2026-11-20T11:00:00Z"}`,
 
+		"POST /admin/v1/erasures/plan": `{"nhsNumber":"` + w.number + `"}`,
+		"POST /admin/v1/erasures": erasure,
+		"GET /admin/v1/erasures": "",
+		"POST /admin/v1/erasures/reapply": `{}`,
+		"POST /admin/v1/erasures/checked": `{}`,
+		"POST /admin/v1/erasures/forget-destination": `{"archive":"/gone"}`,
+		"POST /admin/v1/holds": hold,
+		"POST /admin/v1/holds/list": `{}`,
+		"POST /admin/v1/holds/release": hold,
+		"GET /admin/v1/retention": "",
+		"POST /admin/v1/retention": `{"setting":"implants","years":30}`,
+
 		"POST /admin/v1/validation/overrides":   `{"application":"sender","rules":["code-case"]}`,
 		"GET /admin/v1/validation/overrides":    "",
 		"DELETE /admin/v1/validation/overrides": "application=sender",
@@ -72,6 +89,21 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"GET /admin/v1/directory/systems":        "",
 		"DELETE /admin/v1/directory/systems":     "asid=200000000902",
 	}
+}
+
+// prepareErasure stores a backup destination, and returns the request that erases an unused NHS number.
+func (w *disclosureRig) prepareErasure() string {
+	key := record.ErasureDestinationsKey()
+	_, err := w.cluster.Update(w.Context(), key.Subject, record.RequestID{}, txn.Rule(key.Subject, func(tx *txn.Tx) error {
+		tx.Put(record.Write{Key: key, Body: []byte(`[{"archive":"/gone"}]`)})
+		return nil
+	}))
+	if err != nil {
+		w.Fatal(err)
+	}
+	number, plan := `"nhsNumber":"`+nth(7000)+`"`, httptest.NewRecorder()
+	w.edge.Operator().ServeHTTP(plan, httptest.NewRequest("POST", "/admin/v1/erasures/plan", strings.NewReader("{"+number+"}")))
+	return `{` + number + `,"reason":"case 7","confirm":` + gjson.Get(plan.Body.String(), "confirm").Raw + `}`
 }
 
 // askOperators calls every operator route.

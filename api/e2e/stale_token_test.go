@@ -23,6 +23,7 @@ func TestCutOffNodeAcceptsTokensOnlyForStaleReads(t *testing.T) {
 	const number = "9000000009"
 	r := newTokenRig(t, edge.Limits{})
 	caller, _ := access.PersonaCaller("healthcare-worker")
+	caller.Scopes = []string{"urn:nhsd:apim:user-nhs-id:aal3:personal-demographics-service"}
 	if err := (tokens.Store{Cluster: r.cluster}).PutToken(t.Context(), access.TokenID("t"), caller); err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +34,8 @@ func TestCutOffNodeAcceptsTokensOnlyForStaleReads(t *testing.T) {
 		"max-age=3600": http.StatusNotFound, "max-age=30": http.StatusServiceUnavailable,
 		"no-cache": http.StatusServiceUnavailable,
 	} {
-		if got, body := audited(t, http.MethodGet, url, "Authorization", "Bearer t", "Cache-Control", control); got != want {
+		got, body := audited(t, http.MethodGet, url, "Authorization", "Bearer t", "Cache-Control", control)
+		if got != want {
 			t.Errorf("%s: %d, want %d: %s", control, got, want, body)
 		}
 	}

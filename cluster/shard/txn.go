@@ -293,8 +293,12 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 		ruleErr = view.shareDocuments(&mutation)
 	}
 	d.spread = view.spreads(d.Subject, &mutation)
-	if d.Shard.Host.Places.Version() >= versions.Release4 {
+	version := d.Shard.Host.Places.Version()
+	if version >= versions.Release4 {
 		storage.CompressWrites(&mutation)
+	}
+	if version >= versions.Release5 && ruleErr == nil {
+		ruleErr = storage.CompressMessages(&mutation, view)
 	}
 	return mutation, res, view.retryIfUnreadable(ruleErr)
 }

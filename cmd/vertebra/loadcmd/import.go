@@ -49,7 +49,7 @@ func ImportCommand(p *cli.Program) *cobra.Command {
 The formats and the rules are those of load, and possible duplicates are already flagged.
 
   vertebra import people.ndjson --to /mnt/first
-  vertebra backup restore /mnt/first --data /var/lib/vertebra --node-id n1 --dc leeds
+  vertebra backup restore /mnt/first --data /var/lib/vertebra --node-id n1 --nodes n1=leeds,n2=london,n3=cardiff
 
 To resume an interrupted import, run the same command again. An import from standard input or a
 pipe cannot be resumed, and does not check the disk space first.

@@ -77,7 +77,9 @@ func TestReloadThroughSocketReportsFailures(t *testing.T) {
 		keysAreBad.Store(c.keysAreBad)
 		var out cmdtest.LockedBuffer
 		p := &cli.Program{Stdout: &out, Stderr: &out}
-		status := p.Execute(t.Context(), clustercmd.Command(p), []string{"reload", "--socket", filepath.Join(dir, c.socket)})
+		cmd := clustercmd.Command(p)
+		cmd.SilenceUsage, cmd.SilenceErrors = true, true
+		status := p.Execute(t.Context(), cmd, []string{"reload", "--socket", filepath.Join(dir, c.socket)})
 		if status != c.status || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%+v: status %d, output %q", c, status, out.String())
 		}

@@ -1,0 +1,90 @@
+package e2e
+
+import (
+	"testing"
+	"time"
+
+	lived "vertebra/bench/history"
+	"vertebra/cluster/clustertest"
+	"vertebra/cluster/versions"
+)
+
+// diskBytes returns the size of the state once garbage and the outcomes of requests have been collected.
+func (r *bodyRig) diskBytes(t *testing.T) int {
+	r.pass(25 * time.Hour)
+	r.load(harold.but(func(d *details) { d.number = nth(r.Now().Day()) }).plain()) // the shard learns the time
+	r.collect()
+	clustertest.NoError(t, r.node.Host().Store.Flush())
+	size, err := r.node.Host().Store.MeasureState(t.Context())
+	clustertest.NoError(t, err)
+	return int(size)
+}
+
+// bodySizes is the disk space of a finished prescription of two items, and the mean for a summary and four replacements.
+type bodySizes struct{ prescription, summary int }
+
+func measureBodies(t *testing.T, version, patients int) (sizes bodySizes) {
+	r := newBodyRig(t, version)
+	for i := range patients {
+		r.register(i)
+	}
+	r.diskBytes(t) // the first compaction only moves a table
+	empty := r.diskBytes(t)
+	count, sent := 0, 0
+	for i := range patients {
+		for p, err := range r.past.Patient(i).Prescriptions(lived.Span{From: bodyRigStart().AddDate(0, -5, 0), Until: bodyRigStart()}) {
+			clustertest.NoError(t, err)
+			if p.Items != 2 || len(p.Messages) != 4 || p.Messages[3].Kind != lived.Claim {
+				continue
+			}
+			for k, to := range [...][2]string{
+				{"user:prescriber", "/$process-message"}, {"user:dispenser", "/Task/$release"},
+				{"user:dispenser", "/$process-message"}, {"user:dispenser", "/Claim"},
+			} {
+				r.expect(r.ask(to[0], "POST", eps+to[1], string(p.Messages[k].Body), "Content-Type", "application/fhir+json"), 200)
+				sent += len(p.Messages[k].Body)
+			}
+			count++
+		}
+	}
+	prescribed := r.diskBytes(t)
+	sizes.prescription = (prescribed - empty) / count
+	t.Logf("version %d: %d prescriptions of %d bytes take %d each", version, count, sent/count, sizes.prescription)
+
+	count, sent = 0, 0
+	for i := range patients / 2 {
+		var five [][]byte
+		for summary := range r.past.Patient(i).Summaries(lived.Years(2, bodyRigStart())) {
+			if five = append(five, summary); len(five) < 5 {
+				continue
+			}
+			for _, summary := range five {
+				r.upload(summary)
+				count, sent = count+1, sent+len(summary)
+			}
+			break
+		}
+	}
+	sizes.summary = (r.diskBytes(t) - prescribed) / count
+	t.Logf("version %d: %d summaries of %d bytes take %d each", version, count, sent/count, sizes.summary)
+	if compressed := r.verify(); version < versions.Release5 && compressed > 0 {
+		t.Errorf("%d records are in a format that release 0.4 cannot read", compressed)
+	}
+	return sizes
+}
+
+func TestBodiesTakeLittleDiskSpace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a smaller sample would measure the overhead of tables")
+	}
+	clustertest.Simulate(t, func(t *testing.T) {
+		const patients = 160
+		before, after := measureBodies(t, versions.Release4, patients), measureBodies(t, versions.Newest, patients)
+		if after.prescription > 4500 || after.prescription > before.prescription*65/100 {
+			t.Errorf("a prescription takes %d bytes, and %d without compression", after.prescription, before.prescription)
+		}
+		if after.summary > 1500 || after.summary > before.summary/2 {
+			t.Errorf("a summary takes %d bytes, and %d without compression", after.summary, before.summary)
+		}
+	})
+}
