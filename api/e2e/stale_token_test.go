@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"net/http"
 	"testing"
 	"time"
@@ -23,11 +24,17 @@ func TestCutOffNodeAcceptsTokensOnlyForStaleReads(t *testing.T) {
 	const number = "9000000009"
 	r := newTokenRig(t, edge.Limits{})
 	caller, _ := access.PersonaCaller("healthcare-worker")
-	caller.Scopes = []string{"urn:nhsd:apim:user-nhs-id:aal3:personal-demographics-service"}
+	caller.Scopes = append(caller.Scopes, "urn:nhsd:apim:user-nhs-id:aal3:personal-demographics-service")
 	if err := (tokens.Store{Cluster: r.cluster}).PutToken(t.Context(), access.TokenID("t"), caller); err != nil {
 		t.Fatal(err)
 	}
 	r.cluster.Stale, r.cluster.Leaderless = time.Minute, true
+	r.cluster.Before = func(_ context.Context, method string) error {
+		if method == "Decide" {
+			t.Error("a write was attempted")
+		}
+		return nil
+	}
 
 	url := r.serve(t).URL + "/personal-demographics/FHIR/R4/Patient/" + number
 	for control, want := range map[string]int{
@@ -55,7 +62,6 @@ func TestCutOffNodeAcceptsTokensOnlyForStaleReads(t *testing.T) {
 		}
 	}
 
-	// This caller may not load patients, so the write would get 403 if the token were accepted for it.
 	stream, err := client.Stream(ctx)
 	if err != nil {
 		t.Fatal(err)
