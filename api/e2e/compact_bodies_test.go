@@ -207,7 +207,7 @@ func testSummaryVersions(t *testing.T, seed uint64) {
 			r.upload(unsent[who][next])
 			unsent[who] = slices.Delete(unsent[who], next, next+1)
 			all := r.written[record.Key{Subject: record.Subject(patients[who].number), Table: record.Summaries}]
-			if len(all) > 0 {
+			if who == 0 && len(all) > 0 { // the other patient is reloaded, which leaves no past for _at
 				past = append(past, pastSummary{patients[who].number, gjson.GetBytes(all[len(all)-1], "identifier.value").Str, r.Now()})
 			}
 			clustertest.Pause(t, time.Second)
