@@ -75,7 +75,8 @@ func (r deltaRig) history() (count int, _ error) {
 		if err != nil {
 			return count, err
 		}
-		if count++; !bytes.Equal(rec.Body, summaryVersion(rec.Version)) || string(rec.Attributes) != "a" {
+		count++
+		if !bytes.Equal(rec.Body, summaryVersion(rec.Version)) || string(rec.Attributes) != "a" {
 			r.t.Errorf("version %d has changed", rec.Version)
 		}
 	}

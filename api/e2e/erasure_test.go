@@ -178,7 +178,8 @@ func (w *erasureRig) checkErased(s *spine, before []storedText, numbers ...*life
 	engine, indexed := s.Host().Index, 0
 	err := errors.Join(engine.Flush(w.t.Context()),
 		engine.Digests(w.t.Context(), func(_ uint16, _ uint8, id string, _ index.TermDigest) bool {
-			if indexed++; slices.ContainsFunc(numbers, func(n *lifeNumber) bool { return strings.Contains(id, n.number) }) {
+			indexed++
+			if slices.ContainsFunc(numbers, func(n *lifeNumber) bool { return strings.Contains(id, n.number) }) {
 				w.t.Errorf("the search index has the document %q", id)
 			}
 			return true

@@ -78,7 +78,7 @@ func (g *Generator) drawPatient(rng *rand.Rand, first, end int) (patient int) {
 func (g *Generator) access(rng *rand.Rand, person people.Person, at time.Time) object {
 	ods := gjson.GetBytes(person.Resource, "generalPractitioner.0.identifier.value").Str
 	staff := g.rng(streamSite, xxhash.Sum64String(ods), uint64(1+rng.IntN(4*staffSize)))
-	by, operation := &suppliers[xxhash.Sum64String(ods)%uint64(len(suppliers))], common(rng, operations[:])
+	by, operation := suppliers[xxhash.Sum64String(ods)%uint64(len(suppliers))], common(rng, operations[:])
 	return object{
 		"at", at.Format(time.RFC3339Nano), "nhsNumber", string(person.Number),
 		"application", by.software, "user", digits(staff, 12), "role", digits(staff, 12), "organisation", ods,

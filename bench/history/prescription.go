@@ -114,7 +114,8 @@ func (p *Patient) Prescriptions(span Span) iter.Seq2[Prescription, error] {
 		var today time.Time
 		ordinal := 0
 		for at, rng := range p.events(streamPrescriptions, p.use, Span{span.From.Truncate(day), span.Until}) {
-			if ordinal++; !at.Truncate(day).Equal(today) {
+			ordinal++
+			if !at.Truncate(day).Equal(today) {
 				today, ordinal = at.Truncate(day), 0
 			}
 			if at.Before(span.From) {

@@ -79,8 +79,9 @@ func (g *Generator) pharmacy(n int) *site {
 // site borrows the names and the address of synthetic patients.
 func (g *Generator) site(ods string, role term, title string, kinds []string, jobs ...term) *site {
 	rng := g.rng(streamSite, xxhash.Sum64String(ods), 0)
+	chosen := suppliers[rng.IntN(len(suppliers))]
 	s := &site{
-		supplier: &suppliers[rng.IntN(len(suppliers))], ods: ods, role: role,
+		supplier: &chosen, ods: ods, role: role,
 		phone: "01632" + pick(rng, "", " ") + digits(rng, 6), parent: digits(rng, 2) + pick(rng, "A", "H", "N", "R", "W"),
 	}
 	for i := range s.staff {

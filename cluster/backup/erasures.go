@@ -69,7 +69,8 @@ func (s *Service) erasureState() (state erasureState, err error) {
 			if err != nil {
 				return err
 			}
-			if state.reapplying = true; len(postings) == 0 {
+			state.reapplying = true
+			if len(postings) == 0 {
 				state.unarmed = list
 			}
 		}

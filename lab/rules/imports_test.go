@@ -60,7 +60,7 @@ var forbidden = []struct {
 		return i.own && within(i.to, "cmd") && !within(i.from, "cmd", "lab/system")
 	}},
 	{"bench drives the system from outside: only cmd imports it, except that tests may use its synthetic data", func(i imports) bool {
-		return i.own && within(i.to, "bench") && !within(i.from, "bench", "cmd", "lab/centres", "lab/simulation", "lab/system") && !(i.test && i.to == "bench/people")
+		return i.own && within(i.to, "bench") && !within(i.from, "bench", "cmd", "lab/centres", "lab/simulation", "lab/system") && !(i.test && within(i.to, "bench/people", "bench/history"))
 	}},
 	{"lab injects faults: the command wires it in, and the product imports it in tests only", func(i imports) bool {
 		return i.own && within(i.to, "lab") && !i.test && !within(i.from, "lab", "bench", "cmd", clusterFixture)

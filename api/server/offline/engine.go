@@ -114,7 +114,7 @@ func (e *Engine) Parse(text []byte) (line Line, rejection *fhir.Issue) {
 		} else if line.seed, err = e.rules.Parse(text, e.cluster.now); err == nil {
 			line.Subject = line.seed.Subject()
 			if into, merges := line.seed.Merges(); merges {
-				line.MergedInto = into
+				line.Survivor = into
 			}
 		}
 		return err

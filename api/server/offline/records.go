@@ -29,8 +29,8 @@ type RecordRule struct {
 
 // Line is a line that an engine can load.
 type Line struct {
-	// Subject is the patient. If set, MergedInto is the NHS number into which the line merges them.
-	Subject, MergedInto record.Subject
+	// Subject is the patient. If set, Survivor is the NHS number into which the line merges them.
+	Subject, Survivor record.Subject
 	// If set, ID must not be that of any other patient's line. An engine cannot check that.
 	ID string
 	// Either seed is set, or text, which is validated only when it is loaded.

@@ -51,7 +51,8 @@ func (s *server) showSchedule(ctx context.Context, _ url.Values, _ io.Reader) (a
 			return err
 		}
 		for _, kind := range s.Records {
-			if setting := kind.Retention.Setting; kind.Internal == "" {
+			setting := kind.Retention.Setting
+			if kind.Internal == "" {
 				status.Kinds = append(status.Kinds, kindStatus{
 					kind.Description, kind.Retention.Period,
 					setting.Name, setting.MinYears, setting.MaxYears, set[setting.Name],
@@ -96,7 +97,8 @@ func (s *server) setPeriod(ctx context.Context, _ url.Values, body io.Reader) (a
 		if set == nil {
 			set = periods{}
 		}
-		if set[req.Setting] = *req.Years; *req.Years == 0 {
+		set[req.Setting] = *req.Years
+		if *req.Years == 0 {
 			delete(set, req.Setting)
 		}
 		schedules.Put(tx, scheduleKey(), set)

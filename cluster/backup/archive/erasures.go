@@ -30,7 +30,8 @@ func (c Cluster) Erasures(ctx context.Context, since time.Time) (found []record.
 			found = append(found, e)
 			continue
 		}
-		if errs = append(errs, err); !IsUnreadable(err) {
+		errs = append(errs, err)
+		if !IsUnreadable(err) {
 			break // the archive is unreachable
 		}
 	}

@@ -135,7 +135,8 @@ func printReports(out io.Writer, body io.Reader, keys ...string) (seen witness, 
 		last, seen.Key = r.Home == "", r.Key
 		prefix := ""
 		if !last {
-			prefix, seen.Ends[r.Home] = string(r.Home)+": ", r.End
+			prefix = r.Home + ": "
+			seen.Ends[record.Subject(r.Home)] = r.End
 		}
 		for _, key := range keys {
 			if last && key != "" && !strings.EqualFold(key, r.Key) {

@@ -105,7 +105,8 @@ func TestImportedPrescriptionsHaveEveryStatus(t *testing.T) {
 					reached[step.To] = true
 				}
 			}
-			if stored++; !p.Deleted.IsZero() {
+			stored++
+			if !p.Deleted.IsZero() {
 				hidden++
 			}
 		}

@@ -150,10 +150,10 @@ func (r *inputReader) parse(records []load.Record, keepsMerges bool) error {
 		}
 		key = at.append(append(key[:0], line.Subject...))
 		value = append(value[:0], 0)
-		if line.MergedInto != "" {
+		if line.Survivor != "" {
 			// The value starts with the merged number, because a group's key does not have it.
 			value = record.AppendBytes(value[:0], line.Subject)
-			if err := spools[links].Add(0, key[:numberBytes], []byte(line.MergedInto)); err != nil {
+			if err := spools[links].Add(0, key[:numberBytes], []byte(line.Survivor)); err != nil {
 				return err
 			}
 		}

@@ -55,7 +55,8 @@ func periodOf(entries uint64, first, last int64) Period {
 // HomeReport is the result of checking one home. A report without a home comes last, and has the findings that belong
 // to none.
 type HomeReport struct {
-	Home record.Subject `json:"home,omitempty"`
+	// Home is a string, because JSON redacts a subject.
+	Home string `json:"home,omitempty"`
 	// Key verifies the links. It is hexadecimal.
 	Key string `json:"key"`
 	End End    `json:"end"`
@@ -85,6 +86,7 @@ const (
 type verifier struct {
 	*reader
 	HomeReport
+	home       record.Subject
 	blockJudge blockJudge
 	from, to   int64
 	// lastIn has the number of the last volume that has moved to each place.
@@ -110,7 +112,9 @@ func (a *Archive) Verify(ctx context.Context, req VerifyRequest, yield func(Home
 	}
 	newVerifier := func(home record.Subject) *verifier {
 		c := &verifier{reader: r, from: req.From.Unix(), to: req.To.Unix(), lastIn: map[string]uint64{}}
-		c.Home, c.Key = home, hex.EncodeToString(r.keys.Public())
+		c.home = home
+		c.Home = string(home)
+		c.Key = hex.EncodeToString(r.keys.Public())
 		if req.To.IsZero() {
 			c.to = math.MaxInt64
 		}
@@ -156,11 +160,11 @@ func (a *Archive) Verify(ctx context.Context, req VerifyRequest, yield func(Home
 
 // checkHome checks the blocks before the chain, so that a block which is sealed meanwhile is checked in at least one.
 func (c *verifier) checkHome(ctx context.Context, witnessed End) error {
-	anchor, err := readJSON[End](ctx, c.Cluster, chainAnchorKey(c.Home))
+	anchor, err := readJSON[End](ctx, c.Cluster, chainAnchorKey(c.home))
 	if err != nil {
 		return err
 	}
-	err = backend.WithView(ctx, c.Cluster, c.Home, cluster.Freshness{}, func(v backend.View) error {
+	err = backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) error {
 		return c.checkEnds(v, anchor, witnessed)
 	})
 	if err != nil {
@@ -180,13 +184,13 @@ func (c *verifier) checkHome(ctx context.Context, witnessed End) error {
 
 // checkEnds checks that the chain contains every end that is known, and prepares the judge of blocks.
 func (c *verifier) checkEnds(v record.Reader, anchor, witnessed End) error {
-	rec, _, err := v.Get(chainKey(c.Home, headRest))
+	rec, _, err := v.Get(chainKey(c.home, headRest))
 	if err != nil {
 		return err
 	}
 	h := decodeOrZero[head](rec.Body)
 	for i, end := range []End{h.End, anchor, witnessed} {
-		intact, err := end.isIn(v, c.Home)
+		intact, err := end.isIn(v, c.home)
 		if err != nil {
 			return err
 		}
@@ -195,7 +199,7 @@ func (c *verifier) checkEnds(v record.Reader, anchor, witnessed End) error {
 			c.found("the end of the chain is missing or was replaced: %s records link %d", source, end.Number)
 		}
 	}
-	for rec, err := range v.ScanFrom(c.Home, record.AuditChains, linkKey(c.Home, h.Number+1).Rest) {
+	for rec, err := range v.ScanFrom(c.home, record.AuditChains, linkKey(c.home, h.Number+1).Rest) {
 		if err != nil {
 			return err
 		}
@@ -204,9 +208,9 @@ func (c *verifier) checkEnds(v record.Reader, anchor, witnessed End) error {
 		}
 		break
 	}
-	first, _, badFirst := v.Get(linkKey(c.Home, 1))
-	timer, _, badTimer := v.Get(chainKey(c.Home, sealRest))
-	start, _ := c.keys.OpenLink(c.Home, 1, first.Body)
+	first, _, badFirst := v.Get(linkKey(c.home, 1))
+	timer, _, badTimer := v.Get(chainKey(c.home, sealRest))
+	start, _ := c.keys.OpenLink(c.home, 1, first.Body)
 	c.End, c.blockJudge = h.End, blockJudge{c.keys, start.Latest, decodeOrZero[sealProgress](timer.Body).Through}
 	return errors.Join(badFirst, badTimer)
 }
@@ -217,9 +221,9 @@ func (c *verifier) scan(
 ) error {
 	for more := true; more; {
 		more = false
-		err := backend.WithView(ctx, c.Cluster, c.Home, cluster.Freshness{}, func(v backend.View) error {
+		err := backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) error {
 			n := 0
-			for rec, err := range v.ScanFrom(c.Home, table, from) {
+			for rec, err := range v.ScanFrom(c.home, table, from) {
 				if n++; err == nil && n > recordsPerView {
 					more, from = true, rec.Key.Rest
 					return nil
@@ -273,7 +277,7 @@ func (c *verifier) checkChain(ctx context.Context) error {
 	var previous End
 	for more := true; more; {
 		var volumes []storedVolume
-		err := backend.WithView(ctx, c.Cluster, c.Home, cluster.Freshness{}, func(v backend.View) (err error) {
+		err := backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) (err error) {
 			volumes, more, err = c.nextLinks(v, &previous)
 			return err
 		})
@@ -291,7 +295,7 @@ func (c *verifier) checkChain(ctx context.Context) error {
 // each stored link even if that is wrong, so that an alteration is reported once, where it is.
 func (c *verifier) nextLinks(v record.Reader, previous *End) (volumes []storedVolume, more bool, err error) {
 	links := 0
-	for rec, err := range v.ScanFrom(c.Home, record.AuditChains, linkKey(c.Home, previous.Number+1).Rest) {
+	for rec, err := range v.ScanFrom(c.home, record.AuditChains, linkKey(c.home, previous.Number+1).Rest) {
 		number, isLink := linkNumber(rec.Key.Rest)
 		if err != nil || isLink && number > c.End.Number {
 			return volumes, false, err
@@ -302,7 +306,7 @@ func (c *verifier) nextLinks(v record.Reader, previous *End) (volumes []storedVo
 		if links++; links > recordsPerView || len(volumes) == volumesPerView {
 			return volumes, true, nil
 		}
-		l, signed := c.keys.OpenLink(c.Home, number, rec.Body)
+		l, signed := c.keys.OpenLink(c.home, number, rec.Body)
 		if number != previous.Number+1 {
 			c.found("links %d to %d were removed", previous.Number+1, number-1)
 		} else if signed && previous.Hash != "" && hex.EncodeToString(l.Previous[:]) != previous.Hash {
@@ -383,8 +387,8 @@ func (c *verifier) checkObject(ctx context.Context, s *storedVolume) (fault stri
 
 // objectFault describes an unreadable object, unless its volume has expired since its manifest was read.
 func (c *verifier) objectFault(ctx context.Context, s *storedVolume, p Place, cause error) (fault string, err error) {
-	err = backend.WithView(ctx, c.Cluster, c.Home, cluster.Freshness{}, func(v backend.View) error {
-		_, kept, err := v.Get(manifestKey(c.Home, s.Latest, s.Number))
+	err = backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) error {
+		_, kept, err := v.Get(manifestKey(c.home, s.Latest, s.Number))
 		if kept {
 			fault = fmt.Sprintf("its object in %s was removed or changed: %v", p.Location, cause)
 		}
@@ -396,7 +400,7 @@ func (c *verifier) objectFault(ctx context.Context, s *storedVolume, p Place, ca
 // checkManifest checks that a manifest belongs to a link. checkChain compares the contents.
 func (c *verifier) checkManifest(v record.Reader, rec record.Record) error {
 	latest, number, ok := parseManifestRest(rec.Key.Rest)
-	link, _, err := v.Get(linkKey(c.Home, number))
+	link, _, err := v.Get(linkKey(c.home, number))
 	l, _ := audit.DecodeLink(link.Body)
 	if !ok || l.Kind != audit.LinkVolume || max(l.Latest, 0) != latest {
 		c.found("the manifest %q was inserted, or its link was removed", rec.Key.Rest)

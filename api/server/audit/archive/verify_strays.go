@@ -39,7 +39,7 @@ func (c *verifier) eachPlace(ctx context.Context, check func(p Place, f backups.
 	}
 	for _, p := range plan.Places {
 		folder, err := c.Objects.reach(ctx, p)
-		if err != nil && c.Home == "" {
+		if err != nil && c.home == "" {
 			c.Notes = append(c.Notes, fmt.Sprintf("%v; it was not searched for inserted objects", err))
 		}
 		if err != nil {
@@ -67,13 +67,13 @@ func list(ctx context.Context, folder backups.AuditFolder, name string) ([]backu
 // end together with its anchor.
 func (c *verifier) checkListings(ctx context.Context) error {
 	return c.eachPlace(ctx, func(p Place, folder backups.AuditFolder, own bool) error {
-		groups, err := list(ctx, folder, homeFolder(c.Home))
+		groups, err := list(ctx, folder, homeFolder(c.home))
 		if err != nil {
 			return err
 		}
 		others := 0
 		for _, group := range groups {
-			name := path.Join(homeFolder(c.Home), group.Name)
+			name := path.Join(homeFolder(c.home), group.Name)
 			names := []string{name}
 			if group.Folder {
 				items, err := list(ctx, folder, name)
@@ -101,16 +101,16 @@ func (c *verifier) checkListings(ctx context.Context) error {
 
 // checkNames checks the names of some objects, and counts those that only the place's own cluster may still need.
 func (c *verifier) checkNames(ctx context.Context, p Place, own bool, names []string) (others int, err error) {
-	err = backend.WithView(ctx, c.Cluster, c.Home, cluster.Freshness{}, func(v backend.View) error {
+	err = backend.WithView(ctx, c.Cluster, c.home, cluster.Freshness{}, func(v backend.View) error {
 		for _, name := range names {
 			digits, _, _ := strings.Cut(path.Base(name), "-")
 			number, valid := linkNumber(digits)
-			link, found, err := v.Get(linkKey(c.Home, number))
+			link, found, err := v.Get(linkKey(c.home, number))
 			if err != nil {
 				return err
 			}
 			state, _ := stateOf(link) // checkChain reports a corrupt state
-			known := found && name == objectName(c.Home, number, link.Body)
+			known := found && name == objectName(c.home, number, link.Body)
 			switch {
 			case !own && (known && state.Expiry != 0 || !known && valid && number > c.lastIn[p.ID]):
 				others++
