@@ -57,6 +57,12 @@ func serverRecords() []service.RecordType {
 			Remains: "events, which may hold any detail, for 7 days; they are no longer delivered",
 			Traces:  delivery.Traces(),
 		}),
+		service.InternalTables("the position of the last event that each target has received", record.OutboxMarks).
+			Kept(service.Retention{
+				Period: "for ever", Why: "an event must not be delivered twice",
+				Erasure: service.ErasureLeaves,
+				Remains: "the NHS number, for ever",
+			}),
 		service.InternalTables("the outcomes of requests", record.Outcomes).Kept(service.Retention{
 			Period: "24 hours", Why: "recognises retries",
 			Erasure: service.ErasureLeaves,
