@@ -13,7 +13,7 @@ var testUntil = time.Date(2026, 11, 20, 0, 0, 0, 0, time.UTC)
 
 func TestPrescriptionMessagesAreValidAndOfRealisticSize(t *testing.T) {
 	g := New(people.New(1))
-	kinds, shapes := map[MessageKind]bool{}, map[*supplier]bool{}
+	kinds, shapes := map[MessageKind]bool{}, map[string]bool{}
 	var finished, bytes int
 	for i := range 40 {
 		patient := g.Patient(i)
@@ -29,7 +29,7 @@ func TestPrescriptionMessagesAreValidAndOfRealisticSize(t *testing.T) {
 				if m.Kind == Order {
 					checkOrder(t, m)
 				}
-				kinds[m.Kind], shapes[patient.practice.supplier] = true, true
+				kinds[m.Kind], shapes[patient.practice.software] = true, true
 				size += len(m.Body)
 			}
 			if p.Items == 2 && len(p.Messages) == 4 && p.Messages[3].Kind == Claim {

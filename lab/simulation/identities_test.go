@@ -246,7 +246,12 @@ func (c *identityCase) state() string {
 func (c *identityCase) interrupt(delay time.Duration, serving bool, want string) bool {
 	w, before := c.w, c.state()
 	subject := record.Subject(oneOf(c.rng, c.patient, c.other).number())
-	at := slices.IndexFunc(w.machines, func(m *machine) bool { return m.running().Table().ShardOf(subject).LocalLeader() != nil })
+	leads := func(m *machine) bool { return m.running().Table().ShardOf(subject).LocalLeader() != nil }
+	at := slices.IndexFunc(w.machines, leads)
+	if at < 0 { // the planner may be transferring the leadership, which takes a few round trips
+		w.sleep(200 * time.Millisecond)
+		at = slices.IndexFunc(w.machines, leads)
+	}
 	if at < 0 {
 		w.fatalf("a shard of a healthy cluster has no leader")
 	}
