@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/load"
 )
 
 // Rules returns the access policies by service name. An operation without a rule is denied.
@@ -44,7 +45,7 @@ func ServiceScopes() []string {
 func KnownScopes() []string {
 	scopes := []string{
 		"events:create:*", "deid:pseudonymise:*", "deid:reidentify:*", "imms:*", "patient/Bundle.write",
-		"patient/Subscription.*", "eps:prescribing", "eps:dispensing",
+		"patient/Subscription.*", "eps:prescribing", "eps:dispensing", load.HistoryScope,
 	}
 	for _, table := range Rules() {
 		for _, line := range table {

@@ -385,7 +385,7 @@ func TestLoadOverTLS(t *testing.T) {
 		t.Fatalf("status %d, %d people: %s", status, len(node.people), p.err.String())
 	}
 	md := <-output
-	for name, want := range map[string]string{"nhsd-access-mode": "application-restricted", "nhsd-application-id": "first-load", "nhsd-scopes": "vertebra:load"} {
+	for name, want := range map[string]string{"nhsd-access-mode": "application-restricted", "nhsd-application-id": "first-load", "nhsd-scopes": "vertebra:load vertebra:load-prescriptions"} {
 		if got := md.Get(name); len(got) != 1 || got[0] != want {
 			t.Errorf("%s: %q", name, got)
 		}

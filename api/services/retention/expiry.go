@@ -202,7 +202,7 @@ func (t expiryTurn) delete(ctx context.Context, own holding, tables []record.Tab
 			if tx.Version(people.Key(own.number)) != own.version || tx.Version(people.HoldsKey(own.number)) != 0 {
 				return nil
 			}
-			deleted, err = service.DeleteRecords(tx, tables, nil)
+			deleted, err = service.DeleteRecords(tx, tables, func(key record.Key) bool { return t.isRecent(tx, key) })
 			if err != nil {
 				return err
 			}
@@ -210,6 +210,12 @@ func (t expiryTurn) delete(ctx context.Context, own holding, tables []record.Tab
 		})
 	}
 	return err
+}
+
+// isRecent reports whether a record must stay because it was written after the survey, or cannot be read.
+func (t expiryTurn) isRecent(tx *txn.Tx, key record.Key) bool {
+	rec, _, err := tx.Untracked().Get(key)
+	return err != nil || !isQuiet(rec, t.env.Now())
 }
 
 // purgeEmptied purges the tables whose last records the transaction deletes. A later pass would not find a table that has
