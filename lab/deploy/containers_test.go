@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	version "vertebra/api/server/release"
 )
 
 // TestImage builds the image, and runs the first three nodes of compose.yaml in it. They serve the spine day, while one
@@ -24,6 +26,7 @@ func TestImage(t *testing.T) {
 		c.buildImage()
 		c.create()
 		c.awaitHealthy()
+		c.checkBuild()
 		c.checkConfinement()
 
 		generator := c.startSpineDay()
@@ -146,11 +149,16 @@ func (c *containers) awaitHealthy() {
 	})
 }
 
-// checkConfinement checks the build, and what the kernel enforces on a node.
-func (c *containers) checkConfinement() {
-	if printed := c.run("exec", "n1", "/vertebra", "version"); !strings.HasSuffix(printed, "build: cgo, static") {
-		c.t.Errorf("the image does not have the shipped build: %s", printed)
+// checkBuild checks that the image has the shipped build of this release.
+func (c *containers) checkBuild() {
+	printed := c.run("exec", "n1", "/vertebra", "version")
+	if !strings.HasPrefix(printed, "vertebra "+version.Tag+" ") || !strings.HasSuffix(printed, "build: cgo, static") {
+		c.t.Errorf("the version is %q, want the shipped build of %s", printed, version.Tag)
 	}
+}
+
+// checkConfinement checks what the kernel enforces on a node.
+func (c *containers) checkConfinement() {
 	proc := "/proc/" + c.run("inspect", "--format={{.State.Pid}}", "n1")
 	if status := run(c.t, "cat", proc+"/status"); firstMatch(`\nUid:\s+(\d+)`, status) != "65532" {
 		c.t.Errorf("the node does not run as the image's user:\n%s", status)
