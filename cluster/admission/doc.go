@@ -2,7 +2,7 @@
 // not wait behind a flood of them. The other writes wait in a [Queue], where they cost nothing.
 //
 // Go gives goroutines no priorities, and cannot say whether a write waits for a core, a disk or another node. A queue
-// therefore watches how long goroutines wait for a core. While they do not wait, its limit grows every few
+// therefore watches how long goroutines wait for a core. While they do not wait, its limit doubles every few
 // milliseconds, so writes that wait for something else keep nobody out. While they do, it falls to a floor: a few
 // writes for each core, plus those that are on their way to another data centre. The floor leaves room for syncs of
 // about ten milliseconds. Behind a much slower disk, a flood completes fewer writes than the cores could run.

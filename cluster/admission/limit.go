@@ -10,7 +10,10 @@ const (
 	// caution is how long after contention the limit grows slowly. An interval has few samples, and so may look calm by
 	// chance.
 	caution = 250 * time.Millisecond
-	// maxLimit is the limit while the cores keep up.
+	// headroom is how many times its floor, or the writes in progress, the limit may be. An unused limit would otherwise
+	// grow until a flood could start all at once.
+	headroom = 2
+	// maxLimit bounds the limit while the cores keep up.
 	maxLimit = 1 << 16
 	// rateWindow is roughly the time over which the rate of writes is averaged.
 	rateWindow = 500 * time.Millisecond
@@ -40,10 +43,11 @@ func (l *limit) adjust(c *Config, now time.Time, held int) {
 		l.contended = now
 		l.places = max(l.floor(c), min(l.places, held)/2)
 	case now.Sub(l.contended) < caution:
-		l.places = min(l.places+l.places/16+1, maxLimit)
+		l.places += l.places/16 + 1
 	default:
-		l.places = min(2*l.places, maxLimit)
+		l.places *= 2
 	}
+	l.places = min(l.places, headroom*max(l.floor(c), held), maxLimit)
 }
 
 // floor returns the limit for contended cores. By Little's law, the writes that are crossing between data centres

@@ -11,8 +11,15 @@ import (
 // MaxWait is how long a write may wait for a place in [Queue.Enter].
 const MaxWait = 2 * time.Second
 
-// A queue holds as many writes as the node completes in half of MaxWait, within these bounds.
-const minWaiting, maxWaiting = 1024, 8192
+const (
+	// A queue holds as many writes as the node completes in expectedWait, from minWaiting to maxWaiting. A write that
+	// would not start in time is thus rejected on arrival, which costs much less than after a wait.
+	expectedWait           = MaxWait * 3 / 4
+	minWaiting, maxWaiting = 64, 8192
+	// The node's rate is known only when writes have been waiting for burstTime. Until then, burstWaiting may wait.
+	burstTime    = 2 * rateWindow
+	burstWaiting = 1024
+)
 
 // ErrFull means that a write was rejected, because the queue was full or no place became free in time.
 var ErrFull = errors.New("admission: too many writes are waiting")
@@ -46,6 +53,8 @@ type Queue struct {
 	waiting int
 	arrived uint64 // counts the writes that have had to wait
 	ticking bool   // set while a call of tick is scheduled
+	// backlogged is when a write last joined the queue while it was empty.
+	backlogged time.Time
 }
 
 // client is an application or a node.
@@ -121,11 +130,20 @@ func (q *Queue) Waiting() int {
 // full reports whether a client, which is nil if it is idle, has used up its share of the queue. A newcomer gets its
 // share although the others have filled the queue, but only up to twice the capacity.
 func (q *Queue) full(c *client) bool {
-	capacity := min(max(minWaiting, q.limit.perSecond*MaxWait.Seconds()/2), maxWaiting)
+	capacity := q.capacity()
 	if float64(q.waiting) >= 2*capacity && (c != nil && c.waiting.Len() > 0 || len(q.queued) >= maxWaiting) {
 		return true
 	}
 	return c != nil && c.waiting.Len() > 0 && float64(c.waiting.Len()) >= capacity*c.weight/q.weights
+}
+
+// capacity returns the number of writes that may wait.
+func (q *Queue) capacity() float64 {
+	least := float64(minWaiting)
+	if time.Since(q.backlogged) < burstTime {
+		least = burstWaiting
+	}
+	return min(max(least, q.limit.perSecond*expectedWait.Seconds()), maxWaiting)
 }
 
 // join starts or queues a write. It returns nil if bounded is set and the queue is full.
@@ -146,7 +164,7 @@ func (q *Queue) join(name string, bounded bool) *Place {
 	if q.waiting == 0 && q.held.Len() < q.limit.places {
 		q.start(p, now)
 	} else {
-		q.enqueue(p)
+		q.enqueue(p, now)
 	}
 	return p
 }
@@ -157,7 +175,10 @@ func (q *Queue) start(p *Place, now time.Time) {
 	p.client.held++
 }
 
-func (q *Queue) enqueue(p *Place) {
+func (q *Queue) enqueue(p *Place, now time.Time) {
+	if q.waiting == 0 {
+		q.backlogged = now
+	}
 	c := p.client
 	if !q.queued[c] {
 		c.weight = 1

@@ -153,7 +153,7 @@ func TestWaitingIsBounded(t *testing.T) {
 			})
 			synctest.Wait()
 		}
-		for range minWaiting {
+		for range burstWaiting {
 			enter(t.Context(), "flood", MaxWait)
 		}
 		if !q.Full("flood") || q.Full("other") {
@@ -173,6 +173,68 @@ func TestWaitingIsBounded(t *testing.T) {
 		})
 		time.Sleep(2 * MaxWait)
 		first.Leave()
+		all.Wait()
+	})
+}
+
+// A write that times out in the queue costs its node and its client much more than one that is rejected on arrival.
+func TestSustainedOverloadIsRejectedOnArrival(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := busyQueue(2, Config{}) // 200 writes a second
+		var all sync.WaitGroup
+		var done, atOnce, late atomic.Int64
+		steady := time.Now().Add(4 * time.Second)
+		for range 5000 {
+			time.Sleep(2 * ms)
+			all.Go(func() {
+				began := time.Now()
+				p, err := q.Enter(t.Context(), "")
+				switch {
+				case began.Before(steady):
+				case err == nil:
+					done.Add(1)
+				case time.Since(began) == 0:
+					atOnce.Add(1)
+				default:
+					late.Add(1)
+				}
+				if err == nil {
+					time.Sleep(10 * ms)
+					p.Leave()
+				}
+			})
+		}
+		all.Wait()
+		if done.Load() < 1100 || late.Load() > 0 {
+			t.Errorf("%d writes completed; %d were rejected at once, and %d late", done.Load(), atOnce.Load(), late.Load())
+		}
+	})
+}
+
+func TestFloodDoesNotStartAllAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := New(Config{Places: func() int { return 8 }, Stall: time.Hour, CoreWait: func() time.Duration { return 0 }})
+		for range 100 { // a calm second, in which an unbounded limit would grow
+			time.Sleep(interval)
+			p, _ := q.Enter(t.Context(), "")
+			p.Leave()
+		}
+		var all sync.WaitGroup
+		for range 500 {
+			all.Go(func() {
+				p, _ := q.Enter(t.Context(), "")
+				time.Sleep(time.Second)
+				p.Leave()
+			})
+		}
+		synctest.Wait()
+		if started := 500 - q.Waiting(); started != headroom*8 {
+			t.Errorf("%d writes started at once", started)
+		}
+		time.Sleep(10 * interval)
+		if q.Waiting() > 0 {
+			t.Errorf("%d writes still wait, although the cores are idle", q.Waiting())
+		}
 		all.Wait()
 	})
 }
