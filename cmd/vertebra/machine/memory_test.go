@@ -88,3 +88,20 @@ func TestParseMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallHeapIsCollectedLessOften(t *testing.T) {
+	for _, test := range []struct {
+		budget, live int64
+		want         int
+	}{
+		{16 << 30, 0, 2000},
+		{16 << 30, 50 << 20, 1000},
+		{16 << 30, 1 << 30, gcPercent},
+		{4 << 30, 50 << 20, 500},
+		{MinMemory, 20 << 20, gcPercent},
+	} {
+		if got := (Budget{Go: test.budget}).growthPercent(usage{live: test.live}); got != test.want {
+			t.Errorf("a heap of %d bytes in %d grows by %d%%, want %d%%", test.live, test.budget, got, test.want)
+		}
+	}
+}

@@ -25,7 +25,8 @@ type usage struct {
 
 // LimitResident adjusts Go's memory limit until ctx ends. It lowers the limit while the cgroup allows less than the
 // budget, or the memory outside Go exceeds its part of the budget. That part is only an estimate, because it depends on
-// fragmentation. LimitResident returns at once if GOMEMLIMIT is set.
+// fragmentation. It also spaces out the collections of a small heap, unless GOGC is set. LimitResident returns at once
+// if GOMEMLIMIT is set.
 func (b Budget) LimitResident(ctx context.Context) { b.limitResident(ctx, readOwnLimits) }
 
 func (b Budget) limitResident(ctx context.Context, read func() limits) {
@@ -33,12 +34,18 @@ func (b Budget) limitResident(ctx context.Context, read func() limits) {
 		return
 	}
 	allowed, readAt := b, time.Now()
+	percent := gcPercent
 	for pacing.Sleep(ctx, residentInterval) {
 		if time.Since(readAt) >= limitsInterval {
 			allowed, readAt = b.within(read().memory), time.Now()
 		}
-		if limit := allowed.goLimit(usageOf(unreclaimable())); limit != debug.SetMemoryLimit(-1) {
+		used := usageOf(unreclaimable())
+		if limit := allowed.goLimit(used); limit != debug.SetMemoryLimit(-1) {
 			debug.SetMemoryLimit(limit)
+		}
+		if wanted := allowed.growthPercent(used); wanted != percent && os.Getenv("GOGC") == "" {
+			percent = wanted
+			debug.SetGCPercent(percent)
 		}
 	}
 }
@@ -61,6 +68,14 @@ func unreclaimable() int64 {
 // twice the live heap or half of b.Go: below that, collecting garbage would take the cores from requests.
 func (b Budget) goLimit(u usage) int64 {
 	return min(b.Go, max(b.Total-b.Total/16-u.outside, 2*u.live, b.Go/2))
+}
+
+// growthPercent returns how much the heap may grow between two collections. Reads are slow during each, so a small heap
+// may gather as much garbage as the budget can easily spare.
+func (b Budget) growthPercent(u usage) int {
+	const mostGarbage, maxPercent = 512 << 20, 2000
+	garbage := min(b.Go/16, mostGarbage)
+	return int(min(max(100*(garbage/max(u.live, 1)), gcPercent), maxPercent))
 }
 
 func usageOf(resident int64) usage {
