@@ -56,7 +56,7 @@ func newNodeMetrics(table *shard.Table, sources metricSources) *nodeMetrics {
 	}
 	return &nodeMetrics{
 		host: table.Host, table: table, sources: sources,
-		sealedFiles:    desc("vertebra_storage_encrypted_files", "Files by encryption key version; 0 means unencrypted. A version that no node reports can be destroyed.", "version"),
+		sealedFiles:    desc("vertebra_storage_encrypted_files", "Files by encryption key version; 0 means unencrypted. Backups may still need a version that no node reports.", "version"),
 		sealedNewest:   desc("vertebra_storage_key_version", "Key version that encrypts new files; absent without encryption."),
 		readOnly:       desc("vertebra_cluster_read_only", "1 while the node rejects writes because disk space is low."),
 		slow:           desc("vertebra_cluster_slow", "1 while the node avoids leadership because it is slow."),
