@@ -126,7 +126,11 @@ func (r *reader) eachBlockIn(
 			return err
 		}
 		// Search up to the present regardless of q.To, because a late block has postings after the time of its entries.
+		// A later q.To still counts, because the clock that dated an entry may have been further ahead.
 		to = indexed.latest
+		if q.To.After(to) {
+			to = q.To
+		}
 		if behind := indexed.through.Add(time.Second); from.Before(behind) {
 			from = behind
 		}
