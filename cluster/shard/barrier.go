@@ -38,7 +38,11 @@ func (r *Replica) followerBarrier(ctx context.Context, leader string) error {
 	if hop.On() {
 		hop.at(r.Host.CentreOfServer(leader))
 	}
+	r.noteConfirmation(ctx, leader)
 	err := r.catchUp(ctx, leader)
+	if errors.Is(err, ErrNotLeader) { // the read now waits for a new leader
+		r.noteVisibility(ctx)
+	}
 	hop.End(err)
 	return err
 }
@@ -56,6 +60,7 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
 func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
 	if !r.Group().Leadership.IsSoleVoter() {
 		defer background.Waiting(ctx).Done()
+		r.noteConfirmation(ctx, r.Server)
 	}
 	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
 	asked := r.Clock.Base.Now()
@@ -65,8 +70,11 @@ func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
 		// first confirmation, but an earlier leader's read leases can delay it.
 		if now, marker, leading := r.Tenure(); !leading || now != term {
 			err = consensus.ErrNotLeader
-		} else if r.Visible.Load() < marker && r.Visible.Wait(ctx, marker) != nil {
-			err = Retry(ErrUnavailable, time.Second)
+		} else if r.Visible.Load() < marker {
+			r.noteVisibility(ctx)
+			if r.Visible.Wait(ctx, marker) != nil {
+				err = Retry(ErrUnavailable, time.Second)
+			}
 		}
 	}
 	if err == nil {

@@ -1,8 +1,10 @@
 package shard
 
 import (
+	"context"
 	"time"
 
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/cluster/versions"
 )
 
@@ -27,6 +29,8 @@ type Freshness struct {
 	Position Position
 
 	scope scope
+	// traced asks another node to report whether it waited for another data centre.
+	traced bool
 }
 
 // scope selects the pending writes for which a leased reader waits.
@@ -41,10 +45,12 @@ const (
 	scopeShard
 )
 
-// forPeer returns f as another node may receive it. Earlier releases know only scopeUsual.
-func (f Freshness) forPeer(h *Host) Freshness {
-	if f.scope != scopeConflicts || h.Places.Version() < versions.Release5 {
+// forPeer returns f as another node may receive it. Earlier releases know only scopeUsual, and report no waits.
+func (f Freshness) forPeer(ctx context.Context, h *Host) Freshness {
+	current := h.Places.Version() >= versions.Release5
+	if f.scope != scopeConflicts || !current {
 		f.scope = scopeUsual
 	}
+	f.traced = current && readtrace.From(ctx) != nil
 	return f
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"net"
 	"sync"
@@ -245,6 +246,9 @@ func (h *Host) CentreOfServer(server string) string {
 // CallAt sends an RPC and converts the response's status byte to an error.
 func (h *Host) CallAt(ctx context.Context, server string, kind byte, req []byte) ([]byte, error) {
 	resp, err := h.Peers.Call(ctx, server, kind, req)
+	if !errors.Is(ctx.Err(), context.Canceled) { // a read does not wait for the slower of two hedged calls
+		h.noteCall(ctx, server)
+	}
 	if err != nil || len(resp) == 0 {
 		return nil, ErrNoReplica
 	}

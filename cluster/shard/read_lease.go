@@ -95,6 +95,7 @@ func (r *Replica) checkLease() (ahead pending.Snapshot, valid bool) {
 func (r *Replica) awaitLogged(ctx context.Context, index uint64) bool {
 	if r.Visible.Load() < index {
 		defer background.Waiting(ctx).Done()
+		r.noteVisibility(ctx)
 		bounded, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
 		defer cancel()
 		if r.Visible.Wait(bounded, index) != nil {

@@ -28,11 +28,18 @@ func appendKey(b []byte, k record.Key) []byte {
 
 // A request starts with the shard ID, which the dispatcher strips before it calls a decoder.
 
-// scopeShift is the position of the scope in the byte that holds the level.
-const scopeShift = 6
+// The byte that holds the level also holds Freshness.traced in tracedBit, and the scope from scopeShift upwards.
+const (
+	tracedBit  = 1 << 5
+	scopeShift = 6
+)
 
 func appendFreshness(b []byte, id ShardID, f Freshness) []byte {
-	b = append(b, byte(f.Level)|byte(f.scope)<<scopeShift)
+	packed := byte(f.Level) | byte(f.scope)<<scopeShift
+	if f.traced {
+		packed |= tracedBit
+	}
+	b = append(b, packed)
 	b = binary.AppendVarint(b, int64(f.MaxAge))
 	at := f.Position.Of(id)
 	b = binary.AppendUvarint(b, uint64(at.Generation))
@@ -40,8 +47,11 @@ func appendFreshness(b []byte, id ShardID, f Freshness) []byte {
 }
 
 func (c *decoder) freshness(id ShardID) Freshness {
-	both := c.Byte()
-	f := Freshness{Level: Level(both & (1<<scopeShift - 1)), MaxAge: time.Duration(c.Varint()), scope: scope(both >> scopeShift)}
+	packed := c.Byte()
+	f := Freshness{
+		Level: Level(packed & (tracedBit - 1)), MaxAge: time.Duration(c.Varint()),
+		scope: scope(packed >> scopeShift), traced: packed&tracedBit != 0,
+	}
 	if at := (LogPosition{id, uint32(c.Uvarint()), c.Uvarint()}); at.Index > 0 {
 		f.Position = Position{}.With(at)
 	}

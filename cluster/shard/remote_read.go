@@ -39,7 +39,7 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 		}
 		f.Position = f.Position.With(LogPosition{Shard: s.ID, Index: visible})
 	}
-	req, kind := viewRequest{freshness: f.forPeer(s.Host), subject: subject}, CallView
+	req, kind := viewRequest{freshness: f.forPeer(ctx, s.Host), subject: subject}, CallView
 	if request != nil {
 		req.request = *request
 	}
@@ -51,6 +51,10 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 	}
 	began := s.Host.Clock.Base.Now()
 	resp, server, err := s.callNearest(ctx, tried, kind, appendViewRequest(make([]byte, 0, 96), s.ID, req))
+	if err != nil {
+		return nil, err
+	}
+	resp, err = cutWaited(ctx, resp, req.freshness)
 	if err != nil {
 		return nil, err
 	}
@@ -268,6 +272,7 @@ func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte,
 	if r.IsStuck() || r.behind() {
 		return nil, ErrNoReplica // another replica can respond without catching up
 	}
+	ctx = traceForPeer(ctx, req.freshness)
 	view, err := r.viewAs(ctx, req.freshness, req.subject)
 	if err != nil {
 		return nil, r.NoReplicaIfClosed(AsNoReplica(err))
@@ -281,7 +286,8 @@ func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	resp := appendSkipped(nil, req.freshness, view.ahead.SubjectsIn(req.subject.Slot()))
+	resp := appendWaited(ctx, nil, req.freshness)
+	resp = appendSkipped(resp, req.freshness, view.ahead.SubjectsIn(req.subject.Slot()))
 	resp = binary.AppendUvarint(resp, uint64(view.Place.Generation))
 	resp = binary.AppendUvarint(resp, view.Place.Index)
 	resp = binary.AppendVarint(resp, int64(view.age))

@@ -102,6 +102,12 @@ func readBarrierAll(ctx context.Context, in []*Replica) (err error) {
 	defer cancel()
 	var waiting errgroup.Group
 	defer background.Waiting(ctx).Done()
+	for _, r := range in {
+		if g := r.Group(); g != nil {
+			leader, _ := g.Leader()
+			r.noteConfirmation(ctx, leader)
+		}
+	}
 	h.confirmAll(ctx, in, func(r *Replica, result barrierResult) {
 		switch {
 		case result.behind != nil:

@@ -141,7 +141,7 @@ func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, aw
 // searchAt has a node search its part.
 func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Freshness) (SearchResult, error) {
 	began := t.Host.Clock.Base.Now()
-	f = f.forPeer(t.Host)
+	f = f.forPeer(ctx, t.Host)
 	req := record.AppendBytes(record.AppendBytes(nil, q.Name), q.Args)
 	req = binary.AppendUvarint(req, uint64(len(p.shards)))
 	for _, s := range p.shards {
@@ -149,6 +149,10 @@ func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Fre
 		req = appendFreshness(req, s.ID, f)
 	}
 	resp, err := t.Host.CallAt(ctx, p.server, CallSearch, req)
+	if err != nil {
+		return SearchResult{}, err
+	}
+	resp, err = cutWaited(ctx, resp, f)
 	if err != nil {
 		return SearchResult{}, err
 	}
@@ -211,11 +215,13 @@ func (t *Table) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	slices.SortFunc(in, func(a, b *Replica) int { return int(a.ID) - int(b.ID) })
+	ctx = traceForPeer(ctx, f)
 	found, err := t.SearchLocal(ctx, q, f, in)
 	if err != nil {
 		return nil, err
 	}
-	return appendSearchResult(appendSkipped(nil, f, found.skipped), found), nil
+	resp := appendSkipped(appendWaited(ctx, nil, f), f, found.skipped)
+	return appendSearchResult(resp, found), nil
 }
 
 func appendSearchResult(b []byte, f SearchResult) []byte {

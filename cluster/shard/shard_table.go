@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -73,6 +74,7 @@ func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (
 // ErrOverloaded, ErrUnavailable, ErrReadOnly, ErrContended, ErrClosed, record.ErrTooLarge and context errors mean that
 // nothing changed. ErrOutcomeUnknown means that the mutation may have committed.
 func (t *Table) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule TxnFunc) (res TxnResult, err error) {
+	readtrace.From(ctx).Note(readtrace.Wrote)
 	s := t.ShardOf(subject)
 	ctx, hop := s.StartSpan(ctx, spanUpdate)
 	defer func() { hop.End(err) }()
@@ -89,6 +91,7 @@ func (t *Table) Update(ctx context.Context, subject record.Subject, request reco
 // UpdateAll runs a batch of transactions in no particular order, each with the semantics of [Table.Update].
 // Transactions on the same shard share the view, the message to the leader and the wait for the log.
 func (t *Table) UpdateAll(ctx context.Context, txns []BatchTxn) []BatchResult {
+	readtrace.From(ctx).Note(readtrace.Wrote)
 	responses := make([]BatchResult, len(txns))
 	var first *Shard
 	shards := map[*Shard][]*batchedTxn{}

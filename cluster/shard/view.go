@@ -250,6 +250,7 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 				return v, LogPosition{r.ID, b.Generation, at}, nil
 			}
 			v.Close()
+			r.noteVisibility(ctx)
 			bounded, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 			err := r.Visible.Wait(bounded, b.Since)
 			cancel()
@@ -267,6 +268,7 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 		if !errors.Is(err, storage.ErrCollected) {
 			return nil, LogPosition{}, err
 		}
+		r.noteVisibility(ctx)
 		if err := r.Visible.Wait(ctx, r.State.Floor()); err != nil {
 			return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
 		}

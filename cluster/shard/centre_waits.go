@@ -1,0 +1,100 @@
+package shard
+
+import (
+	"context"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard/readtrace"
+)
+
+// The functions in this file note in a read's trace that it waits for another data centre. They decide by where the nodes
+// are, never by how long the wait takes. A leased read without a conflict calls none of them.
+
+// isFar reports whether a server is known to be in another data centre.
+func (h *Host) isFar(server string) bool {
+	centre := h.CentreOfServer(server)
+	return centre != "" && centre != h.DataCentre
+}
+
+// noteCall notes a wait for a server's response.
+func (h *Host) noteCall(ctx context.Context, server string) {
+	if trace := readtrace.From(ctx); trace != nil && h.isFar(server) {
+		trace.Note(readtrace.Waited)
+	}
+}
+
+// noteConfirmation notes a wait for the confirmation of a leader, which needs that leader and a majority of the voters.
+func (r *Replica) noteConfirmation(ctx context.Context, leader string) {
+	trace := readtrace.From(ctx)
+	if trace == nil || trace.Has(readtrace.Waited) {
+		return
+	}
+	if r.Host.isFar(leader) || r.majorityNeedsFarVoter() {
+		trace.Note(readtrace.Waited)
+	}
+}
+
+// majorityNeedsFarVoter reports whether the shard has a voter in another data centre, and no live majority in this one.
+func (r *Replica) majorityNeedsFarVoter() bool {
+	voters, _ := r.Group().Membership.Voters()
+	near, anyFar := 0, false
+	for _, id := range voters {
+		if r.Host.isFar(string(id)) {
+			anyFar = true
+			continue
+		}
+		server, err := placement.ParseServer(string(id))
+		if err == nil && r.Host.Peers.Alive(server) {
+			near++
+		}
+	}
+	return anyFar && near <= len(voters)/2
+}
+
+// noteVisibility notes a wait for an entry, such as a new leader's marker, to become visible. That depends on every member
+// of the shard, because a follower cannot know which of them hold leases.
+func (r *Replica) noteVisibility(ctx context.Context) {
+	trace, g := readtrace.From(ctx), r.Group()
+	if trace == nil || g == nil {
+		return
+	}
+	for _, member := range g.Membership.Members().Servers {
+		if r.Host.isFar(string(member.ID)) {
+			trace.Note(readtrace.Waited)
+			return
+		}
+	}
+}
+
+// traceForPeer returns the context in which to serve a peer's request. It has a trace if the peer has asked for one.
+func traceForPeer(ctx context.Context, f Freshness) context.Context {
+	if !f.traced {
+		return ctx
+	}
+	return readtrace.New(ctx)
+}
+
+// appendWaited appends whether a peer's request has waited for another data centre, if the peer has asked for that.
+func appendWaited(ctx context.Context, b []byte, f Freshness) []byte {
+	switch {
+	case !f.traced:
+		return b
+	case readtrace.From(ctx).Has(readtrace.Waited):
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
+// cutWaited removes what appendWaited wrote from the start of a response, and notes it in the trace of ctx.
+func cutWaited(ctx context.Context, b []byte, f Freshness) (rest []byte, err error) {
+	if !f.traced {
+		return b, nil
+	}
+	if len(b) == 0 {
+		return nil, ErrPeerCodec
+	}
+	if b[0] != 0 {
+		readtrace.From(ctx).Note(readtrace.Waited)
+	}
+	return b[1:], nil
+}
