@@ -51,7 +51,15 @@ type clients struct {
 
 // newClients registers the callers, and loads the patients and the prescriptions that are tracked.
 func newClients(t *testing.T, nodes []*node) *clients {
-	c := &clients{t: t, nodes: nodes}
+	c, loader := signInClients(t, nodes)
+	c.load(loader, readPatients, patchedPatients, trackedPrescriptions)
+	clustertest.Pause(t, settleTime)
+	return c
+}
+
+// signInClients registers the callers, and returns them with a token that may load patients.
+func signInClients(t *testing.T, nodes []*node) (c *clients, loader string) {
+	c = &clients{t: t, nodes: nodes}
 	var err error
 	c.profile, err = profile.New()
 	clustertest.NoError(t, err)
@@ -59,18 +67,22 @@ func newClients(t *testing.T, nodes []*node) *clients {
 	clustertest.NoError(t, err)
 	c.signer, err = c.profile.Signer()
 	clustertest.NoError(t, err)
-	loader := c.signIn(nodes[0])
+	return c, c.signIn(nodes[0])
+}
 
+// load loads the given numbers of patients to read and to patch, and of prescriptions to track.
+func (c *clients) load(loader string, read, patched, tracked int) {
+	t, nodes := c.t, c.nodes
 	var patients []people.Person
 	generator := c.profile.Generator()
-	for i := 0; len(patients) < readPatients+patchedPatients; i++ {
+	for i := 0; len(patients) < read+patched; i++ {
 		p := generator.Person(i)
 		unrestricted := gjson.GetBytes(p.Resource, "meta.security.0.code").Str == "U"
 		if p.Live && unrestricted && !gjson.GetBytes(p.Resource, "deceasedDateTime").Exists() {
 			patients = append(patients, p)
 		}
 	}
-	c.read, c.patched = patients[:readPatients], patients[readPatients:]
+	c.read, c.patched = patients[:read], patients[read:]
 	var loading sync.WaitGroup
 	for i, p := range patients {
 		clustertest.Pause(t, time.Millisecond)
@@ -80,7 +92,7 @@ func newClients(t *testing.T, nodes []*node) *clients {
 			if _, err := n.locator.Write(c.rpcContext(loader), &vertebrav1.WriteRequest{Write: put}); err != nil {
 				t.Errorf("loading a patient: %v", err)
 			}
-			if i < trackedPrescriptions {
+			if i < tracked {
 				c.order(n, prescription(i))
 			}
 		})
@@ -89,8 +101,6 @@ func newClients(t *testing.T, nodes []*node) *clients {
 	if t.Failed() {
 		t.FailNow()
 	}
-	clustertest.Pause(t, settleTime)
-	return c
 }
 
 // signIn registers the callers, sets c.worker, and returns a token that may load patients.

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -47,14 +48,20 @@ type node struct {
 	// dial connects to a server of web on the simulated network.
 	dial    func(ctx context.Context, _, _ string) (net.Conn, error)
 	locator vertebrav1.LocatorClient
+	// metrics has the services' metrics, and counted their values at the last call of takeCounts.
+	metrics *prometheus.Registry
+	counted map[string]int
 }
 
 // startCluster starts the nodes with their default placement. Node i is in data centre i%centres.
-func startCluster(t *testing.T, count int) []*node {
+func startCluster(t *testing.T, count int, changes ...func(*cluster.Config)) []*node {
 	network := clustertest.NewCentres(t, count)
 	var services []*api.Node
 	started := clustertest.StartCluster(t, count, network.Configure, func(c *cluster.Config) {
 		c.Shards, c.Profiles, c.Queries, c.Logger = shards, nil, nil, nil
+		for _, change := range changes {
+			change(c)
+		}
 		s := api.NewNode()
 		services = append(services, s)
 		*c = s.Configure(*c)
@@ -65,7 +72,7 @@ func startCluster(t *testing.T, count int) []*node {
 	clustertest.Settle(t, started[0])
 	var nodes []*node
 	for i, n := range started {
-		nodes = append(nodes, &node{Node: n, centre: i % centres})
+		nodes = append(nodes, &node{Node: n, centre: i % centres, metrics: prometheus.NewRegistry()})
 		nodes[i].serve(t, services[i], network.Host(i))
 	}
 	return nodes
@@ -102,6 +109,7 @@ func (n *node) serve(t *testing.T, services *api.Node, host *simnet.Host) {
 		Cluster: over, Random: rand.Reader, Audit: accesses, Numbers: api.Numbers(rand.Reader, false),
 		Access:     access.Strict{Tokens: tokens.Store{Cluster: over, Cache: &tokens.Cache{}}},
 		Audiences:  func(url string) bool { return url == baseURL+tokens.Path },
+		Metrics:    n.metrics,
 		Signatures: message.Signatures{Verified: true},
 		CoreWait:   func() time.Duration { return 0 }, // the simulated machine has cores of its own
 	})

@@ -44,6 +44,9 @@ const (
 	leastForMedian = 25
 )
 
+// afterBirths returns a time after every patient's birth.
+func afterBirths() time.Time { return time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC) }
+
 // goal limits one measure of a kind of request, in every data centre.
 type goal struct {
 	kind    string
@@ -92,7 +95,7 @@ func TestGoals(t *testing.T) {
 	testenv.RequireLong(t)
 	for _, count := range []int{centres, 2 * centres} {
 		clustertest.RunSimulated(t, fmt.Sprint(count, " nodes"), func(t *testing.T) {
-			clustertest.Pause(t, time.Until(time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC))) // after every patient's birth
+			clustertest.Pause(t, time.Until(afterBirths()))
 			nodes := startCluster(t, count)
 			c := newClients(t, nodes)
 			awaitPlacement(t, nodes)

@@ -200,10 +200,12 @@ func (v visit) create() {
 	v.send(v.node(0), kindCreate, call.Create("Quarrington", "Zelda", "female", born, "LS1 6AE"), http.StatusCreated)
 }
 
-func (v visit) poll() {
-	mailbox := v.profile.Mailbox()
+func (v visit) poll() { v.pollMailbox(v.node(0)) }
+
+func (c *clients) pollMailbox(n *node) {
+	mailbox := c.profile.Mailbox()
 	req := call.Request{Method: http.MethodGet, Path: "/messageexchange/" + mailbox.ID + "/inbox", Header: mailbox.AuthHeader()}
-	v.send(v.node(0), kindPoll, req, http.StatusOK)
+	c.send(n, kindPoll, req, http.StatusOK)
 }
 
 // useNewToken requests an application's token, and uses it at once on any node of the same data centre.

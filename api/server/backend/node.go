@@ -5,6 +5,7 @@ import (
 
 	"vertebra/api/framework/service"
 	"vertebra/cluster"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -16,6 +17,7 @@ var _ Cluster = Node{}
 
 // View implements Cluster.
 func (n Node) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, error) {
+	readtrace.From(ctx).Note(readtrace.Viewed)
 	return viewOf(n.Node.View(ctx, subject, f))
 }
 
@@ -29,6 +31,7 @@ func viewOf(v *cluster.View, err error) (View, error) {
 
 // Search implements Cluster.
 func (n Node) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (SearchResult, error) {
+	readtrace.From(ctx).Note(readtrace.Searched)
 	found, err := n.Node.Search(ctx, q, f)
 	return SearchResult{
 		Matches: found.Matches, TooMany: found.TooMany, Position: found.Position, Age: found.Age, Remote: found.IsRemote(),
@@ -41,6 +44,7 @@ func (n Node) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (
 
 // ControlRecords implements Cluster.
 func (n Node) ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error) {
+	readtrace.From(ctx).Note(readtrace.Viewed)
 	view, err := n.Node.View(ctx, record.ControlPrefix, cluster.Freshness{})
 	if err != nil {
 		return nil, err

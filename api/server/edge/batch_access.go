@@ -17,13 +17,16 @@ import (
 //  3. An authorised task counts against its own limits and those of its counterparts, by [rates.take].
 //  4. Each task has an audit entry that names its patient, even if the whole batch is rejected.
 
+// identifyOperation names the authentication of a batch or stream in metrics and the audit log.
+const identifyOperation = "Identify"
+
 // begin authenticates the caller of a batch or stream, and calls prepare. If that succeeds, the operations are audited
 // instead of the enclosing request x. If hasOperations is set, that also holds when an authenticated caller is
 // rejected, and auditRejection must then write the entries.
 func (s *batches) begin(
 	ctx context.Context, x *Exchange, hasOperations bool, prepare func(access.Caller) error,
 ) *Failure {
-	return s.edge.guard(ctx, x, s.operation("Identify", false), func(ctx context.Context) error {
+	return s.edge.guard(ctx, x, s.operation(identifyOperation, false), func(ctx context.Context) error {
 		caller, flow, err := s.enter(ctx, classRead, x)
 		if err == nil {
 			defer s.edge.gate.leave(classRead, flow)

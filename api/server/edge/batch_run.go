@@ -289,10 +289,10 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 	if refused == nil {
 		refused = s.edge.auditReady()
 	}
-	responses, done := make([]TransactionResult, len(numbers)), make([]func(*Exchange), len(numbers))
+	responses, measured := make([]TransactionResult, len(numbers)), make([]measurement, len(numbers))
 	asks, asked := make([]Transaction, 0, len(numbers)), make([]int, 0, len(numbers))
 	for k, i := range numbers {
-		done[k] = s.edge.metrics.begin(tasks[i].call.operation)
+		measured[k] = s.edge.metrics.begin(tasks[i].call.operation)
 		err := refused
 		if err == nil {
 			err = s.admitTask(ctx, &tasks[i])
@@ -307,7 +307,7 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 	}
 	for k, i := range numbers {
 		results[i] = s.decided(ctx, &tasks[i], responses[k])
-		done[k](tasks[i].call.Exchange)
+		measured[k].end(tasks[i].call.Exchange)
 	}
 }
 

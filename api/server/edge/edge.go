@@ -178,7 +178,7 @@ func (e *Edge) Install(o Endpoints, metrics prometheus.Registerer) error {
 	}
 	m := e.metrics
 	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.responseBytes,
-		e.faults.rejections, e.faults.warnings, e.writes.gauge()}
+		m.reads, m.waited, e.faults.rejections, e.faults.warnings, e.writes.gauge()}
 	for _, s := range o.Services {
 		all = append(all, s.Hooks.Metrics...)
 	}
@@ -256,7 +256,7 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 	if op.effect == writes && !x.batched {
 		x.root().writes = true
 	}
-	done := e.metrics.begin(op)
+	ctx, measured := e.metrics.beginTraced(ctx, op)
 	ctx, span := e.tracing.start(ctx, op)
 	if e.audit != nil {
 		if at, _ := ctx.Value(exchangeKey{}).(*Exchange); at != x && !x.batched {
@@ -273,7 +273,7 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 			failure = e.fail(ctx, x, op, err)
 		}
 		x.failed = failure
-		done(x)
+		measured.end(x)
 		e.tracing.end(span, x)
 		return failure
 	}

@@ -342,7 +342,7 @@ func (a *arrivingBody) chargeApplication(n int) bool {
 func (g *gateway) reject(ctx context.Context, w http.ResponseWriter, x *Exchange, err error) {
 	x.echoIDs()
 	op := operation{"edge", "refused", reads}
-	done := g.edge.metrics.begin(op)
+	measured := g.edge.metrics.begin(op)
 	ctx, span := g.edge.tracing.start(ctx, op)
 	x.failed = g.edge.fail(ctx, x, op, err)
 	if s, _ := g.edge.services.At(x.path); s != nil {
@@ -350,7 +350,7 @@ func (g *gateway) reject(ctx context.Context, w http.ResponseWriter, x *Exchange
 			x.failed = g.edge.fail(ctx, x, op, err)
 		}
 	}
-	done(x)
+	measured.end(x)
 	g.edge.tracing.end(span, x)
 	x.failed.write(w)
 }

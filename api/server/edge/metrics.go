@@ -1,12 +1,15 @@
 package edge
 
 import (
+	"context"
 	"net/http"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/cluster/shard/readtrace"
 )
 
 // metrics counts requests by service, operation and status. Durations use the monotonic clock, because the sandbox can
@@ -20,6 +23,9 @@ type metrics struct {
 	shed          *prometheus.CounterVec
 	limited       *prometheus.CounterVec
 	responseBytes prometheus.Gauge
+	reads, waited *prometheus.CounterVec
+	// ofReads and ofSearches cache the counters of reads and waited.
+	ofReads, ofSearches readCounters
 
 	mu sync.RWMutex
 	// of caches each operation's metrics, because a lookup by labels takes 1.5 µs.
@@ -33,8 +39,11 @@ type operationMetrics struct {
 	good     prometheus.Counter // responses with status 200
 }
 
+// readCounters counts one kind of read, and those that waited for another data centre.
+type readCounters struct{ all, waited prometheus.Counter }
+
 func newMetrics() *metrics {
-	return &metrics{
+	m := &metrics{
 		of: map[operation]*operationMetrics{},
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_requests_total",
 			Help: "Completed requests by HTTP status. gRPC requests count under the equivalent status."},
@@ -55,7 +64,14 @@ func newMetrics() *metrics {
 			Help: "Requests rejected by a rate limit, by kind of limit."}, []string{"limit"}),
 		responseBytes: prometheus.NewGauge(prometheus.GaugeOpts{Name: "vertebra_api_answer_bytes",
 			Help: "Bytes of responses in memory that clients have not yet read."}),
+		reads: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_reads_total",
+			Help: "Requests that read stored records and wrote none, by kind: read or search."}, []string{"kind"}),
+		waited: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_reads_waited_total",
+			Help: "Reads and searches that waited for another data centre, by kind."}, []string{"kind"}),
 	}
+	m.ofReads = readCounters{m.reads.WithLabelValues("read"), m.waited.WithLabelValues("read")}
+	m.ofSearches = readCounters{m.reads.WithLabelValues("search"), m.waited.WithLabelValues("search")}
+	return m
 }
 
 // adjusted records an adjustment of the gate.
@@ -64,19 +80,57 @@ func (m *metrics) adjusted(limit int, wait time.Duration) {
 	m.coreWait.Set(wait.Seconds())
 }
 
-// begin records the start of a request, and returns the function that records its end.
-func (m *metrics) begin(op operation) func(*Exchange) {
+// measurement is a request in progress.
+type measurement struct {
+	metrics *metrics
+	op      operation
+	of      *operationMetrics
+	began   time.Time
+	// trace is nil unless the request may count as a read.
+	trace *readtrace.Trace
+}
+
+// begin records the start of a request.
+func (m *metrics) begin(op operation) measurement {
 	of := m.operation(op)
 	of.inFlight.Inc()
-	began := time.Now()
-	return func(x *Exchange) {
-		of.inFlight.Dec()
-		of.seconds.Observe(time.Since(began).Seconds())
-		if status := x.httpStatus(); status != http.StatusOK {
-			m.requests.WithLabelValues(op.service, op.name, strconv.Itoa(status)).Inc()
-			return
-		}
-		of.good.Inc()
+	return measurement{metrics: m, op: op, of: of, began: time.Now()}
+}
+
+// beginTraced is like begin, and returns the context in which to serve the request, so that a read is counted.
+func (m *metrics) beginTraced(ctx context.Context, op operation) (context.Context, measurement) {
+	measured := m.begin(op)
+	if op.effect == writes || op.name == identifyOperation { // a batch's operations are counted instead
+		return ctx, measured
+	}
+	measured.trace = readtrace.New(ctx)
+	return measured.trace, measured
+}
+
+// end records the end of the request.
+func (m measurement) end(x *Exchange) {
+	m.of.inFlight.Dec()
+	m.of.seconds.Observe(time.Since(m.began).Seconds())
+	m.metrics.countRead(m.trace)
+	if status := x.httpStatus(); status != http.StatusOK {
+		m.metrics.requests.WithLabelValues(m.op.service, m.op.name, strconv.Itoa(status)).Inc()
+		return
+	}
+	m.of.good.Inc()
+}
+
+// countRead counts a request once, if it has read from the cluster and written nothing.
+func (m *metrics) countRead(trace *readtrace.Trace) {
+	if !trace.Has(readtrace.Viewed|readtrace.Searched|readtrace.Waited) || trace.Has(readtrace.Wrote) {
+		return
+	}
+	counters := m.ofReads
+	if trace.Has(readtrace.Searched) {
+		counters = m.ofSearches
+	}
+	counters.all.Inc()
+	if trace.Has(readtrace.Waited) {
+		counters.waited.Inc()
 	}
 }
 

@@ -49,13 +49,13 @@ func (s *routeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.edge.audit != nil && !route.OpenData {
 		c.w = &auditingWriter{ResponseWriter: w, account: c.writeAudit, refusal: c.renderAuditFailure}
 	}
-	done := s.edge.metrics.begin(c.operation)
+	ctx, measured := s.edge.metrics.beginTraced(ctx, c.operation)
 	ctx, span := s.edge.tracing.start(ctx, c.operation)
 	defer func() {
 		if p := recover(); p != nil {
 			c.reject(ctx, service.NewPanicError(p))
 		}
-		done(x)
+		measured.end(x)
 		s.edge.tracing.end(span, x)
 		if c.begun && x.failed != nil {
 			c.abort()

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage/record"
 )
 
@@ -16,12 +17,15 @@ type sharedView struct {
 	view    View // nil if none is open
 	shard   cluster.ShardID
 	opened  time.Time
+	// events is what a read that reuses the view adds to its trace. It has waited if the read that opened the view did.
+	events readtrace.Events
 }
 
 // open returns a view of the subject's shard, and a function to call after the read.
 func (s *sharedView) open(ctx context.Context, subject record.Subject, f cluster.Freshness) (View, func(), error) {
 	shard := s.cluster.Shard(subject)
 	if s.view != nil && s.shard == shard && s.view.Covers(subject) && (f.Level != cluster.Bounded || s.age() <= f.MaxAge) {
+		readtrace.From(ctx).Note(s.events)
 		return s.view, leaveOpen, nil
 	}
 	view, err := s.cluster.View(ctx, subject, f)
@@ -30,6 +34,10 @@ func (s *sharedView) open(ctx context.Context, subject record.Subject, f cluster
 	}
 	s.close()
 	s.view, s.shard, s.opened = view, shard, time.Now()
+	s.events = readtrace.Viewed
+	if readtrace.From(ctx).Has(readtrace.Waited) {
+		s.events |= readtrace.Waited
+	}
 	return view, leaveOpen, nil
 }
 

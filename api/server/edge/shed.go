@@ -76,7 +76,7 @@ func (e *Edge) rejectWrite(ctx context.Context, x *Exchange, r *rejection, decod
 	if r.correlate {
 		e.correlate(x)
 	}
-	done := e.metrics.begin(r.operation)
+	measured := e.metrics.begin(r.operation)
 	ctx, span := e.tracing.start(ctx, r.operation)
 	if x.failed = r.failure; x.failed != nil {
 		x.failed.setHeaders(x)
@@ -91,7 +91,7 @@ func (e *Edge) rejectWrite(ctx context.Context, x *Exchange, r *rejection, decod
 			x.failed = e.fail(ctx, x, r.operation, err)
 		}
 	}
-	done(x)
+	measured.end(x)
 	e.tracing.end(span, x)
 	return x.failed
 }

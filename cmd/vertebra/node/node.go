@@ -81,7 +81,9 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		s.WarnBootstrapOnly(node.BootstrapInfo(), with.Log)
 	}
 	with.Attach(operatorOf(node))
-	if err := errors.Join(with.Registry.Register(node.Collector()), with.Registry.Register(s.Certificates())); err != nil {
+	err = errors.Join(with.Registry.Register(node.Collector()), with.Registry.Register(s.Certificates()),
+		with.Registry.Register(nodeInfo(s.DataCentre)))
+	if err != nil {
 		return nil, err
 	}
 	failed := ports.failed(ctx)
@@ -283,4 +285,13 @@ func (p *ports) failed(ctx context.Context) <-chan error {
 		}
 	}()
 	return failed
+}
+
+// nodeInfo returns the metric with which a query can group nodes by data centre.
+func nodeInfo(dataCentre string) prometheus.Collector {
+	info := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "vertebra_node_info", Help: "Always 1. Its label names the node's data centre.",
+	}, []string{"data_centre"})
+	info.WithLabelValues(dataCentre).Set(1)
+	return info
 }
