@@ -30,6 +30,7 @@ type Usage struct {
 	Fsyncs, Written int64
 	// Memory is the resident size in bytes.
 	Memory int64
+	Waits  outcome.Waits
 }
 
 // The names of a node's metrics.
@@ -38,6 +39,8 @@ const (
 	metricMemory  = "process_resident_memory_bytes"
 	metricFsyncs  = "vertebra_consensus_fsync_seconds_count"
 	metricWritten = "vertebra_storage_written_bytes"
+	metricReads   = "vertebra_api_reads_total"
+	metricWaited  = "vertebra_api_reads_waited_total"
 )
 
 // Read returns the server's current usage.
@@ -47,6 +50,7 @@ func (s Server) Read(ctx context.Context) (u Usage) {
 	u = Usage{
 		Process: s.Process, Scraped: err == nil, CPU: time.Duration(figures.Sum(metricCPU) * float64(time.Second)),
 		Memory: int64(figures.Sum(metricMemory)), Fsyncs: int64(figures.Sum(metricFsyncs)), Written: int64(figures.Sum(metricWritten)),
+		Waits: outcome.Waits{Reads: int64(figures.Sum(metricReads)), Waited: int64(figures.Sum(metricWaited))},
 	}
 	u.CPUBefore = u.CPU
 	if after, ok := s.CPU(); ok {
@@ -81,6 +85,8 @@ func (s Server) Since(before, after Usage) outcome.Process {
 	}
 	if scraped {
 		p.Fsyncs, p.Written = max(after.Fsyncs-before.Fsyncs, 0), max(after.Written-before.Written, 0)
+		p.Reads = max(after.Waits.Reads-before.Waits.Reads, 0)
+		p.Waited = max(after.Waits.Waited-before.Waits.Waited, 0)
 	}
 	return p
 }

@@ -41,16 +41,22 @@ func TestMetricsAreAddedUp(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte("# HELP x\nprocess_cpu_seconds_total 1.5\nprocess_resident_memory_bytes 4096\n" +
 			"vertebra_consensus_fsync_seconds_count{shard=\"1\"} 3\nvertebra_consensus_fsync_seconds_count{shard=\"2\"} 4\n" +
-			"vertebra_consensus_fsync_seconds_sum{shard=\"2\"} 99\nvertebra_storage_written_bytes{store=\"log\"} 1e3\n"))
+			"vertebra_consensus_fsync_seconds_sum{shard=\"2\"} 99\nvertebra_storage_written_bytes{store=\"log\"} 1e3\n" +
+			"vertebra_api_reads_total{kind=\"read\"} 90\nvertebra_api_reads_total{kind=\"search\"} 10\n" +
+			"vertebra_api_reads_waited_total{kind=\"read\"} 5\n"))
 	}))
 	defer node.Close()
 	s := Server{Name: "n1", Admin: strings.TrimPrefix(node.URL, "http://")}
 	u := s.Read(t.Context())
-	if want := (Usage{Scraped: true, CPU: 1500 * time.Millisecond, CPUBefore: 1500 * time.Millisecond, Fsyncs: 7, Written: 1000, Memory: 4096}); u != want {
+	want := Usage{
+		Scraped: true, CPU: 1500 * time.Millisecond, CPUBefore: 1500 * time.Millisecond, Fsyncs: 7, Written: 1000, Memory: 4096,
+		Waits: outcome.Waits{Reads: 100, Waited: 5},
+	}
+	if u != want {
 		t.Errorf("read %+v, want %+v", u, want)
 	}
-	p := s.Since(Usage{Scraped: true, CPU: time.Second, Fsyncs: 5}, u)
-	if p.CPU != 500_000 || p.Fsyncs != 2 || p.Written != 1000 || p.Name != "n1" {
+	p := s.Since(Usage{Scraped: true, CPU: time.Second, Fsyncs: 5, Waits: outcome.Waits{Reads: 40, Waited: 3}}, u)
+	if p.CPU != 500_000 || p.Fsyncs != 2 || p.Written != 1000 || p.Name != "n1" || p.Reads != 60 || p.Waited != 2 {
 		t.Errorf("since: %+v", p)
 	}
 	node.Close()

@@ -20,10 +20,16 @@ var ErrFormat = errors.New("the file has no valid benchmark results")
 
 // Write writes the run as JSON.
 func (r Run) Write(w io.Writer) error {
-	r.Format = Format
 	e := json.NewEncoder(w)
 	e.SetIndent("", " ")
-	return e.Encode(r)
+	return e.Encode(r.forFile())
+}
+
+// forFile returns the run with the fields that only files have.
+func (r Run) forFile() Run {
+	waits, _ := r.Waits()
+	r.Format, r.WaitedShare = Format, waits.Share()
+	return r
 }
 
 // linePrefix precedes the results in a log.
@@ -31,8 +37,7 @@ const linePrefix = "results: "
 
 // WriteLine writes the run as one line, which ReadFile finds among the other lines of a log.
 func (r Run) WriteLine(w io.Writer) error {
-	r.Format = Format
-	text, err := json.Marshal(r)
+	text, err := json.Marshal(r.forFile())
 	if err == nil {
 		_, err = fmt.Fprintf(w, "%s%s\n", linePrefix, text)
 	}

@@ -19,6 +19,9 @@ type Run struct {
 	Timeline Timeline `json:"timeline"`
 	// DeferredCPU is the servers' CPU time in microseconds for work that the phases left behind, if it was measured.
 	DeferredCPU float64 `json:"deferred_cpu_us,omitempty"`
+	// WaitedShare is the fraction of the servers' reads and searches that waited for another data centre, if they were
+	// counted. It is set by Write.
+	WaitedShare *float64 `json:"waited_reads_share,omitempty"`
 	// Marks lists the injected faults in chronological order.
 	Marks []FaultMarker `json:"marks,omitempty"`
 	// Findings lists warnings about the run's validity, such as an overloaded client or a crashed server.
@@ -230,6 +233,7 @@ type Process struct {
 	Written int64 `json:"written_bytes,omitempty"`
 	// Memory is the final resident size in bytes.
 	Memory int64 `json:"memory_bytes,omitempty"`
+	Waits
 }
 
 // Timeline is the whole run second by second, warm-up and faults included: all lists

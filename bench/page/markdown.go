@@ -76,6 +76,9 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 			}
 		}
 		notes := slices.Clone(r.Findings)
+		if waits := waitsText(r); waits != "" {
+			notes = append(notes, waitsLabel+": "+waits)
+		}
 		for _, m := range r.Marks {
 			notes = append(notes, fmt.Sprintf("at %.0f s: %s", m.At, m.Text))
 		}

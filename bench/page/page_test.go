@@ -213,3 +213,37 @@ func TestRetriesAreReported(t *testing.T) {
 		t.Errorf("the page shows the retries %d times, want in the result and in the operation's row", n)
 	}
 }
+
+// Every format has the share of reads that waited, unless the nodes are too old to count them.
+func TestShareOfReadsThatWaited(t *testing.T) {
+	counted := twoCentres(100, 200)
+	for i := range counted.Phases {
+		counted.Phases[i].Servers = []outcome.Process{
+			{Name: "n1", DataCentre: "dc1", Waits: outcome.Waits{Reads: 1500}},
+			{Name: "n2", DataCentre: "dc2", Waits: outcome.Waits{Reads: 500, Waited: 10 + 20*int64(i)}},
+			{Name: "n3", DataCentre: "dc3"},
+		}
+	}
+	const share = "1.00% of 4,000 (dc1 0.00%, dc2 4.00%)"
+	for name, format := range map[string]struct {
+		write func(io.Writer, outcome.Run) error
+		want  string
+	}{
+		"text":     {WriteText, share},
+		"HTML":     {func(w io.Writer, r outcome.Run) error { return Write(w, []outcome.Run{r}) }, share},
+		"Markdown": {func(w io.Writer, r outcome.Run) error { return WriteMarkdown(w, []outcome.Run{r}) }, share},
+		"JSON":     {func(w io.Writer, r outcome.Run) error { return r.Write(w) }, `"waited_reads_share": 0.01,`},
+		"log line": {func(w io.Writer, r outcome.Run) error { return r.WriteLine(w) }, `"waited_reads_share":0.01,`},
+	} {
+		var with, without strings.Builder
+		if err := errors.Join(format.write(&with, counted), format.write(&without, twoCentres(100))); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(with.String(), format.want) {
+			t.Errorf("%s lacks %q", name, format.want)
+		}
+		if strings.Contains(without.String(), "waited for another") || strings.Contains(without.String(), "waited_reads") {
+			t.Errorf("%s has a share without any counts", name)
+		}
+	}
+}

@@ -2,7 +2,10 @@ package page
 
 import (
 	"fmt"
+	"maps"
 	"math"
+	"slices"
+	"strings"
 
 	"vertebra/bench/outcome"
 )
@@ -45,6 +48,27 @@ func (r result) String() string {
 	}
 	return fmt.Sprintf("%s/s completed %s, p50 %s ms, p99 %s ms, server CPU %s, %d retries, %d failed",
 		r.Answered, offered, r.P50, r.P99, r.CPU, r.Retries, r.Failed)
+}
+
+// waitsLabel introduces the result of waitsText.
+const waitsLabel = "reads and searches that waited for another data centre"
+
+// waitsText formats the share of the reads that waited for another data centre, or returns "" if no server counted any.
+func waitsText(r outcome.Run) string {
+	total, byCentre := r.Waits()
+	if total.Reads == 0 {
+		return ""
+	}
+	percent := func(w outcome.Waits) string { return fmt.Sprintf("%.2f%%", *w.Share()*100) }
+	text := percent(total) + " of " + number(float64(total.Reads))
+	if len(byCentre) == 1 {
+		return text
+	}
+	var parts []string
+	for _, centre := range slices.Sorted(maps.Keys(byCentre)) {
+		parts = append(parts, centre+" "+percent(byCentre[centre]))
+	}
+	return text + " (" + strings.Join(parts, ", ") + ")"
 }
 
 // roughly rounds a rate, and keeps a rare operation from looking like none.

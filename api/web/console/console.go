@@ -88,7 +88,7 @@ func (c *Console) Watch(calls prometheus.Gatherer, url string) (stop func()) {
 		ticker := time.NewTicker(sampleEvery)
 		defer ticker.Stop()
 		for {
-			c.meter.add(totalsOf(calls), time.Now())
+			c.meter.add(sampleOf(calls))
 			select {
 			case <-ticker.C:
 			case <-done:

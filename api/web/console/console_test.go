@@ -131,6 +131,40 @@ func TestMeter(t *testing.T) {
 	})
 }
 
+func TestWaitsAndLeadersByDataCentre(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		reads := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_reads_total"}, []string{"kind"})
+		waited := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_reads_waited_total"}, []string{"kind"})
+		seconds := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "vertebra_api_request_seconds"})
+		registry.MustRegister(reads, waited, seconds)
+		reads.WithLabelValues("read").Add(50) // before the first sample
+		waited.WithLabelValues("read").Add(50)
+		c := consoleOf(statusOf(t, 2, 0))
+		defer c.Watch(registry, "")()
+		synctest.Wait()
+		seconds.Observe(0.001) // without a request, the page shows no traffic
+		reads.WithLabelValues("read").Add(1500)
+		reads.WithLabelValues("search").Add(500)
+		waited.WithLabelValues("search").Add(3)
+		time.Sleep(sampleEvery)
+		synctest.Wait()
+		page := pageOf(t, c, Path)
+		for _, want := range []string{
+			"0.15 % of reads and searches waited for another data centre (3 of 2,000)", "<dc1>: 0 leaders", "<dc3>: 3 leaders",
+		} {
+			if !strings.Contains(page, want) {
+				t.Errorf("the page lacks %q", want)
+			}
+		}
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if strings.Contains(pageOf(t, c, Path), "waited for another") {
+			t.Error("the page shows a share after a minute without reads")
+		}
+	})
+}
+
 func TestBackupsMovesAndSplits(t *testing.T) {
 	s := statusOf(t, 2, 0)
 	s.Backups = &placement.Backups{Last: s.At.Add(-372 * time.Minute), Restorable: s.At.Add(-4 * time.Second)}

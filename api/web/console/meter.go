@@ -85,9 +85,10 @@ func labelsOf[Label interface {
 	return labels
 }
 
-// totalsOf returns the API's cumulative counts, keyed by service/operation.
-func totalsOf(metrics prometheus.Gatherer) map[string]tally {
+// sampleOf returns the API's cumulative counts.
+func sampleOf(metrics prometheus.Gatherer) sample {
 	totals := map[string]tally{}
+	var reads waits
 	families, _ := metrics.Gather() // partial results are still useful
 	for _, family := range families {
 		for _, metric := range family.GetMetric() {
@@ -105,13 +106,19 @@ func totalsOf(metrics prometheus.Gatherer) map[string]tally {
 				t.failed += metric.GetCounter().GetValue()
 			case name == "vertebra_api_requests_total" && status >= "400":
 				t.refused += metric.GetCounter().GetValue()
+			case name == "vertebra_api_reads_total":
+				reads.Reads += metric.GetCounter().GetValue()
+				continue
+			case name == "vertebra_api_reads_waited_total":
+				reads.Waited += metric.GetCounter().GetValue()
+				continue
 			default:
 				continue
 			}
 			totals[operation] = t
 		}
 	}
-	return totals
+	return sample{time.Now(), totals, reads}
 }
 
 // meter keeps an hour of traffic statistics by sampling the API's metrics, so it adds no cost to requests. Its size is
@@ -124,8 +131,10 @@ type meter struct {
 }
 
 type sample struct {
-	at     time.Time
+	at time.Time
+	// totals is keyed by service/operation.
 	totals map[string]tally
+	waits  waits
 }
 
 // point summarises the interval between two samples.
@@ -147,13 +156,14 @@ type slowCall struct {
 // Unbounded reports whether it took longer than the last bucket measures.
 func (s slowCall) Unbounded() bool { return math.IsInf(s.High, 1) }
 
-func (m *meter) add(totals map[string]tally, now time.Time) {
+func (m *meter) add(s sample) {
+	now := s.at
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if n := len(m.recent); n > 0 && now.After(m.recent[n-1].at) {
 		last, p := m.recent[n-1], point{at: now}
 		var byKind [len(kinds)]tally
-		for operation, total := range totals {
+		for operation, total := range s.totals {
 			t := total.plus(-1, last.totals[operation])
 			byKind[kindOf(operation)] = byKind[kindOf(operation)].plus(1, t)
 			p.calls, p.failed = p.calls+t.calls, p.failed+t.failed
@@ -167,7 +177,7 @@ func (m *meter) add(totals map[string]tally, now time.Time) {
 		}
 		m.points = append(slices.DeleteFunc(m.points, func(p point) bool { return now.Sub(p.at) > historyWindow }), p)
 	}
-	m.recent = append(m.recent[max(len(m.recent)-int(time.Minute/sampleEvery), 0):], sample{now, totals})
+	m.recent = append(m.recent[max(len(m.recent)-int(time.Minute/sampleEvery), 0):], s)
 }
 
 // traffic is the requests of this node as the page shows them.
@@ -175,6 +185,8 @@ type traffic struct {
 	Charts []chart
 	// Operations are those of the last minute, the most frequent first.
 	Operations []operationRow
+	// Waits covers the last minute too.
+	Waits waits
 	// Calls and Failed are the totals for Period, the range of the charts.
 	Calls, Failed float64
 	Period        string
@@ -194,6 +206,7 @@ func (m *meter) traffic(now time.Time, lostFor time.Duration) (t traffic) {
 		return t
 	}
 	first, last := m.recent[0], m.recent[len(m.recent)-1]
+	t.Waits = last.waits.since(first.waits)
 	for operation, total := range last.totals {
 		if d := total.plus(-1, first.totals[operation]); d.calls > 0 {
 			row := operationRow{Name: operation, Class: kinds[kindOf(operation)].Class, Rate: d.calls / last.at.Sub(first.at).Seconds(), Refused: d.refused, Failed: d.failed}

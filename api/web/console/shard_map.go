@@ -29,8 +29,10 @@ type column struct {
 }
 
 type centre struct {
-	Name  string
-	Nodes []mapRow
+	Name string
+	// Leaders is the number of shards that its nodes lead.
+	Leaders int
+	Nodes   []mapRow
 }
 
 type mapRow struct {
@@ -81,6 +83,7 @@ func mapOf(s placement.Status) (m shardMap) {
 			row.Cells = append(row.Cells, c.cell(n.ID, s.Moves))
 		}
 		last := &m.Centres[len(m.Centres)-1]
+		last.Leaders += n.Leads
 		last.Nodes = append(last.Nodes, row)
 	}
 	return m

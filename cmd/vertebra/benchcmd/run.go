@@ -88,7 +88,8 @@ To measure a running cluster, run 'vertebra bench prepare', then pass its --prof
 in --http. The clients are spread over those nodes. They sign in, and read each patient before
 their first write to check that the record is the benchmark's own. Other hosts need --certs and
 --allow-remote. Without a profile, the nodes must be local and hold the patients of --people and
---seed. Server CPU time is measured only with --admin.
+--seed. Server CPU time, and the share of reads that waited for another data centre, are measured
+only with --admin.
 
 Retries are reported, and a request's latency includes them. The report shows a dash for a
 percentile with too few requests: p50 needs 10, p99 needs 500 and p99.9 needs 5,000.
