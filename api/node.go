@@ -113,6 +113,9 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 	return c
 }
 
+// SpeedUpAudit makes the node seal and move audit entries sooner, for a simulation. It must precede Configure.
+func (n *Node) SpeedUpAudit(by archive.Speedup) { n.auditObjects.Speedup = by }
+
 // Outbox returns the outbox, which turns the services' events into deliveries.
 func (n *Node) Outbox() *delivery.Outbox { return n.outbox }
 
@@ -129,6 +132,7 @@ func (n *Node) Open(c Config) (*Edge, error) {
 	if err == nil {
 		log, _ := c.Audit.(*audit.Log)
 		e.accesses.Objects = &n.auditObjects
+		e.Indexer.Speedup = n.auditObjects.Speedup
 		n.keeper = archive.NewKeeper(c.Cluster, &n.auditObjects, log.Retention, e.config.Log)
 		n.edge.Store(e)
 	}

@@ -38,6 +38,8 @@ var errIndexChanged = errors.New("archive: the audit log's index was changed mea
 type Indexer struct {
 	Cluster backend.Cluster
 	Log     *slog.Logger
+	// If set, Speedup shortens the pauses, and no block waits for others to fill a run.
+	Speedup Speedup
 
 	mu sync.Mutex // held during a step
 }
@@ -49,9 +51,17 @@ func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job
 	}
 	return func(ctx context.Context) cluster.TimerFunc {
 		defer x.mu.Unlock()
-		step, err := IndexStep(ctx, x.Cluster, key.Subject, audit.DefaultStepSizes, x.Log)
-		if err == nil && step.More {
+		sizes := audit.DefaultStepSizes
+		if x.Speedup > 1 {
+			sizes.MinBlocks = 1
+		}
+		step, err := IndexStep(ctx, x.Cluster, key.Subject, sizes, x.Log)
+		switch {
+		case err != nil:
+		case step.More:
 			step.Delay = time.Millisecond
+		default:
+			step.Delay = x.Speedup.shorten(step.Delay)
 		}
 		return func(v record.Reader, _ record.Key, now time.Time) (record.Mutation, error) {
 			if err != nil {

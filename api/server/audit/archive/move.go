@@ -73,7 +73,8 @@ func (k *Keeper) move(ctx context.Context, home record.Subject, p *moveProgress)
 			return err
 		})
 		now := k.Cluster.Now()
-		if err != nil || next.link == nil || next.Kind == audit.LinkVolume && next.Latest > now.Add(-plan.After).Unix() {
+		newest := now.Add(-k.Objects.Speedup.shorten(plan.After)).Unix()
+		if err != nil || next.link == nil || next.Kind == audit.LinkVolume && next.Latest > newest {
 			return false, err
 		}
 		switch {

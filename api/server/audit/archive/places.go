@@ -102,6 +102,8 @@ type archiveError struct{ error }
 // safe for concurrent use.
 type Objects struct {
 	Destinations Destinations
+	// If set, Speedup shortens the life of a warning, and the waits of a Keeper that uses these Objects.
+	Speedup Speedup
 
 	mu sync.Mutex
 	// warnings is keyed by a location or a kind of work.
@@ -137,7 +139,8 @@ func (o *Objects) clear(about string) {
 func (o *Objects) Problems() (problems []placement.Problem) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	maps.DeleteFunc(o.warnings, func(_ string, w warning) bool { return time.Since(w.at) > warningLife })
+	life := o.Speedup.shorten(warningLife)
+	maps.DeleteFunc(o.warnings, func(_ string, w warning) bool { return time.Since(w.at) > life })
 	for _, w := range o.warnings {
 		problems = append(problems, placement.Problem{Severity: w.severity, Text: w.text})
 	}

@@ -96,11 +96,11 @@ func timerJob[P any](k *Keeper, turn chan struct{}, v record.Reader, key record.
 		k.report(key, err)
 		switch {
 		case err != nil:
-			return retryEvery
+			return k.Objects.Speedup.shorten(retryEvery)
 		case more:
 			return time.Millisecond
 		}
-		return checkEvery
+		return k.Objects.Speedup.shorten(checkEvery)
 	}
 	return func(ctx context.Context) cluster.TimerFunc {
 		delay := run(ctx)
@@ -213,7 +213,8 @@ func (k *Keeper) seal(ctx context.Context, home record.Subject, p *sealProgress)
 	if err := backend.Update(ctx, k.Cluster, home, func(tx *txn.Tx) error { return s.begin(tx, anchor) }); err != nil {
 		return false, err
 	}
-	limit := min(s.indexed, k.Cluster.Now().Add(-sealAge).Truncate(audit.VolumeSpan*time.Second).Unix()-1)
+	age, period := k.Objects.Speedup.shorten(sealAge), k.Objects.Speedup.shorten(audit.VolumeSpan*time.Second)
+	limit := min(s.indexed, k.Cluster.Now().Add(-age).Truncate(period).Unix()-1)
 	if p.Through < limit {
 		to := limit
 		if p.Span > 0 {
