@@ -1,30 +1,93 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 
 	"vertebra/bench/outcome"
 )
 
-// centres returns the tables of bench/centres: the latencies in each data centre, and the capacity of the cluster.
-func (r *results) centres() string {
-	latencies := newTable("read leases", "client in", "reads", "read p50 ms", "read p99 ms", "patient search p50 ms",
-		"write p50 ms", "write p99 ms", "failed")
-	for _, leases := range []string{"auto", "true"} {
-		for _, centre := range []string{"dc1", "dc2", "dc3"} {
-			phases := decode[outcome.Run](r, "run-centres-"+leases+"-"+centre).Phases
-			reads, writes := latencyOf(phases, outcome.KindRead), latencyOf(phases, outcome.KindWrite)
-			all := total(phases, anyOperation)
-			latencies.row(leases, centre, float64(reads.Count()), reads.At(50), p99Of(reads),
-				total(phases, isPatientSearch).Latency().At(50), writes.At(50), p99Of(writes), all.Wrong()+all.Unsent)
+// setUp is what bench/centres records about building its cluster.
+type setUp struct {
+	People, StateBytes, RestoreSeconds, CopySeconds float64
+}
+
+// livedIn returns the latencies in each data centre, from bench/centres.
+func (r *results) livedIn() string {
+	t := newTable("client in", "read p50 / p99, ms", "patient search p50 / p99, ms", "write p50 / p99, ms",
+		"reads that waited for another data centre")
+	for _, centre := range centres {
+		run := decode[outcome.Run](r, "lived-in/run-centres-auto-"+centre)
+		cells := []any{centre}
+		for _, keep := range []func(outcome.Operation) bool{isRead, isPatientSearch, isWrite} {
+			kept := total(run.Phases, keep)
+			latency := kept.Latency()
+			r.check("the lived-in population in "+centre, latency.Count(), kept.Wrong()+kept.Unsent)
+			cells = append(cells, percentiles(milliseconds(latency.At(50)), milliseconds(latency.At(99))))
+		}
+		waited := "not counted"
+		waits, _ := run.Waits()
+		if share := waits.Share(); share != nil {
+			waited = fmt.Sprintf("%.1f%%", 100**share)
+		}
+		t.row(append(cells, waited)...)
+	}
+	return t.String()
+}
+
+// costs compares the lived-in population with a new one that gets the same requests.
+func (r *results) costs() string {
+	rows := [][]any{
+		{"capacity, requests/s"}, {"requests served/s in the open loop"}, {"CPU for each request, µs"},
+		{"disk for each person, kB"}, {"restore, s"}, {"copy to two new nodes, s"},
+	}
+	for _, folder := range []string{"lived-in/", "new/"} {
+		var phases []outcome.Phase
+		served := 0.0
+		for _, centre := range centres {
+			own := decode[outcome.Run](r, folder+"run-centres-auto-"+centre).Phases
+			phases = append(phases, own...)
+			served += throughput(total(own, anyOperation))
+		}
+		all := total(phases, anyOperation)
+		r.check(folder, all.Successes(), all.Wrong()+all.Unsent)
+		capacity := throughput(total(decode[outcome.Run](r, folder+"run-centres-capacity").Phases, anyOperation))
+		built := decode[setUp](r, folder+"set-up")
+		for i, value := range []float64{
+			capacity, served, outcome.CPUPerOperation(phases...),
+			built.StateBytes / built.People / 1000, built.RestoreSeconds, built.CopySeconds,
+		} {
+			rows[i] = append(rows[i], value)
 		}
 	}
-	phases := decode[outcome.Run](r, "run-centres-capacity").Phases
-	all := total(phases, anyOperation)
-	capacity := newTable("capacity, requests/s", "CPU µs", "failed")
-	capacity.row(throughput(all), outcome.CPUPerOperation(phases...), all.Wrong())
-	return latencies.String() + "\n" + capacity.String()
+	t := newTable("measurement", "lived-in", "new")
+	for _, row := range rows {
+		t.row(row...)
+	}
+	return t.String()
 }
+
+// total sums the operations that keep selects over several phases.
+func total(phases []outcome.Phase, keep func(outcome.Operation) bool) (sum outcome.Phase) {
+	for _, p := range phases {
+		sum.Seconds += p.Seconds
+		sum.Unsent += p.Unsent
+		for _, o := range p.Operations {
+			if keep(o) {
+				sum.Operations = append(sum.Operations, o)
+			}
+		}
+	}
+	return sum
+}
+
+func throughput(p outcome.Phase) float64 { return float64(p.Successes()) / max(p.Seconds, 1e-9) }
+
+func anyOperation(outcome.Operation) bool { return true }
+
+func isRead(o outcome.Operation) bool { return o.Kind == outcome.KindRead }
+
+func isWrite(o outcome.Operation) bool { return o.Kind == outcome.KindWrite }
 
 // isPatientSearch excludes the searches within one patient's records, which are as fast as reads.
 func isPatientSearch(o outcome.Operation) bool { return strings.HasPrefix(o.Name, "trace-") }

@@ -1,8 +1,8 @@
 // Publish turns the raw results of bench/figures into the tables and charts of docs/benchmarks.md, so that no figure is
 // copied by hand. Run it in the root of the repository:
 //
-//	go run ./bench/publish [-write] [-only TABLE,...] FOLDER
+//	go run ./bench/publish [-write] FOLDER
 //
-// It prints the page and writes the charts to FOLDER/images. With -write, it updates the manual instead. With
-// -only, the other tables and their charts stay as they are.
+// It prints the page and writes the charts to FOLDER/images. With -write, it updates the manual instead. It replaces
+// all tables or none, and rejects results that have a failed request, or too few requests for a p99.
 package main

@@ -14,33 +14,24 @@ const pagePath = "docs/benchmarks.md"
 
 func main() {
 	write := flag.Bool("write", false, "update the manual instead of printing the page")
-	var only []string
-	flag.Func("only", "replace only these `tables`, separated by commas", func(list string) error {
-		only = strings.Split(list, ",")
-		return nil
-	})
 	flag.Parse()
 	if flag.NArg() != 1 {
-		fmt.Fprintln(os.Stderr, "usage: publish [-write] [-only TABLE,...] FOLDER")
+		fmt.Fprintln(os.Stderr, "usage: publish [-write] FOLDER")
 		os.Exit(2)
 	}
-	if err := publish(flag.Arg(0), *write, only); err != nil {
+	if err := publish(flag.Arg(0), *write); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func publish(folder string, write bool, only []string) error {
+func publish(folder string, write bool) error {
 	old, err := os.ReadFile(pagePath)
 	if err != nil {
 		return err
 	}
 	r := newResults(os.DirFS(folder))
-	tables := r.tables(only...)
-	if len(only) > 0 {
-		keepOthers(string(old), tables)
-	}
-	text, err := fill(string(old), tables)
+	text, err := fill(string(old), r.tables())
 	if err := errors.Join(r.err, err); err != nil {
 		return err
 	}
@@ -64,15 +55,6 @@ func publish(folder string, write bool, only []string) error {
 }
 
 var regionPattern = regexp.MustCompile(`(?s)<!-- table ([\w-]+) -->(.*?)<!-- end -->`)
-
-// keepOthers adds the page's current content of each table that is missing from tables.
-func keepOthers(page string, tables map[string]string) {
-	for _, region := range regionPattern.FindAllStringSubmatch(page, -1) {
-		if _, found := tables[region[1]]; !found {
-			tables[region[1]] = region[2]
-		}
-	}
-}
 
 // fill replaces each marked region of a page with the table of that name. Every region needs a table and every table a
 // region, so that no old figure stays on the page.

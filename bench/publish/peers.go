@@ -1,28 +1,33 @@
 package main
 
-import "vertebra/bench/page"
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"vertebra/bench/page"
+)
+
+// The names that bench/peers gives to Vertebra with one shard, and with its default settings.
+const tuned, defaults = "vertebra", "vertebra-defaults"
 
 // peerReport is the part of a report of bench/peers that the tables need. That program is a separate module.
 type peerReport struct {
-	Results, Shapes []peerResult
-	Seconds         float64 // of each turn
+	Results []peerResult
+	Seconds float64 // of each turn
 }
 
 type peerResult struct {
-	System, Shape, Through string
-	PerSecond              float64 `json:"ops_per_s"`
-	P50                    float64 `json:"p50_us"`
-	P99                    float64 `json:"p99_us"`
-	CPU                    float64 `json:"server_cpu_us_per_op"`
-	Batch                  float64 `json:"ops_per_batch"`
+	System    string
+	PerSecond float64 `json:"ops_per_s"`
+	P99       float64 `json:"p99_us"`
+	CPU       float64 `json:"server_cpu_us_per_op"`
 }
 
 func (p peerResult) name() string {
 	switch p.System {
-	case "vertebra":
-		return "Vertebra, tuned"
-	case "vertebra-defaults":
-		return "Vertebra, defaults"
+	case defaults:
+		return "Vertebra"
 	case "postgres":
 		return "PostgreSQL"
 	case "postgres-http":
@@ -35,50 +40,27 @@ func (p peerResult) name() string {
 	return p.System
 }
 
+// peers compares Vertebra's default settings with each other system.
 func (r *results) peers() string {
-	t := newTable("operation", "system", "batch", "operations/s", "p99 ms", "CPU µs", "throughput relative to etcd")
+	t := newTable("operation", "system", "operations/s", "p99 ms", "CPU µs", "Vertebra's throughput / this")
 	var bars []page.Bar
 	for _, run := range []struct{ file, title string }{
-		{"read", "read, unary"}, {"read-stream", "read, streamed"},
-		{"write", "write, unary"}, {"write-stream", "write, streamed"}, {"patch", "FHIR PATCH"},
-		{"fhir-read", "FHIR read"},
+		{"fhir-read", "FHIR read"}, {"read", "read"}, {"read-stream", "batched read"},
+		{"write", "write"}, {"write-stream", "batched write"}, {"patch", "FHIR PATCH"},
 	} {
 		report := decode[peerReport](r, "peers-"+run.file)
-		all := report.Results
+		all := slices.DeleteFunc(report.Results, func(p peerResult) bool { return p.System == tuned })
+		ours := slices.IndexFunc(all, func(p peerResult) bool { return p.System == defaults })
+		if ours < 0 {
+			r.err = errors.Join(r.err, fmt.Errorf("peers-%s.json lacks Vertebra's default settings", run.file))
+			continue
+		}
 		for _, p := range all {
-			var batch, relative any = "-", "-"
-			if p.Batch > 0 {
-				batch = p.Batch
-			}
-			for _, etcd := range all {
-				if etcd.System == "etcd" {
-					relative = p.PerSecond / etcd.PerSecond
-				}
-			}
-			t.row(run.title, p.name(), batch, p.PerSecond, p99Cell(p.P99/1000, p.PerSecond*report.Seconds), p.CPU, relative)
+			r.check(run.title+" of "+p.name(), int64(p.PerSecond*report.Seconds), 0)
+			t.row(run.title, p.name(), p.PerSecond, p.P99/1000, p.CPU, all[ours].PerSecond/p.PerSecond)
 			bars = append(bars, page.Bar{Group: run.title, Name: p.name(), Value: p.PerSecond})
 		}
 	}
 	r.charts["peers"] = page.BarChart("Operations per second; each group has its own scale", bars)
 	return t.String()
-}
-
-// searches returns a table that compares Vertebra with SQL queries, and a table of all systems with an HTTP API.
-func (r *results) searches() string {
-	t := newTable("search", "path", "Vertebra p50, µs", "PostgreSQL p50, µs")
-	all := decode[peerReport](r, "peers-trace").Shapes
-	for _, ours := range all {
-		for _, theirs := range all {
-			if ours.System == "vertebra" && theirs.System == "postgres" && ours.Shape == theirs.Shape && ours.Through == theirs.Through {
-				t.row(requestName(ours.Shape), ours.Through, ours.P50, theirs.P50)
-			}
-		}
-	}
-	overHTTP := newTable("search over HTTP", "system", "p50 µs", "CPU µs")
-	for _, p := range all {
-		if p.Through == "api" && p.System != "postgres" {
-			overHTTP.row(requestName(p.Shape), p.name(), p.P50, p.CPU)
-		}
-	}
-	return t.String() + "\n" + overHTTP.String()
 }

@@ -8,7 +8,6 @@ import (
 	"testing/fstest"
 	"time"
 
-	"vertebra/bench/matches"
 	"vertebra/bench/outcome"
 )
 
@@ -22,17 +21,6 @@ func TestFill(t *testing.T) {
 		if _, err := fill(page, tables); err == nil {
 			t.Errorf("fill accepted the tables %v", tables)
 		}
-	}
-}
-
-func TestOnlyNamedTablesAreReplaced(t *testing.T) {
-	const page = "<!-- table density -->\n\nold\n\n<!-- end -->\n<!-- table peers -->\n\nkept\n\n<!-- end -->"
-	r := newResults(fstest.MapFS{"density.md": {Data: []byte("new")}})
-	tables := r.tables("density")
-	keepOthers(page, tables)
-	got, err := fill(page, tables)
-	if got != strings.Replace(page, "old", "new", 1) || err != nil || r.err != nil || len(r.charts) > 0 {
-		t.Errorf("page %q with %d charts; errors %v, %v", got, len(r.charts), err, r.err)
 	}
 }
 
@@ -56,63 +44,58 @@ func TestPageHasEveryTableAndChart(t *testing.T) {
 }
 
 func TestRows(t *testing.T) {
-	trace := matches.TraceResult{By: "misspelt name", Rows: 50, Right: 40, Wrong: 1, Took: 2 * time.Second, MemoryGrowth: 3 << 20}
-	deaths := matches.RegistrationResult{
-		Kind: matches.Kind{Name: "twin, no number"}, Counts: matches.Counts{Sent: 80, Right: 70, Wrong: 1, Identical: 2},
-		P50: 500 * time.Microsecond, P99: time.Second,
-	}
-	for _, test := range []struct{ table, file, content, want string }{
-		{"population", "population-restart.tsv", "start, s\t1200\n", "| start, s | 1,200 |"},
-		{"population", "population-soak.tsv", "applies\t0\ncores\t1.5\n", "| applies | 0 |\n| cores | 1.50 |"},
-		{"peers", "peers-read.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":5000,"p99_us":1500,"server_cpu_us_per_op":40},
-			{"system":"etcd","ops_per_s":2000}]}`, "| read, unary | Vertebra, tuned | - | 5,000 | 1.50 | 40.0 | 2.50 |"},
-		{"peers", "peers-read-stream.json", `{"results":[{"system":"etcd","ops_per_s":2000,"ops_per_batch":12.5}]}`,
-			"| read, streamed | etcd | 12.5 | 2,000 |"},
-		{"peers", "peers-fhir-read.json", `{"results":[{"system":"floor","ops_per_s":2000}]}`, "| FHIR read | HTTP floor | - | 2,000 |"},
-		{"searches", "peers-trace.json", `{"shapes":[{"system":"postgres","shape":"s","through":"api"},
-			{"system":"postgres-http","shape":"s","through":"api","p50_us":300,"server_cpu_us_per_op":250}]}`,
-			"---|\n| s | PostgreSQL behind HTTP, synced log | 300 | 250 |"},
-		{"searches", "peers-trace.json", `{"shapes":[{"system":"vertebra","shape":"s","through":"api","p50_us":200},
-			{"system":"postgres","shape":"s","through":"api","p50_us":100}]}`, "| s | api | 200 | 100 |"},
-		{"operations", "operations.txt", "cpu: a b c d\nBenchmarkA-2 9 5 ns/op 1.5 p50-ms\n", "---|\n| `BenchmarkA` | p50-ms | 1.50 |"},
-		{"groups", "groups.txt", "BenchmarkDenseA/b/5/c-d-2 9 5 ns/op 1.5 cpu-ms/op\nBenchmarkDenseA/b/50/c-d-2 9 5 ns/op 12 cpu-ms/op\n",
-			"| A/b | c-d | 5 | 1.50 | 50 | 12.0 |"},
-		{"recovery", "failover-kill.json", `[{"took":9000000000},{"took":1000000000},{"took":2000000000}]`, "median of 3 | 2.00 |"},
-		{"wan", "wan.json", `{"calls":[{"kind":"write","from":"dc2","latency":{"count":9,"p50":20,"p99":30},"failed":{"a":1,"b":2}}]}`,
-			"| write | dc2 | any | 20.0 | - | 9 | 3 |"},
-		{"wan", "wan.json", `{"calls":[{"kind":"write","latency":{"count":1000,"p99":30}}]}`, "| 30.0 | 1000 |"},
-		{"background", "overload/isolation.json", `[{"kind":"overload","alone":{"succeeded":999,"p99":1000000},
-			"beside":{"succeeded":1000,"p99":2000000}}]`, "| overload | - | 0.00 | 2.00 |"},
-		{"matching", "matching.txt", trace.String(), "| misspelt name | 50 | 40 | 1 | 25 | 3 |"},
-		{"matching", "matching.txt", deaths.String(), "| twin, no number | 80 | 70 | 1 | 2 | 7 | 0.50 | - |"},
+	const read = `{"systems":[{"system":"A","latencies":[{"kind":"read","centre":"dc2","p50_ms":2,"p99_ms":30,`
+	for _, test := range []struct{ table, file, content, want, problem string }{
+		{"peers", "peers-read.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":9000},
+			{"system":"vertebra-defaults","ops_per_s":5000},
+			{"system":"etcd","ops_per_s":2000,"p99_us":1500,"server_cpu_us_per_op":40}]}`,
+			"| read | etcd | 2,000 | 1.50 | 40.0 | 2.50 |", ""},
+		{"distances", "distances.json", read + `"requests":1000}]}]}`, "| read | dc2 | 2.00 / 30.0 |", ""},
+		{"distances", "distances.json", read + `"requests":999}]}]}`, "", "A, read in dc2: 999 requests are too few"},
+		{"distances", "distances.json", read + `"requests":1000,"failures":{"a":1,"b":2}}]}]}`, "", "3 requests failed"},
+		{"distances", "distances.json", `{"systems":[{"system":"A","error":"missing"}]}`, "", "A was not fully measured"},
+		{"pauses", "distances.json", `{"systems":[{"losses":[
+			{"lost":"dc3","reads":{"resumed":true,"seconds":0.5},"writes":{"resumed":true}},
+			{"lost":"dc3","reads":{"resumed":true,"seconds":0.2}}]}]}`,
+			"reads | 0.50 s |\n| dc3, the farthest | writes | did not resume |", ""},
+		{"isolation", "isolation/isolation.json", `[{"kind":"flood","rate":700,
+			"beside":{"succeeded":1000,"failed":4,"p50":1000000,"p99":2000000}}]`,
+			"| 1,024 writers | 1.00 / 2.00 | 700 |", "1,024 writers: 4 requests failed"},
 	} {
-		got := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}}).tables()[test.table]
+		r := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}})
+		got := r.tables()[test.table]
 		if !strings.Contains(got, test.want) {
 			t.Errorf("the table %s lacks %q:\n%s", test.table, test.want, got)
+		}
+		if !strings.Contains(r.err.Error(), test.problem) {
+			t.Errorf("the errors lack %q:\n%v", test.problem, r.err)
 		}
 	}
 }
 
-func TestCentresSeparatesKindsAndCountsUnsentRequests(t *testing.T) {
-	operation := func(name string, kind outcome.Kind, count int64, took time.Duration) outcome.Operation {
-		o := outcome.Operation{Name: name, Kind: kind, Count: count, Latency: outcome.NewHistogram()}
-		o.Errors = map[string]int64{"503": 1}
-		for range count {
+func TestLivedInSeparatesKindsAndRejectsUnsentRequests(t *testing.T) {
+	operation := func(name string, kind outcome.Kind, took time.Duration) outcome.Operation {
+		o := outcome.Operation{Name: name, Kind: kind, Count: minTailRequests, Latency: outcome.NewHistogram()}
+		for range o.Count {
 			o.Latency.Record(took)
 		}
 		return o
 	}
 	run, err := json.Marshal(outcome.Run{Phases: []outcome.Phase{{Unsent: 4, Operations: []outcome.Operation{
-		operation("patient-read", outcome.KindRead, 1000, 100*time.Microsecond),
-		operation("prescription-track", outcome.KindSearch, 30, 100*time.Microsecond),
-		operation("trace-exact", outcome.KindSearch, 10, 200*time.Microsecond),
-		operation("patient-update", outcome.KindWrite, 999, 300*time.Microsecond),
+		operation("patient-read", outcome.KindRead, 100*time.Microsecond),
+		operation("prescription-track", outcome.KindSearch, 900*time.Microsecond),
+		operation("trace-exact", outcome.KindSearch, 200*time.Microsecond),
+		operation("patient-update", outcome.KindWrite, 300*time.Microsecond),
 	}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := newResults(fstest.MapFS{"run-centres-auto-dc2.json": {Data: run}}).centres()
-	if want := "| auto | dc2 | 1,000 | 0.10 | 0.10 | 0.20 | 0.30 | - | 8 |"; !strings.Contains(got, want) {
+	r := newResults(fstest.MapFS{"lived-in/run-centres-auto-dc2.json": {Data: run}})
+	got := r.livedIn()
+	if want := "| dc2 | 0.10 / 0.10 | 0.20 / 0.20 | 0.30 / 0.30 |"; !strings.Contains(got, want) {
 		t.Errorf("the table lacks %q:\n%s", want, got)
+	}
+	if want := "in dc2: 4 requests failed"; !strings.Contains(r.err.Error(), want) {
+		t.Errorf("the errors lack %q:\n%v", want, r.err)
 	}
 }

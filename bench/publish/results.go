@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,34 +22,16 @@ type results struct {
 
 func newResults(folder fs.FS) *results { return &results{folder: folder, charts: map[string]string{}} }
 
-// tables returns the named tables, or all if there are no names, by the names of their regions.
-func (r *results) tables(names ...string) map[string]string {
-	builders := map[string]func() string{
-		"growth": r.growth, "footprint": r.footprint, "services": r.services, "spine": r.spine,
-		"wan": r.wan, "recovery": r.recovery, "background": r.background, "overload": r.overload,
-		"peers": r.peers, "searches": r.searches, "groups": r.groups,
-		"operations": func() string { return r.metrics("operations.txt") },
-		"midnight":   func() string { return r.metrics("midnight.txt") },
-		"centres":    r.centres,
-		"capacity":   func() string { return r.text("capacity.md") },
-		"density":    func() string { return r.text("density.md") },
-		"shards":     func() string { return r.text("shards.md") },
-		"population": r.population,
-		"matching":   r.matching,
+// tables returns all tables by the names of their regions.
+func (r *results) tables() map[string]string {
+	return map[string]string{
+		"build": r.build(), "distances": r.distances(), "pauses": r.pauses(), "lived-in": r.livedIn(),
+		"costs": r.costs(), "peers": r.peers(), "isolation": r.isolation(),
 	}
-	if len(names) == 0 {
-		names = slices.Sorted(maps.Keys(builders))
-	}
-	tables := map[string]string{}
-	for _, name := range names {
-		if build := builders[name]; build != nil {
-			tables[name] = build()
-		} else {
-			r.err = errors.Join(r.err, fmt.Errorf("there is no table %q", name))
-		}
-	}
-	return tables
 }
+
+// build names the program that was measured. bench/figures keeps the results of only one program in a folder.
+func (r *results) build() string { return "```text\n" + r.text("version.txt") + "```" }
 
 func (r *results) text(name string) string {
 	content, err := fs.ReadFile(r.folder, name)
@@ -82,14 +62,11 @@ func newTable(headings ...any) *table {
 	return t
 }
 
-// row adds a row. It shows durations in milliseconds.
+// row adds a row.
 func (t *table) row(cells ...any) {
 	for _, cell := range cells {
-		switch v := cell.(type) {
-		case float64:
-			cell = page.Figure(v)
-		case time.Duration:
-			cell = page.Figure(milliseconds(v))
+		if value, ok := cell.(float64); ok {
+			cell = page.Figure(value)
 		}
 		fmt.Fprintf(t, "| %v ", cell)
 	}
@@ -99,22 +76,24 @@ func (t *table) row(cells ...any) {
 // minTailRequests is the number of requests that a published p99 needs, so that at least ten requests lie beyond it.
 const minTailRequests = 1000
 
-// p99Cell returns a p99 for a table, or a dash if it rests on too few requests.
-func p99Cell[N int | int64 | float64](p99 any, requests N) any {
-	if requests < minTailRequests {
-		return "-"
+// check reports a measurement that cannot be published, because requests failed or there are too few for a p99.
+func (r *results) check(what string, requests, failed int64) {
+	switch {
+	case failed > 0:
+		r.err = errors.Join(r.err, fmt.Errorf("%s: %d requests failed", what, failed))
+	case requests < minTailRequests:
+		r.err = errors.Join(r.err, fmt.Errorf("%s: %d requests are too few for a p99", what, requests))
 	}
-	return p99
 }
 
-// p99Of returns the cell for the p99 of a histogram.
-func p99Of(h outcome.Histogram) any { return p99Cell(h.At(99), h.Count()) }
+// percentiles returns the cell for a p50 and a p99.
+func percentiles(p50, p99 float64) string { return page.Figure(p50) + " / " + page.Figure(p99) }
 
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
 
 // median returns the median of a figure over all items, or 0 if there are none.
-func median[T any, F float64 | time.Duration](items []T, figure func(T) F) F {
-	var values []F
+func median[T any](items []T, figure func(T) float64) float64 {
+	var values []float64
 	for _, item := range items {
 		values = append(values, figure(item))
 	}
