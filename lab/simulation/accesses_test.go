@@ -32,12 +32,34 @@ type loss struct {
 }
 
 const (
-	// unsyncedFor is the age of the oldest audit entry that a power failure may lose: the sync interval, plus the syncs
-	// of a slow disk.
-	unsyncedFor = 100*time.Millisecond + 2*slowestSync
+	// syncedWithin is the age of the oldest audit entry that a power failure may lose, if the machine is not slow.
+	syncedWithin = 100 * time.Millisecond
 	// unshippedFor is the same bound for the loss of a disk in a healthy cluster.
 	unshippedFor = 3 * time.Second
 )
+
+// unsyncedFor returns the age of the oldest audit entry that a power failure may lose. It allows for the syncs of a slow
+// disk, except in a plan that has an audit archive and no fault that delays a sync.
+func (p plan) unsyncedFor() time.Duration {
+	delaying := []string{"slow disk", "hanging disk", "full disk", "frozen", "stuck and cut off", "stalls"}
+	delays := func(f fault) bool { return slices.Contains(delaying, f.Kind) }
+	if p.Shape.AuditSpeedup == 0 || slices.ContainsFunc(p.Faults, delays) {
+		return syncedWithin + 2*slowestSync
+	}
+	return syncedWithin
+}
+
+// isWithin reports whether the read's node responded in one of the intervals.
+func (r auditedRead) isWithin(intervals []loss) bool {
+	return slices.ContainsFunc(intervals, func(l loss) bool { return l.Node == r.Node && l.From <= r.At && r.At <= l.To })
+}
+
+// noteRepeat records that a machine will return to a copy of its disk, on which its recent entries are not shipped.
+func (w *world) noteRepeat(m *machine) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.repeats = append(w.repeats, loss{m.name, w.bus.Now() - unshippedFor, w.bus.Now() + time.Second})
+}
 
 // noteLoss records that a machine may lose its recent audit entries.
 func (w *world) noteLoss(m *machine, lately time.Duration) {
@@ -85,7 +107,7 @@ func (a *accesses) work(w *world, ready func()) {
 // missing returns the reads that must be in the audit log but are not.
 func (a *accesses) missing() []auditedRead {
 	return slices.DeleteFunc(slices.Clone(a.Answered), func(one auditedRead) bool {
-		return a.Logged[one.Request] || slices.ContainsFunc(a.Losses, func(l loss) bool { return l.Node == one.Node && l.From <= one.At && one.At <= l.To })
+		return a.Logged[one.Request] || one.isWithin(a.Losses)
 	})
 }
 

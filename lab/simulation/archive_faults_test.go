@@ -5,8 +5,10 @@ import (
 	"errors"
 	"math/rand/v2"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,23 +16,32 @@ import (
 	"vertebra/cluster/backup/archive"
 )
 
+// The faults of all requests to the archive.
+const (
+	archiveSlow   = "archive slow"
+	archiveErrors = "archive errors"
+	archiveWrong  = "archive responses wrong"
+)
+
+// requestFault returns a kind of fault that puts the archive in the conditions that draw returns.
+func requestFault(name string, draw func(*rand.Rand) archiveConditions) faultKind {
+	return faultKind{name: name, longest: 30 * time.Second, run: func(b injection) bool {
+		conditions := new(draw(b.rng))
+		b.w.store.conditions.Store(conditions)
+		return b.hold(func() { b.w.store.conditions.CompareAndSwap(conditions, nil) })
+	}}
+}
+
 // archiveFaults returns the faults of the archive's requests and contents.
 func archiveFaults() []faultKind {
-	requests := func(name string, draw func(*rand.Rand) archiveConditions) faultKind {
-		return faultKind{name: name, longest: 30 * time.Second, run: func(b injection) bool {
-			conditions := new(draw(b.rng))
-			b.w.store.conditions.Store(conditions)
-			return b.hold(func() { b.w.store.conditions.CompareAndSwap(conditions, nil) })
-		}}
-	}
 	return []faultKind{
-		requests("archive slow", func(d *rand.Rand) archiveConditions {
+		requestFault(archiveSlow, func(d *rand.Rand) archiveConditions {
 			return archiveConditions{latency: oneOf(d, time.Second, 5*time.Second, time.Hour)}
 		}),
-		requests("archive errors", func(d *rand.Rand) archiveConditions {
+		requestFault(archiveErrors, func(d *rand.Rand) archiveConditions {
 			return archiveConditions{failures: oneOf(d, 0.1, 0.5, 1)}
 		}),
-		requests("archive responses wrong", func(d *rand.Rand) archiveConditions {
+		requestFault(archiveWrong, func(d *rand.Rand) archiveConditions {
 			return archiveConditions{wrong: oneOf(d, 0.05, 0.3)}
 		}),
 		{name: "archive object lost", run: func(b injection) bool {
@@ -57,6 +68,8 @@ type archiveConditions struct {
 	latency time.Duration
 	// failures and wrong are the probabilities of an error and of a wrong response to a read.
 	failures, wrong float64
+	// With rejectsVolumes every upload of an audit volume fails, and with losesResponses it does so after taking effect.
+	rejectsVolumes, losesResponses bool
 }
 
 // faultyStore is the archive as one machine sees it.
@@ -95,7 +108,31 @@ func (s faultyStore) request(ctx context.Context, name string, operation func() 
 
 // Create implements archive.Store.
 func (s faultyStore) Create(ctx context.Context, name string, content []byte) error {
-	_, err := s.request(ctx, name, func() error { return s.store.Create(ctx, name, content) })
+	_, err := s.request(ctx, name, func() error {
+		if strings.HasPrefix(name, "audit/") && path.Base(name) != "marker" {
+			return s.createVolume(ctx, name, content)
+		}
+		return s.store.Create(ctx, name, content)
+	})
+	return err
+}
+
+// createVolume creates the object of an audit volume.
+func (s faultyStore) createVolume(ctx context.Context, name string, content []byte) error {
+	w := s.m.world
+	c := w.store.conditions.Load()
+	if c != nil && c.rejectsVolumes {
+		w.count("audit upload rejected")
+		return errSlowDown
+	}
+	err := s.store.Create(ctx, name, content)
+	if err == nil {
+		s.m.reachPoint(volumeUploaded)
+	}
+	if c != nil && c.losesResponses {
+		w.count("audit upload response lost")
+		return errSlowDown
+	}
 	return err
 }
 

@@ -64,6 +64,12 @@ func matchesFilters(s shape) bool {
 		cmp.Or(*election, s.ElectionTimeout) == s.ElectionTimeout && (s.ReadLeases || !*leasesOnly)
 }
 
+// forNewSeed returns the options with which a campaign draws a new seed. One in four has an audit archive.
+func (o planOptions) forNewSeed(seed uint64) planOptions {
+	o.audit = o.audit || seed%4 == 0
+	return o
+}
+
 // totals accumulates a campaign's results.
 type totals struct {
 	runs, failed            int
@@ -147,7 +153,7 @@ func TestCampaign(t *testing.T) {
 			return p, ""
 		}
 		for ; p.Seed == 0 || !matchesFilters(p.Shape); seed++ {
-			p = options.draw(seed)
+			p = options.forNewSeed(seed).draw(seed)
 		}
 		return p, fmt.Sprint(newSeedPrefix, p.Seed)
 	}
@@ -161,7 +167,7 @@ func TestCampaign(t *testing.T) {
 				if len(r.Findings) > 0 {
 					fmt.Printf("FOUND in %s, after %v of CPU: %.300s\n", filepath.Join(folder, name), all.cpu.Round(time.Second), r.Findings[0])
 					if *recording && strings.HasPrefix(name, newSeedPrefix) {
-						recordSeed(t, seedsFile, p.Seed, options)
+						recordSeed(t, seedsFile, p.Seed, options.forNewSeed(p.Seed))
 					}
 				} else if err := os.RemoveAll(filepath.Join(folder, name)); err != nil {
 					t.Error(err)

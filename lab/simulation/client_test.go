@@ -55,6 +55,8 @@ func newWorkloads() map[string]workload {
 		"proxies":       &proxies{},
 		"registrations": &registrations{},
 		"backups":       &backups{},
+
+		"archived accesses": &archivedAccesses{},
 	}
 }
 
@@ -78,6 +80,8 @@ type client struct {
 	rng  *rand.Rand
 	// last is the target of the latest request.
 	last *machine
+	// sent is how often net/http sent the latest request.
+	sent int
 }
 
 // client returns a client with the given identity headers. The name seeds its random numbers. The caller must close it.
@@ -174,7 +178,8 @@ func (c *client) try(m *machine, port int, r call.Request) (call.Response, error
 	var sent atomic.Int32
 	trace := &httptrace.ClientTrace{WroteHeaders: func() { sent.Add(1) }}
 	a, err := c.Send(httptrace.WithClientTrace(c.w.ctx, trace), m.address(port), r)
-	if a.Status == http.StatusForbidden && sent.Load() > 1 {
+	c.sent = max(int(sent.Load()), 1)
+	if a.Status == http.StatusForbidden && c.sent > 1 {
 		return call.Response{}, errors.New("net/http has sent it again over a new connection, with a nonce that is spent")
 	}
 	if a.Status == http.StatusInternalServerError {
@@ -258,6 +263,7 @@ type patient struct {
 const (
 	firstSubscribed = 1000
 	firstAccessed   = 2000
+	firstArchived   = 2100
 	firstHandedOver = 2500
 	firstBackedUp   = 2900
 	firstLife       = 3000

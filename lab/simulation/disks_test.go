@@ -38,6 +38,7 @@ func diskFaults() []faultKind {
 		{name: "old disk", weight: 1, longest: 20 * time.Second, reach: alone, run: func(b injection) bool {
 			old, err := b.m.disk.AfterCrash(100, 0)
 			b.w.check(err)
+			b.w.noteRepeat(b.m)
 			b.hold()
 			b.w.noteLoss(b.m, unshippedFor)
 			b.m.losePower(0, 0, false)

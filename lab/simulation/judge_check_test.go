@@ -22,6 +22,10 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		alarms        = `{"Alarms":[{"Set":{"First":"2027-01-04T08:00:00Z","Times":1},"End":{"Rang":["2027-01-04T08:00:01Z"]}}]}`
 		accesses      = `{"Answered":[{"Request":"a","Node":"n1","At":1},{"Request":"b","Node":"n1","At":5}],` +
 			`"Losses":[{"Node":"n1","From":4,"To":6}],"Logged":{"a":true}}`
+		archived = `{"Reads":[{"Request":"a","Node":"n1","At":1,"Sent":1},{"Request":"b","Node":"n1","At":5,"Sent":1},` +
+			`{"Request":"c","Node":"n1","At":8,"Sent":1},{"Request":"d","Sent":2}],"Entries":{"a":1,"c":2,"d":2},` +
+			`"Losses":[{"Node":"n1","From":4,"To":6}],"Repeats":[{"Node":"n1","From":7,"To":9}],` +
+			`"Exports":[{"Lacks":0}],"MustMove":true,"Archived":5,"Findings":[]}`
 		vaccinations = `{"Doses":[{"Told":[201,422]}],"Searches":[{"Want":{"a":2},"Got":{"a":2}}]}`
 		deaths       = `{"Looks":[{"Status":"matched","Dead":true,"HasIssues":false},{"Status":"cancelled","Dead":false,"HasIssues":true}]}`
 		submissions  = `{"Rounds":[{"Reports":[{"Want":{"stored":2},"Got":{"stored":2}}],"Due":["a 1"],"Held":["a 1"]}]}`
@@ -74,6 +78,13 @@ func TestChecksFindWhatIsWrong(t *testing.T) {
 		{"bookings", bookings, `"Busy":1`, `"Busy":0`, "slot shown wrongly"},
 		{"bookings", bookings, `{"ID":"a"`, `{"ID":"b"`, "not once and in order"},
 		{"accesses", accesses, `"From":4`, `"From":6`, "access not logged"},
+		{"archived accesses", archived, `"a":1`, `"a":0`, "access not logged"},
+		{"archived accesses", archived, `"From":4`, `"From":6`, "access not logged"},
+		{"archived accesses", archived, `"a":1`, `"a":2`, "access logged twice"},
+		{"archived accesses", archived, `"From":7`, `"From":9`, "access logged twice"},
+		{"archived accesses", archived, `"Lacks":0`, `"Lacks":1`, "export incomplete"},
+		{"archived accesses", archived, `"Archived":5`, `"Archived":0`, "void"},
+		{"archived accesses", archived, `"Findings":[]`, `"Findings":["link 2 was changed"]`, "chain not verified"},
 		{"backups", backups, `"1":{"Version":2`, `"1":{"Version":1`, "acknowledged write lost"},
 		{"backups", backups, `"Cut":4000000000`, `"Cut":2500000000`, "write from later"},
 		{"backups", backups, `"Lost":5000000000`, `"Lost":2500000000`, "write from later"},

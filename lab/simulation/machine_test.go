@@ -153,7 +153,7 @@ func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 	})
 	m.world.check(<-lost)
 	if unsyncedPercent < 100 {
-		m.world.noteLoss(m, unsyncedFor)
+		m.world.noteLoss(m, m.world.plan.unsyncedFor())
 	}
 	if node := m.node.Load(); node != nil {
 		node.Host().Background.End() // without transferring leadership

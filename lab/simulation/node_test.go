@@ -60,6 +60,7 @@ func (m *machine) run(ctx context.Context) error {
 		limits = consensus.Limits{SnapshotEntries: 192, TrailingEntries: 16}
 	}
 	services := api.NewNode()
+	services.SpeedUpAudit(archive.Speedup(s.AuditSpeedup))
 	config := services.Configure(cluster.Config{
 		NodeID: m.name, DataCentre: s.centreOf(m.number), Dir: m.dir, FS: m.faultyDisk.FS, ExtraDirs: []string{accessFolder}, Network: network,
 		Shards: s.Shards, Voters: s.Voters, Grace: grace, ElectionTimeout: m.ElectionTimeout, ReadLeases: m.ReadLeases,

@@ -36,6 +36,8 @@ type shape struct {
 	Backups bool `json:",omitempty"`
 	// ArchiveLatency is the longest delay of a request to a healthy archive.
 	ArchiveLatency time.Duration `json:",omitempty"`
+	// If set, AuditSpeedup moves audit entries to the archive, and divides the waits before that.
+	AuditSpeedup int `json:",omitempty"`
 	settings
 }
 
@@ -66,12 +68,12 @@ type planOptions struct {
 	lasts, calm time.Duration
 	// With storms there is hardly a quiet time between faults, and clients hurry at one fault in four. That finds more
 	// with the same CPU, and simulates less time.
-	storms, splits, backups bool
+	storms, splits, backups, audit bool
 }
 
 // optionsFromFlags returns the options of the command line, with the given duration and storms.
 func optionsFromFlags(lasts time.Duration, storms bool) planOptions {
-	return planOptions{lasts: lasts, calm: *quiet, storms: storms, splits: *splits, backups: *backsUp}
+	return planOptions{lasts: lasts, calm: *quiet, storms: storms, splits: *splits, backups: *backsUp, audit: *archivesAudit}
 }
 
 // drawPlan returns the plan of a seed under the options of the command line.
@@ -160,6 +162,9 @@ func (o planOptions) draw(seed uint64) plan {
 		p.Faults = append(p.Faults, drawLastingFault(seed, s))
 	}
 	addPoints(p)
+	if o.audit {
+		p.addAuditArchive()
+	}
 	return p
 }
 

@@ -34,6 +34,8 @@ var (
 	out       = flag.String("out", "", "a folder for the plan, the log, the history and the result of a run; in a campaign of each that fails")
 	traced    = flag.Bool("trace", false, "the log has every event of the bus, and the nodes' debug lines")
 	judged    = flag.String("history", "", "a file with the history of a run, for TestJudgeHistory")
+
+	archivesAudit = flag.Bool("audit", false, "audit entries move to a failing archive; a campaign has that in one seed of four")
 )
 
 // The files in a run's output directory.
@@ -129,6 +131,9 @@ func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string
 	}
 	if p.Shape.Backups && checked["backups"] == 0 {
 		r.Findings = append(r.Findings, finding{"void", "no restore was checked"})
+	}
+	if p.Shape.AuditSpeedup != 0 && checked["archived accesses"] == 0 {
+		r.Findings = append(r.Findings, finding{"void", "no archived access was checked"})
 	}
 	return r, history
 }

@@ -36,7 +36,7 @@ const (
 	alone
 )
 
-// faultKinds returns every kind of fault.
+// faultKinds returns every kind of fault, except auditFaults.
 func faultKinds() []faultKind {
 	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults(), archiveFaults(), lastingFaults())
 }
@@ -75,7 +75,7 @@ func (w *world) injectFaults() {
 		}
 		return err == nil
 	}
-	kinds, atOnce := faultKinds(), make(chan struct{}, w.plan.Shape.Voters/2+1)
+	kinds, atOnce := slices.Concat(faultKinds(), auditFaults()), make(chan struct{}, w.plan.Shape.Voters/2+1)
 	for _, f := range w.plan.Faults {
 		known := slices.IndexFunc(kinds, func(k faultKind) bool { return k.name == f.Kind })
 		if known < 0 {

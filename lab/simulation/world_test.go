@@ -45,6 +45,7 @@ type world struct {
 	points      map[string]int // how often each fault point was reached
 	traps       []*trap
 	losses      []loss
+	repeats     []loss // intervals whose audit entries a node may ship twice
 	skews       []skew
 	// asked maps the ids of backups that faults requested to the true time of the request.
 	asked     map[string]time.Duration

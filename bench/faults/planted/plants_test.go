@@ -25,6 +25,8 @@ type plant struct {
 	splits bool
 	// backups: the simulator looks for it in clusters that are restored and recovered.
 	backups bool
+	// audit: the simulator looks for it in clusters that move audit entries to an archive.
+	audit bool
 }
 
 // plants are the bugs.
@@ -397,6 +399,16 @@ func plants() []plant {
 		{
 			name:  "accesses that could not be shipped are given up",
 			edits: []edit{{"api/server/audit/archive/ship.go", "failed[i] = failedWrite{b, err}", "failed[i] = failedWrite{b, nil}"}},
+		},
+		{
+			name:  "an audit volume is deleted although its upload failed",
+			edits: []edit{{"api/server/audit/archive/move.go", "state.Object, object); err != nil {", "state.Object, object); err != nil && false {"}},
+			audit: true,
+		},
+		{
+			name:  "an audit block that is shipped again is stored again",
+			edits: []edit{{"api/server/audit/archive/ship.go", "taken = found && !b.block.EqualsEncoded(old.Body)", "taken = found && len(old.Body) > 0"}},
+			audit: true,
 		},
 		{
 			name:  "a prescription's change is dated by a clock that is behind",
