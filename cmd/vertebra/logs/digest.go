@@ -37,6 +37,18 @@ type digestKinds struct {
 type digestKey struct {
 	level   slog.Level
 	message string
+	// backfill keeps the end of one backfill, for which an operator may be waiting, from hiding that of another.
+	backfill string
+}
+
+func digestKeyOf(r slog.Record) digestKey {
+	key := digestKey{level: r.Level, message: r.Message}
+	for a := range r.Attrs {
+		if a.Key == "backfill" {
+			key.backfill = a.Value.String()
+		}
+	}
+	return key
 }
 
 // digestKind is the rate-limiting state of one message.
@@ -85,7 +97,7 @@ func (d *digest) Handle(ctx context.Context, r slog.Record) error {
 func (k *digestKinds) allow(r slog.Record, to slog.Handler) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	key := digestKey{r.Level, r.Message}
+	key := digestKeyOf(r)
 	kind := k.lines[key]
 	if kind == nil {
 		kind = &digestKind{every: digestEvery}

@@ -55,3 +55,25 @@ func TestLinesOfShardsAreSummedUp(t *testing.T) {
 		time.Sleep(digestEvery)
 	})
 }
+
+func TestEveryBackfillIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out reader
+		log, err := New(&out, "text", "info")
+		if err != nil {
+			t.Fatal(err)
+		}
+		names := []string{"first", "second", "third"}
+		for _, name := range names {
+			for shard := range 10 {
+				log.Info("a shard is backfilled", "shard", shard, "backfill", name)
+			}
+		}
+		time.Sleep(3 * digestMost)
+		for _, name := range names {
+			if !strings.Contains(out.String(), "shard=9 backfill="+name+" left_out=6") {
+				t.Errorf("the last line about %s is missing from\n%s", name, out.String())
+			}
+		}
+	})
+}
