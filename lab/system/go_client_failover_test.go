@@ -89,23 +89,28 @@ func TestGoClientSurvivesTheLossOfEachNode(t *testing.T) {
 // buildGuideProgram builds an example of the manual outside the repository, and returns the program's path.
 func buildGuideProgram(t *testing.T, source string) string {
 	t.Helper()
+	dir := writeOutsideModule(t, map[string]string{"main.go": source})
+	runIn(t, dir, "go", "build", "-buildvcs=false", ".")
+	return filepath.Join(dir, "program")
+}
+
+// writeOutsideModule writes files as a module named program that requires this one, and returns its directory.
+func writeOutsideModule(t *testing.T, files map[string]string) string {
+	t.Helper()
 	root := resultOf(filepath.Abs("../..")).must(t)
 	dir := resultOf(os.MkdirTemp("", "vertebra-client")).must(t) // programs may not be able to run from t.TempDir
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	read := func(name string) string { return string(resultOf(os.ReadFile(filepath.Join(root, name))).must(t)) }
 	// The module copies our requirements, so that the build needs no network.
 	header := fmt.Sprintf("module program\n\nrequire vertebra v0.0.0\n\nreplace vertebra => %q", root)
-	for name, content := range map[string]string{
-		"go.mod":  strings.Replace(read("go.mod"), "module vertebra", header, 1),
-		"go.sum":  read("go.sum"),
-		"main.go": source,
-	} {
+	files["go.mod"] = strings.Replace(read("go.mod"), "module vertebra", header, 1)
+	files["go.sum"] = read("go.sum")
+	for name, content := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	runIn(t, dir, "go", "build", "-buildvcs=false", ".")
-	return filepath.Join(dir, "program")
+	return dir
 }
 
 func runIn(t *testing.T, dir, name string, args ...string) {

@@ -130,7 +130,21 @@ func (c *rollingCluster) request(i int, method, path, id, body string) string {
 	return string(text)
 }
 
-// TestRollbackOfARollingUpgrade upgrades every node with the version held, rolls every node back, and upgrades again.
+// awaitBackfills waits until both shards have had the backfills that rewrite a lived-in population of release 0.4.
+func (c *rollingCluster) awaitBackfills() {
+	for _, name := range []string{
+		"concealed", "ended-contacts", "late-summaries", "pointer-labels", "prescription-timers", "visible-prescriptions",
+	} {
+		testenv.Eventually(c.t, "the backfill "+name+" has ended", func() bool {
+			logs := c.nodes[0].log.String() + c.nodes[1].log.String() + c.nodes[2].log.String()
+			return strings.Contains(logs, "shard=1 backfill="+name+" decisions=") &&
+				strings.Contains(logs, "shard=2 backfill="+name+" decisions=")
+		})
+	}
+}
+
+// TestRollbackOfARollingUpgrade upgrades every node with the version held, rolls every node back, and upgrades again,
+// all under load. The lived-in population that the previous release stored must read the same throughout.
 func TestRollbackOfARollingUpgrade(t *testing.T) {
 	previous, current := previousRelease(t), builtBinary(t)
 	t.Parallel()
@@ -146,7 +160,9 @@ func TestRollbackOfARollingUpgrade(t *testing.T) {
 	for _, p := range c.nodes {
 		p.waitReady()
 	}
-	for _, program := range []string{current, previous, current} {
+	population := newLivedIn(c, previous)
+	stopLoad := population.startLoad()
+	for round, program := range []string{current, previous, current} {
 		c.replace(0, program)
 		c.replace(1, program)
 		if program == current {
@@ -157,8 +173,14 @@ func TestRollbackOfARollingUpgrade(t *testing.T) {
 			c.await(current, "status", "by n1, n2, n3, so the upgrade can be rolled back")
 		}
 		c.await(program, "check", ": 0 findings")
+		population.check([]string{"after the upgrade", "after the rollback", "after the second upgrade"}[round])
 	}
 	c.await(current, "finalise", "the upgrade is finalised")
+	c.awaitBackfills()
+	stopLoad()
+	population.check("after the backfills")
+	population.finishPrescriptions()
+	c.await(current, "check", ": 0 findings")
 	c.stop(2)
 	c.start(2, previous)
 	c.nodes[2].awaitExit()
