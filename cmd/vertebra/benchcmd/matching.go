@@ -10,21 +10,23 @@ import (
 
 	"vertebra/bench"
 	"vertebra/bench/matches"
+	"vertebra/bench/meter"
 	"vertebra/bench/people"
 	"vertebra/cmd/vertebra/cli"
 )
 
 // matchingSettings holds the settings of bench matching.
 type matchingSettings struct {
-	HTTP          string `koanf:"http"`
-	GRPC          string `koanf:"grpc"`
-	Admin         string `koanf:"admin"`
-	Patients      int    `koanf:"patients"`
-	Seed          uint64 `koanf:"seed"`
-	National      bool   `koanf:"national-density"`
-	Clients       int    `koanf:"clients"`
-	Registrations int    `koanf:"registrations"`
-	Rows          int    `koanf:"rows"`
+	HTTP          string        `koanf:"http"`
+	GRPC          string        `koanf:"grpc"`
+	Admin         string        `koanf:"admin"`
+	Patients      int           `koanf:"patients"`
+	Seed          uint64        `koanf:"seed"`
+	National      bool          `koanf:"national-density"`
+	Clients       int           `koanf:"clients"`
+	Registrations int           `koanf:"registrations"`
+	Rows          int           `koanf:"rows"`
+	Settle        time.Duration `koanf:"settle"`
 }
 
 const defaultMatchingHTTP = "127.0.0.1:8080"
@@ -45,6 +47,9 @@ mistakes. A fifth of them are hard cases: twins, spouses, a parent and child wit
 namesakes and swapped NHS numbers. The command loads these relatives itself. The deaths stay
 recorded, so they can be measured only once on a node.
 
+The duplicate checks that follow a load use the node's processors too. Set --settle to wait
+for them first.
+
 Exit status: 0 success, 1 error, 2 invalid usage, 3 a living person was marked dead.`,
 		Args: cobra.NoArgs,
 	}
@@ -58,6 +63,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a living person was marked d
 	flags.Int("clients", 4, "number of concurrent registrars, up to 1024")
 	flags.Int("registrations", 100, "number of deaths to register, up to a fifth of --patients")
 	flags.Int("rows", 2000, "rows per batch trace file; 0 skips batch traces")
+	flags.Duration("settle", 0, "longest wait for the duplicate checks after a load; 0 does not wait")
 	cmd.RunE = cli.WithSettings(p.Program, (*matchingSettings).validate, p.runMatching)
 	return cmd
 }
@@ -77,12 +83,16 @@ func (s *matchingSettings) validate() (matches.Node, error) {
 	f.Check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
 	f.Check(s.Registrations >= 0 && s.Registrations <= s.Patients/5, "registrations", "%d is not between 0 and a fifth of the people", s.Registrations)
 	f.Check(s.Rows >= 0 && s.Rows <= maxTracedRows, "rows", "%d is not between 0 and %d", s.Rows, maxTracedRows)
+	f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
 	return matches.Node{HTTP: s.HTTP, GRPC: s.GRPC, Admin: s.Admin, Generator: people.New(s.Seed).WithNationalDensity(s.National),
 		People: s.Patients, Nonce: uint64(time.Now().UnixNano())}, errors.Join(f...)
 }
 
 func (p *benchProgram) runMatching(ctx context.Context, s matchingSettings, node matches.Node) error {
 	err := bench.Check(ctx, bench.Target{HTTP: s.HTTP}.BehindGateway(), bench.Settings{Patients: s.Patients, Seed: s.Seed})
+	if err == nil && s.Settle > 0 && !meter.AwaitDuplicateChecks(ctx, []meter.Server{{Admin: s.Admin}}, s.Settle) {
+		fmt.Fprintln(p.Stderr, "vertebra: duplicate checks may still be running")
+	}
 	if err == nil && s.Rows > 0 {
 		err = matches.BatchTraces(ctx, node, s.Rows, func(t matches.TraceResult) { fmt.Fprintln(p.Stdout, t) })
 	}
