@@ -29,7 +29,8 @@ func TestUnreachablePeersLogFewLines(t *testing.T) {
 			return strings.Count(log()[before:], `msg="cannot connect to peer" peer=`+n.id+"@") >= 8
 		})
 		lines := slices.DeleteFunc(slices.Collect(strings.Lines(log()[before:])), func(line string) bool {
-			return strings.Contains(line, " level=DEBUG ")
+			// A new cluster reports each backfill a few times, whether or not its peers are reachable.
+			return strings.Contains(line, " level=DEBUG ") || strings.Contains(line, `msg="a shard is backfilled"`)
 		})
 		seconds := max(time.Since(start).Seconds(), 4)
 		if float64(len(lines)) > 2*seconds {
