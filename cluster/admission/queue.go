@@ -128,10 +128,11 @@ func (q *Queue) Waiting() int {
 }
 
 // full reports whether a client, which is nil if it is idle, has used up its share of the queue. A newcomer gets its
-// share although the others have filled the queue, but only up to twice the capacity.
+// share although the others have filled the queue, but only up to twice what they may have filled it with.
 func (q *Queue) full(c *client) bool {
 	capacity := q.capacity()
-	if float64(q.waiting) >= 2*capacity && (c != nil && c.waiting.Len() > 0 || len(q.queued) >= maxWaiting) {
+	most := 2 * max(capacity, burstWaiting)
+	if float64(q.waiting) >= most && (c != nil && c.waiting.Len() > 0 || len(q.queued) >= maxWaiting) {
 		return true
 	}
 	return c != nil && c.waiting.Len() > 0 && float64(c.waiting.Len()) >= capacity*c.weight/q.weights

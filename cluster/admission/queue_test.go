@@ -211,6 +211,34 @@ func TestSustainedOverloadIsRejectedOnArrival(t *testing.T) {
 	})
 }
 
+// The capacity falls when the node's rate becomes known, while the flood's first writes still wait.
+func TestBurstLeavesOthersTheirShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := busyQueue(1, Config{Stall: time.Hour})
+		first, _ := q.Enter(t.Context(), "flood")
+		defer first.Leave()
+		var all sync.WaitGroup
+		defer all.Wait()
+		enter := func(client string) {
+			all.Go(func() {
+				p, _ := q.Enter(t.Context(), client)
+				p.Leave()
+			})
+		}
+		for range burstWaiting {
+			enter("flood")
+		}
+		time.Sleep(burstTime + interval)
+		for range minWaiting {
+			enter("other")
+		}
+		synctest.Wait()
+		if others := q.Waiting() - burstWaiting; others != minWaiting/2 {
+			t.Errorf("%d writes of the other client wait, want %d", others, minWaiting/2)
+		}
+	})
+}
+
 func TestFloodDoesNotStartAllAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := New(Config{Places: func() int { return 8 }, Stall: time.Hour, CoreWait: func() time.Duration { return 0 }})
