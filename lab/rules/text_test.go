@@ -52,7 +52,7 @@ var (
 	codePattern    = regexp.MustCompile("`([^`\n]+)`")
 	linkPattern    = regexp.MustCompile(`\]\(([^)#:\s]+)(?:#[^)]*)?\)`)
 	pathPattern    = regexp.MustCompile(`^\.{0,2}/?[A-Za-z0-9_.-]+(?:/[A-Za-z0-9_.-]+)*/?$`)
-	commandPattern = regexp.MustCompile(`(?:^|[\s;|(&])(?:go run )?(?:\./cmd/vertebra|(?:\./)?vertebra) ([a-z][a-z-]*)((?:\s+[^\s;|&]+)*)`)
+	commandPattern = regexp.MustCompile(`(?:^|[\s;|(&])(?:go run )?(?:\./cmd/vertebra|(?:\./)?vertebra) ([a-z][a-z-]*)\b((?:\s+[^\s;|&]+)*)`)
 	flagPattern    = regexp.MustCompile(`(?:^|\s)--([a-z][a-z-]*)`)
 	usePattern     = regexp.MustCompile(`(?:Use:\s+|\b(?:[Cc]ommand|[Gg]roup)\()"([a-z-]+)`)
 	testPattern    = regexp.MustCompile(`\b((?:Test|Benchmark|Fuzz)[A-Z][A-Za-z0-9_]*)\b`)
