@@ -55,7 +55,12 @@ function morph(node, fresh) {
 function keepFresh(main) {
   const every = 1000 * main.dataset.every, rest = 1000 * main.dataset.rest;
   const stale = document.getElementById("stale");
-  let active = Date.now(), fetched = Date.now(), updated = clock(), busy = false;
+  let active = Date.now(), fetched = Date.now(), updated = clock(), busy = false, left = 0;
+  const patience = 20000;
+  // A reload would cancel the loading of the next page, such as the one after a sign-in that ended this page's session.
+  // A download begins in the same way but leaves this page in place, so the wait is bounded.
+  addEventListener("beforeunload", () => (left = Date.now()));
+  const reload = () => Date.now() - left > patience && location.reload();
   const warn = (why) => {
     const text = `This page was last updated at ${updated}: ${why}.`;
     if (stale.textContent !== text) stale.textContent = text;
@@ -65,9 +70,9 @@ function keepFresh(main) {
     if (rest && Date.now() - active > rest) return warn("updates resume when you use it");
     busy = true;
     try {
-      const answer = await fetch(location.href, { headers: { "Vertebra-Refresh": "1" }, redirect: "manual", signal: AbortSignal.timeout(20000) });
+      const answer = await fetch(location.href, { headers: { "Vertebra-Refresh": "1" }, redirect: "manual", signal: AbortSignal.timeout(patience) });
       // The session has ended, or the caller may no longer see this: take it off the screen.
-      if (answer.type === "opaqueredirect" || [403, 404].includes(answer.status)) return location.reload();
+      if (answer.type === "opaqueredirect" || [403, 404].includes(answer.status)) return reload();
       if (!answer.ok) return warn("the node cannot update it now");
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
       for (const part of ["main", ".foot"]) morph(document.querySelector(part), page.querySelector(part));

@@ -203,6 +203,13 @@ test("a clinician finds a person by keyboard, reads the record and sees it chang
   await inspect(page, "person");
 
   const record = page.url();
+  // The old page refreshes while the next is still loading, and finds that its session has ended.
+  await page.route("**/records/sign-in", async (route) => {
+    const response = await route.fetch({ maxRedirects: 0 });
+    await page.waitForResponse((refresh) => refresh.url() === record && !refresh.ok());
+    await page.waitForEvent("request", (next) => next.url() === record);
+    await route.fulfill({ response });
+  }, { times: 1 });
   await press(page, "Sign in as this person");
   await shows(page, "A83008", "#looked");
   await inspect(page, "person-own");
