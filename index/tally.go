@@ -1,6 +1,7 @@
 package index
 
 import (
+	"maps"
 	"slices"
 	"strings"
 )
@@ -65,8 +66,20 @@ type Totals struct {
 	First []string
 	// Apart is in no order.
 	Apart []string
-	// If set, no item above bound belongs in First.
+	// If bound is set, First has all the items below it, but may lack the others.
 	bound string
+}
+
+// Clone returns a copy that can be modified.
+func (t *Totals) Clone() Totals {
+	return Totals{t.Count, maps.Clone(t.Groups), slices.Clone(t.First), slices.Clone(t.Apart), t.bound}
+}
+
+// Interrupt records that an ordered scan has stopped after the last item of First.
+func (t *Totals) Interrupt() {
+	if len(t.First) > 0 {
+		t.bound = t.First[len(t.First)-1]
+	}
 }
 
 // Add adds a document to the totals. It copies the item if it keeps it.
@@ -90,11 +103,40 @@ func (t *Tally) Add(to *Totals, item string, treatment Treatment) {
 	}
 }
 
+// Remove is the inverse of Add. Afterwards, [Tally.IsShort] may be true.
+func (t *Tally) Remove(from *Totals, item string, treatment Treatment) {
+	switch {
+	case treatment == TreatAsAbsent:
+		return
+	case treatment == TreatApart || t.SetApart != nil && t.SetApart(item):
+		from.Apart = removeOne(from.Apart, item)
+		return
+	}
+	from.Count--
+	if t.Groups {
+		from.addGroup(strings.Clone(item), -1)
+	}
+	from.First = removeOne(from.First, item)
+}
+
+func removeOne(items []string, item string) []string {
+	if i := slices.Index(items, item); i >= 0 {
+		return slices.Delete(items, i, i+1)
+	}
+	return items
+}
+
+// IsShort reports whether items that the totals did not keep may belong in Totals.First.
+func (t *Tally) IsShort(totals *Totals) bool { return totals.bound != "" && len(totals.First) < t.First }
+
 func (t *Totals) addGroup(item string, count int) {
 	if t.Groups == nil {
 		t.Groups = map[string]int{}
 	}
 	t.Groups[item] += count
+	if count < 0 && t.Groups[item] == 0 {
+		delete(t.Groups, item)
+	}
 }
 
 // Finish sorts and shortens Totals.First after calls of Add.

@@ -136,14 +136,14 @@ func (a *applier) writeDocument(w *record.Write, h, next *head) error {
 	if next.flags&flagDocument != 0 {
 		next.encoded = string(a.value)
 	}
+	a.shard.lists.apply(ListChange{Subject: w.Key.Subject, Document: h.document, Left: true, index: a.next.index}, h.postings)
+	a.shard.lists.apply(ListChange{Subject: w.Key.Subject, Document: d.document, index: a.next.index}, d.postings)
 	return a.writePostings(w.Key, h.postings, d)
 }
 
 // writePostings writes the postings that are new in d and all its covering postings. Postings that covered the previous
 // document but do not cover d lose their copy and become plain candidates.
 func (a *applier) writePostings(k record.Key, before []record.Posting, d documentValue) error {
-	a.shard.lists.applyPostings(before, a.next.index)
-	a.shard.lists.applyPostings(d.postings, a.next.index)
 	compared := len(before)*len(d.postings) <= comparePostings
 	for _, p := range before {
 		if !p.Covers || compared && covers(d.postings, p) {

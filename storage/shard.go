@@ -35,7 +35,7 @@ type Shard struct {
 	recent                        recentKeys   // used only by Apply
 	writes                        stripeWrites // used by the store's readCache
 	gaps                          postingGaps
-	lists                         listVersions
+	lists                         listChanges
 
 	sameTerms atomic.Pointer[SameTermsFunc] // see CompareTerms
 }

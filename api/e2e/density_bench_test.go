@@ -28,7 +28,8 @@ func processCPU(b *testing.B) time.Duration {
 
 // benchmarkRequest reports the CPU time of the whole process for the first request, and for each later one. It first
 // waits for indexing and compaction to subside.
-func (s *spine) benchmarkRequest(b *testing.B, name string, request func()) {
+// If set, change runs before each later request, and its time does not count.
+func (s *spine) benchmarkRequest(b *testing.B, name string, change, request func()) {
 	b.Run(name, func(b *testing.B) {
 		s.t = b
 		since, used := time.Now(), processCPU(b)
@@ -42,18 +43,31 @@ func (s *spine) benchmarkRequest(b *testing.B, name string, request func()) {
 		})
 		request()
 		warm := processCPU(b)
+		var changing time.Duration
 		b.ReportAllocs()
 		for b.Loop() {
+			if change != nil {
+				before := processCPU(b)
+				b.StopTimer()
+				change()
+				b.StartTimer()
+				changing += processCPU(b) - before
+			}
 			request()
 		}
-		b.ReportMetric((processCPU(b)-warm).Seconds()*1000/float64(b.N), "cpu-ms/op")
+		b.ReportMetric((processCPU(b)-warm-changing).Seconds()*1000/float64(b.N), "cpu-ms/op")
 		b.ReportMetric((warm-used).Seconds()*1000, "first-cpu-ms")
 	})
 	s.t = b
 }
 
 func (s *spine) benchmarkGet(b *testing.B, name, as, path string, values ...string) {
-	s.benchmarkRequest(b, name, func() { s.expect(s.ask(as, "GET", path, ""), 200, values...) })
+	s.benchmarkList(b, name, nil, as, path, values...)
+}
+
+// benchmarkList is like benchmarkGet for a list that changes between the requests.
+func (s *spine) benchmarkList(b *testing.B, name string, change func(), as, path string, values ...string) {
+	s.benchmarkRequest(b, name, change, func() { s.expect(s.ask(as, "GET", path, ""), 200, values...) })
 }
 
 // atSizes runs a benchmark on a new node for each size.
@@ -68,23 +82,23 @@ const anyBirthDate = "&birthdate=ge1930-01-01&birthdate=le2020-01-01"
 func BenchmarkDensePractice(b *testing.B) {
 	atSizes(b, 500, 50_000, func(b *testing.B, s *spine, n int) {
 		s.load(details{citizenNumber(n), "Quincey", "Ann", "female", "1984-03-02", "LS1 6AE"}.line("U", mobileOnly, ""))
-		s.fillPractice(n)
+		change := s.fillPractice(n)
 		const issues = qualityPath + "/issues?practice=A83008"
-		s.benchmarkGet(b, "issues", oldGP, issues, "people.#", "100")
-		s.benchmarkGet(b, "rare-issue", oldGP, issues+"&code=placeholder-name", "people.#", "0")
-		s.benchmarkGet(b, "summary", oldGP, qualityPath+"/summary?practice=A83008", "people", fmt.Sprint(n+1))
+		s.benchmarkList(b, "issues", change, oldGP, issues, "people.#", "100")
+		s.benchmarkList(b, "rare-issue", change, oldGP, issues+"&code=placeholder-name", "people.#", "0")
+		s.benchmarkList(b, "summary", change, oldGP, qualityPath+"/summary?practice=A83008", "people", fmt.Sprint(n+1))
 		s.benchmarkGet(b, "search", oldGP, pds+"/Patient?family=Quincey&general-practitioner=A83008"+anyBirthDate,
 			"total", "1")
-		s.fillWorkList(n, n-100)
+		change = s.fillWorkList(n, n-100)
 		s.benchmarkGet(b, "open-tasks", newGP, gpTasks+ofOwner+"B86016&status=requested", "total", "100")
-		s.benchmarkGet(b, "all-tasks", newGP, gpTasks+ofOwner+"B86016", "total", fmt.Sprint(n))
+		s.benchmarkList(b, "all-tasks", change, newGP, gpTasks+ofOwner+"B86016", "total", fmt.Sprint(n))
 	})
 }
 
 func BenchmarkDenseDeathList(b *testing.B) {
 	atSizes(b, 500, 50_000, func(b *testing.B, s *spine, n int) {
-		s.fillDeathList(n)
-		s.benchmarkGet(b, "page", backOffice, deathsPath, "total", fmt.Sprint(n), "registrations.#", "50")
+		change := s.fillDeathList(n)
+		s.benchmarkList(b, "page", change, backOffice, deathsPath, "total", fmt.Sprint(n), "registrations.#", "50")
 	})
 }
 
@@ -96,7 +110,7 @@ func BenchmarkDensePharmacy(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			atSizes(b, 1000, 100_000, func(b *testing.B, s *spine, n int) {
 				fill(s, n)
-				s.benchmarkRequest(b, "release", func() {
+				s.benchmarkRequest(b, "release", nil, func() {
 					resp := s.ask("user:dispenser", "POST", eps+"/Task/$release",
 						withJSON(body, "id", `"`+uuid.NewString()+`"`), "Content-Type", "application/fhir+json")
 					s.expect(resp, 200, "parameter.0.resource.total", fmt.Sprint(prescriptions.MaxNominated))
@@ -129,7 +143,7 @@ func BenchmarkDensePostcode(b *testing.B) {
 		s.benchmarkGet(b, "fuzzy-day", oldGP, search+fuzzy+day, "total", "1")
 		s.benchmarkGet(b, "exact-years", oldGP, search+anyBirthDate, "total", "1")
 		s.benchmarkGet(b, "fuzzy-years", oldGP, search+fuzzy+anyBirthDate, "total", "1")
-		s.benchmarkRequest(b, "create", func() {
+		s.benchmarkRequest(b, "create", nil, func() {
 			n++
 			s.expect(s.ask(oldGP, "POST", pds+"/Patient", createPatientBody(syntheticName(n), "LS2 9JT")), 201)
 		})

@@ -85,18 +85,25 @@ func editedWrite(w record.Write, edits []string) record.Write {
 	return w
 }
 
+// storeList is like storeCopies. It returns a function that writes the first copies again, which changes their list in
+// nearly every shard.
+func (s *spine) storeList(template []record.Write, n int, edits func(i int) []string) (change func()) {
+	s.storeCopies(template, n, edits)
+	return func() { s.storeCopies(template, min(n, 32), edits) }
+}
+
 // fillPractice registers citizens 0 to n-1 with A83008. None has an email address.
-func (s *spine) fillPractice(n int) {
+func (s *spine) fillPractice(n int) (change func()) {
 	first := citizenNumber(0)
 	s.load(details{first, "Bancroft", "Sheila", "female", "1950-03-02", "LS6 3HN"}.line("U", mobileOnly, ""))
 	s.pass(time.Minute) // completes the duplicate check
-	s.storeCopies(s.template(first, record.Demographics, record.Quality), n-1, func(i int) []string {
+	return s.storeList(s.template(first, record.Demographics, record.Quality), n-1, func(i int) []string {
 		return []string{first, citizenNumber(i)}
 	})
 }
 
 // fillWorkList gives B86016 an application from each of n citizens, and rejects the oldest of them.
-func (s *spine) fillWorkList(n, rejected int) {
+func (s *spine) fillWorkList(n, rejected int) (change func()) {
 	first, rig := citizenNumber(0), registryRig{s}
 	s.change(string(mailboxes.RegistrySubject("B86016A")), practiceMailbox("B86016A"))
 	path := rig.apply(0)
@@ -108,7 +115,7 @@ func (s *spine) fillWorkList(n, rejected int) {
 	ids := taskIDs(n, id[8:])
 	edits := func(i int) []string { return []string{first, citizenNumber(i), id, ids[i]} }
 	s.storeCopies(open, n-1, edits)
-	s.storeCopies(ended, rejected-1, edits)
+	return s.storeList(ended, rejected-1, edits)
 }
 
 // taskIDs returns an ID with the given end for each of n citizens. As for a real Task, its alias is in their slot.
@@ -129,13 +136,13 @@ func taskIDs(n int, end string) []string {
 }
 
 // fillDeathList stores n unresolved registrations, received a second apart.
-func (s *spine) fillDeathList(n int) {
+func (s *spine) fillDeathList(n int) (change func()) {
 	const first = 700_000_000
 	unknown := details{"", "Nemo", "Ann", "female", "1931-05-06", "HX1 2AB"}
 	s.expect(s.register(first, "", "2024-05-01", unknown), 201, "status", "unresolved")
 	template := s.template(fmt.Sprint("death/", first), record.DeathRegistrations)
 	received, now := regexp.MustCompile(`\d{17}-`).FindString(string(template[0].Document)), s.Now().UnixMicro()
-	s.storeCopies(template, n-1, func(i int) []string {
+	return s.storeList(template, n-1, func(i int) []string {
 		return []string{fmt.Sprint(first), fmt.Sprint(first + i), received, fmt.Sprintf("%017d-", now-int64(i)*1e6)}
 	})
 }

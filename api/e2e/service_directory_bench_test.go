@@ -29,7 +29,7 @@ func BenchmarkFindServices(b *testing.B) {
 				}
 			}
 			const search = findDentists + "&location.near=53|-1|10&age=40&open-at=now&capacity=green,amber"
-			s.benchmarkRequest(b, "nearby=20", func() { s.expect(s.ask("app", "GET", search, ""), 200, "total", "20") })
+			s.benchmarkRequest(b, "nearby=20", nil, func() { s.expect(s.ask("app", "GET", search, ""), 200, "total", "20") })
 		})
 	}
 }

@@ -24,9 +24,9 @@ func IsWorkList(field uint16) bool {
 		field == FieldDeathList || field == FieldLabels
 }
 
-// HasListVersions reports whether the store tracks when each list in a posting field last changed, so that its totals can
+// HasListChanges reports whether the store tracks the changes to the lists in a posting field, so that their totals can
 // be cached. A list is the postings whose values agree up to the first zero byte. The result affects only speed.
-func HasListVersions(field uint16) bool {
+func HasListChanges(field uint16) bool {
 	return field == FieldRegistrationList || field == FieldDeathList || field == FieldPracticeQuality ||
 		field == FieldConcealed
 }

@@ -1,7 +1,6 @@
 package candidates
 
 import (
-	"cmp"
 	"sync"
 
 	"vertebra/index"
@@ -15,13 +14,12 @@ const (
 	tallyGenerationBytes = 8 << 20
 )
 
-// TallyCache holds each shard's part of the recent tallies of one store. A part is valid until a record enters, leaves or
-// changes in the lists that it has read, so a change to a long list costs a scan of one shard. The zero value is ready
-// to use, and safe for concurrent use.
+// TallyCache holds each shard's part of the recent tallies of one store. A search applies the later changes to a part's
+// lists, so a long list that is in use is not read again. The zero value is ready to use, and safe for concurrent use.
 type TallyCache struct {
 	mu sync.Mutex
 	// When young is full, it replaces old. bytes is its estimated size.
-	young, old map[tallyKey]*cachedPart
+	young, old map[tallyKey]cachedPart
 	bytes      int
 }
 
@@ -31,31 +29,41 @@ type tallyKey struct {
 	shard      storage.ShardID
 }
 
+// cachedPart is a part, and the state of the shard that it describes.
 type cachedPart struct {
-	version storage.ListVersion
-	part    *shardTally
+	mark storage.ListMark
+	part *shardTally
 }
 
-// get returns the part that was computed for a version of its lists, or nil.
-func (c *TallyCache) get(q *index.Query, version storage.ListVersion) *shardTally {
-	key := tallyKey{q.Name, string(q.Args), version.Shard}
+func (c *TallyCache) get(q *index.Query, shard storage.ShardID) (cachedPart, bool) {
+	key := tallyKey{q.Name, string(q.Args), shard}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if found := cmp.Or(c.young[key], c.old[key]); found != nil && found.version == version {
-		return found.part
+	cached, found := c.young[key]
+	if !found {
+		cached, found = c.old[key]
 	}
-	return nil
+	return cached, found
 }
 
-func (c *TallyCache) put(q *index.Query, version storage.ListVersion, part *shardTally) {
+func (c *TallyCache) put(q *index.Query, shard storage.ShardID, cached cachedPart) {
+	key := tallyKey{q.Name, string(q.Args), shard}
+	size := key.sizeWith(cached.part)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if replaced, found := c.young[key]; found {
+		c.bytes -= key.sizeWith(replaced.part)
+	}
+	if c.young == nil || c.bytes+size > tallyGenerationBytes {
+		c.young, c.old, c.bytes = map[tallyKey]cachedPart{}, c.young, 0
+	}
+	c.young[key] = cached
+	c.bytes += size
+}
+
+// sizeWith estimates the size of an entry.
+func (k tallyKey) sizeWith(part *shardTally) int {
 	const entryBytes, itemBytes = 256, 96
 	items := len(part.totals.Groups) + cap(part.totals.First) + len(part.totals.Apart)
-	size := entryBytes + len(q.Args) + items*itemBytes
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.young == nil || c.bytes+size > tallyGenerationBytes {
-		c.young, c.old, c.bytes = map[tallyKey]*cachedPart{}, c.young, 0
-	}
-	c.young[tallyKey{q.Name, string(q.Args), version.Shard}] = &cachedPart{version, part}
-	c.bytes += size
+	return entryBytes + len(k.args) + items*itemBytes
 }
