@@ -127,7 +127,9 @@ func removeOne(items []string, item string) []string {
 }
 
 // IsShort reports whether items that the totals did not keep may belong in Totals.First.
-func (t *Tally) IsShort(totals *Totals) bool { return totals.bound != "" && len(totals.First) < t.First }
+func (t *Tally) IsShort(totals *Totals) bool {
+	return totals.bound != "" && len(totals.First) < t.First
+}
 
 func (t *Totals) addGroup(item string, count int) {
 	if t.Groups == nil {

@@ -4,8 +4,10 @@
 // Go gives goroutines no priorities, and cannot say whether a write waits for a core, a disk or another node. A queue
 // therefore watches how long goroutines wait for a core. While they do not wait, its limit doubles every few
 // milliseconds, so writes that wait for something else keep nobody out. While they do, it falls to a floor: a few
-// writes for each core, plus those that are on their way to another data centre. The floor leaves room for syncs of
-// about ten milliseconds. Behind a much slower disk, a flood completes fewer writes than the cores could run.
+// writes for each core. The floor leaves room for syncs of about ten milliseconds. Behind a much slower disk, a flood
+// completes fewer writes than the cores could run.
+//
+// A write that waits for another data centre gives up its place; see [Proposed].
 //
 // The package imports no other from this repository.
 package admission

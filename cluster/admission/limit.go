@@ -17,6 +17,11 @@ const (
 	maxLimit = 1 << 16
 	// rateWindow is roughly the time over which the rate of writes is averaged.
 	rateWindow = 500 * time.Millisecond
+	// proposalTrips is how many round trips to another data centre a proposal may take before it counts as slowed by the
+	// cores. It travels to the leader, waits for the previous entry, is replicated, and reaches every holder of a lease.
+	proposalTrips = 6
+	// leastRate is a number of writes a second that any node can complete, so that a burst need not start from nothing.
+	leastRate = 250
 )
 
 // limit decides how many writes may be in progress.
@@ -26,6 +31,7 @@ type limit struct {
 	contended time.Time // the end of the last interval with contention
 	completed int       // since adjusted
 	perSecond float64   // moving average of completed writes
+	roundTrip time.Duration
 }
 
 // due reports whether the limit should be adjusted.
@@ -38,6 +44,9 @@ func (l *limit) adjust(c *Config, now time.Time, held int) {
 	l.perSecond += weight * (float64(l.completed)/elapsed.Seconds() - l.perSecond)
 	l.adjusted = now
 	l.completed = 0
+	if c.RoundTrip != nil {
+		l.roundTrip = c.RoundTrip()
+	}
 	switch {
 	case c.CoreWait != nil && c.CoreWait() >= contendedWait:
 		l.contended = now
@@ -50,12 +59,13 @@ func (l *limit) adjust(c *Config, now time.Time, held int) {
 	l.places = min(l.places, headroom*max(l.floor(c), held), maxLimit)
 }
 
-// floor returns the limit for contended cores. By Little's law, the writes that are crossing between data centres
-// number their rate times the round trip.
+// floor returns the limit for contended cores. It allows each write one round trip before it is proposed.
 func (l *limit) floor(c *Config) int {
-	places := c.Places()
-	if c.RoundTrip != nil {
-		places += int(l.perSecond * c.RoundTrip().Seconds())
-	}
-	return max(1, places)
+	return max(1, c.Places()+int(l.perSecond*l.roundTrip.Seconds()))
+}
+
+// proposals returns the number of proposed writes that need no place. By Little's law, the writes that wait for another
+// data centre number their rate times that wait. Any more are waiting for the cores that replicate and apply them.
+func (l *limit) proposals() int {
+	return int(max(l.perSecond, leastRate) * proposalTrips * l.roundTrip.Seconds())
 }

@@ -51,6 +51,7 @@ type Queue struct {
 	queued  map[*client]bool   // those that wait
 	weights float64            // the total weight of the clients that wait
 	waiting int
+	distant int    // proposed writes that have given up their places
 	arrived uint64 // counts the writes that have had to wait
 	ticking bool   // set while a call of tick is scheduled
 	// backlogged is when a write last joined the queue while it was empty.
@@ -75,6 +76,7 @@ type Place struct {
 	started time.Time
 	order   uint64
 	granted chan struct{} // nil unless the write had to wait
+	distant bool          // counted in the queue's distant writes
 }
 
 // New returns an empty queue.
@@ -297,6 +299,9 @@ func (p *Place) Leave() {
 	defer q.mu.Unlock()
 	if !p.started.IsZero() {
 		q.limit.completed++
+	}
+	if p.distant {
+		q.distant--
 	}
 	if p.element != nil {
 		q.remove(p)

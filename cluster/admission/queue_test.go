@@ -29,6 +29,13 @@ func busyQueue(places int, c Config) *Queue {
 // closedLoop runs writers of each client until the time is up, and returns the writes that each client completed and
 // the number that were rejected.
 func closedLoop(q *Queue, writers map[string]int, span time.Duration, write func()) (done map[string]int, rejected int) {
+	return closedLoopWith(q, writers, span, func(context.Context) { write() })
+}
+
+// closedLoopWith is like closedLoop, and gives each write the context of its place.
+func closedLoopWith(
+	q *Queue, writers map[string]int, span time.Duration, write func(context.Context),
+) (done map[string]int, rejected int) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	done = map[string]int{}
@@ -39,7 +46,7 @@ func closedLoop(q *Queue, writers map[string]int, span time.Duration, write func
 				for time.Now().Before(end) {
 					p, err := q.Enter(context.Background(), name)
 					if err == nil {
-						write()
+						write(p.Context(context.Background()))
 						p.Leave()
 					}
 					mu.Lock()
@@ -68,7 +75,7 @@ func TestFloodKeepsTheRunQueueShort(t *testing.T) {
 	}{
 		{"one data centre", 2 * ms, 0},
 		{"a slow disk", 10 * ms, 0},
-		{"three data centres", 70 * ms, 70 * ms},
+		{"three data centres", 240 * ms, 70 * ms},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var runnable, samples, long atomic.Int64
@@ -80,7 +87,7 @@ func TestFloodKeepsTheRunQueueShort(t *testing.T) {
 			})
 			time.Sleep(interval)
 			steady := time.Now().Add(2 * time.Second)
-			done, rejected := closedLoop(q, map[string]int{"": 600}, 5*time.Second, func() {
+			done, rejected := closedLoopWith(q, map[string]int{"": 600}, 5*time.Second, func(ctx context.Context) {
 				ahead := runnable.Add(1)
 				if time.Now().After(steady) {
 					samples.Add(1)
@@ -92,6 +99,7 @@ func TestFloodKeepsTheRunQueueShort(t *testing.T) {
 				time.Sleep(ms)
 				<-core
 				runnable.Add(-1)
+				Proposed(ctx)
 				time.Sleep(test.wait)
 			})
 			if rejected > 0 || done[""] < 3500 || long.Load() > samples.Load()/4 {
@@ -122,6 +130,35 @@ func TestWritesThatWaitForSomethingElseKeepNobodyOut(t *testing.T) {
 			done, _ := closedLoop(q, map[string]int{"": 200}, 4*time.Second, func() { time.Sleep(test.latency) })
 			if done[""] < test.complete {
 				t.Errorf("%s: %d writes completed, want at least %d", test.name, done[""], test.complete)
+			}
+		})
+	}
+}
+
+// A proposal takes several round trips. Those that take longer are waiting for the cores, and must hold back the others.
+func TestProposalsAreLimitedByDistance(t *testing.T) {
+	for _, test := range []struct {
+		name               string
+		roundTrip, latency time.Duration
+		least, most        int // of 200 writers in progress
+	}{
+		{"one data centre", 0, 70 * ms, 8, 8},
+		{"four round trips", 20 * ms, 80 * ms, 200, 200},
+		{"more than the distance explains", 5 * ms, 80 * ms, 9, 24},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			q := busyQueue(8, Config{RoundTrip: func() time.Duration { return test.roundTrip }})
+			var inProgress, seen atomic.Int64
+			time.AfterFunc(9*time.Second+ms/2, func() { seen.Store(inProgress.Load()) })
+			closedLoopWith(q, map[string]int{"": 200}, 10*time.Second, func(ctx context.Context) {
+				inProgress.Add(1)
+				defer inProgress.Add(-1)
+				Proposed(ctx)
+				Proposed(ctx) // as after a conflict
+				time.Sleep(test.latency)
+			})
+			if got := int(seen.Load()); got < test.least || got > test.most || q.distant != 0 {
+				t.Errorf("%s: %d writes were in progress, and %d remain distant", test.name, got, q.distant)
 			}
 		})
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/cluster/admission"
 	"vertebra/cluster/background"
 	"vertebra/consensus"
 	"vertebra/storage/record"
@@ -112,6 +113,7 @@ func (s *Shard) Ready(ctx context.Context) error {
 // Propose replicates a command and returns its result once it is visible on the leader. It releases t, even if t was
 // granted by a former leader.
 func (s *Shard) Propose(ctx context.Context, command record.Command, t Turn) (result record.Result, err error) {
+	admission.Proposed(ctx)
 	err = s.AtLeader(ctx,
 		func(r *Replica) error {
 			made := r.proposeLocal(ctx, []record.Command{command}, s.Host.DataCentre)[0]
@@ -138,6 +140,7 @@ type proposalResult struct {
 // proposeAll proposes a batch to the presumed leader, without retrying. If that node is not the leader, the commands
 // fail with ErrNotLeader and have no effect.
 func (s *Shard) proposeAll(ctx context.Context, commands []record.Command) []proposalResult {
+	admission.Proposed(ctx)
 	defer background.Waiting(ctx).Done()
 	if r := s.LocalLeader(); r != nil {
 		return r.proposeLocal(ctx, commands, s.Host.DataCentre)

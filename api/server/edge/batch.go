@@ -159,6 +159,7 @@ func (s *batches) One(ctx context.Context, name string, writing bool, f *vertebr
 		class := op.class(freshness)
 		place, err := s.edge.writes.enter(ctx, class, s.edge.credentials.application(x.root()))
 		defer place.Leave()
+		ctx = place.Context(ctx)
 		var caller access.Caller
 		var flow *flow
 		if err == nil {
@@ -204,6 +205,7 @@ func (s *batches) do(ctx context.Context, t *task) (*vertebrav1.Held, *Failure) 
 			return err
 		}
 		defer place.Leave()
+		ctx = place.Context(ctx)
 		flow, err := s.edge.gate.queue(ctx, class, t.call.caller.Application)
 		if err != nil {
 			return err

@@ -271,6 +271,7 @@ func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []tas
 		return
 	}
 	defer place.Leave()
+	ctx = place.Context(ctx)
 	for len(numbers) > 0 {
 		flow, places, err := s.edge.gate.queueSome(ctx, classWrite, application, len(numbers))
 		if err != nil {

@@ -149,6 +149,7 @@ func (c *routeCall) serve(ctx context.Context, route service.Route) error {
 	if err != nil {
 		return err
 	}
+	ctx = in.place.Context(ctx)
 	c.leave = in.leave
 	defer func() {
 		if !c.detached {

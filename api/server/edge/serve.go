@@ -72,6 +72,7 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle fun
 		return nil, failure
 	}
 	defer in.leave()
+	ctx = in.place.Context(ctx)
 	if err := s.admit(ctx, c, o); err != nil {
 		return refuse(err)
 	}

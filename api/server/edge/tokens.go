@@ -30,7 +30,7 @@ func (c *tokenCall) Run(ctx context.Context, name string, changes bool, work fun
 			return err
 		}
 		defer c.in.leave()
-		status, err := work(ctx)
+		status, err := work(c.in.place.Context(ctx))
 		if err == nil {
 			c.x.status = status
 		}
