@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"bufio"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -71,7 +70,7 @@ func endFrame(buf []byte, from int) []byte {
 
 // frameReader reads frames of at most limit bytes from one connection.
 type frameReader struct {
-	r       *bufio.Reader
+	r       io.Reader
 	limit   int
 	scratch []byte
 	header  [frameHeader]byte

@@ -88,7 +88,7 @@ func (s *session) close(err error) {
 // read reads frames until the connection ends.
 func (s *session) read() {
 	limit := s.node.config.Limits.FrameBytes
-	r, large := frameReader{r: s.link.reader, limit: limit}, reassembler{limit: limit}
+	r, large := frameReader{r: pollingIfTCP(s.link), limit: limit}, reassembler{limit: limit}
 	for {
 		f, err := r.read()
 		if err == nil {

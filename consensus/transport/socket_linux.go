@@ -14,12 +14,8 @@ const (
 
 // limitUnsent applies unsentBytes to a TCP connection, on a best-effort basis.
 func limitUnsent(conn net.Conn) {
-	conn = rawConn(conn)
-	if g, ok := conn.(*trackedConn); ok {
-		conn = g.Conn
-	}
-	tcp, ok := conn.(*net.TCPConn)
-	if !ok {
+	tcp := tcpConn(conn)
+	if tcp == nil {
 		return
 	}
 	raw, err := tcp.SyscallConn()
