@@ -65,7 +65,8 @@ func (e *Edge) Handler() (http.Handler, error) {
 // Server returns an HTTP server with all timeouts set, so that slow clients cannot hold connections indefinitely.
 func (e *Edge) Server(handler http.Handler) *http.Server {
 	return &http.Server{
-		Handler:           handler,
+		Handler:           notingWrites(handler),
+		ConnContext:       withPacedConn,
 		ReadHeaderTimeout: e.limits.HeaderTime,
 		ReadTimeout:       e.limits.RequestTime,
 		WriteTimeout:      e.limits.writeTimeout(),

@@ -250,7 +250,7 @@ func (p *ports) listen(s Settings, with Deps, edge *api.Edge, handler http.Handl
 		handler = closeConnectionsIf(&p.draining, handler)
 	}
 	p.httpServer = edge.Server(handler)
-	web, rpc := p.http, edge.Listener(p.grpc)
+	web, rpc := edge.HTTPListener(p.http), edge.Listener(p.grpc)
 	var secure credentials.TransportCredentials
 	if s.CertDirectory != nil && s.CertDirectory.ServesTLS() {
 		web, rpc = s.CertDirectory.Listener(web), s.CertDirectory.Listener(rpc)
