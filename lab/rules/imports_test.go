@@ -150,7 +150,11 @@ var forbidden = []struct {
 		return i.own && within(i.from, "cluster/transfer") && !within(i.to, "storage") && !(i.test && within(i.to, "lab"))
 	}},
 	{"a shard runs without a node: it must not import the cluster packages above it", func(i imports) bool {
-		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") && !within(i.to, "cluster/placement", "cluster/transfer", "cluster/shard", scheduler)
+		return i.own && within(i.from, "cluster/shard") && within(i.to, "cluster") &&
+			!within(i.to, "cluster/placement", "cluster/transfer", "cluster/shard", "cluster/admission", scheduler)
+	}},
+	{"admission is a leaf, which shards and the API both import", func(i imports) bool {
+		return i.own && within(i.from, "cluster/admission")
 	}},
 	{"jobs belong to a shard and must not import the node", func(i imports) bool {
 		return i.own && !i.test && within(i.from, "cluster/jobs") && within(i.to, "cluster") && !within(i.to, "cluster/shard", "cluster/jobs", "cluster/faultpoint", scheduler)
@@ -232,6 +236,7 @@ func TestImportDiagram(t *testing.T) {
 		{"the edge and a service", importing("api/server/edge/a.go", "vertebra/api/services/pointers"), "the list that it is given"},
 		{"a service and the edge", importing("api/services/pointers/a.go", "vertebra/api/server/edge"), "does not import the server"},
 		{"a page and a service", importing("api/web/recordview/a.go", "vertebra/api/services/demographics"), "clients of the HTTP interfaces"},
+		{"admission", importing("cluster/admission/a.go", "vertebra/cluster/shard"), "admission is a leaf"},
 		{"scheduler", importing("cluster/background/a.go", "vertebra/cluster/shard"), "the scheduler is a leaf"},
 		{"pacing from above", importing("api/client/a.go", "vertebra/consensus/pacing"), ""},
 		{"pacing and raft", importing("consensus/pacing/a.go", "vertebra/consensus"), "pacing is a leaf"},
