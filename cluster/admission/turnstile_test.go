@@ -37,8 +37,10 @@ func TestBurstStaysOutOfTheRunQueue(t *testing.T) {
 func TestRoundsReleaseTheOldest(t *testing.T) {
 	turnstile := NewTurnstile(2)
 	turnstile.turning = true // the test ends the rounds
-	if turnstile.arrive() != nil || turnstile.arrive() != nil {
-		t.Fatal("the first two arrivals must wait for nothing")
+	for i := range 2 {
+		if turnstile.arrive() != nil {
+			t.Fatalf("arrival %d has to wait", i)
+		}
 	}
 	waiting := []chan struct{}{turnstile.arrive(), turnstile.arrive(), turnstile.arrive()}
 	for round, want := range []int{2, 3, 3} {
