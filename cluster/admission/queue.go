@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -77,6 +78,9 @@ type Place struct {
 	order   uint64
 	granted chan struct{} // nil unless the write had to wait
 	distant bool          // counted in the queue's distant writes
+
+	batch atomic.Pointer[Place] // set while the write counts among the parts of a batch
+	parts atomic.Int32          // the batch's writes that have a place or wait for one
 }
 
 // New returns an empty queue.
@@ -109,6 +113,7 @@ func (q *Queue) Enter(ctx context.Context, client string) (*Place, error) {
 // Wait waits for a place until ctx ends. It is for callers that bound their own waiting writes, as a stream does.
 func (q *Queue) Wait(ctx context.Context, client string) (*Place, error) {
 	p := q.join(client, false)
+	p.joinBatch(placeOf(ctx))
 	if !p.Waited() {
 		return p, nil
 	}
@@ -294,6 +299,7 @@ func (p *Place) Leave() {
 	if p == nil {
 		return
 	}
+	p.leaveBatch()
 	q := p.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()

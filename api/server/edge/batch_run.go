@@ -126,6 +126,7 @@ func (s *batches) batch(ctx context.Context, hands *workerPool, b service.Batch,
 			var place *admission.Place
 			place, err = s.admitBatch(ctx, caller.Application, freshness)
 			defer place.Leave()
+			ctx = place.Context(ctx)
 			if err != nil {
 				tasks[i].reject(err)
 			}
