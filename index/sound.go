@@ -5,8 +5,9 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/antzucaro/matchr"
 	"github.com/cespare/xxhash/v2"
+
+	"vertebra/index/phonetic"
 )
 
 // maxSoundBytes limits how much of a name is encoded. It is ample for a four-character code.
@@ -53,9 +54,9 @@ func encodeSounds(name string) []string {
 		return nil
 	}
 	letters = letters[:min(len(letters), maxSoundBytes)]
-	primary, alternate := matchr.DoubleMetaphone(letters)
+	primary, alternate := phonetic.DoubleMetaphone(letters)
 	codes := make([]string, 0, 3)
-	for _, code := range []string{primary, alternate, matchr.Soundex(letters)} {
+	for _, code := range []string{primary, alternate, phonetic.Soundex(letters)} {
 		code = strings.ToLower(code)
 		if code != "" && !slices.Contains(codes, code) {
 			codes = append(codes, code)
