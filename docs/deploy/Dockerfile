@@ -13,6 +13,8 @@ RUN docs/deploy/shipped go build -o /out/vertebra ./cmd/vertebra
 RUN mkdir -p /out/data /out/certs && chown 65532:65532 /out/data /out/certs && chmod 0700 /out/data /out/certs
 # `vertebra dev` and `vertebra backup person` need a temporary directory.
 RUN mkdir -p /out/root/tmp && chmod 1777 /out/root/tmp
+RUN mkdir /out/root/licences && /out/vertebra licences >/out/root/licences/vertebra && \
+    cat /usr/share/doc/ca-certificates/copyright >/out/root/licences/ca-certificates
 
 FROM scratch
 COPY --from=build /out/root/ /

@@ -155,6 +155,8 @@ func (c *containers) checkBuild() {
 	if !strings.HasPrefix(printed, "vertebra "+version.Tag+" ") || !strings.HasSuffix(printed, "build: cgo, static") {
 		c.t.Errorf("the version is %q, want the shipped build of %s", printed, version.Tag)
 	}
+	pid := c.run("inspect", "--format={{.State.Pid}}", "n1")
+	checkNotices(c.t, run(c.t, "cat", "/proc/"+pid+"/root/licences/vertebra"))
 }
 
 // checkConfinement checks what the kernel enforces on a node.

@@ -63,6 +63,16 @@ func checkVersion(t *testing.T, printed string) string {
 	return commit
 }
 
+// checkNotices checks that a text has the terms of Vertebra, of a module and of the C library.
+func checkNotices(t *testing.T, text string) {
+	t.Helper()
+	for _, want := range []string{"MIT License", "github.com/hashicorp/raft", "GNU LESSER GENERAL PUBLIC LICENSE"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the notices lack %q", want)
+		}
+	}
+}
+
 // firstMatch returns the first group of a pattern's first match, or "".
 func firstMatch(pattern, text string) string {
 	if match := regexp.MustCompile(pattern).FindStringSubmatch(text); match != nil {
@@ -114,9 +124,11 @@ func readFromPackage(t *testing.T, file string) {
 	run(t, "cp", file, root+"/run/vertebra.deb")
 	// Triggers would rebuild the index of all manual pages. Only systemd uses procps.
 	inside("dpkg --install --no-triggers --ignore-depends=procps /run/vertebra.deb")
-	if got := inside("dpkg-query --show vertebra"); !strings.Contains(got, "\t"+version.Number+"+") {
-		t.Errorf("the package is %q, want release %s", got, version.Number)
+	want := strings.ReplaceAll(version.Number, "-", "~")
+	if got := inside("dpkg-query --show vertebra"); !strings.Contains(got, "\t"+want+"+") {
+		t.Errorf("the package is %q, want release %s", got, want)
 	}
+	checkNotices(t, inside("cat /usr/share/doc/vertebra/copyright"))
 	build := version.Number + "+" + checkVersion(t, inside("/usr/bin/vertebra version"))
 
 	unit := inside("cat /usr/lib/systemd/system/vertebra.service")

@@ -12,6 +12,7 @@ import (
 	"vertebra/cmd/vertebra/clustercmd"
 	"vertebra/cmd/vertebra/datacmd"
 	"vertebra/cmd/vertebra/directorycmd"
+	"vertebra/cmd/vertebra/licences"
 	"vertebra/cmd/vertebra/loadcmd"
 	"vertebra/cmd/vertebra/node"
 	"vertebra/cmd/vertebra/servecmd"
@@ -57,6 +58,7 @@ func (a *Application) RootCommand() *cobra.Command {
 		directorycmd.Command(p),
 		certscmd.Command(p),
 		cli.ManualCommand(),
+		licences.Command(p),
 		cli.VersionCommand(p),
 	)
 	root.SilenceUsage, root.SilenceErrors = true, true

@@ -24,7 +24,7 @@ contents:
   - {src: man/*, dst: /usr/share/man/man1/}
   - {src: docs, dst: /usr/share/doc/vertebra/docs, type: tree}
   - {src: README.md, dst: /usr/share/doc/vertebra/README.md}
-  - {src: LICENSE, dst: /usr/share/doc/vertebra/copyright}
+  - {src: copyright, dst: /usr/share/doc/vertebra/copyright}
 scripts:
   postinstall: debian/postinst
   preremove: debian/prerm
