@@ -53,6 +53,9 @@ func (c *pacedConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// NetConn returns the underlying connection, so that an aborted response can reset it.
+func (c *pacedConn) NetConn() net.Conn { return c.Conn }
+
 // CloseWrite lets net/http deliver an error response before it closes a connection with an unread request.
 func (c *pacedConn) CloseWrite() error {
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
