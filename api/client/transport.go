@@ -37,9 +37,9 @@ func newTransport(config Config) *transport {
 	if config.DialContext == nil {
 		t.config.DialContext = (&net.Dialer{Timeout: 3 * time.Second}).DialContext
 	}
-	t.config.TLS = config.TLS.Clone()
+	t.config.TLS = cloneTLS(config.TLS)
 	if config.TLS != nil && config.TLS.GetClientCertificate != nil {
-		get := config.TLS.GetClientCertificate
+		get := t.config.TLS.GetClientCertificate
 		t.config.TLS.GetClientCertificate = func(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			certificate, err := get(info)
 			t.noteCertificate(certificate)
