@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // peerMessagePrefixes returns the prefixes of messages that raft logs repeatedly while a peer is unreachable, hundreds per second
@@ -25,7 +27,19 @@ func peerMessagePrefixes() []string {
 	}
 }
 
-// newRaftLogger forwards raft's messages to slog, one level lower. Messages about unreachable peers go to debug.
+// isRoutine reports whether a warning or an error of raft needs no operator.
+func isRoutine(msg string, args []any) bool {
+	if msg == "failed to get log" {
+		// A leader sends a snapshot in place of compacted entries. If its own state needs a missing entry, raft panics.
+		return slices.ContainsFunc(args, func(arg any) bool {
+			err, _ := arg.(error)
+			return errors.Is(err, raft.ErrLogNotFound)
+		})
+	}
+	return slices.ContainsFunc(peerMessagePrefixes(), func(prefix string) bool { return strings.HasPrefix(msg, prefix) })
+}
+
+// newRaftLogger forwards raft's messages to slog, one level lower. Routine messages go to debug.
 func newRaftLogger(to *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
 	l.RegisterSink(slogSink{to})
@@ -38,7 +52,7 @@ type slogSink struct{ to *slog.Logger }
 // Accept implements hclog.SinkAdapter.
 func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any) {
 	at := slog.LevelDebug
-	if !slices.ContainsFunc(peerMessagePrefixes(), func(begins string) bool { return strings.HasPrefix(msg, begins) }) {
+	if !isRoutine(msg, args) {
 		switch level {
 		case hclog.Error:
 			at = slog.LevelWarn

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 func TestRaftChatterIsQuiet(t *testing.T) {
@@ -25,6 +26,15 @@ func TestRaftChatterIsQuiet(t *testing.T) {
 	if out.Len() != 0 {
 		t.Errorf("of a peer that is away: %s", &out)
 	}
+	l.Error("failed to get log", "index", 1, "error", raft.ErrLogNotFound)
+	if out.Len() != 0 {
+		t.Errorf("of a new replica that needs a snapshot: %s", &out)
+	}
+	l.Error("failed to get log", "index", 1, "error", os.ErrPermission)
+	if !strings.Contains(out.String(), `level=WARN msg="raft: failed to get log"`) {
+		t.Errorf("of a log that cannot be read: %q", &out)
+	}
+	out.Reset()
 	l.Warn("clearing log suffix", "from", hclog.Fmt("%s/%d", "a", 1))
 	l.Named("sub").Error("failed to persist vote", "error", "b")
 	for _, want := range []string{`level=INFO msg="raft: clearing log suffix" from=a/1`, "level=WARN", `error=b`} {

@@ -75,7 +75,7 @@ func (j *jobs) Backfill(ctx context.Context, b Backfill) error {
 		return err
 	}
 	walk.done = true
-	j.Replica.Host.Log.Info("a shard is backfilled", "shard", j.Replica.ID, "backfill", b.Name, "decisions", walk.owed, "seconds", j.Replica.Clock.Base.Now().Sub(walk.began).Seconds())
+	j.scanEnded(ctx, walk.owed > 0, walk.began, "a shard is backfilled", "backfill", b.Name, "decisions", walk.owed)
 	return nil
 }
 

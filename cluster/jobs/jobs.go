@@ -56,6 +56,8 @@ type Supervisor struct {
 	Outbox outboxMetrics
 	// Backlogs measures the work that waits on the shards that this node leads.
 	Backlogs *Backlogs
+	// scanned is set from the end of a backfill or of reindexing until ReindexLoop logs that none is left.
+	scanned atomic.Bool
 }
 
 // Config configures the jobs. Its fields are documented in cluster.Config.

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -52,7 +53,8 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		next := reindexEvery
+		next, complete := reindexEvery, true
+		version := a.Host.Places.Version()
 		for _, s := range a.Shards()[1:] {
 			r := s.Local()
 			if r == nil || !r.Established() {
@@ -60,12 +62,13 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 			}
 			j := Of(r)
 			if j.isFrozen() || r.FrozenNeighbour() != nil {
+				complete = false
 				continue // keep both shards' markers equal until the merge
 			}
 			// A failed backfill resumes where it stopped.
 			var failed error
 			for _, b := range j.all.config.Backfills {
-				if j.Replica.Host.Places.Version() < b.Since {
+				if version < b.Since {
 					continue // older nodes could still write records that need it
 				}
 				if err := j.Backfill(ctx, b); err != nil {
@@ -73,16 +76,31 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 				}
 			}
 			// Wait until no older node can write records in the old format.
-			if j.Replica.Host.Places.Version() >= j.all.config.composedSince() && !j.IsReindexed(ctx) {
+			if version >= j.all.config.composedSince() && !j.IsReindexed(ctx) {
 				failed = errors.Join(failed, j.Reindex(ctx))
 			}
+			complete = complete && failed == nil
 			if failed != nil && !errors.Is(failed, errLeaderChanged) && ctx.Err() == nil {
 				a.Host.Log.Warn("reindex or backfill failed; will retry", "shard", r.ID, "error", failed)
 				next = pacing.Double(wait, reindexPause)
 			}
 		}
+		if complete && a.scanned.Swap(false) {
+			a.Host.Log.Info("backfills are complete on the shards that this node leads", "version", version)
+		}
 		wait = next
 	}
+}
+
+// scanEnded logs the end of a backfill or of reindexing. A scan that changed nothing is logged only at debug level.
+func (j *jobs) scanEnded(ctx context.Context, changed bool, began time.Time, msg string, args ...any) {
+	j.all.scanned.Store(true)
+	level := slog.LevelDebug
+	if changed {
+		level = slog.LevelInfo
+	}
+	args = append(args, "seconds", j.Replica.Clock.Base.Now().Sub(began).Seconds())
+	j.Replica.Host.Log.With("shard", j.Replica.ID).Log(ctx, level, msg, args...)
 }
 
 // composedSince returns the cluster version from which all profiles have their current form.
@@ -279,7 +297,7 @@ func (j *jobs) Reindex(ctx context.Context) error {
 	if err := j.markComposites(ctx, j.all.config.requiredMarkers()); err != nil {
 		return err
 	}
-	j.Replica.Host.Log.Info("a shard is reindexed", "shard", j.Replica.ID, "records", walk.records, "seconds", j.Replica.Clock.Base.Now().Sub(walk.began).Seconds())
+	j.scanEnded(ctx, walk.records > 0, walk.began, "a shard is reindexed", "records", walk.records)
 	return nil
 }
 

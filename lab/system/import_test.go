@@ -224,7 +224,7 @@ func compareImportWithLoad(t *testing.T, seed uint64) {
 	if _, err := imported.stop(); err != nil {
 		t.Fatal(err)
 	}
-	if log := imported.log.String(); strings.Contains(log, "is backfilled") || strings.Contains(log, "is reindexed") {
+	if log := imported.log.String(); strings.Contains(log, "backfill") || strings.Contains(log, "is reindexed") {
 		t.Errorf("the node has scanned the imported records:\n%s", log)
 	}
 	if out, err := exec.Command(w.binary, "check", "--data", data, keys).CombinedOutput(); err != nil {

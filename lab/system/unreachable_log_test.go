@@ -29,13 +29,22 @@ func TestUnreachablePeersLogFewLines(t *testing.T) {
 			return strings.Count(log()[before:], `msg="cannot connect to peer" peer=`+n.id+"@") >= 8
 		})
 		lines := slices.DeleteFunc(slices.Collect(strings.Lines(log()[before:])), func(line string) bool {
-			// A new cluster reports each backfill a few times, whether or not its peers are reachable.
-			return strings.Contains(line, " level=DEBUG ") || strings.Contains(line, `msg="a shard is backfilled"`)
+			return strings.Contains(line, " level=DEBUG ")
 		})
 		seconds := max(time.Since(start).Seconds(), 4)
 		if float64(len(lines)) > 2*seconds {
 			t.Errorf("without %s, more than two lines a second:\n%s", n.id, strings.Join(lines, ""))
 		}
 		t.Logf("without %s: %d lines in %v", n.id, len(lines), time.Since(start))
+	}
+}
+
+// A new cluster has nothing to backfill, so its log says only that the backfills are complete.
+func TestIdleBackfillsLogNoLineForEachShard(t *testing.T) {
+	t.Parallel()
+	p := startProcess(t, builtBinary(t), "dev", "--patients", "0", "--shards", "2")
+	awaitLong(t, "the backfills end", func() bool { return strings.Contains(p.log.String(), "backfills are complete") })
+	if log := p.log.String(); strings.Contains(log, "is backfilled") || strings.Contains(log, "is reindexed") {
+		t.Errorf("the node logs scans that changed nothing:\n%s", log)
 	}
 }
