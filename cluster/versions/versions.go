@@ -12,12 +12,14 @@ const (
 	Release4 = 38
 	// Release5 added reads and searches that wait only for conflicting writes, and failover by node.
 	Release5 = 39
+	// Release6 is the coming release. Anything that a node of Release5 would misread waits for it.
+	Release6 = 40
 
 	// Oldest is the version of a node that has not registered one.
 	Oldest = Release1
 	// Newest is the version of this build.
-	Newest = Release5
+	Newest = Release6
 )
 
 // Earlier returns the versions of all releases before this build, oldest first.
-func Earlier() []int { return []int{Release1, Release2, Release3, Release4} }
+func Earlier() []int { return []int{Release1, Release2, Release3, Release4, Release5} }

@@ -20,16 +20,19 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/node"
 	"vertebra/lab/testenv"
 )
 
 // A recording lists what a released program returned from its data directory. Each testdata/released/format-N.zip has
-// one in reads.json, the directory in data, and a backup in backup if the release could take one.
+// one in reads.json, the directory in data, and a backup and an audit archive if the release could write them.
 type recording struct {
 	// Time is when the directory was last written.
-	Time  time.Time      `json:"time"`
+	Time time.Time `json:"time"`
+	// Ahead is how far the sandbox's clock had been advanced.
+	Ahead time.Duration  `json:"ahead,omitempty"`
 	Reads []recordedRead `json:"reads"`
 }
 
@@ -49,7 +52,7 @@ type recordedRead struct {
 func TestReleasedData(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("testdata/released/format-*.zip")
-	if err != nil || len(files) < 4 {
+	if err != nil || len(files) < len(versions.Earlier()) {
 		t.Fatalf("found only %v: %v", files, err)
 	}
 	for _, file := range files {
@@ -59,10 +62,13 @@ func TestReleasedData(t *testing.T) {
 			runInProcess(t, "check", "--data", data)
 			offset := time.Until(rec.Time)
 			player, stop := startSandboxAt(t, data, offset)
+			if filepath.Base(file) >= "format-5.zip" {
+				checkRetention(t, dir, player)
+			}
 			for _, read := range rec.Reads {
 				var got map[string]string
 				testenv.Eventually(t, "the indexes for "+read.Path+" are rebuilt", func() bool {
-					got = read.send(t, player, offset)
+					got = read.send(t, player, offset+rec.Ahead)
 					return got["status"] != "503"
 				})
 				for _, key := range slices.Sorted(maps.Keys(read.Want)) {

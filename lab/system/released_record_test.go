@@ -61,14 +61,15 @@ func TestRecordFormat(t *testing.T) {
 	rec := recording{Time: time.Now().UTC()}
 
 	player := startOnCopy(t, program, dir)
+	rec.Ahead = clockOffset(t, player)
 	for i := range reads {
-		reads[i].Want = reads[i].send(t, player, 0)
+		reads[i].Want = reads[i].send(t, player, rec.Ahead)
 	}
 	player = startOnCopy(t, program, dir)
 	player.runSteps(t, advanceSteps("PT1H"))
 	services := map[string]int{}
 	for _, read := range reads {
-		later := read.send(t, player, time.Hour)
+		later := read.send(t, player, rec.Ahead+time.Hour)
 		maps.DeleteFunc(read.Want, func(key, value string) bool { return later[key] != value })
 		if read.Want["status"] == "200" {
 			rec.Reads = append(rec.Reads, read)
@@ -151,6 +152,9 @@ func fillRelease(t *testing.T, program, dir string) (reads []recordedRead) {
 		return notifies[serviceOf(a.Path)] - notifies[serviceOf(b.Path)]
 	})
 	player.runSteps(t, advanceSteps("PT1M")) // completes the timers and deliveries that are pending
+	if *recordFormat >= 5 {
+		recordRetention(t, program, dir, p, player)
+	}
 	if *recordFormat > 1 {
 		out, err := exec.Command(program, "backup", "create", filepath.Join(dir, "backup"), "--admin", p.admin).CombinedOutput()
 		if err != nil {

@@ -226,11 +226,7 @@ func (l *livedIn) writePast(api *client.Client, patient int) (summaries, pointer
 		version = resultOf(api.UpdatePatient(ctx, number, version, patches)).must(t).Version()
 	}
 	l.addRead(servecmd.DemographicsPath + "/Patient/" + number)
-	var types []string
-	if l.hasInstalments(patient) { // release 0.4 returned their sum as one MedicationDispense
-		types = []string{"_type", "MedicationRequest"}
-	}
-	l.addRead("/patient-record/FHIR/R4/Patient/"+number+"/$everything", types...)
+	l.addRead("/patient-record/FHIR/R4/Patient/" + number + "/$everything")
 	l.reads = append(l.reads, livedInRead{Request: client.Request{
 		Method: http.MethodPost, Path: historyPath, Body: fmt.Appendf(nil, `{"nhsNumber":%q}`, number),
 		Header: http.Header{"Content-Type": {"application/json"}}, Idempotent: true,
@@ -258,13 +254,6 @@ func (l *livedIn) writePast(api *client.Client, patient int) (summaries, pointer
 		}
 	}
 	return summaries, pointers
-}
-
-// hasInstalments reports whether one of a patient's items was handed over in two parts.
-func (l *livedIn) hasInstalments(patient int) bool {
-	return slices.ContainsFunc(l.prescriptions, func(p storedPrescription) bool {
-		return p.patient == patient && strings.Contains(p.steps, "0003 0006")
-	})
 }
 
 // pointerCaller adds the headers with which a gateway identifies an organisation to the pointer service.

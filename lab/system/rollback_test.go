@@ -18,7 +18,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
+	"vertebra/api"
 	"vertebra/api/server/edge"
+	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/cmd/vertebra/servecmd"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
@@ -53,7 +56,7 @@ func (c *rollingCluster) start(i int, program string) {
 		"--data", filepath.Join(c.dir, fmt.Sprint(i)), "--access", "gateway", "--shards", "2", "--election-timeout", "2s",
 		"--http", ports[0], "--grpc", ports[1], "--admin", ports[2], "--peer", ports[3], "--gossip", ports[4],
 		"--bootstrap-expect", "3", "--join", c.ports[0][4]+","+c.ports[1][4]+","+c.ports[2][4])
-	cmd.Env = append(os.Environ(), "VERTEBRA_HOLD_VERSION=true")
+	cmd.Env = append(os.Environ(), "VERTEBRA_HOLD_VERSION=true", "VERTEBRA_LOG_LEVEL=debug") // for awaitBackfills
 	p.launch(cmd)
 	c.nodes[i] = p
 }
@@ -130,15 +133,16 @@ func (c *rollingCluster) request(i int, method, path, id, body string) string {
 	return string(text)
 }
 
-// awaitBackfills waits until both shards have had the backfills that rewrite a lived-in population of release 0.4.
+// awaitBackfills waits until both shards have had the backfills that are new in this release.
 func (c *rollingCluster) awaitBackfills() {
-	for _, name := range []string{
-		"concealed", "ended-contacts", "late-summaries", "pointer-labels", "prescription-timers", "visible-prescriptions",
-	} {
-		testenv.Eventually(c.t, "the backfill "+name+" has ended", func() bool {
+	for _, b := range api.NewNode().Configure(cluster.Config{}).Backfills {
+		if b.Since < versions.Newest {
+			continue
+		}
+		testenv.Eventually(c.t, "the backfill "+b.Name+" has ended", func() bool {
 			logs := c.nodes[0].log.String() + c.nodes[1].log.String() + c.nodes[2].log.String()
-			return strings.Contains(logs, "shard=1 backfill="+name+" decisions=") &&
-				strings.Contains(logs, "shard=2 backfill="+name+" decisions=")
+			return strings.Contains(logs, "shard=1 backfill="+b.Name+" decisions=") &&
+				strings.Contains(logs, "shard=2 backfill="+b.Name+" decisions=")
 		})
 	}
 }
@@ -228,9 +232,6 @@ func TestRollbackKeepsEveryService(t *testing.T) {
 		}
 		services[serviceOf(reads[i].path)]++
 		same := sameResource(got.body, want.body)
-		if serviceOf(reads[i].path) == "referrals" { // this release derives more fields as it reads an e-referral
-			same = isPartOf(gjson.Parse(got.body), gjson.Parse(want.body))
-		}
 		if got.status != want.status || got.etag != want.etag || want.etag != "" && !same {
 			t.Errorf("GET %s after the rollback:\n%d %s %.700s\nbefore:\n%s %.700s",
 				reads[i].path, got.status, got.etag, got.body, want.etag, want.body)
@@ -333,23 +334,6 @@ func sameResource(a, b string) bool {
 		return gjson.Get(body, `@pretty:{"sortKeys":true}`).Raw
 	}
 	return canonical(a) == canonical(b)
-}
-
-// isPartOf reports whether two JSON values are equal, apart from the fields that only whole has.
-func isPartOf(part, whole gjson.Result) bool {
-	switch {
-	case part.IsObject():
-		fields := whole.Map()
-		for name, value := range part.Map() {
-			if !isPartOf(value, fields[name]) {
-				return false
-			}
-		}
-		return whole.IsObject()
-	case part.IsArray():
-		return whole.IsArray() && slices.EqualFunc(part.Array(), whole.Array(), isPartOf)
-	}
-	return part.Raw == whole.Raw
 }
 
 // serviceOf returns the first segment of a transcript's path, or "" for demographics.

@@ -2,6 +2,7 @@ package release
 
 import (
 	"os"
+	"regexp"
 	"runtime/debug"
 	"strings"
 	"testing"
@@ -30,8 +31,9 @@ func TestBuildFormats(t *testing.T) {
 }
 
 func TestReleaseIsNamedEverywhere(t *testing.T) {
+	patch := regexp.MustCompile(`\.\d+(-dev)?$`)
 	for file, want := range map[string]string{
-		"README.md":                   "release " + Number[:strings.LastIndex(Number, ".")] + ".",
+		"README.md":                   "release " + patch.ReplaceAllString(Number, "$1") + ".",
 		"docs/deploy/helm/Chart.yaml": "version: " + Number + " appVersion: " + Number,
 		"docs/operations/upgrade.md":  "`v" + Number + "`",
 	} {
