@@ -26,10 +26,8 @@ func Comparisons(version int, now time.Time) (all []recovery.TableComparison) {
 		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
 			tx := txn.Begin(restored, later.Key.Subject)
 			err := protect(tx, later)
-			for _, s := range services {
-				if err == nil && !tx.Pending().IsZero() && s.Hooks.OnMutation != nil && s.Since <= version {
-					err = s.Hooks.OnMutation(tx, now)
-				}
+			if err == nil && !tx.Pending().IsZero() {
+				err = services.OnMutation(tx, now, func(since int) bool { return since <= version })
 			}
 			return tx.End(err)
 		}

@@ -149,6 +149,7 @@ func services(e *Edge) edge.Services {
 	for i := range all {
 		applyLegalHolds(&all[i].Module, e.supportsVersion)
 	}
+	applyMutationHooks(all, e.supportsVersion)
 	return all
 }
 

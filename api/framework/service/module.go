@@ -135,10 +135,10 @@ type Hooks struct {
 	TaskWork map[record.Table]background.Kind
 	// Queues lists the tables whose entries the cluster's status reports as a backlog.
 	Queues []Queue
-	// OnMutation runs at the end of any service's transaction, and adds this service's consequences atomically. It
-	// does not run for timers, backfills or Store.RunProcedure.
+	// OnMutation runs at the end of any service's transaction, and adds this service's consequences atomically. Only
+	// backfills skip it, so they must neither delete a resource nor change what a Patient says.
 	OnMutation func(tx *txn.Tx, now time.Time) error
-	// Guard runs before OnMutation, and also for the steps of Store.RunProcedure. It may add preconditions, and rejects
+	// Guard runs before OnMutation, except in a Timer, which cannot be rejected. It may add preconditions, and rejects
 	// the transaction by returning an error.
 	Guard txn.Func
 	// Ready runs before every request of a client, and rejects it by returning an error. It must be quick.

@@ -111,10 +111,7 @@ func (c *call) Write(ctx context.Context, subject record.Subject, request record
 			}
 			tx := txn.Begin(r, current)
 			if response, err = fn(tx); err == nil {
-				err = c.edge.checkGuards(tx)
-			}
-			if err == nil {
-				err = c.edge.onMutation(tx, now)
+				err = c.edge.runHooks(tx, now)
 			}
 			return tx.End(err)
 		})

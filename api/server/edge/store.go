@@ -110,12 +110,7 @@ func (s *store) RunProcedure(ctx context.Context, p alias.Procedure) error {
 				return err
 			}
 		}
-		step.Func = s.edge.guarded(step.Func)
-		decided, err := s.edge.cluster.Update(ctx, step.Subject, step.Request, step.Rule)
-		if err == nil {
-			s.observe(decided.Position)
-		}
-		p.OnResult(decided.Replay, err)
+		p.OnResult(s.UpdateOnce(ctx, step.Subject, step.Request, step.Func))
 	}
 }
 
@@ -148,45 +143,37 @@ func searchResult(found SearchResult) service.SearchResult {
 	}
 }
 
-// Rule is like txn.Rule, but also runs the OnMutation hooks of all services. It converts a panic to an error, because
-// the cluster may run the rule in a goroutine of its own.
+// Rule is like txn.Rule, but also runs the hooks of all services. It converts a panic to an error, because the cluster
+// may run the rule in a goroutine of its own.
 func (e *Edge) Rule(subject record.Subject, fn txn.Func) func(record.Reader) (record.Mutation, error) {
-	now, fn := e.cluster.Now(), e.guarded(fn)
+	now := e.cluster.Now()
 	return func(r record.Reader) (record.Mutation, error) {
 		tx := txn.Begin(r, subject)
 		return tx.End(service.RecoverPanic(func() error {
 			if err := fn(tx); err != nil {
 				return err
 			}
-			return e.onMutation(tx, now)
+			return e.runHooks(tx, now)
 		}))
 	}
 }
 
-// guarded returns fn followed by the Guard hooks of all services.
-func (e *Edge) guarded(fn txn.Func) txn.Func {
-	return func(tx *txn.Tx) error {
-		if err := fn(tx); err != nil {
-			return err
-		}
-		return e.checkGuards(tx)
-	}
-}
-
-// checkGuards runs the Guard hooks of all services. Every transaction of a service must pass them.
-func (e *Edge) checkGuards(tx *txn.Tx) (err error) {
-	for i := 0; i < len(e.services) && err == nil; i++ {
-		if guard := e.services[i].Hooks.Guard; guard != nil {
-			err = guard(tx)
-		}
-	}
-	return err
-}
-
-// onMutation runs the OnMutation hooks of the services that every node supports.
-func (e *Edge) onMutation(tx *txn.Tx, now time.Time) error {
+// runHooks runs the Guard hooks of all services, and then their OnMutation hooks.
+func (e *Edge) runHooks(tx *txn.Tx, now time.Time) error {
 	for i := range e.services {
-		if s := &e.services[i]; s.Hooks.OnMutation != nil && e.supports(s.Since) {
+		if guard := e.services[i].Hooks.Guard; guard != nil {
+			if err := guard(tx); err != nil {
+				return err
+			}
+		}
+	}
+	return e.services.OnMutation(tx, now, e.supports)
+}
+
+// OnMutation runs the OnMutation hooks of the services that every node supports.
+func (all Services) OnMutation(tx *txn.Tx, now time.Time, supports func(version int) bool) error {
+	for i := range all {
+		if s := &all[i]; s.Hooks.OnMutation != nil && supports(s.Since) {
 			if err := s.Hooks.OnMutation(tx, now); err != nil {
 				return err
 			}

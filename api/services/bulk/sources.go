@@ -11,6 +11,10 @@ import (
 	"vertebra/storage/record"
 )
 
+// reportedFor is how long a record must have reported a resource as deleted for its own removal to leave no trace. Every
+// prescription is purged a year or more after its deletion, and exports would otherwise list each one twice.
+const reportedFor = 360 * 24 * time.Hour
+
 // recordRemovals returns the hook that records each deleted resource. The storage layer collects deletions within
 // minutes, but the next export with _since may be a year later.
 func recordRemovals(sources []service.ExportSpec) func(*txn.Tx, time.Time) error {
@@ -30,6 +34,9 @@ func recordRemovals(sources []service.ExportSpec) func(*txn.Tx, time.Time) error
 				return err
 			}
 			for _, one := range all {
+				if one.Body == nil && now.Sub(time.UnixMicro(rec.Time)) > reportedFor {
+					continue
+				}
 				sum := sha256.Sum256([]byte(one.Type + "/" + one.ID))
 				tx.BlindWrite(record.Write{
 					Key: record.Key{Subject: w.Key.Subject, Table: record.Removals, Rest: string(sum[:16])}, Version: 1,
