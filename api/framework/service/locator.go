@@ -18,8 +18,9 @@ type RecordKind struct {
 	Kind vertebrav1.Kind
 	// Operation names the service's operation whose permission is required to read the records.
 	Operation string
-	// Respond returns the records of the patient whose surviving number is n. r is a view of that patient.
-	Respond func(ctx context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error)
+	// Respond returns the records of the patient whose surviving number is n. r is a view of that number, and
+	// the call reads any others.
+	Respond func(ctx context.Context, c Call, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error)
 	// If set, Read replaces Respond and starts a read for one request. An *fhir.Issue denies the caller these records.
 	Read func(context.Context, Call) (KindReader, error)
 	// If set, Hint lists the records that a request for this kind alone usually reads.

@@ -18,9 +18,11 @@ import (
 type Store interface {
 	// View calls fn with a view of the subject's shard. The records are valid until fn returns.
 	View(ctx context.Context, subject record.Subject, fn func(record.Reader) error) error
-	// Within returns a variant of View whose data may be up to age old. An age of 0 is linearizable.
+	// Within returns a variant of View whose data may be up to age old. An age of 0 is linearizable. It is for
+	// control data and background work: a request reads patients through Call.View, or through View to decide a write.
 	Within(age time.Duration) people.ViewFunc
-	// Since returns a variant of View whose data is at least as new as r, which must be an open view.
+	// Since returns a variant of View whose data is at least as new as the open view r, for the subject of that view.
+	// Other subjects may be of any age, so it suits only records that never change.
 	Since(r record.Reader) people.ViewFunc
 
 	// Update runs a transaction on the subject's shard, and returns when its writes are visible.
@@ -66,11 +68,10 @@ type SearchResult struct {
 	Age time.Duration
 }
 
-// RejectInvalidated returns rejection if the NHS number, or the one that it was merged into, has been invalidated,
-// judging by data up to a second old. Services accept no new records for such a number, because a search by the
-// patient's correct number would miss them.
+// RejectInvalidated returns rejection if the NHS number, or the one that it was merged into, has been invalidated.
+// Services accept no new records for such a number, because a search by the patient's correct number would miss them.
 func RejectInvalidated(ctx context.Context, store Store, n fhir.Number, rejection error) error {
-	holder, err := store.Within(time.Second).Survivor(ctx, n)
+	holder, err := store.Within(0).Survivor(ctx, n)
 	switch {
 	case errors.Is(err, people.ErrCircle): // the callers that follow merges report it
 		return nil

@@ -13,12 +13,13 @@ import (
 )
 
 // coverage returns the card of the patient whose surviving number is n.
-func (s *server) coverage(ctx context.Context, r record.Reader, _ access.Caller, n fhir.Number) (fhir.Response, error) {
+func (s *server) coverage(ctx context.Context, call service.Call, r record.Reader, _ access.Caller,
+	n fhir.Number) (fhir.Response, error) {
 	own, err := coverage(r, n)
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	c, err := mergedCoverage(ctx, s.env.Store.Since(r).WithView(r, n), n)
+	c, err := mergedCoverage(ctx, people.ViewFunc(call.View).WithView(r, n), n)
 	if err != nil {
 		return fhir.Response{}, err
 	}

@@ -26,7 +26,8 @@ func (s *server) kinds() []service.RecordKind {
 			Kind: vertebrav1.Kind_KIND_PATIENT, Operation: "ReadPatient", Type: "Patient", Load: s.loader(false),
 			// There is no LoadOperation: CreatePatient allocates an NHS number, which a load does not.
 			Hint: readHint,
-			Respond: func(_ context.Context, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
+			Respond: func(_ context.Context, _ service.Call, r record.Reader, caller access.Caller,
+				n fhir.Number) (fhir.Response, error) {
 				return ReadSurvivor(r, caller, n)
 			},
 			Person: &service.PatientHooks{

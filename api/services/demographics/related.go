@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/storage/record"
 )
 
@@ -31,9 +32,10 @@ func RelatedPersons(r record.Reader, caller access.Caller, number, links string,
 }
 
 // relatedPersons returns the related persons under all NHS numbers of the patient whose surviving number is n.
-func (s *server) relatedPersons(ctx context.Context, r record.Reader, _ access.Caller, n fhir.Number) (fhir.Response, error) {
+func (s *server) relatedPersons(ctx context.Context, call service.Call, r record.Reader, _ access.Caller,
+	n fhir.Number) (fhir.Response, error) {
 	return relatedPersons(r, n, s.env.Server.BaseURL(), s.env.Now(), func(visit func(record.Reader, people.Holder) error) error {
-		return s.env.Store.Since(r).WithView(r, n).Each(ctx, n, visit)
+		return people.ViewFunc(call.View).WithView(r, n).Each(ctx, n, visit)
 	})
 }
 

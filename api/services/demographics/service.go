@@ -124,7 +124,7 @@ func (s *server) ReadRelatedPersons(ctx context.Context, r *vertebrav1.ReadRelat
 	read := service.Operation{Name: "ReadRelatedPersons", Admit: s.admission(ctx, OpRelatedPersons, r.GetNhsNumber(), nil)}
 	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		return c.ReadPatient(ctx, fhir.Number(r.GetNhsNumber()), func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
-			return s.relatedPersons(ctx, r, caller, n)
+			return s.relatedPersons(ctx, c, r, caller, n)
 		})
 	})
 }
@@ -164,7 +164,7 @@ func (s *server) ReadCoverage(ctx context.Context, r *vertebrav1.ReadCoverageReq
 			return fhir.Response{}, err
 		}
 		return c.ReadPatient(ctx, n, func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
-			return s.coverage(ctx, r, caller, n)
+			return s.coverage(ctx, c, r, caller, n)
 		})
 	})
 }

@@ -66,7 +66,7 @@ func (q *read) run(ctx context.Context, c service.Call) (by string, records []*v
 	_, err = c.ReadPatient(ctx, number, func(r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
 		by, records = string(n), records[:0]
 		for i := range kinds {
-			resp, err := s.readKind(ctx, &kinds[i], r, caller, n)
+			resp, err := s.readKind(ctx, c, &kinds[i], r, caller, n)
 			if err != nil && errors.As(err, new(*people.SupersededError)) {
 				if unread := collect(r, kinds, n); unread != nil {
 					err = unread // not joined, or the merge would be followed with records missing
@@ -89,9 +89,10 @@ func (q *read) run(ctx context.Context, c service.Call) (by string, records []*v
 
 // readKind returns the patient's records of one kind. It applies the kind's visibility rule to the records of other services;
 // the demographics service redacts its own.
-func (s *server) readKind(ctx context.Context, k *kindReader, r record.Reader, caller access.Caller, n fhir.Number) (fhir.Response, error) {
+func (s *server) readKind(ctx context.Context, c service.Call, k *kindReader, r record.Reader, caller access.Caller,
+	n fhir.Number) (fhir.Response, error) {
 	if k.Read == nil {
-		return k.RecordKind.Respond(ctx, r, caller, n)
+		return k.RecordKind.Respond(ctx, c, r, caller, n)
 	}
 	concealed, err := s.patients.Person.Redaction(r, caller, n)
 	if err != nil {

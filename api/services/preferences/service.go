@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -238,7 +237,7 @@ func (s *server) change(ctx context.Context, c service.Call, f form, subject rec
 		return fhir.Response{}, err
 	}
 	person := record.Subject(f.person)
-	err := s.env.Store.Within(time.Second)(ctx, person, func(r record.Reader) error {
+	err := s.env.Store.View(ctx, person, func(r record.Reader) error {
 		return redact(ctx, c, r, person, true)
 	})
 	if err != nil {
