@@ -98,7 +98,7 @@ func (tx *Tx) History(key record.Key) iter.Seq2[record.Record, error] {
 // Version returns a record's version in the snapshot, or 0 if it is absent, and makes that a precondition. It does
 // not read a tracked record again. A read error fails the transaction.
 func (tx *Tx) Version(key record.Key) uint64 {
-	if version, ok := tx.tracked(key); ok {
+	if version, ok := tx.Tracked(key); ok {
 		return version
 	}
 	rec, _, err := tx.Get(key)
@@ -110,12 +110,13 @@ func (tx *Tx) Version(key record.Key) uint64 {
 // that must be new. Do not pass a version from another snapshot, which could fail every retry; compare that with
 // Version instead.
 func (tx *Tx) Require(key record.Key, version uint64) {
-	if known, ok := tx.tracked(key); !ok || known != version {
+	if known, ok := tx.Tracked(key); !ok || known != version {
 		tx.mutation.Reads = append(tx.mutation.Reads, record.Read{Key: key, Version: version})
 	}
 }
 
-func (tx *Tx) tracked(key record.Key) (version uint64, ok bool) {
+// Tracked returns the version that the transaction requires of a record, if any. It reads nothing.
+func (tx *Tx) Tracked(key record.Key) (version uint64, ok bool) {
 	reads := tx.mutation.Reads
 	if len(reads) <= maxLinearReads {
 		for i := range reads {

@@ -46,8 +46,8 @@ type followUp struct {
 var followUps = txn.Table[followUp]{ID: record.IdentityOperations}
 
 // deathTask is the Rest of the follow-up of a death or a merge. That of an unmerge is unmergeTask and the Patient's
-// version.
-const deathTask, unmergeTask = "death", "unmerge/"
+// version, and that of a record which is added under a merged number is additionTask.
+const deathTask, unmergeTask, additionTask = "death", "unmerge/", "addition"
 
 // schedule stores the follow-up, due now. Versions do not restart after a deletion, so that a late run of an earlier
 // follow-up cannot end this one.
@@ -66,10 +66,37 @@ func (s *server) onMutation(tx *txn.Tx, now time.Time) error {
 			}
 		}
 	}
-	return nil
+	return s.onAddition(tx, now)
+}
+
+// onAddition schedules a follow-up for a transaction that adds a record under a merged number, if a death ends that kind
+// of record. Such a transaction depends on its own Patient, but the death would be recorded under the surviving number.
+func (s *server) onAddition(tx *txn.Tx, now time.Time) error {
+	n := fhir.Number(tx.Subject())
+	adds := slices.ContainsFunc(tx.Pending().Writes, func(w record.Write) bool {
+		if !s.endsAtDeath[w.Key.Table] || len(w.Body) == 0 {
+			return false
+		}
+		version, tracked := tx.Tracked(w.Key)
+		return tracked && version == 0
+	})
+	if !adds {
+		return nil
+	}
+	if version, _ := tx.Tracked(people.Key(n)); version == 0 {
+		return nil
+	}
+	patient, _, err := tx.Get(people.Key(n))
+	if _, merged := people.SupersededBy(patient); merged && s.env.Supports(versions.Release4) {
+		followUp{}.schedule(tx, n, additionTask, now)
+	}
+	return err
 }
 
 // onPatient adds the consequences of a new version of a Patient. It reads nothing for a new, living patient.
+//
+// The scans that end a patient's records miss one that commits just before the death, so the follow-up repeats them. A
+// patient who is first loaded as dead needs none for that, which saves millions of tasks in a national load.
 //
 // A death and a merge may commit at the same time in different shards. The survivor's list of merged numbers is written
 // before the merge, and is a precondition of the death, so at least one of the two follow-ups sees both.
@@ -103,6 +130,7 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 	if !died && !moved || !s.env.Supports(versions.Release4) {
 		return nil
 	}
+	more = more || died && old.Version != 0
 	if died && !more {
 		merged, err := people.MergeListOf(tx, n)
 		if err != nil {

@@ -59,6 +59,8 @@ type server struct {
 	Config
 	env    *service.Env
 	fenced fencedTables
+	// endsAtDeath marks the tables whose open records a death ends.
+	endsAtDeath [256]bool
 	// erasable lists the record types whose records an erasure deletes.
 	erasable service.Catalogue
 }
@@ -68,7 +70,11 @@ func newServer(c Config, env *service.Env) *server {
 		return t.Retention.Erasure != service.ErasureDeletes
 	})
 	c.Records = c.Records.Personal()
-	return &server{Config: c, env: env, fenced: newFencedTables(c.Records, erasable), erasable: erasable}
+	s := &server{Config: c, env: env, fenced: newFencedTables(c.Records, erasable), erasable: erasable}
+	for _, kind := range c.Records {
+		s.endsAtDeath[kind.Table] = kind.Life.EndAtDeath != nil
+	}
+	return s
 }
 
 // New returns the back office's API. The module of NewCoordinator owns its tables and resumes its operations.

@@ -115,7 +115,7 @@ const tries = 8
 // the patient's numbers.
 //
 // An order under a merged number cannot depend on the surviving record, which is in another shard. If a death is
-// recorded there at the same time, the order is accepted, and the first attempt to release it stops it.
+// recorded there at the same time, the order is accepted, and the identity service then stops it.
 func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) (_ Result, err error) {
 	ctx = prefetch.With(ctx, o.ID.hint())
 	if o.survivorIsDead, err = s.survivorIsDead(ctx, o.Person); err != nil {
