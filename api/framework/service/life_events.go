@@ -29,6 +29,10 @@ type LifeEvents struct {
 	// exists unchanged. It must pass every original to c even then, so that what was withheld is listed for review. The
 	// former number accepts no more writes by then.
 	Carry func(ctx context.Context, store Store, c *carry.Carrier, from fhir.Number) error
+	// If set, Protect copies the choices and plans that must apply as soon as the new identity can be found. It is like
+	// Carry, which must do the same work again. Its updates are few and small, and scan nothing: they commit together
+	// with the new Patient.
+	Protect func(ctx context.Context, store Store, c *carry.Carrier, from fhir.Number) error
 	// Release replaces the notices in the copies under n with the values that the back office has approved. It is nil
 	// if Carry withholds nothing.
 	Release func(ctx context.Context, store Store, n fhir.Number, approved carry.Release) error
@@ -116,8 +120,8 @@ func (l *LifeEvents) Validate() error {
 		return errors.New("DeathEnds and EndAtDeath require each other")
 	case (l.NewIdentity == NewIdentityCarries) != (l.Carry != nil):
 		return errors.New("NewIdentityCarries and Carry require each other")
-	case l.Release != nil && l.Carry == nil:
-		return errors.New("only records that are carried over can have Release")
+	case (l.Release != nil || l.Protect != nil) && l.Carry == nil:
+		return errors.New("only records that are carried over can have Protect or Release")
 	}
 	return nil
 }

@@ -89,7 +89,7 @@ func (p procedure) newIdentitySteps() []step {
 		}
 		return cmp.Or(p.invalidateNumber(tx, now), fence(tx, now))
 	}
-	former := append([]fhir.Number{op.Number}, slices.DeleteFunc(op.numbers(), func(n fhir.Number) bool { return n == op.Number })...)
+	former := op.formerNumbers()
 	steps := []step{p.once(stepCommit, commit, op.Number), p.once("fence", fence, former[1:]...), {"create", p.create}}
 	for _, kind := range p.Records {
 		if kind.Life.Carry != nil {
@@ -112,8 +112,14 @@ func (p procedure) newIdentitySteps() []step {
 		p.once("link", link, former...), p.once("announce", announce, op.New))
 }
 
-// create stores the new Patient and locks its number. The number is saved with the operation first, so that every run
-// uses the same one.
+// formerNumbers returns the numbers that a new identity replaces, starting with the surviving one.
+func (op operation) formerNumbers() []fhir.Number {
+	merged := slices.DeleteFunc(op.numbers(), func(n fhir.Number) bool { return n == op.Number })
+	return append([]fhir.Number{op.Number}, merged...)
+}
+
+// create stores the new Patient with the records that protect them, and locks their number. The number is saved with
+// the operation first, so that every run uses the same one.
 func (p procedure) create(ctx context.Context) (err error) {
 	op := p.op
 	if op.New == "" {
@@ -134,7 +140,7 @@ func (p procedure) create(ctx context.Context) (err error) {
 		return err
 	}
 	created, now := false, p.env.Now()
-	err = p.store.Update(ctx, record.Subject(op.New), func(tx *txn.Tx) error {
+	createPatient := func(tx *txn.Tx) error {
 		l, version, err := locks.Get(tx, lockKey(tx.Subject()))
 		created = l.Operation == p.id
 		if err != nil || version != 0 {
@@ -146,8 +152,8 @@ func (p procedure) create(ctx context.Context) (err error) {
 			links.Put(tx, links.Key(tx.Subject(), formerLink), link{op.Number, op.Cause, op.By})
 		}
 		return err
-	})
-	if err == nil && !created {
+	}
+	if err = p.commitProtected(ctx, createPatient); err == nil && !created {
 		op.New, err = "", errStepAgain
 	}
 	return err
@@ -155,32 +161,41 @@ func (p procedure) create(ctx context.Context) (err error) {
 
 // carry copies one kind of record from each former number, and lists what was withheld for review.
 func (p procedure) carry(ctx context.Context, kind service.RecordType, former []fhir.Number) error {
-	ids := carry.Identities{FormerNumbers: former, Number: p.op.New}
-	for _, n := range former {
-		err := p.store.View(ctx, record.Subject(n), func(r record.Reader) error {
-			described, err := p.Patients.Describe(r, n)
-			ids.Former = append(ids.Former, described...)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
 	// The first version is the same in every attempt, whatever clients have changed since.
-	err := p.store.View(ctx, record.Subject(p.op.New), func(r record.Reader) error {
-		body, err := rest.Version(r, people.Key(p.op.New), 1)
-		if err == nil {
-			ids.Patient, err = rest.Decode(body)
-		}
+	var patient []byte
+	err := p.store.View(ctx, record.Subject(p.op.New), func(r record.Reader) (err error) {
+		patient, err = rest.Version(r, people.Key(p.op.New), 1)
 		return err
 	})
-	c := carry.New(p.op.Secret, ids, p.env.Now())
+	if err != nil {
+		return err
+	}
+	c, err := p.newCarrier(ctx, patient)
 	for i := 0; i < len(former) && err == nil; i++ {
 		if err = kind.Life.Carry(ctx, p.lockedStore(), c, former[i]); err == nil {
 			err = p.listWithheld(ctx, kind.Description, c.TakeWithheld())
 		}
 	}
 	return err
+}
+
+// newCarrier returns the carrier that rewrites records for the first version of the new Patient.
+func (p procedure) newCarrier(ctx context.Context, patient []byte) (_ *carry.Carrier, err error) {
+	ids := carry.Identities{FormerNumbers: p.op.formerNumbers(), Number: p.op.New}
+	if ids.Patient, err = rest.Decode(patient); err != nil {
+		return nil, err
+	}
+	for _, n := range ids.FormerNumbers {
+		err := p.store.View(ctx, record.Subject(n), func(r record.Reader) error {
+			described, err := p.Patients.Describe(r, n)
+			ids.Former = append(ids.Former, described...)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return carry.New(p.op.Secret, ids, p.env.Now()), nil
 }
 
 // retire ends what is still open under the former numbers.

@@ -13,7 +13,7 @@ func recordTypes() []service.RecordType {
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityCarries,
-			Carry: carryPreferences, Release: releasePreferences,
+			Protect: carryPreferences, Carry: carryPreferences, Release: releasePreferences,
 		},
 		Reapply: reapplyRefusals, Reapplied: "declined invitations",
 	}}

@@ -14,7 +14,7 @@ func recordTypes() []service.RecordType {
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
-			AfterUnmerge: restoreOptOuts, Carry: carryConsent, Release: releaseConsent,
+			AfterUnmerge: restoreOptOuts, Protect: carryConsent, Carry: carryConsent, Release: releaseConsent,
 		},
 		Visibility: Visibility(), Part: recordPart(),
 		Reapply: reapplyOptOut, Reapplied: "opt-outs",

@@ -14,7 +14,7 @@ func recordTypes() []service.RecordType {
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionKeeps, NewIdentity: service.NewIdentityCarries,
-			Carry: carryPlans, Release: releasePlans,
+			Protect: carryPlans, Carry: carryPlans, Release: releasePlans,
 		},
 	}}
 }

@@ -43,36 +43,44 @@ func restorePermissions(ctx context.Context, store service.Store, u service.Unme
 	return nil
 }
 
-// carrySummaries copies the permission, and then the summaries that count, newest first. Both depend on all of the
-// patient's numbers, so the call for each of them copies the same. Replaced summaries and alerts stay behind.
-func carrySummaries(ctx context.Context, store service.Store, c *carry.Carrier, from fhir.Number) error {
-	var all candidates
+// carryPermission copies the permission that is in force, which is the same for each of the patient's numbers.
+func carryPermission(ctx context.Context, store service.Store, c *carry.Carrier, from fhir.Number) error {
 	var permission Permission
 	err := people.ViewFunc(store.View).Each(ctx, from, func(r record.Reader, of people.Holder) error {
 		s, _, err := states.Get(r, stateKey(of.Number))
-		if err != nil {
-			return err
-		}
 		if permission == "" || s.refused() {
 			permission = s.Permission
 		}
+		return err
+	})
+	if err != nil || permission == "" {
+		return err
+	}
+	return store.Update(ctx, record.Subject(c.To), func(tx *txn.Tx) error {
+		s, _, err := states.Get(tx, stateKey(c.To))
+		if s.Permission == "" { // otherwise it is copied already, or the patient has decided again
+			s.Permission = permission
+			states.Put(tx, stateKey(c.To), s)
+		}
+		return err
+	})
+}
+
+// carrySummaries copies the permission, and then the summaries that count, newest first. Both depend on all of the
+// patient's numbers, so the call for each of them copies the same. Replaced summaries and alerts stay behind.
+func carrySummaries(ctx context.Context, store service.Store, c *carry.Carrier, from fhir.Number) error {
+	if err := carryPermission(ctx, store, c, from); err != nil {
+		return err
+	}
+	var all candidates
+	err := people.ViewFunc(store.View).Each(ctx, from, func(r record.Reader, of people.Holder) error {
 		before := len(all.summaries)
-		err = all.read(service.NumberView{Number: of.Number, Reader: r, Current: r}, of.Number, of.Into != "")
+		err := all.read(service.NumberView{Number: of.Number, Reader: r, Current: r}, of.Number, of.Into != "")
 		for i := before; i < len(all.summaries); i++ {
 			all.summaries[i].body = bytes.Clone(all.summaries[i].body) // it outlives the view
 		}
 		return err
 	})
-	if err == nil && permission != "" {
-		err = store.Update(ctx, record.Subject(c.To), func(tx *txn.Tx) error {
-			s, _, err := states.Get(tx, stateKey(c.To))
-			if s.Permission == "" { // otherwise it is copied already, or the patient has decided again
-				s.Permission = permission
-				states.Put(tx, stateKey(c.To), s)
-			}
-			return err
-		})
-	}
 	for _, one := range all.counting() {
 		if err == nil {
 			err = carrySummary(ctx, store, c, one)

@@ -14,7 +14,7 @@ func recordTypes(kind service.RecordKind) []service.RecordType {
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathKeeps,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
-			AfterUnmerge: restorePermissions, Carry: carrySummaries, Release: releaseSummaries,
+			AfterUnmerge: restorePermissions, Protect: carryPermission, Carry: carrySummaries, Release: releaseSummaries,
 		},
 		Visibility: Visibility(), Part: recordPart(),
 		Kinds: []service.RecordKind{kind}, Sections: []service.Section{searchSection()},
