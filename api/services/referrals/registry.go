@@ -275,11 +275,14 @@ func (c *call) provider(ctx context.Context, number string, absent error) (p pro
 		case err != nil:
 			return err
 		case identifierIn(resource.Get("identifier"), serviceSystem) != number || resource == nil:
-			return absent
+			return nil
 		}
 		p, err = providerOf(r, resource)
 		return err
 	})
+	if err == nil && p.resource == nil {
+		return c.deletedProvider(ctx, number, absent)
+	}
 	return p, err
 }
 

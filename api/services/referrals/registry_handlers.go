@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -148,10 +149,10 @@ func (s *server) deleteEntry(ctx context.Context, in registryKind, id string) (*
 			seen, _, err = in.get(r, id)
 			return err
 		})
-		var open service.SearchResult
+		own := party{Service: identifierIn(seen.Get("identifier"), serviceSystem), Organisation: c.organisation}
+		open := false
 		if err == nil && in == services && in.ownerOf(seen) == c.organisation {
-			query, _ := openAt(encode(openArgs{party{Service: identifierIn(seen.Get("identifier"), serviceSystem), Organisation: c.organisation}, c.now}))
-			open, err = s.env.Store.Search(ctx, query)
+			open, err = hasOpenRecords(ctx, s.env.Store, own, c.now)
 		}
 		if err != nil {
 			return fhir.Response{}, err
@@ -164,8 +165,12 @@ func (s *server) deleteEntry(ctx context.Context, in registryKind, id string) (*
 				return in.missing()
 			case in.ownerOf(old) != c.organisation:
 				return forbidden("The " + in.kind + " is another organisation's")
-			case open.TooMany || len(open.Matches) > 0:
+			case open:
 				return conflict("The service has open referrals or bookings. Set active to false, and delete it when they have ended")
+			}
+			if in == services && s.env.Supports(versions.Release6) {
+				note := followUpTask{Deleted: true, Of: own}
+				note.schedule(tx, registrySubject, deletionNote(own.Service), c.now.Add(deletionCheckInterval))
 			}
 			_, err := in.replace(tx, id, nil, c.now)
 			return err

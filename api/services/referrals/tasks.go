@@ -22,6 +22,8 @@ type followUpTask struct {
 	Move bool `json:"move,omitempty"`
 	// Purge removes what an expired record left under its placeholder. The task's key ends in the record's id.
 	Purge bool `json:"purge,omitempty"`
+	// Deleted notes that the service Of has been deleted. It requires versions.Release6.
+	Deleted bool `json:"deleted,omitempty"`
 }
 
 // schedule schedules the task. Tasks are idempotent, so it overwrites one of the same name without a precondition.
@@ -35,6 +37,9 @@ func (s *server) runFollowUp(r record.Reader, key record.Key, now time.Time) (se
 		err = txn.ErrCorrupt
 	}
 	return func(ctx context.Context) service.Timer {
+		if e.Deleted {
+			return s.checkDeletion(ctx, e)
+		}
 		var err error
 		slot := slotKey(e.Of, e.Free)
 		if e.Free != "" {

@@ -67,14 +67,17 @@ type transition struct {
 }
 
 // runTransition executes a transition and returns the response. If the record moves from its placeholder to a patient, it
-// starts again on that patient's shard; a record moves only once.
-func (s *server) runTransition(ctx context.Context, c *call, t *transition) (fhir.Response, error) {
-	parsed := *t
-	resp, err := s.execute(ctx, c, t)
-	if errors.Is(err, errMoved) {
-		return s.execute(ctx, c, &parsed)
+// starts again on that patient's shard.
+func (s *server) runTransition(ctx context.Context, c *call, parsed *transition) (fhir.Response, error) {
+	const maxAttempts = 3 // a move may be undone, after which the patient's number is rejected
+	for range maxAttempts {
+		t := *parsed
+		resp, err := s.execute(ctx, c, &t)
+		if !errors.Is(err, errMoved) {
+			return resp, err
+		}
 	}
-	return resp, err
+	return fhir.Response{}, alias.ErrContended
 }
 
 // execute takes a transition through its steps.

@@ -29,12 +29,17 @@ import (
 //
 // Steps 2 and 3 are idempotent. Every request that meets an unfinished move completes it first, and so does a follow-up
 // task that step 1 stores. The update itself is then applied on the patient's shard, like any other.
+//
+// If the patient gets a new identity before step 2, the number accepts no more records. Step 3 then undoes step 1.
 
 // unidentifiedDisplay is the display of a stored reference to a patient without an NHS number.
 const unidentifiedDisplay = "Patient without an NHS number"
 
 // errMoved reports that a record received an NHS number after the request had read it.
 var errMoved = errors.New("referrals: the record has moved to its patient")
+
+// errFormerIdentity reports that a record can never move to its owner, who has a new identity.
+var errFormerIdentity = errors.New("referrals: the number belongs to a former identity")
 
 // placeholderOf returns the placeholder that replaces the NHS number of the unidentified record with the given id.
 func placeholderOf(id string) fhir.Number { return fhir.Number(idName(id).Subject()) }
@@ -83,9 +88,12 @@ func (s *server) locate(ctx context.Context, c *call, in people.ViewFunc, kind, 
 		return n, err
 	}
 	if !left.Moved {
-		err = s.finishMove(ctx, c.Store(), left.ID)
+		if err := s.finishMove(ctx, c.Store(), left.ID); err != nil {
+			return "", err
+		}
+		return s.locate(ctx, c, c.current, kind, id) // the move may have been undone
 	}
-	return fhir.Number(left.Owner), err
+	return fhir.Number(left.Owner), nil
 }
 
 // findPatient reads the patient and the records that a transition is about. If the transition supplies the NHS number
@@ -288,15 +296,20 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, id string)
 		}
 	}
 	now := s.env.Now()
-	if err := steps.Update(ctx, to, func(tx *txn.Tx) error {
-		return s.adopt(tx, left, content, pointer, now)
-	}); err != nil {
+	err = steps.Update(ctx, to, func(tx *txn.Tx) error { return s.adopt(tx, left, content, pointer, now) })
+	undo := errors.Is(err, errFormerIdentity)
+	if err != nil && !undo {
 		return err
 	}
 	return steps.Update(ctx, from, func(tx *txn.Tx) error {
 		current, err := loadState(tx, from, id)
-		if err != nil || current.Moved || current.Version == 0 {
+		if err != nil || current.Moved || current.Owner != left.Owner {
 			return err
+		}
+		if undo {
+			current.Owner, current.Version = "", tx.Version(stateKey(from, id))+1
+			tx.Put(current.write())
+			return nil
 		}
 		current.Moved = true
 		// Neither this write nor that of identify changes the version that clients see.
@@ -312,6 +325,12 @@ func (s *server) adopt(tx *txn.Tx, left state, content *fhir.Value, pointer stri
 	there, err := loadState(tx, tx.Subject(), next.ID)
 	if err != nil || there.Version != 0 {
 		return err
+	}
+	switch decision, err := people.DecisionOf(tx, fhir.Number(tx.Subject())); {
+	case err != nil:
+		return err
+	case decision.Kind == people.DecidedNewIdentity:
+		return errFormerIdentity
 	}
 	tx.Put(record.Write{Key: stateKey(tx.Subject(), "")}) // a concurrent death must see the new record
 	tx.BlindWrite(record.Write{Key: next.contentKey(), Version: 1, Body: content.JSON()})
