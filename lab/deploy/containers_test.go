@@ -156,7 +156,7 @@ func (c *containers) checkBuild() {
 		c.t.Errorf("the version is %q, want the shipped build of %s", printed, version.Tag)
 	}
 	pid := c.run("inspect", "--format={{.State.Pid}}", "n1")
-	checkNotices(c.t, run(c.t, "cat", "/proc/"+pid+"/root/licences/vertebra"))
+	checkNotices(c.t, run(c.t, "cat", filepath.Join("/proc", pid, "root", "licences", "vertebra")))
 }
 
 // checkConfinement checks what the kernel enforces on a node.

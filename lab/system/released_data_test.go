@@ -24,6 +24,8 @@ import (
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/node"
 	"vertebra/lab/testenv"
+	"vertebra/storage"
+	"vertebra/storage/record"
 )
 
 // A recording lists what a released program returned from its data directory. Each testdata/released/format-N.zip has
@@ -60,9 +62,13 @@ func TestReleasedData(t *testing.T) {
 			dir, rec := unpackRecording(t, file)
 			data, backup := filepath.Join(dir, "data"), filepath.Join(dir, "backup")
 			runInProcess(t, "check", "--data", data)
+			sinceFormat5 := filepath.Base(file) >= "format-5.zip"
+			if sinceFormat5 {
+				checkCompressed(t, data, record.PrescriptionDocuments, record.Summaries)
+			}
 			offset := time.Until(rec.Time)
 			player, stop := startSandboxAt(t, data, offset)
-			if filepath.Base(file) >= "format-5.zip" {
+			if sinceFormat5 {
 				checkRetention(t, dir, player)
 			}
 			for _, read := range rec.Reads {
@@ -134,6 +140,28 @@ func unpackRecording(t *testing.T, file string) (dir string, rec recording) {
 		t.Fatalf("the recording has %d reads: %v", len(rec.Reads), err)
 	}
 	return dir, rec
+}
+
+// checkCompressed fails the test unless a data directory has a compressed record in each of the tables.
+func checkCompressed(t *testing.T, dir string, tables ...record.Table) {
+	store := resultOf(storage.Open(dir, storage.Options{})).must(t)
+	defer store.Close()
+	compressed := map[record.Table]bool{}
+	for _, s := range resultOf(store.OpenAllShards()).must(t) {
+		view := resultOf(s.View(s.AppliedIndex())).must(t)
+		for _, table := range tables {
+			for found, err := range view.Records(table, 0, record.ControlSlot) {
+				_, plain, err := view.GetUncompressed(resultOf(found, err).must(t).Key)
+				if !resultOf(plain, err).must(t) {
+					compressed[table] = true
+				}
+			}
+		}
+		view.Close()
+	}
+	if len(compressed) < len(tables) {
+		t.Errorf("of the tables %v, only %v have compressed records", tables, compressed)
+	}
 }
 
 // runInProcess runs a command that needs no running node, and fails the test unless it succeeds.

@@ -42,6 +42,7 @@ func TestPreviousClientCode(t *testing.T) {
 	dir := writeOutsideModule(t, map[string]string{
 		"client_test.go":  read("lab/system/go_client_test.go"),
 		"guide_test.go":   read("lab/system/go_client_guide_test.go"),
+		"views_test.go":   read("lab/system/go_client_views_test.go"),
 		"helpers_test.go": previousClientHelpers,
 	})
 	runIn(t, dir, "go", "test", "-c", "-vet=off", "-buildvcs=false", "-o", "program", ".")
