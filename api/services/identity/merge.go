@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
@@ -106,6 +108,26 @@ func (p *planner) compare(source, target number) {
 		{"generalPractitioner", people.CurrentPractice(source.patient, now), people.CurrentPractice(target.patient, now), true},
 	} {
 		if (!element.locatable || p.op.Security == people.Unrestricted) && !reflect.DeepEqual(element.a, element.b) {
+			p.differences = append(p.differences, element.name)
+		}
+	}
+	p.compareNeeds(source.patient, target.patient)
+}
+
+// compareNeeds notes the source's needs and preferences that the target lacks, and that the merge would therefore hide.
+func (p *planner) compareNeeds(source, target []byte) {
+	for _, element := range [...]struct {
+		name, path string
+		redacted   bool
+	}{
+		{"communication", `extension.#(url%"*-NHSCommunication").extension`, false},
+		{"communication", `extension.#(url%"*/patient-interpreterRequired").valueBoolean`, false},
+		{"communication", "communication", true},
+		{"contactPreference", `extension.#(url%"*-ContactPreference").extension`, false},
+	} {
+		a, b := gjson.GetBytes(source, element.path), gjson.GetBytes(target, element.path)
+		visible := !element.redacted || p.op.Security == people.Unrestricted
+		if visible && a.Exists() && !reflect.DeepEqual(a.Value(), b.Value()) && !slices.Contains(p.differences, element.name) {
 			p.differences = append(p.differences, element.name)
 		}
 	}

@@ -155,7 +155,8 @@ func (d *document) section(s section, withheld []string) (built *fhir.Value, not
 // summaryPatient returns the Patient without its national extensions. IPS requires a name and a birth date.
 func summaryPatient(source *fhir.Value) *fhir.Value {
 	patient := pick(source, "meta", "identifier", "name", "telecom", "gender", "birthDate", "deceasedBoolean",
-		"deceasedDateTime", "address", "contact", "generalPractitioner")
+		"deceasedDateTime", "address", "contact", "communication", "generalPractitioner")
+	addLanguage(patient, source)
 	if len(patient.Get("name").List()) == 0 {
 		patient.Set("name", fhir.Array(unknown()))
 	}
@@ -168,6 +169,33 @@ func summaryPatient(source *fhir.Value) *fhir.Value {
 		patient.Set("_birthDate", unknown())
 	}
 	return patient
+}
+
+// addLanguage gives the summary's Patient the language and the need for an interpreter from the source's extensions, in
+// the international form.
+func addLanguage(patient, source *fhir.Value) {
+	const interpreterURL = "http://hl7.org/fhir/StructureDefinition/patient-interpreterRequired"
+	extension := func(of *fhir.Value, suffix string) *fhir.Value {
+		for _, e := range of.Get("extension").List() {
+			if strings.HasSuffix(e.Get("url").Str(), suffix) {
+				return e
+			}
+		}
+		return nil
+	}
+	national := extension(source, "-NHSCommunication")
+	if language := extension(national, "language").Get("valueCodeableConcept"); language != nil {
+		code := language.Get("coding").At(0).Get("code").Str()
+		others := slices.DeleteFunc(patient.Get("communication").List(), func(c *fhir.Value) bool {
+			return code != "" && c.Get("language").Get("coding").At(0).Get("code").Str() == code
+		})
+		preferred := fhir.Object("language", language, "preferred", true)
+		patient.Set("communication", fhir.Array(slices.Insert(others, 0, preferred)...))
+	}
+	required := cmp.Or(extension(national, "interpreterRequired"), extension(source, interpreterURL)).Get("valueBoolean")
+	if required != nil {
+		patient.Set("extension", fhir.Array(fhir.Object("url", interpreterURL, "valueBoolean", required)))
+	}
 }
 
 // pick returns an object with the named elements of source. It removes their literal references, in source too, because
