@@ -84,7 +84,8 @@ func TestContradictingDetailsOutweighANumber(t *testing.T) {
 		{"a typo and the postcode of a superseded record", w.with("number", "", "family", "Arkright", "postcode", oldWinifred.postcode), "matched 4", w},
 		{"an excluded namesake is not the second best", georgeII.with("number", "", "family", "Pickels"), "matched 4", georgeII},
 		{"an excluded near namesake is not the second best", harold.with("number", "", "postcode", elsewhere), "matched 4", harold},
-		{"a restricted person's postcode counts as not sent", hiddenMabel.with("number", unknown, "family", "Tarne", "postcode", elsewhere), "matched 4", hiddenMabel},
+		{"a restricted person's postcode counts as not sent", hiddenMabel.with("number", unknown, "given", "Mable", "postcode", elsewhere), "matched 4", hiddenMabel},
+		{"nor does it support a resemblance", hiddenMabel.with("number", "", "family", "Tarne"), "none 4", details{}},
 	} {
 		d := c.sent
 		got, err := m.Match(t.Context(), matching.Details{Number: fhir.Number(d.number), Names: []matching.Name{{Family: d.family, Given: d.given}},

@@ -3,183 +3,157 @@ package matching
 import (
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
-
-	"vertebra/index"
 )
 
-// Identity holds the current and former details of a person, against which a client's details are compared.
-type Identity struct {
-	Families []string
-	// Givens has the given names of each of the person's names, separated by spaces.
-	Givens []string
-	// Postcodes is empty for a restricted person.
-	Postcodes []string
-	// Gender is the current FHIR code, and Birth a FHIR date.
-	Gender, Birth string
-}
-
-// likeness grades how close two names are. A greater value is closer.
-type likeness int
+// agreement says whether a detail is unknown, conflicts or agrees, and how closely. Where a side has several values,
+// such as former names, the greatest agreement counts.
+type agreement int
 
 const (
-	different likeness = iota
+	// notSent and notRecorded mean that the detail is unknown: one side lacks it, or has a placeholder.
+	notSent agreement = iota
+	notRecorded
+	conflict
+	// oneLetterOff also describes a birth date with one wrong or missing part.
 	oneLetterOff
 	soundsAlike
 	equal
 )
 
-// maxGivenWords bounds how many given names of one name are compared.
-const maxGivenWords = 16
+func (a agreement) isUnknown() bool { return a < conflict }
 
-// comparison describes how a client's details agree with one person. Where either side has several names, each
-// likeness is that of the closest pair.
-type comparison struct {
-	// hasGiven and hasFamily report which names the client sent.
-	hasGiven, hasFamily bool
-	family              likeness
-	// firstGiven compares the first given names of both sides. anyGiven compares the client's first given name with
-	// every given name of the person.
-	firstGiven, anyGiven likeness
-	// furtherConflict is set if both sides have further given names and none of them agrees.
-	furtherConflict bool
-	genderConflict  bool
-	// postcode is set if the client sent one of the person's postcodes.
-	postcode bool
+func (a agreement) agrees() bool { return a > conflict }
+
+// differs reports whether the client sent a value that the record does not have exactly.
+func (a agreement) differs() bool { return a != notSent && a != equal }
+
+// distance says how well names identify a person when nothing else does. A greater value is closer.
+type distance int
+
+const (
+	far      distance = iota // unknown, or possibly another name
+	misspelt                 // one slip in all
+	exact
+)
+
+func distanceOf(a, b string) distance {
+	switch {
+	case a == "" || b == "":
+		return far
+	case withoutSpaces(a) == withoutSpaces(b):
+		return exact
+	case isMisspelling(a, b):
+		return misspelt
+	}
+	return far
 }
 
-// comparer compares details with a person. The function reports whether two names sound alike.
-type comparer func(a, b string) bool
+// plus returns the distance of two names together.
+func (d distance) plus(other distance) distance { return max(far, d+other-exact) }
 
-// compare compares the details with a person.
-func (alike comparer) compare(d Details, person Identity) (c comparison) {
-	c.genderConflict = isBinary(d.Gender) && isBinary(person.Gender) && d.Gender != person.Gender
-	if sent := compact(d.Postcode); sent != "" {
-		c.postcode = slices.ContainsFunc(person.Postcodes, func(p string) bool { return compact(p) == sent })
+// Comparison describes how a client's details agree with one person. It decides nothing: each use has its own
+// threshold, in thresholds.go.
+type Comparison struct {
+	number, family, gender, birth, postcode, birthOrder, mother agreement
+	givenComparison
+	familyDistance distance
+	// bothUnnamed means that both sides have no given name, or the same placeholder for it.
+	bothUnnamed bool
+}
+
+// Compare compares details with a person. It is pure. The NHS numbers on both sides must be surviving ones.
+func Compare(d Details, person Identity) Comparison {
+	c := Comparison{
+		number:     compareValues(d.Number, person.Number),
+		gender:     compareValues(knownGender(d.Gender), knownGender(person.Gender)),
+		birth:      compareDates(d.Birth, person.Birth),
+		birthOrder: compareValues(knownOrder(d.BirthOrder), knownOrder(person.BirthOrder)),
+		mother:     compareValues(d.Mother, person.Mother),
 	}
-	furtherAgree := false
+	if sent := knownPostcode(d.Postcode); sent != "" && !person.Restricted {
+		for _, recorded := range orMissing(person.Postcodes) {
+			c.postcode = max(c.postcode, compareValues(sent, knownPostcode(recorded)))
+		}
+	}
 	for _, name := range d.names() {
-		c.hasFamily, c.hasGiven = c.hasFamily || name.Family != "", c.hasGiven || name.Given != ""
-		for _, family := range person.Families {
-			c.family = max(c.family, alike.grade(name.Family, family))
-		}
-		sent := givenWords(name.Given + " " + name.Further)
-		if name.Given == "" || len(sent) == 0 {
-			continue
-		}
-		for _, given := range person.Givens {
-			recorded := givenWords(given)
-			first, sentRest, recordedRest := alike.gradeFirst(sent, recorded)
-			c.firstGiven = max(c.firstGiven, first)
-			for _, one := range slices.Concat(recorded, splitHyphens(recorded)) {
-				c.anyGiven = max(c.anyGiven, first, alike.grade(sent[0], one))
+		family, given := fold(name.Family), parseGivenNames(name.Given+" "+name.Further)
+		for _, recorded := range orMissing(person.Families) {
+			if recorded = fold(recorded); recorded != family && IsPlaceholderName(recorded) {
+				recorded = ""
 			}
-			if len(sentRest) > 0 && len(recordedRest) > 0 {
-				c.furtherConflict = true
-				furtherAgree = furtherAgree || alike.anyAgree(splitHyphens(sentRest), splitHyphens(recordedRest))
-			}
+			c.family = max(c.family, compareSpelling(family, recorded))
+			c.familyDistance = max(c.familyDistance, distanceOf(family, recorded))
+		}
+		for _, recorded := range orMissing(person.Givens) {
+			c.givenComparison = c.closest(compareGivenNames(given, parseGivenNames(recorded)))
 		}
 	}
-	c.furtherConflict = c.furtherConflict && !furtherAgree
+	if c.firstGiven == notSent && len(d.Names) > 0 {
+		sent := compact(d.Names[0].Given + d.Names[0].Further)
+		c.bothUnnamed = slices.ContainsFunc(orMissing(person.Givens), func(g string) bool { return compact(g) == sent })
+	}
 	return c
 }
 
-// givenConflict reports whether the client sent a first given name that resembles none of the person's given names.
-func (c comparison) givenConflict() bool { return c.hasGiven && c.anyGiven == different }
-
-// nameDiffers reports whether a family name or first given name that the client sent is not exactly the person's.
-func (c comparison) nameDiffers() bool {
-	return c.hasFamily && c.family != equal || c.hasGiven && c.firstGiven != equal
+// orMissing returns the values, or one empty value if there are none.
+func orMissing(values []string) []string {
+	if len(values) == 0 {
+		return []string{""}
+	}
+	return values
 }
 
-// grade compares two names, ignoring case, accents, punctuation and spaces.
-func (alike comparer) grade(a, b string) likeness {
-	x, y := compact(a), compact(b)
+// compareValues compares a detail that has no variants. Its zero value is unknown.
+func compareValues[T comparable](sent, recorded T) agreement {
+	var unknown T
 	switch {
-	case x == "" || y == "":
-		return different
-	case x == y:
+	case sent == unknown:
+		return notSent
+	case recorded == unknown:
+		return notRecorded
+	case sent == recorded:
 		return equal
-	case alike(a, b):
-		return soundsAlike
-	case isOneLetterOff(x, y):
+	}
+	return conflict
+}
+
+// compareDates compares FHIR dates. They nearly agree if one contains the other, if they share two of day, month and
+// year, or if day and month are swapped.
+func compareDates(sent, recorded string) agreement {
+	if exactly := compareValues(sent, recorded); exactly != conflict {
+		return exactly
+	}
+	x, y := strings.Split(sent, "-"), strings.Split(recorded, "-")
+	parts, same := min(len(x), len(y)), 0
+	for i := range parts {
+		if x[i] == y[i] {
+			same++
+		}
+	}
+	if same >= min(parts, 2) || parts == 3 && x[0] == y[0] && x[1] == y[2] && x[2] == y[1] {
 		return oneLetterOff
 	}
-	return different
+	return conflict
 }
 
-// gradeFirst compares the first given names of two lists, and returns the names that follow them. One side may write
-// as two words what the other writes as one, as in Anne Marie and Anne-Marie.
-func (alike comparer) gradeFirst(a, b []string) (first likeness, restA, restB []string) {
-	if len(a) == 0 || len(b) == 0 {
-		return different, nil, nil
+func knownGender(gender string) string {
+	if gender != "male" && gender != "female" {
+		return ""
 	}
-	joins := func(two []string, one string) bool {
-		return len(two) > 1 && !isInitial(two[1]) && compact(two[0]+two[1]) == compact(one)
-	}
-	switch {
-	case joins(a, b[0]):
-		return equal, a[2:], b[1:]
-	case joins(b, a[0]):
-		return equal, a[1:], b[2:]
-	}
-	return alike.grade(a[0], b[0]), a[1:], b[1:]
+	return gender
 }
 
-// anyAgree reports whether a name of one list equals, sounds like or is the initial of a name of the other.
-func (alike comparer) anyAgree(a, b []string) bool {
-	abbreviates := func(initial, name string) bool {
-		return isInitial(initial) && strings.HasPrefix(compact(name), compact(initial))
+// knownOrder drops the codes 8 (not applicable) and 9 (not known).
+func knownOrder(order int) int {
+	if order < 1 || order > 7 {
+		return 0
 	}
-	for _, x := range a {
-		for _, y := range b {
-			if alike.grade(x, y) >= soundsAlike || abbreviates(x, y) || abbreviates(y, x) {
-				return true
-			}
-		}
-	}
-	return false
+	return order
 }
 
-// isOneLetterOff reports whether two different names differ by one added, missing or replaced letter. From four letters
-// on, two exchanged neighbours count as well: in shorter names they make another name, such as Amy and May.
-func isOneLetterOff(a, b string) bool {
-	x, y := []rune(a), []rune(b)
-	length := max(len(x), len(y))
-	// A Chinese character or Korean syllable is a whole part of a name, and siblings often share the other part.
-	if length < 2 || strings.ContainsFunc(a+b, func(r rune) bool { return unicode.In(r, unicode.Han, unicode.Hangul) }) {
-		return false
+func knownPostcode(postcode string) string {
+	if postcode = compact(postcode); IsPlaceholderPostcode(postcode) {
+		return ""
 	}
-	for len(x) > 0 && len(y) > 0 && x[0] == y[0] {
-		x, y = x[1:], y[1:]
-	}
-	for len(x) > 0 && len(y) > 0 && x[len(x)-1] == y[len(y)-1] {
-		x, y = x[:len(x)-1], y[:len(y)-1]
-	}
-	return len(x) <= 1 && len(y) <= 1 || length >= 4 && len(x) == 2 && len(y) == 2 && x[0] == y[1] && x[1] == y[0]
+	return postcode
 }
-
-// givenWords splits given names at spaces and after the full stop of an initial. A hyphenated name stays whole, because
-// Anne-Marie and Anne-Louise may be twins.
-func givenWords(names string) (words []string) {
-	for word := range strings.FieldsFuncSeq(index.NormalisePunctuation(names), func(r rune) bool { return r == ' ' || r == '.' || r == ',' }) {
-		if compact(word) != "" && len(words) < maxGivenWords {
-			words = append(words, word)
-		}
-	}
-	return words
-}
-
-// splitHyphens returns the names with each hyphenated name replaced by its parts.
-func splitHyphens(names []string) []string {
-	parts := strings.Fields(index.Fold(strings.Join(names, " ")))
-	return parts[:min(len(parts), maxGivenWords)]
-}
-
-// compact returns a name or postcode in lower case, without accents, punctuation and spaces.
-func compact(text string) string { return strings.ReplaceAll(index.Fold(text), " ", "") }
-
-func isInitial(name string) bool { return utf8.RuneCountInString(compact(name)) == 1 }
-
-func isBinary(gender string) bool { return gender == "male" || gender == "female" }

@@ -22,6 +22,9 @@ type Details struct {
 	// Birth is a FHIR date, which may lack the day or the month.
 	Birth    string
 	Postcode string
+	// If set, BirthOrder and Mother tell apart the children of one day. Only creates and data quality use them.
+	BirthOrder int
+	Mother     fhir.Number
 }
 
 // Name is one name of a person.
@@ -30,6 +33,33 @@ type Name struct {
 	Family, Given string
 	// Further holds the other given names, separated by spaces. Searches ignore it.
 	Further string
+}
+
+// NewName returns the name with a FHIR list of given names.
+func NewName(family string, given []string) Name {
+	if len(given) == 0 {
+		return Name{Family: family}
+	}
+	return Name{Family: family, Given: given[0], Further: strings.Join(given[1:], " ")}
+}
+
+// known returns the name without wildcards and placeholders.
+func (n Name) known() Name {
+	n.Family, n.Given = searchable(n.Family), searchable(n.Given)
+	if IsPlaceholderName(n.Family) {
+		n.Family = ""
+	}
+	words := strings.Fields(fold(n.Given))
+	switch {
+	case len(words) == 0:
+		n.Further = ""
+	case len(withoutPlaceholders(words)) < len(words):
+		if IsPlaceholderName(n.Family + " " + n.Given) { // Unknown Male
+			n.Family = ""
+		}
+		return NewName(n.Family, parseGivenNames(n.Given+" "+n.Further).words)
+	}
+	return n
 }
 
 // Probe holds the criteria of one search: the details with just one of their names.
@@ -41,7 +71,8 @@ type Probe struct {
 // Index searches for patients. Its methods are pure. They match former names and addresses as well as current ones, and
 // ignore the postcode of a restricted patient.
 type Index interface {
-	// Exact returns the query for people that meet every criterion, ignoring case, accents and spaces.
+	// Exact returns the query for people that meet every criterion, ignoring case, accents and spaces. Of the given
+	// name, the first word is enough.
 	Exact(p Probe, limit int) *index.Query
 	// Fuzzy returns the query of a fuzzy trace.
 	Fuzzy(p Probe, limit int) *index.Query
@@ -49,8 +80,6 @@ type Index interface {
 	Compare(r record.Reader, patient record.Record, p Probe) (Fit, error)
 	// AddIdentity adds the names and postcodes of one stored Patient to an identity.
 	AddIdentity(r record.Reader, patient record.Record, to *Identity) error
-	// SoundsAlike reports whether a fuzzy search takes two names for homophones.
-	SoundsAlike(a, b string) bool
 }
 
 // Fit holds the scores of a person for a probe, each from 0 to 1.
@@ -62,7 +91,7 @@ type Fit struct {
 
 // searchable returns the text without wildcards. A text without a letter or digit, such as "-", counts as absent.
 func searchable(text string) string {
-	if index.Fold(text) == "" {
+	if compact(text) == "" {
 		return ""
 	}
 	return strings.ReplaceAll(text, "*", " ")
@@ -72,7 +101,7 @@ func searchable(text string) string {
 // alone would fit the person's twin sister in full.
 func (d Details) names() (all []Name) {
 	for _, name := range d.Names[:min(len(d.Names), MaxNames)] {
-		name.Family, name.Given = searchable(name.Family), searchable(name.Given)
+		name = name.known()
 		switch {
 		case name.Family == "" && name.Given == "":
 			continue
@@ -89,9 +118,9 @@ func (d Details) names() (all []Name) {
 // probes returns a probe for each distinct name.
 func (d Details) probes() (all []Probe) {
 	for _, name := range d.names() {
-		p := Probe{Name: Name{Family: name.Family, Given: name.Given}, Birth: d.Birth, Postcode: searchable(d.Postcode)}
-		if isBinary(d.Gender) {
-			p.Gender = d.Gender
+		p := Probe{Name: Name{Family: name.Family, Given: name.Given}, Gender: knownGender(d.Gender), Birth: d.Birth}
+		if knownPostcode(d.Postcode) != "" {
+			p.Postcode = searchable(d.Postcode)
 		}
 		if !slices.Contains(all, p) {
 			all = append(all, p)
@@ -114,15 +143,18 @@ func (d Details) fuzzyProbes() []Probe {
 	return probes
 }
 
-// datesNearlyEqual reports whether two FHIR dates have two of day, month and year in common, or are equal but for day and month being
-// swapped.
-func datesNearlyEqual(a, b string) bool {
-	x, y := strings.Split(a, "-"), strings.Split(b, "-")
-	same := 0
-	for i := range min(len(x), len(y)) {
-		if x[i] == y[i] {
-			same++
-		}
+// exactProbes returns the probes that have both names and a full birth date.
+func (d Details) exactProbes() []Probe {
+	if _, full := fhir.ParseDay(d.Birth); !full {
+		return nil
 	}
-	return same >= 2 || len(x) == 3 && len(y) == 3 && x[0] == y[0] && x[1] == y[2] && x[2] == y[1]
+	return slices.DeleteFunc(d.probes(), Probe.lacksName)
+}
+
+func (p Probe) lacksName() bool { return p.Family == "" || p.Given == "" }
+
+// HasPlaceholder reports whether a name or the postcode is a placeholder, and so counts as not sent.
+func (d Details) HasPlaceholder() bool {
+	isPlaceholder := func(n Name) bool { return IsPlaceholderName(n.Family) || IsPlaceholderName(n.Given) }
+	return IsPlaceholderPostcode(d.Postcode) || slices.ContainsFunc(d.Names, isPlaceholder)
 }

@@ -11,9 +11,9 @@
 // A wrong match is far worse than none. Relatives share family names, addresses and parts of birth dates, and their
 // numbers are easily swapped, so details that contradict an NHS number outweigh it.
 //
-// These steps are good enough to link records, but they still find namesakes and twins. [Matcher.Confirm] applies the
-// stricter conditions that a match must meet before a death is recorded.
+// The [Index] only finds candidates. [Compare] then says of each detail whether it agrees, conflicts or is unknown, as
+// a placeholder is. Each use applies its own threshold to that [Comparison]: the steps above, the stricter
+// [Matcher.Confirm] and [Matcher.IsCertain], creates and the search for duplicates. All are in thresholds.go.
 //
-// The [Index] does the searching and decides which names sound alike, so matching agrees with the demographics search.
 // Everything is safe for concurrent use.
 package matching

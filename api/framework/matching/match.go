@@ -1,21 +1,14 @@
 package matching
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"errors"
-	"math"
 	"slices"
 	"time"
-
-	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
-	"vertebra/index"
-	"vertebra/storage/record"
 )
 
 // Outcome is how a match ended. The values are stored and appear in responses.
@@ -58,6 +51,9 @@ type Result struct {
 	Person Candidate
 	// Number is the state of the NHS number in the details.
 	Number people.State
+	// If set, Doubted is the one person who would have matched but for Doubt.
+	Doubted Candidate
+	Doubt   Doubt
 }
 
 // Candidate is a possible match.
@@ -85,65 +81,25 @@ type Matcher struct {
 
 // Match returns the person that the details describe, or the reason why there is none.
 func (m Matcher) Match(ctx context.Context, d Details) (Result, error) {
-	result, owner, err := m.crossCheck(ctx, d)
-	if err != nil || result.Outcome == Matched {
-		return result, err
+	checked, owner, err := m.crossCheck(ctx, d)
+	if err != nil || checked.Outcome == Matched || checked.Outcome == Several {
+		return checked, err
 	}
 	probes := d.fuzzyProbes()
 	if len(probes) == 0 {
-		return result, nil
+		return checked, nil
 	}
-	whole := slices.DeleteFunc(slices.Clone(probes), func(p Probe) bool { return p.Family == "" || p.Given == "" || p.Gender == "" })
-	if len(whole) > 0 {
-		found, tooMany, err := m.best(ctx, Alphanumeric, whole, 2, nil)
-		if len(found) == 1 && found[0].Security != people.Unrestricted && whole[0].Postcode != "" {
-			// The postcode ruled out namesakes but was ignored for this restricted person, so search again without it.
-			for i := range whole {
-				whole[i].Postcode = ""
-			}
-			found, tooMany, err = m.best(ctx, Alphanumeric, whole, 2, nil)
-		}
-		if err != nil {
-			return Result{}, err
-		}
-		if len(found) == 1 && !tooMany {
-			return Result{Matched, Alphanumeric, found[0], result.Number}, nil
-		}
-	}
-	found, tooMany, err := m.best(ctx, Algorithmic, probes, 2, func(look people.ViewFunc, c Candidate, p Probe) (bool, error) {
-		return m.livesElsewhere(ctx, look, c, p, d.Number != "" && c.Number != owner)
-	})
-	var first, second float64
-	if len(found) > 0 {
-		first = math.Round(found[0].Score * 10000)
-	}
-	if len(found) > 1 {
-		second = math.Round(found[1].Score * 10000)
-	}
-	result.Step = Algorithmic
-	switch {
-	case err != nil:
+	d.Number = cmp.Or(owner, d.Number)
+	person, err := m.alphanumeric(ctx, d, probes)
+	if err != nil {
 		return Result{}, err
-	case tooMany, first >= minScore && first-second < minLead:
-		result.Outcome = Several
-	case first >= minScore:
-		result.Outcome, result.Person = Matched, found[0]
-	default:
-		result.Outcome = None
 	}
-	return result, nil
-}
-
-// livesElsewhere reports whether the algorithmic step must leave out a candidate: the probe has a postcode that is not
-// the candidate's, and a name or the NHS number differs too. The alphanumeric step needs no such rule, because it
-// requires the postcode.
-func (m Matcher) livesElsewhere(ctx context.Context, look people.ViewFunc, c Candidate, p Probe, otherNumber bool) (bool, error) {
-	if p.Postcode == "" || c.Security != people.Unrestricted || c.Postcode == 1 {
-		return false, nil
+	if person.Number != "" {
+		return Result{Outcome: Matched, Step: Alphanumeric, Person: person, Number: checked.Number}, nil
 	}
-	identity, err := m.identity(ctx, look, c)
-	compared := m.compare(p.details(), identity)
-	return !compared.postcode && (otherNumber || compared.nameDiffers()), err
+	result, err := m.algorithmic(ctx, d, probes)
+	result.Number = checked.Number
+	return result, err
 }
 
 // MatchNumber matches details that have an NHS number but no birth date. It finds the number's owner, unless the given
@@ -155,8 +111,9 @@ func (m Matcher) MatchNumber(ctx context.Context, d Details) (Result, error) {
 	if err != nil || person.Number == "" {
 		return result, err
 	}
-	identity, err := m.identity(ctx, look, person)
-	if c := m.compare(d, identity); err == nil && !c.givenConflict() && !c.genderConflict {
+	d.Number = person.Number
+	c, err := m.compareLazily(ctx, look, d, person)
+	if err == nil && c.allowsNumber() {
 		person.Fit = Fit{Score: 1}
 		result.Outcome, result.Person = Matched, person
 	}
@@ -166,8 +123,14 @@ func (m Matcher) MatchNumber(ctx context.Context, d Details) (Result, error) {
 // Candidates returns the best people of the algorithmic step, best first and however poor. It ignores the NHS number. There
 // are none where the step cannot be tried, or finds too many.
 func (m Matcher) Candidates(ctx context.Context, d Details, most int) ([]Candidate, error) {
-	found, _, err := m.best(ctx, Algorithmic, d.fuzzyProbes(), most, nil)
-	return found, err
+	var best []Candidate
+	wanted := func(score float64) bool { return len(best) < most || score > best[most-1].Score }
+	_, err := m.search(ctx, Algorithmic, d.fuzzyProbes(), wanted, func(_ people.ViewFunc, c Candidate) error {
+		best = append(best, c)
+		slices.SortStableFunc(best, func(a, b Candidate) int { return cmp.Compare(b.Score, a.Score) })
+		return nil
+	})
+	return best[:min(len(best), most)], err
 }
 
 // OtherCandidates is like Candidates, but leaves out the person with the surviving number n, whose record it does not read.
@@ -194,151 +157,65 @@ func (m Matcher) crossCheck(ctx context.Context, d Details) (result Result, owne
 	if err != nil || person.Number == "" || d.Birth == "" {
 		return Result{Outcome: Insufficient, Number: state}, person.Number, err
 	}
-	born := fhir.StringField(person.Patient, "birthDate")
-	agrees := born == d.Birth && hasUsualGivenName(d, person.Patient)
-	if !agrees && (born == d.Birth || datesNearlyEqual(born, d.Birth)) {
-		identity, err := m.identity(ctx, look, person)
-		if err != nil {
-			return Result{}, "", err
-		}
-		c := m.compare(d, identity)
-		agrees = !c.givenConflict() && (born == d.Birth || !c.genderConflict && max(c.family, c.firstGiven) >= soundsAlike)
-	}
-	if !agrees {
-		return Result{Outcome: None, Step: CrossCheck, Number: state}, person.Number, nil
+	result = Result{Outcome: None, Step: CrossCheck, Number: state}
+	d.Number = person.Number
+	c, err := m.compareLazily(ctx, look, d, person)
+	if err != nil || !c.confirmsNumber() {
+		return result, person.Number, err
 	}
 	person.Fit = Fit{Score: 1}
-	return Result{Matched, CrossCheck, person, state}, person.Number, nil
+	var others []rival
+	if c.isLoose() {
+		others, _, err = m.exactOthers(ctx, d, c.postcode == equal)
+	}
+	switch other, chosen := choose(others); {
+	case len(others) == 0:
+		result.Outcome, result.Person = Matched, person
+	case chosen && other.postcode == equal && other.gender == equal:
+		result.Outcome, result.Step, result.Person = Matched, Alphanumeric, other.Candidate
+	default: // the other person may be a mere namesake
+		result.Outcome, result.Doubted, result.Doubt = Several, person, DoubtOtherPerson
+	}
+	return result, person.Number, err
 }
 
-// hasUsualGivenName reports whether the details have no given name, or the first given name of the Patient's usual
-// name. That is true of nearly all details, and is much cheaper to check than the person's whole identity.
-func hasUsualGivenName(d Details, patient []byte) bool {
-	names := d.names()
-	if !slices.ContainsFunc(names, func(n Name) bool { return n.Given != "" }) {
-		return true
+// alphanumeric is the second step. The candidate has no number if it finds no single person.
+func (m Matcher) alphanumeric(ctx context.Context, d Details, probes []Probe) (Candidate, error) {
+	probes = slices.DeleteFunc(slices.Clone(probes), Probe.lacksName)
+	if len(probes) == 0 || probes[0].Gender == "" {
+		return Candidate{}, nil
 	}
-	usual := compact(gjson.GetBytes(patient, `name.#(use=="usual").given.0`).Str)
-	return usual != "" && usual == compact(names[0].Given)
+	found, err := m.rivals(ctx, Alphanumeric, d, probes)
+	best, chosen := choose(found.rivals)
+	if chosen && best.Security != people.Unrestricted && probes[0].Postcode != "" {
+		// The postcode ruled out namesakes but was ignored for this restricted person, so search again without it.
+		d.Postcode = ""
+		found, err = m.rivals(ctx, Alphanumeric, d, d.exactProbes())
+		again, alone := choose(found.rivals)
+		chosen = alone && again.Number == best.Number
+	}
+	if err != nil || !chosen || best.linkDoubt() != "" {
+		return Candidate{}, err
+	}
+	return best.Candidate, nil
 }
 
-// identity returns a candidate's current and former details, including those under superseded NHS numbers.
-func (m Matcher) identity(ctx context.Context, look people.ViewFunc, c Candidate) (Identity, error) {
-	identity := Identity{Gender: fhir.StringField(c.Patient, "gender"), Birth: fhir.StringField(c.Patient, "birthDate")}
-	err := look.Each(ctx, c.Number, func(r record.Reader, of people.Holder) error {
-		patient, found, err := r.Get(people.Key(of.Number))
-		if err != nil || !found {
-			return err
-		}
-		return m.Index.AddIdentity(r, patient, &identity)
-	})
-	if c.Security != people.Unrestricted {
-		identity.Postcodes = nil
+// algorithmic is the third step.
+func (m Matcher) algorithmic(ctx context.Context, d Details, probes []Probe) (Result, error) {
+	found, err := m.rivals(ctx, Algorithmic, d, probes)
+	if len(found.rivals) == 0 && len(found.otherNames) == 1 {
+		found.rivals = found.otherNames // to report the doubt
 	}
-	if errors.Is(err, people.ErrCircle) { // too many merged numbers; the candidate's own record was read first
-		err = nil
+	result := Result{Outcome: None, Step: Algorithmic}
+	switch best, chosen := choose(found.rivals); {
+	case err != nil:
+		return Result{}, err
+	case found.tooMany, len(found.rivals) > 0 && (!chosen || points(best.Score) < minScore):
+		result.Outcome = Several
+	case chosen && best.linkDoubt() == "":
+		result.Outcome, result.Person = Matched, best.Candidate
+	case chosen:
+		result.Doubted, result.Doubt = best.Candidate, best.linkDoubt()
 	}
-	return identity, err
-}
-
-func (m Matcher) compare(d Details, person Identity) comparison {
-	return comparer(m.Index.SoundsAlike).compare(d, person)
-}
-
-// exclusion reports whether a candidate that a probe has found is to be left out.
-type exclusion func(look people.ViewFunc, c Candidate, p Probe) (bool, error)
-
-// best searches for each probe and returns the best people, each once and best first. If exclude is set, the people
-// that it rejects are left out before the best are chosen.
-func (m Matcher) best(ctx context.Context, step Step, probes []Probe, most int, exclude exclusion) (best []Candidate, tooMany bool, err error) {
-	type hit struct {
-		index.Match
-		look  people.ViewFunc
-		probe Probe
-	}
-	query, compared := m.Index.Fuzzy, probes
-	if step == Alphanumeric {
-		query, compared = m.Index.Exact, nil
-	}
-	var hits []hit
-	for _, p := range probes {
-		found, err := m.Store.SearchWithin(ctx, m.Age, query(p, maxCandidates))
-		if err != nil || found.TooMany {
-			return nil, found.TooMany, err
-		}
-		for _, match := range found.Matches {
-			hits = append(hits, hit{match, found.View, p})
-		}
-	}
-	slices.SortFunc(hits, func(a, b hit) int { return cmp.Or(cmp.Compare(b.Score, a.Score), cmp.Compare(a.Subject, b.Subject)) })
-	for _, h := range hits {
-		if len(best) >= most && best[most-1].Score >= h.Score {
-			break
-		}
-		known := func(n fhir.Number) bool {
-			return n == m.except || slices.ContainsFunc(best, func(c Candidate) bool { return c.Number == n })
-		}
-		if known(fhir.Number(h.Subject)) {
-			continue
-		}
-		c, _, err := m.read(ctx, h.look, fhir.Number(h.Subject), compared)
-		if err != nil {
-			return nil, false, err
-		}
-		// A hit may come from a superseded record that is not restricted, and was compared by its postcode. A restricted person's
-		// score is that of the own record alone.
-		if step == Alphanumeric || c.Security == people.Unrestricted {
-			c.Score = h.Score
-		}
-		skip := c.Number == "" || c.Score == 0 || known(c.Number)
-		if !skip && exclude != nil {
-			if skip, err = exclude(h.look, c, h.probe); err != nil {
-				return nil, false, err
-			}
-		}
-		if !skip {
-			best = append(best, c)
-			slices.SortStableFunc(best, func(a, b Candidate) int { return cmp.Compare(b.Score, a.Score) })
-		}
-	}
-	return best[:min(len(best), most)], false, nil
-}
-
-// read resolves n to the surviving record and scores it against the probes. The candidate's number is empty if there is
-// no such patient. state is the state of n, or Invalidated if n leads to an invalidated record or a cycle.
-func (m Matcher) read(ctx context.Context, look people.ViewFunc, n fhir.Number, probes []Probe) (c Candidate, state people.State, err error) {
-	for range people.MaxHops {
-		moved := false
-		err := look(ctx, record.Subject(n), func(r record.Reader) error {
-			rec, found, err := r.Get(people.Key(n))
-			if err != nil || !found {
-				return err
-			}
-			standing, err := people.AccessStatusOf(rec)
-			if err != nil {
-				return err
-			}
-			c.Security = c.Security.Stricter(standing.Security)
-			if standing.Status.State != people.Live {
-				state = standing.Status.State
-				n, moved = people.SupersededBy(rec)
-				return nil
-			}
-			c.Number, c.Patient = n, bytes.Clone(rec.Body)
-			for _, p := range probes {
-				fit, err := m.Index.Compare(r, rec, p)
-				if err != nil {
-					return err
-				}
-				if fit.Score > c.Score {
-					c.Fit = fit
-				}
-			}
-			return nil
-		})
-		if err != nil || !moved {
-			return c, state, err
-		}
-	}
-	return Candidate{}, people.Invalidated, nil
+	return result, nil
 }

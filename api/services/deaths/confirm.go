@@ -48,7 +48,7 @@ func explain(doubts []matching.Doubt, security people.Security) (all []explanati
 	}
 	texts := map[matching.Doubt]string{
 		matching.DoubtSex:          "The registered sex contradicts the gender in the record.",
-		matching.DoubtFurtherNames: "None of the further given names agrees with those in the record.",
+		matching.DoubtFurtherNames: "The registration and the record each have a given name that the other lacks.",
 		matching.DoubtNumber:       "The NHS number in the registration is not this person's.",
 		matching.DoubtGivenName:    "The first given name is missing or differs from the one in the record.",
 		matching.DoubtFamilyName:   "The family name is missing or differs from the one in the record.",

@@ -142,6 +142,9 @@ func (p procedure) match(ctx context.Context, g *registration, d matching.Detail
 	if err != nil {
 		return err
 	}
+	if found.Doubt != "" { // the back office sees whom the details nearly match
+		found.Outcome, found.Person = matching.Matched, found.Doubted
+	}
 	person := found.Person.Number
 	same, other := false, false
 	if found.Outcome == matching.Matched {
@@ -165,6 +168,9 @@ func (p procedure) match(ctx context.Context, g *registration, d matching.Detail
 		doubts, err := p.doubts(ctx, *g, d, found.Person)
 		if err != nil {
 			return err
+		}
+		if len(doubts) == 0 && found.Doubt != "" { // the record has changed since the search
+			doubts = append(doubts, found.Doubt)
 		}
 		if same {
 			person = g.Person

@@ -34,7 +34,7 @@ const (
 // tooLong replaces a large value in an error message.
 const tooLong = "<json too long to display>"
 
-// ParseIgnorePotential parses the ignore_potential_matches parameter of a birth notification.
+// ParseIgnorePotential parses the ignore_potential_matches parameter of a create or a birth notification.
 func ParseIgnorePotential(text string) (bool, error) {
 	const name = "ignore_potential_matches"
 	return queryValues{map[string][]string{name: {text}}}.boolean(name)
@@ -151,7 +151,7 @@ func isIntBetween(v *fhir.Value, low, high int) bool {
 
 func (b *birth) checkObservations() error {
 	for _, rule := range []struct{ place, low, high int }{
-		{entryWeight, 1000, 9999}, {entryGestation, 1, 99},
+		{entryWeight, 1, 9999}, {entryGestation, 1, 99},
 	} {
 		e := b.entries[rule.place]
 		value := e.resource.Get("valueQuantity").Get("value")

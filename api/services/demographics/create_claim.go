@@ -9,16 +9,21 @@ import (
 	"io"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
+	"vertebra/index"
 	"vertebra/storage/record"
 )
 
-// ClaimDuration is how long a claim prevents other requests from creating the same patient.
-const ClaimDuration = 60 * time.Second
+// ClaimDuration is how long other requests wait for a claim before they take it over. BlockNumber makes that safe at any
+// time, so it only needs to exceed the duration of a create.
+const ClaimDuration = 5 * time.Second
 
 // ErrNumberTaken means that the allocated NHS number is in use or has been blocked. The caller must allocate another
 // and take the claim again.
@@ -49,54 +54,102 @@ type Claim struct {
 	Repeated bool
 }
 
-// ClaimSubject returns the subject of the patient's claim. It hashes the family name, gender, birth date and postcode, so that
-// concurrent requests for one patient conflict in one shard.
-func (n NewPatient) ClaimSubject() record.Subject {
+// ClaimSubject returns the subject of the patient's claim. It hashes the gender and the birth date, which are the only
+// details that all duplicates share exactly.
+//
+// Its records all hold a Claim. There is a lease for each of familyLeases groups of family names, one lease for births,
+// and a reservation for each request, from which a retry learns its NHS number.
+func (n NewPatient) ClaimSubject() record.Subject { return claimSubject(n.gender, n.birth) }
+
+func claimSubject(parts ...string) record.Subject {
 	h := sha256.New()
-	for _, part := range []string{n.family, n.gender, n.birth, n.postcode} {
+	for _, part := range parts {
 		io.WriteString(h, part)
 		h.Write([]byte{0})
 	}
 	return record.Subject("claim/" + hex.EncodeToString(h.Sum(nil)[:16]))
 }
 
-// TakeClaim acquires the claim on a new patient's identity and reserves number. A retry renews its own claim and keeps
-// the earlier number, unless that is in taken. Another request's claim causes a *ClaimHeldError, unless it was
-// released, or has expired and its number is in taken.
+// familyLeases is how many patients of one gender and birth date can be created at once. All nodes must agree on it.
+const familyLeases = 48
+
+// leaseKeys returns the lease that the request takes, followed by those that must also be free. A birth also matches
+// similar family names, so it excludes them all.
+func (n NewPatient) leaseKeys() []record.Key {
+	subject := n.ClaimSubject()
+	births := claims.Key(subject, "births")
+	family := func(i int) record.Key { return claims.Key(subject, "family/"+strconv.Itoa(i)) }
+	if !n.newborn {
+		hash := xxhash.Sum64String(withoutSpaces(index.Fold(n.family)))
+		return []record.Key{family(int(hash % familyLeases)), births}
+	}
+	keys := []record.Key{births}
+	for i := range familyLeases {
+		keys = append(keys, family(i))
+	}
+	return keys
+}
+
+func (n NewPatient) reservationKey(request record.RequestID) record.Key {
+	return claims.Key(n.ClaimSubject(), "request/"+hex.EncodeToString(request[:16]))
+}
+
+// TakeClaim acquires the claim on a new patient's identity and reserves number. A retry keeps its earlier number,
+// unless that is in taken. Another request's claim causes a *ClaimHeldError, unless it was released, or has expired and
+// its number is in taken.
 //
 // taken lists the numbers that Create has rejected or BlockNumber has blocked. See "Creating a patient" in DESIGN.md.
 func TakeClaim(tx *txn.Tx, n NewPatient, number fhir.Number, request record.RequestID, now time.Time, taken ...fhir.Number) (Claim, error) {
-	key := claims.Key(n.ClaimSubject(), "")
-	old, version, err := claims.Get(tx, key)
+	next := Claim{Number: number, Request: request, Until: now.Add(ClaimDuration)}
+	reserved, version, err := claims.Get(tx, n.reservationKey(request))
 	if err != nil {
 		return Claim{}, err
 	}
-	next := Claim{Number: number, Request: request, Until: now.Add(ClaimDuration)}
-	switch {
-	case version == 0:
-	case old.Request == request:
-		if !slices.Contains(taken, old.Number) {
-			next.Number, next.Repeated = old.Number, true
-		}
-	case old.Until.After(now):
-		return Claim{}, &ClaimHeldError{Until: old.Until}
-	case !old.Until.IsZero() && !slices.Contains(taken, old.Number):
-		return Claim{}, &ClaimHeldError{Until: old.Until, Expired: old.Number}
+	if version != 0 && !slices.Contains(taken, reserved.Number) {
+		next.Number, next.Repeated = reserved.Number, true
+	} else {
+		claims.Put(tx, n.reservationKey(request), Claim{Number: number, Request: request})
 	}
-	claims.Put(tx, key, next)
-	return next, nil
+	return next, takeLease(tx, n.leaseKeys(), next, now, taken)
 }
 
-// Release ends a claim, unless another request has taken it over. The record remains, so that a retry finds the number
-// that it used.
-func Release(tx *txn.Tx, n NewPatient, c Claim) error {
-	key := claims.Key(n.ClaimSubject(), "")
-	held, version, err := claims.Get(tx, key)
-	if err == nil && version != 0 && held.Request == c.Request {
+// takeLease stores the claim under the first key, provided that no creation under any of the keys can still commit.
+func takeLease(tx *txn.Tx, keys []record.Key, next Claim, now time.Time, taken []fhir.Number) error {
+	for i, key := range keys {
+		old, _, err := claims.Get(tx, key)
+		switch {
+		case err != nil:
+			return err
+		case old.Until.IsZero(), old.Request == next.Request && old.Number == next.Number:
+		case old.Request != next.Request && old.Until.After(now):
+			return &ClaimHeldError{Until: old.Until}
+		case !slices.Contains(taken, old.Number):
+			return &ClaimHeldError{Until: old.Until, Expired: old.Number}
+		case i > 0: // later requests need not block the number again
+			old.Until = time.Time{}
+			claims.Put(tx, key, old)
+		}
+	}
+	claims.Put(tx, keys[0], next)
+	return nil
+}
+
+// Release ends a claim, unless another request has taken it over.
+func Release(tx *txn.Tx, n NewPatient, c Claim) error { return releaseLease(tx, n.leaseKeys()[0], c) }
+
+// releaseLease keeps the record, so that its versions never repeat.
+func releaseLease(tx *txn.Tx, key record.Key, c Claim) error {
+	held, _, err := claims.Get(tx, key)
+	if err == nil && held.Request == c.Request && held.Number == c.Number {
 		held.Until = time.Time{}
 		claims.Put(tx, key, held)
 	}
 	return err
+}
+
+// legacyClaimKey returns the only record that nodes before versions.Release6 use, as both lease and reservation.
+func (n NewPatient) legacyClaimKey() record.Key {
+	return claims.Key(claimSubject(n.family, n.gender, n.birth, n.postcode), "")
 }
 
 // BlockNumber blocks the number of an expired claim, so that a Create still in flight fails. If the patient already

@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/fact"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
-	"vertebra/index"
 	"vertebra/storage/record"
 )
 
@@ -31,6 +30,7 @@ type NewPatient struct {
 	// newborn selects the duplicate rules for births, and means that mother is set.
 	newborn, ignorePotential bool
 	mother                   fhir.Number
+	birthOrder               int
 	// security is the initial confidentiality.
 	security people.Security
 	// notification holds the details for the birth event that the Patient lacks.
@@ -93,6 +93,9 @@ func newPatientFrom(f form, death newDeath, usage ignored.Usage) NewPatient {
 		gender:   genderLetter(f.patient.Get("gender").Str()),
 		birth:    compactDate(f.patient.Get("birthDate").Str()),
 		postcode: normalisePostcode(home.Get("postalCode").Str()),
+	}
+	if order := f.patient.Get("multipleBirthInteger"); order != nil {
+		n.birthOrder, _ = strconv.Atoi(order.Text) // the form has validated it
 	}
 	var given []string
 	for _, g := range name.Get("given").List() {
@@ -217,145 +220,6 @@ func (f form) keptExtension(e *fhir.Value) *fhir.Value {
 	return e
 }
 
-// maxDuplicates limits the duplicate search. Two patients would determine the response, but each number in a chain of
-// merges counts as a match until it is resolved.
-const maxDuplicates = 20
-
-// DuplicateQuery returns the query for existing records of the new patient. A match with score 1 has the same family
-// name, gender, birth date and postcode, and given names that are not clearly different, which separates twins. For a
-// birth it also finds weaker matches; see potentialFit.
-func (n NewPatient) DuplicateQuery() index.Query {
-	s := Search{family: n.family, birth: dateRange{n.birth, n.birth}}
-	any := s.exactCandidates()
-	if sounds := index.PhoneticCodes(n.family); len(sounds) > 0 { // ignores apostrophes and hyphens
-		any = append(any, []index.Criterion{equals(fieldFamilySound, sounds...), s.bornIn()})
-	}
-	if n.newborn {
-		s.fuzzy = true
-		any = newMatcher(s).fuzzyCandidates()
-	}
-	// The identity is all that another node needs to rebuild the query.
-	args := index.Document{}.With(argKind, kindDuplicates).With(argFamily, n.family).With(argGiven, n.given).
-		With(argGender, n.gender).With(argBirthLow, n.birth).With(argPostcode, n.postcode).
-		With(argNewborn, onOff(n.newborn)).With(argIgnorePotential, onOff(n.ignorePotential))
-	return index.Query{
-		Profile: Profile(), Any: any, Sieve: n.duplicateSieve(), Check: n.duplicateCheck(),
-		Limit: maxDuplicates, Name: QueryName, Args: args,
-	}
-}
-
-func (n NewPatient) duplicateCheck() func(index.Document) (index.Match, bool) {
-	asked := newFuzzyName(n.family)
-	called := newMatcher(Search{given: []string{n.given}, fuzzy: true})
-	return func(d index.Document) (index.Match, bool) {
-		if d.First(fieldBirth) != n.birth || !hasValue(d, fieldGender, n.gender) || !n.matchesPostcodeAndGiven(d, called) {
-			return index.Match{}, false
-		}
-		fit := 0.0
-		for family := range d.Values(fieldFamily) {
-			fit = max(fit, n.potentialFit(d, family, &asked))
-		}
-		return index.Match{Subject: d.First(fieldOf), Score: fit}, fit > 0
-	}
-}
-
-// potentialFit returns 1 for the same family name. A newborn must also have the same non-empty given names, because
-// twins share all other details. Otherwise, a newborn with a similar family name is a potential match, which the client
-// may choose to ignore.
-func (n NewPatient) potentialFit(d index.Document, family string, asked *fuzzyName) float64 {
-	calledSo := false // compared after truncation, as on a remote node
-	for given := range d.Values(fieldGiven) {
-		calledSo = calledSo || n.given != "" && clip(given) == n.given
-	}
-	switch {
-	case sameFamily(family, n.family) && (!n.newborn || calledSo):
-		return 1
-	case !n.newborn || n.ignorePotential:
-		return 0
-	}
-	return min(asked.fits(family, index.Fold(family)), fitFolded)
-}
-
-// matchesPostcodeAndGiven reports whether a document's postcode and given names are compatible with the new patient's.
-//
-// A restricted patient's postcode is not compared, because a client could discover it by trial and error. Such a
-// patient matches at any address unless the given names differ. Ignoring those too would prevent every namesake with
-// the same birth date from being created. A newborn may have no given name yet, and so always matches.
-//
-// A very restricted patient's name is also hidden, so the first given name must match exactly. Accepting an initial
-// would let a client guess it letter by letter.
-func (n NewPatient) matchesPostcodeAndGiven(d index.Document, called *matcher) bool {
-	if d.First(fieldSecurity) == "" {
-		return hasValue(d, fieldPostcode, n.postcode) && (n.newborn || n.matchesGivenNames(d, called))
-	}
-	if n.newborn || n.given == "" || d.First(fieldGiven) == "" {
-		return true
-	}
-	first, _, _ := strings.Cut(n.given, givenSeparator)
-	for given := range d.Values(fieldGiven) {
-		if documentSecurity(d) == people.VeryRestricted {
-			if have, _, _ := strings.Cut(clip(given), givenSeparator); have == first {
-				return true
-			}
-		} else if fit, _ := called.givenFit(given); fit > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// ConfirmDuplicate rechecks a result of DuplicateQuery against the surviving record. The hit may come from an unrestricted record
-// that was merged into a restricted one, and matching its postcode would disclose where the patient lives. An
-// invalidated patient never matches.
-func (n NewPatient) ConfirmDuplicate(h Hit) (bool, error) {
-	standing, err := people.AccessStatusOf(h.Record)
-	if err != nil || standing.Status.State == people.Invalidated {
-		return false, err
-	}
-	if standing.Security == people.Unrestricted {
-		return true, nil
-	}
-	_, may := n.duplicateCheck()(PersonDocument(Person{Number: fhir.Number(h.Match.Subject), Body: h.Record.Body}))
-	return may, nil
-}
-
-// hasValue reports whether field f has the value. An empty value matches an absent field.
-func hasValue(d index.Document, f index.Field, value string) bool {
-	if value == "" {
-		return d.First(f) == ""
-	}
-	for v := range d.Values(f) {
-		if v == value {
-			return true
-		}
-	}
-	return false
-}
-
-// Duplicates returns SINGLE_MATCH or MULTIPLE_MATCHES if the search found other patients, and otherwise nil. It ignores
-// the claim's own number, which an earlier attempt of this request created.
-func Duplicates(hits []index.Match, claim Claim) error {
-	others := map[string]bool{}
-	for _, h := range hits {
-		if h.Subject != string(claim.Number) {
-			others[h.Subject] = true
-		}
-	}
-	switch len(others) {
-	case 0:
-		return nil
-	case 1:
-		for number := range others {
-			return singleMatch(number)
-		}
-	}
-	return issues.NewIssue(issues.CodeMultipleMatches, "Unable to create new patient. Multiple matches found for supplied demographic data.")
-}
-
-func singleMatch(number string) error {
-	return issues.NewIssue(issues.CodeSingleMatch, "Unable to create new patient. NHS number "+number+" found for supplied demographic data.")
-}
-
 // Creation holds the request-specific inputs of Create.
 type Creation struct {
 	Claim   Claim
@@ -370,20 +234,12 @@ type Creation struct {
 	NotificationID string
 }
 
-// createBefore is the time that a claim must have left when Create runs, so that the write is applied before the claim
-// expires.
-const createBefore = ClaimDuration / 2
-
 // Create stores a new patient under the claim's number, and returns the 201 response. The caller must have searched for
 // duplicates first. If an earlier attempt of the same request created the patient, Create returns that patient and
 // writes nothing.
 //
-// It returns ErrNumberTaken if the number is in use or blocked, and a *ClaimHeldError if the claim must be renewed
-// first.
+// It returns ErrNumberTaken if the number is in use or blocked.
 func Create(tx *txn.Tx, n NewPatient, c Creation) (fhir.Response, error) {
-	if c.Claim.Until.Sub(c.Now) < createBefore {
-		return fhir.Response{}, &ClaimHeldError{Until: c.Claim.Until}
-	}
 	subject := record.Subject(c.Claim.Number)
 	patient := record.Key{Subject: subject, Table: record.Demographics}
 	mark, marked, err := tx.Get(originKey(c.Claim.Number))

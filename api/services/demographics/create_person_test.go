@@ -249,11 +249,11 @@ func TestClaims(t *testing.T) {
 		return claim, err
 	}
 	first, err := take(ours, jane, noon())
-	if err != nil || first.Number != jane || first.Repeated || !first.Until.Equal(noon().Add(time.Minute)) {
+	if err != nil || first.Number != jane || first.Repeated || !first.Until.Equal(noon().Add(demographics.ClaimDuration)) {
 		t.Fatalf("first: %+v %v", first.Until, err)
 	}
 	var held *demographics.ClaimHeldError
-	if _, err := take(theirs, jayne, noon().Add(59*time.Second)); !errors.As(err, &held) || !held.Until.Equal(first.Until) || held.Expired != "" {
+	if _, err := take(theirs, jayne, noon().Add(demographics.ClaimDuration-time.Second)); !errors.As(err, &held) || !held.Until.Equal(first.Until) || held.Expired != "" {
 		t.Fatalf("a live claim was taken over: %v", err)
 	}
 	again, err := take(ours, jayne, noon().Add(30*time.Second))
@@ -368,11 +368,6 @@ func TestRefusedCreate(t *testing.T) {
 	if _, err := runCreate(s, n, c); !errors.Is(err, demographics.ErrNumberTaken) {
 		t.Errorf("a refused number: %v", err)
 	}
-	c.Now = noon().Add(31 * time.Second)
-	var held *demographics.ClaimHeldError
-	if _, err := runCreate(s, n, c); !errors.As(err, &held) {
-		t.Errorf("with half a minute left: %v", err)
-	}
 	s.load(t, resident{number: jayne, names: named("usual", "X"), birth: "1984-03-02"}.seed())
 	c.Claim.Number, c.Now = jayne, noon()
 	if _, err := runCreate(s, n, c); !errors.Is(err, demographics.ErrNumberTaken) {
@@ -383,28 +378,44 @@ func TestRefusedCreate(t *testing.T) {
 	}
 }
 
-func TestClaimIsTheIdentity(t *testing.T) {
-	claim := func(from, to string) record.Subject {
-		n, err := demographics.ParseCreate([]byte(strings.Replace(newcomer, from, to, 1)), noon())
+// Requests that could match one after another exclude each other, and others that share a birth date need not.
+func TestClaimsCoverEveryDuplicate(t *testing.T) {
+	parse := func(birth bool, from, to string) demographics.NewPatient {
+		body := strings.Replace(birthBundle(), from, to, 1)
+		n, err := demographics.ParseBirth([]byte(body), false, noon())
+		if !birth {
+			n, err = demographics.ParseCreate([]byte(gjson.Get(body, "entry.0.resource").Raw), noon())
+		}
 		if err != nil {
 			t.Fatal(diagnostics(err))
 		}
-		return n.ClaimSubject()
+		return n
 	}
-	same := claim("", "")
 	for _, c := range []struct {
-		from, to string
-		equal    bool
+		from, to        string
+		birth, excludes bool
 	}{
-		{"O'Neill-Šmith", "O'NEILL-ŠMITH", true}, {"LS1 6AE", "ls16ae", true}, {"Zebedee", "Zoltan", true},
-		{"O'Neill-Šmith", "ONeill", false}, {"LS1 6AE", "LS1 6AF", false}, {`"male"`, `"female"`, false}, {`"birthDate":"1984-03-02"`, `"birthDate":"1984-03-03"`, false},
+		{"O'Neill-Šmith", "ONEILL SMITH", false, true},
+		{"Zebedee", "Zoltan", false, true},
+		{"LS1 6AE", "LS1 6AF", false, true}, // a restricted patient matches anywhere
+		{"O'Neill-Šmith", "ONeil-Smyth", true, true},
+		{"O'Neill-Šmith", "Garside", false, false},
+		{`"male"`, `"female"`, true, false},
+		{`"birthDate":"2025-05-30"`, `"birthDate":"2025-05-29"`, true, false},
 	} {
-		if got := claim(c.from, c.to) == same; got != c.equal {
-			t.Errorf("%s for %s: same claim %v", c.to, c.from, got)
+		pair := [...]demographics.NewPatient{parse(false, "", ""), parse(c.birth, c.from, c.to)}
+		for i, first := range pair {
+			s := newShelf()
+			_, racing, _ := runTakeClaim(s, pair[1-i], jayne, record.RequestID{2}, noon())
+			_, taken, err := runTakeClaim(s, first, jane, record.RequestID{1}, noon())
+			if err != nil || !s.apply(taken.Mutation) {
+				t.Fatal(err)
+			}
+			_, _, err = runTakeClaim(s, pair[1-i], jayne, record.RequestID{2}, noon())
+			if applied := s.apply(racing.Mutation); (err != nil) != c.excludes || applied == c.excludes {
+				t.Errorf("%s for %s: a later claim gets %v, and a simultaneous one is applied: %t", c.to, c.from, err, applied)
+			}
 		}
-	}
-	if strings.HasPrefix(string(same), record.ControlPrefix) || len(same) > record.MaxSubjectBytes {
-		t.Error("the claim is no data subject")
 	}
 }
 

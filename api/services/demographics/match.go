@@ -85,10 +85,19 @@ func (m *matcher) sameNames(d index.Document) bool {
 			family = family || sameFamily(m.family, v)
 		case fieldGiven, fieldPastGiven:
 			first, _, _ := strings.Cut(v, givenSeparator)
-			given = given || sameFamily(m.fuzzyFirst.plain, first)
+			given = given || sameFamily(m.fuzzyFirst.plain, first) || m.sameFirstWord(first)
 		}
 	}
 	return family && given
+}
+
+// sameFirstWord reports whether a recorded given name begins with the same word as the search's. The result of matching
+// then does not depend on how the names are divided between fields.
+func (m *matcher) sameFirstWord(given string) bool {
+	if end := strings.IndexFunc(given, betweenWords); end > 0 {
+		given = given[:end]
+	}
+	return len(m.fuzzyGiven) > 0 && sameFamily(m.fuzzyGiven[0].plain, given)
 }
 
 // Compare implements matching.Index.
@@ -121,7 +130,7 @@ func (Index) AddIdentity(r record.Reader, patient record.Record, to *matching.Id
 		case fieldFamily, fieldPastFamily:
 			to.Families = append(to.Families, v)
 		case fieldGiven, fieldPastGiven:
-			to.Givens = append(to.Givens, strings.ReplaceAll(v, givenSeparator, " "))
+			to.Givens = append(to.Givens, spaced(v))
 		case fieldPostcode, fieldPastPostcode:
 			if !restricted {
 				to.Postcodes = append(to.Postcodes, v)
@@ -129,10 +138,4 @@ func (Index) AddIdentity(r record.Reader, patient record.Record, to *matching.Id
 		}
 	}
 	return nil
-}
-
-// SoundsAlike implements matching.Index.
-func (Index) SoundsAlike(a, b string) bool {
-	asked := newFuzzyName(normalise(a))
-	return asked.fold != "" && asked.soundsLike(b, index.Fold(b))
 }

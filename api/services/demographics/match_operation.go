@@ -92,8 +92,8 @@ func (s *server) match(ctx context.Context, c service.Call, m matchRequest) (hit
 	if unread != nil || standing.IsUnusual() || result.Step == matching.Algorithmic {
 		return hits, false, nil
 	}
-	doubts, err := matcher.Confirm(ctx, m.details, result.Person)
-	if certain = !slices.ContainsFunc(doubts, contradicts); certain {
+	certain, err = matcher.IsCertain(ctx, m.details, result)
+	if certain {
 		best.Match.Score = 1
 		return slices.Insert(slices.DeleteFunc(hits, isMatched), 0, best), true, err
 	}
@@ -101,15 +101,6 @@ func (s *server) match(ctx context.Context, c service.Call, m matchRequest) (hit
 		best.Match.Score = probableScore
 	}
 	return ranked(append(hits, best)), false, err
-}
-
-// contradicts reports whether a doubt is evidence against a match, as opposed to a detail that is missing or misspelt.
-func contradicts(doubt matching.Doubt) bool {
-	switch doubt {
-	case matching.DoubtSex, matching.DoubtFurtherNames, matching.DoubtNumber, matching.DoubtOtherPerson:
-		return true
-	}
-	return false
 }
 
 // matchCandidates runs the searches, and returns each visible patient once, best first.

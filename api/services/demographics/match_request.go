@@ -3,7 +3,6 @@ package demographics
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
@@ -104,10 +103,7 @@ func matchDetails(patient *fhir.Value) (d matching.Details, err error) {
 		for _, one := range name.Get("given").List() {
 			given = append(given, one.Str())
 		}
-		one := matching.Name{Family: name.Get("family").Str()}
-		if len(given) > 0 {
-			one.Given, one.Further = given[0], strings.Join(given[1:], " ")
-		}
+		one := matching.NewName(name.Get("family").Str(), given)
 		place := len(d.Names)
 		if name.Get("use").Str() == "usual" { // the matcher takes the first name for the current one
 			place = 0

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"vertebra/api/framework/matching"
 	"vertebra/index"
 )
 
@@ -23,9 +24,6 @@ const (
 	fitMiddle     = 0.90
 	fitTransposed = 0.92
 )
-
-// soundsAlikeFrom is the minimum index.Similarity for a phonetic match. Soundex alone would match Robert with Rupert.
-const soundsAlikeFrom = 0.65
 
 // fuzzyName is a name in a fuzzy search, with its precomputed forms.
 type fuzzyName struct {
@@ -87,7 +85,8 @@ func (a *fuzzyName) fits(name, folded string) float64 {
 
 func (a *fuzzyName) soundsLike(name, folded string) bool {
 	shared := func(code string) bool { return slices.Contains(a.sounds, code) }
-	return slices.ContainsFunc(index.PhoneticCodes(name), shared) && index.Similarity(a.fold, folded) >= soundsAlikeFrom
+	return slices.ContainsFunc(index.PhoneticCodes(name), shared) &&
+		index.Similarity(a.fold, folded) >= matching.MinSoundSimilarity
 }
 
 // mistyped allows one edit in names of at least four letters, and two from eight. More would match Jan with Dan, and

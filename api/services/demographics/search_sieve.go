@@ -195,6 +195,9 @@ func (m *matcher) sameNamesSieve() *index.Sieve {
 	var t sketchTest
 	t.family.addExact(m.fuzzyFamily.fold)
 	t.given.addExact(m.fuzzyFirst.fold)
+	if len(m.fuzzyGiven) > 1 {
+		t.given.addExact(m.fuzzyGiven[0].fold)
+	}
 	return t.require(m.gender, m.postcode).sieve(m.birth)
 }
 

@@ -48,7 +48,10 @@ func resultTimer(err error) service.Timer {
 // detailsOf returns the details by which a patient's duplicates are found.
 func detailsOf(patient []byte) matching.Details {
 	p := people.DemographicsOf(patient)
-	return matching.Details{Names: []matching.Name{{Family: p.Family, Given: p.FirstGiven()}}, Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode}
+	return matching.Details{
+		Names:  []matching.Name{matching.NewName(p.Family, p.Given)},
+		Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode, BirthOrder: matching.BirthOrderOf(patient),
+	}
 }
 
 // check updates a patient's possible duplicates, and schedules a check for each one added or removed. It sees
@@ -87,23 +90,11 @@ func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) erro
 	}
 	var duplicates []fhir.Number
 	for _, other := range others {
-		// The checks of both patients compute the same two scores, so they agree.
-		forth, err := s.matcher.Score(ctx, other, own)
+		is, err := s.areDuplicates(ctx, n, other, own)
 		if err != nil {
 			return err
 		}
-		back, err := s.matcher.Score(ctx, n, detailsOf(forth.Patient))
-		if err != nil {
-			return err
-		}
-		is := forth.Number == other && back.Number == n && max(forth.Score, back.Score) >= duplicateScore && len(duplicates) < maxDuplicates
-		if is {
-			distinct, err := s.areDistinct(ctx, n, other)
-			is = !distinct
-			if err != nil {
-				return err
-			}
-		}
+		is = is && len(duplicates) < maxDuplicates
 		if is {
 			duplicates = append(duplicates, other)
 		}
@@ -139,6 +130,38 @@ func (s *server) check(ctx context.Context, n fhir.Number, began time.Time) erro
 		mine.setDuplicates(duplicates, today(s.env.Now()))
 		mine.Asked = 0
 	})
+}
+
+// areDuplicates reports whether either patient's details find the other. own holds the details of n. The checks of both
+// patients make the same two comparisons, so they agree.
+func (s *server) areDuplicates(ctx context.Context, n, other fhir.Number, own matching.Details) (bool, error) {
+	forth, err := s.matcher.Score(ctx, other, own)
+	if err != nil || forth.Number != other {
+		return false, err
+	}
+	theirs := detailsOf(forth.Patient)
+	back, err := s.matcher.Score(ctx, n, theirs)
+	if err != nil || back.Number != n {
+		return false, err
+	}
+	similar, err := s.finds(ctx, own, forth)
+	if err == nil && !similar {
+		similar, err = s.finds(ctx, theirs, back)
+	}
+	if err != nil || !similar {
+		return false, err
+	}
+	distinct, err := s.areDistinct(ctx, n, other)
+	return !distinct, err
+}
+
+// finds reports whether a candidate who was scored for the details is a possible duplicate.
+func (s *server) finds(ctx context.Context, d matching.Details, person matching.Candidate) (bool, error) {
+	if person.Score < duplicateScore {
+		return false, nil
+	}
+	c, err := s.matcher.Compare(ctx, d, person)
+	return c.IsPossibleDuplicate(), err
 }
 
 // areDistinct reports whether the back office has found two patients to be different people, under any of their NHS

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"vertebra/api/fhir/calendar"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 )
 
@@ -88,14 +89,13 @@ func assess(p people.Demographics, practice string) (found issues, tooOld day) {
 	if born { // a partial birth date counts as its last possible day
 		tooOld = dayOf(calendar.Birthday(last, 115, calendar.Years).AddDays(1))
 	}
-	postcode := strings.ToUpper(strings.Join(strings.Fields(p.Postcode), ""))
 	return issues(0).
 		with(noBirthDate, !born || first != last).
 		with(defaultBirthDate, p.Birth == "1900-01-01" || p.Birth == "1901-01-01").
 		with(placeholderName, !p.HasName || isPlaceholder(p.Family) || isPlaceholder(p.FirstGiven())).
 		with(noAddress, !p.HasAddress).
-		with(noPostcode, p.HasAddress && postcode == "").
-		with(pseudoPostcode, strings.HasPrefix(postcode, "ZZ99")).
+		with(noPostcode, p.HasAddress && strings.TrimSpace(p.Postcode) == "").
+		with(pseudoPostcode, matching.IsPlaceholderPostcode(p.Postcode)).
 		with(noPractice, practice == ""), tooOld
 }
 
@@ -106,7 +106,5 @@ func isPlaceholder(name string) bool {
 	if first, size := utf8.DecodeRuneInString(name); size == len(name) {
 		return unicode.IsUpper(first) || unicode.IsLower(first)
 	}
-	return slices.ContainsFunc([]string{"BABY", "INFANT", "TWIN", "UNKNOWN", "NOT KNOWN", "TEST", "DUPLICATE"}, func(word string) bool {
-		return strings.EqualFold(word, name)
-	})
+	return matching.IsPlaceholderName(name)
 }

@@ -22,6 +22,8 @@ func TestAssess(t *testing.T) {
 		{`"usual"`, `"temp"`, "placeholder-name", ""},
 		{"Greenwood", "not  Known", "placeholder-name", ""},
 		{"Greenwood", "É", "placeholder-name", ""},
+		{"Leah", "Twin 1", "placeholder-name", ""},
+		{"Greenwood", "Anonymous", "placeholder-name", ""},
 		{"Leah", "baby", "placeholder-name", ""},
 		{"Greenwood", "王", "", ""},
 		{"Greenwood", "Testa", "", ""},

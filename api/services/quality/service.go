@@ -50,6 +50,8 @@ func (c Config) New(env *service.Env) service.Module {
 				{Name: backfillName, Since: versions.Release2, Table: record.Demographics, Update: backfill},
 				{Name: "ended-registrations", Since: versions.Release4, Table: record.Demographics, Update: backfillLeaves},
 				{Name: "ended-contacts", Since: versions.Release5, Table: record.Demographics, Update: backfillContacts},
+				{Name: "placeholders", Since: versions.Release6, Table: record.Demographics, Update: backfillPlaceholders},
+				{Name: "possible-duplicates", Since: versions.Release6, Table: record.Quality, Update: backfillDuplicates},
 			},
 		},
 		Hooks: service.Hooks{

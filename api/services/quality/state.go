@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/fact"
+	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -117,6 +119,9 @@ func (s state) after(patient record.Record, on day) (state, error) {
 		}
 	}
 	identity := append([]string{string([]byte{byte(standing.Status.State), byte(standing.Security)}), p.Family, p.Gender, p.Birth, p.Postcode}, p.Given...)
+	if order := matching.BirthOrderOf(patient.Body); order > 1 { // most patients keep the hash of earlier releases
+		identity = append(identity, strconv.Itoa(order))
+	}
 	s.Identity = uint32(xxhash.Sum64String(strings.Join(identity, "\x00")))
 	return s, nil
 }

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -112,21 +113,17 @@ func (s *server) match(ctx context.Context, l *line, age time.Duration) (err err
 	default:
 		result, err = holder(ctx, s.env.Store.Within(age), l.details.Number)
 	}
-	switch result.Outcome {
-	case matching.Matched:
-		l.verdict = (lineResult{step: result.Step})
-		if err == nil {
-			l.person, err = matcher.NumberFor(ctx, l.details, result)
-		}
-	case matching.Several:
-		l.verdict = lineResult{outcome: unmatched, reason: severalPeople}
-	case matching.Insufficient:
-		l.verdict = lineResult{outcome: unmatched, reason: tooLittle}
-	default:
-		l.verdict = lineResult{outcome: unmatched, reason: noPerson}
-	}
 	if err != nil {
 		return err
+	}
+	if result.Outcome == matching.Matched {
+		l.verdict = lineResult{step: result.Step}
+		if l.person, err = matcher.NumberFor(ctx, l.details, result); err != nil {
+			return err
+		}
+	} else {
+		detailed := s.env.Supports(versions.Release6)
+		l.verdict = lineResult{outcome: unmatched, reason: unmatchedReason(l.details, result, detailed)}
 	}
 	return s.rejectIfOptedOut(ctx, l, age)
 }

@@ -227,7 +227,11 @@ func detailsOf(patient *fhir.Value) matching.Details {
 	// Matching treats the first name in the list, and the postcode, as current.
 	var former []matching.Name
 	for _, name := range patient.Get("name").List() {
-		n := matching.Name{Family: clip(name.Get("family").Str()), Given: clip(name.Get("given").At(0).Str())}
+		var given []string
+		for _, one := range name.Get("given").List() {
+			given = append(given, clip(one.Str()))
+		}
+		n := matching.NewName(clip(name.Get("family").Str()), given)
 		if use := name.Get("use").Str(); use == "old" || use == "maiden" {
 			former = append(former, n)
 		} else {

@@ -61,7 +61,7 @@ func TestWhatIsStoredOfALine(t *testing.T) {
 	if l.parse("RR8") != 0 || other.parse("RR9") != 0 || l.id == other.id {
 		t.Fatal(l.id, other.id)
 	}
-	details := matching.Details{Names: []matching.Name{{Family: "Kenworth", Given: "Megan"}, {Family: "Holt"}}, Gender: "female", Birth: "1987-10-21", Postcode: "LS1 4AP"}
+	details := matching.Details{Names: []matching.Name{{Family: "Kenworth", Given: "Megan", Further: "Ann"}, {Family: "Holt"}}, Gender: "female", Birth: "1987-10-21", Postcode: "LS1 4AP"}
 	if !reflect.DeepEqual(l.details, details) || l.byNumber {
 		t.Errorf("%+v", l.details)
 	}

@@ -33,11 +33,42 @@ const (
 	badContent
 	patientOptedOut
 	numberWithdrawn
+	// Nodes before versions.Release6 do not know the following.
+	onlyResembles
+	otherGivenNames
+	numberOfAnother
+	severalWithPlaceholder
+	onlyPlaceholders
 )
+
+// unmatchedReason returns why the details matched no patient. Unless detailed is set, every release knows the reason.
+func unmatchedReason(d matching.Details, result matching.Result, detailed bool) reason {
+	switch {
+	case !detailed:
+	case result.Doubt == matching.DoubtPostcode:
+		return onlyResembles
+	case result.Doubt == matching.DoubtFurtherNames:
+		return otherGivenNames
+	case result.Doubt == matching.DoubtOtherPerson:
+		return numberOfAnother
+	case result.Outcome == matching.Several && d.HasPlaceholder():
+		return severalWithPlaceholder
+	case result.Outcome == matching.Insufficient && d.HasPlaceholder():
+		return onlyPlaceholders
+	}
+	switch result.Outcome {
+	case matching.Several:
+		return severalPeople
+	case matching.Insufficient:
+		return tooLittle
+	}
+	return noPerson
+}
 
 // message returns the code and the text for the report. The text never quotes the input.
 func (r reason) message() (code, text string) {
 	const kept = " The line is kept for 30 days and tried again each night."
+	const placeholders = " A placeholder name or a ZZ99 postcode counts as not sent. Send the NHS number."
 	switch r {
 	case wrongType:
 		return "type", "resourceType is not Encounter, Condition, Procedure or Observation."
@@ -71,6 +102,18 @@ func (r reason) message() (code, text string) {
 		return string(matching.Several), "Several people fit the subject." + kept
 	case tooLittle:
 		return string(matching.Insufficient), "The Patient needs a birth date with an NHS number, or with a name and a gender or postcode." + kept
+	case onlyResembles:
+		return string(matching.None), "The names do not identify a person. " +
+			"Send the NHS number, the home postcode, or both names as they are recorded." + kept
+	case otherGivenNames:
+		return string(matching.None), "No person has these further given names. Check them, or send the NHS number." + kept
+	case numberOfAnother:
+		return string(matching.Several), "The NHS number and the other details describe different people. " +
+			"Check the number, the names and the birth date." + kept
+	case severalWithPlaceholder:
+		return string(matching.Several), "Several people fit the subject." + placeholders + kept
+	case onlyPlaceholders:
+		return string(matching.Insufficient), "The Patient has too few details." + placeholders + kept
 	case longFile:
 		return "too-long", "The file has more than 10 million lines or 10 GiB. Nothing of it was stored."
 	case damagedFile:

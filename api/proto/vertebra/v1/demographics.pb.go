@@ -413,9 +413,11 @@ func (x *PatchPatientRequest) GetBody() *httpbody.HttpBody {
 type CreatePatientRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A Patient without an NHS number.
-	Body          *httpbody.HttpBody `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Body *httpbody.HttpBody `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
+	// If true, create the patient even if a similar one exists.
+	IgnorePotentialMatches *string `protobuf:"bytes,2,opt,name=ignore_potential_matches,proto3,oneof" json:"ignore_potential_matches,omitempty"`
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *CreatePatientRequest) Reset() {
@@ -453,6 +455,13 @@ func (x *CreatePatientRequest) GetBody() *httpbody.HttpBody {
 		return x.Body
 	}
 	return nil
+}
+
+func (x *CreatePatientRequest) GetIgnorePotentialMatches() string {
+	if x != nil && x.IgnorePotentialMatches != nil {
+		return *x.IgnorePotentialMatches
+	}
+	return ""
 }
 
 type ProcessBirthDetailsRequest struct {
@@ -705,9 +714,11 @@ const file_vertebra_v1_demographics_proto_rawDesc = "" +
 	"\x13PatchPatientRequest\x12\x1d\n" +
 	"\n" +
 	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12(\n" +
-	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"@\n" +
+	"\x04body\x18\x02 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\x9e\x01\n" +
 	"\x14CreatePatientRequest\x12(\n" +
-	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\xa4\x01\n" +
+	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\x12?\n" +
+	"\x18ignore_potential_matches\x18\x02 \x01(\tH\x00R\x18ignore_potential_matches\x88\x01\x01B\x1b\n" +
+	"\x19_ignore_potential_matches\"\xa4\x01\n" +
 	"\x1aProcessBirthDetailsRequest\x12(\n" +
 	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\x12?\n" +
 	"\x18ignore_potential_matches\x18\x02 \x01(\tH\x00R\x18ignore_potential_matches\x88\x01\x01B\x1b\n" +
@@ -797,6 +808,7 @@ func file_vertebra_v1_demographics_proto_init() {
 		return
 	}
 	file_vertebra_v1_demographics_proto_msgTypes[1].OneofWrappers = []any{}
+	file_vertebra_v1_demographics_proto_msgTypes[5].OneofWrappers = []any{}
 	file_vertebra_v1_demographics_proto_msgTypes[6].OneofWrappers = []any{}
 	file_vertebra_v1_demographics_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}

@@ -1,0 +1,80 @@
+package matching
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
+	"vertebra/storage/record"
+)
+
+// Identity holds the current and former details of a person, against which a client's details are compared.
+type Identity struct {
+	Number   fhir.Number
+	Families []string
+	// Givens has the given names of each of the person's names, separated by spaces.
+	Givens    []string
+	Postcodes []string
+	// Restricted means that no postcode may be compared.
+	Restricted bool
+	// Gender is the current FHIR code, and Birth a FHIR date.
+	Gender, Birth string
+	BirthOrder    int
+	Mother        fhir.Number
+}
+
+// BirthOrderOf returns a stored Patient's birth order, or 0.
+func BirthOrderOf(patient []byte) int {
+	return int(gjson.GetBytes(patient, "multipleBirthInteger").Int())
+}
+
+// usualIdentity returns the identity with only the usual name and the home address.
+func (c Candidate) usualIdentity() Identity {
+	p := people.DemographicsOf(c.Patient)
+	return Identity{
+		Number: c.Number, Families: []string{p.Family}, Givens: []string{strings.Join(p.Given, " ")},
+		Postcodes: []string{p.Postcode}, Restricted: c.Security != people.Unrestricted, Gender: p.Gender, Birth: p.Birth,
+	}
+}
+
+// identity returns a candidate's current and former details, including those under superseded NHS numbers.
+func (m Matcher) identity(ctx context.Context, look people.ViewFunc, c Candidate) (Identity, error) {
+	identity := Identity{
+		Number: c.Number, Restricted: c.Security != people.Unrestricted, BirthOrder: BirthOrderOf(c.Patient),
+		Gender: fhir.StringField(c.Patient, "gender"), Birth: fhir.StringField(c.Patient, "birthDate"),
+	}
+	err := look.Each(ctx, c.Number, func(r record.Reader, of people.Holder) error {
+		patient, found, err := r.Get(people.Key(of.Number))
+		if err != nil || !found {
+			return err
+		}
+		return m.Index.AddIdentity(r, patient, &identity)
+	})
+	if errors.Is(err, people.ErrCircle) { // too many merged numbers; the candidate's own record was read first
+		err = nil
+	}
+	return identity, err
+}
+
+// Compare compares the details with everything that is recorded about a candidate.
+func (m Matcher) Compare(ctx context.Context, d Details, person Candidate) (Comparison, error) {
+	identity, err := m.identity(ctx, m.Store.Within(m.Age), person)
+	return Compare(d, identity), err
+}
+
+// compareLazily is like Compare, but reads nothing if the usual name and the home address already make a match, as they
+// nearly always do.
+func (m Matcher) compareLazily(ctx context.Context, look people.ViewFunc, d Details, person Candidate) (Comparison, error) {
+	c := Compare(d, person.usualIdentity())
+	enough := !c.family.differs() && (c.number == equal || !c.postcode.differs()) ||
+		c.family.agrees() && c.number != equal && c.postcode == equal
+	if enough && !c.firstGiven.differs() && !c.further.differs() {
+		return c, nil
+	}
+	identity, err := m.identity(ctx, look, person)
+	return Compare(d, identity), err
+}
