@@ -1,6 +1,7 @@
 // Package matches measures how accurately and how fast a running node matches people, in death registrations and in
 // batch traces. The details are those of synthetic patients with typical mistakes, so each match is known to be right
 // or wrong. A fifth of the registrations are hard cases: twins, spouses, parents, namesakes and swapped NHS numbers.
+// [Accuracy] also traces people who have no record.
 //
 // The node must trust a gateway's headers. A run changes it: relatives and namesakes are loaded, and deaths stay
 // registered. Only people whose position leaves 2 or 3 when divided by four die, so the mixes of package bench still

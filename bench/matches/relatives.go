@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -20,14 +21,23 @@ var errNoGRPC = errors.New("the node's gRPC address is unknown")
 
 // loadRelatives gives a record to each relative or namesake whose case requires one.
 func (n Node) loadRelatives(ctx context.Context, cases []deathCase) error {
-	var lines bytes.Buffer
+	var relatives []resident
 	for _, c := range cases {
 		d := c.death
 		if c.survivor != "" && c.deceased != "" {
-			fmt.Fprintf(&lines, `{"resourceType":"Patient","id":%q,"name":[{"use":"usual","family":%q,"given":[%q]}],`+
-				`"gender":%q,"birthDate":%q,"address":[{"use":"home","postalCode":%q}]}`+"\n",
-				c.deceased, d.Family, d.Given, cmp.Or(d.Gender, "unknown"), d.BirthDate, d.Postcode)
+			relatives = append(relatives, resident{c.deceased, d.Family, d.Given, d.Gender, d.BirthDate, d.Postcode})
 		}
+	}
+	return n.load(ctx, relatives)
+}
+
+// load gives a record to each of the people.
+func (n Node) load(ctx context.Context, residents []resident) error {
+	var lines bytes.Buffer
+	for _, r := range residents {
+		fmt.Fprintf(&lines, `{"resourceType":"Patient","id":%q,"name":[{"use":"usual","family":%q,"given":["%s"]}],`+
+			`"gender":%q,"birthDate":%q,"address":[{"use":"home","postalCode":%q}]}`+"\n",
+			r.number, r.family, strings.ReplaceAll(r.given, " ", `","`), cmp.Or(r.gender, "unknown"), r.birth, r.postcode)
 	}
 	if lines.Len() == 0 {
 		return nil

@@ -62,24 +62,38 @@ type tracer struct {
 	dice             *rand.Rand
 }
 
-// BatchTraces traces one file by NHS number and one by misspelt name, and passes each result to the callback.
-func BatchTraces(ctx context.Context, n Node, rows int, notify func(TraceResult)) error {
+// newTracer creates a tracer and its mailbox. The caller must close it.
+func newTracer(ctx context.Context, n Node) (*tracer, error) {
 	t := &tracer{
 		Node: n, dice: rand.New(rand.NewPCG(n.Generator.Seed(), 30)),
-		mailbox:   call.Mailbox{ID: fmt.Sprintf("T%08X", uint32(n.Nonce)), Password: uuid.NewString(), Key: uuid.NewString()},
+		mailbox:   call.Mailbox{ID: fmt.Sprintf("T%08X", uuid.New().ID()), Password: uuid.NewString(), Key: uuid.NewString()},
 		owner:     call.NewClient(nil, requestTimeout),
 		clinician: call.NewClient(http.Header{"Nhsd-Access-Mode": {"user-restricted"}, "Nhsd-Application-Id": {"bench"}}, requestTimeout),
 	}
 	t.owner.MaxResponseBytes = chunkBytes
-	defer t.owner.Close()
-	defer t.clinician.Close()
 	for _, id := range []string{t.mailbox.ID, traceService} {
 		r := call.New(http.MethodPost, "/admin/v1/mailboxes")
 		r.Body = fmt.Appendf(nil, `{"mailbox_id":%q,"ods_code":"BENCH","password":%q,"shared_key":%q,"service":%t}`, id, t.mailbox.Password, t.mailbox.Key, id == traceService)
 		if a, err := ask(ctx, t.owner, n.Admin, r); err != nil && a.Status != http.StatusConflict { // the service's mailbox may exist
-			return fmt.Errorf("cannot create a mailbox: %w", err)
+			t.close()
+			return nil, fmt.Errorf("cannot create a mailbox: %w", err)
 		}
 	}
+	return t, nil
+}
+
+func (t *tracer) close() {
+	t.owner.Close()
+	t.clinician.Close()
+}
+
+// BatchTraces traces one file by NHS number and one by misspelt name, and passes each result to the callback.
+func BatchTraces(ctx context.Context, n Node, rows int, notify func(TraceResult)) error {
+	t, err := newTracer(ctx, n)
+	if err != nil {
+		return err
+	}
+	defer t.close()
 	for _, by := range []string{"number", "misspelt name"} {
 		result, err := t.trace(ctx, by, rows)
 		if err != nil {
@@ -92,16 +106,46 @@ func BatchTraces(ctx context.Context, n Node, rows int, notify func(TraceResult)
 
 // file returns a request file that lists the patients in order, repeating them if necessary.
 func (t *tracer) file(by string, rows int) []byte {
-	file := fmt.Appendf(nil, "MPTREQ_20261104093000,SPINE_MPTPHASE4_TRACE,20261104093000,%d\n", rows)
-	for i := range rows {
+	return traceFile(rows, func(i int) resident {
 		p := t.Generator.Person(i % t.People)
 		if by != "number" {
 			p.Number, p.Family = "", mistyped(t.dice, p.Family)
 		}
-		gender := map[string]int{"male": 1, "female": 2}[p.Gender]
-		file = fmt.Appendf(file, "%d,%s,%s,%s,,%d,%s,,,,,,,,%s\n", i, string(p.Number), p.Family, p.Given[0], gender, strings.ReplaceAll(p.BirthDate, "-", ""), p.Postcode)
+		return resident{string(p.Number), p.Family, p.Given[0], p.Gender, p.BirthDate, p.Postcode}
+	})
+}
+
+// traceFile returns a request file with the given rows.
+func traceFile(rows int, row func(i int) resident) []byte {
+	file := fmt.Appendf(nil, "MPTREQ_20261104093000,SPINE_MPTPHASE4_TRACE,20261104093000,%d\n", rows)
+	for i := range rows {
+		r := row(i)
+		first, further, _ := strings.Cut(r.given, " ")
+		gender := map[string]int{"male": 1, "female": 2}[r.gender]
+		file = fmt.Appendf(file, "%d,%s,%s,%s,%s,%d,%s,,,,,,,,%s\n",
+			i, r.number, r.family, first, further, gender, strings.ReplaceAll(r.birth, "-", ""), r.postcode)
 	}
 	return file
+}
+
+// send sends a request file.
+func (t *tracer) send(ctx context.Context, name string, file []byte) error {
+	req := call.New(http.MethodPost, "/outbox")
+	req.Body, req.Header = file, http.Header{
+		"Mex-To": {traceService}, "Mex-Workflowid": {"SPINE_MPTPHASE4_TRACE"}, "Mex-Localid": {name}, "Mex-Subject": {name},
+		"Content-Type": {"application/octet-stream"},
+	}
+	_, err := t.asOwner(ctx, req)
+	return err
+}
+
+// poll returns the ID of the reply to a file, or "" while it may still arrive.
+func (t *tracer) poll(ctx context.Context, sent time.Time, rows int) (string, error) {
+	inbox, err := t.asOwner(ctx, call.New(http.MethodGet, "/inbox"))
+	if err == nil && time.Since(sent) > 2*time.Minute+time.Duration(rows)*20*time.Millisecond {
+		err = errors.New("no reply arrived")
+	}
+	return gjson.GetBytes(inbox.Body, "messages.0").Str, err
 }
 
 func (t *tracer) trace(ctx context.Context, by string, rows int) (TraceResult, error) {
@@ -111,20 +155,12 @@ func (t *tracer) trace(ctx context.Context, by string, rows int) (TraceResult, e
 	if err != nil {
 		return result, err
 	}
-	send := call.New(http.MethodPost, "/outbox")
-	send.Body, send.Header = file, http.Header{
-		"Mex-To": {traceService}, "Mex-Workflowid": {"SPINE_MPTPHASE4_TRACE"}, "Mex-Localid": {by}, "Mex-Subject": {by}, "Content-Type": {"application/octet-stream"},
-	}
-	if _, err := t.asOwner(ctx, send); err != nil {
+	if err := t.send(ctx, by, file); err != nil {
 		return result, err
 	}
 	began, reply := time.Now(), ""
-	busy, most, err := t.watch(ctx, func() (bool, error) {
-		inbox, err := t.asOwner(ctx, call.New(http.MethodGet, "/inbox"))
-		reply = gjson.GetBytes(inbox.Body, "messages.0").Str
-		if err == nil && time.Since(began) > 2*time.Minute+time.Duration(rows)*20*time.Millisecond {
-			err = errors.New("no reply arrived")
-		}
+	busy, most, err := t.watch(ctx, func() (_ bool, err error) {
+		reply, err = t.poll(ctx, began, rows)
 		return reply != "", err
 	})
 	if err != nil {
@@ -133,7 +169,15 @@ func (t *tracer) trace(ctx context.Context, by string, rows int) (TraceResult, e
 	result.Took, result.MemoryGrowth = time.Since(began), max(most-before, 0)
 	result.Idle, result.idleReads = idle.Rounded(99), idle.Count()
 	result.Busy, result.busyReads = busy.Rounded(99), busy.Count()
-	return result, t.judge(ctx, reply, &result)
+	numbers, err := t.download(ctx, reply, rows)
+	for i, number := range numbers {
+		if p := t.Generator.Person(i % t.People); number == string(p.Number) {
+			result.Right++
+		} else if number != "" && p.Live {
+			result.Wrong++
+		}
+	}
+	return result, err
 }
 
 // watch reads patients in an open loop, polling done four times per second. It returns the latencies and the node's
@@ -172,32 +216,31 @@ func (t *tracer) watch(ctx context.Context, done func() (bool, error)) (times ou
 	return times, memory, errors.Join(err, readErr, ctx.Err())
 }
 
-// judge downloads a reply, and counts its right and wrong matches.
-func (t *tracer) judge(ctx context.Context, message string, result *TraceResult) error {
+// download downloads a reply, and returns the matched NHS number of each row, or "".
+func (t *tracer) download(ctx context.Context, message string, count int) ([]string, error) {
 	var text []byte
 	for chunk, more := 1, true; more; chunk++ {
 		a, err := t.asOwner(ctx, call.New(http.MethodGet, fmt.Sprint("/inbox/", message, "/", chunk)))
 		if err != nil {
-			return err
+			return nil, err
 		}
 		text, more = append(text, a.Body...), a.Status == http.StatusPartialContent
 	}
 	header, text, _ := bytes.Cut(text, []byte("\n"))
 	rows := csv.NewReader(bytes.NewReader(text))
 	const code, matchedNumber = 24, 25 // columns
-	for i := range result.Rows {
+	numbers := make([]string, count)
+	for i := range numbers {
 		row, err := rows.Read()
 		if err != nil || len(row) <= matchedNumber || row[0] != fmt.Sprint(i) {
-			return fmt.Errorf("the reply %.80q lacks row %d", header, i)
+			return nil, fmt.Errorf("the reply %.80q lacks row %d", header, i)
 		}
-		if p := t.Generator.Person(i % t.People); row[matchedNumber] == string(p.Number) {
-			result.Right++
-		} else if (row[code] == "00" || row[code] == "90") && p.Live {
-			result.Wrong++
+		if row[code] == "00" || row[code] == "90" {
+			numbers[i] = row[matchedNumber]
 		}
 	}
 	_, err := t.asOwner(ctx, call.New(http.MethodPut, "/inbox/"+message+"/status/acknowledged"))
-	return err
+	return numbers, err
 }
 
 // asOwner sends a request whose path is below the mailbox's.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"vertebra/bench/matches"
+	"vertebra/bench/people"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/lab/testenv"
 )
@@ -58,4 +60,29 @@ func TestBenchOfCareAndMatching(t *testing.T) {
 	run(care...)
 	run(append(care, "--workload", "patient-create", "--measure", "100ms")...)
 	run(append(care, "--workload", "trace-unseen", "--measure", "100ms")...)
+}
+
+// At national density, few people without a record receive another person's NHS number.
+func TestAbsentPeopleAreRarelyMatched(t *testing.T) {
+	testenv.RequireLong(t)
+	t.Parallel()
+	node := startProcess(t, builtBinary(t), "serve", "--node-id", "n1", "--dc", "leeds", "--access", "gateway", "--shards", "2",
+		"--data", t.TempDir(), "--bootstrap-expect", "1", "--peer", "127.0.0.1:0", "--gossip", "127.0.0.1:0")
+	const rows = 2000
+	target := matches.Node{HTTP: node.http, GRPC: node.grpc, Admin: node.admin, Generator: people.New(1)}
+	err := matches.Accuracy(t.Context(), target, rows, func(r matches.AccuracyResult) {
+		maxWrong, minRight := rows/100, 0
+		switch r.Group {
+		case "absent, general":
+			maxWrong = rows / 500
+		case "present, as recorded":
+			maxWrong, minRight = 0, rows*97/100
+		}
+		if r.Wrong > maxWrong || r.Right < minRight {
+			t.Error(r)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -26,6 +26,7 @@ type matchingSettings struct {
 	Clients       int           `koanf:"clients"`
 	Registrations int           `koanf:"registrations"`
 	Rows          int           `koanf:"rows"`
+	Absent        int           `koanf:"absent"`
 	Settle        time.Duration `koanf:"settle"`
 }
 
@@ -47,6 +48,9 @@ mistakes. A fifth of them are hard cases: twins, spouses, a parent and child wit
 namesakes and swapped NHS numbers. The command loads these relatives itself. The deaths stay
 recorded, so they can be measured only once on a node.
 
+With --absent, it also loads 20,000 people at national density and traces groups of others
+who have no record, to count how many receive a wrong NHS number.
+
 The duplicate checks that follow a load use the node's processors too. Set --settle to wait
 for them first.
 
@@ -63,6 +67,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a living person was marked d
 	flags.Int("clients", 4, "number of concurrent registrars, up to 1024")
 	flags.Int("registrations", 100, "number of deaths to register, up to a fifth of --patients")
 	flags.Int("rows", 2000, "rows per batch trace file; 0 skips batch traces")
+	flags.Int("absent", 0, "people per group in the traces that measure wrong matches; 0 skips them")
 	flags.Duration("settle", 0, "longest wait for the duplicate checks after a load; 0 does not wait")
 	cmd.RunE = cli.WithSettings(p.Program, (*matchingSettings).validate, p.runMatching)
 	return cmd
@@ -83,6 +88,8 @@ func (s *matchingSettings) validate() (matches.Node, error) {
 	f.Check(s.Clients >= 1 && s.Clients <= 1024, "clients", "%d is not between 1 and 1024", s.Clients)
 	f.Check(s.Registrations >= 0 && s.Registrations <= s.Patients/5, "registrations", "%d is not between 0 and a fifth of the people", s.Registrations)
 	f.Check(s.Rows >= 0 && s.Rows <= maxTracedRows, "rows", "%d is not between 0 and %d", s.Rows, maxTracedRows)
+	f.Check(s.Absent >= 0 && s.Absent <= maxTracedRows, "absent", "%d is not between 0 and %d", s.Absent, maxTracedRows)
+	f.Check(s.Absent == 0 || s.GRPC != "", "absent", "needs --grpc")
 	f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
 	return matches.Node{HTTP: s.HTTP, GRPC: s.GRPC, Admin: s.Admin, Generator: people.New(s.Seed).WithNationalDensity(s.National),
 		People: s.Patients, Nonce: uint64(time.Now().UnixNano())}, errors.Join(f...)
@@ -95,6 +102,9 @@ func (p *benchProgram) runMatching(ctx context.Context, s matchingSettings, node
 	}
 	if err == nil && s.Rows > 0 {
 		err = matches.BatchTraces(ctx, node, s.Rows, func(t matches.TraceResult) { fmt.Fprintln(p.Stdout, t) })
+	}
+	if err == nil && s.Absent > 0 {
+		err = matches.Accuracy(ctx, node, s.Absent, func(a matches.AccuracyResult) { fmt.Fprintln(p.Stdout, a) })
 	}
 	if err != nil || s.Registrations == 0 {
 		return err
