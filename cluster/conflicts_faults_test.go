@@ -210,7 +210,7 @@ func (c *movingCluster) cut(node int) {
 func (c *movingCluster) kill(node int) {
 	old := c.nodes[node].Load()
 	restore := c.centres.Isolate(node)
-	_ = old.Close()
+	cluster.Kill(old)
 	c.centres.Host(node).Reset()
 	restore()
 	config := NetworkConfig(c.t, filepath.Dir(old.Config().Dir), old.Config().NodeID, c.change)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
@@ -81,4 +82,17 @@ func FullDisk() shard.Disk { return &diskMonitor{state: health.DiskState{Full: t
 func AwaitSpace(ctx context.Context, config Config) {
 	config.Logger = slog.New(slog.DiscardHandler)
 	newDiskMonitor(&config, func() bool { return ctx.Err() != nil }).awaitSpace()
+}
+
+// Kill closes a node at once. Close would first wait for its leases to expire.
+func Kill(n *Node) {
+	n.closing.Do(func() {
+		n.deferred.close()
+		n.host.Background.End()
+		_ = n.snapshots.Close()
+		n.host.Background.Wait()
+		peers := &n.control.Connections
+		go peers.Gossip.Close() // takes up to two seconds
+		n.closeErr = errors.Join(n.replicas.close(), peers.Transport.Close(), n.host.Index.Close(), n.host.Store.Close())
+	})
 }
