@@ -15,6 +15,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/lease"
 	"vertebra/lab/simnet"
 	"vertebra/storage/record"
 )
@@ -73,7 +74,7 @@ func (c *cutHolder) replica(node int) *shard.Replica {
 func (c *cutHolder) renew(node int) {
 	Find(c.t, c.nodes[node], FieldName, "nobody", 1)
 	for _, s := range c.nodes[node].Table().Shards()[1:] {
-		if err := s.Local().Refresh(c.t.Context()); err != nil || !s.Local().LastLease().ValidAt(c.clocks[node].Now()) {
+		if err := s.Local().Refresh(c.t.Context()); err != nil || !s.Local().Lease.Last().ValidAt(c.clocks[node].Now()) {
 			c.t.Errorf("the node has no lease, so the test shows nothing: %v", err)
 		}
 	}
@@ -133,7 +134,7 @@ func (c *cutHolder) restart(node, member int, leases bool) {
 
 // check writes each subject through one node, and reads it through another as soon as the write is acknowledged.
 func (c *cutHolder) check(writer, holder int) {
-	if age := c.clocks[holder].Now().Sub(c.replica(holder).LastLease().Since); age >= shard.HolderLeaseDuration {
+	if age := c.clocks[holder].Now().Sub(c.replica(holder).Lease.Last().Since); age >= lease.HolderDuration {
 		c.t.Skipf("the lease is %v old, so the test shows nothing", age)
 	}
 	var clients sync.WaitGroup

@@ -335,7 +335,7 @@ func TestSilentHolderServesNoStaleRead(t *testing.T) {
 			Update(t, writer, subject, record.RequestID{}, Put(subject, "ann", "leeds"))
 			t.Cleanup(f.Host(2).To(f.Host(successor)).Degrade(simnet.Conditions{Cut: true}))
 			Pause(t, 320*time.Millisecond) // the successor doubts the holder, which renews its lease through dc1
-			lease := holder.Table().ShardByID(1).Local().LastLease
+			lease := holder.Table().ShardByID(1).Local().Lease.Last
 			for stale := lease(); lease() == stale; Pause(t, time.Millisecond) {
 				Get(t, holder, subject, cluster.Freshness{})
 			}

@@ -36,6 +36,7 @@ type nodeMetrics struct {
 	diskFree         *prometheus.Desc
 	roundTrip, lag   *prometheus.Desc
 	leases           *prometheus.Desc
+	declinesLeases   *prometheus.Desc
 	sealedFiles      *prometheus.Desc
 	sealedNewest     *prometheus.Desc
 }
@@ -65,6 +66,7 @@ func newNodeMetrics(table *shard.Table, sources metricSources) *nodeMetrics {
 		roundTrip:      desc("vertebra_cluster_peer_round_trip_seconds", "Measured round trip to another node.", "peer"),
 		lag:            desc("vertebra_cluster_follower_lag_entries", "Entries of the log that a follower of this leader has not acknowledged.", "shard", "peer"),
 		leases:         desc("vertebra_cluster_leases_given", "Read leases that this leader has granted. Writes wait for every lease holder.", "shard"),
+		declinesLeases: desc("vertebra_cluster_declines_leases", "1 while the node declines read leases."),
 		visible:        desc("vertebra_cluster_visible_index", "Highest log index of the shard that is visible to reads.", "shard"),
 		applied:        desc("vertebra_cluster_applied_index", "Highest log index of the shard that this node has applied.", "shard"),
 		queuedPayloads: desc("vertebra_consensus_queue_payloads", "Mutations that wait to be proposed.", "shard"),
@@ -95,7 +97,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		m.visible, m.applied, m.queuedPayloads, m.leading, m.diskBytes, m.written, m.readAmp,
 		m.peersRejected, m.peersRefused, m.indexQueue, m.indexLag, m.indexDocuments, m.indexSegments, m.indexDisk, m.indexRefused, m.indexRemaining,
-		m.readOnly, m.slow, m.clockAhead, m.diskFree, m.roundTrip, m.lag, m.leases,
+		m.readOnly, m.slow, m.clockAhead, m.diskFree, m.roundTrip, m.lag, m.leases, m.declinesLeases,
 		m.sealedFiles, m.sealedNewest,
 	} {
 		to <- d
@@ -125,11 +127,12 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 		if r.Established() {
 			leading++
 			if m.host.ReadLeases.Honoured() {
-				gauge(m.leases, float64(r.GrantedLeases(m.host.Clock.Base.Now())), shard)
+				gauge(m.leases, float64(r.AsLeader.Grants.Count(m.host.Clock.Base.Now())), shard)
 			}
 		}
 	}
 	gauge(m.leading, float64(leading))
+	gauge(m.declinesLeases, oneIf(m.host.ReadLeases.Declines()))
 	m.collectWatch(gauge)
 	stored := m.host.Store.Metrics()
 	for name, s := range map[string]storage.DatabaseMetrics{"state": stored.State, "log": stored.Log} {

@@ -6,6 +6,7 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/shard/lease"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -136,7 +137,7 @@ const (
 )
 
 // LeaderLeaseDuration is the maximum duration of a read lease.
-const LeaderLeaseDuration = shard.LeaderLeaseDuration
+const LeaderLeaseDuration = lease.LeaderDuration
 
 // SpanSnapshot is the name of the trace span for a snapshot transfer.
 const SpanSnapshot = shard.SpanSnapshot

@@ -163,7 +163,7 @@ func (p *peerServer) handleVisible(from string, body []byte) []byte {
 		body = body[size+width:]
 		report := shard.VisibleReport{Verdict: shard.StatusNotLeader}
 		if r := p.replicas.replica(uint32(min(id&^shard.LeaseRequested, shard.MaxShardID+1))); r != nil {
-			report = r.ReportVisible(from, seen, id&shard.LeaseRequested != 0)
+			report = r.AsLeader.Grants.Report(from, seen, id&shard.LeaseRequested != 0)
 		}
 		resp = shard.AppendVisibleReport(resp, report)
 	}

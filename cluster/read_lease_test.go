@@ -9,7 +9,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/lease"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -21,7 +21,7 @@ func startLeasing(t *testing.T, changes ...func(*cluster.Config)) []*cluster.Nod
 	Until(t, "all know that there are read leases", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
 			r := n.Table().Shards()[1].Local()
-			return !r.MayBeLeased(r.Group().Membership.Members())
+			return !r.Lease.IsAllowed()
 		})
 	})
 	return nodes
@@ -34,7 +34,7 @@ func takeLease(t *testing.T, n *cluster.Node, subject record.Subject) {
 	Until(t, "the node has a read lease", func() bool {
 		for range 100 {
 			Get(t, n, subject, cluster.Freshness{})
-			if held := r.LastLease(); held.ValidAt(time.Now()) && time.Since(held.Since) < shard.HolderLeaseDuration/4 {
+			if held := r.Lease.Last(); held.ValidAt(time.Now()) && time.Since(held.Since) < lease.HolderDuration/4 {
 				return true
 			}
 		}
@@ -127,7 +127,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 		}
 		leased := 0
 		for _, n := range nodes {
-			if n.Table().Shards()[1].Local().LastLease() != nil {
+			if n.Table().Shards()[1].Local().Lease.Last() != nil {
 				leased++
 			}
 		}
@@ -161,7 +161,7 @@ func requestDelayedLease(t *testing.T, follower, leader *cluster.Node) bool {
 		defer resume()
 	}
 	Get(t, follower, "ann", cluster.Freshness{})
-	resumeGrants := leader.Table().Shards()[1].Local().StallGrants()
+	resumeGrants := leader.Table().Shards()[1].Local().AsLeader.Grants.Stall()
 	Until(t, "no request is pending", func() bool {
 		pending, _ := follower.Host().RoundState(leader.Host().Server)
 		return !pending
@@ -177,7 +177,7 @@ func requestDelayedLease(t *testing.T, follower, leader *cluster.Node) bool {
 	if err := <-done; err != nil || early {
 		return false
 	}
-	if held := r.LastLease(); held.Since.After(sentBy) {
+	if held := r.Lease.Last(); held.Since.After(sentBy) {
 		t.Errorf("the lease counts from %v after the request", held.Since.Sub(sentBy))
 	}
 	return true
@@ -197,7 +197,7 @@ func TestLeasesNeedEveryNode(t *testing.T) {
 			}
 		}
 		for _, n := range nodes {
-			if n.Table().Shards()[1].Local().LastLease() != nil {
+			if n.Table().Shards()[1].Local().Lease.Last() != nil {
 				t.Errorf("%s has a lease", n.Identity().Node)
 			}
 			if !n.Host().EarlierLeases() {
@@ -219,7 +219,7 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 		Get(t, nodes[2], "ann", cluster.Freshness{}) // ensure that the write is in its log
 		CloseNode(t, nodes[2])
 		again := restart(t, nodes[2], leases, nodes[:2])
-		if known := again.Table().Shards()[1].Local().LeasedReadIndex(record.Subject("ann").Slot()); known < written {
+		if known := again.Table().Shards()[1].Local().Lease.IndexFor(record.Subject("ann").Slot()); known < written {
 			t.Errorf("entry %d was acknowledged and the node knows of %d", written, known)
 		}
 	})
@@ -237,7 +237,7 @@ func TestLeasesFollowTheNodesReads(t *testing.T) {
 		reader := nodes[2]
 		leased := func() (count int) {
 			for _, s := range reader.Table().Shards()[1:] {
-				if s.Local().LastLease().ValidAt(time.Now()) {
+				if s.Local().Lease.Last().ValidAt(time.Now()) {
 					count++
 				}
 			}

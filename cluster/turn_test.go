@@ -110,7 +110,7 @@ func TestStalenessUsesBothClocks(t *testing.T) {
 			clock := simnet.NewClock()
 			asked := clock.Now()
 			r := &shard.Replica{Clock: &shard.ClusterClock{Base: clock}, Host: &shard.Host{Started: asked.Add(-time.Minute)}}
-			r.MarkFresh(asked)
+			shard.MarkFresh(r, asked)
 			Pause(t, time.Minute)
 			clock.Shift(by)
 			if age, known := r.Age(); !known || age != want {

@@ -56,7 +56,7 @@ func New(h *shard.Host, t *shard.Table, all *jobs.Supervisor, c Config) *Control
 
 	g.startup = newStartup(h, directory, peers, c, g.fatal)
 	g.Versions = newVersions(g.records, directory, peers, h.Clock.Base, c.Knows, c.HoldVersion)
-	g.registration = newRegistration(t, directory, peers, g.startup, g.Versions, &h.ReadLeases, g.fatal)
+	g.registration = newRegistration(t, directory, peers, g.startup, g.Versions, h.ReadLeases, g.fatal)
 
 	g.poller = newPoller(h, t, directory, peers, g.groups, c.Load)
 	g.steps = newStepRunner(h, t, c.Open)

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/lease"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
@@ -60,7 +61,7 @@ func (g *Control) PrepareShutdown() {
 	}
 	for range 3 {
 		lastAttempt := leads() // the last transfer failed, so try only once more
-		<-g.Host.Clock.Base.After(shard.LeaderLeaseDuration)
+		<-g.Host.Clock.Base.After(lease.LeaderDuration)
 		if !leads() {
 			return
 		}

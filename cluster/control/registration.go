@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/storage/record"
 )
 
@@ -22,7 +23,7 @@ type registration struct {
 	peers     *Connections
 	startup   *startup
 	versions  *Versions
-	leases    *shard.LeaseSetting
+	leases    *leasepolicy.Setting
 	fatal     *fatalError
 
 	records recordStore
@@ -37,7 +38,7 @@ func newRegistration(
 	peers *Connections,
 	startup *startup,
 	versions *Versions,
-	leases *shard.LeaseSetting,
+	leases *leasepolicy.Setting,
 	fatal *fatalError,
 ) *registration {
 	return &registration{

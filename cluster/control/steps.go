@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/storage/record"
 )
 
 // OpenRequest asks a node to open an empty replica of a shard for a move.
@@ -85,7 +86,7 @@ func (x *stepRunner) step(ctx context.Context, req stepRequest) (stepResponse, e
 	case placement.Demote:
 		err = r.Group().Membership.Demote(ctx, req.Server, req.Index)
 	case placement.Remove:
-		r.EndLease(ctx, raft.ServerID(req.Server)) // otherwise writes would wait for a server that receives no log
+		r.AsLeader.Grants.Withdraw(ctx, raft.ServerID(req.Server)) // otherwise writes would wait for a server that receives no log
 		err = r.Group().Membership.RemoveServer(ctx, req.Server, req.Index)
 	case placement.HandOver:
 		err = r.Transfer(ctx, req.Server)
@@ -95,7 +96,18 @@ func (x *stepRunner) step(ctx context.Context, req stepRequest) (stepResponse, e
 	if err != nil {
 		return stepResponse{Failed: err.Error()}, nil
 	}
+	if req.Kind != placement.HandOver && s.ID != 0 && x.host.ReadLeases.Honoured() {
+		x.host.Background.Run(func() { announceCommit(r) })
+	}
 	return stepResponse{}, nil
+}
+
+// announceCommit proposes a marker after a change of members. Followers renew no lease until they know that the change
+// is committed, which an idle leader would report only after raft's commit timeout.
+func announceCommit(r *shard.Replica) {
+	ctx, cancel := context.WithTimeout(r.Ctx, shard.LeaderTimeout)
+	defer cancel()
+	_, _ = r.Shard.Propose(ctx, record.Command{Kind: record.KindMarker}, shard.Turn{}) // that timeout is the fallback
 }
 
 // transfer asks a shard's leader to hand over to a server, unless that server already leads.

@@ -27,9 +27,6 @@ type activity struct {
 	end    context.CancelFunc
 }
 
-// IsStuck reports whether the replica is marked as stuck. Requests then go to other replicas.
-func (r *Replica) IsStuck() bool { return r.activity.stuck.Load() }
-
 // MarkStuck records whether the replica's raft loop or apply loop is stuck on the disk.
 func (r *Replica) MarkStuck(stuck bool) {
 	p := &r.activity
@@ -126,17 +123,6 @@ const (
 	// lagLasts is how long reads bypass the replica after such a timeout.
 	lagLasts = time.Second
 )
-
-// lag records that a read timed out waiting for the log.
-type lag struct {
-	want  atomic.Uint64
-	until atomic.Int64
-}
-
-// holds reports whether reads should still bypass a replica with the given visible index.
-func (l *lag) holds(visible uint64, clock Clock) bool {
-	return l.want.Load() > visible && clock.Now().UnixNano() < l.until.Load()
-}
 
 // awaitLog waits until an index is visible locally. It returns errStuck if another replica is likely to be faster.
 func (r *Replica) awaitLog(ctx context.Context, visible uint64) error {

@@ -1,228 +1,237 @@
 package shard
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"vertebra/cluster/background"
-	"vertebra/consensus"
 	"vertebra/consensus/quorum"
 )
 
-// ReadBarrier is a linearizable read barrier: it blocks until every write acknowledged before the call is visible locally. It
-// confirms the leader's term and waits for the leader's visible index, for at most ConfirmTimeout.
-func (r *Replica) ReadBarrier(ctx context.Context) error {
-	began := r.Clock.Base.Now()
-	if r.Established() && !r.IsStuck() { // fast path, which allocates no closure
-		if _, err := r.ConfirmLeadership(ctx); !errors.Is(err, ErrNotLeader) {
-			return err
+// groupTimeout is how long confirmAll waits for responses. It is short, because the replicas that are left then begin
+// their own wait for a leader.
+const groupTimeout = RefreshInterval
+
+// errUndecided means that the responses to a barrier did not confirm a replica's leader, which may still lead.
+var errUndecided = errors.New("cluster: the leader is not confirmed")
+
+// barrier confirms the leaders of one or more replicas. Its goroutines and messages depend only on the number of peers.
+//
+//  1. Each replica joins the requests that it needs: a follower the round to its leader, and, if they are needed for a
+//     majority, either kind the term queries to the other voters.
+//  2. The requests are sent concurrently, all after the barrier began.
+//  3. The caller's goroutine feeds each response to the replicas' [quorum.Confirmation] as it arrives, so a silent peer
+//     delays only the replicas that need it.
+//  4. Each confirmed replica gets a [readIndex], which the caller must reach.
+//
+// A barrier retries nothing; [Replica.ReadBarrier] does.
+type barrier struct {
+	host     *Host
+	began    time.Time
+	members  []barrierMember
+	requests []*peerRequest
+	// If set, finished is called for each member as soon as it has a result.
+	finished func(*Replica, readIndex, error)
+	done     int // members that have a result
+}
+
+// barrierMember is one replica's progress in a barrier.
+type barrierMember struct {
+	replica      *Replica
+	confirmation quorum.Confirmation
+	// ownTerm is the term in which this node leads, or 0 on a follower, which uses report instead.
+	ownTerm uint64
+	report  VisibleReport
+	// result and err are valid once done is set.
+	done   bool
+	result readIndex
+	err    error
+}
+
+// peerRequest is one message to a peer: a round of visible indexes, or a query for terms.
+type peerRequest struct {
+	server   string
+	forTerms bool
+	members  []*barrierMember
+	// Unless err is set, round or terms holds the response.
+	round *round
+	terms []uint64
+	err   error
+}
+
+// confirmAll runs a barrier. It calls finished once for each replica, on the caller's goroutine, as soon as the result
+// is known. finished must not block.
+func (h *Host) confirmAll(ctx context.Context, replicas []*Replica, finished func(*Replica, readIndex, error)) {
+	b := barrier{host: h, began: h.Clock.Base.Now(), members: make([]barrierMember, len(replicas)), finished: finished}
+	for i, r := range replicas {
+		m := &b.members[i]
+		m.replica = r
+		if !b.join(m) {
+			b.finish(m, readIndex{}, errUndecided)
 		}
 	}
-	bounded, cancel := context.WithTimeout(ctx, ConfirmTimeout-r.Clock.Base.Now().Sub(began))
+	ctx, cancel := context.WithTimeout(ctx, groupTimeout)
 	defer cancel()
-	return r.Shard.AtLeader(bounded,
-		func(r *Replica) error {
-			_, err := r.ConfirmLeadership(bounded)
-			return err
-		},
-		func(leader string) error { return r.followerBarrier(bounded, leader) })
+	b.run(ctx)
 }
 
-// followerBarrier is the read barrier on a follower.
-func (r *Replica) followerBarrier(ctx context.Context, leader string) error {
-	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
-	if hop.On() {
-		hop.at(r.Host.CentreOfServer(leader))
-	}
-	r.noteConfirmation(ctx, leader)
-	err := r.catchUp(ctx, leader)
-	if errors.Is(err, ErrNotLeader) { // the read now waits for a new leader
-		r.noteVisibility(ctx)
-	}
-	hop.End(err)
-	return err
-}
-
-// ConfirmLeadership is the read barrier on the leader. It confirms leadership, by lease or by quorum, and returns the term once
-// all previously acknowledged writes are visible.
-func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
-	if held := r.lease.held.Load(); held.ValidAt(r.Clock.Base.Now()) && r.leads(held) {
-		return held.term, nil
-	}
-	return r.confirmWithQuorum(ctx)
-}
-
-// confirmWithQuorum is like ConfirmLeadership but always contacts a quorum.
-func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
-	if !r.Group().Leadership.IsSoleVoter() {
-		defer background.Waiting(ctx).Done()
-		r.noteConfirmation(ctx, r.Server)
-	}
-	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
-	asked := r.Clock.Base.Now()
-	term, err := r.Group().Leadership.ConfirmLeadership(ctx)
-	if err == nil {
-		// Writes acknowledged by earlier leaders must be visible. OnLeadership normally ensures this before the term's
-		// first confirmation, but an earlier leader's read leases can delay it.
-		if now, marker, leading := r.Tenure(); !leading || now != term {
-			err = consensus.ErrNotLeader
-		} else if r.Visible.Load() < marker {
-			r.noteVisibility(ctx)
-			if r.Visible.Wait(ctx, marker) != nil {
-				err = Retry(ErrUnavailable, time.Second)
-			}
-		}
-	}
-	if err == nil {
-		r.asFollower.current.Store(true)
-		r.takeLeaderLease(asked, term)
-	}
-	err = fromConsensus(err)
-	hop.End(err)
-	return term, err
-}
-
-// catchUp fetches the leader's visible index and waits until it is visible locally. Staleness is measured from when the
-// request was sent.
-func (r *Replica) catchUp(ctx context.Context, leader string) error {
-	at, err := r.confirmedVisible(ctx, leader)
-	if err != nil {
-		return err
-	}
-	r.Announce(at.visible)
-	if err := r.awaitLog(ctx, at.visible); err != nil {
-		return err
-	}
-	if r.asFollower.met.Load() == nil { // check for divergence before serving the first read
-		if err := r.checkDivergence(ctx, leader); err != nil {
-			return err
-		}
-	}
-	r.noteReached(at)
-	return nil
-}
-
-// leaderIndex is a leader's confirmed visible index, with the time of the request and whether a lease was granted.
-type leaderIndex struct {
-	visible uint64
-	sent    time.Time
-	lease   bool
-}
-
-// reach waits until an announced index is visible locally, on a replica that has been checked for divergence.
-func (r *Replica) reach(ctx context.Context, at leaderIndex) error {
-	err := r.awaitLog(ctx, at.visible)
-	if err == nil {
-		r.noteReached(at)
-	}
-	return err
-}
-
-// noteReached records that the leader's index is visible locally.
-func (r *Replica) noteReached(at leaderIndex) {
-	r.MarkFresh(at.sent)
-	if at.lease {
-		r.lease.hold(at.sent, 0)
-	}
-}
-
-// confirmedVisible returns the leader's visible index after confirming its leadership. It feeds a [quorum.Confirmation]
-// with the leader's report and, if they are needed, the terms of other voters, which it requests in parallel. If that
-// does not confirm the report, the leader performs the confirmation instead.
-func (r *Replica) confirmedVisible(ctx context.Context, leader string) (leaderIndex, error) {
-	confirmation := quorum.ForFollower(r.Group().Membership.Configuration(), raft.ServerID(r.Server), raft.ServerID(leader))
-	sent := r.Clock.Base.Now()
-	terms, waiting := r.requestTerms(ctx, &confirmation)
-	report, err := r.Host.rounds.ask(ctx, leader, r.Shard, r.wantsLease(sent))
-	if errors.Is(err, errNoResponse) {
-		return leaderIndex{}, err
-	}
-	if err != nil {
-		return leaderIndex{}, ErrNotLeader
-	}
-	if err := report.Verdict.err(); err != nil {
-		return leaderIndex{}, err
-	}
-	confirmation.AddReport(report.claim())
-	decision := confirmation.Decide(r.Group().Term())
-	for ; decision == quorum.Undecided && waiting > 0; waiting-- {
-		select {
-		case term := <-terms:
-			confirmation.AddTerm(term)
-		case <-ctx.Done():
-			return leaderIndex{}, ErrNotLeader
-		}
-		decision = confirmation.Decide(r.Group().Term())
-	}
-	if decision == quorum.Confirmed {
-		return leaderIndex{visible: report.Visible, sent: sent, lease: report.lease}, nil
+// confirmOne runs a barrier for one follower and its presumed leader. If that is undecided, as during a change of
+// members, the leader performs the confirmation instead. The caller must cancel ctx eventually.
+func (h *Host) confirmOne(ctx context.Context, r *Replica, leader string) (readIndex, error) {
+	b := barrier{host: h, began: h.Clock.Base.Now(), members: []barrierMember{{replica: r}}}
+	m := &b.members[0]
+	b.joinAsFollower(m, leader, r.Group().Membership.Configuration())
+	b.run(ctx)
+	if !errors.Is(m.err, errUndecided) {
+		return m.result, m.err
 	}
 	visible, err := r.Shard.fetchReadIndex(ctx, leader)
-	return leaderIndex{visible: visible, sent: sent}, err
+	if err != nil {
+		return readIndex{}, err
+	}
+	return followerReadIndex(r, visible, b.began, false), nil
 }
 
-// requestTerms asks the voters that c needs for their terms. The channel receives count values, with 0 for a failure.
-func (r *Replica) requestTerms(ctx context.Context, c *quorum.Confirmation) (_ <-chan uint64, count int) {
-	var terms chan uint64
-	for _, id := range c.Voters() {
-		if !c.NeedsTerm(id) {
-			continue
+// join adds a replica in its current role. It returns false for one that is stuck, needs no message, has not been
+// checked for divergence or has no committed configuration.
+func (b *barrier) join(m *barrierMember) bool {
+	r, g := m.replica, m.replica.Group()
+	if g == nil || r.IsStuck() || g.Leadership.IsSoleVoter() {
+		return false
+	}
+	var leads bool
+	if m.confirmation, m.ownTerm, leads = g.Leadership.BeginConfirmation(); leads {
+		b.addTermQueries(m)
+		return true
+	}
+	leader, _ := g.Leader()
+	met, voters := r.asFollower.met.Load(), g.Membership.Configuration()
+	if met == nil || *met != (leaderTerm{leader, g.Term()}) || voters.Index == 0 {
+		return false
+	}
+	b.joinAsFollower(m, leader, voters)
+	return true
+}
+
+func (b *barrier) joinAsFollower(m *barrierMember, leader string, voters quorum.Configuration) {
+	m.confirmation = quorum.ForFollower(voters, raft.ServerID(m.replica.Server), raft.ServerID(leader))
+	b.add(m, leader, false)
+	b.addTermQueries(m)
+}
+
+func (b *barrier) addTermQueries(m *barrierMember) {
+	for _, id := range m.confirmation.Voters() {
+		if m.confirmation.NeedsTerm(id) {
+			b.add(m, string(id), true)
 		}
-		if terms == nil {
-			terms = make(chan uint64, len(c.Voters()))
+	}
+}
+
+func (b *barrier) add(m *barrierMember, server string, forTerms bool) {
+	at := slices.IndexFunc(b.requests, func(q *peerRequest) bool { return q.forTerms == forTerms && q.server == server })
+	if at < 0 {
+		at = len(b.requests)
+		b.requests = append(b.requests, &peerRequest{server: server, forTerms: forTerms})
+	}
+	b.requests[at].members = append(b.requests[at].members, m)
+}
+
+// run sends the requests, and returns when every member has a result.
+func (b *barrier) run(ctx context.Context) {
+	h := b.host
+	for _, req := range b.requests {
+		if !req.forTerms {
+			b.joinRound(req)
 		}
-		count++
-		go func(terms chan<- uint64) {
-			term, err := r.Host.Peers.CurrentTerm(ctx, uint32(r.ID), string(id), "")
-			if err != nil {
-				term = 0
-			}
-			terms <- term
-		}(terms)
 	}
-	return terms, count
-}
-
-// fetchReadIndex has the leader confirm its leadership and return its visible index.
-func (s *Shard) fetchReadIndex(ctx context.Context, leader string) (uint64, error) {
-	resp, err := s.Host.Peers.Call(ctx, leader, CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
-	if err != nil || len(resp) == 0 {
-		return 0, ErrNotLeader // safe to retry, possibly at another leader
-	}
-	if err := s.ResponseError(resp); err != nil {
-		return 0, err
-	}
-	visible, n := binary.Uvarint(resp[1:])
-	if n <= 0 {
-		return 0, ErrPeerCodec
-	}
-	return visible, nil
-}
-
-// ResponseError converts a response's status byte to an error, and records the leader hint that comes with ErrNotLeader.
-func (s *Shard) ResponseError(resp []byte) error {
-	err := RPCStatus(resp[0]).err()
-	if errors.Is(err, ErrNotLeader) {
-		s.SetLeaderHint(string(resp[1:]))
-	}
-	return err
-}
-
-// HandleProve handles CallProve.
-func (s *Shard) HandleProve(ctx context.Context) ([]byte, error) {
-	r := s.LocalLeader()
-	if r == nil {
-		return s.NotLeaderResponse(), nil
-	}
-	if _, err := r.ConfirmLeadership(ctx); err != nil {
-		if errors.Is(err, ErrNotLeader) {
-			return s.NotLeaderResponse(), nil
+	if len(b.requests) == 1 { // a follower among three voters needs no goroutine
+		b.receive(b.requests[0].await(ctx, h))
+	} else {
+		responses := make(chan *peerRequest, len(b.requests))
+		for _, req := range b.requests {
+			go func() { responses <- req.await(ctx, h) }()
 		}
-		return EncodeResponse(nil, err)
+		for waiting := len(b.requests); waiting > 0 && b.done < len(b.members); waiting-- {
+			b.receive(<-responses)
+		}
 	}
-	return EncodeResponse(binary.AppendUvarint(nil, r.Visible.Load()), nil)
+	for i := range b.members {
+		b.finish(&b.members[i], readIndex{}, errUndecided)
+	}
+}
+
+// joinRound adds a request's shards to the next round to its peer.
+func (b *barrier) joinRound(req *peerRequest) {
+	wanted := make([]wantedReport, len(req.members))
+	for i, m := range req.members {
+		wanted[i] = wantedReport{m.replica.Shard, m.replica.Lease.wants(b.began)}
+	}
+	req.round = b.host.rounds.join(req.server, wanted...)
+}
+
+// await returns req once it has the peer's response or an error.
+func (req *peerRequest) await(ctx context.Context, h *Host) *peerRequest {
+	if !req.forTerms {
+		req.err = req.round.await(ctx)
+		return req
+	}
+	groups := make([]uint32, len(req.members))
+	for i, m := range req.members {
+		groups[i] = uint32(m.replica.ID)
+	}
+	req.terms, req.err = h.Peers.CurrentTerms(ctx, groups, req.server)
+	return req
+}
+
+// receive feeds a response to the confirmations of the request's replicas.
+func (b *barrier) receive(req *peerRequest) {
+	for i, m := range req.members {
+		switch {
+		case m.done, req.forTerms && req.err != nil: // the other voters may suffice
+		case req.forTerms:
+			m.confirmation.AddTerm(req.terms[i])
+			b.decide(m)
+		case req.err == nil:
+			m.report = req.round.shards[m.replica.ID]
+			m.confirmation.AddReport(m.report.claim())
+			b.decide(m)
+		case errors.Is(req.err, errNoResponse):
+			b.finish(m, readIndex{}, errNoResponse)
+		default:
+			b.finish(m, readIndex{}, ErrNotLeader)
+		}
+	}
+}
+
+// decide finishes a member if its confirmation has a decision.
+func (b *barrier) decide(m *barrierMember) {
+	r := m.replica
+	switch decision := m.confirmation.Decide(r.Group().Term()); {
+	case decision == quorum.Rejected && m.ownTerm != 0:
+		b.finish(m, readIndex{}, ErrNotLeader)
+	case decision == quorum.Rejected:
+		b.finish(m, readIndex{}, cmp.Or(m.report.Verdict.err(), errUndecided))
+	case decision == quorum.Confirmed && m.ownTerm == 0:
+		b.finish(m, followerReadIndex(r, m.report.Visible, b.began, m.report.lease), nil)
+	case decision == quorum.Confirmed:
+		r.Group().Leadership.ObserveConfirmation(b.host.Clock.Base.Now().Sub(b.began))
+		at, err := leaderReadIndex(r, m.ownTerm, b.began)
+		b.finish(m, at, err)
+	}
+}
+
+// finish sets a member's result, unless it has one.
+func (b *barrier) finish(m *barrierMember, result readIndex, err error) {
+	if m.done {
+		return
+	}
+	m.done, m.result, m.err = true, result, err
+	b.done++
+	if b.finished != nil {
+		b.finished(m.replica, result, err)
+	}
 }

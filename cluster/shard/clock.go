@@ -36,12 +36,6 @@ func untilTick(now time.Time, period time.Duration) time.Duration {
 	return period - now.Sub(now.Truncate(period))
 }
 
-// passed returns the larger of the monotonic and wall-clock intervals between two readings. Either alone can be too
-// small: the monotonic clock stops during suspend, and the wall clock can be set back.
-func passed(from, to time.Time) time.Duration {
-	return max(to.Sub(from), to.Round(0).Sub(from.Round(0)))
-}
-
 // ClusterClock is the source of all record timestamps. It uses the local clock, or the peers' clocks if the local one
 // is far ahead, plus an offset stored in the control group. Only the sandbox sets the offset.
 type ClusterClock struct {

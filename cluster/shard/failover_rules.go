@@ -3,7 +3,6 @@ package shard
 import (
 	"cmp"
 	"math"
-	"slices"
 	"time"
 
 	"vertebra/consensus/transport"
@@ -84,19 +83,4 @@ func (b ballot) shouldStand() bool {
 		}
 	}
 	return votes > b.voters/2
-}
-
-// leaseEnd returns the time by which a server's leases from earlier terms have expired, or false if too few voters have
-// reported. heard holds, for each other voter that has reported from the current term, when it last heard from that
-// server. leaseEnd sorts it.
-//
-// A holder times a lease from before it asks a majority of the voters, directly, whether they are in the leader's term.
-// Any majority of reports includes one of those voters, which heard the question before it entered a later term.
-func leaseEnd(heard []time.Time, voters int) (time.Time, bool) {
-	majority := voters/2 + 1
-	if len(heard) < majority {
-		return time.Time{}, false
-	}
-	slices.SortFunc(heard, time.Time.Compare)
-	return heard[majority-1].Add(LeaderLeaseDuration), true
 }

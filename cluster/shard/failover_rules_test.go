@@ -75,30 +75,6 @@ func TestShouldStand(t *testing.T) {
 	}
 }
 
-func TestLeaseEnd(t *testing.T) {
-	for name, test := range map[string]struct {
-		heard  []int64
-		voters int
-		want   int64 // 0 if unknown
-	}{
-		"the later of two":      {[]int64{7, 3}, 3, 7},
-		"one of three":          {[]int64{3}, 3, 0},
-		"a learner's lease":     {[]int64{9, 3, 7}, 3, 7},
-		"two of four":           {[]int64{3, 7}, 4, 0},
-		"three of five":         {[]int64{9, 3, 7}, 5, 9},
-		"the earliest majority": {[]int64{9, 3, 7, 5}, 5, 7},
-	} {
-		var heard []time.Time
-		for _, at := range test.heard {
-			heard = append(heard, time.Unix(at, 0))
-		}
-		end, known := leaseEnd(heard, test.voters)
-		if known != (test.want != 0) || known && !end.Equal(time.Unix(test.want, 0).Add(LeaderLeaseDuration)) {
-			t.Errorf("%s: got %v, %v", name, end, known)
-		}
-	}
-}
-
 // A voter that is still in an earlier term can confirm further leases after its report.
 func TestReportsCountOnlyFromTheNewTerm(t *testing.T) {
 	report := &silenceReport{

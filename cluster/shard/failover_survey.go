@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/shard/lease"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 )
 
@@ -15,7 +17,7 @@ const (
 	// surveyPause is the pause between two requests to one node.
 	surveyPause = 15 * time.Millisecond
 	// surveyTime is how long a shard stays in the survey. After it, a new leader has no use for reports.
-	surveyTime = LeaderLeaseDuration
+	surveyTime = lease.LeaderDuration
 	// reportLife is how long a report counts towards an election.
 	reportLife = 250 * time.Millisecond
 )
@@ -75,7 +77,7 @@ func (r *Replica) electionReport() replicaReport {
 	report.Leader, _ = g.Leader()
 	met := r.asFollower.met.Load()
 	compared := met != nil && *met == leaderTerm{report.Leader, report.Term}
-	unfit := r.IsStuck() || r.restoring.Load() || r.Host.Disk.IsReadOnly() || r.Host.ReadLeases.retiring.Load()
+	unfit := r.IsStuck() || r.restoring.Load() || r.Host.Disk.IsReadOnly() || r.Host.ReadLeases.IsRetiring()
 	report.MayStand = compared && !unfit
 	return report
 }
@@ -160,7 +162,7 @@ func (v *survey) poll(server string) {
 		}
 		if v.fetch(server, req) {
 			for _, s := range shards {
-				if r := s.Local(); r != nil && r.AsLeader.grants.blocked.Load() {
+				if r := s.Local(); r != nil && r.AsLeader.Grants.blocked.Load() {
 					r.AdvanceVisible()
 				}
 			}
@@ -206,4 +208,15 @@ func (v *survey) fetch(server string, req silenceRequest) bool {
 	defer v.mu.Unlock()
 	v.reports[server] = report
 	return true
+}
+
+// addIfSilent requests the reports with which a new leader can stop waiting for a silent member's lease.
+func (v *survey) addIfSilent(r *Replica) {
+	if v.host.Places.Version() < versions.Release5 {
+		return
+	}
+	isSilent := func(s raft.Server) bool { return string(s.ID) != r.Server && v.host.failover.doubts(string(s.ID)) }
+	if slices.ContainsFunc(r.Group().Membership.Members().Servers, isSilent) {
+		v.add(r.Shard)
+	}
 }

@@ -11,7 +11,7 @@ import (
 // MaxHold is the time after which an unreleased hold expires.
 const MaxHold = 500 * time.Millisecond
 
-// hold is a leader's promise not to advance the visible index. It is guarded by leaseGrants.mu. The zero value means no
+// hold is a leader's promise not to advance the visible index. It is guarded by grantor.mu. The zero value means no
 // hold.
 type hold struct{ id, term uint64 }
 
@@ -20,12 +20,12 @@ type hold struct{ id, term uint64 }
 //
 // HoldVisible returns the term and the visible index, whose entry belongs to that term. It returns ErrNotLeader unless the
 // replica is the leader and all entries of earlier terms are visible.
-func (r *Replica) HoldVisible(id uint64) (term, visible uint64, err error) {
+func (g *grantor) HoldVisible(id uint64) (term, visible uint64, err error) {
+	r := g.replica
 	term, marker, leading := r.Tenure()
-	g := &r.AsLeader.grants
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if visible = r.Visible.Load(); !leading || visible < marker || g.term != term {
+	if visible = r.Visible.Load(); !leading || visible < marker || g.ledger.Term() != term {
 		return 0, 0, ErrNotLeader
 	}
 	lapse := r.Clock.Base.After(MaxHold)
@@ -34,7 +34,7 @@ func (r *Replica) HoldVisible(id uint64) (term, visible uint64, err error) {
 		case <-lapse:
 		case <-r.Ctx.Done():
 		}
-		r.endHold(id)
+		g.endHold(id)
 	}) {
 		return 0, 0, ErrClosed
 	}
@@ -43,28 +43,27 @@ func (r *Replica) HoldVisible(id uint64) (term, visible uint64, err error) {
 }
 
 // endHold ends a hold and returns its term, or 0 if it had already ended.
-func (r *Replica) endHold(id uint64) (term uint64) {
-	g := &r.AsLeader.grants
+func (g *grantor) endHold(id uint64) (term uint64) {
 	g.mu.Lock()
 	if g.hold.id == id {
 		term, g.hold = g.hold.term, hold{}
 	}
 	g.mu.Unlock()
 	if term != 0 {
-		r.AdvanceVisible()
+		g.replica.AdvanceVisible()
 	}
 	return term
 }
 
 // ReleaseVisible ends a hold immediately. The returned function returns nil if the hold had not expired and the replica
 // confirms that it still leads the same term, which shows that no other leader made anything visible during the hold.
-func (r *Replica) ReleaseVisible(id uint64) (confirm func(context.Context) error) {
-	held := r.endHold(id)
+func (g *grantor) ReleaseVisible(id uint64) (confirm func(context.Context) error) {
+	held := g.endHold(id)
 	return func(ctx context.Context) error {
 		if held == 0 {
 			return ErrNotLeader
 		}
-		term, err := r.Group().Leadership.ConfirmLeadership(ctx)
+		term, err := g.replica.Group().Leadership.ConfirmLeadership(ctx)
 		if err == nil && term != held {
 			return ErrNotLeader
 		}

@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
 	"vertebra/index"
@@ -59,7 +60,7 @@ type Host struct {
 	Workers    BackgroundWork
 	Disk       Disk
 	Counts     Metrics
-	ReadLeases LeaseSetting
+	ReadLeases *leasepolicy.Setting
 	Background Background
 
 	// Store and Index are set when the data directory is opened.
@@ -101,7 +102,7 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 		Clock:           ClusterClock{Base: c.Clock},
 		Disk:            c.Disk,
 		Counts:          newMetrics(),
-		ReadLeases:      LeaseSetting{enabled: c.ReadLeases},
+		ReadLeases:      leasepolicy.NewSetting(c.ReadLeases, c.Clock.Now()),
 		Background:      Background{Ctx: ctx, stop: stop},
 		failed:          c.Failed,
 	}

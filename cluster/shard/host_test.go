@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -38,32 +36,41 @@ func (*standaloneEnv) HasAllTerms(context.Context) bool                 { return
 func (*standaloneEnv) BackfilledAt(*storage.View, string) (bool, error) { return true, nil }
 func (*standaloneEnv) IsReindexed(context.Context) bool                 { return true }
 
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // startReplica runs the only replica of a shard, without a node, until the test ends.
 func startReplica(t *testing.T) *Replica {
 	t.Helper()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	env, h := &standaloneEnv{}, NewHost(context.Background(), HostConfig{})
-	h.Server, h.Peers, h.Places, h.EarlierLeases = "n1", env, env, func() bool { return false }
+	h.SetCluster(env, env, func() bool { return false })
+	r := openTestReplica(t, h)
+	check(t, r.Join([]raft.Server{{ID: "n1", Address: "n1"}}))
+	return r
+}
+
+// openTestReplica opens a replica that has not joined its group, and closes it when the test ends.
+func openTestReplica(t *testing.T, h *Host) *Replica {
+	t.Helper()
+	h.Server = "n1"
 	var err error
 	h.Store, err = storage.Open("alone", storage.Options{FS: storage.NewMemFS(), CacheBytes: 8 << 20})
-	check(err)
+	check(t, err)
 	h.Index, err = index.Open(index.Options{Dir: t.TempDir()})
-	check(err)
+	check(t, err)
 	s := &Shard{ID: 1, Slots: SlotsOf(1, 1), Host: h, Queue: newSubjectQueue(8, 8)}
-	r, err := s.OpenReplica(func(*Replica) Jobs { return env }, nil)
-	check(err)
-	check(r.Join([]raft.Server{{ID: "n1", Address: "n1"}}))
+	r, err := s.OpenReplica(func(*Replica) Jobs { return &standaloneEnv{} }, nil)
+	check(t, err)
 	s.Attach(r)
 	t.Cleanup(func() {
 		h.Background.End()
-		check(r.Close())
+		check(t, r.Close())
 		h.Background.Wait()
-		check(errors.Join(h.Index.Close(), h.Store.Close()))
+		check(t, errors.Join(h.Index.Close(), h.Store.Close()))
 	})
 	return r
 }
@@ -93,40 +100,4 @@ func TestShardRunsWithoutNode(t *testing.T) {
 	if err != nil || string(found.Body) != "ann" {
 		t.Errorf("got %q, %v", found.Body, err)
 	}
-}
-
-// A waiter with an older applied index must not displace one that waits for a lease holder to reach a newer index. The
-// latter must wake immediately, not when the lease expires.
-func TestLeaseWaiterIsWoken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := startReplica(t)
-		if err := create(t.Context(), r.Shard, "a", "ann"); err != nil {
-			t.Fatal(err)
-		}
-		g, before := &r.AsLeader.grants, r.FedIndex()
-		term, marker, _ := r.Tenure()
-		r.AsLeader.Matches.Note("away", term, before)
-		grant := func(holders map[raft.ServerID]*leaseGrant) {
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			g.holders = holders
-		}
-		grant(map[raft.ServerID]*leaseGrant{"away": {Until: time.Now().Add(time.Hour)}})
-		done := make(chan error, 1)
-		go func() { done <- create(t.Context(), r.Shard, "b", "bob") }()
-		time.Sleep(LeaderLeaseDuration / 2)
-		synctest.Wait()
-		if r.FedIndex() == before || !g.blocked.Load() {
-			t.Fatal("the write is not waiting for the lease holder")
-		}
-		r.advanceAsLeader(term, marker, before)
-		if !g.blocked.Load() {
-			t.Error("the holder's acknowledgement would not advance the visible index")
-		}
-		grant(nil)
-		r.AdvanceVisible()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
 }

@@ -25,7 +25,7 @@ func (s *Shard) OpenReplica(newJobs func(*Replica) Jobs, control settings) (*Rep
 		return r, control.ReloadControl(state)
 	}
 	if h.ReadLeases.Honoured() {
-		r.lease.pending = new(pending.List)
+		r.Lease.pending = new(pending.List)
 	}
 	return r, h.Workers.Indexer.open(r)
 }
@@ -44,6 +44,8 @@ func newReplica(s *Shard, state *storage.Shard, control settings) *Replica {
 		Ctx:      ctx,
 		end:      end,
 	}
+	r.Lease.replica = r
+	r.AsLeader.Grants.replica = r
 	r.feed.fed.Store(state.AppliedIndex()) // nothing is applied before the group is joined
 	return r
 }
@@ -82,8 +84,8 @@ func (r *Replica) Join(servers []raft.Server) error {
 		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), link{group, r}, h.Peers
 		config.KeepFrom, config.KeepForCopy, config.ShortestRTT = r.keepLogFrom, r.keepForCopy, group.ShortestRTT
 	}
-	if r.lease.pending != nil {
-		config.LogHooks = r.lease.pending.Hooks()
+	if r.Lease.pending != nil {
+		config.LogHooks = r.Lease.pending.Hooks()
 	}
 	applied := r.State.AppliedIndex()
 	opened, err := consensus.Open(config)
@@ -93,8 +95,8 @@ func (r *Replica) Join(servers []raft.Server) error {
 		}
 		return err
 	}
-	if Asserts && r.lease.pending != nil {
-		Assert(r.lease.pending.Above(0).ForSubject("") >= applied, "entries from before the start conflict with every read")
+	if Asserts && r.Lease.pending != nil {
+		Assert(r.Lease.pending.Above(0).ForSubject("") >= applied, "entries from before the start conflict with every read")
 	}
 	r.raft.Store(opened)
 	r.AdvanceVisible() // catch up on events from before the group was published
@@ -121,14 +123,5 @@ func (r *Replica) Close() error {
 		err = g.Close(context.Background())
 	}
 	r.work.Wait()
-	return err
-}
-
-// NoReplicaIfClosed converts err to ErrNoReplica if the replica has closed while the node is still running, so that the caller tries
-// another replica.
-func (r *Replica) NoReplicaIfClosed(err error) error {
-	if err != nil && r.Ctx.Err() != nil && r.Host.Background.Ctx.Err() == nil {
-		return ErrNoReplica
-	}
 	return err
 }

@@ -14,7 +14,7 @@ import (
 // replicas.
 const RefreshInterval = 250 * time.Millisecond
 
-// refresher refreshes the replicas that ask at about the same time in one groupBarrier. A replica's pulling flag is set
+// refresher refreshes the replicas that ask at about the same time in one barrier. A replica's pulling flag is set
 // from its request until its refresh has ended.
 type refresher struct {
 	host *Host
@@ -48,26 +48,26 @@ func (f *refresher) run() {
 	f.waiting = nil
 	f.mu.Unlock()
 	began := f.host.Clock.Base.Now()
-	f.host.confirmAll(f.host.Background.Ctx, replicas, func(r *Replica, result barrierResult) {
-		if _, renews := r.lease.renewalDelay(r, began); result.confirmed && result.behind == nil && !renews {
-			r.asFollower.pulling.Store(false)
-			return
+	f.host.confirmAll(f.host.Background.Ctx, replicas, func(r *Replica, at readIndex, err error) {
+		if err == nil && at.tryReach() {
+			if _, renews := r.Lease.renewalDelay(began); !renews {
+				r.asFollower.pulling.Store(false)
+				return
+			}
 		}
-		f.host.Background.Run(func() { f.finish(r, result, began) })
+		f.host.Background.Run(func() { f.finish(r, at, err, began) })
 	})
 }
 
 // finish completes a replica's refresh, and requests the next one if its lease is due for renewal before the next poll.
-func (f *refresher) finish(r *Replica, result barrierResult, began time.Time) {
-	var err error
-	switch {
-	case result.behind != nil:
-		err = r.reach(r.Ctx, *result.behind)
-	case !result.confirmed:
+func (f *refresher) finish(r *Replica, at readIndex, err error, began time.Time) {
+	if err == nil {
+		err = at.reach(r.Ctx)
+	} else {
 		err = r.Refresh(r.Ctx)
 	}
 	// After a failure, staleness grows until the next regular poll.
-	delay, renews := r.lease.renewalDelay(r, began)
+	delay, renews := r.Lease.renewalDelay(began)
 	if err == nil && renews && pacing.SleepOn(r.Ctx, r.Clock.Base, delay) {
 		f.add(r)
 		return
@@ -80,13 +80,9 @@ func (f *refresher) finish(r *Replica, result barrierResult, began time.Time) {
 // across shards.
 func (r *Replica) Refresh(ctx context.Context) error {
 	if r.Established() {
-		asked := r.Clock.Base.Now()
 		ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 		defer cancel()
 		_, err := r.confirmWithQuorum(ctx)
-		if err == nil {
-			r.MarkFresh(asked)
-		}
 		return err
 	}
 	leader := r.Shard.Leader()

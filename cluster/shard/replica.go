@@ -33,7 +33,7 @@ import (
 // Only the group's apply loop performs steps 2 and 3 or installs a snapshot. Step 4 is repeated whenever a limit on the
 // visible index may have changed.
 //
-// The lock order is life, then grants.mu or fills.mu, then the locks of Visible and Matches. No other lock is held
+// The lock order is life, then Grants.mu or fills.mu, then the locks of Visible and Matches. No other lock is held
 // while acquiring one of these.
 type Replica struct {
 	Shard  *Shard
@@ -48,8 +48,8 @@ type Replica struct {
 	link    atomic.Pointer[transport.Group]
 	feed    feeding
 	Visible visibleIndex
-	// lease allows linearizable reads without contacting other nodes.
-	lease      lease
+	// Lease allows linearizable reads without contacting other nodes.
+	Lease      holder
 	AsLeader   asLeader
 	asFollower asFollower
 	indexing   indexed
@@ -88,7 +88,7 @@ type feeding struct {
 
 // asLeader is the state that a replica uses while it is the leader.
 type asLeader struct {
-	grants  leaseGrants    // followers' read leases
+	Grants  grantor        // followers' read leases
 	Matches matches        // followers' match indexes
 	Reports reports        // followers' visible indexes
 	fills   snapshotOffers // followers receiving a snapshot
@@ -118,6 +118,20 @@ type asFollower struct {
 	headway growthRate // growth rate of the leader's log
 }
 
+// markFresh records that the replica has caught up with the leader's visible index as of the time asked. It ignores a
+// gain of under a millisecond, so that most reads write no shared memory.
+func (f *asFollower) markFresh(asked time.Time) {
+	if !f.current.Load() {
+		f.current.Store(true)
+	}
+	for {
+		have := f.freshAt.Load()
+		if have != nil && asked.Sub(*have) < time.Millisecond || f.freshAt.CompareAndSwap(have, new(asked)) {
+			return
+		}
+	}
+}
+
 // reshaping is a replica's state for splits and merges.
 type reshaping struct {
 	// shownGeneration is the generation of the last visible split or merge. shownFrozen is set once the shard's freeze
@@ -138,20 +152,8 @@ type settings interface {
 // Group returns the replica's raft group, or nil if it is not open yet.
 func (r *Replica) Group() *consensus.Group { return r.raft.Load() }
 
-// maxServingLag is how many entries a replica may lag and still serve reads. Applying that many is quicker than reading from
-// a distant replica.
-const maxServingLag = 4096
-
-// behind reports whether reads should go to another replica.
-func (r *Replica) behind() bool {
-	if r.link.Load() != nil && (r.IsStuck() || r.asFollower.lag.holds(r.Visible.Load(), r.Host.Clock.Base)) {
-		return true
-	}
-	if !r.asFollower.current.Load() {
-		return !r.Established()
-	}
-	return r.asFollower.announced.Load() > r.feed.fed.Load()+maxServingLag
-}
+// IsStuck reports whether the replica is marked as stuck. Requests then go to other replicas.
+func (r *Replica) IsStuck() bool { return r.activity.stuck.Load() }
 
 // Established reports whether this node leads the shard and has applied all writes acknowledged by earlier leaders.
 func (r *Replica) Established() bool {
@@ -185,7 +187,7 @@ func (r *Replica) AdvanceVisible() {
 	term, marker, leading := r.Tenure()
 	if leading {
 		raised, first := false, false
-		if to, raised, first = r.advanceAsLeader(term, marker, to); raised {
+		if to, raised, first = r.AsLeader.Grants.advance(term, marker, to); raised {
 			r.spread(term, marker, to)
 		}
 		if first { // jobs start once all earlier terms are visible
@@ -199,8 +201,8 @@ func (r *Replica) AdvanceVisible() {
 		Assert(r.Visible.Load() <= r.feed.fed.Load(), "the visible index does not exceed the fed index")
 		Assert(r.feed.fed.Load() <= r.State.AppliedIndex(), "the fed index does not exceed the applied index")
 	}
-	if r.lease.pending != nil {
-		r.lease.pending.Release(r.Visible.Load())
+	if r.Lease.pending != nil {
+		r.Lease.pending.Release(r.Visible.Load())
 	}
 	r.Host.Workers.Indexer.wake()
 	r.showSplit(to)
@@ -256,17 +258,6 @@ func (r *Replica) ReloadSettings() {
 			r.Host.Log.Info("cannot reload the control group's records; will retry", "error", err)
 		}
 		pacing.SleepOn(r.Ctx, r.Clock.Base, RefreshInterval)
-	}
-}
-
-// MarkFresh records that the replica has caught up with the leader's visible index as of the time asked.
-func (r *Replica) MarkFresh(asked time.Time) {
-	r.asFollower.current.Store(true)
-	for {
-		have := r.asFollower.freshAt.Load()
-		if have != nil && !have.Before(asked) || r.asFollower.freshAt.CompareAndSwap(have, &asked) {
-			return
-		}
 	}
 }
 

@@ -46,8 +46,8 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 	}
 	r.reshaping.wantsCopy.Store(false)
-	if r.lease.pending != nil {
-		r.lease.pending.Cover(r.State.AppliedIndex())
+	if r.Lease.pending != nil {
+		r.Lease.pending.Cover(r.State.AppliedIndex())
 	}
 	r.feed.fed.Store(r.State.AppliedIndex())
 	if r.settings != nil {

@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"vertebra/consensus/quorum"
 )
 
@@ -67,16 +65,6 @@ const (
 	maxRoundsInFlight = 3
 	roundFar          = 5 * time.Millisecond
 )
-
-// ask returns the server's report for a shard, from a round sent after the call began. It optionally requests a read
-// lease.
-func (q *roundBatcher) ask(ctx context.Context, server string, s *Shard, lease bool) (VisibleReport, error) {
-	r := q.join(server, wantedReport{s, lease})
-	if err := r.await(ctx); err != nil {
-		return VisibleReport{}, err
-	}
-	return r.shards[s.ID], nil
-}
 
 // await waits for the round's response. If it returns nil, shards holds the reports.
 func (r *round) await(ctx context.Context) error {
@@ -204,28 +192,6 @@ const (
 	LeaseRequested = 1 << 15
 	leaseGranted   = 1 << 7
 )
-
-// ReportVisible returns this leader's report for a peer, and tries to grant a lease if one is requested. seen is the peer's
-// visible index.
-func (r *Replica) ReportVisible(from string, seen uint64, lease bool) VisibleReport {
-	r.AsLeader.Reports.note(from, seen, r.Visible.Load(), r.Clock.Base.Now())
-	term, marker, leading := r.Tenure()
-	if !leading {
-		return VisibleReport{Verdict: StatusNotLeader}
-	}
-	members := r.Group().Membership.Members()
-	lease = lease && r.grant(raft.ServerID(from), term, members)
-	visible := r.Visible.Load() // must be read after the grant
-	if visible < marker {
-		// Until the marker is visible, the index may not cover all writes that the previous leader acknowledged.
-		return VisibleReport{Verdict: StatusNotLeader}
-	}
-	configuration := uint64(0) // 0 if uncommitted, which makes the requester use CallProve
-	if members.Committed {
-		configuration = members.Index
-	}
-	return VisibleReport{StatusOK, term, configuration, visible, lease}
-}
 
 // AppendVisibleReport appends the encoding of s to b.
 func AppendVisibleReport(b []byte, s VisibleReport) []byte {

@@ -34,7 +34,7 @@ func awaitAll(
 		if ages[i], recent = r.isRecent(f); recent {
 			continue
 		}
-		entries, leased := r.checkLease()
+		entries, leased := r.Lease.check()
 		if !leased {
 			unconfirmed = append(unconfirmed, r)
 			continue
@@ -45,9 +45,9 @@ func awaitAll(
 			}
 			ahead[i] = entries
 		}
-		r.awaitLeased(ctx, f, need(entries), &waiting)
+		awaitLeased(ctx, r, need(entries), &waiting)
 	}
-	err = confirmEach(ctx, unconfirmed, f, &waiting)
+	err = confirmEach(ctx, unconfirmed)
 	if failed := waiting.Wait(); err != nil || failed != nil {
 		return 0, nil, cmp.Or(err, failed)
 	}
@@ -58,32 +58,30 @@ func awaitAll(
 }
 
 // awaitLeased waits for an entry in the log of a leased replica, in a goroutine of waiting unless it is visible.
-func (r *Replica) awaitLeased(ctx context.Context, f Freshness, index uint64, waiting *errgroup.Group) {
+func awaitLeased(ctx context.Context, r *Replica, index uint64, waiting *errgroup.Group) {
 	if r.Visible.Load() >= index {
 		r.Host.Counts.leased.Inc()
 		return
 	}
 	waiting.Go(func() error {
-		if r.awaitLogged(ctx, index) {
+		if r.Lease.awaitLogged(ctx, index) {
 			return nil
 		}
-		return r.NoReplicaIfClosed(r.barrierFor(ctx, f))
+		return r.NoReplicaIfClosed(r.ReadBarrier(ctx))
 	})
 }
 
-// confirmEach runs the read barriers of the replicas without a lease, possibly in goroutines of waiting.
-func confirmEach(ctx context.Context, replicas []*Replica, f Freshness, waiting *errgroup.Group) error {
+// confirmEach runs the read barriers of the replicas without a lease.
+func confirmEach(ctx context.Context, replicas []*Replica) error {
 	var shared []*Replica
 	for _, r := range replicas {
 		switch g := r.Group(); {
 		case len(replicas) == 1 || g != nil && g.Leadership.IsSoleVoter() && g.Leadership.Established():
-			if err := r.barrierFor(ctx, f); err != nil {
+			if err := r.ReadBarrier(ctx); err != nil {
 				return r.NoReplicaIfClosed(err)
 			}
-		case f.Level == Linearizable:
-			shared = append(shared, r)
 		default:
-			waiting.Go(func() error { return r.NoReplicaIfClosed(r.barrierFor(ctx, f)) })
+			shared = append(shared, r)
 		}
 	}
 	if len(shared) == 0 {
@@ -92,7 +90,7 @@ func confirmEach(ctx context.Context, replicas []*Replica, f Freshness, waiting 
 	return readBarrierAll(ctx, shared)
 }
 
-// readBarrierAll is like [Replica.ReadBarrier] on each replica. They share a groupBarrier, and only those that it
+// readBarrierAll is like [Replica.ReadBarrier] on each replica. They share a barrier, and only those that it
 // cannot finish get a goroutine.
 func readBarrierAll(ctx context.Context, in []*Replica) (err error) {
 	h := in[0].Host
@@ -108,12 +106,12 @@ func readBarrierAll(ctx context.Context, in []*Replica) (err error) {
 			r.noteConfirmation(ctx, leader)
 		}
 	}
-	h.confirmAll(ctx, in, func(r *Replica, result barrierResult) {
+	h.confirmAll(ctx, in, func(r *Replica, at readIndex, err error) {
 		switch {
-		case result.behind != nil:
-			waiting.Go(func() error { return r.NoReplicaIfClosed(r.reach(ctx, *result.behind)) })
-		case !result.confirmed:
+		case err != nil:
 			waiting.Go(func() error { return r.NoReplicaIfClosed(r.ReadBarrier(ctx)) })
+		case !at.tryReach():
+			waiting.Go(func() error { return r.NoReplicaIfClosed(at.reach(ctx)) })
 		}
 	})
 	return waiting.Wait()

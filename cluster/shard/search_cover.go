@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"vertebra/cluster/shard/lease"
 )
 
 // coverCache holds the latest cover for one RefreshInterval. A stale cover is safe, because a node rejects a search of
@@ -23,7 +25,7 @@ func (c *coverCache) get(shards []*Shard, failing map[string]bool, now time.Time
 		c.latest.Store(nil)
 		return cover(shards, failing)
 	}
-	if old := c.latest.Load(); old != nil && passed(old.made, now) < RefreshInterval && slices.Equal(old.shards, shards) {
+	if old := c.latest.Load(); old != nil && lease.Elapsed(old.made, now) < RefreshInterval && slices.Equal(old.shards, shards) {
 		return old.parts, nil
 	}
 	parts, left = cover(shards, nil)

@@ -46,15 +46,6 @@ func (s *Shard) Attach(r *Replica) { s.local.Store(r) }
 // Detach stops routing requests to the local replica and returns it, or nil if there is none. It does not close it.
 func (s *Shard) Detach() *Replica { return s.local.Swap(nil) }
 
-// Serving returns the local replica if it can serve reads, and nil otherwise.
-func (s *Shard) Serving() *Replica {
-	r := s.Local()
-	if r == nil || r.Group() == nil || r.behind() {
-		return nil
-	}
-	return r
-}
-
 // LocalLeader returns the local replica if it believes itself to be the leader, and nil otherwise.
 func (s *Shard) LocalLeader() *Replica {
 	r := s.Local()

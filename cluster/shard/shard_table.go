@@ -12,7 +12,6 @@ import (
 	"vertebra/cluster/shard/candidates"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage/record"
-	"vertebra/storage/record/prefetch"
 )
 
 // Table routes reads, searches and transactions to the shards of a cluster.
@@ -39,31 +38,6 @@ func (t *Table) localVisible(id ShardID) uint64 {
 
 // ShardOf returns the shard that owns a subject according to the current routes.
 func (t *Table) ShardOf(subject record.Subject) *Shard { return t.routes.Load().shardOf(subject) }
-
-// View opens a view of the subject's shard that satisfies f, on the local replica if possible and otherwise on the
-// nearest. It returns ErrUnavailable if no leader is confirmed in time, and ErrStale if no replica is fresh enough.
-//
-// Under a lease, the view is current for every subject in the slot of the given one. If ctx has a [prefetch.Hint], it is
-// current only for that subject, and fails to read another that has a pending write.
-func (t *Table) View(ctx context.Context, subject record.Subject, f Freshness) (*View, error) {
-	routes := t.routes.Load()
-	s := routes.shardOf(subject)
-	f = routes.fresh(f)
-	if prefetch.From(ctx) != nil {
-		f.scope = scopeConflicts
-	}
-	var moved time.Time
-	for {
-		view, err := s.View(ctx, subject, f, nil)
-		if !errors.Is(err, ErrMoved) {
-			return view, err
-		}
-		if s, err = s.follow(ctx, subject, &moved); err != nil {
-			return nil, err
-		}
-		f.Level = Linearizable
-	}
-}
 
 // Update runs a transaction on a subject. It calls rule with a view, replicates the mutation, and returns once that is
 // visible on the leader. An error from rule is returned unchanged, after the view is confirmed as current.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/shard/lease"
 	"vertebra/storage/record"
 )
 
@@ -26,11 +27,11 @@ func (r *Replica) StallResize() (resume func()) {
 	return func() { r.indexing.searchable.Store(true) }
 }
 
-// StallGrants blocks a leader's lease grants and its visible index until resume is called. Simulated time stops while
+// Stall blocks a leader's lease grants and its visible index until resume is called. Simulated time stops while
 // either is blocked.
-func (r *Replica) StallGrants() (resume func()) {
-	r.AsLeader.grants.mu.Lock()
-	return r.AsLeader.grants.mu.Unlock
+func (g *grantor) Stall() (resume func()) {
+	g.mu.Lock()
+	return g.mu.Unlock
 }
 
 // TryStallRefresh suppresses [Replica.RefreshAsync] until resume is called. It returns nil if a refresh is running.
@@ -41,24 +42,23 @@ func (r *Replica) TryStallRefresh() (resume func()) {
 	return func() { r.asFollower.pulling.Store(false) }
 }
 
-// LastLease returns the replica's latest read lease, which may have expired, or nil if it never had one.
-func (r *Replica) LastLease() *HeldLease { return r.lease.held.Load() }
+// Last returns the replica's latest read lease, which may have expired, or nil if it never had one.
+func (h *holder) Last() *lease.Held { return h.held.Load() }
 
-// LeasedReadIndex returns the log index that a leased read of slot would need. Leases must be enabled.
-func (r *Replica) LeasedReadIndex(slot record.Slot) uint64 {
-	return r.lease.pending.Above(0).ForSlot(slot)
+// IndexFor returns the log index that a leased read of slot would need. Leases must be enabled.
+func (h *holder) IndexFor(slot record.Slot) uint64 {
+	return h.pending.Above(0).ForSlot(slot)
 }
 
-// InspectGrant calls inspect with the expiry of the last lease granted to server, which cannot be renewed meanwhile. It
+// Inspect calls inspect with the expiry of the last lease granted to server, which cannot be renewed meanwhile. It
 // never blocks, and does nothing if there is no such lease or the grants are in use.
-func (r *Replica) InspectGrant(server string, inspect func(until time.Time)) {
-	g := &r.AsLeader.grants
+func (g *grantor) Inspect(server string, inspect func(until time.Time)) {
 	if !g.mu.TryLock() {
 		return
 	}
 	defer g.mu.Unlock()
-	if grant := g.holders[raft.ServerID(server)]; grant != nil && !grant.Until.IsZero() {
-		inspect(grant.Until)
+	if until := g.ledger.Expiry(raft.ServerID(server)); !until.IsZero() {
+		inspect(until)
 	}
 }
 
@@ -76,3 +76,6 @@ func StallCopy(r *Replica) {
 	defer r.copying.mu.Unlock()
 	r.copying.advanced = r.copying.advanced.Add(-2 * copyStallTimeout)
 }
+
+// MarkFresh makes it seem that the replica had caught up with its leader at the given time.
+func MarkFresh(r *Replica, at time.Time) { r.asFollower.markFresh(at) }

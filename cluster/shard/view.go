@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"iter"
@@ -148,10 +147,6 @@ func (v *View) Holds(subject record.Subject) bool {
 	return state == nil || !hasMoved(state.Bounds(), subject.Slot())
 }
 
-// hasMoved reports whether a replica cannot serve a slot, because a split removed it, the shard is frozen, or the merge
-// that adds it is not yet applied.
-func hasMoved(b *storage.Bounds, slot record.Slot) bool { return b.MergeTarget != 0 || !b.Owns(slot) }
-
 // Close releases the view.
 func (v *View) Close() { v.Reading.Close() }
 
@@ -164,131 +159,3 @@ const AgeUnknown time.Duration = -1
 // Age returns an upper bound on the view's staleness. It is 0 for a linearizable view and AgeUnknown for a Positioned
 // one.
 func (v *View) Age() time.Duration { return v.age }
-
-// View opens a view that satisfies f. If request is not nil, a remote view prefetches its stored outcome.
-func (s *Shard) View(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
-	ctx, hop := s.StartSpan(ctx, SpanView)
-	v, err := s.open(ctx, subject, f, request)
-	hop.End(err)
-	return v, err
-}
-
-func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
-	r := s.Serving()
-	if r != nil {
-		v, err := r.viewAs(ctx, f, subject)
-		if err == nil {
-			s.Host.Counts.here.Inc()
-			s.Host.Counts.views.Add(1)
-		}
-		if err = r.NoReplicaIfClosed(err); !errors.Is(err, ErrNoReplica) && !errors.Is(err, storage.ErrDropped) && !errors.Is(err, errStuck) {
-			return v, err
-		}
-	}
-	v, err := s.viewRemote(ctx, r, subject, f, request)
-	if errors.Is(err, errServedHere) {
-		return s.open(ctx, subject, f, request)
-	}
-	return v, err
-}
-
-// viewAs opens a local view once subject satisfies f.
-func (r *Replica) viewAs(ctx context.Context, f Freshness, subject record.Subject) (*View, error) {
-	if r.State.Bounds().MergeTarget != 0 {
-		return nil, ErrMoved
-	}
-	slot := subject.Slot()
-	age, ahead, err := r.await(ctx, f, func(ahead pending.Snapshot) uint64 {
-		switch f.scope {
-		case scopeConflicts:
-			return ahead.ForSubject(subject)
-		case scopeShard:
-			return ahead.ForShard()
-		}
-		return ahead.ForSlot(slot)
-	})
-	if err != nil {
-		return nil, err
-	}
-	v, err := r.View(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if hasMoved(v.State().Bounds(), slot) {
-		v.Close()
-		return nil, ErrMoved
-	}
-	v.age = age
-	v.ahead = ahead.Above(v.Place.Index)
-	v.guarded = f.scope == scopeConflicts
-	return v, nil
-}
-
-// Age returns an upper bound on the replica's staleness. It is unknown until the first successful poll.
-func (r *Replica) Age() (age time.Duration, known bool) {
-	at := r.asFollower.freshAt.Load()
-	if at == nil {
-		return 0, false
-	}
-	return passed(*at, r.Clock.Base.Now()), true
-}
-
-// StateView opens the state at the visible index.
-func (r *Replica) StateView(ctx context.Context) (*storage.View, LogPosition, error) {
-	return r.openVisible(ctx, r.State.View)
-}
-
-// openVisible opens the state at the visible index. If a collection, wipe, split or merge has been applied but is not yet
-// visible, that index may be unreadable, so it waits for the index to advance.
-func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storage.View, error)) (*storage.View, LogPosition, error) {
-	for {
-		at := r.Visible.Load()
-		v, err := open(at)
-		if err == nil {
-			b := v.Bounds()
-			if at >= b.Since {
-				return v, LogPosition{r.ID, b.Generation, at}, nil
-			}
-			v.Close()
-			r.noteVisibility(ctx)
-			bounded, cancel := context.WithTimeout(ctx, ConfirmTimeout)
-			err := r.Visible.Wait(bounded, b.Since)
-			cancel()
-			if err != nil {
-				return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
-			}
-			continue
-		}
-		if errors.Is(err, storage.ErrDropped) && r.State.Bounds().MergeTarget != 0 {
-			return nil, LogPosition{}, ErrMoved
-		}
-		if errors.Is(err, storage.ErrClosed) {
-			return nil, LogPosition{}, ErrClosed
-		}
-		if !errors.Is(err, storage.ErrCollected) {
-			return nil, LogPosition{}, err
-		}
-		r.noteVisibility(ctx)
-		if err := r.Visible.Wait(ctx, r.State.Floor()); err != nil {
-			return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
-		}
-	}
-}
-
-// View is like StateView but optimised for reading a few records.
-func (r *Replica) View(ctx context.Context) (*View, error) {
-	v, place, err := r.openVisible(ctx, r.State.LazyView)
-	if err != nil {
-		return nil, err
-	}
-	if Asserts {
-		Assert(place.Index <= r.Visible.Load(), "no view is above the visible index")
-	}
-	return &View{Reading: v, Place: place, Of: r}, nil
-}
-
-// State returns the underlying storage view, or nil for a remote view.
-func (v *View) State() *storage.View {
-	state, _ := v.Reading.(*storage.View)
-	return state
-}

@@ -129,6 +129,10 @@ var forbidden = []struct {
 	{"the cluster versions and the quorum's decision depend on no other package", func(i imports) bool {
 		return i.own && (i.from == clusterVersions || i.from == "consensus/quorum")
 	}},
+	{"the safety rules of leases depend on no other package, and their policy on no replica", func(i imports) bool {
+		const rules = "cluster/shard/lease"
+		return i.own && !i.test && (i.from == rules || i.from == "cluster/shard/leasepolicy" && !within(i.to, rules, pacing))
+	}},
 	{"the selection of candidates needs no replica", func(i imports) bool {
 		return i.own && i.from == "cluster/shard/candidates" && !within(i.to, "storage", "index")
 	}},
@@ -254,6 +258,7 @@ func TestImportDiagram(t *testing.T) {
 		{"control and node", importing("cluster/control/a.go", "vertebra/cluster"), "control must not import"},
 		{"folder and node", importing("cluster/datadir/a.go", "vertebra/cluster"), "cluster/datadir is below"},
 		{"folder and shard", importing("cluster/datadir/a.go", "vertebra/cluster/shard"), ""},
+		{"lease and policy", importing("cluster/shard/lease/a.go", "vertebra/cluster/shard/leasepolicy"), "safety rules"},
 		{"shard and control", importing("cluster/shard/a.go", "vertebra/cluster/control"), "runs without a node"},
 		{"shard and node", importing("cluster/shard/a.go", "vertebra/cluster"), "runs without a node"},
 		{"log", importing("cluster/a.go", "log"), "log/slog"},

@@ -59,7 +59,7 @@ func (in inspector) shard(replicas []*shard.Replica) {
 	}
 	for _, r := range replicas {
 		// A lease holder has every entry that is visible on any replica.
-		held := r.LastLease()
+		held := r.Lease.Last()
 		if held != nil && held.ValidAt(r.Clock.Base.(*simnet.Clock).Peek()) {
 			if has := max(r.Group().LastIndex(), r.FedIndex()); has < shown {
 				in.report("shown behind a lease", "shard %d shows %d, and %s holds a lease with %d", r.ID, shown, r.Server, has)
@@ -116,9 +116,9 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 		if holder == r {
 			continue
 		}
-		r.InspectGrant(holder.Server, func(until time.Time) {
+		r.AsLeader.Grants.Inspect(holder.Server, func(until time.Time) {
 			over, now := r.Clock.Base.(*simnet.Clock).Peek().Sub(until), holder.Clock.Base.(*simnet.Clock).Peek()
-			if over > 0 && holder.Group().Term() == term && holder.LastLease().ValidAt(now) {
+			if over > 0 && holder.Group().Term() == term && holder.Lease.Last().ValidAt(now) {
 				in.report("lease outlasts its grant", "shard %d: %s uses a lease that ended %v ago at %s",
 					r.ID, holder.Server, over, r.Server)
 			}

@@ -31,7 +31,7 @@ type plant struct {
 
 // plants are the bugs.
 func plants() []plant {
-	return []plant{
+	return append([]plant{
 		{
 			name:  "the log is not synced",
 			edits: []edit{{"storage/store.go", "logSync: pebble.Sync", "logSync: pebble.NoSync"}},
@@ -61,7 +61,7 @@ func plants() []plant {
 		{
 			name: "reads are not proved",
 			edits: []edit{{
-				"cluster/shard/barrier.go",
+				"cluster/shard/read_barrier.go",
 				"func (r *Replica) ReadBarrier(ctx context.Context) error {\n",
 				"func (r *Replica) ReadBarrier(ctx context.Context) error {\n\tif r.Visible.Load() > 0 {\n\t\treturn nil\n\t}\n",
 			}},
@@ -120,27 +120,27 @@ func plants() []plant {
 		},
 		{
 			name: "writes wait for no read lease", leases: true,
-			edits: []edit{{"cluster/shard/lease_grants.go", "if g.earlier.IsZero() && len(g.holders) == 0 {", "if g.term > 0 {"}},
+			edits: []edit{{"cluster/shard/lease_grantor.go", "if g.ledger.IsEmpty() && g.followers.IsEmpty() {", "if g.ledger.Term() > 0 {"}},
 			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
 		},
 		{
 			name: "a new leader ignores the silent node's lease", leases: true,
-			edits: []edit{{"cluster/shard/lease_earlier.go", "until = end", "until = now"}},
+			edits: []edit{{"cluster/shard/lease/ledger.go", "return end\n", "return time.Time{}\n"}},
 			pkg:   "./cluster", test: "^TestSilentHolderServesNoStaleRead$",
 		},
 		{
 			name: "a lease counts from the silence at one voter", leases: true,
-			edits: []edit{{"cluster/shard/failover_rules.go", "heard[majority-1]", "heard[0]"}},
+			edits: []edit{{"cluster/shard/lease/ledger.go", "heard[majority-1]", "heard[0]"}},
 			pkg:   "./cluster", test: "^TestSilentHolderServesNoStaleRead$",
 		},
 		{
 			name: "a new leader forgets the read leases of the last one", leases: true,
-			edits: []edit{{"cluster/shard/lease_grants.go", "if r.ID != 0 && r.Host.EarlierLeases() {", "if r.ID == 0 {"}},
+			edits: []edit{{"cluster/shard/lease_grantor.go", "r.ID == 0 || !r.Host.EarlierLeases()", "r.ID != 0"}},
 			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
 		},
 		{
 			name: "a leased read does not wait for what the log has", leases: true,
-			edits: []edit{{"cluster/shard/view.go", "return ahead.ForSlot(slot)", "return 0"}},
+			edits: []edit{{"cluster/shard/view_open.go", "return ahead.ForSlot(slot)", "return 0"}},
 			pkg:   "./cluster", test: "^TestALeasedReadSeesWhatWasAcknowledged$",
 		},
 		{
@@ -175,7 +175,7 @@ func plants() []plant {
 		},
 		{
 			name: "a read lease counts from its answer", leases: true,
-			edits: []edit{{"cluster/shard/barrier.go", "r.lease.hold(at.sent, 0)", "r.lease.hold(r.Clock.Base.Now(), 0)"}},
+			edits: []edit{{"cluster/shard/read_index.go", "r.Lease.take(at.asked, ", "r.Lease.take(r.Clock.Base.Now(), "}},
 			pkg:   "./cluster", test: "^TestLeaseStartsAtRequest$",
 		},
 		{
@@ -205,7 +205,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a bounded read takes any age",
-			edits: []edit{{"cluster/shard/await.go", "if age, known := r.Age(); known && age <= f.MaxAge {", "if age, known := r.Age(); known {"}},
+			edits: []edit{{"cluster/shard/view_open.go", "if age, known := r.Age(); known && age <= f.MaxAge {", "if age, known := r.Age(); known {"}},
 			mix:   "pause", nodes: 3, during: 30 * time.Second,
 		},
 		{
@@ -276,7 +276,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a frozen shard answers reads",
-			edits: []edit{{"cluster/shard/view.go", "return b.MergeTarget != 0 || !b.Owns(slot)", "return !b.Owns(slot)"}, {"cluster/shard/view.go", "if r.State.Bounds().MergeTarget != 0 {", "if false {"}},
+			edits: []edit{{"cluster/shard/view_open.go", "return b.MergeTarget != 0 || !b.Owns(slot)", "return !b.Owns(slot)"}, {"cluster/shard/view_open.go", "if r.State.Bounds().MergeTarget != 0 {", "if false {"}},
 			pkg:   "./cluster", test: "^TestMergeOutlivesItsLeader$",
 			splits: true,
 		},
@@ -306,7 +306,7 @@ func plants() []plant {
 		},
 		{
 			name: "a cut holds no leader", backups: true, shards: 3,
-			edits: []edit{{"cluster/shard/lease_grants.go", "if g.hold.term == term {", "if false {"}},
+			edits: []edit{{"cluster/shard/lease_grantor.go", "if g.hold.term == term {", "if false {"}},
 			pkg:   "./cluster/backup", test: "^TestHoldDelaysAcknowledgements$",
 		},
 		{
@@ -415,5 +415,5 @@ func plants() []plant {
 			edits: []edit{{"api/services/prescriptions/draft.go", "d.change.At = d.prescription.Changes[last].At", "_ = last"}},
 			pkg:   "./api/services/prescriptions", test: "^TestALogIsInOrderWhenClocksDiffer$",
 		},
-	}
+	}, leasePlants()...)
 }

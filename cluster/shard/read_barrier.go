@@ -1,0 +1,132 @@
+package shard
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+
+	"vertebra/cluster/background"
+)
+
+// ReadBarrier is a linearizable read barrier: it blocks until every write acknowledged before the call is visible locally. It
+// confirms the leader's term and waits for the leader's visible index, for at most ConfirmTimeout.
+func (r *Replica) ReadBarrier(ctx context.Context) error {
+	began := r.Clock.Base.Now()
+	if r.Established() && !r.IsStuck() { // fast path, which allocates no closure
+		if _, err := r.ConfirmLeadership(ctx); !errors.Is(err, ErrNotLeader) {
+			return err
+		}
+	}
+	bounded, cancel := context.WithTimeout(ctx, ConfirmTimeout-r.Clock.Base.Now().Sub(began))
+	defer cancel()
+	return r.Shard.AtLeader(bounded,
+		func(r *Replica) error {
+			_, err := r.ConfirmLeadership(bounded)
+			return err
+		},
+		func(leader string) error { return r.followerBarrier(bounded, leader) })
+}
+
+// followerBarrier is the read barrier on a follower.
+func (r *Replica) followerBarrier(ctx context.Context, leader string) error {
+	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
+	if hop.On() {
+		hop.at(r.Host.CentreOfServer(leader))
+	}
+	r.noteConfirmation(ctx, leader)
+	err := r.catchUp(ctx, leader)
+	if errors.Is(err, ErrNotLeader) { // the read now waits for a new leader
+		r.noteVisibility(ctx)
+	}
+	hop.End(err)
+	return err
+}
+
+// ConfirmLeadership is the read barrier on the leader. It confirms leadership, by lease or by quorum, and returns the term once
+// all previously acknowledged writes are visible.
+func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
+	if held := r.Lease.usable(r.Clock.Base.Now()); held != nil && held.Term != 0 {
+		return held.Term, nil
+	}
+	return r.confirmWithQuorum(ctx)
+}
+
+// confirmWithQuorum is like ConfirmLeadership but always contacts a quorum. It uses the rounds of package consensus
+// instead of a [barrier], because they cost a waiting read no goroutine.
+func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
+	if !r.Group().Leadership.IsSoleVoter() {
+		defer background.Waiting(ctx).Done()
+		r.noteConfirmation(ctx, r.Server)
+	}
+	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
+	asked := r.Clock.Base.Now()
+	term, err := r.Group().Leadership.ConfirmLeadership(ctx)
+	err = fromConsensus(err)
+	var at readIndex
+	if err == nil {
+		at, err = leaderReadIndex(r, term, asked)
+	}
+	if err == nil {
+		err = at.reach(ctx)
+	}
+	hop.End(err)
+	return term, err
+}
+
+// catchUp fetches the leader's visible index and waits until it is visible locally. Staleness is measured from when the
+// request was sent.
+func (r *Replica) catchUp(ctx context.Context, leader string) error {
+	at, err := r.Host.confirmOne(ctx, r, leader)
+	if err != nil {
+		return err
+	}
+	if r.asFollower.met.Load() == nil { // check for divergence before serving the first read
+		if err := at.wait(ctx); err != nil {
+			return err
+		}
+		if err := r.checkDivergence(ctx, leader); err != nil {
+			return err
+		}
+	}
+	return at.reach(ctx)
+}
+
+// fetchReadIndex has the leader confirm its leadership and return its visible index.
+func (s *Shard) fetchReadIndex(ctx context.Context, leader string) (uint64, error) {
+	resp, err := s.Host.Peers.Call(ctx, leader, CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
+	if err != nil || len(resp) == 0 {
+		return 0, ErrNotLeader // safe to retry, possibly at another leader
+	}
+	if err := s.ResponseError(resp); err != nil {
+		return 0, err
+	}
+	visible, n := binary.Uvarint(resp[1:])
+	if n <= 0 {
+		return 0, ErrPeerCodec
+	}
+	return visible, nil
+}
+
+// ResponseError converts a response's status byte to an error, and records the leader hint that comes with ErrNotLeader.
+func (s *Shard) ResponseError(resp []byte) error {
+	err := RPCStatus(resp[0]).err()
+	if errors.Is(err, ErrNotLeader) {
+		s.SetLeaderHint(string(resp[1:]))
+	}
+	return err
+}
+
+// HandleProve handles CallProve.
+func (s *Shard) HandleProve(ctx context.Context) ([]byte, error) {
+	r := s.LocalLeader()
+	if r == nil {
+		return s.NotLeaderResponse(), nil
+	}
+	if _, err := r.ConfirmLeadership(ctx); err != nil {
+		if errors.Is(err, ErrNotLeader) {
+			return s.NotLeaderResponse(), nil
+		}
+		return EncodeResponse(nil, err)
+	}
+	return EncodeResponse(binary.AppendUvarint(nil, r.Visible.Load()), nil)
+}
