@@ -80,14 +80,28 @@ func (t *Table) HandleMerge(ctx context.Context, q MergeRequest) (ready bool, er
 	return true, t.Host.Store.Flush()
 }
 
-// markersAtOnce limits the entries that RaiseLog has in flight.
-const markersAtOnce = 512
+const (
+	// markersAtOnce limits the entries that RaiseLog has in flight.
+	markersAtOnce = 512
+	// lastMarkersAtOnce is that limit for the last markersAtOnce entries. They fit in one append: raft sends the rest of a
+	// longer burst only after its commit timeout, by when a distant follower has lost its lease for being stuck.
+	lastMarkersAtOnce = CaughtUpBy
+)
 
 // RaiseLog appends no-op markers until the visible index reaches to.
 func (r *Replica) RaiseLog(ctx context.Context, to uint64) error {
 	payload, err := (&record.Command{Kind: record.KindMarker}).AppendBinary(nil)
 	for at := r.State.AppliedIndex(); at < to && err == nil && ctx.Err() == nil; at = r.State.AppliedIndex() {
-		err = fromConsensus(r.Group().Repeat(consensus.Proposal{Payload: payload}, int(min(to-at, markersAtOnce))))
+		marker := consensus.Proposal{Payload: payload}
+		if to-at > markersAtOnce {
+			err = fromConsensus(r.Group().Repeat(marker, markersAtOnce))
+			continue
+		}
+		count := min(to-at, lastMarkersAtOnce)
+		err = fromConsensus(r.Group().Repeat(marker, int(count)))
+		if err == nil {
+			err = r.Visible.Wait(ctx, at+count) // every lease holder then has them
+		}
 	}
 	if err != nil {
 		return err

@@ -81,12 +81,13 @@ func (r *reports) forget(server string) {
 // applies its backlog unthrottled, so a larger one would starve the node's other work.
 const maxPromotionLag = 1024
 
-// CaughtUp reports whether the server's last report was within maxPromotionLag of the leader.
+// CaughtUp reports whether the server's last report was within maxPromotionLag of the leader. A server that shows
+// nothing is still receiving its snapshot, however short the log is.
 func (r *reports) CaughtUp(server string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	latest, known := r.of[server]
-	return known && latest.lacks <= maxPromotionLag
+	return known && latest.visible > 0 && latest.lacks <= maxPromotionLag
 }
 
 // Least returns the lowest visible index of the servers other than self. It returns false unless all have reported

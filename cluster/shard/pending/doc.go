@@ -11,5 +11,6 @@
 //  2. Whatever cannot be classified conflicts with every read: splits, merges, wipes, unknown commands, and entries that
 //     the list has lost to a restart, a snapshot or its bounds.
 //
-// Collection, trimming and markers conflict with nothing. The list is local to a replica, and is never sent or stored.
+// Collection, trimming, markers, and the migration of keys around a split or merge conflict with nothing.
+// The list is local to a replica, and is never sent or stored.
 package pending

@@ -22,6 +22,7 @@ type entry struct {
 // effects is what an entry may change. Its mutations may yet be rejected.
 type effects struct {
 	everything bool
+	mutates    bool
 	subjects   []record.Subject
 	documents  []document
 }
@@ -56,7 +57,7 @@ func decode(data []byte) (all effects) {
 			return effects{everything: true}
 		}
 		switch command.Kind {
-		case record.KindMarker, record.KindCollect, record.KindTrim:
+		case record.KindMarker, record.KindCollect, record.KindTrim, record.KindPrepareSplit, record.KindMigrateKeys:
 		case record.KindMutation:
 			all.add(&command.Mutation)
 		default:
@@ -69,6 +70,7 @@ func decode(data []byte) (all effects) {
 // add records a mutation. A write that keeps its document needs only its subject: if that document matches a query, the
 // search finds it as a hit.
 func (all *effects) add(m *record.Mutation) {
+	all.mutates = true
 	all.addSubject(m.Subject) // the request's outcome is stored under it
 	for i := range m.Writes {
 		w := &m.Writes[i]
@@ -86,6 +88,11 @@ func (all *effects) addSubject(subject record.Subject) {
 	if n := len(all.subjects); subject != "" && (n == 0 || all.subjects[n-1] != subject) {
 		all.subjects = append(all.subjects, subject)
 	}
+}
+
+// writesShard reports whether the entry may change any result.
+func (e *entry) writesShard() bool {
+	return !e.footprint.Whole || e.effects().everything || e.effects().mutates
 }
 
 // writesSlot reports whether the entry may change a slot. It decodes the entry only if the footprint does not say.

@@ -71,14 +71,25 @@ func TestWhatConflicts(t *testing.T) {
 		{"collection", record.Command{Kind: record.KindCollect, Floor: 1}, false, false, false},
 		{"trimming", record.Command{Kind: record.KindTrim, Floor: 1}, false, false, false},
 		{"wipe", record.Command{Kind: record.KindWipe}, true, true, true},
-		{"migration", record.Command{Kind: record.KindMigrateKeys}, true, true, true},
+		{"migration", record.Command{Kind: record.KindMigrateKeys}, false, false, false},
+		{"preparing a split", record.Command{Kind: record.KindPrepareSplit}, false, false, false},
+		{"split", record.Command{Kind: record.KindSplit}, true, true, true},
+		{"freeze", record.Command{Kind: record.KindFreeze}, true, true, true},
+		{"merge", record.Command{Kind: record.KindAbsorb}, true, true, true},
 	} {
 		var l List
 		store(t, &l, 7, c.command)
 		s := l.Above(6)
 		got := [3]bool{s.ForSubject(ann) == 7, s.ForSlot(ann.Slot()) == 7, s.ForSearch(inYork) == 7}
-		if want := [3]bool{c.subject, c.slot, c.search}; got != want || s.ForShard() != 7 {
+		if want := [3]bool{c.subject, c.slot, c.search}; got != want {
 			t.Errorf("%s: the subject, its slot and a search wait: %v, want %v", c.name, got, want)
+		}
+		if waits := s.ForShard() == 7; waits != (c.slot || c.search) {
+			t.Errorf("%s: a reader of the whole shard waits: %v", c.name, waits)
+		}
+		store(t, &l, 8, c.command, put(bob, ""))
+		if l.Above(7).ForShard() != 8 {
+			t.Errorf("%s hides a mutation in the same entry", c.name)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (s Snapshot) newest(conflicts func(*entry) bool) uint64 {
 }
 
 // ForShard is for a reader of anything in the shard.
-func (s Snapshot) ForShard() uint64 { return s.newest(func(*entry) bool { return true }) }
+func (s Snapshot) ForShard() uint64 { return s.newest((*entry).writesShard) }
 
 // ForSlot is for a reader of any subject in a slot.
 func (s Snapshot) ForSlot(slot record.Slot) uint64 {
