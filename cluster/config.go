@@ -115,6 +115,8 @@ type Config struct {
 	// then need no round trip, but writes wait for every lease holder. It assumes bounded clock drift; see
 	// docs/operations/cluster.md.
 	ReadLeases bool
+	// DeclineLeases is the initial value of [Node.DeclineLeases].
+	DeclineLeases bool
 	// SpreadLeaders balances leaders over the data centres that write, whatever their distances. By default a cluster with
 	// read leases places them where writes are fastest, which may be one data centre. It applies to the whole cluster
 	// while any running node has it.

@@ -188,6 +188,13 @@ func (c *movingCluster) load(ctx context.Context) {
 	})
 }
 
+// switchLeases makes random nodes decline and accept leases, often within one lease.
+func (c *movingCluster) switchLeases(ctx context.Context) {
+	c.each(ctx, 150*time.Millisecond, func(context.Context) {
+		c.nodes[rand.IntN(len(c.nodes))].Load().DeclineLeases(rand.IntN(2) == 0)
+	})
+}
+
 // leader returns the node that leads a random data shard, counted from 0.
 func (c *movingCluster) leader() (node int, id cluster.ShardID) {
 	shards := c.nodes[0].Load().Table().Shards()[1:]
@@ -255,12 +262,15 @@ func TestLeasedReadsAreCurrentThroughFaults(t *testing.T) {
 	for _, shape := range []struct {
 		name          string
 		nodes, voters int
-		older, bulk   bool
+		// If set, version is the newest cluster version that n2 supports.
+		version        int
+		bulk, switched bool
 	}{
 		{name: "one node in each", nodes: 3, voters: 3},
 		{name: "two nodes in each", nodes: 6, voters: 3},
 		{name: "five voters", nodes: 5, voters: 5},
-		{name: "mixed releases", nodes: 4, voters: 3, older: true},
+		{name: "mixed releases", nodes: 4, voters: 3, version: versions.Release4},
+		{name: "leases declined at times", nodes: 3, voters: 3, version: versions.Release5, switched: true},
 		{name: "bulk load", nodes: 3, voters: 3, bulk: true},
 	} {
 		if testing.Short() && shape.name != "two nodes in each" {
@@ -271,8 +281,8 @@ func TestLeasedReadsAreCurrentThroughFaults(t *testing.T) {
 			c.change = func(config *cluster.Config) {
 				c.centres.Configure(config)
 				config.Shards, config.Voters = 2, shape.voters
-				if shape.older && config.NodeID == "n2" {
-					config.MaxVersion = versions.Release4
+				if config.NodeID == "n2" {
+					config.MaxVersion = shape.version
 				}
 			}
 			for i, n := range StartCluster(t, shape.nodes, c.change) {
@@ -296,6 +306,9 @@ func TestLeasedReadsAreCurrentThroughFaults(t *testing.T) {
 			}
 			if shape.bulk {
 				clients.Go(func() { c.load(ctx) })
+			}
+			if shape.switched {
+				clients.Go(func() { c.switchLeases(ctx) })
 			}
 			c.injectFaults(testenv.Size(1, 2))
 			for _, m := range c.movers {

@@ -27,6 +27,7 @@ func newNode(config Config) *Node {
 	c := &n.config
 	n.disk = newDiskMonitor(c, func() bool { return n.host.Background.Ctx.Err() != nil })
 	n.host = newHost(c, n.disk, func(r *shard.Replica, err error) { n.replicas.onGroupFailure(r, err) })
+	n.DeclineLeases(c.DeclineLeases)
 	n.table = shard.NewTable(n.host)
 	supervisor := jobs.New(n.table, n.host, c.jobs())
 	n.jobs = &supervisor

@@ -15,6 +15,8 @@ func (g *Control) locality() *placement.Locality {
 		return &placement.Locality{Spread: true}
 	}
 	report := &placement.Locality{RoundTrips: g.Monitor.links.Distances(), Writes: map[string]float64{}}
+	// A planner of release 0.5 would ignore this, and move the leaders back.
+	report.DeclinesLeases = g.Host.ReadLeases.Declines() && g.Directory.Load().Version >= versions.Release6
 	now := g.Host.Clock.Base.Now()
 	for _, s := range g.Table.Shards() {
 		if r := s.Local(); r != nil {

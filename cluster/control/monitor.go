@@ -125,6 +125,7 @@ func (m *Monitor) report() *placement.Health {
 	return &placement.Health{
 		Links: m.links.Report(), Stalled: max(m.stalled(), m.disk.Stalled()),
 		FollowsControl: m.followsControl(), CatchingUp: m.catchUp.Check() != nil, MeasuresLinks: true,
+		DeclinesLeases: m.host.ReadLeases.Declines(),
 	}
 }
 

@@ -22,6 +22,8 @@ const (
 type Locality struct {
 	// Spread means that the node's settings forbid placing leaders by cost.
 	Spread bool `json:"spread,omitempty"`
+	// DeclinesLeases means that the node is set to hold no read lease.
+	DeclinesLeases bool `json:"declinesLeases,omitempty"`
 	// RoundTrips holds the shortest recent round trip to each data centre that the node has measured.
 	RoundTrips map[string]time.Duration `json:"roundTrips,omitempty"`
 	// Writes counts the recent writes that the node received as a leader, by data centre of origin. It includes shards that
@@ -41,13 +43,15 @@ type Geography struct {
 	// writes holds the recent writes by data centre, and centres holds its keys in order.
 	writes  map[string]float64
 	centres []string
+	// declining holds the nodes that decline read leases, by ID.
+	declining map[string]bool
 	// partial means that an active node has not reported, so writes may be misleading.
 	partial bool
 }
 
 // NewGeography combines the nodes' reports, by node ID. It returns nil if a node forbids placing leaders by cost.
 func NewGeography(nodes []Node, reports map[string]*Locality) *Geography {
-	g := &Geography{trips: map[[2]string]time.Duration{}, writes: map[string]float64{}}
+	g := &Geography{trips: map[[2]string]time.Duration{}, writes: map[string]float64{}, declining: map[string]bool{}}
 	for _, n := range nodes {
 		if n.State == Active {
 			g.writes[n.DataCentre] = assumedWrites
@@ -61,6 +65,7 @@ func NewGeography(nodes []Node, reports map[string]*Locality) *Geography {
 			return nil
 		default:
 			g.add(n.DataCentre, report)
+			g.declining[n.ID] = report.DeclinesLeases
 		}
 	}
 	g.centres = slices.Sorted(maps.Keys(g.writes))
@@ -140,30 +145,34 @@ func (d *draft) cheapVoters(p Placement, s Shard, eligible []int) []int {
 	return cheap
 }
 
-// replicationTrip returns the round trip for which a leader in a data centre waits, or false if it is unknown. Any
-// replica of a data shard may hold a read lease, so its leader waits for the farthest. The control group has no leases,
-// and waits for a majority of its voters.
+// replicationTrip returns the round trip for which a leader in a data centre waits, or false if it is unknown. It waits
+// for a majority of the voters, and for every replica that may hold a read lease. The control group has no leases.
 func (d *draft) replicationTrip(s Shard, replicas []Replica, from string) (time.Duration, bool) {
-	var trips []time.Duration
+	var voterTrips []time.Duration
+	var farthestHolder time.Duration
 	voters := 0
 	for _, r := range replicas {
 		if r.Role == Voter {
 			voters++
 		}
-		if d.writtenOff(r.Server) || s.Everywhere && r.Role != Voter {
+		mayHold := !s.Everywhere && !d.settings.Geography.declining[r.Server.Node]
+		if d.writtenOff(r.Server) || !mayHold && r.Role != Voter {
 			continue
 		}
 		trip, known := d.settings.Geography.roundTrip(from, d.centre(r.Server))
 		if !known {
 			return 0, false
 		}
-		trips = append(trips, trip)
+		if r.Role == Voter {
+			voterTrips = append(voterTrips, trip)
+		}
+		if mayHold {
+			farthestHolder = max(farthestHolder, trip)
+		}
 	}
-	slices.Sort(trips)
-	if s.Everywhere {
-		trips = trips[:min(majority(voters), len(trips))]
-	}
-	return trips[len(trips)-1], true // the candidate's own replica is always listed
+	slices.Sort(voterTrips)
+	nearestMajority := voterTrips[:min(majority(voters), len(voterTrips))]
+	return slices.Max(append(nearestMajority, farthestHolder)), true
 }
 
 // inCentreOf returns the voters that share a data centre with a node, or all of them if none does.

@@ -108,6 +108,32 @@ func TestCostCountsTheReplicasThatAWriteAwaits(t *testing.T) {
 	}
 }
 
+func TestCostOmitsDeclinedLeases(t *testing.T) {
+	trips := roundTrips{"ab": 10, "ac": 40, "bc": 40, "ar": 120, "br": 120, "cr": 40}
+	for _, c := range []struct {
+		declining []string
+		writes    map[string]float64
+		want      string
+	}{
+		{nil, map[string]float64{"a": 1e6}, "c"},
+		{[]string{"n04"}, map[string]float64{"a": 1e6}, "a"},
+		// Most writers are in c, but a majority is far from there.
+		{[]string{"n01", "n02", "n03", "n04"}, map[string]float64{"a": 2e5, "b": 2e5, "c": 5e5}, "ab"},
+	} {
+		w := newWorld(t, newNodes("a", "b", "c", "r"), newShards(4), Settings{ReadingCentres: []string{"r"}})
+		w.measure(trips, map[string]float64{"a": 1e6})
+		reports := localities(w.nodes, trips, c.writes)
+		for _, id := range c.declining {
+			reports[id].DeclinesLeases = true
+		}
+		w.settings.Geography = NewGeography(w.nodes, reports)
+		w.settle()
+		if got := w.leadingCentres(); got != c.want {
+			t.Errorf("with %v declining, data shards are led from %s, want %s", c.declining, got, c.want)
+		}
+	}
+}
+
 func TestOperatorsOverrideTheCost(t *testing.T) {
 	w := newWorld(t, newNodes("a", "b", "c"), newShards(5), Settings{PinnedLeaders: map[ShardID]string{2: "n03"}})
 	w.measure(unequalTrips(), nil)

@@ -60,6 +60,8 @@ type NodeStatus struct {
 	StalledSeconds float64 `json:"stalledSeconds,omitempty"`
 	// CatchingUp means that the node is not ready because it has been behind since it started.
 	CatchingUp bool `json:"catchingUp,omitempty"`
+	// DeclinesLeases means that the node is set to hold no read lease.
+	DeclinesLeases bool `json:"declinesLeases,omitempty"`
 }
 
 // ShardStatus is a shard with its replicas.

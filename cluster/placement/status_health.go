@@ -21,6 +21,8 @@ type Health struct {
 	CatchingUp bool `json:"catchingUp,omitempty"`
 	// MeasuresLinks means that the node's release can measure the bandwidth of its links on request.
 	MeasuresLinks bool `json:"measuresLinks,omitempty"`
+	// DeclinesLeases means that the node is set to hold no read lease. Earlier releases ignore it.
+	DeclinesLeases bool `json:"declinesLeases,omitempty"`
 }
 
 // Reaches reports whether the node has a working connection to a server. h may be nil.
@@ -94,6 +96,7 @@ func (s *Status) AddHealth(reports map[string]*Health) {
 			s.Nodes[i].StalledSeconds = h.Stalled.Truncate(time.Second).Seconds()
 		}
 		s.Nodes[i].CatchingUp = h.CatchingUp
+		s.Nodes[i].DeclinesLeases = h.DeclinesLeases
 		for _, to := range s.Nodes {
 			link, known := h.Links[to.Server()]
 			slow := slowBetweenCentres

@@ -40,6 +40,7 @@ func (s Status) Text() string {
 		return fmt.Sprintf("%s\t%s\t%s\t%s\t%d\t%d\t%d\t%.0f\t%.0f\t%.0f%%\t%s\t%s", n.ID, n.DataCentre, n.State, yes(n.Up), n.Leads, n.Votes, n.Learns,
 			n.Busy.WritesPerSecond, n.Busy.ReadsPerSecond, 100*n.Busy.CPU, free, orDash(n.Version))
 	})
+	b.WriteString(decliningLine(nodes))
 	shown, well := s.shown()
 	shardTable(&b, shown)
 	if well > 0 {
@@ -75,6 +76,20 @@ func (s Status) Text() string {
 		})
 	}
 	return strings.TrimSuffix(b.String(), "\n")
+}
+
+// decliningLine returns a paragraph that names the nodes that decline read leases, or "" if none does.
+func decliningLine(nodes []NodeStatus) string {
+	var ids []string
+	for _, n := range nodes {
+		if n.DeclinesLeases {
+			ids = append(ids, n.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return ""
+	}
+	return "read leases are declined by " + strings.Join(ids, ", ") + "\n\n"
 }
 
 // Members returns the nodes, omitting removed nodes that have no replicas, which accumulate over time.

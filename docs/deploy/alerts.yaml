@@ -150,7 +150,7 @@ groups:
           summary: "Signals wait for over an hour for the webhook {{ $labels.webhook }}."
           description: "vertebra events webhook list says since when it fails, and why."
       - alert: VertebraReadsCrossDataCentres
-        expr: sum without (answered) (rate(vertebra_cluster_readings_total{answered="far"}[10m])) / sum without (answered) (rate(vertebra_cluster_readings_total[10m])) > 0.1
+        expr: sum without (answered) (rate(vertebra_cluster_readings_total{answered="far"}[10m])) / sum without (answered) (rate(vertebra_cluster_readings_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -34,6 +34,7 @@ tests:
       - {series: 'vertebra_api_webhook_wait_seconds_bucket{job="vertebra",instance="n1",webhook="w",le="+Inf"}', values: 0+2x90}
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="here"}', values: 0+8x90}
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="far"}', values: 0+2x90}
+      - {series: 'vertebra_cluster_declines_leases{job="vertebra",instance="n1"}', values: 0x90}
       - {series: 'vertebra_certs_end_timestamp_seconds{job="vertebra",instance="n1",file="n1.pem"}', values: 86400x90}
       - {series: 'vertebra_certs_revocations_overdue_seconds{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
@@ -115,6 +116,8 @@ tests:
       - {series: 'vertebra_api_webhook_wait_seconds_bucket{job="vertebra",instance="n1",webhook="w",le="+Inf"}', values: 0+2x90}
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="here"}', values: 0+8x90}
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="far"}', values: 0x90}
+      - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n3",answered="far"}', values: 0+8x90}
+      - {series: 'vertebra_cluster_declines_leases{job="vertebra",instance="n3"}', values: 1x90}
       - {series: 'vertebra_certs_end_timestamp_seconds{job="vertebra",instance="n1",file="n1.pem"}', values: 3000000x90}
       - {series: 'vertebra_certs_revocations_overdue_seconds{job="vertebra",instance="n1"}', values: 0x90}
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}

@@ -38,6 +38,8 @@ type shape struct {
 	ArchiveLatency time.Duration `json:",omitempty"`
 	// If set, AuditSpeedup moves audit entries to the archive, and divides the waits before that.
 	AuditSpeedup int `json:",omitempty"`
+	// Declines makes the nodes decline read leases at times.
+	Declines bool `json:",omitempty"`
 	settings
 }
 
@@ -92,6 +94,7 @@ func (o planOptions) draw(seed uint64) plan {
 		settings: settings{ElectionTimeout: oneOf(d, electionTimeouts...)},
 	}
 	s.drawLeases(d)
+	s.Declines = seed%4 == 3
 	if s.Nodes >= 5 && d.IntN(3) == 0 {
 		s.Voters = 5
 	}

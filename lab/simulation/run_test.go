@@ -114,6 +114,7 @@ func simulate(t *testing.T, p plan, log io.Writer) (r result, history map[string
 		ready.Wait()
 		stuck.Stop()
 		working.Go(w.inspect)
+		working.Go(w.switchLeases)
 		w.injectFaults()
 		close(w.healed)
 		working.Wait()

@@ -34,6 +34,13 @@ func TestReloadOfAProcess(t *testing.T) {
 	}
 	write("log-level: info\ncopy-rate: 4\nread-leases: true")
 	reload(0, "n1: copy-rate: 32 -> 4\nn1: log-level: error -> info\nn1: waits for a restart: read-leases\n")
+	write("log-level: info\ndecline-leases: true")
+	reload(0, "n1: decline-leases: false -> true\n")
+	p := newTestProgram()
+	p.Run(t.Context(), []string{"cluster", "status", "--admin", node.admin})
+	if !strings.Contains(p.out.String(), "read leases are declined by n1") {
+		t.Errorf("the status does not show the setting: %s%s", p.out.String(), p.err.String())
+	}
 	write("log-level: info\naudit-local: 1h")
 	if err := node.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)

@@ -66,6 +66,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		HoldVersion:     s.HoldVersion,
 		ElectionTimeout: s.ElectionTimeout, Logger: with.Log, Network: network, Clock: s.Clock,
 		ReadLeases:         s.ReadLeases.Enabled(),
+		DeclineLeases:      s.DeclineLeases,
 		SpreadLeaders:      s.SpreadLeaders,
 		CopyBytesPerSecond: int64(s.CopyRate) << 20, BulkShare: s.BulkShare, Tracer: tracer, Exchange: quotaExchange(ports.quotas),
 		Cores: s.resources.cores, CoreWait: s.resources.coreWait,
@@ -111,6 +112,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		},
 		ApplySettings: func(now Settings) {
 			node.Scheduler().SetShare(now.BulkShare)
+			node.DeclineLeases(now.DeclineLeases)
 			node.SetCopyRate(int64(now.CopyRate) << 20)
 			if ports.accesses != nil {
 				ports.accesses.shipper.Retain(now.AuditRetention, now.AuditLocal)

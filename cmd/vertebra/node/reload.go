@@ -16,7 +16,8 @@ import (
 // isReloadable reports whether a setting can change without a restart. Rate limits and certificates are not listed: the
 // former are set with `vertebra access limit`, and the latter reload when their files change.
 func isReloadable(setting string) bool {
-	return slices.Contains([]string{"log-level", "audit-retention", "audit-local", "copy-rate", "bulk-share"}, setting)
+	reloadable := []string{"log-level", "audit-retention", "audit-local", "copy-rate", "bulk-share", "decline-leases"}
+	return slices.Contains(reloadable, setting)
 }
 
 // Reloader reloads a running node's settings and keys. It is safe for concurrent use.

@@ -87,6 +87,8 @@ type Settings struct {
 	Memory string `koanf:"memory"`
 	// ReadLeases should be the same on every node; see cluster.Config.
 	ReadLeases cli.LeaseMode `koanf:"read-leases"`
+	// DeclineLeases is cluster.Config.DeclineLeases.
+	DeclineLeases bool `koanf:"decline-leases"`
 	// SpreadLeaders is cluster.Config.SpreadLeaders.
 	SpreadLeaders bool `koanf:"spread-leaders"`
 	// EncryptionKeyFile and EncryptionKeyCommand name the source of the encryption keys. EncryptExisting allows an

@@ -145,6 +145,7 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.String("memory", "", "memory budget, such as 8GiB (default 90% of the cgroup limit or of the machine's memory)")
 	cli.AddLeaseFlag(flags, "serve linearizable reads locally, at the cost of writes waiting for every lease holder: "+
 		"true or false; auto means true")
+	flags.Bool("decline-leases", false, "hold no read lease on this node: its reads ask the leader, and writes do not wait for it")
 	flags.Bool("spread-leaders", false, "spread leaders over the data centres that write, even if writes are faster from one of them")
 	flags.Bool("hold-version", false, "after an upgrade, store only what the previous release can read, until vertebra cluster finalise")
 	flags.Bool("audit", true, "record every access in the audit log; disable only for benchmarks")
