@@ -86,3 +86,29 @@ func (w *lifeWorld) withdraw(r *lifeRecord) {
 			referralMessage(r.under.number, updating(r.id, "revoked")...), barsHeaders("X27", centre)...))
 	}
 }
+
+// A prescription is purged a year after its deletion, which is within the time that an increment may span.
+func TestAPurgedPrescriptionIsListedAsDeletedOnce(t *testing.T) {
+	t.Parallel()
+	w := newLifeWorld(t, 1, nil)
+	w.replenish()
+	n := w.numbers[0]
+	if err := w.order(&lifeRecord{under: n, serial: w.tick()}); err != nil {
+		t.Fatal(err)
+	}
+	const export, day = "/$export?_type=MedicationRequest", 24 * time.Hour
+	var before exportResult
+	for next := w.extract("app:bulk", export); len(next.output) > 0; next = w.extract("app:bulk", export) {
+		before = next
+		w.pass(20 * day)
+	}
+	w.pass(day)
+	after := w.extract("app:bulk", export)
+	w.pass(370 * day)
+	w.expect(w.get(recordPath+n.number+"/$everything?_type=MedicationRequest"), 200,
+		`entry.#(resource.resourceType=="MedicationRequest")`, "")
+	if got := len(w.extract("app:bulk", export+before.since()).deleted); got == 0 || got != len(before.output) {
+		t.Errorf("%d deletions since the last export with the prescription, want %d", got, len(before.output))
+	}
+	w.has(w.extract("app:bulk", export+after.since()), nil, nil)
+}

@@ -336,6 +336,9 @@ func (x *exporter) deletePatient(ctx context.Context, p *person) error {
 // deleteRemoved lists the patient's resources that were deleted after _since, except those in but.
 func (x *exporter) deleteRemoved(ctx context.Context, p *person, but map[[2]string]bool) error {
 	return p.scan(ctx, record.Removals, func(_ record.Reader, rec record.Record) error {
+		if wasReportedBy(rec, x.Since) {
+			return nil
+		}
 		if one := removedBy(rec); x.isNew(rec) && x.isBeforeUntil(rec) && x.wants(one.Type) && !but[[2]string{one.Type, one.ID}] {
 			x.delete(one)
 		}

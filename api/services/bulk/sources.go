@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"slices"
 	"strings"
 	"time"
@@ -10,10 +11,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
-
-// reportedFor is how long a record must have reported a resource as deleted for its own removal to leave no trace. Every
-// prescription is purged a year or more after its deletion, and exports would otherwise list each one twice.
-const reportedFor = 360 * 24 * time.Hour
 
 // recordRemovals returns the hook that records each deleted resource. The storage layer collects deletions within
 // minutes, but the next export with _since may be a year later.
@@ -34,18 +31,39 @@ func recordRemovals(sources []service.ExportSpec) func(*txn.Tx, time.Time) error
 				return err
 			}
 			for _, one := range all {
-				if one.Body == nil && now.Sub(time.UnixMicro(rec.Time)) > reportedFor {
-					continue
+				deleted := now
+				if one.Body == nil { // the record has reported the deletion until now
+					deleted = time.UnixMicro(rec.Time)
 				}
-				sum := sha256.Sum256([]byte(one.Type + "/" + one.ID))
-				tx.BlindWrite(record.Write{
-					Key: record.Key{Subject: w.Key.Subject, Table: record.Removals, Rest: string(sum[:16])}, Version: 1,
-					Body: []byte(one.Type + "/" + one.ID), Postings: []record.Posting{record.Due(now.Add(exportRetention))},
-				})
+				if now.Sub(deleted) < exportRetention {
+					tx.BlindWrite(removalOf(w.Key.Subject, one, deleted))
+				}
 			}
 		}
 		return nil
 	}
+}
+
+// removalOf returns the deletion record of a resource. If the resource was already marked as deleted, as a prescription is
+// long before its purge, the record's attributes hold that time.
+func removalOf(subject record.Subject, one service.Resource, deleted time.Time) record.Write {
+	name := []byte(one.Type + "/" + one.ID)
+	sum := sha256.Sum256(name)
+	w := record.Write{
+		Key: record.Key{Subject: subject, Table: record.Removals, Rest: string(sum[:16])}, Version: 1,
+		Body: name, Postings: []record.Posting{record.Due(deleted.Add(exportRetention))},
+	}
+	if one.Body == nil {
+		w.Attributes = binary.AppendVarint(nil, deleted.Unix())
+	}
+	return w
+}
+
+// wasReportedBy reports whether an export at the given time had already listed the resource of a deletion record.
+func wasReportedBy(rec record.Record, export time.Time) bool {
+	const clockSlack = time.Hour
+	deleted, size := binary.Varint(rec.Attributes)
+	return size > 0 && time.Unix(deleted, 0).Add(clockSlack).Before(export)
 }
 
 // removedBy returns the resource that a deletion record names.
