@@ -5,10 +5,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"vertebra/api"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -137,6 +140,30 @@ func TestAReferralSurvivesBeingIdentifiedDuringANewIdentity(t *testing.T) {
 	w.expect(send("GET", "/ServiceRequest"+ofPatient+current, ""), 200, "total", "1")
 }
 
+func TestAVaccinationSurvivesBeingIdentifiedDuringANewIdentity(t *testing.T) {
+	t.Parallel()
+	r := newClinicalRig(t)
+	id, current := r.create("app:imms", imms, unidentifiedDose(t, "a")), ""
+	identify := func(n string) *httptest.ResponseRecorder {
+		return r.send("app:imms", "PUT", imms+"/"+id, dose(t, n, "a", "id", strconv.Quote(id)), "E-Tag", "1")
+	}
+	var adopting atomic.Bool
+	r.intercept(func(of record.Subject, decide func(context.Context) error) error {
+		if strings.HasPrefix(string(of), "immunization-identifier") && adopting.CompareAndSwap(false, true) {
+			current = r.expect(r.office("new-identity", adoptionArgs(self)), 200).Get(newPath).Str
+		}
+		return decide(t.Context())
+	})
+	if resp := identify(self); resp.Code/100 != 4 {
+		t.Errorf("the former number got %d", resp.Code)
+	}
+	if body := r.expect(r.send("app:imms", "GET", imms+"/"+id, ""), 200).Raw; strings.Contains(body, self) {
+		t.Errorf("the record names the former number: %s", body)
+	}
+	r.expect(identify(current), 200)
+	r.expect(r.send("app:imms", "GET", byPerson+current, ""), 200, "total", "1")
+}
+
 func TestAReferralThatOvertakesTheDeletionOfItsServiceCanBeEnded(t *testing.T) {
 	t.Parallel()
 	w := newLifeWorld(t, 1, nil)
@@ -173,6 +200,7 @@ func TestRequestsReadEveryNumberLinearizably(t *testing.T) {
 	w.replenish()
 	merged := w.numbers[0]
 	w.expect(w.office("merge", mergeArgs(merged.number, w.numbers[1].number)), 200)
+	w.merge(merged, w.numbers[1], true)
 	handler := w.handler
 	var views atomic.Int64
 	w.handler = http.HandlerFunc(func(resp http.ResponseWriter, req *http.Request) {
@@ -184,9 +212,9 @@ func TestRequestsReadEveryNumberLinearizably(t *testing.T) {
 		}
 		handler.ServeHTTP(resp, req.WithContext(context.WithValue(req.Context(), onViewKey{}, onView)))
 	})
-	for table, driver := range lifeDrivers() {
-		if driver.write != nil {
-			w.writeRecord(&lifeKind{service.RecordType{Table: table}, driver}, merged)
+	for _, declared := range api.Catalogue().Personal() {
+		if driver := lifeDrivers()[declared.Table]; driver.write != nil {
+			w.writeRecord(&lifeKind{declared.RecordType, driver}, merged)
 			driver.read(w, merged)
 		}
 	}

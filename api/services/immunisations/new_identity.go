@@ -96,6 +96,8 @@ func releaseVaccinations(ctx context.Context, store service.Store, n fhir.Number
 
 // retireVaccinations marks the originals as deleted, without a signal. A recall would otherwise count the former
 // identity as a second, withheld patient.
+//
+// Guard: the number's lock, which the caller reads, was written with the fence that rejects new records.
 func retireVaccinations(tx *txn.Tx, _ time.Time) (more bool, err error) {
 	const batchBytes = 256 << 10
 	size := 0

@@ -47,8 +47,9 @@ func (s *server) readOne(ctx context.Context, c service.Call, name alias.Name, l
 	}
 	to, err := people.Resolve(ctx, c.View, c.Caller(), n, look)
 	if err == nil && found.owner != "" { // the patient's shard has the record now, but a stale view may not
-		if _, err = s.follow(ctx, c.Store(), found.record.Key); err == nil {
-			n = fhir.Number(found.owner)
+		var under record.Subject
+		if under, err = s.follow(ctx, c.Store(), found.record.Key); err == nil {
+			n = fhir.Number(under)
 			to, err = people.Resolve(ctx, c.Store().View, c.Caller(), n, look)
 		}
 	}

@@ -224,8 +224,12 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 				return fhir.Response{}, err
 			}
 			resp, err := ch.update(ctx, id, d, check)
-			if err == nil {
-				_, err = s.follow(ctx, c.Store(), vaccinations.Key(ch.person, id))
+			if err != nil {
+				return resp, err
+			}
+			under, err := s.follow(ctx, c.Store(), vaccinations.Key(ch.person, id))
+			if err == nil && isPlaceholder(under) { // the move was undone
+				err = invalidatedNumber()
 			}
 			return resp, err
 		})

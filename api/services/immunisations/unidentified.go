@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/versions"
@@ -25,12 +26,16 @@ import (
 //     lead from the id to the patient.
 //
 // Steps 2 and 3 are idempotent. Every request that meets an unfinished move completes it first, and so does a task.
+// If the patient gets a new identity before step 2, the number accepts no more records, and step 1 is undone.
 
 // moveRetry is how long the task waits before it tries to complete a move.
 const moveRetry = 2 * time.Second
 
 // errMoved reports that a record received an NHS number after the request had located it.
 var errMoved = errors.New("immunisations: the record has moved to its patient")
+
+// errFormerIdentity reports that a record can never move to its owner, who has a new identity.
+var errFormerIdentity = errors.New("immunisations: the number belongs to a former identity")
 
 // move identifies the patient who owns a record that is stored under a placeholder.
 type move struct {
@@ -97,7 +102,32 @@ func (s *server) follow(ctx context.Context, steps service.Store, key record.Key
 	case left.deleted:
 		return left.owner, nil
 	}
-	return left.owner, s.finishMove(ctx, steps, left)
+	if err := s.finishMove(ctx, steps, left); !errors.Is(err, errFormerIdentity) {
+		return left.owner, err
+	}
+	return key.Subject, steps.Update(ctx, key.Subject, func(tx *txn.Tx) error { return undoMove(tx, key, left.move) })
+}
+
+// undoMove restores the version from before a move, unless that has been done.
+func undoMove(tx *txn.Tx, key record.Key, m move) error {
+	moving := false
+	for rec, err := range tx.History(key) {
+		if err != nil {
+			return err
+		}
+		version, err := decode(rec)
+		if err != nil {
+			return err
+		}
+		if version.move != m {
+			if moving {
+				vaccinations.Put(tx, key, version)
+			}
+			return nil
+		}
+		moving = true
+	}
+	return txn.ErrCorrupt
 }
 
 // finishMove takes steps 2 and 3 for a record that has an owner.
@@ -114,6 +144,12 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, left vacci
 	_, err = steps.UpdateOnce(ctx, left.owner, left.request, func(tx *txn.Tx) error {
 		if there, err := load(tx, next.record.Key); err != nil || there.record.Version != 0 {
 			return err
+		}
+		switch decision, err := people.DecisionOf(tx, fhir.Number(left.owner)); {
+		case err != nil:
+			return err
+		case decision.Kind == people.DecidedNewIdentity:
+			return errFormerIdentity
 		}
 		ch.count(tx)
 		ch.link(tx, name, left.id())
@@ -145,7 +181,7 @@ func (s *server) retryMove(_ record.Reader, key record.Key, _ time.Time) (servic
 
 func postponeMove(tx *txn.Tx, key record.Key, now time.Time) error {
 	left, err := load(tx, key)
-	if err == nil && left.current() {
+	if err == nil && left.current() && left.owner != "" {
 		vaccinations.Put(tx, key, left, record.Due(now.Add(moveRetry)))
 	}
 	return err
