@@ -34,6 +34,7 @@ func TestEveryErrorIsMapped(t *testing.T) {
 		"services/mailboxes":     "mailboxes",
 		"services/pointers":      "pointers",
 		"services/preferences":   "preferences",
+		"framework/ordering":     "ordering",
 		"framework/txn":          "txn",
 		"services/deidentify":    "deidentify",
 		"framework/alias":        "alias",

@@ -125,11 +125,13 @@ func TestOvertakenConditionalCreate(t *testing.T) {
 		// If other is set, the second request has a different condition.
 		other string
 	}{
-		{someone, someone, 1, ""}, {self, self, 1, ""}, {self, self, 2, ""},
-		{self, mergedIntoSelf, 1, ""}, {self, mergedIntoSelf, 2, ""}, {mergedIntoSelf, self, 2, ""},
-		{someone, someone, 1, "x"}, {self, mergedIntoSelf, 2, "x"},
+		{someone, someone, 1, ""}, {self, self, 1, ""},
+		{self, mergedIntoSelf, 1, ""}, {self, mergedIntoSelf, 2, ""}, {mergedIntoSelf, self, 3, ""},
+		{someone, someone, 1, "x"}, {self, mergedIntoSelf, 3, "x"},
 	} {
 		value := fmt.Sprint(i)
+		// The first request then has to claim both numbers, if it uses the other one.
+		r.createPointer(t, c.second, value+"y", ifNoneExist, "identifier="+value+"y")
 		seconds := make(chan formResult, 1)
 		overtake := func() {
 			seconds <- r.createPointer(t, c.second, value+c.other, ifNoneExist, "identifier="+value+c.other)

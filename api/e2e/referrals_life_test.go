@@ -46,6 +46,8 @@ func TestADeathOvertakesAReferralForAMergedNumber(t *testing.T) {
 	t.Parallel()
 	r := newBarsRig(t)
 	r.merge(someone, self)
+	// After a first write under the merged number, the referral reads the patient only once.
+	r.as("X27", centre, "POST", "/Appointment", appointmentBody(someone, r.offer())).is(200)
 	r.stepped.fault = func(context.Context, func()) error { // the patient has been read, and nothing is stored yet
 		r.stepped.fault = nil
 		r.put(t, withJSON(patientWithLocation(self, "U", "Quincey"), "resource.deceasedDateTime", `"2026-11-19T10:00:00+00:00"`))

@@ -42,6 +42,8 @@ type spine struct {
 	metrics *prometheus.Registry
 	// older simulates a node of an earlier release in the cluster.
 	older atomic.Bool
+	// upgrading simulates a node of the previous release in the cluster.
+	upgrading atomic.Bool
 	// backfilling simulates an unfinished backfill.
 	backfilling atomic.Bool
 
@@ -65,6 +67,12 @@ func newSpine(t testing.TB) *spine {
 		t.Fatal(err)
 	}
 	services.Started(node)
+	return serveSpine(t, services, node)
+}
+
+// serveSpine opens the services of a node that has started.
+func serveSpine(t testing.TB, services *api.Node, node *cluster.Node) *spine {
+	t.Helper()
 	s := &spine{Node: backend.Node{Node: node}, t: t, metrics: prometheus.NewRegistry(), callers: map[string]access.Caller{}}
 	s.await("the cluster's version and its backfills", func() bool {
 		done, _ := node.Backfilled(t.Context(), "quality")
@@ -72,6 +80,7 @@ func newSpine(t testing.TB) *spine {
 		posted, _ := node.Backfilled(t.Context(), "unusual")
 		return done && packed && posted && node.Writes(versions.Release2)
 	})
+	var err error
 	s.edge, err = services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
 		Metrics: s.metrics, Domains: []string{"dars-0001"}, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 }})
 	if err == nil {
@@ -102,7 +111,8 @@ func (s *spine) intercept(around func(subject record.Subject, decide func(contex
 }
 
 func (s *spine) Supports(version int) bool {
-	return s.Node.Writes(version) && !(s.older.Load() && version >= versions.Release2)
+	return s.Node.Writes(version) && !(s.older.Load() && version >= versions.Release2) &&
+		!(s.upgrading.Load() && version >= versions.Release6)
 }
 
 func (s *spine) Backfilled(ctx context.Context, name string) (bool, error) {
@@ -110,7 +120,15 @@ func (s *spine) Backfilled(ctx context.Context, name string) (bool, error) {
 	return done && !s.backfilling.Load(), err
 }
 
+// beforeUpdateKey is the context key of a func() error that runs before each transaction of a request, and can fail it.
+type beforeUpdateKey struct{}
+
 func (s *spine) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule func(record.Reader) (record.Mutation, error)) (decided backend.Commit, err error) {
+	if before, ok := ctx.Value(beforeUpdateKey{}).(func() error); ok {
+		if err := before(); err != nil {
+			return decided, err
+		}
+	}
 	decide := func(ctx context.Context) (err error) {
 		var m record.Mutation
 		decided, err = s.Node.Update(ctx, subject, request, func(r record.Reader) (_ record.Mutation, err error) {

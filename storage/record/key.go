@@ -59,6 +59,9 @@ const (
 	SummaryEvents Table = 22
 	// SummaryAlerts holds privacy alerts about a patient. Rest ends in the log index.
 	SummaryAlerts Table = 23
+	// ChangeOrders names the NHS number under which a merged patient's changes are decided, and holds the unfinished
+	// steps of the latest one. Rest is empty.
+	ChangeOrders Table = 24
 	// ResearchErasures schedules the erasure of a patient's research-only Activities. Rest is empty.
 	ResearchErasures Table = 29
 	// Prescriptions holds each prescription with all its issues and its event log. Rest is the prescription ID without

@@ -41,6 +41,8 @@ type Env struct {
 	// Defer runs a short task that a response need not wait for, with a context that belongs to no request and ends after
 	// a second. A crash loses the task, so it must only speed up what would happen anyway.
 	Defer func(task func(context.Context))
+	// StepHandler finds a handler among the Hooks.Steps of all services.
+	StepHandler func(kind string) (StepHandler, bool)
 	// Supports reports whether every node supports a release, which package versions names. Until then, a service must
 	// not store what an older node would misread.
 	Supports func(version int) bool

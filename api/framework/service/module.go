@@ -133,6 +133,8 @@ type Hooks struct {
 	// TaskWork holds the kind of background work as which a table's tasks run. The default is background.Task. A job that
 	// waits for anything but the Store must be background.Unmetered, or it would occupy a core meanwhile.
 	TaskWork map[record.Table]background.Kind
+	// Steps handles the steps of the service's changes for merged patients.
+	Steps []StepHandler
 	// Queues lists the tables whose entries the cluster's status reports as a backlog.
 	Queues []Queue
 	// OnMutation runs at the end of any service's transaction, and adds this service's consequences atomically. Only

@@ -18,6 +18,12 @@ type Task func(r record.Reader, key record.Key, now time.Time) (Job, error)
 // Job does the work of a Task and returns the transaction that records the result. Another node may run it again.
 type Job func(context.Context) Timer
 
+// StepHandler applies one kind of step of a change that spans a patient's NHS numbers. Package ordering creates it.
+type StepHandler struct {
+	Kind  string
+	Apply func(tx *txn.Tx, argument []byte, now time.Time) error
+}
+
 // Queue describes a table that holds a queue of work in each slot. A queue has a head record with an empty Rest, which
 // exists as long as there are entries. The entries are appended, and the head's Task deletes them.
 type Queue struct {

@@ -17,6 +17,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -186,6 +187,8 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "people.ErrCircle", Is: service.Equals(people.ErrCircle), Issue: always(issues.InvalidatedResource())},
 		{Name: "people.SupersededError", Is: is[*people.SupersededError], Fault: true},
 		{Name: "people.ErrCorrupt", Is: service.Equals(people.ErrCorrupt), Code: codes.DataLoss, Fault: true},
+		{Name: "ordering.ErrUnfinished", Is: service.Equals(ordering.ErrUnfinished), Issue: always(issues.ServiceUnavailable()), Retry: later},
+		{Name: "ordering.ErrRestart", Is: service.Equals(ordering.ErrRestart), Fault: true}, // ordering.Run handles it
 		{Name: "alias.ErrContended", Is: service.Equals(alias.ErrContended), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: soon},
 		{Name: "alias.ErrTooManyRefusals", Is: service.Equals(alias.ErrTooManyRefusals), Issue: always(issues.ServiceUnavailable()), Code: codes.Aborted, Retry: later},
 		{Name: "alias.ErrCorrupt", Is: service.Equals(alias.ErrCorrupt), Code: codes.DataLoss, Fault: true},

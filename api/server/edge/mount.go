@@ -33,7 +33,7 @@ func (e *Edge) Mount(newModule func(*service.Env) service.Module) Mounted {
 	s.Module = newModule(&service.Env{
 		Server: s, Store: &store{edge: e}, Cluster: s, Validation: s, Batches: &batches{serviceHost: s},
 		Now: func() time.Time { return e.cluster.Now() }, Random: e.random, Log: e.log, Scheduler: e.scheduler,
-		Pager: e.pager, Reserve: e.reserve, Mirrored: e.mirrored, Supports: e.supports,
+		Pager: e.pager, Reserve: e.reserve, Mirrored: e.mirrored, Supports: e.supports, StepHandler: e.stepHandler,
 		Defer: func(task func(context.Context)) { e.cluster.Defer(task) },
 	})
 	if e.rules == nil {
@@ -56,6 +56,18 @@ func (e *Edge) Mount(newModule func(*service.Env) service.Module) Mounted {
 		m.API.Proto.Gateway = noRoutes
 	}
 	return m
+}
+
+// stepHandler implements service.Env.StepHandler.
+func (e *Edge) stepHandler(kind string) (service.StepHandler, bool) {
+	for i := range e.services {
+		for _, handler := range e.services[i].Hooks.Steps {
+			if handler.Kind == kind {
+				return handler, true
+			}
+		}
+	}
+	return service.StepHandler{}, false
 }
 
 // noRoutes is the gateway binding of a prefix that serves HTTP but has no generated routes.

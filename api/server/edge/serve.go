@@ -17,6 +17,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
@@ -186,7 +187,8 @@ func (s *serviceHost) translateError(err error) error {
 // translate translates the failure to a service's codes.
 func (f *Failure) translate(s *service.Module) {
 	var translated error
-	unknown := errors.Is(f.Cause, cluster.ErrOutcomeUnknown) || errors.Is(f.Cause, context.DeadlineExceeded)
+	unknown := errors.Is(f.Cause, cluster.ErrOutcomeUnknown) || errors.Is(f.Cause, context.DeadlineExceeded) ||
+		errors.Is(f.Cause, ordering.ErrUnfinished)
 	switch {
 	case errors.As(f.Cause, new(bodyError)):
 		return

@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/storage/record"
@@ -19,7 +20,7 @@ func (s *server) coverage(ctx context.Context, call service.Call, r record.Reade
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	c, err := mergedCoverage(ctx, people.ViewFunc(call.View).WithView(r, n), n)
+	c, err := mergedCoverage(ctx, people.ViewFunc(call.View).WithView(r, n), nil, n)
 	if err != nil {
 		return fhir.Response{}, err
 	}
@@ -31,12 +32,13 @@ func (s *server) coverage(ctx context.Context, call service.Call, r record.Reade
 
 // mergedCoverage returns the coverage of a patient with several NHS numbers: the card that was written last under any
 // of them, with the highest version of all. It returns nil if n is the patient's only number, or leads to no valid
-// record.
-func mergedCoverage(ctx context.Context, view people.ViewFunc, n fhir.Number) (*coverageVersion, error) {
+// record. ch is nil for a read.
+func mergedCoverage(ctx context.Context, view people.ViewFunc, ch *ordering.Change,
+	n fhir.Number) (*coverageVersion, error) {
 	var c coverageVersion
 	var newest record.Record
 	numbers, highest := 0, uint64(0)
-	err := view.Each(ctx, n, func(r record.Reader, h people.Holder) error {
+	err := view.Each(ctx, n, ch.Visit(func(r record.Reader, h people.Holder) error {
 		numbers++
 		card, found, err := r.Get(coverageKey(h.Number))
 		highest = max(highest, card.Version)
@@ -49,7 +51,7 @@ func mergedCoverage(ctx context.Context, view people.ViewFunc, n fhir.Number) (*
 		patient, _, err := person(r.Get(people.Key(h.Number)))
 		c.number, c.version = h.Number, patient.Version
 		return err
-	})
+	}))
 	switch {
 	case service.Is[*fhir.Issue](err), errors.Is(err, people.ErrCircle), err == nil && numbers == 1:
 		return nil, nil

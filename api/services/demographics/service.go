@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/fhir/params"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -189,23 +190,25 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 		}
 		request := CoverageRequest{Caller: owner, IfMatch: c.Request().Header("If-Match"), Body: body.GetData(), Links: s.env.Server.BaseURL(),
 			Now: s.env.Now(), RequestID: c.Request().ID(body.GetData())}
-		if request.merged, err = mergedCoverage(ctx, s.env.Store.Within(0), asked); err != nil {
-			return fhir.Response{}, err
-		}
-		request.underMerged = request.merged != nil && s.env.Supports(versions.Release4) // older nodes would not find it
-		resp, err := c.Write(ctx, record.Subject(asked), request.RequestID,
-			func(tx *txn.Tx) (fhir.Response, error) {
-				request := request
-				request.Survivor = fhir.Number(tx.Subject())
-				return ReplaceCoverage(tx, request)
-			},
-			func(r record.Reader, o record.Outcome) (fhir.Response, error) { // even if merged since
-				rec, err := versionOf(r, record.Key{Subject: o.Subject, Table: record.Coverages}, o.Version)
-				if err != nil {
-					return fhir.Response{}, err
-				}
-				return replayCoverage(rec, o, request.Links, request.Now), nil
-			})
+		resp, err := ordering.Run(ctx, s.env, c, request.RequestID, func(ch *ordering.Change) (_ fhir.Response, err error) {
+			if request.merged, err = mergedCoverage(ctx, s.env.Store.View, ch, asked); err != nil {
+				return fhir.Response{}, err
+			}
+			request.underMerged = request.merged != nil && s.env.Supports(versions.Release4) // older nodes would not find it
+			return ch.Write(ctx, asked,
+				func(tx *txn.Tx) (fhir.Response, error) {
+					request := request
+					request.Survivor = fhir.Number(tx.Subject())
+					return ReplaceCoverage(tx, request)
+				},
+				func(r record.Reader, o record.Outcome) (fhir.Response, error) { // even if merged since
+					rec, err := versionOf(r, record.Key{Subject: o.Subject, Table: record.Coverages}, o.Version)
+					if err != nil {
+						return fhir.Response{}, err
+					}
+					return replayCoverage(rec, o, request.Links, request.Now), nil
+				})
+		})
 		return ignored.Warn(resp, ignoredCoverageFields(request.Body)), err
 	})
 }

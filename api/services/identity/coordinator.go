@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -28,7 +29,7 @@ func (c Config) NewCoordinator(env *service.Env) service.Module {
 		}},
 		Hooks: service.Hooks{
 			OnMutation: s.onMutation, Guard: s.fence, Admin: s.adminCalls(),
-			Tasks: map[record.Table]service.Task{record.IdentityOperations: s.task},
+			Tasks: map[record.Table]service.Task{record.IdentityOperations: s.task, record.ChangeOrders: ordering.Task(env)},
 		},
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/carry"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
@@ -125,6 +126,9 @@ func (p procedure) create(ctx context.Context) (err error) {
 	if op.New == "" {
 		op.New, err = p.Numbers()
 		return cmp.Or(err, errStepAgain)
+	}
+	if err := ordering.Settle(ctx, p.env, p.lockedStore(), op.numbers()); err != nil {
+		return err
 	}
 	var former []byte
 	var status people.AccessStatus

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
@@ -100,7 +101,7 @@ func recordTypes() []service.RecordType {
 		Period: "procedures 30 days; notes for ever", Why: "later decisions depend on earlier ones",
 		Erasure: service.ErasureDeletes,
 		Remains: "the NHS number: in procedures for 30 days, and in the notes about other patients for ever",
-	}), {
+	}), ordering.RecordType(), {
 		Table: record.LegalHolds, Description: "legal holds",
 		Retention: service.Retention{Period: "until released", Why: "the case decides", Erasure: service.ErasureDeletes},
 		Life: &service.LifeEvents{

@@ -10,13 +10,15 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
 
-// afterUnmerge lists the records that were written during a merge, and then lets each kind correct its own.
+// afterUnmerge finishes the changes that were made during a merge, lists their records, and then lets each kind correct
+// its own.
 func (s *server) afterUnmerge(ctx context.Context, store service.Store, u service.Unmerge) error {
 	var numbers []fhir.Number
 	for _, n := range [...]fhir.Number{u.Number, u.From} {
@@ -27,7 +29,11 @@ func (s *server) afterUnmerge(ctx context.Context, store service.Store, u servic
 		numbers = append(numbers, group...)
 	}
 	slices.Sort(numbers)
-	for _, n := range slices.Compact(numbers) {
+	numbers = slices.Compact(numbers)
+	if err := ordering.Settle(ctx, s.env, store, numbers); err != nil {
+		return err
+	}
+	for _, n := range numbers {
 		for _, kind := range s.Records {
 			// The merge itself wrote these records.
 			if kind.Table == people.MergeListTable || kind.Table == record.Demographics && n == u.Number {

@@ -72,6 +72,8 @@ func releaseImplants(ctx context.Context, store service.Store, n fhir.Number, ap
 
 // retireImplants takes the originals out of recalls, which would otherwise count the former identity as a second,
 // withheld patient with the same device. Their history keeps the earlier versions.
+//
+// Guard: the number's lock, which the caller reads, was written with the fence that rejects new records.
 func retireImplants(tx *txn.Tx, _ time.Time) (more bool, err error) {
 	const batchBytes = 256 << 10
 	size := 0

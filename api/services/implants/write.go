@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
@@ -29,6 +30,7 @@ type change struct {
 	patient  people.Patient
 	// known holds the records that were read when the patient was resolved.
 	known implantSet
+	order *ordering.Change
 }
 
 // CreateImplant implements vertebrav1.ImplantsServer.
@@ -39,16 +41,19 @@ func (s *server) CreateImplant(ctx context.Context, r *vertebrav1.CreateResource
 		if err != nil {
 			return none, err
 		}
-		ch := change{resource: resource, known: implantSet{}}
-		if ch.patient, err = rest.Resolve(ctx, c.Store().View, c.Caller(), n, ch.known.add); err != nil {
-			return none, err
-		}
-		id, err := alias.NewIDInSlot(s.env.Random, resourceType, "", record.Subject(n))
-		if err != nil {
-			return none, err
-		}
-		ch.key = keyOf(n, id.ID)
-		return s.write(ctx, c, ch, c.Request().ID(op.Body.Data))
+		request := c.Request().ID(op.Body.Data)
+		return ordering.Run(ctx, s.env, c, request, func(order *ordering.Change) (fhir.Response, error) {
+			ch := change{resource: resource, known: implantSet{}, order: order}
+			if ch.patient, err = rest.Resolve(ctx, c.Store().View, c.Caller(), n, order.Visit(ch.known.add)); err != nil {
+				return none, err
+			}
+			id, err := alias.NewIDInSlot(s.env.Random, resourceType, "", record.Subject(n))
+			if err != nil {
+				return none, err
+			}
+			ch.key = keyOf(n, id.ID)
+			return s.write(ctx, c, ch, request)
+		})
 	})
 }
 
@@ -66,20 +71,24 @@ func (s *server) UpdateImplant(ctx context.Context, r *vertebrav1.UpdateResource
 		if err != nil {
 			return none, err
 		}
-		ch, samePatient := change{key: keyOf(n, id), resource: resource, replaces: version, known: implantSet{}}, false
-		ch.patient, err = rest.Resolve(ctx, view, c.Caller(), n, func(r record.Reader, h people.Holder) error {
-			samePatient = samePatient || h.Number == named
-			return ch.known.add(r, h)
+		request := c.Request().ResourceID(id, op.Body.Data)
+		return ordering.Run(ctx, s.env, c, request, func(order *ordering.Change) (fhir.Response, error) {
+			ch := change{key: keyOf(n, id), resource: resource, replaces: version, known: implantSet{}, order: order}
+			samePatient := false
+			ch.patient, err = rest.Resolve(ctx, view, c.Caller(), n, order.Visit(func(r record.Reader, h people.Holder) error {
+				samePatient = samePatient || h.Number == named
+				return ch.known.add(r, h)
+			}))
+			switch {
+			case err != nil:
+				return none, err
+			case cmp.Or(resource.Get("id").Str(), id) != id:
+				return none, invalid("id", "differs from the ID in the URL")
+			case !samePatient:
+				return none, invalid("subject", "cannot change")
+			}
+			return s.write(ctx, c, ch, request)
 		})
-		switch {
-		case err != nil:
-			return none, err
-		case cmp.Or(resource.Get("id").Str(), id) != id:
-			return none, invalid("id", "differs from the ID in the URL")
-		case !samePatient:
-			return none, invalid("subject", "cannot change")
-		}
-		return s.write(ctx, c, ch, c.Request().ResourceID(id, op.Body.Data))
 	})
 }
 
@@ -104,7 +113,7 @@ func (s *server) write(ctx context.Context, c service.Call, ch change, request r
 		response.Body, err = show(stored, ch.patient, c.Caller())
 		return response, err
 	}
-	return c.Write(ctx, ch.key.Subject, request, func(tx *txn.Tx) (fhir.Response, error) {
+	return ch.order.Write(ctx, fhir.Number(ch.key.Subject), func(tx *txn.Tx) (fhir.Response, error) {
 		if err := ch.store(tx, body); err != nil {
 			return fhir.Response{}, err
 		}
@@ -119,11 +128,10 @@ func (s *server) write(ctx context.Context, c service.Call, ch change, request r
 	})
 }
 
-// store checks a new version against the patient's records, and writes it. Those under the patient's other numbers were
-// read earlier, so a device that is sent for two of the numbers at the same time can be stored under both.
+// store checks a new version against the patient's records, and writes it.
 func (ch change) store(tx *txn.Tx, next implant) error {
 	n, id, all := fhir.Number(ch.key.Subject), ch.key.Rest, maps.Clone(ch.known)
-	tx.Put(record.Write{Key: keyOf(n, "")}) // this guard makes all changes under one number conflict
+	tx.Put(record.Write{Key: keyOf(n, "")}) // Guard: all changes under one number conflict.
 	if err := all.add(tx.Untracked(), people.Holder{Number: n}); err != nil {
 		return err
 	}

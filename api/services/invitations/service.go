@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
@@ -35,6 +37,7 @@ func New(env *service.Env) service.Module {
 		},
 		Access: rest.Access(access.Policy{rule("ReadInvitationPreferences"), rule("UpdateInvitationPreferences")}),
 		Errors: service.ErrorFormat{Codes: fhir.SpineCodes},
+		Hooks:  service.Hooks{Steps: []service.StepHandler{guardStep.Handler(advanceGuard)}},
 	}
 }
 
@@ -43,14 +46,16 @@ type server struct {
 	env *service.Env
 }
 
-// load returns the patient with the NHS number in a path, and the preferences under all their numbers.
-func load(ctx context.Context, view people.ViewFunc, caller access.Caller, path string) (people.Patient, byNumber, error) {
+// load returns the patient with the NHS number in a path, and the preferences under all their numbers. ch is nil
+// for a read.
+func load(ctx context.Context, view people.ViewFunc, ch *ordering.Change, caller access.Caller,
+	path string) (people.Patient, byNumber, error) {
 	n, ok := fhir.ParseNumber(path)
 	if !ok {
 		return people.Patient{}, nil, rest.Invalid("The ID in the URL must be a valid NHS number")
 	}
 	all := byNumber{}
-	patient, err := rest.Resolve(ctx, view, caller, n, all.add)
+	patient, err := rest.Resolve(ctx, view, caller, n, ch.Visit(all.add))
 	return patient, all, err
 }
 
@@ -59,7 +64,7 @@ func (s *server) ReadInvitationPreferences(ctx context.Context,
 	r *vertebrav1.ReadInvitationPreferencesRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "ReadInvitationPreferences"}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		patient, all, err := load(ctx, c.View, c.Caller(), r.GetNhsNumber())
+		patient, all, err := load(ctx, c.View, nil, c.Caller(), r.GetNhsNumber())
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -71,54 +76,67 @@ func (s *server) ReadInvitationPreferences(ctx context.Context,
 func (s *server) UpdateInvitationPreferences(ctx context.Context,
 	r *vertebrav1.UpdateInvitationPreferencesRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "UpdateInvitationPreferences", Writes: true, Body: service.Body(r.GetBody())}
-	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (none fhir.Response, err error) {
-		patient, all, err := load(ctx, c.Store().View, c.Caller(), r.GetNhsNumber())
-		next, named, badBody := parse(op.Body.Data)
-		version, badVersion := rest.IfMatch(c.Request())
-		if err = cmp.Or(err, badBody, badVersion); err != nil {
-			return none, err
-		}
-		if _, same := all[named]; named != "" && !same {
-			return none, rest.Invalid("Consent.patient is not the patient in the URL")
-		}
-		under, _ := fhir.ParseNumber(r.GetNhsNumber()) // load has checked it
-		if !s.env.Supports(versions.Release4) {        // older nodes cannot handle an update under a merged number
-			under = patient.Number
-		}
-		next.Version, next.Changed = max(version, all[under].Version)+1, s.env.Now()
-		next.Replaces = map[fhir.Number]uint64{}
-		for n, old := range all {
-			if n != under {
-				next.Replaces[n] = old.Version
-			}
-		}
-		key, request := keyOf(under), c.Request().ResourceID(r.GetNhsNumber(), op.Body.Data)
-		resp, err := c.Write(ctx, key.Subject, request, func(tx *txn.Tx) (fhir.Response, error) {
-			if all.combined(patient.Number).Version != version || tx.Version(key) != all[under].Version {
-				return none, rest.Stale()
-			}
-			table.BlindPut(tx, key, next.Version, next)
-			tx.SetOutcome(request, record.Outcome{Status: 200, Version: next.Version, Subject: key.Subject})
-			if under != patient.Number {
-				return next.response(patient.Number), nil
-			}
-			return next.response(patient.Number), rest.RequireUnchanged(tx, patient.Holder)
-		}, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
-			body, err := rest.Version(r, key, o.Version)
-			if err != nil {
-				return none, err
-			}
-			stored, err := table.Value(record.Record{Key: key, Body: body})
-			return stored.response(patient.Number), err
-		})
-		if err != nil || under == patient.Number {
-			return resp, err
-		}
-		return resp, c.Store().Update(ctx, record.Subject(patient.Number), func(tx *txn.Tx) error {
-			tx.Put(record.Write{Key: guardKey(patient.Number)})
-			return nil
+	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		request := c.Request().ResourceID(r.GetNhsNumber(), op.Body.Data)
+		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+			return s.update(ctx, c, ch, r.GetNhsNumber(), op.Body.Data, request)
 		})
 	})
+}
+
+// update replaces the preferences of the patient with the NHS number in a path.
+func (s *server) update(ctx context.Context, c service.Call, ch *ordering.Change, path string, body []byte,
+	request record.RequestID) (none fhir.Response, err error) {
+	patient, all, err := load(ctx, c.Store().View, ch, c.Caller(), path)
+	next, named, badBody := parse(body)
+	version, badVersion := rest.IfMatch(c.Request())
+	if err = cmp.Or(err, badBody, badVersion); err != nil {
+		return none, err
+	}
+	if _, same := all[named]; named != "" && !same {
+		return none, rest.Invalid("Consent.patient is not the patient in the URL")
+	}
+	under, _ := fhir.ParseNumber(path)      // load has checked it
+	if !s.env.Supports(versions.Release4) { // older nodes cannot handle an update under a merged number
+		under = patient.Number
+	}
+	next.Version, next.Changed = max(version, all[under].Version)+1, s.env.Now()
+	next.Replaces = map[fhir.Number]uint64{}
+	for n, old := range all {
+		if n != under {
+			next.Replaces[n] = old.Version
+		}
+	}
+	if under != patient.Number {
+		ch.Steps = []ordering.Step{guardStep.Under(patient.Number, struct{}{})}
+	}
+	key := keyOf(under)
+	return ch.Write(ctx, under, func(tx *txn.Tx) (fhir.Response, error) {
+		if all.combined(patient.Number).Version != version || tx.Version(key) != all[under].Version {
+			return none, rest.Stale()
+		}
+		table.BlindPut(tx, key, next.Version, next)
+		tx.SetOutcome(request, record.Outcome{Status: 200, Version: next.Version, Subject: key.Subject})
+		if under != patient.Number {
+			return next.response(patient.Number), nil
+		}
+		return next.response(patient.Number), rest.RequireUnchanged(tx, patient.Holder)
+	}, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
+		body, err := rest.Version(r, key, o.Version)
+		if err != nil {
+			return none, err
+		}
+		stored, err := table.Value(record.Record{Key: key, Body: body})
+		return stored.response(patient.Number), err
+	})
+}
+
+const guardStep ordering.Kind[struct{}] = "invitations/guard"
+
+// advanceGuard applies a guardStep. See guardKey.
+func advanceGuard(tx *txn.Tx, _ struct{}, _ time.Time) error {
+	tx.Put(record.Write{Key: guardKey(fhir.Number(tx.Subject()))})
+	return nil
 }
 
 var errMerged = errors.New("invitations: the preferences under merged numbers have not been read, or have changed")

@@ -31,8 +31,8 @@ type Draft struct {
 	custodian      string
 	category, kind string // system|code
 	relations      []relation
-	// merged holds the types of the targets of relatesTo that are under another of the patient's NHS numbers.
-	merged map[ID]string
+	// merged holds the targets of relatesTo that are under another of the patient's NHS numbers.
+	merged map[ID]mergedTarget
 }
 
 // relation is an entry of relatesTo.

@@ -1,6 +1,7 @@
 package pointers
 
 import (
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -35,5 +36,9 @@ func (d Draft) hint() *prefetch.Hint {
 			ids = append(ids, id)
 		}
 	}
-	return hintFor(ids...)
+	h := hintFor(ids...)
+	if len(d.relations) > 0 {
+		h.Keys = append(h.Keys, ordering.Key(""))
+	}
+	return h
 }

@@ -70,6 +70,8 @@ func releasePointers(ctx context.Context, store service.Store, n fhir.Number, ap
 }
 
 // retirePointers deletes the originals. The retrieval proxy would otherwise find both identities for a released URL.
+//
+// Guard: the number's lock, which the caller reads, was written with the fence that rejects new records.
 func retirePointers(tx *txn.Tx, _ time.Time) (more bool, err error) {
 	const batch = 100
 	removed := 0

@@ -7,7 +7,6 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/ignored"
-	"vertebra/api/framework/alias"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -29,7 +28,9 @@ func NewProducer(env *service.Env) service.Module {
 	m.API.Capability.ConditionalCreate = []string{"DocumentReference"}
 	m.Storage.Queries = map[string]index.QueryMaker{documentQuery: makeDocumentQuery}
 	m.Storage.Backfills = []service.Backfill{labelBackfill()}
-	m.Hooks = service.Hooks{Seed: seedPermissions, Admin: s.adminCalls()}
+	m.Hooks = service.Hooks{
+		Seed: seedPermissions, Admin: s.adminCalls(), Steps: []service.StepHandler{supersedeStep.Handler(removeReplaced)},
+	}
 	return m
 }
 
@@ -61,21 +62,24 @@ func (s *producer) place(ctx context.Context, name string, parse func([]byte, Re
 		if err := service.RejectInvalidated(ctx, s.env.Store, fhir.Number(draft.Person), numberInvalidated()); err != nil {
 			return fhir.Response{}, err
 		}
-		if draft.merged, err = draft.mergedTargets(prefetch.With(ctx, draft.hint()), c.Store().View); err != nil {
-			return fhir.Response{}, err
+		var cond *condition
+		if query := c.Request().Header(headerCondition); query != "" && draft.ID == "" {
+			cond = new(condition)
+			if *cond, err = parseCondition(query, q); err != nil {
+				return fhir.Response{}, err
+			}
 		}
 		request := c.Request().ID(body.GetData())
 		var resp fhir.Response
-		if query := c.Request().Header(headerCondition); query != "" && draft.ID == "" {
-			resp, err = s.createIfNoneExist(ctx, c, draft, q, request, query)
+		if cond != nil || len(draft.relations) > 0 {
+			resp, err = s.createInOrder(ctx, c, draft, q, request, cond)
 		} else {
-			resp, err = s.create(ctx, c, draft, q, request, nil)
+			resp, err = s.create(prefetch.With(ctx, draft.hint()), c, draft, q, request, nil)
 		}
 		if err != nil || resp.Status == 200 { // the condition matched, so nothing was stored
 			return resp, err
 		}
-		err = draft.supersedeMerged(ctx, c)
-		return ignored.Warn(resp, draft.IgnoredFields(q.KeepDates)), err
+		return ignored.Warn(resp, draft.IgnoredFields(q.KeepDates)), nil
 	})
 }
 
@@ -88,11 +92,7 @@ func (s *producer) create(ctx context.Context, c service.Call, d Draft, q Reques
 	}
 	p.precondition = precondition
 	p.Join(s.env.Cluster.SameShard)
-	hint := d.hint()
-	if precondition != nil {
-		hint.Keys = append(hint.Keys, alias.GuardKey(""))
-	}
-	return runProcedure(prefetch.With(ctx, hint), c, p)
+	return runProcedure(ctx, c, p)
 }
 
 // UpdatePointer implements vertebrav1.PointerProducerServer.

@@ -40,7 +40,7 @@ func (d Draft) targets(r record.Reader, q Requester, known map[ID]bool) (t targe
 		}
 		switch {
 		case related.code != "replaces":
-		case !found && d.merged[id] != "": // see supersedeMerged
+		case !found && d.merged[id].kind != "": // a supersedeStep deletes it
 		case !found:
 			t.elsewhere = append(t.elsewhere, id)
 		case !slices.ContainsFunc(t.replaced, func(p storedPointer) bool { return p.record.Key.Rest == string(id) }):
@@ -76,7 +76,7 @@ func (d Draft) target(r record.Reader, id ID, q Requester, at string, known map[
 	elsewhere, looked := known[id]
 	kind := p.kind
 	if !found {
-		kind = d.merged[id]
+		kind = d.merged[id].kind
 	}
 	switch {
 	case kind == d.kind:

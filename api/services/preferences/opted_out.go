@@ -33,8 +33,13 @@ func AllOptedOut(ctx context.Context, env *service.Env, before time.Time, number
 	return gone, err
 }
 
+// numberReader reads each of a patient's NHS numbers.
+type numberReader interface {
+	Each(ctx context.Context, n fhir.Number, visit func(record.Reader, people.Holder) error) error
+}
+
 // hasOptedOut checks all the patient's NHS numbers, because both n and the opt-out may predate a merge.
-func hasOptedOut(ctx context.Context, views people.ViewFunc, n fhir.Number) (gone bool, err error) {
+func hasOptedOut(ctx context.Context, views numberReader, n fhir.Number) (gone bool, err error) {
 	err = views.Each(ctx, n, func(r record.Reader, of people.Holder) (err error) {
 		if !gone {
 			gone, err = OptedOut(r, of.Number)

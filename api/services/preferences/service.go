@@ -9,6 +9,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -34,6 +35,7 @@ func New(env *service.Env) service.Module {
 			Mappings: []service.ErrorMapping{service.Fault("preferences.ErrInvalidRows", ErrInvalidRows)}},
 		Hooks: service.Hooks{
 			Inbox: service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts},
+			Steps: []service.StepHandler{updateStep.Handler(shareUpdate)},
 		},
 	}
 }
@@ -164,15 +166,20 @@ func (s *server) CreateConsent(ctx context.Context, r *vertebrav1.CreateConsentR
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		elsewhere := false
-		if creation.Shares() {
-			if elsewhere, err = hasOptedOut(ctx, s.env.Store.Within(0), creation.person); err != nil {
-				return fhir.Response{}, err
-			}
+		if err := s.admit(ctx, c, creation.person); err != nil {
+			return fhir.Response{}, err
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		return s.change(ctx, c, creation.form, creation.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
-			return Create(tx, creation, elsewhere, id, request, s.env.Now())
+		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+			elsewhere := false
+			if creation.Shares() { // an opt-out depends on no other number
+				if elsewhere, err = hasOptedOut(ctx, ch, creation.person); err != nil {
+					return fhir.Response{}, err
+				}
+			}
+			return ch.Write(ctx, creation.person, func(tx *txn.Tx) (fhir.Response, error) {
+				return Create(tx, creation, elsewhere, id, request, s.env.Now())
+			}, Replay)
 		})
 	})
 }
@@ -185,63 +192,21 @@ func (s *server) UpdateConsent(ctx context.Context, r *vertebrav1.UpdateConsentR
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		if update.numbers, err = s.env.Store.Within(0).Numbers(ctx, update.person); err != nil {
+		if err := s.admit(ctx, c, update.person); err != nil {
 			return fhir.Response{}, err
 		}
 		request := c.Request().ID(r.GetBody().GetData())
-		resp, err := s.change(ctx, c, update.form, update.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
-			return Change(tx, update, request, s.env.Now())
+		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+			return s.update(ctx, c, ch, update, request)
 		})
-		if err == nil && len(update.numbers) > 1 {
-			err = s.spread(ctx, c.Store(), update, resp.Version)
-		}
-		return resp, err
 	})
 }
 
-// spread applies an update, which wrote the given version of its Consent, under the patient's other numbers. Sharing
-// ends the opt-outs under all of them. An opt-out is also stored under the number that it was sent for, so that it
-// survives an unmerge. If this is interrupted, every opt-out stays in force until a retry.
-func (s *server) spread(ctx context.Context, store service.Store, u Update, version uint64) error {
-	var written record.Record
-	var owner fhir.Number
-	err := store.View(ctx, u.Subject(), func(r record.Reader) (err error) {
-		if written, err = locate(r, u.id); err == nil {
-			owner = fhir.Number(strings.Clone(string(written.Key.Subject)))
-			written, err = versionOf(r, written.Key, version)
-		}
+// admit checks that the caller may change a patient's Consent, and redacts the response.
+func (s *server) admit(ctx context.Context, c service.Call, n fhir.Number) error {
+	if err := checkOwn(ctx, c, n); err != nil {
 		return err
-	})
-	for _, n := range u.numbers {
-		switch {
-		case err != nil || n == owner:
-		case u.Shares():
-			err = store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
-				return endOptOut(tx, u, written.Time, s.env.Now())
-			})
-		case n == u.person:
-			var id ID
-			if id, err = NewID(s.env.Random, record.Subject(n)); err == nil {
-				err = store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
-					return addOptOut(tx, u, id, written.Time, s.env.Now())
-				})
-			}
-		}
 	}
-	return err
-}
-
-// change runs a transaction on a Consent, and redacts its response.
-func (s *server) change(ctx context.Context, c service.Call, f form, subject record.Subject, request record.RequestID, rule service.WriteFunc) (fhir.Response, error) {
-	if err := checkOwn(ctx, c, f.person); err != nil {
-		return fhir.Response{}, err
-	}
-	person := record.Subject(f.person)
-	err := s.env.Store.View(ctx, person, func(r record.Reader) error {
-		return redact(ctx, c, r, person, true)
-	})
-	if err != nil {
-		return fhir.Response{}, err
-	}
-	return c.Write(ctx, subject, request, rule, Replay)
+	person := record.Subject(n)
+	return s.env.Store.View(ctx, person, func(r record.Reader) error { return redact(ctx, c, r, person, true) })
 }

@@ -37,6 +37,8 @@ func (s *server) PutEndpoint(ctx context.Context, r *vertebrav1.ReferralsPutRequ
 }
 
 // putEntry registers or replaces an entry. For the verb Create the server chooses the id.
+//
+// Harmless: concurrent registrations can only exceed an organisation's limit slightly.
 func (s *server) putEntry(ctx context.Context, verb string, in registryKind, id string, body *httpbody.HttpBody) (*httpbody.HttpBody, error) {
 	put := operation{name: verb + in.kind, writes: true, body: service.Body(body), id: id, register: true}
 	return s.serve(ctx, put, func(ctx context.Context, c *call) (fhir.Response, error) {

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -109,6 +110,8 @@ type call struct {
 	now     time.Time
 	// current reads linearizably, whatever freshness the client has asked for.
 	current people.ViewFunc
+	// If set, change orders a new record among those for the patient's other numbers.
+	change *ordering.Change
 }
 
 // operation describes a request to serve.

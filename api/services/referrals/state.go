@@ -143,7 +143,9 @@ func loadState(r record.Reader, person record.Subject, id string) (state, error)
 	return s, err
 }
 
-// guardedStates lists the states under a number. The only precondition is the guard record, which every insert updates.
+// guardedStates lists the states under a number.
+//
+// Guard: the only precondition is the record with an empty Rest, which every insert updates.
 func guardedStates(tx *txn.Tx, person record.Subject) ([]state, error) {
 	tx.Version(stateKey(person, ""))
 	return statesOf(tx.Untracked(), person)
@@ -251,6 +253,8 @@ func (s state) write() record.Write {
 
 // expire is the timer that removes a referral or booking, with its contents and messages, after the retention period.
 // Before that, it takes a cancelled e-referral off its worklist.
+//
+// Guard: contents are written with the state, a precondition. No message is expected years after its last change.
 func (n Config) expire(tx *txn.Tx, key record.Key, now time.Time) error {
 	s, err := loadState(tx, key.Subject, key.Rest)
 	if err == nil && !s.Choice.ListedUntil.IsZero() {
@@ -355,7 +359,7 @@ func (c *call) personOf(ctx context.Context, in people.ViewFunc, n fhir.Number, 
 func (c *call) readPerson(ctx context.Context, in people.ViewFunc, n fhir.Number,
 	more func(record.Reader, fhir.Number, []state) error) (p person, err error) {
 	c.Audit().AddPatient(record.Subject(n))
-	resolved, err := people.Resolve(ctx, in, c.Caller(), n, func(r record.Reader, holder people.Holder) error {
+	resolved, err := people.Resolve(ctx, in, c.Caller(), n, c.change.Visit(func(r record.Reader, holder people.Holder) error {
 		p.numbers = append(p.numbers, holder.Number)
 		if holder.Into == "" {
 			patient, _, err := r.Get(people.Key(holder.Number))
@@ -370,7 +374,7 @@ func (c *call) readPerson(ctx context.Context, in people.ViewFunc, n fhir.Number
 			return err
 		}
 		return more(r, holder.Number, states)
-	})
+	}))
 	if err == nil && slices.ContainsFunc(p.states, func(s state) bool { return s.EReferral }) {
 		err = c.findPredecessors(ctx)
 	}

@@ -16,6 +16,7 @@ import (
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/directory"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -69,15 +70,13 @@ type transition struct {
 // runTransition executes a transition and returns the response. If the record moves from its placeholder to a patient, it
 // starts again on that patient's shard.
 func (s *server) runTransition(ctx context.Context, c *call, parsed *transition) (fhir.Response, error) {
-	const maxAttempts = 3 // a move may be undone, after which the patient's number is rejected
-	for range maxAttempts {
+	return ordering.Run(ctx, s.env, c.Call, c.request, func(ch *ordering.Change) (fhir.Response, error) {
 		t := *parsed
-		resp, err := s.execute(ctx, c, &t)
-		if !errors.Is(err, errMoved) {
-			return resp, err
+		if t.creates() && t.number != "" {
+			c.change = ch
 		}
-	}
-	return fhir.Response{}, alias.ErrContended
+		return s.execute(ctx, c, &t)
+	})
 }
 
 // execute takes a transition through its steps.
@@ -185,6 +184,11 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (resp fhir
 			return resp, err
 		}
 	}
+	if c.change != nil {
+		if err := c.change.Claim(ctx, t.number); err != nil {
+			return resp, err
+		}
+	}
 	books := t.creates() && t.kind == appointment
 	if t.creates() {
 		err := s.assignIDs(&t.next)
@@ -201,13 +205,13 @@ func (s *server) attempt(ctx context.Context, c *call, t *transition) (resp fhir
 
 	var made state
 	if err = s.address(ctx, c, t); err == nil {
-		resp, err = s.write(ctx, c, t, t.next.person(), func(tx *txn.Tx) (a fhir.Response, err error) {
+		resp, err = s.write(ctx, c, t, t.next.person(), c.change.Deciding(func(tx *txn.Tx) (a fhir.Response, err error) {
 			var resource *fhir.Value
 			if made, resource, err = s.apply(tx, c, t); err == nil {
 				a = s.response(c, t, made, resource)
 			}
 			return a, err
-		})
+		}))
 	}
 
 	// If the rest fails, the slot's timer or the cancellation's follow-up task completes it.
@@ -310,8 +314,7 @@ func (s *server) address(ctx context.Context, c *call, t *transition) error {
 }
 
 // admit checks a new record against the patient's others. Most referrals never get a response, so an open referral
-// blocks a new one only if both come from the same contact with the same sender. Records under the patient's other
-// numbers were read before the transaction, so requests for two numbers at the same time can both be admitted.
+// blocks a new one only if both come from the same contact with the same sender.
 func (t *transition) admit(others []state, now time.Time) error {
 	next := t.next
 	repeats := func(other state) bool {
@@ -345,6 +348,8 @@ func tooManyOpen(kind string) error {
 }
 
 // forward delivers a response to a referral that is already completed, without changing the referral.
+//
+// Harmless: concurrent responses can only exceed the limit slightly.
 func (t *transition) forward(tx *txn.Tx, completed state) (*fhir.Value, error) {
 	kept := 0
 	for rec, err := range tx.Untracked().ScanFrom(completed.person(), record.ReferralMessages, completed.ID+"/") {

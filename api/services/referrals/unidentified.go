@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -36,7 +38,7 @@ import (
 const unidentifiedDisplay = "Patient without an NHS number"
 
 // errMoved reports that a record received an NHS number after the request had read it.
-var errMoved = errors.New("referrals: the record has moved to its patient")
+var errMoved = fmt.Errorf("referrals: the record has moved to its patient: %w", ordering.ErrRestart)
 
 // errFormerIdentity reports that a record can never move to its owner, who has a new identity.
 var errFormerIdentity = errors.New("referrals: the number belongs to a former identity")

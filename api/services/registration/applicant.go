@@ -7,6 +7,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/txn"
@@ -22,12 +23,15 @@ type applicant struct {
 	// merged reports that the patient has several numbers.
 	merged bool
 	tasks  taskSet
+	// If set, change is the attempt for which the patient was read.
+	change *ordering.Change
 }
 
-// loadApplicant reads the patient who has or had a number.
-func loadApplicant(ctx context.Context, view people.ViewFunc, caller access.Caller, n fhir.Number) (applicant, error) {
-	a := applicant{tasks: taskSet{}}
-	p, err := people.Resolve(ctx, view, caller, n, a.read)
+// loadApplicant reads the patient who has or had a number. ch may be nil.
+func loadApplicant(ctx context.Context, view people.ViewFunc, ch *ordering.Change, caller access.Caller,
+	n fhir.Number) (applicant, error) {
+	a := applicant{tasks: taskSet{}, change: ch}
+	p, err := people.Resolve(ctx, view, caller, n, ch.Visit(a.read))
 	a.Patient = p
 	return a, err
 }

@@ -10,6 +10,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/directory"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/txn"
@@ -52,7 +53,11 @@ func (s *server) complete(tx *txn.Tx, a applicant, t task, c completion, now tim
 		if address := t.address(); address != nil {
 			change.Address = address.JSON()
 		}
-		pendingChanges.Put(tx, pendingKey(tx.Subject(), t.id), change, record.Due(now.Add(followUpDelay)))
+		if a.change.StoresSteps() {
+			a.change.Steps = []ordering.Step{practiceStep.Under(a.Number, change)}
+		} else {
+			pendingChanges.Put(tx, pendingKey(tx.Subject(), t.id), change, record.Due(now.Add(followUpDelay)))
+		}
 	}
 	if err != nil || from == "" || from == to {
 		return t, err
@@ -68,7 +73,7 @@ func (s *server) complete(tx *txn.Tx, a applicant, t task, c completion, now tim
 }
 
 // pendingChange is the change to the surviving Patient that follows the completion of an application under a merged
-// number. It is stored with the completion, and deleted once it has been made.
+// number. It is the argument of a practiceStep, or before versions.Release6 a record with a timer of its own.
 type pendingChange struct {
 	// Survivor, Version and From describe the Patient at the completion.
 	Survivor fhir.Number     `json:"survivor"`
@@ -94,14 +99,35 @@ func (c pendingChange) isNeeded(patient record.Record, now time.Time) bool {
 	return same && patient.Version == c.Version || practice != c.To && (!same || practice == c.From)
 }
 
+const practiceStep ordering.Kind[pendingChange] = "registration/practice"
+
+// applyChange makes a pending change to the Patient of the transaction's subject, if it is still needed.
+func (s *server) applyChange(tx *txn.Tx, change pendingChange, now time.Time) error {
+	patient, found, err := tx.Get(people.Key(fhir.Number(tx.Subject())))
+	if err != nil || !found {
+		return err
+	}
+	standing, err := people.AccessStatusOf(patient)
+	if err != nil || standing.Status.State != people.Live {
+		return cmp.Or(err, standing.Status.Moved())
+	}
+	if people.DeathOf(patient.Body).Dead || !change.isNeeded(patient, now) {
+		return nil
+	}
+	var address *fhir.Value
+	if change.Address != nil {
+		if address, err = rest.Decode(change.Address); err != nil {
+			return err
+		}
+	}
+	return s.ChangePractice(tx, change.To, address, now, s.env.Random)
+}
+
 // finishChange makes the pending change with a key, if there is one, and deletes it.
 func (s *server) finishChange(ctx context.Context, key record.Key) error {
 	var change pendingChange
-	var address *fhir.Value
 	err := s.env.Store.View(ctx, key.Subject, func(r record.Reader) (err error) {
-		if change, _, err = pendingChanges.Get(r, key); err == nil && change.Address != nil {
-			address, err = rest.Decode(change.Address)
-		}
+		change, _, err = pendingChanges.Get(r, key)
 		return err
 	})
 	if err != nil || change.To == "" {
@@ -109,13 +135,9 @@ func (s *server) finishChange(ctx context.Context, key record.Key) error {
 	}
 	survivor, err := people.ViewFunc(s.env.Store.View).Survivor(ctx, fhir.Number(key.Subject))
 	now := s.env.Now()
-	if err == nil && survivor.Known && !survivor.Invalidated {
+	if err == nil {
 		err = s.env.Store.Update(ctx, record.Subject(survivor.Number), func(tx *txn.Tx) error {
-			patient, _, err := tx.Get(people.Key(survivor.Number))
-			if err != nil || people.DeathOf(patient.Body).Dead || !change.isNeeded(patient, now) {
-				return err
-			}
-			return s.ChangePractice(tx, change.To, address, now, s.env.Random)
+			return s.applyChange(tx, change, now)
 		})
 	}
 	if err != nil {

@@ -2,8 +2,8 @@
 // it are each a FHIR Task, stored with the patient.
 //
 // A Task stays under the NHS number that it was sent for, so an unmerge moves nothing. A transaction covers one number.
-// For a merged patient, two kinds of work therefore follow it, at once and again from a timer after a failure:
-// cancelling the applications under the other numbers, and changing the surviving Patient when an application is completed.
+// For a merged patient, two kinds of step therefore follow it (see package ordering): cancelling the applications
+// under the other numbers, and changing the surviving Patient when an application is completed.
 //
 // Earlier releases wrote every change under the surviving number, with the same ID. Readers therefore take the highest
 // version that any of the patient's numbers has, and the next version is stored beside that one.

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/directory"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
@@ -61,6 +62,7 @@ func (c Config) New(env *service.Env) service.Module {
 		Hooks: service.Hooks{
 			Tasks:  map[record.Table]service.Task{tasks.ID: s.onDue},
 			Timers: map[record.Table]service.Timer{record.RegistrationNotices: deleteRecord},
+			Steps:  []service.StepHandler{replaceStep.Handler(cancelReplaced), practiceStep.Handler(s.applyChange)},
 			Notify: notify, NotifyWorkflow: workflow,
 		},
 	}
@@ -80,7 +82,10 @@ func (s *server) CreateRegistrationTask(ctx context.Context,
 	r *vertebrav1.CreateResourceRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "CreateRegistrationTask", Writes: true, Body: service.Body(r.GetBody())}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		return s.apply(ctx, c, op.Body.Data)
+		request := c.Request().ID(op.Body.Data)
+		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+			return s.apply(ctx, c, ch, op.Body.Data, request)
+		})
 	})
 }
 
@@ -93,8 +98,9 @@ func (s *server) storeUnder(a applicant, own record.Subject) record.Subject {
 }
 
 // apply stores a new application, and cancels the patient's open one.
-func (s *server) apply(ctx context.Context, c service.Call, body []byte) (none fhir.Response, err error) {
-	now, a := s.env.Now(), applicant{tasks: taskSet{}}
+func (s *server) apply(ctx context.Context, c service.Call, ch *ordering.Change, body []byte,
+	request record.RequestID) (none fhir.Response, err error) {
+	now, a := s.env.Now(), applicant{tasks: taskSet{}, change: ch}
 	draft, n, err := s.parseApplication(body, now)
 	if err != nil {
 		return none, err
@@ -104,7 +110,7 @@ func (s *server) apply(ctx context.Context, c service.Call, body []byte) (none f
 		return none, rest.Forbidden("Only the patient, a proxy or the practice may apply")
 	}
 	draft.attribute(c.Caller())
-	if a.Patient, err = rest.Resolve(ctx, c.Store().View, c.Caller(), n, a.read); err != nil {
+	if a.Patient, err = rest.Resolve(ctx, c.Store().View, c.Caller(), n, ch.Visit(a.read)); err != nil {
 		return none, err
 	}
 	if !taskRule.Allows(visibility.Read, a.Security) {
@@ -117,7 +123,7 @@ func (s *server) apply(ctx context.Context, c service.Call, body []byte) (none f
 	}
 	practice := draft.organisation("owner")
 	badPractice := s.checkPractice(ctx, practice) // reported by the transaction, which a retry skips
-	response, err := s.write(ctx, c, a, under, c.Request().ID(body), func(tx *txn.Tx, a applicant) (task, error) {
+	return s.write(ctx, a, under, request, func(tx *txn.Tx, a applicant) (task, error) {
 		err := a.checkAlive()
 		if err == nil && people.CurrentPractice(a.body, now) == practice {
 			err = rest.BusinessRule("The patient is already registered with this practice")
@@ -126,6 +132,7 @@ func (s *server) apply(ctx context.Context, c service.Call, body []byte) (none f
 			return task{}, err
 		}
 		if a.merged {
+			ch.Steps = a.replaceSteps(under)
 			scheduleSweep(tx, now.Add(followUpDelay))
 		} else {
 			tx.Put(record.Write{Key: guardKey(under)})
@@ -137,10 +144,6 @@ func (s *server) apply(ctx context.Context, c service.Call, body []byte) (none f
 		}.Emit(tx, now)
 		return a.create(tx, id, draft.resource, rest.OrganisationOf(c.Caller()), now)
 	})
-	if err == nil && a.merged {
-		_ = s.sweep(ctx, n) // the application is stored, and its timer repeats this
-	}
-	return response, err
 }
 
 // checkListing rejects an organisation that the directory lists as closed, or as something other than a GP practice.
@@ -169,7 +172,7 @@ func (s *server) checkPractice(ctx context.Context, code string) error {
 }
 
 // write runs a change to the Tasks under one of a patient's numbers, and responds with the Task that it returns.
-func (s *server) write(ctx context.Context, c service.Call, known applicant, under record.Subject,
+func (s *server) write(ctx context.Context, known applicant, under record.Subject,
 	request record.RequestID, change func(*txn.Tx, applicant) (task, error)) (fhir.Response, error) {
 	respond := func(id string, version uint64, body []byte) fhir.Response {
 		response := fhir.Response{Status: 200, Version: version, Body: body}
@@ -178,7 +181,7 @@ func (s *server) write(ctx context.Context, c service.Call, known applicant, und
 		}
 		return response
 	}
-	return c.Write(ctx, under, request, func(tx *txn.Tx) (fhir.Response, error) {
+	return known.change.Write(ctx, fhir.Number(under), func(tx *txn.Tx) (fhir.Response, error) {
 		a, err := known.reread(tx)
 		if err != nil {
 			return fhir.Response{}, err
@@ -198,14 +201,14 @@ func (s *server) write(ctx context.Context, c service.Call, known applicant, und
 }
 
 // find returns the patient who has the Task with an ID, and how the caller is a party to that Task. The successor of a
-// closed organisation takes its place.
-func (s *server) find(ctx context.Context, view people.ViewFunc, caller access.Caller,
+// closed organisation takes its place. ch is nil for a read.
+func (s *server) find(ctx context.Context, view people.ViewFunc, ch *ordering.Change, caller access.Caller,
 	id string) (applicant, party, error) {
 	n, err := rest.Locate(ctx, view, idName(id))
 	if err != nil {
 		return applicant{}, 0, err
 	}
-	a, err := loadApplicant(ctx, view, caller, n)
+	a, err := loadApplicant(ctx, view, ch, caller, n)
 	t, found := a.tasks[id]
 	if err != nil || !found || !isVisible(a.Holder) {
 		return a, 0, cmp.Or(err, rest.NotFound(taskRule.Type))
@@ -234,7 +237,7 @@ func (s *server) ReadRegistrationTask(ctx context.Context,
 	r *vertebrav1.ReadResourceRequest) (*httpbody.HttpBody, error) {
 	op := service.Operation{Name: "ReadRegistrationTask"}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {
-		a, _, err := s.find(ctx, c.View, c.Caller(), r.GetId())
+		a, _, err := s.find(ctx, c.View, nil, c.Caller(), r.GetId())
 		if err != nil {
 			return fhir.Response{}, err
 		}
@@ -255,14 +258,17 @@ func (s *server) UpdateRegistrationTask(ctx context.Context,
 		if err != nil {
 			return none, err
 		}
-		return s.update(ctx, c, r.GetId(), change, c.Request().ResourceID(r.GetId(), op.Body.Data))
+		request := c.Request().ResourceID(r.GetId(), op.Body.Data)
+		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+			return s.update(ctx, c, ch, r.GetId(), change, request)
+		})
 	})
 }
 
 // update changes the status of a Task.
-func (s *server) update(ctx context.Context, c service.Call, id string, change statusChange,
+func (s *server) update(ctx context.Context, c service.Call, ch *ordering.Change, id string, change statusChange,
 	request record.RequestID) (none fhir.Response, err error) {
-	a, by, err := s.find(ctx, c.Store().View, c.Caller(), id)
+	a, by, err := s.find(ctx, c.Store().View, ch, c.Caller(), id)
 	if err != nil {
 		return none, err
 	}
@@ -274,7 +280,7 @@ func (s *server) update(ctx context.Context, c service.Call, id string, change s
 			return none, err
 		}
 	}
-	response, err := s.write(ctx, c, a, under, request, func(tx *txn.Tx, a applicant) (task, error) {
+	response, err := s.write(ctx, a, under, request, func(tx *txn.Tx, a applicant) (task, error) {
 		t := a.tasks[id]
 		err := change.check(t, by)
 		if err == nil && completes {
@@ -285,7 +291,7 @@ func (s *server) update(ctx context.Context, c service.Call, id string, change s
 		}
 		return t.withStatus(change.status, change.reason).save(tx, a.Number, rest.OrganisationOf(c.Caller()), now), nil
 	})
-	if err == nil && completes && under != record.Subject(a.Number) {
+	if err == nil && completes && under != record.Subject(a.Number) && !ch.StoresSteps() {
 		_ = s.finishChange(ctx, pendingKey(under, id)) // the completion is stored, and its timer repeats this
 	}
 	return response, err

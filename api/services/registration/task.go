@@ -180,6 +180,8 @@ func (all taskSet) add(r record.Reader, under people.Holder) error {
 
 // refreshed returns a copy of the set with the current Tasks of the transaction's subject. The transaction then conflicts
 // with any change to them, and with a new application.
+//
+// Guard: a new application advances guardKey, and a new transfer changes its application.
 func (all taskSet) refreshed(tx *txn.Tx) (taskSet, error) {
 	current := taskSet{}
 	maps.Copy(current, all)

@@ -8,6 +8,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -49,15 +50,42 @@ func endApplications(reason string) service.EndFunc {
 	}
 }
 
+// replacement identifies an open application that one under another NHS number replaces.
+type replacement struct {
+	ID       string      `json:"id"`
+	Survivor fhir.Number `json:"survivor"`
+}
+
+const replaceStep ordering.Kind[replacement] = "registration/replace"
+
+// cancelReplaced applies a replaceStep.
+func cancelReplaced(tx *txn.Tx, r replacement, now time.Time) error {
+	all, err := taskSet{}.refreshed(tx)
+	if t, found := all[r.ID]; found {
+		taskSet{r.ID: t}.cancelApplications(tx, r.Survivor, reasonReplaced, now)
+	}
+	return err
+}
+
+// replaceSteps returns the steps that cancel the open applications under all numbers but one.
+func (a applicant) replaceSteps(but record.Subject) (steps []ordering.Step) {
+	for _, t := range a.tasks.newestFirst() {
+		if t.isOpenApplication() && t.under != but {
+			steps = append(steps, replaceStep.Under(fhir.Number(t.under), replacement{t.id, a.Number}))
+		}
+	}
+	return steps
+}
+
 // scheduleSweep makes the guard record due.
 func scheduleSweep(tx *txn.Tx, at time.Time) {
 	tx.Put(record.Write{Key: guardKey(tx.Subject()), Postings: []record.Posting{record.Due(at)}})
 }
 
-// sweep cancels the applications, under any of a patient's numbers, that should no longer be open. Each of two
-// simultaneous applications for different numbers is followed by a sweep, so only the newer one remains.
+// sweep cancels the applications, under any of a patient's numbers, that should no longer be open. It follows each
+// application of a merged patient, which may have missed a death, or during an upgrade another application.
 func (s *server) sweep(ctx context.Context, n fhir.Number) error {
-	known, err := loadApplicant(ctx, s.env.Store.View, access.Caller{}, n)
+	known, err := loadApplicant(ctx, s.env.Store.View, nil, access.Caller{}, n)
 	if err != nil {
 		return err
 	}
@@ -115,7 +143,7 @@ func (s *server) onDue(r record.Reader, key record.Key, _ time.Time) (service.Jo
 		case status != requested && status != inProgress:
 			return deleteTask
 		}
-		known, err := loadApplicant(ctx, s.env.Store.View, access.Caller{}, n)
+		known, err := loadApplicant(ctx, s.env.Store.View, nil, access.Caller{}, n)
 		return func(tx *txn.Tx, key record.Key, now time.Time) error {
 			if err != nil {
 				return err

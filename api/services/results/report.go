@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/sender"
@@ -52,6 +54,7 @@ func (c Config) NewReporting(env *service.Env) service.Module {
 			Scopes: []string{"pathology:report"}, APIs: []string{"pathology"},
 		}}),
 		Errors: service.ErrorFormat{Codes: fhir.SpineCodes},
+		Hooks:  service.Hooks{Steps: []service.StepHandler{receiptStep.Handler(storeReceipt)}},
 	}
 }
 
@@ -63,39 +66,69 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 		if err != nil {
 			return none, err
 		}
-		u := &upload{document: d, sender: sender.Of(c.Caller())}
-		p, under, err := u.place(ctx, c.Store().View, c.Caller(), s.findSender)
-		if err != nil {
-			return none, err
-		}
-		newID, err := alias.NewIDInSlot(s.env.Random, aliasKind, "", under)
-		if err != nil {
-			return none, err
-		}
-		request, now := c.Request().ID(op.Body.Data), s.env.Now()
-		return c.Write(ctx, under, request, func(tx *txn.Tx) (fhir.Response, error) {
-			res, stored, err := u.store(tx, newID, now)
-			if err != nil {
-				return none, err
-			}
-			if stored {
-				rest.Signal{
-					ID: newID.ID, Source: "uk.nhs.pathology-laboratory-reporting", URL: s.documentURL(res.ID),
-					Type:      "pathology-laboratory-reporting-test-result-stored-1",
-					Filtering: fhir.Object("requestingOrganisationODS", d.requester),
-				}.Emit(tx, now)
-				outcome := record.Outcome{Status: 200, Version: res.Version, Subject: under, Note: []byte(res.ID)}
-				tx.SetOutcome(request, outcome)
-			}
-			// The sender gets its own document back, even if a later report stays current.
-			body, err := reportRule.Show(visibility.Read, p.Restrictions.ForParty(), d.stamped(res))
-			return fhir.Response{Status: 200, Version: res.Version, Body: body}, err
-		}, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
-			res := result{ID: string(o.Note), Number: fhir.Number(o.Subject), Version: o.Version}
-			body, err := res.document(r, p.Restrictions.ForParty())
-			return fhir.Response{Status: 200, Version: o.Version, Body: body}, err
+		request := c.Request().ID(op.Body.Data)
+		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+			return s.report(ctx, c, &upload{document: d, change: ch, sender: sender.Of(c.Caller())}, request)
 		})
 	})
+}
+
+// report stores an upload, and responds with its document.
+func (s *server) report(ctx context.Context, c service.Call, u *upload,
+	request record.RequestID) (none fhir.Response, err error) {
+	p, under, err := u.place(ctx, c.Store().View, c.Caller(), s.findSender)
+	if err != nil {
+		return none, err
+	}
+	newID, err := alias.NewIDInSlot(s.env.Random, aliasKind, "", under)
+	if err != nil {
+		return none, err
+	}
+	now := s.env.Now()
+	return u.change.Write(ctx, fhir.Number(under), func(tx *txn.Tx) (fhir.Response, error) {
+		u.change.Steps = nil
+		res, stored, err := u.store(tx, newID, now)
+		if err != nil {
+			return none, err
+		}
+		if stored {
+			rest.Signal{
+				ID: newID.ID, Source: "uk.nhs.pathology-laboratory-reporting", URL: s.documentURL(res.ID),
+				Type:      "pathology-laboratory-reporting-test-result-stored-1",
+				Filtering: fhir.Object("requestingOrganisationODS", u.requester),
+			}.Emit(tx, now)
+			outcome := record.Outcome{Status: 200, Version: res.Version, Subject: under, Note: []byte(res.ID)}
+			tx.SetOutcome(request, outcome)
+			if under != record.Subject(u.patient) && !request.IsZero() {
+				u.change.Steps = []ordering.Step{receiptStep.Under(u.patient, receipt{request, res.Number, res.ID, res.Version})}
+			}
+		}
+		// The sender gets its own document back, even if a later report stays current.
+		body, err := reportRule.Show(visibility.Read, p.Restrictions.ForParty(), u.stamped(res))
+		return fhir.Response{Status: 200, Version: res.Version, Body: body}, err
+	}, func(r record.Reader, o record.Outcome) (fhir.Response, error) {
+		res := result{ID: string(o.Note), Number: fhir.Number(o.Subject), Version: o.Version}
+		body, err := res.document(r, p.Restrictions.ForParty())
+		return fhir.Response{Status: 200, Version: o.Version, Body: body}, err
+	})
+}
+
+// receipt is the outcome of a request that replaced a result under another number than its own. After an unmerge, a retry
+// looks only under its own.
+type receipt struct {
+	Request record.RequestID `json:"request"`
+	Under   fhir.Number      `json:"under"`
+	ID      string           `json:"id"`
+	Version uint64           `json:"version"`
+}
+
+const receiptStep ordering.Kind[receipt] = "results/receipt"
+
+// storeReceipt applies a receiptStep.
+func storeReceipt(tx *txn.Tx, r receipt, _ time.Time) error {
+	outcome := record.Outcome{Status: 200, Version: r.Version, Subject: record.Subject(r.Under), Note: []byte(r.ID)}
+	tx.SetOutcome(r.Request, outcome)
+	return nil
 }
 
 // notify is the Notify hook. It sends a small document inline if no redaction can apply to it. Any other document is

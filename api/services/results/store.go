@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/sender"
@@ -26,6 +27,8 @@ import (
 // number gets the shared link, which is the only one that older nodes know. Each further sender gets a link of its own.
 type upload struct {
 	document
+	// If set, change orders the upload among those for the patient's other numbers.
+	change *ordering.Change
 	// sender is the result of sender.Of for the caller.
 	sender string
 	// legacySenders holds the senders of the legacy results that place examined, by the key of their current document.
@@ -65,18 +68,16 @@ func (u *upload) candidate(r record.Reader, n record.Subject) (result, error) {
 
 // place returns the patient, and the NHS number under which to store the document: the one that has the result which it
 // replaces, or else the one that it was sent for. The number need not be known, because a result must not be lost.
-//
-// If the first versions of a report arrive at the same time for two numbers of one patient, both are stored as results.
 func (u *upload) place(ctx context.Context, view people.ViewFunc, caller access.Caller,
 	findSender sender.Lookup) (p people.Patient, under record.Subject, err error) {
 	var candidates []result
-	p, err = people.Resolve(ctx, view, caller, u.patient, func(r record.Reader, h people.Holder) error {
+	p, err = people.Resolve(ctx, view, caller, u.patient, u.change.Visit(func(r record.Reader, h people.Holder) error {
 		res, err := u.candidate(r, record.Subject(h.Number))
 		if res.Version != 0 {
 			candidates = append(candidates, res)
 		}
 		return err
-	})
+	}))
 	if err != nil {
 		return p, "", err
 	}

@@ -72,6 +72,8 @@ func addAccesses(tx *txn.Tx, added []Access) error {
 }
 
 // releasePlans puts the approved texts into the plans and the accesses.
+//
+// Harmless: a plan that the scan misses is newer than the copies, and has nothing withheld.
 func releasePlans(ctx context.Context, store service.Store, n fhir.Number, approved carry.Release) error {
 	release := func(texts ...*string) (changed bool) {
 		for _, text := range texts {

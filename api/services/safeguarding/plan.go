@@ -164,7 +164,7 @@ func storePlan(tx *txn.Tx, p plan, request record.RequestID) (fhir.Response, err
 	if tx.Version(people.Key(p.NHSNumber)) == 0 {
 		return fhir.Response{}, numberUnknown()
 	}
-	// The limit only bounds the cost of a scan, so concurrent uploads may exceed it slightly.
+	// Harmless: the limit only bounds the cost of a scan, so concurrent uploads may exceed it slightly.
 	plans, err := planTable.All(tx.Untracked(), tx.Subject())
 	if err != nil {
 		return fhir.Response{}, err

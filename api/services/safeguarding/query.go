@@ -36,6 +36,8 @@ type query struct {
 	unscheduled bool
 	// replaced holds the versions of plans that an upload under another of the patient's numbers has replaced.
 	replaced map[record.Key]uint64
+	// stored lists the plans under all of the numbers when a query from unscheduled care began.
+	stored []record.Key
 }
 
 // fingerprint distinguishes queries that have the same request ID.
@@ -124,6 +126,12 @@ func readPlans(r record.Reader, q query, now time.Time) (fhir.Response, error) {
 // recordAccess responds to a query from unscheduled care. If the patient has an active plan, it records the access
 // and emits the event that notifies the authorities.
 func recordAccess(tx *txn.Tx, q query, request record.RequestID, now time.Time) (fhir.Response, error) {
+	// Guard: every plan that was acknowledged before the query is a precondition, even if the view lacks it.
+	for _, key := range q.stored {
+		if key.Subject == tx.Subject() {
+			tx.Version(key)
+		}
+	}
 	plans, err := q.activePlans(tx, now)
 	if err != nil {
 		return fhir.Response{}, err

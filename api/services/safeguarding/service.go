@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -48,26 +49,28 @@ func (s *server) StorePlan(ctx context.Context, r *vertebrav1.StorePlanRequest) 
 		if err := service.RejectInvalidated(ctx, s.env.Store, plan.NHSNumber, numberUnknown()); err != nil {
 			return fhir.Response{}, err
 		}
-		plan.Replaces = map[fhir.Number]uint64{}
-		err = s.env.Store.Within(0).Each(ctx, plan.NHSNumber, func(r record.Reader, of people.Holder) error {
-			if of.Number == plan.NHSNumber {
-				return nil
-			}
-			other, found, err := r.Get(plan.key(of.Number))
-			if found {
-				plan.Replaces[of.Number] = other.Version
-			}
-			return err
-		})
-		if err != nil {
-			return fhir.Response{}, err
-		}
 		request := c.Request().ID(body)
-		return c.Write(ctx, record.Subject(plan.NHSNumber), request,
-			func(tx *txn.Tx) (fhir.Response, error) { return storePlan(tx, plan, request) },
-			func(record.Reader, record.Outcome) (fhir.Response, error) {
-				return service.JSONResponse(200, plan.shown())
+		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+			plan.Replaces = map[fhir.Number]uint64{}
+			err := ch.Each(ctx, plan.NHSNumber, func(r record.Reader, of people.Holder) error {
+				if of.Number == plan.NHSNumber {
+					return nil
+				}
+				other, found, err := r.Get(plan.key(of.Number))
+				if found {
+					plan.Replaces[of.Number] = other.Version
+				}
+				return err
 			})
+			if err != nil {
+				return fhir.Response{}, err
+			}
+			return ch.Write(ctx, plan.NHSNumber,
+				func(tx *txn.Tx) (fhir.Response, error) { return storePlan(tx, plan, request) },
+				func(record.Reader, record.Outcome) (fhir.Response, error) {
+					return service.JSONResponse(200, plan.shown())
+				})
+		})
 	})
 }
 
@@ -85,9 +88,16 @@ func (s *server) FindPlans(ctx context.Context, r *vertebrav1.FindPlansRequest) 
 		}
 		c.Request().ActFor(organisation)
 		var numbers []fhir.Number
-		patient, err := people.Resolve(ctx, c.View, c.Caller(), query.person, func(_ record.Reader, of people.Holder) error {
+		patient, err := people.Resolve(ctx, c.View, c.Caller(), query.person, func(r record.Reader, of people.Holder) error {
 			numbers = append(numbers, of.Number)
-			return nil
+			if !query.unscheduled {
+				return nil
+			}
+			plans, err := planTable.All(r, record.Subject(of.Number))
+			for _, p := range plans {
+				query.stored = append(query.stored, p.key(of.Number))
+			}
+			return err
 		})
 		if err == nil && len(numbers) > 1 {
 			query.replaced, err = replacedPlans(ctx, c.View, query.person)

@@ -1,6 +1,7 @@
 package summaries
 
 import (
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -10,8 +11,10 @@ import (
 var (
 	findHint = latestHint()
 	getHint  = latestHint(summaryKey(""))
+	// othersHint is for the numbers that an upload reads first.
+	othersHint = latestHint(ordering.Key(""))
 	// writeHint is for permissions and alerts.
-	writeHint = &prefetch.Hint{Keys: []record.Key{people.Key(""), people.DecisionKey(""), stateKey("")}}
+	writeHint = &prefetch.Hint{Keys: people.KeysOfEach(people.DecisionKey(""), stateKey(""), ordering.Key(""))}
 )
 
 // latestHint lists a patient's numbers, the records that ReadLatest reads, and more.
@@ -22,6 +25,6 @@ func latestHint(more ...record.Key) *prefetch.Hint {
 
 // hint lists the records that Store reads.
 func (u Upload) hint() *prefetch.Hint {
-	return latestHint(people.DecisionKey(""), summaryKey(""), eventKey("", u.id),
+	return latestHint(people.DecisionKey(""), ordering.Key(""), summaryKey(""), eventKey("", u.id),
 		replacedKey("", u.id), replacedKey("", u.composition), replacedKey("", u.replaces))
 }

@@ -1,7 +1,10 @@
 package summaries
 
 import (
+	"time"
+
 	"vertebra/api/fhir"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -13,24 +16,10 @@ const maxFormBytes = 64 << 10
 type PermissionChange struct {
 	number fhir.Number
 	to     Permission
-	// If set, sentFor is the number that the request names, which is not number.
-	sentFor fhir.Number
 }
 
 // Subject returns the patient.
 func (c PermissionChange) Subject() record.Subject { return record.Subject(c.number) }
-
-// Number returns the patient's NHS number.
-func (c PermissionChange) Number() fhir.Number { return c.number }
-
-// Refuses reports whether the change withholds permission.
-func (c PermissionChange) Refuses() bool { return c.to == No }
-
-// Under returns the same change for another of the patient's NHS numbers.
-func (c PermissionChange) Under(n fhir.Number) PermissionChange {
-	c.number, c.sentFor = n, c.number
-	return c
-}
 
 // ParsePermission parses the Parameters of $setPermission, and stops at the first error.
 func ParsePermission(body []byte) (PermissionChange, error) {
@@ -129,11 +118,31 @@ func SetPermission(tx *txn.Tx, c PermissionChange, request record.RequestID) (fh
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	if c.sentFor == "" {
-		s.Own = ""
-	} else if s.SetFor == "" {
+	s.Permission, s.SetFor, s.Own = c.to, "", ""
+	return accepted(tx, request, states.Put(tx, stateKey(c.number), s)), nil
+}
+
+// sharedPermission is a permission that was sent for another of the patient's NHS numbers.
+type sharedPermission struct {
+	Permission Permission  `json:"permission"`
+	SentFor    fhir.Number `json:"sentFor"`
+	// Replaces is the version of the state that the request read. A later No stays.
+	Replaces uint64 `json:"replaces"`
+}
+
+const permissionStep ordering.Kind[sharedPermission] = "summaries/permission"
+
+// sharePermission applies a permissionStep. It keeps the number's own permission for an unmerge.
+func sharePermission(tx *txn.Tx, p sharedPermission, _ time.Time) error {
+	key := stateKey(fhir.Number(tx.Subject()))
+	s, version, err := states.Get(tx, key)
+	if err != nil || s.refused() && version != p.Replaces {
+		return err
+	}
+	if s.SetFor == "" {
 		s.Own = s.Permission
 	}
-	s.Permission, s.SetFor = c.to, c.sentFor
-	return accepted(tx, request, states.Put(tx, stateKey(c.number), s)), nil
+	s.Permission, s.SetFor = p.Permission, p.SentFor
+	states.Put(tx, key, s)
+	return nil
 }

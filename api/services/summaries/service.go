@@ -9,6 +9,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
+	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
@@ -32,6 +33,7 @@ func New(env *service.Env) service.Module {
 				vertebrav1.RegisterSummariesServer, vertebrav1.RegisterSummariesHandlerServer),
 		},
 		Access: service.Access{Policy: policy},
+		Hooks:  service.Hooks{Steps: []service.StepHandler{permissionStep.Handler(sharePermission)}},
 		Storage: service.Storage{Backfills: []service.Backfill{
 			{Name: "late-summaries", Since: versions.Release5, Table: record.SummaryStates, Update: repairBackfill},
 		}},
@@ -125,25 +127,25 @@ func (s *server) UploadSummary(ctx context.Context, r *vertebrav1.UploadSummaryR
 		if err := service.RejectInvalidated(ctx, s.env.Store, upload.number, uploadNumberUnknown()); err != nil {
 			return fhir.Response{}, err
 		}
-		// Read the patient's other numbers. The transaction reports a denial in the right order.
-		var others OtherNumbers
-		ctx = prefetch.With(ctx, findHint)
-		others.denial = s.env.Store.Within(0).Each(ctx, upload.number, func(r record.Reader, of people.Holder) error {
-			if of.Number == upload.number {
-				return nil // checked in the transaction
-			}
-			return others.Add(r, of.Number)
-		})
 		request := c.Request().ID(body.GetData())
-		return c.Write(prefetch.With(ctx, upload.hint()), upload.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
-			return Store(tx, upload, others, request)
-		}, Replay)
+		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+			var others OtherNumbers
+			// The transaction reports a denial in the right order.
+			others.denial = ch.Each(prefetch.With(ctx, othersHint), upload.number, func(r record.Reader, of people.Holder) error {
+				if of.Number == upload.number {
+					return nil // checked in the transaction
+				}
+				return others.Add(r, of.Number)
+			})
+			return ch.Write(prefetch.With(ctx, upload.hint()), upload.number, func(tx *txn.Tx) (fhir.Response, error) {
+				return Store(tx, upload, others, request)
+			}, Replay)
+		})
 	})
 }
 
 // SetPermission implements vertebrav1.SummariesServer. A No under any of the patient's NHS numbers applies to all, so
-// it is written once, whereas Ask and Yes are written under every number. If the request is interrupted, the summary
-// stays hidden. Each write has its own request ID, so a retry resumes the work.
+// it is written once and depends on no other number, whereas Ask and Yes are written under every number.
 func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionRequest) (*httpbody.HttpBody, error) {
 	body := service.Body(r.GetBody())
 	return s.env.Server.Serve(ctx, service.Operation{Name: "SetPermission", Writes: true, Admit: Admit("SetPermission", body)}, func(ctx context.Context, c service.Call) (fhir.Response, error) {
@@ -154,28 +156,25 @@ func (s *server) SetPermission(ctx context.Context, r *vertebrav1.SetPermissionR
 		if err != nil {
 			return fhir.Response{}, err
 		}
-		set := func(change PermissionChange, request record.RequestID) (fhir.Response, error) {
-			return c.Write(prefetch.With(ctx, writeHint), change.Subject(), request, func(tx *txn.Tx) (fhir.Response, error) {
-				return SetPermission(tx, change, request)
-			}, Replay)
+		ctx, request := prefetch.With(ctx, writeHint), c.Request().ID(body.GetData())
+		set := func(tx *txn.Tx) (fhir.Response, error) { return SetPermission(tx, change, request) }
+		if change.to == No {
+			return c.Write(ctx, change.Subject(), request, set, Replay)
 		}
-		request := c.Request().ID(body.GetData())
-		resp, err := set(change, request)
-		if err != nil || change.Refuses() {
-			return resp, err
-		}
-		numbers, err := s.env.Store.Within(0).Numbers(ctx, change.Number())
-		if err != nil {
-			return fhir.Response{}, err
-		}
-		for _, n := range numbers[1:] {
-			_, err := set(change.Under(n), service.RequestFor(request, record.Subject(n)))
-			var refusal *fhir.Issue // the number has no Patient record
-			if err != nil && !errors.As(err, &refusal) {
+		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
+			err := ch.Each(ctx, change.number, func(r record.Reader, of people.Holder) error {
+				if of.Number == change.number || !of.Known {
+					return nil
+				}
+				_, version, err := states.Get(r, stateKey(of.Number))
+				ch.Steps = append(ch.Steps, permissionStep.Under(of.Number, sharedPermission{change.to, change.number, version}))
+				return err
+			})
+			if err != nil {
 				return fhir.Response{}, err
 			}
-		}
-		return resp, nil
+			return ch.Write(ctx, change.number, set, Replay)
+		})
 	})
 }
 

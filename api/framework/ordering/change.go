@@ -1,0 +1,256 @@
+package ordering
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"vertebra/api/fhir"
+	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
+	"vertebra/cluster/versions"
+	"vertebra/storage/record"
+)
+
+// ErrRestart makes Run start its attempt again. The attempt must have changed nothing.
+var ErrRestart = errors.New("ordering: the change must start again")
+
+const (
+	// maxAttempts limits the attempts of one change, and minBackoff is the least unit of the delay between them.
+	maxAttempts = 24
+	minBackoff  = 2 * time.Millisecond
+	// maxConcurrent limits the concurrent transactions of one change.
+	maxConcurrent = 16
+)
+
+// Change is one attempt at a change for a patient. The service reads the patient through Each or Visit, and then calls
+// Write, or Claim and Decide. It is not safe for concurrent use.
+type Change struct {
+	// Steps lists the writes under the patient's other numbers. The service sets it no later than in the transaction
+	// function. For a retry it matters only during an upgrade, when the first request may have left its steps undone.
+	Steps []Step
+
+	call    service.Call
+	runner  runner
+	request record.RequestID
+	// ordered reports that every node supports the protocol.
+	ordered bool
+	// numbers holds what this attempt has read, in that order.
+	numbers []number
+	// decider is the number that Claim has accepted. known is the decider's record as an earlier attempt left it.
+	decider, known number
+	// prepared reports that the attempt has ended after step 1 or 2, and has lost no race.
+	prepared bool
+}
+
+// number is the state of one of the patient's NHS numbers.
+type number struct {
+	order
+	name, into fhir.Number
+	version    uint64
+}
+
+// Run calls attempt until it does not return ErrRestart, and then finishes the steps of its change.
+func Run(ctx context.Context, env *service.Env, c service.Call, request record.RequestID,
+	attempt func(*Change) (fhir.Response, error)) (fhir.Response, error) {
+	var known number
+	var slowest time.Duration
+	for round := range time.Duration(maxAttempts) {
+		began := time.Now()
+		ch := &Change{
+			call: c, runner: runner{env, c.Store()}, request: request, ordered: env.Supports(versions.Release6), known: known,
+		}
+		resp, err := attempt(ch)
+		if err == nil {
+			return resp, ch.finish(ctx)
+		}
+		if !errors.Is(err, ErrRestart) {
+			return resp, err
+		}
+		known, slowest = ch.known, max(slowest, time.Since(began), minBackoff)
+		if ch.prepared {
+			continue
+		}
+		if err := service.Pause(ctx, rand.N(min(round+1, 4)*slowest)); err != nil {
+			break
+		}
+	}
+	return fhir.Response{}, alias.ErrContended
+}
+
+// Each is like people.ViewFunc.Each, with linearizable views.
+func (ch *Change) Each(ctx context.Context, n fhir.Number, visit func(record.Reader, people.Holder) error) error {
+	return people.ViewFunc(ch.runner.store.View).Each(ctx, n, ch.Visit(visit))
+}
+
+// Visit wraps the function with which the service reads each of the patient's numbers, from linearizable views. If ch is
+// nil, it returns visit.
+func (ch *Change) Visit(visit func(record.Reader, people.Holder) error) func(record.Reader, people.Holder) error {
+	if ch == nil {
+		return visit
+	}
+	return func(r record.Reader, h people.Holder) (err error) {
+		n := number{name: h.Number, into: h.Into}
+		if n.order, n.version, err = orders.Get(r, Key(h.Number)); err != nil {
+			return err
+		}
+		ch.numbers = append(ch.numbers, n)
+		return visit(r, h)
+	}
+}
+
+// StoresSteps reports whether the steps are finished even if this node fails, as they are except during an upgrade.
+func (ch *Change) StoresSteps() bool { return ch.ordered }
+
+// find returns the state of a number, or the zero value if the attempt has not read it.
+func (ch *Change) find(name fhir.Number) number {
+	for _, n := range ch.numbers {
+		if n.name == name {
+			return n
+		}
+	}
+	return number{}
+}
+
+// Claim returns nil if the change may be decided under a number. Otherwise it prepares that and returns ErrRestart. A
+// change under a number that the attempt has not read is not ordered.
+func (ch *Change) Claim(ctx context.Context, under fhir.Number) error {
+	own := ch.find(under)
+	if !ch.ordered || own.name == "" {
+		return nil
+	}
+	var unclaimed []fhir.Number
+	for _, n := range ch.numbers {
+		if len(n.Steps) > 0 {
+			ch.prepared = true
+			return cmp.Or(ch.runner.finish(ctx, n.name), ErrRestart)
+		}
+		if n.Decider != under && len(ch.numbers) > 1 {
+			unclaimed = append(unclaimed, n.name)
+		}
+	}
+	readFirst := ch.numbers[0].name == under || ch.known.name == under && ch.known.version == own.version
+	switch {
+	case unclaimed == nil && readFirst:
+		ch.decider = own
+		return nil
+	case unclaimed != nil && ch.known.name == under: // let the competing change commit first
+		ch.known = number{}
+		return ErrRestart
+	}
+	ch.known, ch.prepared = own, true
+	err := service.Parallel(ctx, len(unclaimed), maxConcurrent, func(ctx context.Context, i int) error {
+		_, err := ch.runner.setDecider(ctx, unclaimed[i], under)
+		return err
+	})
+	return cmp.Or(err, ErrRestart)
+}
+
+// Decide runs fn in the transaction that decides the change, and stores the steps. It returns ErrRestart if another change
+// has intervened since the attempt read the patient. If ch is nil, it only runs fn.
+func (ch *Change) Decide(tx *txn.Tx, fn txn.Func) error {
+	if ch == nil || ch.decider.name == "" {
+		return fn(tx)
+	}
+	key := Key(ch.decider.name)
+	if key.Slot() != tx.Subject().Slot() { // Call.Write has followed a merge that the attempt did not see
+		return fn(tx)
+	}
+	if tx.Version(key) != ch.decider.version {
+		ch.known = number{}
+		return ErrRestart
+	}
+	if err := fn(tx); err != nil || len(ch.Steps) == 0 {
+		return err
+	}
+	next := ch.decider.order
+	applied := map[fhir.Number]uint64{}
+	for _, step := range ch.Steps {
+		applied[step.number]++
+		stored, err := step.encode(ch.find(step.number).Applied + applied[step.number])
+		if err != nil {
+			return err
+		}
+		next.Steps = append(next.Steps, stored)
+	}
+	orders.Put(tx, key, next, record.Due(ch.runner.env.Now().Add(takeOverAfter)))
+	return nil
+}
+
+// Write is like service.Call.Write, for the transaction that decides the change.
+func (ch *Change) Write(ctx context.Context, under fhir.Number, fn service.WriteFunc,
+	replay service.ReplayFunc) (fhir.Response, error) {
+	if err := ch.Claim(ctx, under); err != nil {
+		return fhir.Response{}, err
+	}
+	return ch.call.Write(ctx, record.Subject(under), ch.request, ch.Deciding(fn), replay)
+}
+
+// Deciding returns fn wrapped in Decide.
+func (ch *Change) Deciding(fn service.WriteFunc) service.WriteFunc {
+	return func(tx *txn.Tx) (resp fhir.Response, err error) {
+		err = ch.Decide(tx, func(tx *txn.Tx) (err error) {
+			resp, err = fn(tx)
+			return err
+		})
+		return resp, err
+	}
+}
+
+// finish applies the steps of a change that has been decided. It continues if the client leaves.
+func (ch *Change) finish(ctx context.Context) (err error) {
+	if len(ch.Steps) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
+	defer cancel()
+	if ch.ordered {
+		err = ch.runner.finish(ctx, cmp.Or(ch.decider.name, ch.numbers[0].name)) // a retry may have made no claim
+	} else {
+		err = ch.finishUnstored(ctx)
+	}
+	if err != nil { // the cause is not wrapped, because it may claim that nothing has changed
+		return fmt.Errorf("%w: %s", ErrUnfinished, err.Error())
+	}
+	return nil
+}
+
+// finishUnstored applies the steps during an upgrade. Each number stores an outcome of its own, so that a retry applies
+// only the missing steps. A number that has been unmerged is left alone.
+func (ch *Change) finishUnstored(ctx context.Context) error {
+	for _, n := range ch.numbers {
+		var parts []txn.Func
+		for _, step := range ch.Steps {
+			if step.number != n.name {
+				continue
+			}
+			stored, err := step.encode(0)
+			if err != nil {
+				return err
+			}
+			parts = append(parts, ch.runner.transaction(stored))
+		}
+		if parts == nil {
+			continue
+		}
+		subject := record.Subject(n.name)
+		request := service.RequestFor(ch.request, subject)
+		_, err := ch.runner.store.UpdateOnce(ctx, subject, request, func(tx *txn.Tx) error {
+			h, err := people.HolderOf(tx, n.name)
+			if err != nil || n.into != "" && h.Into != n.into {
+				return err
+			}
+			tx.SetOutcome(request, record.Outcome{Status: 200, Subject: subject})
+			return tx.Sequence(parts...)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
