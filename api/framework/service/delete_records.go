@@ -14,7 +14,8 @@ const deleteBatch = 16
 // DeleteRecords deletes the first few records of the transaction's subject in the tables, and returns their number. If
 // keep is not nil, it selects records to leave. A record's parts must be in a later table than the record.
 //
-// None remains once a transaction has deleted nothing. A timer cannot then add one, because it needs its own record.
+// Later pass: the caller repeats it until a transaction has deleted nothing. A timer cannot then add a record, because it
+// needs its own.
 func DeleteRecords(tx *txn.Tx, tables []record.Table, keep func(record.Key) bool) (deleted int, _ error) {
 	for _, table := range tables {
 		for rec, err := range tx.Untracked().Scan(tx.Subject(), table) {

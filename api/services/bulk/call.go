@@ -206,7 +206,7 @@ func (x *exporter) invitation(tx *txn.Tx, n fhir.Number, declined bool, channel 
 		"identifier", fhir.Array(fhir.Object("system", "urn:vertebra:round", "value", x.Round.Name)), "status", "completed", "medium", medium,
 		"category", fhir.Array(fhir.Object("coding", fhir.Array(coding))), "subject", fhir.Object("reference", "Patient/"+string(n)), "sent", instant(now)).JSON()
 	key := record.Key{Subject: own.Key.Subject, Table: record.Communications, Rest: category}
-	tx.Put(record.Write{Key: key}) // this guard record makes concurrent invitations in a category conflict
+	tx.Put(record.Write{Key: key}) // Guard: concurrent invitations in a category conflict.
 	key.Rest = rest
 	tx.BlindWrite(record.Write{Key: key, Version: 1, Attributes: []byte(x.job.Application), Body: body})
 	return x.withContactDetails(body, own)

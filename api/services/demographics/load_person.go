@@ -107,6 +107,8 @@ func (s Seed) body(version uint64) []byte {
 
 // LoadRelatedPersons replaces all RelatedPerson resources of the transaction's subject. Each needs a unique ID.
 // Narratives with active content are dropped.
+//
+// Harmless: only a seed writes related persons, and its scan can miss only those of another seed.
 func LoadRelatedPersons(tx *txn.Tx, resources []json.RawMessage) error {
 	subject := tx.Subject()
 	keep := map[string]bool{}

@@ -259,7 +259,7 @@ func RecordHookResult(tx *txn.Tx, key record.Key, sent SendResult, now time.Time
 			due = now.Add(max(hookBackoff(s.Failures), sent.Delay))
 		}
 	}
-	// Check a newly emptied queue once more: a concurrent QueueHook still saw Waiting, and scheduled nothing.
+	// Later pass: a newly emptied queue is checked again, because a concurrent QueueHook saw Waiting and set no timer.
 	if !s.Waiting && removed == 0 {
 		hookTable.Put(tx, key, s)
 	} else {

@@ -142,6 +142,8 @@ func remove(tx *txn.Tx, h storedSubscription) {
 }
 
 // EndSubscriptions is the service.EndFunc that deletes the explicit subscriptions about the transaction's subject.
+//
+// Harmless: a subscription that the scan misses is like one created afterwards, which no fence rejects.
 func EndSubscriptions(tx *txn.Tx, _ time.Time) (more bool, err error) {
 	ended := 0
 	for rec, err := range tx.Untracked().Scan(tx.Subject(), record.Subscriptions) {

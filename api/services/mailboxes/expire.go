@@ -40,6 +40,8 @@ func MessageDue(tx *txn.Tx, key record.Key, now time.Time) error {
 }
 
 // clean deletes some chunks of a finished message. When none remain and tracking has ended, it deletes the message.
+//
+// Guard: the message is a precondition, and accepts no more chunks once it has finished.
 func (h *storedMessage) clean(tx *txn.Tx, now time.Time) error {
 	if h.Content == "" {
 		if until := h.until(); now.Before(until) {

@@ -281,6 +281,8 @@ func (h storedMessage) inboxEntry(v record.Reader) (record.Record, bool, error) 
 }
 
 // leaveInbox removes the message from the inbox and drops its content. If places is set, it records the position.
+//
+// Guard: the inbox entry was written together with the message, which is a precondition.
 func (h *storedMessage) leaveInbox(tx *txn.Tx, state State, now time.Time, places bool) error {
 	place, found, err := h.inboxEntry(tx.Untracked())
 	if err != nil {

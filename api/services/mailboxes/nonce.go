@@ -75,6 +75,8 @@ func sweep(sweeper record.Key, now time.Time) record.Write {
 }
 
 // NonceDue is the timer that deletes a lane's expired nonces. It stops when the lane is empty.
+//
+// Harmless: a nonce that the scan misses only stays until the lane's next sweep.
 func NonceDue(tx *txn.Tx, sweeper record.Key, now time.Time) error {
 	oldest := string(binary.BigEndian.AppendUint64(nil, uint64(max(hourOf(now)-nonceHours+1, 1))))
 	left := false

@@ -169,6 +169,8 @@ func (p *Prescription) cancelEarly(tx *txn.Tx, c *Cancel, now time.Time) (Result
 }
 
 // StopAtDeath is the service.EndFunc that stops the prescriptions of the transaction's patient, who has died.
+//
+// Later pass: the death's follow-up repeats it, and an order fails once the death has committed.
 func StopAtDeath(tx *txn.Tx, now time.Time) (more bool, err error) {
 	return changeSome(tx, All(tx.Untracked(), tx.Subject()), func(p *Prescription) error { return p.stop(tx, now) })
 }

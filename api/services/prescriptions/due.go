@@ -122,6 +122,8 @@ func (p *Prescription) deletion() (at time.Time) {
 // schedules the next.
 //
 // An overdue event takes effect as of its due time, so a delayed timer does not extend the periods that follow.
+//
+// Guard: a document is written together with its prescription, which is a precondition.
 func Due(tx *txn.Tx, key record.Key, now time.Time) error {
 	if key.Table == record.PrescriptionReleases || key.Table == record.PrescriptionUpdates {
 		tx.BlindDelete(key)

@@ -274,6 +274,8 @@ const reasonRetired = "retired"
 
 // Retire is the service.EndFunc that deletes the originals, so that no message or tracker finds them and no recall counts
 // them. They keep their signatures, and are purged like other deleted prescriptions.
+//
+// Guard: the number's lock, which the caller reads, was written with the fence that rejects new records.
 func Retire(tx *txn.Tx, now time.Time) (more bool, err error) {
 	return changeSome(tx, scan(tx.Untracked(), tx.Subject(), true), func(p *Prescription) error {
 		if p.isRetired() {

@@ -97,6 +97,8 @@ func scheduleTask(tx *txn.Tx, key record.Key, at time.Time) {
 
 // endSome ends up to maxEndedAtOnce open roles under the transaction's subject, and reports whether more remain. If
 // proxy is set, it ends only that proxy's. Its signals lack the proxy's practice, which is in another shard.
+//
+// Guard: every new role advances guardKey.
 func endSome(tx *txn.Tx, proxy fhir.Number, reason string, now time.Time) (more bool, err error) {
 	if tx.Version(guardKey(tx.Subject())) == 0 {
 		return false, nil

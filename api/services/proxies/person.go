@@ -65,6 +65,8 @@ func (p *person) read(r record.Reader, holder people.Holder) error {
 }
 
 // reread returns the patient with the records under the transaction's subject read again, as preconditions.
+//
+// Guard: every new role advances guardKey.
 func (p person) reread(tx *txn.Tx) (person, error) {
 	holder, err := people.HolderOf(tx, fhir.Number(tx.Subject()))
 	if err != nil {

@@ -112,6 +112,8 @@ func releaseActivities(ctx context.Context, store service.Store, n fhir.Number, 
 
 // retireActivities deletes the originals. A recall would count them a second time, and an opt-out under the new number
 // could not erase those that are for research only.
+//
+// Guard: the number's lock, which the caller reads, was written with the fence that rejects new records.
 func retireActivities(tx *txn.Tx, _ time.Time) (more bool, err error) {
 	count := 0
 	for rec, err := range tx.Untracked().Scan(tx.Subject(), record.Activities) {
