@@ -30,7 +30,7 @@ func TestBackOfficePages(t *testing.T) {
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "0")
 	player := fillForPages(t, node)
 	const start, kept, merged = "/records/office/", "9995000148", "9995000156"
-	v := newVisitor(t, node.base()).open(start+"example", "", "").sees(200, "3 pairs", "999 500 0148 and 999 500 0156")
+	v := newVisitor(t, node.base()).open(start+"example", "", "").sees(200, "2 pairs", "999 500 0148 and 999 500 0156")
 
 	clinician := newVisitor(t, node.base()).open("/records/sign-in", "persona", "clinician")
 	clinician.open(start, "task", "practice", "practice", "Y12345").sees(403, "Only the back office", "!PENNYCOOK")
@@ -70,6 +70,9 @@ func TestBackOfficePages(t *testing.T) {
 	v.open(start, "task", "compare", "number", "9995000008").sees(200, "1 pair", "!999 500 0016")
 	v.open(start, "task", "compare", "number", "9995000008", "other", "9995000016").follow("Keep").
 		sees(200, "has recorded that these are two people")
+	v.open(start, "task", "compare", "number", "9995000008", "other", "9995000024")
+	v.open("", v.decision("namesakes")...).sees(200, "Recorded as two people")
+	v.open(start, "task", "compare", "number", "9995000008").sees(200, "!999 500 0024")
 
 	// A new identity's summary is withheld until its text is released.
 	player.runSteps(t, `> POST //identity/FHIR/R4/Patient/$new-identity

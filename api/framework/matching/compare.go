@@ -72,11 +72,16 @@ func Compare(d Details, person Identity) Comparison {
 	}
 	if sent := knownPostcode(d.Postcode); sent != "" && !person.Restricted {
 		for _, recorded := range orMissing(person.Postcodes) {
+			if recorded == d.Postcode {
+				c.postcode = equal
+				break
+			}
 			c.postcode = max(c.postcode, compareValues(sent, knownPostcode(recorded)))
 		}
 	}
 	for _, name := range d.names() {
-		family, given := fold(name.Family), parseGivenNames(name.Given+" "+name.Further)
+		givenText := strings.TrimSpace(name.Given + " " + name.Further)
+		family, given := fold(name.Family), parseGivenNames(givenText)
 		for _, recorded := range orMissing(person.Families) {
 			if recorded = fold(recorded); recorded != family && IsPlaceholderName(recorded) {
 				recorded = ""
@@ -85,7 +90,11 @@ func Compare(d Details, person Identity) Comparison {
 			c.familyDistance = max(c.familyDistance, distanceOf(family, recorded))
 		}
 		for _, recorded := range orMissing(person.Givens) {
-			c.givenComparison = c.closest(compareGivenNames(given, parseGivenNames(recorded)))
+			theirs := given
+			if !strings.EqualFold(recorded, givenText) {
+				theirs = parseGivenNames(recorded)
+			}
+			c.givenComparison = c.closest(compareGivenNames(given, theirs))
 		}
 	}
 	if c.firstGiven == notSent && len(d.Names) > 0 {

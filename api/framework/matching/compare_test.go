@@ -3,6 +3,8 @@ package matching
 import (
 	"strings"
 	"testing"
+
+	"vertebra/index"
 )
 
 func TestOneLetterOff(t *testing.T) {
@@ -136,8 +138,12 @@ func TestThresholds(t *testing.T) {
 
 func FuzzCompare(f *testing.F) {
 	f.Add("Anne-Marie J", "annemarie")
+	f.Add(" Ann  Marie ", "")
 	f.Add("Baby of", "a-b-c ab")
 	f.Fuzz(func(t *testing.T, sent, recorded string) {
+		if fold(sent) != index.Fold(sent) {
+			t.Errorf("folded as %q", fold(sent))
+		}
 		a, b := parseGivenNames(sent), parseGivenNames(recorded)
 		if c := compareGivenNames(a, b); c.sameGivens && c.further == conflict {
 			t.Errorf("the same names conflict: %+v", c)
@@ -146,4 +152,12 @@ func FuzzCompare(f *testing.F) {
 			t.Error("a name differs from itself")
 		}
 	})
+}
+
+// BenchmarkCompare measures what a batch trace adds to the read of a patient who is sent as recorded.
+func BenchmarkCompare(b *testing.B) {
+	sent, person := sample("Winifred May/Arkwright/HX1 5ER")
+	for b.Loop() {
+		Compare(sent, person)
+	}
 }

@@ -43,18 +43,18 @@ func NewName(family string, given []string) Name {
 	return Name{Family: family, Given: given[0], Further: strings.Join(given[1:], " ")}
 }
 
-// known returns the name without wildcards and placeholders.
+// known returns the name without wildcards and placeholders. A part without a letter or digit, such as "-", is absent.
 func (n Name) known() Name {
-	n.Family, n.Given = searchable(n.Family), searchable(n.Given)
-	if IsPlaceholderName(n.Family) {
+	family, given := fold(n.Family), fold(n.Given)
+	n.Family, n.Given = withoutWildcards(n.Family), withoutWildcards(n.Given)
+	if family == "" || IsPlaceholderName(family) {
 		n.Family = ""
 	}
-	words := strings.Fields(fold(n.Given))
 	switch {
-	case len(words) == 0:
-		n.Further = ""
-	case len(withoutPlaceholders(words)) < len(words):
-		if IsPlaceholderName(n.Family + " " + n.Given) { // Unknown Male
+	case given == "":
+		return Name{Family: n.Family}
+	case mayHavePlaceholder(given):
+		if IsPlaceholderName(family + " " + given) { // Unknown Male
 			n.Family = ""
 		}
 		return NewName(n.Family, parseGivenNames(n.Given+" "+n.Further).words)
@@ -89,13 +89,7 @@ type Fit struct {
 	Family, Given, Birth, Gender, Postcode float64
 }
 
-// searchable returns the text without wildcards. A text without a letter or digit, such as "-", counts as absent.
-func searchable(text string) string {
-	if compact(text) == "" {
-		return ""
-	}
-	return strings.ReplaceAll(text, "*", " ")
-}
+func withoutWildcards(text string) string { return strings.ReplaceAll(text, "*", " ") }
 
 // names returns the names that are not empty. A later name takes a missing part from the first, because a maiden name
 // alone would fit the person's twin sister in full.
@@ -120,7 +114,7 @@ func (d Details) probes() (all []Probe) {
 	for _, name := range d.names() {
 		p := Probe{Name: Name{Family: name.Family, Given: name.Given}, Gender: knownGender(d.Gender), Birth: d.Birth}
 		if knownPostcode(d.Postcode) != "" {
-			p.Postcode = searchable(d.Postcode)
+			p.Postcode = withoutWildcards(d.Postcode)
 		}
 		if !slices.Contains(all, p) {
 			all = append(all, p)

@@ -19,12 +19,10 @@ type givenNames struct {
 
 func parseGivenNames(text string) (g givenNames) {
 	separates := func(r rune) bool { return unicode.IsSpace(r) || r == '.' || r == ',' }
+	g.words = strings.Fields(fold(strings.TrimSpace(strings.ReplaceAll(text, ".", " "))))
 	for name := range strings.FieldsFuncSeq(text, separates) {
-		g.words = slices.AppendSeq(g.words, strings.FieldsSeq(fold(name)))
-		if g.inFirst == 0 {
-			g.inFirst = len(g.words)
-		}
-		if len(g.words) >= maxGivenWords {
+		if name = fold(name); name != "" {
+			g.inFirst = 1 + strings.Count(name, " ")
 			break
 		}
 	}
@@ -113,6 +111,8 @@ func compareWordSets(sent, recorded []string) (agreement, distance) {
 		return notSent, exact
 	case len(recorded) == 0:
 		return notRecorded, exact
+	case slices.Equal(sent, recorded):
+		return equal, exact
 	}
 	sent, recorded = slices.Clone(sent), slices.Clone(recorded)
 	total := exact

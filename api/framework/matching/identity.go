@@ -34,25 +34,35 @@ func BirthOrderOf(patient []byte) int {
 
 // usualIdentity returns the identity with only the usual name and the home address.
 func (c Candidate) usualIdentity() Identity {
-	p := people.DemographicsOf(c.Patient)
+	p := &c.Demographics
 	return Identity{
 		Number: c.Number, Families: []string{p.Family}, Givens: []string{strings.Join(p.Given, " ")},
 		Postcodes: []string{p.Postcode}, Restricted: c.Security != people.Unrestricted, Gender: p.Gender, Birth: p.Birth,
 	}
 }
 
+// bareIdentity returns the identity without names and postcodes.
+func (c Candidate) bareIdentity() Identity {
+	return Identity{
+		Number: c.Number, Restricted: c.Security != people.Unrestricted, BirthOrder: BirthOrderOf(c.Patient),
+		Gender: c.Demographics.Gender, Birth: c.Demographics.Birth,
+	}
+}
+
+// addRecord adds the current and former names and postcodes under one NHS number to an identity.
+func (m Matcher) addRecord(r record.Reader, n fhir.Number, to *Identity) error {
+	patient, found, err := r.Get(people.Key(n))
+	if err != nil || !found {
+		return err
+	}
+	return m.Index.AddIdentity(r, patient, to)
+}
+
 // identity returns a candidate's current and former details, including those under superseded NHS numbers.
 func (m Matcher) identity(ctx context.Context, look people.ViewFunc, c Candidate) (Identity, error) {
-	identity := Identity{
-		Number: c.Number, Restricted: c.Security != people.Unrestricted, BirthOrder: BirthOrderOf(c.Patient),
-		Gender: fhir.StringField(c.Patient, "gender"), Birth: fhir.StringField(c.Patient, "birthDate"),
-	}
+	identity := c.bareIdentity()
 	err := look.Each(ctx, c.Number, func(r record.Reader, of people.Holder) error {
-		patient, found, err := r.Get(people.Key(of.Number))
-		if err != nil || !found {
-			return err
-		}
-		return m.Index.AddIdentity(r, patient, &identity)
+		return m.addRecord(r, of.Number, &identity)
 	})
 	if errors.Is(err, people.ErrCircle) { // too many merged numbers; the candidate's own record was read first
 		err = nil
@@ -60,14 +70,18 @@ func (m Matcher) identity(ctx context.Context, look people.ViewFunc, c Candidate
 	return identity, err
 }
 
-// Compare compares the details with everything that is recorded about a candidate.
-func (m Matcher) Compare(ctx context.Context, d Details, person Candidate) (Comparison, error) {
-	identity, err := m.identity(ctx, m.Store.Within(m.Age), person)
+// CompareRecord compares the details with a candidate's own record. Like the result of [Matcher.Score], the comparison
+// changes only when that record does.
+func (m Matcher) CompareRecord(ctx context.Context, d Details, person Candidate) (Comparison, error) {
+	identity := person.bareIdentity()
+	err := m.Store.Within(m.Age)(ctx, record.Subject(person.Number), func(r record.Reader) error {
+		return m.addRecord(r, person.Number, &identity)
+	})
 	return Compare(d, identity), err
 }
 
-// compareLazily is like Compare, but reads nothing if the usual name and the home address already make a match, as they
-// nearly always do.
+// compareLazily compares the details with a candidate's whole identity. It reads nothing if the usual name and the home
+// address already make a match, as they nearly always do.
 func (m Matcher) compareLazily(ctx context.Context, look people.ViewFunc, d Details, person Candidate) (Comparison, error) {
 	c := Compare(d, person.usualIdentity())
 	enough := !c.family.differs() && (c.number == equal || !c.postcode.differs()) ||

@@ -64,6 +64,8 @@ type Candidate struct {
 	Security people.Security
 	// Patient is the whole stored resource. The caller must redact it according to Security.
 	Patient []byte
+	// Demographics is read from Patient, and is not redacted either.
+	Demographics people.Demographics
 	// Fit has the score 1 and nothing else, unless the algorithmic step found the person.
 	Fit
 }

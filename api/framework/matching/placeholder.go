@@ -3,13 +3,28 @@ package matching
 import (
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // IsPlaceholderName reports whether a name only says that there is none, as Baby Girl, Twin 1 and Unknown do. A single
 // letter is not a placeholder.
 func IsPlaceholderName(name string) bool {
-	words := strings.Fields(fold(name))
-	return len(words) > 0 && len(withoutPlaceholders(words)) == 0
+	name = fold(name)
+	return mayHavePlaceholder(name) && len(withoutPlaceholders(strings.Fields(name))) == 0
+}
+
+// mayHavePlaceholder is a cheap test that most folded names fail.
+func mayHavePlaceholder(name string) bool {
+	for word := range strings.SplitSeq(name, " ") {
+		if mayBeginPlaceholder(word) {
+			return true
+		}
+	}
+	return false
+}
+
+func mayBeginPlaceholder(word string) bool {
+	return word == "no" || word == "not" || isPlaceholderWord(word)
 }
 
 // IsPlaceholderPostcode reports whether a postcode stands for no fixed abode, an unknown address or another country.
@@ -17,6 +32,9 @@ func IsPlaceholderPostcode(postcode string) bool { return strings.HasPrefix(comp
 
 // withoutPlaceholders returns the folded words of a name that are not part of a placeholder.
 func withoutPlaceholders(words []string) (kept []string) {
+	if !slices.ContainsFunc(words, mayBeginPlaceholder) {
+		return words
+	}
 	found := false
 	for i := 0; i < len(words); i++ {
 		word, next := words[i], ""
@@ -41,11 +59,11 @@ func withoutPlaceholders(words []string) (kept []string) {
 	return kept
 }
 
-const digits = "0123456789"
+func withoutNumber(word string) string { return strings.TrimRightFunc(word, unicode.IsDigit) }
 
 // isPlaceholderWord holds the list of placeholders. Data quality stores what it finds, so a change needs a backfill.
 func isPlaceholderWord(word string) bool {
-	switch strings.TrimRight(word, digits) {
+	switch withoutNumber(word) {
 	case "baby", "babyboy", "babygirl", "infant", "newborn", "twin", "triplet", "unnamed", "noname",
 		"unknown", "notknown", "unidentified", "anonymous", "test", "duplicate":
 		return true
@@ -55,7 +73,7 @@ func isPlaceholderWord(word string) bool {
 
 // isQualifier reports whether a word belongs to a placeholder that it accompanies. Alone, it may be a real name.
 func isQualifier(word string) bool {
-	switch strings.TrimRight(word, digits) {
+	switch withoutNumber(word) {
 	case "", "boy", "girl", "male", "female", "patient", "name", "one", "two", "three", "ii", "iii":
 		return true
 	}

@@ -162,6 +162,7 @@ func (m Matcher) read(ctx context.Context, look people.ViewFunc, n fhir.Number, 
 				return nil
 			}
 			c.Number, c.Patient = n, bytes.Clone(rec.Body)
+			c.Demographics = people.DemographicsOf(c.Patient)
 			for _, p := range probes {
 				fit, err := m.Index.Compare(r, rec, p)
 				if err != nil {

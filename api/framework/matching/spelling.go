@@ -72,10 +72,19 @@ func abbreviates(a, b string) bool {
 
 func isInitial(folded string) bool { return utf8.RuneCountInString(folded) == 1 }
 
-// fold is index.Fold, which is much faster for text that is already in lower case.
-func fold(text string) string { return index.Fold(strings.ToLower(text)) }
+// fold is index.Fold, with a fast path for ASCII words.
+func fold(text string) string {
+	for i := range len(text) {
+		switch c := text[i]; {
+		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
+		case c != ' ' || i == 0 || i == len(text)-1 || text[i-1] == ' ':
+			return index.Fold(text)
+		}
+	}
+	return strings.ToLower(text)
+}
 
 // compact returns a name or postcode in lower case, without accents, punctuation and spaces.
-func compact(text string) string { return withoutSpaces(fold(withoutSpaces(text))) }
+func compact(text string) string { return withoutSpaces(fold(text)) }
 
 func withoutSpaces(text string) string { return strings.ReplaceAll(text, " ", "") }

@@ -116,7 +116,7 @@ func (r request) reply(fault string, result matching.Result, now time.Time) (out
 		if result.Number == people.Superseded {
 			out[outCode] = rowSuperseded
 		}
-		p, registration := people.DemographicsOf(person.Patient), people.CurrentRegistration(person.Patient, now)
+		p, registration := person.Demographics, people.CurrentRegistration(person.Patient, now)
 		out[outFamily], out[outGiven] = escapeFormula(p.Family), escapeFormula(p.FirstGiven())
 		out[outOtherGiven] = escapeFormula(strings.Join(p.Given[min(1, len(p.Given)):], " "))
 		out[outGender] = "0"

@@ -160,7 +160,7 @@ func (s *server) finds(ctx context.Context, d matching.Details, person matching.
 	if person.Score < duplicateScore {
 		return false, nil
 	}
-	c, err := s.matcher.Compare(ctx, d, person)
+	c, err := s.matcher.CompareRecord(ctx, d, person)
 	return c.IsPossibleDuplicate(), err
 }
 
