@@ -87,6 +87,16 @@ func TestExportsAddUp(t *testing.T) {
 		s.has(second, citizens(3), append(citizens(1), "Procedure/corrected"))
 		s.has(s.extract(app, export+second.since()), nil, nil)
 	})
+	run("a deletion is listed for a number that leaves a chain of merges", func(t *testing.T) {
+		s.putProcedure(3, "withdrawn", "completed")
+		s.rewrite(3, "U", replacedBy(2))
+		s.rewrite(2, "U", replacedBy(1))
+		const export = "/$export?_type=Procedure"
+		first := s.extract(app, export)
+		s.putProcedure(3, "withdrawn", "")
+		s.rewrite(3, "U", atPractice("B85001"))
+		s.has(s.extract(app, export+first.since()), nil, []string{"Procedure/withdrawn"})
+	})
 	run("a birthday is a change", func(t *testing.T) {
 		born := func(i, age int) string {
 			day := s.Now().AddDate(-age, 0, 5).Format(time.DateOnly)

@@ -28,6 +28,11 @@ func (x *exporter) deltaOf(ctx context.Context, r record.Reader, p *person, was 
 	if x.Since.IsZero() {
 		return d, nil
 	}
+	if !was {
+		if d.held, err = x.wasMergedIntoMember(ctx, r, p); err != nil {
+			return d, err
+		}
+	}
 	if was && p.known && x.isNew(p.own) {
 		then, _, err := x.versionAtSince(r, p.own)
 		if err != nil {
@@ -58,11 +63,30 @@ func (x *exporter) deltaOf(ctx context.Context, r record.Reader, p *person, was 
 	return d, nil
 }
 
-// mayHaveBeenMember looks up a number that is not the walk's current one. It returns true if the members at _since are
-// unknown.
+// mayHaveBeenMember looks up a number that is not the walk's current one, following the merges that were in effect at
+// _since. It returns true if the members at that time are unknown.
 func (x *exporter) mayHaveBeenMember(ctx context.Context, n fhir.Number) (bool, error) {
 	if x.before == nil {
 		return true, nil
+	}
+	for range people.MaxHops {
+		var into fhir.Number
+		err := x.at(ctx, record.Subject(n), func(r record.Reader) error {
+			now, found, err := r.Get(people.Key(n))
+			if !found {
+				return err
+			}
+			then, _, err := x.versionAtSince(r, now)
+			into, _ = people.SupersededBy(then)
+			return err
+		})
+		if err != nil {
+			return false, err
+		}
+		if into == "" {
+			break
+		}
+		n = into
 	}
 	reader := memberReader{of: x.before.of, view: x.before.view}
 	member, _, err := reader.has(ctx, n)
