@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -110,7 +111,14 @@ func TestConditionalCreateRules(t *testing.T) {
 // A second conditional create runs completely before each transaction of the first in turn.
 func TestOvertakenConditionalCreate(t *testing.T) {
 	t.Parallel()
+	t.Run("upgraded", func(t *testing.T) { overtakeConditionalCreates(t, versions.Newest, 3) })
+	t.Run("upgrading", func(t *testing.T) { overtakeConditionalCreates(t, versions.Release5, 2) })
+}
+
+// last is the number of transactions that a create takes for a patient with two NHS numbers.
+func overtakeConditionalCreates(t *testing.T, version int, last int64) {
 	r := newFormsRig(t)
+	r.cluster.Version = version
 	var untilRival atomic.Int64
 	var rival atomic.Pointer[func()]
 	r.cluster.Before = func(_ context.Context, name string) error {
@@ -126,8 +134,8 @@ func TestOvertakenConditionalCreate(t *testing.T) {
 		other string
 	}{
 		{someone, someone, 1, ""}, {self, self, 1, ""},
-		{self, mergedIntoSelf, 1, ""}, {self, mergedIntoSelf, 2, ""}, {mergedIntoSelf, self, 3, ""},
-		{someone, someone, 1, "x"}, {self, mergedIntoSelf, 3, "x"},
+		{self, mergedIntoSelf, 1, ""}, {self, mergedIntoSelf, 2, ""}, {mergedIntoSelf, self, last, ""},
+		{someone, someone, 1, "x"}, {self, mergedIntoSelf, last, "x"},
 	} {
 		value := fmt.Sprint(i)
 		// The first request then has to claim both numbers, if it uses the other one.

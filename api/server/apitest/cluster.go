@@ -28,6 +28,8 @@ type Cluster struct {
 	Stale      time.Duration
 	Behind     uint64
 	Leaderless bool
+	// If set, Version is the cluster version. The default is the newest.
+	Version int
 	// If set, Before is called with the name of each method, and can make it fail.
 	Before func(ctx context.Context, name string) error
 	// If set, Applied is called after each mutation. Update returns its error, although the mutation was applied.
@@ -81,8 +83,8 @@ func (c *Cluster) ShardCounts() (first, now int) { return 1, 1 }
 // SameShard implements backend.Cluster. It reports false, so that callers take the path that works across shards.
 func (c *Cluster) SameShard(_, _ record.Subject) bool { return false }
 
-// Supports implements backend.Cluster. The cluster has the newest version.
-func (c *Cluster) Supports(int) bool { return true }
+// Supports implements backend.Cluster.
+func (c *Cluster) Supports(version int) bool { return c.Version == 0 || version <= c.Version }
 
 // Members implements backend.Cluster. The cluster has no nodes.
 func (c *Cluster) Members() []backend.Member { return []backend.Member{} }

@@ -17,30 +17,29 @@ import (
 // conditionSearch is the search of one attempt at a conditional create. Without a condition, its methods do nothing.
 //
 // It reads linearizably, because a transaction's view may lack a pointer that was created without a condition. A guard
-// record then makes the conditional creates under one NHS number conflict.
+// record then makes the conditional creates under one NHS number conflict, and package ordering those under different
+// numbers. Until every node supports that, a create first advances the guards under the other numbers, as older nodes do.
 type conditionSearch struct {
 	*condition
 	// guarded reports that every node knows the guard.
 	guarded bool
-	// numbers lists the patient's NHS numbers, starting with the draft's, whose guard had the version guard.
+	// numbers lists the patient's NHS numbers, starting with the draft's, and guards the version of the guard under each.
 	numbers []record.Subject
-	guard   uint64
+	guards  map[record.Subject]uint64
 	// found holds at most two of the matches.
 	found []record.Record
 }
 
 // read searches under one of the patient's numbers.
-func (a *conditionSearch) read(r record.Reader, under record.Subject) (err error) {
+func (a *conditionSearch) read(r record.Reader, under record.Subject) error {
 	if a.condition == nil {
 		return nil
 	}
-	if a.numbers == nil {
-		guard, _, err := r.Get(alias.GuardKey(under))
-		if err != nil {
-			return err
-		}
-		a.guard = guard.Version
+	guard, _, err := r.Get(alias.GuardKey(under))
+	if err != nil {
+		return err
 	}
+	a.guards[under] = guard.Version
 	a.numbers = append(a.numbers, under)
 	a.found, err = a.collect(r, under, a.found)
 	return err
@@ -76,7 +75,20 @@ func (c condition) collect(r record.Reader, under record.Subject, found []record
 	return found, nil
 }
 
-// confirm runs in the transaction that creates the pointer, and restarts the change if the condition now has a match.
+// advanceOthers advances the guards under the patient's other numbers, if the change is not ordered.
+func (a *conditionSearch) advanceOthers(ctx context.Context, ch *ordering.Change, store service.Store) error {
+	if a.condition == nil || !a.guarded || ch.StoresSteps() {
+		return nil
+	}
+	for _, under := range a.numbers[1:] {
+		if err := store.Update(ctx, under, a.confirm); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// confirm advances the guard of the transaction's subject, or restarts the change if the condition may now have a match.
 //
 // Guard: every conditional create advances alias.GuardKey.
 func (a *conditionSearch) confirm(tx *txn.Tx) error {
@@ -84,9 +96,9 @@ func (a *conditionSearch) confirm(tx *txn.Tx) error {
 		return nil
 	}
 	key := alias.GuardKey(tx.Subject())
-	if tx.Version(key) != a.guard {
+	if tx.Version(key) != a.guards[tx.Subject()] {
 		found, err := a.collect(tx.Untracked(), tx.Subject(), nil)
-		if err != nil || len(found) > 0 {
+		if err != nil || len(found) > 0 || len(a.numbers) > 1 {
 			return cmp.Or(err, ordering.ErrRestart)
 		}
 	}

@@ -195,6 +195,18 @@ func TestAccesses(t *testing.T) {
 	}
 }
 
+func TestAccessDependsOnAPlanThatItsViewLacks(t *testing.T) {
+	q, missing := newQuery(t, "ED", "unscheduled", "RR8"), planTable.Key(child, "CPP/"+bradford)
+	q.stored = []record.Key{missing}
+	tx := txn.Begin(newShelf(), child)
+	if _, err := recordAccess(tx, q, record.RequestID{2}, at); err != nil {
+		t.Fatal(err)
+	}
+	if _, tracked := tx.Tracked(missing); !tracked {
+		t.Error("the query can commit on a view that lacks an acknowledged plan")
+	}
+}
+
 func TestMergeResponses(t *testing.T) {
 	var responses []fhir.Response
 	for i, authority := range []string{leeds, bradford} {
