@@ -119,6 +119,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"mailbox list":          "",
 		"recover":               "--data " + data,
 		"ready":                 "",
+		"licences":              "",
 		"version":               "",
 
 		"erasure checked":            "",
