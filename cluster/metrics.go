@@ -126,9 +126,9 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 		}
 		if r.Established() {
 			leading++
-			if m.host.ReadLeases.Honoured() {
-				gauge(m.leases, float64(r.AsLeader.Grants.Count(m.host.Clock.Base.Now())), shard)
-			}
+		}
+		if m.host.ReadLeases.Honoured() { // also on a follower, so that the series outlasts a change of leader
+			gauge(m.leases, float64(r.AsLeader.Grants.Count(m.host.Clock.Base.Now())), shard)
 		}
 	}
 	gauge(m.leading, float64(leading))
