@@ -38,7 +38,7 @@ func (p *peerServer) handleForwarded(
 			return shard.EncodeResponse(nil, shard.Retry(ErrOverloaded, time.Second))
 		}
 		defer place.Leave()
-		admission.Proposed(place.Context(ctx)) // the sender has done nearly all the work
+		admission.Yield(place.Context(ctx)) // the sender has done nearly all the work
 	}
 	centre := p.host.Places.Centre(from.Node)
 	if kind == shard.CallProposeAll {

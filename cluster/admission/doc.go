@@ -7,7 +7,7 @@
 // writes for each core. The floor leaves room for syncs of about ten milliseconds. Behind a much slower disk, a flood
 // completes fewer writes than the cores could run.
 //
-// A write that waits for another data centre gives up its place; see [Proposed]. A [Turnstile] comes before the
+// A write that waits for another data centre gives up its place; see [Yield]. A [Turnstile] comes before the
 // queue, where even a rejection would cost too much.
 //
 // The package imports no other from this repository.

@@ -99,7 +99,7 @@ func TestFloodKeepsTheRunQueueShort(t *testing.T) {
 				time.Sleep(ms)
 				<-core
 				runnable.Add(-1)
-				Proposed(ctx)
+				Yield(ctx)
 				time.Sleep(test.wait)
 			})
 			if rejected > 0 || done[""] < 3500 || long.Load() > samples.Load()/4 {
@@ -153,8 +153,8 @@ func TestProposalsAreLimitedByDistance(t *testing.T) {
 			closedLoopWith(q, map[string]int{"": 200}, 10*time.Second, func(ctx context.Context) {
 				inProgress.Add(1)
 				defer inProgress.Add(-1)
-				Proposed(ctx)
-				Proposed(ctx) // as after a conflict
+				Yield(ctx)
+				Yield(ctx) // as after a conflict
 				time.Sleep(test.latency)
 			})
 			if got := int(seen.Load()); got < test.least || got > test.most || q.distant != 0 {

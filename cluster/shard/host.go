@@ -149,8 +149,10 @@ type Peers interface {
 	// Alive reports whether a server is believed to be reachable. Others lists all such peers.
 	Alive(server placement.Server) bool
 	Others() []string
-	// RoundTrip returns the measured round-trip time, or false if there is no connection.
+	// RoundTrip returns the smoothed round-trip time, which grows with load, or false if there is no connection.
 	RoundTrip(server string) (time.Duration, bool)
+	// ShortestRoundTrip is like RoundTrip, but returns the shortest recent one. It is the measure of distance.
+	ShortestRoundTrip(server string) (time.Duration, bool)
 	// Contact returns when this node last heard from a server directly.
 	Contact(server string) transport.Contact
 	// Abandon makes the pending calls treat a server as unresponsive; see CallUnless.
@@ -285,10 +287,10 @@ func HandleJSON[Q, A any](req []byte, handle func(Q) (A, error)) ([]byte, error)
 	return json.Marshal(a)
 }
 
-// RemoteRoundTrip returns the longest round trip to a live node in another data centre, or 0 if there is none.
+// RemoteRoundTrip returns the distance of the farthest live node in another data centre, or 0 if there is none.
 func (h *Host) RemoteRoundTrip() (longest time.Duration) {
 	for _, server := range h.Peers.Others() {
-		if trip, known := h.Peers.RoundTrip(server); known && h.CentreOfServer(server) != h.DataCentre {
+		if trip, known := h.Peers.ShortestRoundTrip(server); known && h.CentreOfServer(server) != h.DataCentre {
 			longest = max(longest, trip)
 		}
 	}

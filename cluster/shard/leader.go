@@ -36,10 +36,16 @@ const (
 	leaderHints = 3
 )
 
+// waitingForPeer begins a wait that may depend on another node. A write gives up its place, and a job its core.
+func waitingForPeer(ctx context.Context) background.Interval {
+	admission.Yield(ctx)
+	return background.Waiting(ctx)
+}
+
 // AtLeader calls here if this node leads the shard, and otherwise calls there with the presumed leader. It retries on
 // ErrNotLeader until LeaderTimeout has passed or ctx is done.
 func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there func(leader string) error) error {
-	defer background.Waiting(ctx).Done()
+	defer waitingForPeer(ctx).Done()
 	var patience <-chan time.Time
 	wait, hint, hints, silent := leaderSoon, "", 0, ""
 	for attempt := 0; ; attempt++ {
@@ -113,7 +119,6 @@ func (s *Shard) Ready(ctx context.Context) error {
 // Propose replicates a command and returns its result once it is visible on the leader. It releases t, even if t was
 // granted by a former leader.
 func (s *Shard) Propose(ctx context.Context, command record.Command, t Turn) (result record.Result, err error) {
-	admission.Proposed(ctx)
 	err = s.AtLeader(ctx,
 		func(r *Replica) error {
 			made := r.proposeLocal(ctx, []record.Command{command}, s.Host.DataCentre)[0]
@@ -140,8 +145,7 @@ type proposalResult struct {
 // proposeAll proposes a batch to the presumed leader, without retrying. If that node is not the leader, the commands
 // fail with ErrNotLeader and have no effect.
 func (s *Shard) proposeAll(ctx context.Context, commands []record.Command) []proposalResult {
-	admission.Proposed(ctx)
-	defer background.Waiting(ctx).Done()
+	defer waitingForPeer(ctx).Done()
 	if r := s.LocalLeader(); r != nil {
 		return r.proposeLocal(ctx, commands, s.Host.DataCentre)
 	}

@@ -139,7 +139,7 @@ func (g *grantor) grant(to raft.ServerID, term uint64, members lease.Members) bo
 	if r.Host.ReadLeases.IsRetiring() {
 		return false
 	}
-	roundTrip, measured := r.Host.Peers.RoundTrip(string(to))
+	roundTrip, measured := r.Host.Peers.ShortestRoundTrip(string(to))
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.enter(term) {

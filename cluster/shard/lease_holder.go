@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"vertebra/cluster/background"
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/cluster/shard/pending"
@@ -67,7 +66,7 @@ func (h *holder) check() (ahead pending.Snapshot, valid bool) {
 func (h *holder) awaitLogged(ctx context.Context, index uint64) bool {
 	r := h.replica
 	if r.Visible.Load() < index {
-		defer background.Waiting(ctx).Done()
+		defer waitingForPeer(ctx).Done()
 		r.noteVisibility(ctx)
 		bounded, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
 		defer cancel()

@@ -4,8 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-
-	"vertebra/cluster/background"
 )
 
 // ReadBarrier is a linearizable read barrier: it blocks until every write acknowledged before the call is visible locally. It
@@ -55,7 +53,7 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
 // instead of a [barrier], because they cost a waiting read no goroutine.
 func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
 	if !r.Group().Leadership.IsSoleVoter() {
-		defer background.Waiting(ctx).Done()
+		defer waitingForPeer(ctx).Done()
 		r.noteConfirmation(ctx, r.Server)
 	}
 	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)

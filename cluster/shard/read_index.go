@@ -39,11 +39,16 @@ func (at readIndex) tryReach() bool {
 		return false
 	}
 	r.asFollower.markFresh(at.asked)
-	// A leader checks its membership after the confirmation, so that a removed server gets no lease.
-	if at.granted || at.term != 0 && r.Lease.wants(at.asked) {
+	if at.bringsLease() {
 		r.Lease.take(at.asked, at.term)
 	}
 	return true
+}
+
+// bringsLease reports whether the replica gets a lease when it reaches the index. A leader checks its membership after
+// the confirmation, so that a removed server gets none.
+func (at readIndex) bringsLease() bool {
+	return at.granted || at.term != 0 && at.replica.Lease.wants(at.asked)
 }
 
 // reach is like tryReach, but waits for the index.

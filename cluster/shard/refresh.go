@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/consensus/pacing"
 )
 
@@ -15,7 +16,7 @@ import (
 const RefreshInterval = 250 * time.Millisecond
 
 // refresher refreshes the replicas that ask at about the same time in one barrier. A replica's pulling flag is set
-// from its request until its refresh has ended.
+// from its request until the next one may be made.
 type refresher struct {
 	host *Host
 
@@ -49,26 +50,48 @@ func (f *refresher) run() {
 	f.mu.Unlock()
 	began := f.host.Clock.Base.Now()
 	f.host.confirmAll(f.host.Background.Ctx, replicas, func(r *Replica, at readIndex, err error) {
-		if err == nil && at.tryReach() {
-			if _, renews := r.Lease.renewalDelay(began); !renews {
-				r.asFollower.pulling.Store(false)
-				return
-			}
+		switch {
+		case err != nil:
+			f.host.Background.Run(func() { f.retry(r, began) })
+		case at.tryReach():
+			f.renewIfDue(r, began)
+		default:
+			f.reachLater(at)
 		}
-		f.host.Background.Run(func() { f.finish(r, at, err, began) })
 	})
 }
 
-// finish completes a replica's refresh, and requests the next one if its lease is due for renewal before the next poll.
-func (f *refresher) finish(r *Replica, at readIndex, err error, began time.Time) {
-	if err == nil {
-		err = at.reach(r.Ctx)
-	} else {
-		err = r.Refresh(r.Ctx)
+// retry refreshes a replica that the shared barrier has not confirmed.
+func (f *refresher) retry(r *Replica, began time.Time) {
+	if r.Refresh(r.Ctx) != nil {
+		r.asFollower.pulling.Store(false) // staleness grows until the next regular poll
+		return
 	}
-	// After a failure, staleness grows until the next regular poll.
+	f.renewIfDue(r, began)
+}
+
+// renewIfDue ends a refresh, or requests the next one if the lease needs that before the next regular poll.
+func (f *refresher) renewIfDue(r *Replica, began time.Time) {
 	delay, renews := r.Lease.renewalDelay(began)
-	if err == nil && renews && pacing.SleepOn(r.Ctx, r.Clock.Base, delay) {
+	if !renews {
+		r.asFollower.pulling.Store(false)
+		return
+	}
+	f.host.Background.Run(func() { f.endAfter(r, delay, true) })
+}
+
+// reachLater waits for the apply loop without delaying the next renewal, so that a backlog delays each lease only once.
+// The waits are few: one begins in each [leasepolicy.RenewalAge] at most, and each has a timeout.
+func (f *refresher) reachLater(at readIndex) {
+	r := at.replica
+	f.host.Background.Run(func() { _ = at.reach(r.Ctx) }) // after a timeout, a later refresh takes over
+	delay := leasepolicy.RenewalAge - r.Clock.Base.Now().Sub(at.asked)
+	f.host.Background.Run(func() { f.endAfter(r, max(delay, 0), at.bringsLease()) })
+}
+
+// endAfter ends a refresh after a delay. If renews is set, it requests the next one.
+func (f *refresher) endAfter(r *Replica, delay time.Duration, renews bool) {
+	if pacing.SleepOn(r.Ctx, r.Clock.Base, delay) && renews {
 		f.add(r)
 		return
 	}

@@ -7,7 +7,6 @@ import (
 	"iter"
 	"time"
 
-	"vertebra/cluster/background"
 	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -91,7 +90,7 @@ var errServedHere = errors.New("cluster: the shard is served here now")
 // or has just split a shard, that is the only way forward.
 func (s *Shard) callNearest(ctx context.Context, tried *Replica, kind byte,
 	req []byte) (resp []byte, server string, err error) {
-	defer background.Waiting(ctx).Done()
+	defer waitingForPeer(ctx).Done()
 	ctx, cancel := context.WithTimeout(ctx, remoteReadTimeout)
 	defer cancel()
 	for attempt := 0; ; attempt++ {
@@ -218,7 +217,7 @@ func (r *RemoteRead) Outcome(subject record.Subject, request record.RequestID) (
 // ask reads at the view's index from the node that opened the view, falling back to any replica that has reached that
 // index.
 func (r *RemoteRead) ask(what byte, key record.Key, skip int) (bundle, error) {
-	defer background.Waiting(r.ctx).Done()
+	defer waitingForPeer(r.ctx).Done()
 	req := appendReadRequest(nil, r.shard.ID, r.at, what, key, skip)
 	resp, err := []byte(nil), ErrNoReplica
 	if r.server != "" {

@@ -39,7 +39,7 @@ func (s *Shard) RemoteReplicas() []remoteReplica {
 		}
 		at := remoteReplica{server: server, roundTrip: guessFar, rank: xxhash.Sum64String(s.Host.Server + r.Server.Node)}
 		at.sameCentre = s.Host.Places.Centre(r.Server.Node) == s.Host.DataCentre
-		if measured, ok := s.Host.Peers.RoundTrip(server); ok {
+		if measured, ok := s.Host.Peers.ShortestRoundTrip(server); ok {
 			at.roundTrip = measured
 		} else if at.sameCentre {
 			at.roundTrip = guessNear

@@ -99,7 +99,7 @@ func readBarrierAll(ctx context.Context, in []*Replica) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 	defer cancel()
 	var waiting errgroup.Group
-	defer background.Waiting(ctx).Done()
+	defer waitingForPeer(ctx).Done()
 	for _, r := range in {
 		if g := r.Group(); g != nil {
 			leader, _ := g.Leader()

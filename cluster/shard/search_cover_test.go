@@ -37,7 +37,7 @@ func (c *twelveNodes) Centre(node string) string {
 	return ""
 }
 
-func (c *twelveNodes) RoundTrip(server string) (time.Duration, bool) {
+func (c *twelveNodes) ShortestRoundTrip(server string) (time.Duration, bool) {
 	if server == c.slow {
 		return 20 * time.Millisecond, true
 	}

@@ -67,7 +67,7 @@ func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here
 }
 
 func (t *Table) searchRemote(ctx context.Context, q *index.Query, f Freshness, away []*Shard, indexed bool, found *SearchResult) error {
-	defer background.Waiting(ctx).Done()
+	defer waitingForPeer(ctx).Done()
 	if q.Name == "" {
 		return fmt.Errorf("%w: it has no name", ErrUnknownQuery)
 	}

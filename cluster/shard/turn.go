@@ -8,7 +8,6 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"vertebra/cluster/background"
 	"vertebra/storage/record"
 )
 
@@ -82,7 +81,7 @@ func (s *Shard) FinishTurn(id uint64) {
 // TakeTurn tries to get a turn from the leader. On failure the transaction proceeds without one, which its
 // preconditions make safe.
 func (d *Txn) TakeTurn(ctx context.Context) {
-	defer background.Waiting(ctx).Done()
+	defer waitingForPeer(ctx).Done()
 	leader := d.Shard.Leader()
 	if leader == "" || leader == d.Shard.Host.Server || d.turn != (Turn{}) {
 		return // on the leader, the local queue is enough

@@ -68,7 +68,7 @@ func TestBatchHoldsNoPlaceWhileItWaitsForAnotherDataCentre(t *testing.T) {
 			for range places + 20 {
 				streams.Go(func() {
 					err := streamOneWrite(t.Context(), batches, func(ctx context.Context) {
-						admission.Proposed(ctx)
+						admission.Yield(ctx)
 						proposed.Add(1)
 						<-committed
 					})

@@ -9,7 +9,7 @@ import (
 
 // A large batch keeps its place, so that the parsed writes that wait for a core stay few.
 func TestBatchKeepsItsPlaceWhileAWriteNeedsACore(t *testing.T) {
-	propose := func(p *Place) { Proposed(p.Context(context.Background())) }
+	propose := func(p *Place) { Yield(p.Context(context.Background())) }
 	for _, test := range []struct {
 		roundTrip time.Duration
 		second    string // the state of the second write, after the first has finished

@@ -7,10 +7,10 @@ import (
 
 type placeKey struct{}
 
-// Context returns a context through which [Proposed] finds the place. For a nil place it returns ctx.
+// Context returns a context through which [Yield] finds the place. For a nil place it returns ctx.
 //
 // If the place is a batch's, the writes that call [Queue.Wait] with that context are its parts. The batch counts as
-// proposed when none of them has a place or waits for one.
+// distant when none of them has a place or waits for one.
 func (p *Place) Context(ctx context.Context) context.Context {
 	if p == nil {
 		return ctx
@@ -24,9 +24,9 @@ func placeOf(ctx context.Context) *Place {
 	return p
 }
 
-// Proposed reports that the write of ctx, if there is one, now waits for its shard. Across data centres, another write
+// Yield reports that the write of ctx, if there is one, now waits for another node. Across data centres, another write
 // then gets its place, unless more writes are waiting than the distance explains. The caller must still call Leave.
-func Proposed(ctx context.Context) {
+func Yield(ctx context.Context) {
 	if p := placeOf(ctx); p != nil && p.yield() {
 		p.leaveBatch()
 	}
