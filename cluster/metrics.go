@@ -22,6 +22,8 @@ type nodeMetrics struct {
 	diskBytes        *prometheus.Desc
 	written          *prometheus.Desc
 	readAmp          *prometheus.Desc
+	cacheHits        *prometheus.Desc
+	cacheMisses      *prometheus.Desc
 	peersRejected    *prometheus.Desc
 	peersRefused     *prometheus.Desc
 	indexQueue       *prometheus.Desc
@@ -74,6 +76,8 @@ func newNodeMetrics(table *shard.Table, sources metricSources) *nodeMetrics {
 		diskBytes:      desc("vertebra_storage_disk_bytes", "Size of a store on disk.", "store"),
 		written:        desc("vertebra_storage_written_bytes", "Bytes written to disk since the start, compactions included.", "store"),
 		readAmp:        desc("vertebra_storage_read_amplification_runs", "Sorted runs that a read may have to look at.", "store"),
+		cacheHits:      desc("vertebra_storage_cache_hits_total", "Hits by cache: block, record or sketch.", "cache"),
+		cacheMisses:    desc("vertebra_storage_cache_misses_total", "Misses by cache.", "cache"),
 		peersRefused:   desc("vertebra_transport_refused_connections", "Deprecated: use vertebra_transport_rejected_connections_total.", "reason"),
 		peersRejected:  desc("vertebra_transport_rejected_connections_total", "Peer connections that were rejected or closed, by reason: a failed handshake, an unexpected node, or a certificate that is no longer trusted.", "reason"),
 		indexQueue:     desc("vertebra_index_queue_documents", "Documents that bleve does not have yet."),
@@ -95,7 +99,7 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 		c.Describe(to)
 	}
 	for _, d := range []*prometheus.Desc{
-		m.visible, m.applied, m.queuedPayloads, m.leading, m.diskBytes, m.written, m.readAmp,
+		m.visible, m.applied, m.queuedPayloads, m.leading, m.diskBytes, m.written, m.readAmp, m.cacheHits, m.cacheMisses,
 		m.peersRejected, m.peersRefused, m.indexQueue, m.indexLag, m.indexDocuments, m.indexSegments, m.indexDisk, m.indexRefused, m.indexRemaining,
 		m.readOnly, m.slow, m.clockAhead, m.diskFree, m.roundTrip, m.lag, m.leases, m.declinesLeases,
 		m.sealedFiles, m.sealedNewest,
@@ -139,6 +143,12 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 		gauge(m.diskBytes, float64(s.DiskBytes), name)
 		gauge(m.written, float64(s.BytesWritten), name)
 		gauge(m.readAmp, float64(s.ReadAmp), name)
+	}
+	for name, c := range map[string]storage.CacheMetrics{
+		"block": {Hits: stored.CacheHits, Misses: stored.CacheMisses}, "record": stored.Records, "sketch": stored.Sketches,
+	} {
+		to <- prometheus.MustNewConstMetric(m.cacheHits, prometheus.CounterValue, float64(c.Hits), name)
+		to <- prometheus.MustNewConstMetric(m.cacheMisses, prometheus.CounterValue, float64(c.Misses), name)
 	}
 	if t := m.sources.connections.Transport; t != nil {
 		peers := t.Metrics()

@@ -14,6 +14,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/slowlog"
 	"vertebra/cluster/transfer"
 	"vertebra/storage"
 )
@@ -42,6 +43,7 @@ type Node struct {
 	watchdog  *watchdog
 	peers     *peerServer
 	metrics   *nodeMetrics
+	slow      *slowlog.Log
 
 	deferred deferredTasks
 	closing  sync.Once

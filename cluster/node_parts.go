@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/slowlog"
 	"vertebra/consensus/transport"
 )
 
@@ -49,6 +50,7 @@ func newNode(config Config) *Node {
 	n.watchdog = newWatchdog(n.table, n.disk, watchdogConfig{
 		nodeID: c.NodeID, cores: c.Cores, coreWait: c.coreWait(), hasCutLink: n.control.Monitor.HasCutLink,
 	})
+	n.slow = slowlog.New(c.NodeID, n.longestRoundTrip)
 	n.peers = newPeerServer(n.table, n.replicas, newForwardedQueue(n.host, c), peerHandlers{
 		clock:       n.control.HandleClock,
 		control:     n.control.HandleRPC,
@@ -58,6 +60,7 @@ func newNode(config Config) *Node {
 		drainTimers: n.jobs.HandleDrainTimers,
 		snapshot:    n.snapshots.Serve,
 		ready:       n.Ready,
+		slow:        n.slow,
 	})
 	n.metrics = newNodeMetrics(n.table, metricSources{
 		watchdog:    n.watchdog,

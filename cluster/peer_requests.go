@@ -13,6 +13,7 @@ import (
 	"vertebra/cluster/admission"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/slowlog"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
 	"vertebra/storage/record"
@@ -38,6 +39,7 @@ type peerHandlers struct {
 	drainTimers func(ctx context.Context, s *shard.Shard, to int64) ([]byte, error)
 	snapshot    func(ctx context.Context, to string, head []byte, conn net.Conn) error
 	ready       func(context.Context) error
+	slow        *slowlog.Log
 }
 
 func newPeerServer(table *shard.Table, replicas *replicaSet, forwarded *admission.Queue, handlers peerHandlers) *peerServer {
@@ -50,6 +52,11 @@ var errPanicked = errors.New("cluster: panic")
 // handle handles a request from another node. Ordinary failures are encoded in the response. It returns an error
 // only for a malformed request or a panic, which it recovers so that one request cannot crash the node.
 func (p *peerServer) handle(ctx context.Context, from transport.Peer, kind byte, body []byte) (resp []byte, err error) {
+	if kind&shard.Timed != 0 {
+		return shard.ServeTimed(ctx, func(ctx context.Context) ([]byte, error) {
+			return p.handle(ctx, from, kind&^shard.Timed, body)
+		})
+	}
 	ctx, span := p.host.StartSpanKind(ctx, shard.SpanRPCServer, trace.SpanKindServer)
 	if span.On() {
 		span.Call(kind, p.host.Places.Centre(from.Node))
@@ -93,6 +100,10 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 		}))
 	case shard.CallBackup:
 		return shard.EncodeResponse(p.handlers.backup(ctx, body))
+	case shard.CallSlowRequests:
+		return shard.EncodeResponse(shard.HandleJSON(body, func(q slowlog.Query) (slowlog.Report, error) {
+			return p.handlers.slow.Find(q), nil
+		}))
 	case shard.CallHistory:
 		return shard.EncodeResponse(shard.HandleJSON(body, p.handleHistory))
 	}

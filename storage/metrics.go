@@ -14,6 +14,19 @@ type Metrics struct {
 	CacheHits, CacheMisses int64
 	// CacheBytes is the current size of the block cache.
 	CacheBytes int64
+	// Records and Sketches count the look-ups in the record cache and the sketch cache.
+	Records, Sketches CacheMetrics
+}
+
+// CacheMetrics counts the look-ups in a cache.
+type CacheMetrics struct{ Hits, Misses int64 }
+
+func (m *CacheMetrics) count(hit bool) {
+	if hit {
+		m.Hits++
+	} else {
+		m.Misses++
+	}
 }
 
 // DatabaseMetrics holds the statistics of one pebble database.
@@ -36,6 +49,7 @@ func (s *Store) Metrics() Metrics {
 		// The cache is shared, and each database counts all of it.
 		CacheHits: state.BlockCache.Hits, CacheMisses: state.BlockCache.Misses,
 		CacheBytes: state.BlockCache.Size,
+		Records:    s.reads.metrics(), Sketches: s.sketches.metrics(),
 	}
 }
 

@@ -39,6 +39,7 @@ type readStripe struct {
 	mu         sync.Mutex
 	young, old map[uint64]cachedVersion
 	bytes      int // approximate size of young
+	lookups    CacheMetrics
 	seen       [readSeen]uint32
 }
 
@@ -70,8 +71,10 @@ func (c *readCache) get(hash uint64, key []byte, v *View) (value []byte, index u
 	if !ok {
 		kept, ok = s.old[hash]
 	}
+	ok = ok && kept.index <= v.at && kept.key == string(key) && v.epoch == c.epoch.Load()
+	s.lookups.count(ok)
 	s.mu.Unlock()
-	if !ok || kept.index > v.at || kept.key != string(key) || v.epoch != c.epoch.Load() {
+	if !ok {
 		return nil, 0, false
 	}
 	return kept.value, kept.index, true
@@ -182,4 +185,15 @@ func (c *readCache) forget() {
 		s.young, s.old, s.bytes = nil, nil, 0
 		s.mu.Unlock()
 	}
+}
+
+func (c *readCache) metrics() (m CacheMetrics) {
+	for i := range c.stripes {
+		s := &c.stripes[i]
+		s.mu.Lock()
+		m.Hits += s.lookups.Hits
+		m.Misses += s.lookups.Misses
+		s.mu.Unlock()
+	}
+	return m
 }

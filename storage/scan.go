@@ -27,21 +27,21 @@ func scan(r pebble.Reader, s span) iter.Seq2[pair, error] {
 			yield(pair{}, err)
 			return
 		}
-		walk(it, yield)
+		walk(it, nil, yield)
 	}
 }
 
 // walk yields everything within an iterator's bounds and closes it.
-func walk(it *pebble.Iterator, yield func(pair, error) bool) {
+func walk(it *pebble.Iterator, timer ReadTimer, yield func(pair, error) bool) {
 	for ok := it.First(); ok; ok = it.Next() {
 		value, err := it.ValueAndErr()
 		if !yield(pair{key: it.Key(), value: value}, err) || err != nil {
-			it.Close() // the caller has stopped, so errors are irrelevant
+			closeIterator(it, timer) // the caller has stopped, so errors are irrelevant
 			return
 		}
 	}
 	// An iterator's Close returns the error that stopped it.
-	if err := it.Close(); err != nil {
+	if err := closeIterator(it, timer); err != nil {
 		yield(pair{}, err)
 	}
 }

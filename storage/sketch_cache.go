@@ -35,10 +35,11 @@ type sketchCache struct {
 	// clock counts registrations and fills. A view reads it before it creates its iterator. It is written under mu.
 	clock atomic.Uint64
 
-	mu     sync.Mutex // guards the fields below and every cachedRun
-	runs   map[runKey]*cachedRun
-	recent list.List // of *cachedRun, most recently used first
-	bytes  int
+	mu      sync.Mutex // guards the fields below and every cachedRun
+	runs    map[runKey]*cachedRun
+	recent  list.List // of *cachedRun, most recently used first
+	bytes   int
+	lookups CacheMetrics
 }
 
 // runKey identifies a run.
@@ -116,6 +117,7 @@ func newSketchCache(maxBytes int) *sketchCache {
 func (c *sketchCache) find(key runKey, v *View) (rows sketchRows, found bool, unfilled *cachedRun) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	defer func() { c.lookups.count(found) }()
 	run := c.runs[key]
 	switch {
 	case run == nil || v.sketchClock < run.since:
@@ -223,4 +225,10 @@ func (c *sketchCache) drop(run *cachedRun) {
 	delete(c.runs, run.key)
 	c.recent.Remove(run.element)
 	c.bytes -= runOverhead + run.rows.size()
+}
+
+func (c *sketchCache) metrics() CacheMetrics {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lookups
 }

@@ -26,6 +26,7 @@ type View struct {
 	// outgrown is set if a merge occurred between reading bounds and creating the iterator. Records are still readable,
 	// but postings may have moved.
 	outgrown bool
+	timer    ReadTimer // may be nil
 }
 
 // View opens a view of the shard at a log index. The caller must close it. View returns [ErrNotApplied] if the index
@@ -107,7 +108,7 @@ func (v *View) open() error {
 	}
 	err := v.checkOpened()
 	if err != nil {
-		v.own.close()
+		v.own.close(v.timer)
 	}
 	return err
 }
@@ -128,7 +129,8 @@ func (v *View) Close() {
 	if v.shard == nil {
 		return
 	}
-	v.own.close()
+	v.own.close(v.timer)
+	v.timer = nil
 	store := v.shard.store
 	v.shard, v.iterators = nil, &v.own
 	store.views.Put(v)
@@ -388,7 +390,7 @@ func (v *View) scan(s span) iter.Seq2[pair, error] {
 			yield(pair{}, err)
 			return
 		}
-		walk(it, yield)
+		walk(it, v.timer, yield)
 	}
 }
 
@@ -424,12 +426,12 @@ func (v *View) visible(s span, skip func(key []byte) []byte) iter.Seq2[pair, err
 			}
 			value, err := it.ValueAndErr()
 			if !yield(pair{key: it.Key(), value: value}, err) || err != nil {
-				it.Close() // the caller has stopped, so errors are irrelevant
+				closeIterator(it, v.timer) // the caller has stopped, so errors are irrelevant
 				return
 			}
 			ok = it.NextPrefix()
 		}
-		if err := it.Close(); err != nil {
+		if err := closeIterator(it, v.timer); err != nil {
 			yield(pair{}, err)
 		}
 	}

@@ -52,7 +52,7 @@ func GroupViews(views []*View) (*ViewGroup, error) {
 
 // Close closes the group's views.
 func (g *ViewGroup) Close() {
-	g.iterators.close()
+	g.iterators.close(g.views[0].timer)
 	for _, v := range g.views {
 		v.Close()
 	}
@@ -123,10 +123,10 @@ func (i *iterators) open(store *Store) (err error) {
 	return nil
 }
 
-func (i *iterators) close() {
+func (i *iterators) close(timer ReadTimer) {
 	for _, it := range [...]*pebble.Iterator{i.it, i.spare} {
 		if it != nil {
-			it.Close() // reads have already reported any error
+			closeIterator(it, timer) // reads have already reported any error
 		}
 	}
 	i.it, i.spare = nil, nil

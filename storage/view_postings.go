@@ -121,7 +121,7 @@ func (v *View) returnPostingIterator(it *pebble.Iterator) {
 	if v.spare == nil {
 		v.spare = it
 	} else {
-		it.Close() // any error has been yielded
+		closeIterator(it, v.timer) // any error has been yielded
 	}
 }
 

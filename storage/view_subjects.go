@@ -17,7 +17,7 @@ func (v *View) Subjects(tables []record.Table, from record.Cursor, high record.S
 	if err != nil {
 		return nil, from, err
 	}
-	defer func() { err = errors.Join(err, it.Close()) }()
+	defer func() { err = errors.Join(err, closeIterator(it, v.timer)) }()
 	for next = from; it.SeekGE(appendSlot(nil, next.Slot)); next = (record.Cursor{Slot: next.Slot + 1}) {
 		if slot := slotOf(it.Key()); slot != next.Slot {
 			next = record.Cursor{Slot: slot}

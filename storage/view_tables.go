@@ -34,5 +34,5 @@ func (v *View) CandidateTables(subject record.Subject, last record.Table) ([]rec
 			break // the next seek would clear the error, which Close returns
 		}
 	}
-	return tables, it.Close()
+	return tables, closeIterator(it, v.timer)
 }

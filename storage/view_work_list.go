@@ -32,7 +32,7 @@ func (v *View) workList(s span, yield func(Posting, error) bool) (steps int) {
 		yield(Posting{}, err)
 		return 0
 	}
-	defer it.Close() // any error has been yielded
+	defer closeIterator(it, v.timer) // any error has been yielded
 	w := workListScan{view: v, it: it, start: bytes.Clone(s.low)}
 	for _, g := range v.gaps[v.gaps.search(s.low):] {
 		if bytes.Compare(g.low, s.high) >= 0 {

@@ -141,7 +141,7 @@ func (w *Connections) Call(ctx context.Context, server string, kind byte, body [
 
 // failoverOf returns the failover condition of an RPC, or nil if the caller must wait for the response.
 func failoverOf(kind byte) func() bool {
-	switch kind {
+	switch kind &^ shard.Timed {
 	case shard.CallProve, shard.CallVisible, shard.CallTurn, shard.CallView, shard.CallHintedView, shard.CallRead,
 		shard.CallSearch:
 		return anywhere
@@ -164,13 +164,12 @@ func (w *Connections) CallUnless(
 	if hop.On() {
 		hop.Call(kind, w.host.CentreOfServer(server))
 	}
-	var resp []byte
-	var err error
-	if via := w.relayFor(server); via != "" && isRelayable(kind) {
-		resp, err = w.relay(ctx, via, server, kind, body, elsewhere)
-	} else {
-		resp, err = w.Transport.CallWithFailover(ctx, raft.ServerID(server), kind, body, elsewhere)
-	}
+	resp, err := w.host.TimeCall(ctx, server, kind, func(kind byte) ([]byte, error) {
+		if via := w.relayFor(server); via != "" && isRelayable(kind) {
+			return w.relay(ctx, via, server, kind, body, elsewhere)
+		}
+		return w.Transport.CallWithFailover(ctx, raft.ServerID(server), kind, body, elsewhere)
+	})
 	hop.EndCall(resp, err)
 	return resp, err
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus"
 )
 
@@ -21,6 +22,7 @@ type activity struct {
 	probe     operation     // the outstanding probe of the raft loop
 	lastProbe time.Duration // an uptime; owned by the caller of ProbeRaftLoop
 	stuck     atomic.Bool   // written under mu
+	stalled   atomic.Int64  // the total duration of the finished appends that were stalls
 
 	mu     sync.Mutex
 	moving context.Context // cancelled when the replica gets stuck
@@ -133,7 +135,7 @@ func (r *Replica) awaitLog(ctx context.Context, visible uint64) error {
 	defer done()
 	bounded, cancel := context.WithTimeout(moving, logWaitTimeout)
 	defer cancel()
-	if r.Visible.Wait(bounded, visible) == nil {
+	if r.awaitVisible(bounded, visible, readtrace.CatchUp) == nil {
 		return nil
 	}
 	if ctx.Err() != nil {
@@ -186,7 +188,13 @@ func (l WatchedLog) Append(first uint64, entries [][]byte) error {
 	l.Replica.throttleCatchUp(entries)
 	h, appending := l.Replica.Host, &l.Replica.activity.appending
 	began := appending.begin(h)
-	defer func() { h.Disk.RecordAppend(appending.end(h, began)) }()
+	defer func() {
+		now, took := appending.end(h, began)
+		if h.isStall(took) {
+			l.Replica.activity.stalled.Add(int64(took))
+		}
+		h.Disk.RecordAppend(now, took)
+	}()
 	if err := h.Disk.WaitForLogSpace(l.Replica.Ctx); err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func (r *Replica) noteVisibility(ctx context.Context) {
 
 // traceForPeer returns the context in which to serve a peer's request. It has a trace if the peer has asked for one.
 func traceForPeer(ctx context.Context, f Freshness) context.Context {
-	if !f.traced {
+	if !f.traced || readtrace.From(ctx) != nil {
 		return ctx
 	}
 	return readtrace.New(ctx)

@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster/admission"
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus"
 	"vertebra/storage/record"
 )
@@ -81,15 +82,23 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 		if patience == nil { // created lazily, as a timer would dominate the cost of a read
 			patience = s.Host.Clock.Base.After(LeaderTimeout)
 		}
-		select {
-		case <-s.Host.Clock.Base.After(wait):
-			wait = min(wait+wait/2, LeaderPoll)
-		case <-patience:
-			return Retry(ErrUnavailable, time.Second)
-		case <-ctx.Done():
+		if !s.Host.pause(ctx, readtrace.Election, wait, patience) {
 			return Retry(ErrUnavailable, time.Second)
 		}
+		wait = min(wait+wait/2, LeaderPoll)
 	}
+}
+
+// pause waits for d before a retry. It returns false if ctx ends or timeout fires first. timeout may be nil.
+func (h *Host) pause(ctx context.Context, cause readtrace.Cause, d time.Duration, timeout <-chan time.Time) bool {
+	defer readtrace.Begin(ctx, cause).End()
+	select {
+	case <-h.Clock.Base.After(d):
+		return true
+	case <-timeout:
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // hint returns the leader named by the last redirect, unless it is this node or the server just tried.
@@ -171,7 +180,9 @@ func (r *Replica) proposeLocal(ctx context.Context, commands []record.Command, f
 	ctx, done := r.UntilStuck(ctx)
 	defer done()
 	if held := r.AsLeader.eventsHeld.Load(); held != nil && slices.ContainsFunc(commands, isHeld) {
+		wait := readtrace.Begin(ctx, readtrace.Resharding)
 		<-*held // a second at most
+		wait.End()
 	}
 	made := make([]proposalResult, len(commands))
 	proposals := make([]consensus.Proposal, 0, len(commands))
@@ -185,7 +196,10 @@ func (r *Replica) proposeLocal(ctx context.Context, commands []record.Command, f
 		p.Measure = hop.On() && len(proposals) == 0
 		proposals, places = append(proposals, p), append(places, i)
 	}
-	for i, resp := range r.Group().ProposeAll(ctx, proposals) {
+	wait := r.beginLogWait(ctx, readtrace.Replication)
+	responses := r.Group().ProposeAll(ctx, proposals)
+	wait.end()
+	for i, resp := range responses {
 		hop.Stages(resp.Stages)
 		made[places[i]] = r.awaitResult(ctx, resp)
 	}
@@ -222,7 +236,7 @@ func (r *Replica) awaitResult(ctx context.Context, resp consensus.ProposalResult
 	}
 	r.AsLeader.led.Add(1)
 	result := resp.Result.(record.Result)
-	if err := r.Visible.Wait(ctx, max(result.Index, result.ReplayIndex)); err != nil {
+	if err := r.awaitVisible(ctx, max(result.Index, result.ReplayIndex), readtrace.LeaseHolders); err != nil {
 		return proposalResult{err: errors.Join(ErrOutcomeUnknown, err)}
 	}
 	return proposalResult{result: result}

@@ -10,6 +10,7 @@ import (
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/cluster/shard/pending"
+	"vertebra/cluster/shard/readtrace"
 )
 
 // leaseWaitTimeout is how long a leased read waits for a logged entry to become visible before it contacts the leader.
@@ -70,7 +71,7 @@ func (h *holder) awaitLogged(ctx context.Context, index uint64) bool {
 		r.noteVisibility(ctx)
 		bounded, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
 		defer cancel()
-		if r.Visible.Wait(bounded, index) != nil {
+		if r.awaitVisible(bounded, index, readtrace.Conflict) != nil {
 			return false
 		}
 	}

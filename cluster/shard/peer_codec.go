@@ -198,6 +198,8 @@ const (
 	CallRestored byte = 33
 	// CallCopy fetches the [CopyClaim] of a node's replica. It needs versions.Release5.
 	CallCopy byte = 36
+	// CallSlowRequests fetches a node's recent slow requests. Releases before versions.Release6 reject it.
+	CallSlowRequests byte = 40
 )
 
 // EncodeResponse builds an RPC response: the status for err, followed by body if err is nil.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+
+	"vertebra/cluster/shard/readtrace"
 )
 
 // ReadBarrier is a linearizable read barrier: it blocks until every write acknowledged before the call is visible locally. It
@@ -32,9 +34,12 @@ func (r *Replica) followerBarrier(ctx context.Context, leader string) error {
 		hop.at(r.Host.CentreOfServer(leader))
 	}
 	r.noteConfirmation(ctx, leader)
+	wait := readtrace.Begin(ctx, readtrace.Confirmation)
+	defer wait.EndFor(leader)
 	err := r.catchUp(ctx, leader)
 	if errors.Is(err, ErrNotLeader) { // the read now waits for a new leader
 		r.noteVisibility(ctx)
+		blameLeader(ctx, wait)
 	}
 	hop.End(err)
 	return err
@@ -52,14 +57,20 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
 // confirmWithQuorum is like ConfirmLeadership but always contacts a quorum. It uses the rounds of package consensus
 // instead of a [barrier], because they cost a waiting read no goroutine.
 func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
+	var wait readtrace.Wait
 	if !r.Group().Leadership.IsSoleVoter() {
 		defer waitingForPeer(ctx).Done()
 		r.noteConfirmation(ctx, r.Server)
+		wait = readtrace.Begin(ctx, readtrace.Confirmation)
+		defer wait.End()
 	}
 	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
 	asked := r.Clock.Base.Now()
 	term, err := r.Group().Leadership.ConfirmLeadership(ctx)
 	err = fromConsensus(err)
+	if errors.Is(err, ErrNotLeader) {
+		blameLeader(ctx, wait)
+	}
 	var at readIndex
 	if err == nil {
 		at, err = leaderReadIndex(r, term, asked)

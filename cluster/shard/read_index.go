@@ -3,6 +3,8 @@ package shard
 import (
 	"context"
 	"time"
+
+	"vertebra/cluster/shard/readtrace"
 )
 
 // readIndex is the result of confirming a leader. Once index is visible on the replica, so is every write that was
@@ -70,7 +72,7 @@ func (at readIndex) wait(ctx context.Context) error {
 	r.noteVisibility(ctx)
 	ctx, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 	defer cancel()
-	if r.Visible.Wait(ctx, at.index) != nil {
+	if r.awaitVisible(ctx, at.index, readtrace.Election) != nil {
 		return Retry(ErrUnavailable, time.Second)
 	}
 	return nil

@@ -7,8 +7,8 @@ import (
 	"iter"
 	"time"
 
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/cluster/versions"
-	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -115,7 +115,7 @@ func (s *Shard) callNearest(ctx context.Context, tried *Replica, kind byte,
 		if err == nil || errors.Is(err, ErrNoReplica) || ctx.Err() != nil {
 			err = Retry(ErrUnavailable, time.Second)
 		}
-		if !pacing.SleepOn(ctx, s.Host.Clock.Base, LeaderPoll) {
+		if !s.Host.pause(ctx, readtrace.Peer, LeaderPoll, nil) {
 			return nil, "", err
 		}
 		if r := s.Serving(); r != nil && r != tried {
@@ -311,7 +311,7 @@ func (s *Shard) HandleRead(ctx context.Context, body []byte) ([]byte, error) {
 	if r == nil || r.Group() == nil {
 		return nil, ErrNoReplica
 	}
-	if err := r.Visible.Wait(ctx, at); err != nil {
+	if err := r.awaitVisible(ctx, at, readtrace.CatchUp); err != nil {
 		return nil, Retry(ErrUnavailable, time.Second)
 	}
 	state := r.State
@@ -325,6 +325,7 @@ func (s *Shard) HandleRead(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, AsNoReplica(err)
 	}
 	defer view.Close()
+	view.SetReadTimer(readtrace.From(ctx))
 	if !view.Bounds().Owns(key.Slot()) {
 		return nil, ErrMoved
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
@@ -248,6 +249,7 @@ const (
 // true. Using the replicas keeps requests independent of the control group.
 func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) error {
 	defer background.Waiting(ctx).Done()
+	defer readtrace.Begin(ctx, readtrace.Resharding).End()
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
 	for attempt, wait := 0, leaderSoon; !known(attempt); attempt, wait = attempt+1, pacing.Double(wait, LeaderPoll) {

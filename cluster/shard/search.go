@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -88,6 +89,7 @@ func (t *Table) viewAtPosition(ctx context.Context, found SearchResult, subject 
 			v.Close()
 			return &View{Reading: &RemoteRead{ctx: ctx, shard: s, at: at.Index}, Place: at, age: found.Age}, nil
 		} else if err == nil {
+			v.SetReadTimer(readtrace.From(ctx))
 			return &View{Reading: v, Place: at, age: found.Age}, nil
 		}
 	}
@@ -163,7 +165,7 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Search
 			if waited += LeaderPoll; waited > indexWaitTimeout || t.Host.Workers.Indexer.Remaining() > indexWaitTimeout || ctx.Err() != nil {
 				break
 			}
-			<-t.Host.Clock.Base.After(LeaderPoll)
+			t.Host.pause(ctx, readtrace.SearchIndex, LeaderPoll, nil)
 			continue
 		}
 		found, err := t.searchAll(ctx, q, routes.fresh(f), here, away, indexed)

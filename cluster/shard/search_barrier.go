@@ -9,6 +9,7 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard/pending"
+	"vertebra/cluster/shard/readtrace"
 )
 
 // awaitAll waits until all replicas satisfy f and returns the greatest age. It waits concurrently, so the cost is one
@@ -100,6 +101,7 @@ func readBarrierAll(ctx context.Context, in []*Replica) (err error) {
 	defer cancel()
 	var waiting errgroup.Group
 	defer waitingForPeer(ctx).Done()
+	defer readtrace.Begin(ctx, readtrace.Confirmation).End()
 	for _, r := range in {
 		if g := r.Group(); g != nil {
 			leader, _ := g.Leader()

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -91,6 +92,7 @@ func (s *Shard) isUnavailable(ctx context.Context) bool {
 // anyLeaderless waits until the probes have decided, and reports whether one found its shard leaderless.
 func anyLeaderless(ctx context.Context, probes []*leaderProbe) bool {
 	defer background.Waiting(ctx).Done()
+	defer readtrace.Begin(ctx, readtrace.Election).End()
 	for _, p := range probes {
 		select {
 		case <-p.decided:

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -94,11 +95,7 @@ func (t *Table) searchRemote(ctx context.Context, q *index.Query, f Freshness, a
 			continue
 		}
 		clear(failing) // they may have recovered
-		select {
-		case <-t.Host.Clock.Base.After(LeaderPoll):
-		case <-patience:
-			return Retry(ErrUnavailable, time.Second)
-		case <-ctx.Done():
+		if !t.Host.pause(ctx, readtrace.Peer, LeaderPoll, patience) {
 			return Retry(ErrUnavailable, time.Second)
 		}
 	}

@@ -3,8 +3,10 @@ package shard
 import (
 	"context"
 	"errors"
+	"time"
 
 	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage"
 )
 
@@ -55,6 +57,7 @@ func (s *searchSource) openWithIndex(h *Host) (at Position, err error) {
 	if at, err = s.openViews(); err != nil {
 		return at, err
 	}
+	defer readtrace.From(s.ctx).Since(readtrace.SearchIndex, time.Now())
 	for i, r := range s.replicas {
 		if err := h.Workers.Indexer.catchUp(r, epochs[i], s.Views[i]); err != nil {
 			return at, err

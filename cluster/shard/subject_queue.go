@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage/record"
 )
 
@@ -73,6 +74,7 @@ func (q *SubjectQueue) Enter(ctx context.Context, s record.Subject) error {
 	l.waiting = append(l.waiting, turn)
 	stripe.mu.Unlock()
 	defer background.Waiting(ctx).Done()
+	defer readtrace.Begin(ctx, readtrace.Conflict).End()
 	select {
 	case <-turn:
 		return nil

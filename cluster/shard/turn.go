@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage/record"
 )
 
@@ -103,8 +104,13 @@ func (d *Txn) TakeTurn(ctx context.Context) {
 	if !asks {
 		return
 	}
+	wait := readtrace.Begin(ctx, readtrace.Conflict)
+	defer wait.EndFor(leader)
 	select {
 	case d.turn = <-given:
+		if d.turn == (Turn{}) && s.Leader() != leader {
+			blameLeader(ctx, wait)
+		}
 	case <-ctx.Done():
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -67,18 +68,17 @@ func (d *Txn) RetryUntilFinal(ctx context.Context, res TxnResult, err error) (Tx
 				return TxnResult{}, d.failure(err)
 			}
 		} else if attempt > 1 || !errors.Is(err, ErrRetryTxn) {
+			cause := readtrace.Conflict
 			if errors.Is(err, ErrOutcomeUnknown) {
-				wait = maxTxnBackoff // allow time for an election
+				cause, wait = readtrace.Election, maxTxnBackoff
 			}
 			backoff := background.Waiting(ctx)
-			select {
-			case <-d.Shard.Host.Clock.Base.After(rand.N(wait)):
-				backoff.Done()
-				wait = pacing.Double(wait, maxTxnBackoff)
-			case <-ctx.Done():
-				backoff.Done()
+			paused := d.Shard.Host.pause(ctx, cause, rand.N(wait), nil)
+			backoff.Done()
+			if !paused {
 				return TxnResult{}, d.failure(Retry(ErrContended, time.Second))
 			}
+			wait = pacing.Double(wait, maxTxnBackoff)
 		}
 		if !errors.Is(err, errUnconfirmed) {
 			d.TakeTurn(ctx)

@@ -8,6 +8,7 @@ import (
 
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/pending"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -229,12 +230,13 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 		if err == nil {
 			b := v.Bounds()
 			if at >= b.Since {
+				v.SetReadTimer(readtrace.From(ctx))
 				return v, LogPosition{r.ID, b.Generation, at}, nil
 			}
 			v.Close()
 			r.noteVisibility(ctx)
 			bounded, cancel := context.WithTimeout(ctx, ConfirmTimeout)
-			err := r.Visible.Wait(bounded, b.Since)
+			err := r.awaitVisible(bounded, b.Since, readtrace.Resharding)
 			cancel()
 			if err != nil {
 				return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
@@ -251,7 +253,7 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 			return nil, LogPosition{}, err
 		}
 		r.noteVisibility(ctx)
-		if err := r.Visible.Wait(ctx, r.State.Floor()); err != nil {
+		if err := r.awaitVisible(ctx, r.State.Floor(), readtrace.CatchUp); err != nil {
 			return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
 		}
 	}

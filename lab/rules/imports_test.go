@@ -117,8 +117,9 @@ var forbidden = []struct {
 	{"the server knows the services only through the list that it is given", func(i imports) bool {
 		return i.own && !i.test && within(i.from, "api/server") && isService(i.to) && !deliversEvents(i.from, i.to)
 	}},
-	{"pages are clients of the HTTP interfaces: they may import only the types of callers, FHIR and placement", func(i imports) bool {
-		return i.own && within(i.from, "api/web") && !within(i.to, "api/web", "api/framework/access", "api/fhir", "cluster/placement")
+	{"pages are clients of the HTTP interfaces: they may import only the types of callers, FHIR, placement and slow requests", func(i imports) bool {
+		return i.own && within(i.from, "api/web") &&
+			!within(i.to, "api/web", "api/framework/access", "api/fhir", "cluster/placement", "cluster/slowlog")
 	}},
 	{"the scheduler is a leaf, so that services can use it", func(i imports) bool {
 		return i.own && i.from == scheduler
@@ -134,7 +135,7 @@ var forbidden = []struct {
 		return i.own && !i.test && (i.from == rules || i.from == "cluster/shard/leasepolicy" && !within(i.to, rules, pacing))
 	}},
 	{"the selection of candidates needs no replica", func(i imports) bool {
-		return i.own && i.from == "cluster/shard/candidates" && !within(i.to, "storage", "index")
+		return i.own && i.from == "cluster/shard/candidates" && !within(i.to, "storage", "index", "cluster/shard/readtrace")
 	}},
 	{"only storage imports pebble", func(i imports) bool {
 		// bench/peers uses Pebble as its baseline, and labdisk implements Pebble's file system.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"vertebra/cluster/shard/readtrace"
 )
 
 // The estimated CPU times of the steps of a search. Elapsed time would also count waits for the disk and for a core.
@@ -79,6 +81,9 @@ func (t *Ticket) spend(ctx context.Context, work time.Duration) error {
 	}
 	t.nextTurn, t.class = t.work+searchSlice, bits.Len64(uint64(t.work/time.Millisecond))/2
 	t.enqueue()
+	if len(t.admitted) == 0 {
+		defer readtrace.Begin(ctx, readtrace.SearchSlot).End()
+	}
 	select {
 	case t.hasSlot = <-t.admitted:
 	case <-ctx.Done():

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 )
 
-// Events is a set of things that happened during a read.
+// Events is a set of things that happened during a request.
 type Events uint32
 
 const (
@@ -13,17 +13,21 @@ const (
 	Viewed Events = 1 << iota
 	// Searched means that the request ran a search.
 	Searched
-	// Wrote means that the request ran a transaction, although its operation is a read.
+	// Wrote means that the request is a write, or ran a transaction although its operation is a read.
 	Wrote
 	// Waited means that the request waited for a node in another data centre.
 	Waited
 )
 
-// Trace collects the events of one request. It is also the context that carries them, which saves an allocation. It is
-// safe for concurrent use. Note and Has may be called on a nil Trace, which has no events.
+// Trace collects the events and waits of one request. It is also the context that carries them, which saves an
+// allocation. It is safe for concurrent use. A nil Trace records nothing.
 type Trace struct {
 	context.Context
 	events atomic.Uint32
+	// storeMicros is kept apart from the ledger, so that a read that misses the caches needs none.
+	storeMicros atomic.Uint32
+	// ledger is nil until the first wait.
+	ledger atomic.Pointer[ledger]
 }
 
 type traceKey struct{}

@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/cluster/slowlog"
+)
+
+// slowRequestsTimeout is how long a node may take to list its slow requests.
+const slowRequestsTimeout = 2 * time.Second
+
+// SlowLog returns the log of the slow requests that this node has served.
+func (n *Node) SlowLog() *slowlog.Log { return n.slow }
+
+// SlowRequests searches the slow logs of all nodes. It needs no leader.
+func (n *Node) SlowRequests(ctx context.Context, q slowlog.Query) slowlog.Report {
+	ctx, cancel := context.WithTimeout(ctx, slowRequestsTimeout)
+	defer cancel()
+	nodes := n.control.Directory.Load().Nodes
+	reports := make([]slowlog.Report, len(nodes))
+	var wg sync.WaitGroup
+	for i, node := range nodes {
+		if node.State == placement.Removed || node.ID == n.config.NodeID {
+			continue
+		}
+		wg.Go(func() {
+			err := n.host.CallJSON(ctx, node.Server().String(), shard.CallSlowRequests, q, &reports[i])
+			if err != nil {
+				reports[i] = slowlog.Report{Missing: []string{node.ID}}
+			}
+		})
+	}
+	wg.Wait()
+	return q.Merge(append(reports, n.slow.Find(q)))
+}
+
+// longestRoundTrip returns the round trip to the farthest live node, without the delays of a busy one.
+func (n *Node) longestRoundTrip() (longest time.Duration) {
+	peers := &n.control.Connections
+	if peers.Transport == nil {
+		return 0
+	}
+	for _, server := range peers.Others() {
+		trip, _ := peers.Transport.ShortestRTT(raft.ServerID(server))
+		longest = max(longest, trip)
+	}
+	return longest
+}

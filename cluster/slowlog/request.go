@@ -1,0 +1,131 @@
+package slowlog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard/readtrace"
+)
+
+// Millis is a duration in milliseconds.
+type Millis float64
+
+// MillisOf converts a duration, to the microsecond.
+func MillisOf(d time.Duration) Millis { return Millis(d.Microseconds()) / 1000 }
+
+// String formats the duration with its unit.
+func (m Millis) String() string {
+	if m < 10 {
+		return fmt.Sprintf("%.1f ms", float64(m))
+	}
+	return fmt.Sprintf("%.0f ms", float64(m))
+}
+
+// Request describes a slow request.
+type Request struct {
+	// ID is the request ID in lower case, or "" if the client sent no UUID.
+	ID        string    `json:"id,omitempty"`
+	Node      string    `json:"node"`
+	Ended     time.Time `json:"ended"`
+	Service   string    `json:"service"`
+	Operation string    `json:"operation"`
+	Status    int       `json:"status"`
+	Took      Millis    `json:"ms"`
+	// Waits add up to Took. The longest comes first.
+	Waits []Wait `json:"waits"`
+	// If set, Peer is the other node for which the request waited longest.
+	Peer string `json:"peer,omitempty"`
+	// Runtime covers the seconds in which the request ran, for the whole process.
+	Runtime Runtime `json:"runtime"`
+}
+
+// Wait is the time that a request spent on one cause.
+type Wait struct {
+	Cause string `json:"cause"`
+	// Remote means that the time was spent on another node.
+	Remote bool   `json:"remote,omitempty"`
+	Took   Millis `json:"ms"`
+}
+
+// Label returns the cause and where it arose.
+func (w Wait) Label() string {
+	if w.Remote {
+		return "remote " + w.Cause
+	}
+	return w.Cause
+}
+
+// SetTimes sets Took, Waits and Peer.
+func (r *Request) SetTimes(b *readtrace.Breakdown) {
+	r.Took = MillisOf(b.Local.Sum() + b.Remote.Sum())
+	for c := range readtrace.Causes {
+		if took := MillisOf(b.Local[c]); took > 0 {
+			r.Waits = append(r.Waits, Wait{Cause: c.String(), Took: took})
+		}
+		if took := MillisOf(b.Remote[c]); took > 0 {
+			r.Waits = append(r.Waits, Wait{Cause: c.String(), Remote: true, Took: took})
+		}
+	}
+	slices.SortStableFunc(r.Waits, func(a, b Wait) int { return cmp.Compare(b.Took, a.Took) })
+	if server, err := placement.ParseServer(b.Server); err == nil {
+		r.Peer = server.Node
+	}
+}
+
+// Summary lists the waits on one line.
+func (r Request) Summary() string {
+	parts := make([]string, len(r.Waits))
+	for i, w := range r.Waits {
+		parts[i] = w.Label() + " " + w.Took.String()
+	}
+	return strings.Join(parts, ", ")
+}
+
+// The default and the maximum of Query.Limit.
+const (
+	DefaultLimit = 20
+	MaxLimit     = 500
+)
+
+// Query selects the most recent slow requests.
+type Query struct {
+	// If set, ID is the request ID to find, in either case.
+	ID    string `json:"id,omitempty"`
+	Limit int    `json:"limit,omitempty"`
+}
+
+func (q Query) limit() int {
+	if q.Limit <= 0 {
+		return DefaultLimit
+	}
+	return min(q.Limit, MaxLimit)
+}
+
+// Report is the result of a query.
+type Report struct {
+	// Requests has the newest first.
+	Requests []Request `json:"requests"`
+	// Since is the time from which every responding node still has all its slow requests.
+	Since time.Time `json:"since"`
+	// Missing lists the nodes that did not respond, or run a release without a slow log.
+	Missing []string `json:"missing,omitempty"`
+}
+
+// Merge combines the reports of several nodes.
+func (q Query) Merge(reports []Report) Report {
+	all := Report{Requests: []Request{}}
+	for _, r := range reports {
+		all.Requests = append(all.Requests, r.Requests...)
+		all.Missing = append(all.Missing, r.Missing...)
+		if r.Since.After(all.Since) {
+			all.Since = r.Since
+		}
+	}
+	slices.SortStableFunc(all.Requests, func(a, b Request) int { return b.Ended.Compare(a.Ended) })
+	all.Requests = all.Requests[:min(len(all.Requests), q.limit())]
+	return all
+}
