@@ -23,6 +23,7 @@ import (
 	"vertebra/api/server/tokens/published"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/cluster"
+	"vertebra/cluster/slowlog"
 )
 
 // Config configures an Edge. Cluster, Access, Random and Numbers are required.
@@ -66,6 +67,8 @@ type Config struct {
 	CoreWait func() time.Duration
 	// If set, Tracer creates a span for each request.
 	Tracer trace.Tracer
+	// If set, SlowLog receives the slow requests.
+	SlowLog *slowlog.Log
 
 	// followers is set by Node.Open.
 	followers followers
@@ -99,6 +102,7 @@ func New(c Config) (*Edge, error) {
 	e.Edge = edge.New(edge.Config{
 		Cluster: c.Cluster, Access: c.Access, Random: c.Random, Limits: c.Limits, Audit: c.Audit, Quotas: c.Quotas,
 		Links: c.Links, Public: c.Public, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer, Mirrors: e.mirrors,
+		SlowLog: c.SlowLog,
 	})
 	e.cluster = e.AuditedCluster()
 	e.Deliverer = newDeliverer(e)

@@ -50,7 +50,7 @@ func newNode(config Config) *Node {
 	n.watchdog = newWatchdog(n.table, n.disk, watchdogConfig{
 		nodeID: c.NodeID, cores: c.Cores, coreWait: c.coreWait(), hasCutLink: n.control.Monitor.HasCutLink,
 	})
-	n.slow = slowlog.New(c.NodeID, n.longestRoundTrip)
+	n.slow = slowlog.New(c.NodeID, n.host.RemoteRoundTrip)
 	n.peers = newPeerServer(n.table, n.replicas, newForwardedQueue(n.host, c), peerHandlers{
 		clock:       n.control.HandleClock,
 		control:     n.control.HandleRPC,

@@ -5,8 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/slowlog"
@@ -17,6 +15,11 @@ const slowRequestsTimeout = 2 * time.Second
 
 // SlowLog returns the log of the slow requests that this node has served.
 func (n *Node) SlowLog() *slowlog.Log { return n.slow }
+
+// StartSlowLog runs the slow log until the node closes. Call it once, before serving clients.
+func (n *Node) StartSlowLog() {
+	n.host.Background.Run(func() { n.slow.Run(n.host.Background.Ctx, n.host.Log) })
+}
 
 // SlowRequests searches the slow logs of all nodes. It needs no leader.
 func (n *Node) SlowRequests(ctx context.Context, q slowlog.Query) slowlog.Report {
@@ -38,17 +41,4 @@ func (n *Node) SlowRequests(ctx context.Context, q slowlog.Query) slowlog.Report
 	}
 	wg.Wait()
 	return q.Merge(append(reports, n.slow.Find(q)))
-}
-
-// longestRoundTrip returns the round trip to the farthest live node, without the delays of a busy one.
-func (n *Node) longestRoundTrip() (longest time.Duration) {
-	peers := &n.control.Connections
-	if peers.Transport == nil {
-		return 0
-	}
-	for _, server := range peers.Others() {
-		trip, _ := peers.Transport.ShortestRTT(raft.ServerID(server))
-		longest = max(longest, trip)
-	}
-	return longest
 }

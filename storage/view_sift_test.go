@@ -170,6 +170,9 @@ func TestSiftReadsNoPostingsOfACachedRun(t *testing.T) {
 		}
 		must(t, putSifted(r.shard, records+i, 0))
 	}
+	if got := r.store.Metrics().Sketches; got != (CacheMetrics{Hits: 2, Misses: 2}) {
+		t.Errorf("the look-ups are %+v", got)
+	}
 	for range 3 * records {
 		must(t, putSifted(r.shard, 0, 0))
 	}

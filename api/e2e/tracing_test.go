@@ -34,10 +34,13 @@ func traced(t *testing.T) (*rig, *tracetest.SpanRecorder) {
 	return r, recorder
 }
 
-// formatSpan formats a span for comparison.
+// formatSpan formats a span for comparison, without the attributes that vary.
 func formatSpan(s sdktrace.ReadOnlySpan) string {
 	text := fmt.Sprintf("%s %s %s", s.SpanKind(), s.Name(), s.Status().Code)
 	for _, a := range s.Attributes() {
+		if a.Key == "vertebra.request_id" || strings.HasPrefix(string(a.Key), "vertebra.wait.") {
+			continue
+		}
 		text += fmt.Sprintf(" %s=%s", a.Key, a.Value.String())
 	}
 	return text
@@ -102,6 +105,11 @@ func TestSpansOverGRPC(t *testing.T) {
 	connection := r.dial(t)
 	if _, err := vertebrav1.NewDemographicsClient(connection).ReadPatient(ctx, &vertebrav1.ReadPatientRequest{NhsNumber: "9000000009"}); err != nil {
 		t.Fatal(err)
+	}
+	for _, want := range []string{"60e0b220-8136-4ca5-ae46-1d97ef59d068", "vertebra.wait.unaccounted_ms"} {
+		if got := fmt.Sprint(recorder.Ended()[0].Attributes()); !strings.Contains(got, want) {
+			t.Errorf("the span lacks %s: %s", want, got)
+		}
 	}
 	locator := vertebrav1.NewLocatorClient(connection)
 	selection := &vertebrav1.Selection{NhsNumber: "9000000009"}

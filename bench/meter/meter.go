@@ -29,8 +29,9 @@ type Usage struct {
 	Scraped         bool
 	Fsyncs, Written int64
 	// Memory is the resident size in bytes.
-	Memory int64
-	Waits  outcome.Waits
+	Memory    int64
+	Waits     outcome.Waits
+	ReadTimes outcome.ReadTimes
 }
 
 // The names of a node's metrics.
@@ -52,6 +53,7 @@ func (s Server) Read(ctx context.Context) (u Usage) {
 		Memory: int64(figures.Sum(metricMemory)), Fsyncs: int64(figures.Sum(metricFsyncs)), Written: int64(figures.Sum(metricWritten)),
 		Waits: outcome.Waits{Reads: int64(figures.Sum(metricReads)), Waited: int64(figures.Sum(metricWaited))},
 	}
+	u.ReadTimes = figures.readTimes()
 	u.CPUBefore = u.CPU
 	if after, ok := s.CPU(); ok {
 		u.CPUBefore, u.CPU = before, after
@@ -87,6 +89,7 @@ func (s Server) Since(before, after Usage) outcome.Process {
 		p.Fsyncs, p.Written = max(after.Fsyncs-before.Fsyncs, 0), max(after.Written-before.Written, 0)
 		p.Reads = max(after.Waits.Reads-before.Waits.Reads, 0)
 		p.Waited = max(after.Waits.Waited-before.Waits.Waited, 0)
+		p.ReadTimes = after.ReadTimes.Since(before.ReadTimes)
 	}
 	return p
 }

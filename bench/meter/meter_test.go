@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"reflect"
 	"runtime"
 	"strings"
 	"testing"
@@ -52,7 +53,7 @@ func TestMetricsAreAddedUp(t *testing.T) {
 		Scraped: true, CPU: 1500 * time.Millisecond, CPUBefore: 1500 * time.Millisecond, Fsyncs: 7, Written: 1000, Memory: 4096,
 		Waits: outcome.Waits{Reads: 100, Waited: 5},
 	}
-	if u != want {
+	if !reflect.DeepEqual(u, want) {
 		t.Errorf("read %+v, want %+v", u, want)
 	}
 	p := s.Since(Usage{Scraped: true, CPU: time.Second, Fsyncs: 5, Waits: outcome.Waits{Reads: 40, Waited: 3}}, u)
@@ -60,7 +61,7 @@ func TestMetricsAreAddedUp(t *testing.T) {
 		t.Errorf("since: %+v", p)
 	}
 	node.Close()
-	if u := s.Read(t.Context()); u != (Usage{}) {
+	if u := s.Read(t.Context()); !reflect.DeepEqual(u, Usage{}) {
 		t.Errorf("a node that is down used %+v", u)
 	}
 }
@@ -82,7 +83,7 @@ func TestSinceIsOfOneProcess(t *testing.T) {
 		{"elsewhere", elsewhere(began), elsewhere(ended), outcome.Process{CPU: 2e6, Fsyncs: 50, Written: 800}},
 		{"elsewhere, did not answer at first", Usage{}, elsewhere(ended), outcome.Process{}},
 	} {
-		if got := (Server{}).Since(c.before, c.after); got != c.want {
+		if got := (Server{}).Since(c.before, c.after); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
 		}
 	}
@@ -92,5 +93,23 @@ func TestFiguresAreSummedOverTheirLabels(t *testing.T) {
 	f, err := parseMetrics(strings.NewReader("# HELP a b\na{x=\"1 2\"} 3\na{x=\"2\"} 4\nab 100\n"))
 	if err != nil || f.Sum("a") != 7 || f[`a{x="1 2"}`] != 3 {
 		t.Errorf("%v, %v", f, err)
+	}
+}
+
+func TestReadTimesOfAnInterval(t *testing.T) {
+	reading := func(n float64) Usage {
+		return Usage{Scraped: true, ReadTimes: Metrics{
+			`vertebra_api_timed_requests_total{from_ms="1",kind="read"}`:                 7,
+			`vertebra_api_timed_requests_total{from_ms="25",kind="read"}`:                n,
+			`vertebra_api_timed_requests_total{from_ms="25",kind="search"}`:              n,
+			`vertebra_api_timed_requests_total{from_ms="25",kind="write"}`:               n,
+			`vertebra_api_wait_seconds_total{cause="catch_up",from_ms="25",kind="read"}`: n / 4,
+			`vertebra_api_wait_seconds_total{cause="store",from_ms="25",kind="read"}`:    1,
+			`vertebra_api_wait_seconds_total{cause="disk",from_ms="25",kind="write"}`:    n,
+		}.readTimes()}
+	}
+	got := Server{}.Since(reading(1), reading(3)).ReadTimes
+	if !reflect.DeepEqual(got, outcome.ReadTimes{25: {Reads: 4, Seconds: map[string]float64{"catch_up": 0.5}}}) {
+		t.Errorf("got %d bands, with %+v", len(got), got[25])
 	}
 }

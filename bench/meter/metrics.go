@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"vertebra/bench/outcome"
 )
 
 // Metrics are a node's metrics by name and labels, as its admin port shows them.
@@ -77,4 +80,25 @@ func (f Metrics) Sum(name string) (total float64) {
 		}
 	}
 	return total
+}
+
+// readTimePattern matches the series that count reads and searches by band, and those that divide their time by cause.
+var readTimePattern = regexp.MustCompile(
+	`^vertebra_api_(?:timed_requests_total\{|wait_seconds_total\{cause="(\w+)",)from_ms="(\d+)",kind="(?:read|search)"`)
+
+// readTimes returns nil for a node that does not time its reads.
+func (f Metrics) readTimes() (times outcome.ReadTimes) {
+	for key, value := range f {
+		match := readTimePattern.FindStringSubmatch(key)
+		if match == nil {
+			continue
+		}
+		from, _ := strconv.Atoi(match[2]) // only digits match
+		if cause := match[1]; cause != "" {
+			times.Band(from).Seconds[cause] += value
+		} else {
+			times.Band(from).Reads += int64(value)
+		}
+	}
+	return times
 }

@@ -234,6 +234,7 @@ type Process struct {
 	// Memory is the final resident size in bytes.
 	Memory int64 `json:"memory_bytes,omitempty"`
 	Waits
+	ReadTimes ReadTimes `json:"read_times,omitempty"`
 }
 
 // Timeline is the whole run second by second, warm-up and faults included: all lists

@@ -76,8 +76,8 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 			}
 		}
 		notes := slices.Clone(r.Findings)
-		if waits := waitsText(r); waits != "" {
-			notes = append(notes, waitsLabel+": "+waits)
+		for _, fact := range waitFacts(r) {
+			notes = append(notes, fact[0]+": "+fact[1])
 		}
 		for _, m := range r.Marks {
 			notes = append(notes, fmt.Sprintf("at %.0f s: %s", m.At, m.Text))

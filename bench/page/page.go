@@ -64,9 +64,7 @@ func show(i int, r outcome.Run) shownRun {
 		{"warm-up, measured", fmt.Sprintf("%g s, %g s", r.Settings.WarmUp, r.Settings.Measure)},
 		{"server CPU", costText(r.Phases)},
 	}
-	if waits := waitsText(r); waits != "" {
-		s.Facts = append(s.Facts, [2]string{waitsLabel, waits})
-	}
+	s.Facts = append(s.Facts, waitFacts(r)...)
 	for _, l := range r.Settings.Links {
 		s.Facts = append(s.Facts, [2]string{"link " + l.From + " to " + l.To, fmt.Sprintf("%g ms, jitter %g ms, loss %g %%", l.Delay, l.Jitter, l.Loss*100)})
 	}

@@ -247,3 +247,19 @@ func TestShareOfReadsThatWaited(t *testing.T) {
 		}
 	}
 }
+
+func TestCausesOfTheSlowestReads(t *testing.T) {
+	run := twoCentres(100, 200)
+	for i := range run.Phases {
+		run.Phases[i].Servers = []outcome.Process{{Name: "n1", ReadTimes: outcome.ReadTimes{
+			25:  {Reads: 600, Seconds: map[string]float64{"conflict": 20}},
+			100: {Reads: 5, Seconds: map[string]float64{"disk": 1, "election": 3, "store": 0.001}},
+		}}}
+	}
+	const want = "of 100 ms or more in the server: 10 (election 75%, disk 25%)\n" +
+		"reads and searches of 25 ms to 100 ms in the server: 1,200 (conflict 100%)\n"
+	var text strings.Builder
+	if err := WriteText(&text, run); err != nil || !strings.Contains(text.String(), want) {
+		t.Errorf("%v:\n%s", err, &text)
+	}
+}

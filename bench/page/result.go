@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -50,8 +51,37 @@ func (r result) String() string {
 		r.Answered, offered, r.P50, r.P99, r.CPU, r.Retries, r.Failed)
 }
 
-// waitsLabel introduces the result of waitsText.
-const waitsLabel = "reads and searches that waited for another data centre"
+// waitFacts returns labels and texts that say what the servers' reads waited for. The slowest reads come first.
+func waitFacts(r outcome.Run) (facts [][2]string) {
+	if waits := waitsText(r); waits != "" {
+		facts = append(facts, [2]string{"reads and searches that waited for another data centre", waits})
+	}
+	times, below := r.ReadTimes(), "or more"
+	for _, from := range slices.Backward(slices.Sorted(maps.Keys(times))) {
+		label := fmt.Sprintf("reads and searches of %d ms %s in the server", from, below)
+		facts = append(facts, [2]string{label, causesText(times[from])})
+		below = fmt.Sprintf("to %d ms", from)
+	}
+	return facts
+}
+
+// causesText formats the size of a band, and the causes of at least 1% of its time.
+func causesText(band *outcome.ReadBand) string {
+	var total float64
+	for _, seconds := range band.Seconds {
+		total += seconds
+	}
+	causes := slices.SortedFunc(maps.Keys(band.Seconds), func(a, b string) int {
+		return cmp.Or(cmp.Compare(band.Seconds[b], band.Seconds[a]), cmp.Compare(a, b))
+	})
+	var parts []string
+	for _, cause := range causes {
+		if percent := 100 * band.Seconds[cause] / total; percent >= 1 {
+			parts = append(parts, fmt.Sprintf("%s %.0f%%", cause, percent))
+		}
+	}
+	return number(float64(band.Reads)) + " (" + strings.Join(parts, ", ") + ")"
+}
 
 // waitsText formats the share of the reads that waited for another data centre, or returns "" if no server counted any.
 func waitsText(r outcome.Run) string {

@@ -138,8 +138,8 @@ func WriteText(w io.Writer, r outcome.Run) error {
 	if cpu > 0 && r.DeferredCPU > 0 {
 		fmt.Fprintf(&b, "%.1f µs per operation with deferred work\n", outcome.CPUPerOperation(r.Phases...)*(1+r.DeferredCPU/cpu))
 	}
-	if waits := waitsText(r); waits != "" {
-		fmt.Fprintf(&b, "%s: %s\n", waitsLabel, waits)
+	for _, fact := range waitFacts(r) {
+		fmt.Fprintf(&b, "%s: %s\n", fact[0], fact[1])
 	}
 	for _, s := range r.Findings {
 		fmt.Fprintf(&b, "! %s\n", s)

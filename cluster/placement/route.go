@@ -84,8 +84,9 @@ func replicaStatuses(g Group, nodes []Node) (found []ReplicaStatus) {
 	return found
 }
 
-// hops fills in the request paths. A leader confirms its term with a quorum, a follower gets the visible index from the
-// leader, and a node without a replica forwards the request once.
+// hops fills in the request paths. A replica with a read lease serves a read alone. Without one, a leader confirms its
+// term with a quorum, and a follower gets the visible index from the leader. Leases last less than a second, so the text
+// gives both paths. A node without a replica forwards the request once.
 func (r *Route) hops(centre string) {
 	led := slices.IndexFunc(r.Replicas, func(s ReplicaStatus) bool { return s.Node == r.Leader && s.Up })
 	nearest, held := r.nearest(centre)
@@ -96,11 +97,12 @@ func (r *Route) hops(centre string) {
 		refused := fmt.Sprintf("refused: %d of %d voters %s, no majority", r.Alive, r.Voters, verb(r.Alive, "answers", "answer"))
 		r.Linearizable, r.Write = refused, refused
 	case r.Leader == r.From:
-		r.Linearizable = "here, when a majority has confirmed its term"
-		r.Write = "here, when a majority has it on disk"
+		r.Linearizable = "here, under a read lease or when a majority has confirmed its term"
+		r.Write = "here, when a majority and every lease holder have it on disk"
 	default:
 		leader := r.Replicas[led].name()
-		r.Linearizable = "at " + nearest.name() + ", when the leader " + leader + " has confirmed its visible index"
+		r.Linearizable = "at " + nearest.name() + ", under a read lease or when the leader " + leader +
+			" has confirmed its visible index"
 		if nearest.Node == r.Leader {
 			r.Linearizable = "forwarded to the leader " + leader
 		}

@@ -12,6 +12,7 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/slowlog"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
@@ -418,4 +419,8 @@ func fakeComparison(words []string) cluster.Comparison {
 		c.Err = fmt.Errorf("%s", text)
 	}
 	return c
+}
+
+func (*fakeCluster) SlowRequests(context.Context, slowlog.Query) slowlog.Report {
+	return slowlog.Report{Missing: []string{"n2", "n3"}}
 }

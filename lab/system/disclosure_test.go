@@ -98,6 +98,7 @@ func commandsTried(data, token, file string) map[string]string {
 		"cluster remove":        "!n9",
 		"cluster replicas":      "1",
 		"cluster shards":        "",
+		"cluster slow":          "",
 		"cluster split":         "!9",
 		"cluster status":        "",
 		"cluster transfer":      "!1 --to n9",

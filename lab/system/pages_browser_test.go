@@ -26,7 +26,7 @@ func TestPagesInABrowser(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(folder, "node_modules")); err != nil {
 		t.Skip("playwright-core and axe-core are not installed: npm ci --prefix lab/system/" + folder)
 	}
-	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "4")
+	node := startSandbox(t, builtBinary(t), 4, "--patients", "100", "--shards", "4", "--slow-request", "1us")
 	fillForPages(t, node)
 	ctx := t.Context()
 	if deadline, bounded := t.Deadline(); bounded { // leave time to print the script's output

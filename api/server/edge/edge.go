@@ -28,6 +28,8 @@ import (
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
 	"vertebra/cluster/background"
+	"vertebra/cluster/shard/readtrace"
+	"vertebra/cluster/slowlog"
 	"vertebra/cluster/versions"
 )
 
@@ -40,6 +42,7 @@ type Edge struct {
 	failer  *errorMapper
 	metrics *metrics
 	tracing tracing
+	waits   *waitReporter
 	log     *slog.Logger
 	// gate limits concurrent requests, and rates limits their frequency. known attributes a request to an application
 	// before it is authenticated.
@@ -107,6 +110,8 @@ type Config struct {
 	CoreWait func() time.Duration
 	// If set, Tracer creates a span for each request.
 	Tracer trace.Tracer
+	// If set, SlowLog receives the slow requests.
+	SlowLog *slowlog.Log
 	// Mirrors returns the services' mirrors.
 	Mirrors func(context.Context) (mirror.Set, error)
 }
@@ -116,7 +121,7 @@ func New(c Config) *Edge {
 	e := &Edge{
 		cluster: c.Cluster, access: c.Access, random: c.Random, limits: c.Limits.WithDefaults(),
 		log: c.Log, metrics: newMetrics(), tracing: tracing{c.Tracer}, links: c.Links, public: c.Public,
-		faults: newFaultCounts(), mirrors: c.Mirrors, writeRoutes: newWriteRoutes(),
+		faults: newFaultCounts(), mirrors: c.Mirrors, writeRoutes: newWriteRoutes(), waits: newWaitReporter(c.SlowLog),
 	}
 	if e.links == nil {
 		e.links = func() string { return "https://api.service.nhs.uk" }
@@ -178,7 +183,8 @@ func (e *Edge) Install(o Endpoints, metrics prometheus.Registerer) error {
 	}
 	m := e.metrics
 	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.responseBytes,
-		m.reads, m.waited, e.faults.rejections, e.faults.warnings, e.writes.gauge()}
+		m.reads, m.waited, e.waits.requests, e.waits.seconds,
+		e.faults.rejections, e.faults.warnings, e.writes.gauge()}
 	for _, s := range o.Services {
 		all = append(all, s.Hooks.Metrics...)
 	}
@@ -266,14 +272,18 @@ func (e *Edge) begin(ctx context.Context, x *Exchange, op operation) (context.Co
 	ctx, cancel := context.WithTimeout(ctx, syncWait(x.header(headerSyncWait), e.limits.Wait))
 	return ctx, func(panicking any, failure *Failure) *Failure {
 		cancel()
+		op := measured.op // a second copy would enlarge the closure
 		if panicking != nil {
 			failure = e.fail(ctx, x, op, service.NewPanicError(panicking))
 		}
+		auditing := time.Now()
 		if err := e.writeAudit(x, op, failure); err != nil {
 			failure = e.fail(ctx, x, op, err)
 		}
+		measured.trace.Since(readtrace.AuditLog, auditing)
 		x.failed = failure
-		measured.end(x)
+		took := measured.end(x)
+		e.waits.report(measured, x, span, took)
 		e.tracing.end(span, x)
 		return failure
 	}

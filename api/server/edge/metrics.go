@@ -86,8 +86,10 @@ type measurement struct {
 	op      operation
 	of      *operationMetrics
 	began   time.Time
-	// trace is nil unless the request may count as a read.
+	// trace is nil unless the measurement comes from beginTraced.
 	trace *readtrace.Trace
+	// streams is set for an upload, a download or a relayed request.
+	streams bool
 }
 
 // begin records the start of a request.
@@ -97,26 +99,31 @@ func (m *metrics) begin(op operation) measurement {
 	return measurement{metrics: m, op: op, of: of, began: time.Now()}
 }
 
-// beginTraced is like begin, and returns the context in which to serve the request, so that a read is counted.
+// beginTraced is like begin, and returns the context in which to serve the request, which records its waits.
 func (m *metrics) beginTraced(ctx context.Context, op operation) (context.Context, measurement) {
 	measured := m.begin(op)
-	if op.effect == writes || op.name == identifyOperation { // a batch's operations are counted instead
+	if op.name == identifyOperation { // a batch's operations are counted instead
 		return ctx, measured
 	}
 	measured.trace = readtrace.New(ctx)
+	if op.effect == writes {
+		measured.trace.Note(readtrace.Wrote)
+	}
 	return measured.trace, measured
 }
 
-// end records the end of the request.
-func (m measurement) end(x *Exchange) {
+// end records the end of the request, and returns its duration.
+func (m measurement) end(x *Exchange) time.Duration {
+	took := time.Since(m.began)
 	m.of.inFlight.Dec()
-	m.of.seconds.Observe(time.Since(m.began).Seconds())
+	m.of.seconds.Observe(took.Seconds())
 	m.metrics.countRead(m.trace)
 	if status := x.httpStatus(); status != http.StatusOK {
 		m.metrics.requests.WithLabelValues(m.op.service, m.op.name, strconv.Itoa(status)).Inc()
-		return
+		return took
 	}
 	m.of.good.Inc()
+	return took
 }
 
 // countRead counts a request once, if it has read from the cluster and written nothing.

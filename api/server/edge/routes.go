@@ -13,6 +13,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/shard/readtrace"
 )
 
 // Limits on concurrent transfers. Each holds one piece in memory, and an upload also holds its copies in the raft log.
@@ -50,12 +51,15 @@ func (s *routeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.w = &auditingWriter{ResponseWriter: w, account: c.writeAudit, refusal: c.renderAuditFailure}
 	}
 	ctx, measured := s.edge.metrics.beginTraced(ctx, c.operation)
+	measured.streams = route.Streams
+	c.trace = measured.trace
 	ctx, span := s.edge.tracing.start(ctx, c.operation)
 	defer func() {
 		if p := recover(); p != nil {
 			c.reject(ctx, service.NewPanicError(p))
 		}
-		measured.end(x)
+		took := measured.end(x)
+		s.edge.waits.report(measured, x, span, took)
 		s.edge.tracing.end(span, x)
 		if c.begun && x.failed != nil {
 			c.abort()
@@ -80,6 +84,7 @@ type routeCall struct {
 	w         http.ResponseWriter
 	r         *http.Request
 	control   *http.ResponseController
+	trace     *readtrace.Trace
 	// arguments holds the path segments that matched wildcards.
 	arguments []string
 	// correlation links the response to its log lines.
@@ -190,6 +195,7 @@ func (c *routeCall) writeAudit(status int) error {
 	if c.on.edge.audit == nil {
 		return nil
 	}
+	defer c.trace.Since(readtrace.AuditLog, time.Now())
 	return c.on.edge.audit.Append(c.on.edge.entry(c.Exchange, c.operation, nil))
 }
 

@@ -13,7 +13,8 @@ import (
 // tracing creates a span for each request, within the client's trace (W3C Trace Context). Without a tracer it allocates
 // nothing.
 //
-// A span holds only the operation's name and result, because paths, queries and headers may identify a patient.
+// A span holds only the operation's name, result, request ID and waits, because paths, queries and other headers may
+// identify a patient.
 type tracing struct{ tracer trace.Tracer }
 
 // start starts a span and returns a context that carries it. The span is nil if tracing is disabled.

@@ -24,6 +24,7 @@ const (
 	nodesPath      = Path + "nodes/"
 	changePath     = Path + "change"
 	lettersPath    = Path + "dead-letters"
+	slowPath       = Path + "slow-requests"
 	auditPath      = Path + "audit"
 	versionsPath   = Path + "versions"
 	validationPath = Path + "validation"
@@ -69,6 +70,7 @@ func New(config Config) *Console {
 	for _, method := range []string{"GET ", "POST "} {
 		mux.HandleFunc(method+changePath, c.withStatus(c.change))
 		mux.HandleFunc(method+lettersPath, c.deadLetters)
+		mux.HandleFunc(method+slowPath, c.slowRequests)
 		mux.HandleFunc(method+auditPath, c.audit)
 		mux.HandleFunc(method+versionsPath, c.versions)
 	}
@@ -110,7 +112,8 @@ func (c *Console) clientsURL() string {
 // page returns the layout data for a body.
 func (c *Console) page(r *http.Request, title, current string, body any) web.Page {
 	p := web.Page{Title: title, Current: current, Body: body, Place: c.config.Node, Foot: "Served by " + c.config.Node + ". Times are UTC, as in the logs.",
-		Links: []web.Link{{Text: "Cluster", URL: Path}, {Text: "Change", URL: changePath}, {Text: "Dead letters", URL: lettersPath},
+		Links: []web.Link{{Text: "Cluster", URL: Path}, {Text: "Change", URL: changePath},
+			{Text: "Slow requests", URL: slowPath}, {Text: "Dead letters", URL: lettersPath},
 			{Text: "Validation", URL: validationPath}, {Text: "Audit log", URL: auditPath}, {Text: "Versions", URL: versionsPath}}}
 	if url := c.clientsURL(); url != "" && !c.config.Gateway {
 		p.Links = append(p.Links, web.Link{Text: "Record view", URL: url + "/records/"},

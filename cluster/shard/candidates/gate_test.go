@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"vertebra/cluster/shard/readtrace"
 )
 
 // simulatedCores runs work on a fixed number of cores, in simulated time and in order of arrival.
@@ -91,6 +93,25 @@ func TestAFullSearchQueueRejectsTheMostExpensive(t *testing.T) {
 		}
 		if gate.running != 0 || len(gate.waiting) != 0 {
 			t.Errorf("%d slots are held and %d searches wait afterwards", gate.running, len(gate.waiting))
+		}
+	})
+}
+
+func TestWaitForASlotIsTraced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var gate Gate
+		first, second, trace := gate.Ticket(1), gate.Ticket(1), readtrace.New(t.Context())
+		time.AfterFunc(time.Second, func() {
+			synctest.Wait()
+			first.Release()
+		})
+		for _, ticket := range []*Ticket{first, second} {
+			if err := ticket.spend(trace, freeSearchWork); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if b := trace.Breakdown(time.Minute); b.Of(readtrace.SearchSlot) != time.Second {
+			t.Errorf("got %v", b)
 		}
 	})
 }

@@ -36,7 +36,7 @@ func Command(p *cli.Program) *cobra.Command {
 		c.moveCommand(), c.transferCommand(), c.compareCommand(), c.explainCommand())
 	cmd.AddCommand(c.replicasCommand(), c.splitCommand(), c.mergeCommand(), c.reloadCommand(), c.maintenanceCommand())
 	cmd.AddCommand(c.finaliseCommand())
-	cmd.AddCommand(c.canStopCommand())
+	cmd.AddCommand(c.canStopCommand(), c.slowCommand())
 	cmd.Long = `Inspect a cluster and manage its nodes and shards.
 
 The commands work through any running node. If --admin or VERTEBRA_OPERATOR_ADMIN lists several

@@ -29,7 +29,8 @@ func (c *Session) reloadCommand() *cobra.Command {
 		Short: "Reload the settings and keys of each node in --admin, like SIGHUP",
 		Long: `Reload the settings and keys of each node in --admin, like SIGHUP.
 
-Changes to log-level, audit-retention, audit-local, copy-rate and bulk-share apply immediately.
+Changes to log-level, audit-retention, audit-local, copy-rate, bulk-share, decline-leases and
+slow-request apply immediately.
 Other changed settings are listed and require a restart. If any setting is invalid, the node
 keeps all of its current settings.`,
 		Args: cobra.NoArgs,

@@ -19,6 +19,7 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/slowlog"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage/record"
@@ -28,6 +29,7 @@ import (
 //
 //	GET  /cluster/v1/status
 //	GET  /cluster/v1/can-stop?node=n1&dc=leeds
+//	GET  /cluster/v1/slow-requests?id=UUID&limit=20
 //	POST /cluster/v1/explain              {"subject": "..."}
 //	POST /cluster/v1/nodes/{id}/add       {}
 //	POST /cluster/v1/nodes/{id}/drain     {}
@@ -74,6 +76,7 @@ func (c *ClusterAPI) handler() http.Handler {
 func (c *ClusterAPI) Route(mux routes) {
 	mux.Handle("GET /cluster/v1/status", c.call(func(ctx context.Context, o ClusterOperator, _ *http.Request) (any, error) { return o.Status(ctx) }))
 	mux.Handle("GET /cluster/v1/can-stop", c.call(canStopCall))
+	mux.Handle("GET /cluster/v1/slow-requests", c.call(slowRequestsCall))
 	mux.Handle("POST /cluster/v1/explain", c.call(explainCall))
 	mux.Handle("POST /cluster/v1/nodes/{id}/add", c.call(nodeCall("add", " is added", ClusterOperator.AddNode)))
 	mux.Handle("POST /cluster/v1/nodes/{id}/drain", c.call(nodeCall("drain", " drains", ClusterOperator.DrainNode)))
@@ -350,6 +353,8 @@ type nodeOperator interface {
 	Status(ctx context.Context) (placement.Status, error)
 	// Explain returns a subject's shard and the route that requests take to it from this node.
 	Explain(ctx context.Context, subject record.Subject) (placement.Route, error)
+	// SlowRequests searches the slow logs of all nodes.
+	SlowRequests(ctx context.Context, q slowlog.Query) slowlog.Report
 	// AddNode makes a joining or draining node active.
 	AddNode(ctx context.Context, id string) error
 	// DrainNode starts moving all replicas off a node.

@@ -78,6 +78,8 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 	}
 	ports.node = node
 	ports.services.Started(node)
+	node.SlowLog().SetThreshold(s.SlowRequest)
+	node.StartSlowLog()
 	if !s.Sandbox {
 		s.WarnBootstrapOnly(node.BootstrapInfo(), with.Log)
 	}
@@ -113,6 +115,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		ApplySettings: func(now Settings) {
 			node.Scheduler().SetShare(now.BulkShare)
 			node.DeclineLeases(now.DeclineLeases)
+			node.SlowLog().SetThreshold(now.SlowRequest)
 			node.SetCopyRate(int64(now.CopyRate) << 20)
 			if ports.accesses != nil {
 				ports.accesses.shipper.Retain(now.AuditRetention, now.AuditLocal)
@@ -185,7 +188,7 @@ func (p *ports) open(s Settings, with Deps) error {
 		Links:     sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
 		Numbers:   api.Numbers(random, s.Sandbox),
 		Synthetic: s.Sandbox || s.LabHistory,
-		Metrics:   p.calls, Log: with.Log, Tracer: p.tracer, Limits: s.resources.limits(),
+		Metrics:   p.calls, Log: with.Log, Tracer: p.tracer, Limits: s.resources.limits(), SlowLog: p.node.SlowLog(),
 	})
 	if err != nil {
 		return err

@@ -16,7 +16,9 @@ import (
 // isReloadable reports whether a setting can change without a restart. Rate limits and certificates are not listed: the
 // former are set with `vertebra access limit`, and the latter reload when their files change.
 func isReloadable(setting string) bool {
-	reloadable := []string{"log-level", "audit-retention", "audit-local", "copy-rate", "bulk-share", "decline-leases"}
+	reloadable := []string{
+		"log-level", "audit-retention", "audit-local", "copy-rate", "bulk-share", "decline-leases", "slow-request",
+	}
 	return slices.Contains(reloadable, setting)
 }
 

@@ -77,6 +77,8 @@ type Settings struct {
 	ProxyKey  string `koanf:"proxy-key"`
 	// ElectionTimeout is the raft election timeout. Slow shared disks need about two seconds.
 	ElectionTimeout time.Duration `koanf:"election-timeout"`
+	// SlowRequest is the threshold of the slow log.
+	SlowRequest time.Duration `koanf:"slow-request"`
 	// BulkShare is cluster.Config.BulkShare.
 	BulkShare float64 `koanf:"bulk-share"`
 	// If set, Cores is an upper limit for cluster.Config.Cores.
@@ -204,6 +206,7 @@ func (s *Settings) checkCommon(f *cli.SettingErrors) {
 	f.Check(s.ElectionTimeout >= 50*time.Millisecond && s.ElectionTimeout <= time.Minute,
 		"election-timeout", "%v is not between 50ms and 1m", s.ElectionTimeout)
 	f.Check(s.AuditRetention >= time.Hour, "audit-retention", "%v is less than 1h", s.AuditRetention)
+	f.Check(s.SlowRequest >= 0, "slow-request", "%v is negative", s.SlowRequest)
 	f.Check(s.BulkShare >= 0.01 && s.BulkShare <= 1, "bulk-share", "%v is not between 0.01 and 1", s.BulkShare)
 	f.Check(s.CopyRate >= 1 && s.CopyRate <= 1<<20, "copy-rate", "%d is not between 1 and 1048576", s.CopyRate)
 	_, badMemory := machine.ParseMemory(s.Memory)

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"vertebra/cluster/background"
+	"vertebra/cluster/slowlog"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
@@ -152,6 +153,8 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.Duration("audit-retention", 8*365*24*time.Hour, "how long to keep audit entries")
 	flags.Duration("audit-local", 24*time.Hour, "how long a node keeps its local copy of audit entries after replicating them")
 	flags.String("otlp", "", "host:port of an OpenTelemetry collector for traces; TLS unless it is on loopback (default no traces)")
+	flags.Duration("slow-request", slowlog.DefaultThreshold,
+		"record why a request took at least this long, beyond a write's usual round trips; 0 records none")
 	flags.String("log-format", "text", "text or json")
 	flags.String("log-level", logLevel, "debug, info, warn or error")
 }

@@ -276,6 +276,32 @@ test("an auditor asks who looked, and an operator what changed", async () => {
   await inspect(page, "validation");
 });
 
+test("an operator finds a slow request by its ID, with a bar for each wait", async () => {
+  const id = randomUUID(), url = `${CLIENTS}${patients}/9995000016`;
+  const version = (await call(url, undefined, { method: "GET" })).headers.get("ETag");
+  await call(url, [{ op: "replace", path: "/gender", value: "unknown" }],
+    { method: "PATCH", "If-Match": version, "Content-Type": "application/json-patch+json", "X-Request-ID": id });
+  const page = await open(ADMIN + "/console/");
+  await follow(page, "Slow requests");
+  await shows(page, "demographics/ReadPatient");
+  assert.doesNotMatch(await page.content(), /9995000\d{3}|okafor/i);
+  await inspect(page, "slow-requests");
+  const search = async (text, result) => {
+    await page.getByLabel("Request ID").fill(text);
+    await press(page, "Find");
+    await shows(page, result);
+  };
+  await search(` ${id.toUpperCase()} `, /^1 request$/);
+  await shows(page, "replication", ".waits");
+  await page.waitForLoadState();
+  const shares = await page.locator(".waits rect").evaluateAll((bars) =>
+    bars.map((bar) => bar.getBoundingClientRect().width / bar.parentNode.getBoundingClientRect().width));
+  assert.equal(shares.length, await page.locator(".waits dt").count());
+  assert.ok(Math.abs(shares.reduce((a, b) => a + b) - 1) < 0.02, `the bars add up to the request: ${shares}`);
+  await search(randomUUID(), "None found since");
+  await search("9995000016", "must be a UUID");
+});
+
 test("the back office merges two duplicates, undoes the merge and reviews what was written meanwhile", async () => {
   const kept = "9995000148", merged = "9995000156";
   const survivorOf = async (number) => (await (await call(`${CLIENTS}${patients}/${number}`, undefined, { method: "GET" })).json()).id;
