@@ -112,6 +112,8 @@ type Observers struct {
 	Batch func(d time.Duration, payloads, bytes int)
 	// Confirm reports the duration and result of a round of leadership confirmation.
 	Confirm func(d time.Duration, proved bool)
+	// Elected reports that this node has won an election.
+	Elected func()
 }
 
 // Limits bounds a group's resource use. A zero field selects the default shown in its comment.
@@ -209,9 +211,9 @@ type Config struct {
 
 	// ElectionTimeout (default 600 ms) limits a candidacy and a round of leadership confirmation. A follower starts an
 	// election after one to two times HeartbeatTimeout (default ElectionTimeout) without contact. A leader steps down
-	// after LeaseTimeout (default two thirds of HeartbeatTimeout) without a majority. An idle leader sends its commit
+	// after HeartbeatTimeout without a majority, which is the longest that raft allows. An idle leader sends its commit
 	// index after CommitTimeout (default 500 ms); see also transport.Group.Nudge.
-	ElectionTimeout, HeartbeatTimeout, LeaseTimeout, CommitTimeout time.Duration
+	ElectionTimeout, HeartbeatTimeout, CommitTimeout time.Duration
 
 	// OnAppended is called when the log is durable through an entry. The rules for LogHooks apply.
 	OnAppended func(index, term uint64)
@@ -269,7 +271,6 @@ func (c Config) withDefaults() Config {
 	setDefault(&l.RetryAfter, time.Second)
 	setDefault(&c.ElectionTimeout, max(600*time.Millisecond, c.HeartbeatTimeout))
 	setDefault(&c.HeartbeatTimeout, c.ElectionTimeout)
-	setDefault(&c.LeaseTimeout, c.HeartbeatTimeout*2/3)
 	setDefault(&c.CommitTimeout, 500*time.Millisecond)
 	if c.Clock == nil {
 		c.Clock = systemClock{}
@@ -303,7 +304,7 @@ func (c Config) raftConfig() *raft.Config {
 	r.LocalID = raft.ServerID(c.ServerID)
 	r.HeartbeatTimeout = c.HeartbeatTimeout
 	r.ElectionTimeout = c.ElectionTimeout
-	r.LeaderLeaseTimeout = c.LeaseTimeout
+	r.LeaderLeaseTimeout = c.HeartbeatTimeout
 	r.CommitTimeout = c.CommitTimeout
 	r.MaxAppendEntries = c.Limits.AppendEntries
 	r.NoSnapshotRestoreOnStart = true
@@ -315,6 +316,5 @@ func (c Config) raftConfig() *raft.Config {
 	r.SnapshotThreshold = 1 << 62
 	r.SnapshotInterval = time.Hour
 	r.TrailingLogs = c.Limits.TrailingEntries
-	r.Logger = newRaftLogger(c.Logger)
 	return r
 }

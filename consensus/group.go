@@ -88,6 +88,7 @@ func (g *Group) start() error {
 		transport = alone
 	}
 	conf := g.config.raftConfig()
+	conf.Logger = newRaftLogger(g.config.Logger, g.onQuorumLost)
 	conf.NotifyCh = g.Leadership.notify
 	if err := g.bootstrap(conf, transport); err != nil {
 		return err

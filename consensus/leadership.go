@@ -86,6 +86,9 @@ func (l *leadership) resign() {
 // establish commits a marker, retrying while this node is the leader. It establishes the marker's term, even if the
 // current term has since changed.
 func (l *leadership) establish() {
+	if observe := l.config.Observers.Elected; observe != nil {
+		observe()
+	}
 	for l.IsLeader() && l.closedErr() == nil {
 		entry, err := l.replicate(appendEntry(nil, nil))
 		if err != nil {
@@ -285,6 +288,11 @@ func (l *leadership) askMajority() (uint64, error) {
 	if !ok {
 		return 0, l.notLeaderErr()
 	}
+	return l.confirmTerm(term)
+}
+
+// confirmTerm is like askMajority, for a given term.
+func (l *leadership) confirmTerm(term uint64) (uint64, error) {
 	type response struct {
 		term uint64
 		err  error

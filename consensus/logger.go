@@ -39,18 +39,29 @@ func isRoutine(msg string, args []any) bool {
 	return slices.ContainsFunc(peerMessagePrefixes(), func(prefix string) bool { return strings.HasPrefix(msg, prefix) })
 }
 
-// newRaftLogger forwards raft's messages to slog, one level lower. Routine messages go to debug.
-func newRaftLogger(to *slog.Logger) hclog.Logger {
+// quorumLostMessage is the only sign that raft gives of why a leader steps down.
+const quorumLostMessage = "failed to contact quorum of nodes, stepping down"
+
+// newRaftLogger forwards raft's messages to slog, one level lower. Routine messages go to debug. In place of
+// quorumLostMessage it calls onQuorumLost, on raft's main loop.
+func newRaftLogger(to *slog.Logger, onQuorumLost func()) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
-	l.RegisterSink(slogSink{to})
+	l.RegisterSink(&slogSink{to, onQuorumLost})
 	return l
 }
 
 // slogSink implements hclog.SinkAdapter.
-type slogSink struct{ to *slog.Logger }
+type slogSink struct {
+	to           *slog.Logger
+	onQuorumLost func()
+}
 
 // Accept implements hclog.SinkAdapter.
 func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any) {
+	if msg == quorumLostMessage {
+		s.onQuorumLost()
+		return
+	}
 	at := slog.LevelDebug
 	if !isRoutine(msg, args) {
 		switch level {

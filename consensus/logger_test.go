@@ -16,7 +16,7 @@ import (
 func TestRaftChatterIsQuiet(t *testing.T) {
 	var out bytes.Buffer
 	handler := slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelInfo})
-	l := newRaftLogger(slog.New(handler))
+	l := newRaftLogger(slog.New(handler), func() {})
 	l.Debug("chatter")
 	l.Info("entering follower state")
 	if out.Len() != 0 {
@@ -58,7 +58,7 @@ func TestPeerMessagePrefixesExistInRaft(t *testing.T) {
 		}
 		source = append(source, text...)
 	}
-	for _, begins := range peerMessagePrefixes() {
+	for _, begins := range append(peerMessagePrefixes(), quorumLostMessage) {
 		if !bytes.Contains(source, []byte(`("`+begins)) {
 			t.Errorf("raft does not say %q", begins)
 		}

@@ -311,8 +311,8 @@ func (n *network) rewire() {
 		for _, b := range n.nodes {
 			from, to := a.line(), b.line()
 			switch {
-			case a == b || from == nil || to == nil:
-			case n.linked(a.name, b.name):
+			case from == nil || to == nil:
+			case a == b || n.linked(a.name, b.name): // a node can trigger its own election
 				from.Connect(to.LocalAddr(), to)
 			default:
 				from.Disconnect(to.LocalAddr())

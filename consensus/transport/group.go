@@ -18,14 +18,15 @@ import (
 // Group is the raft.Transport for one group, with pre-vote support. Closing it, as raft does on shutdown, unregisters
 // the group and leaves the shared connections open.
 type Group struct {
-	node   *Node
-	id     uint32
-	inbox  chan raft.RPC
-	ctx    context.Context // cancelled by Close
-	cancel context.CancelFunc
-	closed <-chan struct{}
-	ending sync.Once
-	beats  atomic.Pointer[func(raft.RPC)]
+	node     *Node
+	id       uint32
+	inbox    chan raft.RPC
+	consumer chan raft.RPC   // unbuffered; see feedRaft
+	ctx      context.Context // cancelled by Close
+	cancel   context.CancelFunc
+	closed   <-chan struct{}
+	ending   sync.Once
+	beats    atomic.Pointer[func(raft.RPC)]
 }
 
 var (
@@ -45,9 +46,13 @@ func (n *Node) Group(id uint32) (*Group, error) {
 	case n.groups[id] != nil:
 		return nil, fmt.Errorf("%w: %d", ErrGroupExists, id)
 	}
-	g := &Group{node: n, id: id, inbox: make(chan raft.RPC, n.config.Limits.Inbox)}
+	g := &Group{node: n, id: id, inbox: make(chan raft.RPC, n.config.Limits.Inbox), consumer: make(chan raft.RPC)}
 	g.ctx, g.cancel = context.WithCancel(n.ctx)
 	g.closed = g.ctx.Done()
+	if !n.run(g.feedRaft) {
+		g.cancel()
+		return nil, ErrClosed
+	}
 	n.groups[id] = g
 	return g, nil
 }
@@ -65,7 +70,7 @@ func (g *Group) Close() error {
 }
 
 // Consumer implements raft.Transport.
-func (g *Group) Consumer() <-chan raft.RPC { return g.inbox }
+func (g *Group) Consumer() <-chan raft.RPC { return g.consumer }
 
 // LocalAddr implements raft.Transport.
 func (g *Group) LocalAddr() raft.ServerAddress { return raft.ServerAddress(g.node.config.Address) }

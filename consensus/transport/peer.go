@@ -23,6 +23,7 @@ type peer struct {
 	heard   atomic.Int64  // node uptime when the last frame or connection arrived, or 0
 	// shortest and longest are the extremes of the recent round trips on the current or last connection.
 	shortest, longest atomic.Int64
+	count             linkCounters
 
 	mu               sync.Mutex
 	closed           error
@@ -205,6 +206,7 @@ func (p *peer) takeLocked(s *session) (old *session) {
 	p.unreachableSince, p.outageLogged = time.Time{}, false
 	p.brokenAt = time.Time{}
 	p.noteHeard(p.node.uptime(time.Now()))
+	p.count.connections.Add(1)
 	s.start()
 	return old
 }

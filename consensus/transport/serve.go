@@ -39,8 +39,10 @@ func (s *session) receive(f frame) error {
 		if len(f.body) != 8 {
 			return fmt.Errorf("%w: pong", ErrCorrupt)
 		}
-		s.rtt.add(s.node.uptime(time.Now()) - int64(binary.LittleEndian.Uint64(f.body)))
+		took := s.node.uptime(time.Now()) - int64(binary.LittleEndian.Uint64(f.body))
+		s.rtt.add(took)
 		s.peer.noteRoundTrips(&s.rtt)
+		s.peer.countPing(time.Duration(took))
 		return nil
 	case kindProbe:
 		s.receiveProbe(f)

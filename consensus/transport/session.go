@@ -93,7 +93,8 @@ func (s *session) read() {
 		f, err := r.read()
 		if err == nil {
 			now := s.node.uptime(time.Now())
-			s.lastReceived.Store(now)
+			previous := s.lastReceived.Swap(now)
+			s.peer.countFrame(len(f.body)+frameHeader, time.Duration(now-previous))
 			s.peer.noteHeard(now) // before the frame is handled, which read leases rely on
 			s.node.count.framesIn.Add(1)
 			s.node.count.bytesIn.Add(int64(len(f.body) + frameHeader))
@@ -152,6 +153,8 @@ func (s *session) send(frames []byte) error {
 	if len(frames) == 0 {
 		return nil
 	}
+	s.peer.count.writes.Add(1)
+	s.peer.count.bytes.Add(int64(len(frames)))
 	s.node.count.writes.Add(1)
 	s.node.count.bytesOut.Add(int64(len(frames)))
 	s.out.unsampled.Add(int64(len(frames)))
