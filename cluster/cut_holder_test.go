@@ -135,7 +135,7 @@ func (c *cutHolder) restart(node, member int, leases bool) {
 // check writes each subject through one node, and reads it through another as soon as the write is acknowledged.
 func (c *cutHolder) check(writer, holder int) {
 	if age := c.clocks[holder].Now().Sub(c.replica(holder).Lease.Last().Since); age >= lease.HolderDuration {
-		c.t.Skipf("the lease is %v old, so the test shows nothing", age)
+		c.t.Fatalf("the lease is %v old, so the test shows nothing", age)
 	}
 	var clients sync.WaitGroup
 	for _, subject := range c.subjects {

@@ -107,7 +107,7 @@ func (d *diskMonitor) assess(now time.Time, longest waits) health.QuarantineCaus
 	delay := d.CPUDelay()
 	d.detector.Stall(longest.append-delay, longest.apply-delay, longest.raftLoop-delay)
 	cause, began := d.detector.Check(now)
-	length := d.detector.Length
+	length := d.detector.Quarantine.Length
 	d.mu.Unlock()
 	if began {
 		d.log.Warn("this node is slow; giving up leadership temporarily", "cause", string(cause), "at_least", length)

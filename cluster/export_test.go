@@ -59,7 +59,7 @@ func IsOutOfSpace(n *Node) bool { return n.disk.outOfSpace.Load() }
 func Quarantine(n *Node) {
 	n.disk.mu.Lock()
 	defer n.disk.mu.Unlock()
-	n.disk.detector.Quarantined, n.disk.detector.Until = health.SlowAppend, time.Now().Add(time.Hour)
+	n.disk.detector.Quarantine.Cause, n.disk.detector.Quarantine.Until = health.SlowAppend, time.Now().Add(time.Hour)
 }
 
 // SetDiskFull marks a node's disk as full until the watchdog's next check.

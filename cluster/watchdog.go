@@ -129,6 +129,7 @@ func (w *watchdog) updateLoad(load membership.Load) {
 	load.Stopping = w.stopping.Load()
 	load.LinkCut = w.config.hasCutLink()
 	load.Slow = w.isSlow() || load.ClockBehind || load.Stopping || load.LinkCut
+	load.Saturated = w.disk.contention.isSaturated()
 	load.ReadOnly = w.disk.IsReadOnly()
 	load.Serving = w.host.Workers.Scheduler.Serving()
 	w.mu.Lock()

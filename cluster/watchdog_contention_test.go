@@ -32,3 +32,26 @@ func TestWatchdogDistinguishesBusyCoresFromASlowDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestSaturationNeedsLastingWaits(t *testing.T) {
+	var c contention
+	for _, step := range []struct {
+		name  string
+		ticks int
+		wait  time.Duration
+		want  bool
+	}{
+		{"a pause", 2, time.Second, false},
+		{"light load", 100, saturatedWait - 1, false},
+		{"heavy load", 8, saturatedWait, true},
+		{"a lull", saturatedTicks, 0, true},
+		{"idle", 8, 0, false},
+	} {
+		for range step.ticks {
+			c.noteCoreWait(step.wait)
+		}
+		if c.isSaturated() != step.want {
+			t.Errorf("%s: saturated is %v", step.name, !step.want)
+		}
+	}
+}

@@ -39,7 +39,7 @@ func (s *faultyDisks) config(c *cluster.Config) {
 	cluster.SetLatencyThresholds(c, health.LatencyThresholds{
 		Append: 100 * time.Millisecond, Apply: 10 * time.Second, Stalled: time.Second,
 		Window: 3 * time.Second, Samples: 4,
-		Quarantine: 3 * time.Second, QuarantineMost: 6 * time.Second, Forgotten: time.Minute,
+		Quarantine: health.Backoff{First: 3 * time.Second, Longest: 6 * time.Second, Forgotten: time.Minute},
 	})
 }
 

@@ -36,6 +36,9 @@ func oneWay(a, b int) time.Duration {
 	return [3][3]time.Duration{{0, 10, 20}, {10, 0, 35}, {20, 35, 0}}[a%3][b%3] * time.Millisecond
 }
 
+// RoundTrip returns the round trip between two nodes, counted from 0.
+func RoundTrip(a, b int) time.Duration { return 2 * oneWay(a, b) }
+
 // LongestRoundTrip returns the round trip from a node, counted from 0, to the farthest data centre.
 func LongestRoundTrip(node int) time.Duration {
 	return 2 * max(oneWay(node, 0), oneWay(node, 1), oneWay(node, 2))

@@ -2,6 +2,7 @@ package control
 
 import (
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/cluster/versions"
 )
 
@@ -15,8 +16,10 @@ func (g *Control) locality() *placement.Locality {
 		return &placement.Locality{Spread: true}
 	}
 	report := &placement.Locality{RoundTrips: g.Monitor.links.Distances(), Writes: map[string]float64{}}
-	// A planner of release 0.5 would ignore this, and move the leaders back.
-	report.DeclinesLeases = g.Host.ReadLeases.Declines() && g.Directory.Load().Version >= versions.Release6
+	if g.Directory.Load().Version >= versions.Release6 { // a planner of release 0.5 would move the leaders back
+		report.DeclinesLeases = g.Host.ReadLeases.Declines()
+		report.LeaseRange = leasepolicy.MaxRoundTrip
+	}
 	now := g.Host.Clock.Base.Now()
 	for _, s := range g.Table.Shards() {
 		if r := s.Local(); r != nil {

@@ -3,13 +3,13 @@ package control
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
 	"vertebra/cluster/health"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 )
 
@@ -33,6 +33,7 @@ type Monitor struct {
 	// stalled returns the age of the oldest unfinished append or apply.
 	stalled func() time.Duration
 
+	watch      *peerWatch
 	links      *health.Links
 	bandwidths *health.Bandwidths
 	lags       *health.Lags
@@ -45,7 +46,7 @@ func newMonitor(
 	h *shard.Host, t *shard.Table, d *Directory, network *Connections, stalled func() time.Duration,
 ) *Monitor {
 	m := &Monitor{
-		host: h, table: t, directory: d, stalled: stalled,
+		host: h, table: t, directory: d, stalled: stalled, watch: newPeerWatch(h, d, network),
 		links: health.NewLinks(network, h.Log), lags: health.NewLags(), catchUp: health.NewCatchUp(),
 	}
 	m.bandwidths = health.NewBandwidths(network, m.uptime)
@@ -56,6 +57,7 @@ func newMonitor(
 // start starts the loops, which run until the node closes. They are separate because links and disks can block.
 func (m *Monitor) start() {
 	m.every(monitorEvery, m.checkLinks)
+	m.every(monitorEvery, m.watch.check)
 	m.every(monitorEvery, m.sampleLogs)
 	m.every(probeDiskEvery, m.disk.Probe)
 }
@@ -94,10 +96,7 @@ func (m *Monitor) followsControl() bool {
 // checkLinks runs a round of link checks. While a link is cut, other nodes serve the reads of each replica that has
 // lost its leader, until it has caught up again.
 func (m *Monitor) checkLinks() {
-	peers := slices.DeleteFunc(slices.Clone(m.directory.Load().Nodes), func(n placement.Node) bool {
-		return n.State == placement.Removed || n.Server().String() == m.host.Server
-	})
-	m.links.Check(m.host.Background.Ctx, peers, m.followsControl())
+	m.links.Check(m.host.Background.Ctx, m.watch.peers(), m.followsControl())
 	if !m.links.IsCut() {
 		return
 	}
@@ -122,11 +121,15 @@ func (m *Monitor) sampleLogs() {
 
 // report returns this node's report on its own health.
 func (m *Monitor) report() *placement.Health {
-	return &placement.Health{
+	report := &placement.Health{
 		Links: m.links.Report(), Stalled: max(m.stalled(), m.disk.Stalled()),
 		FollowsControl: m.followsControl(), CatchingUp: m.catchUp.Check() != nil, MeasuresLinks: true,
 		DeclinesLeases: m.host.ReadLeases.Declines(),
 	}
+	if m.directory.Version() >= versions.Release6 { // a planner of release 0.5 would move the leaders back
+		report.Unsteady = m.watch.unsteady()
+	}
+	return report
 }
 
 // HasCutLink reports whether the node should leave leadership to nodes that reach all others.

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
@@ -21,6 +23,8 @@ const (
 	planTimeout = 5 * time.Second
 	// handOverEvery is the minimum interval between transfers of a shard's leadership to its preferred node.
 	handOverEvery = 10 * time.Second
+	// maxHandOvers limits the concurrent transfers. One at a time, many shards would take minutes to leave a slow link.
+	maxHandOvers = 4
 )
 
 // planLoop registers this node and, while it leads the control group, reconciles the cluster: it marks lost nodes,
@@ -126,6 +130,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	settings := state.Settings
 	settings.Origins = gathered.Origins
 	settings.WideIDs, settings.Geography = gathered.WideIDs, gathered.Geography
+	settings.Blame = gathered.Blame
 	for i := range nodes {
 		if stored, known := state.Node(nodes[i].ID); known {
 			nodes[i].State, nodes[i].Since = stored.State, stored.Since
@@ -166,9 +171,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 		}
 		errs = append(errs, p.runStep(ctx, now, move, groups[at], nodes))
 	}
-	for _, g := range groups {
-		errs = append(errs, p.handOver(ctx, now, g, nodes))
-	}
+	errs = append(errs, p.handOver(ctx, now, groups, nodes))
 	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits)+len(now.Merges) > 0), errors.Join(errs...)
 }
 
@@ -255,17 +258,24 @@ func (p *planner) runStep(
 	return p.steps.stepAt(ctx, g.Leader.String(), request)
 }
 
-// handOver transfers a shard's leadership to its preferred node.
+// handOver transfers the leadership of each group to its preferred node, and returns the first error.
 func (p *planner) handOver(
-	ctx context.Context, now placement.Placement, g placement.Group, nodes []placement.Node,
+	ctx context.Context, now placement.Placement, groups []placement.Group, nodes []placement.Node,
 ) error {
-	id := shard.ShardID(g.Shard)
-	to, wanted := now.HandOver(g, nodes)
-	if _, moving := now.MoveOf(g.Shard); !wanted || moving || p.now().Sub(p.handedOver[id]) < handOverEvery {
-		return nil
+	var transfers errgroup.Group
+	transfers.SetLimit(maxHandOvers)
+	for _, g := range groups {
+		id := shard.ShardID(g.Shard)
+		to, wanted := now.HandOver(g, nodes)
+		_, moving := now.MoveOf(g.Shard)
+		if !wanted || moving || p.now().Sub(p.handedOver[id]) < handOverEvery || ctx.Err() != nil {
+			continue
+		}
+		p.handedOver[id] = p.now()
+		req := stepRequest{Shard: id, Kind: placement.HandOver, Server: to.String()}
+		transfers.Go(func() error { return p.steps.stepAt(ctx, g.Leader.String(), req) })
 	}
-	p.handedOver[id] = p.now()
-	return p.steps.stepAt(ctx, g.Leader.String(), stepRequest{Shard: id, Kind: placement.HandOver, Server: to.String()})
+	return transfers.Wait()
 }
 
 // storeFirst writes the first placement into the control group, once.

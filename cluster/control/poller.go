@@ -64,7 +64,9 @@ func (p *poller) nodes() []placement.Node {
 func (p *poller) gatherGroups(
 	ctx context.Context, nodes []placement.Node,
 ) ([]placement.Group, placement.Settings, nodeReports) {
-	return p.combineReports(nodes, p.pollNodes(ctx, nodes))
+	polled := p.pollNodes(ctx, nodes)
+	p.pollIndirectly(ctx, nodes, polled)
+	return p.combineReports(nodes, polled)
 }
 
 // pollTimeout is the timeout for a node's report.
@@ -169,6 +171,7 @@ func (p *poller) combineReports(
 			settings.Origins[placement.ShardID(id)] = from
 		}
 	}
+	settings.Blame = placement.NewBlame(nodes, reports.health)
 	settings.Geography = placement.NewGeography(nodes, localities)
 	groups := make([]placement.Group, 0, len(byShard))
 	for _, id := range slices.Sorted(maps.Keys(byShard)) {

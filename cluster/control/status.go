@@ -21,9 +21,7 @@ func (g *Control) StartupStatus(ctx context.Context) (placement.Status, error) {
 
 func (g *Control) status(ctx context.Context, measure bool) (placement.Status, error) {
 	nodes := g.poller.nodes()
-	polled := g.poller.pollNodes(ctx, nodes)
-	g.poller.pollIndirectly(ctx, nodes, polled)
-	groups, settings, reports := g.poller.combineReports(nodes, polled)
+	groups, settings, reports := g.poller.gatherGroups(ctx, nodes)
 	s := placement.Describe(g.Directory.Load().Placement, nodes, groups, settings, g.Now())
 	s.From = g.startup.identity.Node
 	if measure {

@@ -3,8 +3,6 @@ package health
 import (
 	"slices"
 	"time"
-
-	"vertebra/consensus/pacing"
 )
 
 // QuarantineCause is the reason why a node is temporarily barred from leading. It is empty if the node may lead.
@@ -44,9 +42,8 @@ type LatencyThresholds struct {
 	// Window is the maximum age of a sample, and Samples is the minimum number needed.
 	Window  time.Duration
 	Samples int
-	// Quarantine is how long a slow node is barred from leading. Each relapse within Forgotten doubles it, up to
-	// QuarantineMost, so that an intermittently slow disk does not make leadership flap.
-	Quarantine, QuarantineMost, Forgotten time.Duration
+	// Quarantine is how long a slow node is barred from leading.
+	Quarantine Backoff
 }
 
 // LoopTimeout returns how long raft's main loop may block. It exceeds Stalled because the loop waits for appends.
@@ -58,7 +55,7 @@ func (r LatencyThresholds) WithDefaults() LatencyThresholds {
 		r = LatencyThresholds{
 			Append: 100 * time.Millisecond, Apply: time.Second, Stalled: time.Second,
 			Window: 10 * time.Second, Samples: 8,
-			Quarantine: 30 * time.Second, QuarantineMost: 10 * time.Minute, Forgotten: 20 * time.Minute,
+			Quarantine: defaultBackoff(),
 		}
 	}
 	return r
@@ -100,10 +97,7 @@ func (l *Latencies) high(since time.Time) (took time.Duration, count int) {
 type SlowDetector struct {
 	Rules           LatencyThresholds
 	Appends, Apply  Latencies
-	Quarantined     QuarantineCause
-	Until           time.Time     // earliest end of the quarantine
-	Length          time.Duration // of the last quarantine
-	ended           time.Time
+	Quarantine      Judgement[QuarantineCause]
 	AppendStalledBy time.Duration
 	ApplyStalledBy  time.Duration
 	LoopStalledBy   time.Duration
@@ -116,24 +110,9 @@ func (p *SlowDetector) Stall(appending, applying, silent time.Duration) {
 
 // Check returns the reason why the node must not lead, if any, and whether the quarantine has just begun.
 func (p *SlowDetector) Check(now time.Time) (why QuarantineCause, began bool) {
-	if p.Quarantined == "" {
-		if why = p.exceeded(now, 1); why == "" {
-			return "", false
-		}
-		if p.Length == 0 || now.Sub(p.ended) > p.Rules.Forgotten {
-			p.Length = p.Rules.Quarantine
-		} else {
-			p.Length = pacing.Double(p.Length, p.Rules.QuarantineMost)
-		}
-		p.Quarantined, p.Until = why, now.Add(p.Length)
-		return why, true
-	}
-	// Recovery requires half the threshold latency, so that a borderline disk does not flap.
-	if now.Before(p.Until) || p.exceeded(now, 2) != "" {
-		return p.Quarantined, false
-	}
-	p.Quarantined, p.ended = "", now
-	return "", false
+	evident := p.exceeded(now, time.Duration(p.Quarantine.sensitivity()))
+	began = p.Quarantine.update(now, evident, p.Rules.Quarantine)
+	return p.Quarantine.Cause, began
 }
 
 // exceeded returns the cause if an operation is stalled or a latency has reached its threshold divided by part.

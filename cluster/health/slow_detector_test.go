@@ -42,7 +42,7 @@ func TestSlowDetector(t *testing.T) {
 	w.expect(t, "a quarter of the recent ones", SlowAppend, true)
 	w.append(100, time.Millisecond)
 	w.expect(t, "good again, in quarantine", SlowAppend, false)
-	w.now = w.Until
+	w.now = w.Quarantine.Until
 	w.expect(t, "quarantine is over", "", false)
 }
 
@@ -66,7 +66,7 @@ func TestSlowDetectorHysteresis(t *testing.T) {
 	w.expect(t, "half", "", false)
 	w.append(40, w.Rules.Append)
 	w.expect(t, "all", SlowAppend, true)
-	w.now = w.Until
+	w.now = w.Quarantine.Until
 	w.append(40, w.Rules.Append/2)
 	w.expect(t, "half, at the end", SlowAppend, false)
 	w.append(40, w.Rules.Append/2-1)
@@ -101,16 +101,16 @@ func TestQuarantineGrows(t *testing.T) {
 	for i, want := range []time.Duration{30, 60, 120, 240, 480, 600, 600} {
 		w.append(40, time.Second)
 		w.expect(t, "slow", SlowAppend, true)
-		if got := w.Until.Sub(w.now); got != want*time.Second {
+		if got := w.Quarantine.Until.Sub(w.now); got != want*time.Second {
 			t.Fatalf("quarantine %d: %v", i, got)
 		}
-		w.now = w.Until.Add(w.Rules.Window)
+		w.now = w.Quarantine.Until.Add(w.Rules.Window)
 		w.expect(t, "over", "", false)
 	}
-	w.now = w.now.Add(w.Rules.Forgotten + time.Second)
+	w.now = w.now.Add(w.Rules.Quarantine.Forgotten + time.Second)
 	w.append(40, time.Second)
 	w.expect(t, "after long", SlowAppend, true)
-	if got := w.Until.Sub(w.now); got != w.Rules.Quarantine {
+	if got := w.Quarantine.Until.Sub(w.now); got != w.Rules.Quarantine.First {
 		t.Fatalf("quarantine after long: %v", got)
 	}
 }

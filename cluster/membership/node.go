@@ -54,6 +54,8 @@ type Load struct {
 	Stopping bool
 	// LinkCut is set while the node cannot reach a running node. Slow is then set too.
 	LinkCut bool
+	// Saturated is set while busy cores may delay the node's responses. Earlier releases ignore it, and never set it.
+	Saturated bool
 }
 
 // bootstrapState is a node's bootstrap state; see WaitForExpected.
@@ -92,6 +94,7 @@ const (
 	flagStopping
 	flagLinkCut
 	flagRestoring
+	flagSaturated
 )
 
 // encode serialises the metadata. New fields must be appended, since decoders ignore trailing bytes.
@@ -166,6 +169,9 @@ func (l Load) append(b []byte) []byte {
 	}
 	if l.Stopping {
 		flags |= flagStopping
+	}
+	if l.Saturated {
+		flags |= flagSaturated
 	}
 	if l.LinkCut {
 		flags |= flagLinkCut
@@ -242,6 +248,7 @@ func (d *decoder) load() (l Load) {
 	l.ReadOnly, l.Slow = flags&flagReadOnly != 0, flags&flagSlow != 0
 	l.Serving, l.Stopping = flags&flagServing != 0, flags&flagStopping != 0
 	l.LinkCut = flags&flagLinkCut != 0
+	l.Saturated = flags&flagSaturated != 0
 	l.ClockAhead, l.ClockBehind = flags&flagClockAhead != 0, flags&flagClockBehind != 0
 	return l
 }

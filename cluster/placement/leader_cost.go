@@ -24,6 +24,8 @@ type Locality struct {
 	Spread bool `json:"spread,omitempty"`
 	// DeclinesLeases means that the node is set to hold no read lease.
 	DeclinesLeases bool `json:"declinesLeases,omitempty"`
+	// If set, LeaseRange is the longest round trip over which the node grants a read lease.
+	LeaseRange time.Duration `json:"leaseRange,omitempty"`
 	// RoundTrips holds the shortest recent round trip to each data centre that the node has measured.
 	RoundTrips map[string]time.Duration `json:"roundTrips,omitempty"`
 	// Writes counts the recent writes that the node received as a leader, by data centre of origin. It includes shards that
@@ -45,6 +47,8 @@ type Geography struct {
 	centres []string
 	// declining holds the nodes that decline read leases, by ID.
 	declining map[string]bool
+	// If set, leaseRange is the round trip beyond which a replica gets no lease.
+	leaseRange time.Duration
 	// partial means that an active node has not reported, so writes may be misleading.
 	partial bool
 }
@@ -66,6 +70,7 @@ func NewGeography(nodes []Node, reports map[string]*Locality) *Geography {
 		default:
 			g.add(n.DataCentre, report)
 			g.declining[n.ID] = report.DeclinesLeases
+			g.leaseRange = max(g.leaseRange, report.LeaseRange)
 		}
 	}
 	g.centres = slices.Sorted(maps.Keys(g.writes))
@@ -147,9 +152,12 @@ func (d *draft) cheapVoters(p Placement, s Shard, eligible []int) []int {
 
 // replicationTrip returns the round trip for which a leader in a data centre waits, or false if it is unknown. It waits
 // for a majority of the voters, and for every replica that may hold a read lease. The control group has no leases.
+//
+// The leader does not wait for a replica that is too far for a lease. The reads of each such replica wait for the leader
+// instead, so the result includes their round trips.
 func (d *draft) replicationTrip(s Shard, replicas []Replica, from string) (time.Duration, bool) {
 	var voterTrips []time.Duration
-	var farthestHolder time.Duration
+	var farthestHolder, remoteReads time.Duration
 	voters := 0
 	for _, r := range replicas {
 		if r.Role == Voter {
@@ -166,13 +174,16 @@ func (d *draft) replicationTrip(s Shard, replicas []Replica, from string) (time.
 		if r.Role == Voter {
 			voterTrips = append(voterTrips, trip)
 		}
-		if mayHold {
+		switch leaseRange := d.settings.Geography.leaseRange; {
+		case mayHold && leaseRange > 0 && trip > leaseRange:
+			remoteReads += trip
+		case mayHold:
 			farthestHolder = max(farthestHolder, trip)
 		}
 	}
 	slices.Sort(voterTrips)
 	nearestMajority := voterTrips[:min(majority(voters), len(voterTrips))]
-	return slices.Max(append(nearestMajority, farthestHolder)), true
+	return slices.Max(append(nearestMajority, farthestHolder)) + remoteReads, true
 }
 
 // inCentreOf returns the voters that share a data centre with a node, or all of them if none does.

@@ -8,6 +8,9 @@ const (
 	nearMargin = 0.25
 	// stayMargin replaces nearMargin for the current preferred leader. The hysteresis stops leadership from flapping.
 	stayMargin = 0.4
+	// stayWrites is the least number of writes to which stayMargin is applied. A new leader has counted only a few,
+	// whose shares are chance.
+	stayWrites = 60
 )
 
 // leaders returns the preferred leader of each shard, changing as few of the current preferences as possible.
@@ -59,7 +62,7 @@ func (d *draft) candidates(p Placement, s Shard) []int {
 		}
 		eligible = append(eligible, i)
 	}
-	return d.nearVoters(p, s.ID, d.cheapVoters(p, s, eligible))
+	return d.nearVoters(p, s.ID, d.cheapVoters(p, s, d.steadyVoters(eligible)))
 }
 
 // nearVoters returns those of the voters that are near the shard's writers.
@@ -77,11 +80,11 @@ func (d *draft) nearVoters(p Placement, shard ShardID, voters []int) (near []int
 	}
 	preferred := p.Leader(shard)
 	for _, i := range voters {
-		margin := nearMargin
+		margin := nearMargin * writes
 		if d.nodes[i].ID == preferred {
-			margin = stayMargin
+			margin = stayMargin * max(writes, stayWrites)
 		}
-		if (most-origins[d.nodes[i].DataCentre])/writes < margin {
+		if most-origins[d.nodes[i].DataCentre] < margin {
 			near = append(near, i)
 		}
 	}

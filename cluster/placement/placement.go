@@ -155,6 +155,8 @@ type Settings struct {
 	Origins map[ShardID]map[string]float64 `json:"-"`
 	// If set, Geography restricts leaders to the voters from which writes are fastest. It is measured, not stored.
 	Geography *Geography `json:"-"`
+	// Blame holds the unsteady nodes, which lead only if no other voter can. It is measured, not stored.
+	Blame Blame `json:"-"`
 	// PinnedLeaders holds the leaders that an operator has recently pinned.
 	PinnedLeaders map[ShardID]string `json:"-"`
 	// WideIDs reports that all nodes support shard IDs above 1,023. It follows from the cluster version.

@@ -62,6 +62,8 @@ type NodeStatus struct {
 	CatchingUp bool `json:"catchingUp,omitempty"`
 	// DeclinesLeases means that the node is set to hold no read lease.
 	DeclinesLeases bool `json:"declinesLeases,omitempty"`
+	// If set, Unsteady is the reason why other nodes avoid this one.
+	Unsteady Symptom `json:"unsteady,omitempty"`
 }
 
 // ShardStatus is a shard with its replicas.
@@ -123,7 +125,7 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 	slices.SortFunc(s.Moves, func(a, b MoveStatus) int { return cmp.Compare(a.ID, b.ID) })
 	stuck := irreplaceable(p, nodes, settings)
 	for _, n := range sortedNodes(nodes) {
-		node := NodeStatus{Node: n, Up: !n.Down, Leads: leads[n.ID], Busy: n.Load}
+		node := NodeStatus{Node: n, Up: !n.Down, Leads: leads[n.ID], Busy: n.Load, Unsteady: settings.Blame.symptom(n.ID)}
 		if n.State == Lost {
 			node.Irreplaceable = stuck[n.Server()]
 			if node.Irreplaceable == 0 || node.Irreplaceable < len(s.ShardsToDrain(n.ID)) {
@@ -145,7 +147,7 @@ func Describe(p Placement, nodes []Node, groups []Group, settings Settings, now 
 	for _, merge := range p.Merges {
 		s.Merges = append(s.Merges, MergeStatus{merge, cmp.Or(groupOf(p, groups, merge.Shard).SplitWaits, groupOf(p, groups, merge.Into).SplitWaits)})
 	}
-	s.Problems = s.problems()
+	s.Problems = append(s.problems(), s.unsteadyProblems(settings.Blame)...)
 	if id, reason := p.DueSplit(groups, nodes, settings); reason != "" {
 		s.Problems = append(s.Problems, Problem{Severity: Note, Shards: []ShardID{id}, Text: fmt.Sprintf(
 			"shard %d is due to be split: %s. Run: vertebra cluster split %d", id, reason, id)})

@@ -23,6 +23,8 @@ type Health struct {
 	MeasuresLinks bool `json:"measuresLinks,omitempty"`
 	// DeclinesLeases means that the node is set to hold no read lease. Earlier releases ignore it.
 	DeclinesLeases bool `json:"declinesLeases,omitempty"`
+	// Unsteady holds the peers that the node finds unsteady.
+	Unsteady map[Server]Symptom `json:"unsteady,omitempty"`
 }
 
 // Reaches reports whether the node has a working connection to a server. h may be nil.

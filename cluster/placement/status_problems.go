@@ -215,6 +215,8 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 	case n.State == Removed:
 	case n.State == Lost && held == 0:
 		report(Note, "is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
+	case n.State == Lost && n.Irreplaceable > 0 && n.Unsteady == Intermittent:
+		report(Risk, "is unreachable again since %s: check its network", clock(n.Since))
 	case n.State == Lost && n.Irreplaceable > 0:
 		which := "its replicas"
 		if n.Irreplaceable < held {

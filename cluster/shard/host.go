@@ -61,6 +61,7 @@ type Host struct {
 	Disk       Disk
 	Counts     Metrics
 	ReadLeases *leasepolicy.Setting
+	LeasePeers leasepolicy.Peers
 	Background Background
 
 	// Store and Index are set when the data directory is opened.

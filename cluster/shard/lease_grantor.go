@@ -55,7 +55,7 @@ func (g *grantor) enter(term uint64) bool {
 		return term == g.ledger.Term()
 	}
 	r := g.replica
-	g.followers = leasepolicy.Followers{}
+	g.followers = leasepolicy.Followers{Peers: &r.Host.LeasePeers}
 	g.ledger.Begin(lease.Election{
 		Leader:       raft.ServerID(r.Server),
 		Term:         term,
@@ -139,7 +139,7 @@ func (g *grantor) grant(to raft.ServerID, term uint64, members lease.Members) bo
 	if r.Host.ReadLeases.IsRetiring() {
 		return false
 	}
-	roundTrip, measured := r.Host.Peers.ShortestRoundTrip(string(to))
+	roundTrip, _ := r.Host.Peers.ShortestRoundTrip(string(to))
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.enter(term) {
@@ -147,16 +147,14 @@ func (g *grantor) grant(to raft.ServerID, term uint64, members lease.Members) bo
 	}
 	now := r.Clock.Base.Now()
 	g.timing.Store(true) // until the visible index next advances
-	admitted, suspended := g.followers.Admit(leasepolicy.Request{
+	admitted, withdrawn := g.followers.Admit(leasepolicy.Request{
 		From:      to,
 		Match:     g.match(to),
 		Applied:   r.feed.fed.Load(),
 		RoundTrip: roundTrip,
-		Measured:  measured,
-		Renews:    now.Before(g.ledger.Expiry(to)),
 	}, now)
-	if suspended {
-		r.Host.Counts.suspended.Inc()
+	if withdrawn {
+		r.Host.Counts.countWithdrawal(string(to))
 	}
 	return admitted && g.ledger.Grant(to, term, members, now)
 }
@@ -168,12 +166,8 @@ func (g *grantor) noteMatch(server raft.ServerID, term, match uint64) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if term != g.ledger.Term() {
-		return
-	}
-	now := g.replica.Clock.Base.Now()
-	if g.followers.NoteMatch(server, match, now) && now.Before(g.ledger.Expiry(server)) {
-		g.replica.Host.Counts.suspended.Inc()
+	if term == g.ledger.Term() {
+		g.followers.NoteMatch(server, match, g.replica.Clock.Base.Now())
 	}
 }
 

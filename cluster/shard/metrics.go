@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/cluster/placement"
 	"vertebra/consensus"
 )
 
@@ -17,6 +18,7 @@ type Metrics struct {
 	hedgedTotal             prometheus.Counter
 	leased, suspended       prometheus.Counter
 	failovers               prometheus.Counter
+	withdrawn, elected      *prometheus.CounterVec
 	slowApplies             *prometheus.CounterVec
 	pulledBytes             *prometheus.GaugeVec
 	fsync, apply, proof     *prometheus.HistogramVec
@@ -48,6 +50,14 @@ func newMetrics() Metrics {
 		suspended: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "vertebra_cluster_leases_withdrawn_total", Help: "Times that a replica lost its read lease because it delayed writes.",
 		}),
+		withdrawn: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "vertebra_cluster_peer_leases_withdrawn_total",
+			Help: "Times that this leader stopped renewing a read lease, by the node that held it.",
+		}, []string{"peer"}),
+		elected: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "vertebra_consensus_leader_changes_total",
+			Help: "Times that this node became the shard's leader, by an election or a transfer.",
+		}, []string{"shard"}),
 		failovers: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "vertebra_cluster_failover_elections_total",
 			Help: "Elections that this node started before the election timeout, because a majority had lost the leader.",
@@ -72,7 +82,18 @@ func (c *Metrics) LocalViews() uint64 { return c.views.Load() }
 func (c *Metrics) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.hedgedTotal, c.leased, c.suspended, c.failovers,
-		c.pulledBytes, c.slowApplies,
+		c.pulledBytes, c.slowApplies, c.withdrawn, c.elected,
+	}
+}
+
+// AddPeer creates the series of another node, because increase() misses the first event of a series that starts at 1.
+func (c *Metrics) AddPeer(node string) { c.withdrawn.WithLabelValues(node) }
+
+// countWithdrawal counts a read lease that a server has lost.
+func (c *Metrics) countWithdrawal(server string) {
+	c.suspended.Inc()
+	if holder, err := placement.ParseServer(server); err == nil {
+		c.withdrawn.WithLabelValues(holder.Node).Inc()
 	}
 }
 
@@ -94,6 +115,7 @@ func (c *Metrics) observers(id ShardID) consensus.Observers {
 		Fsync:   func(d time.Duration, _, _ int) { fsync.Observe(d.Seconds()) },
 		Apply:   func(d time.Duration, _, _ int) { apply.Observe(d.Seconds()) },
 		Batch:   func(_ time.Duration, payloads, _ int) { pack.Observe(float64(payloads)) },
+		Elected: c.elected.WithLabelValues(shard).Inc,
 		Confirm: func(d time.Duration, _ bool) { proof.Observe(d.Seconds()) },
 	}
 }

@@ -102,6 +102,20 @@ groups:
         annotations:
           summary: "The round trip from {{ $labels.instance }} to {{ $labels.peer }} is twice the usual."
           description: "Look at the network."
+      - alert: VertebraPeerUnsteady
+        expr: vertebra_cluster_peer_unsteady == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} finds {{ $labels.peer }}, or the link to it, {{ $labels.cause }}."
+          description: "Run vertebra cluster status, which names the node or link."
+      - alert: VertebraLeadersChangeOften
+        expr: max by (job) (sum by (job, shard) (increase(vertebra_consensus_leader_changes_total[10m]))) > 4
+        for: 10m # a rolling restart is over sooner
+        labels: {severity: warning}
+        annotations:
+          summary: "A shard has changed its leader {{ $value | humanize }} times in ten minutes."
+          description: "Run vertebra cluster status, and search the logs for the word leader."
       - alert: VertebraPeersRefused
         expr: increase(vertebra_transport_rejected_connections_total[10m]) > 0
         labels: {severity: warning}
@@ -116,7 +130,7 @@ groups:
           summary: "Writes to shard {{ $labels.shard }} arrive faster than they are replicated."
           description: "Spread the leaders, or add nodes."
       - alert: VertebraSearchIndexBehind
-        expr: vertebra_index_lag_seconds > 10 or vertebra_index_remaining_seconds > 10
+        expr: vertebra_index_lag_seconds > 45 or vertebra_index_remaining_seconds > 10 # a small batch waits 30 s
         for: 1m
         labels: {severity: warning}
         annotations:
@@ -150,12 +164,12 @@ groups:
           summary: "Signals wait for over an hour for the webhook {{ $labels.webhook }}."
           description: "vertebra events webhook list says since when it fails, and why."
       - alert: VertebraReadsCrossDataCentres
-        expr: sum without (answered) (rate(vertebra_cluster_readings_total{answered="far"}[10m])) / sum without (answered) (rate(vertebra_cluster_readings_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1
+        expr: sum without (kind) (rate(vertebra_api_reads_waited_total[10m])) / sum without (kind) (rate(vertebra_api_reads_total[10m])) > 0.1 and on (job, instance) vertebra_cluster_leases_given and sum without (kind) (rate(vertebra_api_reads_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1 or sum without (answered) (rate(vertebra_cluster_readings_total{answered="far"}[10m])) / sum without (answered) (rate(vertebra_cluster_readings_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} sends {{ $value | humanizePercentage }} of its reads to other data centres."
-          description: "Run vertebra cluster status: local replicas may be down."
+          summary: "{{ $value | humanizePercentage }} of the reads of {{ $labels.instance }} wait for other data centres."
+          description: "Run vertebra cluster status: local replicas may be down, or have lost their leases."
       - alert: VertebraCertificateEndsSoon
         expr: vertebra_certs_end_timestamp_seconds - time() < 30 * 86400
         labels: {severity: warning}

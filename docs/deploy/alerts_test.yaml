@@ -26,7 +26,12 @@ tests:
       - {series: 'vertebra_cluster_peer_round_trip_seconds{job="vertebra",instance="n1",peer="n2"}', values: 0.02x70 0.05x20}
       - {series: 'vertebra_transport_rejected_connections_total{job="vertebra",instance="n1"}', values: 0+1x90}
       - {series: 'vertebra_consensus_queue_payloads{job="vertebra",instance="n1",shard="1"}', values: 1001x90}
-      - {series: 'vertebra_index_lag_seconds{job="vertebra",instance="n1"}', values: 11x90}
+      - {series: 'vertebra_index_lag_seconds{job="vertebra",instance="n1"}', values: 46x90}
+      - {series: 'vertebra_cluster_peer_unsteady{job="vertebra",instance="n1",peer="n2",cause="lossy"}', values: 1x90}
+      - {series: 'vertebra_consensus_leader_changes_total{job="vertebra",instance="n1",shard="1"}', values: 0+1x90}
+      - {series: 'vertebra_api_reads_total{job="vertebra",instance="n2",kind="read"}', values: 0+100x90}
+      - {series: 'vertebra_api_reads_waited_total{job="vertebra",instance="n2",kind="read"}', values: 0+90x90}
+      - {series: 'vertebra_cluster_leases_given{job="vertebra",instance="n2",shard="1"}', values: 0x90}
       - {series: 'vertebra_api_requests_shed_total{job="vertebra",instance="n1",class="read"}', values: 0+1x90}
       - {series: 'vertebra_api_core_wait_seconds{job="vertebra",instance="n1"}', values: 0.02x90}
       - {series: 'vertebra_cluster_outbox_behind_seconds{job="vertebra",instance="n1",shard="1"}', values: 301x90}
@@ -72,7 +77,9 @@ tests:
           - {labels: '{alertname="VertebraTooFewCores"}', value: 1}
           - {labels: '{alertname="VertebraEventsLate"}', value: 1}
           - {labels: '{alertname="VertebraWebhookFails"}', value: 1}
-          - {labels: '{alertname="VertebraReadsCrossDataCentres"}', value: 1}
+          - {labels: '{alertname="VertebraReadsCrossDataCentres"}', value: 2}
+          - {labels: '{alertname="VertebraPeerUnsteady"}', value: 1}
+          - {labels: '{alertname="VertebraLeadersChangeOften"}', value: 1}
           - {labels: '{alertname="VertebraCertificateEndsSoon"}', value: 1}
           - {labels: '{alertname="VertebraCertificateEnds"}', value: 1}
           - {labels: '{alertname="VertebraRevocationsOverdue"}', value: 1}
@@ -108,7 +115,17 @@ tests:
       - {series: 'vertebra_cluster_peer_round_trip_seconds{job="vertebra",instance="n1",peer="n2"}', values: 0.0002x70 0.0005x20}
       - {series: 'vertebra_transport_rejected_connections_total{job="vertebra",instance="n1"}', values: 3x90}
       - {series: 'vertebra_consensus_queue_payloads{job="vertebra",instance="n1",shard="1"}', values: 20x90}
-      - {series: 'vertebra_index_lag_seconds{job="vertebra",instance="n1"}', values: 1x90}
+      - {series: 'vertebra_index_lag_seconds{job="vertebra",instance="n1"}', values: 30x90}
+      - {series: 'vertebra_cluster_peer_unsteady{job="vertebra",instance="n1",peer="n2",cause="lossy"}', values: 0x90}
+      - {series: 'vertebra_consensus_leader_changes_total{job="vertebra",instance="n1",shard="1"}', values: 9x90}
+      - {series: 'vertebra_api_reads_total{job="vertebra",instance="n1",kind="read"}', values: 0+100x90}
+      - {series: 'vertebra_api_reads_waited_total{job="vertebra",instance="n1",kind="read"}', values: 0+1x90}
+      - {series: 'vertebra_cluster_leases_given{job="vertebra",instance="n1",shard="1"}', values: 0x90}
+      - {series: 'vertebra_api_reads_total{job="vertebra",instance="n3",kind="read"}', values: 0+100x90}
+      - {series: 'vertebra_api_reads_waited_total{job="vertebra",instance="n3",kind="read"}', values: 0+100x90}
+      - {series: 'vertebra_cluster_leases_given{job="vertebra",instance="n3",shard="1"}', values: 0x90}
+      - {series: 'vertebra_api_reads_total{job="vertebra",instance="without-leases",kind="read"}', values: 0+100x90}
+      - {series: 'vertebra_api_reads_waited_total{job="vertebra",instance="without-leases",kind="read"}', values: 0+100x90}
       - {series: 'vertebra_api_requests_shed_total{job="vertebra",instance="n1",class="read"}', values: 3x90}
       - {series: 'vertebra_api_core_wait_seconds{job="vertebra",instance="n1"}', values: 0.001x90}
       - {series: 'vertebra_cluster_outbox_behind_seconds{job="vertebra",instance="n1",shard="1"}', values: 1x90}

@@ -107,6 +107,8 @@ type Conditions struct {
 	Echo bool
 	// If set, BytesPerSecond limits each stream. Packets are not limited.
 	BytesPerSecond int
+	// If set, each loss holds up all streams of the link for Recovery, as the data behind a lost TCP segment waits.
+	Recovery time.Duration
 }
 
 // A link without faults has the latency of one data centre.
@@ -123,8 +125,9 @@ type Link struct {
 	mu         sync.Mutex
 	dice       *rand.Rand
 	faults     []*Conditions
-	Conditions          // the sum of faults
-	held       []func() // stream deliveries that wait because the link is cut
+	Conditions               // the sum of faults
+	held       []func()      // stream deliveries that wait because the link is cut
+	recovered  time.Duration // the bus time until which streams wait for a retransmission
 }
 
 // To returns the link from the host to another.
@@ -151,6 +154,7 @@ func (l *Link) Degrade(c Conditions) (restore func()) {
 			l.Conditions = Conditions{
 				l.Delay + f.Delay, l.Jitter + f.Jitter, max(l.Loss, f.Loss), l.Cut || f.Cut, l.Echo || f.Echo,
 				min(cmp.Or(l.BytesPerSecond, f.BytesPerSecond), cmp.Or(f.BytesPerSecond, l.BytesPerSecond)),
+				max(l.Recovery, f.Recovery),
 			}
 		}
 		if !l.Cut {
@@ -189,6 +193,13 @@ func (l *Link) carry(what string, reliable bool, arrive func()) {
 			l.bus.After(delay+UpTo(l.dice, 5*time.Second), l.dice.Uint64(), l.name, what, arrive)
 		}
 		return
+	}
+	if l.Recovery > 0 {
+		now := l.bus.Now()
+		if lost {
+			l.recovered = max(l.recovered, now+delay+l.Recovery)
+		}
+		delay = max(delay, l.recovered-now)
 	}
 	var deliver func()
 	deliver = func() {

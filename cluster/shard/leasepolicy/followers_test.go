@@ -5,71 +5,61 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"vertebra/cluster/shard/lease"
 )
 
-// A holder that does not keep up loses the lease, for longer each time.
-func TestSlowHolderIsSuspended(t *testing.T) {
-	var followers Followers
-	var expiry time.Time
-	now := time.Now()
-	ask := func(after time.Duration, has, all uint64) bool {
-		now = now.Add(after)
-		given, _ := followers.Admit(Request{From: "a", Match: has, Applied: all, Renews: now.Before(expiry)}, now)
-		if given {
-			expiry = now.Add(lease.LeaderDuration)
-		}
-		return given
-	}
-	for i, step := range []struct {
-		after    time.Duration
-		has, all uint64
-		given    bool
+func TestOverdueFollowerGetsNoLease(t *testing.T) {
+	followers, now := Followers{Peers: new(Peers)}, time.Now()
+	for _, step := range []struct {
+		name                string
+		after               time.Duration
+		match, applied      uint64
+		admitted, withdrawn bool
 	}{
-		{0, 0, 5, false},                        // match index unknown
-		{0, 5, 5, true},                         // caught up
-		{RenewalAge, 5, 9, true},                // slightly behind
-		{RenewalAge, 7, 19, true},               // making progress
-		{RenewalAge, 7, 20, true},               // brief pause
-		{2 * maxStall, 7, 20, false},            // stuck
-		{firstSuspension - 1, 20, 20, false},    // suspended
-		{time.Second, 20, 20, true},             // reinstated
-		{RenewalAge, 20, 30, true},              // behind again
-		{2 * maxStall, 20, 30, false},           // stuck once more
-		{firstSuspension + 1, 30, 30, false},    // suspended for longer
-		{firstSuspension, 30, 30, true},         // reinstated
-		{time.Hour, 30, 31, true},               // idle for long, and the last entry is new
-		{RenewalAge, 31, 33 + maxBehind, false}, // far behind
+		{"match index unknown", 0, 0, 5, false, false},
+		{"caught up", 0, 5, 5, true, false},
+		{"slightly behind", RenewalAge, 5, 9, true, false},
+		{"not yet overdue", overdueAfter, 6, 19, true, false},
+		{"overdue in spite of progress", 1, 7, 19, false, true},
+		{"still stuck after its lease has expired", time.Minute, 7, 19, false, false},
+		{"a minute behind", RenewalAge, 9, 30, false, false},
+		{"overdue again", overdueLasts, 10, 30, false, false},
+		{"just caught up", RenewalAge, 30, 30, false, false},
+		{"recovered", overdueLasts, 30, 30, true, false},
+		{"idle for long, and the last entry is new", time.Hour, 30, 31, true, false},
+		{"far behind", RenewalAge, 31, 32 + maxBehind, false, true},
 	} {
-		if given := ask(step.after, step.has, step.all); given != step.given {
-			t.Fatalf("step %d: given is %v", i, given)
+		now = now.Add(step.after)
+		admitted, withdrawn := followers.Admit(Request{From: "a", Match: step.match, Applied: step.applied}, now)
+		if admitted != step.admitted || withdrawn != step.withdrawn {
+			t.Errorf("%s: admitted is %v, and withdrawn %v", step.name, admitted, withdrawn)
 		}
 	}
 }
 
-// A holder that rarely renews is not considered stuck because it lacks a brand-new entry.
-func TestInfrequentRenewalsKeepTheLease(t *testing.T) {
-	var followers Followers
-	now := time.Now()
-	req := Request{From: "a", Match: 5, Applied: 5, Renews: true}
-	followers.Admit(req, now)
-	now = now.Add(2 * maxStall)
-	followers.NoteApplied(6, func(raft.ServerID) uint64 { return 5 }, now.Add(-time.Millisecond))
-	req.Applied = 6
-	if admitted, _ := followers.Admit(req, now); !admitted {
-		t.Error("it lost its lease for an entry of a millisecond ago")
+func TestAcknowledgementsAreTimedWithoutALease(t *testing.T) {
+	const trip = 40 * time.Millisecond
+	followers, now := Followers{Peers: new(Peers)}, time.Now()
+	followers.Peers.SetUnsteady([]raft.ServerID{"a"})
+	match := uint64(5)
+	if admitted, _ := followers.Admit(Request{From: "a", Match: match, Applied: match, RoundTrip: trip}, now); admitted {
+		t.Error("an unsteady peer has a lease")
 	}
-	req.Applied = 7
-	if admitted, suspended := followers.Admit(req, now.Add(maxStall)); admitted || !suspended {
-		t.Error("it is stuck and keeps its lease")
+	followers.Peers.TakeAcks()
+	for _, delay := range []time.Duration{0, lateAfter, lateAfter + 1, overdueAfter + 1} {
+		followers.NoteApplied(match+1, func(raft.ServerID) uint64 { return match }, now)
+		now = now.Add(trip + delay)
+		match++
+		followers.NoteMatch("a", match, now)
+	}
+	if got, want := followers.Peers.TakeAcks()["a"], (Acks{Timed: 4, Late: 2, Overdue: 1}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
 func TestDistantFollowerGetsNoLease(t *testing.T) {
-	for trip, want := range map[time.Duration]bool{maxRoundTrip: true, maxRoundTrip + 1: false} {
-		req := Request{From: "a", Match: 5, Applied: 5, RoundTrip: trip, Measured: true}
-		if admitted, _ := new(Followers).Admit(req, time.Now()); admitted != want {
+	for trip, want := range map[time.Duration]bool{MaxRoundTrip: true, MaxRoundTrip + 1: false} {
+		followers, req := Followers{Peers: new(Peers)}, Request{From: "a", Match: 5, Applied: 5, RoundTrip: trip}
+		if admitted, _ := followers.Admit(req, time.Now()); admitted != want {
 			t.Errorf("over %v: admitted is %v", trip, admitted)
 		}
 	}
