@@ -18,22 +18,24 @@ import (
 
 // FaultSpec is a fault that the user schedules during a benchmark. Times are relative to the start of the schedule.
 type FaultSpec struct {
-	// What is kill, pause, cut or slow-disk.
+	// What is kill, pause, stutter or slow-disk, or a fault of links: cut, flap, detour or lossy.
 	What string
-	// Target is the target: "leader" (the node that leads most shards), "follower" (fewest), a node ID or, for a cut, a
-	// data centre.
+	// Target is the target: "leader" (the node that leads most shards), "follower" (fewest) or a node ID. A fault of links
+	// may also name a data centre, or the link between two, as in "dc1-dc2".
 	Target string `json:"Whom"`
 	// The fault starts at At and is healed after For. Healing restarts a killed node.
 	At, For time.Duration
 }
 
 // ErrFaultSpec is returned for an invalid fault specification.
-var ErrFaultSpec = errors.New("faults: a fault is kill, pause, cut or slow-disk, of leader, follower, a node or a data centre, as in kill:leader:30s:5s")
+var ErrFaultSpec = errors.New("faults: a fault is kill, pause, stutter, slow-disk, cut, flap, detour or lossy, " +
+	"of leader, follower, a node or a data centre, as in kill:leader:30s:5s")
 
 // ParseFaultSpec parses "kind:target:start:duration", such as "cut:dc3:40s:15s".
 func ParseFaultSpec(text string) (b FaultSpec, err error) {
 	parts := strings.Split(text, ":")
-	if len(parts) != 4 || parts[1] == "" || !slices.Contains([]string{"kill", "pause", "cut", "slow-disk"}, parts[0]) {
+	kinds := []string{"kill", "pause", "stutter", "slow-disk", "cut", "flap", "detour", "lossy"}
+	if len(parts) != 4 || parts[1] == "" || !slices.Contains(kinds, parts[0]) {
 		return b, fmt.Errorf("%w: %q", ErrFaultSpec, text)
 	}
 	at, badAt := time.ParseDuration(parts[2])
@@ -61,33 +63,34 @@ func (b FaultSpec) fault(l *Lab) fault {
 	default:
 		who.only = b.Target
 	}
-	switch {
-	case b.What == "kill":
+	centre, _ := l.linksOf(b.Target)
+	onLinks := func(name string, begin linkFault) fault {
+		if centre == "" {
+			return badLinks(who, name, begin)
+		}
+		return &centreFault{name: name, target: b.Target, begin: begin}
+	}
+	switch b.What {
+	case "kill":
 		return kill(who)
-	case b.What == "pause":
+	case "pause":
 		return pause(who)
-	case b.What == "slow-disk":
+	case "stutter":
+		return stutter(who)
+	case "slow-disk":
 		return slowDisk(who, slowFsync)
-	case slices.Contains(l.centres(), b.Target):
-		return &cutCentre{centre: b.Target}
+	case "flap":
+		return onLinks(b.What, flap)
+	case "detour":
+		return onLinks(b.What, degrade(detourDelay, 0))
+	case "lossy":
+		return onLinks(b.What, degrade(0, lossyShare))
+	}
+	if centre != "" {
+		return onLinks("cut off", stall)
 	}
 	return cut(who, wan.Stall, bothWays)
 }
-
-// cutCentre stalls all traffic between one data centre and the others.
-type cutCentre struct {
-	centre string
-	whole  func() error
-}
-
-func (f *cutCentre) String() string { return "cut off " + f.centre }
-
-func (f *cutCentre) inject(_ context.Context, l *Lab) (err error) {
-	f.whole, err = l.Cut(CutsOf(f.centre, l.centres()))
-	return err
-}
-
-func (f *cutCentre) heal(context.Context, *Lab) error { return f.whole() }
 
 // InjectFaults injects a schedule of faults that starts at began, and heals them all before it returns. If ctx is done, they
 // are healed at once. A fault without an available target is skipped and has no mark.

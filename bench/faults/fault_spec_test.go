@@ -3,7 +3,10 @@ package faults
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"vertebra/lab/wan"
 )
 
 func TestParseFaultSpec(t *testing.T) {
@@ -21,12 +24,13 @@ func TestParseFaultSpec(t *testing.T) {
 	}
 }
 
-// The target of a fault is a node, except that a cut may name a data centre.
+// The target of a fault is a node, except that a fault of links may name data centres.
 func TestFaultSpecTarget(t *testing.T) {
 	l := &Lab{Nodes: []*Node{{ID: "n1", DataCentre: "dc1"}, {ID: "n2", DataCentre: "dc2"}}}
 	for text, want := range map[string]string{
 		"kill:leader:0s:1s": "kill leader", "pause:n2:0s:1s": "pause any", "slow-disk:follower:0s:1s": "slow disk follower",
 		"cut:dc2:0s:1s": "cut off dc2", "cut:n2:0s:1s": "cut both ways stall any",
+		"flap:dc1-dc2:0s:1s": "flap dc1-dc2", "lossy:leader:0s:1s": "lossy leader", "stutter:n1:0s:1s": "stutter any",
 	} {
 		b, err := ParseFaultSpec(text)
 		if err != nil {
@@ -39,6 +43,35 @@ func TestFaultSpecTarget(t *testing.T) {
 	if cuts := CutsOf("dc2", l.centres()); len(cuts) != 1 || cuts[0].To != "dc1" || !cuts[0].BothWays {
 		t.Errorf("cutting dc2 off is %v", cuts)
 	}
+}
+
+func TestDetourAddsToTheUsualDelay(t *testing.T) {
+	file, _ := wan.Preset("uk", []string{"dc1", "dc2", "dc3"})
+	file.Nodes = map[string]wan.Place{"n1": {DataCentre: "dc1"}, "n2": {DataCentre: "dc2"}, "n3": {DataCentre: "dc3"}}
+	detour := wan.LinkRule{From: "n1", To: wan.Any, Delay: wan.Duration(detourDelay), BothWays: true}
+	file = withDegraded(file, []*wan.File{{Links: []wan.LinkRule{detour}}})
+	for ends, want := range map[[2]string]int64{{"n1", "n2"}: 110, {"n3", "n1"}: 120, {"n2", "n3"}: 35} {
+		if got := file.Conditions(ends[0], ends[1]).Delay; got.Milliseconds() != want {
+			t.Errorf("%v: got %v, want %d ms", ends, got, want)
+		}
+	}
+}
+
+func TestRepeatedFaultIsHealedWhenStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var total time.Duration
+		stop := repeat(flapLasts, flapEvery, func() (func() error, error) {
+			began := time.Now()
+			return func() error {
+				total += time.Since(began)
+				return nil
+			}, nil
+		})
+		time.Sleep(2*flapEvery + time.Second)
+		if err := stop(); err != nil || total != 2*flapLasts+time.Second {
+			t.Errorf("the fault lasted %v: %v", total, err)
+		}
+	})
 }
 
 func TestParseLink(t *testing.T) {

@@ -34,6 +34,7 @@ type Lab struct {
 	networkMu sync.Mutex
 	cuts      []wan.CutRule
 	links     []wan.LinkRule
+	degraded  []*wan.File // delay and loss that faults add to the links
 	// generation counts the nodes that replaced others.
 	generation int
 
@@ -286,7 +287,7 @@ func (l *Lab) writeCuts() error {
 	for _, n := range l.Nodes {
 		file.Nodes[n.MemberID()] = wan.Place{DataCentre: n.DataCentre, Peer: n.Peer, Gossip: n.Gossip}
 	}
-	return file.Write(l.wanPath())
+	return withDegraded(file, l.degraded).Write(l.wanPath())
 }
 
 // ledShards returns the number of shards that the node leads, or 0 if it does not respond in time.

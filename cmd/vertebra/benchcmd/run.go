@@ -110,7 +110,17 @@ Workloads:
 ` + mixes.String() + `
 A single operation or trace can also be run by name, such as trace-exact.
 
-A fault is kind:target:start:duration, such as kill:leader:10s:5s or cut:dc3:30s:15s.
+A fault is kind:target:start:duration, such as kill:leader:10s:5s or cut:dc3:30s:15s. The target
+is leader, follower or a node. The last four kinds also accept a data centre, or a link like dc1-dc2.
+
+  kill       kills the process, and then restarts it
+  pause      stops the process
+  stutter    stops the process for 0.35 s in every 5
+  slow-disk  makes each sync take 200 ms
+  cut        stalls all traffic
+  flap       stalls all traffic for 3 s in every 15
+  detour     makes round trips 200 ms longer
+  lossy      loses 5% of the packets
 
 Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses or a rate that could not
 be sustained.`,
