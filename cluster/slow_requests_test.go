@@ -2,7 +2,9 @@ package cluster_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -80,13 +82,24 @@ func TestWaitsForOtherNodesAreTraced(t *testing.T) {
 func TestWaitForASilentLeaderIsTraced(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		centres := NewCentres(t, 3)
-		nodes := StartCluster(t, 3, centres.Configure, OneShard)
+		nodes := StartCluster(t, 3, centres.Configure, TwoShards)
 		Settle(t, nodes[0])
 		pinLeader(t, nodes, 1, "n3")
+		pinLeader(t, nodes, 2, "n3")
 		Get(t, nodes[0], "ann", cluster.Freshness{})
 		nodes[0].DeclineLeases(true)
 		defer centres.Isolate(2)()
-		expectWaits(t, readThrough(nodes[0], "ann"), "election")
+		var reading sync.WaitGroup
+		defer reading.Wait()
+		reading.Go(func() { expectWaits(t, readThrough(nodes[0], "ann"), "election") })
+		search := func(ctx context.Context) error {
+			q, _ := ParseQuery(fmt.Appendf(nil, "5 %d ann", FieldName))
+			_, err := nodes[0].Search(ctx, q, cluster.Freshness{})
+			return err
+		}
+		if r := expectWaits(t, search, "election"); r.Peer != "n3" {
+			t.Errorf("the search waited for %q", r.Peer)
+		}
 	})
 }
 

@@ -101,20 +101,31 @@ func readBarrierAll(ctx context.Context, in []*Replica) (err error) {
 	defer cancel()
 	var waiting errgroup.Group
 	defer waitingForPeer(ctx).Done()
-	defer readtrace.Begin(ctx, readtrace.Confirmation).End()
-	for _, r := range in {
+	wait := readtrace.Begin(ctx, readtrace.Confirmation)
+	leaders, failed := make([]string, len(in)), false
+	for i, r := range in {
 		if g := r.Group(); g != nil {
-			leader, _ := g.Leader()
-			r.noteConfirmation(ctx, leader)
+			leaders[i], _ = g.Leader()
+			r.noteConfirmation(ctx, leaders[i])
 		}
 	}
 	h.confirmAll(ctx, in, func(r *Replica, at readIndex, err error) {
 		switch {
 		case err != nil:
+			failed = true
 			waiting.Go(func() error { return r.NoReplicaIfClosed(r.ReadBarrier(ctx)) })
 		case !at.tryReach():
 			waiting.Go(func() error { return r.NoReplicaIfClosed(at.reach(ctx)) })
 		}
 	})
-	return waiting.Wait()
+	err = waiting.Wait()
+	for i, r := range in {
+		if failed && !r.Shard.Follows(leaders[i]) { // the barrier alone cannot tell a lost leader from a distant one
+			blameLeader(ctx, wait)
+			wait.EndFor(leaders[i])
+			return err
+		}
+	}
+	wait.End()
+	return err
 }

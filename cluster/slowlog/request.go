@@ -35,7 +35,7 @@ type Request struct {
 	Operation string    `json:"operation"`
 	Status    int       `json:"status"`
 	Took      Millis    `json:"ms"`
-	// Waits add up to Took. The longest comes first.
+	// Waits divides Took, longest first. It omits waits below a thousandth of it.
 	Waits []Wait `json:"waits"`
 	// If set, Peer is the other node for which the request waited longest.
 	Peer string `json:"peer,omitempty"`
@@ -63,10 +63,10 @@ func (w Wait) Label() string {
 func (r *Request) SetTimes(b *readtrace.Breakdown) {
 	r.Took = MillisOf(b.Local.Sum() + b.Remote.Sum())
 	for c := range readtrace.Causes {
-		if took := MillisOf(b.Local[c]); took > 0 {
+		if took := MillisOf(b.Local[c]); took > r.Took/1000 {
 			r.Waits = append(r.Waits, Wait{Cause: c.String(), Took: took})
 		}
-		if took := MillisOf(b.Remote[c]); took > 0 {
+		if took := MillisOf(b.Remote[c]); took > r.Took/1000 {
 			r.Waits = append(r.Waits, Wait{Cause: c.String(), Remote: true, Took: took})
 		}
 	}
