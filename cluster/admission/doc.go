@@ -7,8 +7,9 @@
 // writes for each core. The floor leaves room for syncs of about ten milliseconds. Behind a much slower disk, a flood
 // completes fewer writes than the cores could run.
 //
-// A write that waits for another data centre gives up its place; see [Yield]. A [Turnstile] comes before the
-// queue, where even a rejection would cost too much.
+// A write that waits for another data centre gives up its place; see [Yield]. So does one that stalls. Both still
+// count among the records in progress, which the queue also limits. A [Turnstile] comes before the queue, where even a
+// rejection would cost too much.
 //
 // The package imports no other from this repository.
 package admission

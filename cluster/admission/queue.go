@@ -1,11 +1,11 @@
 package admission
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -13,13 +13,16 @@ import (
 const MaxWait = 2 * time.Second
 
 const (
-	// A queue holds as many writes as the node completes in expectedWait, from minWaiting to maxWaiting. A write that
+	// A queue holds as many writes as the node completes in expectedWait, but at least minWaiting. A write that
 	// would not start in time is thus rejected on arrival, which costs much less than after a wait.
-	expectedWait           = MaxWait * 3 / 4
-	minWaiting, maxWaiting = 64, 8192
+	expectedWait = MaxWait * 3 / 4
+	minWaiting   = 64
 	// The node's rate is known only when writes have been waiting for burstTime. Until then, burstWaiting may wait.
 	burstTime    = 2 * rateWindow
 	burstWaiting = 1024
+	// defaultSize is the default of Config.Size, and waitingFactor how many times as many writes may wait.
+	defaultSize   = 4096
+	waitingFactor = 2
 )
 
 // ErrFull means that a write was rejected, because the queue was full or no place became free in time.
@@ -27,8 +30,10 @@ var ErrFull = errors.New("admission: too many writes are waiting")
 
 // Config configures a [Queue]. Its functions are called with the queue's lock held.
 type Config struct {
-	// Places returns the number of writes that may be in progress while the cores are contended.
+	// Places returns the number of cheap writes that may run while the cores are contended.
 	Places func() int
+	// If set, Size limits the records in progress, whether or not their writes have a place. It bounds their memory.
+	Size int
 	// Stall is the time after which a write in progress loses its place. Such a write is waiting for something other
 	// than a core, such as an election or a slow client.
 	Stall time.Duration
@@ -40,19 +45,20 @@ type Config struct {
 	Weight func(client string) float64
 }
 
-// Queue admits writes. Each client's writes start in order, and a free place goes to the client that holds the fewest
-// for its weight. It has no goroutine, and is safe for concurrent use.
+// Queue admits writes. Each client's writes start in order, and a free place goes to the client with the fewest
+// records in progress for its weight. It has no goroutine, and is safe for concurrent use.
 type Queue struct {
 	config Config
 
 	mu      sync.Mutex
 	limit   limit
 	held    list.List          // of *Place, oldest first
-	clients map[string]*client // those that hold a place or wait for one
+	clients map[string]*client // those with writes that wait or are in progress
 	queued  map[*client]bool   // those that wait
 	weights float64            // the total weight of the clients that wait
 	waiting int
-	distant int    // proposed writes that have given up their places
+	load    load   // of all clients
+	distant int    // writes that have given up their places
 	arrived uint64 // counts the writes that have had to wait
 	ticking bool   // set while a call of tick is scheduled
 	// backlogged is when a write last joined the queue while it was empty.
@@ -63,28 +69,24 @@ type Queue struct {
 type client struct {
 	name    string
 	weight  float64
-	held    int
+	load    load
 	waiting list.List // of *Place, oldest first
 }
 
-// Place is a write's permission to run.
-type Place struct {
-	queue  *Queue
-	client *client
-	// element is in the client's waiting list until started is set, and then in the queue's held list. It is nil once
-	// the place has been returned or lost.
-	element *list.Element
-	started time.Time
-	order   uint64
-	granted chan struct{} // nil unless the write had to wait
-	distant bool          // counted in the queue's distant writes
+// load counts the records in progress, from the start of their writes until Leave.
+type load struct{ all, batched int }
 
-	batch atomic.Pointer[Place] // set while the write counts among the parts of a batch
-	parts atomic.Int32          // the batch's writes that have a place or wait for one
+// add counts a write's records, or removes them if sign is -1.
+func (l *load) add(p *Place, sign int) {
+	l.all += sign * p.records
+	if p.batched {
+		l.batched += sign * p.records
+	}
 }
 
 // New returns an empty queue.
 func New(c Config) *Queue {
+	c.Size = cmp.Or(c.Size, defaultSize)
 	return &Queue{
 		config: c, limit: limit{places: maxLimit, adjusted: time.Now()},
 		clients: map[string]*client{}, queued: map[*client]bool{},
@@ -94,8 +96,8 @@ func New(c Config) *Queue {
 // Enter waits for a place. It returns ErrFull at once if the client has used up its share of the queue, and otherwise
 // after MaxWait or half of the time that ctx has left. A write that starts therefore has time to finish.
 func (q *Queue) Enter(ctx context.Context, client string) (*Place, error) {
-	p := q.join(client, true)
-	if p == nil {
+	p := &Place{queue: q, records: 1}
+	if !q.join(p, client) {
 		return nil, ErrFull
 	}
 	if !p.Waited() {
@@ -111,8 +113,10 @@ func (q *Queue) Enter(ctx context.Context, client string) (*Place, error) {
 }
 
 // Wait waits for a place until ctx ends. It is for callers that bound their own waiting writes, as a stream does.
-func (q *Queue) Wait(ctx context.Context, client string) (*Place, error) {
-	p := q.join(client, false)
+// One place serves a group of records that one goroutine writes.
+func (q *Queue) Wait(ctx context.Context, client string, records int) (*Place, error) {
+	p := &Place{queue: q, records: records, batched: true}
+	q.join(p, client)
 	p.joinBatch(placeOf(ctx))
 	if !p.Waited() {
 		return p, nil
@@ -138,7 +142,8 @@ func (q *Queue) Waiting() int {
 // share although the others have filled the queue, but only up to twice what they may have filled it with.
 func (q *Queue) full(c *client) bool {
 	capacity := q.capacity()
-	most := 2 * max(capacity, burstWaiting)
+	maxWaiting := waitingFactor * q.config.Size
+	most := 2 * max(capacity, float64(min(burstWaiting, maxWaiting)))
 	if float64(q.waiting) >= most && (c != nil && c.waiting.Len() > 0 || len(q.queued) >= maxWaiting) {
 		return true
 	}
@@ -151,36 +156,62 @@ func (q *Queue) capacity() float64 {
 	if time.Since(q.backlogged) < burstTime {
 		least = burstWaiting
 	}
-	return min(max(least, q.limit.perSecond*expectedWait.Seconds()), maxWaiting)
+	return min(max(least, q.limit.rate()*expectedWait.Seconds()), float64(waitingFactor*q.config.Size))
 }
 
-// join starts or queues a write. It returns nil if bounded is set and the queue is full.
-func (q *Queue) join(name string, bounded bool) *Place {
+// join starts or queues a write. It returns false if the queue is full and the write is not batched.
+func (q *Queue) join(p *Place, name string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
 	q.adjust(now)
-	c := q.clients[name]
-	if bounded && q.full(c) {
-		return nil
+	if !p.batched && q.full(q.clients[name]) {
+		return false
 	}
-	if c == nil {
-		c = &client{name: name}
-		q.clients[name] = c
-	}
-	p := &Place{queue: q, client: c}
-	if q.waiting == 0 && q.held.Len() < q.limit.places {
+	c := q.client(name)
+	p.client = c
+	// If a place is free, the other clients' waiting writes have no room.
+	if c.waiting.Len() == 0 && q.held.Len() < q.limit.places && q.hasRoom(p, c) {
 		q.start(p, now)
 	} else {
 		q.enqueue(p, now)
 	}
-	return p
+	return true
+}
+
+// client returns the named client, and adds it if it is idle.
+func (q *Queue) client(name string) *client {
+	c := q.clients[name]
+	if c == nil {
+		c = &client{name: name}
+		q.clients[name] = c
+	}
+	return c
+}
+
+func (q *Queue) dropIfIdle(c *client) {
+	if c.load.all == 0 && c.waiting.Len() == 0 {
+		delete(q.clients, c.name)
+	}
+}
+
+// hasRoom reports whether the records in progress allow a client another write. A group may exceed the limits.
+func (q *Queue) hasRoom(p *Place, c *client) bool {
+	return fits(q.load.all, c.load.all, q.config.Size) &&
+		(!p.batched || fits(q.load.batched, c.load.batched, q.limit.batched()))
+}
+
+// fits reports whether a client that has own of total may take more. The last eighth of the limit is for clients that
+// have less than an eighth, so that one client's stalled writes cannot keep out the others.
+func fits(total, own, limit int) bool {
+	reserve := limit / 8
+	return total < limit-reserve || total < limit && own < reserve
 }
 
 func (q *Queue) start(p *Place, now time.Time) {
 	p.started = now
 	p.element = q.held.PushBack(p)
-	p.client.held++
+	p.count(1)
 }
 
 func (q *Queue) enqueue(p *Place, now time.Time) {
@@ -217,18 +248,11 @@ func (q *Queue) dequeue(p *Place) {
 	}
 }
 
-// remove takes a write out of the queue, whether it has started or not.
-func (q *Queue) remove(p *Place) {
-	c := p.client
-	if p.started.IsZero() {
-		q.dequeue(p)
-	} else {
+// vacate frees the place of a write in progress, if it still has one.
+func (q *Queue) vacate(p *Place) {
+	if p.element != nil {
 		q.held.Remove(p.element)
-		c.held--
-	}
-	p.element = nil
-	if c.held == 0 && c.waiting.Len() == 0 {
-		delete(q.clients, c.name)
+		p.element = nil
 	}
 }
 
@@ -253,7 +277,7 @@ func (q *Queue) adjust(now time.Time) {
 		if now.Sub(oldest.started) < q.config.Stall {
 			break
 		}
-		q.remove(oldest)
+		q.vacate(oldest)
 	}
 	q.limit.adjust(&q.config, now, q.held.Len())
 	q.serve(now)
@@ -265,54 +289,15 @@ func (q *Queue) serve(now time.Time) {
 		var next *Place
 		for c := range q.queued {
 			first := c.waiting.Front().Value.(*Place)
-			if next == nil || first.precedes(next) {
+			if q.hasRoom(first, c) && (next == nil || first.precedes(next)) {
 				next = first
 			}
+		}
+		if next == nil {
+			return
 		}
 		q.dequeue(next)
 		q.start(next, now)
 		close(next.granted)
-	}
-}
-
-// precedes reports whether a waiting write should start before one of another client.
-func (p *Place) precedes(other *Place) bool {
-	own, others := float64(p.client.held)/p.client.weight, float64(other.client.held)/other.client.weight
-	return own < others || own == others && p.order < other.order
-}
-
-func (p *Place) await(ctx context.Context) (*Place, error) {
-	select {
-	case <-p.granted:
-		return p, nil
-	case <-ctx.Done():
-		p.Leave()
-		return nil, context.Cause(ctx)
-	}
-}
-
-// Waited reports whether the write had to wait.
-func (p *Place) Waited() bool { return p.granted != nil }
-
-// Leave returns the place. It must be called once, and does nothing for a nil place.
-func (p *Place) Leave() {
-	if p == nil {
-		return
-	}
-	p.leaveBatch()
-	q := p.queue
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !p.started.IsZero() {
-		q.limit.completed++
-	}
-	if p.distant {
-		q.distant--
-	}
-	if p.element != nil {
-		q.remove(p)
-	}
-	if q.waiting > 0 {
-		q.serve(time.Now())
 	}
 }

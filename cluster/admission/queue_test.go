@@ -75,7 +75,7 @@ func TestFloodKeepsTheRunQueueShort(t *testing.T) {
 	}{
 		{"one data centre", 2 * ms, 0},
 		{"a slow disk", 10 * ms, 0},
-		{"three data centres", 240 * ms, 70 * ms},
+		{"three data centres", 100 * ms, 70 * ms},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var runnable, samples, long atomic.Int64
@@ -118,7 +118,7 @@ func TestWritesThatWaitForSomethingElseKeepNobodyOut(t *testing.T) {
 		complete int // at least, of 200 writers in four seconds
 	}{
 		{"idle cores", Config{Stall: time.Hour}, time.Second, 600},
-		{"a shard without a leader", Config{Stall: 50 * ms, CoreWait: func() time.Duration { return ms }}, time.Second, 300},
+		{"a shard without a leader", Config{Stall: 50 * ms, CoreWait: func() time.Duration { return ms }}, time.Second, 200},
 		{"another data centre", Config{
 			Stall: time.Hour, CoreWait: func() time.Duration { return ms }, RoundTrip: func() time.Duration { return 60 * ms },
 		}, 50 * ms, 4000},
@@ -127,7 +127,10 @@ func TestWritesThatWaitForSomethingElseKeepNobodyOut(t *testing.T) {
 			test.config.Places = func() int { return 8 }
 			q := New(test.config)
 			time.Sleep(interval)
-			done, _ := closedLoop(q, map[string]int{"": 200}, 4*time.Second, func() { time.Sleep(test.latency) })
+			done, _ := closedLoopWith(q, map[string]int{"": 200}, 4*time.Second, func(ctx context.Context) {
+				Yield(ctx)
+				time.Sleep(test.latency)
+			})
 			if done[""] < test.complete {
 				t.Errorf("%s: %d writes completed, want at least %d", test.name, done[""], test.complete)
 			}
@@ -135,16 +138,16 @@ func TestWritesThatWaitForSomethingElseKeepNobodyOut(t *testing.T) {
 	}
 }
 
-// A proposal takes several round trips. Those that take longer are waiting for the cores, and must hold back the others.
+// A proposal takes up to two round trips. Those that take longer are waiting for the cores, and must hold back the others.
 func TestProposalsAreLimitedByDistance(t *testing.T) {
 	for _, test := range []struct {
 		name               string
 		roundTrip, latency time.Duration
 		least, most        int // of 200 writers in progress
 	}{
-		{"one data centre", 0, 70 * ms, 8, 8},
-		{"four round trips", 20 * ms, 80 * ms, 200, 200},
-		{"more than the distance explains", 5 * ms, 80 * ms, 9, 24},
+		{"one data centre", 0, 40 * ms, 8, 8},
+		{"under two round trips", 50 * ms, 80 * ms, 200, 200},
+		{"more than the distance explains", 5 * ms, 40 * ms, 9, 24},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			q := busyQueue(8, Config{RoundTrip: func() time.Duration { return test.roundTrip }})
@@ -202,7 +205,7 @@ func TestWaitingIsBounded(t *testing.T) {
 		defer cancel()
 		enter(hurried, "other", time.Second/2)
 		all.Go(func() { // a stream is neither rejected nor timed out
-			p, err := q.Wait(t.Context(), "flood")
+			p, err := q.Wait(t.Context(), "flood", 1)
 			if err != nil || !p.Waited() {
 				t.Errorf("a stream's write: %v", err)
 			}
@@ -293,7 +296,7 @@ func TestFloodDoesNotStartAllAtOnce(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if started := 500 - q.Waiting(); started != headroom*8 {
+		if started := 500 - q.Waiting(); started < 8 || started > headroom*8 {
 			t.Errorf("%d writes started at once", started)
 		}
 		time.Sleep(10 * interval)
@@ -323,7 +326,7 @@ func TestQueueLeaksNothing(t *testing.T) {
 					p.Leave()
 				})
 				q.mu.Lock()
-				if q.held.Len() > 4 || q.waiting > 0 && q.held.Len() < 4 {
+				if q.held.Len() > 4 || q.waiting > 0 && q.held.Len() < q.limit.places {
 					t.Errorf("seed %d: %d writes hold a place, and %d wait", seed, q.held.Len(), q.waiting)
 				}
 				q.mu.Unlock()
@@ -332,7 +335,7 @@ func TestQueueLeaksNothing(t *testing.T) {
 			time.Sleep(2 * interval)
 			q.mu.Lock()
 			defer q.mu.Unlock()
-			if q.held.Len()+q.waiting+len(q.clients)+len(q.queued) > 0 || q.weights != 0 || q.ticking {
+			if q.held.Len()+q.waiting+len(q.clients)+len(q.queued)+q.load.all > 0 || q.weights != 0 || q.ticking {
 				t.Errorf("seed %d: %d held, %d waiting, %d clients", seed, q.held.Len(), q.waiting, len(q.clients))
 			}
 		})

@@ -37,10 +37,10 @@ func (p *Place) yield() bool {
 	q := p.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if p.element == nil || q.distant >= q.limit.proposals() {
+	if p.element == nil || q.distant >= q.limit.distant() {
 		return false
 	}
-	q.remove(p)
+	q.vacate(p)
 	p.distant = true
 	q.distant++
 	q.serve(time.Now())

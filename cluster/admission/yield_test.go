@@ -23,10 +23,10 @@ func TestBatchKeepsItsPlaceWhileAWriteNeedsACore(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			config := Config{RoundTrip: func() time.Duration { return test.roundTrip }}
 			batches := busyQueue(1, config)
-			single := busyQueue(2, config)
-			batch, _ := batches.Wait(t.Context(), "")
-			first, _ := single.Wait(batch.Context(t.Context()), "")
-			second, _ := single.Wait(batch.Context(t.Context()), "")
+			single := busyQueue(2*floorDivisor, config)
+			batch, _ := batches.Wait(t.Context(), "", 1)
+			first, _ := single.Wait(batch.Context(t.Context()), "", 1)
+			second, _ := single.Wait(batch.Context(t.Context()), "", 1)
 			propose(first)
 			propose(first) // as after a conflict
 			first.Leave()

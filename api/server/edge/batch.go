@@ -157,18 +157,11 @@ func (s *batches) One(ctx context.Context, name string, writing bool, f *vertebr
 	failure := s.edge.guard(ctx, x, op, func(ctx context.Context) error {
 		freshness, unreadable := parseFreshness(f)
 		class := op.class(freshness)
-		place, err := s.edge.writes.enter(ctx, class, s.edge.credentials.application(x.root()))
-		defer place.Leave()
-		ctx = place.Context(ctx)
-		var caller access.Caller
-		var flow *flow
+		s.edge.writes.note(class)
+		caller, in, err := s.enter(ctx, class, x)
 		if err == nil {
-			caller, flow, err = s.enter(ctx, class, x)
-		} else {
-			s.edge.metrics.shed.WithLabelValues(class.String()).Inc()
-		}
-		if err == nil {
-			defer s.edge.gate.leave(class, flow)
+			defer in.leave()
+			ctx = in.place.Context(ctx)
 			err = unreadable
 		}
 		if err != nil {
@@ -193,24 +186,26 @@ func (s *batches) One(ctx context.Context, name string, writing bool, f *vertebr
 	return found, nil
 }
 
-// do admits and runs one task. It waits where a single request would be rejected, because outstanding batches already
-// slow the client.
+// do admits and runs one task. A load is admitted before its deadline begins.
 func (s *batches) do(ctx context.Context, t *task) (*vertebrav1.Held, *Failure) {
 	var number string
 	var records []*vertebrav1.Record
-	failure := s.edge.guard(ctx, t.call.Exchange, t.call.operation, func(ctx context.Context) (err error) {
-		class := t.call.operation.class(t.call.freshness)
-		place, err := s.edge.writes.wait(ctx, class, t.call.caller.Application)
+	var in permit
+	var err error
+	defer in.leave()
+	wanted := ticket{t.call.operation.class(t.call.freshness), t.call.caller.Application, 1}
+	s.edge.writes.note(wanted.class)
+	if t.background {
+		in, err = s.edge.admit(ctx, wanted)
+	}
+	failure := s.edge.guard(ctx, t.call.Exchange, t.call.operation, func(ctx context.Context) error {
+		if !t.background {
+			in, err = s.edge.admit(ctx, wanted)
+		}
 		if err != nil {
 			return err
 		}
-		defer place.Leave()
-		ctx = place.Context(ctx)
-		flow, err := s.edge.gate.queue(ctx, class, t.call.caller.Application)
-		if err != nil {
-			return err
-		}
-		defer s.edge.gate.leave(class, flow)
+		ctx = in.place.Context(ctx)
 		if err := s.admitTask(ctx, t); err != nil {
 			return err
 		}
@@ -262,11 +257,11 @@ func (s *batches) Leaders(ctx context.Context) (*vertebrav1.LeadersResponse, err
 	resp := &vertebrav1.LeadersResponse{}
 	x, op := exchangeOf(ctx), s.operation("Leaders", false)
 	failure := s.edge.guard(ctx, x, op, func(ctx context.Context) error {
-		caller, flow, err := s.enter(ctx, classRead, x)
+		caller, in, err := s.enter(ctx, classRead, x)
 		if err != nil {
 			return err
 		}
-		defer s.edge.gate.leave(classRead, flow)
+		defer in.leave()
 		if err := s.edge.allows(op, caller); err != nil {
 			return err
 		}

@@ -27,9 +27,9 @@ func (s *batches) begin(
 	ctx context.Context, x *Exchange, hasOperations bool, prepare func(access.Caller) error,
 ) *Failure {
 	return s.edge.guard(ctx, x, s.operation(identifyOperation, false), func(ctx context.Context) error {
-		caller, flow, err := s.enter(ctx, classRead, x)
+		caller, in, err := s.enter(ctx, classRead, x)
 		if err == nil {
-			defer s.edge.gate.leave(classRead, flow)
+			defer in.leave()
 			err = prepare(caller)
 		}
 		x.batched = err == nil || hasOperations && x.caller != nil
@@ -39,27 +39,36 @@ func (s *batches) begin(
 
 // enter waits for admission and authenticates the caller. Authentication is charged to the application that last used
 // the same credentials.
-func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.Caller, *flow, error) {
-	from, gate := x.root(), s.edge.gate
-	flow, err := gate.queue(ctx, class, s.edge.credentials.application(from))
+func (s *batches) enter(ctx context.Context, class class, x *Exchange) (access.Caller, permit, error) {
+	from := x.root()
+	wanted := ticket{class: class, application: s.edge.credentials.application(from)}
+	if class != classWrite {
+		wanted.batched = 1 // the locator's reads always wait
+	}
+	in, err := s.edge.admit(ctx, wanted)
 	if err != nil {
-		return access.Caller{}, nil, err
+		return access.Caller{}, permit{}, err
 	}
 	var caller access.Caller
 	err = service.RecoverPanic(func() (err error) { // a panic must not leak the permit
 		caller, err = s.identify(forAuthentication(ctx, class), x)
 		return err
 	})
-	if err == nil && caller.Application == flow.name {
-		return caller, flow, nil
-	}
-	gate.leave(class, flow)
 	if err != nil {
-		return access.Caller{}, nil, err
+		in.leave()
+		return access.Caller{}, permit{}, err
+	}
+	if caller.Application == wanted.application {
+		return caller, in, nil
 	}
 	s.edge.credentials.remember(from, &caller)
-	flow, err = gate.queue(ctx, class, caller.Application)
-	return caller, flow, err
+	if in.place != nil && in.place.Move(caller.Application) {
+		return caller, in, nil
+	}
+	in.leave()
+	wanted.application = caller.Application
+	in, err = s.edge.admit(ctx, wanted)
+	return caller, in, err
 }
 
 // identify authenticates the caller, and rejects a proxy or a user who has roles but selected none of them.
@@ -85,11 +94,11 @@ func (s *batches) identifyAgain(ctx context.Context, f cluster.Freshness) error 
 	origin, class := exchangeOf(ctx), operation{effect: reads}.class(f)
 	ctx, cancel := context.WithTimeout(ctx, s.edge.limits.Wait)
 	defer cancel()
-	caller, flow, err := s.enter(ctx, class, &Exchange{auditState: auditState{origin: origin}})
+	caller, in, err := s.enter(ctx, class, &Exchange{auditState: auditState{origin: origin}})
 	if err != nil {
 		return err
 	}
-	s.edge.gate.leave(class, flow)
+	in.leave()
 	if !caller.Expires.Equal(origin.caller.Expires) { // the sandbox takes an expired token for its default caller's
 		return access.InvalidToken()
 	}

@@ -258,36 +258,16 @@ func groupBy[K comparable](tasks []task, shares bool, keyOf func(*task) K) []tas
 // maxGroupedLoads limits the transactions that are proposed together, and so wait for each other.
 const maxGroupedLoads = 64
 
-// decideTogether runs transactions in groups as large as admission allows.
+// decideTogether proposes transactions together. Their deadline begins when they have been admitted.
 func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result) {
 	if tasks[numbers[0]].background && s.edge.scheduler.Pacing() {
 		defer s.admitLoad(ctx, len(numbers))()
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.edge.limits.Wait)
+	in, refused := s.edge.admit(ctx, ticket{classWrite, tasks[numbers[0]].call.caller.Application, len(numbers)})
+	defer in.leave()
+	admitted := in.place.Context(ctx)
+	ctx, cancel := context.WithTimeout(admitted, s.edge.limits.Wait)
 	defer cancel()
-	application := tasks[numbers[0]].call.caller.Application
-	place, err := s.edge.writes.wait(ctx, classWrite, application)
-	if err != nil {
-		s.decideSome(ctx, numbers, tasks, results, err)
-		return
-	}
-	defer place.Leave()
-	ctx = place.Context(ctx)
-	for len(numbers) > 0 {
-		flow, places, err := s.edge.gate.queueSome(ctx, classWrite, application, len(numbers))
-		if err != nil {
-			places = len(numbers)
-		}
-		s.decideSome(ctx, numbers[:places], tasks, results, err)
-		numbers = numbers[places:]
-		if err == nil {
-			s.edge.gate.leaveSome(classWrite, flow, places)
-		}
-	}
-}
-
-// decideSome proposes transactions together, or fails them all if refused is not nil.
-func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, results []*vertebrav1.Result, refused error) {
 	if refused == nil {
 		refused = s.edge.auditReady()
 	}
@@ -308,7 +288,7 @@ func (s *batches) decideSome(ctx context.Context, numbers []int, tasks []task, r
 		responses[asked[n]] = resp
 	}
 	for k, i := range numbers {
-		results[i] = s.decided(ctx, &tasks[i], responses[k])
+		results[i] = s.decided(admitted, &tasks[i], responses[k])
 		measured[k].end(tasks[i].call.Exchange)
 	}
 }
@@ -337,6 +317,8 @@ func (s *batches) decided(ctx context.Context, t *task, a TransactionResult) *ve
 	resp, err := t.decision.result(t.call, a.TxnResult, a.Err)
 	number, records := string(t.Subject), t.loaded(resp)
 	if errors.Is(err, service.ErrNotBatchable) {
+		ctx, cancel := context.WithTimeout(ctx, s.edge.limits.Wait)
+		defer cancel()
 		number, records, err = s.run(ctx, t)
 	}
 	if err != nil {

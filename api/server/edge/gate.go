@@ -7,41 +7,23 @@ import (
 	"time"
 )
 
-// class determines how early a request is shed under overload. Health checks and admin requests bypass the gate.
-type class uint8
+// readClasses is the number of classes that pass the gate.
+const readClasses = int(classWrite)
 
-// The classes, in the order in which they are shed. Writes wait in a queue before they reach the gate (writeAdmission).
-// At the gate they compete equally with linearizable reads, so that a flood of reads cannot starve them.
-const (
-	// classWrite is for transactions.
-	classWrite class = iota
-	// classRead is for linearizable reads and searches.
-	classRead
-	// classBounded is for reads that may be stale, which even an isolated node can serve.
-	classBounded
-)
-
-// String returns the metric label of the class.
-func (c class) String() string { return [...]string{"write", "read", "bounded"}[c] }
-
-// The fractions of the limit that classes may fill. Writes stuck on a slow disk leave capacity for reads, and requests
-// that wait for a leader leave capacity for stale reads.
-const (
-	writeEighths  = 6 // for all writes
-	leaderEighths = 7 // writes and linearizable reads enter only below this total
-)
+// classCounts holds a count for each of those classes.
+type classCounts [readClasses]int
 
 const (
+	// leaderEighths is the part of the limit below which linearizable reads enter, so that those that wait for a leader
+	// leave room for stale reads.
+	leaderEighths = 7
 	// gateInterval is the time between adjustments of the limit.
 	gateInterval = 250 * time.Millisecond
 	// minGateLimit is the minimum limit, unless Limits.Concurrent is lower.
 	minGateLimit = 64
-	// minLimitBesideWrites replaces minGateLimit while more writes are rejected by their queue than reads arrive.
-	// Rejecting the excess can keep the cores contended by itself, and shedding reads would not relieve them.
-	minLimitBesideWrites = 512
 )
 
-// gate limits concurrent requests. The limit falls while goroutines wait too long for a core, and recovers afterwards.
+// gate limits concurrent reads. The limit falls while goroutines wait too long for a core, and recovers afterwards.
 // Raft's heartbeats wait in the same run queue, so requests must be shed before those are late. Request latency would
 // be a worse signal, because it also rises when a leader is lost or distant.
 //
@@ -56,13 +38,11 @@ type gate struct {
 
 	mu       sync.Mutex
 	limit    int
-	inside   [3]int // by class
-	arrived  [3]int // calls of enter in this interval, by class
-	excess   int    // writes that their queue rejected in this interval
+	inside   classCounts // by class
 	flows    map[string]*flow
-	sequence uint64     // the sequence number of the last waiter
-	queued   []*flow    // flows with waiters
-	level    [3]float64 // the fair share in each pool
+	sequence uint64               // the sequence number of the last waiter
+	queued   []*flow              // flows with waiters
+	level    [readClasses]float64 // the fair share in each pool
 	set      time.Time
 	before   time.Duration // the latency at the last adjustment
 }
@@ -88,7 +68,6 @@ func (g *gate) enter(c class, name string) (*flow, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.adjust(time.Now())
-	g.arrived[c]++
 	f := g.flow(name)
 	if !g.hasRoom(c) || !f.fits(c, g.level) {
 		f.refused[c]++
@@ -96,27 +75,6 @@ func (g *gate) enter(c class, name string) (*flow, error) {
 	}
 	g.occupy(f, c)
 	return f, nil
-}
-
-// rejects reports whether enter would fail, and takes no permit. A rejected request counts as if it had called enter.
-func (g *gate) rejects(c class, name string) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.adjust(time.Now())
-	f := g.flow(name)
-	if g.hasRoom(c) && f.fits(c, g.level) {
-		return false
-	}
-	g.arrived[c]++
-	f.refused[c]++
-	return true
-}
-
-// noteExcess records that a write was rejected before it reached the gate.
-func (g *gate) noteExcess() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.excess++
 }
 
 // full reports whether the class has filled its pool. It ignores the applications' shares.
@@ -139,17 +97,16 @@ func (g *gate) move(c class, from *flow, name string) (*flow, error) {
 		to.refused[c]++
 		return from, ErrTooManyCalls
 	}
-	from.inside[c]--
-	g.inside[c]--
+	g.release(from, c)
 	g.occupy(to, c)
 	g.serve()
 	return to, nil
 }
 
-// release ends a request that held the given number of permits.
-func (g *gate) release(f *flow, c class, places int) {
-	g.inside[c] -= places
-	f.inside[c] -= places
+// release returns one permit of a flow.
+func (g *gate) release(f *flow, c class) {
+	g.inside[c]--
+	f.inside[c]--
 }
 
 // occupy takes one permit for a flow.
@@ -185,19 +142,6 @@ func (g *gate) queue(ctx context.Context, c class, name string) (*flow, error) {
 	}
 }
 
-// queueSome waits for one permit, and takes up to most if they are free. Waiting for all of them could deadlock.
-func (g *gate) queueSome(ctx context.Context, c class, name string, most int) (f *flow, taken int, err error) {
-	if f, err = g.queue(ctx, c, name); err != nil {
-		return nil, 0, err
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for taken = 1; taken < most && g.hasRoom(c) && f.fits(c, g.level); taken++ {
-		g.occupy(f, c)
-	}
-	return f, taken, nil
-}
-
 // abandon cancels a wait, and passes on the permit if one was granted in the meantime.
 func (g *gate) abandon(f *flow, w waiter) {
 	g.mu.Lock()
@@ -206,7 +150,7 @@ func (g *gate) abandon(f *flow, w waiter) {
 		f.waiting[w.class] = slices.Delete(f.waiting[w.class], i, i+1)
 		g.dequeueFlow(f)
 	} else {
-		g.release(f, w.class, 1)
+		g.release(f, w.class)
 	}
 	g.serve()
 }
@@ -219,13 +163,10 @@ func (g *gate) dequeueFlow(f *flow) {
 }
 
 // leave returns the permit of a request.
-func (g *gate) leave(c class, f *flow) { g.leaveSome(c, f, 1) }
-
-// leaveSome returns the permits from one call of queueSome.
-func (g *gate) leaveSome(c class, f *flow, places int) {
+func (g *gate) leave(c class, f *flow) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.release(f, c, places)
+	g.release(f, c)
 	g.serve()
 }
 
@@ -261,26 +202,17 @@ func (g *gate) first(f *flow) (next waiter, ok bool) {
 }
 
 // hasRoom reports whether the class has a free permit. An empty gate always has one, so no waiter can wait for ever.
-func (g *gate) hasRoom(c class) bool {
-	switch inside := g.total(); c {
-	case classBounded:
-		return inside < g.bound(int(classBounded))
-	case classRead:
-		return inside < g.bound(int(classRead))
-	default:
-		return inside < g.bound(int(classRead)) && g.inside[classWrite] < g.bound(int(classWrite))
+func (g *gate) hasRoom(c class) bool { return g.total() < g.bound(c) }
+
+// bound returns the size of a class's pool. That of stale reads includes that of linearizable ones.
+func (g *gate) bound(c class) int {
+	if c == classBounded {
+		return g.limit
 	}
+	return max(1, g.limit*leaderEighths/8)
 }
 
-// bound returns the size of a pool. The three nested pools hold writes, writes and linearizable reads, and all
-// requests.
-func (g *gate) bound(pool int) int {
-	return max(1, g.limit*[...]int{writeEighths, leaderEighths, 8}[pool]/8)
-}
-
-func (g *gate) total() int {
-	return g.inside[classWrite] + g.inside[classRead] + g.inside[classBounded]
-}
+func (g *gate) total() int { return g.inside[classRead] + g.inside[classBounded] }
 
 // adjust updates the limit once per interval: to three quarters of the requests in progress under sustained delay, and
 // otherwise up by an eighth. Requests drive it, so an idle node needs no timer.
@@ -296,11 +228,6 @@ func (g *gate) adjust(now time.Time) {
 	} else {
 		g.limit = min(g.maxLimit, g.limit+g.limit/8+1)
 	}
-	if g.excess > g.arrived[classRead]+g.arrived[classBounded] {
-		g.limit = max(g.limit, min(minLimitBesideWrites, g.maxLimit))
-	}
-	g.arrived = [3]int{}
-	g.excess = 0
 	g.share()
 	g.serve()
 	g.adjusted(g.limit, wait)

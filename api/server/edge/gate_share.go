@@ -14,10 +14,10 @@ import (
 type flow struct {
 	name    string
 	weight  float64
-	inside  [3]int      // by class
-	peak    [3]int      // of inside, in this interval
-	refused [3]int      // in this interval
-	waiting [3][]waiter // by class, oldest first
+	inside  classCounts           // by class
+	peak    classCounts           // of inside, in this interval
+	refused classCounts           // in this interval
+	waiting [readClasses][]waiter // by class, oldest first
 }
 
 const (
@@ -28,7 +28,7 @@ const (
 )
 
 // unshared returns the levels that apply when all demand fits.
-func unshared() [3]float64 { return [3]float64{math.Inf(1), math.Inf(1), math.Inf(1)} }
+func unshared() [readClasses]float64 { return [readClasses]float64{math.Inf(1), math.Inf(1)} }
 
 // flow returns an application's flow. The anonymous flow has the name "".
 func (g *gate) flow(name string) *flow {
@@ -53,7 +53,7 @@ func (g *gate) weight(name string) float64 {
 }
 
 // fits reports whether another request of the class is within the flow's share.
-func (f *flow) fits(c class, level [3]float64) bool {
+func (f *flow) fits(c class, level [readClasses]float64) bool {
 	inside := 0
 	for pool := range f.inside {
 		inside += f.inside[pool]
@@ -66,12 +66,12 @@ func (f *flow) fits(c class, level [3]float64) bool {
 
 // load returns the flow's requests in progress divided by its weight.
 func (f *flow) load() float64 {
-	return float64(f.inside[classWrite]+f.inside[classRead]+f.inside[classBounded]) / f.weight
+	return float64(f.inside[classRead]+f.inside[classBounded]) / f.weight
 }
 
 // waits reports whether the flow has waiters.
 func (f *flow) waits() bool {
-	return len(f.waiting[classWrite])+len(f.waiting[classRead])+len(f.waiting[classBounded]) > 0
+	return len(f.waiting[classRead])+len(f.waiting[classBounded]) > 0
 }
 
 // share sets the levels from the last interval's demand, and drops idle flows.
@@ -83,10 +83,10 @@ func (g *gate) share() {
 		}
 	}
 	for name, f := range g.flows {
-		if f.inside == [3]int{} && f.peak == [3]int{} && f.refused == [3]int{} && !f.waits() {
+		if f.inside == (classCounts{}) && f.peak == (classCounts{}) && f.refused == (classCounts{}) && !f.waits() {
 			delete(g.flows, name)
 		}
-		f.peak, f.refused, f.weight = f.inside, [3]int{}, g.weight(name)
+		f.peak, f.refused, f.weight = f.inside, classCounts{}, g.weight(name)
 	}
 }
 
@@ -110,7 +110,7 @@ func (g *gate) levelOf(pool int) float64 {
 		}
 	}
 	// Linearizable reads are admitted only while the last eighth of the limit is free.
-	places := g.bound(min(pool, int(classRead)))
+	places := g.bound(classRead)
 	room := float64(places) * (8 - newcomerEighths) / 8
 	if len(wants) < 2 || float64(all) <= room {
 		return math.Inf(1)

@@ -13,11 +13,11 @@ import (
 // supplier is an application that sends requests of each class at a fixed rate.
 type supplier struct {
 	name      string
-	perSecond [3]float64
+	perSecond [readClasses]float64
 	weight    float64
 }
 
-func (s supplier) offered() float64 { return s.perSecond[0] + s.perSecond[1] + s.perSecond[2] }
+func (s supplier) offered() float64 { return s.perSecond[0] + s.perSecond[1] }
 
 // share sends the suppliers' requests, and returns the admitted rate of each.
 func (n *busyNode) share(random *rand.Rand, during time.Duration, suppliers []supplier) []float64 {
@@ -75,7 +75,7 @@ func TestNoSupplierStarves(t *testing.T) {
 					}
 					suppliers[i], weights, offered = s, weights+s.weight, offered+s.offered()
 				}
-				suppliers[0].perSecond = [3]float64{1500, 1500, 1500} // one of them floods
+				suppliers[0].perSecond = [readClasses]float64{3000, 1500} // one of them floods
 				n := newBusyNode(4096, time.Millisecond)
 				n.weightOf = func(name string) float64 {
 					for _, s := range suppliers {
@@ -106,8 +106,8 @@ func TestOneSupplierAloneHasTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newBusyNode(4096, time.Millisecond)
 		random := rand.New(rand.NewPCG(1, 2))
-		alone := []supplier{{name: "a", perSecond: [3]float64{1000, 1000, 1000}}}
-		beside := append(alone, supplier{name: "b", perSecond: [3]float64{0, 20, 0}})
+		alone := []supplier{{name: "a", perSecond: [readClasses]float64{2000, 1000}}}
+		beside := append(alone, supplier{name: "b", perSecond: [readClasses]float64{20, 0}})
 		n.share(random, 3*time.Second, alone)
 		if done := n.share(random, 5*time.Second, alone); done[0] < 850 {
 			t.Errorf("%.0f calls a second alone", done[0])

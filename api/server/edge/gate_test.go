@@ -32,10 +32,10 @@ func (g *gate) occupied() int {
 }
 
 // tally counts how calls of a class ended.
-type tally struct{ done, shed [3]int }
+type tally struct{ done, shed classCounts }
 
 // offer sends requests of each class at a fixed rate, and returns the highest latency.
-func (n *busyNode) offer(t *tally, during time.Duration, perSecond [3]int) (longest time.Duration) {
+func (n *busyNode) offer(t *tally, during time.Duration, perSecond classCounts) (longest time.Duration) {
 	const tick = 10 * time.Millisecond
 	var mu sync.Mutex
 	var calls sync.WaitGroup
@@ -71,28 +71,28 @@ func (n *busyNode) offer(t *tally, during time.Duration, perSecond [3]int) (long
 }
 
 // TestGateSheds offers three times the node's capacity. Throughput must stay full and latency low, stale reads must
-// rarely be shed, and writes and reads must share the rest. Afterwards the limit must recover.
+// rarely be shed, and linearizable ones must get the rest. Afterwards the limit must recover.
 func TestGateSheds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newBusyNode(4096, time.Millisecond) // a thousand calls a second
-		n.offer(&tally{}, 5*time.Second, [3]int{1200, 1200, 300})
+		n.offer(&tally{}, 5*time.Second, classCounts{2400, 300})
 		var busy tally
-		longest := n.offer(&busy, 10*time.Second, [3]int{1200, 1200, 300})
-		if total := busy.done[0] + busy.done[1] + busy.done[2]; total < 9000 {
+		longest := n.offer(&busy, 10*time.Second, classCounts{2400, 300})
+		if total := busy.done[0] + busy.done[1]; total < 9000 {
 			t.Errorf("%d calls in ten seconds: the node idles", total)
 		}
 		if longest > 400*time.Millisecond {
 			t.Errorf("a call took %v", longest)
 		}
 		// A few percent of stale reads are shed just after the limit falls.
-		if busy.done[classBounded] < 20*busy.shed[classBounded] || busy.done[classWrite] < 2500 || busy.done[classRead] < 2500 {
-			t.Errorf("writes, reads, bounded reads: %v done, %v shed", busy.done, busy.shed)
+		if busy.done[classBounded] < 20*busy.shed[classBounded] || busy.done[classRead] < 5000 {
+			t.Errorf("reads, bounded reads: %v done, %v shed", busy.done, busy.shed)
 		}
-		t.Logf("writes, reads, bounded reads: %v done, %v shed, the longest %v", busy.done, busy.shed, longest)
-		n.offer(&tally{}, 20*time.Second, [3]int{100, 100, 100})
+		t.Logf("reads, bounded reads: %v done, %v shed, the longest %v", busy.done, busy.shed, longest)
+		n.offer(&tally{}, 20*time.Second, classCounts{200, 100})
 		var calm tally
-		n.offer(&calm, time.Second, [3]int{200, 200, 200})
-		if calm.shed != [3]int{} || n.limit != n.maxLimit {
+		n.offer(&calm, time.Second, classCounts{400, 200})
+		if calm.shed != (classCounts{}) || n.limit != n.maxLimit {
 			t.Errorf("shed afterwards: %v at a limit of %d", calm.shed, n.limit)
 		}
 	})
@@ -137,9 +137,9 @@ func TestGateBearsABurst(t *testing.T) {
 
 // TestGateKeepsRoom checks that a blocked class leaves capacity for the next.
 func TestGateKeepsRoom(t *testing.T) {
-	for most, want := range map[int][3]int{1: {1, 0, 0}, 4: {3, 0, 1}, 8: {6, 1, 1}, 4096: {3072, 512, 512}} {
+	for most, want := range map[int]classCounts{1: {1, 0}, 4: {3, 1}, 8: {7, 1}, 4096: {3584, 512}} {
 		g := newGate(Limits{Concurrent: most, CoreWait: time.Second}, func() time.Duration { return 0 }, func(int, time.Duration) {})
-		var got [3]int
+		var got classCounts
 		var one *flow // the flow of all requests
 		for c := range got {
 			for f, err := g.enter(class(c), ""); err == nil; _, err = g.enter(class(c), "") {
@@ -155,7 +155,7 @@ func TestGateKeepsRoom(t *testing.T) {
 				g.leave(class(c), one)
 			}
 		}
-		if g.total() != 0 || g.full(classWrite) {
+		if g.total() != 0 || g.full(classRead) {
 			t.Error("places are lost")
 		}
 	}
@@ -235,21 +235,19 @@ func TestGateQueue(t *testing.T) {
 	})
 }
 
-// TestGateQueueByClass checks that a read overtakes the same application's queued writes.
+// TestGateQueueByClass checks that a stale read overtakes the same application's queued linearizable ones.
 func TestGateQueueByClass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate(Limits{Concurrent: 64, CoreWait: time.Second}, func() time.Duration { return 0 }, func(int, time.Duration) {})
 		stuck, cancel := context.WithCancel(t.Context())
-		for range 50 { // there are 48 permits
-			go func() { _, _ = g.queue(stuck, classWrite, "app") }()
+		for range 60 { // there are 56 permits
+			go func() { _, _ = g.queue(stuck, classRead, "app") }()
 		}
 		synctest.Wait()
 		ctx, done := context.WithTimeout(t.Context(), time.Second)
 		defer done()
-		for _, c := range []class{classRead, classBounded} {
-			if _, err := g.queue(ctx, c, "app"); err != nil {
-				t.Errorf("a %v call: %v", c, err)
-			}
+		if _, err := g.queue(ctx, classBounded, "app"); err != nil {
+			t.Error(err)
 		}
 		cancel()
 		synctest.Wait()

@@ -240,7 +240,7 @@ func (g *gateway) ping(ctx context.Context, w http.ResponseWriter, r *http.Reque
 
 func hasBody(r *http.Request) bool { return r.Body != nil && r.Body != http.NoBody }
 
-// checkBody rejects a body that is encoded, or that would use memory although the request's pool is full. A request
+// checkBody rejects a body that is encoded, or that would use memory although the gate is full. A request
 // that is not known to be a write may be a search.
 func (g *gateway) checkBody(r *http.Request, x *Exchange, isWrite bool) error {
 	if !hasBody(r) {
@@ -249,11 +249,11 @@ func (g *gateway) checkBody(r *http.Request, x *Exchange, isWrite bool) error {
 	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && !strings.EqualFold(encoding, "identity") {
 		return ErrEncodedBody
 	}
-	if !g.edge.gate.full(classWrite) { // the smallest pool
+	if isWrite || !g.edge.gate.full(classRead) { // the smaller pool
 		return nil
 	}
 	freshness, _ := freshnessOf(x) // Serve reports the error
-	if isWrite || g.edge.gate.full(operation{effect: reads}.class(freshness)) {
+	if g.edge.gate.full(operation{effect: reads}.class(freshness)) {
 		return ErrTooManyCalls
 	}
 	return nil

@@ -17,8 +17,8 @@ type Limits struct {
 	HeaderBytes int
 	// QueryBytes limits the path and query together.
 	QueryBytes int
-	// Concurrent limits the requests in progress. Further requests get 429. Writes may use three quarters of it, and
-	// writes and linearizable reads together seven eighths.
+	// Concurrent limits the reads in progress, and separately the writes. Further reads get 429, and linearizable ones
+	// may use seven eighths of it. Twice as many writes may wait.
 	Concurrent int
 	// CoreWait is the scheduling latency above which requests are shed. The default is a sixth of the standard election
 	// timeout.

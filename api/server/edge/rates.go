@@ -15,7 +15,6 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/server/quota"
 	"vertebra/cluster"
-	"vertebra/cluster/admission"
 	"vertebra/storage/record"
 )
 
@@ -184,50 +183,6 @@ func ownLimitKey(application string) record.Key {
 
 // path returns the operation's name in rate limits.
 func (o operation) path() string { return o.service + "/" + o.name }
-
-// permit is a request's permit from the gate.
-type permit struct {
-	edge  *Edge
-	class class
-	flow  *flow
-	place *admission.Place // nil for a read
-}
-
-// enter takes a permit for the application that last used the request's credentials. Authentication happens after
-// admission, and a flood of anonymous requests must not lock out known clients.
-//
-// A write first waits for a place.
-func (e *Edge) enter(ctx context.Context, c class, x *Exchange) (permit, error) {
-	e.scheduler.NoteRequest()
-	application := e.credentials.application(x)
-	place, err := e.writes.enter(ctx, c, application)
-	var f *flow
-	if err == nil {
-		f, err = e.gate.enter(c, application)
-	} else {
-		e.gate.noteExcess()
-	}
-	if err != nil {
-		place.Leave()
-		e.metrics.shed.WithLabelValues(c.String()).Inc()
-		return permit{}, err
-	}
-	return permit{e, c, f, place}, nil
-}
-
-func (p *permit) leave() {
-	p.edge.gate.leave(p.class, p.flow)
-	p.place.Leave()
-}
-
-// identified charges the permit and the request to the authenticated application.
-func (p *permit) identified(ctx context.Context, x *Exchange, op operation, application string) (err error) {
-	if p.flow, err = p.edge.gate.move(p.class, p.flow, application); err != nil {
-		p.edge.metrics.shed.WithLabelValues(p.class.String()).Inc()
-		return err
-	}
-	return p.edge.rates.take(ctx, x, op, application)
-}
 
 // credentialCache caches the application that last used each credential. It only selects the share that a request is charged to,
 // and never grants access.

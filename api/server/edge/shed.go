@@ -16,7 +16,7 @@ import (
 
 // rejection holds what is needed to shed the writes of one route from their headers alone. It is immutable.
 //
-// Serve sheds the route's first write, and leaves a rejection in its writeRoute. The queue and the gate are then
+// Serve sheds the route's first write, and leaves a rejection in its writeRoute. The queue is then
 // asked about later requests before they are routed or decoded. If there is no room, those get the response, metrics and
 // audit entry that Serve would have given them. Otherwise they continue to Serve, which takes the permit: a slow upload
 // must not hold one.
@@ -47,15 +47,9 @@ func (s *serviceHost) rememberRejection(c *call, o service.Operation, failure *F
 	route.rejection.Store(r)
 }
 
-// shedsWrite reports whether the queue or the gate rejects a write now, and counts it if so.
+// shedsWrite reports whether the queue rejects a write now, and counts it if so.
 func (e *Edge) shedsWrite(x *Exchange) bool {
-	if e.auditReady() != nil {
-		return false
-	}
-	application := e.credentials.application(x)
-	if e.writes.single.Full(application) {
-		e.gate.noteExcess()
-	} else if !e.gate.rejects(classWrite, application) {
+	if e.auditReady() != nil || !e.writes.single.Full(e.credentials.application(x)) {
 		return false
 	}
 	e.scheduler.NoteRequest()

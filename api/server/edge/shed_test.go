@@ -93,7 +93,7 @@ func (r *shedRig) fillQueue(t testing.TB) {
 	var writes sync.WaitGroup
 	for !queue.Full("") {
 		writes.Go(func() {
-			place, _ := queue.Wait(ctx, "")
+			place, _ := queue.Wait(ctx, "", 1)
 			<-ctx.Done()
 			place.Leave()
 		})
@@ -216,13 +216,9 @@ func TestWritesAreShedBeforeTheyAreRouted(t *testing.T) {
 		if len(log.entries) != 2 || log.entries[0] != log.entries[1] || log.counted != 3 {
 			t.Errorf("%s: the audit log is %+v", protocol, log)
 		}
-		g := r.edge.gate
-		if g.excess != 5 {
-			t.Errorf("%s: the gate counted %d rejected writes", protocol, g.excess)
-		}
 		r.drain()
-		if patch() != 200 || g.total() != 0 {
-			t.Errorf("%s: a write is rejected although there is room, or keeps its permit", protocol)
+		if patch() != 200 {
+			t.Errorf("%s: a write is rejected although there is room", protocol)
 		}
 	}
 }
@@ -231,16 +227,14 @@ func TestOtherRequestsAreNotShedAsWrites(t *testing.T) {
 	r := newShedRig(t, nil, true)
 	patch, search := r.patcher("http", 100), r.overHTTP(http.MethodPost, "/Patient/$match", 100)
 	g := r.edge.gate
-	for _, c := range []struct{ writes, reads, want int }{
-		{0, g.bound(int(classRead)), 429}, {0, 0, 200}, {g.bound(int(classWrite)), 0, 200},
-	} {
-		g.inside = [3]int{c.writes, c.reads}
+	for _, c := range []struct{ reads, want int }{{g.bound(classRead), 429}, {0, 200}} {
+		g.inside = classCounts{c.reads}
 		r.overHTTP(http.MethodPost, "/Patient/$match", 0)() // without a body, it is Serve that sheds a search
 		if got := [...]int{patch(), patch(), search()}; got != [...]int{429, 429, c.want} {
 			t.Errorf("%+v: two writes and a search got %v", c, got)
 		}
 	}
-	g.inside = [3]int{}
+	g.inside = classCounts{}
 	if got := r.overHTTP(http.MethodPatch, "/Patient/"+shedPatient+"/unknown", 100)(); got != 404 {
 		t.Errorf("an unknown path got %d", got)
 	}

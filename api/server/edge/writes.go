@@ -1,8 +1,6 @@
 package edge
 
 import (
-	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
@@ -12,7 +10,7 @@ import (
 )
 
 const (
-	// writesPerCore is the number of writes that may be in progress for each contended core. Several are needed,
+	// writesPerCore is the number of cheap writes that may run for each contended core. Several are needed,
 	// because writes share log entries and syncs.
 	writesPerCore = 8
 	// unreadFactor multiplies that number on a node that has served no read for readsRecent. Larger log entries are
@@ -21,11 +19,13 @@ const (
 	readsRecent  = 10 * time.Second
 	// batchesPerCore is like writesPerCore for the batches of streams.
 	batchesPerCore = 8
+	// batchDivisor divides Limits.Concurrent to limit the parsed batches, each of which may hold many writes.
+	batchDivisor = 4
 	// A write or a batch that has been in progress for this long is waiting for something other than a core.
 	writeStall, batchStall = 250 * time.Millisecond, 5 * time.Second
 )
 
-// writeAdmission holds the queues in which writes wait before they start. A waiting write has no permit from the gate.
+// writeAdmission holds the queues in which writes wait before they start. See [Edge.admit].
 type writeAdmission struct {
 	// single admits each write, and each group of loads that is proposed together.
 	single *admission.Queue
@@ -45,43 +45,22 @@ func (e *Edge) initWrites(coreWait func() func() time.Duration) {
 		return writesPerCore * cores
 	}
 	e.writes.single = admission.New(admission.Config{
-		Places: single, Stall: writeStall,
+		Places: single, Size: e.limits.Concurrent, Stall: writeStall,
 		CoreWait: coreWait(), RoundTrip: e.cluster.RemoteRoundTrip, Weight: e.rates.weight,
 	})
 	e.writes.batches = admission.New(admission.Config{
 		Places: func() int { return batchesPerCore * cores }, Stall: batchStall,
+		Size:     max(1, e.limits.Concurrent/batchDivisor),
 		CoreWait: coreWait(), RoundTrip: e.cluster.RemoteRoundTrip, Weight: e.rates.weight,
 	})
 }
 
-// noteRead records that a client reads. Most calls change nothing, so the cores do not compete for the cache line.
-func (w *writeAdmission) noteRead() {
-	if now := time.Now().Unix(); w.lastRead.Load() != now {
+// note records the class of a client's operation. Most calls change nothing, so the cores do not compete for the cache
+// line.
+func (w *writeAdmission) note(c class) {
+	if now := time.Now().Unix(); c != classWrite && w.lastRead.Load() != now {
 		w.lastRead.Store(now)
 	}
-}
-
-// enter takes a place for a request of the class, which is nil for a read. It returns ErrTooManyCalls for a write that
-// cannot start in time.
-func (w *writeAdmission) enter(ctx context.Context, c class, application string) (*admission.Place, error) {
-	if c != classWrite {
-		w.noteRead()
-		return nil, nil
-	}
-	place, err := w.single.Enter(ctx, application)
-	if errors.Is(err, admission.ErrFull) {
-		return nil, ErrTooManyCalls
-	}
-	return place, err
-}
-
-// wait is like enter, but waits until ctx ends.
-func (w *writeAdmission) wait(ctx context.Context, c class, application string) (*admission.Place, error) {
-	if c != classWrite {
-		w.noteRead()
-		return nil, nil
-	}
-	return w.single.Wait(ctx, application)
 }
 
 // gauge returns the metric of the waiting writes.

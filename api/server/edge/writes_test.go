@@ -11,12 +11,12 @@ import (
 	"vertebra/cluster/admission"
 )
 
-func TestExcessWritesWaitWithoutAPermit(t *testing.T) {
+func TestExcessWritesWait(t *testing.T) {
 	for _, reading := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			e := New(Config{Cluster: &apitest.Cluster{}, CoreWait: func() time.Duration { return 5 * time.Millisecond }})
 			time.Sleep(time.Minute)
-			places := writesPerCore * e.scheduler.Cores()
+			places := writesPerCore * e.scheduler.Cores() / 2 // no write has shown that they are cheap
 			enter := func(ctx context.Context, c class) (permit, error) { return e.enter(ctx, c, newTaskExchange("")) }
 			read := func() {
 				in, err := enter(t.Context(), classRead)
@@ -41,8 +41,8 @@ func TestExcessWritesWaitWithoutAPermit(t *testing.T) {
 				}()
 			}
 			synctest.Wait()
-			if len(started) != places || e.gate.occupied() != places {
-				t.Errorf("%d writes started and %d hold a permit, want %d", len(started), e.gate.occupied(), places)
+			if len(started) != places {
+				t.Errorf("%d writes started, want %d", len(started), places)
 			}
 			read()
 
@@ -63,21 +63,22 @@ func TestExcessWritesWaitWithoutAPermit(t *testing.T) {
 	}
 }
 
-// Rejecting writes can keep the cores contended by itself, which shedding reads would not relieve.
-func TestReadsKeepRoomWhileRejectedWritesContendForCores(t *testing.T) {
-	for _, test := range []struct{ rejected, want int }{{0, minGateLimit}, {100, minLimitBesideWrites}} {
+func TestReadsAndWritesHaveSeparateLimits(t *testing.T) {
+	for _, order := range [][]class{{classWrite, classRead}, {classRead, classWrite}} {
 		synctest.Test(t, func(t *testing.T) {
-			g := newGate(defaultLimits(), func() time.Duration { return time.Second }, func(int, time.Duration) {})
-			for range 10 {
-				for range test.rejected {
-					g.noteExcess()
+			e := New(Config{
+				Cluster: &apitest.Cluster{}, Limits: Limits{Concurrent: 32}, CoreWait: func() time.Duration { return 0 },
+			})
+			for _, c := range order {
+				admitted := 0
+				for range 40 {
+					if _, err := e.enter(t.Context(), c, newTaskExchange("")); err == nil {
+						admitted++
+					}
 				}
-				time.Sleep(gateInterval)
-				f, _ := g.enter(classRead, "")
-				g.leave(classRead, f)
-			}
-			if g.limit != test.want {
-				t.Errorf("with %d rejected writes in each interval, the limit is %d", test.rejected, g.limit)
+				if admitted != 28 {
+					t.Errorf("%v: %d requests of the class %v were admitted, want 28", order, admitted, c)
+				}
 			}
 		})
 	}
