@@ -179,7 +179,9 @@ func (c Config) withDefaults() (Config, error) {
 	if c.CacheBytes == 0 {
 		c.CacheBytes = defaultCacheBytes
 	}
-	c.RaftLimits.NodeCacheBytes = int(min(max(c.CacheBytes/4, 32<<20), 1<<30))
+	entries := max((c.CacheBytes-16<<20)/4, 4<<20) // a small heap has little room beyond what every node needs
+	c.RaftLimits.NodeCacheBytes = int(min(entries, 1<<30))
+	c.RaftLimits.UnappliedBytes = cmp.Or(c.RaftLimits.UnappliedBytes, int(min(entries, 16<<20)))
 	c.RaftLimits.NodeLogBytes = cmp.Or(c.RaftLimits.NodeLogBytes, defaultLogBytes)
 	if c.CopyBytesPerSecond == 0 {
 		c.CopyBytesPerSecond = defaultCopyBytesPerSecond

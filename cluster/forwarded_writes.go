@@ -13,6 +13,9 @@ const (
 	// forwardedPerCore is the number of other nodes' writes that may be in progress for each contended core. They cost
 	// less than a client's, because the sender has already run their rules.
 	forwardedPerCore = 24
+	// One such write may be in progress for each cachePerForwarded bytes of the cache, which follows the memory budget.
+	cachePerForwarded          = 64 << 10
+	minForwarded, maxForwarded = 512, 8192
 	// forwardedStall is the time after which such a write is waiting for something other than a core.
 	forwardedStall = 250 * time.Millisecond
 )
@@ -24,6 +27,7 @@ func newForwardedQueue(host *shard.Host, c *Config) *admission.Queue {
 	places := forwardedPerCore * c.Cores
 	return admission.New(admission.Config{
 		Places: func() int { return places }, Stall: forwardedStall,
+		Size:     int(min(max(c.CacheBytes/cachePerForwarded, minForwarded), maxForwarded)),
 		CoreWait: c.coreWait(), RoundTrip: host.RemoteRoundTrip,
 	})
 }

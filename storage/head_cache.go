@@ -1,9 +1,10 @@
 package storage
 
-// headCacheBytes is the approximate total size of a store's head caches. minHeadCacheBytes is the minimum size per shard.
 const (
-	headCacheBytes    = 32 << 20
-	minHeadCacheBytes = 1 << 20
+	// A store's head caches take about an eighth of Options.CacheBytes together, and at most maxHeadCacheBytes.
+	maxHeadCacheBytes = 32 << 20
+	// headCacheShares is the number of shards beyond which each one's share stops shrinking.
+	headCacheShares = 32
 )
 
 // headCache caches the newest versions of recently written or checked records, without their bodies. Only the applying
@@ -71,7 +72,7 @@ func (a *applier) cacheHeads() {
 	}
 	store := a.shard.store
 	store.mu.Lock()
-	most := max(headCacheBytes/max(len(store.shards), 1), minHeadCacheBytes)
+	most := store.headCacheBytes / min(max(len(store.shards), 1), headCacheShares)
 	store.mu.Unlock()
 	a.shard.heads.at = a.next.index
 	for key, h := range a.heads {

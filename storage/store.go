@@ -114,9 +114,11 @@ type Store struct {
 	readers     *readers
 	reads       *readCache
 	sketches    *sketchCache
-	gaps        gaps
-	stalls      *stalls
-	directory   directory
+	// headCacheBytes is the size that the head caches of the shards share.
+	headCacheBytes int
+	gaps           gaps
+	stalls         *stalls
+	directory      directory
 
 	// merging is write-locked while a shard is absorbed, and read-locked by operations that may write a frozen shard:
 	// apply, import and drop. It is acquired before mu.
@@ -178,6 +180,7 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		reads:    &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
 		sketches: newSketchCache(int(o.CacheBytes * 3 / 5)),
 	}
+	s.headCacheBytes = int(min(o.CacheBytes/8, maxHeadCacheBytes))
 	s.directory.lock = newChannelLock()
 	paced.state.Store(state)
 	s.tables.EnsureDefaults()

@@ -27,8 +27,9 @@ func readOwnLimits() limits {
 	return limits{memory: memoryLimit(memorySources()...), cores: ownCgroups().cpuQuota()}
 }
 
-// Watcher reports limits that are lowered after a node has divided its resources, and removes the spare processors when
-// a CPU quota appears. [Budget.LimitResident] reacts to a lower memory limit. A Watcher is safe for concurrent use.
+// Watcher reports limits that are below the minimum or below what a node has divided, and removes the spare processors
+// when a CPU quota appears. [Budget.LimitResident] reacts to a lower memory limit.
+// A Watcher is safe for concurrent use.
 type Watcher struct {
 	budget Budget
 	cores  int
@@ -47,7 +48,7 @@ func NewWatcher(budget Budget, cores int, log *slog.Logger) *Watcher {
 
 // Run follows the limits until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
-	for pacing.Sleep(ctx, limitsInterval) {
+	for more := true; more; more = pacing.Sleep(ctx, limitsInterval) {
 		w.update(w.read())
 	}
 }
@@ -60,7 +61,7 @@ func (w *Watcher) update(now limits) {
 	}
 	for _, text := range w.Warnings() {
 		if !slices.Contains(known, text) {
-			w.log.Warn("a resource limit is lower than at startup", "problem", text)
+			w.log.Warn("a resource limit is too low", "problem", text)
 		}
 	}
 }
@@ -68,7 +69,10 @@ func (w *Watcher) update(now limits) {
 // Warnings describes the resources of which the node uses more than it is now allowed.
 func (w *Watcher) Warnings() (texts []string) {
 	now := w.current.Load()
-	if w.budget.within(now.memory) != w.budget {
+	if now.memory > 0 && now.memory < MinMemory {
+		texts = append(texts, fmt.Sprintf("the memory limit of %d MiB is below the minimum of %d MiB: "+
+			"raise it, or the kernel may kill the node", now.memory>>20, MinMemory>>20))
+	} else if w.budget.within(now.memory) != w.budget {
 		texts = append(texts, fmt.Sprintf("the memory limit has fallen to %d MiB, below the budget of %d MiB: "+
 			"restart the node to shrink its caches", now.memory>>20, w.budget.Total>>20))
 	}

@@ -71,3 +71,18 @@ func TestNodeFollowsLoweredLimits(t *testing.T) {
 		}
 	})
 }
+
+func TestLimitBelowTheMinimumIsReportedAtOnce(t *testing.T) {
+	for limit, warns := range map[int64]bool{0: false, 200 * mib: true, MinMemory: false} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			w := NewWatcher(divide(MinMemory, true), 1, slog.New(slog.NewTextHandler(&log, nil)))
+			w.read = func() limits { return limits{memory: limit} }
+			go w.Run(t.Context())
+			synctest.Wait()
+			if strings.Contains(log.String(), "below the minimum of 256 MiB") != warns || len(w.Warnings()) > 0 != warns {
+				t.Errorf("a limit of %d: the warnings are %q, and the log is %q", limit, w.Warnings(), &log)
+			}
+		})
+	}
+}

@@ -29,8 +29,8 @@ type Budget struct {
 	Total int64
 	// Cache is for the store's blocks and records. MemTable is the size of each of its four memtables.
 	Cache, MemTable int64
-	// Buffers limits the request bodies in memory, and separately the unread responses. Both are on the Go heap.
-	Buffers int64
+	// Bodies limits the request bodies in memory, and Responses the unread responses. Both are on the Go heap.
+	Bodies, Responses int64
 	// Go is the soft limit of the Go runtime.
 	Go int64
 }
@@ -81,8 +81,9 @@ func (b Budget) within(limit int64) Budget {
 func divide(total int64, storeOutsideHeap bool) Budget {
 	b := Budget{Total: total, Cache: max(min((total-512<<20)/4, 2<<30), total/8)}
 	b.MemTable = max(min(total/32, 64<<20), min(total/256, 256<<20)) // larger ones save compactions during a load
-	b.Buffers = min(max(total/8, 128<<20), 256<<20)
-	b.Go = total - total/8 // Go does not count the program's code or the mapped files of the search index
+	b.Bodies = min(total/8, 256<<20)
+	b.Responses = max(b.Bodies, 128<<20) // the largest response must fit
+	b.Go = total - total/8               // Go does not count the program's code or the mapped files of the search index
 	if storeOutsideHeap {
 		// An eighth of the cache holds records on the heap. Memtables beyond two take their space from the cache.
 		// The C allocator's fragmentation adds up to half.
@@ -90,6 +91,9 @@ func divide(total int64, storeOutsideHeap bool) Budget {
 	}
 	return b
 }
+
+// Requests returns how many reads, and how many writes, may be in progress. The queues of writes follow that number.
+func (b Budget) Requests() int { return int(min(b.Total/(512<<10), 4096)) }
 
 // LimitGarbage configures the garbage collector for the budget. It leaves GOGC and GOMEMLIMIT alone if they are set.
 func (b Budget) LimitGarbage() {

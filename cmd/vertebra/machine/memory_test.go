@@ -62,10 +62,10 @@ func TestDetectMemory(t *testing.T) {
 
 func TestDivide(t *testing.T) {
 	for _, want := range []Budget{
-		{Total: 256 * mib, Cache: 32 * mib, MemTable: 8 * mib, Buffers: 128 * mib, Go: 110 * mib},
-		{Total: 2048 * mib, Cache: 384 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 1048 * mib},
-		{Total: 12288 * mib, Cache: 2048 * mib, MemTable: 64 * mib, Buffers: 256 * mib, Go: 7824 * mib},
-		{Total: 65536 * mib, Cache: 8192 * mib, MemTable: 256 * mib, Buffers: 256 * mib, Go: 45776 * mib},
+		{Total: 256 * mib, Cache: 32 * mib, MemTable: 8 * mib, Bodies: 32 * mib, Responses: 128 * mib, Go: 110 * mib},
+		{Total: 2048 * mib, Cache: 384 * mib, MemTable: 64 * mib, Bodies: 256 * mib, Responses: 256 * mib, Go: 1048 * mib},
+		{Total: 12288 * mib, Cache: 2048 * mib, MemTable: 64 * mib, Bodies: 256 * mib, Responses: 256 * mib, Go: 7824 * mib},
+		{Total: 65536 * mib, Cache: 8192 * mib, MemTable: 256 * mib, Bodies: 256 * mib, Responses: 256 * mib, Go: 45776 * mib},
 	} {
 		if got := divide(want.Total, true); got != want {
 			t.Errorf("got %+v, want %+v", got, want)
@@ -102,6 +102,17 @@ func TestSmallHeapIsCollectedLessOften(t *testing.T) {
 	} {
 		if got := (Budget{Go: test.budget}).growthPercent(usage{live: test.live}); got != test.want {
 			t.Errorf("a heap of %d bytes in %d grows by %d%%, want %d%%", test.live, test.budget, got, test.want)
+		}
+	}
+}
+
+func TestTightHeapBorrowsTheUnusedReserve(t *testing.T) {
+	budget := divide(MinMemory, true)
+	for _, test := range []struct{ outside, live, want int64 }{ // MiB
+		{80, 20, 110}, {80, 40, 120}, {80, 70, 144}, {120, 70, 110}, {-100, 70, 110},
+	} {
+		if got := budget.goLimit(usage{test.outside * mib, test.live * mib}); got != test.want*mib {
+			t.Errorf("%+v: the limit is %d MiB", test, got/mib)
 		}
 	}
 }

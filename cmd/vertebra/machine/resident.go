@@ -66,8 +66,14 @@ func unreclaimable() int64 {
 
 // goLimit returns the limit that leaves a sixteenth of the budget free, for growth between two measurements. It stops at
 // twice the live heap or half of b.Go: below that, collecting garbage would take the cores from requests.
+//
+// For the same reason, a heap that fills a third of b.Go may use the reserve that fragmentation has not needed.
 func (b Budget) goLimit(u usage) int64 {
-	return min(b.Go, max(b.Total-b.Total/16-u.outside, 2*u.live, b.Go/2))
+	most := b.Go
+	if u.outside > 0 { // otherwise it is unknown
+		most = max(most, min(3*u.live, b.Total-b.Total/8-u.outside))
+	}
+	return min(most, max(b.Total-b.Total/16-u.outside, 2*u.live, b.Go/2))
 }
 
 // growthPercent returns how much the heap may grow between two collections. Reads are slow during each, so a small heap

@@ -18,7 +18,9 @@ type resources struct {
 
 // limits returns the limits of the API server that depend on the memory budget.
 func (r resources) limits() edge.Limits {
-	return edge.Limits{BodiesBytes: int(r.memory.Buffers), TotalResponseBytes: int(r.memory.Buffers)}
+	return edge.Limits{
+		BodiesBytes: int(r.memory.Bodies), TotalResponseBytes: int(r.memory.Responses), Concurrent: r.memory.Requests(),
+	}
 }
 
 // StartSole starts a node that has the process to itself, after configuring the Go runtime for it.
