@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"vertebra/bench/faults"
@@ -22,6 +23,8 @@ type IsolationRun struct {
 	OldBinary     string
 	Turns, People int
 	ReadRate      float64
+	// Across puts the nodes in the data centres of [ThreeCentres], and adds as many exact searches as reads.
+	Across bool
 	// Readers returns a command that calls IsolationReads with its standard input and output.
 	Readers func(context.Context) *exec.Cmd
 	// For is the minimum duration of the work, Baseline how long the capacity and reads alone are measured, and Settle
@@ -33,6 +36,9 @@ type IsolationRun struct {
 // so that leftover work does not affect the next.
 func Isolation(ctx context.Context, c faults.Config, run IsolationRun) (turns IsolationTurns, err error) {
 	c.Bare, c.Centres = true, 1
+	if run.Across {
+		c.Bare, c.Centres = false, len(dataCentres)
+	}
 	binaries := []string{c.Binary}
 	if run.OldBinary != "" {
 		binaries = append(binaries, run.OldBinary)
@@ -64,7 +70,9 @@ type isolationBench struct {
 	// loaded counts the generated patients so far, and living are those of the first load that can be read.
 	loaded int
 	living []people.Person
-	result IsolationTurn
+	// retries counts the batches that loads sent again, and their broken streams.
+	retries atomic.Int64
+	result  IsolationTurn
 }
 
 func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolationWork) error {
@@ -73,6 +81,11 @@ func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolat
 		return err
 	}
 	defer b.clients.close()
+	if b.run.Across {
+		if err := b.separate(ctx); err != nil {
+			return err
+		}
+	}
 	if work.kind != kindQuality { // which measures the very work that the wait is for
 		_ = faults.Sleep(ctx, b.run.Settle)
 	}
@@ -96,6 +109,7 @@ func (b *isolationBench) measure(ctx context.Context, l *faults.Lab, work isolat
 		b.result.Rate = float64(total) / time.Since(began).Seconds()
 		return err
 	})
+	b.result.LoadRetries = int(b.retries.Load())
 	if err == nil && work.kind == kindOverload {
 		b.result.ThroughputAfter = b.throughput(ctx)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -23,6 +24,8 @@ const (
 	closedLoopClients = 64
 	// maxOffered bounds the requests that an open loop has in progress. Further arrivals count as failed.
 	maxOffered = 8192
+	// One in unwrittenShare of the patients is read, and the others are written.
+	unwrittenShare = 4
 	// rejectedPause is how long a closed-loop client waits after a rejection.
 	rejectedPause = 250 * time.Millisecond
 )
@@ -40,17 +43,24 @@ type RequestSummary struct {
 // offer calls send at a rate until ctx ends, however long earlier calls take, and waits for them. send receives the
 // number of the request, and returns its HTTP status. Latency counts from when the request was due.
 func offer(ctx context.Context, rate float64, seed uint64, send func(i int) int) RequestSummary {
+	requests := newRequestTally()
+	offerInto(ctx, rate, seed, send, requests)
+	return requests.summary()
+}
+
+// offerInto is like offer, but adds each request to the tallies.
+func offerInto(ctx context.Context, rate float64, seed uint64, send func(i int) int, tallies ...*requestTally) {
 	var inProgress atomic.Int64
-	requests := requestTally{latencies: measured.NewHistogram()}
 	drive.Offer(ctx, rate, seed, func(i int, due time.Time) {
 		status := 0
 		if inProgress.Add(1) <= maxOffered {
 			status = send(i)
 		}
 		inProgress.Add(-1)
-		requests.add(status, due)
+		for _, tally := range tallies {
+			tally.add(status, due)
+		}
 	})
-	return requests.summary()
 }
 
 // requestTally builds a RequestSummary. It is safe for concurrent use.
@@ -59,6 +69,8 @@ type requestTally struct {
 	counts    RequestSummary
 	latencies measured.Histogram
 }
+
+func newRequestTally() *requestTally { return &requestTally{latencies: measured.NewHistogram()} }
 
 // add records a request that has just ended with an HTTP status.
 func (t *requestTally) add(status int, began time.Time) {
@@ -85,13 +97,20 @@ func (t *requestTally) summary() RequestSummary {
 
 // isolationClients reads and changes unrestricted patients through all nodes. It is safe for concurrent use.
 type isolationClients struct {
-	nodes   []*faults.Node
-	numbers []string
+	nodes []*faults.Node
+	// unwritten holds the patients that are read. No write changes them, so that reads meet no conflict.
+	unwritten []readTarget
 	// writable holds the patients that no write is in progress for.
 	writable chan patientVersion
 
 	mu   sync.Mutex
 	idle map[*faults.Node][]faults.Client
+}
+
+// readTarget is a patient's number, and the query of an exact search for them.
+type readTarget struct {
+	Number string
+	Query  url.Values
 }
 
 // patientVersion is a patient's current version, or 0 after a write whose outcome is unknown.
@@ -102,9 +121,13 @@ type patientVersion struct {
 
 func newIsolationClients(nodes []*faults.Node, living []people.Person) *isolationClients {
 	c := &isolationClients{nodes: nodes, writable: make(chan patientVersion, len(living)), idle: map[*faults.Node][]faults.Client{}}
-	for _, p := range living {
-		if meta := gjson.GetBytes(p.Resource, "meta"); meta.Get("security.0.code").Str == "U" {
-			c.numbers = append(c.numbers, string(p.Number))
+	for i, p := range living {
+		switch meta := gjson.GetBytes(p.Resource, "meta"); {
+		case meta.Get("security.0.code").Str != "U":
+		case i%unwrittenShare == 0:
+			query := url.Values{"family": {p.Family}, "gender": {p.Gender}, "birthdate": {p.BirthDate}}
+			c.unwritten = append(c.unwritten, readTarget{string(p.Number), query})
+		default:
 			c.writable <- patientVersion{string(p.Number), meta.Get("versionId").Uint()}
 		}
 	}
@@ -146,8 +169,13 @@ func (c *isolationClients) get(ctx context.Context, i int, number string) (statu
 }
 
 func (c *isolationClients) read(ctx context.Context, i int) (status int) {
-	const stride = 7919 // a prime, so that reads do not follow the order of the writes
-	status, _ = c.get(ctx, i, c.numbers[i*stride%len(c.numbers)])
+	status, _ = c.get(ctx, i, c.unwritten[i%len(c.unwritten)].Number)
+	return status
+}
+
+func (c *isolationClients) search(ctx context.Context, i int) (status int) {
+	last := len(c.unwritten) - 1 // backwards, so that a search does not follow a read of the same patient
+	status, _ = c.send(ctx, i, faults.TraceRequest(c.unwritten[last-i%len(c.unwritten)].Query))
 	return status
 }
 
@@ -175,7 +203,7 @@ func (c *isolationClients) write(ctx context.Context, i int, application string)
 // closedLoop has a number of clients write, each as soon as its last write has ended.
 func (c *isolationClients) closedLoop(ctx context.Context, writers int, span time.Duration) RequestSummary {
 	var clients sync.WaitGroup
-	requests := requestTally{latencies: measured.NewHistogram()}
+	requests := newRequestTally()
 	end := time.Now().Add(span)
 	for i := range writers {
 		clients.Go(func() {

@@ -7,50 +7,99 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
+	"sync"
 
 	"vertebra/bench/faults"
 )
 
+// Readings describes all the reads of one phase. Centres is set for a run across data centres.
+type Readings struct {
+	RequestSummary
+	Centres []CentreReadings `json:"centres,omitempty"`
+}
+
+// unserved returns the number of reads and searches that failed or were rejected.
+func (r Readings) unserved() int {
+	count := r.Failed + r.Rejected
+	for _, c := range r.Centres {
+		count += c.Searches.Failed + c.Searches.Rejected
+	}
+	return count
+}
+
 // readPlan tells the readers' process what to send.
 type readPlan struct {
-	Addresses, Numbers []string
-	Rate               float64
-	Seed               uint64
+	// Addresses lists the nodes of each data centre. The data centres share Rate equally.
+	Addresses map[string][]string
+	Targets   []readTarget
+	Rate      float64
+	Seed      uint64
+}
+
+// send sends the plan's requests until running ends.
+func (p readPlan) send(ctx, running context.Context) Readings {
+	all := newRequestTally()
+	centres := make([]CentreReadings, len(p.Addresses))
+	rate := p.Rate / float64(len(centres))
+	var loops sync.WaitGroup
+	for k, name := range slices.Sorted(maps.Keys(p.Addresses)) {
+		clients := newIsolationClients(nil, nil)
+		defer clients.close()
+		clients.unwritten = p.Targets
+		for _, address := range p.Addresses[name] {
+			clients.nodes = append(clients.nodes, &faults.Node{HTTP: address})
+		}
+		centres[k].Centre = name
+		seed := p.Seed + 2*uint64(k)
+		loops.Go(func() {
+			reads := newRequestTally()
+			offerInto(running, rate, seed, func(i int) int { return clients.read(ctx, i) }, reads, all)
+			centres[k].Reads = reads.summary()
+		})
+		if len(centres) > 1 {
+			loops.Go(func() {
+				centres[k].Searches = offer(running, rate, seed+1, func(i int) int { return clients.search(ctx, i) })
+			})
+		}
+	}
+	loops.Wait()
+	if len(centres) == 1 {
+		centres = nil
+	}
+	return Readings{all.summary(), centres}
 }
 
 // IsolationReads is the body of the readers' process, which keeps them out of the run queue of the clients that
-// overload. It reads a plan from in, writes an empty line to out, and sends reads until in ends. It then writes a
-// RequestSummary as JSON.
+// overload. It reads a plan from in, writes an empty line to out, and sends reads until in ends. It then writes its
+// Readings as JSON.
 func IsolationReads(ctx context.Context, in io.Reader, out io.Writer) error {
 	var plan readPlan
 	if err := json.NewDecoder(in).Decode(&plan); err != nil {
 		return fmt.Errorf("reading the plan: %w", err)
 	}
-	if len(plan.Addresses) == 0 || len(plan.Numbers) == 0 {
+	if len(plan.Addresses) == 0 || len(plan.Targets) == 0 {
 		return errors.New("the plan has no nodes or no patients")
-	}
-	clients := newIsolationClients(nil, nil)
-	defer clients.close()
-	clients.numbers = plan.Numbers
-	for _, address := range plan.Addresses {
-		clients.nodes = append(clients.nodes, &faults.Node{HTTP: address})
 	}
 	if _, err := fmt.Fprintln(out); err != nil {
 		return err
 	}
-	var reads RequestSummary
+	var reads Readings
 	during(ctx, func() { _, _ = io.Copy(io.Discard, in) }, func(running context.Context) {
-		reads = offer(running, plan.Rate, plan.Seed, func(i int) int { return clients.read(ctx, i) })
+		reads = plan.send(ctx, running)
 	})
 	return json.NewEncoder(out).Encode(reads)
 }
 
 // readsBeside has another process send reads for as long as work runs.
-func (b *isolationBench) readsBeside(ctx context.Context, work func() error) (reads RequestSummary, err error) {
-	plan := readPlan{Numbers: b.clients.numbers, Rate: b.run.ReadRate, Seed: b.lab.Config.Seed}
+func (b *isolationBench) readsBeside(ctx context.Context, work func() error) (reads Readings, err error) {
+	plan := readPlan{
+		Addresses: map[string][]string{}, Targets: b.clients.unwritten, Rate: b.run.ReadRate, Seed: b.lab.Config.Seed,
+	}
 	for _, n := range b.lab.Nodes {
-		plan.Addresses = append(plan.Addresses, n.HTTP)
+		plan.Addresses[n.DataCentre] = append(plan.Addresses[n.DataCentre], n.HTTP)
 	}
 	readers := b.run.Readers(ctx)
 	readers.Stderr = os.Stderr

@@ -20,11 +20,13 @@ type IsolationTurn struct {
 	// IdleLoadRate is the patients per second of the first load, and LoadCPU the nodes' CPU time per patient meanwhile.
 	IdleLoadRate float64       `json:"idleLoadRate"`
 	LoadCPU      time.Duration `json:"loadCPU"`
+	// LoadRetries counts the batches that any load had to send again, and its broken streams.
+	LoadRetries int `json:"loadRetries"`
 	// Alone and Beside are the reads without and with the work, which completed Rate units per second.
-	Alone  RequestSummary `json:"alone"`
-	Beside RequestSummary `json:"beside"`
-	Rate   float64        `json:"rate"`
-	Unit   string         `json:"unit"`
+	Alone  Readings `json:"alone"`
+	Beside Readings `json:"beside"`
+	Rate   float64  `json:"rate"`
+	Unit   string   `json:"unit"`
 
 	// The remaining fields are set for an overload. Capacity is the highest rate of writes, Offered the rate of the
 	// overload, and the throughputs are those of a closed loop before and after it. WriteCPU is the nodes' CPU time per
@@ -39,7 +41,7 @@ type IsolationTurn struct {
 	// Others are the writes of a second application during an overload or a flood.
 	Others RequestSummary `json:"others,omitzero"`
 	// BesideFew are the reads beside the few writers with whom a flood is compared. Throughput is then their rate.
-	BesideFew RequestSummary `json:"besideFew,omitzero"`
+	BesideFew Readings `json:"besideFew,omitzero"`
 }
 
 func (t IsolationTurn) build() string {
@@ -50,8 +52,7 @@ func (t IsolationTurn) build() string {
 }
 
 func (t IsolationTurn) failedReads() int {
-	return t.Alone.Failed + t.Alone.Rejected + t.Beside.Failed + t.Beside.Rejected +
-		t.BesideFew.Failed + t.BesideFew.Rejected
+	return t.Alone.unserved() + t.Beside.unserved() + t.BesideFew.unserved()
 }
 
 // estimate returns the value of a percentile in milliseconds, or NaN if it rests on too few requests.
@@ -88,6 +89,7 @@ func (t IsolationTurn) figures() []isolationFigure {
 		{"failed reads", float64(t.failedReads()), true},
 		{t.Unit + "/s beside reads", t.Rate, false},
 	}
+	all = slices.Concat(all, t.Beside.centreFigures("beside"), t.BesideFew.centreFigures("beside 32 writers"))
 	switch t.Kind {
 	case kindLoad:
 		return append(all, []isolationFigure{
@@ -110,6 +112,7 @@ func (t IsolationTurn) figures() []isolationFigure {
 			{"writes/s of 32 writers", t.Throughput, false},
 		}...)
 	case kindStreams:
+		all = append(all, isolationFigure{"retried batches", float64(t.LoadRetries), true})
 	default:
 		return all
 	}

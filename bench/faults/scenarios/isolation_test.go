@@ -46,8 +46,9 @@ func TestFindCapacityClimbsFromALowEstimate(t *testing.T) {
 
 func TestIsolationReport(t *testing.T) {
 	turn := func(old bool, p99 time.Duration, rejected int) IsolationTurn {
-		return IsolationTurn{Kind: kindLoad, Old: old, Alone: RequestSummary{Succeeded: 500, P99: 2 * time.Millisecond},
-			Beside: RequestSummary{Succeeded: 500, P99: p99 * time.Millisecond, Rejected: rejected}}
+		return IsolationTurn{Kind: kindLoad, Old: old,
+			Alone:  Readings{RequestSummary: RequestSummary{Succeeded: 500, P99: 2 * time.Millisecond}},
+			Beside: Readings{RequestSummary: RequestSummary{Succeeded: 500, P99: p99 * time.Millisecond, Rejected: rejected}}}
 	}
 	turns := IsolationTurns{turn(true, 200, 7), turn(false, 90, 0), turn(false, 5, 0), turn(false, 4, 1)}
 	var text strings.Builder
@@ -59,5 +60,24 @@ func TestIsolationReport(t *testing.T) {
 	}
 	if turns[:3].Wrong() != "" || turns.Wrong() == "" {
 		t.Errorf("only the new binary's rejected read is a finding: %q, %q", turns[:3].Wrong(), turns.Wrong())
+	}
+}
+
+func TestIsolationReportsEachDataCentre(t *testing.T) {
+	turns := IsolationTurns{{Kind: kindFlood, Beside: Readings{Centres: []CentreReadings{{
+		Centre:   "dc2",
+		Reads:    RequestSummary{Succeeded: 500, P99: 2 * time.Millisecond},
+		Searches: RequestSummary{Succeeded: 500, Failed: 1, P99: 3 * time.Millisecond},
+	}}}}}
+	var text strings.Builder
+	if err := turns.WriteText(&text); err != nil {
+		t.Fatal(err)
+	}
+	want := "dc2 reads beside, p99 ms 2.00 dc2 searches beside, p99 ms 3.00"
+	if !strings.Contains(strings.Join(strings.Fields(text.String()), " "), want) {
+		t.Errorf("the report lacks %q:\n%s", want, &text)
+	}
+	if turns.Wrong() == "" {
+		t.Error("a failed search is not a finding")
 	}
 }

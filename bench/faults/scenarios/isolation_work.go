@@ -93,6 +93,7 @@ func (b *isolationBench) loadRange(ctx context.Context, n *faults.Node, first, c
 		to.CloseWithError(out.Flush())
 	}()
 	summary, err := n.Load(ctx, lines, nil)
+	b.retries.Add(summary.Retries + summary.Reconnects)
 	return int(summary.Loaded), err
 }
 

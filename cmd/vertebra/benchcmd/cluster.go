@@ -62,6 +62,7 @@ type scenarioSettings struct {
 	OldBinary     string        `koanf:"old-binary"`
 	File          string        `koanf:"file"`
 	Mix           string        `koanf:"mix"`
+	Across        bool          `koanf:"across-centres"`
 	Beside        []string      `koanf:"beside"`
 	How           string        `koanf:"how"`
 	People        int           `koanf:"people"`

@@ -26,7 +26,11 @@ func isolationScenario(checks ...func(*scenarioSettings, *cli.SettingErrors)) sc
 		long: `Every measurement starts a new cluster on loopback and loads --people while no requests
 arrive. It then sends linearizable reads to all nodes at --rate, first alone and then beside
 one kind of work, which is repeated for at least --for. Latency counts from when a read was due.
-The reads come from a process of their own.
+The reads come from a process of their own, and are for patients whom no client changes.
+
+With --across-centres the nodes are in three data centres with one-way delays of 10, 20 and
+35 ms, and the leaders gather in dc1. As many exact searches as reads are sent, and the report
+shows both for each data centre.
 
 For an overload it raises the rate of PATCH requests until no more succeed, and then offers
 three times that capacity. It compares the throughput of 64 clients before the overload and
@@ -50,6 +54,7 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 			f.Duration("for", 30*time.Second, "minimum duration of each kind of work")
 			f.Duration("each", 3*time.Second, "duration of each baseline measurement: write capacity, and reads without other work")
 			f.Duration("steady", 0, "how long to wait after the first load")
+			f.Bool("across-centres", false, "put the nodes in three simulated data centres, and add searches")
 			f.String("old-binary", "", "another vertebra to compare with")
 		},
 		check: func(s *scenarioSettings, f *cli.SettingErrors) {
@@ -58,6 +63,7 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 			}
 			f.Check(s.Each > 0, "each", "%v is not above 0", s.Each)
 			f.Check(s.Steady >= 0, "steady", "%v is below 0", s.Steady)
+			f.Check(!s.Across || s.Nodes >= 3, "across-centres", "three data centres need at least three nodes")
 			f.Check(len(s.Beside) > 0, "beside", "name at least one kind of work")
 			for _, kind := range s.Beside {
 				f.Check(slices.Contains(kinds, kind), "beside", "%q is not one of %s", kind, strings.Join(kinds, ", "))
@@ -73,7 +79,7 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 			readers := func(ctx context.Context) *exec.Cmd { return exec.CommandContext(ctx, program, "bench", readersCommand) }
 			return scenarios.Isolation(ctx, c, scenarios.IsolationRun{
 				Kinds: s.Beside, OldBinary: s.OldBinary, Turns: s.Runs, People: s.People, ReadRate: float64(s.Rate),
-				For: s.For, Baseline: s.Each, Settle: s.Steady, Readers: readers,
+				For: s.For, Baseline: s.Each, Settle: s.Steady, Readers: readers, Across: s.Across,
 			})
 		},
 	}
