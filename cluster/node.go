@@ -9,6 +9,7 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/control"
 	"vertebra/cluster/datadir"
+	"vertebra/cluster/expunge"
 	"vertebra/cluster/health"
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
@@ -89,6 +90,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	run(func() { n.host.Workers.Indexer.Run(ctx) })
 	run(func() { n.host.Workers.Indexer.PreloadSketches(ctx) })
 	run(func() { n.jobs.CollectLoop(ctx) })
+	run(func() { expunge.Run(ctx, n.table, config.NodeID) })
 	run(func() { n.jobs.Backlogs.Run(ctx) })
 	run(func() { n.jobs.ReindexLoop(ctx) })
 	run(func() { n.jobs.SplitLoop(ctx, planned, merged) })

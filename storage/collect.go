@@ -235,7 +235,15 @@ func (s *Shard) Collectable() (bool, error) {
 	if b := s.Bounds(); b.Folding() || b.MergeTarget != 0 {
 		return false, nil // collection is suspended during a merge
 	}
-	for _, err := range scan(s.db, s.garbageSpan(s.Floor())) {
+	return s.HasGarbage(s.Floor())
+}
+
+// HasGarbage reports whether a version that was replaced or purged at or below a log index has yet to be collected.
+func (s *Shard) HasGarbage(upTo uint64) (bool, error) {
+	if upTo <= s.collected.Load() {
+		return false, nil
+	}
+	for _, err := range scan(s.db, s.garbageSpan(upTo)) {
 		return err == nil, err
 	}
 	return false, nil

@@ -118,6 +118,7 @@ type Store struct {
 	headCacheBytes int
 	gaps           gaps
 	stalls         *stalls
+	recycling      *recyclingFS
 	directory      directory
 
 	// merging is write-locked while a shard is absorbed, and read-locked by operations that may write a frozen shard:
@@ -165,6 +166,8 @@ func Open(dir string, o Options) (_ *Store, err error) {
 	paced := &pacedFS{FS: o.FS, pacing: o.Pacing}
 	ofState.FS = paced
 	ofState.Lock = lock
+	recycling := &recyclingFS{FS: o.FS}
+	ofLogs.FS = recycling
 	state, err := pebble.Open(filepath.Join(dir, StateDir), ofState)
 	if err != nil {
 		return nil, fmt.Errorf("storage: open state: %w", orDamage(StateDir, err))
@@ -178,7 +181,7 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		state: state, logs: logs, logSync: pebble.Sync, lock: lock, readOnly: o.ReadOnly, stalls: stalls,
 		shards: make(map[ShardID]*Shard), byGroup: make(map[uint32]*Log), readers: &readers{none: make(chan struct{})},
 		reads:    &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
-		sketches: newSketchCache(int(o.CacheBytes * 3 / 5)),
+		sketches: newSketchCache(int(o.CacheBytes * 3 / 5)), recycling: recycling,
 	}
 	s.headCacheBytes = int(min(o.CacheBytes/8, maxHeadCacheBytes))
 	s.directory.lock = newChannelLock()

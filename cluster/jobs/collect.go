@@ -87,6 +87,9 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 			if collectors[s.ID] == nil {
 				collectors[s.ID] = &collector{}
 			}
+			if len(collectors[s.ID].marks) == 0 && hasLeftovers(r) {
+				collectors[s.ID] = &collector{changes: math.MaxUint64}
+			}
 			if len(collectors[s.ID].marks) > 0 {
 				kept, err := a.kept(ctx, r)
 				if err != nil {
@@ -100,6 +103,13 @@ func (a *Supervisor) CollectLoop(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// hasLeftovers reports whether a shard has garbage. After a restart or a failed collection, a quiet shard would
+// otherwise keep it until its next change.
+func hasLeftovers(r *shard.Replica) bool {
+	left, _ := r.State.HasGarbage(r.Visible.Load()) // the next check repeats a failed read
+	return left && !Of(r).isFrozen()
 }
 
 // kept returns the highest collection floor that preserves all retained snapshots.

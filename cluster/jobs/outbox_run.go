@@ -458,7 +458,7 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if looked++; e.Time >= oldest || e.Index >= o.cursor.Index && e.origin() == e.EventID || looked > trimScanLimit {
+		if looked++; e.Time >= oldest || e.after(o.cursor) && e.origin() == e.EventID || looked > trimScanLimit {
 			floor = min(floor, e.Index-1) // after a merge an older event may have the same index
 			break
 		}

@@ -1,0 +1,18 @@
+package shard
+
+// TrimLog deletes the log below the garbage collection floor, which every replica has passed. It returns the errors of
+// the group's TrimBefore. The replica must have joined its group.
+func (r *Replica) TrimLog() error {
+	// Close waits for the trim, which must not reach the log of a replica that replaces this one.
+	r.life.RLock()
+	closed := r.Ctx.Err() != nil
+	if !closed {
+		r.work.Add(1)
+	}
+	r.life.RUnlock()
+	if closed {
+		return ErrNoReplica
+	}
+	defer r.work.Done()
+	return r.Group().Compactor.TrimBefore(r.State.Floor())
+}
