@@ -71,7 +71,7 @@ func serverRecords() []service.RecordType {
 		service.InternalTables("the audit log, which stays with the NHS number that was accessed",
 			record.AuditLogs, record.AuditBlocks, record.AuditSecrets, record.AuditIndexes,
 			record.AuditChains, record.AuditManifests, record.AuditPages).Kept(service.Retention{
-			Period: "8 years, or `--audit-retention`", Why: "accountability for every access",
+			Period: "8 years, or the [audit period](#the-audit-period)", Why: "accountability for every access",
 			Erasure: service.ErasureLeaves,
 			Remains: "every entry, with the NHS number, until it expires",
 		}),

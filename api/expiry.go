@@ -1,10 +1,7 @@
 package api
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -12,7 +9,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster"
+	"vertebra/api/server/backend"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
@@ -58,27 +55,10 @@ func unlessHeld(timer service.Timer, purge bool) service.Timer {
 			return err
 		case tx.Version(people.HoldsKey(n)) != 0:
 			*tx = *txn.Begin(tx.Untracked(), tx.Subject()) // discards what the timer has written
-			return postpone(tx, key, now.Add(heldFor))
+			return backend.Postpone(tx, key, now.Add(heldFor))
 		case purge:
 			tx.Purge(record.Purge{Scope: record.PurgeRecord, Table: key.Table, Rest: key.Rest})
 		}
 		return nil
 	}
-}
-
-// postpone moves a record's timer. Its version, time and other postings stay the same.
-func postpone(tx *txn.Tx, key record.Key, until time.Time) error {
-	view, isView := tx.Untracked().(*cluster.View)
-	if !isView || view.State() == nil {
-		return errors.New("api: a timer needs a local view")
-	}
-	rec, _, recordErr := tx.Get(key)
-	document, postings, _, postingsErr := view.State().SearchRecord(key)
-	postings = slices.DeleteFunc(postings, func(p record.Posting) bool { return p.Field == record.FieldDue })
-	tx.BlindWrite(record.Write{
-		Key: key, Version: rec.Version, Reindexes: rec.Index,
-		Attributes: bytes.Clone(rec.Attributes), Body: bytes.Clone(rec.Body),
-		Document: document, Postings: append(postings, record.Due(until)),
-	})
-	return cmp.Or(recordErr, postingsErr)
 }

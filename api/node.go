@@ -75,10 +75,14 @@ func (n *Node) Configure(c cluster.Config) cluster.Config {
 	})
 	others := c.Notices
 	c.Notices = func() []placement.Problem {
-		if others == nil {
-			return n.auditObjects.Problems()
+		problems := n.auditObjects.Problems()
+		if n.Opened() {
+			problems = append(problems, n.keeper.Problems()...)
 		}
-		return slices.Concat(others(), n.auditObjects.Problems())
+		if others == nil {
+			return problems
+		}
+		return slices.Concat(others(), problems)
 	}
 	for i, s := range n.declared {
 		c.Documents = mergeMaps(c.Documents, s.Storage.Documents)

@@ -7,6 +7,9 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/delivery"
+	"vertebra/api/server/edge"
+	"vertebra/api/services/demographics"
+	"vertebra/api/services/identity"
 	"vertebra/cluster/recovery"
 	"vertebra/storage/record"
 )
@@ -24,12 +27,8 @@ func Comparisons(version int, now time.Time) (all []recovery.TableComparison) {
 	services := declared()
 	followed := func(protect service.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
 		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
-			tx := txn.Begin(restored, later.Key.Subject)
-			err := protect(tx, later)
-			if err == nil && !tx.Pending().IsZero() {
-				err = services.OnMutation(tx, now, func(since int) bool { return since <= version })
-			}
-			return tx.End(err)
+			reapply := func(tx *txn.Tx) error { return protect(tx, later) }
+			return runRestored(services, restored, later.Key.Subject, version, now, reapply)
 		}
 	}
 	for _, kind := range RestoredKinds() {
@@ -46,4 +45,28 @@ func Comparisons(version int, now time.Time) (all []recovery.TableComparison) {
 // and sessions are dropped, because the restore could revive revoked ones. Webhooks are paused.
 func AfterRestore() (drop []record.Table, set map[record.Key][]byte) {
 	return []record.Table{record.Tokens, record.Sessions}, map[record.Key][]byte{delivery.PauseKey(): []byte("restored")}
+}
+
+// ErasureStep returns the function for recovery.ErasureOptions.Step.
+func ErasureStep(now time.Time) func(record.Reader, record.Subject, int) (record.Mutation, error) {
+	services := declared()
+	others := slices.DeleteFunc(Catalogue(), func(t service.DeclaredType) bool {
+		return t.Service == identity.Coordinator
+	})
+	erase := identity.Config{Records: others, Patients: demographics.BackOffice{}}.EraseOffline()
+	return func(r record.Reader, subject record.Subject, version int) (record.Mutation, error) {
+		return runRestored(services, r, subject, version, now, erase)
+	}
+}
+
+// runRestored runs a transaction and the services' hooks on restored data of a cluster version.
+func runRestored(
+	services edge.Services, r record.Reader, subject record.Subject, version int, now time.Time, fn txn.Func,
+) (record.Mutation, error) {
+	tx := txn.Begin(r, subject)
+	err := fn(tx)
+	if err == nil && !tx.Pending().IsZero() {
+		err = services.OnMutation(tx, now, func(since int) bool { return since <= version })
+	}
+	return tx.End(err)
 }

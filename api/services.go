@@ -145,6 +145,7 @@ func services(e *Edge) edge.Services {
 	add(identities.New)
 	add(retention.Config{
 		Records: catalogueOf(all).With(nil, serverRecords()...), EraseAgain: identities.EraseAgain, Local: e.localView(),
+		Nodes: func() []string { return backend.NodeIDs(e.config.Cluster) },
 	}.New)
 	for i := range all {
 		applyLegalHolds(&all[i].Module, e.supportsVersion)

@@ -3,6 +3,7 @@ package e2e
 import (
 	"crypto/rand"
 	"fmt"
+	"maps"
 	mathrand "math/rand/v2"
 	"net/http/httptest"
 	"slices"
@@ -18,7 +19,10 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
+	"vertebra/cluster/backup"
+	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/clustertest"
+	"vertebra/cluster/recovery"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
@@ -30,12 +34,15 @@ type erasureRig struct {
 }
 
 // newErasureRig starts a cluster on a fixed date. The test must run in clustertest.Simulate.
-func newErasureRig(t *testing.T, count int) *erasureRig {
+func newErasureRig(t *testing.T, count int, changes ...func(*cluster.Config)) *erasureRig {
 	var services sync.Map
 	nodes := clustertest.StartCluster(t, count, func(c *cluster.Config) {
 		own := api.NewNode()
 		services.Store(c.NodeID, own)
 		c.Shards = 2
+		for _, change := range changes {
+			change(c)
+		}
 		*c = own.Configure(*c)
 	})
 	w := &erasureRig{}
@@ -77,6 +84,7 @@ func openSpine(t *testing.T, services *api.Node, node *cluster.Node, changes ...
 	var err error
 	s.edge, err = services.Open(api.Config{
 		Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
+		Domains: []string{"dars-0001"},
 		Metrics: s.metrics, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 },
 	})
 	if err == nil {
@@ -239,3 +247,30 @@ func versionsOf(all []storedText, number string, tables ...record.Table) (texts 
 
 // collectGarbage lets enough time pass for all replaced versions and expired events to go.
 func (w *erasureRig) collectGarbage() { clustertest.Pause(w.t, 150*time.Second) }
+
+// restore replaces the rig's only node with one that is restored from a backup, as the command does it.
+func (w *erasureRig) restore(t *testing.T, location, backupID string) {
+	clustertest.TakeBackup(t, w.Node.Node, backup.Job{Archive: location})
+	w.awaitRegister("erasures.#.missingFrom", "[]")
+	now := w.Now()
+	clustertest.CloseNode(t, w.Node.Node)
+	a := clustertest.OpenArchive(t, location, nil)
+	options := clustertest.RestoreOptionsFor(t, a, archive.Choice{Backup: backupID})
+	later, err := recovery.FindLater(t.Context(), a, options.Moment, false, nil, time.Time{})
+	clustertest.NoError(t, err)
+	later.Tables = api.Comparisons(options.Moment.Cut.Version, now)
+	options.Later = later
+	options.Drop, options.Set = api.AfterRestore()
+	maps.Copy(options.Set, backup.FindErasures(t.Context(), a, options.Moment, nil).Records(options.Moment))
+	services := api.NewNode()
+	node := clustertest.RestoreStandalone(t, options, func(c *cluster.Config) { *c = services.Configure(*c) })
+	w.spine = openSpine(t, services, node)
+	w.spines, w.store = []*spine{w.spine}, w.env().Store
+	w.awaitRegister("reapplying", "")
+}
+
+// mustErase erases a person.
+func (s *spine) mustErase(number string) {
+	s.t.Helper()
+	s.expect(s.erase(number, s.erasureCode(number)), 200, "finished", "true")
+}

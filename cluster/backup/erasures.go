@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -29,6 +28,10 @@ type erasureRecorder struct {
 	service *Service
 	// busy is set while a goroutine writes to the archives.
 	busy atomic.Bool
+	// checked is when the last check of the records began, and checkedFor the time of the newest backup then. checks
+	// counts them.
+	checked, checkedFor time.Time
+	checks              int
 }
 
 // erasureState is what the control group knows about erasures.
@@ -129,6 +132,9 @@ func (r *erasureRecorder) step(life context.Context, p Plan) error {
 	behind := slices.DeleteFunc(slices.Clone(state.destinations), func(d record.ErasureDestination) bool {
 		return !state.isBehind(d)
 	})
+	if state.newest > 0 {
+		r.checkIfDue(life, p, state)
+	}
 	if len(behind) > 0 && r.busy.CompareAndSwap(false, true) {
 		s.host.Background.Run(func() {
 			defer r.busy.Store(false)
@@ -221,28 +227,28 @@ func (r *erasureRecorder) write(ctx context.Context, d record.ErasureDestination
 	if err != nil {
 		return d.Index, err
 	}
-	var lacking []record.Record
-	err = r.service.readControl(func(v *storage.View) error {
-		for rec, err := range v.ScanFrom(record.ErasureRegister, record.Erasures, "\x00") {
-			if err != nil {
-				return err
-			}
-			if rec.Index > d.Index {
-				lacking = append(lacking, rec)
-			}
-		}
-		return nil
-	})
-	slices.SortFunc(lacking, func(a, b record.Record) int { return cmp.Compare(a.Index, b.Index) })
-	reached = d.Index
-	for i := 0; i < len(lacking) && err == nil; i++ { // no two have the same index, because each rewrites the head
-		var e record.Erasure
-		if err = json.Unmarshal(lacking[i].Body, &e); err == nil {
-			err = at.PutErasure(ctx, e)
-		}
-		if err == nil {
-			reached = lacking[i].Index
-		}
+	all, err := r.service.register()
+	if err != nil {
+		return d.Index, err
 	}
-	return reached, err
+	reached = d.Index
+	for _, e := range all {
+		if e.Index <= reached {
+			continue
+		}
+		if err := at.PutErasure(ctx, e.Erasure); err != nil {
+			return reached, err
+		}
+		reached = e.Index
+	}
+	return reached, nil
+}
+
+// register returns the erasures in this node's replica of the control group.
+func (s *Service) register() (all []record.RegisteredErasure, err error) {
+	err = s.readControl(func(v *storage.View) (err error) {
+		all, err = record.ReadErasures(v)
+		return err
+	})
+	return all, err
 }

@@ -15,10 +15,11 @@ import (
 	"vertebra/storage/record"
 )
 
-// readArchives sets Cluster and Archives from the control group of a stopped node.
+// readArchives sets Cluster, Archives and ErasureArchives from the control group of a stopped node.
 func (r *SurvivingState) readArchives(log *storage.Log, state *storage.Shard) error {
 	id, err := settingIn(log, state, control.ClusterIDKey())
 	r.Cluster = string(id)
+	err = errors.Join(err, r.readErasureArchives(log, state))
 	raw, failed := settingIn(log, state, backup.PlanKey())
 	if err := errors.Join(err, failed); err != nil || len(raw) == 0 {
 		return err
@@ -36,6 +37,21 @@ func (r *SurvivingState) readArchives(log *storage.Log, state *storage.Shard) er
 	return nil
 }
 
+func (r *SurvivingState) readErasureArchives(log *storage.Log, state *storage.Shard) error {
+	raw, err := settingIn(log, state, record.ErasureDestinationsKey())
+	if err != nil || len(raw) == 0 {
+		return err
+	}
+	var all []record.ErasureDestination
+	err = json.Unmarshal(raw, &all)
+	for _, d := range all {
+		if d.Cluster == r.Cluster && d.Forgotten.IsZero() {
+			r.ErasureArchives = append(r.ErasureArchives, d.Archive)
+		}
+	}
+	return err
+}
+
 // settingIn returns a control record of a stopped node, taking unapplied log entries into account.
 func settingIn(log *storage.Log, state *storage.Shard, key record.Key) ([]byte, error) {
 	view, err := state.View(state.AppliedIndex())
@@ -47,7 +63,7 @@ func settingIn(log *storage.Log, state *storage.Shard, key record.Key) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
-	later, err := unappliedSettings(log, state)
+	later, err := unappliedWrites(log, state, key.Table)
 	for _, w := range later {
 		if w.Key == key && w.Version == stored.Version+1 { // any other write conflicts when it is applied
 			stored.Version, stored.Body = w.Version, w.Body

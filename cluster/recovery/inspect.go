@@ -30,6 +30,8 @@ type SurvivingState struct {
 	Cluster string
 	// Archives are the locations of the schedule and of the last backup.
 	Archives []string
+	// ErasureArchives lists all archives in which the cluster records its erasures.
+	ErasureArchives []string
 	// ReadOnlyCentre is the node's data centre if that is read-only, which it ceases to be in a recovery.
 	ReadOnlyCentre string
 }
@@ -240,15 +242,16 @@ func loggedCommands(log *storage.Log, index uint64) ([]record.Command, error) {
 	return entries[0].Commands, nil
 }
 
-// unappliedSettings returns the unapplied writes to control records in the control group's log. The state may still
-// belong to the era before the log's.
-func unappliedSettings(log *storage.Log, state *storage.Shard) (later []record.Write, err error) {
+// unappliedWrites returns the unapplied writes to a table in the control group's log. The state may still belong to the
+// era before the log's.
+func unappliedWrites(log *storage.Log, state *storage.Shard, table record.Table) (later []record.Write, err error) {
+	isOther := func(w record.Write) bool { return w.Key.Table != table }
 	first, last, err := log.Bounds()
 	for index := max(first, state.AppliedIndex()+1); index <= last && err == nil; index++ {
 		var commands []record.Command
 		commands, err = loggedCommands(log, index)
 		for _, command := range commands {
-			later = append(later, slices.DeleteFunc(command.Mutation.Writes, func(w record.Write) bool { return w.Key.Table != record.Settings })...)
+			later = append(later, slices.DeleteFunc(command.Mutation.Writes, isOther)...)
 		}
 	}
 	return later, err
@@ -256,7 +259,7 @@ func unappliedSettings(log *storage.Log, state *storage.Shard) (later []record.W
 
 // controlIn returns the nodes and the placement known to a stopped node, including unapplied log entries.
 func controlIn(log *storage.Log, state *storage.Shard) (control.ClusterState, error) {
-	later, err := unappliedSettings(log, state)
+	later, err := unappliedWrites(log, state, record.Settings)
 	if err != nil {
 		return control.ClusterState{}, err
 	}

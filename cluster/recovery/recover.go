@@ -180,8 +180,22 @@ func forceNewGroup(store *storage.Store, id shard.ShardID, goal datadir.Recovery
 // changeControl commits a mutation through the log of a control group whose new history has just started.
 func changeControl(
 	ctx context.Context, store *storage.Store, self datadir.Identity, rule func(*storage.View) (record.Mutation, error),
+) error {
+	return withGroup(ctx, store, 0, self, func(group *consensus.Group, state *storage.Shard) error {
+		change, err := decide(state, rule)
+		if err != nil {
+			return err
+		}
+		return commit(ctx, group, state, change)
+	})
+}
+
+// withGroup calls use while a stopped node leads a shard of which it is the only voter, and then flushes the state.
+func withGroup(
+	ctx context.Context, store *storage.Store, id shard.ShardID, self datadir.Identity,
+	use func(*consensus.Group, *storage.Shard) error,
 ) (err error) {
-	config, state, err := offlineGroup(store, 0, self)
+	config, state, err := offlineGroup(store, id, self)
 	if err != nil {
 		return err
 	}
@@ -193,15 +207,24 @@ func changeControl(
 	if err := group.Leadership.AwaitLeadership(ctx); err != nil {
 		return err
 	}
+	if err := use(group, state); err != nil {
+		return err
+	}
+	return state.Flush()
+}
+
+// decide runs a rule on a state as it is now.
+func decide(state *storage.Shard, rule func(*storage.View) (record.Mutation, error)) (record.Mutation, error) {
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {
-		return err
+		return record.Mutation{}, err
 	}
 	defer view.Close()
-	change, err := rule(view)
-	if err != nil {
-		return err
-	}
+	return rule(view)
+}
+
+// commit applies a mutation through a group's log.
+func commit(ctx context.Context, group *consensus.Group, state *storage.Shard, change record.Mutation) error {
 	change.Time = time.Now().UnixMicro()
 	if err := state.CheckMutation(&change); err != nil {
 		return err // applying it would stop the shard permanently
@@ -218,7 +241,7 @@ func changeControl(
 	if conflict := applied.Result.(record.Result).Conflict; conflict != nil {
 		return fmt.Errorf("%s was changed meanwhile", conflict.Key.Subject)
 	}
-	return state.Flush()
+	return nil
 }
 
 // offline adapts the state of a stopped node's shard to consensus.StateMachine. The search index catches up from the

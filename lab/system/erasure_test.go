@@ -90,7 +90,7 @@ func TestErasureCommands(t *testing.T) {
 		return regexp.MustCompile(`ErasePerson \S+ Court order 117`).MatchString(entries)
 	})
 	testenv.Eventually(t, "the erasure is complete, and recorded in the archive", func() bool {
-		return regexp.MustCompile(`complete +-\n`).MatchString(w.must("erasure", "list"))
+		return regexp.MustCompile(`complete +- +waiting for the expiry of events`).MatchString(w.must("erasure", "list"))
 	})
 	live.Kill()
 

@@ -1,6 +1,7 @@
 package system
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -59,6 +60,14 @@ func checkRetention(t *testing.T, dir string, player *transcriptPlayer) {
 	w := &pageWalk{t: t, binary: builtBinary(t), admin: strings.TrimPrefix(player.admin, "http://")}
 	expectRead(t, player, "user:clinician", "/Patient/"+recordedErased, "404", "")
 	w.expectFor("", "complete", "erasure", "list")
+	for number, released := range map[string]int{recordedErased: 0, recordedHeld: 1} {
+		player.runSteps(t, fmt.Sprintf(`> POST //de-id/v1/pseudonymise
+> Authorization: as app:deid
+> Content-Type: application/json
+| {"domain":"dars-0001","type":"nhs-number","values":[%q],"purpose":"research"}
+< 200
+values.# = %d`, number, released))
+	}
 	w.expectFor(recordedHeld, `hold "`+recordedHold+`" prevents the erasure`, "erasure", "plan")
 	w.must("audit", "archive", filepath.Join(dir, "archive"))
 	w.expectFor("", "in the archive", "audit", "verify", "--cluster")

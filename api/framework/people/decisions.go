@@ -1,6 +1,7 @@
 package people
 
 import (
+	"slices"
 	"strings"
 
 	"vertebra/api/fhir"
@@ -51,6 +52,23 @@ func (d Decision) IsFinal() bool { return d.Kind == DecidedNewIdentity || d.Kind
 // IsErasure reports whether the body of the record at DecisionKey, which may be empty, holds DecidedErasure.
 func IsErasure(decision []byte) bool {
 	return len(decision) > 0 && DecisionKind(fhir.StringField(decision, "kind")) == DecidedErasure
+}
+
+// IsErased reports whether n belongs to an erased person. For a valid number it reads only the Patient.
+func IsErased(r record.Reader, n fhir.Number) (bool, error) {
+	patient, _, err := r.Get(Key(n))
+	standing, _ := AccessStatusOf(patient) // an absent Patient has no status
+	if err != nil || standing.Status.State != Invalidated {
+		return false, err
+	}
+	decision, err := DecisionOf(r, n)
+	return decision.Kind == DecidedErasure, err
+}
+
+// Erases reports whether the transaction replaces the Patient of n with the tombstone of an erasure.
+func Erases(tx *txn.Tx, n fhir.Number) bool {
+	key := DecisionKey(n)
+	return slices.ContainsFunc(tx.Pending().Writes, func(w record.Write) bool { return w.Key == key && IsErasure(w.Body) })
 }
 
 // Put stores the decision about the transaction's subject.

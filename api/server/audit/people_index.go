@@ -104,6 +104,8 @@ const (
 	mergeSpan = 31 * 24 * 3600
 	// removeAtOnce bounds the records that a step removes.
 	removeAtOnce = 1000
+	// wholeRunsPassed bounds the runs, of those that still have their last blocks, that the expiry looks beyond.
+	wholeRunsPassed = 8
 	// spanRise is the factor by which the time range grows when it contains few blocks.
 	spanRise = 4
 	// writeBytes limits the size of one mutation of index records.
@@ -279,28 +281,42 @@ func (x *PeopleIndex) remove(v record.Reader, home record.Subject, write func([]
 	return len(gone), write(gone)
 }
 
-// expire drops the oldest run if all its blocks have expired. Checking the newest block is not enough, because the
-// retention period may have been shortened.
+// expire drops the oldest run whose blocks have all expired. A legal hold may keep a run for years, so it passes over
+// those whose last blocks are gone, and over a few others.
 func (x *PeopleIndex) expire(
 	v record.Reader, home record.Subject, find Finder, sealed func(from, to int64) (bool, error),
 ) error {
-	if x.Merge != nil || len(x.Runs) == 0 {
+	if x.Merge != nil {
 		return nil
 	}
-	oldest := slices.MinFunc(x.Runs, func(a, b Run) int { return int(a.Last - b.Last) })
-	_, there, err := v.Get(record.Key{Subject: home, Table: record.AuditBlocks, Rest: oldest.Newest})
-	if err != nil || there {
-		return err
+	patience := wholeRunsPassed
+	for _, run := range slices.SortedFunc(slices.Values(x.Runs), func(a, b Run) int { return int(a.Last - b.Last) }) {
+		_, there, err := v.Get(record.Key{Subject: home, Table: record.AuditBlocks, Rest: run.Newest})
+		if err != nil || there {
+			return err
+		}
+		// Checking the newest block is not enough, because the retention may have been shortened.
+		left, all, err := find(time.Unix(run.First, 0), time.Unix(run.Last, 0), 1)
+		if err != nil || !all || len(left) > 0 {
+			return err
+		}
+		kept, err := sealed(run.First, run.Last) // after the search, because blocks may be sealed meanwhile
+		if err != nil {
+			return err
+		}
+		if !kept {
+			x.Runs = slices.DeleteFunc(x.Runs, func(r Run) bool { return r.Number == run.Number })
+			return nil
+		}
+		whole, err := sealed(run.Last, run.Last)
+		if err != nil || whole && patience == 0 {
+			return err
+		}
+		if whole {
+			patience--
+		}
 	}
-	left, all, err := find(time.Unix(oldest.First, 0), time.Unix(oldest.Last, 0), 1)
-	if err != nil || !all || len(left) > 0 {
-		return err
-	}
-	kept, err := sealed(oldest.First, oldest.Last) // after the search, because blocks may be sealed meanwhile
-	if err == nil && !kept {
-		x.Runs = slices.DeleteFunc(x.Runs, func(r Run) bool { return r.Number == oldest.Number })
-	}
-	return err
+	return nil
 }
 
 // indexNextBlocks indexes the oldest unindexed blocks, and reports whether there were enough to do so.

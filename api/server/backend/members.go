@@ -28,6 +28,14 @@ func (n Node) Members() []Member {
 	return membersOf(state.Nodes, state.Placement, leaders)
 }
 
+// NodeIDs returns the IDs of the nodes that have not been removed.
+func NodeIDs(c Topology) (ids []string) {
+	for _, m := range c.Members() {
+		ids = append(ids, m.ID)
+	}
+	return ids
+}
+
 // membersOf describes the nodes that have not been removed. leaders has an entry for each data shard, with the raft ID
 // of its leader if that is known.
 func membersOf(nodes []placement.Node, p placement.Placement, leaders map[placement.ShardID]string) []Member {

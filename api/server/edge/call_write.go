@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -32,7 +34,24 @@ func (e *Edge) replay(ctx context.Context, decided Commit, render service.Replay
 		return fhir.Response{}, err
 	}
 	defer view.Close()
+	if err := rejectErased(view, decided.Replay.Subject); err != nil {
+		return fhir.Response{}, err
+	}
 	return render(view, *decided.Replay)
+}
+
+// rejectErased returns the error for a retry whose patient has been erased since. The outcome outlives the records from
+// which the response would be built.
+func rejectErased(r record.Reader, subject record.Subject) error {
+	n, isPatient := fhir.ParseNumber(string(subject))
+	if !isPatient {
+		return nil
+	}
+	erased, err := people.IsErased(r, n)
+	if erased {
+		return issues.InvalidatedResource()
+	}
+	return err
 }
 
 // requestID returns the ID by which retries are recognised. It is zero unless X-Request-ID is a UUID, because shorter

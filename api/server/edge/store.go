@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
@@ -81,6 +82,11 @@ func (s *store) UpdateOnce(ctx context.Context, subject record.Subject, request 
 		return nil, err
 	}
 	s.observe(decided.Position)
+	if _, isPatient := fhir.ParseNumber(string(subject)); isPatient && decided.Replay != nil {
+		if err := s.View(ctx, subject, func(r record.Reader) error { return rejectErased(r, subject) }); err != nil {
+			return nil, err
+		}
+	}
 	return decided.Replay, nil
 }
 

@@ -139,9 +139,17 @@ func (x *exporter) evaluate(ctx context.Context, r record.Reader, n fhir.Number)
 	return p, err
 }
 
+// lists reports whether the job is for all patients, or names this one.
+func (x *exporter) lists(n fhir.Number) bool {
+	_, listed := slices.BinarySearchFunc(x.People, cursorAfter(n), func(n fhir.Number, c record.Cursor) int {
+		return compareCursors(cursorAfter(n), c)
+	})
+	return listed || x.People == nil
+}
+
 // inCohort evaluates the group's filters, using only data that the caller may see.
 func (x *exporter) inCohort(ctx context.Context, p *person) (bool, error) {
-	if _, listed := slices.BinarySearchFunc(x.People, cursorAfter(p.number), func(n fhir.Number, c record.Cursor) int { return compareCursors(cursorAfter(n), c) }); x.People != nil && !listed {
+	if !x.lists(p.number) {
 		return false, nil
 	}
 	for i, f := range slices.Concat(x.include, x.exclude) {
@@ -232,6 +240,15 @@ func (x *exporter) visit(ctx context.Context, r record.Reader, n fhir.Number) er
 	if x.Evaluation != nil {
 		return x.counter.visit(ctx, &p)
 	}
+	if p.standing.Status.State == people.Invalidated && !x.Since.IsZero() {
+		note, err := x.erasedSince(r, n)
+		if err != nil {
+			return err
+		}
+		if note != nil {
+			return x.deleteErased(ctx, &p)
+		}
+	}
 	was, err := x.wasMember(ctx, r, &p)
 	if err == nil && !p.member && !was {
 		was, err = x.wasMergedIntoMember(ctx, r, &p)
@@ -319,6 +336,11 @@ func (x *exporter) deletePatient(ctx context.Context, p *person) error {
 			return err
 		}
 	}
+	return x.deleteResources(ctx, p, wanted)
+}
+
+// deleteResources lists the stored resources of the wanted types under a patient's numbers, and the removed ones.
+func (x *exporter) deleteResources(ctx context.Context, p *person, wanted func(string) bool) error {
 	gone := map[[2]string]bool{}
 	err := x.each(ctx, p, wanted, nil, func(one service.Resource, rec record.Record) {
 		made := x.isNew(rec) && rec.Version == 1 && one.Type != "Patient"
@@ -336,7 +358,7 @@ func (x *exporter) deletePatient(ctx context.Context, p *person) error {
 // deleteRemoved lists the patient's resources that were deleted after _since, except those in but.
 func (x *exporter) deleteRemoved(ctx context.Context, p *person, but map[[2]string]bool) error {
 	return p.scan(ctx, record.Removals, func(_ record.Reader, rec record.Record) error {
-		if wasReportedBy(rec, x.Since) {
+		if rec.Key.Rest == erasureNoteRest || wasReportedBy(rec, x.Since) {
 			return nil
 		}
 		if one := removedBy(rec); x.isNew(rec) && x.isBeforeUntil(rec) && x.wants(one.Type) && !but[[2]string{one.Type, one.ID}] {

@@ -28,6 +28,6 @@ func recordTypes() []service.RecordType {
 		Period: "files 24 hours; the rest 400 days", Why: "incremental exports and access records need them",
 		Erasure: service.ErasureLeaves,
 		Remains: "export files for up to 31 hours; " +
-			"the NHS number, and the types and IDs of resources, for 400 days",
+			"the NHS numbers, the times of merges, restrictions and an opt-out, and the IDs of resources, for 400 days",
 	})}
 }

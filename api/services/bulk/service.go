@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/prometheus/client_golang/prometheus"
@@ -83,6 +84,7 @@ func (c Config) New(env *service.Env) service.Module {
 	for _, operation := range audits {
 		table = append(table, line(operation, groupScope))
 	}
+	removals := recordRemovals(s.sources)
 	return service.Module{
 		Name: "bulk", Since: versions.Release2,
 		Records: own,
@@ -122,7 +124,7 @@ func (c Config) New(env *service.Env) service.Module {
 			},
 			Tasks:      map[record.Table]service.Task{record.BulkJobs: s.due},
 			TaskWork:   map[record.Table]background.Kind{record.BulkJobs: background.Unmetered}, // each page is metered
-			OnMutation: recordRemovals(s.sources),
+			OnMutation: func(tx *txn.Tx, now time.Time) error { return cmp.Or(removals(tx, now), s.noteErasure(tx, now)) },
 			Seed:       s.seedMeasures,
 			Metrics:    []prometheus.Collector{s.written},
 		},

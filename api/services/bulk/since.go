@@ -69,27 +69,12 @@ func (x *exporter) mayHaveBeenMember(ctx context.Context, n fhir.Number) (bool, 
 	if x.before == nil {
 		return true, nil
 	}
-	for range people.MaxHops {
-		var into fhir.Number
-		err := x.at(ctx, record.Subject(n), func(r record.Reader) error {
-			now, found, err := r.Get(people.Key(n))
-			if !found {
-				return err
-			}
-			then, _, err := x.versionAtSince(r, now)
-			into, _ = people.SupersededBy(then)
-			return err
-		})
-		if err != nil {
-			return false, err
-		}
-		if into == "" {
-			break
-		}
-		n = into
+	survivor, err := x.survivorAtSince(ctx, n)
+	if err != nil {
+		return false, err
 	}
 	reader := memberReader{of: x.before.of, view: x.before.view}
-	member, _, err := reader.has(ctx, n)
+	member, _, err := reader.has(ctx, survivor.number)
 	return member, err
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/index"
@@ -104,6 +105,9 @@ func TakeClaim(tx *txn.Tx, n NewPatient, number fhir.Number, request record.Requ
 	reserved, version, err := claims.Get(tx, n.reservationKey(request))
 	if err != nil {
 		return Claim{}, err
+	}
+	if reserved.Number == erasedNumber {
+		return Claim{}, issues.InvalidatedResource()
 	}
 	if version != 0 && !slices.Contains(taken, reserved.Number) {
 		next.Number, next.Repeated = reserved.Number, true

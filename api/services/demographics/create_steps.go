@@ -1,6 +1,7 @@
 package demographics
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -130,12 +131,16 @@ func (n *creation) write(ctx context.Context, claim Claim) (fhir.Response, error
 	}, replayPatient(n.call.Caller()))
 }
 
-// hasCreated reports whether this request has created the patient with the number, which may be empty.
+// hasCreated reports whether this request has created the patient with the number, which may be empty. It
+// rejects the request if that patient has been erased.
 func (n *creation) hasCreated(ctx context.Context, number fhir.Number) (created bool, err error) {
 	if number == "" {
 		return false, nil
 	}
 	err = n.env.Store.View(ctx, record.Subject(number), func(r record.Reader) error {
+		if erased, err := people.IsErased(r, number); erased || err != nil {
+			return cmp.Or[error](err, issues.InvalidatedResource())
+		}
 		rec, _, err := r.Get(originKey(number))
 		made, valid := decodeOrigin(rec.Body)
 		created = valid && made.request == n.request

@@ -27,12 +27,21 @@ func (BackOffice) Erase(tx *txn.Tx) error {
 	return err
 }
 
-// claimTrace removes the claim with which an erased person was created. Its subject is a hash of their details.
+// erasedNumber replaces the NHS number in the claims of an erased person.
+const erasedNumber fhir.Number = "----------"
+
+// claimTrace removes an erased person's number from the claims with which they were created. The reservation stays, so
+// that a retry does not create them again. The claim of an older node goes, because its subject is a hash of their
+// name.
 func claimTrace() service.Trace {
 	erase := func(tx *txn.Tx, rec record.Record, erased func(string) bool, _ time.Time) error {
 		c, err := claims.Value(rec)
-		if err == nil && erased(string(c.Number)) {
+		switch {
+		case err != nil || !erased(string(c.Number)):
+		case rec.Key.Rest == "":
 			tx.Delete(rec.Key)
+		default:
+			claims.Put(tx, rec.Key, Claim{Number: erasedNumber, Request: c.Request})
 		}
 		return err
 	}

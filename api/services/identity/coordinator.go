@@ -17,12 +17,15 @@ import (
 	"vertebra/storage/record"
 )
 
+// Coordinator is the name of the module that NewCoordinator returns.
+const Coordinator = "life-events"
+
 // NewCoordinator returns the module that reacts to life events. It is separate from the API, because a death must end
 // a patient's open records at every cluster version.
 func (c Config) NewCoordinator(env *service.Env) service.Module {
 	s := newServer(c, env)
 	return service.Module{
-		Name:    "life-events",
+		Name:    Coordinator,
 		Records: recordTypes(),
 		Storage: service.Storage{Backfills: []service.Backfill{
 			{Name: "merged-deaths", Since: versions.Release4, Table: record.Demographics, Update: backfillDeath},
@@ -111,7 +114,7 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 	n := fhir.Number(patient.Key.Subject)
 	was, _ := people.AccessStatusOf(old)
 	is, _ := people.AccessStatusOf(patient)
-	if erases(tx, n) {
+	if people.Erases(tx, n) {
 		return nil
 	}
 	if was.Status.State == people.Invalidated {

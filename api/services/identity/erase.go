@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -78,14 +79,6 @@ func (s *server) withdraw(tx *txn.Tx) error {
 	return s.Patients.Erase(tx)
 }
 
-// erases reports whether the transaction withdraws n.
-func erases(tx *txn.Tx, n fhir.Number) bool {
-	key := people.DecisionKey(n)
-	return slices.ContainsFunc(tx.Pending().Writes, func(w record.Write) bool {
-		return w.Key == key && people.IsErasure(w.Body)
-	})
-}
-
 func isErased(ctx context.Context, store service.Store, n fhir.Number) (erased bool, err error) {
 	err = store.View(ctx, record.Subject(n), func(r record.Reader) error {
 		decision, err := people.DecisionOf(r, n)
@@ -124,11 +117,6 @@ func (p procedure) deleteAll(ctx context.Context) error {
 // purges their history. Only the tombstone, its decision and the lock stay. It needs no lock, because a withdrawal is
 // final.
 func (s *server) deleteSome(ctx context.Context, store service.Store, n fhir.Number) error {
-	var tables []record.Table
-	for _, kind := range s.erasable {
-		tables = append(tables, kind.Tables()...)
-	}
-	stays := []record.Key{people.Key(n), people.DecisionKey(n), lockKey(record.Subject(n))}
 	for range deleteRounds {
 		deleted := 0
 		err := store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
@@ -139,7 +127,7 @@ func (s *server) deleteSome(ctx context.Context, store service.Store, n fhir.Num
 			if decision.Kind != people.DecidedErasure {
 				return errors.New("identity: the number to erase has not been withdrawn")
 			}
-			deleted, err = service.DeleteRecords(tx, tables, func(k record.Key) bool { return slices.Contains(stays, k) })
+			deleted, err = s.deleteErasable(tx)
 			if deleted == 0 {
 				tx.Purge(record.Purge{Scope: record.PurgeSubject})
 			}
@@ -152,6 +140,17 @@ func (s *server) deleteSome(ctx context.Context, store service.Store, n fhir.Num
 	return errStepAgain
 }
 
+// deleteErasable deletes a few records under a withdrawn number, other than those that stay and those in keep.
+func (s *server) deleteErasable(tx *txn.Tx, keep ...record.Key) (deleted int, _ error) {
+	var tables []record.Table
+	for _, kind := range s.erasable {
+		tables = append(tables, kind.Tables()...)
+	}
+	n := fhir.Number(tx.Subject())
+	keep = append(keep, people.Key(n), people.DecisionKey(n), lockKey(tx.Subject()))
+	return service.DeleteRecords(tx, tables, func(k record.Key) bool { return slices.Contains(keep, k) })
+}
+
 func (p procedure) register(ctx context.Context) error {
 	numbers, err := p.withdrawn(ctx)
 	if err != nil {
@@ -159,38 +158,9 @@ func (p procedure) register(ctx context.Context) error {
 	}
 	now := p.env.Now()
 	return p.store.Update(ctx, record.ErasureRegister, func(tx *txn.Tx) error {
-		return p.RegisterErasure(tx, record.Erasure{ID: p.id, Time: now.UTC(), Subjects: numbers}, now)
+		e := record.Erasure{ID: cmp.Or(p.op.Erasure, p.id), Time: now.UTC(), Subjects: numbers, Separated: p.op.Separated}
+		return p.RegisterErasure(tx, e, now)
 	})
-}
-
-// EraseAgain returns the function that repeats an erasure under one NHS number, after a restore has undone it. It follows
-// no merge and heeds no legal hold, because the restored ones are older than the erasure. It fails while an operation
-// holds the number's lock.
-func (c Config) EraseAgain(env *service.Env) func(context.Context, fhir.Number) error {
-	s := newServer(c, env)
-	return func(ctx context.Context, n fhir.Number) error {
-		subject := record.Subject(n)
-		erased, err := isErased(ctx, env.Store, n)
-		if err == nil && !erased {
-			err = env.Server.AuditWrite("EraseAgain", operator(), []record.Subject{subject})
-		}
-		if err != nil {
-			return err
-		}
-		err = env.Store.Update(ctx, subject, func(tx *txn.Tx) error {
-			if err := touchFreeLock(tx); err != nil {
-				return err
-			}
-			return s.withdraw(tx)
-		})
-		if err != nil {
-			return err
-		}
-		for err = errStepAgain; errors.Is(err, errStepAgain); {
-			err = s.deleteSome(ctx, env.Store, n)
-		}
-		return err
-	}
 }
 
 // touchFreeLock gives the lock of the transaction's subject a new version, so that no operation that was planned earlier

@@ -67,10 +67,14 @@ type erasurePlan struct {
 	Holds   []people.Hold   `json:"holds,omitempty"`
 	// OtherIdentity reports that the person has a former or a new identity, which the erasure does not cover.
 	OtherIdentity bool `json:"otherIdentity,omitempty"`
+	// Undecided lists the review lists with records that may be either the person's or another patient's.
+	Undecided []undecidedRecords `json:"undecided,omitempty"`
 	// Confirm is the code that starts the erasure. It is empty if there is a hold, or nothing to erase.
 	Confirm string `json:"confirm,omitempty"`
 
 	op operation
+	// related lists the numbers that may have been merged with one of the person's.
+	related []fhir.Number
 }
 
 // plannedNumber describes what is stored under one NHS number.
@@ -109,7 +113,8 @@ func (s *server) planErasure(ctx context.Context, n fhir.Number) (plan erasurePl
 		sum := sha256.Sum256(fmt.Append(nil, plan.op.Erases, plan.op.Locks, plan.op.ListVersion))
 		plan.Confirm = base32.StdEncoding.EncodeToString(sum[:5])
 	}
-	return plan, nil
+	err = s.planOthers(ctx, &plan)
+	return plan, err
 }
 
 // planNumber adds one number to a plan.
@@ -122,7 +127,8 @@ func (s *server) planNumber(r record.Reader, h people.Holder, plan *erasurePlan)
 	holds, holdsErr := people.HoldsOf(r, h.Number)
 	_, former, formerErr := links.Get(r, links.Key(subject, formerLink))
 	counts, countErr := s.countErasable(r, subject)
-	if err := cmp.Or(lockErr, patientErr, decisionErr, listErr, holdsErr, formerErr, countErr); err != nil {
+	others, othersErr := people.NotDuplicates(r, h.Number)
+	if err := cmp.Or(lockErr, patientErr, decisionErr, listErr, holdsErr, formerErr, countErr, othersErr); err != nil {
 		return err
 	}
 	if l.Operation != "" {
@@ -138,6 +144,7 @@ func (s *server) planNumber(r record.Reader, h people.Holder, plan *erasurePlan)
 		NHSNumber: string(h.Number), Family: strings.Clone(details.Family), BirthDate: strings.Clone(details.Birth),
 		Erased: decision.Kind == people.DecidedErasure, Records: counts,
 	})
+	plan.related = slices.Concat(plan.related, list.Numbers, others)
 	plan.Holds = people.JoinHolds(plan.Holds, holds)
 	plan.OtherIdentity = plan.OtherIdentity || former != 0 || decision.Kind == people.DecidedNewIdentity
 	return nil
@@ -199,24 +206,29 @@ func (s *server) erase(ctx context.Context, _ url.Values, body io.Reader) (any, 
 	code := strings.ToUpper(strings.TrimSpace(req.Confirm))
 	sum := sha256.Sum256([]byte(kindErase + "/" + string(n) + "/" + code))
 	id, idErr := service.NewUUID(bytes.NewReader(sum[:]))
-	if err := cmp.Or(numberErr, reasonErr, idErr); err != nil {
+	public, publicErr := service.NewUUID(s.env.Random)
+	if err := cmp.Or(numberErr, reasonErr, idErr, publicErr); err != nil {
 		return nil, err
 	}
-	service.AdminAudit(ctx).SetTarget(id, reason)
 	plan, failed := s.planErasure(ctx, n)
+	if s.env.Supports(versions.Release6) {
+		plan.op.Erasure = public
+	}
 	if failed == nil {
-		failed = s.admitErasure(plan, code, id+" "+reason)
+		failed = s.admitErasure(plan, code, cmp.Or(plan.op.Erasure, id)+" "+reason)
 	}
 	p := &planner{server: s, store: s.env.Store, op: plan.op}
 	p.op.By = attribution{Reason: reason, At: s.env.Now().UTC()}
 	op, err := p.start(ctx, id, failed)
+	public = cmp.Or(op.Erasure, id)
+	service.AdminAudit(ctx).SetTarget(public, reason)
 	if err != nil {
 		return nil, err
 	}
 	if op = s.driveFor(ctx, p.store, id, op); op.Rejection != nil {
 		return nil, op.Rejection
 	}
-	return erasureStatus{id, op.Finished}, nil
+	return erasureStatus{public, op.Finished}, nil
 }
 
 // admitErasure checks that the operator has confirmed this plan, and writes the audit entry. That entry precedes the

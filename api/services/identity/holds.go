@@ -30,6 +30,8 @@ const (
 type heldNumber struct {
 	NHSNumber string        `json:"nhsNumber"`
 	Holds     []people.Hold `json:"holds"`
+	// Unknown reports that a hold was placed on a number without a Patient, which may have been mistyped.
+	Unknown bool `json:"unknown,omitempty"`
 }
 
 // readHoldRequest decodes a request to place or release a hold, and records it in the request's audit entry.
@@ -69,7 +71,16 @@ func (s *server) placeHold(ctx context.Context, _ url.Values, body io.Reader) (a
 	if err == nil { // in case a merge has added a number meanwhile
 		err = spreadHolds(ctx, s.env.Store, n)
 	}
-	return heldNumber{string(n), joined}, err
+	if err != nil {
+		return nil, err
+	}
+	held := heldNumber{NHSNumber: string(n), Holds: joined}
+	err = s.env.Store.View(ctx, record.Subject(n), func(r record.Reader) error {
+		h, err := people.HolderOf(r, n)
+		held.Unknown = !h.Known
+		return err
+	})
+	return held, err
 }
 
 // addHolds adds the holds that the transaction's subject lacks.
@@ -116,7 +127,7 @@ func (s *server) releaseHold(ctx context.Context, _ url.Values, body io.Reader) 
 			return err
 		})
 	}
-	return heldNumber{string(n), slices.DeleteFunc(all, released)}, err
+	return heldNumber{NHSNumber: string(n), Holds: slices.DeleteFunc(all, released)}, err
 }
 
 // listHolds returns a page of the numbers that have holds. It is a POST, because it continues after an NHS number.
@@ -143,7 +154,7 @@ func (s *server) listHolds(ctx context.Context, _ url.Values, body io.Reader) (a
 		all, err := people.HoldsOf(r, fhir.Number(subject))
 		if len(all) > 0 {
 			service.AdminAudit(ctx).AddPatient(subject)
-			page.Held = append(page.Held, heldNumber{string(subject), all})
+			page.Held = append(page.Held, heldNumber{NHSNumber: string(subject), Holds: all})
 		}
 		return err
 	}

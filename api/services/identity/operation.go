@@ -59,6 +59,10 @@ type operation struct {
 	// Erases lists the numbers that an erasure covers, each after the one that it is merged into.
 	Erases []erasedNumber `json:"erases,omitempty"`
 
+	// If set, Erasure is the erasure's public ID, and Separated is for its record.Erasure. The operation's own ID is a
+	// hash from which the NHS number could be guessed. Both require versions.Release6.
+	Erasure   string            `json:"erasure,omitempty"`
+	Separated map[string]string `json:"separated,omitempty"`
 	// Done names the steps that are complete.
 	Done []string `json:"done,omitempty"`
 	// If set, Rejection is the reason why the operation did not commit.

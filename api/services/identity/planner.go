@@ -51,10 +51,12 @@ func (p person) has(n fhir.Number) bool {
 	return slices.ContainsFunc(p, func(own number) bool { return own.Number == n })
 }
 
-// strictest returns the strictest confidentiality of the numbers.
+// strictest returns the strictest confidentiality of the numbers. That of an erased one protects no patient.
 func (p person) strictest() (s people.Security) {
 	for _, n := range p {
-		s = s.Stricter(n.Security)
+		if n.decision.Kind != people.DecidedErasure {
+			s = s.Stricter(n.Security)
+		}
 	}
 	return s
 }
@@ -82,7 +84,7 @@ func (p *planner) read(ctx context.Context, n fhir.Number, name string) (all per
 		err = rest.Error(404, "not-found", "No patient has the NHS number in "+name)
 	case all[0].decision.IsFinal():
 		err = rest.BusinessRule("The NHS number in " + name + " has been invalidated for good")
-	case all.survivor().decision.Kind == people.DecidedErasure:
+	case all.survivor().decision.Kind == people.DecidedErasure && p.op.Kind != kindUnmerge:
 		err = rest.BusinessRule("The NHS number in " + name + " is merged into one that has been erased")
 	}
 	return all, err

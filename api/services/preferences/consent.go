@@ -8,6 +8,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -57,8 +58,12 @@ func attributesOf(rec record.Record) (optedOut bool, id ID, err error) {
 	return rec.Attributes[0] == statusOptedOut[0], ID(rec.Attributes[1:]), nil
 }
 
-// OptedOut reports whether there is an opt-out under an NHS number. It does not follow merges.
+// OptedOut reports whether there is an opt-out under an NHS number. It does not follow merges. An erased number counts
+// as opted out, because the erasure has deleted the person's choice, and others may still hold their data.
 func OptedOut(r record.Reader, person fhir.Number) (bool, error) {
+	if erased, err := people.IsErased(r, person); erased || err != nil {
+		return erased, err
+	}
 	rec, found, err := r.Get(consentKey(record.Subject(person)))
 	if err != nil || !found {
 		return false, err

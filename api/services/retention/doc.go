@@ -9,5 +9,6 @@
 //     served.
 //   - The expiry (expiry.go) deletes the records of dead patients once a period that an operator has set is over.
 //
-// Package cluster/backup copies the register of erasures to the backup destinations.
+// Package cluster/backup copies the register of erasures to the backup destinations, and cluster/expunge removes the
+// people in it from each node's files.
 package retention

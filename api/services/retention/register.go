@@ -3,8 +3,8 @@ package retention
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
-	"iter"
 	"net/url"
 	"slices"
 	"strings"
@@ -13,11 +13,13 @@ import (
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 var (
 	erasures     = txn.Table[record.Erasure]{ID: record.Erasures}
+	expunged     = txn.Table[record.ExpungeProgress]{ID: record.Erasures}
 	destinations = txn.Table[[]record.ErasureDestination]{ID: record.Erasures}
 )
 
@@ -34,30 +36,9 @@ func Register(tx *txn.Tx, e record.Erasure, now time.Time) error {
 	}
 	erasures.Put(tx, key, e)
 	tx.Put(record.Write{Key: registerHead()})
-	progress, _, sweepErr := sweeps.Get(tx, sweepKey())
-	sweeps.Put(tx, sweepKey(), progress, record.Due(now.Add(settleTime)))
+	progress, _, sweepErr := sweeps.Get(tx, record.ErasureSweepKey())
+	sweeps.Put(tx, record.ErasureSweepKey(), progress, record.Due(now.Add(settleTime)))
 	return cmp.Or(storedErr, sweepErr)
-}
-
-// entry is an erasure with the log index at which it was registered.
-type entry struct {
-	record.Erasure
-	index uint64
-}
-
-// entries yields the register in the order of the IDs.
-func entries(r record.Reader) iter.Seq2[entry, error] {
-	return func(yield func(entry, error) bool) {
-		for rec, err := range r.ScanFrom(record.ErasureRegister, record.Erasures, "\x00") {
-			e := entry{index: rec.Index}
-			if err == nil {
-				e.Erasure, err = erasures.Value(rec)
-			}
-			if !yield(e, err) {
-				return
-			}
-		}
-	}
 }
 
 // registerStatus describes the register. It identifies no patient.
@@ -77,38 +58,89 @@ type erasureStatus struct {
 	Swept bool `json:"swept"`
 	// MissingFrom lists the backup destinations that do not have it yet.
 	MissingFrom []string `json:"missingFrom,omitempty"`
+	// Expunged reports that every node has removed the person from its files. Until then, WaitsFor says why not.
+	Expunged bool   `json:"expunged"`
+	WaitsFor string `json:"waitsFor,omitempty"`
 }
 
 func (s *server) listErasures(ctx context.Context, _ url.Values, _ io.Reader) (any, error) {
 	status := registerStatus{Erasures: []erasureStatus{}, Destinations: []record.ErasureDestination{}}
 	err := s.env.Store.View(ctx, record.ErasureRegister, func(r record.Reader) error {
-		progress, _, sweepErr := sweeps.Get(r, sweepKey())
+		progress, _, sweepErr := sweeps.Get(r, record.ErasureSweepKey())
 		all, _, destinationsErr := destinations.Get(r, record.ErasureDestinationsKey())
 		unchecked, _, uncheckedErr := r.Get(record.UncheckedErasuresKey())
-		reapplying, restoredErr := hasRestored(r)
-		status.Reapplying, status.Unchecked = reapplying, string(unchecked.Body)
+		lists, restoredErr := restored.All(r, record.RestoredErasures)
+		register, registerErr := record.ReadErasures(r)
+		nodes, nodesErr := s.expungeProgress(r)
+		status.Reapplying, status.Unchecked = len(lists) > 0, string(unchecked.Body)
+		reapplying := map[string]bool{}
+		for _, e := range slices.Concat(lists...) {
+			reapplying[e.ID] = true
+		}
 		for _, d := range all {
 			if d.Forgotten.IsZero() {
 				status.Destinations = append(status.Destinations, d)
 			}
 		}
-		for e, err := range entries(r) {
-			if err != nil {
-				return err
-			}
-			one := erasureStatus{ID: e.ID, Time: e.Time, Swept: e.index <= progress.Done}
+		for _, e := range register {
+			one := erasureStatus{ID: e.ID, Time: e.Time, Swept: e.Index <= progress.Done && !reapplying[e.ID]}
+			one.WaitsFor = s.expungeWaitsFor(e, one.Swept, nodes)
+			one.Expunged = one.WaitsFor == ""
 			for _, d := range status.Destinations {
-				if d.Index < e.index {
+				if d.Index < e.Index {
 					one.MissingFrom = append(one.MissingFrom, d.Archive)
 				}
 			}
 			status.Erasures = append(status.Erasures, one)
 		}
-		return cmp.Or(sweepErr, destinationsErr, uncheckedErr, restoredErr)
+		return cmp.Or(sweepErr, destinationsErr, uncheckedErr, restoredErr, registerErr, nodesErr)
 	})
 	slices.SortFunc(status.Erasures, func(a, b erasureStatus) int { return a.Time.Compare(b.Time) })
 	return status, err
 }
+
+// nodeProgress is how far a node has removed erased people from its files.
+type nodeProgress struct {
+	node string
+	record.ExpungeProgress
+}
+
+func (s *server) expungeProgress(r record.Reader) (all []nodeProgress, _ error) {
+	for _, node := range s.Nodes() {
+		progress, _, err := expunged.Get(r, record.ExpungeProgressKey(node))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, nodeProgress{node, progress})
+	}
+	return all, nil
+}
+
+// expungeWaitsFor returns what must happen before an erased person has left the files of all nodes, or "" if they have.
+func (s *server) expungeWaitsFor(e record.RegisteredErasure, swept bool, nodes []nodeProgress) string {
+	var waits []string
+	for _, n := range nodes {
+		if n.Index < e.Index {
+			waits = append(waits, n.node+": "+cmp.Or(n.WaitsFor, "its next pass"))
+		}
+	}
+	switch {
+	case swept && len(waits) == 0:
+		return ""
+	case s.env.Now().Before(e.ExpungeFrom()):
+		return "the expiry of events, until " + e.ExpungeFrom().Format(time.RFC3339)
+	case !swept:
+		return "the sweep"
+	case !s.env.Supports(versions.Release6):
+		return "the upgrade of every node"
+	case len(waits) > maxNamedNodes:
+		waits = append(waits[:maxNamedNodes], fmt.Sprintf("%d more", len(waits)-maxNamedNodes))
+	}
+	return strings.Join(waits, "; ")
+}
+
+// maxNamedNodes limits the nodes that the status of one erasure names.
+const maxNamedNodes = 3
 
 // forgetDestination stops recording erasures in an archive that no longer exists.
 func (s *server) forgetDestination(ctx context.Context, _ url.Values, body io.Reader) (any, error) {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/job"
 	"vertebra/api/framework/service"
@@ -85,30 +84,22 @@ func (s *server) applyAgain(ctx context.Context, e record.Erasure) error {
 	if !s.env.Cluster.Enabled() {
 		return errors.New("retention: erasures cannot be applied again until every node has been upgraded")
 	}
-	for _, subject := range e.Subjects {
-		n, valid := fhir.ParseNumber(subject)
-		if !valid {
-			return txn.ErrCorrupt
-		}
-		if err := s.eraseAgain(ctx, n); err != nil {
-			return err
-		}
+	if err := s.eraseAgain(ctx, e); err != nil {
+		return err
 	}
 	now := s.env.Now()
 	return s.env.Store.Update(ctx, record.ErasureRegister, func(tx *txn.Tx) error { return Register(tx, e, now) })
 }
 
-// reapply applies the whole register again, for a shard that was restored or recovered on its own.
+// reapply applies the whole register again.
 func (s *server) reapply(ctx context.Context, _ url.Values, _ io.Reader) (any, error) {
 	var all []record.Erasure
 	err := s.env.Store.View(ctx, record.ErasureRegister, func(r record.Reader) error {
-		for e, err := range entries(r) {
-			if err != nil {
-				return err
-			}
+		register, err := record.ReadErasures(r)
+		for _, e := range register {
 			all = append(all, e.Erasure)
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return nil, err

@@ -1,9 +1,11 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -28,6 +30,7 @@ const firstPassAfter = time.Hour
 // scheduleStatus is the schedule of the kinds of record that operators can see.
 type scheduleStatus struct {
 	Kinds []kindStatus `json:"kinds"`
+	Audit auditStatus  `json:"audit"`
 	// LastPass is when the expiry last finished a pass over all patients.
 	LastPass time.Time `json:"lastPass,omitzero"`
 }
@@ -61,7 +64,9 @@ func (s *server) showSchedule(ctx context.Context, _ url.Values, _ io.Reader) (a
 		}
 		progress, _, err := expiries.Get(r, expiryKey())
 		status.LastPass = progress.LastPass
-		return err
+		audit, auditErr := service.AuditPeriodOf(r, s.Nodes())
+		status.Audit = auditStatus{audit, audit.Longest()}
+		return cmp.Or(err, auditErr)
 	})
 	return status, err
 }
@@ -71,16 +76,22 @@ func (s *server) setPeriod(ctx context.Context, _ url.Values, body io.Reader) (a
 	var req struct {
 		Setting string `json:"setting"`
 		Years   *int   `json:"years"`
+		// Period replaces Years for the audit log.
+		Period time.Duration `json:"period"`
 	}
 	if err := service.DecodeOperation(body, &req); err != nil {
 		return nil, err
+	}
+	if req.Setting == auditSetting {
+		return struct{}{}, s.setAuditPeriod(ctx, req.Years, req.Period)
 	}
 	at := slices.IndexFunc(s.Records, func(t service.DeclaredType) bool { return t.Retention.Setting.Name == req.Setting })
 	if at < 0 || req.Setting == "" {
 		return nil, &service.BadOperationError{Reason: "no such setting: vertebra retention show lists them"}
 	}
 	bounds := s.Records[at].Retention.Setting
-	if req.Years == nil || *req.Years != 0 && (*req.Years < bounds.MinYears || *req.Years > bounds.MaxYears) {
+	if req.Period != 0 || req.Years == nil ||
+		*req.Years != 0 && (*req.Years < bounds.MinYears || *req.Years > bounds.MaxYears) {
 		reason := fmt.Sprintf("the period of %s must be %d to %d years", bounds.Name, bounds.MinYears, bounds.MaxYears)
 		return nil, &service.BadOperationError{Reason: reason}
 	}
@@ -105,4 +116,29 @@ func (s *server) setPeriod(ctx context.Context, _ url.Values, body io.Reader) (a
 		expiries.Put(tx, expiryKey(), expiry{}, record.Due(now.Add(firstPassAfter)))
 		return nil
 	})
+}
+
+// keepLongerPeriods is the service.Protection that keeps the periods which were lengthened or cleared after a restored
+// point in time. The restored ones would delete the very records for which the operator has restored it.
+func keepLongerPeriods(tx *txn.Tx, later record.Record) error {
+	switch {
+	case later.Version == 0:
+		return nil
+	case later.Key == service.AuditPeriodKey():
+		return keepLongerAuditPeriod(tx, later)
+	case later.Key != scheduleKey():
+		return nil
+	}
+	newest, laterErr := schedules.Value(later)
+	set, _, err := schedules.Get(tx, scheduleKey())
+	longer := periods{}
+	for name, years := range set {
+		if newest[name] != 0 {
+			longer[name] = max(years, newest[name])
+		}
+	}
+	if !maps.Equal(longer, set) {
+		schedules.Put(tx, scheduleKey(), longer)
+	}
+	return cmp.Or(laterErr, err)
 }

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -17,8 +16,10 @@ import (
 type Config struct {
 	// Records lists the record types of the server and of all other services.
 	Records service.Catalogue
-	// EraseAgain returns the function that repeats an erasure under one NHS number. That function is idempotent.
-	EraseAgain func(*service.Env) func(context.Context, fhir.Number) error
+	// EraseAgain returns the function that repeats an erasure. That function is idempotent.
+	EraseAgain func(*service.Env) func(context.Context, record.Erasure) error
+	// Nodes returns the IDs of the cluster's nodes.
+	Nodes func() []string
 	// Local opens a view that needs no other node. If it is nil, the node cannot have been restored.
 	Local people.ViewFunc
 }
@@ -26,7 +27,7 @@ type Config struct {
 type server struct {
 	Config
 	env        *service.Env
-	eraseAgain func(context.Context, fhir.Number) error
+	eraseAgain func(context.Context, record.Erasure) error
 	// applied is set once this node has seen that no erasure awaits reapplying.
 	applied atomic.Bool
 }
@@ -59,10 +60,13 @@ func recordTypes() []service.RecordType {
 	return []service.RecordType{
 		service.InternalTables("the register of erasures", record.Erasures).Kept(service.Retention{
 			Period: "for ever", Why: "a restore must apply them again",
-			Erasure: service.ErasureLeaves, Remains: "the NHS numbers and the time, for ever",
+			Erasure: service.ErasureLeaves,
+			Remains: "the NHS numbers, those of patients who were once confused with the person, and the time, for ever",
 		}),
-		service.InternalTables("retention periods, and the progress of their jobs", record.Retention).
-			Kept(service.KeptAsConfiguration()),
+		{
+			Table: record.Retention, Description: "retention periods, and the progress of their jobs",
+			Retention: service.KeptAsConfiguration(), Reapply: keepLongerPeriods, Reapplied: "longer periods",
+		},
 	}
 }
 
@@ -77,7 +81,7 @@ const (
 
 // task runs a turn of the job whose record has come due.
 func (s *server) task(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
-	if key == sweepKey() {
+	if key == record.ErasureSweepKey() {
 		return s.sweepTask(r, now)
 	}
 	return s.expiryTask(r)

@@ -44,8 +44,6 @@ type position struct {
 
 var sweeps = txn.Table[sweep]{ID: record.Retention}
 
-func sweepKey() record.Key { return sweeps.Key(jobsSubject, "sweep") }
-
 // traces returns the declared traces, the urgent ones first.
 func (s *server) traces() []service.Trace {
 	var urgent, others []service.Trace
@@ -63,7 +61,7 @@ func (s *server) traces() []service.Trace {
 
 // sweepTask prepares a turn of the sweep, and begins a pass if none is in progress.
 func (s *server) sweepTask(r record.Reader, now time.Time) (service.Job, error) {
-	progress, version, err := sweeps.Get(r, sweepKey())
+	progress, version, err := sweeps.Get(r, record.ErasureSweepKey())
 	if err != nil {
 		return nil, err
 	}
@@ -81,12 +79,13 @@ func (s *server) sweepTask(r record.Reader, now time.Time) (service.Job, error) 
 		}
 	}
 	erased := map[string]bool{}
-	for e, err := range entries(r) {
-		if err != nil {
-			return nil, err
-		}
+	register, err := record.ReadErasures(r)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range register {
 		for _, subject := range e.Subjects {
-			erased[subject] = erased[subject] || e.index > progress.Done
+			erased[subject] = erased[subject] || e.Index > progress.Done
 		}
 	}
 	newest := head.Index

@@ -253,6 +253,10 @@ func (v *Verifier) Verify(ctx context.Context, b Backup) (newest Cut, findings [
 			names = names[1:]
 		}
 	}
+	if err == nil {
+		_, failed := c.Erasures(ctx, b.Time)
+		note(failed)
+	}
 	if v.bases == nil {
 		v.bases = map[string]error{}
 	}

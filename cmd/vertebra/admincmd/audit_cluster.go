@@ -102,6 +102,9 @@ func (c *clusterCheck) run(ctx context.Context, o *adminapi.Operator, key string
 	if c.witness == "" {
 		return nil
 	}
+	if witnessed == "" {
+		fmt.Fprintf(o.Stderr, "WARNING: %s is a new witness, so no earlier check was compared with this one\n", c.witness)
+	}
 	return seen.write(c.witness)
 }
 
@@ -195,7 +198,8 @@ func auditArchiveCommand(o *adminapi.Operator) *cobra.Command {
 LOCATION is the absolute path of a directory that every node has mounted, or s3://BUCKET/PREFIX.
 It then holds the only copy of those entries: backups do not include them. Queries still return them.`
 	flags := cmd.Flags()
-	flags.DurationVar(&change.After, "after", 0, "age at which entries move; 90 days unless it has been set")
+	flags.Var((*cli.Period)(&change.After), "after",
+		"age at which entries move, such as 30d; 90 days unless it has been set")
 	flags.BoolVar(&change.Off, "off", false, "stop moving entries; those that have moved stay in the archive")
 	flags.BoolVar(&change.Inherit, "inherit", false,
 		"also delete the expired objects of the cluster from which this one was restored, which must be gone")

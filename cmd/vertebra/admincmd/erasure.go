@@ -39,8 +39,7 @@ The reason stays in the audit log, so give a case reference and not a name.`
 	run.Flags().StringVar(&e.confirm, "confirm", "", "the code that vertebra erasure plan printed")
 	group := cli.Group("erasure", "Erase a person, and follow erasures into the backups", plan, run,
 		cli.Command("list", "List the erasures and the backup destinations that record them", cobra.NoArgs, e.list),
-		cli.Command("reapply", "Apply all erasures again, after a single shard was restored or recovered", cobra.NoArgs,
-			e.reapply),
+		cli.Command("reapply", "Apply all erasures in the register again", cobra.NoArgs, e.reapply),
 		cli.Command("checked", "Withdraw the warning that a restore could not check for erased people", cobra.NoArgs,
 			func(ctx context.Context, _ []string) error { return e.post(ctx, "checked", struct{}{}) }),
 		cli.Command("forget-destination ARCHIVE", "Stop recording erasures in an archive that no longer exists",
@@ -90,7 +89,11 @@ func (e *eraser) plan(ctx context.Context, _ []string) error {
 		}
 		Holds         []legalHold
 		OtherIdentity bool
-		Confirm       string
+		Undecided     []struct {
+			NHSNumber string
+			Records   int
+		}
+		Confirm string
 	}
 	if err := e.Call(ctx, http.MethodPost, "erasures/plan", map[string]string{"nhsNumber": number}, &plan); err != nil {
 		return fmt.Errorf("erasure plan: %w", err)
@@ -112,6 +115,10 @@ func (e *eraser) plan(ctx context.Context, _ []string) error {
 	}
 	if plan.OtherIdentity {
 		out.WriteString("WARNING: the person has another identity, which this erasure does not cover: ask the back office.\n")
+	}
+	for _, u := range plan.Undecided {
+		fmt.Fprintf(&out, "WARNING: records from a wrong merge await review under %s: %d. The erasure may destroy another "+
+			"patient's, or miss this person's: ask the back office.\n", u.NHSNumber, u.Records)
 	}
 	for _, h := range plan.Holds {
 		fmt.Fprintf(&out, "The legal hold %q prevents the erasure.\n", h.Reference)
@@ -162,6 +169,8 @@ func (e *eraser) list(ctx context.Context, _ []string) error {
 			Time        time.Time
 			Swept       bool
 			MissingFrom []string
+			Expunged    bool
+			WaitsFor    string
 		}
 		Destinations []record.ErasureDestination
 		Reapplying   bool
@@ -171,14 +180,18 @@ func (e *eraser) list(ctx context.Context, _ []string) error {
 		return fmt.Errorf("erasure list: %w", err)
 	}
 	table := tabwriter.NewWriter(e.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "ERASURE\tTIME\tSTATE\tNOT YET RECORDED IN")
+	fmt.Fprintln(table, "ERASURE\tTIME\tSTATE\tNOT YET RECORDED IN\tNODES' FILES")
 	for _, one := range status.Erasures {
 		state := "sweeping"
 		if one.Swept {
 			state = "complete"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", one.ID, one.Time.Format(time.RFC3339), state,
-			cmp.Or(strings.Join(one.MissingFrom, ", "), "-"))
+		files := "clean"
+		if !one.Expunged {
+			files = "waiting for " + cmp.Or(one.WaitsFor, "the upgrade of every node")
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", one.ID, one.Time.Format(time.RFC3339), state,
+			cmp.Or(strings.Join(one.MissingFrom, ", "), "-"), files)
 	}
 	for _, d := range status.Destinations {
 		fmt.Fprintf(table, "destination %s: %s\n", d.Archive, cmp.Or(d.Problem, "no problem"))

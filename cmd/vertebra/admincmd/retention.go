@@ -3,7 +3,10 @@ package admincmd
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -21,8 +24,13 @@ func RetentionCommand(p *cli.Program) *cobra.Command {
 	set.Long = `Delete one kind of record some years after each patient's death.
 
 The period also applies to patients who have already died. The first deletions follow an hour later, and
-cannot be undone. "vertebra retention show" lists the settings and their bounds.`
+cannot be undone. "vertebra retention show" lists the settings and their bounds.
+
+The setting "audit" is the period of the audit log instead. It counts from each entry, and never ends before
+the --audit-retention of any node, or the one with which the entry was stored.`
 	set.Flags().IntVar(&r.years, "years", 0, "whole years after the death")
+	set.Flags().Var((*cli.Period)(&r.period), "period", "for audit, instead of --years: a period such as 3000d")
+	set.MarkFlagsMutuallyExclusive("years", "period")
 	set.Flags().BoolVar(&r.yes, "yes", false, "confirm that records may be deleted")
 	hold := cli.Command("hold REFERENCE --reason TEXT", "Place a legal hold; reads the NHS number from standard input",
 		cobra.ExactArgs(1), r.changeHold("holds"))
@@ -47,6 +55,7 @@ cannot be undone. "vertebra retention show" lists the settings and their bounds.
 type retention struct {
 	*adminapi.Operator
 	years  int
+	period time.Duration
 	yes    bool
 	reason string
 }
@@ -61,6 +70,33 @@ type legalHold struct {
 type heldNumber struct {
 	NHSNumber string
 	Holds     []legalHold
+	Unknown   bool
+}
+
+// auditPeriod is the cluster's period for audit entries, with the settings of which it is the longest.
+type auditPeriod struct {
+	Period, Set time.Duration
+	Nodes       map[string]time.Duration
+}
+
+// String returns the period, followed by the settings if they differ.
+func (a auditPeriod) String() string {
+	if a.Period == 0 {
+		return "each node's --audit-retention"
+	}
+	var shorter []string
+	if a.Set != 0 && a.Set != a.Period {
+		shorter = append(shorter, "the set period of "+cli.FormatPeriod(a.Set))
+	}
+	for _, node := range slices.Sorted(maps.Keys(a.Nodes)) {
+		if a.Nodes[node] != a.Period {
+			shorter = append(shorter, fmt.Sprintf("%s on %s", cli.FormatPeriod(a.Nodes[node]), node))
+		}
+	}
+	if len(shorter) == 0 {
+		return cli.FormatPeriod(a.Period)
+	}
+	return cli.FormatPeriod(a.Period) + ", which overrides " + strings.Join(shorter, ", ")
 }
 
 func (r *retention) show(ctx context.Context, _ []string) error {
@@ -70,6 +106,7 @@ func (r *retention) show(ctx context.Context, _ []string) error {
 			MinYears, MaxYears, Years int
 		}
 		LastPass time.Time
+		Audit    auditPeriod
 	}
 	if err := r.Call(ctx, http.MethodGet, "retention", nil, &schedule); err != nil {
 		return fmt.Errorf("retention show: %w", err)
@@ -86,6 +123,7 @@ func (r *retention) show(ctx context.Context, _ []string) error {
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\n", k.Records, setting, kept)
 	}
+	fmt.Fprintf(table, "the audit log\taudit (up to 100 years)\t%s\n", schedule.Audit)
 	if !schedule.LastPass.IsZero() {
 		fmt.Fprintln(table, "The periods were last applied to all patients at", schedule.LastPass.Format(time.RFC3339))
 	}
@@ -93,7 +131,7 @@ func (r *retention) show(ctx context.Context, _ []string) error {
 }
 
 func (r *retention) set(ctx context.Context, args []string) error {
-	if r.years <= 0 {
+	if r.years <= 0 && r.period == 0 {
 		return cli.UsageError(&cli.SettingError{Name: "years", Reason: "is required, and must be positive"})
 	}
 	if !r.yes {
@@ -104,6 +142,9 @@ func (r *retention) set(ctx context.Context, args []string) error {
 
 func (r *retention) setYears(ctx context.Context, setting string, years int) error {
 	req := map[string]any{"setting": setting, "years": years}
+	if r.period != 0 {
+		req = map[string]any{"setting": setting, "period": r.period}
+	}
 	if err := r.Call(ctx, http.MethodPost, "retention", req, new(struct{})); err != nil {
 		return fmt.Errorf("retention: %w", err)
 	}
@@ -121,6 +162,9 @@ func (r *retention) changeHold(path string) func(context.Context, []string) erro
 		req := map[string]string{"nhsNumber": number, "reference": args[0], "reason": r.reason}
 		if err := r.Call(ctx, http.MethodPost, path, req, &held); err != nil {
 			return fmt.Errorf("legal hold: %w", err)
+		}
+		if held.Unknown {
+			fmt.Fprintln(r.Stderr, "WARNING: no patient has this NHS number: check it, and release the hold if it is wrong")
 		}
 		_, err = fmt.Fprintf(r.Stdout, "legal holds on the patient: %d\n", len(held.Holds))
 		return err

@@ -4,34 +4,115 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"time"
 
+	"vertebra/api"
+	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/recovery"
-	"vertebra/storage/record"
+	"vertebra/storage/sealed"
 )
 
-// findErasures prints which erasures a restore of m will apply again, and what it cannot check. It returns the records
-// that the restore must set in the control group.
+// findErasures is the search for erasures behind every way back to older data. It returns those that a point in time
+// may lack, from its own cluster and the successors in later, and prints what it cannot check.
 func findErasures(
 	ctx context.Context, out io.Writer, a *archive.Archive, m archive.Moment, later *recovery.LaterChanges,
-) map[record.Key][]byte {
+) backup.RestoredErasures {
 	var successors []string
 	for _, source := range later.Sources {
 		successors = append(successors, source.Moment.Backup.Cluster)
 	}
 	found := backup.FindErasures(ctx, a, m, successors)
-	if len(found.Erasures) > 0 {
-		fmt.Fprintf(out, "erasures to apply again before any client is served: %d\n", len(found.Erasures))
-	}
 	for _, reason := range found.Unchecked {
-		fmt.Fprintln(out, "WARNING: could not check for erased people:", reason)
+		fmt.Fprintln(out, uncheckedWarning, reason)
 	}
 	if found.NeverRecorded {
 		fmt.Fprintln(out, "could not check for erased people: the release that wrote this archive records no erasures")
 	}
-	if len(later.Omissions) > 0 {
-		fmt.Fprintln(out, "could not check for people whom the omitted clusters have erased")
+	for _, omission := range later.Omissions {
+		fmt.Fprintln(out, "could not check for people who were erased in", omission)
 	}
-	return found.Records(m)
+	return found
+}
+
+const uncheckedWarning = "WARNING: could not check for erased people:"
+
+// findSuccessors returns the clusters that took over from a point in time, or none with a warning.
+func findSuccessors(
+	ctx context.Context, out io.Writer, a *archive.Archive, m archive.Moment, isNewest bool,
+) *recovery.LaterChanges {
+	later, err := recovery.FindLater(ctx, a, m, isNewest, nil, time.Time{})
+	if err != nil {
+		fmt.Fprintln(out, uncheckedWarning, "cannot look for successors:", err)
+		return &recovery.LaterChanges{}
+	}
+	return later
+}
+
+// erasures searches the archives for the erasures that the shards of a data directory may lack.
+func (c archiveCheck) erasures(
+	ctx context.Context, out io.Writer, r recovery.SurvivingState, only []cluster.ShardID, keys *sealed.Keyring,
+) (all backup.RecoveredErasures) {
+	var ends []time.Time
+	for _, s := range r.Shards {
+		if len(only) == 0 || slices.Contains(only, s.Shard) {
+			ends = append(ends, s.CompleteTo)
+		}
+	}
+	all.Since = slices.MinFunc(ends, time.Time.Compare)
+	search := func(location string) error {
+		ctx, cancel := context.WithTimeout(ctx, archiveCheckTimeout)
+		defer cancel()
+		a, err := archive.Open(location, keys)
+		if err != nil {
+			return err
+		}
+		m, _, err := r.BehindArchive(ctx, a, only)
+		if err != nil {
+			return err
+		}
+		later := &recovery.LaterChanges{}
+		if len(only) == 0 { // otherwise the cluster is still running, so it has no successor
+			m.Cut.Time = slices.MaxFunc(ends, time.Time.Compare)
+			later = findSuccessors(ctx, out, a, m, true)
+		}
+		m.Cut.Time = all.Since
+		found := findErasures(ctx, out, a, m, later)
+		all.Erasures = append(all.Erasures, found.Erasures...)
+		all.Unchecked = append(all.Unchecked, found.Unchecked...)
+		return nil
+	}
+	locations := slices.Concat(r.Archives, r.ErasureArchives)
+	if c.location != "" {
+		locations = []string{c.location}
+	}
+	slices.Sort(locations)
+	for _, location := range slices.Compact(locations) {
+		if c.ignore {
+			fmt.Fprintln(out, uncheckedWarning, location, "is ignored")
+		} else if err := search(location); err != nil {
+			fmt.Fprintf(out, "%s %s: %v\n", uncheckedWarning, location, err)
+		}
+	}
+	if len(locations) == 0 && len(only) == 0 {
+		fmt.Fprintln(out, "No archive records erasures: repeat any that this directory has missed.")
+	} else if len(all.Erasures) > 0 {
+		fmt.Fprintf(out, "erasures in the archives to apply again: %d\n", len(all.With(nil)))
+	}
+	return all
+}
+
+// applyErasures erases people again in shards that have just been recovered or restored.
+func applyErasures(ctx context.Context, out io.Writer, o recovery.ErasureOptions) error {
+	o.Step = api.ErasureStep(time.Now())
+	count, err := recovery.ApplyErasures(ctx, o)
+	if err != nil {
+		return fmt.Errorf("cannot apply the erasures again, so repeat the command before you start the node: %w", err)
+	}
+	if count > 0 {
+		fmt.Fprintf(out, "erasures applied again: %d; once the node runs, vertebra erasure list shows the sweep\n", count)
+	}
+	return nil
 }

@@ -47,10 +47,7 @@ func personAsOfCommand(p *cli.Program) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			erasures, err := a.Cluster(m.Backup.Cluster).Erasures(ctx, m.Cut.Time)
-			if err != nil {
-				fmt.Fprintln(p.Stderr, "WARNING: could not check whether the person has been erased:", err)
-			}
+			erasures := findErasures(ctx, p.Stderr, a, m, findSuccessors(ctx, p.Stderr, a, m, false)).Erasures
 			names := func(e record.Erasure) bool { return slices.Contains(e.Subjects, string(number)) }
 			if slices.ContainsFunc(erasures, names) {
 				return errors.New("the person has been erased")

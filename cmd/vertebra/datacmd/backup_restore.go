@@ -16,6 +16,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/cluster"
+	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/recovery"
@@ -23,9 +24,6 @@ import (
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage/sealed"
 )
-
-// erasuresUnchecked ends the output of a command that may bring back the records of erased people.
-const erasuresUnchecked = "Erasures were not checked. Once the node runs: vertebra erasure reapply"
 
 // momentFlags select a point in time in an archive.
 type momentFlags struct{ at, backup, cluster string }
@@ -268,7 +266,11 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 		fmt.Fprintf(r.Stdout, "every node must read the same: pass --until %s to all of them\n", archive.Stamp(r.Until()))
 	}
 	r.Drop, r.Set = api.AfterRestore()
-	maps.Copy(r.Set, findErasures(ctx, r.Stdout, r.Archive, m, later))
+	found := findErasures(ctx, r.Stdout, r.Archive, m, later)
+	if len(found.Erasures) > 0 {
+		fmt.Fprintf(r.Stdout, "erasures to apply again before any client is served: %d\n", len(found.Erasures))
+	}
+	maps.Copy(r.Set, found.Records(m))
 	if r.dryRun {
 		return r.printPlan(ctx, later)
 	}
@@ -389,16 +391,22 @@ func (r *restoreOptions) oneShard(ctx context.Context) (err error) {
 	}
 	m := r.Moment
 	fmt.Fprintf(r.Stdout, "shard %d as it was at %s, from backup %s\n", r.shard, archive.Stamp(m.Cut.Time), m.Backup.ID)
+	found := findErasures(ctx, r.Stdout, r.Archive, m, &recovery.LaterChanges{})
 	err = recovery.RestoreShard(ctx, recovery.ShardRestoreOptions{
 		Archive: r.Archive, Moment: m, Shard: cluster.ShardID(r.shard), Dir: r.Dir, Keys: r.Keys,
 		DryRun: r.dryRun, DiscardNewer: r.exactly,
 	})
+	if err == nil && !r.dryRun {
+		err = applyErasures(ctx, r.Stdout, recovery.ErasureOptions{
+			Dir: r.Dir, Keys: r.Keys, Shards: []cluster.ShardID{cluster.ShardID(r.shard)},
+			Found: backup.RecoveredErasures{Since: m.Cut.Time, Erasures: found.Erasures, Unchecked: found.Unchecked},
+		})
+	}
 	if err != nil {
 		return err
 	}
 	done := "This node is the shard's only voter now. Start it: the cluster gives the shard further voters. Restore it on no other node.\n" +
-		"The shard's later writes are lost, including the messages that other shards delivered to its mailboxes.\n" +
-		erasuresUnchecked
+		"The shard's later writes are lost, including the messages that other shards delivered to its mailboxes."
 	if r.dryRun {
 		done = "Nothing was written."
 	}

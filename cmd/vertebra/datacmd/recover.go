@@ -59,6 +59,7 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 			_, err := fmt.Fprintf(p.Stdout, "Nothing was changed, and --yes would be refused: %v\n", behind)
 			return err
 		}
+		erasures := archives.erasures(ctx, p.Stdout, remains, ids, keys)
 		what, givenUp := "the cluster is", remains.Others
 		if len(ids) > 0 {
 			what = "these shards are"
@@ -82,10 +83,13 @@ func RecoverCommand(p *cli.Program) *cobra.Command {
 			}
 			err = recovery.Recover(ctx, data, keys, node.AuditDir)
 		}
+		if err == nil {
+			err = applyErasures(ctx, p.Stdout, recovery.ErasureOptions{Dir: data, Keys: keys, Shards: ids, Found: erasures})
+		}
 		if err != nil {
 			return fmt.Errorf("recover: %w", err)
 		}
-		_, err = fmt.Fprintf(p.Stdout, "%s%s\n%s%s\n", remains.Identity.Node, done, oldNodesWarning(givenUp), erasuresUnchecked)
+		_, err = fmt.Fprintf(p.Stdout, "%s%s\n%s", remains.Identity.Node, done, oldNodesWarning(givenUp))
 		return err
 	})
 	cmd.Flags().StringVar(&data, "data", "", "data directory of a node that is not running")

@@ -48,6 +48,10 @@ func openAuditLog(ctx context.Context, node *cluster.Node, s Settings, with Deps
 	if err := with.Registry.Register(auditMetrics{log}); err != nil {
 		return nil, err
 	}
+	if warning := archive.RetentionWarning(s.AuditRetention); warning != "" {
+		with.Log.Warn(warning)
+	}
+	log.SetRetention(s.AuditRetention) // before any entry can expire
 	a := &auditLogger{local: log}
 	shipping, stop := context.WithCancel(context.Background())
 	a.stop = stop

@@ -150,8 +150,10 @@ func addNodeFlags(flags *pflag.FlagSet, access string) {
 	flags.Bool("spread-leaders", false, "spread leaders over the data centres that write, even if writes are faster from one of them")
 	flags.Bool("hold-version", false, "after an upgrade, store only what the previous release can read, until vertebra cluster finalise")
 	flags.Bool("audit", true, "record every access in the audit log; disable only for benchmarks")
-	flags.Duration("audit-retention", 8*365*24*time.Hour, "how long to keep audit entries")
-	flags.Duration("audit-local", 24*time.Hour, "how long a node keeps its local copy of audit entries after replicating them")
+	flags.Var(new(cli.Period(8*365*24*time.Hour)), "audit-retention",
+		"how long to keep audit entries at least, such as 8y or 2920d; m means minutes")
+	flags.Var(new(cli.Period(24*time.Hour)), "audit-local",
+		"how long a node keeps its local copy of audit entries after replicating them")
 	flags.String("otlp", "", "host:port of an OpenTelemetry collector for traces; TLS unless it is on loopback (default no traces)")
 	flags.Duration("slow-request", slowlog.DefaultThreshold,
 		"record why a request took at least this long, beyond a write's usual round trips; 0 records none")

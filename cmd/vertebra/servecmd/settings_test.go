@@ -151,7 +151,7 @@ func TestSettingsParsing(t *testing.T) {
 		want           func(s node.Settings) bool // nil if the value is invalid
 	}{
 		{"audit-local: 24", "VERTEBRA_AUDIT_LOCAL=24", nil},
-		{"audit-retention: 8y", "VERTEBRA_AUDIT_RETENTION=8y", nil},
+		{"audit-retention: 96mo", "VERTEBRA_AUDIT_RETENTION=96mo", nil},
 		{"election-timeout: 0x10", "VERTEBRA_ELECTION_TIMEOUT=600", nil},
 		{"shards: 6.7", "VERTEBRA_SHARDS=6.7", nil},
 		{"replicas: 3e0", "VERTEBRA_REPLICAS=three", nil},
@@ -170,6 +170,8 @@ func TestSettingsParsing(t *testing.T) {
 		{"shards:", "VERTEBRA_SHARDS=", func(s node.Settings) bool { return s.Shards == 6 }},
 		{"audit: ~", "VERTEBRA_AUDIT=", func(s node.Settings) bool { return s.Audit }},
 		{"audit: False", "VERTEBRA_AUDIT=0", func(s node.Settings) bool { return !s.Audit }},
+		{"audit-retention: 2y", "VERTEBRA_AUDIT_RETENTION=730d",
+			func(s node.Settings) bool { return s.AuditRetention == 17520*time.Hour }},
 		{"audit-local: 36h", "VERTEBRA_AUDIT_LOCAL=36h", func(s node.Settings) bool { return s.AuditLocal == 36*time.Hour }},
 		{"dc: 007", "VERTEBRA_DC=007", func(s node.Settings) bool { return s.DataCentre == "007" }},
 		{"reading-dc: a", "VERTEBRA_READING_DC=a,", func(s node.Settings) bool { return reflect.DeepEqual(s.ReadingCentres, []string{"a"}) }},

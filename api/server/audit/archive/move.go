@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -31,7 +30,8 @@ const (
 // moveProgress is the body of a home's moving timer.
 type moveProgress struct {
 	// Through is the number of the last link that needs no further moving.
-	Through uint64 `json:"through"`
+	Through uint64        `json:"through"`
+	Watch   watchProgress `json:"watch,omitzero"`
 }
 
 // move moves a home's next volumes. It reads the archive even if there are none, so that the status reports its
@@ -66,6 +66,10 @@ func (k *Keeper) move(ctx context.Context, home record.Subject, p *moveProgress)
 	if err != nil {
 		return false, err
 	}
+	period, err := k.period(ctx)
+	if err != nil {
+		return false, err
+	}
 	for began, n := time.Now(), 0; n < moveLinks && time.Since(began) < moveTime; n++ {
 		var next storedVolume
 		err := backend.WithView(ctx, k.Cluster, home, cluster.Freshness{}, func(v backend.View) (err error) {
@@ -81,7 +85,7 @@ func (k *Keeper) move(ctx context.Context, home record.Subject, p *moveProgress)
 		case next.fault != "": // it stays in the store as evidence, and must not delay the later volumes
 			k.Log.Error("an audit volume has been altered; run vertebra audit verify --cluster",
 				"home", home, "link", p.Through+1, "finding", next.fault)
-		case next.pages != nil && next.Expires > now.Add(expiryMargin).Unix():
+		case next.pages != nil && expiryOf(next.Link, period).After(now.Add(expiryMargin)):
 			if err := k.moveVolume(ctx, keys, home, place, &next); err != nil {
 				return false, err
 			}
@@ -144,7 +148,7 @@ type storedVolume struct {
 	audit.Link
 	state    volumeState
 	manifest audit.Manifest
-	// pages is nil unless the volume is intact and in the store.
+	// pages is nil unless the volume is in the store. They are intact unless fault is set.
 	pages [][]byte
 	// fault describes the first alteration that was found.
 	fault string
@@ -207,9 +211,7 @@ func (s *storedVolume) readContents(v record.Reader, keys *audit.Keys, link reco
 		}
 		pages[i] = slices.Clone(rec.Body)
 	}
-	if s.fault = s.checkPages(pages); s.fault == "" {
-		s.pages = pages
-	}
+	s.pages, s.fault = pages, s.checkPages(pages)
 	return nil
 }
 
@@ -227,95 +229,4 @@ func (s *storedVolume) checkPages(pages [][]byte) string {
 		}
 	}
 	return ""
-}
-
-// expiryJob returns the job for a volume's link that is due. The first run records the expiry and deletes the volume
-// from the store. If it had moved, a second run deletes its object, to which nothing refers by then.
-func (k *Keeper) expiryJob(v record.Reader, key record.Key) (cluster.Job, error) {
-	rec, _, err := v.Get(key)
-	if err != nil {
-		return nil, err
-	}
-	state, err := stateOf(rec)
-	if err != nil {
-		return nil, err
-	}
-	return func(ctx context.Context) cluster.TimerFunc {
-		keys, failed := clusterKeys(ctx, k.Cluster)
-		if failed == nil && state.Expiry != 0 {
-			failed = k.removeObject(ctx, state)
-			k.report(chainKey(key.Subject, "delete"), failed)
-		}
-		return func(v record.Reader, _ record.Key, now time.Time) (record.Mutation, error) {
-			return txn.Run(v, key.Subject, func(tx *txn.Tx) error {
-				rec, _, err := tx.Get(key)
-				switch {
-				case err != nil:
-					return err
-				case failed != nil:
-					return putState(tx, rec, state, record.Due(now.Add(checkEvery)))
-				case state.Expiry != 0:
-					return putState(tx, rec, volumeState{Expiry: state.Expiry})
-				}
-				return expire(tx, keys, rec, now)
-			})
-		}
-	}, nil
-}
-
-// expire records the expiry of a link's volume, and deletes the volume from the store. It leaves the link of a missing
-// volume as it is, because an expiry would hide the removal.
-func expire(tx *txn.Tx, keys *audit.Keys, link record.Record, now time.Time) error {
-	home := tx.Subject()
-	number, _ := linkNumber(link.Key.Rest)
-	l, signed := keys.OpenLink(home, number, link.Body)
-	if signed && now.Unix() <= l.Expires {
-		return putState(tx, link, volumeState{}, record.Due(time.Unix(l.Expires+1, 0)))
-	}
-	rec, found, err := tx.Get(manifestKey(home, l.Latest, number))
-	if err != nil || !signed || !found {
-		return errors.Join(err, putState(tx, link, volumeState{}))
-	}
-	state, err := stateOf(rec)
-	if err != nil {
-		return err
-	}
-	manifest, err := audit.DecodeManifest(rec.Body)
-	if err != nil {
-		return err
-	}
-	state.Expiry, err = appendLink(tx, keys, audit.Link{Kind: audit.LinkExpiry, Time: now.Unix(), Target: number})
-	if err != nil {
-		return err
-	}
-	tx.Delete(rec.Key)
-	if state.Place != "" {
-		return putState(tx, link, state, record.Due(now.Add(time.Millisecond)))
-	}
-	for i := range manifest {
-		tx.BlindDelete(pageKey(home, number, i))
-	}
-	return putState(tx, link, state)
-}
-
-// removeObject deletes the object of an expired volume, unless its place belongs to another cluster.
-func (k *Keeper) removeObject(ctx context.Context, state volumeState) error {
-	plan, err := readJSON[Plan](ctx, k.Cluster, planKey())
-	if err != nil {
-		return err
-	}
-	id, err := k.Objects.Destinations.ClusterID(ctx)
-	place, _ := plan.place(state.Place)
-	if err != nil || id != place.Cluster && id != place.Heir {
-		return err
-	}
-	defer background.Waiting(ctx).Done()
-	folder, err := k.Objects.reach(ctx, place)
-	if err != nil {
-		return err
-	}
-	if err := folder.Remove(ctx, state.Object); err != nil {
-		return archiveError{err}
-	}
-	return nil
 }

@@ -247,6 +247,7 @@ func TestExpiry(t *testing.T) {
 		check(t, os.Rename(r.dir+"-away", r.dir))
 		if c.moved {
 			expire()
+			expire() // deletes the objects
 		}
 		r.pass(0)
 		got := r.report()

@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
-	"vertebra/cluster"
 	backups "vertebra/cluster/backup/archive"
 	"vertebra/storage/record"
 )
@@ -156,10 +155,3 @@ func (r request) query(now time.Time) (q audit.Query, err error) {
 
 // errNoLog means that the node has no audit log, and so no key with which to sign an export.
 var errNoLog = errors.New("archive: there is no audit log")
-
-// Timers returns the timer rule that deletes expired blocks.
-func Timers() map[record.Table]cluster.TimerFunc {
-	return map[record.Table]cluster.TimerFunc{record.AuditBlocks: func(_ record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
-		return record.Mutation{Writes: []record.Write{{Key: key}}}, nil
-	}}
-}

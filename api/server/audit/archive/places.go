@@ -17,6 +17,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	backups "vertebra/cluster/backup/archive"
 	"vertebra/cluster/placement"
@@ -170,6 +171,18 @@ func (o *Objects) get(ctx context.Context, p Place, name string) ([]byte, error)
 	defer cancel()
 	return folder.Get(ctx, name)
 }
+
+// readPages reads the pages in one object of a place.
+func (o *Objects) readPages(ctx context.Context, keys *audit.Keys, p Place, name string) (pages [][]byte, _ error) {
+	object, err := o.get(ctx, p, name)
+	if err == nil {
+		_, pages, err = keys.OpenObject(object)
+	}
+	return pages, err
+}
+
+// isLost reports whether an error of readPages means that the object is missing or corrupt.
+func isLost(err error) bool { return backups.IsDamage(err) || errors.Is(err, audit.ErrCorrupt) }
 
 // reach returns a place's folder if its marker can be read, and updates the status accordingly.
 func (o *Objects) reach(ctx context.Context, p Place) (backups.AuditFolder, error) {

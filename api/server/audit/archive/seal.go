@@ -40,7 +40,8 @@ var (
 // Keeper maintains the chains of the homes that a node leads. Timers in record.AuditChains drive its three jobs:
 //
 //  1. Sealing replaces a home's indexed blocks by volumes, each in one mutation that also appends its link.
-//  2. Moving uploads an old volume's pages, reads them back, and then deletes them from the store.
+//  2. Moving uploads an old volume's pages, reads them back, and then deletes them from the store. Its timer also
+//     checks the objects in rotation.
 //  3. Expiry appends a link and deletes a volume. The volume's object is deleted afterwards.
 //
 // Every block is therefore either in the store or in exactly one manifest, at every log index. Any step can be
@@ -48,7 +49,7 @@ var (
 type Keeper struct {
 	Cluster backend.Cluster
 	Objects *Objects
-	// Retention returns the retention of blocks that do not state their own, or 0 if it is unknown.
+	// Retention returns the node's own setting for the retention of entries, or 0 if it is unknown.
 	Retention func() time.Duration
 	Log       *slog.Logger
 
@@ -74,7 +75,7 @@ func (k *Keeper) Due(v record.Reader, key record.Key, _ time.Time) (cluster.Job,
 	case sealRest:
 		return timerJob(k, k.sealing, v, key, k.seal)
 	case moveRest:
-		return timerJob(k, k.moving, v, key, k.move)
+		return timerJob(k, k.moving, v, key, k.moveAndWatch)
 	}
 	return k.expiryJob(v, key)
 }

@@ -48,7 +48,9 @@ func (n *keepingNode) configure(c *cluster.Config) {
 
 func (n *keepingNode) started(node *cluster.Node) *keeping {
 	n.Node = node
-	n.Store(newKeeping(backend.Node{Node: node}, node.Backups().Destinations()))
+	k := newKeeping(backend.Node{Node: node}, node.Backups().Destinations())
+	k.keeper.Retention = func() time.Duration { return time.Hour } // each test's shippers decide
+	n.Store(k)
 	return n.Load()
 }
 

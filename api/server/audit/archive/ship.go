@@ -77,11 +77,13 @@ type Shipper struct {
 	anchored   time.Time
 	anchoredAt uint64
 	failing    bool
+	// published is the value of Keep that the control group is known to have.
+	published time.Duration
 	// retained passes new values from Retain to Run.
 	retained atomic.Pointer[[2]time.Duration]
 }
 
-// Retain updates Keep and KeepLocal while Run is running. Keep affects only new blocks.
+// Retain updates Keep and KeepLocal while Run is running.
 func (s *Shipper) Retain(keep, keepLocal time.Duration) {
 	s.retained.Store(&[2]time.Duration{keep, keepLocal})
 }
@@ -114,6 +116,7 @@ func (s *Shipper) Run(ctx context.Context) {
 			s.Logger.Warn("cannot ship audit entries to the shards; keeping them on this node and retrying", "error", err)
 		}
 		s.failing = err != nil
+		_ = s.publishRetention(ctx) // the next round tries again
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
-	backups "vertebra/cluster/backup/archive"
 	"vertebra/storage/record"
 )
 
@@ -185,17 +184,14 @@ func (r *reader) readObject(ctx context.Context, state volumeState) (pages [][]b
 	if !known || r.Objects == nil {
 		return nil, errUnavailable()
 	}
-	object, err := r.Objects.get(ctx, place, state.Object)
-	if err == nil {
-		_, pages, err = r.keys.OpenObject(object)
-	}
+	pages, err = r.Objects.readPages(ctx, r.keys, place, state.Object)
 	switch {
 	case err == nil:
 		r.Objects.clear(place.ID)
 		return pages, nil
 	case errors.Is(ctx.Err(), context.Canceled):
 		return nil, ctx.Err()
-	case backups.IsDamage(err), errors.Is(err, audit.ErrCorrupt):
+	case isLost(err):
 		// If the marker is there, this one object is lost, and reading others must not clear the warning.
 		if _, away := r.Objects.reach(ctx, place); away == nil {
 			r.Objects.warnUnreadable(place.ID+separator+"object", place, err)
