@@ -6,6 +6,7 @@ import (
 
 	"vertebra/cluster/admission"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus/transport"
 )
 
@@ -37,7 +38,9 @@ func (p *peerServer) handleForwarded(
 	ctx context.Context, s *shard.Shard, from transport.Peer, kind byte, body []byte,
 ) ([]byte, error) {
 	if s.ID != 0 {
+		arrived := time.Now()
 		place, err := p.forwarded.Enter(ctx, from.Node)
+		readtrace.From(ctx).Since(readtrace.Admission, arrived)
 		if err != nil {
 			return shard.EncodeResponse(nil, shard.Retry(ErrOverloaded, time.Second))
 		}

@@ -3,8 +3,10 @@ package edge
 import (
 	"context"
 	"errors"
+	"time"
 
 	"vertebra/cluster/admission"
+	"vertebra/cluster/shard/readtrace"
 )
 
 // class determines what admits a request. Health checks and admin requests need no admission.
@@ -55,6 +57,9 @@ type permit struct {
 // No write goes back to an earlier point, so the waits cannot form a cycle. A read waits only at the gate, and only if
 // it is batched.
 func (e *Edge) admit(ctx context.Context, t ticket) (p permit, err error) {
+	if t.class == classWrite || t.batched > 0 {
+		defer readtrace.From(ctx).Since(readtrace.Admission, time.Now())
+	}
 	p = permit{edge: e, class: t.class}
 	switch {
 	case t.class == classWrite && t.batched > 0:
