@@ -64,6 +64,7 @@ func (a *Application) RootCommand() *cobra.Command {
 	root.SilenceUsage, root.SilenceErrors = true, true
 	root.SetOut(p.Stdout)
 	root.SetErr(p.Stderr)
+	cli.AddVersionFlag(root)
 	cli.UseDecimalFlags(root)
 	return root
 }

@@ -51,7 +51,11 @@ func (p *Program) Execute(ctx context.Context, root *cobra.Command, args []strin
 
 // Group returns a command that only contains subcommands.
 func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd := &cobra.Command{
+		Use: use, Short: short, Args: rejectUnknownCommand,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.SetFlagErrorFunc(explainFlagError)
 	cmd.AddCommand(commands...)
 	return cmd
 }
