@@ -184,6 +184,9 @@ func requests() map[string]func(*disclosureRig) disclosureRequest {
 			return disclosureRequest{method: "POST", path: pds + "/Patient/$match", headers: []string{"Content-Type", plain},
 				body: matchBody(details{"", "Quincey", "Jane", "female", "1984-03-02", ""})}
 		},
+		"Demographics/ReadPatientVersion": func(w *disclosureRig) disclosureRequest {
+			return getRequest(pds + "/Patient/NUMBER/_history/" + strings.Trim(w.version(), `W/"`))(w)
+		},
 		"Demographics/PatchPatient": func(w *disclosureRig) disclosureRequest {
 			return disclosureRequest{method: "PATCH", path: pds + "/Patient/" + w.number, body: `{"patches":[{"op":"replace","path":"/gender","value":"female"}]}`,
 				headers: []string{"If-Match", w.version(), "Content-Type", "application/json-patch+json"}}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"net/http"
@@ -161,6 +162,7 @@ func TestSearchByIdentifierIsARead(t *testing.T) {
 			for form, got := range map[string]formResult{
 				"GET":    r.send(t, as, "GET", pds+"/Patient?"+byNumber(number), ""),
 				"format": r.send(t, as, "GET", pds+"/Patient?_format=json&"+byNumber(number), ""),
+				"count":  r.send(t, as, "GET", pds+"/Patient?_count=99&"+byNumber(number), ""),
 				"POST":   r.postForm(t, as, "", byNumber(number)),
 			} {
 				if got != want {
@@ -316,6 +318,54 @@ func TestFormatChangesNoSearch(t *testing.T) {
 		body := fmt.Sprintf(`{"subject:identifier":%q,"_format":%q}`, identified+self, format)
 		if got := r.send(t, "worker", "POST", consumer+"/_search", body); got.status != want {
 			t.Errorf("%s: %v", body, got)
+		}
+	}
+}
+
+// For every caller and patient, the current version is the read, and no other version is served.
+func TestReadOfAVersion(t *testing.T) {
+	t.Parallel()
+	r := newFormsRig(t)
+	r.grantProxy(t)
+	for as := range r.headers {
+		for _, number := range []string{self, someone, restrictedOne, veryRestrictedOne, invalidatedOne, unknownOne,
+			mergedIntoSelf, mergedIntoRestricted, mergedIntoInvalidated, "9000000000"} {
+			path := pds + "/Patient/" + number
+			read := r.send(t, as, "GET", path, "")
+			current := cmp.Or(gjson.Get(read.body, "meta.versionId").Str, "1")
+			for _, version := range []string{current, "0", "1", "99", "0" + current, "x"} {
+				got := r.send(t, as, "GET", path+"/_history/"+version, "")
+				ok := got == read
+				if version != current && read.status == http.StatusOK {
+					ok = got.status == http.StatusNotFound && strings.Contains(got.body, "past versions are not served")
+				}
+				if !ok {
+					t.Errorf("version %s of %s as %s:\n got %v\nread %v", version, number, as, got, read)
+				}
+			}
+		}
+	}
+}
+
+func TestCountLimitsASearch(t *testing.T) {
+	t.Parallel()
+	r := newFormsRig(t)
+	(&rig{cluster: r.cluster, edge: r.edge}).put(t, patientWithLocation(unknownOne, "U", "Other"))
+	const twins, one = "family=Other&birthdate=1984-03-02&", "family=Quincey&birthdate=1984-03-02&"
+	for _, c := range []struct{ as, query, want string }{
+		{"worker", twins + "_count=2", `"total":2`},
+		{"worker", twins + "_count=1000", `"total":2`},
+		{"worker", twins + "_count=1", "TOO_MANY_MATCHES"},
+		{"worker", twins + "_count=1&_max-results=2", "TOO_MANY_MATCHES"},
+		{"worker", twins + "_count=2&_max-results=1", "TOO_MANY_MATCHES"},
+		{"application", twins + "_count=2", "TOO_MANY_MATCHES"},
+		{"application", one + "_count=20", `"total":1`},
+		{"worker", one + "_count=0", "INVALID_VALUE"},
+		{"worker", byNumber(self) + "&_count=x", "INVALID_VALUE"},
+		{"worker", byNumber(self) + "&_count=1&_count=2", "INVALID_VALUE"},
+	} {
+		if got := r.send(t, c.as, "GET", pds+"/Patient?"+c.query, ""); !strings.Contains(got.body, c.want) {
+			t.Errorf("%+v: %v", c, got)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 	r := newStrictRig(t)
 	const prescriptions = "Task create search-type $release; Claim create; system transaction $process-message $prepare $verify-signature $validate $release"
 	want := map[string]string{
-		"/personal-demographics/FHIR/R4":    "Patient create read patch search-type $match $process-birth-details; Coverage create search-type",
+		"/personal-demographics/FHIR/R4":    "Patient create read vread patch search-type $match $process-birth-details; Coverage create search-type",
 		"/summary-care-record/FHIR/R4":      "DocumentReference search-type; Bundle create search-type; AuditEvent create; system $setPermission",
 		"/record-locator/producer/FHIR/R4":  "DocumentReference create read update delete search-type",
 		"/record-locator/consumer/FHIR/R4":  "DocumentReference read search-type",

@@ -21,8 +21,8 @@ const searchReads = 16
 // SearchPatients implements vertebrav1.DemographicsServer.
 func (s *server) SearchPatients(ctx context.Context, r *vertebrav1.SearchPatientsRequest) (*httpbody.HttpBody, error) {
 	query := params.WithoutFormat(service.Parameters(r))
-	if identifiers := query[paramIdentifier]; len(identifiers) > 0 && len(query) == 1 {
-		return s.findByIdentifier(ctx, identifiers)
+	if isByIdentifier(query) {
+		return s.findByIdentifier(ctx, query)
 	}
 	op := service.Operation{Name: "SearchPatients", Admit: s.admission(ctx, OpSearch, "", nil)}
 	return s.env.Server.Serve(ctx, op, func(ctx context.Context, c service.Call) (fhir.Response, error) {

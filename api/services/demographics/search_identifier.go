@@ -19,10 +19,20 @@ import (
 // paramIdentifier finds a patient by NHS number. Beside any other criterion, it is an unknown parameter.
 const paramIdentifier = "identifier"
 
+// isByIdentifier reports whether identifier is the only criterion of a search.
+func isByIdentifier(query map[string][]string) bool {
+	for name := range query {
+		if name != paramIdentifier && name != paramCount {
+			return false
+		}
+	}
+	return len(query[paramIdentifier]) > 0
+}
+
 // findByIdentifier serves a search whose only criterion is identifier. It runs as the operation ReadPatient, so the
 // permissions, rate limits and audit entry are those of a read.
-func (s *server) findByIdentifier(ctx context.Context, identifiers []string) (*httpbody.HttpBody, error) {
-	number, invalid := identifiedNumber(identifiers)
+func (s *server) findByIdentifier(ctx context.Context, query map[string][]string) (*httpbody.HttpBody, error) {
+	number, invalid := identifiedNumber(query[paramIdentifier])
 	admitRead := s.admission(ctx, OpRetrieve, number, nil)
 	admit := func(header access.Headers, identify func() (access.Caller, error)) (access.Caller, error) {
 		caller, err := admitRead(header, identify)
@@ -33,6 +43,9 @@ func (s *server) findByIdentifier(ctx context.Context, identifiers []string) (*h
 	}
 	read := service.Operation{Name: OpRetrieve.name(), Admit: admit}
 	return s.env.Server.Serve(ctx, read, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		if _, err := limitByCount(1, query[paramCount]); err != nil {
+			return fhir.Response{}, err
+		}
 		resp, err := c.ReadPatient(prefetch.With(ctx, readHint), fhir.Number(number), s.searchsetOf)
 		if isAbsent(err) {
 			return fhir.Response{Status: 200, Body: fhir.Bundle{Timestamp: s.env.Now()}.JSON()}, nil

@@ -2,6 +2,7 @@ package demographics
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -29,6 +30,7 @@ const (
 	paramExact        = "_exact-match"
 	paramHistory      = "_history"
 	paramMaxResults   = "_max-results"
+	paramCount        = "_count"
 	// paramNoise is accepted and ignored, as in the public sandbox.
 	paramNoise = "history"
 )
@@ -126,7 +128,7 @@ func checkNames(p queryValues) error {
 		switch name {
 		case paramFamily, paramGiven, paramGender, paramBirth, paramDeath, paramPostcode, paramPostcodeOld,
 			paramPractice, paramOrganisation, paramEmail, paramPhone, paramFuzzy, paramExact, paramHistory,
-			paramMaxResults, paramNoise:
+			paramMaxResults, paramCount, paramNoise:
 		default:
 			unknown = append(unknown, name)
 		}
@@ -191,7 +193,18 @@ func (s *Search) parseSwitches(p queryValues) (err error) {
 	if s.limit, ok = params.Limit(p.first(paramMaxResults), s.limit, MaxResults); !ok {
 		return issues.InvalidValue(p.first(paramMaxResults), paramMaxResults)
 	}
-	return nil
+	s.limit, err = limitByCount(s.limit, p.values[paramCount])
+	return err
+}
+
+// limitByCount returns the smaller of limit and the value of _count, if there is one.
+func limitByCount(limit int, values []string) (int, error) {
+	text := strings.Join(values, ",")
+	count, ok := params.Limit(text, limit, math.MaxInt)
+	if !ok {
+		return 0, issues.InvalidValue(text, paramCount)
+	}
+	return min(limit, count), nil
 }
 
 func (p queryValues) boolean(name string) (bool, error) {

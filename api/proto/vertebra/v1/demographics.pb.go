@@ -68,6 +68,60 @@ func (x *ReadPatientRequest) GetNhsNumber() string {
 	return ""
 }
 
+type ReadPatientVersionRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The person's NHS number.
+	NhsNumber string `protobuf:"bytes,1,opt,name=nhs_number,json=nhsNumber,proto3" json:"nhs_number,omitempty"`
+	// The Patient's meta.versionId.
+	Version       string `protobuf:"bytes,2,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadPatientVersionRequest) Reset() {
+	*x = ReadPatientVersionRequest{}
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadPatientVersionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadPatientVersionRequest) ProtoMessage() {}
+
+func (x *ReadPatientVersionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadPatientVersionRequest.ProtoReflect.Descriptor instead.
+func (*ReadPatientVersionRequest) Descriptor() ([]byte, []int) {
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ReadPatientVersionRequest) GetNhsNumber() string {
+	if x != nil {
+		return x.NhsNumber
+	}
+	return ""
+}
+
+func (x *ReadPatientVersionRequest) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
 // The FHIR search parameters. They are unparsed strings, so that the service can report an invalid value precisely.
 type SearchPatientsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -103,6 +157,8 @@ type SearchPatientsRequest struct {
 	MaxResults *string `protobuf:"bytes,15,opt,name=max_results,json=_max-results,proto3,oneof" json:"max_results,omitempty"`
 	// Accepted but ignored.
 	History *string `protobuf:"bytes,16,opt,name=history,proto3,oneof" json:"history,omitempty"`
+	// Like _max-results, but a value above the caller's maximum is lowered.
+	Count *string `protobuf:"bytes,17,opt,name=count,json=_count,proto3,oneof" json:"count,omitempty"`
 	// Unknown and wrongly repeated parameters, kept so that the error can name them.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -111,7 +167,7 @@ type SearchPatientsRequest struct {
 
 func (x *SearchPatientsRequest) Reset() {
 	*x = SearchPatientsRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[1]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -123,7 +179,7 @@ func (x *SearchPatientsRequest) String() string {
 func (*SearchPatientsRequest) ProtoMessage() {}
 
 func (x *SearchPatientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[1]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -136,7 +192,7 @@ func (x *SearchPatientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchPatientsRequest.ProtoReflect.Descriptor instead.
 func (*SearchPatientsRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{1}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SearchPatientsRequest) GetFamily() string {
@@ -251,6 +307,13 @@ func (x *SearchPatientsRequest) GetHistory() string {
 	return ""
 }
 
+func (x *SearchPatientsRequest) GetCount() string {
+	if x != nil && x.Count != nil {
+		return *x.Count
+	}
+	return ""
+}
+
 func (x *SearchPatientsRequest) GetFurther() []*Parameter {
 	if x != nil {
 		return x.Further
@@ -269,7 +332,7 @@ type Parameter struct {
 
 func (x *Parameter) Reset() {
 	*x = Parameter{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[2]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -281,7 +344,7 @@ func (x *Parameter) String() string {
 func (*Parameter) ProtoMessage() {}
 
 func (x *Parameter) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[2]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -294,7 +357,7 @@ func (x *Parameter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Parameter.ProtoReflect.Descriptor instead.
 func (*Parameter) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{2}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Parameter) GetName() string {
@@ -321,7 +384,7 @@ type MatchPatientRequest struct {
 
 func (x *MatchPatientRequest) Reset() {
 	*x = MatchPatientRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[3]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -333,7 +396,7 @@ func (x *MatchPatientRequest) String() string {
 func (*MatchPatientRequest) ProtoMessage() {}
 
 func (x *MatchPatientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[3]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -346,7 +409,7 @@ func (x *MatchPatientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MatchPatientRequest.ProtoReflect.Descriptor instead.
 func (*MatchPatientRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{3}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MatchPatientRequest) GetBody() *httpbody.HttpBody {
@@ -368,7 +431,7 @@ type PatchPatientRequest struct {
 
 func (x *PatchPatientRequest) Reset() {
 	*x = PatchPatientRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[4]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -380,7 +443,7 @@ func (x *PatchPatientRequest) String() string {
 func (*PatchPatientRequest) ProtoMessage() {}
 
 func (x *PatchPatientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[4]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -393,7 +456,7 @@ func (x *PatchPatientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PatchPatientRequest.ProtoReflect.Descriptor instead.
 func (*PatchPatientRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{4}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PatchPatientRequest) GetNhsNumber() string {
@@ -422,7 +485,7 @@ type CreatePatientRequest struct {
 
 func (x *CreatePatientRequest) Reset() {
 	*x = CreatePatientRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[5]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +497,7 @@ func (x *CreatePatientRequest) String() string {
 func (*CreatePatientRequest) ProtoMessage() {}
 
 func (x *CreatePatientRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[5]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +510,7 @@ func (x *CreatePatientRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreatePatientRequest.ProtoReflect.Descriptor instead.
 func (*CreatePatientRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{5}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CreatePatientRequest) GetBody() *httpbody.HttpBody {
@@ -476,7 +539,7 @@ type ProcessBirthDetailsRequest struct {
 
 func (x *ProcessBirthDetailsRequest) Reset() {
 	*x = ProcessBirthDetailsRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[6]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +551,7 @@ func (x *ProcessBirthDetailsRequest) String() string {
 func (*ProcessBirthDetailsRequest) ProtoMessage() {}
 
 func (x *ProcessBirthDetailsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[6]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +564,7 @@ func (x *ProcessBirthDetailsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProcessBirthDetailsRequest.ProtoReflect.Descriptor instead.
 func (*ProcessBirthDetailsRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{6}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProcessBirthDetailsRequest) GetBody() *httpbody.HttpBody {
@@ -528,7 +591,7 @@ type ReadRelatedPersonsRequest struct {
 
 func (x *ReadRelatedPersonsRequest) Reset() {
 	*x = ReadRelatedPersonsRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[7]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +603,7 @@ func (x *ReadRelatedPersonsRequest) String() string {
 func (*ReadRelatedPersonsRequest) ProtoMessage() {}
 
 func (x *ReadRelatedPersonsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[7]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +616,7 @@ func (x *ReadRelatedPersonsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRelatedPersonsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRelatedPersonsRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{7}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReadRelatedPersonsRequest) GetNhsNumber() string {
@@ -575,7 +638,7 @@ type ReadCoverageRequest struct {
 
 func (x *ReadCoverageRequest) Reset() {
 	*x = ReadCoverageRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[8]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -587,7 +650,7 @@ func (x *ReadCoverageRequest) String() string {
 func (*ReadCoverageRequest) ProtoMessage() {}
 
 func (x *ReadCoverageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[8]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -600,7 +663,7 @@ func (x *ReadCoverageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadCoverageRequest.ProtoReflect.Descriptor instead.
 func (*ReadCoverageRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{8}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReadCoverageRequest) GetSubscriberIdentifier() string {
@@ -627,7 +690,7 @@ type ReplaceCoverageRequest struct {
 
 func (x *ReplaceCoverageRequest) Reset() {
 	*x = ReplaceCoverageRequest{}
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[9]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -639,7 +702,7 @@ func (x *ReplaceCoverageRequest) String() string {
 func (*ReplaceCoverageRequest) ProtoMessage() {}
 
 func (x *ReplaceCoverageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_vertebra_v1_demographics_proto_msgTypes[9]
+	mi := &file_vertebra_v1_demographics_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -652,7 +715,7 @@ func (x *ReplaceCoverageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceCoverageRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceCoverageRequest) Descriptor() ([]byte, []int) {
-	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{9}
+	return file_vertebra_v1_demographics_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReplaceCoverageRequest) GetBody() *httpbody.HttpBody {
@@ -669,7 +732,11 @@ const file_vertebra_v1_demographics_proto_rawDesc = "" +
 	"\x1evertebra/v1/demographics.proto\x12\vvertebra.v1\x1a\x1cgoogle/api/annotations.proto\x1a\x19google/api/httpbody.proto\"3\n" +
 	"\x12ReadPatientRequest\x12\x1d\n" +
 	"\n" +
-	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\"\xff\x06\n" +
+	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\"T\n" +
+	"\x19ReadPatientVersionRequest\x12\x1d\n" +
+	"\n" +
+	"nhs_number\x18\x01 \x01(\tR\tnhsNumber\x12\x18\n" +
+	"\aversion\x18\x02 \x01(\tR\aversion\"\xa5\a\n" +
 	"\x15SearchPatientsRequest\x12\x1b\n" +
 	"\x06family\x18\x01 \x01(\tH\x00R\x06family\x88\x01\x01\x12\x14\n" +
 	"\x05given\x18\x02 \x03(\tR\x05given\x12\x1b\n" +
@@ -690,7 +757,8 @@ const file_vertebra_v1_demographics_proto_rawDesc = "" +
 	"\x0finclude_history\x18\x0e \x01(\tH\n" +
 	"R\b_history\x88\x01\x01\x12&\n" +
 	"\vmax_results\x18\x0f \x01(\tH\vR\f_max-results\x88\x01\x01\x12\x1d\n" +
-	"\ahistory\x18\x10 \x01(\tH\fR\ahistory\x88\x01\x01\x120\n" +
+	"\ahistory\x18\x10 \x01(\tH\fR\ahistory\x88\x01\x01\x12\x1a\n" +
+	"\x05count\x18\x11 \x01(\tH\rR\x06_count\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\t\n" +
 	"\a_familyB\t\n" +
 	"\a_genderB\x15\n" +
@@ -705,7 +773,8 @@ const file_vertebra_v1_demographics_proto_rawDesc = "" +
 	"\x10_include_historyB\x0e\n" +
 	"\f_max_resultsB\n" +
 	"\n" +
-	"\b_history\"5\n" +
+	"\b_historyB\b\n" +
+	"\x06_count\"5\n" +
 	"\tParameter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"?\n" +
@@ -731,9 +800,10 @@ const file_vertebra_v1_demographics_proto_rawDesc = "" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x18\n" +
 	"\x16_subscriber_identifier\"B\n" +
 	"\x16ReplaceCoverageRequest\x12(\n" +
-	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body2\xe3\t\n" +
+	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body2\x88\v\n" +
 	"\fDemographics\x12\x81\x01\n" +
-	"\vReadPatient\x12\x1f.vertebra.v1.ReadPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025\x123/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12z\n" +
+	"\vReadPatient\x12\x1f.vertebra.v1.ReadPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025\x123/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12\xa2\x01\n" +
+	"\x12ReadPatientVersion\x12&.vertebra.v1.ReadPatientVersionRequest\x1a\x14.google.api.HttpBody\"N\x82\xd3\xe4\x93\x02H\x12F/personal-demographics/FHIR/R4/Patient/{nhs_number}/_history/{version}\x12z\n" +
 	"\x0eSearchPatients\x12\".vertebra.v1.SearchPatientsRequest\x1a\x14.google.api.HttpBody\".\x82\xd3\xe4\x93\x02(\x12&/personal-demographics/FHIR/R4/Patient\x12\x83\x01\n" +
 	"\fMatchPatient\x12 .vertebra.v1.MatchPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025:\x04body\"-/personal-demographics/FHIR/R4/Patient/$match\x12\x89\x01\n" +
 	"\fPatchPatient\x12 .vertebra.v1.PatchPatientRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;:\x04body23/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12~\n" +
@@ -755,48 +825,51 @@ func file_vertebra_v1_demographics_proto_rawDescGZIP() []byte {
 	return file_vertebra_v1_demographics_proto_rawDescData
 }
 
-var file_vertebra_v1_demographics_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_vertebra_v1_demographics_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_vertebra_v1_demographics_proto_goTypes = []any{
 	(*ReadPatientRequest)(nil),         // 0: vertebra.v1.ReadPatientRequest
-	(*SearchPatientsRequest)(nil),      // 1: vertebra.v1.SearchPatientsRequest
-	(*Parameter)(nil),                  // 2: vertebra.v1.Parameter
-	(*MatchPatientRequest)(nil),        // 3: vertebra.v1.MatchPatientRequest
-	(*PatchPatientRequest)(nil),        // 4: vertebra.v1.PatchPatientRequest
-	(*CreatePatientRequest)(nil),       // 5: vertebra.v1.CreatePatientRequest
-	(*ProcessBirthDetailsRequest)(nil), // 6: vertebra.v1.ProcessBirthDetailsRequest
-	(*ReadRelatedPersonsRequest)(nil),  // 7: vertebra.v1.ReadRelatedPersonsRequest
-	(*ReadCoverageRequest)(nil),        // 8: vertebra.v1.ReadCoverageRequest
-	(*ReplaceCoverageRequest)(nil),     // 9: vertebra.v1.ReplaceCoverageRequest
-	(*httpbody.HttpBody)(nil),          // 10: google.api.HttpBody
+	(*ReadPatientVersionRequest)(nil),  // 1: vertebra.v1.ReadPatientVersionRequest
+	(*SearchPatientsRequest)(nil),      // 2: vertebra.v1.SearchPatientsRequest
+	(*Parameter)(nil),                  // 3: vertebra.v1.Parameter
+	(*MatchPatientRequest)(nil),        // 4: vertebra.v1.MatchPatientRequest
+	(*PatchPatientRequest)(nil),        // 5: vertebra.v1.PatchPatientRequest
+	(*CreatePatientRequest)(nil),       // 6: vertebra.v1.CreatePatientRequest
+	(*ProcessBirthDetailsRequest)(nil), // 7: vertebra.v1.ProcessBirthDetailsRequest
+	(*ReadRelatedPersonsRequest)(nil),  // 8: vertebra.v1.ReadRelatedPersonsRequest
+	(*ReadCoverageRequest)(nil),        // 9: vertebra.v1.ReadCoverageRequest
+	(*ReplaceCoverageRequest)(nil),     // 10: vertebra.v1.ReplaceCoverageRequest
+	(*httpbody.HttpBody)(nil),          // 11: google.api.HttpBody
 }
 var file_vertebra_v1_demographics_proto_depIdxs = []int32{
-	2,  // 0: vertebra.v1.SearchPatientsRequest.further:type_name -> vertebra.v1.Parameter
-	10, // 1: vertebra.v1.MatchPatientRequest.body:type_name -> google.api.HttpBody
-	10, // 2: vertebra.v1.PatchPatientRequest.body:type_name -> google.api.HttpBody
-	10, // 3: vertebra.v1.CreatePatientRequest.body:type_name -> google.api.HttpBody
-	10, // 4: vertebra.v1.ProcessBirthDetailsRequest.body:type_name -> google.api.HttpBody
-	2,  // 5: vertebra.v1.ReadCoverageRequest.further:type_name -> vertebra.v1.Parameter
-	10, // 6: vertebra.v1.ReplaceCoverageRequest.body:type_name -> google.api.HttpBody
+	3,  // 0: vertebra.v1.SearchPatientsRequest.further:type_name -> vertebra.v1.Parameter
+	11, // 1: vertebra.v1.MatchPatientRequest.body:type_name -> google.api.HttpBody
+	11, // 2: vertebra.v1.PatchPatientRequest.body:type_name -> google.api.HttpBody
+	11, // 3: vertebra.v1.CreatePatientRequest.body:type_name -> google.api.HttpBody
+	11, // 4: vertebra.v1.ProcessBirthDetailsRequest.body:type_name -> google.api.HttpBody
+	3,  // 5: vertebra.v1.ReadCoverageRequest.further:type_name -> vertebra.v1.Parameter
+	11, // 6: vertebra.v1.ReplaceCoverageRequest.body:type_name -> google.api.HttpBody
 	0,  // 7: vertebra.v1.Demographics.ReadPatient:input_type -> vertebra.v1.ReadPatientRequest
-	1,  // 8: vertebra.v1.Demographics.SearchPatients:input_type -> vertebra.v1.SearchPatientsRequest
-	3,  // 9: vertebra.v1.Demographics.MatchPatient:input_type -> vertebra.v1.MatchPatientRequest
-	4,  // 10: vertebra.v1.Demographics.PatchPatient:input_type -> vertebra.v1.PatchPatientRequest
-	5,  // 11: vertebra.v1.Demographics.CreatePatient:input_type -> vertebra.v1.CreatePatientRequest
-	6,  // 12: vertebra.v1.Demographics.ProcessBirthDetails:input_type -> vertebra.v1.ProcessBirthDetailsRequest
-	7,  // 13: vertebra.v1.Demographics.ReadRelatedPersons:input_type -> vertebra.v1.ReadRelatedPersonsRequest
-	8,  // 14: vertebra.v1.Demographics.ReadCoverage:input_type -> vertebra.v1.ReadCoverageRequest
-	9,  // 15: vertebra.v1.Demographics.ReplaceCoverage:input_type -> vertebra.v1.ReplaceCoverageRequest
-	10, // 16: vertebra.v1.Demographics.ReadPatient:output_type -> google.api.HttpBody
-	10, // 17: vertebra.v1.Demographics.SearchPatients:output_type -> google.api.HttpBody
-	10, // 18: vertebra.v1.Demographics.MatchPatient:output_type -> google.api.HttpBody
-	10, // 19: vertebra.v1.Demographics.PatchPatient:output_type -> google.api.HttpBody
-	10, // 20: vertebra.v1.Demographics.CreatePatient:output_type -> google.api.HttpBody
-	10, // 21: vertebra.v1.Demographics.ProcessBirthDetails:output_type -> google.api.HttpBody
-	10, // 22: vertebra.v1.Demographics.ReadRelatedPersons:output_type -> google.api.HttpBody
-	10, // 23: vertebra.v1.Demographics.ReadCoverage:output_type -> google.api.HttpBody
-	10, // 24: vertebra.v1.Demographics.ReplaceCoverage:output_type -> google.api.HttpBody
-	16, // [16:25] is the sub-list for method output_type
-	7,  // [7:16] is the sub-list for method input_type
+	1,  // 8: vertebra.v1.Demographics.ReadPatientVersion:input_type -> vertebra.v1.ReadPatientVersionRequest
+	2,  // 9: vertebra.v1.Demographics.SearchPatients:input_type -> vertebra.v1.SearchPatientsRequest
+	4,  // 10: vertebra.v1.Demographics.MatchPatient:input_type -> vertebra.v1.MatchPatientRequest
+	5,  // 11: vertebra.v1.Demographics.PatchPatient:input_type -> vertebra.v1.PatchPatientRequest
+	6,  // 12: vertebra.v1.Demographics.CreatePatient:input_type -> vertebra.v1.CreatePatientRequest
+	7,  // 13: vertebra.v1.Demographics.ProcessBirthDetails:input_type -> vertebra.v1.ProcessBirthDetailsRequest
+	8,  // 14: vertebra.v1.Demographics.ReadRelatedPersons:input_type -> vertebra.v1.ReadRelatedPersonsRequest
+	9,  // 15: vertebra.v1.Demographics.ReadCoverage:input_type -> vertebra.v1.ReadCoverageRequest
+	10, // 16: vertebra.v1.Demographics.ReplaceCoverage:input_type -> vertebra.v1.ReplaceCoverageRequest
+	11, // 17: vertebra.v1.Demographics.ReadPatient:output_type -> google.api.HttpBody
+	11, // 18: vertebra.v1.Demographics.ReadPatientVersion:output_type -> google.api.HttpBody
+	11, // 19: vertebra.v1.Demographics.SearchPatients:output_type -> google.api.HttpBody
+	11, // 20: vertebra.v1.Demographics.MatchPatient:output_type -> google.api.HttpBody
+	11, // 21: vertebra.v1.Demographics.PatchPatient:output_type -> google.api.HttpBody
+	11, // 22: vertebra.v1.Demographics.CreatePatient:output_type -> google.api.HttpBody
+	11, // 23: vertebra.v1.Demographics.ProcessBirthDetails:output_type -> google.api.HttpBody
+	11, // 24: vertebra.v1.Demographics.ReadRelatedPersons:output_type -> google.api.HttpBody
+	11, // 25: vertebra.v1.Demographics.ReadCoverage:output_type -> google.api.HttpBody
+	11, // 26: vertebra.v1.Demographics.ReplaceCoverage:output_type -> google.api.HttpBody
+	17, // [17:27] is the sub-list for method output_type
+	7,  // [7:17] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
 	7,  // [7:7] is the sub-list for extension extendee
 	0,  // [0:7] is the sub-list for field type_name
@@ -807,17 +880,17 @@ func file_vertebra_v1_demographics_proto_init() {
 	if File_vertebra_v1_demographics_proto != nil {
 		return
 	}
-	file_vertebra_v1_demographics_proto_msgTypes[1].OneofWrappers = []any{}
-	file_vertebra_v1_demographics_proto_msgTypes[5].OneofWrappers = []any{}
+	file_vertebra_v1_demographics_proto_msgTypes[2].OneofWrappers = []any{}
 	file_vertebra_v1_demographics_proto_msgTypes[6].OneofWrappers = []any{}
-	file_vertebra_v1_demographics_proto_msgTypes[8].OneofWrappers = []any{}
+	file_vertebra_v1_demographics_proto_msgTypes[7].OneofWrappers = []any{}
+	file_vertebra_v1_demographics_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_vertebra_v1_demographics_proto_rawDesc), len(file_vertebra_v1_demographics_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -74,6 +74,61 @@ func local_request_Demographics_ReadPatient_0(ctx context.Context, marshaler run
 	return msg, metadata, err
 }
 
+func request_Demographics_ReadPatientVersion_0(ctx context.Context, marshaler runtime.Marshaler, client DemographicsClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ReadPatientVersionRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	val, ok := pathParams["nhs_number"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "nhs_number")
+	}
+	protoReq.NhsNumber, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "nhs_number", err)
+	}
+	val, ok = pathParams["version"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "version")
+	}
+	protoReq.Version, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "version", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.ReadPatientVersion(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_Demographics_ReadPatientVersion_0(ctx context.Context, marshaler runtime.Marshaler, server DemographicsServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ReadPatientVersionRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	val, ok := pathParams["nhs_number"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "nhs_number")
+	}
+	protoReq.NhsNumber, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "nhs_number", err)
+	}
+	val, ok = pathParams["version"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "version")
+	}
+	protoReq.Version, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "version", err)
+	}
+	msg, err := server.ReadPatientVersion(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 var filter_Demographics_SearchPatients_0 = &utilities.DoubleArray{Encoding: map[string]int{}, Base: []int(nil), Check: []int(nil)}
 
 func request_Demographics_SearchPatients_0(ctx context.Context, marshaler runtime.Marshaler, client DemographicsClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
@@ -390,6 +445,26 @@ func RegisterDemographicsHandlerServer(ctx context.Context, mux *runtime.ServeMu
 		}
 		forward_Demographics_ReadPatient_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodGet, pattern_Demographics_ReadPatientVersion_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/vertebra.v1.Demographics/ReadPatientVersion", runtime.WithHTTPPathPattern("/personal-demographics/FHIR/R4/Patient/{nhs_number}/_history/{version}"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_Demographics_ReadPatientVersion_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Demographics_ReadPatientVersion_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	mux.Handle(http.MethodGet, pattern_Demographics_SearchPatients_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -607,6 +682,23 @@ func RegisterDemographicsHandlerClient(ctx context.Context, mux *runtime.ServeMu
 		}
 		forward_Demographics_ReadPatient_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
+	mux.Handle(http.MethodGet, pattern_Demographics_ReadPatientVersion_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/vertebra.v1.Demographics/ReadPatientVersion", runtime.WithHTTPPathPattern("/personal-demographics/FHIR/R4/Patient/{nhs_number}/_history/{version}"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_Demographics_ReadPatientVersion_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Demographics_ReadPatientVersion_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
 	mux.Handle(http.MethodGet, pattern_Demographics_SearchPatients_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -748,6 +840,7 @@ func RegisterDemographicsHandlerClient(ctx context.Context, mux *runtime.ServeMu
 
 var (
 	pattern_Demographics_ReadPatient_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "nhs_number"}, ""))
+	pattern_Demographics_ReadPatientVersion_0  = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 1, 0, 4, 1, 5, 6}, []string{"personal-demographics", "FHIR", "R4", "Patient", "nhs_number", "_history", "version"}, ""))
 	pattern_Demographics_SearchPatients_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3}, []string{"personal-demographics", "FHIR", "R4", "Patient"}, ""))
 	pattern_Demographics_MatchPatient_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "$match"}, ""))
 	pattern_Demographics_PatchPatient_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "nhs_number"}, ""))
@@ -760,6 +853,7 @@ var (
 
 var (
 	forward_Demographics_ReadPatient_0         = runtime.ForwardResponseMessage
+	forward_Demographics_ReadPatientVersion_0  = runtime.ForwardResponseMessage
 	forward_Demographics_SearchPatients_0      = runtime.ForwardResponseMessage
 	forward_Demographics_MatchPatient_0        = runtime.ForwardResponseMessage
 	forward_Demographics_PatchPatient_0        = runtime.ForwardResponseMessage

@@ -8,6 +8,8 @@ import { CapabilityTool, Client } from 'fhir-kit-client';
 const { SERVER, PATIENT, TOKEN } = process.env;
 const NHS_NUMBER = 'https://fhir.nhs.uk/Id/nhs-number';
 const ODS_CODE = 'A83008';
+const TWINS = ['9995000016', '9995000024'];
+const RESTRICTED = '9995000032';
 
 function connect(prefix) {
   const customHeaders = { 'NHSD-End-User-Organisation-ODS': ODS_CODE };
@@ -27,6 +29,7 @@ test('the CapabilityStatements announce what the other tests use', async () => {
   const demographics = new CapabilityTool(await patients.capabilityStatement());
   assert.ok(demographics.resourceSearch('Patient', 'identifier'));
   assert.ok(demographics.resourceCan('Patient', 'patch'));
+  assert.ok(demographics.resourceCan('Patient', 'vread'));
   const pointers = new CapabilityTool(await producer.capabilityStatement());
   assert.equal(pointers.capabilityContents({ resourceType: 'DocumentReference', capabilityType: 'conditionalCreate' }), true);
 });
@@ -63,6 +66,29 @@ test('patch', async () => {
   await patch();
   await assert.rejects(patch(), (error) => error.response.status === 409);
   assert.deepEqual((await read()).telecom.map((item) => item.value), ['maud@example.com']);
+});
+
+test('_count never picks one of twins', async () => {
+  const search = (searchParams) => patients.search({ resourceType: 'Patient', searchParams, options: withHeaders() });
+  const find = (family, _count) => search({ family, birthdate: '1980-02-03', _count });
+  assert.deepEqual(idsIn(await find('Quillby', 1)), [PATIENT]);
+  assert.deepEqual(idsIn(await find('Twining', 100)).sort(), TWINS);
+  assert.equal((await find('Twining', 1)).issue[0].details.coding[0].code, 'TOO_MANY_MATCHES');
+  for (const found of [await find('Rider', 1), await search({ identifier: `${NHS_NUMBER}|${RESTRICTED}`, _count: 1 })]) {
+    assert.deepEqual(idsIn(found), [RESTRICTED]);
+    assert.equal(found.entry[0].resource.address, undefined);
+  }
+});
+
+test('only the current version can be read', async () => {
+  for (const id of [PATIENT, RESTRICTED]) { // the first has been patched
+    const vread = (version) => patients.vread({ resourceType: 'Patient', id, version, options: withHeaders() });
+    const current = await patients.read({ resourceType: 'Patient', id, options: withHeaders() });
+    assert.deepEqual(await vread(current.meta.versionId), current);
+    assert.equal('address' in current, id === PATIENT);
+    await assert.rejects(vread(String(current.meta.versionId - 1)), ({ response }) =>
+      response.status === 404 && /past versions are not served/.test(response.data.issue[0].diagnostics));
+  }
 });
 
 test('create a pointer conditionally twice', async () => {
