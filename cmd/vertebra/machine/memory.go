@@ -105,6 +105,14 @@ func (b Budget) LimitGarbage() {
 	}
 }
 
+// LimitPages makes a process with a small budget use small pages. A huge page stays resident as a whole when most of it
+// has been freed, which wastes tens of MiB.
+func (b Budget) LimitPages() {
+	if b.Total < 2*MinMemory {
+		disableHugePages()
+	}
+}
+
 // ParseMemory returns the bytes of a --memory setting, or 0 if it is empty.
 func ParseMemory(setting string) (int64, error) {
 	if setting == "" {

@@ -72,6 +72,12 @@ func AdviseHugePages() {
 	debug.FreeOSMemory()
 }
 
+// disableHugePages overrides the advice of [AdviseHugePages] and of the C allocator.
+func disableHugePages() {
+	const prSetTHPDisable = 41
+	_, _, _ = syscall.RawSyscall6(syscall.SYS_PRCTL, prSetTHPDisable, 1, 0, 0, 0, 0) // best effort
+}
+
 // fcntlSetPipeSize is F_SETPIPE_SZ of fcntl.
 const fcntlSetPipeSize = 1031
 

@@ -13,6 +13,8 @@ func RestartTuned() {}
 // AdviseHugePages does nothing on this platform.
 func AdviseHugePages() {}
 
+func disableHugePages() {}
+
 // NonBlocking returns file unchanged on this platform.
 func NonBlocking(file *os.File) *os.File { return file }
 

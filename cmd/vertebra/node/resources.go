@@ -31,6 +31,7 @@ func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 	}
 	budget := machine.NewBudget(total)
 	budget.LimitGarbage()
+	budget.LimitPages()
 	s.resources = resources{memory: budget, cores: machine.AddSpareProcessors(), coreWait: edge.CoreWait}
 	if s.Cores > 0 {
 		s.resources.cores = min(s.resources.cores, s.Cores)
