@@ -84,7 +84,7 @@ func weighLateAcks(o Observation) float64 {
 }
 
 func weighOverdueAcks(o Observation) float64 {
-	if o.Link.Silences+o.Link.LatePings > 0 { // the link explains them
+	if o.Link.Connections+o.Link.Silences+o.Link.LatePings > 0 { // the link explains them
 		return 0
 	}
 	return float64(min(o.Acks.Overdue, 1))
@@ -93,8 +93,8 @@ func weighOverdueAcks(o Observation) float64 {
 // evidence holds the recent rounds in which one signal was seen from one peer.
 type evidence struct {
 	events []event // oldest first
-	// total is the sum of their weights, and unexcused omits those that busy cores explain.
-	total, unexcused float64
+	// unexcused is the sum of their weights, without those that busy cores explain.
+	unexcused float64
 	// fresh means that the latest round added to unexcused.
 	fresh bool
 }
@@ -118,10 +118,19 @@ func (e *evidence) add(s signal, round int, o Observation) {
 	}
 	*e = evidence{events: events}
 	for _, past := range events {
-		e.total += past.weight
 		if !past.excused {
 			e.unexcused += past.weight
 			e.fresh = past.round == round
 		}
 	}
+}
+
+// since returns the sum of all weights from a round on.
+func (e *evidence) since(round int) (sum float64) {
+	for _, past := range e.events {
+		if past.round >= round {
+			sum += past.weight
+		}
+	}
+	return sum
 }

@@ -12,6 +12,8 @@ const (
 	settleRounds = 5
 	// contrast is how many times as much evidence a peer must have as comparable peers in order to become unsteady.
 	contrast = 3
+	// sharedRounds is how much earlier a shared fault may show in one peer than in another.
+	sharedRounds = 10
 )
 
 // Steadiness is a node's judgement of its peers. Each round has these steps:
@@ -27,13 +29,14 @@ const (
 type Steadiness struct {
 	dataCentre string
 	signals    []signal
+	round      int
 	peers      map[placement.Server]*peerRecord
 }
 
 // peerRecord is the history of one process of a peer.
 type peerRecord struct {
 	latest    Observation
-	rounds    int
+	settled   int        // rounds with a connection, up to settleRounds
 	evidence  []evidence // by signal
 	judgement Judgement[placement.Symptom]
 }
@@ -67,6 +70,7 @@ func (s *Steadiness) Judge(now time.Time, observed []Observation) map[placement.
 
 // record adds a round to the history of the observed peers, and forgets all others.
 func (s *Steadiness) record(observed []Observation) {
+	s.round++
 	next := make(map[placement.Server]*peerRecord, len(observed))
 	for _, o := range observed {
 		p := s.peers[o.Server]
@@ -75,13 +79,13 @@ func (s *Steadiness) record(observed []Observation) {
 		}
 		next[o.Server] = p
 		p.latest = o
-		if p.rounds >= settleRounds {
+		switch {
+		case p.settled == settleRounds:
 			for i, signal := range s.signals {
-				p.evidence[i].add(signal, p.rounds, o)
+				p.evidence[i].add(signal, s.round, o)
 			}
-		}
-		if p.rounds >= settleRounds || o.RoundTrip > 0 {
-			p.rounds++
+		case o.RoundTrip > 0:
+			p.settled++
 		}
 	}
 	s.peers = next
@@ -91,8 +95,11 @@ func (s *Steadiness) record(observed []Observation) {
 func (s *Steadiness) evidentSymptom(p *peerRecord) placement.Symptom {
 	for i, signal := range s.signals {
 		level := p.evidence[i].unexcused * float64(p.judgement.sensitivity())
-		isBetter := func(other *peerRecord) bool { return contrast*other.evidence[i].total <= level }
-		if p.evidence[i].fresh && level >= signal.limit && s.standsOut(p, isBetter) {
+		if !p.evidence[i].fresh || level < signal.limit {
+			continue
+		}
+		began := p.evidence[i].events[0].round - sharedRounds // another peer's earlier fault must not hide this one
+		if s.standsOut(p, func(other *peerRecord) bool { return contrast*other.evidence[i].since(began) <= level }) {
 			return signal.symptom
 		}
 	}

@@ -111,3 +111,11 @@ func TestSteadyPeriodDoublesWithEachRelapse(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlierFaultOfAnotherPeerHidesNothing(t *testing.T) {
+	w := observer{Steadiness: NewSteadiness("a")}
+	w.watch(60, faults{"c": every(15, reconnects)})
+	if got := w.watch(30, faults{"b": every(15, reconnects)}); got != "[b:intermittent]" {
+		t.Errorf("got %s", got)
+	}
+}
