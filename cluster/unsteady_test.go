@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -21,6 +22,8 @@ import (
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
+
+var sickFor = flag.Duration("sick-for", 30*time.Second, "how long the tests of sick data centres measure each fault")
 
 // sickCluster is three data centres, counted from 0, whose leaders have gathered in the first.
 type sickCluster struct {
@@ -232,7 +235,7 @@ func (c *sickCluster) check(s sickness) {
 	defer restore()
 	c.offer(time.Minute, s.centre)
 	before := tenures(c.nodes)
-	counts := c.offer(time.Duration(testenv.Size(30, 300))*time.Second, s.centre)
+	counts := c.offer(*sickFor, s.centre)
 	reads, waited := counts.reads.Load(), counts.waited.Load()
 	writes, slow := counts.writes.Load(), counts.slowWrites.Load()
 	t.Logf("%d requests fail, %d of %d reads wait, and %d of %d writes are slow",
@@ -257,6 +260,9 @@ func (c *sickCluster) check(s sickness) {
 }
 
 func TestSharedFaultsMarkNoNode(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it simulates minutes of load")
+	}
 	t.Parallel()
 	for name, conditions := range map[string]simnet.Conditions{
 		"slight loss": {Loss: 0.005},
@@ -266,7 +272,7 @@ func TestSharedFaultsMarkNoNode(t *testing.T) {
 			c := startSickCluster(t, 3)
 			before := tenures(c.nodes)
 			defer together(c.around(0, conditions), c.between(1, 2, conditions))()
-			for range testenv.Size(3, 30) {
+			for end := time.Now().Add(2 * *sickFor); time.Now().Before(end); {
 				c.offer(20*time.Second, noCentre)
 				if len(c.unsteady(0)) > 0 {
 					t.Fatal(currentStatus(t, c.nodes[0]).Text())

@@ -62,12 +62,7 @@ func machineFaults() []faultKind {
 			if !locksAreWaits {
 				return false
 			}
-			thaw := make(chan struct{})
-			b.m.clock.OnRead(func() { <-thaw })
-			return b.hold(b.degradeLinks(b.w.others(b.m), true, true, simnet.Conditions{Cut: true}), b.breakDisk(labdisk.Faults{Hangs: true, ReadsHang: true}), func() {
-				b.m.clock.OnRead(nil)
-				close(thaw)
-			})
+			return b.hold(b.freeze())
 		}},
 		// A leader that is stuck in a write does not step down. The others elect a new one, and then one of them
 		// becomes reachable again.
@@ -114,6 +109,20 @@ func machineFaults() []faultKind {
 			b.w.noteSkew(b.Lasts, time.Duration(by*float64(b.Lasts)))
 			return b.hold(b.m.clock.RunFast(by))
 		}},
+	}
+}
+
+// freeze stops the machine's links, its disk, and the goroutines that read its clock.
+func (b injection) freeze() (thaw func()) {
+	thawed := make(chan struct{})
+	b.m.clock.OnRead(func() { <-thawed })
+	mendLinks := b.degradeLinks(b.w.others(b.m), true, true, simnet.Conditions{Cut: true})
+	mendDisk := b.breakDisk(labdisk.Faults{Hangs: true, ReadsHang: true})
+	return func() {
+		mendLinks()
+		mendDisk()
+		b.m.clock.OnRead(nil)
+		close(thawed)
 	}
 }
 

@@ -67,11 +67,11 @@ func lastingFaults() []faultKind {
 	}
 }
 
-// drawLastingFault returns the last fault of a long plan. It has its own random numbers, so the other faults of a seed
-// do not depend on it.
-func drawLastingFault(seed uint64, s shape) fault {
-	d := newRand(seed, "lasting")
-	return fault{Kind: oneOf(d, lastingFaults()...).name, Machine: oneOf(d, 0, 1+d.IntN(s.Nodes)), Shard: d.IntN(s.Shards + 1), Seed: d.Uint64()}
+// drawLastingFault returns one of the last faults of a long plan. It has its own named random numbers, so the other
+// faults of a seed do not depend on it.
+func drawLastingFault(seed uint64, name string, kinds []faultKind, s shape) fault {
+	d := newRand(seed, name)
+	return fault{Kind: oneOf(d, kinds...).name, Machine: oneOf(d, 0, 1+d.IntN(s.Nodes)), Shard: d.IntN(s.Shards + 1), Seed: d.Uint64()}
 }
 
 // checkStopping checks the promise of the status: if any node reports a healthy cluster, or says that a node can be

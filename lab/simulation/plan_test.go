@@ -162,11 +162,14 @@ func (o planOptions) draw(seed uint64) plan {
 		p.Shape.ArchiveLatency = oneOf(newRand(seed, "archive"), 0, 20*time.Millisecond, 100*time.Millisecond)
 	}
 	if o.lasts >= lastingFrom {
-		p.Faults = append(p.Faults, drawLastingFault(seed, s))
+		p.Faults = append(p.Faults, drawLastingFault(seed, "lasting", lastingFaults(), s))
 	}
 	addPoints(p)
 	if o.audit {
 		p.addAuditArchive()
+	}
+	if o.lasts >= lastingFrom {
+		p.Faults = append(p.Faults, drawLastingFault(seed, "sickness", sicknesses(), s))
 	}
 	return p
 }

@@ -38,7 +38,7 @@ const (
 
 // faultKinds returns every kind of fault, except auditFaults.
 func faultKinds() []faultKind {
-	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults(), archiveFaults(), lastingFaults())
+	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults(), archiveFaults(), lastingFaults(), sicknesses())
 }
 
 // injection is a fault that is being injected.
