@@ -16,8 +16,8 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/index"
 	"vertebra/index/indextest"
+	"vertebra/lab/labdisk/tabletest"
 	"vertebra/storage/record"
-	"vertebra/storage/storagetest"
 )
 
 // Eight days after an erasure on a quiet cluster, the name is in no table, log entry or index segment of any node.
@@ -96,7 +96,7 @@ func filesWith(t *testing.T, dir, name string) (kinds []string) {
 		kind := filepath.Base(filepath.Dir(path)) + filepath.Ext(path)
 		switch filepath.Ext(path) {
 		case ".sst":
-			content = append(storagetest.DecodeTable(t, content, kind == "state.sst"), content...)
+			content = append(tabletest.DecodeTable(t, content, kind == "state.sst"), content...)
 		case ".zap":
 			terms, documents := indextest.DecodeSegment(t, path)
 			content = append(content, terms...)

@@ -111,7 +111,8 @@ func (m *erasureModel) survivorOf(n string) string {
 // patient returns all numbers of n's patient, and the sum of their states.
 func (m *erasureModel) patient(n string) (numbers []string, sum modelNumber) {
 	for _, other := range m.order {
-		if s := m.state[other]; m.survivorOf(other) == m.survivorOf(n) {
+		if m.survivorOf(other) == m.survivorOf(n) {
+			s := m.state[other]
 			numbers = append(numbers, other)
 			sum.optedOut, sum.held = sum.optedOut || s.optedOut, sum.held || s.held
 			sum.doses = append(sum.doses, s.doses...)

@@ -209,7 +209,7 @@ func startSandboxAt(t *testing.T, data string, offset time.Duration) (player *tr
 		}
 		return strings.Contains(p.out.String(), "/metrics")
 	})
-	return &transcriptPlayer{base: "http://" + ports[0], admin: "http://" + ports[2]}, stop
+	return &transcriptPlayer{base: "http://" + ports[0], admin: "http://" + ports[2], names: map[string]string{}}, stop
 }
 
 // send sends the request with new credentials to a node whose clock is moved by offset. It returns the status, the ETag

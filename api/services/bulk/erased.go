@@ -56,6 +56,8 @@ func (s stamp) version(n fhir.Number) record.Record {
 }
 
 // noteErasure stores the note in the transaction that begins the erasure of its subject.
+//
+// Harmless: if it misses an opt-out, a client receives the deletions of pseudonyms that it held until then.
 func (s *server) noteErasure(tx *txn.Tx, now time.Time) error {
 	n := fhir.Number(tx.Subject())
 	if !people.Erases(tx, n) || !s.env.Supports(versions.Release6) {
@@ -123,6 +125,8 @@ func (x *exporter) erasedSince(r record.Reader, n fhir.Number) (*erasureNote, er
 type formerState struct {
 	number fhir.Number
 	people.AccessStatus
+	// If set, into is the number that this one was merged into.
+	into fhir.Number
 	// later means that the Patient was created afterwards.
 	later bool
 	// optedOut means that an opt-out is known to have applied.
@@ -147,7 +151,9 @@ func (x *exporter) stateAtSince(ctx context.Context, n fhir.Number) (state forme
 		at := slices.IndexFunc(note.Statuses, func(s notedStatus) bool { return !x.isNew(s.version(n)) })
 		state.later = at < 0 && len(note.Statuses) > 0
 		if at >= 0 {
-			state.AccessStatus, err = people.AccessStatusOf(record.Record{Attributes: note.Statuses[at].Attributes})
+			then := record.Record{Attributes: note.Statuses[at].Attributes}
+			state.into, _ = people.SupersededBy(then)
+			state.AccessStatus, err = people.AccessStatusOf(then)
 		}
 		return err
 	})
@@ -157,10 +163,10 @@ func (x *exporter) stateAtSince(ctx context.Context, n fhir.Number) (state forme
 // survivorAtSince follows the merges that were in effect at _since.
 func (x *exporter) survivorAtSince(ctx context.Context, n fhir.Number) (state formerState, err error) {
 	for range people.MaxHops {
-		if state, err = x.stateAtSince(ctx, n); err != nil || state.Status.State != people.Superseded {
+		if state, err = x.stateAtSince(ctx, n); err != nil || state.into == "" {
 			break
 		}
-		n = state.Status.MergedInto
+		n = state.into
 	}
 	return state, err
 }
@@ -174,7 +180,7 @@ func (x *exporter) patientAtSince(ctx context.Context, survivor formerState) ([]
 			if err != nil {
 				return nil, err
 			}
-			if state.Status.MergedInto == all[i].number {
+			if state.into == all[i].number {
 				all = append(all, state)
 			}
 		}

@@ -1,4 +1,4 @@
-package storagetest
+package tabletest
 
 import (
 	"testing"

@@ -1,2 +1,0 @@
-// Package storagetest lets tests of other packages look into the files of a store.
-package storagetest
