@@ -38,10 +38,11 @@ type proposalQueue struct {
 	ready          sync.Cond // signalled when a lane may take a batch
 	waiting        []*pending
 	bytes          int
-	inFlight       int        // entries in flight
-	idle           int        // waiting lanes
-	flight         minLatency // time from proposing an entry to its result
-	syncing        minLatency // duration of a local append
+	inFlight       int           // entries in flight
+	idle           int           // waiting lanes
+	flight         minLatency    // time from proposing an entry to its result
+	syncing        minLatency    // duration of a local append
+	excess         time.Duration // moving average of the time by which entries exceed flight
 	pace           pace
 	due            time.Time // earliest time that pace allows the next entry
 	recentPeak     int       // recent peak of proposals queued and in flight
@@ -148,11 +149,22 @@ func (q *proposalQueue) synced(took time.Duration) {
 	q.syncing = q.syncing.after(took)
 }
 
+// excessPerProposal is the excess for which an entry needs one proposal for each earlier entry in flight but the first.
+const excessPerProposal = 1500 * time.Microsecond
+
+// fillsEntry reports whether enough proposals wait to justify another pipelined entry. An entry costs the replicas
+// several times as much as a proposal. While entries take longer than distance explains, they are waiting for cores or
+// disks, and more of them would only add to that wait.
+func (q *proposalQueue) fillsEntry() bool {
+	needed := int(time.Duration(q.inFlight-1) * q.excess / excessPerProposal)
+	return len(q.waiting) >= min(needed, q.limits.DeepQueue) || q.bytes >= q.limits.EntryBytes
+}
+
 func (q *proposalQueue) mayTake() bool {
 	switch far := int(time.Duration(q.distance()) / max(farBetween, time.Duration(q.syncing))); {
 	case len(q.waiting) == 0 || q.inFlight >= maxInFlight || q.gathering:
 		return false
-	case q.inFlight == 0, q.distance().isFar() && q.inFlight < far:
+	case q.inFlight == 0, q.distance().isFar() && q.inFlight < far && q.fillsEntry():
 		return true
 	case q.inFlight == 1:
 		return len(q.waiting) >= q.limits.DeepQueue || q.bytes >= q.limits.EntryBytes
@@ -267,6 +279,7 @@ func (q *proposalQueue) complete(payloads int, took time.Duration) {
 	defer q.mu.Unlock()
 	q.inFlight--
 	q.flight = q.flight.after(took)
+	q.excess += (took - time.Duration(q.flight) - q.excess) / 8
 	now := payloads + len(q.waiting)
 	q.recentPeak = max(now, q.recentPeak-max(1, q.recentPeak/8))
 	q.dispatch()

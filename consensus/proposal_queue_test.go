@@ -177,3 +177,25 @@ func TestQueueKnowsFarFromBusy(t *testing.T) {
 		})
 	}
 }
+
+func TestSlowPipelineSendsFullerEntries(t *testing.T) {
+	const distance = 20 * time.Millisecond
+	for _, test := range []struct {
+		excess      time.Duration
+		least, most int // entries for 16 proposals
+	}{{0, 16, 16}, {15 * time.Millisecond, 3, 4}} {
+		q := newTestQueue()
+		for range 20 {
+			q.complete(1, distance)
+			q.complete(1, distance+test.excess)
+		}
+		q.inFlight = 0
+		for range 16 {
+			pushed(t, q, 1)
+			q.tryTake(nil)
+		}
+		if q.inFlight < test.least || q.inFlight > test.most {
+			t.Errorf("%+v: %d entries are in flight", test, q.inFlight)
+		}
+	}
+}

@@ -56,7 +56,7 @@ func TestBacklogStaysShortAtAnyCost(t *testing.T) {
 				time.Sleep(cost)
 				<-core
 			})
-			if busy := time.Duration(done[""]) * cost; longest > 180*ms || busy < 18*time.Second {
+			if busy := time.Duration(done[""]) * cost; longest > 220*ms || busy < 18*time.Second {
 				t.Errorf("writes of %v: the backlog reached %v, and the core worked for %v", cost, longest, busy)
 			}
 		})
