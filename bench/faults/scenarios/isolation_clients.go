@@ -2,7 +2,6 @@ package scenarios
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -117,6 +116,8 @@ type readTarget struct {
 type patientVersion struct {
 	number  string
 	version uint64
+	// hasOrder is set if the last write is known to have added a birth order.
+	hasOrder bool
 }
 
 func newIsolationClients(nodes []*faults.Node, living []people.Person) *isolationClients {
@@ -128,7 +129,7 @@ func newIsolationClients(nodes []*faults.Node, living []people.Person) *isolatio
 			query := url.Values{"family": {p.Family}, "gender": {p.Gender}, "birthdate": {p.BirthDate}}
 			c.unwritten = append(c.unwritten, readTarget{string(p.Number), query})
 		default:
-			c.writable <- patientVersion{string(p.Number), meta.Get("versionId").Uint()}
+			c.writable <- patientVersion{number: string(p.Number), version: meta.Get("versionId").Uint()}
 		}
 	}
 	return c
@@ -179,7 +180,8 @@ func (c *isolationClients) search(ctx context.Context, i int) (status int) {
 	return status
 }
 
-// write sends a PATCH that changes no searchable field. If set, application replaces the usual one.
+// write sends a PATCH that adds or removes the birth order 1, which neither searches nor duplicate checks use.
+// If set, application replaces the usual one.
 func (c *isolationClients) write(ctx context.Context, i int, application string) (status int) {
 	p := <-c.writable
 	defer func() { c.writable <- p }()
@@ -188,7 +190,10 @@ func (c *isolationClients) write(ctx context.Context, i int, application string)
 			return status
 		}
 	}
-	body := fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 4+p.version%5)
+	body := []byte(`{"patches":[{"op":"add","path":"/multipleBirthInteger","value":1}]}`)
+	if p.hasOrder {
+		body = []byte(`{"patches":[{"op":"remove","path":"/multipleBirthInteger"}]}`)
+	}
 	patch := call.Patch(p.number, strconv.FormatUint(p.version, 10), body)
 	if application != "" {
 		patch.Header.Set("Nhsd-Application-Id", application)
@@ -196,6 +201,7 @@ func (c *isolationClients) write(ctx context.Context, i int, application string)
 	status, version := c.send(ctx, i, patch)
 	if status != http.StatusTooManyRequests {
 		p.version = version
+		p.hasOrder = !p.hasOrder && status == http.StatusOK
 	}
 	return status
 }
