@@ -45,7 +45,7 @@ func monitoringQueries(t *testing.T) (queries []string) {
 // after some event, TestDocumentedMetricsExist checks the name.
 func TestDeployQueriesFitTheMetrics(t *testing.T) {
 	t.Parallel()
-	withCause := regexp.MustCompile(`^vertebra_(certs_|backup_|api_webhook_|api_validation_|api_requests_shed_|storage_damage_|transport_rejected_|cluster_peer_|cluster_follower_)`)
+	withCause := regexp.MustCompile(`^vertebra_(certs_|backup_|api_webhook_|api_validation_|api_requests_shed_|storage_damage_|transport_rejected_|cluster_peer_|cluster_follower_|cluster_leases_given)`)
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "10")
 	_, page := get(t, "http://"+node.admin+"/metrics")
 	lintMetrics(t, page)

@@ -55,7 +55,7 @@ func newMetrics() *metrics {
 		inFlight: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "vertebra_api_requests_in_flight",
 			Help: "Requests in progress."}, []string{"service"}),
 		limit: prometheus.NewGauge(prometheus.GaugeOpts{Name: "vertebra_api_concurrency_limit_requests",
-			Help: "Limit on concurrent requests. It falls while scheduling latency is high."}),
+			Help: "Limit on concurrent reads. It falls while scheduling latency is high."}),
 		coreWait: prometheus.NewGauge(prometheus.GaugeOpts{Name: "vertebra_api_core_wait_seconds",
 			Help: "90th percentile of goroutine scheduling latency in the last interval."}),
 		shed: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_requests_shed_total",
