@@ -46,7 +46,7 @@ func newMonitor(
 	h *shard.Host, t *shard.Table, d *Directory, network *Connections, stalled func() time.Duration,
 ) *Monitor {
 	m := &Monitor{
-		host: h, table: t, directory: d, stalled: stalled, watch: newPeerWatch(h, d, network),
+		host: h, table: t, directory: d, stalled: stalled, watch: newPeerWatch(h, t, d, network),
 		links: health.NewLinks(network, h.Log), lags: health.NewLags(), catchUp: health.NewCatchUp(),
 	}
 	m.bandwidths = health.NewBandwidths(network, m.uptime)

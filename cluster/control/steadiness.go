@@ -14,18 +14,21 @@ import (
 )
 
 // peerWatch feeds a [health.Steadiness], and passes its verdicts to the lease grantors, the log and the metrics. The
-// goroutine that calls check owns steadiness, and publishes an immutable map in verdicts.
+// goroutine that calls check owns steadiness and caughtUp, and publishes an immutable map in verdicts.
 type peerWatch struct {
 	host       *shard.Host
+	table      *shard.Table
 	directory  *Directory
 	network    *Connections
 	metric     *prometheus.Desc
 	steadiness *health.Steadiness
-	verdicts   atomic.Pointer[map[placement.Server]placement.Symptom]
+	// caughtUp is set once all local replicas have been current.
+	caughtUp bool
+	verdicts atomic.Pointer[map[placement.Server]placement.Symptom]
 }
 
-func newPeerWatch(h *shard.Host, d *Directory, network *Connections) *peerWatch {
-	w := &peerWatch{host: h, directory: d, network: network, steadiness: health.NewSteadiness(h.DataCentre)}
+func newPeerWatch(h *shard.Host, t *shard.Table, d *Directory, network *Connections) *peerWatch {
+	w := &peerWatch{host: h, table: t, directory: d, network: network, steadiness: health.NewSteadiness(h.DataCentre)}
 	w.metric = prometheus.NewDesc("vertebra_cluster_peer_unsteady",
 		"1 while this node finds another, or the link to it, intermittent, pausing, lossy or slow.",
 		[]string{"peer", "cause"}, nil)
@@ -72,6 +75,8 @@ func (w *peerWatch) observe(peers []placement.Node) []health.Observation {
 	for _, m := range w.network.members() {
 		members[placement.Server{Node: m.ID, Incarnation: m.Incarnation}.String()] = m
 	}
+	isBehind := func(s *shard.Shard) bool { return s.Local() != nil && s.Serving() == nil }
+	w.caughtUp = w.caughtUp || !slices.ContainsFunc(w.table.Shards(), isBehind)
 	acks := w.host.LeasePeers.TakeAcks()
 	observed := make([]health.Observation, len(peers))
 	for i, n := range peers {
@@ -86,6 +91,7 @@ func (w *peerWatch) observe(peers []placement.Node) []health.Observation {
 			Link:       w.network.Transport.TakeLinkCounts(raft.ServerID(server)),
 			Acks:       acks[raft.ServerID(server)],
 			SlowDisk:   load.Slow && !load.ClockBehind && !load.Stopping && !load.LinkCut,
+			Starting:   !w.caughtUp,
 			Busy:       load.Saturated || members[w.host.Server].Load.Saturated,
 		}
 	}

@@ -22,6 +22,8 @@ type Observation struct {
 	SlowDisk bool
 	// Busy means that the cores of either node are saturated.
 	Busy bool
+	// Starting means that the observer has not caught up since it started. Its own backlog may congest its links.
+	Starting bool
 }
 
 // signal is one kind of evidence against a peer.

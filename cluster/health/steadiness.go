@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/cluster/placement"
+	"vertebra/consensus/transport"
 )
 
 const (
@@ -78,6 +79,9 @@ func (s *Steadiness) record(observed []Observation) {
 			p = &peerRecord{evidence: make([]evidence, len(s.signals))}
 		}
 		next[o.Server] = p
+		if o.Starting {
+			o.Link = transport.LinkCounts{}
+		}
 		p.latest = o
 		switch {
 		case p.settled == settleRounds:

@@ -65,6 +65,7 @@ func TestOnlyTheCulpritIsUnsteady(t *testing.T) {
 	overdueAck := func(o *Observation) { o.Acks.Overdue = 1 }
 	slowDisk := func(o *Observation) { o.SlowDisk = true }
 	busy := func(o *Observation) { o.Busy = true }
+	starting := func(o *Observation) { o.Starting = true }
 	down := func(o *Observation) { o.RoundTrip = 0 }
 	heavyTraffic := func(o *Observation) { o.Link.Bytes = 2 << 20 }
 	restarts := func(second int, o *Observation) {
@@ -77,6 +78,7 @@ func TestOnlyTheCulpritIsUnsteady(t *testing.T) {
 	}{
 		"flapping":                   {faults{"b": every(15, reconnects)}, "[b:intermittent]"},
 		"flapping under load":        {faults{"b": every(15, reconnects, busy)}, "[b:intermittent]"},
+		"the observer's own backlog": {faults{"b": every(5, reconnects, starting)}, "[]"},
 		"one outage":                 {faults{"b": every(50, reconnects)}, "[]"},
 		"restarts":                   {faults{"b": restarts}, "[]"},
 		"pauses":                     {faults{"b": every(5, pauses, latePing)}, "[b:pausing]"},
