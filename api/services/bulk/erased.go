@@ -147,8 +147,8 @@ func (x *exporter) stateAtSince(ctx context.Context, n fhir.Number) (state forme
 			return err
 		}
 		state.merged = note.Merged
-		state.optedOut = note.OptOut != nil && !x.isNew(note.OptOut.version(n))
-		at := slices.IndexFunc(note.Statuses, func(s notedStatus) bool { return !x.isNew(s.version(n)) })
+		state.optedOut = note.OptOut != nil && x.precedesSince(n, *note.OptOut)
+		at := slices.IndexFunc(note.Statuses, func(s notedStatus) bool { return x.precedesSince(n, s.stamp) })
 		state.later = at < 0 && len(note.Statuses) > 0
 		if at >= 0 {
 			then := record.Record{Attributes: note.Statuses[at].Attributes}
@@ -157,7 +157,22 @@ func (x *exporter) stateAtSince(ctx context.Context, n fhir.Number) (state forme
 		}
 		return err
 	})
+	if err != nil || state.into == "" || x.before == nil {
+		return state, err
+	}
+	// A later merge may have an earlier time on a slow clock, but a member had not been merged.
+	reader := memberReader{of: x.before.of, view: x.before.view}
+	member, _, err := reader.has(ctx, n)
+	if member {
+		state.into = ""
+	}
 	return state, err
+}
+
+// precedesSince reports whether a change was made by _since. A backfill that rewrites a version gives it a new log
+// index, but keeps its time.
+func (x *exporter) precedesSince(n fhir.Number, s stamp) bool {
+	return !x.isNew(s.version(n)) || time.UnixMicro(s.Time).Before(x.Since)
 }
 
 // survivorAtSince follows the merges that were in effect at _since.
