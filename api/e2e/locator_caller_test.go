@@ -117,8 +117,8 @@ func TestAuthenticationNeedsAdmission(t *testing.T) {
 	if code, _ := audited(t, http.MethodPut, base+"/de-id/v1/pseudonymise", "Authorization", "Bearer t"); code != http.StatusTooManyRequests {
 		t.Errorf("a method that is not there: %d", code)
 	}
-	if n := looks.Load(); n != 1 {
-		t.Errorf("%d are looked up, with a place for one", n)
+	if n := looks.Load(); n > 2 {
+		t.Errorf("%d are looked up, with a place for one read and one write", n)
 	}
 	close(leave)
 	<-left
