@@ -49,6 +49,41 @@ func (p plan) unsyncedFor() time.Duration {
 	return syncedWithin
 }
 
+// outage is an interval in which a disk completes no sync.
+type outage struct {
+	from, to time.Duration
+	ongoing  bool
+}
+
+// endedBefore reports whether the disk has worked since the given time.
+func (o outage) endedBefore(at time.Duration) bool { return !o.ongoing && o.to < at }
+
+// noteSyncs records whether the machine's disk completes syncs. Outages without time for a sync between them are one.
+func (m *machine) noteSyncs(complete bool) {
+	m.world.mu.Lock()
+	defer m.world.mu.Unlock()
+	now, last := m.world.bus.Now(), &m.lastOutage
+	switch {
+	case complete && last.ongoing:
+		last.to = now
+	case !complete && last.endedBefore(now-m.world.plan.unsyncedFor()):
+		last.from = now
+	}
+	last.ongoing = !complete
+}
+
+// unsyncedFor returns the age of the oldest audit entry that a power failure may lose now. If the disk has only just
+// recovered, the node has had no chance to sync what it wrote before the outage.
+func (m *machine) unsyncedFor() time.Duration {
+	m.world.mu.Lock()
+	defer m.world.mu.Unlock()
+	now, usual := m.world.bus.Now(), m.world.plan.unsyncedFor()
+	if m.lastOutage.endedBefore(now - usual) {
+		return usual
+	}
+	return now - m.lastOutage.from + usual
+}
+
 // isWithin reports whether the read's node responded in one of the intervals.
 func (r auditedRead) isWithin(intervals []loss) bool {
 	return slices.ContainsFunc(intervals, func(l loss) bool { return l.Node == r.Node && l.From <= r.At && r.At <= l.To })

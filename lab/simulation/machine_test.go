@@ -32,6 +32,8 @@ type machine struct {
 
 	disk       *labdisk.Volatile
 	faultyDisk *labdisk.Disk // disk, with faults injected
+	// lastOutage is the latest interval in which the disk completed no sync. The world's lock guards it.
+	lastOutage outage
 	// If set, onSync is called at the start of each sync.
 	onSync atomic.Pointer[func()]
 	// damaged is set once a file has been corrupted. The node may then exit, to repair itself on restart.
@@ -88,6 +90,7 @@ func (m *machine) breakDisk(f labdisk.Faults) {
 	if locksAreWaits {
 		f.FsyncDelay += labdisk.Duration(fsyncTakes)
 	}
+	m.noteSyncs(!f.Hangs && f.WriteError == "")
 	m.world.check(m.faultyDisk.Set(f))
 }
 
@@ -153,7 +156,7 @@ func (m *machine) losePower(unsyncedPercent int, seed uint64, killed bool) {
 	})
 	m.world.check(<-lost)
 	if unsyncedPercent < 100 {
-		m.world.noteLoss(m, m.world.plan.unsyncedFor())
+		m.world.noteLoss(m, m.unsyncedFor())
 	}
 	if node := m.node.Load(); node != nil {
 		node.Host().Background.End() // without transferring leadership

@@ -108,6 +108,9 @@ type encoder struct {
 // files tracks the log's segment files.
 type files struct {
 	file *sharedFile
+	// abandoned is the file on which I/O failed, until it has been synced or has a successor. It may end with entries
+	// whose responses have been sent.
+	abandoned *sharedFile
 	// segments lists the existing segments. The last is the active one.
 	segments []segment
 	next     uint64 // number of the next segment
@@ -252,12 +255,17 @@ func (l *Log) admit() error {
 		return fmt.Errorf("%w: %w", ErrUnwritable, l.failureState.broken)
 	}
 	l.disk.syncBegan.Store(l.elapsed()) // a disk that failed may hang now
+	if l.files.abandoned != nil {
+		// The new header will record this file's length. A file that can never be synced must not stop the log.
+		_ = l.files.abandoned.Sync()
+	}
 	err := l.beginSegment()
 	l.disk.syncBegan.Store(0)
 	if err != nil {
 		l.failureState.broken, l.failureState.retry = err, l.options.Now().Add(retryAfter)
 		return fmt.Errorf("%w: %w", ErrUnwritable, err)
 	}
+	l.releaseAbandoned()
 	l.failureState.broken = nil
 	l.disk.healthy.Store(true)
 	l.logger().Warn("the audit log can be written again")
@@ -344,9 +352,8 @@ func (l *Log) nudge() {
 func (l *Log) fail(err error) {
 	if l.failureState.broken == nil {
 		l.logger().Error("the audit log cannot be written; rejecting requests until the disk recovers", "error", err)
-		if l.files.file != nil {
-			_ = l.files.file.release() // the segment is abandoned anyway
-		}
+		l.files.abandoned = l.files.file
+		l.nudge()
 	}
 	l.disk.healthy.Store(false)
 	l.counts.Failures++

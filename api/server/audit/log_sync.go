@@ -35,6 +35,35 @@ func (l *Log) run() {
 			return
 		}
 		_ = l.flush(false) // Append reports any failure
+		l.syncAbandoned()
+	}
+}
+
+// syncAbandoned syncs the abandoned file, if there is one. If that fails, it makes run try again.
+func (l *Log) syncAbandoned() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	file := l.files.abandoned
+	if file == nil {
+		return
+	}
+	file.users++
+	l.mu.Unlock()
+	err := file.Sync()
+	l.mu.Lock()
+	_ = file.release()
+	if err != nil {
+		l.nudge()
+	} else if l.files.abandoned == file {
+		l.releaseAbandoned()
+	}
+}
+
+// releaseAbandoned releases the abandoned file, if there is one. l.mu must be held.
+func (l *Log) releaseAbandoned() {
+	if l.files.abandoned != nil {
+		_ = l.files.abandoned.release() // its failure has been reported
+		l.files.abandoned = nil
 	}
 }
 
@@ -136,7 +165,7 @@ func (l *Log) rotate() error {
 	l.mu.Unlock()
 	err := old.Sync()
 	l.mu.Lock()
-	_ = old.release()                 // closes the file only if the log has abandoned it
+	_ = old.release()
 	if l.failureState.broken != nil { // an earlier sync failed
 		return errors.Join(ErrUnwritable, l.failureState.broken)
 	}
@@ -235,6 +264,10 @@ func (l *Log) Close() error {
 	close(l.ended)
 	l.syncing.Wait()
 	if file == nil || err != nil {
+		l.syncAbandoned()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.releaseAbandoned()
 		return err
 	}
 	err = file.Sync()

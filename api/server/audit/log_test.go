@@ -178,6 +178,50 @@ func TestPowerFails(t *testing.T) {
 	})
 }
 
+// Entries that were appended just before the disk failed become durable as soon as it allows.
+func TestPowerFailsAfterADiskFailure(t *testing.T) {
+	wait := func(*Log) error {
+		time.Sleep(2 * syncEvery)
+		return nil
+	}
+	for _, c := range []struct {
+		name     string
+		failing  []string
+		recovers bool
+		then     func(*Log) error
+	}{
+		{"only writes fail", []string{"write"}, false, wait},
+		{"the log is idle", []string{"write", "sync"}, true, wait},
+		{"the log resumes", []string{"write", "sync"}, true, (*Log).Ready},
+		{"the log is closed", []string{"write", "sync"}, true, (*Log).Close},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fs := newMemoryFS()
+				l := openLog(t, testOptions(fs))
+				appendAll(t, l, 0, 10)
+				end := time.Now().Add(retryAfter + syncEvery/2)
+				fs.fault = func(op string, n int) (int, error) {
+					if slices.Contains(c.failing, op) && (!c.recovers || time.Now().Before(end)) {
+						return 0, errDisk
+					}
+					return n, nil
+				}
+				if err := l.Append(anAccess(10)); !errors.Is(err, ErrUnwritable) {
+					t.Fatalf("Append returned %v, want ErrUnwritable", err)
+				}
+				time.Sleep(time.Until(end))
+				if err := c.then(l); err != nil {
+					t.Fatal(err)
+				}
+				if report := verified(t, fs.clone(true), Anchor{}); report.Accesses != 10 || len(report.Findings) > 0 {
+					t.Errorf("%d of 10 entries are durable; findings: %v", report.Accesses, report.Findings)
+				}
+			})
+		})
+	}
+}
+
 // All entries are signed within a second, and an idle log then stops writing.
 func TestCheckpointsAreSigned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
