@@ -49,14 +49,14 @@ func (p plan) unsyncedFor() time.Duration {
 	return syncedWithin
 }
 
-// outage is an interval in which a disk completes no sync.
-type outage struct {
+// diskOutage is an interval in which a disk completes no sync.
+type diskOutage struct {
 	from, to time.Duration
 	ongoing  bool
 }
 
 // endedBefore reports whether the disk has worked since the given time.
-func (o outage) endedBefore(at time.Duration) bool { return !o.ongoing && o.to < at }
+func (o diskOutage) endedBefore(at time.Duration) bool { return !o.ongoing && o.to < at }
 
 // noteSyncs records whether the machine's disk completes syncs. Outages without time for a sync between them are one.
 func (m *machine) noteSyncs(complete bool) {

@@ -33,7 +33,7 @@ type machine struct {
 	disk       *labdisk.Volatile
 	faultyDisk *labdisk.Disk // disk, with faults injected
 	// lastOutage is the latest interval in which the disk completed no sync. The world's lock guards it.
-	lastOutage outage
+	lastOutage diskOutage
 	// If set, onSync is called at the start of each sync.
 	onSync atomic.Pointer[func()]
 	// damaged is set once a file has been corrupted. The node may then exit, to repair itself on restart.
