@@ -308,6 +308,11 @@ test("the back office merges two duplicates, undoes the merge and reviews what w
   const page = await open(CLIENTS);
   await follow(page, "Back office");
   await press(page, "Open a pair of duplicates");
+  await page.waitForURL(/\/office\/duplicates\//);
+  // A seed waits only a few seconds for each duplicate check, and the page does not refresh itself.
+  for (let reloads = 0; reloads < 1000 && await page.getByText("PENNYCOOK, Harriet Jean").count() === 0; reloads++) {
+    await page.reload();
+  }
   await shows(page, "PENNYCOOK, Harriet Jean");
   await inspect(page, "office-duplicates");
   await follow(page, "Compare 999 500 0148 and 999 500 0156");
