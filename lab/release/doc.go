@@ -1,0 +1,3 @@
+// Package release tests the command .ci/release, the list of releases, and that the released Go API still exists.
+// It compiles none of the program; package system checks the released commands, routes and data.
+package release
