@@ -163,17 +163,26 @@ func retentionTables() map[string]string {
 	const schedule = "| records | kept | why | setting, in years |\n"
 	const remains = "| records | what remains of an erased person |\n"
 	tables := map[string]string{schedule: "|---|---|---|---|\n", remains: "|---|---|\n"}
+	var rules []string
+	names := map[string][]string{} // by rule, so that records with the same one share a row
 	for _, kind := range Catalogue() {
 		name, r, setting := kind.Description+kind.Internal, kind.Retention, ""
 		if r.Setting.Name != "" {
 			setting = fmt.Sprintf("`%s`, %d to %d ", r.Setting.Name, r.Setting.MinYears, r.Setting.MaxYears)
 		}
 		if len(kind.Tables()) > 0 {
-			tables[schedule] += fmt.Sprintf("| %s | %s | %s | %s|\n", name, r.Period, r.Why, setting)
+			rule := fmt.Sprintf("%s | %s | %s", r.Period, r.Why, setting)
+			if names[rule] == nil {
+				rules = append(rules, rule)
+			}
+			names[rule] = append(names[rule], name)
 		}
 		if r.Remains != "" {
 			tables[remains] += fmt.Sprintf("| %s | %s |\n", name, r.Remains)
 		}
+	}
+	for _, rule := range rules {
+		tables[schedule] += fmt.Sprintf("| %s | %s|\n", strings.Join(names[rule], "; "), rule)
 	}
 	return tables
 }
