@@ -180,18 +180,14 @@ func TestPowerFails(t *testing.T) {
 
 // Entries that were appended just before the disk failed become durable as soon as it allows.
 func TestPowerFailsAfterADiskFailure(t *testing.T) {
-	wait := func(*Log) error {
-		time.Sleep(2 * syncEvery)
-		return nil
-	}
 	for _, c := range []struct {
 		name     string
 		failing  []string
 		recovers bool
-		then     func(*Log) error
+		then     func(*Log) error // if nil, only time passes
 	}{
-		{"only writes fail", []string{"write"}, false, wait},
-		{"the log is idle", []string{"write", "sync"}, true, wait},
+		{"only writes fail", []string{"write"}, false, nil},
+		{"the log is idle", []string{"write", "sync"}, true, nil},
 		{"the log resumes", []string{"write", "sync"}, true, (*Log).Ready},
 		{"the log is closed", []string{"write", "sync"}, true, (*Log).Close},
 	} {
@@ -211,7 +207,9 @@ func TestPowerFailsAfterADiskFailure(t *testing.T) {
 					t.Fatalf("Append returned %v, want ErrUnwritable", err)
 				}
 				time.Sleep(time.Until(end))
-				if err := c.then(l); err != nil {
+				if c.then == nil {
+					time.Sleep(2 * syncEvery)
+				} else if err := c.then(l); err != nil {
 					t.Fatal(err)
 				}
 				if report := verified(t, fs.clone(true), Anchor{}); report.Accesses != 10 || len(report.Findings) > 0 {
