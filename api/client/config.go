@@ -23,6 +23,9 @@ type Config struct {
 	Endpoints []string
 	// If set, TLS has the trusted CAs and the client certificate. It applies to configured and discovered nodes alike.
 	TLS *tls.Config
+	// If set, HTTP2 makes the client use HTTP/2 with servers that offer it over TLS. That needs fewer connections than
+	// the default, HTTP/1.1, but costs a node more CPU time. TLS.NextProtos is ignored.
+	HTTP2 bool
 	// Credentials identifies the caller.
 	Credentials Credentials
 	// EndpointsOnly stops the client from connecting to the other nodes that it discovers. It is implied if the client

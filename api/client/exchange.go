@@ -78,6 +78,7 @@ func (x *exchange) newRequest(ctx context.Context) (*http.Request, error) {
 		out.GetBody = nil
 		if len(x.req.Body) == 0 && (out.Method == http.MethodGet || out.Method == http.MethodHead) {
 			out.Body = io.NopCloser(bytes.NewReader(nil))
+			out.TransferEncoding = []string{"identity"} // saves the goroutine with which net/http would probe the body
 		}
 	}
 	return out, nil

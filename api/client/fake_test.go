@@ -32,8 +32,7 @@ type fakeCluster struct {
 	t       *testing.T
 	config  Config
 	servers sync.Map // fakeServer by host
-	// http1 and clientAuth apply to the servers that start afterwards.
-	http1      bool
+	// clientAuth applies to the servers that start afterwards.
 	clientAuth tls.ClientAuthType
 
 	mu      sync.Mutex
@@ -92,8 +91,8 @@ func (f *fakeCluster) start(host string) fakeServer {
 	listener := bufconn.Listen(1 << 20)
 	config := &http.Server{Handler: f, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	server := fakeServer{&httptest.Server{Listener: keepAliveListener{listener}, Config: config}, listener}
-	server.EnableHTTP2 = !f.http1
-	server.TLS = &tls.Config{ClientAuth: f.clientAuth}
+	server.EnableHTTP2 = true
+	server.TLS = &tls.Config{ClientAuth: f.clientAuth, NextProtos: []string{"h2", "http/1.1"}}
 	server.StartTLS()
 	f.servers.Store(host, server)
 	f.t.Cleanup(func() { f.kill(host) })

@@ -110,8 +110,9 @@ func (p *pool) attempt(ctx context.Context, c *call, endpoint string) (_ *Respon
 	}
 	c.endpoint = endpoint
 	x := &exchange{endpoint: endpoint, req: req, timeout: p.config.AttemptTimeout}
-	// A signature is valid once, and a GET that starts an export must not start two.
-	x.singleUse = c.sign != nil || req.Method == http.MethodGet && !req.repeatable()
+	// A signature is valid once, and a GET that starts an export must not start two. Over HTTP/1.1, net/http would also
+	// repeat any other GET on each idle connection in turn, beyond MaxAttempts and without OnRetry.
+	x.singleUse = c.sign != nil || req.Method == http.MethodGet && (!req.repeatable() || !p.config.HTTP2)
 	start := time.Now()
 	resp, err := p.sendWatched(ctx, c, x)
 	if err != nil {

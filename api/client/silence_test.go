@@ -38,11 +38,7 @@ func simulateFaults(t *testing.T, test func(*testing.T, *fakeCluster, *faultyNet
 	for _, major := range []int{1, 2} {
 		t.Run(fmt.Sprint("HTTP", major), func(t *testing.T) {
 			simulate(t, func(t *testing.T, f *fakeCluster) {
-				for _, host := range []string{n1, n2, n3} {
-					f.kill(host)
-					f.http1 = major == 1
-					f.start(host)
-				}
+				f.config.HTTP2 = major == 2
 				network, dial := &faultyNetwork{pausedUntil: map[string]time.Time{}}, f.config.DialContext
 				f.config.DialContext = func(ctx context.Context, _, host string) (net.Conn, error) {
 					conn, err := dial(ctx, "tcp", host)

@@ -11,6 +11,10 @@ import (
 	"time"
 )
 
+// maxIdleConnections limits the idle connections to one host. HTTP/1.1 needs one for each concurrent request, and every
+// connection that the pool drops costs the next burst a TLS handshake.
+const maxIdleConnections = 1024
+
 // transport is the http.RoundTripper below Config.WrapTransport. It keeps a pool of connections for each host, so that
 // the client can discard those of one node and keep the others.
 //
@@ -38,6 +42,10 @@ func newTransport(config Config) *transport {
 		t.config.DialContext = (&net.Dialer{Timeout: 3 * time.Second}).DialContext
 	}
 	t.config.TLS = cloneTLS(config.TLS)
+	if config.TLS != nil {
+		// net/http adds "h2" to a configuration that the program also uses elsewhere, and a server would select it.
+		t.config.TLS.NextProtos = nil
+	}
 	if config.TLS != nil && config.TLS.GetClientCertificate != nil {
 		get := t.config.TLS.GetClientCertificate
 		t.config.TLS.GetClientCertificate = func(info *tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -62,8 +70,8 @@ func (t *transport) poolFor(host string) hostPool {
 			DialContext:         t.config.DialContext,
 			TLSClientConfig:     t.config.TLS.Clone(),
 			TLSHandshakeTimeout: 10 * time.Second,
-			ForceAttemptHTTP2:   true,
-			MaxIdleConnsPerHost: 1024,
+			ForceAttemptHTTP2:   t.config.HTTP2,
+			MaxIdleConnsPerHost: maxIdleConnections,
 			IdleConnTimeout:     time.Minute, // a node closes idle connections after two
 			// Pings detect a dead machine. TCP alone would keep its connection in use for about 15 minutes.
 			HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},

@@ -125,3 +125,36 @@ func TestRenewedCertificateIsPresented(t *testing.T) {
 		expect("third")
 	})
 }
+
+func TestHTTPVersionIgnoresTheTLSConfiguration(t *testing.T) {
+	simulateFaults(t, func(t *testing.T, f *fakeCluster, _ *faultyNetwork) {
+		f.config.TLS.NextProtos = []string{"h2", "http/1.1"}
+		if _, err := f.connect().Do(t.Context(), read); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestBurstsReuseTheirConnections(t *testing.T) {
+	simulateFaults(t, func(t *testing.T, f *fakeCluster, network *faultyNetwork) {
+		f.config.DisableDiscovery, f.latency = true, map[string]time.Duration{n1: time.Millisecond}
+		c := f.connect()
+		burst := func() (opened int) {
+			var callers sync.WaitGroup
+			for range 32 {
+				callers.Go(func() {
+					if _, err := c.Do(t.Context(), read); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			callers.Wait()
+			time.Sleep(time.Second)
+			network.each(func(*faultyConn) { opened++ })
+			return opened
+		}
+		if first, second := burst(), burst(); second != first {
+			t.Errorf("the second burst opened %d connections", second-first)
+		}
+	})
+}
