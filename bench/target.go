@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -21,6 +22,8 @@ type Target struct {
 	Admin string
 	// If set, TLS secures the connections to HTTP and GRPC.
 	TLS *tls.Config
+	// If set, HTTP2 selects HTTP/2 instead of HTTP/1.1. It needs TLS.
+	HTTP2 bool
 	// Token is a bearer token; empty sends none.
 	Token string
 	// Header holds gateway identity headers. It is sent with each request, as metadata over gRPC.
@@ -125,13 +128,41 @@ func (t Target) url() string {
 // clientConfig configures a client that sends the worker's requests to this node only.
 func (t Target) clientConfig() client.Config {
 	return client.Config{
-		Endpoints: []string{t.url()}, EndpointsOnly: true, DisableDiscovery: true, TLS: t.TLS, DialContext: t.dial,
-		MaxAttempts: max(t.Attempts, 1),
+		Endpoints: []string{t.url()}, EndpointsOnly: true, DisableDiscovery: true, DialContext: t.dial,
+		TLS: t.httpTLS(), HTTP2: t.HTTP2, MaxAttempts: max(t.Attempts, 1),
 		Credentials: client.Credentials{
 			Header:      t.Header,
 			AccessToken: func(ctx context.Context) (string, error) { return t.token(ctx, call.Worker) },
 		},
 	}
+}
+
+var errNoHTTP2 = errors.New("the server does not offer HTTP/2")
+
+// httpTLS returns the TLS configuration for HTTP. It prevents a fallback to HTTP/1.1, which the report would not show.
+func (t Target) httpTLS() *tls.Config {
+	if !t.HTTP2 {
+		return t.TLS
+	}
+	config := t.TLS.Clone()
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		if state.NegotiatedProtocol != "h2" {
+			return errNoHTTP2
+		}
+		return nil
+	}
+	return config
+}
+
+// HTTPVersion describes the HTTP connections for a report.
+func (t Target) HTTPVersion() string {
+	switch {
+	case t.TLS == nil:
+		return "HTTP/1.1 without TLS"
+	case t.HTTP2:
+		return "HTTP/2 with TLS"
+	}
+	return "HTTP/1.1 with TLS"
 }
 
 // token returns a caller's bearer token, or "" if there is none.

@@ -79,6 +79,7 @@ func (s *Stage) runInterval(ctx context.Context, in interval) (outcome.Phase, er
 	defer observers.Wait()
 	defer stop()
 	observers.Go(func() { s.reportProgress(running) })
+	observers.Go(func() { s.runControl(running) })
 	if s.plan.WarmUp > 0 && in.warm {
 		if _, err := drive.Run(ctx, s.clients, s.paced(in.rate, s.plan.WarmUp, true), s.plan.WarmUp); err != nil {
 			return outcome.Phase{}, err
@@ -89,6 +90,7 @@ func (s *Stage) runInterval(ctx context.Context, in interval) (outcome.Phase, er
 	start := reading{s.read(ctx), ownCPU(), time.Now()}
 	end, stopFaults := start.at.Add(in.length), s.startFaults(ctx, start.at)
 	s.recorder.Begin()
+	s.takeControl() // discards the warm-up
 	observers.Go(func() {
 		for ; len(in.names) > 1; in.names = in.names[1:] {
 			// A stalled server delays a reading, so the remaining phases share the remaining time.
@@ -127,11 +129,11 @@ type reading struct {
 
 // endPhase adds the phase since start to the run, and returns the start of a phase that follows without a gap.
 func (s *Stage) endPhase(ctx context.Context, name string, rate float64, start reading) reading {
-	now, operations := time.Now(), s.recorder.End()
+	now, operations, control := time.Now(), s.recorder.End(), s.takeControl()
 	end := reading{s.read(ctx), ownCPU(), now}
 	phase := outcome.Phase{
 		Name: name, Began: s.recorder.Since(start.at), Seconds: now.Sub(start.at).Seconds(), Rate: rate,
-		Clients: s.plan.Load.Clients, Operations: operations,
+		Clients: s.plan.Load.Clients, Operations: operations, Control: control,
 		ClientCPU: float64(end.clientCPU-start.clientCPU) / float64(time.Microsecond),
 	}
 	for i, server := range s.servers() {

@@ -22,6 +22,11 @@ type Plan struct {
 	Token string
 	// If set, TLS secures the connections to the client ports of Running, and AdminTLS those to their admin ports.
 	TLS, AdminTLS *tls.Config `json:"-"`
+	// If set, HTTP2 selects HTTP/2 instead of HTTP/1.1. It needs TLS.
+	HTTP2 bool `json:",omitempty"`
+	// If set, ControlRate is the rate of a [bench.Control], whose server ControlCommand starts.
+	ControlRate    float64  `json:",omitempty"`
+	ControlCommand []string `json:"-"`
 	// Attempts limits the attempts of each request. Zero means one.
 	Attempts int `json:",omitempty"`
 
@@ -60,7 +65,7 @@ type Node struct {
 func (p Plan) target(n Node) bench.Target {
 	return bench.Target{
 		HTTP: n.HTTP, GRPC: n.GRPC, Admin: n.Admin, DataCentre: n.DataCentre, TLS: p.TLS, MaxAge: p.MaxAge,
-		Attempts: p.Attempts,
+		Attempts: p.Attempts, HTTP2: p.HTTP2,
 	}
 }
 
@@ -81,7 +86,7 @@ func (p Plan) settings(system string, nodes []bench.Target) outcome.Settings {
 		System: system, Workload: p.Load.Mix.Name, Client: client, Clients: p.Load.Clients, Rate: p.Rate,
 		People: p.Load.People, Seed: p.Load.Seed, Nodes: len(nodes), WarmUp: p.WarmUp.Seconds(), Measure: p.Measure.Seconds(),
 		Freshness: "linearizable", Links: p.Links, Command: p.Command, NationalDensity: p.Load.NationalDensity,
-		Years: p.Load.Years,
+		Years: p.Load.Years, HTTP: p.target(Node{}).HTTPVersion(),
 	}
 	if p.MaxAge > 0 {
 		s.Freshness = "max-age=" + p.MaxAge.String()

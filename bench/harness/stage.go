@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os/exec"
 	"time"
 
 	"vertebra/bench"
@@ -28,6 +29,9 @@ type Stage struct {
 	samples  *samples
 	began    time.Time
 	run      outcome.Run
+	// control and controlServer are set if the plan has a ControlRate.
+	control       *bench.Control
+	controlServer *exec.Cmd
 	// If set, signOut ends the sessions of the profile's callers.
 	signOut func()
 	// progress ticks when a progress message is due.
@@ -47,6 +51,9 @@ func Prepare(ctx context.Context, p Plan) (s *Stage, err error) {
 	}()
 	targets, err := s.targets(ctx)
 	if err != nil {
+		return s, err
+	}
+	if err := s.startControl(ctx, targets[0]); err != nil {
 		return s, err
 	}
 	s.began, s.progress = time.Now(), time.Tick(progressEvery)
@@ -70,6 +77,7 @@ func (s *Stage) Close() (err error) {
 		close(s.samples.end)
 		s.samples.done.Wait()
 	}
+	s.stopControl()
 	if s.load != nil {
 		s.load.Close()
 	}

@@ -78,7 +78,7 @@ func differingSetting(a, b Run) string {
 		return "their patients"
 	case x.Measure != y.Measure:
 		return "the length of the measurement"
-	case x.Client != y.Client:
+	case x.Client != y.Client, x.HTTP != y.HTTP && x.HTTP != "" && y.HTTP != "":
 		return "their protocol"
 	case x.Freshness != y.Freshness:
 		return "the freshness of reads"

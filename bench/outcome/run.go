@@ -73,6 +73,8 @@ type Settings struct {
 	// Client is the protocol: http, grpc, unary, stream.
 	Client  string `json:"client"`
 	Clients int    `json:"clients"`
+	// HTTP describes the HTTP connections, such as "HTTP/2 with TLS". Older results lack it.
+	HTTP string `json:"http,omitempty"`
 	// Rate is the offered operations per second, or 0 for a closed loop.
 	Rate float64 `json:"rate_per_s,omitempty"`
 	// People is the number of loaded patients. Seed generates both them and the operations.
@@ -124,6 +126,9 @@ type Phase struct {
 	Clients int     `json:"clients"`
 	// Operations are counted by name and data centre, and in a merged run also by generator.
 	Operations []Operation `json:"operations"`
+	// If set, Control holds the generator's requests to a bare HTTP server, which count in no total. In a merged run,
+	// only the parts have it.
+	Control *Operation `json:"control,omitempty"`
 	// Servers are the system's processes.
 	Servers []Process `json:"servers,omitempty"`
 	// ClientCPU is the benchmark's own CPU time in microseconds.

@@ -35,10 +35,10 @@ func generatorTable(r outcome.Run) [][]string {
 	return table
 }
 
-// writeGenerators writes the table of generators for a terminal.
-func writeGenerators(b *strings.Builder, r outcome.Run) {
+// writeAligned writes a table for a terminal.
+func writeAligned(b *strings.Builder, table [][]string) {
 	w := tabwriter.NewWriter(b, 0, 0, 2, ' ', 0)
-	for _, row := range generatorTable(r) {
+	for _, row := range table {
 		fmt.Fprintln(w, strings.Join(row, "\t"))
 	}
 	_ = w.Flush() // a Builder never fails

@@ -18,7 +18,7 @@ var (
 	wordPattern = regexp.MustCompile(`^[\w./:,=+-]+$`)
 )
 
-// WriteMarkdown writes one section per run, with its command, result and a table of its rates or operations. If the
+// WriteMarkdown writes one section per run, with its data centres, command, result, and rates or operations. If the
 // runs differ in build, date or machine, each section states its own.
 func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 	text := func(s string) string {
@@ -35,6 +35,17 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 		}
 		b.WriteString("|\n")
 	}
+	writeTable := func(table [][]string) {
+		if table == nil {
+			return
+		}
+		line(table[0]...)
+		b.WriteString(strings.Repeat("|---", len(table[0])) + "|\n")
+		for _, row := range table[1:] {
+			line(row...)
+		}
+		b.WriteString("\n")
+	}
 	mixed := slices.ContainsFunc(runs, func(r outcome.Run) bool { return measured(r) != measured(runs[0]) })
 	for i, r := range runs {
 		if i == 0 && mixed {
@@ -43,6 +54,10 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 			b.WriteString(measured(r) + "\n")
 		}
 		fmt.Fprintf(&b, "\n## %s\n\n", text(describe(r)))
+		writeTable(centreTable(r))
+		if waits := waitsText(r); waits != "" {
+			fmt.Fprintf(&b, "Share of %s: %s.\n\n", waitsLabel, text(waits))
+		}
 		if words := slices.Clone(r.Settings.Command); len(words) > 0 {
 			for k, word := range words {
 				if !wordPattern.MatchString(word) {
@@ -55,14 +70,7 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 			b.WriteString(measured(r) + " ")
 		}
 		fmt.Fprintf(&b, "%s.\n\n", resultOf(r))
-		if table := generatorTable(r); table != nil {
-			line(table[0]...)
-			b.WriteString(strings.Repeat("|---", len(table[0])) + "|\n")
-			for _, row := range table[1:] {
-				line(row...)
-			}
-			b.WriteString("\n")
-		}
+		writeTable(generatorTable(r))
 		if differ(r.Phases) {
 			b.WriteString("| phase | offered/s | completed/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
 			for _, p := range r.Phases {
@@ -76,7 +84,7 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 			}
 		}
 		notes := slices.Clone(r.Findings)
-		for _, fact := range waitFacts(r) {
+		for _, fact := range causeFacts(r) {
 			notes = append(notes, fact[0]+": "+fact[1])
 		}
 		for _, m := range r.Marks {

@@ -43,6 +43,8 @@ type shownRun struct {
 	Result         result
 	Facts          [][2]string
 	Findings       []string
+	Centres        [][]string
+	Waits          string
 	Generators     [][]string
 	Rows           []row
 	DataCentres    []row
@@ -55,6 +57,7 @@ type shownRun struct {
 func show(i int, r outcome.Run) shownRun {
 	s := shownRun{Title: fmt.Sprintf("%d. %s", i+1, describe(r)), Started: r.Environment.Started.Format(time.RFC3339), Findings: r.Findings, Result: resultOf(r),
 		Rows: rows(r.Phases, false), Command: r.Settings.Command, Generators: generatorTable(r)}
+	s.Centres, s.Waits = centreTable(r), waitsText(r)
 	if several(r) {
 		s.DataCentres = rows(r.Phases, true)
 	}
@@ -64,7 +67,7 @@ func show(i int, r outcome.Run) shownRun {
 		{"warm-up, measured", fmt.Sprintf("%g s, %g s", r.Settings.WarmUp, r.Settings.Measure)},
 		{"server CPU", costText(r.Phases)},
 	}
-	s.Facts = append(s.Facts, waitFacts(r)...)
+	s.Facts = append(s.Facts, causeFacts(r)...)
 	for _, l := range r.Settings.Links {
 		s.Facts = append(s.Facts, [2]string{"link " + l.From + " to " + l.To, fmt.Sprintf("%g ms, jitter %g ms, loss %g %%", l.Delay, l.Jitter, l.Loss*100)})
 	}

@@ -51,11 +51,10 @@ func (r result) String() string {
 		r.Answered, offered, r.P50, r.P99, r.CPU, r.Retries, r.Failed)
 }
 
-// waitFacts returns labels and texts that say what the servers' reads waited for. The slowest reads come first.
-func waitFacts(r outcome.Run) (facts [][2]string) {
-	if waits := waitsText(r); waits != "" {
-		facts = append(facts, [2]string{"reads and searches that waited for another data centre", waits})
-	}
+const waitsLabel = "reads and searches that waited for another data centre"
+
+// causeFacts returns labels and texts that say what the servers' reads waited for. The slowest reads come first.
+func causeFacts(r outcome.Run) (facts [][2]string) {
 	times, below := r.ReadTimes(), "or more"
 	for _, from := range slices.Backward(slices.Sorted(maps.Keys(times))) {
 		label := fmt.Sprintf("reads and searches of %d ms %s in the server", from, below)

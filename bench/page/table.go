@@ -103,11 +103,12 @@ func milliseconds(d time.Duration) string {
 	return fmt.Sprintf("%.0f", v)
 }
 
-// WriteText writes a run for a terminal: its result in one line, then a line for each operation.
+// WriteText writes a run for a terminal: its result in one line, then a line for each kind and operation.
 func WriteText(w io.Writer, r outcome.Run) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n%s\n", resultOf(r), describe(r))
-	writeGenerators(&b, r)
+	writeAligned(&b, centreTable(r))
+	writeAligned(&b, generatorTable(r))
 	if len(r.Phases) > 1 && differ(r.Phases) {
 		fmt.Fprintf(&b, "%-12s %10s %10s %9s %9s %10s %8s\n", "", "offered/s", "ops/s", "p50 ms", "p99 ms", "CPU µs/op", "unsent")
 		for _, p := range r.Phases {
@@ -138,7 +139,10 @@ func WriteText(w io.Writer, r outcome.Run) error {
 	if cpu > 0 && r.DeferredCPU > 0 {
 		fmt.Fprintf(&b, "%.1f µs per operation with deferred work\n", outcome.CPUPerOperation(r.Phases...)*(1+r.DeferredCPU/cpu))
 	}
-	for _, fact := range waitFacts(r) {
+	if waits := waitsText(r); waits != "" {
+		fmt.Fprintf(&b, "%s: %s\n", waitsLabel, waits)
+	}
+	for _, fact := range causeFacts(r) {
 		fmt.Fprintf(&b, "%s: %s\n", fact[0], fact[1])
 	}
 	for _, s := range r.Findings {
@@ -195,6 +199,9 @@ func describe(r outcome.Run) string {
 	}
 	if len(s.Links) > 0 {
 		text += ", simulated delays between data centres"
+	}
+	if s.HTTP != "" {
+		text += ", " + s.HTTP
 	}
 	return text
 }

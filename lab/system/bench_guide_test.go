@@ -32,6 +32,7 @@ func TestBenchmarkingGuide(t *testing.T) {
 		for _, command := range regexp.MustCompile(`(?m)^vertebra .*`).FindAllString(commands, -1) {
 			if strings.HasPrefix(command, "vertebra bench run") {
 				command += " --clients 2 --capacity-share 0 --warm-up 0s --measure 500ms --turns 2"
+				command = strings.Replace(command, "--control-rate", "--http-version 2 --control-rate", 1)
 			}
 			wg.Go(func() {
 				cmd := exec.CommandContext(t.Context(), binary, strings.Fields(command)[1:]...)
@@ -44,7 +45,7 @@ func TestBenchmarkingGuide(t *testing.T) {
 		wg.Wait()
 	}
 	report := string(resultOf(os.ReadFile(filepath.Join(dir, "report.html"))).must(t))
-	for _, want := range []string{"<td>generator 0 (leeds)</td>", "<td>generator 1 (london)</td>"} {
+	for _, want := range []string{"<td>generator 0 (leeds)</td>", "<td>generator 1 (london)</td>", "HTTP/2 with TLS"} {
 		if !strings.Contains(report, want) {
 			t.Errorf("the report has no %s", want)
 		}

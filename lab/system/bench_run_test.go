@@ -11,6 +11,7 @@ import (
 	"vertebra/bench/outcome"
 	"vertebra/cmd/vertebra/benchcmd"
 	"vertebra/cmd/vertebra/cli"
+	"vertebra/lab/testenv"
 )
 
 // Invalid flags are reported by name before any process starts.
@@ -36,6 +37,9 @@ func TestBenchRunUsageErrors(t *testing.T) {
 		{"run --break everything", "--break"},
 		{"run --http 127.0.0.1:1", "--grpc"},
 		{"run --http 192.0.2.1:1 --grpc 127.0.0.1:2", "--http"},
+		{"run --http-version 3", "--http-version"},
+		{"run --http-version 2", "set --certs"},
+		{"run --control-rate -1", "--control-rate"},
 		{"run --attempts 11", "--attempts"},
 		{"run --profile no-such-file", "--http"},
 		{"run --binary no-such-file", "--binary"},
@@ -148,4 +152,18 @@ func TestBenchRunFailsWithItsOperations(t *testing.T) {
 	if status != cli.ExitFindings || !strings.Contains(p.err.String(), "the rate was not sustained") {
 		t.Errorf("a rate that nobody holds: status %d, %s%s", status, p.out.String(), p.err.String())
 	}
+}
+
+func TestBenchRunMeasuresAControl(t *testing.T) {
+	binary, address, dir := builtBinary(t), startReads(t, 40), t.TempDir()
+	testenv.Eventually(t, "a control request completes within a run", func() bool {
+		runIn(t, dir, binary, "bench", "run", "--http", address, "--grpc", address, "--people", "40",
+			"--clients", "1", "--warm-up", "0s", "--turns", "1", "--measure", "300ms", "--control-rate", "100",
+			"--json", "run.json")
+		control := resultOf(outcome.ReadFile(filepath.Join(dir, "run.json"))).must(t).Phases[0].Control
+		if control == nil || control.Wrong() > 0 {
+			t.Fatalf("control: %+v", control)
+		}
+		return control.Count > 0
+	})
 }

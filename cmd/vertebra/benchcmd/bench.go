@@ -74,7 +74,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 	addGroup(cmd, "Measuring", measuring...)
 	addGroup(cmd, "Checking", checking...)
 	addGroup(cmd, "Reporting", p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand())
-	cmd.AddCommand(p.benchReadersCommand())
+	cmd.AddCommand(p.benchReadersCommand(), p.benchControlCommand())
 	return cmd
 }
 

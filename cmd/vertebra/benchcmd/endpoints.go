@@ -114,7 +114,9 @@ func (s *runSettings) planRunning(plan *harness.Plan, flags *pflag.FlagSet) (f c
 		"must list as many addresses as --http")
 	f.Check(len(s.Admin) == len(s.HTTP) || len(s.Admin) == 0, "admin", "must list as many addresses as --http")
 	f.Check(s.Running() || s.Access.Profile == "" && s.Access.Certs == "", "http", "is required with --profile or --certs")
-	plan.Attempts = s.Attempts
+	plan.Attempts, plan.HTTP2 = s.Attempts, s.HTTPVersion == "2"
+	f.Check(plan.HTTP2 || s.HTTPVersion == "1.1", "http-version", "%q is not 1.1 or 2", s.HTTPVersion)
+	f.Check(!plan.HTTP2 || s.Access.Certs != "", "http-version", "nodes offer HTTP/2 only with TLS: set --certs")
 	plan.TLS, plan.AdminTLS = s.Access.loadTLS(&f)
 	for i, address := range s.HTTP {
 		n := harness.Node{HTTP: address}

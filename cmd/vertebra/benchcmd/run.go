@@ -64,9 +64,11 @@ type runSettings struct {
 	JSON     string        `koanf:"json"`
 	HTML     string        `koanf:"html"`
 
-	Attempts  int               `koanf:"attempts"`
-	Access    accessSettings    `koanf:",squash"`
-	Generator generatorSettings `koanf:",squash"`
+	HTTPVersion string            `koanf:"http-version"`
+	ControlRate float64           `koanf:"control-rate"`
+	Attempts    int               `koanf:"attempts"`
+	Access      accessSettings    `koanf:",squash"`
+	Generator   generatorSettings `koanf:",squash"`
 	// markdown is set only by bench report.
 	markdown bool
 }
@@ -98,6 +100,10 @@ Without --rate, the load is a closed loop: each client sends its next request wh
 response. With --rate, operations arrive on schedule even if all clients are busy, and latency
 includes the wait. --steps runs several rates. --search finds the highest rate that meets
 --p99-reads and --p99-writes.
+
+With --control-rate 50, the generator also calls a local server that does no work, with the same
+HTTP version and use of TLS. The report shows that latency and the generator's own lateness, and
+subtracts neither.
 
 To run several generators, give them the same --generators and --start-at, and each its own
 --generator. --rate and --clients apply to each one. 'vertebra bench report' merges their results.
@@ -131,6 +137,8 @@ be sustained.`,
 	addGeneratorFlags(flags)
 	addAccessFlags(flags, "file from 'vertebra bench prepare', with the patients and credentials for the --http nodes")
 	flags.Int("attempts", 0, "attempts per request, all at the same node; streams make one (default 1, or 3 with --profile)")
+	flags.String("http-version", "1.1", "HTTP version: 1.1, or 2 with --certs")
+	flags.Float64("control-rate", 0, "requests per second to a bare HTTP server, as a control for the latencies")
 	flags.StringSlice("steps", nil, "rates to run in sequence")
 	flags.Float64("capacity-share", 0, "measure the capacity in a closed loop, then offer this share of it, such as 0.5")
 	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
@@ -150,7 +158,7 @@ be sustained.`,
 	flags.String("html", "", "write an HTML report to this file")
 	cmd.RunE = cli.WithSettings(p.Program, func(s *runSettings) (harness.Plan, error) {
 		plan, err := s.plan(p)
-		invalid := append(s.planRunning(&plan, flags), s.planGenerator(&plan)...)
+		invalid := slices.Concat(s.planRunning(&plan, flags), s.planGenerator(&plan), s.planControl(&plan))
 		return plan, errors.Join(err, errors.Join(invalid...))
 	}, p.runWorkload)
 	return cmd

@@ -1,0 +1,77 @@
+package page
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"vertebra/bench/outcome"
+)
+
+// The rows of the table of data centres that are not kinds of operation.
+const controlRow, latenessRow = "control", "lateness"
+
+// centreTable returns the headings, and rows for the reads, searches, writes and controls of each data centre.
+func centreTable(r outcome.Run) [][]string {
+	sums := centreSums{}
+	if r.Parts == nil {
+		sums.addGenerator(r)
+	}
+	for _, part := range r.Parts {
+		sums.addGenerator(part.Run)
+	}
+	table := [][]string{{"in", "kind", "count", "p50 ms", "p99 ms", "failed"}}
+	kinds := []outcome.Kind{outcome.KindRead, outcome.KindSearch, outcome.KindWrite, controlRow, latenessRow}
+	for _, centre := range slices.Sorted(maps.Keys(sums)) {
+		for _, kind := range kinds {
+			sum := outcome.Phase{Operations: sums[centre][kind]}
+			if sum.Successes()+sum.Wrong() == 0 {
+				continue
+			}
+			latency := sum.Latency()
+			table = append(table, []string{
+				centre, string(kind), number(float64(sum.Successes())),
+				percentile(latency, 50), percentile(latency, 99), fmt.Sprint(sum.Wrong()),
+			})
+		}
+	}
+	return table
+}
+
+// centreSums groups results by data centre and kind.
+type centreSums map[string]map[outcome.Kind][]outcome.Operation
+
+// addGenerator adds one generator's results. If its clients are in several data centres, its controls belong to none of
+// them, and its operations are divided only if there are delays between them.
+func (s centreSums) addGenerator(r outcome.Run) {
+	own := ""
+	if r.Generator != nil {
+		own = r.Generator.DataCentre
+	} else if len(r.Settings.DataCentres) == 1 {
+		own = r.Settings.DataCentres[0]
+	}
+	for _, p := range r.Phases {
+		for _, o := range p.Operations {
+			centre := own
+			if len(r.Settings.Links) > 0 {
+				centre = o.DataCentre
+			}
+			s.add(centre, o.Kind, o)
+		}
+		if p.Control != nil {
+			s.add(own, controlRow, *p.Control)
+		}
+		if p.Lateness != nil {
+			s.add(own, latenessRow, outcome.Operation{Count: p.Lateness.Count(), Latency: *p.Lateness})
+		}
+	}
+}
+
+func (s centreSums) add(centre string, kind outcome.Kind, o outcome.Operation) {
+	centre = cmp.Or(centre, "all")
+	if s[centre] == nil {
+		s[centre] = map[outcome.Kind][]outcome.Operation{}
+	}
+	s[centre][kind] = append(s[centre][kind], o)
+}
