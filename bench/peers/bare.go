@@ -27,7 +27,7 @@ func (b *bare) name() string { return "bare" }
 
 func (b *bare) start(ctx context.Context, dir string, addresses []string) (err error) {
 	b.address = addresses[0]
-	b.server, err = runSelf(ctx, dir, b.address, bareFlag, filepath.Join(dir, "bare"), b.address)
+	b.server, err = runSelf(ctx, security{}, dir, b.address, bareFlag, filepath.Join(dir, "bare"), b.address)
 	return err
 }
 

@@ -24,25 +24,26 @@ const maxResponseBytes = 4 << 20
 
 // fhirClient reads and searches over HTTP as a healthcare worker. Every system with a FHIR API gets the same requests.
 type fhirClient struct {
-	http    *http.Client
-	address string
+	http     *http.Client
+	security security
+	address  string
 	// If bounded is set, the client accepts results that are up to five seconds stale.
 	bounded bool
 }
 
 // fhirClients spreads n clients over the addresses. T is an interface that *fhirClient implements.
-func fhirClients[T any](addresses []string, n int, bounded bool) (clients []T, closeAll func(), err error) {
-	transport := &http.Transport{MaxIdleConnsPerHost: n, DisableCompression: true}
+func fhirClients[T any](sec security, addresses []string, n int, bounded bool) (clients []T, closeAll func(), _ error) {
+	shared := sec.httpClient(n)
 	for k := range n {
-		c := &fhirClient{&http.Client{Transport: transport}, addresses[k%len(addresses)], bounded}
+		c := &fhirClient{shared, sec, addresses[k%len(addresses)], bounded}
 		clients = append(clients, any(c).(T))
 	}
-	return clients, transport.CloseIdleConnections, nil
+	return clients, shared.CloseIdleConnections, nil
 }
 
 // get returns the body of a successful response.
 func (c *fhirClient) get(ctx context.Context, uri string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.address+uri, nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.security.url(c.address)+uri, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -67,6 +66,11 @@ type settings struct {
 	leases bool
 	// If leads is set, clients send writes directly to the leader.
 	leads bool
+	// If imports is set, Vertebra imports the records instead of loading them.
+	imports bool
+	// If tls is set, compare generates security.
+	tls      bool
+	security security
 }
 
 func (s settings) measure() time.Duration { return time.Duration(s.Seconds) * time.Second }
@@ -77,10 +81,10 @@ func serve(arguments []string) {
 	switch {
 	case len(arguments) == 3 && arguments[0] == bareFlag:
 		err = serveBare(arguments[1], arguments[2])
-	case len(arguments) == 3 && arguments[0] == handlerFlag:
-		err = serveHandler(arguments[1], arguments[2])
-	case len(arguments) == 2 && arguments[0] == floorFlag:
-		err = http.ListenAndServe(arguments[1], floorHandler())
+	case len(arguments) == 4 && arguments[0] == handlerFlag:
+		err = serveHandler(arguments[1], arguments[2], arguments[3])
+	case len(arguments) == 3 && arguments[0] == floorFlag:
+		err = listenAndServe(arguments[1], arguments[2], floorHandler())
 	default:
 		return
 	}
@@ -131,7 +135,9 @@ func parse(arguments []string) (s settings, err error) {
 	flags.StringVar(&s.binary, "binary", "", "the program to measure; by default it is built from the folder above")
 	flags.BoolVar(&s.leads, "leaders", true, "gRPC clients of vertebra and etcd write to the leader; otherwise each writes to its own node")
 	flags.BoolVar(&s.leases, "read-leases", true, "vertebra answers linearizable reads by leases; without them every read is proved, as etcd's are")
-	flags.IntVar(&s.shards, "shards", 1, "shards of vertebra; one, as the others have one log: each is a raft group, and two cores have work for one")
+	flags.IntVar(&s.shards, "shards", 1, "shards of vertebra, or 0 for its default; the other systems have one log")
+	flags.BoolVar(&s.tls, "tls", false, "use TLS for fhir-read")
+	flags.BoolVar(&s.imports, "import", false, "import vertebra's records for fhir-read, which is faster for many")
 	flags.IntVar(&s.pool, "pool", 32, "connections of the handler in front of postgres, limited to --clients")
 	flags.DurationVar(&s.settle, "settle", 5*time.Minute, "longest wait for the duplicate checks that follow the load")
 	shapes := flags.String("shapes", "", "only these searches of a trace, such as trace-exact,trace-typo")
@@ -169,6 +175,8 @@ func (s settings) check(rest []string) error {
 		return fmt.Errorf("--workload %q is not read, write, patch, fhir-read or trace", s.Workload)
 	case s.Workload == workloadFHIRRead && s.Client != unary:
 		return errors.New("--workload fhir-read needs --client unary")
+	case (s.tls || s.imports) && s.Workload != workloadFHIRRead:
+		return errors.New("--tls and --import need --workload fhir-read")
 	case s.Workload == workloadPatch && (s.Client != unary || s.Records < s.Clients):
 		return errors.New("--workload patch needs --client unary, and at least as many records as clients")
 	case s.Client != unary && s.Client != streamed:
@@ -207,6 +215,11 @@ func compare(ctx context.Context, s settings) (err error) {
 			return err
 		}
 	}
+	if s.tls {
+		if s.security, err = newSecurity(ctx, s.binary, filepath.Join(dir, "certs")); err != nil {
+			return err
+		}
+	}
 	all, err := systems(s.Peers, s)
 	if err != nil {
 		return err
@@ -236,7 +249,10 @@ func compare(ctx context.Context, s settings) (err error) {
 			return err
 		}
 	}
-	r := report{Records: s.Records, Turns: s.Turns, Seconds: s.Seconds, CPUs: runtime.NumCPU(), Started: time.Now().UTC()}
+	r := report{
+		Records: s.Records, TLS: s.tls, Turns: s.Turns, Seconds: s.Seconds,
+		CPUs: runtime.NumCPU(), Started: time.Now().UTC(),
+	}
 	if err := c.measureAll(ctx, running, &r); err != nil {
 		return err
 	}

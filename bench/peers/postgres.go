@@ -101,7 +101,7 @@ func (p *postgres) startServers(ctx context.Context, dir string, addresses, upst
 		return err
 	}
 	server := func(data, port string, settings ...string) error {
-		arguments := []string{"-D", data, "-p", port, "-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "max_connections=400",
+		arguments := []string{"-D", data, "-p", port, "-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "max_connections=600",
 			"-c", "shared_buffers=1GB", "-c", "max_wal_size=4GB"}
 		for _, s := range settings {
 			arguments = append(arguments, "-c", s)

@@ -17,7 +17,7 @@ import (
 type patientHandler struct{ pool *pgxpool.Pool }
 
 // serveHandler is the server of [postgresHTTP].
-func serveHandler(address, source string) error {
+func serveHandler(address, certs, source string) error {
 	ctx := context.Background()
 	pool, err := pgxpool.New(ctx, source)
 	if err != nil {
@@ -31,7 +31,7 @@ func serveHandler(address, source string) error {
 	mux.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET "+patientPath+"/{number}", h.read)
 	mux.HandleFunc("GET "+patientPath, h.search)
-	return http.ListenAndServe(address, mux)
+	return listenAndServe(address, certs, mux)
 }
 
 // fillPool opens all connections. Each is a server process, whose CPU time counts only if it exists when a turn begins.

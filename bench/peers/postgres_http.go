@@ -20,9 +20,11 @@ type postgresHTTP struct {
 	pool    int
 	handler *launch.Process
 	address string
+	// security applies between the clients and the handler. The database connections are plain.
+	security security
 }
 
-// handlerFlag selects the handler's server. The next arguments are its address and its connection string.
+// handlerFlag selects the handler's server. The next arguments are its address, certificates and connection string.
 const handlerFlag = "serve-handler"
 
 // handlerSchema stores each record as json, which keeps its bytes and needs no conversion, and adds the audit log. Like
@@ -53,7 +55,7 @@ func (p *postgresHTTP) start(ctx context.Context, dir string, addresses []string
 		return err
 	}
 	p.address = addresses[0]
-	p.handler, err = runSelf(ctx, dir, p.address, handlerFlag, p.address, p.poolSource())
+	p.handler, err = runSelf(ctx, p.security, dir, p.address, handlerFlag, p.address, p.security.dir, p.poolSource())
 	return err
 }
 
@@ -75,17 +77,17 @@ func (p *postgresHTTP) stop() error {
 }
 
 func (p *postgresHTTP) connect(_ context.Context, _ clientKind, n int) ([]client, func(), error) {
-	return fhirClients[client]([]string{p.address}, n, false)
+	return fhirClients[client](p.security, []string{p.address}, n, false)
 }
 
 func (p *postgresHTTP) tracers(_ context.Context, n int, _ through) ([]traceClient, func(), error) {
-	return fhirClients[traceClient]([]string{p.address}, n, false)
+	return fhirClients[traceClient](p.security, []string{p.address}, n, false)
 }
 
 // fillHandler loads the records that Vertebra returns, so that both systems send the same bytes for a patient.
 func (c *comparison) fillHandler(ctx context.Context, p *postgresHTTP, from *vertebra) (err error) {
 	if c.records == nil {
-		if c.records, err = fetchAll(ctx, from.http, c.data.readURIs()); err != nil {
+		if c.records, err = fetchAll(ctx, from, c.data.readURIs()); err != nil {
 			return err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,9 +27,19 @@ func run(logPath string, user *syscall.Credential, program string, arguments ...
 	return launch.StartLogged(cmd, logPath)
 }
 
+// runCommand runs a program to its end. An error includes its output.
+func runCommand(ctx context.Context, input io.Reader, program string, arguments ...string) error {
+	cmd := exec.CommandContext(ctx, program, arguments...)
+	cmd.Stdin = input
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", cmd, err, out)
+	}
+	return nil
+}
+
 // runSelf starts this program as one of the servers of [serve], and waits until it is ready at address. The caller must
 // stop the process, even after an error.
-func runSelf(ctx context.Context, dir, address string, arguments ...string) (*launch.Process, error) {
+func runSelf(ctx context.Context, sec security, dir, address string, arguments ...string) (*launch.Process, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -37,7 +48,7 @@ func runSelf(ctx context.Context, dir, address string, arguments ...string) (*la
 	if err != nil {
 		return nil, err
 	}
-	return p, await(ctx, func(ctx context.Context) error { return isReady(ctx, "http://"+address+"/readyz") })
+	return p, await(ctx, func(ctx context.Context) error { return isReady(ctx, sec, address) })
 }
 
 // stopAll stops processes; a nil one was never started. It is not an error if one has exited or must be killed.

@@ -39,6 +39,7 @@ type report struct {
 	Shapes     []result    `json:"shapes,omitempty"`
 	Agreements []agreement `json:"agreements,omitempty"`
 	Records    int         `json:"records"`
+	TLS        bool        `json:"tls,omitempty"`
 	Turns      int         `json:"turns"`
 	Seconds    int         `json:"seconds"`
 	CPUs       int         `json:"cpus"`

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,6 +57,11 @@ func (c *comparison) start(ctx context.Context, all []system, dir string) (runni
 		}
 		c.ports = append(c.ports, row)
 		began := time.Now()
+		if v, ok := s.(*vertebra); ok && c.settings.imports {
+			if err := v.importRecords(ctx, folder, c.data); err != nil {
+				return running, err
+			}
+		}
 		err = s.start(ctx, folder, row.Addresses())
 		if errors.Is(err, errMissing) {
 			c.say("%s is left out: %v", s.name(), err)
@@ -90,6 +96,9 @@ func (c *comparison) fill(ctx context.Context, s system, ours *vertebra) error {
 			return s.loadPeople(ctx, c.data, func(i int) []byte { return c.data.value(i, 1) })
 		}
 	case *vertebra:
+		if s.imported {
+			return nil
+		}
 		if s.apart != nil {
 			if err := s.apart.load(ctx, c.data); err != nil || !s.isServed {
 				return err
@@ -168,7 +177,7 @@ func (c *comparison) askers(ctx context.Context, s system) (askers []asker, clos
 // connect returns the clients of a workload that reads or writes whole records.
 func (c *comparison) connect(ctx context.Context, s system) ([]client, func(), error) {
 	if v, ok := s.(*vertebra); ok && c.settings.Workload == workloadFHIRRead {
-		return fhirClients[client](v.http, c.settings.Clients, false)
+		return fhirClients[client](v.security, v.http, c.settings.Clients, false)
 	}
 	return s.connect(ctx, c.settings.Client, c.settings.Clients)
 }
@@ -186,7 +195,8 @@ func (c *comparison) take(ctx context.Context, s system, number int) (t turn, er
 			return turn{}, err
 		}
 	}
-	_, err = c.ask(ctx, s, askers, number, time.Duration(c.settings.WarmUp)*time.Second)
+	// The warm-up chooses other records than any turn, which would otherwise find its own in the cache.
+	_, err = c.ask(ctx, s, askers, c.settings.Turns+number, time.Duration(c.settings.WarmUp)*time.Second)
 	if err == nil {
 		// Updates count from now on.
 		beside.began = time.Now()
@@ -220,14 +230,26 @@ func cpuUntilIdle(ctx context.Context, pids []int) (used time.Duration) {
 	return used
 }
 
-// awaitChecks waits until Vertebra has checked the loaded patients for duplicates, which would otherwise take CPU time
-// from the turns of all systems.
+// awaitChecks waits until Vertebra has checked the loaded patients for duplicates, or has indexed the imported ones.
+// That would otherwise take CPU time from the turns of all systems.
 func (c *comparison) awaitChecks(ctx context.Context, running []system) error {
 	var nodes []meter.Server
+	var pids []int
 	for _, s := range running {
 		if v, ok := s.(*vertebra); ok {
 			nodes = append(nodes, v.admin...)
+			pids = append(pids, v.processes()...)
 		}
+	}
+	if c.settings.imports {
+		isBusy := func(pid int) bool { return cpuUntilIdle(ctx, []int{pid}) > 0 }
+		for began := time.Now(); slices.ContainsFunc(pids, isBusy); {
+			if time.Since(began) > c.settings.settle {
+				c.say("the nodes are still busy; see --settle")
+				break
+			}
+		}
+		return ctx.Err()
 	}
 	if !meter.AwaitDuplicateChecks(ctx, nodes, c.settings.settle) {
 		c.say("duplicate checks may still be running; see --settle")

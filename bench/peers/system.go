@@ -82,10 +82,15 @@ var errMissing = errors.New("not on this machine")
 func systems(names []string, s settings) ([]system, error) {
 	all := []system{newVertebra(s)}
 	for _, name := range names {
+		if s.tls && slices.Contains([]string{"etcd", "postgres", "redis", "bare"}, name) {
+			return nil, fmt.Errorf("the peer %s cannot be measured with --tls", name)
+		}
 		switch name {
 		case "defaults":
 			if s.Workload != workloadTrace {
-				all = append(all, &vertebra{binary: s.binary, leads: s.leads, isServed: true, defaults: true})
+				all = append(all, &vertebra{
+					binary: s.binary, security: s.security, leads: s.leads, isServed: true, defaults: true,
+				})
 			}
 		case "etcd":
 			all = append(all, &etcd{leads: s.leads})
@@ -96,9 +101,11 @@ func systems(names []string, s settings) ([]system, error) {
 				return nil, fmt.Errorf("the peer %s needs --workload fhir-read, or a trace with --through api", name)
 			}
 			if name == "floor" {
-				all = append(all, &floor{})
+				all = append(all, &floor{security: s.security})
 			} else {
-				all = append(all, &postgresHTTP{async: name == "postgres-http-async", pool: min(s.pool, s.Clients)})
+				all = append(all, &postgresHTTP{
+					async: name == "postgres-http-async", pool: min(s.pool, s.Clients), security: s.security,
+				})
 			}
 		case "redis":
 			all = append(all, &redis{})

@@ -26,7 +26,7 @@ func (v *vertebra) patchers(keys []string, n int) (askers []asker, closeAll func
 		askers = append(askers, func(ctx context.Context, r *rand.Rand) error {
 			i := k + n*r.IntN(len(keys)/n)
 			version := v.versions[i]
-			body := fmt.Appendf(nil, `{"patches":[{"op":"add","path":"/multipleBirthInteger","value":%d}]}`, 1+version%9)
+			body := birthPlacePatch(version)
 			a, err := client.Send(ctx, v.http[k%len(v.http)], call.Patch(keys[i], strconv.FormatUint(version, 10), body))
 			if err != nil {
 				return err
@@ -43,4 +43,15 @@ func (v *vertebra) patchers(keys []string, n int) (askers []asker, closeAll func
 			client.Close()
 		}
 	}
+}
+
+// birthPlacePatch returns a patch for a version of a record. No search or duplicate check uses the place of birth.
+func birthPlacePatch(version uint64) []byte {
+	op, index := "replace", "0"
+	if version == 1 {
+		op, index = "add", "-"
+	}
+	return fmt.Appendf(nil, `{"patches":[{"op":%q,"path":"/extension/%s","value":{`+
+		`"url":"http://hl7.org/fhir/StructureDefinition/patient-birthPlace","valueAddress":{"city":%q}}}]}`,
+		op, index, []string{"Leeds", "Derby"}[version%2])
 }

@@ -16,6 +16,9 @@ type streams struct {
 	conns connections
 	ctx   context.Context // the lifetime of all streams
 	sizes *batchSizes
+	// writes holds the streams for writes. If every node leads, all clients share them. Each would otherwise fill a queue
+	// for each leader, and the batches would be a third of the size of the other systems'.
+	writes *streams
 
 	mu   sync.Mutex
 	open map[*grpc.ClientConn]*sharedStream
@@ -53,7 +56,7 @@ func (s *streams) read(ctx context.Context, key string) ([]byte, error) {
 }
 
 func (s *streams) write(ctx context.Context, key string, value []byte) error {
-	stream, err := s.at(s.conns.Of(key))
+	stream, err := s.writes.at(s.writes.conns.Of(key))
 	if err != nil {
 		return err
 	}
