@@ -801,9 +801,9 @@ const file_vertebra_v1_demographics_proto_rawDesc = "" +
 	"\x16_subscriber_identifier\"B\n" +
 	"\x16ReplaceCoverageRequest\x12(\n" +
 	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body2\x88\v\n" +
-	"\fDemographics\x12\x81\x01\n" +
-	"\vReadPatient\x12\x1f.vertebra.v1.ReadPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025\x123/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12\xa2\x01\n" +
-	"\x12ReadPatientVersion\x12&.vertebra.v1.ReadPatientVersionRequest\x1a\x14.google.api.HttpBody\"N\x82\xd3\xe4\x93\x02H\x12F/personal-demographics/FHIR/R4/Patient/{nhs_number}/_history/{version}\x12z\n" +
+	"\fDemographics\x12\xa2\x01\n" +
+	"\x12ReadPatientVersion\x12&.vertebra.v1.ReadPatientVersionRequest\x1a\x14.google.api.HttpBody\"N\x82\xd3\xe4\x93\x02H\x12F/personal-demographics/FHIR/R4/Patient/{nhs_number}/_history/{version}\x12\x81\x01\n" +
+	"\vReadPatient\x12\x1f.vertebra.v1.ReadPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025\x123/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12z\n" +
 	"\x0eSearchPatients\x12\".vertebra.v1.SearchPatientsRequest\x1a\x14.google.api.HttpBody\".\x82\xd3\xe4\x93\x02(\x12&/personal-demographics/FHIR/R4/Patient\x12\x83\x01\n" +
 	"\fMatchPatient\x12 .vertebra.v1.MatchPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025:\x04body\"-/personal-demographics/FHIR/R4/Patient/$match\x12\x89\x01\n" +
 	"\fPatchPatient\x12 .vertebra.v1.PatchPatientRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;:\x04body23/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12~\n" +
@@ -848,8 +848,8 @@ var file_vertebra_v1_demographics_proto_depIdxs = []int32{
 	11, // 4: vertebra.v1.ProcessBirthDetailsRequest.body:type_name -> google.api.HttpBody
 	3,  // 5: vertebra.v1.ReadCoverageRequest.further:type_name -> vertebra.v1.Parameter
 	11, // 6: vertebra.v1.ReplaceCoverageRequest.body:type_name -> google.api.HttpBody
-	0,  // 7: vertebra.v1.Demographics.ReadPatient:input_type -> vertebra.v1.ReadPatientRequest
-	1,  // 8: vertebra.v1.Demographics.ReadPatientVersion:input_type -> vertebra.v1.ReadPatientVersionRequest
+	1,  // 7: vertebra.v1.Demographics.ReadPatientVersion:input_type -> vertebra.v1.ReadPatientVersionRequest
+	0,  // 8: vertebra.v1.Demographics.ReadPatient:input_type -> vertebra.v1.ReadPatientRequest
 	2,  // 9: vertebra.v1.Demographics.SearchPatients:input_type -> vertebra.v1.SearchPatientsRequest
 	4,  // 10: vertebra.v1.Demographics.MatchPatient:input_type -> vertebra.v1.MatchPatientRequest
 	5,  // 11: vertebra.v1.Demographics.PatchPatient:input_type -> vertebra.v1.PatchPatientRequest
@@ -858,8 +858,8 @@ var file_vertebra_v1_demographics_proto_depIdxs = []int32{
 	8,  // 14: vertebra.v1.Demographics.ReadRelatedPersons:input_type -> vertebra.v1.ReadRelatedPersonsRequest
 	9,  // 15: vertebra.v1.Demographics.ReadCoverage:input_type -> vertebra.v1.ReadCoverageRequest
 	10, // 16: vertebra.v1.Demographics.ReplaceCoverage:input_type -> vertebra.v1.ReplaceCoverageRequest
-	11, // 17: vertebra.v1.Demographics.ReadPatient:output_type -> google.api.HttpBody
-	11, // 18: vertebra.v1.Demographics.ReadPatientVersion:output_type -> google.api.HttpBody
+	11, // 17: vertebra.v1.Demographics.ReadPatientVersion:output_type -> google.api.HttpBody
+	11, // 18: vertebra.v1.Demographics.ReadPatient:output_type -> google.api.HttpBody
 	11, // 19: vertebra.v1.Demographics.SearchPatients:output_type -> google.api.HttpBody
 	11, // 20: vertebra.v1.Demographics.MatchPatient:output_type -> google.api.HttpBody
 	11, // 21: vertebra.v1.Demographics.PatchPatient:output_type -> google.api.HttpBody

@@ -35,45 +35,6 @@ var (
 	_ = metadata.Join
 )
 
-func request_Demographics_ReadPatient_0(ctx context.Context, marshaler runtime.Marshaler, client DemographicsClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
-	var (
-		protoReq ReadPatientRequest
-		metadata runtime.ServerMetadata
-		err      error
-	)
-	val, ok := pathParams["nhs_number"]
-	if !ok {
-		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "nhs_number")
-	}
-	protoReq.NhsNumber, err = runtime.String(val)
-	if err != nil {
-		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "nhs_number", err)
-	}
-	if req.Body != nil {
-		_, _ = io.Copy(io.Discard, req.Body)
-	}
-	msg, err := client.ReadPatient(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
-	return msg, metadata, err
-}
-
-func local_request_Demographics_ReadPatient_0(ctx context.Context, marshaler runtime.Marshaler, server DemographicsServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
-	var (
-		protoReq ReadPatientRequest
-		metadata runtime.ServerMetadata
-		err      error
-	)
-	val, ok := pathParams["nhs_number"]
-	if !ok {
-		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "nhs_number")
-	}
-	protoReq.NhsNumber, err = runtime.String(val)
-	if err != nil {
-		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "nhs_number", err)
-	}
-	msg, err := server.ReadPatient(ctx, &protoReq)
-	return msg, metadata, err
-}
-
 func request_Demographics_ReadPatientVersion_0(ctx context.Context, marshaler runtime.Marshaler, client DemographicsClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
 	var (
 		protoReq ReadPatientVersionRequest
@@ -126,6 +87,45 @@ func local_request_Demographics_ReadPatientVersion_0(ctx context.Context, marsha
 		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "version", err)
 	}
 	msg, err := server.ReadPatientVersion(ctx, &protoReq)
+	return msg, metadata, err
+}
+
+func request_Demographics_ReadPatient_0(ctx context.Context, marshaler runtime.Marshaler, client DemographicsClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ReadPatientRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	val, ok := pathParams["nhs_number"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "nhs_number")
+	}
+	protoReq.NhsNumber, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "nhs_number", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.ReadPatient(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_Demographics_ReadPatient_0(ctx context.Context, marshaler runtime.Marshaler, server DemographicsServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq ReadPatientRequest
+		metadata runtime.ServerMetadata
+		err      error
+	)
+	val, ok := pathParams["nhs_number"]
+	if !ok {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "missing parameter %s", "nhs_number")
+	}
+	protoReq.NhsNumber, err = runtime.String(val)
+	if err != nil {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "type mismatch, parameter: %s, error: %v", "nhs_number", err)
+	}
+	msg, err := server.ReadPatient(ctx, &protoReq)
 	return msg, metadata, err
 }
 
@@ -425,26 +425,6 @@ func local_request_Demographics_ReplaceCoverage_0(ctx context.Context, marshaler
 // Note that using this registration option will cause many gRPC library features to stop working. Consider using RegisterDemographicsHandlerFromEndpoint instead.
 // GRPC interceptors will not work for this type of registration. To use interceptors, you must use the "runtime.WithMiddlewares" option in the "runtime.NewServeMux" call.
 func RegisterDemographicsHandlerServer(ctx context.Context, mux *runtime.ServeMux, server DemographicsServer) error {
-	mux.Handle(http.MethodGet, pattern_Demographics_ReadPatient_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
-		ctx, cancel := context.WithCancel(req.Context())
-		defer cancel()
-		var stream runtime.ServerTransportStream
-		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
-		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/vertebra.v1.Demographics/ReadPatient", runtime.WithHTTPPathPattern("/personal-demographics/FHIR/R4/Patient/{nhs_number}"))
-		if err != nil {
-			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		resp, md, err := local_request_Demographics_ReadPatient_0(annotatedContext, inboundMarshaler, server, req, pathParams)
-		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
-		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
-		if err != nil {
-			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		forward_Demographics_ReadPatient_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
-	})
 	mux.Handle(http.MethodGet, pattern_Demographics_ReadPatientVersion_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -464,6 +444,26 @@ func RegisterDemographicsHandlerServer(ctx context.Context, mux *runtime.ServeMu
 			return
 		}
 		forward_Demographics_ReadPatientVersion_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	mux.Handle(http.MethodGet, pattern_Demographics_ReadPatient_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/vertebra.v1.Demographics/ReadPatient", runtime.WithHTTPPathPattern("/personal-demographics/FHIR/R4/Patient/{nhs_number}"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_Demographics_ReadPatient_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Demographics_ReadPatient_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 	mux.Handle(http.MethodGet, pattern_Demographics_SearchPatients_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
@@ -665,23 +665,6 @@ func RegisterDemographicsHandler(ctx context.Context, mux *runtime.ServeMux, con
 // doesn't go through the normal gRPC flow (creating a gRPC client etc.) then it will be up to the passed in
 // "DemographicsClient" to call the correct interceptors. This client ignores the HTTP middlewares.
 func RegisterDemographicsHandlerClient(ctx context.Context, mux *runtime.ServeMux, client DemographicsClient) error {
-	mux.Handle(http.MethodGet, pattern_Demographics_ReadPatient_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
-		ctx, cancel := context.WithCancel(req.Context())
-		defer cancel()
-		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
-		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/vertebra.v1.Demographics/ReadPatient", runtime.WithHTTPPathPattern("/personal-demographics/FHIR/R4/Patient/{nhs_number}"))
-		if err != nil {
-			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		resp, md, err := request_Demographics_ReadPatient_0(annotatedContext, inboundMarshaler, client, req, pathParams)
-		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
-		if err != nil {
-			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
-			return
-		}
-		forward_Demographics_ReadPatient_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
-	})
 	mux.Handle(http.MethodGet, pattern_Demographics_ReadPatientVersion_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
 		defer cancel()
@@ -698,6 +681,23 @@ func RegisterDemographicsHandlerClient(ctx context.Context, mux *runtime.ServeMu
 			return
 		}
 		forward_Demographics_ReadPatientVersion_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	mux.Handle(http.MethodGet, pattern_Demographics_ReadPatient_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/vertebra.v1.Demographics/ReadPatient", runtime.WithHTTPPathPattern("/personal-demographics/FHIR/R4/Patient/{nhs_number}"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_Demographics_ReadPatient_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_Demographics_ReadPatient_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 	mux.Handle(http.MethodGet, pattern_Demographics_SearchPatients_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
 		ctx, cancel := context.WithCancel(req.Context())
@@ -839,8 +839,8 @@ func RegisterDemographicsHandlerClient(ctx context.Context, mux *runtime.ServeMu
 }
 
 var (
-	pattern_Demographics_ReadPatient_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "nhs_number"}, ""))
 	pattern_Demographics_ReadPatientVersion_0  = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4, 2, 5, 1, 0, 4, 1, 5, 6}, []string{"personal-demographics", "FHIR", "R4", "Patient", "nhs_number", "_history", "version"}, ""))
+	pattern_Demographics_ReadPatient_0         = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "nhs_number"}, ""))
 	pattern_Demographics_SearchPatients_0      = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3}, []string{"personal-demographics", "FHIR", "R4", "Patient"}, ""))
 	pattern_Demographics_MatchPatient_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 2, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "$match"}, ""))
 	pattern_Demographics_PatchPatient_0        = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1, 2, 2, 2, 3, 1, 0, 4, 1, 5, 4}, []string{"personal-demographics", "FHIR", "R4", "Patient", "nhs_number"}, ""))
@@ -852,8 +852,8 @@ var (
 )
 
 var (
-	forward_Demographics_ReadPatient_0         = runtime.ForwardResponseMessage
 	forward_Demographics_ReadPatientVersion_0  = runtime.ForwardResponseMessage
+	forward_Demographics_ReadPatient_0         = runtime.ForwardResponseMessage
 	forward_Demographics_SearchPatients_0      = runtime.ForwardResponseMessage
 	forward_Demographics_MatchPatient_0        = runtime.ForwardResponseMessage
 	forward_Demographics_PatchPatient_0        = runtime.ForwardResponseMessage

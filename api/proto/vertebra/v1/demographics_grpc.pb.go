@@ -20,8 +20,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Demographics_ReadPatient_FullMethodName         = "/vertebra.v1.Demographics/ReadPatient"
 	Demographics_ReadPatientVersion_FullMethodName  = "/vertebra.v1.Demographics/ReadPatientVersion"
+	Demographics_ReadPatient_FullMethodName         = "/vertebra.v1.Demographics/ReadPatient"
 	Demographics_SearchPatients_FullMethodName      = "/vertebra.v1.Demographics/SearchPatients"
 	Demographics_MatchPatient_FullMethodName        = "/vertebra.v1.Demographics/MatchPatient"
 	Demographics_PatchPatient_FullMethodName        = "/vertebra.v1.Demographics/PatchPatient"
@@ -44,14 +44,14 @@ const (
 // etag, age, cache-control, vertebra-position and notification-id. A gRPC error has one status detail: a
 // google.api.HttpBody with the OperationOutcome.
 type DemographicsClient interface {
-	// Read a patient by NHS number.
-	//
-	// A superseded number returns the surviving record, whose id differs from the requested number.
-	ReadPatient(ctx context.Context, in *ReadPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Read a patient, provided that the given version is the current one.
 	//
 	// Past versions are not served. The permissions, rate limits and audit entry are those of ReadPatient.
 	ReadPatientVersion(ctx context.Context, in *ReadPatientVersionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Read a patient by NHS number.
+	//
+	// A superseded number returns the surviving record, whose id differs from the requested number.
+	ReadPatient(ctx context.Context, in *ReadPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Search for patients.
 	//
 	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
@@ -86,20 +86,20 @@ func NewDemographicsClient(cc grpc.ClientConnInterface) DemographicsClient {
 	return &demographicsClient{cc}
 }
 
-func (c *demographicsClient) ReadPatient(ctx context.Context, in *ReadPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+func (c *demographicsClient) ReadPatientVersion(ctx context.Context, in *ReadPatientVersionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
-	err := c.cc.Invoke(ctx, Demographics_ReadPatient_FullMethodName, in, out, cOpts...)
+	err := c.cc.Invoke(ctx, Demographics_ReadPatientVersion_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
 	return out, nil
 }
 
-func (c *demographicsClient) ReadPatientVersion(ctx context.Context, in *ReadPatientVersionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+func (c *demographicsClient) ReadPatient(ctx context.Context, in *ReadPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
-	err := c.cc.Invoke(ctx, Demographics_ReadPatientVersion_FullMethodName, in, out, cOpts...)
+	err := c.cc.Invoke(ctx, Demographics_ReadPatient_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -198,14 +198,14 @@ func (c *demographicsClient) ReplaceCoverage(ctx context.Context, in *ReplaceCov
 // etag, age, cache-control, vertebra-position and notification-id. A gRPC error has one status detail: a
 // google.api.HttpBody with the OperationOutcome.
 type DemographicsServer interface {
-	// Read a patient by NHS number.
-	//
-	// A superseded number returns the surviving record, whose id differs from the requested number.
-	ReadPatient(context.Context, *ReadPatientRequest) (*httpbody.HttpBody, error)
 	// Read a patient, provided that the given version is the current one.
 	//
 	// Past versions are not served. The permissions, rate limits and audit entry are those of ReadPatient.
 	ReadPatientVersion(context.Context, *ReadPatientVersionRequest) (*httpbody.HttpBody, error)
+	// Read a patient by NHS number.
+	//
+	// A superseded number returns the surviving record, whose id differs from the requested number.
+	ReadPatient(context.Context, *ReadPatientRequest) (*httpbody.HttpBody, error)
 	// Search for patients.
 	//
 	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
@@ -240,11 +240,11 @@ type DemographicsServer interface {
 // pointer dereference when methods are called.
 type UnimplementedDemographicsServer struct{}
 
-func (UnimplementedDemographicsServer) ReadPatient(context.Context, *ReadPatientRequest) (*httpbody.HttpBody, error) {
-	return nil, status.Error(codes.Unimplemented, "method ReadPatient not implemented")
-}
 func (UnimplementedDemographicsServer) ReadPatientVersion(context.Context, *ReadPatientVersionRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadPatientVersion not implemented")
+}
+func (UnimplementedDemographicsServer) ReadPatient(context.Context, *ReadPatientRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadPatient not implemented")
 }
 func (UnimplementedDemographicsServer) SearchPatients(context.Context, *SearchPatientsRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method SearchPatients not implemented")
@@ -291,24 +291,6 @@ func RegisterDemographicsServer(s grpc.ServiceRegistrar, srv DemographicsServer)
 	s.RegisterService(&Demographics_ServiceDesc, srv)
 }
 
-func _Demographics_ReadPatient_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ReadPatientRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(DemographicsServer).ReadPatient(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Demographics_ReadPatient_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(DemographicsServer).ReadPatient(ctx, req.(*ReadPatientRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 func _Demographics_ReadPatientVersion_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReadPatientVersionRequest)
 	if err := dec(in); err != nil {
@@ -323,6 +305,24 @@ func _Demographics_ReadPatientVersion_Handler(srv interface{}, ctx context.Conte
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(DemographicsServer).ReadPatientVersion(ctx, req.(*ReadPatientVersionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Demographics_ReadPatient_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadPatientRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DemographicsServer).ReadPatient(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Demographics_ReadPatient_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DemographicsServer).ReadPatient(ctx, req.(*ReadPatientRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -479,12 +479,12 @@ var Demographics_ServiceDesc = grpc.ServiceDesc{
 	HandlerType: (*DemographicsServer)(nil),
 	Methods: []grpc.MethodDesc{
 		{
-			MethodName: "ReadPatient",
-			Handler:    _Demographics_ReadPatient_Handler,
-		},
-		{
 			MethodName: "ReadPatientVersion",
 			Handler:    _Demographics_ReadPatientVersion_Handler,
+		},
+		{
+			MethodName: "ReadPatient",
+			Handler:    _Demographics_ReadPatient_Handler,
 		},
 		{
 			MethodName: "SearchPatients",
