@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -301,13 +300,10 @@ func (l *Log) await(epoch, number uint64) error {
 	return nil
 }
 
-// writeOut writes the buffer, releasing l.mu during the write. It yields first, so that reads released by the same
-// leadership confirmation share one write.
+// writeOut writes the buffer, releasing l.mu during the write. It does not yield to gather more entries,
+// because every response would then wait for a whole round of the run queue.
 func (l *Log) writeOut() {
 	l.files.writing = true
-	l.mu.Unlock()
-	runtime.Gosched()
-	l.mu.Lock()
 	out, number, last, file := l.encoder.buf, l.encoder.chain.number, l.encoder.chain.last, l.files.file
 	l.encoder.buf, l.encoder.spare = l.encoder.spare[:0], nil
 	l.encoder.flying, l.encoder.pendingGroup = l.encoder.pendingGroup, nil
