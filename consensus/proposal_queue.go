@@ -149,16 +149,16 @@ func (q *proposalQueue) synced(took time.Duration) {
 	q.syncing = q.syncing.after(took)
 }
 
-// usualExcess is the excess at which an entry needs one proposal for each earlier entry in flight but the first. The
-// need grows with the square of the excess, so that jitter delays few proposals and a flood gets full entries.
-const usualExcess = 3 * time.Millisecond
+// usualExcess is the excess at which an entry needs one proposal for each earlier entry in flight. The need grows
+// with the square of the excess, so that jitter delays few proposals and a flood gets full entries.
+const usualExcess = 4 * time.Millisecond
 
 // fillsEntry reports whether enough proposals wait to justify another pipelined entry. An entry costs the replicas
 // several times as much as a proposal. While entries take longer than distance explains, they are waiting for cores or
 // disks, and more of them would only add to that wait.
 func (q *proposalQueue) fillsEntry() bool {
 	slowness := float64(q.excess) / float64(usualExcess)
-	needed := min(float64(q.inFlight-1)*slowness*slowness, float64(q.limits.DeepQueue))
+	needed := min(float64(q.inFlight)*slowness*slowness, float64(q.limits.DeepQueue))
 	return len(q.waiting) >= int(needed) || q.bytes >= q.limits.EntryBytes
 }
 

@@ -183,7 +183,7 @@ func TestSlowPipelineSendsFullerEntries(t *testing.T) {
 	for _, test := range []struct {
 		excess      time.Duration
 		least, most int // entries for 16 proposals
-	}{{0, 16, 16}, {15 * time.Millisecond, 3, 4}} {
+	}{{0, 16, 16}, {15 * time.Millisecond, 3, 4}, {50 * time.Millisecond, 1, 1}} {
 		q := newTestQueue()
 		for range 20 {
 			q.complete(1, distance)

@@ -1,9 +1,6 @@
 package admission
 
-import (
-	"math"
-	"time"
-)
+import "time"
 
 const (
 	// interval is the time between adjustments of the limit.
@@ -21,9 +18,9 @@ const (
 	// rateWindow is roughly the time over which the rate of writes is averaged.
 	rateWindow = 500 * time.Millisecond
 	// proposalTrips is how many round trips to the farthest data centre a write may take before it counts as slowed by
-	// the cores. It needs one to reach every holder of a lease, and at most another to reach the leader. The rest
+	// the cores. It needs one to reach every holder of a lease, and at most another to reach the leader. The third
 	// lets proposals gather into larger entries.
-	proposalTrips = 2.5
+	proposalTrips = 3
 	// leastRate is a number of writes a second that any node can complete, so that a burst need not start from nothing.
 	leastRate = 50
 	// The floor holds what the node completes in floorTime, but at least one in floorDivisor of Config.Places.
@@ -76,7 +73,7 @@ func (l *limit) due(now time.Time) bool { return now.Sub(l.adjusted) >= interval
 func (l *limit) adjust(c *Config, now time.Time, held int) {
 	elapsed := now.Sub(l.adjusted)
 	l.writes.endInterval(elapsed, rateWindow)
-	l.lately.endInterval(elapsed, max(2*floorTime, time.Duration(math.Ceil(proposalTrips))*l.roundTrip))
+	l.lately.endInterval(elapsed, max(2*floorTime, proposalTrips*l.roundTrip))
 	l.records.endInterval(elapsed, 2*batchedTime)
 	l.adjusted = now
 	if c.RoundTrip != nil {

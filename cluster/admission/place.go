@@ -3,6 +3,7 @@ package admission
 import (
 	"container/list"
 	"context"
+	"runtime"
 	"sync/atomic"
 	"time"
 )
@@ -34,6 +35,8 @@ func (p *Place) precedes(other *Place) bool {
 func (p *Place) await(ctx context.Context) (*Place, error) {
 	select {
 	case <-p.granted:
+		// Go runs a woken goroutine next. Each write wakes another, so without this they would all overtake the reads.
+		runtime.Gosched()
 		return p, nil
 	case <-ctx.Done():
 		p.Leave()
