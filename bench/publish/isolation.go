@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"slices"
 
 	"vertebra/bench/faults/scenarios"
@@ -9,32 +10,42 @@ import (
 
 type turn = scenarios.IsolationTurn
 
-// isolation returns the latency of reads alone and beside writes, as medians of the turns.
+// isolation returns the latency of reads and searches in each data centre, alone and beside writes, as medians of the
+// turns.
 func (r *results) isolation() string {
-	t := newTable("reads beside", "read p50 / p99, ms", "writes/s")
-	all := decode[[]turn](r, "isolation/isolation")
-	row := func(title, kind string, reads func(turn) scenarios.RequestSummary, rate func(turn) float64) {
-		turns := slices.DeleteFunc(slices.Clone(all), func(t turn) bool { return t.Kind != kind })
-		if len(turns) == 0 {
+	t := newTable("beside", "writes/s", "data centre", "read p50 / p99, ms", "exact search p50 / p99, ms")
+	turns := decode[[]turn](r, "isolation/isolation")
+	turns = slices.DeleteFunc(turns, func(t turn) bool { return t.Kind != "flood" || t.Old })
+	rows := func(title, rate string, of func(turn) scenarios.Readings) {
+		reads, searches := map[string][]scenarios.RequestSummary{}, map[string][]scenarios.RequestSummary{}
+		for _, turn := range turns {
+			for _, c := range of(turn).Centres {
+				reads[c.Centre] = append(reads[c.Centre], c.Reads)
+				searches[c.Centre] = append(searches[c.Centre], c.Searches)
+			}
+		}
+		if len(reads) == 0 {
 			r.check("reads beside "+title, 0, 0)
 		}
-		for _, t := range turns {
-			r.check("reads beside "+title, int64(reads(t).Succeeded), int64(reads(t).Failed+reads(t).Rejected))
+		for _, centre := range slices.Sorted(maps.Keys(reads)) {
+			t.row(title, rate, centre, r.medianLatency("reads beside "+title, reads[centre]),
+				r.medianLatency("searches beside "+title, searches[centre]))
 		}
-		p50 := median(turns, func(t turn) float64 { return milliseconds(reads(t).P50) })
-		p99 := median(turns, func(t turn) float64 { return milliseconds(reads(t).P99) })
-		cell := "0"
-		if rate != nil {
-			cell = page.Figure(median(turns, rate))
-		}
-		t.row(title, percentiles(p50, p99), cell)
 	}
-	beside := func(t turn) scenarios.RequestSummary { return t.Beside.RequestSummary }
-	rate := func(t turn) float64 { return t.Rate }
-	row("nothing", "load", func(t turn) scenarios.RequestSummary { return t.Alone.RequestSummary }, nil)
-	row("a bulk load", "load", beside, rate)
-	row("32 writers", "flood", func(t turn) scenarios.RequestSummary { return t.BesideFew.RequestSummary },
-		func(t turn) float64 { return t.Throughput })
-	row("1,024 writers", "flood", beside, rate)
+	rows("nothing", "0", func(t turn) scenarios.Readings { return t.Alone })
+	rows("32 writers", page.Figure(median(turns, func(t turn) float64 { return t.Throughput })),
+		func(t turn) scenarios.Readings { return t.BesideFew })
+	rows("1,024 writers", page.Figure(median(turns, func(t turn) float64 { return t.Rate })),
+		func(t turn) scenarios.Readings { return t.Beside })
 	return t.String()
+}
+
+// medianLatency checks the turns of one measurement, and returns the cell for their median p50 and p99.
+func (r *results) medianLatency(what string, turns []scenarios.RequestSummary) string {
+	for _, s := range turns {
+		r.check(what, int64(s.Succeeded), int64(s.Failed+s.Rejected))
+	}
+	p50 := median(turns, func(s scenarios.RequestSummary) float64 { return milliseconds(s.P50) })
+	p99 := median(turns, func(s scenarios.RequestSummary) float64 { return milliseconds(s.P99) })
+	return percentiles(p50, p99)
 }

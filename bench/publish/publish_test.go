@@ -59,8 +59,9 @@ func TestRows(t *testing.T) {
 			{"lost":"dc3","reads":{"resumed":true,"seconds":0.2}}]}]}`,
 			"reads | 0.50 s |\n| dc3, the farthest | writes | did not resume |", ""},
 		{"isolation", "isolation/isolation.json", `[{"kind":"flood","rate":700,
-			"beside":{"succeeded":1000,"failed":4,"p50":1000000,"p99":2000000}}]`,
-			"| 1,024 writers | 1.00 / 2.00 | 700 |", "1,024 writers: 4 requests failed"},
+			"beside":{"centres":[{"centre":"dc2","reads":{"succeeded":1000,"p50":1000000,"p99":2000000},
+			"searches":{"succeeded":1000,"failed":4,"p50":3000000,"p99":4000000}}]}}]`,
+			"| 1,024 writers | 700 | dc2 | 1.00 / 2.00 | 3.00 / 4.00 |", "1,024 writers: 4 requests failed"},
 	} {
 		r := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}})
 		got := r.tables()[test.table]
