@@ -42,6 +42,7 @@ func TestIdleCoresAdmitTheNationalRateAtAnyDistance(t *testing.T) {
 // The model has one core, on which the writes are applied after a round trip. Their backlog delays every lease.
 func TestBacklogStaysShortAtAnyCost(t *testing.T) {
 	const roundTrip = 70 * ms
+	const limit = 2*roundTrip + 100*ms // the spare round trips, and the floor of eight expensive writes
 	for _, cost := range []time.Duration{ms, 12 * ms} {
 		synctest.Test(t, func(t *testing.T) {
 			q := busyQueue(16, Config{RoundTrip: func() time.Duration { return roundTrip }})
@@ -56,7 +57,7 @@ func TestBacklogStaysShortAtAnyCost(t *testing.T) {
 				time.Sleep(cost)
 				<-core
 			})
-			if busy := time.Duration(done[""]) * cost; longest > 220*ms || busy < 18*time.Second {
+			if busy := time.Duration(done[""]) * cost; longest > limit || busy < 18*time.Second {
 				t.Errorf("writes of %v: the backlog reached %v, and the core worked for %v", cost, longest, busy)
 			}
 		})

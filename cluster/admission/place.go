@@ -20,6 +20,7 @@ type Place struct {
 	started time.Time
 	order   uint64
 	granted chan struct{} // nil unless the write had to wait
+	chained bool          // granted while writes may give up their places
 	distant bool          // counted in the queue's distant writes
 
 	batch atomic.Pointer[Place] // set while the write counts among the parts of a batch
@@ -35,8 +36,11 @@ func (p *Place) precedes(other *Place) bool {
 func (p *Place) await(ctx context.Context) (*Place, error) {
 	select {
 	case <-p.granted:
-		// Go runs a woken goroutine next. Each write wakes another, so without this they would all overtake the reads.
-		runtime.Gosched()
+		// Go runs a woken goroutine next. Across data centres each write wakes another when it gives up its place, and
+		// that chain would overtake the reads.
+		if p.chained {
+			runtime.Gosched()
+		}
 		return p, nil
 	case <-ctx.Done():
 		p.Leave()

@@ -298,6 +298,7 @@ func (q *Queue) serve(now time.Time) {
 		}
 		q.dequeue(next)
 		q.start(next, now)
+		next.chained = q.limit.distant() > 0
 		close(next.granted)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -65,6 +66,35 @@ func closedLoopWith(
 	}
 	all.Wait()
 	return done, rejected
+}
+
+func TestAdmittedWritesDoNotOvertakeARead(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		const writers = 200
+		q := busyQueue(1, Config{RoundTrip: func() time.Duration { return 70 * ms }})
+		first, err := q.Enter(t.Context(), "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var written atomic.Int64
+		for range writers {
+			go func() {
+				if p, err := q.Enter(t.Context(), "a"); err == nil {
+					written.Add(1)
+					p.Leave()
+				}
+			}()
+		}
+		synctest.Wait()
+		var overtook int64
+		go func() { overtook = written.Load() }()
+		first.Leave()
+		synctest.Wait()
+		if overtook > writers/4 || written.Load() != writers {
+			t.Errorf("%d of %d writes ran before the read", overtook, written.Load())
+		}
+	})
 }
 
 // The model has one core, which a write needs for a millisecond. A read would wait for every runnable write.
