@@ -21,10 +21,11 @@ func TestWatchdogDistinguishesBusyCoresFromASlowDisk(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newDiskMonitor(&Config{Logger: slog.New(slog.DiscardHandler)}, nil)
-			for range 10 {
+			for range 30 {
 				d.recordCoreWait(test.coreWait)
 				time.Sleep(test.took)
 				d.RecordAppend(time.Now(), test.took)
+				d.assess(time.Now(), waits{})
 			}
 			if got := d.assess(time.Now(), waits{}); got != test.want {
 				t.Errorf("%s: the cause is %q, want %q", test.name, got, test.want)

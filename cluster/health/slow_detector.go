@@ -42,6 +42,9 @@ type LatencyThresholds struct {
 	// Window is the maximum age of a sample, and Samples is the minimum number needed.
 	Window  time.Duration
 	Samples int
+	// Lasting is how long appends must stay slow. On a busy node, one hiccup delays an append of every shard and fills
+	// the samples. Replicas also tend to compact at the same time, and then no other leader would be faster.
+	Lasting time.Duration
 	// Quarantine is how long a slow node is barred from leading.
 	Quarantine Backoff
 }
@@ -54,7 +57,7 @@ func (r LatencyThresholds) WithDefaults() LatencyThresholds {
 	if r.Append == 0 {
 		r = LatencyThresholds{
 			Append: 100 * time.Millisecond, Apply: time.Second, Stalled: time.Second,
-			Window: 10 * time.Second, Samples: 8,
+			Window: 10 * time.Second, Samples: 8, Lasting: 5 * time.Second,
 			Quarantine: defaultBackoff(),
 		}
 	}
@@ -101,6 +104,8 @@ type SlowDetector struct {
 	AppendStalledBy time.Duration
 	ApplyStalledBy  time.Duration
 	LoopStalledBy   time.Duration
+	// slowSince is the first of the consecutive checks that have found a cause, or zero.
+	slowSince time.Time
 }
 
 // Stall records the ages of the oldest unfinished append, apply and raft loop probe.
@@ -111,6 +116,14 @@ func (p *SlowDetector) Stall(appending, applying, silent time.Duration) {
 // Check returns the reason why the node must not lead, if any, and whether the quarantine has just begun.
 func (p *SlowDetector) Check(now time.Time) (why QuarantineCause, began bool) {
 	evident := p.exceeded(now, time.Duration(p.Quarantine.sensitivity()))
+	if evident == "" {
+		p.slowSince = time.Time{}
+	} else if p.slowSince.IsZero() {
+		p.slowSince = now
+	}
+	if evident == SlowAppend && p.Quarantine.Cause == "" && now.Sub(p.slowSince) < p.Rules.Lasting {
+		evident = ""
+	}
 	began = p.Quarantine.update(now, evident, p.Rules.Quarantine)
 	return p.Quarantine.Cause, began
 }

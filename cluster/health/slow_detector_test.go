@@ -11,9 +11,11 @@ type watched struct {
 	now time.Time
 }
 
+// newWatched returns a detector that acts on its first evidence.
 func newWatched() *watched {
 	w := &watched{now: time.Unix(1000, 0)}
 	w.Rules = LatencyThresholds{}.WithDefaults()
+	w.Rules.Lasting = 0
 	return w
 }
 
@@ -44,6 +46,21 @@ func TestSlowDetector(t *testing.T) {
 	w.expect(t, "good again, in quarantine", SlowAppend, false)
 	w.now = w.Quarantine.Until
 	w.expect(t, "quarantine is over", "", false)
+}
+
+func TestSlowAppendsMustLast(t *testing.T) {
+	w := newWatched()
+	w.Rules = LatencyThresholds{}.WithDefaults()
+	for range 3 {
+		w.append(50, time.Millisecond)
+		w.expect(t, "between bursts", "", false)
+		for range 5 {
+			w.append(50, 500*time.Millisecond)
+			w.expect(t, "a burst of a few seconds", "", false)
+		}
+	}
+	w.append(50, 500*time.Millisecond)
+	w.expect(t, "a disk that stays slow", SlowAppend, true)
 }
 
 func TestSlowDetectorNeedsSamples(t *testing.T) {
