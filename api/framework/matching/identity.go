@@ -5,8 +5,6 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/tidwall/gjson"
-
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/storage/record"
@@ -27,11 +25,6 @@ type Identity struct {
 	Mother        fhir.Number
 }
 
-// BirthOrderOf returns a stored Patient's birth order, or 0.
-func BirthOrderOf(patient []byte) int {
-	return int(gjson.GetBytes(patient, "multipleBirthInteger").Int())
-}
-
 // usualIdentity returns the identity with only the usual name and the home address.
 func (c Candidate) usualIdentity() Identity {
 	p := &c.Demographics
@@ -44,8 +37,8 @@ func (c Candidate) usualIdentity() Identity {
 // bareIdentity returns the identity without names and postcodes.
 func (c Candidate) bareIdentity() Identity {
 	return Identity{
-		Number: c.Number, Restricted: c.Security != people.Unrestricted, BirthOrder: BirthOrderOf(c.Patient),
-		Gender: c.Demographics.Gender, Birth: c.Demographics.Birth,
+		Number: c.Number, Restricted: c.Security != people.Unrestricted,
+		Gender: c.Demographics.Gender, Birth: c.Demographics.Birth, BirthOrder: people.FieldsOf(c.Patient).BirthOrder(),
 	}
 }
 

@@ -19,15 +19,12 @@ type Contacts struct {
 }
 
 // ContactsOf returns the contact details of a stored Patient, without those whose period has ended at now.
-func ContactsOf(patient []byte, now time.Time) (c Contacts) {
-	for field, value := range fhir.RawFields(patient) {
-		if string(field) != "telecom" {
-			continue
-		}
-		for point := range fhir.RawItems(value) {
-			c.add(point, now)
-		}
-		break
+func ContactsOf(patient []byte, now time.Time) Contacts { return FieldsOf(patient).Contacts(now) }
+
+// Contacts is like [ContactsOf].
+func (f Fields) Contacts(now time.Time) (c Contacts) {
+	for point := range fhir.RawItems(f.Telecom) {
+		c.add(point, now)
 	}
 	return c
 }

@@ -18,19 +18,13 @@ type Demographics struct {
 }
 
 // DemographicsOf reads a stored Patient.
-func DemographicsOf(patient []byte) (p Demographics) {
-	for field, value := range fhir.RawFields(patient) {
-		switch string(field) {
-		case "gender":
-			p.Gender = fhir.RawText(value)
-		case "birthDate":
-			p.Birth = fhir.RawText(value)
-		case "name":
-			p.Family, p.Given, p.HasName = firstWithUse(value, "usual", "family", "given")
-		case "address":
-			p.Postcode, p.Lines, p.HasAddress = firstWithUse(value, "home", "postalCode", "line")
-		}
-	}
+func DemographicsOf(patient []byte) Demographics { return FieldsOf(patient).Demographics() }
+
+// Demographics decodes the patient's current details.
+func (f Fields) Demographics() Demographics {
+	p := Demographics{Gender: fhir.RawText(f.Gender), Birth: fhir.RawText(f.BirthDate)}
+	p.Family, p.Given, p.HasName = firstWithUse(f.Name, "usual", "family", "given")
+	p.Postcode, p.Lines, p.HasAddress = firstWithUse(f.Address, "home", "postalCode", "line")
 	return p
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
 )
 
@@ -22,8 +23,13 @@ type Registration struct {
 // CurrentRegistration returns the registration of a stored Patient, or the zero value if there is none or it has ended.
 // A period includes the whole of its last British day, month or year.
 func CurrentRegistration(patient []byte, now time.Time) Registration {
-	for _, practice := range gjson.GetBytes(patient, "generalPractitioner").Array() {
-		identifier := practice.Get("identifier")
+	return FieldsOf(patient).Registration(now)
+}
+
+// Registration is like [CurrentRegistration].
+func (f Fields) Registration(now time.Time) Registration {
+	for practice := range fhir.RawItems(f.practitioners) {
+		identifier := gjson.GetBytes(practice, "identifier")
 		r := Registration{
 			Practice: strings.ToUpper(strings.TrimSpace(identifier.Get("value").Str)),
 			Start:    identifier.Get("period.start").Str, Ends: dayAfter(identifier.Get("period.end").Str),

@@ -140,7 +140,7 @@ func (n NewPatient) ConfirmDuplicate(h Hit, mother fhir.Number) (bool, error) {
 		person.Mother = mother
 	}
 	if standing.Security != people.VeryRestricted || n.ignorePotential {
-		person.BirthOrder = matching.BirthOrderOf(h.Record.Body)
+		person.BirthOrder = people.FieldsOf(h.Record.Body).BirthOrder()
 		// Parents change a newborn's names, and the hit may be for the name of a merged record.
 		if !n.newborn && !n.ignorePotential && resembles {
 			for given := range d.Values(fieldGiven) {

@@ -131,34 +131,13 @@ func nextRegister(old Register, before, after []byte) Register {
 	if next.DeathFrom != "" && people.DeathOf(before) != people.DeathOf(after) {
 		next.DeathFrom = ""
 	}
-	h, was, is := &next.History, historyFieldsOf(before), historyFieldsOf(after)
-	h.Name = former(h.Name, was.name, is.name, "family", "given")
-	h.Address = former(h.Address, was.address, is.address, "postalCode", "line")
-	h.Telecom = former(h.Telecom, was.telecom, is.telecom, "value")
-	h.Gender = formerText(h.Gender, was.gender, is.gender)
-	h.BirthDate = formerText(h.BirthDate, was.birthDate, is.birthDate)
+	h, was, is := &next.History, people.FieldsOf(before), people.FieldsOf(after)
+	h.Name = former(h.Name, was.Name, is.Name, "family", "given")
+	h.Address = former(h.Address, was.Address, is.Address, "postalCode", "line")
+	h.Telecom = former(h.Telecom, was.Telecom, is.Telecom, "value")
+	h.Gender = formerText(h.Gender, was.Gender, is.Gender)
+	h.BirthDate = formerText(h.BirthDate, was.BirthDate, is.BirthDate)
 	return next
-}
-
-// historyFields holds the JSON of the fields of a Patient whose former values are kept.
-type historyFields struct{ name, address, telecom, gender, birthDate []byte }
-
-func historyFieldsOf(patient []byte) (f historyFields) {
-	for field, value := range fhir.RawFields(patient) {
-		switch string(field) {
-		case "name":
-			f.name = value
-		case "address":
-			f.address = value
-		case "telecom":
-			f.telecom = value
-		case "gender":
-			f.gender = value
-		case "birthDate":
-			f.birthDate = value
-		}
-	}
-	return f
 }
 
 // former appends to old the items of a list that were removed, or changed in the given fields.

@@ -39,12 +39,12 @@ type contactEnds struct {
 
 // contactIssues returns the issues of a Patient's contact details while none has ended, and the days on which they
 // change.
-func contactIssues(patient []byte) (found issues, ends contactEnds) {
-	contacts := people.ContactsOf(patient, time.Time{})
+func contactIssues(patient people.Fields) (found issues, ends contactEnds) {
+	contacts := patient.Contacts(time.Time{})
 	found = assessContacts(contacts)
 	for had := found; !contacts.Until.IsZero(); {
 		first := today(contacts.Until.Add(-1)) + 1 // a detail counts on the day on which it ends
-		contacts = people.ContactsOf(patient, contacts.Until)
+		contacts = patient.Contacts(contacts.Until)
 		has := assessContacts(contacts)
 		for i, changes := range map[issue]*day{noMobile: &ends.Mobile, noEmail: &ends.Email, badPhone: &ends.BadPhone} {
 			if has.has(i) != had.has(i) {
@@ -85,7 +85,7 @@ func backfillContacts(of record.Record) (record.Subject, txn.Func) {
 		if err != nil || s.stored.Version == 0 || s.Gone {
 			return err
 		}
-		_, s.ContactEnds = contactIssues(patient.Body)
+		_, s.ContactEnds = contactIssues(people.FieldsOf(patient.Body))
 		return s.write(tx, time.UnixMicro(patient.Time), false, patient.Version)
 	}
 }

@@ -4,15 +4,16 @@ import (
 	"testing"
 
 	"vertebra/api/fhir/calendar"
+	"vertebra/api/framework/people"
 )
 
 // The issues of contact details change when a period ends, both in a patient's state and in the lists.
 func TestContactIssuesFollowPeriods(t *testing.T) {
-	found, ends := contactIssues([]byte(`{"telecom":[
+	found, ends := contactIssues(people.FieldsOf([]byte(`{"telecom":[
 {"system":"phone","use":"home","value":"123","period":{"end":"2026-06-10"}},
 {"system":"phone","use":"mobile","value":"07700900111","period":{"end":"2026-06-12"}},
 {"system":"phone","use":"mobile","value":"07700900222","period":{"end":"2026-06-14"}},
-{"system":"email","value":"l@mail.example","period":{"end":"2026-06"}}]}`))
+{"system":"email","value":"l@mail.example","period":{"end":"2026-06"}}]}`)))
 	s := state{Changed: dayOf(calendar.Date(2026, 6, 1)), ContactEnds: ends}
 	s.stored.Key.Subject = "9990000018"
 	for _, i := range found.sorted() {

@@ -47,10 +47,11 @@ func resultTimer(err error) service.Timer {
 
 // detailsOf returns the details by which a patient's duplicates are found.
 func detailsOf(patient []byte) matching.Details {
-	p := people.DemographicsOf(patient)
+	fields := people.FieldsOf(patient)
+	p := fields.Demographics()
 	return matching.Details{
 		Names:  []matching.Name{matching.NewName(p.Family, p.Given)},
-		Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode, BirthOrder: matching.BirthOrderOf(patient),
+		Gender: p.Gender, Birth: p.Birth, Postcode: p.Postcode, BirthOrder: fields.BirthOrder(),
 	}
 }
 

@@ -13,7 +13,6 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/fact"
-	"vertebra/api/framework/matching"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -94,11 +93,12 @@ func (s state) after(patient record.Record, on day) (state, error) {
 	if err != nil {
 		return s, err
 	}
-	p := people.DemographicsOf(patient.Body)
+	fields := people.FieldsOf(patient.Body)
+	p := fields.Demographics()
 	_, before := s.issuesOn(on)
-	registration := people.CurrentRegistration(patient.Body, on.start())
+	registration := fields.Registration(on.start())
 	found, tooOld := assess(p, registration.Practice)
-	ofContacts, ends := contactIssues(patient.Body)
+	ofContacts, ends := contactIssues(fields)
 	found, s.ContactEnds = found|ofContacts, ends
 	s.Gone, s.Restricted = standing.Status.State != people.Live || people.DeathOf(patient.Body).Dead, standing.Security != people.Unrestricted
 	s.TooOld, s.Changed, s.Practice, s.Since = tooOld, on, "", [issueKinds]day{}
@@ -119,7 +119,7 @@ func (s state) after(patient record.Record, on day) (state, error) {
 		}
 	}
 	identity := append([]string{string([]byte{byte(standing.Status.State), byte(standing.Security)}), p.Family, p.Gender, p.Birth, p.Postcode}, p.Given...)
-	if order := matching.BirthOrderOf(patient.Body); order > 1 { // most patients keep the hash of earlier releases
+	if order := fields.BirthOrder(); order > 1 { // most patients keep the hash of earlier releases
 		identity = append(identity, strconv.Itoa(order))
 	}
 	s.Identity = uint32(xxhash.Sum64String(strings.Join(identity, "\x00")))

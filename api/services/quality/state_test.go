@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
+	synthetic "vertebra/bench/people"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -70,6 +71,26 @@ func TestDuplicateIsRuledOutWithAPatientWrite(t *testing.T) {
 		}
 		if !slices.Equal(after.Duplicates, rest) || (after.Since[possibleDuplicate] != 0) != (rest != nil) {
 			t.Errorf("the state is %s, want the duplicates %v", m.Writes[at].Body, rest)
+		}
+	}
+}
+
+// BenchmarkStateAfterWrite measures the assessment that every write of a Patient includes.
+func BenchmarkStateAfterWrite(b *testing.B) {
+	attributes, err := people.Attributes{AccessStatus: people.AccessStatus{Security: people.Unrestricted}}.Bytes()
+	if err != nil {
+		b.Fatal(err)
+	}
+	generator := synthetic.New(11)
+	patients := make([]record.Record, 512)
+	for i := range patients {
+		patients[i] = record.Record{Attributes: attributes, Body: generator.Person(i).Resource}
+	}
+	on := today(time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		if _, err := (state{}).after(patients[i%len(patients)], on); err != nil {
+			b.Fatal(err)
 		}
 	}
 }
