@@ -179,7 +179,7 @@ func (g *Group) reconcile() error {
 	if err := note.recover(g.feed.applied.load()); err != nil {
 		return err
 	}
-	snapshot := g.snapshots.newest
+	snapshot := g.snapshots.newest.Load()
 	end := g.logs.last
 	if snapshot != nil {
 		end = max(end, snapshot.Meta.Index)

@@ -132,7 +132,7 @@ func TestALateSnapshotBringsNoFormerServersBack(t *testing.T) {
 		must(t, a.group.Compactor.Snapshot())
 		n.setCut("c", false)
 		c.until(a)
-		sent := a.group.snapshots.newest
+		sent := a.group.snapshots.newest.Load()
 		again := func() error {
 			return a.transport.InstallSnapshot("c", "c", &raft.InstallSnapshotRequest{
 				RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a")},
@@ -243,7 +243,7 @@ func TestSnapshotBeingInstalledIsNoDivergence(t *testing.T) {
 			propose(t, a.group, fmt.Sprint("missed ", i))
 		}
 		must(t, a.group.Compactor.Snapshot())
-		must(t, c.group.History.snapshots.put(a.group.History.snapshots.newest))
+		must(t, c.group.History.snapshots.put(a.group.History.snapshots.newest.Load()))
 		own, err := c.group.History.Extent(false)
 		must(t, err)
 		tail, err := a.group.History.Tail(a.group.Term(), own.Last)

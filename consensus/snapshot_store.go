@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -25,8 +26,10 @@ type snapshotStore struct {
 	servers *latestConfiguration
 	logged  func(index, term uint64) (bool, error) // whether the log has an entry
 
-	mu     condlock.Mutex  // held during disk writes
-	newest *storedSnapshot // nil: none yet
+	// newest is nil until there is a snapshot. Read barriers consult it, so loading it takes no lock.
+	newest atomic.Pointer[storedSnapshot]
+
+	mu     condlock.Mutex  // serialises changes, and is held during their disk writes
 	before *storedSnapshot // the snapshot that newest replaced
 }
 
@@ -45,22 +48,22 @@ func openSnapshotStore(log Log, servers *latestConfiguration) (*snapshotStore, e
 	if len(value) == 0 { // never written, or withdrawn
 		return s, nil
 	}
-	s.newest = new(storedSnapshot)
-	if err := json.Unmarshal(value, s.newest); err != nil {
+	newest := new(storedSnapshot)
+	if err := json.Unmarshal(value, newest); err != nil {
 		return nil, fmt.Errorf("%w: snapshot: %w", ErrCorrupt, err)
 	}
-	servers.snapshot(s.newest.Meta)
+	servers.snapshot(newest.Meta)
+	s.newest.Store(newest)
 	return s, nil
 }
 
 // last returns the newest snapshot's index and term, or zeros.
 func (s *snapshotStore) last() (index, term uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.newest == nil {
+	newest := s.newest.Load()
+	if newest == nil {
 		return 0, 0
 	}
-	return s.newest.Meta.Index, s.newest.Meta.Term
+	return newest.Meta.Index, newest.Meta.Term
 }
 
 func (s *snapshotStore) index() uint64 {
@@ -85,10 +88,11 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.newest == nil {
+	newest := s.newest.Load()
+	if newest == nil {
 		return nil, nil
 	}
-	meta := s.newest.Meta
+	meta := newest.Meta
 	return []*raft.SnapshotMeta{&meta}, nil
 }
 
@@ -96,11 +100,12 @@ func (s *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 func (s *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.newest == nil || s.newest.Meta.ID != id {
+	newest := s.newest.Load()
+	if newest == nil || newest.Meta.ID != id {
 		return nil, nil, fmt.Errorf("consensus: no snapshot %q", id)
 	}
-	meta := s.newest.Meta
-	return &meta, io.NopCloser(bytes.NewReader(s.newest.Data)), nil
+	meta := newest.Meta
+	return &meta, io.NopCloser(bytes.NewReader(newest.Data)), nil
 }
 
 // put stores a snapshot as the newest. It rejects an older one from a delayed message, because the log between the two
@@ -112,14 +117,16 @@ func (s *snapshotStore) put(snapshot *storedSnapshot) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.newest != nil && snapshot.Meta.Index < s.newest.Meta.Index {
-		return fmt.Errorf("consensus: snapshot at %d is older than the one at %d", snapshot.Meta.Index, s.newest.Meta.Index)
+	newest := s.newest.Load()
+	if newest != nil && snapshot.Meta.Index < newest.Meta.Index {
+		return fmt.Errorf("consensus: snapshot at %d is older than the one at %d", snapshot.Meta.Index, newest.Meta.Index)
 	}
 	if err := s.log.SetStable(stableSnapshotKey, value); err != nil {
 		return fmt.Errorf("consensus: storing a snapshot: %w", err)
 	}
-	s.newest, s.before = snapshot, s.newest
+	// In the other order, Members could take a configuration that the snapshot replaces for committed.
 	s.servers.snapshot(snapshot.Meta)
+	s.before = s.newest.Swap(snapshot)
 	return nil
 }
 
@@ -138,7 +145,8 @@ func (s *snapshotStore) withdraw() (err error) {
 	if err := s.log.SetStable(stableSnapshotKey, value); err != nil {
 		return fmt.Errorf("consensus: taking a snapshot back: %w", err)
 	}
-	s.newest, s.before = s.before, nil
+	s.newest.Store(s.before)
+	s.before = nil
 	return nil
 }
 
@@ -202,10 +210,10 @@ func encodeSnapshotData(applied uint64, meta []byte) []byte {
 // RestorePending reports whether the replica stopped while restoring a snapshot.
 func RestorePending(log Log, m StateMachine) (bool, error) {
 	s, err := openSnapshotStore(log, &latestConfiguration{clock: systemClock{}})
-	if err != nil || s.newest == nil {
+	if err != nil || s.newest.Load() == nil {
 		return false, err
 	}
-	applied, _, err := decodeSnapshotData(s.newest.Data)
+	applied, _, err := decodeSnapshotData(s.newest.Load().Data)
 	return applied > m.AppliedIndex(), err
 }
 

@@ -7,8 +7,7 @@ import "sync"
 type Mutex struct {
 	mu       sync.Mutex
 	unlocked sync.Cond
-	// Each call of Lock takes the ticket next and waits until serving has reached it, so no waiter starves.
-	next, serving uint64
+	callers  int // the holder and the waiters
 }
 
 // Lock blocks until the caller holds the lock. Callers get the lock in the order of their calls.
@@ -18,20 +17,20 @@ func (m *Mutex) Lock() {
 	if m.unlocked.L == nil {
 		m.unlocked.L = &m.mu
 	}
-	ticket := m.next
-	m.next++
-	for m.serving != ticket {
-		m.unlocked.Wait()
+	m.callers++
+	if m.callers > 1 {
+		m.unlocked.Wait() // needs no loop, because only Unlock ends the wait
 	}
 }
 
-// Unlock releases the lock. It panics if the lock is not held.
+// Unlock hands the lock to the next waiter, if there is one. It wakes no other, so its cost does not grow with the queue.
+// It panics if the lock is not held.
 func (m *Mutex) Unlock() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.serving == m.next {
+	if m.callers == 0 {
 		panic("condlock: unlock of unlocked mutex")
 	}
-	m.serving++
-	m.unlocked.Broadcast()
+	m.callers--
+	m.unlocked.Signal()
 }

@@ -31,6 +31,37 @@ func TestTimeAdvancesWhileGoroutinesWait(t *testing.T) {
 	})
 }
 
+// wakeCounter counts how often the waiters of a condition variable wake up.
+type wakeCounter struct {
+	*sync.Mutex
+	wakes int
+}
+
+func (c *wakeCounter) Lock() {
+	c.Mutex.Lock()
+	c.wakes++
+}
+
+func TestEachWaiterWakesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const waiters = 100
+		var m Mutex
+		counter := &wakeCounter{Mutex: &m.mu}
+		m.unlocked.L = counter
+		m.Lock()
+		for range waiters {
+			go m.Lock()
+		}
+		for range waiters + 1 {
+			synctest.Wait()
+			m.Unlock()
+		}
+		if counter.wakes != waiters {
+			t.Errorf("%d waiters woke up %d times", waiters, counter.wakes)
+		}
+	})
+}
+
 func TestUnlockOfAnUnlockedMutexPanics(t *testing.T) {
 	defer func() {
 		if recover() == nil {
