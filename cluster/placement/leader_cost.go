@@ -147,6 +147,9 @@ func (d *draft) cheapVoters(p Placement, s Shard, eligible []int) []int {
 			cheap = append(cheap, i)
 		}
 	}
+	if s.Everywhere { // the control group has too little work to be moved for balance alone
+		return d.inCentreOf(preferred, cheap)
+	}
 	return cheap
 }
 

@@ -108,6 +108,21 @@ func TestCostCountsTheReplicasThatAWriteAwaits(t *testing.T) {
 	}
 }
 
+// During a flood, the data centres' shares of the writes drift.
+func TestDriftingWritersMoveNoLeader(t *testing.T) {
+	w := newWorld(t, newNodes("a", "b", "c"), newShards(4), Settings{})
+	w.measure(unequalTrips(), map[string]float64{"a": 1e6})
+	before := slices.Clone(w.placement.Leaders)
+	for _, busiest := range []string{"b", "c", "a"} {
+		writes := map[string]float64{"a": 1e4, "b": 1e4, "c": 1e4}
+		writes[busiest] *= 2
+		w.measure(unequalTrips(), writes)
+		if !slices.Equal(w.placement.Leaders, before) {
+			t.Fatalf("with half of the writes in %s, the leaders are %v, want %v", busiest, w.placement.Leaders, before)
+		}
+	}
+}
+
 func TestCostOmitsDeclinedLeases(t *testing.T) {
 	trips := roundTrips{"ab": 10, "ac": 40, "bc": 40, "ar": 120, "br": 120, "cr": 40}
 	for _, c := range []struct {
