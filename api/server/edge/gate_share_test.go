@@ -26,6 +26,7 @@ func (n *busyNode) share(random *rand.Rand, during time.Duration, suppliers []su
 	var calls sync.WaitGroup
 	for range during / tick {
 		time.Sleep(tick)
+		synctest.Wait() // requests that end at this instant leave first, so that the seed alone decides the result
 		for _, at := range random.Perm(len(suppliers)) {
 			for c, rate := range suppliers[at].perSecond {
 				for range poisson(random, rate*tick.Seconds()) {

@@ -42,6 +42,7 @@ func (n *busyNode) offer(t *tally, during time.Duration, perSecond classCounts) 
 	random := rand.New(rand.NewPCG(1, 2))
 	for range during / tick {
 		time.Sleep(tick)
+		synctest.Wait() // requests that end at this instant leave first
 		var arriving []class
 		for c, rate := range perSecond {
 			for range rate / int(time.Second/tick) {
