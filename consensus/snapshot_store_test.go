@@ -8,18 +8,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// slowStableLog takes a minute to store a stable value.
-type slowStableLog struct{ Log }
+// slowStableLog calls wait before it stores a stable value.
+type slowStableLog struct {
+	Log
+	wait func()
+}
 
 func (l slowStableLog) SetStable(key string, value []byte) error {
-	<-time.After(time.Minute)
+	l.wait()
 	return l.Log.SetStable(key, value)
 }
 
 // Every read barrier on a follower needs the index, and could not abandon a wait for it.
 func TestSnapshotIndexDoesNotWaitForTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, err := openSnapshotStore(slowStableLog{newMemoryLog()}, &latestConfiguration{clock: systemClock{}})
+		disk := slowStableLog{newMemoryLog(), func() { time.Sleep(time.Minute) }}
+		s, err := openSnapshotStore(disk, &latestConfiguration{clock: systemClock{}})
 		must(t, err)
 		stored := make(chan error)
 		go func() { stored <- s.put(&storedSnapshot{Meta: raft.SnapshotMeta{Index: 7}}) }()
