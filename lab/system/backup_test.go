@@ -203,6 +203,7 @@ func TestBackupPages(t *testing.T) {
 	awaitLong(t, "the signal that waited is sent", func() bool { return signals.Load() > before })
 
 	w.shipped()
+	w.must("backup", "schedule", "--off") // otherwise the damage below starts a backup that repairs it
 	awaitLong(t, "the first backup of the schedule is over", func() bool { return !strings.Contains(w.must("backup", "status"), "is being taken") })
 	parts, _ := filepath.Glob(filepath.Join(folder, "*", "shards", "00001-*", "part-000000"))
 	for _, part := range parts {
