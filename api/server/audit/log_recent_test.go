@@ -53,18 +53,18 @@ func TestCacheMatchesFile(t *testing.T) {
 				read()
 			case "fail":
 				writes := 0
-				fs.fault = func(op string, n int) (int, error) {
+				fs.setFault(func(op string, n int) (int, error) {
 					if writes++; writes == 1 && op == "write" {
 						return n / 2, errDisk
 					}
 					return n, nil
-				}
+				})
 			case "mark":
 				_ = l.MarkShipping(Round{Through: shipped})
 			}
 		}
 		// Start a segment, whose header records the valid length of the failed one.
-		fs.fault = nil
+		fs.setFault(nil)
 		if err := l.Append(anAccess(0)); err != nil {
 			r.Fatal(err)
 		}

@@ -40,8 +40,18 @@ func (f *slowFile) Write(b []byte) (int, error) {
 	return f.File.Write(b)
 }
 
+// blockSyncs makes later syncs wait until fs.sync is closed.
+func (fs *slowFS) blockSyncs() {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.sync = make(chan struct{})
+}
+
 func (f *slowFile) Sync() error {
-	if wait := f.fs.sync; wait != nil {
+	f.fs.mu.Lock()
+	wait := f.fs.sync
+	f.fs.mu.Unlock()
+	if wait != nil {
 		<-wait
 	}
 	if f.closed {
@@ -128,7 +138,7 @@ func TestADiskThatHangs(t *testing.T) {
 		o.SegmentBytes = 5 << 10
 		l := openLog(t, o)
 		for _, accesses := range []int{1, 50} { // within a segment, and more than one
-			fs.sync = make(chan struct{})
+			fs.blockSyncs()
 			appendAll(t, l, 0, accesses)
 			time.Sleep(stalledAfter + time.Second)
 			if err := l.Ready(); !errors.Is(err, ErrUnwritable) {
@@ -155,11 +165,12 @@ func TestADiskThatFailsAndHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := &slowFS{memoryFS: newMemoryFS()}
 		l := openLog(t, testOptions(fs))
-		fs.fault = func(string, int) (int, error) { return 0, errors.New("bad block") }
+		fs.setFault(func(string, int) (int, error) { return 0, errors.New("bad block") })
 		if err := l.Append(anAccess(1)); !errors.Is(err, ErrUnwritable) {
 			t.Fatalf("append: %v", err)
 		}
-		fs.fault, fs.sync = nil, make(chan struct{})
+		fs.setFault(nil)
+		fs.blockSyncs()
 		time.Sleep(2 * retryAfter)
 		go func() { _ = l.Ready() }()
 		time.Sleep(stalledAfter + time.Second)
@@ -181,10 +192,10 @@ func TestAWriteFailsDuringASync(t *testing.T) {
 		fs := &slowFS{memoryFS: newMemoryFS()}
 		l := openLog(t, testOptions(fs))
 		appendAll(t, l, 0, 1)
-		fs.sync = make(chan struct{})
+		fs.blockSyncs()
 		go func() { _ = l.Sync() }()
 		synctest.Wait()
-		fs.fault = func(string, int) (int, error) { return 0, errors.New("bad block") }
+		fs.setFault(func(string, int) (int, error) { return 0, errors.New("bad block") })
 		if err := l.Append(anAccess(1)); !errors.Is(err, ErrUnwritable) {
 			t.Fatalf("append: %v", err)
 		}

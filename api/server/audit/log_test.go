@@ -231,7 +231,7 @@ func TestCheckpointsAreSigned(t *testing.T) {
 			t.Errorf("%+v", report)
 		}
 		syncs := 0
-		fs.fault = func(_ string, n int) (int, error) { syncs++; return n, nil }
+		fs.setFault(func(_ string, n int) (int, error) { syncs++; return n, nil })
 		time.Sleep(time.Minute)
 		if syncs != 0 {
 			t.Errorf("%d operations of a log that rests", syncs)
@@ -265,7 +265,7 @@ func TestADiskThatFailsStopsAccess(t *testing.T) {
 				fs := newMemoryFS()
 				l := openLog(t, testOptions(fs))
 				appendAll(t, l, 0, 10)
-				fs.fault = fault.is
+				fs.setFault(fault.is)
 				for i := range 5 {
 					if err := l.Append(anAccess(100 + i)); !errors.Is(err, ErrUnwritable) {
 						t.Errorf("a disk that fails: %v", err)
@@ -275,7 +275,7 @@ func TestADiskThatFailsStopsAccess(t *testing.T) {
 					}
 					time.Sleep(700 * time.Millisecond)
 				}
-				fs.fault = nil
+				fs.setFault(nil)
 				time.Sleep(retryAfter)
 				if err := l.Ready(); err != nil {
 					t.Errorf("the disk is back: %v", err)
@@ -318,7 +318,7 @@ func TestASyncThatFails(t *testing.T) {
 		if err := l.Append(anAccess(1)); !errors.Is(err, ErrUnwritable) {
 			t.Errorf("%v", err)
 		}
-		fs.fault = nil
+		fs.setFault(nil)
 		time.Sleep(retryAfter)
 		appendAll(t, l, 2, 3)
 		_ = l.Close()
@@ -356,9 +356,7 @@ func TestManyAppendAtOnce(t *testing.T) {
 		})
 	}
 	workers.Wait()
-	fs.mu.Lock()
-	fs.fault = nil
-	fs.mu.Unlock()
+	fs.setFault(nil)
 	if err := l.Close(); err != nil && !errors.Is(err, ErrUnwritable) {
 		t.Fatal(err)
 	}

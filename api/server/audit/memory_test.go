@@ -29,6 +29,13 @@ type memoryFile struct {
 
 func newMemoryFS() *memoryFS { return &memoryFS{files: map[string]*memoryFile{}} }
 
+// setFault replaces fault while the log's goroutine may be using the disk.
+func (fs *memoryFS) setFault(fault func(op string, n int) (int, error)) {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.fault = fault
+}
+
 func (fs *memoryFS) ask(op string, n int) (int, error) {
 	if fs.fault == nil {
 		return n, nil
