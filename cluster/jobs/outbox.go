@@ -133,7 +133,7 @@ type outbox struct {
 	nudged chan struct{} // capacity 1
 	drains shard.Waiters
 	// delivered counts the deliveries that were completed or queued.
-	delivered atomic.Uint64
+	delivered workCounter
 	// behind is the age of the oldest undelivered event, in microseconds.
 	behind atomic.Int64
 }

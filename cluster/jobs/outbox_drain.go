@@ -36,7 +36,7 @@ func (j *jobs) drainOutbox(ctx context.Context) (delivered bool, err error) {
 	if _, err := j.Replica.ConfirmLeadership(ctx); err != nil {
 		return false, err // the local visible index may be stale
 	}
-	before, behind := j.outbox.delivered.Load(), j.outbox.behind.Load() > 0
+	before, behind := j.outbox.delivered.drained.Load(), j.outbox.behind.Load() > 0
 	err = j.outbox.drains.Wait(ctx, j.Replica.Ctx, int64(j.Replica.Visible.Load()), j.outbox.wake)
-	return behind || j.outbox.delivered.Load() != before, err
+	return j.outbox.delivered.endDrain() != before || behind, err
 }

@@ -65,7 +65,7 @@ type timers struct {
 	// overdue is how late the earliest unfinished timer is, in microseconds.
 	overdue atomic.Int64
 	// fired counts the timers completed on this replica.
-	fired atomic.Uint64
+	fired workCounter
 
 	mu sync.Mutex
 	// written describes the timers written since the loop last checked.

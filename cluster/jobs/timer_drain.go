@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"vertebra/cluster/shard"
@@ -59,11 +60,25 @@ func (a *Supervisor) runTimers(ctx context.Context) (ran bool, err error) {
 	return ran, err
 }
 
+// workCounter counts a shard's finished timers or deliveries. A drain reports all work since the previous drain, because
+// work between the two may have left more in a shard that has already been drained.
+type workCounter struct {
+	atomic.Uint64
+	drained atomic.Uint64 // the count at the end of the last drain
+}
+
+// endDrain records and returns the count.
+func (c *workCounter) endDrain() uint64 {
+	count := c.Load()
+	c.drained.Store(count)
+	return count
+}
+
 // drainTimers waits for all local timers due by to, including newly set ones but excluding those that keep failing.
 func (j *jobs) drainTimers(ctx context.Context, to int64) (ran bool, err error) {
-	before := j.timers.fired.Load()
+	before := j.timers.fired.drained.Load()
 	err = j.timers.drains.Wait(ctx, j.Replica.Ctx, to, j.timers.wake)
-	return j.timers.fired.Load() != before, err
+	return j.timers.fired.endDrain() != before, err
 }
 
 // drainAt runs a drain on the shard's leader, locally or by RPC, and reports whether it did any work.

@@ -17,8 +17,10 @@ const (
 	parkedLater = 1_000_000
 	// parkedTries is the number of failures after which drains stop waiting for a timer.
 	parkedTries = 5
-	// jobFresh is how long drains wait for a running job, in microseconds.
-	jobFresh = 5_000_000
+	// jobFresh is how long drains wait for a running job. It is real time, because a drain follows a jump of the cluster clock.
+	jobFresh = 5 * time.Second
+	// jobCheck is how often the loop wakes while a job runs, in microseconds.
+	jobCheck = 1_000_000
 	// parkedLimit is the maximum number of parked timers. Any others are found by a rescan a minute later.
 	parkedLimit = 10_000
 )
@@ -33,14 +35,15 @@ type parkedTimers struct {
 	passed, passedAt int64
 }
 
-// parking holds a timer's due time, failure count and retry time. While a job runs, until is never and since is the
-// job's start. meanwhile is then the earliest other due time that the scan has seen for the record. seenAgain means that
-// it has seen the same due time, which may have been set again after the job's transaction.
+// parking holds a timer's due time, failure count and retry time. While a job runs, until is never and began is the
+// job's start by the local clock. meanwhile is then the earliest other due time that the scan has seen for the record.
+// seenAgain means that it has seen the same due time, which may have been set again after the job's transaction.
 type parking struct {
-	due                     int64
-	tries                   int
-	until, since, meanwhile int64
-	seenAgain               bool
+	due              int64
+	tries            int
+	until, meanwhile int64
+	began            time.Time
+	seenAgain        bool
 }
 
 func newParkedTimers() parkedTimers {
@@ -92,9 +95,9 @@ func (p *parkedTimers) finish(t timer, now int64) {
 func (p *parkedTimers) free(t timer) { delete(p.by, t.key) }
 
 // keep parks a timer until its job finishes.
-func (p *parkedTimers) keep(t timer, now int64) {
-	p.by[t.key] = parking{due: t.due, tries: p.by[t.key].tries, until: never, since: now, meanwhile: never}
-	p.next = min(p.next, now+jobFresh)
+func (p *parkedTimers) keep(t timer, now int64, began time.Time) {
+	p.by[t.key] = parking{due: t.due, tries: p.by[t.key].tries, until: never, began: began, meanwhile: never}
+	p.next = min(p.next, now+jobCheck)
 }
 
 // rest parks a timer briefly without counting a failure.
@@ -128,9 +131,7 @@ func (p *parkedTimers) ready(now int64, most int) (rested []timer) {
 	for key, parked := range p.by {
 		switch {
 		case parked.until == never:
-			if over := parked.since + jobFresh; over > now {
-				p.next = min(p.next, over)
-			}
+			p.next = min(p.next, now+jobCheck)
 		case parked.until <= now || parked.until > now+maxTimerBackoff:
 			rested = append(rested, timer{due: parked.due, key: key})
 		default:
@@ -166,9 +167,9 @@ func (p *parkedTimers) earliest() int64 {
 
 // fresh reports whether a drain should keep waiting for a parked timer, because it has failed only a few times or its
 // job started recently.
-func (p *parkedTimers) fresh(now int64) bool {
+func (p *parkedTimers) fresh(now time.Time) bool {
 	for _, parked := range p.by {
-		begun := parked.until != never || parked.since <= now && now < parked.since+jobFresh
+		begun := parked.until != never || now.Sub(parked.began) < jobFresh
 		if begun && parked.tries < parkedTries {
 			return true
 		}

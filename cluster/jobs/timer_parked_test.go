@@ -3,6 +3,7 @@ package jobs
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"vertebra/storage/record"
 )
@@ -87,7 +88,7 @@ func TestTimersSeenDuringAJob(t *testing.T) {
 		{"the job's own and a later one", []int64{due, 60}, due, 0},
 	} {
 		p, job := newParkedTimers(), timer{due: due, key: record.Key{Subject: "a"}}
-		p.keep(job, now)
+		p.keep(job, now, time.Time{})
 		for _, seen := range test.seen {
 			if p.take(timer{due: seen, key: job.key}, now) {
 				t.Errorf("%s: a second job began", test.name)

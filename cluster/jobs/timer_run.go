@@ -83,7 +83,7 @@ func (t *timerRun) loop(ctx context.Context) {
 		if t.next <= now || slices.ContainsFunc(t.lanes, func(l *lane) bool { return l.behind && !l.full() }) {
 			continue
 		}
-		if len(drains) > 0 && t.drained(now) {
+		if len(drains) > 0 && t.drained() {
 			j.timers.drains.ReleaseUpTo(drains, now)
 		}
 		j.timers.sleep(ctx, j.Replica.Clock, min(t.next, t.parked.next))
@@ -91,8 +91,8 @@ func (t *timerRun) loop(ctx context.Context) {
 }
 
 // drained reports whether the only due timers left are slow jobs and those that keep failing.
-func (t *timerRun) drained(now int64) bool {
-	return !t.parked.fresh(now) && !slices.ContainsFunc(t.lanes, func(l *lane) bool {
+func (t *timerRun) drained() bool {
+	return !t.parked.fresh(t.jobs.Replica.Clock.Base.Now()) && !slices.ContainsFunc(t.lanes, func(l *lane) bool {
 		return l.behind || len(l.ready) > 0 || !l.hasJobs && l.running > 0
 	})
 }
@@ -180,7 +180,7 @@ func (t *timerRun) offer(view *storage.View, found timer, now int64) error {
 }
 
 func (t *timerRun) enqueue(found timer, now int64) {
-	t.parked.keep(found, now)
+	t.parked.keep(found, now, t.jobs.Replica.Clock.Base.Now())
 	l := t.laneOf(found.key)
 	l.ready = append(l.ready, found)
 }

@@ -10,6 +10,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/jobs"
+	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
@@ -68,6 +69,45 @@ func TestJobsOfOneRecordRunSerially(t *testing.T) {
 		})
 		if jobs := begun.Load(); jobs != 2 {
 			t.Errorf("%d jobs in all", jobs)
+		}
+	})
+}
+
+// A jump of the clock does not make a running job count as slow, but a job that really is slow does not block it.
+func TestAdvanceClockWaitsForRunningJob(t *testing.T) {
+	for length, awaited := range map[time.Duration]bool{3 * time.Second: true, 20 * time.Second: false} {
+		RunSimulated(t, length.String(), func(t *testing.T) {
+			var begun, ended atomic.Bool
+			n := alarmNode(t, func(c *cluster.Config) {
+				c.Tasks = map[record.Table]cluster.TimerTask{calls: func(record.Reader, record.Key, time.Time) (cluster.Job, error) {
+					return func(ctx context.Context) cluster.TimerFunc {
+						begun.Store(true)
+						ended.Store(pacing.Sleep(ctx, length))
+						return forget
+					}, nil
+				}}
+			})
+			writeCall(t, n, record.Key{Subject: "s", Table: calls}, 1, n.Now())
+			Until(t, "begun", begun.Load)
+			AdvanceClock(t, n, time.Hour)
+			if ended.Load() != awaited {
+				t.Errorf("the job has ended: %v, want %v", ended.Load(), awaited)
+			}
+		})
+	}
+}
+
+// A timer that fired just before a drain may have left work in another shard, so that drain must report it.
+func TestDrainReportsEarlierWorkOnce(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		n := alarmNode(t)
+		SetAlarm(t, n, AlarmKey("s", "a"), "0")
+		Pause(t, time.Second)
+		for i, want := range []byte{1, 0} {
+			resp, err := n.Jobs().HandleDrainTimers(t.Context(), n.Table().ShardOf("s"), n.Now().UnixMicro())
+			if err != nil || resp[1] != want {
+				t.Errorf("drain %d: response %v, error %v, want %d", i, resp, err, want)
+			}
 		}
 	})
 }
