@@ -76,7 +76,23 @@ type sentKey struct{}
 
 type httpCarrier struct{ in, out http.Header }
 
-func (c httpCarrier) values(name string) []string { return c.in[http.CanonicalHeaderKey(name)] }
+// values avoids http.CanonicalHeaderKey, which allocates for names such as NHSD-Session-URID.
+func (c httpCarrier) values(name string) []string {
+	var key [64]byte
+	if len(name) > len(key) {
+		return c.in.Values(name)
+	}
+	startsWord := true
+	for i := range len(name) {
+		b := name[i]
+		if startsWord && 'a' <= b && b <= 'z' || !startsWord && 'A' <= b && b <= 'Z' {
+			b ^= 'a' - 'A'
+		}
+		key[i] = b
+		startsWord = b == '-'
+	}
+	return c.in[string(key[:len(name)])]
+}
 
 func (c httpCarrier) setHeader(name, value string) { c.out.Set(name, value) }
 

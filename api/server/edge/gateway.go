@@ -120,15 +120,16 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if g.shed(ctx, w, r, x, write) {
 		return
 	}
-	arriving := &arrivingBody{r.Body, g.bodies, g.edge.credentials.application(x), 0, func() string { return g.edge.identifyEarly(ctx, x) }}
-	defer func() { g.bodies.leave(arriving.application, arriving.bytes) }()
-	body, err := g.body(w, r, arriving)
-	if err != nil {
-		g.reject(ctx, w, x, err)
-		return
-	}
-	if raw, ok := body.(*rawBody); ok {
-		x.body = raw.data
+	var body io.ReadCloser = http.NoBody
+	if hasBody(r) {
+		arriving := &arrivingBody{r.Body, g.bodies, g.edge.credentials.application(x), 0, func() string { return g.edge.identifyEarly(ctx, x) }}
+		defer func() { g.bodies.leave(arriving.application, arriving.bytes) }()
+		raw, err := g.body(w, r, arriving)
+		if err != nil {
+			g.reject(ctx, w, x, err)
+			return
+		}
+		body, x.body = raw, raw.data
 	}
 	inner := r.WithContext(ctx)
 	inner.Header, inner.Body, inner.RemoteAddr, inner.Host = g.nothing, body, "", ""
@@ -260,10 +261,7 @@ func (g *gateway) checkBody(r *http.Request, x *Exchange, isWrite bool) error {
 }
 
 // body reads the whole request body. Reading it in the marshaler would lose the type of any error.
-func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadCloser) (io.ReadCloser, error) {
-	if !hasBody(r) {
-		return http.NoBody, nil
-	}
+func (g *gateway) body(w http.ResponseWriter, r *http.Request, arriving io.ReadCloser) (*rawBody, error) {
 	data, err := readAnnounced(g.limitBody(w, r, arriving), r.ContentLength)
 	if err != nil {
 		return nil, bodyReadError(err)

@@ -802,16 +802,16 @@ const file_vertebra_v1_demographics_proto_rawDesc = "" +
 	"\x16ReplaceCoverageRequest\x12(\n" +
 	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body2\x88\v\n" +
 	"\fDemographics\x12\xa2\x01\n" +
-	"\x12ReadPatientVersion\x12&.vertebra.v1.ReadPatientVersionRequest\x1a\x14.google.api.HttpBody\"N\x82\xd3\xe4\x93\x02H\x12F/personal-demographics/FHIR/R4/Patient/{nhs_number}/_history/{version}\x12\x81\x01\n" +
-	"\vReadPatient\x12\x1f.vertebra.v1.ReadPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025\x123/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12z\n" +
-	"\x0eSearchPatients\x12\".vertebra.v1.SearchPatientsRequest\x1a\x14.google.api.HttpBody\".\x82\xd3\xe4\x93\x02(\x12&/personal-demographics/FHIR/R4/Patient\x12\x83\x01\n" +
+	"\x12ReadPatientVersion\x12&.vertebra.v1.ReadPatientVersionRequest\x1a\x14.google.api.HttpBody\"N\x82\xd3\xe4\x93\x02H\x12F/personal-demographics/FHIR/R4/Patient/{nhs_number}/_history/{version}\x12\x83\x01\n" +
 	"\fMatchPatient\x12 .vertebra.v1.MatchPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025:\x04body\"-/personal-demographics/FHIR/R4/Patient/$match\x12\x89\x01\n" +
 	"\fPatchPatient\x12 .vertebra.v1.PatchPatientRequest\x1a\x14.google.api.HttpBody\"A\x82\xd3\xe4\x93\x02;:\x04body23/personal-demographics/FHIR/R4/Patient/{nhs_number}\x12~\n" +
 	"\rCreatePatient\x12!.vertebra.v1.CreatePatientRequest\x1a\x14.google.api.HttpBody\"4\x82\xd3\xe4\x93\x02.:\x04body\"&/personal-demographics/FHIR/R4/Patient\x12\xa1\x01\n" +
 	"\x13ProcessBirthDetails\x12'.vertebra.v1.ProcessBirthDetailsRequest\x1a\x14.google.api.HttpBody\"K\x82\xd3\xe4\x93\x02E:\x04body\"=/personal-demographics/FHIR/R4/Patient/$process-birth-details\x12\x9d\x01\n" +
 	"\x12ReadRelatedPersons\x12&.vertebra.v1.ReadRelatedPersonsRequest\x1a\x14.google.api.HttpBody\"I\x82\xd3\xe4\x93\x02C\x12A/personal-demographics/FHIR/R4/Patient/{nhs_number}/RelatedPerson\x12w\n" +
 	"\fReadCoverage\x12 .vertebra.v1.ReadCoverageRequest\x1a\x14.google.api.HttpBody\"/\x82\xd3\xe4\x93\x02)\x12'/personal-demographics/FHIR/R4/Coverage\x12\x83\x01\n" +
-	"\x0fReplaceCoverage\x12#.vertebra.v1.ReplaceCoverageRequest\x1a\x14.google.api.HttpBody\"5\x82\xd3\xe4\x93\x02/:\x04body\"'/personal-demographics/FHIR/R4/CoverageB+Z)vertebra/api/proto/vertebra/v1;vertebrav1b\x06proto3"
+	"\x0fReplaceCoverage\x12#.vertebra.v1.ReplaceCoverageRequest\x1a\x14.google.api.HttpBody\"5\x82\xd3\xe4\x93\x02/:\x04body\"'/personal-demographics/FHIR/R4/Coverage\x12z\n" +
+	"\x0eSearchPatients\x12\".vertebra.v1.SearchPatientsRequest\x1a\x14.google.api.HttpBody\".\x82\xd3\xe4\x93\x02(\x12&/personal-demographics/FHIR/R4/Patient\x12\x81\x01\n" +
+	"\vReadPatient\x12\x1f.vertebra.v1.ReadPatientRequest\x1a\x14.google.api.HttpBody\";\x82\xd3\xe4\x93\x025\x123/personal-demographics/FHIR/R4/Patient/{nhs_number}B+Z)vertebra/api/proto/vertebra/v1;vertebrav1b\x06proto3"
 
 var (
 	file_vertebra_v1_demographics_proto_rawDescOnce sync.Once
@@ -849,25 +849,25 @@ var file_vertebra_v1_demographics_proto_depIdxs = []int32{
 	3,  // 5: vertebra.v1.ReadCoverageRequest.further:type_name -> vertebra.v1.Parameter
 	11, // 6: vertebra.v1.ReplaceCoverageRequest.body:type_name -> google.api.HttpBody
 	1,  // 7: vertebra.v1.Demographics.ReadPatientVersion:input_type -> vertebra.v1.ReadPatientVersionRequest
-	0,  // 8: vertebra.v1.Demographics.ReadPatient:input_type -> vertebra.v1.ReadPatientRequest
-	2,  // 9: vertebra.v1.Demographics.SearchPatients:input_type -> vertebra.v1.SearchPatientsRequest
-	4,  // 10: vertebra.v1.Demographics.MatchPatient:input_type -> vertebra.v1.MatchPatientRequest
-	5,  // 11: vertebra.v1.Demographics.PatchPatient:input_type -> vertebra.v1.PatchPatientRequest
-	6,  // 12: vertebra.v1.Demographics.CreatePatient:input_type -> vertebra.v1.CreatePatientRequest
-	7,  // 13: vertebra.v1.Demographics.ProcessBirthDetails:input_type -> vertebra.v1.ProcessBirthDetailsRequest
-	8,  // 14: vertebra.v1.Demographics.ReadRelatedPersons:input_type -> vertebra.v1.ReadRelatedPersonsRequest
-	9,  // 15: vertebra.v1.Demographics.ReadCoverage:input_type -> vertebra.v1.ReadCoverageRequest
-	10, // 16: vertebra.v1.Demographics.ReplaceCoverage:input_type -> vertebra.v1.ReplaceCoverageRequest
+	4,  // 8: vertebra.v1.Demographics.MatchPatient:input_type -> vertebra.v1.MatchPatientRequest
+	5,  // 9: vertebra.v1.Demographics.PatchPatient:input_type -> vertebra.v1.PatchPatientRequest
+	6,  // 10: vertebra.v1.Demographics.CreatePatient:input_type -> vertebra.v1.CreatePatientRequest
+	7,  // 11: vertebra.v1.Demographics.ProcessBirthDetails:input_type -> vertebra.v1.ProcessBirthDetailsRequest
+	8,  // 12: vertebra.v1.Demographics.ReadRelatedPersons:input_type -> vertebra.v1.ReadRelatedPersonsRequest
+	9,  // 13: vertebra.v1.Demographics.ReadCoverage:input_type -> vertebra.v1.ReadCoverageRequest
+	10, // 14: vertebra.v1.Demographics.ReplaceCoverage:input_type -> vertebra.v1.ReplaceCoverageRequest
+	2,  // 15: vertebra.v1.Demographics.SearchPatients:input_type -> vertebra.v1.SearchPatientsRequest
+	0,  // 16: vertebra.v1.Demographics.ReadPatient:input_type -> vertebra.v1.ReadPatientRequest
 	11, // 17: vertebra.v1.Demographics.ReadPatientVersion:output_type -> google.api.HttpBody
-	11, // 18: vertebra.v1.Demographics.ReadPatient:output_type -> google.api.HttpBody
-	11, // 19: vertebra.v1.Demographics.SearchPatients:output_type -> google.api.HttpBody
-	11, // 20: vertebra.v1.Demographics.MatchPatient:output_type -> google.api.HttpBody
-	11, // 21: vertebra.v1.Demographics.PatchPatient:output_type -> google.api.HttpBody
-	11, // 22: vertebra.v1.Demographics.CreatePatient:output_type -> google.api.HttpBody
-	11, // 23: vertebra.v1.Demographics.ProcessBirthDetails:output_type -> google.api.HttpBody
-	11, // 24: vertebra.v1.Demographics.ReadRelatedPersons:output_type -> google.api.HttpBody
-	11, // 25: vertebra.v1.Demographics.ReadCoverage:output_type -> google.api.HttpBody
-	11, // 26: vertebra.v1.Demographics.ReplaceCoverage:output_type -> google.api.HttpBody
+	11, // 18: vertebra.v1.Demographics.MatchPatient:output_type -> google.api.HttpBody
+	11, // 19: vertebra.v1.Demographics.PatchPatient:output_type -> google.api.HttpBody
+	11, // 20: vertebra.v1.Demographics.CreatePatient:output_type -> google.api.HttpBody
+	11, // 21: vertebra.v1.Demographics.ProcessBirthDetails:output_type -> google.api.HttpBody
+	11, // 22: vertebra.v1.Demographics.ReadRelatedPersons:output_type -> google.api.HttpBody
+	11, // 23: vertebra.v1.Demographics.ReadCoverage:output_type -> google.api.HttpBody
+	11, // 24: vertebra.v1.Demographics.ReplaceCoverage:output_type -> google.api.HttpBody
+	11, // 25: vertebra.v1.Demographics.SearchPatients:output_type -> google.api.HttpBody
+	11, // 26: vertebra.v1.Demographics.ReadPatient:output_type -> google.api.HttpBody
 	17, // [17:27] is the sub-list for method output_type
 	7,  // [7:17] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name

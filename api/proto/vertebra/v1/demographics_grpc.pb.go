@@ -21,8 +21,6 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	Demographics_ReadPatientVersion_FullMethodName  = "/vertebra.v1.Demographics/ReadPatientVersion"
-	Demographics_ReadPatient_FullMethodName         = "/vertebra.v1.Demographics/ReadPatient"
-	Demographics_SearchPatients_FullMethodName      = "/vertebra.v1.Demographics/SearchPatients"
 	Demographics_MatchPatient_FullMethodName        = "/vertebra.v1.Demographics/MatchPatient"
 	Demographics_PatchPatient_FullMethodName        = "/vertebra.v1.Demographics/PatchPatient"
 	Demographics_CreatePatient_FullMethodName       = "/vertebra.v1.Demographics/CreatePatient"
@@ -30,6 +28,8 @@ const (
 	Demographics_ReadRelatedPersons_FullMethodName  = "/vertebra.v1.Demographics/ReadRelatedPersons"
 	Demographics_ReadCoverage_FullMethodName        = "/vertebra.v1.Demographics/ReadCoverage"
 	Demographics_ReplaceCoverage_FullMethodName     = "/vertebra.v1.Demographics/ReplaceCoverage"
+	Demographics_SearchPatients_FullMethodName      = "/vertebra.v1.Demographics/SearchPatients"
+	Demographics_ReadPatient_FullMethodName         = "/vertebra.v1.Demographics/ReadPatient"
 )
 
 // DemographicsClient is the client API for Demographics service.
@@ -48,15 +48,6 @@ type DemographicsClient interface {
 	//
 	// Past versions are not served. The permissions, rate limits and audit entry are those of ReadPatient.
 	ReadPatientVersion(ctx context.Context, in *ReadPatientVersionRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Read a patient by NHS number.
-	//
-	// A superseded number returns the surviving record, whose id differs from the requested number.
-	ReadPatient(ctx context.Context, in *ReadPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Search for patients.
-	//
-	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
-	// docs/services/demographics.md. A search with more than _max-results matches returns TOO_MANY_MATCHES.
-	SearchPatients(ctx context.Context, in *SearchPatientsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Match a Patient resource against all patients.
 	//
 	// The response is a searchset, best match first. Each entry has a score and a match grade. The access rules are those
@@ -76,6 +67,15 @@ type DemographicsClient interface {
 	ReadCoverage(ctx context.Context, in *ReadCoverageRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Replace the caller's own European Health Insurance Card data.
 	ReplaceCoverage(ctx context.Context, in *ReplaceCoverageRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Search for patients.
+	//
+	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
+	// docs/services/demographics.md. A search with more than _max-results matches returns TOO_MANY_MATCHES.
+	SearchPatients(ctx context.Context, in *SearchPatientsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
+	// Read a patient by NHS number.
+	//
+	// A superseded number returns the surviving record, whose id differs from the requested number.
+	ReadPatient(ctx context.Context, in *ReadPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 }
 
 type demographicsClient struct {
@@ -90,26 +90,6 @@ func (c *demographicsClient) ReadPatientVersion(ctx context.Context, in *ReadPat
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(httpbody.HttpBody)
 	err := c.cc.Invoke(ctx, Demographics_ReadPatientVersion_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *demographicsClient) ReadPatient(ctx context.Context, in *ReadPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(httpbody.HttpBody)
-	err := c.cc.Invoke(ctx, Demographics_ReadPatient_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *demographicsClient) SearchPatients(ctx context.Context, in *SearchPatientsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(httpbody.HttpBody)
-	err := c.cc.Invoke(ctx, Demographics_SearchPatients_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -186,6 +166,26 @@ func (c *demographicsClient) ReplaceCoverage(ctx context.Context, in *ReplaceCov
 	return out, nil
 }
 
+func (c *demographicsClient) SearchPatients(ctx context.Context, in *SearchPatientsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, Demographics_SearchPatients_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *demographicsClient) ReadPatient(ctx context.Context, in *ReadPatientRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(httpbody.HttpBody)
+	err := c.cc.Invoke(ctx, Demographics_ReadPatient_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DemographicsServer is the server API for Demographics service.
 // All implementations must embed UnimplementedDemographicsServer
 // for forward compatibility.
@@ -202,15 +202,6 @@ type DemographicsServer interface {
 	//
 	// Past versions are not served. The permissions, rate limits and audit entry are those of ReadPatient.
 	ReadPatientVersion(context.Context, *ReadPatientVersionRequest) (*httpbody.HttpBody, error)
-	// Read a patient by NHS number.
-	//
-	// A superseded number returns the surviving record, whose id differs from the requested number.
-	ReadPatient(context.Context, *ReadPatientRequest) (*httpbody.HttpBody, error)
-	// Search for patients.
-	//
-	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
-	// docs/services/demographics.md. A search with more than _max-results matches returns TOO_MANY_MATCHES.
-	SearchPatients(context.Context, *SearchPatientsRequest) (*httpbody.HttpBody, error)
 	// Match a Patient resource against all patients.
 	//
 	// The response is a searchset, best match first. Each entry has a score and a match grade. The access rules are those
@@ -230,6 +221,15 @@ type DemographicsServer interface {
 	ReadCoverage(context.Context, *ReadCoverageRequest) (*httpbody.HttpBody, error)
 	// Replace the caller's own European Health Insurance Card data.
 	ReplaceCoverage(context.Context, *ReplaceCoverageRequest) (*httpbody.HttpBody, error)
+	// Search for patients.
+	//
+	// Requires family and birthdate. With _fuzzy-match, it requires one of the combinations in
+	// docs/services/demographics.md. A search with more than _max-results matches returns TOO_MANY_MATCHES.
+	SearchPatients(context.Context, *SearchPatientsRequest) (*httpbody.HttpBody, error)
+	// Read a patient by NHS number.
+	//
+	// A superseded number returns the surviving record, whose id differs from the requested number.
+	ReadPatient(context.Context, *ReadPatientRequest) (*httpbody.HttpBody, error)
 	mustEmbedUnimplementedDemographicsServer()
 }
 
@@ -242,12 +242,6 @@ type UnimplementedDemographicsServer struct{}
 
 func (UnimplementedDemographicsServer) ReadPatientVersion(context.Context, *ReadPatientVersionRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadPatientVersion not implemented")
-}
-func (UnimplementedDemographicsServer) ReadPatient(context.Context, *ReadPatientRequest) (*httpbody.HttpBody, error) {
-	return nil, status.Error(codes.Unimplemented, "method ReadPatient not implemented")
-}
-func (UnimplementedDemographicsServer) SearchPatients(context.Context, *SearchPatientsRequest) (*httpbody.HttpBody, error) {
-	return nil, status.Error(codes.Unimplemented, "method SearchPatients not implemented")
 }
 func (UnimplementedDemographicsServer) MatchPatient(context.Context, *MatchPatientRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method MatchPatient not implemented")
@@ -269,6 +263,12 @@ func (UnimplementedDemographicsServer) ReadCoverage(context.Context, *ReadCovera
 }
 func (UnimplementedDemographicsServer) ReplaceCoverage(context.Context, *ReplaceCoverageRequest) (*httpbody.HttpBody, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReplaceCoverage not implemented")
+}
+func (UnimplementedDemographicsServer) SearchPatients(context.Context, *SearchPatientsRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method SearchPatients not implemented")
+}
+func (UnimplementedDemographicsServer) ReadPatient(context.Context, *ReadPatientRequest) (*httpbody.HttpBody, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadPatient not implemented")
 }
 func (UnimplementedDemographicsServer) mustEmbedUnimplementedDemographicsServer() {}
 func (UnimplementedDemographicsServer) testEmbeddedByValue()                      {}
@@ -305,42 +305,6 @@ func _Demographics_ReadPatientVersion_Handler(srv interface{}, ctx context.Conte
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(DemographicsServer).ReadPatientVersion(ctx, req.(*ReadPatientVersionRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _Demographics_ReadPatient_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ReadPatientRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(DemographicsServer).ReadPatient(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Demographics_ReadPatient_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(DemographicsServer).ReadPatient(ctx, req.(*ReadPatientRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _Demographics_SearchPatients_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(SearchPatientsRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(DemographicsServer).SearchPatients(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Demographics_SearchPatients_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(DemographicsServer).SearchPatients(ctx, req.(*SearchPatientsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -471,6 +435,42 @@ func _Demographics_ReplaceCoverage_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Demographics_SearchPatients_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SearchPatientsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DemographicsServer).SearchPatients(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Demographics_SearchPatients_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DemographicsServer).SearchPatients(ctx, req.(*SearchPatientsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Demographics_ReadPatient_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadPatientRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DemographicsServer).ReadPatient(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Demographics_ReadPatient_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DemographicsServer).ReadPatient(ctx, req.(*ReadPatientRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Demographics_ServiceDesc is the grpc.ServiceDesc for Demographics service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -481,14 +481,6 @@ var Demographics_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadPatientVersion",
 			Handler:    _Demographics_ReadPatientVersion_Handler,
-		},
-		{
-			MethodName: "ReadPatient",
-			Handler:    _Demographics_ReadPatient_Handler,
-		},
-		{
-			MethodName: "SearchPatients",
-			Handler:    _Demographics_SearchPatients_Handler,
 		},
 		{
 			MethodName: "MatchPatient",
@@ -517,6 +509,14 @@ var Demographics_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReplaceCoverage",
 			Handler:    _Demographics_ReplaceCoverage_Handler,
+		},
+		{
+			MethodName: "SearchPatients",
+			Handler:    _Demographics_SearchPatients_Handler,
+		},
+		{
+			MethodName: "ReadPatient",
+			Handler:    _Demographics_ReadPatient_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
