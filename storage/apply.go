@@ -78,12 +78,19 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	defer s.applying.release()
 	a := &applier{
 		shard: s, indexed: isMaintenance(entries[0].Commands), hasDirectory: s.store.directory.complete.Load() != nil,
-		heads: make(map[string]*head), outcomes: make(map[string]outcomeAt),
+		applyScratch: s.scratch, outcomes: make(map[string]outcomeAt),
 		next: shardMeta{
 			Bounds: *s.Bounds(), index: s.AppliedIndex(), term: s.AppliedTerm(),
 			time: s.Time(), floor: s.Floor(),
 		},
 	}
+	if a.heads == nil {
+		a.heads = make(map[string]*head)
+	}
+	defer func() {
+		a.reset()
+		s.scratch = a.applyScratch
+	}()
 	if a.indexed {
 		a.batch = s.db.NewIndexedBatch()
 		a.reader = a.batch
@@ -135,17 +142,31 @@ type applier struct {
 	hasDirectory bool
 
 	next     shardMeta
-	child    *shardMeta       // shard created by a split in this batch
-	absorbed *Shard           // shard absorbed by a merge in this batch
-	heads    map[string]*head // by record key without version
-	written  []newVersion     // updates for the store's readCache
-	searched []*record.Write  // writes with a new document, for the store's sketchCache
+	child    *shardMeta      // shard created by a split in this batch
+	absorbed *Shard          // shard absorbed by a merge in this batch
+	written  []newVersion    // updates for the store's readCache
+	searched []*record.Write // writes with a new document, for the store's sketchCache
 	outcomes map[string]outcomeAt
 
 	// Per-entry counters, each used as the suffix of one kind of key.
 	queued, replaced, expiring, appended, events uint32
 
-	key, value []byte // scratch
+	applyScratch
+}
+
+// applyScratch is the working memory that a shard reuses from one batch to the next.
+type applyScratch struct {
+	heads      map[string]*head // by record key without version
+	key, value []byte
+}
+
+// reset empties the scratch. It drops what an unusually large batch has grown.
+func (s *applyScratch) reset() {
+	const maxHeads, maxValueBytes = 64, 32 << 10
+	if len(s.heads) > maxHeads || cap(s.value) > maxValueBytes {
+		*s = applyScratch{}
+	}
+	clear(s.heads)
 }
 
 // head is the newest version of a record.

@@ -32,6 +32,7 @@ type Shard struct {
 	taken                         atomic.Pointer[Shard]
 	failed                        error        // permanent error from Apply
 	heads                         headCache    // used only by Apply
+	scratch                       applyScratch // used only by Apply
 	recent                        recentKeys   // used only by Apply
 	writes                        stripeWrites // used by the store's readCache
 	gaps                          postingGaps

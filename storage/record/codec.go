@@ -98,17 +98,25 @@ func (m *Mutation) check() error {
 	return nil
 }
 
-// size estimates the encoded size of m: its large fields plus a fixed allowance for the rest.
+// size estimates the encoded size of m: its variable fields, plus an allowance for each item's subject and numbers.
 func (m *Mutation) size() int {
-	size := 512
+	const allowance = 32
+	size := allowance*(2+len(m.Reads)+len(m.Writes)+len(m.Appends)+len(m.Events)) + len(m.Outcome.Note)
+	for i := range m.Reads {
+		size += len(m.Reads[i].Key.Rest)
+	}
 	for i := range m.Writes {
-		size += len(m.Writes[i].Attributes) + len(m.Writes[i].Body) + len(m.Writes[i].Document)
+		w := &m.Writes[i]
+		size += len(w.Key.Rest) + len(w.Attributes) + len(w.Body) + len(w.Document)
+		for _, p := range w.Postings {
+			size += len(p.Value) + 4 // its field and its length
+		}
 	}
 	for i := range m.Appends {
-		size += len(m.Appends[i].Body)
+		size += len(m.Appends[i].Key.Rest) + len(m.Appends[i].Body)
 	}
 	for i := range m.Events {
-		size += len(m.Events[i].Body)
+		size += len(m.Events[i].Type) + len(m.Events[i].Body)
 	}
 	return size
 }
