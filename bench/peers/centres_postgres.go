@@ -64,7 +64,7 @@ func (p *postgresCentres) deploy(ctx context.Context, dir string, addresses []st
 }
 
 func (p *postgresCentres) load(ctx context.Context, d data, record func(i int) []byte) error {
-	return p.cluster.loadPeople(ctx, d, record)
+	return p.cluster.loadPeople(ctx, d, peopleIndexes, record)
 }
 
 func (p *postgresCentres) placeLeaders(context.Context) (string, error) {

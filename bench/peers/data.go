@@ -18,7 +18,7 @@ const valueBytes = 500
 type data struct {
 	keys    []string
 	persons []people.Person
-	// filler is random text, to limit the advantage of systems that compress.
+	// filler is random text, to limit the advantage of systems that compress. It is nil for a running cluster's data.
 	filler []byte
 }
 
@@ -30,11 +30,16 @@ func newData(n int, generator *people.Generator) data {
 	}
 	for i := 0; len(d.keys) < n; i++ {
 		if person := generator.Person(i); person.Live {
-			person.Resource, person.PDS = nil, nil // unused, and too large to keep
-			d.keys, d.persons = append(d.keys, string(person.Number)), append(d.persons, person)
+			d.add(person)
 		}
 	}
 	return d
+}
+
+func (d *data) add(person people.Person) {
+	person.Resource, person.PDS = nil, nil // unused, and too large to keep
+	d.keys = append(d.keys, string(person.Number))
+	d.persons = append(d.persons, person)
 }
 
 // value returns patient i's record for a write. The write number is in an address line, which every system preserves.
@@ -97,5 +102,6 @@ func writeOf(value []byte) uint64 {
 
 // isOf reports whether value is a record of patient i, ignoring white space and field order.
 func (d data) isOf(i int, value []byte) bool {
-	return len(value) >= valueBytes && bytes.Contains(value, []byte(d.keys[i])) && bytes.Contains(value, []byte(`"0000000000`))
+	isWhole := d.filler == nil || len(value) >= valueBytes && bytes.Contains(value, []byte(`"0000000000`))
+	return isWhole && bytes.Contains(value, []byte(d.keys[i]))
 }

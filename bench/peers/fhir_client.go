@@ -54,6 +54,13 @@ func (c *fhirClient) get(ctx context.Context, uri string) ([]byte, error) {
 	} {
 		request.Header.Set(name, value)
 	}
+	if sessions := c.security.sessions; sessions != nil {
+		token, err := sessions.Token(ctx, call.Worker)
+		if err != nil {
+			return nil, err
+		}
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
 	if c.bounded {
 		request.Header.Set("Cache-Control", "max-age=5")
 	}

@@ -17,19 +17,18 @@ import (
 // floor is a net/http server that replays Vertebra's response bodies from memory. It has no store, access control or
 // audit log, so it shows what HTTP alone costs. It runs this program with floorFlag.
 type floor struct {
-	server   *launch.Process
-	address  string
-	security security
+	server  *launch.Process
+	address string
 }
 
-// floorFlag selects the floor's server. The next arguments are its address and its certificates.
+// floorFlag selects the floor's server. The next argument is its address.
 const floorFlag = "serve-floor"
 
 func (f *floor) name() string { return "floor" }
 
 func (f *floor) start(ctx context.Context, dir string, addresses []string) (err error) {
 	f.address = addresses[0]
-	f.server, err = runSelf(ctx, f.security, dir, f.address, floorFlag, f.address, f.security.dir)
+	f.server, err = runSelf(ctx, security{}, dir, f.address, floorFlag, f.address)
 	return err
 }
 
@@ -37,16 +36,16 @@ func (f *floor) processes() []int { return pidsOf([]*launch.Process{f.server}) }
 func (f *floor) stop() error      { return stopAll([]*launch.Process{f.server}) }
 
 func (f *floor) connect(_ context.Context, _ clientKind, n int) ([]client, func(), error) {
-	return fhirClients[client](f.security, []string{f.address}, n, false)
+	return fhirClients[client](security{}, []string{f.address}, n, false)
 }
 
 func (f *floor) tracers(_ context.Context, n int, _ through) ([]traceClient, func(), error) {
-	return fhirClients[traceClient](f.security, []string{f.address}, n, false)
+	return fhirClients[traceClient](security{}, []string{f.address}, n, false)
 }
 
 // store gives the server the response body for each URI.
 func (f *floor) store(ctx context.Context, uris []string, bodies [][]byte) error {
-	c := bareClient{f.security.httpClient(1), f.security.url(f.address)}
+	c := bareClient{security{}.httpClient(1), "http://" + f.address}
 	defer c.http.CloseIdleConnections()
 	for i, uri := range uris {
 		if err := c.write(ctx, uri, bodies[i]); err != nil {
@@ -88,7 +87,7 @@ func (c *comparison) fillFloor(ctx context.Context, f *floor, from *vertebra) er
 
 // fetchAll returns the response body for each URI.
 func fetchAll(ctx context.Context, from *vertebra, uris []string) ([][]byte, error) {
-	clients, closeAll, err := fhirClients[*fhirClient](from.security, from.http, 16, false)
+	clients, closeAll, err := fhirClients[*fhirClient](security{}, from.http, 16, false)
 	if err != nil {
 		return nil, err
 	}

@@ -210,3 +210,15 @@ func TestHTTPPeersNeedAnHTTPWorkload(t *testing.T) {
 		}
 	}
 }
+
+func TestRunningClusterOffersOnlyFHIRReads(t *testing.T) {
+	for arguments, valid := range map[string]bool{
+		"--node a:1=7": true, "": false, "--node a:1": false, "--node a:1=7 --peers etcd": false,
+		"--node a:1=7 --workload trace": false,
+	} {
+		_, err := parse(strings.Fields("--running dir --workload fhir-read --peers postgres-http-async " + arguments))
+		if (err == nil) != valid {
+			t.Errorf("%s: error %v", arguments, err)
+		}
+	}
+}

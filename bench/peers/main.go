@@ -66,11 +66,8 @@ type settings struct {
 	leases bool
 	// If leads is set, clients send writes directly to the leader.
 	leads bool
-	// If imports is set, Vertebra imports the records instead of loading them.
-	imports bool
-	// If tls is set, compare generates security.
-	tls      bool
-	security security
+	// If it has a directory, running replaces the cluster that the comparison would start.
+	running runningCluster
 }
 
 func (s settings) measure() time.Duration { return time.Duration(s.Seconds) * time.Second }
@@ -83,8 +80,8 @@ func serve(arguments []string) {
 		err = serveBare(arguments[1], arguments[2])
 	case len(arguments) == 4 && arguments[0] == handlerFlag:
 		err = serveHandler(arguments[1], arguments[2], arguments[3])
-	case len(arguments) == 3 && arguments[0] == floorFlag:
-		err = listenAndServe(arguments[1], arguments[2], floorHandler())
+	case len(arguments) == 2 && arguments[0] == floorFlag:
+		err = listenAndServe(arguments[1], "", floorHandler())
 	default:
 		return
 	}
@@ -136,8 +133,8 @@ func parse(arguments []string) (s settings, err error) {
 	flags.BoolVar(&s.leads, "leaders", true, "gRPC clients of vertebra and etcd write to the leader; otherwise each writes to its own node")
 	flags.BoolVar(&s.leases, "read-leases", true, "vertebra answers linearizable reads by leases; without them every read is proved, as etcd's are")
 	flags.IntVar(&s.shards, "shards", 1, "shards of vertebra, or 0 for its default; the other systems have one log")
-	flags.BoolVar(&s.tls, "tls", false, "use TLS for fhir-read")
-	flags.BoolVar(&s.imports, "import", false, "import vertebra's records for fhir-read, which is faster for many")
+	flags.StringVar(&s.running.dir, "running", "", "directory of a running cluster of bench/centres, whose people are read with TLS and tokens")
+	flags.Func("node", "ADDRESS=PID of each node of the running cluster", s.running.addNode)
 	flags.IntVar(&s.pool, "pool", 32, "connections of the handler in front of postgres, limited to --clients")
 	flags.DurationVar(&s.settle, "settle", 5*time.Minute, "longest wait for the duplicate checks that follow the load")
 	shapes := flags.String("shapes", "", "only these searches of a trace, such as trace-exact,trace-typo")
@@ -175,8 +172,8 @@ func (s settings) check(rest []string) error {
 		return fmt.Errorf("--workload %q is not read, write, patch, fhir-read or trace", s.Workload)
 	case s.Workload == workloadFHIRRead && s.Client != unary:
 		return errors.New("--workload fhir-read needs --client unary")
-	case (s.tls || s.imports) && s.Workload != workloadFHIRRead:
-		return errors.New("--tls and --import need --workload fhir-read")
+	case s.running.dir != "" && (s.Workload != workloadFHIRRead || len(s.running.pids) == 0):
+		return errors.New("--running needs --node and --workload fhir-read")
 	case s.Workload == workloadPatch && (s.Client != unary || s.Records < s.Clients):
 		return errors.New("--workload patch needs --client unary, and at least as many records as clients")
 	case s.Client != unary && s.Client != streamed:
@@ -210,24 +207,26 @@ func compare(ctx context.Context, s settings) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if s.binary == "" {
-		if s.binary, err = build(ctx, dir); err != nil {
+	c := &comparison{say: func(format string, arguments ...any) { fmt.Fprintf(os.Stderr, format+"\n", arguments...) }}
+	if s.running.dir != "" {
+		if err := s.running.signIn(ctx); err != nil {
 			return err
 		}
-	}
-	if s.tls {
-		if s.security, err = newSecurity(ctx, s.binary, filepath.Join(dir, "certs")); err != nil {
-			return err
+		defer s.running.security.sessions.Close()
+		c.data, c.records = s.running.population()
+	} else {
+		c.data = newData(s.Records, people.New(s.Seed).WithNationalDensity(s.national))
+		if s.binary == "" {
+			if s.binary, err = build(ctx, dir); err != nil {
+				return err
+			}
 		}
 	}
+	c.settings = s
 	all, err := systems(s.Peers, s)
 	if err != nil {
 		return err
 	}
-	generator := people.New(s.Seed).WithNationalDensity(s.national)
-	c := &comparison{settings: s, data: newData(s.Records, generator), say: func(format string, arguments ...any) {
-		fmt.Fprintf(os.Stderr, format+"\n", arguments...)
-	}}
 	running, err := c.start(ctx, all, dir)
 	defer func() {
 		for _, s := range running {
@@ -250,7 +249,7 @@ func compare(ctx context.Context, s settings) (err error) {
 		}
 	}
 	r := report{
-		Records: s.Records, TLS: s.tls, Turns: s.Turns, Seconds: s.Seconds,
+		Records: len(c.data.keys), TLS: s.running.dir != "", Turns: s.Turns, Seconds: s.Seconds,
 		CPUs: runtime.NumCPU(), Started: time.Now().UTC(),
 	}
 	if err := c.measureAll(ctx, running, &r); err != nil {

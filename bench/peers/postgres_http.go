@@ -91,5 +91,9 @@ func (c *comparison) fillHandler(ctx context.Context, p *postgresHTTP, from *ver
 			return err
 		}
 	}
-	return p.loadPeople(ctx, c.data, func(i int) []byte { return c.records[i] })
+	indexes := peopleIndexes
+	if c.settings.Workload == workloadFHIRRead {
+		indexes = ""
+	}
+	return p.loadPeople(ctx, c.data, indexes, func(i int) []byte { return c.records[i] })
 }

@@ -98,7 +98,7 @@ func sqlOf(query url.Values) (where string, arguments []any, err error) {
 }
 
 // loadPeople fills the search table with the given records. It creates the indexes afterwards, which is faster.
-func (p *postgres) loadPeople(ctx context.Context, d data, record func(i int) []byte) error {
+func (p *postgres) loadPeople(ctx context.Context, d data, indexes string, record func(i int) []byte) error {
 	conn, err := p.dial(ctx)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func (p *postgres) loadPeople(ctx context.Context, d data, record func(i int) []
 	if err != nil {
 		return err
 	}
-	for _, statement := range strings.Split(strings.TrimSpace(peopleIndexes), "\n") {
+	for _, statement := range strings.Split(strings.TrimSpace(indexes+"VACUUM ANALYZE person"), "\n") {
 		if _, err := conn.Exec(ctx, statement); err != nil {
 			return err
 		}
@@ -130,7 +130,6 @@ CREATE INDEX person_birth_given ON person (birth, given, family text_pattern_ops
 CREATE INDEX person_postcode ON person (postcode)
 CREATE INDEX person_sounds ON person USING gin (sounds)
 CREATE INDEX person_family_trigrams ON person USING gin (family gin_trgm_ops)
-VACUUM ANALYZE person
 `
 
 // peopleSchema is the table that people are found in.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,16 +24,6 @@ func run(logPath string, user *syscall.Credential, program string, arguments ...
 	cmd.Dir = filepath.Dir(logPath)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: user, Pdeathsig: syscall.SIGKILL}
 	return launch.StartLogged(cmd, logPath)
-}
-
-// runCommand runs a program to its end. An error includes its output.
-func runCommand(ctx context.Context, input io.Reader, program string, arguments ...string) error {
-	cmd := exec.CommandContext(ctx, program, arguments...)
-	cmd.Stdin = input
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", cmd, err, out)
-	}
-	return nil
 }
 
 // runSelf starts this program as one of the servers of [serve], and waits until it is ready at address. The caller must

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,11 +56,6 @@ func (c *comparison) start(ctx context.Context, all []system, dir string) (runni
 		}
 		c.ports = append(c.ports, row)
 		began := time.Now()
-		if v, ok := s.(*vertebra); ok && c.settings.imports {
-			if err := v.importRecords(ctx, folder, c.data); err != nil {
-				return running, err
-			}
-		}
 		err = s.start(ctx, folder, row.Addresses())
 		if errors.Is(err, errMissing) {
 			c.say("%s is left out: %v", s.name(), err)
@@ -70,7 +64,8 @@ func (c *comparison) start(ctx context.Context, all []system, dir string) (runni
 		}
 		running = append(running, s)
 		if err == nil {
-			err = c.fill(ctx, s, all[0].(*vertebra))
+			ours, _ := all[0].(*vertebra) // a running cluster's records are already known
+			err = c.fill(ctx, s, ours)
 		}
 		if err != nil {
 			return running, fmt.Errorf("%s: %w", s.name(), err)
@@ -87,18 +82,17 @@ const fillers = 64
 // imitate the FHIR API get the responses of ours, which must be filled first.
 func (c *comparison) fill(ctx context.Context, s system, ours *vertebra) error {
 	switch s := s.(type) {
+	case *runningCluster:
+		return nil
 	case *floor:
 		return c.fillFloor(ctx, s, ours)
 	case *postgresHTTP:
 		return c.fillHandler(ctx, s, ours)
 	case *postgres:
 		if c.settings.Workload == workloadTrace {
-			return s.loadPeople(ctx, c.data, func(i int) []byte { return c.data.value(i, 1) })
+			return s.loadPeople(ctx, c.data, peopleIndexes, func(i int) []byte { return c.data.value(i, 1) })
 		}
 	case *vertebra:
-		if s.imported {
-			return nil
-		}
 		if s.apart != nil {
 			if err := s.apart.load(ctx, c.data); err != nil || !s.isServed {
 				return err
@@ -177,7 +171,7 @@ func (c *comparison) askers(ctx context.Context, s system) (askers []asker, clos
 // connect returns the clients of a workload that reads or writes whole records.
 func (c *comparison) connect(ctx context.Context, s system) ([]client, func(), error) {
 	if v, ok := s.(*vertebra); ok && c.settings.Workload == workloadFHIRRead {
-		return fhirClients[client](v.security, v.http, c.settings.Clients, false)
+		return fhirClients[client](security{}, v.http, c.settings.Clients, false)
 	}
 	return s.connect(ctx, c.settings.Client, c.settings.Clients)
 }
@@ -230,28 +224,16 @@ func cpuUntilIdle(ctx context.Context, pids []int) (used time.Duration) {
 	return used
 }
 
-// awaitChecks waits until Vertebra has checked the loaded patients for duplicates, or has indexed the imported ones.
-// That would otherwise take CPU time from the turns of all systems.
+// awaitChecks waits until Vertebra has checked the loaded patients for duplicates. That would otherwise take CPU
+// time from the turns of all systems.
 func (c *comparison) awaitChecks(ctx context.Context, running []system) error {
 	var nodes []meter.Server
-	var pids []int
 	for _, s := range running {
 		if v, ok := s.(*vertebra); ok {
 			nodes = append(nodes, v.admin...)
-			pids = append(pids, v.processes()...)
 		}
 	}
-	if c.settings.imports {
-		isBusy := func(pid int) bool { return cpuUntilIdle(ctx, []int{pid}) > 0 }
-		for began := time.Now(); slices.ContainsFunc(pids, isBusy); {
-			if time.Since(began) > c.settings.settle {
-				c.say("the nodes are still busy; see --settle")
-				break
-			}
-		}
-		return ctx.Err()
-	}
-	if !meter.AwaitDuplicateChecks(ctx, nodes, c.settings.settle) {
+	if len(nodes) > 0 && !meter.AwaitDuplicateChecks(ctx, nodes, c.settings.settle) {
 		c.say("duplicate checks may still be running; see --settle")
 	}
 	return ctx.Err()

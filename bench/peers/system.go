@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 
 	"google.golang.org/grpc"
 )
@@ -81,15 +82,18 @@ var errMissing = errors.New("not on this machine")
 // systems returns Vertebra and the peers of the names, in the order in which they take turns.
 func systems(names []string, s settings) ([]system, error) {
 	all := []system{newVertebra(s)}
+	if s.running.dir != "" {
+		all[0] = &s.running
+	}
 	for _, name := range names {
-		if s.tls && slices.Contains([]string{"etcd", "postgres", "redis", "bare"}, name) {
-			return nil, fmt.Errorf("the peer %s cannot be measured with --tls", name)
+		if s.running.dir != "" && !strings.HasPrefix(name, "postgres-http") {
+			return nil, fmt.Errorf("the peer %s cannot be measured with --running", name)
 		}
 		switch name {
 		case "defaults":
 			if s.Workload != workloadTrace {
 				all = append(all, &vertebra{
-					binary: s.binary, security: s.security, leads: s.leads, isServed: true, defaults: true,
+					binary: s.binary, leads: s.leads, isServed: true, defaults: true,
 				})
 			}
 		case "etcd":
@@ -101,10 +105,10 @@ func systems(names []string, s settings) ([]system, error) {
 				return nil, fmt.Errorf("the peer %s needs --workload fhir-read, or a trace with --through api", name)
 			}
 			if name == "floor" {
-				all = append(all, &floor{security: s.security})
+				all = append(all, &floor{})
 			} else {
 				all = append(all, &postgresHTTP{
-					async: name == "postgres-http-async", pool: min(s.pool, s.Clients), security: s.security,
+					async: name == "postgres-http-async", pool: min(s.pool, s.Clients), security: s.running.security,
 				})
 			}
 		case "redis":

@@ -1,29 +1,30 @@
 package main
 
 import (
-	"context"
 	"crypto/tls"
+	"net"
 	"net/http"
 	"path/filepath"
 
 	apiclient "vertebra/api/client"
+	"vertebra/bench/profile"
 )
 
-// security holds the certificates of the servers with a FHIR API, and of their clients. The zero value disables TLS.
+// security holds the certificates and tokens of a running cluster, which its peers use too. The zero value disables both.
 type security struct {
-	dir    string
-	client *tls.Config
+	dir      string
+	client   *tls.Config
+	sessions *profile.Sessions
 }
 
-// newSecurity generates certificates in dir.
-func newSecurity(ctx context.Context, binary, dir string) (security, error) {
-	err := runCommand(ctx, nil, binary, "certs", "dev", "--out", dir, "--nodes", "n1,n2,n3", "--host", "127.0.0.1")
+// loadSecurity reads the certificates in dir. Every server must have one that is valid for the given node.
+func loadSecurity(dir, node string) (security, error) {
+	config, err := apiclient.LoadTLS(filepath.Join(dir, "clients-ca.pem"), "", "")
 	if err != nil {
 		return security{}, err
 	}
-	gateway := filepath.Join(dir, "gateway")
-	config, err := apiclient.LoadTLS(filepath.Join(dir, "clients-ca.pem"), gateway+".pem", gateway+".key")
-	return security{dir, config}, err
+	config.ServerName, _, err = net.SplitHostPort(node)
+	return security{dir: dir, client: config}, err
 }
 
 func (s security) url(address string) string {
@@ -44,6 +45,6 @@ func listenAndServe(address, certs string, handler http.Handler) error {
 	if certs == "" {
 		return http.ListenAndServe(address, handler)
 	}
-	pair := filepath.Join(certs, nodeID(0)+"-server")
+	pair := filepath.Join(certs, centreName(0)+"-server")
 	return http.ListenAndServeTLS(address, pair+".pem", pair+".key", handler)
 }

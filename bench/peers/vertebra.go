@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
@@ -25,15 +24,12 @@ const voters = 3
 // vertebra is a three-node cluster, with versions, request ids, postings and access control enabled.
 type vertebra struct {
 	batchSizes
-	binary   string
-	security security
+	binary string
 	// shards is 0 for the default number.
 	shards int
 	leases bool
 	// If defaults is set, the nodes keep their default number of shards and their default read leases.
 	defaults bool
-	// imported means that the first node starts with the records, and the others join it.
-	imported bool
 	// If set, wanFile is the file of simulated links, and each node has a data centre of its own.
 	wanFile string
 	// versions holds the version of each record after its last PATCH.
@@ -54,7 +50,7 @@ type vertebra struct {
 func newVertebra(s settings) *vertebra {
 	isApart := s.Workload == workloadTrace && slices.Contains(s.Through, throughIndex)
 	return &vertebra{
-		binary: s.binary, security: s.security, shards: s.shards, leases: s.leases, leads: s.leads,
+		binary: s.binary, shards: s.shards, leases: s.leases, leads: s.leads,
 		isApart: isApart, isServed: !isApart || len(s.Through) > 1,
 	}
 }
@@ -88,15 +84,9 @@ func (v *vertebra) start(ctx context.Context, dir string, addresses []string) (e
 		}
 		arguments := []string{"serve", "--node-id", id, "--dc", dc, "--data", filepath.Join(dir, id),
 			"--http", a[0], "--grpc", a[1], "--admin", a[2], "--peer", a[3], "--gossip", a[4], "--access", "gateway",
-			"--join", addresses[4]}
-		arguments = append(arguments, v.shardFlags()...)
-		if !v.imported {
-			arguments = append(arguments, "--bootstrap-expect", fmt.Sprint(voters))
-		} else if k == 0 {
-			arguments = append(arguments, "--bootstrap-expect", "1")
-		}
-		if v.security.dir != "" {
-			arguments = append(arguments, "--certs", v.security.dir)
+			"--bootstrap-expect", fmt.Sprint(voters), "--join", addresses[4]}
+		if v.shards != 0 {
+			arguments = append(arguments, "--shards", fmt.Sprint(v.shards))
 		}
 		if v.wanFile != "" {
 			arguments = append(arguments, "--wan", v.wanFile)
@@ -111,24 +101,12 @@ func (v *vertebra) start(ctx context.Context, dir string, addresses []string) (e
 		v.nodes, v.http, v.grpc = append(v.nodes, p), append(v.http, a[0]), append(v.grpc, a[1])
 		v.admin = append(v.admin, meter.Server{Admin: a[2]})
 	}
-	if v.imported {
-		if err := v.replicate(ctx); err != nil {
-			return err
-		}
-	}
 	for _, address := range v.http {
-		if err := await(ctx, func(ctx context.Context) error { return isReady(ctx, v.security, address) }); err != nil {
+		if err := await(ctx, func(ctx context.Context) error { return isReady(ctx, security{}, address) }); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func (v *vertebra) shardFlags() []string {
-	if v.shards == 0 {
-		return nil
-	}
-	return []string{"--shards", fmt.Sprint(v.shards)}
 }
 
 func isReady(ctx context.Context, sec security, address string) error {
@@ -171,12 +149,8 @@ func (n oneNode) Node() *grpc.ClientConn     { return n.ClientConn }
 func (n oneNode) Of(string) *grpc.ClientConn { return n.ClientConn }
 
 func (v *vertebra) dial(ctx context.Context, k int) (connections, error) {
-	transport := insecure.NewCredentials()
-	if v.security.client != nil {
-		transport = credentials.NewTLS(v.security.client)
-	}
 	target := "passthrough:///" + v.grpc[k%len(v.grpc)]
-	options := append(dialOptions(), grpc.WithTransportCredentials(transport))
+	options := append(dialOptions(), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if v.leads {
 		return leaders.Dial(caller(ctx), target, options...)
 	}
@@ -255,7 +229,7 @@ func (v *vertebra) tracers(_ context.Context, n int, t through) (clients []trace
 		}
 		return clients, func() {}, nil
 	}
-	return fhirClients[traceClient](v.security, v.http, n, t == throughBounded)
+	return fhirClients[traceClient](security{}, v.http, n, t == throughBounded)
 }
 
 // updaters change people over streams, or in this process.
