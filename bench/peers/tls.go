@@ -19,7 +19,8 @@ type security struct {
 
 // loadSecurity reads the certificates in dir. Every server must have one that is valid for the given node.
 func loadSecurity(dir, node string) (security, error) {
-	config, err := apiclient.LoadTLS(filepath.Join(dir, "clients-ca.pem"), "", "")
+	gateway := filepath.Join(dir, "gateway")
+	config, err := apiclient.LoadTLS(filepath.Join(dir, "clients-ca.pem"), gateway+".pem", gateway+".key")
 	if err != nil {
 		return security{}, err
 	}
