@@ -18,21 +18,37 @@ func (r *results) livedIn() string {
 		"reads that waited for another data centre")
 	for _, centre := range centres {
 		run := decode[outcome.Run](r, "lived-in/run-centres-auto-"+centre)
-		cells := []any{centre}
-		for _, keep := range []func(outcome.Operation) bool{isRead, isPatientSearch, isWrite} {
-			kept := total(run.Phases, keep)
-			latency := kept.Latency()
-			r.check("the lived-in population in "+centre, latency.Count(), kept.Wrong()+kept.Unsent)
-			cells = append(cells, percentiles(milliseconds(latency.At(50)), milliseconds(latency.At(99))))
-		}
-		waited := "not counted"
-		waits, _ := run.Waits()
-		if share := waits.Share(); share != nil {
-			waited = fmt.Sprintf("%.1f%%", 100**share)
-		}
-		t.row(append(cells, waited)...)
+		cells := append([]any{centre}, r.latenciesByKind("the lived-in population in "+centre, run)...)
+		t.row(append(cells, waited(run))...)
 	}
 	return t.String()
+}
+
+// latenciesByKind returns the cells for a run's reads, patient searches and writes.
+func (r *results) latenciesByKind(what string, run outcome.Run) (cells []any) {
+	for _, keep := range []func(outcome.Operation) bool{isRead, isPatientSearch, isWrite} {
+		cells = append(cells, r.latency(what, total(run.Phases, keep)))
+	}
+	return cells
+}
+
+func (r *results) latency(what string, p outcome.Phase) string {
+	latency := p.Latency()
+	r.check(what, latency.Count(), p.Wrong()+p.Unsent)
+	return spread(latency)
+}
+
+func spread(h outcome.Histogram) string {
+	return percentiles(milliseconds(h.At(50)), milliseconds(h.At(99)))
+}
+
+// waited returns the cell for the share of reads and searches that waited for another data centre.
+func waited(run outcome.Run) string {
+	waits, _ := run.Waits()
+	if share := waits.Share(); share != nil {
+		return fmt.Sprintf("%.1f%%", 100**share)
+	}
+	return "not counted"
 }
 
 // costs compares the lived-in population with a new one that gets the same requests.

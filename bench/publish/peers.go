@@ -8,7 +8,7 @@ import (
 	"vertebra/bench/page"
 )
 
-// The names that bench/peers gives to Vertebra with one shard, and with its default settings.
+// The names that bench/peers gives to Vertebra with the settings of its flags, and with its default settings.
 const tuned, defaults = "vertebra", "vertebra-defaults"
 
 // peerReport is the part of a report of bench/peers that the tables need. That program is a separate module.
@@ -22,11 +22,12 @@ type peerResult struct {
 	PerSecond float64 `json:"ops_per_s"`
 	P99       float64 `json:"p99_us"`
 	CPU       float64 `json:"server_cpu_us_per_op"`
+	Batch     float64 `json:"ops_per_batch"`
 }
 
 func (p peerResult) name() string {
 	switch p.System {
-	case defaults:
+	case tuned, defaults:
 		return "Vertebra"
 	case "postgres":
 		return "PostgreSQL"
@@ -46,7 +47,7 @@ func (r *results) peers() string {
 	var bars []page.Bar
 	for _, run := range []struct{ file, title string }{
 		{"fhir-read", "FHIR read"}, {"read", "read"}, {"read-stream", "batched read"},
-		{"write", "write"}, {"write-stream", "batched write"}, {"patch", "FHIR PATCH"},
+		{"patch", "FHIR PATCH"},
 	} {
 		report := decode[peerReport](r, "peers-"+run.file)
 		all := slices.DeleteFunc(report.Results, func(p peerResult) bool { return p.System == tuned })
@@ -62,5 +63,22 @@ func (r *results) peers() string {
 		}
 	}
 	r.charts["peers"] = page.BarChart("Operations per second; each group has its own scale", bars)
+	return t.String()
+}
+
+// writes compares single and batched writes, with few and with many clients. Vertebra is first in each report.
+func (r *results) writes() string {
+	t := newTable("writes", "clients", "system", "writes/s", "p99 ms", "mean batch", "Vertebra's throughput / this")
+	for _, client := range []struct{ kind, title string }{{"unary", "single"}, {"stream", "batched"}} {
+		for _, clients := range []int{64, 512} {
+			file := fmt.Sprintf("peers-write-%s-%d", client.kind, clients)
+			report := decode[peerReport](r, file)
+			for _, p := range report.Results {
+				r.check(file+" of "+p.name(), int64(p.PerSecond*report.Seconds), 0)
+				ratio := report.Results[0].PerSecond / p.PerSecond
+				t.row(client.title, clients, p.name(), p.PerSecond, p.P99/1000, max(p.Batch, 1), ratio)
+			}
+		}
+	}
 	return t.String()
 }

@@ -26,7 +26,8 @@ func newResults(folder fs.FS) *results { return &results{folder: folder, charts:
 func (r *results) tables() map[string]string {
 	return map[string]string{
 		"build": r.build(), "distances": r.distances(), "pauses": r.pauses(), "lived-in": r.livedIn(),
-		"costs": r.costs(), "peers": r.peers(), "isolation": r.isolation(),
+		"costs": r.costs(), "peers": r.peers(), "isolation": r.isolation(), "writes": r.writes(),
+		"reference": r.reference(), "reference-reads": r.referenceReads(),
 	}
 }
 
