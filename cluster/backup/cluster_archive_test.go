@@ -463,9 +463,15 @@ func TestArchiveWithADayOfLog(t *testing.T) {
 		nodes := StartCluster(t, 3, a.config, func(c *cluster.Config) { c.Shards, c.CopyBytesPerSecond = shards, -1 })
 		a.schedule(nodes[0])
 		began, before := time.Now(), a.created.Load()
+		control := nodes[0].Table().Shards()[0]
+		shipper := control.Leader()
 		for time.Since(began) < testenv.Size(12*time.Second, time.Minute) {
 			Populate(t, nodes[0], 3*shards)
 			Pause(t, 2*time.Second)
+			if leader := control.Leader(); leader != "" && leader != shipper { // placement may balance the leaders
+				shipper = leader
+				before += int64(shards + 2) // a new leader writes a claim, and a segment for each group
+			}
 		}
 		writeRate := float64(a.created.Load()-before) / time.Since(began).Seconds()
 
