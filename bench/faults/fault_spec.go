@@ -92,6 +92,12 @@ func (b FaultSpec) fault(l *Lab) fault {
 	return cut(who, wan.Stall, bothWays)
 }
 
+// InjectFault injects one fault, whose schedule starts now, and heals it before it returns.
+func (l *Lab) InjectFault(ctx context.Context, b FaultSpec) error {
+	_, err := l.injectAndHeal(ctx, b.fault(l), b.At, b.For, time.Now())
+	return err
+}
+
 // InjectFaults injects a schedule of faults that starts at began, and heals them all before it returns. If ctx is done, they
 // are healed at once. A fault without an available target is skipped and has no mark.
 func (c *Cluster) InjectFaults(ctx context.Context, schedule []FaultSpec, began time.Time) (marks []measured.FaultMarker, err error) {

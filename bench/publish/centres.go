@@ -12,18 +12,6 @@ type setUp struct {
 	People, StateBytes, RestoreSeconds, CopySeconds float64
 }
 
-// livedIn returns the latencies in each data centre, from bench/centres.
-func (r *results) livedIn() string {
-	t := newTable("client in", "read p50 / p99, ms", "patient search p50 / p99, ms", "write p50 / p99, ms",
-		"reads that waited for another data centre")
-	for _, centre := range centres {
-		run := decode[outcome.Run](r, "lived-in/run-centres-auto-"+centre)
-		cells := append([]any{centre}, r.latenciesByKind("the lived-in population in "+centre, run)...)
-		t.row(append(cells, waited(run))...)
-	}
-	return t.String()
-}
-
 // latenciesByKind returns the cells for a run's reads, patient searches and writes.
 func (r *results) latenciesByKind(what string, run outcome.Run) (cells []any) {
 	for _, keep := range []func(outcome.Operation) bool{isRead, isPatientSearch, isWrite} {
@@ -54,8 +42,8 @@ func waited(run outcome.Run) string {
 // costs compares the lived-in population with a new one that gets the same requests.
 func (r *results) costs() string {
 	rows := [][]any{
-		{"capacity, requests/s"}, {"requests served/s in the open loop"}, {"CPU for each request, µs"},
-		{"disk for each person, kB"}, {"restore, s"}, {"copy to two new nodes, s"},
+		{"capacity, requests/s"}, {"requests served/s in the open loop"}, {"failed requests"}, {"read p50 / p99, ms"},
+		{"CPU for each request, µs"}, {"disk for each person, kB"}, {"restore, s"}, {"copy to two new nodes, s"},
 	}
 	for _, folder := range []string{"lived-in/", "new/"} {
 		var phases []outcome.Phase
@@ -66,11 +54,12 @@ func (r *results) costs() string {
 			served += throughput(total(own, anyOperation))
 		}
 		all := total(phases, anyOperation)
-		r.check(folder, all.Successes(), all.Wrong()+all.Unsent)
+		reads := total(phases, isRead).Latency()
+		r.check("the reads in "+folder, reads.Count(), 0) // failures have a row
 		capacity := throughput(total(decode[outcome.Run](r, folder+"run-centres-capacity").Phases, anyOperation))
 		built := decode[setUp](r, folder+"set-up")
-		for i, value := range []float64{
-			capacity, served, outcome.CPUPerOperation(phases...),
+		for i, value := range []any{
+			capacity, served, all.Wrong() + all.Unsent, spread(reads), outcome.CPUPerOperation(phases...),
 			built.StateBytes / built.People / 1000, built.RestoreSeconds, built.CopySeconds,
 		} {
 			rows[i] = append(rows[i], value)

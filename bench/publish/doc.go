@@ -3,6 +3,7 @@
 //
 //	go run ./bench/publish [-write] FOLDER
 //
-// It prints the page and writes the charts to FOLDER/images. With -write, it updates the manual instead. It replaces
-// all tables or none, and rejects results that have a failed request, or too few requests for a p99.
+// It prints the page and writes the charts to FOLDER/images. With -write, it updates the manual and the README
+// instead. It replaces all tables or none. It rejects results with a failed request or too few requests for a p99,
+// unless their table shows that.
 package main

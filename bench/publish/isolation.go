@@ -1,51 +1,53 @@
 package main
 
 import (
-	"maps"
-	"slices"
+	"errors"
+	"fmt"
 
 	"vertebra/bench/faults/scenarios"
 	"vertebra/bench/page"
 )
 
-type turn = scenarios.IsolationTurn
-
-// isolation returns the latency of reads and searches in each data centre, alone and beside writes, as medians of the
-// turns.
+// isolation returns what the clients in dc2 and dc3 see beside other work, and beside faults of dc1. Failed requests
+// are a result here, so they do not prevent publication.
 func (r *results) isolation() string {
-	t := newTable("beside", "writes/s", "data centre", "read p50 / p99, ms", "exact search p50 / p99, ms")
-	turns := decode[[]turn](r, "isolation/isolation")
-	turns = slices.DeleteFunc(turns, func(t turn) bool { return t.Kind != "flood" || t.Old })
-	rows := func(title, rate string, of func(turn) scenarios.Readings) {
-		reads, searches := map[string][]scenarios.RequestSummary{}, map[string][]scenarios.RequestSummary{}
-		for _, turn := range turns {
-			for _, c := range of(turn).Centres {
-				reads[c.Centre] = append(reads[c.Centre], c.Reads)
-				searches[c.Centre] = append(searches[c.Centre], c.Searches)
-			}
+	t := newTable("beside", "read p50 / p99, ms", "longest read, ms", "search p50 / p99, ms", "write p50 / p99, ms",
+		"longest write, ms", "failed reads and searches", "failed writes")
+	for _, row := range []struct{ kind, title string }{
+		{"split", "splits and merges"}, {"flood", "a flood"},
+		{"detour", "a slow dc1"}, {"flap", "an intermittent dc1"}, {"cut", "a lost dc1"},
+	} {
+		turns := decode[scenarios.IsolationTurns](r, "isolation/"+row.kind+"/isolation")
+		if len(turns) != 1 || len(turns[0].Beside.Centres) != len(centres) {
+			r.err = errors.Join(r.err, fmt.Errorf("%s needs one turn across data centres", row.title))
+			continue
 		}
-		if len(reads) == 0 {
-			r.check("reads beside "+title, 0, 0)
+		switch row.kind {
+		case "split":
+			t.row(healthyRow("nothing", turns[0].Alone.Centres)...)
+		case "flood":
+			row.title += " of " + page.Figure(turns[0].Rate) + " writes/s"
 		}
-		for _, centre := range slices.Sorted(maps.Keys(reads)) {
-			t.row(title, rate, centre, r.medianLatency("reads beside "+title, reads[centre]),
-				r.medianLatency("searches beside "+title, searches[centre]))
-		}
+		t.row(healthyRow(row.title, turns[0].Beside.Centres)...)
 	}
-	rows("nothing", "0", func(t turn) scenarios.Readings { return t.Alone })
-	rows("32 writers", page.Figure(median(turns, func(t turn) float64 { return t.Throughput })),
-		func(t turn) scenarios.Readings { return t.BesideFew })
-	rows("1,024 writers", page.Figure(median(turns, func(t turn) float64 { return t.Rate })),
-		func(t turn) scenarios.Readings { return t.Beside })
 	return t.String()
 }
 
-// medianLatency checks the turns of one measurement, and returns the cell for their median p50 and p99.
-func (r *results) medianLatency(what string, turns []scenarios.RequestSummary) string {
-	for _, s := range turns {
-		r.check(what, int64(s.Succeeded), int64(s.Failed+s.Rejected))
+// healthyRow returns the worse latencies of dc2 and dc3, and the failures of both.
+func healthyRow(title string, all []scenarios.CentreReadings) []any {
+	a, b := all[1], all[2]
+	return []any{
+		title, worse(a.Reads, b.Reads), milliseconds(max(a.Reads.Max, b.Reads.Max)), worse(a.Searches, b.Searches),
+		worse(a.Writes, b.Writes), milliseconds(max(a.Writes.Max, b.Writes.Max)),
+		a.Reads.Unserved() + b.Reads.Unserved() + a.Searches.Unserved() + b.Searches.Unserved(),
+		a.Writes.Unserved() + b.Writes.Unserved(),
 	}
-	p50 := median(turns, func(s scenarios.RequestSummary) float64 { return milliseconds(s.P50) })
-	p99 := median(turns, func(s scenarios.RequestSummary) float64 { return milliseconds(s.P99) })
-	return percentiles(p50, p99)
+}
+
+// worse returns the cell for the higher p50 and the higher p99.
+func worse(a, b scenarios.RequestSummary) string {
+	if min(a.Succeeded, b.Succeeded) < minTailRequests {
+		return "too few succeeded"
+	}
+	return percentiles(milliseconds(max(a.P50, b.P50)), milliseconds(max(a.P99, b.P99)))
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-const pagePath = "docs/benchmarks.md"
+const pagePath, readmePath = "docs/benchmarks.md", "README.md"
 
 func main() {
 	write := flag.Bool("write", false, "update the manual instead of printing the page")
@@ -26,13 +26,11 @@ func main() {
 }
 
 func publish(folder string, write bool) error {
-	old, err := os.ReadFile(pagePath)
-	if err != nil {
-		return err
-	}
 	r := newResults(os.DirFS(folder))
-	text, err := fill(string(old), r.tables())
-	if err := errors.Join(r.err, err); err != nil {
+	tables := r.tables()
+	text, pageErr := fillFile(pagePath, tables)
+	readme, readmeErr := fillFile(readmePath, map[string]string{"reference": tables["reference"]})
+	if err := errors.Join(r.err, pageErr, readmeErr); err != nil {
 		return err
 	}
 	if write {
@@ -48,10 +46,18 @@ func publish(folder string, write bool) error {
 		}
 	}
 	if write {
-		return os.WriteFile(pagePath, []byte(text), 0o644)
+		return errors.Join(os.WriteFile(pagePath, []byte(text), 0o644), os.WriteFile(readmePath, []byte(readme), 0o644))
 	}
-	_, err = fmt.Print(text)
+	_, err := fmt.Print(text)
 	return err
+}
+
+func fillFile(path string, tables map[string]string) (string, error) {
+	old, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	return fill(string(old), tables)
 }
 
 var regionPattern = regexp.MustCompile(`(?s)<!-- table ([\w-]+) -->(.*?)<!-- end -->`)

@@ -21,7 +21,6 @@ type peerResult struct {
 	System    string
 	PerSecond float64 `json:"ops_per_s"`
 	P99       float64 `json:"p99_us"`
-	CPU       float64 `json:"server_cpu_us_per_op"`
 	Batch     float64 `json:"ops_per_batch"`
 }
 
@@ -43,7 +42,7 @@ func (p peerResult) name() string {
 
 // peers compares Vertebra's default settings with each other system.
 func (r *results) peers() string {
-	t := newTable("operation", "system", "operations/s", "p99 ms", "CPU µs", "Vertebra's throughput / this")
+	t := newTable("operation", "system", "operations/s", "p99 ms", "Vertebra's throughput / this")
 	var bars []page.Bar
 	for _, run := range []struct{ file, title string }{
 		{"fhir-read", "FHIR read"}, {"read", "read"}, {"read-stream", "batched read"},
@@ -58,7 +57,7 @@ func (r *results) peers() string {
 		}
 		for _, p := range all {
 			r.check(run.title+" of "+p.name(), int64(p.PerSecond*report.Seconds), 0)
-			t.row(run.title, p.name(), p.PerSecond, p.P99/1000, p.CPU, all[ours].PerSecond/p.PerSecond)
+			t.row(run.title, p.name(), p.PerSecond, p.P99/1000, all[ours].PerSecond/p.PerSecond)
 			bars = append(bars, page.Bar{Group: run.title, Name: p.name(), Value: p.PerSecond})
 		}
 	}

@@ -33,6 +33,9 @@ func TestPageHasEveryTableAndChart(t *testing.T) {
 	if _, err := fill(string(page), r.tables()); err != nil {
 		t.Error(err)
 	}
+	if _, err := fillFile("../../"+readmePath, map[string]string{"reference": ""}); err != nil {
+		t.Error(err)
+	}
 	for name := range r.charts {
 		if !strings.Contains(string(page), "images/"+name+".svg") {
 			t.Errorf("the page does not show the chart %s", name)
@@ -48,8 +51,8 @@ func TestRows(t *testing.T) {
 	for _, test := range []struct{ table, file, content, want, problem string }{
 		{"peers", "peers-read.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":9000},
 			{"system":"vertebra-defaults","ops_per_s":5000},
-			{"system":"etcd","ops_per_s":2000,"p99_us":1500,"server_cpu_us_per_op":40}]}`,
-			"| read | etcd | 2,000 | 1.50 | 40.0 | 2.50 |", ""},
+			{"system":"etcd","ops_per_s":2000,"p99_us":1500}]}`,
+			"| read | etcd | 2,000 | 1.50 | 2.50 |", ""},
 		{"writes", "peers-write-stream-512.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":1000},
 			{"system":"etcd","ops_per_s":2000,"p99_us":1500,"ops_per_batch":40}]}`,
 			"| batched | 512 | etcd | 2,000 | 1.50 | 40.0 | 0.50 |", ""},
@@ -62,10 +65,12 @@ func TestRows(t *testing.T) {
 			{"lost":"dc3","reads":{"resumed":true,"seconds":0.5},"writes":{"resumed":true}},
 			{"lost":"dc3","reads":{"resumed":true,"seconds":0.2}}]}]}`,
 			"reads | 0.50 s |\n| dc3, the farthest | writes | did not resume |", ""},
-		{"isolation", "isolation/isolation.json", `[{"kind":"flood","rate":700,
-			"beside":{"centres":[{"centre":"dc2","reads":{"succeeded":1000,"p50":1000000,"p99":2000000},
-			"searches":{"succeeded":1000,"failed":4,"p50":3000000,"p99":4000000}}]}}]`,
-			"| 1,024 writers | 700 | dc2 | 1.00 / 2.00 | 3.00 / 4.00 |", "1,024 writers: 4 requests failed"},
+		{"isolation", "isolation/cut/isolation.json", `[{"beside":{"centres":[{"reads":{"failed":50}},
+			{"reads":{"succeeded":1000,"p50":1000000,"p99":4000000,"max":5000000},"writes":{"succeeded":999,"rejected":3}},
+			{"reads":{"succeeded":1000,"p50":2000000,"p99":3000000,"failed":1},"searches":{"failed":1},
+			"writes":{"succeeded":1000,"max":7000000}}]}}]`,
+			"| a lost dc1 | 2.00 / 4.00 | 5.00 | too few succeeded | too few succeeded | 7.00 | 2 | 3 |", "a flood needs"},
+		{"costs", "new/run-centres-auto-dc1.json", `{"phases":[{"unsent":4}]}`, "| failed requests | 0 | 4 |", ""},
 	} {
 		r := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}})
 		got := r.tables()[test.table]
@@ -78,7 +83,7 @@ func TestRows(t *testing.T) {
 	}
 }
 
-func TestLivedInSeparatesKindsAndRejectsUnsentRequests(t *testing.T) {
+func TestReferenceSeparatesKindsAndRejectsUnsentRequests(t *testing.T) {
 	operation := func(name string, kind outcome.Kind, took time.Duration) outcome.Operation {
 		o := outcome.Operation{Name: name, Kind: kind, Count: minTailRequests, Latency: outcome.NewHistogram()}
 		for range o.Count {
@@ -95,12 +100,14 @@ func TestLivedInSeparatesKindsAndRejectsUnsentRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newResults(fstest.MapFS{"lived-in/run-centres-auto-dc2.json": {Data: run}})
-	got := r.livedIn()
-	if want := "| dc2 | 0.10 / 0.10 | 0.20 / 0.20 | 0.30 / 0.30 |"; !strings.Contains(got, want) {
-		t.Errorf("the table lacks %q:\n%s", want, got)
+	r := newResults(fstest.MapFS{"reference/run-centres-auto-dc3.json": {Data: run}})
+	got := r.reference()
+	for _, want := range []string{"0.10 / 0.10 |\n| patient search", "0.20 / 0.20 |\n| write", "0.30 / 0.30 |\n| control"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the table lacks %q:\n%s", want, got)
+		}
 	}
-	if want := "in dc2: 4 requests failed"; !strings.Contains(r.err.Error(), want) {
+	if want := "in dc3: 4 requests failed"; !strings.Contains(r.err.Error(), want) {
 		t.Errorf("the errors lack %q:\n%v", want, r.err)
 	}
 }

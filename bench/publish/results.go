@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"vertebra/bench/outcome"
 	"vertebra/bench/page"
 )
 
@@ -25,7 +24,7 @@ func newResults(folder fs.FS) *results { return &results{folder: folder, charts:
 // tables returns all tables by the names of their regions.
 func (r *results) tables() map[string]string {
 	return map[string]string{
-		"build": r.build(), "distances": r.distances(), "pauses": r.pauses(), "lived-in": r.livedIn(),
+		"build": r.build(), "distances": r.distances(), "pauses": r.pauses(),
 		"costs": r.costs(), "peers": r.peers(), "isolation": r.isolation(), "writes": r.writes(),
 		"reference": r.reference(), "reference-reads": r.referenceReads(),
 	}
@@ -91,12 +90,3 @@ func (r *results) check(what string, requests, failed int64) {
 func percentiles(p50, p99 float64) string { return page.Figure(p50) + " / " + page.Figure(p99) }
 
 func milliseconds(d time.Duration) float64 { return d.Seconds() * 1000 }
-
-// median returns the median of a figure over all items, or 0 if there are none.
-func median[T any](items []T, figure func(T) float64) float64 {
-	var values []float64
-	for _, item := range items {
-		values = append(values, figure(item))
-	}
-	return outcome.Median(values)
-}

@@ -17,13 +17,13 @@ import (
 
 // IsolationRun configures Isolation.
 type IsolationRun struct {
-	// Kinds selects from IsolationKinds.
+	// Kinds selects from IsolationKinds and, if Across is set, from IsolationFaults.
 	Kinds []string
 	// If set, OldBinary takes turns with Config.Binary.
 	OldBinary     string
 	Turns, People int
 	ReadRate      float64
-	// Across puts the nodes in the data centres of [ThreeCentres], and adds as many exact searches as reads.
+	// Across puts the nodes in the data centres of [ThreeCentres], and adds exact searches and writes.
 	Across bool
 	// Readers returns a command that calls IsolationReads with its standard input and output.
 	Readers func(context.Context) *exec.Cmd
@@ -43,7 +43,8 @@ func Isolation(ctx context.Context, c faults.Config, run IsolationRun) (turns Is
 	if run.OldBinary != "" {
 		binaries = append(binaries, run.OldBinary)
 	}
-	works := slices.DeleteFunc(isolationWorks(), func(w isolationWork) bool { return !slices.Contains(run.Kinds, w.kind) })
+	works := append(isolationWorks(), faultWorks()...)
+	works = slices.DeleteFunc(works, func(w isolationWork) bool { return !slices.Contains(run.Kinds, w.kind) })
 	for turn := range run.Turns {
 		for _, work := range works {
 			for i := range binaries {

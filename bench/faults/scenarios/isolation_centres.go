@@ -2,17 +2,59 @@ package scenarios
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"vertebra/bench/faults"
 )
 
-// CentreReadings describes the reads and exact searches in one data centre.
+const (
+	// centreWriteRate is the writes per second in each data centre.
+	centreWriteRate = 40
+	// faultyCentre has the leaders when a fault begins.
+	faultyCentre = "dc1"
+)
+
+// IsolationFaults lists the faults of the leaders' data centre that Isolation can measure.
+func IsolationFaults() []string { return []string{"detour", "flap", "cut"} }
+
+func faultWorks() (all []isolationWork) {
+	for _, kind := range IsolationFaults() {
+		inject := func(b *isolationBench, ctx context.Context) (int, error) {
+			err := b.lab.InjectFault(ctx, faults.FaultSpec{What: kind, Target: faultyCentre, For: b.run.For})
+			return 1, errors.Join(err, ctx.Err())
+		}
+		all = append(all, isolationWork{kind, "faults", nil, inject})
+	}
+	return all
+}
+
+// CentreReadings describes the reads, exact searches and writes in one data centre.
 type CentreReadings struct {
 	Centre   string         `json:"centre"`
 	Reads    RequestSummary `json:"reads"`
 	Searches RequestSummary `json:"searches"`
+	Writes   RequestSummary `json:"writes"`
+}
+
+// writesBeside sends writes to every data centre, if there are several, for as long as work runs. They come from an
+// application of their own, so that they do not share the queue of a flood.
+func (b *isolationBench) writesBeside(ctx context.Context, work func() error) (writes []RequestSummary, err error) {
+	if !b.run.Across {
+		return nil, work()
+	}
+	writes = make([]RequestSummary, len(dataCentres))
+	during(ctx, func() { err = work() }, func(running context.Context) {
+		var loops sync.WaitGroup
+		for k := range writes { // node k is in data centre k
+			write := func(int) int { return b.clients.write(ctx, k, "steady") }
+			loops.Go(func() { writes[k] = offer(running, centreWriteRate, ^b.lab.Config.Seed-uint64(k), write) })
+		}
+		loops.Wait()
+	})
+	return writes, err
 }
 
 // separate adds the delays between the data centres, and waits until the leaders have gathered in the central one.
@@ -35,7 +77,9 @@ func (r Readings) centreFigures(when string) (all []isolationFigure) {
 	for _, c := range r.Centres {
 		all = append(all,
 			isolationFigure{fmt.Sprintf("%s reads %s, p99 ms", c.Centre, when), c.Reads.tail(), false},
-			isolationFigure{fmt.Sprintf("%s searches %s, p99 ms", c.Centre, when), c.Searches.tail(), false})
+			isolationFigure{fmt.Sprintf("%s searches %s, p99 ms", c.Centre, when), c.Searches.tail(), false},
+			isolationFigure{fmt.Sprintf("%s writes %s, p99 ms", c.Centre, when), c.Writes.tail(), false},
+			isolationFigure{fmt.Sprintf("%s writes %s, not served", c.Centre, when), float64(c.Writes.Unserved()), true})
 	}
 	return all
 }

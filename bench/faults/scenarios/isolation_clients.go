@@ -37,7 +37,11 @@ type RequestSummary struct {
 	Failed   int           `json:"failed"`
 	P50      time.Duration `json:"p50"`
 	P99      time.Duration `json:"p99"`
+	Max      time.Duration `json:"max"`
 }
+
+// Unserved returns the number of requests that failed or were rejected.
+func (s RequestSummary) Unserved() int { return s.Failed + s.Rejected }
 
 // offer calls send at a rate until ctx ends, however long earlier calls take, and waits for them. send receives the
 // number of the request, and returns its HTTP status. Latency counts from when the request was due.
@@ -90,7 +94,7 @@ func (t *requestTally) summary() RequestSummary {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := t.counts
-	s.P50, s.P99 = t.latencies.At(50), t.latencies.At(99)
+	s.P50, s.P99, s.Max = t.latencies.At(50), t.latencies.At(99), t.latencies.Max()
 	return s
 }
 

@@ -21,11 +21,11 @@ type Readings struct {
 	Centres []CentreReadings `json:"centres,omitempty"`
 }
 
-// unserved returns the number of reads and searches that failed or were rejected.
-func (r Readings) unserved() int {
-	count := r.Failed + r.Rejected
+// failedReads returns the number of reads and searches that failed or were rejected.
+func (r Readings) failedReads() int {
+	count := r.Unserved()
 	for _, c := range r.Centres {
-		count += c.Searches.Failed + c.Searches.Rejected
+		count += c.Searches.Unserved()
 	}
 	return count
 }
@@ -125,10 +125,13 @@ func (b *isolationBench) readsBeside(ctx context.Context, work func() error) (re
 	if _, err := out.ReadString('\n'); err != nil {
 		return reads, fmt.Errorf("waiting for the readers: %w", err)
 	}
-	workErr := work()
+	writes, workErr := b.writesBeside(ctx, work)
 	if err := errors.Join(workErr, in.Close()); err != nil {
 		return reads, err
 	}
 	err = json.NewDecoder(out).Decode(&reads)
+	for k := range reads.Centres {
+		reads.Centres[k].Writes = writes[k]
+	}
 	return reads, err
 }

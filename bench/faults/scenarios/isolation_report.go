@@ -51,8 +51,15 @@ func (t IsolationTurn) build() string {
 	return "new"
 }
 
+// failedReads omits the reads and searches in a data centre while it has a fault.
 func (t IsolationTurn) failedReads() int {
-	return t.Alone.unserved() + t.Beside.unserved() + t.BesideFew.unserved()
+	count := t.Alone.failedReads() + t.Beside.failedReads() + t.BesideFew.failedReads()
+	for _, c := range t.Beside.Centres {
+		if c.Centre == faultyCentre && slices.Contains(IsolationFaults(), t.Kind) {
+			count -= c.Reads.Unserved() + c.Searches.Unserved()
+		}
+	}
+	return count
 }
 
 // estimate returns the value of a percentile in milliseconds, or NaN if it rests on too few requests.
@@ -125,7 +132,7 @@ func (t IsolationTurn) figures() []isolationFigure {
 	}
 	return append(all, []isolationFigure{
 		{"second application, writes", float64(t.Others.Succeeded), true},
-		{"second application, rejected or failed", float64(t.Others.Rejected + t.Others.Failed), true},
+		{"second application, rejected or failed", float64(t.Others.Unserved()), true},
 		{"leader changes", float64(t.LeaderChanges), true},
 	}...)
 }
@@ -169,7 +176,7 @@ func (f isolationFigure) text() string {
 // WriteText implements [faults.Report].
 func (all IsolationTurns) WriteText(w io.Writer) error {
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	for _, kind := range IsolationKinds() {
+	for _, kind := range append(IsolationKinds(), IsolationFaults()...) {
 		figures, old := all.summary(kind, false), all.summary(kind, true)
 		if figures == nil {
 			continue

@@ -80,4 +80,11 @@ func TestIsolationReportsEachDataCentre(t *testing.T) {
 	if turns.Wrong() == "" {
 		t.Error("a failed search is not a finding")
 	}
+	turns[0].Kind = "cut"
+	for centre, want := range map[string]int{faultyCentre: 0, "dc2": 1} {
+		turns[0].Beside.Centres[0].Centre = centre
+		if got := turns[0].failedReads(); got != want {
+			t.Errorf("a failed search in %s counts %d times during a fault, want %d", centre, got, want)
+		}
+	}
 }

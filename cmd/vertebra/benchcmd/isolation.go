@@ -29,8 +29,9 @@ one kind of work, which is repeated for at least --for. Latency counts from when
 The reads come from a process of their own, and are for patients whom no client changes.
 
 With --across-centres the nodes are in three data centres with one-way delays of 10, 20 and
-35 ms, and the leaders gather in dc1. As many exact searches as reads are sent, and the report
-shows both for each data centre.
+35 ms, and the leaders gather in dc1. Each gets as many exact searches as reads, and 40 writes a
+second, and has its own rows in the report. --beside then also accepts a fault of dc1's links:
+detour, flap or cut, as in 'bench run --break'. Requests to dc1 may fail during it.
 
 For an overload it raises the rate of PATCH requests until no more succeed, and then offers
 three times that capacity. It compares the throughput of 64 clients before the overload and
@@ -66,7 +67,9 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 			f.Check(!s.Across || s.Nodes >= 3, "across-centres", "three data centres need at least three nodes")
 			f.Check(len(s.Beside) > 0, "beside", "name at least one kind of work")
 			for _, kind := range s.Beside {
-				f.Check(slices.Contains(kinds, kind), "beside", "%q is not one of %s", kind, strings.Join(kinds, ", "))
+				isFault := slices.Contains(scenarios.IsolationFaults(), kind)
+				f.Check(isFault || slices.Contains(kinds, kind), "beside", "%q is not one of %s", kind, strings.Join(kinds, ", "))
+				f.Check(!isFault || s.Across, "beside", "%q needs --across-centres", kind)
 			}
 		},
 		run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
