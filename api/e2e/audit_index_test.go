@@ -227,6 +227,39 @@ func TestIndexAndLateBlocks(t *testing.T) {
 	}
 }
 
+// A deposed leader's step may run between the writes of the new leader's step and its commit, and then never commit.
+func TestIndexWithOverlappingSteps(t *testing.T) {
+	t.Parallel()
+	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+	edge := auditedEdge(t, over, openAuditLog(t, filepath.Join(t.TempDir(), "questions")))
+	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
+	s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler), Indexed: func() bool { return true }}
+	for accesses := 1; accesses <= 80; accesses++ {
+		over.Time = over.Time.Add(time.Minute)
+		if err := l.Append(apitest.AccessAt(over.Time)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Round(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		step, err := archive.IndexStep(t.Context(), over, "audit/0", smallSteps, s.Logger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if accesses%2 == 0 {
+			indexStep(t, over, true)
+		}
+		_, err = over.Update(t.Context(), "audit/0", record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return step.Finish(v, over.Time) })
+		if err != nil && (accesses%2 != 0 || !strings.Contains(err.Error(), "changed meanwhile")) {
+			t.Fatal(err)
+		}
+		export := askAccesses(t, edge, "auditor", `{"nhsNumber":"9000000009"}`).Body.String()
+		if found := strings.Count(export, "demographics/Read"); found != accesses {
+			t.Fatalf("the export has %d of %d accesses", found, accesses)
+		}
+	}
+}
+
 // Indexing continues even when there are many runs that are too far apart to merge.
 func TestIndexOfManyRuns(t *testing.T) {
 	t.Parallel()

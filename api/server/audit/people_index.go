@@ -197,7 +197,7 @@ func PrepareBlockWrite(block record.Write, indexed record.Record) (writes []reco
 type Finder func(from, to time.Time, limit int) (blocks []FoundBlock, all bool, err error)
 
 // Step performs one unit of indexing, merging or cleanup, and reports whether more work is ready. write stores run
-// records, and must fail if the index record has changed. The caller stores the index record afterwards. sealed
+// records, and must fail if another step has written. The caller stores the index record afterwards. sealed
 // reports whether a volume now has blocks that end in [from, to]. damaged is the number of corrupt blocks skipped.
 func (x *PeopleIndex) Step(
 	v record.Reader, home record.Subject, now time.Time, sizes StepSizes,

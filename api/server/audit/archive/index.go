@@ -30,7 +30,7 @@ const (
 	clockSkew = time.Hour
 )
 
-// errIndexChanged means that another writer updated the index record during a step.
+// errIndexChanged means that another writer updated the index during a step.
 var errIndexChanged = errors.New("archive: the audit log's index was changed meanwhile")
 
 // Indexer builds the audit indexes of a node's shards. It runs one step at a time, with pauses, to limit CPU and memory
@@ -76,10 +76,19 @@ func (x *Indexer) Due(_ record.Reader, key record.Key, _ time.Time) (cluster.Job
 type PendingStep struct {
 	home  record.Subject
 	was   uint64 // the record's version
+	fence uint64 // the version of the record at fenceKey
 	index audit.PeopleIndex
 	// More reports whether further work is ready. Delay is the delay before the next step.
 	More  bool
 	Delay time.Duration
+}
+
+// fenceKey returns the key of an empty record whose version counts the writes to a home's runs. It sorts before them.
+//
+// A deposed leader's step may overlap the new leader's. Both number their run alike, and each would delete the other's
+// as unfinished. The index record cannot keep them apart, because it changes only when a step ends.
+func fenceKey(home record.Subject) record.Key {
+	return record.Key{Subject: home, Table: record.AuditIndexes, Rest: "-fence"}
 }
 
 // IndexStep runs one step of a home's index. Commit it with Finish.
@@ -96,7 +105,11 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 	if !found {
 		return nil, errIndexChanged
 	}
-	s := &PendingStep{home: home, was: rec.Version, Delay: indexEvery}
+	fence, _, err := view.Get(fenceKey(home))
+	if err != nil {
+		return nil, err
+	}
+	s := &PendingStep{home: home, was: rec.Version, fence: fence.Version, Delay: indexEvery}
 	if s.index, err = audit.DecodePeopleIndex(rec); err != nil {
 		return nil, err
 	}
@@ -117,7 +130,9 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 	}
 	var damaged int
 	s.More, damaged, err = s.index.Step(view, home, over.Now(), sizes, find, sealed, func(writes []record.Write) error {
+		writes = append(writes, record.Write{Key: fenceKey(home), Version: s.fence + 1})
 		_, err := over.Update(ctx, home, record.RequestID{}, func(v record.Reader) (record.Mutation, error) { return s.write(v, writes) })
+		s.fence++ // a step ends at its first error
 		return err
 	})
 	if damaged > 0 {
@@ -144,13 +159,19 @@ func finder(ctx context.Context, over backend.Cluster, home record.Subject,
 	}
 }
 
-// write returns a mutation that applies only if the index record is unchanged. This fences off a deposed leader.
+// write returns a mutation that applies only if no other step has changed the index record or the runs.
 func (s *PendingStep) write(v record.Reader, writes []record.Write) (record.Mutation, error) {
-	now, _, err := v.Get(audit.IndexKey(s.home))
-	if err == nil && now.Version != s.was {
-		err = errIndexChanged
+	reads := []record.Read{{Key: audit.IndexKey(s.home), Version: s.was}, {Key: fenceKey(s.home), Version: s.fence}}
+	for _, read := range reads {
+		now, _, err := v.Get(read.Key)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		if now.Version != read.Version {
+			return record.Mutation{}, errIndexChanged
+		}
 	}
-	return record.Mutation{Subject: s.home, Reads: []record.Read{{Key: audit.IndexKey(s.home), Version: s.was}}, Writes: writes}, err
+	return record.Mutation{Subject: s.home, Reads: reads, Writes: writes}, nil
 }
 
 // Finish returns the mutation that commits the step and schedules the next. It also starts the home's chain.

@@ -252,7 +252,7 @@ func TestExpiry(t *testing.T) {
 		r.pass(0)
 		got := r.report()
 		left := len(objectsIn(r.dir)) + len(r.records(record.AuditManifests)) + len(r.records(record.AuditPages)) +
-			len(r.records(record.AuditIndexes)) - 1
+			len(r.records(record.AuditIndexes)) - 2 // the header and the fence stay
 		if left > 0 || (got.Expired.Entries == 9) == c.removed || (len(got.Findings) > 0) != c.removed {
 			t.Errorf("%+v: %d objects and records are left: %+v", c, left, got)
 		}
