@@ -159,6 +159,24 @@ func TestACopyNeedsOneSnapshot(t *testing.T) {
 	}
 }
 
+// A poll that was sent during a transfer may end after it. The replica still lacks the writes since then, so it must not
+// count as current, which would release the log that has them.
+func TestAnOldPollDoesNotEndACopy(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		c := startHeldCopy(t)
+		before := replicaOf(c.nodes[0], 1).Visible.Load()
+		c.write(t)
+		c.finish(t)
+		r, asked := replicaOf(c.receiver, 1), time.Now().Add(time.Hour)
+		if shard.CatchesUpAt(r, before, asked) {
+			t.Error("an index from before the writes made the replica current")
+		}
+		if !shard.CatchesUpAt(r, r.Visible.Load(), asked) {
+			t.Error("the newest index did not make the replica current")
+		}
+	})
+}
+
 // When disks run short, the log that a copy holds is deleted while the nodes still accept writes.
 func TestACopyGivesWayToWrites(t *testing.T) {
 	Simulate(t, func(t *testing.T) {

@@ -40,7 +40,9 @@ func (at readIndex) tryReach() bool {
 	if r.Visible.Load() < at.index {
 		return false
 	}
-	r.asFollower.markFresh(at.asked)
+	if at.index >= r.asFollower.goal.Load() {
+		r.asFollower.markFresh(at.asked)
+	}
 	if at.bringsLease() {
 		r.Lease.take(at.asked, at.term)
 	}

@@ -110,6 +110,9 @@ type asFollower struct {
 	// current means that the replica has caught up with its leader since it started or installed a snapshot. Until
 	// then, other replicas serve its reads.
 	current atomic.Bool
+	// goal is the announced index when a snapshot was last installed. Reaching a lower read index, such as one that was
+	// requested before the transfer ended, does not make the replica current.
+	goal atomic.Uint64
 	// met is the leader against which the log was last checked for divergence, or nil.
 	met atomic.Pointer[leaderTerm]
 	// pulling is set while a poll of the leader is in flight.

@@ -46,6 +46,7 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 	}
 	r.reshaping.wantsCopy.Store(false)
+	r.asFollower.goal.Store(r.asFollower.announced.Load())
 	if r.Lease.pending != nil {
 		r.Lease.pending.Cover(r.State.AppliedIndex())
 	}

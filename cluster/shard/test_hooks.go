@@ -79,3 +79,11 @@ func StallCopy(r *Replica) {
 
 // MarkFresh makes it seem that the replica had caught up with its leader at the given time.
 func MarkFresh(r *Replica, at time.Time) { r.asFollower.markFresh(at) }
+
+// CatchesUpAt reports whether the replica counts as having caught up if a poll that was sent at the given time returns
+// index. The time must be later than that of any real poll.
+func CatchesUpAt(r *Replica, index uint64, asked time.Time) bool {
+	followerReadIndex(r, index, asked, false).tryReach()
+	fresh := r.asFollower.freshAt.Load()
+	return fresh != nil && fresh.Equal(asked)
+}

@@ -415,5 +415,15 @@ func plants() []plant {
 			edits: []edit{{"api/services/prescriptions/draft.go", "d.change.At = d.prescription.Changes[last].At", "_ = last"}},
 			pkg:   "./api/services/prescriptions", test: "^TestALogIsInOrderWhenClocksDiffer$",
 		},
+		{
+			name:  "overlapping steps of the audit index are not fenced",
+			edits: []edit{{"api/server/audit/archive/index.go", ", {Key: fenceKey(s.home), Version: s.fence}}", "}"}},
+			pkg:   "./api/e2e", test: "^TestIndexWithOverlappingSteps$",
+		},
+		{
+			name:  "a poll from before a snapshot makes a replica current",
+			edits: []edit{{"cluster/shard/read_index.go", "at.index >= r.asFollower.goal.Load()", "true"}},
+			pkg:   "./cluster", test: "^TestAnOldPollDoesNotEndACopy$",
+		},
 	}, leasePlants()...)
 }
