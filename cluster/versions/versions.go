@@ -12,7 +12,7 @@ const (
 	Release4 = 38
 	// Release5 added reads and searches that wait only for conflicting writes, and failover by node.
 	Release5 = 39
-	// Release6 is the coming release. Anything that a node of Release5 would misread waits for it.
+	// Release6 is the current release. Anything that a node of Release5 would misread waits for it.
 	Release6 = 40
 
 	// Oldest is the version of a node that has not registered one.
