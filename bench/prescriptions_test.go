@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -14,21 +13,21 @@ import (
 	"time"
 
 	"github.com/tidwall/gjson"
-	"google.golang.org/grpc/test/bufconn"
 
 	"vertebra/bench/prescribing"
+	"vertebra/lab/memconn"
 )
 
 // serveInBubble serves h on an in-memory network, for a test in simulated time. Each request takes 10 ms.
 func serveInBubble(t *testing.T, h http.Handler) dialFunc {
-	listener := bufconn.Listen(1 << 16)
+	listener := memconn.Listen(1 << 16)
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		time.Sleep(10 * time.Millisecond)
 		h.ServeHTTP(w, r)
 	})}
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() { _ = server.Shutdown(context.Background()) })
-	return func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+	return listener.Dial
 }
 
 // prescriptionNode accepts each order once and rejects all releases.

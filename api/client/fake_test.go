@@ -10,16 +10,14 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc/test/bufconn"
-
 	"vertebra/consensus/pacing"
+	"vertebra/lab/memconn"
 )
 
 // The test certificate is valid for these hosts.
@@ -51,7 +49,7 @@ func simulate(t *testing.T, test func(*testing.T, *fakeCluster)) {
 		f.config = Config{Endpoints: []string{"https://" + n1}, TLS: &tls.Config{RootCAs: x509.NewCertPool()}}
 		f.config.DialContext = func(ctx context.Context, _, host string) (net.Conn, error) {
 			if server, ok := f.servers.Load(host); ok {
-				return server.(fakeServer).listener.DialContext(ctx)
+				return server.(fakeServer).listener.Dial(ctx, "tcp", host)
 			}
 			return nil, errors.New("connection refused")
 		}
@@ -65,32 +63,13 @@ func simulate(t *testing.T, test func(*testing.T, *fakeCluster)) {
 
 type fakeServer struct {
 	*httptest.Server
-	listener *bufconn.Listener
-}
-
-// keepAliveListener lets HTTP/1.1 reuse connections. The server interrupts a read after each response, and TLS treats
-// the timeout error of bufconn as permanent.
-type keepAliveListener struct{ net.Listener }
-
-func (l keepAliveListener) Accept() (net.Conn, error) {
-	conn, err := l.Listener.Accept()
-	return keepAliveConn{conn}, err
-}
-
-type keepAliveConn struct{ net.Conn }
-
-func (c keepAliveConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if isTimeout(err) {
-		err = os.ErrDeadlineExceeded
-	}
-	return n, err
+	listener memconn.Listener
 }
 
 func (f *fakeCluster) start(host string) fakeServer {
-	listener := bufconn.Listen(1 << 20)
+	listener := memconn.Listen(1 << 20)
 	config := &http.Server{Handler: f, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
-	server := fakeServer{&httptest.Server{Listener: keepAliveListener{listener}, Config: config}, listener}
+	server := fakeServer{&httptest.Server{Listener: listener, Config: config}, listener}
 	server.EnableHTTP2 = true
 	server.TLS = &tls.Config{ClientAuth: f.clientAuth, NextProtos: []string{"h2", "http/1.1"}}
 	server.StartTLS()

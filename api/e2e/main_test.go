@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"context"
-	"net"
 	"net/http"
 	"runtime/debug"
 	"sync"
@@ -11,8 +9,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"google.golang.org/grpc/test/bufconn"
 
+	"vertebra/lab/memconn"
 	"vertebra/lab/testenv"
 )
 
@@ -49,9 +47,9 @@ func inBubble(t *testing.T, test func(*testing.T)) {
 
 // serveInBubble runs server on an in-memory network that the default transport reaches, and returns its base URL.
 func serveInBubble(t *testing.T, server *http.Server) string {
-	listener, host := bufconn.Listen(1<<16), uuid.NewString()+".test"
+	listener, host := memconn.Listen(1<<16), uuid.NewString()+".test"
 	transport := &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) },
+		DialContext: listener.Dial,
 	}
 	bubbleHosts.Store(host, transport)
 	go func() { _ = server.Serve(listener) }()

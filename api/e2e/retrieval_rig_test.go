@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -17,14 +16,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc/test/bufconn"
-
 	"vertebra/api"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/edge"
+	"vertebra/lab/memconn"
 )
 
 const (
@@ -90,12 +88,8 @@ func runProxy(t *testing.T, provide http.HandlerFunc, configure func(*api.Config
 	})
 }
 
-func dialerOf(l *bufconn.Listener) func(context.Context, string, string) (net.Conn, error) {
-	return func(ctx context.Context, _, _ string) (net.Conn, error) { return l.DialContext(ctx) }
-}
-
 func (r *proxyRig) startProvider(provide http.HandlerFunc) api.Providers {
-	listener := bufconn.Listen(1 << 16)
+	listener := memconn.Listen(1 << 16)
 	provider := &httptest.Server{Listener: listener, Config: &http.Server{ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError),
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 			r.mu.Lock()
@@ -103,14 +97,11 @@ func (r *proxyRig) startProvider(provide http.HandlerFunc) api.Providers {
 			r.mu.Unlock()
 			provide(w, request)
 		})}}
-	// net/http interrupts a read after each response. crypto/tls treats bufconn's timeout error as permanent, so the
-	// provider would close the connection just as the proxy reuses it.
-	provider.Config.SetKeepAlivesEnabled(false)
 	provider.StartTLS()
 	r.Cleanup(func() { _ = provider.Config.Close() })
 	roots := x509.NewCertPool()
 	roots.AddCert(provider.Certificate())
-	return api.Providers{TLS: &tls.Config{RootCAs: roots}, Dial: dialerOf(listener)}
+	return api.Providers{TLS: &tls.Config{RootCAs: roots}, Dial: listener.Dial}
 }
 
 func (r *proxyRig) start(config api.Config) {
@@ -125,10 +116,10 @@ func (r *proxyRig) start(config api.Config) {
 		}
 		handler.ServeHTTP(w, request)
 	})
-	server, listener := r.edge.Server(r.served), bufconn.Listen(1<<16)
+	server, listener := r.edge.Server(r.served), memconn.Listen(1<<16)
 	go func() { _ = server.Serve(listener) }()
 	r.Cleanup(func() { _ = server.Close() })
-	r.client = &http.Client{Transport: &http.Transport{DialContext: dialerOf(listener), DisableKeepAlives: true}}
+	r.client = &http.Client{Transport: &http.Transport{DialContext: listener.Dial, DisableKeepAlives: true}}
 }
 
 func (r *proxyRig) Ready() error { return nil }
@@ -190,8 +181,7 @@ func proxyHeaders(more ...string) []string {
 		"Ssp-TraceID", "trace-1", "Authorization", unsignedJWT(`{"sub":"777"}`), "Test-Certificate", "GP.example"}, more...)
 }
 
-// call also waits until the provider is idle. bufconn applies a deadline asynchronously, so the one with which a server
-// ends a request could otherwise hit the next request on the connection.
+// call also waits until the provider is idle.
 func (r *proxyRig) call(token, method, path, body string, headers ...string) personaResponse {
 	defer synctest.Wait()
 	return r.personaRig.call(token, method, path, body, headers...)
