@@ -42,6 +42,8 @@ func (d *gatedDisk) Rename(from, to string) error {
 type restores struct {
 	mu    sync.Mutex
 	count int
+	// If set, installed runs after each snapshot, before the replica applies any entry.
+	installed func()
 }
 
 func (r *restores) Enabled(context.Context, slog.Level) bool { return true }
@@ -54,6 +56,9 @@ func (r *restores) Handle(_ context.Context, line slog.Record) error {
 			if a.Key == "shard" && fmt.Sprint(a.Value.Any()) == "1" {
 				r.mu.Lock()
 				r.count++
+				if r.installed != nil {
+					r.installed()
+				}
 				r.mu.Unlock()
 			}
 			return true

@@ -177,6 +177,24 @@ func TestAnOldPollDoesNotEndACopy(t *testing.T) {
 	})
 }
 
+// A poll may also end during the transfer. What it found out about the old state does not hold for the new one.
+func TestASnapshotLeavesAReplicaStale(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		c := startHeldCopy(t)
+		c.write(t)
+		r := replicaOf(c.receiver, 1)
+		shard.MarkFresh(r, time.Now())
+		c.snapshots.installed = func() {
+			if r.IsCurrent() {
+				t.Error("the replica is current before it has the writes since the snapshot")
+			}
+		}
+		if snapshots := c.finish(t); snapshots != 1 {
+			t.Errorf("the copy needed %d snapshots", snapshots)
+		}
+	})
+}
+
 // When disks run short, the log that a copy holds is deleted while the nodes still accept writes.
 func TestACopyGivesWayToWrites(t *testing.T) {
 	Simulate(t, func(t *testing.T) {

@@ -47,6 +47,7 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	}
 	r.reshaping.wantsCopy.Store(false)
 	r.asFollower.goal.Store(r.asFollower.announced.Load())
+	r.MarkStale() // a poll that was in flight may have marked the old state as current
 	if r.Lease.pending != nil {
 		r.Lease.pending.Cover(r.State.AppliedIndex())
 	}

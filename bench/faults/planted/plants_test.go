@@ -425,5 +425,10 @@ func plants() []plant {
 			edits: []edit{{"cluster/shard/read_index.go", "at.index >= r.asFollower.goal.Load()", "true"}},
 			pkg:   "./cluster", test: "^TestAnOldPollDoesNotEndACopy$",
 		},
+		{
+			name:  "a replica stays current through a snapshot",
+			edits: []edit{{"cluster/shard/restore.go", "r.MarkStale()", "_ = r"}},
+			pkg:   "./cluster", test: "^TestASnapshotLeavesAReplicaStale$",
+		},
 	}, leasePlants()...)
 }
