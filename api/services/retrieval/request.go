@@ -116,7 +116,8 @@ func decodeSegment(segment string) *fhir.Value {
 // targetOf returns the URL that follows the prefix. If the whole URL is percent-encoded, it is decoded once.
 func targetOf(u *url.URL) string {
 	target := strings.TrimPrefix(cmp.Or(u.RawPath, u.EscapedPath()), prefix+"/")
-	if scheme, _, _ := strings.Cut(target, "/"); !strings.HasSuffix(scheme, ":") {
+	scheme, _, _ := strings.Cut(target, "/")
+	if !strings.HasSuffix(scheme, ":") || strings.Contains(scheme, "%") {
 		target = directory.Unescape(target)
 	}
 	switch {

@@ -151,7 +151,7 @@ func TestParseClaims(t *testing.T) {
 }
 
 func FuzzRequest(f *testing.F) {
-	for _, seed := range []string{jsonBody, xmlBody, bearer(`{"exp":1}`), "a%20b?identifier=9990000018"} {
+	for _, seed := range []string{jsonBody, xmlBody, bearer(`{"exp":1}`), "a%20b?identifier=9990000018", ":"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
