@@ -168,7 +168,8 @@ func (p plant) foundByTest(t *testing.T, binary string) {
 func (p plant) runTest(t *testing.T, binary, bug string) (string, error) {
 	command := exec.CommandContext(t.Context(), binary, "-test.timeout", "10m", "-test.failfast", "-test.run", p.test)
 	command.Dir = filepath.Join(root, p.pkg)
-	command.Env = append(os.Environ(), switchName+"="+bug)
+	// A failing property test would otherwise save its example in the checkout.
+	command.Env = append(os.Environ(), switchName+"="+bug, "RAPID_NOFAILFILE=true")
 	out, err := command.CombinedOutput()
 	return string(out), err
 }
