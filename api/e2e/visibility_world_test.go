@@ -281,7 +281,9 @@ func (w *secretWorld) storePatient(p secretPatient) {
 		born = w.either(secretPersonal, p, "birthdate", secretBirthDate, "1984-03-03")
 	case "V":
 		gender = w.either(secretIdentity, p, "gender", "female", "male")
-		death = w.either(secretIdentity, p, "death-date", "2020-01-01", "2021-02-02")
+		// No visible record has these years. The record search matches a date's parts separately, and a clock reading
+		// could supply the others.
+		death = w.either(secretIdentity, p, "death-date", "2003-01-01", "2004-02-02")
 	}
 	line := func(number, security, more, beside string) string {
 		return fmt.Sprintf(`{"resource":{"resourceType":"Patient","id":%q,"meta":{"security":[{"code":%q}]},"gender":%q,"birthDate":%q,
