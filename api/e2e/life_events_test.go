@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
@@ -285,6 +286,15 @@ func (w *lifeWorld) mergeByOffice(source *lifeNumber) {
 	}
 	w.expect(resp, 200)
 	w.merge(source, target, true)
+}
+
+// office returns the final response of a back-office operation, which on a slow machine can outlast its request.
+func (w *lifeWorld) office(operation string, parameters ...string) *httptest.ResponseRecorder {
+	resp := w.spine.office(operation, parameters...)
+	if resp.Code == 202 {
+		return w.finishOperation(resp)
+	}
+	return resp
 }
 
 func (w *lifeWorld) unmergeByOffice(n *lifeNumber) {
