@@ -52,6 +52,8 @@ func TestWritesWaitForLeaseExpiry(t *testing.T) {
 			nodes := startLeasing(t, WithCuttableLinks(lines))
 			Update(t, nodes[0], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
 			Settle(t, nodes[0])
+			// The new cluster is still moving its leaders, which could delay the write until the lease has expired anyway.
+			Pause(t, 5*time.Second)
 			writer, _ := leading(t, nodes)
 			nodes = slices.DeleteFunc(nodes, func(n *cluster.Node) bool { return n == writer })
 			holder, next := nodes[0], nodes[1]
