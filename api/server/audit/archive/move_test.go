@@ -168,10 +168,23 @@ func TestArchiveIsAway(t *testing.T) {
 	}
 }
 
-// At three entries to a block, an entry that has moved leaves at most 30 bytes in the store, and takes at most 100 in
-// the archive. The sizes in the store are before compression.
+// storedBytes returns the size of the audit log in the store, before the store's compression.
+func (r *sealedRig) storedBytes() (size int) {
+	const recordOverhead = 32
+	for _, table := range []record.Table{
+		record.AuditBlocks, record.AuditIndexes, record.AuditChains, record.AuditManifests, record.AuditPages,
+	} {
+		for _, rec := range r.records(table) {
+			size += recordOverhead + len(rec.Key.Subject) + len(rec.Key.Rest) + len(rec.Attributes) + len(rec.Body)
+		}
+	}
+	return size
+}
+
+// At three entries to a block, a sealed entry takes at most 100 bytes in the store. One that has moved leaves at most
+// 30 there, and takes at most 100 in the archive.
 func TestSizesOfMovedEntries(t *testing.T) {
-	const blocks, recordOverhead = 1500, 32
+	const blocks = 1500
 	r := newSealedRig(t)
 	var shippers []*archive.Shipper
 	for i := range 3 {
@@ -186,21 +199,17 @@ func TestSizesOfMovedEntries(t *testing.T) {
 		r.over.Time = r.over.Time.Add(4 * time.Second)
 		must(s.Round(t.Context()))
 	}
+	r.pass(day)
+	sealed := r.storedBytes()
 	r.moveAll()
-	stored, archived := 0, 0
-	for _, table := range []record.Table{
-		record.AuditBlocks, record.AuditIndexes, record.AuditChains, record.AuditManifests, record.AuditPages,
-	} {
-		for _, rec := range r.records(table) {
-			stored += recordOverhead + len(rec.Key.Subject) + len(rec.Key.Rest) + len(rec.Attributes) + len(rec.Body)
-		}
-	}
+	stored, archived := r.storedBytes(), 0
 	for _, path := range objectsIn(r.dir) {
 		archived += len(must(os.ReadFile(path)))
 	}
 	entries := int(r.report().Archived.Entries)
-	t.Logf("%d entries take %d bytes in the store and %d in the archive", entries, stored, archived)
-	if entries != 3*blocks || stored > 30*entries || archived > 100*entries {
+	t.Logf("%d entries take %d bytes in the store once sealed; after the move, %d there and %d in the archive",
+		entries, sealed, stored, archived)
+	if entries != 3*blocks || sealed > 100*entries || stored > 30*entries || archived > 100*entries {
 		t.Error("the entries are too large, or have not all moved")
 	}
 }
