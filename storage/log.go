@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"vertebra/consensus/condlock"
 )
 
 // The keys of the log database are `group | e | index` for entries, `group | s | name` for stable values, and `group |
@@ -25,7 +26,8 @@ type Log struct {
 	group uint32
 	sync  *pebble.WriteOptions
 
-	mu          sync.Mutex // guards the cached bounds, which save two seeks per append
+	// mu guards the cached bounds, which save two seeks per append. A write holds it until the disk has synced.
+	mu          condlock.Mutex
 	known       bool
 	first, last uint64
 }

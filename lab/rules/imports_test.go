@@ -15,8 +15,11 @@ const module = "vertebra"
 // scheduler is the package that paces background work in the cluster and in the services.
 const scheduler = "cluster/background"
 
-// pacing is the package of backoff, sleep and rate limits. Every layer may import it, because it imports no other.
-const pacing = "consensus/pacing"
+// Every layer may import these packages, because they import no other.
+const (
+	pacing   = "consensus/pacing"   // backoff, sleep and rate limits
+	condlock = "consensus/condlock" // the mutex that does not stop simulated time
+)
 
 // clusterVersions is the package that names the releases. It imports no other.
 const clusterVersions = "cluster/versions"
@@ -124,8 +127,8 @@ var forbidden = []struct {
 	{"the scheduler is a leaf, so that services can use it", func(i imports) bool {
 		return i.own && i.from == scheduler
 	}},
-	{"pacing is a leaf, so that every layer can use it", func(i imports) bool {
-		return i.from == pacing && (i.own || strings.Contains(i.to, "."))
+	{"pacing and condlock are leaves, so that every layer can use them", func(i imports) bool {
+		return within(i.from, pacing, condlock) && (i.own || strings.Contains(i.to, "."))
 	}},
 	{"the cluster versions and the quorum's decision depend on no other package", func(i imports) bool {
 		return i.own && (i.from == clusterVersions || i.from == "consensus/quorum")
@@ -194,7 +197,7 @@ func importRule(t *tree) (violations []string) {
 				i.to, i.own = rest, true
 			}
 			for _, wall := range forbidden {
-				if i.to != pacing && !mayUseVersions(i) && wall.is(i) {
+				if !within(i.to, pacing, condlock) && !mayUseVersions(i) && wall.is(i) {
 					violations = append(violations, fmt.Sprintf("%s imports %s: %s", t.at(spec), to, wall.reason))
 				}
 			}
@@ -244,7 +247,9 @@ func TestImportDiagram(t *testing.T) {
 		{"admission", importing("cluster/admission/a.go", "vertebra/cluster/shard"), "admission is a leaf"},
 		{"scheduler", importing("cluster/background/a.go", "vertebra/cluster/shard"), "the scheduler is a leaf"},
 		{"pacing from above", importing("api/client/a.go", "vertebra/consensus/pacing"), ""},
-		{"pacing and raft", importing("consensus/pacing/a.go", "vertebra/consensus"), "pacing is a leaf"},
+		{"pacing and raft", importing("consensus/pacing/a.go", "vertebra/consensus"), "are leaves"},
+		{"condlock from storage", importing("storage/a.go", "vertebra/consensus/condlock"), ""},
+		{"condlock and raft", importing("consensus/condlock/a.go", "vertebra/consensus"), "are leaves"},
 		{"pebble", importing("cluster/a.go", "github.com/cockroachdb/pebble/v2/vfs"), "only storage"},
 		{"bleve", importing("storage/a_test.go", "github.com/blevesearch/bleve/v2"), "only index"},
 		{"raft", importing("storage/a.go", "github.com/hashicorp/raft"), "only consensus"},
