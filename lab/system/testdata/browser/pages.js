@@ -434,13 +434,18 @@ test("the console follows the loss and return of a node under load", async (t) =
 });
 
 test("a leader is transferred, a node drained and added, a shard split and merged, and a replica moved, each after its dry run", async () => {
-  const page = await open(ADMIN + "/console/change");
-  await inspect(page, "change");
   const status = async () => (await fetch(ADMIN + "/cluster/v1/status")).json();
+  // The last test restarted n3. A transfer can be rejected until that node has caught up and leads its shards again.
+  const page = await open(ADMIN + "/console/");
+  const isLedAsPlanned = ({ leader, preferred }) => leader === preferred;
+  while (!isLedAsPlanned((await status()).shards[1])) await page.waitForResponse(/console/);
+  await page.goto(ADMIN + "/console/change");
+  await inspect(page, "change");
   const confirm = async (subject) => {
     await page.getByLabel("To confirm, type").fill(subject);
     await press(page, /now$/);
-    await shows(page, "has accepted your change");
+    await shows(page, /has accepted your change|Nothing was changed|did not confirm the change|would be rejected/);
+    assert.match(await page.locator("main").textContent(), /has accepted your change/);
   };
   const dryRun = async (form, choices) => {
     await page.goto(ADMIN + "/console/change");
