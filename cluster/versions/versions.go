@@ -12,13 +12,15 @@ const (
 	Release4 = 38
 	// Release5 added reads and searches that wait only for conflicting writes, and failover by node.
 	Release5 = 39
-	// Release6 is the current release. Anything that a node of Release5 would misread waits for it.
+	// Release6 added one order for the changes to a merged patient, and the rewriting of files after an erasure.
 	Release6 = 40
+	// Release7 is the current release. Anything that a node of Release6 would misread waits for it.
+	Release7 = 41
 
 	// Oldest is the version of a node that has not registered one.
 	Oldest = Release1
 	// Newest is the version of this build.
-	Newest = Release6
+	Newest = Release7
 )
 
 // Earlier returns the versions of all releases before this build, oldest first.

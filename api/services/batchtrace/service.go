@@ -17,7 +17,6 @@ import (
 	"vertebra/api/framework/tabular"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -53,7 +52,7 @@ func (c Config) New(env *service.Env) service.Module {
 	s.rows = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "vertebra_batchtrace_rows_total", Help: "Batch trace rows processed by this node.",
 	})
-	return service.Module{Name: "batchtrace", Since: versions.Release2, Records: recordTypes(), Hooks: service.Hooks{
+	return service.Module{Name: "batchtrace", Records: recordTypes(), Hooks: service.Hooks{
 		Inbox:   service.Inbox{Mailbox: mailbox, Receive: s.receive},
 		Timers:  map[record.Table]service.Timer{record.Traces: expire},
 		Metrics: []prometheus.Collector{s.rows},

@@ -86,7 +86,7 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	removals := recordRemovals(s.sources)
 	return service.Module{
-		Name: "bulk", Since: versions.Release2,
+		Name:    "bulk",
 		Records: own,
 		API: service.API{
 			Prefix: prefix, Routes: s.routes(), ContentTypes: []string{fhirJSON, "application/json"},

@@ -17,7 +17,6 @@ import (
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/cluster/background"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -38,7 +37,7 @@ func (c Config) New(env *service.Env) service.Module {
 		s.events.WithLabelValues(outcome)
 	}
 	return service.Module{
-		Name: "deaths", Since: versions.Release2,
+		Name:    "deaths",
 		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: "/civil-registration/v1", ContentTypes: []string{service.PlainJSON}, Encode: service.ErrorList, RateLimit: 100,

@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -81,7 +80,7 @@ func newServer(c Config, env *service.Env) *server {
 // New returns the back office's API. The module of NewCoordinator owns its tables and resumes its operations.
 func (c Config) New(env *service.Env) service.Module {
 	return service.Module{
-		Name: "identity", Since: versions.Release4,
+		Name: "identity",
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),
 			Proto: service.Bind[vertebrav1.IdentityServer](newServer(c, env),

@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -26,7 +25,7 @@ func New(env *service.Env) service.Module {
 	s := &server{env: env}
 	kind := s.recordKind()
 	return service.Module{
-		Name: "immunisations", Since: versions.Release2,
+		Name:    "immunisations",
 		Records: recordTypes(kind),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json", "application/json"},

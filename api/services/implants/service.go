@@ -17,7 +17,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -31,7 +30,7 @@ const (
 func New(env *service.Env) service.Module {
 	s := &server{env: env}
 	return service.Module{
-		Name: "implants", Since: versions.Release3,
+		Name:    "implants",
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),

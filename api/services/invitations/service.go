@@ -28,7 +28,7 @@ func New(env *service.Env) service.Module {
 			Worker: access.Open, Patient: access.OwnRecord, Proxy: true}
 	}
 	return service.Module{
-		Name: "invitations", Since: versions.Release3,
+		Name:    "invitations",
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: "/invitation-preferences/FHIR/R4", ContentTypes: rest.ContentTypes(),

@@ -54,7 +54,7 @@ type Config struct {
 // New returns the service.
 func (c Config) New(env *service.Env) service.Module {
 	return service.Module{
-		Name: "newborn", Since: versions.Release3, Records: recordTypes(),
+		Name: "newborn", Records: recordTypes(),
 		Hooks: service.Hooks{OnPublish: server{c, env}.onPublish},
 	}
 }

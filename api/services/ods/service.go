@@ -39,7 +39,7 @@ func New(env *service.Env) service.Module {
 		policy = append(policy, access.Rule{Operation: r.Name, NoTokenReason: "the data is public"})
 	}
 	return service.Module{
-		Name: "organisations", Since: versions.Release3,
+		Name:    "organisations",
 		Records: recordTypes(),
 		API:     service.API{Prefix: prefix, Routes: routes},
 		Access:  service.Access{Policy: policy},

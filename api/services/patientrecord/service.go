@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 )
 
 const prefix = "/patient-record/FHIR/R4"
@@ -44,7 +43,7 @@ func (c Config) New(env *service.Env) service.Module {
 	}
 	policy := accessPolicy()
 	return service.Module{
-		Name: "patientrecord", Since: versions.Release3,
+		Name:    "patientrecord",
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json", service.PlainJSON},

@@ -27,7 +27,7 @@ const (
 func New(env *service.Env) service.Module {
 	s := &server{env: env}
 	return service.Module{
-		Name: "proxies", Since: versions.Release3,
+		Name:    "proxies",
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{"application/fhir+json", "application/json-patch+json", service.PlainJSON},

@@ -36,7 +36,7 @@ type Config struct {
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{env: env, matcher: matching.Matcher{Store: env.Store, Index: c.Index}}
 	return service.Module{
-		Name: "quality", Since: versions.Release2,
+		Name:    "quality",
 		Records: recordTypes(),
 		API: service.API{
 			Prefix: "/data-quality/v1", ContentTypes: []string{service.PlainJSON}, Encode: service.ErrorList,

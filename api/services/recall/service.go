@@ -16,7 +16,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -79,7 +78,7 @@ func (c Config) New(env *service.Env) service.Module {
 		documents[source.Table] = func(rec record.Record) index.Document { return documentOf(source.Doses(rec)) }
 	}
 	return service.Module{
-		Name: "recall", Since: versions.Release2,
+		Name: "recall",
 		API: service.API{
 			Prefix: "/recall/v1", ContentTypes: []string{service.PlainJSON},
 			Proto: service.Bind[vertebrav1.RecallServer](s,

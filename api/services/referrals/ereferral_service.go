@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -30,8 +29,7 @@ const (
 func (n Config) NewEReferrals(env *service.Env) service.Module {
 	s := &ersServer{bars: &server{env: env, Config: n}, env: env}
 	return service.Module{
-		Name:  ersName,
-		Since: versions.Release4,
+		Name: ersName,
 		API: service.API{
 			Prefix: ersPrefix, ContentTypes: []string{contentType, "application/json"},
 			Proto: service.Bind[vertebrav1.EReferralsServer](s,

@@ -14,7 +14,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -40,7 +39,6 @@ func (n Config) New(env *service.Env) service.Module {
 	s := &server{env: env, Config: n}
 	return service.Module{
 		Name:    "referrals",
-		Since:   versions.Release2,
 		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: []string{contentType, "application/json"},

@@ -46,7 +46,7 @@ func (c Config) New(env *service.Env) service.Module {
 		}
 	}
 	return service.Module{
-		Name: "registration", Since: versions.Release3,
+		Name:    "registration",
 		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: prefix, ContentTypes: rest.ContentTypes(),

@@ -17,7 +17,6 @@ import (
 	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -35,7 +34,7 @@ func NewReading(env *service.Env) service.Module {
 			Worker: access.Open, Application: access.Conditional, Privileged: access.Conditional}
 	}
 	return service.Module{
-		Name: "results", Since: versions.Release3,
+		Name:    "results",
 		Records: s.recordTypes(),
 		API: service.API{
 			Prefix: readPrefix, ContentTypes: rest.ContentTypes(),

@@ -19,7 +19,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -43,7 +42,7 @@ type Config struct {
 // NewReporting returns the service to which laboratories send results.
 func (c Config) NewReporting(env *service.Env) service.Module {
 	return service.Module{
-		Name: "pathology", Since: versions.Release3,
+		Name: "pathology",
 		API: service.API{
 			Prefix: "/pathology-laboratory-reporting/FHIR/R4", ContentTypes: rest.ContentTypes(), ContentTypeOptional: true,
 			Proto: service.Bind[vertebrav1.PathologyServer](&server{env: env, findSender: c.FindSender},

@@ -8,7 +8,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -36,7 +35,7 @@ type server struct {
 func (c Config) New(env *service.Env) service.Module {
 	s := &server{Config: c, env: env, eraseAgain: c.EraseAgain(env)}
 	m := service.Module{
-		Name: "retention", Since: versions.Release5, Records: recordTypes(),
+		Name: "retention", Records: recordTypes(),
 		Hooks: service.Hooks{
 			Tasks: map[record.Table]service.Task{record.Erasures: s.restoredTask, record.Retention: s.task},
 			Admin: []service.AdminCall{

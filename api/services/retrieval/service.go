@@ -70,7 +70,7 @@ func (c Config) New(env *service.Env) service.Module {
 	const reason = "the caller is a registered system"
 	get := []string{http.MethodGet}
 	return service.Module{
-		Name: "retrieval", Since: c.Backfill.Since,
+		Name: "retrieval",
 		API: service.API{Prefix: prefix, OpaqueURLs: true, Routes: []service.Route{
 			{Name: openDocument, Methods: get, Path: "document", Streams: true, Admit: s.admitUser},
 			s.systemRoute(retrieveDocument, get, isDocumentRequest),

@@ -10,7 +10,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -41,7 +40,7 @@ func (c Config) New(env *service.Env) service.Module {
 	// The two routes receive every request, because the API key is checked before the path and the method.
 	get := []string{"GET"}
 	return service.Module{
-		Name: "systems", Since: versions.Release3,
+		Name:    "systems",
 		Records: recordTypes(),
 		API: service.API{Prefix: prefix, Routes: []service.Route{
 			{Name: "SearchEndpoints", Methods: get, Path: endpoint, Admit: s.admit,

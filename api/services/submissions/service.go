@@ -63,7 +63,7 @@ func (c Config) New(env *service.Env) service.Module {
 	for _, o := range []string{"matched", "unmatched", "expired"} {
 		s.retries.WithLabelValues(o)
 	}
-	return service.Module{Name: "submissions", Since: versions.Release2, Records: s.recordTypes(), Hooks: service.Hooks{
+	return service.Module{Name: "submissions", Records: s.recordTypes(), Hooks: service.Hooks{
 		Inbox:      service.Inbox{Mailbox: mailbox, Receive: s.receive},
 		Tasks:      map[record.Table]service.Task{record.Unmatched: s.retryUnmatched, erasures.ID: s.runErasure},
 		TaskWork:   map[record.Table]background.Kind{record.Unmatched: background.Rematch},

@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -26,7 +25,7 @@ var idPattern = regexp.MustCompile(`^[A-Za-z0-9.-]{1,64}$`)
 // New returns the Directory of Services.
 func New(env *service.Env) service.Module {
 	return service.Module{
-		Name: "servicedirectory", Since: versions.Release4,
+		Name: "servicedirectory",
 		Records: []service.RecordType{{
 			Table: capacityTable.ID, Description: "capacities of healthcare services",
 			Retention: service.KeptAsConfiguration(),
