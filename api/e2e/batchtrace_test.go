@@ -19,6 +19,7 @@ import (
 	"vertebra/api/services/mailboxes"
 	messages "vertebra/api/services/mailboxes/operations"
 	"vertebra/cluster"
+	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
@@ -32,6 +33,16 @@ func (s *spine) openMailboxes() {
 			s.t.Fatal(err)
 		}
 	}
+}
+
+// failUpdates makes the services' transactions about one subject fail.
+func (s *spine) failUpdates(failing record.Subject) {
+	s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
+		if subject == failing {
+			return cluster.ErrUnavailable
+		}
+		return decide(context.Background())
+	})
 }
 
 func traceFile(rows ...string) string {
@@ -159,14 +170,14 @@ func TestBatchTrace(t *testing.T) {
 		}
 	})
 	run("a file that an older release has begun starts again", func(t *testing.T) {
-		s.older.Store(true)
+		s.failUpdates("trace/CLINIC")
 		id := s.expect(s.ask("CLINIC", "POST", "/messageexchange/CLINIC/outbox", traceFile("r0", "r1")+",,\n", "mex-to", "X26HC037",
 			"mex-WorkflowID", "SPINE_MPTPHASE4_TRACE", "mex-LocalID", "l1", "mex-Subject", "s1"), 202).Get("message_id").Str
-		s.change("trace/CLINIC", func(record.Reader) (record.Mutation, error) {
+		clustertest.Update(t, s.Node.Node, "trace/CLINIC", record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 			return record.Mutation{Subject: "trace/CLINIC", Writes: []record.Write{{Key: record.Key{Subject: "trace/CLINIC", Table: record.Traces}, Version: 1,
 				Body: fmt.Appendf(nil, `{"message":%q,"code":"00","rows":3,"offset":61}`, id)}}}, nil
 		})
-		s.older.Store(false)
+		s.intercept(nil)
 		reply, _ := s.traceReply()
 		inOrder(t, reply, 2)
 	})
@@ -201,16 +212,10 @@ func TestBatchTrace(t *testing.T) {
 		reply, _ := s.traceReply()
 		inOrder(t, reply, 1600)
 	})
-	run("files of one mailbox take turns, and wait for an upgrade", func(t *testing.T) {
-		s.older.Store(true)
+	run("files of one mailbox take turns", func(t *testing.T) {
 		for range 3 {
 			s.sendTrace(traceFile(many(600, "")...))
 		}
-		s.pass(time.Second)
-		if len(s.inbox()) > 0 || s.version("trace/CLINIC", record.Traces) != 0 {
-			t.Error("a file is begun before every node can")
-		}
-		s.older.Store(false)
 		for range 3 {
 			reply, _ := s.traceReply()
 			inOrder(t, reply, 600)
@@ -248,7 +253,7 @@ func TestAReplyInChunks(t *testing.T) {
 	t.Parallel()
 	s := newSpine(t)
 	s.openMailboxes()
-	s.older.Store(true) // so that the batch trace leaves the message where it is
+	s.failUpdates("trace/CLINIC") // so that the batch trace leaves the message where it is
 	id := s.expect(s.ask("CLINIC", "POST", "/messageexchange/CLINIC/outbox", "x", "mex-to", "X26HC037", "mex-WorkflowID", "SPINE_MPTPHASE4_TRACE", "mex-LocalID", "l1", "mex-Subject", "s1"), 202).Get("message_id").Str
 	var whole []bool
 	receive := func(ctx context.Context, l service.InboundMessage) error {

@@ -100,7 +100,7 @@ func TestOperatorsAreWarnedOfLikelyMistakes(t *testing.T) {
 	})
 }
 
-// The erasures of the previous release do not name the other patient.
+// The erasures of release 0.5 do not name the other patient.
 func TestARestoreSeparatesFromAnOlderErasure(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		w, location := newErasureRig(t, 1), t.TempDir()
@@ -108,8 +108,14 @@ func TestARestoreSeparatesFromAnOlderErasure(t *testing.T) {
 		w.expect(w.office("merge", mergeArgs(stays.number, person.number)), 200)
 		old := clustertest.TakeBackup(t, w.Node.Node, backup.Job{Archive: location})
 		w.expect(w.office("unmerge", numberArg("patient", stays.number)), 200)
-		w.upgrading.Store(true)
 		w.mustErase(person.number)
+		a := clustertest.OpenArchive(t, location, nil)
+		id := clustertest.RestoreOptionsFor(t, a, archive.Choice{}).Moment.Backup.Cluster
+		recorded, err := a.Cluster(id).Erasures(t.Context(), time.Time{})
+		clustertest.NoError(t, err)
+		clustertest.NoError(t, os.RemoveAll(filepath.Join(location, id, "erasures")))
+		recorded[0].Separated = nil
+		clustertest.NoError(t, a.Cluster(id).PutErasure(t.Context(), recorded[0]))
 		w.restore(t, location, old.ID)
 		w.expect(w.readPatient(stays.number), 200)
 		w.expect(w.readPatient(person.number), 404)

@@ -52,7 +52,7 @@ func newErasureRig(t *testing.T, count int, changes ...func(*cluster.Config)) *e
 	}
 	s := w.spines[0]
 	for _, each := range w.spines {
-		clustertest.Until(t, "the cluster's version", func() bool { return each.Writes(versions.Release5) })
+		clustertest.Until(t, "the cluster's version", func() bool { return each.Writes(versions.Newest) })
 	}
 	clustertest.Settle(t, nodes[0])
 	s.pass(time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC).Sub(s.Now()))
@@ -258,7 +258,7 @@ func (w *erasureRig) restore(t *testing.T, location, backupID string) {
 	options := clustertest.RestoreOptionsFor(t, a, archive.Choice{Backup: backupID})
 	later, err := recovery.FindLater(t.Context(), a, options.Moment, false, nil, time.Time{})
 	clustertest.NoError(t, err)
-	later.Tables = api.Comparisons(options.Moment.Cut.Version, now)
+	later.Tables = api.Comparisons(now)
 	options.Later = later
 	options.Drop, options.Set = api.AfterRestore()
 	maps.Copy(options.Set, backup.FindErasures(t.Context(), a, options.Moment, nil).Records(options.Moment))

@@ -199,9 +199,6 @@ func TestErasureNeedsConfirmation(t *testing.T) {
 		w.expect(w.erase(person.number, ""), 409)
 		w.expect(w.erase("9990000019", code), 400)
 		w.expect(w.admin("POST", "erasures", "nhsNumber", person.number, "confirm", code), 400)
-		w.older.Store(true)
-		w.expect(w.erase(person.number, code), 409)
-		w.older.Store(false)
 
 		w.mustLoad(other, "", `"supersededBy":"`+person.number+`"`)
 		w.expect(w.erase(person.number, code), 409)

@@ -79,7 +79,7 @@ func tracedEncounter(id string, d details) string {
 func TestSubmissions(t *testing.T) {
 	t.Parallel()
 	s := newSpine(t)
-	s.await("the cluster's version", func() bool { return s.Writes(versions.Release2) })
+	s.await("the cluster's version", func() bool { return s.Writes(versions.Newest) })
 	run := func(name string, story func(t *testing.T)) {
 		t.Run(name, func(t *testing.T) {
 			s.begin(t)
@@ -175,17 +175,11 @@ func TestSubmissions(t *testing.T) {
 		s.submit("CLINIC", "l2", packed.String()[:30], packed.String()[30:])
 		reports("l2", "[2,2,0,0,0,0,0,[2,0,0]]")
 	})
-	run("files wait for an upgrade, and run in the order in which they came", func(t *testing.T) {
-		s.older.Store(true)
+	run("files run in the order in which they came", func(t *testing.T) {
 		for i := range 5 {
 			s.submit("CLINIC", fmt.Sprint(i), encounter("a", harold.number, []string{"finished", "entered-in-error"}[i%2]))
 		}
 		s.submit("WARD", "w", encounter("b", harold.number, "finished"))
-		s.pass(time.Second)
-		if len(s.inbox()) > 0 || s.version("submission/RR8", record.Submissions) != 0 {
-			t.Error("a file is begun before every node can")
-		}
-		s.older.Store(false)
 		s.pass(time.Second)
 		for i := range 5 {
 			reports(fmt.Sprint(i), []string{"[1,1,0,0,0,0,0,[1,0,0]]", "[1,0,0,0,1,0,0,[0,0,0]]"}[i%2])

@@ -16,12 +16,11 @@ import (
 type request struct {
 	Hold *holdRequest `json:"hold,omitempty"`
 	// Release is the ID of the hold to end.
-	Release uint64       `json:"release,omitempty"`
-	Probe   *address     `json:"probe,omitempty"`
-	Base    *baseRequest `json:"base,omitempty"`
-	Ship    *shipRequest `json:"ship,omitempty"`
-	// Fetch requires versions.Release3.
-	Fetch *fetchRequest `json:"fetch,omitempty"`
+	Release uint64        `json:"release,omitempty"`
+	Probe   *address      `json:"probe,omitempty"`
+	Base    *baseRequest  `json:"base,omitempty"`
+	Ship    *shipRequest  `json:"ship,omitempty"`
+	Fetch   *fetchRequest `json:"fetch,omitempty"`
 	// Progress asks the leader of the control group for the status of its runs.
 	Progress bool `json:"progress,omitempty"`
 }

@@ -389,28 +389,6 @@ func TestArchiveIsVerified(t *testing.T) {
 	})
 }
 
-// Until all nodes are upgraded, the archive keeps the format that the previous release reads.
-func TestArchiveAcrossAnUpgrade(t *testing.T) {
-	Simulate(t, func(t *testing.T) {
-		a, n := newTestArchive(t), StartPopulated(t, 10, func(c *cluster.Config) { c.MaxVersion = versions.Release2 })
-		a.schedule(n)
-		usesJournal := func(people int) bool {
-			Populate(t, n, people)
-			untilRestorable(t, n)
-			a.checkRestores(people)
-			return RestoreOptionsFor(t, OpenArchive(t, a.dir, nil), archive.Choice{}).Moment.Cut.Shards[1].Journal.Objects > 0
-		}
-		before, config := usesJournal(20), n.Config()
-		CloseNode(t, n)
-		config.MaxVersion = 0
-		n = StartNode(t, config)
-		a.schedule(n)
-		if after := usesJournal(30); before || !after {
-			t.Errorf("journal before the upgrade: %v, after: %v", before, after)
-		}
-	})
-}
-
 // Small entries, an entry too large for the journal, and flushes by size and by age alternate in one chain.
 func TestArchiveJournalIsFlushed(t *testing.T) {
 	Simulate(t, func(t *testing.T) {

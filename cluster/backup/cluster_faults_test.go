@@ -25,7 +25,6 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -196,7 +195,6 @@ func TestRestoresUnderFaults(t *testing.T) {
 		for i, n := range StartCluster(t, 3, with, line) {
 			nodes[i].Store(n)
 		}
-		Until(t, "the nodes have told their builds", func() bool { return nodes[0].Load().Writes(versions.Release2) })
 		RetryUntilLeader(t, func() error {
 			return nodes[0].Load().Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour})
 		})

@@ -12,7 +12,6 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -43,7 +42,6 @@ func TestIncrementalBackupsReadBackInRotation(t *testing.T) {
 		config.Shards = 1
 		config.WrapArchive = func(_ string, s archive.Store) archive.Store { return meteredStore{s, read} }
 		n := StartNode(t, config)
-		Until(t, "the cluster version is known", func() bool { return n.Writes(versions.Release5) })
 		Populate(t, n, 10)
 		writeNoise(t, n, "base", 24)
 		TakeBackup(t, n, backup.Job{Archive: a.dir})

@@ -19,7 +19,6 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -175,16 +174,6 @@ func TestRejectedBackups(t *testing.T) {
 	})
 }
 
-func TestNoBackupWithAnOlderBuild(t *testing.T) {
-	Simulate(t, func(t *testing.T) {
-		n := StartPopulated(t, 1, func(c *cluster.Config) { c.MaxVersion = versions.Release1 })
-		Until(t, "the node has registered its version", func() bool { return n.Control().Directory.Load().NodeVersions["n1"] != 0 })
-		if _, err := n.Backups().Create(t.Context(), backup.Job{Archive: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "n1 runs a build") {
-			t.Error(err)
-		}
-	})
-}
-
 // A slow backup survives a restart of its node, and keeps its completed bases.
 func TestBackupResumes(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
@@ -246,7 +235,6 @@ func TestBackupCancellation(t *testing.T) {
 func TestScheduledBackups(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, location := StartPopulated(t, 10), t.TempDir()
-		Until(t, "the node has told its build", func() bool { return n.Writes(versions.Release2) })
 		if err := n.Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: 90 * time.Minute}); err != nil {
 			t.Fatal(err)
 		}
@@ -358,7 +346,6 @@ func TestRestoreResumes(t *testing.T) {
 func TestShippingContinuesFromLateBackup(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, location := StartPopulated(t, 10), t.TempDir()
-		Until(t, "the node has told its build", func() bool { return n.Writes(versions.Release2) })
 		if err := n.Backups().SetSchedule(t.Context(), &backup.Schedule{Archive: location, Every: time.Hour, Keep: time.Hour}); err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -91,7 +90,7 @@ func (e erasureState) isBehind(d record.ErasureDestination) bool {
 // risks returns what an operator must know about erasures.
 func (e erasureState) risks() (risks []string) {
 	if e.reapplying {
-		risks = append(risks, "erasures are being applied again, which needs every node upgraded and every shard available; "+
+		risks = append(risks, "erasures are being applied again, which needs every shard available; "+
 			"after a restore, no client is served until then")
 	}
 	if e.unchecked != "" {
@@ -110,9 +109,6 @@ func (e erasureState) risks() (risks []string) {
 // step does the leader's work for one pace. It waits for the control group, but never for an archive.
 func (r *erasureRecorder) step(life context.Context, p Plan) error {
 	s := r.service
-	if s.directory.Version() < versions.Release5 {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(life, probeTimeout)
 	defer cancel()
 	state, err := s.erasureState()

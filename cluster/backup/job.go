@@ -12,7 +12,6 @@ import (
 
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/faultpoint"
-	"vertebra/cluster/versions"
 	"vertebra/consensus"
 )
 
@@ -390,9 +389,7 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 		chains[id] = t.chain
 	}
 	b.Cut, _ = onChains(cut, chains)
-	if cut.Version >= versions.Release5 {
-		b.Verified = map[string]archive.VerifiedChain{}
-	}
+	b.Verified = map[string]archive.VerifiedChain{}
 	var mu sync.Mutex
 	err := each(b.Shards, func(to archive.ShardCut) error {
 		t := j.tasks[to.Shard]
@@ -408,9 +405,7 @@ func (r *run) commit(ctx context.Context, j *job, cut archive.Cut) error {
 		b.Bytes += contents.BaseBytes + contents.LogBytes
 		b.Added += contents.BaseBytes + contents.LogBytes
 		b.Key = min(cmp.Or(b.Key, contents.Key), contents.Key)
-		if b.Verified != nil {
-			b.Verified[to.Chain] = contents.Verified(t.check.next)
-		}
+		b.Verified[to.Chain] = contents.Verified(t.check.next)
 		if t.reused {
 			b.Added -= t.check.bytes
 		} else {

@@ -16,7 +16,6 @@ import (
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/control"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -170,19 +169,7 @@ func (s *Service) admit(ctx context.Context, location *string, rate int64) (err 
 	if rate != 0 && rate < minRate {
 		return reject("the rate must be at least %d KiB per second", minRate>>10)
 	}
-	if err := s.table.AwaitControl(ctx); err != nil {
-		return err
-	}
-	if e := s.directory.Load(); e.Version < versions.Release2 {
-		for _, n := range s.members() {
-			if known, recorded := e.NodeVersions[n.ID]; recorded && known < versions.Release2 {
-				return reject("%s runs a build that does not support backups: upgrade it first", n.ID)
-			}
-		}
-		return reject("some nodes have not confirmed that they support backups: " +
-			"upgrade them, or wait a moment if the cluster has just started")
-	}
-	return nil
+	return s.table.AwaitControl(ctx)
 }
 
 // isInside reports whether a path, which need not exist, is a directory or lies below it.
@@ -286,9 +273,6 @@ func (s *Service) SetSchedule(ctx context.Context, to *Schedule) error {
 		}
 		if err := s.admit(ctx, &to.Archive, to.Rate); err != nil {
 			return err
-		}
-		if (to.AppendOnly || to.VerifyEvery != 0) && s.directory.Load().Version < versions.Release3 {
-			return reject("upgrade all nodes before you set --append-only or --verify-every")
 		}
 		to.Since = s.host.Clock.Now()
 		p, err := s.plan()

@@ -10,7 +10,6 @@ import (
 
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/faultpoint"
-	"vertebra/cluster/versions"
 	"vertebra/consensus"
 )
 
@@ -43,7 +42,7 @@ func (r *run) ship(ctx context.Context, cuts []timedCut, repair bool) error {
 		cut, ok := onChains(timed.Cut, r.chains)
 		idle := sameEntries(cut, newest)
 		if ok && cut.Time.After(newest.Time) && (repair || !idle || cut.Time.Sub(newest.Time) >= newest.Interval()) {
-			cut.Idle = idle && cut.Version >= versions.Release3
+			cut.Idle = idle
 			batch, newest = append(batch, cut), cut
 		}
 	}
@@ -116,7 +115,7 @@ func (r *run) writeBatch(ctx context.Context, batch []archive.Cut) error {
 	fragments, next := map[string][]byte{}, map[uint16]journalled{}
 	err := each(last.Shards, func(to archive.ShardCut) error {
 		c := r.chains[to.Shard]
-		if last.Version >= versions.Release3 && c.Index < to.Index {
+		if c.Index < to.Index {
 			if fragment, entries := r.fetch(ctx, c, to, limit); fragment != nil {
 				j := c.journalled
 				if len(j.entries) == 0 {

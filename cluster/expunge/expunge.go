@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
@@ -41,9 +40,6 @@ type batch struct {
 func Run(ctx context.Context, table *shard.Table, node string) {
 	w := &worker{table: table, host: table.Host, key: record.ExpungeProgressKey(node)}
 	for w.sleep(ctx, checkEvery) {
-		if w.host.Places.Version() < versions.Release6 {
-			continue
-		}
 		due, err := w.nextBatch(ctx)
 		if err != nil && ctx.Err() == nil {
 			w.host.Log.Info("cannot read the register of erasures yet", "error", err)

@@ -81,10 +81,6 @@ func (s *server) receive(ctx context.Context, l service.InboundMessage) error {
 // turn performs the next of the steps that the package comment lists.
 func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 	delay := min(time.Second/4+s.env.Now().Sub(l.Arrived).Abs()/8, 30*time.Second)
-	if !s.env.Cluster.Enabled() {
-		l.RedeliverAfter(delay)
-		return nil
-	}
 	c, err := job.Load(ctx, s.env.Store, traces, traces.Key(record.Subject("trace/"+l.From.Application), ""))
 	if err != nil {
 		return err

@@ -14,14 +14,12 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
-	"vertebra/api/framework/access"
 	"vertebra/api/framework/job"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	"vertebra/api/services/bulk/measure"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -194,22 +192,6 @@ func TestEveryTypeButPatientHasADate(t *testing.T) {
 	for resourceType := range parameters {
 		if (eventDate(resourceType) == nil) != (resourceType == "Patient") {
 			t.Error(resourceType)
-		}
-	}
-}
-
-type authorisedCall struct{ service.HTTPCall }
-
-func (authorisedCall) Authorise(context.Context) (access.Caller, error) { return access.Caller{}, nil }
-
-func TestAuditsWaitForTheUpgrade(t *testing.T) {
-	s := &server{env: &service.Env{Supports: func(v int) bool { return v < versions.Release4 }}}
-	for _, route := range s.routes() {
-		if strings.HasPrefix(route.Path, "Measure") {
-			_, handle, _ := route.Admit(t.Context(), authorisedCall{})
-			if err := handle(t.Context()); !errors.Is(err, service.ErrNotUpgraded) {
-				t.Errorf("%s: got %v", route.Name, err)
-			}
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -60,7 +59,7 @@ func (s stamp) version(n fhir.Number) record.Record {
 // Harmless: if it misses an opt-out, a client receives the deletions of pseudonyms that it held until then.
 func (s *server) noteErasure(tx *txn.Tx, now time.Time) error {
 	n := fhir.Number(tx.Subject())
-	if !people.Erases(tx, n) || !s.env.Supports(versions.Release6) {
+	if !people.Erases(tx, n) {
 		return nil
 	}
 	note, err := s.describe(tx.Untracked(), n)

@@ -10,15 +10,14 @@ import (
 	"vertebra/api/services/bulk/measure"
 )
 
-// seedMeasures handles seed.measures, which is the word "fixtures". It gives the persona app:bulk-dars an example,
-// once every node supports audits.
+// seedMeasures handles seed.measures, which is the word "fixtures". It gives the persona app:bulk-dars an example.
 func (s *server) seedMeasures(seed service.Seed) (service.SeedFunc, error) {
 	var word string
 	if err := seed.Take("measures", &word); err != nil || word != "" && word != "fixtures" {
 		return nil, &service.SeedError{Field: "seed.measures", Reason: `must be "fixtures"`}
 	}
 	return func(ctx context.Context, update service.UpdateFunc) error {
-		if word == "" || !s.canAudit() {
+		if word == "" {
 			return nil
 		}
 		m, err := parseMeasure(diabetesMeasure(), "d1abe7e5000000000000000000000001")

@@ -22,7 +22,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	"vertebra/cluster/background"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -155,14 +154,6 @@ func (s *server) routes() []service.Route {
 				return caller, func(ctx context.Context) error { return resp(ctx, call{c, caller}) }, err
 			}}
 	}
-	gated := func(handle func(context.Context, call) error) func(context.Context, call) error {
-		return func(ctx context.Context, c call) error {
-			if !s.canAudit() {
-				return service.ErrNotUpgraded
-			}
-			return handle(ctx, c)
-		}
-	}
 	const get, post, del = "GET", "POST", "DELETE"
 	return []service.Route{
 		route("Export", "$export", true, s.export, get, post),
@@ -176,12 +167,12 @@ func (s *server) routes() []service.Route {
 		route("SearchGroups", "Group", false, s.searchGroups, get),
 		route("ReadGroup", "Group/*", false, s.readGroup, get),
 		route("DeleteGroup", "Group/*", true, groups.deleter(s.env), del),
-		route("CreateMeasure", "Measure", true, gated(s.createMeasure), post),
-		route("SearchMeasures", "Measure", false, gated(s.searchMeasures), get),
-		route("EvaluateMeasure", "Measure/$evaluate-measure", true, gated(s.evaluateMeasure), get, post),
-		route("ReadMeasure", "Measure/*", false, gated(s.readMeasure), get),
-		route("DeleteMeasure", "Measure/*", true, gated(measures.deleter(s.env)), del),
-		route("EvaluateMeasure", "Measure/*/$evaluate-measure", true, gated(s.evaluateMeasure), get, post),
+		route("CreateMeasure", "Measure", true, s.createMeasure, post),
+		route("SearchMeasures", "Measure", false, s.searchMeasures, get),
+		route("EvaluateMeasure", "Measure/$evaluate-measure", true, s.evaluateMeasure, get, post),
+		route("ReadMeasure", "Measure/*", false, s.readMeasure, get),
+		route("DeleteMeasure", "Measure/*", true, measures.deleter(s.env), del),
+		route("EvaluateMeasure", "Measure/*/$evaluate-measure", true, s.evaluateMeasure, get, post),
 	}
 }
 
@@ -273,6 +264,3 @@ func capabilities() capability.Details {
 		},
 	}
 }
-
-// canAudit reports whether every node can run clinical audits. An earlier release would run one as an export.
-func (s *server) canAudit() bool { return s.env.Supports(versions.Release4) }

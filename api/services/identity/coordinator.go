@@ -20,8 +20,7 @@ import (
 // Coordinator is the name of the module that NewCoordinator returns.
 const Coordinator = "life-events"
 
-// NewCoordinator returns the module that reacts to life events. It is separate from the API, because a death must end
-// a patient's open records at every cluster version.
+// NewCoordinator returns the module that reacts to life events.
 func (c Config) NewCoordinator(env *service.Env) service.Module {
 	s := newServer(c, env)
 	return service.Module{
@@ -91,7 +90,7 @@ func (s *server) onAddition(tx *txn.Tx, now time.Time) error {
 		return nil
 	}
 	patient, _, err := tx.Get(people.Key(n))
-	if _, merged := people.SupersededBy(patient); merged && s.env.Supports(versions.Release4) {
+	if _, merged := people.SupersededBy(patient); merged {
 		followUp{}.schedule(tx, n, additionTask, now)
 	}
 	return err
@@ -131,7 +130,7 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 			return err
 		}
 	}
-	if !died && !moved || !s.env.Supports(versions.Release4) {
+	if !died && !moved {
 		return nil
 	}
 	more = more || died && old.Version != 0

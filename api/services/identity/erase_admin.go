@@ -18,7 +18,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -55,9 +54,6 @@ func (s *server) operatorNumber(ctx context.Context, text string) (fhir.Number, 
 		return "", &service.BadOperationError{Reason: "an NHS number has ten digits, and the last one checks the others"}
 	}
 	service.AdminAudit(ctx).AddPatient(record.Subject(n))
-	if !s.env.Supports(versions.Release5) {
-		return "", rest.Error(409, "conflict", "Erasures and legal holds are available once every node has been upgraded")
-	}
 	return n, nil
 }
 
@@ -211,11 +207,9 @@ func (s *server) erase(ctx context.Context, _ url.Values, body io.Reader) (any, 
 		return nil, err
 	}
 	plan, failed := s.planErasure(ctx, n)
-	if s.env.Supports(versions.Release6) {
-		plan.op.Erasure = public
-	}
+	plan.op.Erasure = public
 	if failed == nil {
-		failed = s.admitErasure(plan, code, cmp.Or(plan.op.Erasure, id)+" "+reason)
+		failed = s.admitErasure(plan, code, public+" "+reason)
 	}
 	p := &planner{server: s, store: s.env.Store, op: plan.op}
 	p.op.By = attribution{Reason: reason, At: s.env.Now().UTC()}

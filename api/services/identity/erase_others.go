@@ -7,7 +7,6 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -38,9 +37,7 @@ func (s *server) planOthers(ctx context.Context, plan *erasurePlan) error {
 		}
 		separated[string(n)] = string(rune(h.Security.Stricter(people.Unrestricted)))
 	}
-	if s.env.Supports(versions.Release6) {
-		plan.op.Separated = separated
-	}
+	plan.op.Separated = separated
 	return nil
 }
 

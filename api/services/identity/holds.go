@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -143,7 +142,7 @@ func (s *server) listHolds(ctx context.Context, _ url.Values, body io.Reader) (a
 		return nil, err
 	}
 	snapshots := s.env.Cluster.Snapshots()
-	if snapshots == nil || !s.env.Supports(versions.Release5) {
+	if snapshots == nil {
 		return page, nil
 	}
 	var at record.Cursor

@@ -60,7 +60,7 @@ type operation struct {
 	Erases []erasedNumber `json:"erases,omitempty"`
 
 	// If set, Erasure is the erasure's public ID, and Separated is for its record.Erasure. The operation's own ID is a
-	// hash from which the NHS number could be guessed. Both require versions.Release6.
+	// hash from which the NHS number could be guessed. Release 0.5 stored neither.
 	Erasure   string            `json:"erasure,omitempty"`
 	Separated map[string]string `json:"separated,omitempty"`
 	// Done names the steps that are complete.

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -34,9 +32,6 @@ func (s *server) setAuditPeriod(ctx context.Context, years *int, period time.Dur
 	case years != nil || period < minAuditPeriod || period > maxAuditYears*auditYear:
 		reason := fmt.Sprintf("the period of audit must be 1 day to %d years; m means minutes", maxAuditYears)
 		return &service.BadOperationError{Reason: reason}
-	}
-	if !s.env.Supports(versions.Release6) {
-		return rest.Error(409, "conflict", "The audit period can be set once every node has been upgraded")
 	}
 	service.AdminAudit(ctx).SetTarget(auditSetting, period.String())
 	return s.env.Store.Update(ctx, jobsSubject, func(tx *txn.Tx) error {

@@ -13,7 +13,6 @@ import (
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -131,8 +130,6 @@ func (s *server) expungeWaitsFor(e record.RegisteredErasure, swept bool, nodes [
 		return "the expiry of events, until " + e.ExpungeFrom().Format(time.RFC3339)
 	case !swept:
 		return "the sweep"
-	case !s.env.Supports(versions.Release6):
-		return "the upgrade of every node"
 	case len(waits) > maxNamedNodes:
 		waits = append(waits[:maxNamedNodes], fmt.Sprintf("%d more", len(waits)-maxNamedNodes))
 	}

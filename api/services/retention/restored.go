@@ -2,7 +2,6 @@ package retention
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net/url"
 	"slices"
@@ -81,9 +80,6 @@ func (s *server) restoredTask(r record.Reader, key record.Key, _ time.Time) (ser
 }
 
 func (s *server) applyAgain(ctx context.Context, e record.Erasure) error {
-	if !s.env.Cluster.Enabled() {
-		return errors.New("retention: erasures cannot be applied again until every node has been upgraded")
-	}
 	if err := s.eraseAgain(ctx, e); err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"time"
 
-	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -94,9 +93,6 @@ func (s *server) setPeriod(ctx context.Context, _ url.Values, body io.Reader) (a
 		*req.Years != 0 && (*req.Years < bounds.MinYears || *req.Years > bounds.MaxYears) {
 		reason := fmt.Sprintf("the period of %s must be %d to %d years", bounds.Name, bounds.MinYears, bounds.MaxYears)
 		return nil, &service.BadOperationError{Reason: reason}
-	}
-	if !s.env.Cluster.Enabled() {
-		return nil, rest.Error(409, "conflict", "Periods can be set once every node has been upgraded")
 	}
 	service.AdminAudit(ctx).SetTarget(req.Setting, strconv.Itoa(*req.Years))
 	now := s.env.Now()

@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -122,8 +121,7 @@ func (s *server) match(ctx context.Context, l *line, age time.Duration) (err err
 			return err
 		}
 	} else {
-		detailed := s.env.Supports(versions.Release6)
-		l.verdict = lineResult{outcome: unmatched, reason: unmatchedReason(l.details, result, detailed)}
+		l.verdict = lineResult{outcome: unmatched, reason: unmatchedReason(l.details, result)}
 	}
 	return s.rejectIfOptedOut(ctx, l, age)
 }

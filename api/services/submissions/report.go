@@ -33,7 +33,6 @@ const (
 	badContent
 	patientOptedOut
 	numberWithdrawn
-	// Nodes before versions.Release6 do not know the following.
 	onlyResembles
 	otherGivenNames
 	numberOfAnother
@@ -41,10 +40,9 @@ const (
 	onlyPlaceholders
 )
 
-// unmatchedReason returns why the details matched no patient. Unless detailed is set, every release knows the reason.
-func unmatchedReason(d matching.Details, result matching.Result, detailed bool) reason {
+// unmatchedReason returns why the details matched no patient.
+func unmatchedReason(d matching.Details, result matching.Result) reason {
 	switch {
-	case !detailed:
 	case result.Doubt == matching.DoubtPostcode:
 		return onlyResembles
 	case result.Doubt == matching.DoubtFurtherNames:

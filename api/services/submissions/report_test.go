@@ -20,13 +20,9 @@ func TestUnmatchedReasons(t *testing.T) {
 		{matching.Result{Outcome: matching.Several}, "ZZ99"},
 		{matching.Result{Outcome: matching.Insufficient}, "ZZ99"},
 	} {
-		code, text := unmatchedReason(sent, c.result, true).message()
+		code, text := unmatchedReason(sent, c.result).message()
 		if code != string(c.result.Outcome) || !strings.Contains(text, c.advice) || !strings.Contains(text, "is kept") {
 			t.Errorf("%s %s: %s, %s", c.result.Outcome, c.result.Doubt, code, text)
-		}
-		older := unmatchedReason(sent, c.result, false)
-		if olderCode, _ := older.message(); older > numberWithdrawn || olderCode != code {
-			t.Errorf("%s %s: reason %d beside older nodes", c.result.Outcome, c.result.Doubt, older)
 		}
 	}
 }

@@ -45,9 +45,6 @@ type Research struct {
 	OptedOut func(record.Reader, fhir.Number) (bool, error)
 	// IsOptOut reports whether a write stores such an opt-out.
 	IsOptOut func(record.Write) bool
-
-	// enabled reports whether every node can run erasures.
-	enabled func() bool
 }
 
 // erasure is a scheduled erasure.
@@ -64,7 +61,7 @@ func (c Research) schedule(tx *txn.Tx, now time.Time) error {
 		switch needed, err := c.needsErasure(tx, w); {
 		case err != nil:
 			return err
-		case needed && c.enabled():
+		case needed:
 			key := erasures.Key(w.Key.Subject, "")
 			e, version, err := erasures.Get(tx, key)
 			if c.IsOptOut(w) {
@@ -109,7 +106,7 @@ func (c Research) hasOptedOut(ctx context.Context, view people.ViewFunc,
 
 // rejectIfOptedOut rejects a matched research-only line about a patient who has opted out.
 func (s *server) rejectIfOptedOut(ctx context.Context, l *line, age time.Duration) error {
-	if l.person == "" || !isResearchOnly(l.text) || !s.research.enabled() {
+	if l.person == "" || !isResearchOnly(l.text) {
 		return nil
 	}
 	optedOut, _, err := s.research.hasOptedOut(ctx, s.env.Store.Within(age), l.person)

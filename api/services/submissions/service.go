@@ -16,7 +16,6 @@ import (
 	"vertebra/api/framework/textlines"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -47,7 +46,6 @@ func (c Config) New(env *service.Env) service.Module {
 	counter := func(name, help string) *prometheus.CounterVec {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"outcome"})
 	}
-	c.Research.enabled = func() bool { return env.Supports(versions.Release3) }
 	s := &server{
 		env: env, index: c.Index, research: c.Research, storing: make(chan struct{}, 1),
 		lines:   counter("vertebra_submissions_lines_total", "Lines of submitted files processed by this node."),
@@ -125,10 +123,6 @@ var progresses = txn.Table[progress]{ID: record.Submissions}
 func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 	began := time.Now()
 	patience := min(s.env.Now().Sub(l.Arrived).Abs()/8, time.Second)
-	if !s.env.Cluster.Enabled() {
-		l.RedeliverAfter(time.Second/4 + 10*patience)
-		return nil
-	}
 	c, err := job.Load(ctx, s.env.Store, progresses, progresses.Key(record.Subject("submission/"+l.From.Organisation), ""))
 	if err != nil {
 		return err
