@@ -1,9 +1,9 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"strings"
 	"testing"
@@ -118,44 +118,34 @@ func TestAbandonedCreateIsTakenOver(t *testing.T) {
 }
 
 // Release 0.5 has one claim for the exact family name, gender, birth date and postcode.
-func TestCreateBesideOlderNodes(t *testing.T) {
+func TestCreateIsRetriedAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
 	s := newSpine(t)
-	s.older.Store(true)
 	subjectOf := func(parts string) record.Subject {
 		sum := sha256.Sum256([]byte(strings.ReplaceAll(parts+" ", " ", "\x00")))
 		return record.Subject(fmt.Sprintf("claim/%x", sum[:16]))
 	}
 	update := func(subject record.Subject, fn txn.Func) { s.change(string(subject), txn.Rule(subject, fn)) }
-	update(subjectOf("garside f 20010203 ls16ae"), func(tx *txn.Tx) error {
-		held := binary.BigEndian.AppendUint64(make([]byte, len(record.RequestID{})), uint64(s.Now().Add(time.Hour).UnixMicro()))
-		tx.Put(record.Write{Key: record.Key{Subject: tx.Subject(), Table: record.Claims}, Body: append(held, nth(50)...)})
-		return nil
-	})
 	ann, id := arrival{given: "Ann", family: "Garside"}, uuid.NewString()
-	path, body := ann.request()
-	if w := s.ask("user:clinician", "POST", path, body, "X-Sync-Wait", "0.25"); w.Code < 400 {
-		t.Fatalf("an older node's claim was ignored: %d", w.Code)
-	}
-	s.pass(2 * time.Hour)
 	number := s.arrive(ann, "", id, 201)
-	if s.version(nth(50), record.Claims) == 0 {
-		t.Error("the older node can still create its patient")
-	}
-
-	for _, older := range []bool{true, false} {
-		s.older.Store(older)
-		update(subjectOf("f 20010203"), func(tx *txn.Tx) error { // as if an older node had served the request
-			for rec, err := range tx.Scan(tx.Subject(), record.Claims) {
-				if err != nil {
-					return err
-				}
+	var reservation []byte
+	update(subjectOf("f 20010203"), func(tx *txn.Tx) error { // as if release 0.5 had served the request
+		for rec, err := range tx.Scan(tx.Subject(), record.Claims) {
+			if err != nil {
+				return err
+			}
+			if strings.HasPrefix(rec.Key.Rest, "request/") {
+				reservation = bytes.Clone(rec.Body)
 				tx.Delete(rec.Key)
 			}
-			return nil
-		})
-		if s.arrive(ann, "", id, 201) != number {
-			t.Error("a retry received another NHS number")
 		}
+		return nil
+	})
+	update(subjectOf("garside f 20010203 ls16ae"), func(tx *txn.Tx) error {
+		tx.Put(record.Write{Key: record.Key{Subject: tx.Subject(), Table: record.Claims}, Body: reservation})
+		return nil
+	})
+	if s.arrive(ann, "", id, 201) != number {
+		t.Error("a retry received another NHS number")
 	}
 }

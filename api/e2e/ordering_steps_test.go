@@ -23,36 +23,6 @@ func (s *spine) orderRecord(n string) (body string) {
 	return body
 }
 
-// While an older node is in the cluster, every write succeeds and stores nothing new. A retry finishes one that was cut off.
-func TestMergedWritesDuringAnUpgrade(t *testing.T) {
-	t.Parallel()
-	rig := newLifeWorld(t, 1, nil).clinicalRig
-	rig.upgrading.Store(true)
-	w := &raceWorld{t: t}
-	w.addCentre(rig.spine)
-	for _, set := range conflictSets() {
-		for _, write := range set.writes {
-			p := w.newTrial(set)
-			status, transactions := p.sendCounting(write, 0)
-			if stored := p.orderRecord(p.merged) + p.orderRecord(p.survivor); status >= 300 || stored != "" {
-				t.Errorf("%s: status %d, and stored %q", write.name, status, stored)
-			}
-			want := p.state()
-			for at := 2; at <= transactions; at++ {
-				p := w.newTrial(set)
-				send := p.sender(write, 0, cutOffAt(at))
-				send()
-				w.hooks.Clear()
-				retry := send()
-				p.pass(raceFollowUpTime)
-				if got := p.state(); retry != status || got != want {
-					t.Errorf("%s, cut off at transaction %d: %d %s, want %d %s", write.name, at, retry, got, status, want)
-				}
-			}
-		}
-	}
-}
-
 func TestOnlyAChangeOfNumberCostsFurtherTransactions(t *testing.T) {
 	t.Parallel()
 	rig := newClinicalRig(t)

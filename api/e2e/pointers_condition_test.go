@@ -12,12 +12,6 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
-
-	"vertebra/api/framework/alias"
-	"vertebra/api/server/backend"
-	"vertebra/cluster"
-	"vertebra/cluster/versions"
-	"vertebra/storage/record"
 )
 
 const ifNoneExist = "If-None-Exist"
@@ -111,14 +105,8 @@ func TestConditionalCreateRules(t *testing.T) {
 // A second conditional create runs completely before each transaction of the first in turn.
 func TestOvertakenConditionalCreate(t *testing.T) {
 	t.Parallel()
-	t.Run("upgraded", func(t *testing.T) { overtakeConditionalCreates(t, versions.Newest, 3) })
-	t.Run("upgrading", func(t *testing.T) { overtakeConditionalCreates(t, versions.Release5, 2) })
-}
-
-// last is the number of transactions that a create takes for a patient with two NHS numbers.
-func overtakeConditionalCreates(t *testing.T, version int, last int64) {
+	const last = 3 // the transactions of a create for a patient with two NHS numbers
 	r := newFormsRig(t)
-	r.cluster.Version = version
 	var untilRival atomic.Int64
 	var rival atomic.Pointer[func()]
 	r.cluster.Before = func(_ context.Context, name string) error {
@@ -160,8 +148,7 @@ func overtakeConditionalCreates(t *testing.T, version int, last int64) {
 	}
 }
 
-// On a real node with several shards, one of many simultaneous requests creates. While an older node is in the cluster,
-// the condition is honoured without a guard.
+// On a real node with several shards, one of many simultaneous requests creates.
 func TestSimultaneousConditionalCreates(t *testing.T) {
 	t.Parallel()
 	s := newSpine(t)
@@ -175,21 +162,6 @@ func TestSimultaneousConditionalCreates(t *testing.T) {
 			"NHSD-Correlation-Id", "c", "NHSD-Client-RP-Details", `{"developer.app.name":"name","developer.app.id":"app"}`,
 			"NHSD-Connection-Metadata", `{"nrl.ods-code":"A83008","nrl.app-id":"app","nrl.permissions":["allow-all-pointer-types"]}`).Code
 	}
-	s.older.Store(true)
-	if first, second := create(single, "old"), create(single, "old"); first != 201 || second != 200 {
-		t.Errorf("with an older node: %d, then %d", first, second)
-	}
-	err := backend.ViewFunc(s, cluster.Freshness{})(t.Context(), record.Subject(single), func(r record.Reader) error {
-		_, found, err := r.Get(alias.GuardKey(record.Subject(single)))
-		if found {
-			t.Error("a guard was stored while an older node was in the cluster")
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.older.Store(false)
 	for round, numbers := range [][]string{{single}, {survivor, merged}, {survivor, merged}, {merged}} {
 		value := fmt.Sprint(round)
 		var created atomic.Int64

@@ -15,7 +15,7 @@ func TestNationalRulesWarnUnlessEnforced(t *testing.T) {
 	t.Parallel()
 	const path = "validation/overrides"
 	r := newClinicalRig(t)
-	r.await("the cluster's version", func() bool { return r.Writes(versions.Release5) })
+	r.await("the cluster's version", func() bool { return r.Writes(versions.Newest) })
 	override := func(status int, lists string) string {
 		t.Helper()
 		return r.overrides(status, "POST", path, `{"application":"sandbox",`+lists+`}`).Get("[rules,enforce]").Raw
@@ -69,15 +69,10 @@ func TestNationalRulesWarnUnlessEnforced(t *testing.T) {
 	warns(r.send("user:clinician", "POST", ownDocuments, pointer), 201, "pointer-content-type")
 }
 
-// A node of an earlier release would leave a clinical summary out of a search for all types.
-func TestClinicalSummariesWaitForTheUpgrade(t *testing.T) {
+func TestAClinicalSummaryIsAKnownType(t *testing.T) {
 	t.Parallel()
 	r := newClinicalRig(t)
-	r.await("the cluster's version", func() bool { return r.Writes(versions.Release5) })
 	pointer := ownPointer(self, "type.coding.0.code", `"887181000000106"`, "category.0.coding.0.code", `"716931000000107"`,
 		"category.0.coding.0.display", `"Record headings"`)
-	r.older.Store(true)
-	r.expect(r.send("user:clinician", "POST", ownDocuments, pointer), 403)
-	r.older.Store(false)
 	r.expect(r.send("user:clinician", "POST", ownDocuments, pointer), 201)
 }

@@ -13,7 +13,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -32,14 +31,12 @@ const (
 // Write, or Claim and Decide. It is not safe for concurrent use.
 type Change struct {
 	// Steps lists the writes under the patient's other numbers. The service sets it no later than in the transaction
-	// function. For a retry it matters only during an upgrade, when the first request may have left its steps undone.
+	// function.
 	Steps []Step
 
 	call    service.Call
 	runner  runner
 	request record.RequestID
-	// ordered reports that every node supports the protocol.
-	ordered bool
 	// numbers holds what this attempt has read, in that order.
 	numbers []number
 	// decider is the number that Claim has accepted. known is the decider's record as an earlier attempt left it.
@@ -62,9 +59,7 @@ func Run(ctx context.Context, env *service.Env, c service.Call, request record.R
 	var slowest time.Duration
 	for round := range time.Duration(maxAttempts) {
 		began := time.Now()
-		ch := &Change{
-			call: c, runner: runner{env, c.Store()}, request: request, ordered: env.Supports(versions.Release6), known: known,
-		}
+		ch := &Change{call: c, runner: runner{env, c.Store()}, request: request, known: known}
 		resp, err := attempt(ch)
 		if err == nil {
 			return resp, ch.finish(ctx)
@@ -104,9 +99,6 @@ func (ch *Change) Visit(visit func(record.Reader, people.Holder) error) func(rec
 	}
 }
 
-// StoresSteps reports whether the steps are finished even if this node fails, as they are except during an upgrade.
-func (ch *Change) StoresSteps() bool { return ch.ordered }
-
 // find returns the state of a number, or the zero value if the attempt has not read it.
 func (ch *Change) find(name fhir.Number) number {
 	for _, n := range ch.numbers {
@@ -121,7 +113,7 @@ func (ch *Change) find(name fhir.Number) number {
 // change under a number that the attempt has not read is not ordered.
 func (ch *Change) Claim(ctx context.Context, under fhir.Number) error {
 	own := ch.find(under)
-	if !ch.ordered || own.name == "" {
+	if own.name == "" {
 		return nil
 	}
 	var unclaimed []fhir.Number
@@ -203,54 +195,16 @@ func (ch *Change) Deciding(fn service.WriteFunc) service.WriteFunc {
 }
 
 // finish applies the steps of a change that has been decided. It continues if the client leaves.
-func (ch *Change) finish(ctx context.Context) (err error) {
+func (ch *Change) finish(ctx context.Context) error {
 	if len(ch.Steps) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	if ch.ordered {
-		err = ch.runner.finish(ctx, cmp.Or(ch.decider.name, ch.numbers[0].name)) // a retry may have made no claim
-	} else {
-		err = ch.finishUnstored(ctx)
-	}
+	decider := cmp.Or(ch.decider.name, ch.numbers[0].name) // a retry may have made no claim
+	err := ch.runner.finish(ctx, decider)
 	if err != nil { // the cause is not wrapped, because it may claim that nothing has changed
 		return fmt.Errorf("%w: %s", ErrUnfinished, err.Error())
-	}
-	return nil
-}
-
-// finishUnstored applies the steps during an upgrade. Each number stores an outcome of its own, so that a retry applies
-// only the missing steps. A number that has been unmerged is left alone.
-func (ch *Change) finishUnstored(ctx context.Context) error {
-	for _, n := range ch.numbers {
-		var parts []txn.Func
-		for _, step := range ch.Steps {
-			if step.number != n.name {
-				continue
-			}
-			stored, err := step.encode(0)
-			if err != nil {
-				return err
-			}
-			parts = append(parts, ch.runner.transaction(stored))
-		}
-		if parts == nil {
-			continue
-		}
-		subject := record.Subject(n.name)
-		request := service.RequestFor(ch.request, subject)
-		_, err := ch.runner.store.UpdateOnce(ctx, subject, request, func(tx *txn.Tx) error {
-			h, err := people.HolderOf(tx, n.name)
-			if err != nil || n.into != "" && h.Into != n.into {
-				return err
-			}
-			tx.SetOutcome(request, record.Outcome{Status: 200, Subject: subject})
-			return tx.Sequence(parts...)
-		})
-		if err != nil {
-			return err
-		}
 	}
 	return nil
 }

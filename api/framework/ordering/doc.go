@@ -19,7 +19,4 @@
 //
 // Nothing is locked, so a client that disappears delays no other. A patient with one number needs only step 3, and so
 // does a merged patient whose changes keep arriving under the same number.
-//
-// Until every node supports versions.Release6, nothing of this is stored. Changes are then not ordered, and the request
-// applies their steps.
 package ordering

@@ -101,10 +101,9 @@ type CoverageRequest struct {
 	Now       time.Time
 	RequestID record.RequestID
 
-	// If set, merged is the coverage of a patient with several NHS numbers, as read before the transaction. If
-	// underMerged is also set, the write stays under a merged number, so that an unmerge separates it.
-	merged      *coverageVersion
-	underMerged bool
+	// If set, merged is the coverage of a patient with several NHS numbers, as read before the transaction. The
+	// write then stays under a merged number, so that an unmerge separates it.
+	merged *coverageVersion
 }
 
 // CoverageSubscriber validates the body of POST /Coverage and returns the subscriber's NHS number, which determines the
@@ -140,7 +139,7 @@ func ReplaceCoverage(tx *txn.Tx, req CoverageRequest) (fhir.Response, error) {
 		subscriber.Text = string(n)
 	}
 	c, err := coverage(tx, n)
-	if req.merged != nil && (err == nil || req.underMerged && service.Is[*people.SupersededError](err)) {
+	if req.merged != nil && (err == nil || service.Is[*people.SupersededError](err)) {
 		// Concurrent writes under two of the numbers may both succeed. The later one then counts.
 		c, err = *req.merged, nil
 		c.version = max(c.version, tx.Version(coverageKey(n)))

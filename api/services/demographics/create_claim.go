@@ -138,11 +138,9 @@ func takeLease(tx *txn.Tx, keys []record.Key, next Claim, now time.Time, taken [
 	return nil
 }
 
-// Release ends a claim, unless another request has taken it over.
-func Release(tx *txn.Tx, n NewPatient, c Claim) error { return releaseLease(tx, n.leaseKeys()[0], c) }
-
-// releaseLease keeps the record, so that its versions never repeat.
-func releaseLease(tx *txn.Tx, key record.Key, c Claim) error {
+// Release ends a claim, unless another request has taken it over. It keeps the record, so that its versions never repeat.
+func Release(tx *txn.Tx, n NewPatient, c Claim) error {
+	key := n.leaseKeys()[0]
 	held, _, err := claims.Get(tx, key)
 	if err == nil && held.Request == c.Request && held.Number == c.Number {
 		held.Until = time.Time{}
@@ -151,7 +149,7 @@ func releaseLease(tx *txn.Tx, key record.Key, c Claim) error {
 	return err
 }
 
-// legacyClaimKey returns the only record that nodes before versions.Release6 use, as both lease and reservation.
+// legacyClaimKey returns the only record that releases before 0.6 used, as both lease and reservation.
 func (n NewPatient) legacyClaimKey() record.Key {
 	return claims.Key(claimSubject(n.family, n.gender, n.birth, n.postcode), "")
 }

@@ -14,7 +14,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage/record"
@@ -40,8 +39,6 @@ type creation struct {
 	request  record.RequestID
 	// taken lists the numbers found to be in use or blocked.
 	taken []fhir.Number
-	// mixed means that the cluster may have older nodes, so the request also takes the claim that they use.
-	mixed bool
 }
 
 // overrideReason begins the reason in the audit entry of a request that ignores potential matches.
@@ -52,9 +49,7 @@ func (s *server) create(ctx context.Context, c service.Call, newcomer NewPatient
 	if newcomer.ignorePotential {
 		c.Audit().SetReason(strings.TrimSpace(overrideReason + " " + c.Request().Header("Vertebra-Reason")))
 	}
-	n := &creation{
-		server: s, call: c, newcomer: newcomer, request: c.Request().ID(body), mixed: !s.env.Supports(versions.Release6),
-	}
+	n := &creation{server: s, call: c, newcomer: newcomer, request: c.Request().ID(body)}
 	// Claim the identity, search for duplicates, create the patient and release the claim. The claim prevents two
 	// requests from creating the same patient.
 	for range createTries {
@@ -92,7 +87,7 @@ func (n *creation) createUnder(ctx context.Context, claim Claim) (fhir.Response,
 		}
 	}
 	err := n.unique(ctx, claim)
-	// An attempt from before the upgrade has left no reservation. The search finds its patient, except in an override.
+	// An attempt from before release 0.6 has left no reservation. The search finds its patient, except in an override.
 	if service.Is[*fhir.Issue](err) || err == nil && n.newcomer.ignorePotential && n.newcomer.given == "" {
 		earlier, err := n.legacyNumber(ctx)
 		if err != nil {
@@ -149,7 +144,7 @@ func (n *creation) hasCreated(ctx context.Context, number fhir.Number) (created 
 	return created, err
 }
 
-// legacyNumber returns the number that an older node has reserved for this request, or "".
+// legacyNumber returns the number that a release before 0.6 has reserved for this request, or "".
 func (n *creation) legacyNumber(ctx context.Context) (number fhir.Number, err error) {
 	key := n.newcomer.legacyClaimKey()
 	err = n.env.Store.View(ctx, key.Subject, func(r record.Reader) error {
@@ -168,27 +163,10 @@ func (n *creation) claim(ctx context.Context) (claim Claim, err error) {
 	if err != nil {
 		return Claim{}, err
 	}
-	if n.mixed {
-		earlier, err := n.legacyNumber(ctx)
-		if err != nil {
-			return Claim{}, err
-		}
-		if earlier != "" && !slices.Contains(n.taken, earlier) {
-			number = earlier
-		}
-	}
 	keys := append(n.newcomer.leaseKeys(), n.newcomer.reservationKey(n.request))
 	err = n.acquire(ctx, keys, func(tx *txn.Tx) (err error) {
 		claim, err = TakeClaim(tx, n.newcomer, number, n.request, n.env.Now(), n.taken...)
 		return err
-	})
-	if err != nil || !n.mixed {
-		return claim, err
-	}
-	keys = []record.Key{n.newcomer.legacyClaimKey()}
-	err = n.acquire(ctx, keys, func(tx *txn.Tx) error {
-		claim.Until = n.env.Now().Add(ClaimDuration)
-		return takeLease(tx, keys, claim, n.env.Now(), n.taken)
 	})
 	return claim, err
 }
@@ -291,10 +269,6 @@ func (n *creation) motherOfHit(ctx context.Context, found service.SearchResult, 
 func (n *creation) release(ctx context.Context, claim Claim, unused bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	if n.mixed {
-		key := n.newcomer.legacyClaimKey()
-		_ = n.updateClaims(ctx, []record.Key{key}, func(tx *txn.Tx) error { return releaseLease(tx, key, claim) })
-	}
 	reservation := n.newcomer.reservationKey(n.request)
 	_ = n.updateClaims(ctx, []record.Key{n.newcomer.leaseKeys()[0], reservation}, func(tx *txn.Tx) error {
 		if unused {

@@ -16,7 +16,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -194,7 +193,6 @@ func (s *server) ReplaceCoverage(ctx context.Context, r *vertebrav1.ReplaceCover
 			if request.merged, err = mergedCoverage(ctx, s.env.Store.View, ch, asked); err != nil {
 				return fhir.Response{}, err
 			}
-			request.underMerged = request.merged != nil && s.env.Supports(versions.Release4) // older nodes would not find it
 			return ch.Write(ctx, asked,
 				func(tx *txn.Tx) (fhir.Response, error) {
 					request := request

@@ -18,11 +18,9 @@ import (
 //
 // It reads linearizably, because a transaction's view may lack a pointer that was created without a condition. A guard
 // record then makes the conditional creates under one NHS number conflict, and package ordering those under different
-// numbers. Until every node supports that, a create first advances the guards under the other numbers, as older nodes do.
+// numbers.
 type conditionSearch struct {
 	*condition
-	// guarded reports that every node knows the guard.
-	guarded bool
 	// numbers lists the patient's NHS numbers, starting with the draft's, and guards the version of the guard under each.
 	numbers []record.Subject
 	guards  map[record.Subject]uint64
@@ -75,24 +73,11 @@ func (c condition) collect(r record.Reader, under record.Subject, found []record
 	return found, nil
 }
 
-// advanceOthers advances the guards under the patient's other numbers, if the change is not ordered.
-func (a *conditionSearch) advanceOthers(ctx context.Context, ch *ordering.Change, store service.Store) error {
-	if a.condition == nil || !a.guarded || ch.StoresSteps() {
-		return nil
-	}
-	for _, under := range a.numbers[1:] {
-		if err := store.Update(ctx, under, a.confirm); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // confirm advances the guard of the transaction's subject, or restarts the change if the condition may now have a match.
 //
 // Guard: every conditional create advances alias.GuardKey.
 func (a *conditionSearch) confirm(tx *txn.Tx) error {
-	if a.condition == nil || !a.guarded {
+	if a.condition == nil {
 		return nil
 	}
 	key := alias.GuardKey(tx.Subject())

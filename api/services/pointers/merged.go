@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -79,9 +78,7 @@ func (s *producer) createInOrder(ctx context.Context, c service.Call, d Draft, q
 	ctx = prefetch.With(ctx, hint)
 	resp, err := ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (none fhir.Response, err error) {
 		d.merged = map[ID]mergedTarget{}
-		search := conditionSearch{
-			condition: cond, guarded: s.env.Supports(versions.Release5), guards: map[record.Subject]uint64{},
-		}
+		search := conditionSearch{condition: cond, guards: map[record.Subject]uint64{}}
 		err = ch.Each(ctx, under, func(r record.Reader, of people.Holder) error {
 			return cmp.Or(d.readMerged(r, record.Subject(of.Number)), search.read(r, record.Subject(of.Number)))
 		})
@@ -94,9 +91,6 @@ func (s *producer) createInOrder(ctx context.Context, c service.Call, d Draft, q
 		}
 		if len(search.found) == 0 {
 			if err := ch.Claim(ctx, under); err != nil {
-				return none, err
-			}
-			if err := search.advanceOthers(ctx, ch, c.Store()); err != nil {
 				return none, err
 			}
 			return s.create(ctx, c, d, q, request, func(tx *txn.Tx) error { return ch.Decide(tx, search.confirm) })

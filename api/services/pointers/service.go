@@ -18,7 +18,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
@@ -98,9 +97,6 @@ func (s server) permitted(ctx context.Context, c service.Call, q Requester) (Req
 	})
 	if err == nil {
 		c.Request().ActFor(q.ODS)
-	}
-	if !s.env.Supports(versions.Release5) {
-		q.Types = slices.DeleteFunc(slices.Clone(q.Types), func(kind string) bool { return kind == clinicalSummary })
 	}
 	return q, err
 }
@@ -269,9 +265,6 @@ func (s *consumer) kinds() []service.RecordKind {
 		Load: func(resource []byte) (service.LoadSpec, error) {
 			draft, q, err := ParseLoad(resource)
 			return service.LoadSpec{Subject: draft.Person, Do: func(ctx context.Context, c service.Call) (fhir.Response, error) {
-				if draft.kind == clinicalSummary && !s.env.Supports(versions.Release5) {
-					return fhir.Response{}, service.ErrNotUpgraded
-				}
 				return draft.underOwner(ctx, c, func(d Draft) (resp fhir.Response, owner record.Subject, err error) {
 					now := s.env.Now()
 					making, err := NewPlacement(d, q, c.Request().ID(nil), s.env.Random, now)

@@ -29,9 +29,6 @@ const (
 	recordArtifact      = "419891008"
 )
 
-// clinicalSummary is the one type that nodes before versions.Release5 do not know, and would leave out of a search.
-const clinicalSummary = snomed + "|887181000000106"
-
 var knownTypes = []PointerType{
 	{snomed, "736253002", "Mental health crisis plan", carePlan},
 	{snomed, "887701000000100", "Emergency health care plan", carePlan},

@@ -22,9 +22,7 @@ const (
 	// queryName changes with documentFormat. A node that indexes an earlier format does not know the name and declines
 	// the search, so it cannot contribute an incomplete result.
 	queryName = "recall/given/2"
-	// legacyQueryName is the name that nodes of earlier releases send during a rolling upgrade.
-	legacyQueryName = "recall/given"
-	// deviceQueryName is the name of a query for implants, which nodes of earlier releases decline.
+	// deviceQueryName is the name of a query for implants.
 	deviceQueryName = "recall/device/1"
 	// maxPatients keeps the matches, at 21 bytes each, within the 2 MiB limit of a response between nodes.
 	maxPatients = 90_000

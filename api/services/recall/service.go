@@ -98,7 +98,7 @@ func (c Config) New(env *service.Env) service.Module {
 		}}},
 		Storage: service.Storage{
 			Queries: map[string]index.QueryMaker{
-				queryName: makeQuery, legacyQueryName: makeQuery, deviceQueryName: makeQuery,
+				queryName: makeQuery, deviceQueryName: makeQuery,
 			},
 			RecallIndex: service.RecallIndex{Profile: profile(), Documents: documents},
 		},

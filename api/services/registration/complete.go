@@ -53,11 +53,7 @@ func (s *server) complete(tx *txn.Tx, a applicant, t task, c completion, now tim
 		if address := t.address(); address != nil {
 			change.Address = address.JSON()
 		}
-		if a.change.StoresSteps() {
-			a.change.Steps = []ordering.Step{practiceStep.Under(a.Number, change)}
-		} else {
-			pendingChanges.Put(tx, pendingKey(tx.Subject(), t.id), change, record.Due(now.Add(followUpDelay)))
-		}
+		a.change.Steps = []ordering.Step{practiceStep.Under(a.Number, change)}
 	}
 	if err != nil || from == "" || from == to {
 		return t, err
@@ -73,7 +69,7 @@ func (s *server) complete(tx *txn.Tx, a applicant, t task, c completion, now tim
 }
 
 // pendingChange is the change to the surviving Patient that follows the completion of an application under a merged
-// number. It is the argument of a practiceStep, or before versions.Release6 a record with a timer of its own.
+// number. It is the argument of a practiceStep. Releases before 0.6 stored it as a record with a timer of its own.
 type pendingChange struct {
 	// Survivor, Version and From describe the Patient at the completion.
 	Survivor fhir.Number     `json:"survivor"`
@@ -86,10 +82,6 @@ type pendingChange struct {
 var pendingChanges = txn.Table[pendingChange]{ID: record.RegistrationTasks}
 
 const pendingPrefix = "#change/"
-
-func pendingKey(under record.Subject, id string) record.Key {
-	return pendingChanges.Key(under, pendingPrefix+id)
-}
 
 func isPendingChange(key record.Key) bool { return strings.HasPrefix(key.Rest, pendingPrefix) }
 

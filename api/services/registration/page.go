@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/rest"
 	"vertebra/api/framework/service"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -100,14 +99,14 @@ func (s *server) search(ctx context.Context, c service.Call, wanted selection, p
 	if page.Asked {
 		limit = listParts * listParts * searchLimit
 	}
-	if s.env.Supports(versions.Release5) {
-		found, ok, err := tallyStretch(ctx, c, wanted, page.Position)
-		if found.total > limit {
-			return stretch{}, tooManyTasks()
-		}
-		if ok || err != nil {
-			return found, err
-		}
+	found, tallied, err := tallyStretch(ctx, c, wanted, page.Position)
+	switch {
+	case found.total > limit:
+		return stretch{}, tooManyTasks()
+	case err != nil:
+		return stretch{}, err
+	case tallied:
+		return found, nil
 	}
 	all, err := hits(ctx, c, wanted, limit)
 	return stretch{total: len(all), hits: all}, err

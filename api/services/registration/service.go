@@ -19,7 +19,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/framework/visibility"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -90,8 +89,8 @@ func (s *server) CreateRegistrationTask(ctx context.Context,
 }
 
 // storeUnder returns the number under which to write a Task that belongs under one of the patient's numbers.
-func (s *server) storeUnder(a applicant, own record.Subject) record.Subject {
-	if a.merged && s.env.Supports(versions.Release4) { // older nodes cannot change Tasks under merged numbers
+func (a applicant) storeUnder(own record.Subject) record.Subject {
+	if a.merged {
 		return own
 	}
 	return record.Subject(a.Number)
@@ -116,7 +115,7 @@ func (s *server) apply(ctx context.Context, c service.Call, ch *ordering.Change,
 	if !taskRule.Allows(visibility.Read, a.Security) {
 		return none, rest.Forbidden("This patient cannot register through this service")
 	}
-	under := s.storeUnder(a, record.Subject(n))
+	under := a.storeUnder(record.Subject(n))
 	id, err := alias.NewIDInSlot(s.env.Random, taskRule.Type, "", under)
 	if err != nil {
 		return none, err
@@ -272,7 +271,7 @@ func (s *server) update(ctx context.Context, c service.Call, ch *ordering.Change
 	if err != nil {
 		return none, err
 	}
-	now, under := s.env.Now(), s.storeUnder(a, a.tasks[id].under)
+	now, under := s.env.Now(), a.storeUnder(a.tasks[id].under)
 	completes := a.tasks[id].kind() == application && change.status == completed
 	var prepared completion
 	if completes {
@@ -280,7 +279,7 @@ func (s *server) update(ctx context.Context, c service.Call, ch *ordering.Change
 			return none, err
 		}
 	}
-	response, err := s.write(ctx, a, under, request, func(tx *txn.Tx, a applicant) (task, error) {
+	return s.write(ctx, a, under, request, func(tx *txn.Tx, a applicant) (task, error) {
 		t := a.tasks[id]
 		err := change.check(t, by)
 		if err == nil && completes {
@@ -291,8 +290,4 @@ func (s *server) update(ctx context.Context, c service.Call, ch *ordering.Change
 		}
 		return t.withStatus(change.status, change.reason).save(tx, a.Number, rest.OrganisationOf(c.Caller()), now), nil
 	})
-	if err == nil && completes && under != record.Subject(a.Number) && !ch.StoresSteps() {
-		_ = s.finishChange(ctx, pendingKey(under, id)) // the completion is stored, and its timer repeats this
-	}
-	return response, err
 }

@@ -83,7 +83,7 @@ func scheduleSweep(tx *txn.Tx, at time.Time) {
 }
 
 // sweep cancels the applications, under any of a patient's numbers, that should no longer be open. It follows each
-// application of a merged patient, which may have missed a death, or during an upgrade another application.
+// application of a merged patient, which may have missed a death, or before release 0.6 another application.
 func (s *server) sweep(ctx context.Context, n fhir.Number) error {
 	known, err := loadApplicant(ctx, s.env.Store.View, nil, access.Caller{}, n)
 	if err != nil {
