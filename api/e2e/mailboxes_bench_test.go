@@ -89,7 +89,7 @@ func BenchmarkInbox(b *testing.B) {
 		for i := 0; b.Loop() && i < messages; i++ {
 			id := mailboxes.MessageID("B", fmt.Sprint(i))
 			if _, err := over.Update(b.Context(), mailboxes.Subject("B"), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
-				return mailboxes.Acknowledge(tx, "B", id, over.Now(), true)
+				return mailboxes.Acknowledge(tx, "B", id, over.Now())
 			})); err != nil {
 				b.Fatal(err)
 			}
@@ -147,7 +147,7 @@ func (b benchInbox) each(from, to int, rule func(v record.Reader, i int) (record
 func (b benchInbox) acknowledge(from, to int) {
 	b.each(from, to, func(v record.Reader, i int) (record.Mutation, error) {
 		return txn.Run(v, mailboxes.Subject("B"), func(tx *txn.Tx) error {
-			return mailboxes.Acknowledge(tx, "B", b.id(i), b.over.Now(), true)
+			return mailboxes.Acknowledge(tx, "B", b.id(i), b.over.Now())
 		})
 	})
 }

@@ -6,7 +6,6 @@ import (
 
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
-	"vertebra/cluster/versions"
 )
 
 // maxAreaRequestBytes limits the body of a request that sets areas. It has room for events.MaxSectors full sectors.
@@ -28,9 +27,6 @@ func (d *Deliverer) setArea(ctx context.Context, r Request) (Response, error) {
 func (d *Deliverer) loadSectors(ctx context.Context, r Request) (Response, error) {
 	if r.Postcode != "" || r.Practice != "" {
 		return Response{}, badOperation("a request has either sectors, or a postcode or a practice")
-	}
-	if !d.Writes(versions.Release3) {
-		return Response{}, badOperation("a postcode file cannot be loaded until every node has been upgraded")
 	}
 	resp, err := d.persistControl(ctx, events.AreasSubject, func(tx *txn.Tx) error {
 		return events.LoadSectors(tx, r.Sectors)

@@ -17,7 +17,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -189,10 +188,8 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 	if err != nil || erased {
 		return nil, err
 	}
-	if writes := o.writes.Load(); writes != nil && (*writes)(versions.Release2) {
-		for i := range all {
-			all[i].AuditPatients = peopleOf(e.Subject, all[i].RecheckPatients)
-		}
+	for i := range all {
+		all[i].AuditPatients = peopleOf(e.Subject, all[i].RecheckPatients)
 	}
 	return o.deliveries(all)
 }

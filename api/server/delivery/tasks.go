@@ -19,7 +19,6 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -54,10 +53,7 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.
 		if changed {
 			d.logHealth(hook, try)
 		}
-		sent := events.SendResult{Accepted: try.taken, Failed: try.failed(), Delay: rest}
-		if !backend.HasOlder(d.Cluster, versions.Release2) {
-			sent.Reason = try.why
-		}
+		sent := events.SendResult{Accepted: try.taken, Failed: try.failed(), Reason: try.why, Delay: rest}
 		return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
 			return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return events.RecordHookResult(tx, key, sent, now) })
 		}

@@ -101,15 +101,6 @@ func ParseCriteria(s string) (Criteria, error) {
 // oneServiceType is the error text for a repeated serviceType, and for a missing one during an upgrade.
 const oneServiceType = "serviceType must come exactly once"
 
-// RequireServiceType returns an error if the criteria have no serviceType. A node of an older release cannot parse
-// such criteria and would deliver nothing to the subscription, so they are rejected until every node is upgraded.
-func (c Criteria) RequireServiceType() error {
-	if c.Service == "" {
-		return badCriteria(oneServiceType)
-	}
-	return nil
-}
-
 type criteriaParser struct {
 	criteria                           Criteria
 	services, people, rules, orgs, gps int

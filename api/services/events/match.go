@@ -47,7 +47,7 @@ type Notice struct {
 	Queue string `json:"queue,omitempty"`
 	// ContentType is the media type of Body.
 	ContentType string `json:"contentType,omitempty"`
-	// If set, Form is the format to convert the JSON parts to. Older releases ignore it and deliver JSON.
+	// If set, Form is the format to convert the JSON parts to.
 	Form string `json:"form,omitempty"`
 	// Redact applies the redaction of the patient in Parts when the message is assembled.
 	Redact bool `json:"redact,omitempty"`

@@ -21,7 +21,7 @@ func MessageTrace() service.Trace {
 		h.Patients, h.Subject, h.LocalID, h.FileName, h.PartnerID = nil, "", "", "", ""
 		switch h.State {
 		case Accepted:
-			return h.leaveInbox(tx, Acknowledged, now, true)
+			return h.leaveInbox(tx, Acknowledged, now)
 		case Uploading:
 			h.State, h.Ended = Undeliverable, now.UnixMicro()
 		}

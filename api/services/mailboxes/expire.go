@@ -27,7 +27,7 @@ func MessageDue(tx *txn.Tx, key record.Key, now time.Time) error {
 		h.State, h.Ended = Undeliverable, now.UnixMicro()
 		h.write(tx, nil, now.Add(minTimerDelay))
 	case Accepted:
-		if err := h.leaveInbox(tx, Undeliverable, now, false); err != nil {
+		if err := h.leaveInbox(tx, Undeliverable, now); err != nil {
 			return err
 		}
 		if h.Type == Data && isID(h.From) {

@@ -107,12 +107,6 @@ func ParseSend(sender string, h Headers) (Message, error) {
 	return m, nil
 }
 
-// WithoutWholeType folds WholeType into ContentType, for clusters with nodes that do not support it.
-func (m Message) WithoutWholeType() Message {
-	m.ContentType, m.WholeType = cmp.Or(m.WholeType, m.ContentType), ""
-	return m
-}
-
 // isNoChecksum reports whether a character is invalid in a checksum.
 func isNoChecksum(r rune) bool { return isNoAlphanumeric(r) && !strings.ContainsRune(" :-/", r) }
 

@@ -86,8 +86,8 @@ func List(v record.Reader, mailbox string, l InboxQuery) (Page, error) {
 	return page, nil
 }
 
-// begin returns the position at which the page starts. A message's position is unknown if it expired, or was
-// acknowledged under an older release. The page then starts at the oldest message, so that none is skipped.
+// begin returns the position at which the page starts. A message's position is unknown if it is no longer tracked, or
+// left under an older release. The page then starts at the oldest message, so that none is skipped.
 func (l InboxQuery) begin(v record.Reader, mailbox string) (string, error) {
 	if l.afterID == "" {
 		return l.from, nil
@@ -192,8 +192,7 @@ func (f filter) matches(workflow string) bool {
 }
 
 // Acknowledge removes a message from its inbox. It is idempotent. The transaction must be on the mailbox's subject.
-// places reports whether all nodes support versions.Release2.
-func Acknowledge(tx *txn.Tx, mailbox, id string, now time.Time, places bool) error {
+func Acknowledge(tx *txn.Tx, mailbox, id string, now time.Time) error {
 	h, found, err := find(tx, id)
 	switch {
 	case err != nil:
@@ -207,5 +206,5 @@ func Acknowledge(tx *txn.Tx, mailbox, id string, now time.Time, places bool) err
 	case h.State != Accepted:
 		return gone(id)
 	}
-	return h.leaveInbox(tx, Acknowledged, now, places)
+	return h.leaveInbox(tx, Acknowledged, now)
 }

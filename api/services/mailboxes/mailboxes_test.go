@@ -54,10 +54,10 @@ func TestDeliver(t *testing.T) {
 	refused(t, err, 404, "20")
 	_, _, err = FindMessage(s, "X26ABC2", "../../etc")
 	refused(t, err, 404, "20")
-	_, err = txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC3", one.ID, start, true) })
+	_, err = txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC3", one.ID, start) })
 	refused(t, err, 403, "")
-	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", one.ID, start, true) })
-	if m, err := txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", one.ID, start, true) }); err != nil || !m.IsZero() {
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", one.ID, start) })
+	if m, err := txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", one.ID, start) }); err != nil || !m.IsZero() {
 		t.Fatal("acknowledging is not idempotent", err)
 	}
 	if got := list(t, s, "X26ABC2", ""); !slices.Equal(got, []string{two.ID}) {
@@ -258,11 +258,10 @@ func TestPagingAfterAcknowledgedMessage(t *testing.T) {
 			t.Errorf("behind %s: %v, %v; want %v", id, page.IDs, err, want)
 		}
 	}
-	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", two.ID, start, true) })
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", two.ID, start) })
 	behind(two.ID, three.ID)
 	behind(three.ID)
-	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", three.ID, start, false) }) // during an upgrade
-	behind(three.ID, one.ID)
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", three.ID, start) })
 	behind(MessageID("X26ABC2", "unknown"), one.ID)
 	behind(MessageID("X26ABC1", "another's"), one.ID)
 	if n, all, err := Count(s, "X26ABC2", 5); n != 1 || !all || err != nil {
@@ -298,7 +297,7 @@ func TestFindHead(t *testing.T) {
 	m = sample("X26ABC2", "2")
 	s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
 	asks("accepted", 200, 200)
-	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start, true) })
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start) })
 	asks("acknowledged", 200, 200)
 	m = sample("X26ABC2", "3")
 	s.update(func(tx *txn.Tx) error { return Deliver(tx, start, Draft{Message: m}) })
@@ -326,7 +325,7 @@ func TestTracking(t *testing.T) {
 	s.update(func(tx *txn.Tx) error { return RecordSent(tx, three, start) })
 	_, err = FindSentLocal(s, "X26ABC1", "L1")
 	refused(t, err, 300, "")
-	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", two.ID, start, true) })
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", two.ID, start) })
 	m, err := Track(s, two)
 	if err != nil || m.State != Acknowledged {
 		t.Fatal(m, err)
@@ -393,8 +392,6 @@ func TestParseSend(t *testing.T) {
 		h := good(HeaderChunkRange, chunks, HeaderWholeType, "text/xml", "Content-Type", "application/octet-stream")
 		if m, err := ParseSend("X26ABC1", h); err != nil || m.ContentType != want[0] || m.WholeType != want[1] {
 			t.Errorf("%s: %q %q, %v", chunks, m.ContentType, m.WholeType, err)
-		} else if m = m.WithoutWholeType(); m.ContentType != "text/xml" || m.WholeType != "" {
-			t.Errorf("%s for an older build: %q %q", chunks, m.ContentType, m.WholeType)
 		}
 	}
 	refused(t, CheckChunk(m, 2, Headers{HeaderChunkRange: {"2:4"}}), 417, "")
@@ -556,7 +553,7 @@ func FuzzRecords(f *testing.F) {
 		s.Records[key] = record.Record{Key: key, Version: 1, Attributes: bytes.Clone(b), Body: b}
 		s.Records[chunkKey(m, 1)] = record.Record{Key: chunkKey(m, 1), Version: 1, Body: b}
 		_, _ = txn.Run(s, "", func(tx *txn.Tx) error { return MessageDue(tx, key, start) })
-		_, _ = txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start, true) })
+		_, _ = txn.Run(s, "", func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start) })
 		_, _, _ = try(s, Upload{m, 1, 1}.Open)
 		_, _ = FindTask(s, key)
 		_, _ = FindPart(s, Message{ID: m.ID, Content: m.Content, Chunks: 2}, 1)

@@ -73,7 +73,7 @@ type Message struct {
 	Encrypted   string `json:"encrypted,omitempty"`
 	Compressed  string `json:"compressed,omitempty"`
 	ContentType string `json:"contentType,omitempty"`
-	// WholeType is the content type of the reassembled chunks. It requires versions.Release2.
+	// WholeType is the content type of the reassembled chunks.
 	WholeType string `json:"wholeType,omitempty"`
 	// Gzip reports that each chunk is compressed separately.
 	Gzip bool `json:"gzip,omitempty"`
@@ -99,8 +99,7 @@ type Message struct {
 	Patients []string `json:"about,omitempty"`
 	// Notify marks a message that is passed to a service on arrival.
 	Notify bool `json:"notify,omitempty"`
-	// InboxPlace is the former inbox position of an acknowledged message, so that a listing can continue from it. It
-	// requires versions.Release2.
+	// InboxPlace is the former inbox position of a message that has left, so that a listing can continue from it.
 	InboxPlace string `json:"place,omitempty"`
 }
 
@@ -280,10 +279,10 @@ func (h storedMessage) inboxEntry(v record.Reader) (record.Record, bool, error) 
 	return record.Record{}, false, nil
 }
 
-// leaveInbox removes the message from the inbox and drops its content. If places is set, it records the position.
+// leaveInbox removes the message from the inbox, records its position and drops its content.
 //
 // Guard: the inbox entry was written together with the message, which is a precondition.
-func (h *storedMessage) leaveInbox(tx *txn.Tx, state State, now time.Time, places bool) error {
+func (h *storedMessage) leaveInbox(tx *txn.Tx, state State, now time.Time) error {
 	place, found, err := h.inboxEntry(tx.Untracked())
 	if err != nil {
 		return err
@@ -291,9 +290,7 @@ func (h *storedMessage) leaveInbox(tx *txn.Tx, state State, now time.Time, place
 	if found {
 		tx.Require(place.Key, place.Version)
 		tx.Delete(place.Key)
-		if places {
-			h.InboxPlace = token(place.Key.Rest)
-		}
+		h.InboxPlace = token(place.Key.Rest)
 	}
 	h.State, h.Ended = state, now.UnixMicro()
 	due := time.UnixMicro(h.Sent).Add(KeepTime)

@@ -54,7 +54,7 @@ func FinishTask(tx *txn.Tx, key record.Key, now time.Time) error {
 		return err
 	}
 	if found && h.State == Accepted {
-		if err := h.leaveInbox(tx, Acknowledged, now, false); err != nil {
+		if err := h.leaveInbox(tx, Acknowledged, now); err != nil {
 			return err
 		}
 	}

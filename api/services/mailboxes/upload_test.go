@@ -81,7 +81,7 @@ func TestChunks(t *testing.T) {
 	}
 	_, err = FindPart(s, found, 3)
 	refused(t, err, 404, "20")
-	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start, true) })
+	s.update(func(tx *txn.Tx) error { return Acknowledge(tx, "X26ABC2", m.ID, start) })
 	s.run(start.Add(time.Second))
 	if n := s.count(record.MessageChunks, record.MessagePieces); n != 0 {
 		t.Fatalf("%d records of content are left", n)

@@ -51,7 +51,7 @@ func indexWorkflows(tx *txn.Tx, was, m Mailbox) {
 
 // WorkflowIndex finds the mailboxes that receive a workflow, at a cost that follows the size of the result.
 //
-// Register stores an index, but earlier releases do not. So once no such node is left, a node reads the directory once
+// Register stores an index, but it lacks the mailboxes of releases before 0.4. So a node reads the directory once
 // and remembers what it lists. Either source may be out of date, and a search checks each candidate against the
 // directory. A WorkflowIndex is safe for concurrent use.
 type WorkflowIndex struct {
@@ -63,8 +63,8 @@ type WorkflowIndex struct {
 // NewWorkflowIndex returns an index that has not read the directory yet.
 func NewWorkflowIndex() *WorkflowIndex { return &WorkflowIndex{turn: semaphore.NewWeighted(1)} }
 
-// load returns the addresses of each workflow as of the first call at which complete was set, or else as of r.
-func (x *WorkflowIndex) load(ctx context.Context, r record.Reader, complete bool) (map[string][]string, error) {
+// load returns the addresses of each workflow as of the first call.
+func (x *WorkflowIndex) load(ctx context.Context, r record.Reader) (map[string][]string, error) {
 	if err := x.turn.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
@@ -86,18 +86,15 @@ func (x *WorkflowIndex) load(ctx context.Context, r record.Reader, complete bool
 			listed[workflow] = append(listed[workflow], address)
 		}
 	}
-	if complete {
-		x.initial = listed
-	}
+	x.initial = listed
 	return listed, nil
 }
 
 // Search returns a page of the mailboxes that receive a workflow, ordered by organisation and ID, and the position after
-// which the next page starts, or "". r must be a view of AddressesSubject. complete reports whether all nodes maintain
-// the stored index.
-func (x *WorkflowIndex) Search(ctx context.Context, r record.Reader, workflow, after string,
-	complete bool) (found []Address, next string, err error) {
-	initial, err := x.load(ctx, r, complete)
+// which the next page starts, or "". r must be a view of AddressesSubject.
+func (x *WorkflowIndex) Search(ctx context.Context, r record.Reader,
+	workflow, after string) (found []Address, next string, err error) {
+	initial, err := x.load(ctx, r)
 	if err != nil {
 		return nil, "", err
 	}

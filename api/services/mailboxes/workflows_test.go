@@ -12,7 +12,7 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
-// Searches agree with a model while an earlier release registers mailboxes without the index, and after the upgrade.
+// Searches agree with a model although an earlier release has registered mailboxes without the index.
 func TestWorkflowSearchAcrossAnUpgrade(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		shard, index, model := recordtest.New(), NewWorkflowIndex(), map[string]Address{}
@@ -29,10 +29,10 @@ func TestWorkflowSearchAcrossAnUpgrade(t *testing.T) {
 				r.Fatal("cannot register: ", err)
 			}
 			model[m.ID] = m.address()
-			if rapid.Bool().Draw(r, "unsearched") {
+			if step < upgrade || rapid.Bool().Draw(r, "unsearched") {
 				continue
 			}
-			found, _, err := index.Search(t.Context(), shard, "A", "", step >= upgrade)
+			found, _, err := index.Search(t.Context(), shard, "A", "")
 			var got []string
 			for _, a := range found {
 				got = append(got, a.ID)

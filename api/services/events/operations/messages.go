@@ -20,7 +20,6 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -156,9 +155,6 @@ func (s *messagesServer) CreateSubscription(ctx context.Context, r *vertebrav1.C
 	return s.serve(ctx, create, events.CreateInteraction, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		q, err := events.ParseRequest(body.GetData(), c.Caller())
 		if err != nil {
-			return fhir.Response{}, err
-		}
-		if err := q.Criteria.RequireServiceType(); err != nil && !s.env.Supports(versions.Release3) {
 			return fhir.Response{}, err
 		}
 		if err := s.checkOwner(ctx, q); err != nil {

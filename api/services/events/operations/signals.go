@@ -14,7 +14,6 @@ import (
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -194,10 +193,7 @@ func (s *signalsServer) ListEventTypes(ctx context.Context, _ *vertebrav1.ListEv
 
 // PublishSignal implements vertebrav1.EventSignalsServer. The content type tells version 1 apart.
 func (s *signalsServer) PublishSignal(ctx context.Context, r *vertebrav1.PublishSignalRequest) (*httpbody.HttpBody, error) {
-	types := []string{contentTypeCloudEvent}
-	if s.env.Supports(versions.Release2) {
-		types = append(types, contentTypeJSON)
-	}
+	types := []string{contentTypeCloudEvent, contentTypeJSON}
 	publish := service.Operation{Name: "PublishSignal", Writes: true, Body: r.GetBody()}
 	return s.serve(ctx, publish, anyCaller, types, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		parse := events.ParseCloudEvent

@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -80,9 +79,9 @@ func (c *call) count(ctx context.Context) error {
 // acknowledge removes a message from the inbox.
 func (c *call) acknowledge(ctx context.Context) error {
 	mailbox, id := c.mailbox.ID, c.Request().Arguments()[1]
-	now, places := c.server.env.Now(), c.server.env.Supports(versions.Release2)
+	now := c.server.env.Now()
 	err := c.server.updateWithRetry(ctx, mailboxes.SubjectOf(id, mailbox), func(tx *txn.Tx) error {
-		return mailboxes.Acknowledge(tx, mailbox, id, now, places)
+		return mailboxes.Acknowledge(tx, mailbox, id, now)
 	})
 	if err != nil {
 		return err

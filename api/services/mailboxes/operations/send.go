@@ -13,7 +13,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -22,9 +21,6 @@ func (c *call) send(ctx context.Context) error {
 	m, err := mailboxes.ParseSend(c.mailbox.ID, c.Request().Headers())
 	if err != nil {
 		return err
-	}
-	if !c.server.env.Supports(versions.Release2) {
-		m = m.WithoutWholeType()
 	}
 	if m.To, err = c.recipient(ctx, m); err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/service"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -73,9 +72,8 @@ func (c *call) searchWorkflow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	complete := s.env.Supports(versions.Release4) // older nodes register mailboxes without indexing them
 	return c.find(ctx, mailboxes.FormatV2, func(r record.Reader) ([]mailboxes.Address, string, error) {
-		found, last, err := s.workflows.Search(ctx, r, workflow, from.Position, complete)
+		found, last, err := s.workflows.Search(ctx, r, workflow, from.Position)
 		if err != nil || last == "" {
 			return found, "", err
 		}
