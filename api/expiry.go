@@ -10,7 +10,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -19,25 +18,25 @@ const heldFor = 24 * time.Hour
 
 // applyLegalHolds wraps the timers and tasks of the tables that a service declares as expiring, so that no service has to
 // know about legal holds.
-func applyLegalHolds(m *service.Module, supports func(version int) bool) {
+func applyLegalHolds(m *service.Module) {
 	for _, kind := range m.Records {
 		for _, table := range kind.Retention.Expiring {
 			if timer := m.Hooks.Timers[table]; timer != nil {
 				m.Hooks.Timers[table] = unlessHeld(timer, false)
 			}
 			if task := m.Hooks.Tasks[table]; task != nil {
-				m.Hooks.Tasks[table] = taskUnlessHeld(task, supports)
+				m.Hooks.Tasks[table] = taskUnlessHeld(task)
 			}
 		}
 	}
 }
 
-// taskUnlessHeld is like unlessHeld, for the transaction that ends a task. Unlike a timer, a task knows the cluster's
-// version, so an expiring table that keeps history must use one.
-func taskUnlessHeld(task service.Task, supports func(version int) bool) service.Task {
+// taskUnlessHeld is like unlessHeld, for the transaction that ends a task. It also drops the history of a
+// deleted record, so an expiring table that keeps history must use a task.
+func taskUnlessHeld(task service.Task) service.Task {
 	return func(r record.Reader, key record.Key, now time.Time) (service.Job, error) {
 		job, err := task(r, key, now)
-		return func(ctx context.Context) service.Timer { return unlessHeld(job(ctx), supports(versions.Release5)) }, err
+		return func(ctx context.Context) service.Timer { return unlessHeld(job(ctx), true) }, err
 	}
 }
 

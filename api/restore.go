@@ -20,15 +20,14 @@ func RestoredKinds() service.Catalogue {
 	return slices.DeleteFunc(Catalogue(), func(t service.DeclaredType) bool { return t.Internal != "" })
 }
 
-// Comparisons returns the tables of RestoredKinds, in order, with their protections for a restored cluster of the given
-// version. The protections take effect at now, and their results depend on nothing else but the records, so that every
-// node that restores a shard gets the same.
-func Comparisons(version int, now time.Time) (all []recovery.TableComparison) {
+// Comparisons returns the tables of RestoredKinds, in order, with their protections. The protections take effect at
+// now, and their results depend on nothing else but the records, so that every node that restores a shard gets the same.
+func Comparisons(now time.Time) (all []recovery.TableComparison) {
 	services := declared()
 	followed := func(protect service.Protection) func(record.Reader, record.Record) (record.Mutation, error) {
 		return func(restored record.Reader, later record.Record) (record.Mutation, error) {
 			reapply := func(tx *txn.Tx) error { return protect(tx, later) }
-			return runRestored(services, restored, later.Key.Subject, version, now, reapply)
+			return runRestored(services, restored, later.Key.Subject, now, reapply)
 		}
 	}
 	for _, kind := range RestoredKinds() {
@@ -48,25 +47,25 @@ func AfterRestore() (drop []record.Table, set map[record.Key][]byte) {
 }
 
 // ErasureStep returns the function for recovery.ErasureOptions.Step.
-func ErasureStep(now time.Time) func(record.Reader, record.Subject, int) (record.Mutation, error) {
+func ErasureStep(now time.Time) func(record.Reader, record.Subject) (record.Mutation, error) {
 	services := declared()
 	others := slices.DeleteFunc(Catalogue(), func(t service.DeclaredType) bool {
 		return t.Service == identity.Coordinator
 	})
 	erase := identity.Config{Records: others, Patients: demographics.BackOffice{}}.EraseOffline()
-	return func(r record.Reader, subject record.Subject, version int) (record.Mutation, error) {
-		return runRestored(services, r, subject, version, now, erase)
+	return func(r record.Reader, subject record.Subject) (record.Mutation, error) {
+		return runRestored(services, r, subject, now, erase)
 	}
 }
 
-// runRestored runs a transaction and the services' hooks on restored data of a cluster version.
+// runRestored runs a transaction and the services' hooks on restored data.
 func runRestored(
-	services edge.Services, r record.Reader, subject record.Subject, version int, now time.Time, fn txn.Func,
+	services edge.Services, r record.Reader, subject record.Subject, now time.Time, fn txn.Func,
 ) (record.Mutation, error) {
 	tx := txn.Begin(r, subject)
 	err := fn(tx)
 	if err == nil && !tx.Pending().IsZero() {
-		err = services.OnMutation(tx, now, func(since int) bool { return since <= version })
+		err = services.OnMutation(tx, now)
 	}
 	return tx.End(err)
 }

@@ -148,9 +148,9 @@ func services(e *Edge) edge.Services {
 		Nodes: func() []string { return backend.NodeIDs(e.config.Cluster) },
 	}.New)
 	for i := range all {
-		applyLegalHolds(&all[i].Module, e.supportsVersion)
+		applyLegalHolds(&all[i].Module)
 	}
-	applyMutationHooks(all, e.supportsVersion)
+	applyMutationHooks(all)
 	return all
 }
 

@@ -11,13 +11,13 @@ import (
 )
 
 // applyMutationHooks makes the timers and tasks of all services run the OnMutation hooks, like any other transaction.
-func applyMutationHooks(all edge.Services, supports func(version int) bool) {
+func applyMutationHooks(all edge.Services) {
 	withHooks := func(timer service.Timer) service.Timer {
 		return func(tx *txn.Tx, key record.Key, now time.Time) error {
 			if err := timer(tx, key, now); err != nil {
 				return err
 			}
-			return all.OnMutation(tx, now, supports)
+			return all.OnMutation(tx, now)
 		}
 	}
 	for _, s := range all {

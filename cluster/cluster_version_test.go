@@ -11,7 +11,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/control"
-	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -62,40 +62,19 @@ func logged(t testing.TB, n *cluster.Node, size int) (most int) {
 	return most
 }
 
-// New formats are written only after the last older node is upgraded. From then on, an older release can neither join
+// The cluster version rises only after the last older node is upgraded. From then on, an older release can neither join
 // nor replace a newer one.
 func TestMixedBuilds(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) {
-			c.Notices = func() []placement.Problem {
-				return []placement.Problem{{Severity: placement.Risk, Text: "no certificate"}}
-			}
 			if c.NodeID == "n3" {
 				olderBuild(c)
 			}
 		})
 		untilWriting(t, nodes, versions.Oldest)
-		noticed := func() (found []string) {
-			status, err := nodes[0].Status(t.Context())
-			if err != nil || status.Healthy {
-				t.Errorf("healthy, in spite of the notices: %v", err)
-			}
-			for _, p := range status.Problems {
-				if strings.HasSuffix(p.Text, ": no certificate") {
-					found = append(found, p.Node)
-				}
-			}
-			return found
-		}
-		if found := noticed(); !slices.Equal(found, []string{"n1"}) {
-			t.Errorf("notices of %v are told among older builds", found)
-		}
 		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], func(*cluster.Config) {}, nodes)
 		untilWriting(t, nodes, versions.Newest)
-		if found := noticed(); !slices.Equal(found, []string{"n1", "n2"}) { // n3 restarted without notices
-			t.Errorf("notices of %v, and not of all", found)
-		}
 		if is := logged(t, nodes[0], 10_000); is > 1_000 {
 			t.Errorf("an entry has %d bytes: it is not compressed", is)
 		}
@@ -104,7 +83,7 @@ func TestMixedBuilds(t *testing.T) {
 		config.Network.Join = []string{nodes[0].Control().Connections.Gossip.Address()}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
-		if n, err := cluster.Start(ctx, config); err == nil || !strings.Contains(err.Error(), control.ErrTooOld.Error()) {
+		if n, err := cluster.Start(ctx, config); !errors.Is(err, context.DeadlineExceeded) {
 			if err == nil {
 				_ = n.Close()
 			}
@@ -118,7 +97,7 @@ func TestMixedBuilds(t *testing.T) {
 	})
 }
 
-// A node that was down during an upgrade and returns downgraded is checked against the current cluster version.
+// A node that was down when the upgrade became final does not know that its release is too old. It cannot connect.
 func TestAnOlderBuildComesBackLate(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) {
@@ -134,9 +113,41 @@ func TestAnOlderBuildComesBackLate(t *testing.T) {
 		}
 		untilWriting(t, nodes[1:], versions.Newest)
 		nodes[0] = restart(t, nodes[0], olderBuild, nodes[1:])
-		if err := <-nodes[0].Failed(); !errors.Is(err, control.ErrTooOld) {
-			t.Errorf("it ended with %v", err)
+		checkRejected(t, nodes[0], nodes[1:], "install the release of the other nodes")
+	})
+}
+
+// checkRejected checks that no call passes between a node and the others, that both sides get the advice, and that the
+// others keep serving.
+func checkRejected(t *testing.T, rejected *cluster.Node, others []*cluster.Node, advice string) {
+	t.Helper()
+	Pause(t, 5*time.Second)
+	for _, other := range others {
+		for from, to := range map[*cluster.Node]*cluster.Node{rejected: other, other: rejected} {
+			_, err := from.Host().Peers.Call(t.Context(), to.Host().Server, shard.CallHealth, nil)
+			if err == nil {
+				t.Errorf("%s can call %s", from.Identity().Node, to.Identity().Node)
+			}
+			_, err = from.Host().Peers.Stream(t.Context(), to.Host().Server, shard.StreamSnapshot, nil)
+			if err == nil || !strings.Contains(err.Error(), advice) {
+				t.Errorf("%s dials %s: got %v, want %q", from.Identity().Node, to.Identity().Node, err, advice)
+			}
 		}
+		Update(t, other, "s", record.RequestID{}, Put("s", "ann", "leeds"))
+	}
+}
+
+func TestReleaseBeforeThePreviousCannotConnectToAHeldCluster(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, func(c *cluster.Config) {
+			if c.NodeID == "n1" {
+				olderBuild(c)
+			}
+		})
+		untilWriting(t, nodes, versions.Oldest)
+		CloseNode(t, nodes[0])
+		nodes[0] = restart(t, nodes[0], func(c *cluster.Config) { c.MaxVersion, c.Version = versions.Oldest, "0.5.0" }, nodes[1:])
+		checkRejected(t, nodes[0], nodes[1:], "install the release of the other nodes")
 	})
 }
 
@@ -150,7 +161,7 @@ func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 		with      func(*cluster.Config)
 	}{
 		{"this release", 2, func(*cluster.Config) {}},
-		{"the first release", 2, olderBuild},
+		{"the previous release", 2, olderBuild},
 	} {
 		RunSimulated(t, c.name, func(t *testing.T) {
 			config := NodeConfig(t.TempDir())
@@ -173,7 +184,7 @@ func TestUnchangedDocumentIsNotWrittenAgain(t *testing.T) {
 	}
 }
 
-// Services reject requests while the cluster version is too low, so a new node must not report readiness before that.
+// New features are off while the cluster version is too low, so a new node must not report readiness before that.
 func TestServingNodeKnowsTheClusterVersion(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n := StartPopulated(t, 1, func(*cluster.Config) {})

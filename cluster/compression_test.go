@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
 )
 
 // storedPatient describes a patient on one replica.
@@ -46,22 +47,27 @@ func inspectPatient(t *testing.T, n *cluster.Node, subject record.Subject) (p st
 	return p
 }
 
-// Nothing is compressed while a node could not read it. Afterwards old patients are converted without a visible change.
+// The patients of a release before 0.4 are converted without a visible change.
 func TestPatientsAreCompressedAfterAnUpgrade(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		backfill, town := cluster.CompressionBackfill(), strings.Repeat("leeds", 20)
+		backfill.Since = versions.Newest // it waits until n3 is upgraded
 		configure := func(c *cluster.Config) { c.Backfills = []cluster.Backfill{backfill} }
 		nodes := StartCluster(t, 3, func(c *cluster.Config) {
 			configure(c)
 			if c.NodeID == "n3" {
-				c.MaxVersion = versions.Release3
+				c.MaxVersion = versions.Oldest
 			}
 		})
-		untilWriting(t, nodes, versions.Release3)
-		Update(t, nodes[0], "old", record.RequestID{}, Put("old", "ann", town))
+		untilWriting(t, nodes, versions.Oldest)
+		plain, err := Put("old", "ann", town)(recordtest.New())
+		NoError(t, err)
+		command := record.Command{Kind: record.KindMutation, Mutation: plain}
+		_, err = nodes[0].Table().ShardOf("old").Propose(t.Context(), command, shard.Turn{})
+		NoError(t, err)
 		want := inspectPatient(t, nodes[0], "old")
 		if want.compressed {
-			t.Fatal("a patient was compressed in a mixed cluster")
+			t.Fatal("the patient is compressed before the backfill")
 		}
 		CloseNode(t, nodes[2])
 		nodes[2] = restart(t, nodes[2], configure, nodes)

@@ -57,7 +57,7 @@ type Config struct {
 	Version string
 	// HoldVersion keeps the cluster version from rising until [Versions] finalises the upgrade.
 	HoldVersion bool
-	// If set, MaxVersion overrides the newest supported cluster version, so that tests can simulate older releases.
+	// If set, MaxVersion overrides the newest supported cluster version, so that tests can simulate the previous release.
 	MaxVersion int
 	// Queries maps an index.Query.Name to the function that reconstructs a query sent by another node.
 	Queries map[string]index.QueryMaker

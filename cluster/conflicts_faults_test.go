@@ -269,8 +269,8 @@ func TestLeasedReadsAreCurrentThroughFaults(t *testing.T) {
 		{name: "one node in each", nodes: 3, voters: 3},
 		{name: "two nodes in each", nodes: 6, voters: 3},
 		{name: "five voters", nodes: 5, voters: 5},
-		{name: "mixed releases", nodes: 4, voters: 3, version: versions.Release4},
-		{name: "leases declined at times", nodes: 3, voters: 3, version: versions.Release5, switched: true},
+		{name: "mixed releases", nodes: 4, voters: 3, version: versions.Oldest},
+		{name: "leases declined at times", nodes: 3, voters: 3, version: versions.Oldest, switched: true},
 		{name: "bulk load", nodes: 3, voters: 3, bulk: true},
 	} {
 		if testing.Short() && shape.name != "two nodes in each" {

@@ -11,7 +11,6 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -242,22 +241,6 @@ func TestARejectionWaitsOnlyForWhatItRead(t *testing.T) {
 		f.write(ann, Put(ann, "ann", "leeds"))
 		if err := requires(ann); err != nil {
 			f.t.Errorf("a rule does not see an acknowledged write to its subject: %v", err)
-		}
-	})
-}
-
-// While a node of release 0.4 is in the cluster, remote views and searches wait as that release does.
-func TestRemoteConflictsWaitForTheUpgrade(t *testing.T) {
-	Simulate(t, func(t *testing.T) {
-		f := startFarReader(t, 6, func(c *cluster.Config) {
-			if c.NodeID == "n1" {
-				c.MaxVersion = versions.Release4
-			}
-		})
-		for id := cluster.ShardID(1); id <= 2; id++ {
-			bob, remote := f.inShard("bob", id), f.reader.Table().ShardByID(id).Local() == nil
-			f.write(bob, Put(bob, "bob", "york"))
-			f.waits(fmt.Sprint("a search beside a write to shard ", id), remote, func() { f.search(FieldName, "name1", "s1") })
 		}
 	})
 }

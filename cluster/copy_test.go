@@ -54,7 +54,7 @@ func startHeldCopy(t *testing.T) *heldCopy {
 	})
 	Populate(t, c.nodes[0], 60)
 	for _, n := range c.nodes {
-		Until(t, "the cluster has its version", func() bool { return n.Host().Places.Version() >= versions.Release5 })
+		Until(t, "the cluster has its version", func() bool { return n.Host().Places.Version() >= versions.Newest })
 	}
 	gate := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
 	config := NetworkConfig(t, t.TempDir(), "n3", small)
@@ -67,7 +67,7 @@ func startHeldCopy(t *testing.T) *heldCopy {
 	case <-time.After(HangTimeout):
 		t.Fatal("no snapshot is sent")
 	}
-	Until(t, "n3 knows the version", func() bool { return c.receiver.Host().Places.Version() >= versions.Release5 })
+	Until(t, "n3 knows the version", func() bool { return c.receiver.Host().Places.Version() >= versions.Newest })
 	return c
 }
 

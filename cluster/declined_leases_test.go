@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -9,7 +8,6 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -70,21 +68,17 @@ func TestWritesDoNotWaitForADecliningNode(t *testing.T) {
 	})
 }
 
-// Without dc3's lease, a write from dc2 takes 20 ms if dc2 leads, and 40 ms if dc1 does. A planner of release 0.5
-// would move the leader back, so that counts only after the upgrade.
+// Without dc3's lease, a write from dc2 takes 20 ms if dc2 leads, and 40 ms if dc1 does.
 func TestPlacementAllowsForDeclinedLeases(t *testing.T) {
-	t.Parallel()
-	for version, want := range map[int]string{versions.Release5: "n1", versions.Release6: "n2"} {
-		RunSimulated(t, fmt.Sprint("version ", version), func(t *testing.T) {
-			nodes := StartCluster(t, 3, NewCentres(t, 3).Configure, OneShard, func(c *cluster.Config) { c.MaxVersion = version })
-			Pause(t, measuredAfter)
-			nodes[2].DeclineLeases(true)
-			for range 300 {
-				Update(t, nodes[1], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
-			}
-			if got := nodes[0].Control().Directory.Load().Placement.Leader(1); got != want {
-				t.Errorf("the preferred leader is %s, want %s", got, want)
-			}
-		})
-	}
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, NewCentres(t, 3).Configure, OneShard)
+		Pause(t, measuredAfter)
+		nodes[2].DeclineLeases(true)
+		for range 300 {
+			Update(t, nodes[1], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
+		}
+		if got := nodes[0].Control().Directory.Load().Placement.Leader(1); got != "n2" {
+			t.Errorf("the preferred leader is %s, want n2", got)
+		}
+	})
 }

@@ -117,7 +117,7 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 func TestDeposedLeaderDoesNotCompleteScan(t *testing.T) {
 	t.Parallel()
 	disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
-	nodes := StartCluster(t, 3, disks.config, townToo, func(c *cluster.Config) { c.Shards, c.MaxVersion = 1, versions.Release1 })
+	nodes := StartCluster(t, 3, disks.config, townToo, func(c *cluster.Config) { c.Shards, c.MaxVersion = 1, versions.Oldest })
 	Settle(t, nodes[0])
 	sick, _ := leading(t, nodes)
 	healthy := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != sick })]

@@ -16,7 +16,6 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/lab/simnet"
 	"vertebra/storage/record"
 )
@@ -205,23 +204,6 @@ func TestWritesResumeWithinASecond(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestFailoverWaitsForTheUpgrade(t *testing.T) {
-	Simulate(t, func(t *testing.T) {
-		f := startFailingCentre(t, 3, 0, func(c *cluster.Config) {
-			if c.NodeID == "n1" {
-				c.MaxVersion = versions.Release4
-			}
-		})
-		survivors := f.fail(false)
-		if accepted, _, _ := f.pauses(survivors); accepted < 900*time.Millisecond || accepted > 9*time.Second {
-			t.Error("writes should wait for raft's timer and a whole lease")
-		}
-		if got := failoverElections(t, survivors); got != 0 {
-			t.Errorf("%v elections before the election timeout", got)
-		}
-	})
 }
 
 func TestShortPausesCauseNoElection(t *testing.T) {

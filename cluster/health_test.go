@@ -251,7 +251,7 @@ func TestCrashedNodeIsNotLostAtANewAddress(t *testing.T) {
 
 func TestStatusNamesTheNodeThatHoldsAnUpgradeBack(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		older := func(c *cluster.Config) { c.MaxVersion = versions.Release4 }
+		older := func(c *cluster.Config) { c.MaxVersion = versions.Oldest }
 		nodes := StartCluster(t, 3, onOwnHost(t, 1), older)
 		Settle(t, nodes[0])
 		CloseNode(t, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", onOwnHost(t, 1), older)))

@@ -10,7 +10,6 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -142,9 +141,8 @@ func TestGatheredLeadersFollowOutagesAndOperators(t *testing.T) {
 func TestLeadersStaySpread(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*cluster.Config){
-		"by a setting":       func(c *cluster.Config) { c.SpreadLeaders = true },
-		"without leases":     func(c *cluster.Config) { c.ReadLeases = false },
-		"beside release 0.4": func(c *cluster.Config) { c.MaxVersion = versions.Release4 },
+		"by a setting":   func(c *cluster.Config) { c.SpreadLeaders = true },
+		"without leases": func(c *cluster.Config) { c.ReadLeases = false },
 	} {
 		RunSimulated(t, name, func(t *testing.T) {
 			centres := NewCentres(t, 3)

@@ -10,7 +10,6 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/transfer"
-	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
 	"vertebra/storage"
@@ -70,13 +69,10 @@ func (p *peerServer) checkVoteRequest(group uint32, request any) {
 	if r == nil || r.Group() == nil {
 		return
 	}
-	var tail func(string, uint64) (consensus.Tail, error)
-	if p.host.Places.Version() >= versions.Release2 {
-		tail = func(candidate string, upTo uint64) (consensus.Tail, error) {
-			ctx, cancel := context.WithTimeout(r.Ctx, shard.CandidateTimeout)
-			defer cancel()
-			return r.Shard.FetchLogTail(ctx, candidate, shard.HistoryRequest{Shard: r.ID, UpTo: upTo, Candidate: true})
-		}
+	tail := func(candidate string, upTo uint64) (consensus.Tail, error) {
+		ctx, cancel := context.WithTimeout(r.Ctx, shard.CandidateTimeout)
+		defer cancel()
+		return r.Shard.FetchLogTail(ctx, candidate, shard.HistoryRequest{Shard: r.ID, UpTo: upTo, Candidate: true})
 	}
 	r.Group().History.ScreenVoteRequest(request, tail)
 }

@@ -90,7 +90,7 @@ func Start(starting context.Context, config Config) (_ *Node, err error) {
 	run(func() { n.host.Workers.Indexer.Run(ctx) })
 	run(func() { n.host.Workers.Indexer.PreloadSketches(ctx) })
 	run(func() { n.jobs.CollectLoop(ctx) })
-	run(func() { expunge.Run(ctx, n.table, config.NodeID) })
+	run(func() { expunge.Run(ctx, n.table, config.NodeID, n.dir.HasCopies) })
 	run(func() { n.jobs.Backlogs.Run(ctx) })
 	run(func() { n.jobs.ReindexLoop(ctx) })
 	run(func() { n.jobs.SplitLoop(ctx, planned, merged) })
@@ -156,7 +156,7 @@ func (n *Node) Ready(ctx context.Context) error {
 }
 
 // AwaitServing waits until a starting node can serve clients: its shards are [Node.Ready], and the cluster version, which
-// enables the services, is known. It also waits until the node has caught up as a voter. If ctx expires before that, the
+// enables new features, is known. It also waits until the node has caught up as a voter. If ctx expires before that, the
 // error wraps [ErrCatchingUp], and [Node.CheckReady] reports when the node has caught up.
 func (n *Node) AwaitServing(ctx context.Context) error {
 	err := n.Ready(ctx)

@@ -20,7 +20,7 @@ import (
 func townProfile() *index.Profile {
 	profile := SearchProfile()
 	profile.Composites = append(profile.Composites,
-		index.Composite{Number: 2, Parts: []index.Part{{Field: FieldTown}}, Covers: true, Since: versions.Release2})
+		index.Composite{Number: 2, Parts: []index.Part{{Field: FieldTown}}, Covers: true, Since: versions.Newest})
 	return profile
 }
 
@@ -59,7 +59,7 @@ func TestAnAddedCompositeGetsItsPostings(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const people = 150
 		config := NodeConfig(t.TempDir())
-		config.MaxVersion = versions.Release1
+		config.MaxVersion = versions.Oldest
 		n := StartNode(t, config)
 		before, lacking := map[record.Subject]record.Record{}, map[record.Subject]bool{}
 		move := func(from, to int, profile *index.Profile) {
@@ -154,7 +154,7 @@ func TestAnEmptiedShardIsReindexed(t *testing.T) {
 func TestReindexingGoesOnBesideARecordThatIsTooLarge(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		config := NodeConfig(t.TempDir())
-		config.MaxVersion = versions.Release1
+		config.MaxVersion = versions.Oldest
 		n := StartNode(t, config)
 		const large = record.Subject("huge")
 		if n.Table().ShardOf(large).ID != 1 {
@@ -223,7 +223,7 @@ func versionsFall(t testing.TB, n *cluster.Node, subject record.Subject) {
 // postings.
 func TestReindexingBesideChanges(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.MaxVersion = versions.Release1 })
+		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.MaxVersion = versions.Oldest })
 		const people = 60
 		for i := range people {
 			subject := record.Subject(fmt.Sprint("s", i))

@@ -17,18 +17,15 @@ import (
 var patientHint = &prefetch.Hint{Keys: []record.Key{PatientKey("")}}
 
 // startWithoutReplica starts a cluster with one shard, and returns the node that has no replica of it.
-func startWithoutReplica(t testing.TB, version int) *cluster.Node {
+func startWithoutReplica(t testing.TB) *cluster.Node {
 	nodes := StartCluster(t, 4, func(c *cluster.Config) {
 		c.Shards, c.Voters, c.ReadLeases = 1, 3, true
 		none := func(record.Record) (shard.BatchTxn, bool) { return shard.BatchTxn{}, false }
 		c.Backfills = []cluster.Backfill{{Name: "labels", Since: versions.Release5, Table: record.Pointers, TxnFor: none}}
-		if c.NodeID == "n2" {
-			c.MaxVersion = version
-		}
 	})
 	Settle(t, nodes[0])
 	n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().ShardByID(1).Local() == nil })]
-	Until(t, "the cluster has its version", func() bool { return n.Writes(version) })
+	Until(t, "the cluster has its version", func() bool { return n.Writes(versions.Newest) })
 	return n
 }
 
@@ -47,7 +44,7 @@ func storeRecords(t testing.TB, n *cluster.Node, subject record.Subject, tables 
 // A view returns the same records whatever its hint lists, and fetches the others at its own log index.
 func TestHintsDoNotChangeReads(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		n := startWithoutReplica(t, versions.Newest)
+		n := startWithoutReplica(t)
 		tables := map[record.Table][]int{1: {900}, 3: {100, 200, 300}, 10: {500, 20_000, 500}, 20: {300_000, 300_000}}
 		storeRecords(t, n, "s", tables)
 		views := map[string]*cluster.View{}
@@ -81,7 +78,7 @@ func TestHintsDoNotChangeReads(t *testing.T) {
 // A selection yields its records once and in order, whether they come with the view or in pages.
 func TestRemoteSelection(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		n := startWithoutReplica(t, versions.Newest)
+		n := startWithoutReplica(t)
 		Until(t, "the backfill has finished", func() bool {
 			done, _ := n.Backfilled(t.Context(), "labels")
 			return done
@@ -117,26 +114,9 @@ func TestRemoteSelection(t *testing.T) {
 	})
 }
 
-func TestHintsWaitForClusterVersion(t *testing.T) {
-	t.Parallel()
-	for version, want := range map[int]int{versions.Release3: 3, versions.Release4: 1} {
-		RunSimulated(t, fmt.Sprint(version), func(t *testing.T) {
-			n := startWithoutReplica(t, version)
-			Update(t, n, "s", record.RequestID{}, Put("s", "ann", "leeds"))
-			storeRecords(t, n, "s", map[record.Table][]int{record.RelatedPersons: {500, 500}})
-			view, err := n.View(prefetch.With(t.Context(), patientHint), "s", cluster.Freshness{})
-			NoError(t, err)
-			defer view.Close()
-			if got := len(view.Reading.(*shard.RemoteRead).Bundle.Records); got != want {
-				t.Errorf("the view came with %d records, want %d", got, want)
-			}
-		})
-	}
-}
-
 // BenchmarkRemoteView measures both ends of a linearizable view on a node without a replica.
 func BenchmarkRemoteView(b *testing.B) {
-	n, patient := startWithoutReplica(b, versions.Newest), []record.Key{{Table: record.Demographics, Rest: "0"}}
+	n, patient := startWithoutReplica(b), []record.Key{{Table: record.Demographics, Rest: "0"}}
 	for _, prescriptions := range []int{0, 10} {
 		subjects := make([]record.Subject, 50)
 		for i := range subjects {

@@ -1,7 +1,6 @@
 package cluster_test
 
 import (
-	"strconv"
 	"testing"
 
 	. "vertebra/cluster/clustertest"
@@ -9,28 +8,25 @@ import (
 	"vertebra/storage/record"
 )
 
-// Only the town has terms. A cluster that may roll back must not queue the shortcut.
+// Only the town has terms.
 func TestUnchangedTermsSkipBleve(t *testing.T) {
-	for version, forNewName := range map[int]uint64{versions.Release3: 1, versions.Release4: 0} {
-		RunSimulated(t, strconv.Itoa(version), func(t *testing.T) {
-			config := NodeConfig(t.TempDir())
-			config.MaxVersion = version
-			n := StartNode(t, config)
-			defer CloseNode(t, n)
-			Until(t, "the cluster has its version", func() bool { return n.Host().Places.Version() == version })
-			for _, step := range []struct {
-				name, town string
-				indexed    uint64
-				inLeeds    int
-			}{{"ann", "york", 1, 0}, {"ann", "leeds", 1, 1}, {"anne", "leeds", forNewName, 1}, {"anna", "york", 1, 0}} {
-				before := n.Host().Index.Metrics().Indexed
-				Update(t, n, "s", record.RequestID{}, Put("s", step.name, step.town))
-				NoError(t, n.Host().Workers.Indexer.Sync(t.Context()))
-				indexed := n.Host().Index.Metrics().Indexed - before
-				if found := countInLeeds(t, n, SearchProfile()); indexed != step.indexed || found != step.inLeeds {
-					t.Errorf("version %d: indexed %d and found %d, want %+v", version, indexed, found, step)
-				}
+	Simulate(t, func(t *testing.T) {
+		config := NodeConfig(t.TempDir())
+		n := StartNode(t, config)
+		defer CloseNode(t, n)
+		Until(t, "the cluster has its version", func() bool { return n.Host().Places.Version() == versions.Newest })
+		for _, step := range []struct {
+			name, town string
+			indexed    uint64
+			inLeeds    int
+		}{{"ann", "york", 1, 0}, {"ann", "leeds", 1, 1}, {"anne", "leeds", 0, 1}, {"anna", "york", 1, 0}} {
+			before := n.Host().Index.Metrics().Indexed
+			Update(t, n, "s", record.RequestID{}, Put("s", step.name, step.town))
+			NoError(t, n.Host().Workers.Indexer.Sync(t.Context()))
+			indexed := n.Host().Index.Metrics().Indexed - before
+			if found := countInLeeds(t, n, SearchProfile()); indexed != step.indexed || found != step.inLeeds {
+				t.Errorf("indexed %d and found %d, want %+v", indexed, found, step)
 			}
-		})
-	}
+		}
+	})
 }

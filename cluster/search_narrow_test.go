@@ -19,8 +19,8 @@ import (
 // case.
 func narrowProfile() *index.Profile {
 	profile := SearchProfile()
-	profile.Terms = append(profile.Terms, index.TermSpec{Field: FieldName, Kind: index.TermExact, Since: versions.Release2})
-	profile.DocumentVersion = versions.Release2
+	profile.Terms = append(profile.Terms, index.TermSpec{Field: FieldName, Kind: index.TermExact, Since: versions.Newest})
+	profile.DocumentVersion = versions.Newest
 	return profile
 }
 
@@ -59,7 +59,7 @@ func TestSearchRecordsAreRebuilt(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		const people = candidates.WideFrom + 100
 		config := NodeConfig(t.TempDir())
-		config.MaxVersion = versions.Release1
+		config.MaxVersion = versions.Oldest
 		n := StartNode(t, config)
 		asks := make([]cluster.BatchTxn, people)
 		for i := range asks {

@@ -12,7 +12,6 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -77,27 +76,18 @@ func TestHighestShardIDs(t *testing.T) {
 	}
 }
 
-func TestWideShardIDsWaitForTheUpgrade(t *testing.T) {
+func TestWideShardIDsSurviveARestart(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		nodes := StartCluster(t, 3, OneShard, func(c *cluster.Config) {
-			if c.NodeID == "n3" {
-				c.MaxVersion = versions.Release3
-			}
-		})
+		nodes := StartCluster(t, 3, OneShard)
 		Populate(t, nodes[0], 20)
 		useShardIDs(t, nodes[0], 1022)
 		Split(t, nodes[0], 1)
-		if _, err := nodes[0].SplitShard(t.Context(), 1023); err == nil || !strings.Contains(err.Error(), "upgrade n3") {
-			t.Fatalf("a split in a mixed cluster: %v", err)
-		}
-		upgraded := Upgrade(t, nodes[2], nodes[0], OneShard)
-		Until(t, "the version has risen", func() bool { return nodes[0].Writes(versions.Release4) })
 		Split(t, nodes[0], 1023)
-		Until(t, "the upgraded node has the shard", func() bool { return len(LocalShards(upgraded)) == 3 })
-		upgraded = Upgrade(t, upgraded, nodes[0], OneShard) // reopens the shards
-		AwaitReady(t, upgraded)
-		CheckAllPatients(t, []*cluster.Node{nodes[0], upgraded}, 20)
-		if got := fmt.Sprint(LocalShards(upgraded)); got != "[1 1023 1024]" {
+		Until(t, "n3 has the shard", func() bool { return len(LocalShards(nodes[2])) == 3 })
+		restarted := Upgrade(t, nodes[2], nodes[0], OneShard) // reopens the shards
+		AwaitReady(t, restarted)
+		CheckAllPatients(t, []*cluster.Node{nodes[0], restarted}, 20)
+		if got := fmt.Sprint(LocalShards(restarted)); got != "[1 1023 1024]" {
 			t.Errorf("the shards are %s", got)
 		}
 	})

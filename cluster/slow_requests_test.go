@@ -12,7 +12,6 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/cluster/slowlog"
-	"vertebra/cluster/versions"
 	"vertebra/lab/labdisk"
 	"vertebra/storage/record"
 )
@@ -100,13 +99,6 @@ func TestWaitForASilentLeaderIsTraced(t *testing.T) {
 		if r := expectWaits(t, search, "election"); r.Peer != "n3" {
 			t.Errorf("the search waited for %q", r.Peer)
 		}
-	})
-}
-
-func TestEarlierReleaseIsNotAskedForItsWaits(t *testing.T) {
-	Simulate(t, func(t *testing.T) {
-		f := startFarReader(t, 3, func(c *cluster.Config) { c.MaxVersion = versions.Release5 })
-		expectWaits(t, writeThrough(f.nodes[1], f.inShard("ann", 1)), "peer")
 	})
 }
 

@@ -21,7 +21,6 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -455,21 +454,12 @@ func TestInvalidOperatorRequests(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 2, OneShard, func(c *cluster.Config) {
 			c.Voters = 2
-			if c.NodeID == "n2" {
-				c.MaxVersion = versions.Release1
-			}
 		})
 		n := nodes[0]
 		Settle(t, n)
-		Until(t, "both have said what they know", func() bool { return n.Writes(versions.Release1) })
-		_, split := n.SplitShard(t.Context(), 1)
-		_, merge := n.MergeShards(t.Context(), 1, 1)
 		_, unknown := n.SplitShard(t.Context(), 9)
 		for err, want := range map[error]string{
-			split:                                "upgrade n2 first",
-			merge:                                "upgrade n2 first",
 			unknown:                              "no such shard",
-			n.SetAutoSplit(t.Context(), true):    "upgrade n2 first",
 			n.SetReplicas(t.Context(), 3, false): "there are 2",
 			n.SetReplicas(t.Context(), 0, true):  "at least one",
 			n.SetReplicas(t.Context(), 1, false): "--yes",

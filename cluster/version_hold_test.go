@@ -13,7 +13,7 @@ import (
 	"vertebra/cluster/versions"
 )
 
-func previousRelease(c *cluster.Config) { c.MaxVersion = versions.Release4 }
+func previousRelease(c *cluster.Config) { c.MaxVersion = versions.Oldest }
 func holdingVersion(c *cluster.Config)  { c.HoldVersion = true }
 
 // awaitProblem waits until the node's status has a problem of the given severity that contains text.
@@ -29,7 +29,7 @@ func awaitProblem(t *testing.T, n *cluster.Node, severity placement.Severity, te
 
 func TestHeldVersionAllowsRollbackUntilFinalised(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
-		const previous = versions.Release4
+		const previous = versions.Oldest
 		nodes := StartCluster(t, 3, previousRelease)
 		untilWriting(t, nodes, previous)
 		replace := func(i int, release func(*cluster.Config)) {
@@ -76,7 +76,7 @@ func TestFinalisingDoesNotReleaseTheNextUpgrade(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		config := NodeConfig(t.TempDir())
 		config.HoldVersion = true
-		releases := []int{versions.Release3, versions.Release4, versions.Newest}
+		releases := []int{versions.Oldest, versions.Newest, versions.Newest + 1}
 		for i, version := range releases {
 			config.MaxVersion = version
 			n := StartNode(t, config)

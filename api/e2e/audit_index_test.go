@@ -67,8 +67,10 @@ func TestIndexOfAccesses(t *testing.T) {
 			edge := auditedEdge(t, over, openAuditLog(t, filepath.Join(t.TempDir(), "questions")))
 			for round := range 240 {
 				indexed := round > 60
-				first.Indexed = func() bool { return indexed }
-				second.Indexed = first.Indexed
+				over.Edit = nil
+				if !indexed {
+					over.Edit = apitest.Without(record.AuditIndexes)
+				}
 				over.Time = over.Time.Add(time.Duration(r.IntN(90)) * time.Minute)
 				look := func(l *audit.Log) {
 					e := apitest.AccessAt(over.Time.Add(-time.Duration(r.IntN(2000)) * time.Millisecond))
@@ -150,7 +152,7 @@ func TestIndexAndLateBlocks(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = l.Close() })
-		s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler), Indexed: func() bool { return true }}
+		s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
 		return node{l, func() {
 			if _, err := s.Round(t.Context()); err != nil {
 				t.Fatal(err)
@@ -233,7 +235,7 @@ func TestIndexWithOverlappingSteps(t *testing.T) {
 	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
 	edge := auditedEdge(t, over, openAuditLog(t, filepath.Join(t.TempDir(), "questions")))
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
-	s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler), Indexed: func() bool { return true }}
+	s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
 	for accesses := 1; accesses <= 80; accesses++ {
 		over.Time = over.Time.Add(time.Minute)
 		if err := l.Append(apitest.AccessAt(over.Time)); err != nil {
@@ -265,7 +267,7 @@ func TestIndexOfManyRuns(t *testing.T) {
 	t.Parallel()
 	over := &apitest.Cluster{Time: time.Date(2020, 11, 20, 12, 0, 0, 0, time.UTC)}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
-	s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler), Indexed: func() bool { return true }}
+	s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
 	const months = 12
 	for range months {
 		for range 2 * smallSteps.MinBlocks {

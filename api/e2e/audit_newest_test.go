@@ -16,6 +16,7 @@ import (
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
+	"vertebra/storage/record"
 )
 
 // When searches are slow, each response returns promptly with a continuation point, and the pages together list each
@@ -25,7 +26,8 @@ func TestAccessRecordPaging(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
-		indexed, looked := false, 0
+		over.Edit = apitest.Without(record.AuditIndexes)
+		looked := 0
 		open := func(name string) (look func(ago time.Duration)) {
 			l, err := audit.Open(audit.Options{FS: machineFiles{}, Dir: filepath.Join(t.TempDir(), name), Name: name,
 				Secret: bytes.Repeat([]byte{1}, audit.SecretBytes), Random: rand.Reader, Now: time.Now})
@@ -33,7 +35,7 @@ func TestAccessRecordPaging(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = l.Close() })
-			s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler), Indexed: func() bool { return indexed }}
+			s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
 			return func(ago time.Duration) {
 				looked++
 				if err := l.Append(apitest.AccessAt(over.Time.Add(-ago))); err != nil {
@@ -96,7 +98,7 @@ func TestAccessRecordPaging(t *testing.T) {
 		if responses := ask(); responses < 3 {
 			t.Errorf("%d answers without an index", responses)
 		}
-		indexed = true
+		over.Edit = nil
 		one(0)
 		for step := range 6 {
 			indexStep(t, over, false)

@@ -45,20 +45,20 @@ func configureBodyRig(c *cluster.Config) {
 	clustertest.FastBackups(c)
 }
 
-// newBodyRig starts a cluster of one shard at a cluster version.
-func newBodyRig(t *testing.T, version int) *bodyRig {
+// newBodyRig starts a cluster of one shard.
+func newBodyRig(t *testing.T) *bodyRig {
 	clustertest.Pause(t, time.Until(bodyRigStart()))
 	r := &bodyRig{people: people.New(7), written: map[record.Key][][]byte{}}
 	r.past = lived.New(r.people)
-	nodes := clustertest.StartCluster(t, 1, configureBodyRig, func(c *cluster.Config) { c.Shards, c.MaxVersion = 1, version })
-	r.use(t, nodes[0], version)
+	nodes := clustertest.StartCluster(t, 1, configureBodyRig, clustertest.OneShard)
+	r.use(t, nodes[0])
 	return r
 }
 
 // use directs the rig's requests to a node.
-func (r *bodyRig) use(t *testing.T, n *cluster.Node, version int) {
+func (r *bodyRig) use(t *testing.T, n *cluster.Node) {
 	clustertest.AwaitReady(t, n)
-	clustertest.Until(t, "the cluster has its version", func() bool { return n.Writes(version) })
+	clustertest.Until(t, "the cluster has its version", func() bool { return n.Writes(versions.Newest) })
 	r.node, r.spine = n, &spine{Node: backend.Node{Node: n}, t: t, callers: map[string]access.Caller{}}
 	var err error
 	r.edge, err = api.New(api.Config{
@@ -174,7 +174,7 @@ func TestEveryVersionOfASummaryReadsBack(t *testing.T) {
 
 func testSummaryVersions(t *testing.T, seed uint64) {
 	const steps = 100
-	r, rng := newBodyRig(t, versions.Newest), rand.New(rand.NewPCG(seed, 0))
+	r, rng := newBodyRig(t), rand.New(rand.NewPCG(seed, 0))
 	var patients []details
 	var unsent [][][]byte
 	for i := 40 * int(seed); len(patients) < 2; i++ {
@@ -193,7 +193,7 @@ func testSummaryVersions(t *testing.T, seed uint64) {
 			job := backup.Job{Archive: t.TempDir()}
 			clustertest.TakeBackup(t, r.node, job)
 			options := clustertest.RestoreOptionsFor(t, clustertest.OpenArchive(t, job.Archive, nil), archive.Choice{})
-			r.use(t, clustertest.RestoreStandalone(t, options, configureBodyRig), versions.Newest)
+			r.use(t, clustertest.RestoreStandalone(t, options, configureBodyRig))
 		case draw == 0:
 			r.collect()
 		case draw == 1 && merged:

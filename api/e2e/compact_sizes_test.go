@@ -6,7 +6,6 @@ import (
 
 	lived "vertebra/bench/history"
 	"vertebra/cluster/clustertest"
-	"vertebra/cluster/versions"
 )
 
 // diskBytes returns the size of the state once garbage and the outcomes of requests have been collected.
@@ -28,8 +27,8 @@ func (r *bodyRig) diskBytes(t *testing.T) int {
 // bodySizes is the disk space of a finished prescription of two items, and the mean for a summary and four replacements.
 type bodySizes struct{ prescription, summary int }
 
-func measureBodies(t *testing.T, version, patients int) (sizes bodySizes) {
-	r := newBodyRig(t, version)
+func measureBodies(t *testing.T, patients int) (sizes bodySizes) {
+	r := newBodyRig(t)
 	for i := range patients {
 		r.register(i)
 	}
@@ -53,7 +52,7 @@ func measureBodies(t *testing.T, version, patients int) (sizes bodySizes) {
 	}
 	prescribed := r.diskBytes(t)
 	sizes.prescription = (prescribed - empty) / count
-	t.Logf("version %d: %d prescriptions of %d bytes take %d each", version, count, sent/count, sizes.prescription)
+	t.Logf("%d prescriptions of %d bytes take %d each", count, sent/count, sizes.prescription)
 
 	count, sent = 0, 0
 	for i := range patients / 2 {
@@ -70,10 +69,8 @@ func measureBodies(t *testing.T, version, patients int) (sizes bodySizes) {
 		}
 	}
 	sizes.summary = (r.diskBytes(t) - prescribed) / count
-	t.Logf("version %d: %d summaries of %d bytes take %d each", version, count, sent/count, sizes.summary)
-	if compressed := r.verify(); version < versions.Release5 && compressed > 0 {
-		t.Errorf("%d records are in a format that release 0.4 cannot read", compressed)
-	}
+	t.Logf("%d summaries of %d bytes take %d each", count, sent/count, sizes.summary)
+	r.verify()
 	return sizes
 }
 
@@ -83,13 +80,13 @@ func TestBodiesTakeLittleDiskSpace(t *testing.T) {
 	}
 	clustertest.Simulate(t, func(t *testing.T) {
 		const patients = 160
-		before, after := measureBodies(t, versions.Release4, patients), measureBodies(t, versions.Newest, patients)
+		sizes := measureBodies(t, patients)
 		// The limits leave room for the variation between runs, which is up to 8% in so small a store.
-		if after.prescription > 4900 || after.prescription > before.prescription*65/100 {
-			t.Errorf("a prescription takes %d bytes, and %d without compression", after.prescription, before.prescription)
+		if sizes.prescription > 4900 {
+			t.Errorf("a prescription takes %d bytes", sizes.prescription)
 		}
-		if after.summary > 1700 || after.summary > before.summary*60/100 {
-			t.Errorf("a summary takes %d bytes, and %d without compression", after.summary, before.summary)
+		if sizes.summary > 1700 {
+			t.Errorf("a summary takes %d bytes", sizes.summary)
 		}
 	})
 }

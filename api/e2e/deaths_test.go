@@ -293,9 +293,6 @@ func TestDeaths(t *testing.T) {
 			}
 			s.expect(s.ask(as, "POST", deathsPath+"/1/resolution", `{"dismiss":true}`), 403)
 		}
-		s.older.Store(true)
-		s.expect(s.ask("app:registrar", "POST", deathsPath, event), 503, "errors.#", "1")
-		s.older.Store(false)
 		s.expectDeath(winifred, "", "", "1")
 	})
 	run("a person who is merged later", func(t *testing.T) {

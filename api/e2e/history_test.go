@@ -119,12 +119,12 @@ func (r *historyRig) stripPostings(number string) {
 func TestHistoryOfRelease4(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		c := newHistoryCluster(t, 1, func(config *cluster.Config) {
-			if config.NodeID == "n2" {
-				config.MaxVersion = versions.Release4
+			for i := range config.Backfills { // they wait until n2 is upgraded
+				config.Backfills[i].Since = versions.Newest
 			}
-		})
-		clustertest.Until(t, "the cluster has its version", func() bool {
-			return !slices.ContainsFunc(c.nodes, func(n *cluster.Node) bool { return !n.Writes(versions.Release4) })
+			if config.NodeID == "n2" {
+				config.MaxVersion = versions.Oldest
+			}
 		})
 		near, far := c.rigs()
 		near.seed()
@@ -165,12 +165,12 @@ func TestHistoryOfRelease4(t *testing.T) {
 		}
 		near.stripPostings(p.number)
 		near.stripPostings(firstVisitor.number)
-		check("in a mixed cluster", false)
+		check("before the backfills", false)
 
 		c.nodes[1] = clustertest.Upgrade(t, c.nodes[1], c.nodes[0], c.configure)
 		c.awaitBackfills()
 		clustertest.Until(t, "the cluster has its version", func() bool {
-			return !slices.ContainsFunc(c.nodes, func(n *cluster.Node) bool { return !n.Writes(versions.Release5) })
+			return !slices.ContainsFunc(c.nodes, func(n *cluster.Node) bool { return !n.Writes(versions.Newest) })
 		})
 		near, far = c.rigs()
 		check("after the upgrade", true)

@@ -18,10 +18,7 @@ import (
 
 	"vertebra/api/framework/fact"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/api/server/apitest"
-	"vertebra/api/server/edge"
 	"vertebra/api/services/events"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -366,16 +363,5 @@ func TestImmunisationsInTheLocator(t *testing.T) {
 		if gjson.Get(bundle, "entry.#.resource.meta.versionId").Raw != want || strings.Contains(bundle, "FX127") {
 			t.Errorf("%s: %s", persona, bundle)
 		}
-	}
-}
-
-func TestImmunisationsWaitForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster {
-		return &mixedVersionCluster{c, versions.Release1}
-	}, "app:imms")
-	r.call("app:imms", "POST", imms, dose(t, self, "a")).is(503)
-	for _, at := range []string{imms + anID, byPerson + self, bySupplier + "a"} {
-		r.call("app:imms", "GET", at, "").is(503, "issue.0.code", "transient")
 	}
 }

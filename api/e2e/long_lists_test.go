@@ -15,7 +15,6 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -23,20 +22,24 @@ import (
 // listServer serves requests on a node, and counts the documents that its searches examine there.
 type listServer struct {
 	*spine
-	version int
-	checked atomic.Int64
+	// withoutTallies makes every tally too long, so that the services examine each document instead.
+	withoutTallies bool
+	checked        atomic.Int64
 }
 
-func newListServer(t *testing.T, n *cluster.Node, version int) *listServer {
-	s := &listServer{version: version}
+func newListServer(t *testing.T, n *cluster.Node, withoutTallies bool) *listServer {
+	s := &listServer{withoutTallies: withoutTallies}
 	s.spine = &spine{Node: backend.Node{Node: n}, t: t, callers: map[string]access.Caller{}}
 	s.serve(s)
 	return s
 }
 
-func (s *listServer) Supports(version int) bool { return version <= s.version }
-
 func (s *listServer) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (backend.SearchResult, error) {
+	if s.withoutTallies && q.Tally != nil {
+		var result backend.SearchResult
+		result.TooMany = true
+		return result, nil
+	}
 	counted := *q
 	counted.Check = func(d index.Document) (index.Match, bool) {
 		s.checked.Add(1)
@@ -61,7 +64,7 @@ func (s *listServer) read(l longList) (pages []string) {
 	return pages
 }
 
-// The tallies of the lists that grow with a practice agree with the searches of release 0.4 through all kinds of change.
+// The tallies of the lists that grow with a practice agree with full searches through all kinds of change.
 // Repeating the first page of an unchanged list examines few documents.
 func TestLongListsAreTallied(t *testing.T) {
 	if testing.Short() {
@@ -76,7 +79,7 @@ func TestLongListsAreTallied(t *testing.T) {
 			_, away := n.Table().Searchers()
 			return len(away) > 0 && has(citizenNumber(0)) && has("death/700000000")
 		})]
-		s, old := newListServer(t, n, versions.Newest), newListServer(t, n, versions.Release4)
+		s, old := newListServer(t, n, false), newListServer(t, n, true)
 		s.fillPractice(size)
 		s.fillWorkList(size, size-150)
 		s.fillDeathList(size)

@@ -163,8 +163,7 @@ func pagedPointers(t *testing.T, base string) (*personaRig, pagedList) {
 func pagedAccesses(t *testing.T, query string, few int) pagedList {
 	r := newListRig(t)
 	log := apitest.OpenLog(t, apitest.Files{}, t.TempDir())
-	shipper := &archive.Shipper{Cluster: r.cluster, Log: log, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler),
-		Indexed: func() bool { return false }}
+	shipper := &archive.Shipper{Cluster: r.cluster, Log: log, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
 	const size = 450
 	add := func(i int) string {
 		e := apitest.AccessAt(r.cluster.Time.Add(time.Duration(i/3-size) * time.Minute))

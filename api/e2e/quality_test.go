@@ -211,10 +211,9 @@ func TestQuality(t *testing.T) {
 		})
 	})
 	run("people of an earlier build", func(t *testing.T) {
-		s.older.Store(true)
+		s.beforeQuality.Store(true)
 		s.load(george.line("U", mobileOnly, ""), georgeII.line("U", reachable, ""))
-		list("user:clinician", "/Patient/"+george.number, 503)
-		s.older.Store(false)
+		s.beforeQuality.Store(false)
 		loaded := today()
 		s.pass(10 * aDay)
 		s.issues(george, "issues.#.code", `["no-email"]`, "issues.0.since", loaded)

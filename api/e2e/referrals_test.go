@@ -13,10 +13,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/server/apitest"
-	"vertebra/api/server/edge"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -49,9 +46,6 @@ func TestReferralHeaders(t *testing.T) {
 	r.as("X27", centre, "GET", "/DocumentReference", "").is(404, errorCode, "NOT_FOUND")
 	r.as("X27", centre, "GET", "/metadata", "").is(200, "resourceType", "CapabilityStatement")
 	r.send(referralMessage(self, msgFocus+"note", strconv.Quote(strings.Repeat("x", 1<<20)))).is(413)
-
-	old := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &mixedVersionCluster{c, versions.Release1} }, "app:bars:X27")
-	old.call("app:bars:X27", "GET", bars+slotsQuery("free"), "", barsHeaders("X27", centre)...).is(503, errorCode, "REC_SERVICE_UNAVAILABLE")
 }
 
 func TestReferralMessagesAreChecked(t *testing.T) {

@@ -188,12 +188,9 @@ func TestServiceDirectoryFindsWhatEarlierReleasesStored(t *testing.T) {
 	must(err)
 	s.handler, err = e.Handler()
 	must(err)
-	s.await("the cluster's version", func() bool { return s.Writes(versions.Release4) })
+	s.await("the cluster's version", func() bool { return s.Writes(versions.Newest) })
 
-	s.older.Store(true)
 	storeServices(t, s, map[string]string{"2": dentistBody("X26", "2", 53.1, -1)})
-	s.expect(s.ask("app", "GET", findDentists, ""), 503)
-	s.older.Store(false)
 	s.expect(s.ask("app", "GET", findDentists+"&location.near=53.0987654321|-1", ""), 200, resourceIDs, `["2","1"]`)
 	if entries := fmt.Sprintf("%+v", s.accesses); strings.Contains(entries, "53.0987654321") {
 		t.Errorf("the audit log has the place: %s", entries)

@@ -22,6 +22,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/demographics"
@@ -40,8 +41,8 @@ type spine struct {
 	edge    *api.Edge
 	handler http.Handler
 	metrics *prometheus.Registry
-	// older simulates a node of an earlier release in the cluster.
-	older atomic.Bool
+	// beforeQuality makes writes omit the records of data quality, as the first release did.
+	beforeQuality atomic.Bool
 	// upgrading simulates a node of the previous release in the cluster.
 	upgrading atomic.Bool
 	// backfilling simulates an unfinished backfill.
@@ -78,7 +79,7 @@ func serveSpine(t testing.TB, services *api.Node, node *cluster.Node) *spine {
 		done, _ := node.Backfilled(t.Context(), "quality")
 		packed, _ := node.Backfilled(t.Context(), "packs")
 		posted, _ := node.Backfilled(t.Context(), "unusual")
-		return done && packed && posted && node.Writes(versions.Release2)
+		return done && packed && posted && node.Writes(versions.Newest)
 	})
 	var err error
 	s.edge, err = services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
@@ -111,8 +112,7 @@ func (s *spine) intercept(around func(subject record.Subject, decide func(contex
 }
 
 func (s *spine) Supports(version int) bool {
-	return s.Node.Writes(version) && !(s.older.Load() && version >= versions.Release2) &&
-		!(s.upgrading.Load() && version >= versions.Release6)
+	return s.Node.Writes(version) && !(s.upgrading.Load() && version > versions.Oldest)
 }
 
 func (s *spine) Backfilled(ctx context.Context, name string) (bool, error) {
@@ -133,6 +133,9 @@ func (s *spine) Update(ctx context.Context, subject record.Subject, request reco
 		var m record.Mutation
 		decided, err = s.Node.Update(ctx, subject, request, func(r record.Reader) (_ record.Mutation, err error) {
 			m, err = rule(r)
+			if s.beforeQuality.Load() {
+				apitest.Without(record.Quality, record.QualityQueues)(&m)
+			}
 			return m, err
 		})
 		s.mu.Lock()

@@ -11,7 +11,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/edge"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -144,34 +143,5 @@ func TestStatedRolesOutliveSessions(t *testing.T) {
 			t.Errorf("%+v: due %+v, not %+v", c, due, want)
 		}
 		r.cluster.Time = r.cluster.Time.Add(10 * time.Second)
-	}
-}
-
-// mixedVersionCluster is a cluster that includes a node of an earlier release.
-type mixedVersionCluster struct {
-	*apitest.Cluster
-	version int
-}
-
-func (u *mixedVersionCluster) Supports(version int) bool { return version <= u.version }
-
-// No token without roles is issued during an upgrade, because an older node would mistake it for a gateway's caller.
-func TestStatedRolesBeginWithTheCluster(t *testing.T) {
-	t.Parallel()
-	var u *mixedVersionCluster
-	r := newRolesRig(t, func(c *apitest.Cluster) edge.Cluster {
-		u = &mixedVersionCluster{c, versions.Release1}
-		return u
-	})
-	_, refresh := r.signIn(t, "app-1", "1", 0, "11")
-	for _, want := range []string{"11", ""} {
-		if status, _ := r.signIn(t, "app-1", "1", 9, nil...); status != 400 {
-			t.Fatal(status)
-		}
-		var roles string
-		if refresh, roles, _ = r.refreshed(t, refresh); roles != want {
-			t.Errorf("at version %d the roles are %q, not %q", u.version, roles, want)
-		}
-		u.version = versions.Release2
 	}
 }

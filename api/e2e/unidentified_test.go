@@ -14,10 +14,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
-	"vertebra/api/server/apitest"
-	"vertebra/api/server/edge"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -242,11 +239,4 @@ func TestUnidentifiedVaccination(t *testing.T) {
 		t.Error("a record without an NHS number restored one that belongs to a patient")
 	}
 	call("GET", at, "").is(404)
-}
-
-func TestUnidentifiedRecordsWaitForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return &mixedVersionCluster{c, versions.Release2} }, "app:imms")
-	r.call("app:imms", "POST", imms, unidentifiedDose(t, "a")).is(503)
-	r.call("app:imms", "POST", imms, dose(t, self, "a")).is(201)
 }

@@ -27,7 +27,7 @@ func TestValidationOverrides(t *testing.T) {
 	t.Parallel()
 	const path, forClinic = "validation/overrides", `{"application":"CLINIC","rules":["empty-description"]}`
 	s := newSpine(t)
-	s.await("the cluster's version", func() bool { return s.Writes(versions.Release4) })
+	s.await("the cluster's version", func() bool { return s.Writes(versions.Newest) })
 	listed := func(want string) {
 		s.t.Helper()
 		if got := s.overrides(200, "GET", path, "").Get("overrides.#.[application,rules]").Raw; got != want {
@@ -42,9 +42,6 @@ func TestValidationOverrides(t *testing.T) {
 		}
 		s.overrides(400, "POST", path, `{"rules":["code-case"]}`)
 		s.overrides(404, "DELETE", path+"?application=CLINIC", "")
-		s.older.Store(true)
-		s.overrides(503, "POST", path, forClinic)
-		s.older.Store(false)
 		listed(`[]`)
 
 		s.overrides(200, "POST", path, forClinic)

@@ -10,7 +10,6 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/recovery"
-	"vertebra/cluster/versions"
 	"vertebra/storage/sealed"
 )
 
@@ -32,7 +31,7 @@ func OpenArchive(t testing.TB, location string, keys *sealed.Keyring) *archive.A
 // RequestBackup requests a backup and returns its ID.
 func RequestBackup(t testing.TB, n *cluster.Node, job backup.Job) string {
 	t.Helper()
-	Until(t, "the nodes have registered their versions", func() bool { return n.Writes(versions.Release2) })
+	Until(t, "the nodes have registered their versions", func() bool { return hasRegistered(n) })
 	RetryUntilLeader(t, func() error {
 		_, err := n.Backups().Create(t.Context(), job)
 		if errors.As(err, new(*cluster.RefusedError)) { // an earlier attempt or the schedule has started one

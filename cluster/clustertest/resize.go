@@ -7,7 +7,6 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/versions"
 )
 
 // Split splits shards and waits until the new ones are in the placement and have leaders.
@@ -93,7 +92,7 @@ func AwaitMerge(t testing.TB, n *cluster.Node, planned placement.Merge) {
 // attempt receives the current placement to check first.
 func beginResize(t testing.TB, n *cluster.Node, try func(now placement.Placement) error) {
 	t.Helper()
-	Until(t, "all nodes have registered their versions", func() bool { return n.Writes(versions.Release2) && n.Control().Directory.Load().Stored })
+	Until(t, "all nodes have registered their versions", func() bool { return hasRegistered(n) })
 	RetryUntilLeader(t, func() error {
 		if err := n.Table().AwaitControl(t.Context()); err != nil {
 			return err

@@ -61,10 +61,16 @@ func AwaitReady(t testing.TB, n *cluster.Node) {
 func IsSettled(t testing.TB, n *cluster.Node) bool {
 	t.Helper()
 	status, err := n.Status(t.Context())
-	e := n.Control().Directory.Load()
-	unregistered := slices.ContainsFunc(e.Nodes, func(node placement.Node) bool { return node.State == placement.Active && e.NodeVersions[node.ID] == 0 })
 	// A new cluster is healthy before its placement is stored and its nodes have registered their versions.
-	return err == nil && status.Healthy && len(status.Moves) == 0 && e.Stored && !unregistered
+	return err == nil && status.Healthy && len(status.Moves) == 0 && hasRegistered(n)
+}
+
+// hasRegistered reports whether the placement is stored and all active nodes have registered their versions.
+func hasRegistered(n *cluster.Node) bool {
+	e := n.Control().Directory.Load()
+	return e.Stored && !slices.ContainsFunc(e.Nodes, func(node placement.Node) bool {
+		return node.State == placement.Active && e.NodeVersions[node.ID] == 0
+	})
 }
 
 // Settle waits until the cluster [IsSettled], and prints its status if it never is.

@@ -25,14 +25,14 @@ type measureResponse struct {
 }
 
 // measureLinks has each node measure its working links to the nodes with which it votes, and marks the narrow ones in
-// its report. If a node does not respond, they all count as narrow. Nodes of earlier releases are skipped.
+// its report. If a node does not respond, they all count as narrow.
 func (g *Control) measureLinks(ctx context.Context, s placement.Status, reports map[string]*placement.Health) {
 	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, n := range s.Nodes {
 		report := reports[n.ID]
-		if report == nil || !report.MeasuresLinks {
+		if report == nil {
 			continue
 		}
 		var req measureRequest

@@ -16,6 +16,7 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -48,7 +49,7 @@ func (d *Directory) Load() *ClusterState {
 	if e := d.value.Load(); e != nil {
 		return e
 	}
-	return &ClusterState{}
+	return &ClusterState{Version: versions.Oldest}
 }
 
 // Watch returns a channel that is signalled on each change. It must be called before the first change.
@@ -160,6 +161,7 @@ func (g *Control) ApplyControl(m *record.Mutation) {
 			follower.Put(w.Key, body)
 		}
 	}
+	g.startup.releases.observe(g.Directory.Load())
 }
 
 // followRecord updates the cache from one record. An unreadable record, which the cluster version should prevent, is
@@ -261,6 +263,7 @@ func (g *Control) ReloadControl(state *storage.Shard) error {
 		}
 		g.followRecord(found.Key, found.Body)
 	}
+	g.startup.releases.observe(g.Directory.Load())
 	for table, follower := range g.config.Follow {
 		follower.Reset()
 		for found, err := range view.Records(table, record.ControlSlot, record.ControlSlot) {

@@ -81,6 +81,7 @@ type startup struct {
 	peers     *Connections
 	config    Config
 	fatal     *fatalError
+	releases  *releaseGate
 
 	identity placement.Server
 	formed   formation
@@ -96,7 +97,8 @@ func newStartup(
 	config Config,
 	fatal *fatalError,
 ) *startup {
-	return &startup{host: host, directory: directory, peers: peers, config: config, fatal: fatal}
+	releases := &releaseGate{host: host, peers: peers, fatal: fatal, supports: config.Knows}
+	return &startup{host: host, directory: directory, peers: peers, config: config, fatal: fatal, releases: releases}
 }
 
 func (s *startup) connect(
@@ -308,7 +310,7 @@ func raftServer(r placement.Replica, node placement.Node) raft.Server {
 type (
 	joinRequest struct {
 		Node placement.Node `json:"node"`
-		// Knows is the node's highest supported cluster version; 0 means versions.Oldest.
+		// Knows is the node's highest supported cluster version.
 		Knows int `json:"knows,omitempty"`
 	}
 	joinResponse struct {
@@ -316,7 +318,7 @@ type (
 		Settings placement.Settings `json:"settings"`
 		// Founders is sent to a bootstrap node that crashed before it stored the list.
 		Founders []placement.Node `json:"founders,omitempty"`
-		// Parent is that of the cluster's formation. Earlier releases omit and ignore it.
+		// Parent is that of the cluster's formation.
 		Parent uint64 `json:"parent,omitempty"`
 		// Refused, if set, is the reason for rejecting the node.
 		Refused string `json:"refused,omitempty"`

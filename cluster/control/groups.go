@@ -10,7 +10,6 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 )
 
 // groupsResponse is a node's report on its replicas.
@@ -19,17 +18,17 @@ type groupsResponse struct {
 	Leads   []placement.Group `json:"leads"`
 	// Origins holds the recent writes by data centre for each shard that the node leads.
 	Origins map[shard.ShardID]map[string]float64 `json:"origins,omitempty"`
-	// Notices lists the node's problems. It is sent from versions.Release2 on.
+	// Notices lists the node's problems.
 	Notices []placement.Problem `json:"notices,omitempty"`
 	// Claims holds all shards' slots if there has been a split or merge.
 	Claims []shard.Claim `json:"claims,omitempty"`
-	// Backlogs lists the work that waits on the shards that the node leads. Earlier releases omit and ignore it.
+	// Backlogs lists the work that waits on the shards that the node leads.
 	Backlogs []placement.Backlog `json:"backlogs,omitempty"`
-	// Health is nil in the report of an earlier release, whose groups have no Lag either.
+	// Health is nil if the node did not respond.
 	Health *placement.Health `json:"health,omitempty"`
-	// Locality is sent from versions.Release5 on.
+	// Locality holds the measurements by which the planner places leaders.
 	Locality *placement.Locality `json:"locality,omitempty"`
-	// Copies lists the node's replicas that are being copied. It is sent from versions.Release5 on.
+	// Copies lists the node's replicas that are being copied.
 	Copies []placement.Copy `json:"copies,omitempty"`
 }
 
@@ -100,9 +99,6 @@ func (g *Control) groups() (report groupsResponse) {
 
 // copies describes the snapshots that this node, which has the given ID, is receiving or catching up after.
 func (g *Control) copies(node string) (copies []placement.Copy) {
-	if g.Directory.Version() < versions.Release5 {
-		return nil
-	}
 	for _, s := range g.Table.Shards() {
 		r := s.Local()
 		if r == nil {

@@ -9,7 +9,6 @@ import (
 	"vertebra/cluster/health"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 )
 
@@ -121,15 +120,11 @@ func (m *Monitor) sampleLogs() {
 
 // report returns this node's report on its own health.
 func (m *Monitor) report() *placement.Health {
-	report := &placement.Health{
+	return &placement.Health{
 		Links: m.links.Report(), Stalled: max(m.stalled(), m.disk.Stalled()),
 		FollowsControl: m.followsControl(), CatchingUp: m.catchUp.Check() != nil, MeasuresLinks: true,
-		DeclinesLeases: m.host.ReadLeases.Declines(),
+		DeclinesLeases: m.host.ReadLeases.Declines(), Unsteady: m.watch.unsteady(),
 	}
-	if m.directory.Version() >= versions.Release6 { // a planner of release 0.5 would move the leaders back
-		report.Unsteady = m.watch.unsteady()
-	}
-	return report
 }
 
 // HasCutLink reports whether the node should leave leadership to nodes that reach all others.

@@ -10,7 +10,6 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -110,9 +109,6 @@ func (tx *stateTxn) store(e *ClusterState) (record.Mutation, error) {
 
 // changeCentres applies a change to e. The caller must own e and e.Nodes, and discard both after an error.
 func (e *ClusterState) changeCentres(intent placement.Intent, now time.Time) error {
-	if (intent.ReadOnly || intent.Window != 0) && e.Version < versions.Release3 {
-		return refuse("not all nodes support this change: upgrade %s first", e.nodesBefore(versions.Release3))
-	}
 	if intent.Verb == "maintenance" {
 		return e.setWindow(intent.Window, now)
 	}

@@ -57,23 +57,16 @@ func TestChangeCentres(t *testing.T) {
 	}
 }
 
-// An older release cannot read settings that have a window.
-func TestChangeCentresChecksVersionAndWindow(t *testing.T) {
-	const older, current = versions.Release2, versions.Release3
+func TestChangeCentresChecksTheWindow(t *testing.T) {
 	for _, test := range []struct {
-		version  int
 		intent   placement.Intent
 		accepted bool
 	}{
-		{older, placement.Intent{Verb: "maintenance", Window: time.Hour}, false},
-		{older, placement.Intent{Verb: "add", DataCentre: "b", ReadOnly: true}, false},
-		{older, placement.Intent{Verb: "drain", DataCentre: "b"}, true},
-		{current, placement.Intent{Verb: "maintenance", Window: maxWindow}, true},
-		{current, placement.Intent{Verb: "maintenance", Window: maxWindow + 1}, false},
-		{current, placement.Intent{Verb: "maintenance", Window: -1}, false},
+		{placement.Intent{Verb: "maintenance", Window: maxWindow}, true},
+		{placement.Intent{Verb: "maintenance", Window: maxWindow + 1}, false},
+		{placement.Intent{Verb: "maintenance", Window: -1}, false},
 	} {
 		e := stateOf("a:active b:joining")
-		e.Version = test.version
 		if err := e.changeCentres(test.intent, time.Time{}); (err == nil) != test.accepted {
 			t.Errorf("%+v: %v", test, err)
 		}

@@ -8,7 +8,6 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -60,9 +59,6 @@ func (s *Sizing) SetReplicas(ctx context.Context, voters int, force bool) error 
 func (s *Sizing) SetAutoSplit(ctx context.Context, on bool) error {
 	return s.setSettings(ctx, func(now *placement.Settings) error {
 		now.AutoSplit = on
-		if on {
-			return s.refuseSplits()
-		}
 		return nil
 	})
 }
@@ -82,16 +78,6 @@ func (s *Sizing) setSettings(ctx context.Context, change func(*placement.Setting
 		}
 		return placement.EncodeSettings(now)
 	})
-}
-
-// refuseSplits returns an error that names the nodes whose releases do not support splits and merges, or nil if there
-// are none.
-func (s *Sizing) refuseSplits() error {
-	e := s.directory.Load()
-	if e.Version >= versions.Release2 {
-		return nil
-	}
-	return refuse("shards are split or merged only when all nodes run a build that can: upgrade %s first", e.nodesBefore(versions.Release2))
 }
 
 // SplitShard starts a split. The shard's leader completes it independently of this call and this node.
@@ -117,15 +103,8 @@ func (s *Sizing) withSplit(
 	if _, known := p.Shard(id); !known {
 		return p, split, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
 	}
-	if err := s.refuseSplits(); err != nil {
-		return p, split, err
-	}
 	if p, split, err = p.WithSplit(id, "asked for", s.now()); err != nil {
 		return p, split, &RefusedError{err.Error()}
-	}
-	if e := s.directory.Load(); split.NeedsWideID() && e.Version < versions.Release4 {
-		return p, split, refuse("the new shard would get the ID %d, which not all nodes support: upgrade %s first",
-			split.New, e.nodesBefore(versions.Release4))
 	}
 	return p, split, nil
 }
@@ -167,9 +146,6 @@ func (s *Sizing) withMerge(
 		if _, known := p.Shard(id); !known {
 			return p, merge, fmt.Errorf("%w: %d", ErrNoSuchShard, id)
 		}
-	}
-	if err := s.refuseSplits(); err != nil {
-		return p, merge, err
 	}
 	merge = placement.Merge{Shard: absorbed, Into: into, Started: s.now()}
 	if p, err = p.WithMerge(merge); err != nil {

@@ -11,7 +11,6 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -129,7 +128,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 	state := p.directory.Load()
 	settings := state.Settings
 	settings.Origins = gathered.Origins
-	settings.WideIDs, settings.Geography = gathered.WideIDs, gathered.Geography
+	settings.Geography = gathered.Geography
 	settings.Blame = gathered.Blame
 	for i := range nodes {
 		if stored, known := state.Node(nodes[i].ID); known {
@@ -145,14 +144,11 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 			next, differs := now.Observe(g, nodes)
 			now, changed = next, changed || differs
 		}
-		if state.Version >= versions.Release3 {
-			next, differs := now.WithVacancies(earlier, settings)
-			now, changed = next, changed || differs
-		}
+		now, vacated := now.WithVacancies(earlier, settings)
 		now, turned := now.SwapMergeDirections(groups)
 		decision := placement.Plan(now, nodes, settings, p.now())
 		now, begun := decision.Placement.WithDueSplit(groups, nodes, settings, p.now())
-		return now, changed || turned || decision.Changed || begun
+		return now, changed || vacated || turned || decision.Changed || begun
 	})
 	if err != nil {
 		return false, err

@@ -11,7 +11,6 @@ import (
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 )
 
 // poller collects the nodes' reports for the planner and the status. It is immutable and safe for concurrent use.
@@ -120,18 +119,6 @@ func (p *poller) pollIndirectly(ctx context.Context, nodes []placement.Node, pol
 	wg.Wait()
 }
 
-// lagOfEarlierRelease derives the lag of a group whose leader does not measure it. A voter that has not caught up is
-// briefly behind, which keeps it from being relied on but never makes the status unhealthy.
-func lagOfEarlierRelease(g placement.Group) map[placement.Server]time.Duration {
-	lag := map[placement.Server]time.Duration{}
-	for _, r := range g.Servers {
-		if r.Role == placement.Voter && !slices.Contains(g.CaughtUp, r.Server) {
-			lag[r.Server] = placement.BriefLag
-		}
-	}
-	return lag
-}
-
 // combineReports turns the reports of the nodes into the results of gatherGroups.
 func (p *poller) combineReports(
 	nodes []placement.Node, polled []groupsResponse,
@@ -139,7 +126,6 @@ func (p *poller) combineReports(
 	e := p.directory.Load()
 	settings := e.Settings
 	settings.PinnedLeaders = e.PinnedAt(p.host.Clock.Now())
-	settings.WideIDs = e.Version >= versions.Release4
 	settings.Origins = map[placement.ShardID]map[string]float64{}
 	byShard := map[placement.ShardID]placement.Group{}
 	holding := map[placement.ShardID][]placement.Server{}
@@ -157,9 +143,6 @@ func (p *poller) combineReports(
 		reports.health[nodes[i].ID] = report.Health
 		localities[nodes[i].ID] = report.Locality
 		for _, g := range report.Leads {
-			if report.Health == nil {
-				g.Lag = lagOfEarlierRelease(g)
-			}
 			if has, known := byShard[g.Shard]; !known || has.Index < g.Index {
 				byShard[g.Shard] = g // if two nodes claim to lead, the newer configuration wins
 			}

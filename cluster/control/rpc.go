@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 )
 
 // HandleRPC handles the control RPCs from other nodes.
@@ -20,11 +19,7 @@ func (g *Control) HandleRPC(ctx context.Context, kind byte, body []byte) ([]byte
 	case shard.CallJoin:
 		return shard.HandleJSON(body, func(req joinRequest) (joinResponse, error) { return g.admitNode(ctx, req) })
 	case shard.CallGroups:
-		report := g.groups()
-		if g.Directory.Load().Version < versions.Release2 {
-			report.Notices = nil
-		}
-		return json.Marshal(report)
+		return json.Marshal(g.groups())
 	case shard.CallHealth:
 		return json.Marshal(g.Monitor.report())
 	case shard.CallMeasure:

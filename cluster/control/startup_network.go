@@ -10,6 +10,7 @@ import (
 
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/transport"
 )
 
@@ -77,6 +78,7 @@ func (s *startup) onGossipEvent(e membership.Event) {
 	if e.MustStop() {
 		s.fatal.report(fmt.Errorf("%w: it gossips at %s, and each node needs a node-id and a data folder of its own", ErrDuplicateNode, e.WasAddress))
 	}
+	s.releases.enforce()
 	s.peers.RefreshLiveness()
 	s.directory.nudge()
 }
@@ -93,6 +95,7 @@ func (s *startup) openTransport(c *Network) (err error) {
 		Cluster: c.Cluster, Self: transport.Peer{Node: s.identity.Node, Incarnation: s.identity.Incarnation},
 		Address: c.PeerAddress, Listener: c.Peer, Dial: dial, TLS: c.TLS, Insecure: c.TLS == nil,
 		Resolve: s.peers.addressOf, OnIncarnationMismatch: s.onNewIncarnation, Logger: s.host.Log,
+		Version: versions.Protocol(s.config.Knows), LowestVersion: s.releases.lowestProtocol,
 	}
 	s.config.ConfigureTransport(&config)
 	s.serveRestored(&config)

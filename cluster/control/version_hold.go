@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
@@ -121,7 +122,7 @@ func (c *Versions) heldAt(v record.Reader) (int, error) {
 		}
 	}
 	finalised, _, err := v.Get(finalisedKey())
-	return max(lowest, decodeVersion(finalised.Body)), err
+	return max(lowest, decodeVersion(finalised.Body), versions.Oldest), err
 }
 
 // raiseIsDue reports whether the operator has permitted a higher version than this node has registered.

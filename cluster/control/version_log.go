@@ -17,7 +17,7 @@ type versionLog struct {
 // observe compares the cluster version with the last one. It ignores a state in which a node has not recorded its
 // version yet, as when it joins, because the cluster version is then the oldest for a moment.
 func (l *versionLog) observe(e *ClusterState) {
-	if !e.Stored || e.nodesBefore(versions.Oldest) != "" {
+	if !e.Stored || e.nodesBefore(versions.Release1) != "" {
 		return
 	}
 	if l.last != 0 && e.Version > l.last {

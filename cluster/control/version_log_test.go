@@ -16,12 +16,12 @@ func TestOnlyAnUpgradeLogsARisenVersion(t *testing.T) {
 		supported []int // 0 for a node that has not recorded its version
 		want      string
 	}{
-		{"start", []int{38, 38}, ""},
-		{"a node joins", []int{38, 38, 0}, ""},
-		{"it has joined", []int{38, 38, 38}, ""},
-		{"two are upgraded", []int{39, 39, 38}, ""},
-		{"all are upgraded", []int{39, 39, 39}, "from=38 to=39"},
-		{"no change", []int{39, 39, 39}, ""},
+		{"start", []int{40, 40}, ""},
+		{"a node joins", []int{40, 40, 0}, ""},
+		{"it has joined", []int{40, 40, 40}, ""},
+		{"two are upgraded", []int{41, 41, 40}, ""},
+		{"all are upgraded", []int{41, 41, 41}, "from=40 to=41"},
+		{"no change", []int{41, 41, 41}, ""},
 	} {
 		e := &ClusterState{Stored: true, NodeVersions: map[string]int{}}
 		for i, version := range step.supported {

@@ -23,7 +23,7 @@ func (g *Control) Writes(version int) bool { return g.Directory.Load().Version >
 const versionsTimeout = 5 * time.Second
 
 // AwaitVersions waits until every node has recorded the version that it supports, for versionsTimeout at most. Until
-// then a new cluster has the lowest version, and rejects requests to most services.
+// then a new cluster has the previous release's version, and lacks the newest features.
 func AwaitVersions(ctx context.Context, g *Control) error {
 	timeout := g.Host.Clock.Base.After(versionsTimeout)
 	for {
@@ -59,7 +59,7 @@ func versionOf(nodes []placement.Node, supported map[string]int) int {
 			version = known
 		}
 	}
-	return version
+	return max(version, versions.Oldest)
 }
 
 // A node's supported version is a separate record, because the oldest releases reject unknown fields in the node
@@ -74,7 +74,9 @@ func isVersionKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject
 // that is, unless some node is at that version or below. That node joins the read set, since it may be upgraded or
 // removed concurrently.
 func (c *Versions) changeVersion(m *record.Mutation, v record.Reader, id string, supported int) error {
-	supported = max(supported, versions.Oldest)
+	if supported < versions.Oldest {
+		return fmt.Errorf("%w: it knows version %d, and needs at least %d", ErrTooOld, supported, versions.Oldest)
+	}
 	for _, of := range c.directory.Load().Nodes {
 		node, _, failed := v.Get(nodeKey(of.ID))
 		version, _, err := v.Get(versionKey(of.ID))

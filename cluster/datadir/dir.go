@@ -96,7 +96,7 @@ func (d *Dir) StartTasks(changed <-chan struct{}, version func() int) {
 		}
 	})
 	d.host.Background.Run(func() { d.formatLoop(d.host.Background.Ctx, changed, version) })
-	d.host.Background.Run(func() { d.postingsLoop(d.host.Background.Ctx, version) })
+	d.host.Background.Run(func() { d.postingsLoop(d.host.Background.Ctx) })
 	d.host.Background.Run(func() { d.watchDirectory(d.host.Background.Ctx) })
 	if d.sealed != nil {
 		d.host.Background.Run(func() { d.resealLoop(d.host.Background.Ctx) })

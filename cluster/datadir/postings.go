@@ -5,20 +5,16 @@ import (
 	"time"
 
 	"vertebra/cluster/background"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 )
 
 // A node checks every repairEvery whether its directory of postings is complete, and waits repairRetry after a failure.
 const repairEvery, repairRetry = time.Second, time.Minute
 
-// postingsLoop keeps the store's directory of postings complete, from the cluster version that introduced it.
-func (d *Dir) postingsLoop(ctx context.Context, version func() int) {
+// postingsLoop keeps the store's directory of postings complete.
+func (d *Dir) postingsLoop(ctx context.Context) {
 	for wait := repairEvery; pacing.SleepOn(ctx, d.host.Clock.Base, wait); {
 		wait = repairEvery
-		if version() < versions.Release4 {
-			continue
-		}
 		err := d.host.Store.EnableDirectory()
 		if err == nil {
 			worker := d.host.Workers.Scheduler.Worker(background.Index)

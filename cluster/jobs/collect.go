@@ -7,7 +7,6 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
@@ -114,9 +113,6 @@ func hasLeftovers(r *shard.Replica) bool {
 
 // kept returns the highest collection floor that preserves all retained snapshots.
 func (a *Supervisor) kept(ctx context.Context, r *shard.Replica) (uint64, error) {
-	if a.Host.Places.Version() < versions.Release2 {
-		return math.MaxUint64, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, shard.ConfirmTimeout)
 	defer cancel()
 	low, high := r.State.Slots()

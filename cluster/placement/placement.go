@@ -159,8 +159,6 @@ type Settings struct {
 	Blame Blame `json:"-"`
 	// PinnedLeaders holds the leaders that an operator has recently pinned.
 	PinnedLeaders map[ShardID]string `json:"-"`
-	// WideIDs reports that all nodes support shard IDs above 1,023. It follows from the cluster version.
-	WideIDs bool `json:"-"`
 }
 
 // DefaultVoters is the default for Settings.Voters.

@@ -27,12 +27,7 @@ const (
 	MaxShards = 1023
 	// MaxShardID is the highest shard ID. IDs are never reused, so it limits the splits in a cluster's life.
 	MaxShardID = 1<<15 - 1
-	// maxNarrowID is the highest shard ID that every release supports.
-	maxNarrowID = 1023
 )
-
-// NeedsWideID reports whether the new shard's ID is too high for earlier releases. See [Settings.WideIDs].
-func (s Split) NeedsWideID() bool { return s.New > maxNarrowID }
 
 // SplitOf returns the shard's pending split, if any.
 func (p Placement) SplitOf(id ShardID) (Split, bool) {
@@ -133,8 +128,8 @@ func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ 
 			continue
 		}
 		s, known := p.Shard(g.Shard)
-		_, split, err := p.WithSplit(g.Shard, "", time.Time{})
-		if err == nil && known && s.Generation == g.Generation && (settings.WideIDs || !split.NeedsWideID()) {
+		_, _, err := p.WithSplit(g.Shard, "", time.Time{})
+		if err == nil && known && s.Generation == g.Generation {
 			largest = g
 		}
 	}

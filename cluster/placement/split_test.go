@@ -91,12 +91,10 @@ func TestSplitLimits(t *testing.T) {
 		if (err == nil) != (c.want > 0) || err == nil && split.New != c.want {
 			t.Errorf("%+v: the new shard is %d: %v", c, split.New, err)
 		}
-		for _, wide := range []bool{false, true} {
-			settings := Settings{AutoSplit: true, WideIDs: wide}
-			_, begun := p.WithDueSplit([]Group{{Shard: 1, Bytes: largeBytes}}, nil, settings, time.Time{})
-			if begun != (c.want > 0 && (wide || c.want <= 1023)) {
-				t.Errorf("%+v with wide IDs %t: automatic split %t", c, wide, begun)
-			}
+		settings := Settings{AutoSplit: true}
+		_, begun := p.WithDueSplit([]Group{{Shard: 1, Bytes: largeBytes}}, nil, settings, time.Time{})
+		if begun != (c.want > 0) {
+			t.Errorf("%+v: automatic split %t", c, begun)
 		}
 	}
 }

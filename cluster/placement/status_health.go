@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Health is a node's report on its own links and disk. Earlier releases send none, and are assumed to have no fault.
+// Health is a node's report on its own links and disk.
 type Health struct {
 	// Links has an entry for each peer, except those that the node has not tried yet.
 	Links map[Server]Link `json:"links,omitempty"`
@@ -19,9 +19,9 @@ type Health struct {
 	FollowsControl bool `json:"followsControl,omitempty"`
 	// CatchingUp means that the node is not ready because it has been behind since it started.
 	CatchingUp bool `json:"catchingUp,omitempty"`
-	// MeasuresLinks means that the node's release can measure the bandwidth of its links on request.
+	// MeasuresLinks is always set. Without it, a node of 0.6 would not ask for the bandwidth of the links.
 	MeasuresLinks bool `json:"measuresLinks,omitempty"`
-	// DeclinesLeases means that the node is set to hold no read lease. Earlier releases ignore it.
+	// DeclinesLeases means that the node is set to hold no read lease.
 	DeclinesLeases bool `json:"declinesLeases,omitempty"`
 	// Unsteady holds the peers that the node finds unsteady.
 	Unsteady map[Server]Symptom `json:"unsteady,omitempty"`

@@ -10,7 +10,6 @@ import (
 	"vertebra/cluster/backup"
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -26,8 +25,8 @@ type ErasureOptions struct {
 	// Shards lists those shards. If it is empty, the whole cluster was recovered.
 	Shards []shard.ShardID
 	Found  backup.RecoveredErasures
-	// Step returns the next mutation that erases a subject in a cluster of the given version, or none once it is done.
-	Step func(r record.Reader, subject record.Subject, version int) (record.Mutation, error)
+	// Step returns the next mutation that erases a subject, or none once it is done.
+	Step func(r record.Reader, subject record.Subject) (record.Mutation, error)
 }
 
 // ApplyErasures deletes the records of erased people before the node can serve them, because the other nodes do not
@@ -46,7 +45,7 @@ func ApplyErasures(ctx context.Context, o ErasureOptions) (count int, err error)
 	if err != nil {
 		return 0, err
 	}
-	register, version, err := registerIn(store)
+	register, err := registerIn(store)
 	if err != nil {
 		return 0, err
 	}
@@ -57,7 +56,7 @@ func ApplyErasures(ctx context.Context, o ErasureOptions) (count int, err error)
 			continue
 		}
 		erase := func(group *consensus.Group, state *storage.Shard) error {
-			return o.erase(ctx, group, state, subjects, version)
+			return o.erase(ctx, group, state, subjects)
 		}
 		if err := withGroup(ctx, store, shard.ShardID(id), surviving.Identity, erase); err != nil {
 			return 0, fmt.Errorf("shard %d: %w", id, err)
@@ -87,19 +86,15 @@ func noteErasures(log *storage.Log, found backup.RecoveredErasures) error {
 	return log.SetStable(backup.RecoveredErasuresNote, raw)
 }
 
-// registerIn returns the erasures and the cluster version that a stopped node knows.
-func registerIn(store *storage.Store) ([]record.RegisteredErasure, int, error) {
+// registerIn returns the erasures that a stopped node knows.
+func registerIn(store *storage.Store) ([]record.RegisteredErasure, error) {
 	state := store.LookupShard(0)
 	if state == nil {
-		return nil, versions.Release5, nil // the first release with erasures
-	}
-	known, err := controlIn(store.Log(0), state)
-	if err != nil {
-		return nil, 0, err
+		return nil, nil
 	}
 	view, err := state.View(state.AppliedIndex())
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	defer view.Close()
 	register, storedErr := record.ReadErasures(view)
@@ -110,7 +105,7 @@ func registerIn(store *storage.Store) ([]record.RegisteredErasure, int, error) {
 			register = append(register, e)
 		}
 	}
-	return register, max(known.Version, versions.Release5), errors.Join(storedErr, laterErr)
+	return register, errors.Join(storedErr, laterErr)
 }
 
 // subjectsIn returns the erased subjects that belong to a shard.
@@ -126,11 +121,11 @@ func subjectsIn(state *storage.Shard, all []record.Erasure) (subjects []record.S
 }
 
 func (o ErasureOptions) erase(
-	ctx context.Context, group *consensus.Group, state *storage.Shard, subjects []record.Subject, version int,
+	ctx context.Context, group *consensus.Group, state *storage.Shard, subjects []record.Subject,
 ) error {
 	for len(subjects) > 0 {
 		change, err := decide(state, func(v *storage.View) (record.Mutation, error) {
-			return o.Step(v, subjects[0], version)
+			return o.Step(v, subjects[0])
 		})
 		if err != nil {
 			return err

@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/placement"
-	"vertebra/cluster/versions"
 )
 
 // A copy of a large shard takes hours, and is wasted unless the log that follows its snapshot still exists afterwards.
@@ -80,7 +79,7 @@ const claimTimeout = time.Second
 // fetchClaim asks a member for its claim. It returns nil if there is no response.
 func (r *Replica) fetchClaim(ctx context.Context, member raft.ServerID) *CopyClaim {
 	server, err := placement.ParseServer(string(member))
-	if err != nil || r.Host.Places.Version() < versions.Release5 || !r.Host.Peers.Alive(server) {
+	if err != nil || !r.Host.Peers.Alive(server) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 )
 
@@ -95,10 +94,7 @@ func (t *Table) WatchLeaders(ctx context.Context) {
 		if now := w.uptime(); w.isLate(now) {
 			w.resumed.Store(int64(now))
 		}
-		soonest := Tick
-		if t.Host.Places.Version() >= versions.Release5 {
-			soonest = w.check(ctx, t.Shards())
-		}
+		soonest := w.check(ctx, t.Shards())
 		pause := untilTick(clock.Now(), Tick)
 		if soonest+incidentPoll < pause { // otherwise share the wake-up with the node's other periodic work
 			pause = soonest

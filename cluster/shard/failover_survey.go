@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/shard/lease"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 )
 
@@ -212,9 +211,6 @@ func (v *survey) fetch(server string, req silenceRequest) bool {
 
 // addIfSilent requests the reports with which a new leader can stop waiting for a silent member's lease.
 func (v *survey) addIfSilent(r *Replica) {
-	if v.host.Places.Version() < versions.Release5 {
-		return
-	}
 	isSilent := func(s raft.Server) bool { return string(s.ID) != r.Server && v.host.failover.doubts(string(s.ID)) }
 	if slices.ContainsFunc(r.Group().Membership.Members().Servers, isSilent) {
 		v.add(r.Shard)

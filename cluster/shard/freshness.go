@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"vertebra/cluster/shard/readtrace"
-	"vertebra/cluster/versions"
 )
 
 // Level is the consistency level of a read.
@@ -45,12 +44,11 @@ const (
 	scopeShard
 )
 
-// forPeer returns f as another node may receive it. Earlier releases know only scopeUsual, and report no waits.
-func (f Freshness) forPeer(ctx context.Context, h *Host) Freshness {
-	current := h.Places.Version() >= versions.Release5
-	if f.scope != scopeConflicts || !current {
+// forPeer returns f as another node may receive it.
+func (f Freshness) forPeer(ctx context.Context) Freshness {
+	if f.scope != scopeConflicts {
 		f.scope = scopeUsual
 	}
-	f.traced = current && readtrace.From(ctx) != nil
+	f.traced = readtrace.From(ctx) != nil
 	return f
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"vertebra/cluster/versions"
 	"vertebra/consensus"
 )
 
@@ -33,7 +32,7 @@ func (r *Replica) checkDivergence(ctx context.Context, leader string) error {
 	g := r.Group()
 	now := leaderTerm{leader, g.Term()}
 	last := r.asFollower.met.Load()
-	if last != nil && *last == now || r.Host.Places.Version() < versions.Release2 {
+	if last != nil && *last == now {
 		return nil
 	}
 	own, err := g.History.Extent(last == nil)
@@ -70,9 +69,6 @@ func (s *Shard) FetchLogTail(ctx context.Context, server string, q HistoryReques
 // LeaderEnd returns the end of the leader's log. The local replica must already be closed, so that it acknowledges
 // nothing further.
 func (s *Shard) LeaderEnd(ctx context.Context) (end consensus.LogEnd, err error) {
-	if s.Host.Places.Version() < versions.Release2 {
-		return end, nil // unsupported by older releases; the leader's term is nearly always later anyway
-	}
 	err = s.AtLeader(ctx, func(*Replica) error { return ErrNotLeader }, func(leader string) error {
 		tail, err := s.FetchLogTail(ctx, leader, HistoryRequest{Shard: s.ID})
 		end = consensus.LogEnd{Term: tail.Term, Index: tail.Last}

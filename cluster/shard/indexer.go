@@ -12,7 +12,6 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard/candidates"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/index"
 	"vertebra/storage"
@@ -125,7 +124,7 @@ func (x *Indexer) Profile(table record.Table) *index.Profile {
 func (x *Indexer) compareTerms(ctx context.Context, r *Replica) {
 	ctx, cancel := context.WithCancel(ctx)
 	cancel() // an unreadable replica must not block the indexing loop
-	if r.Group() == nil || x.host.Places.Version() < versions.Release4 || !r.Jobs.HasAllTerms(ctx) {
+	if r.Group() == nil || !r.Jobs.HasAllTerms(ctx) {
 		return
 	}
 	r.State.CompareTerms(func(table record.Table, before, after []byte) bool {

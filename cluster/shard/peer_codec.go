@@ -167,7 +167,7 @@ const (
 	CallProposeAll byte = 13
 	// CallClock reads a node's wall clock; see OtherClocks.
 	CallClock byte = 14
-	// CallHintedView is like CallView, but lists the records to prefetch. It needs versions.Release4.
+	// CallHintedView is like CallView, but lists the records to prefetch.
 	CallHintedView byte = 15
 	// The following RPCs use JSON and serve administration and placement.
 	CallJoin     byte = 16
@@ -192,13 +192,13 @@ const (
 	CallBackup byte = 30
 	// CallMeasure has a node measure the bandwidth of some of its links.
 	CallMeasure byte = 31
-	// CallSilence asks a node about its replicas and its contact with their members. It needs versions.Release5.
+	// CallSilence asks a node about its replicas and its contact with their members.
 	CallSilence byte = 32
 	// CallRestored asks a node what it was restored from. Only a node whose restored cluster has yet to form sends it.
 	CallRestored byte = 33
-	// CallCopy fetches the [CopyClaim] of a node's replica. It needs versions.Release5.
+	// CallCopy fetches the [CopyClaim] of a node's replica.
 	CallCopy byte = 36
-	// CallSlowRequests fetches a node's recent slow requests. Releases before versions.Release6 reject it.
+	// CallSlowRequests fetches a node's recent slow requests.
 	CallSlowRequests byte = 40
 )
 

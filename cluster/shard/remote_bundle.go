@@ -72,18 +72,6 @@ func bundleOf(r *Replica, from *storage.View, req viewRequest) (b bundle, err er
 	return b, err
 }
 
-// withWholeTables returns a hint that nodes before versions.Release5 understand.
-func withWholeTables(hint *prefetch.Hint) *prefetch.Hint {
-	whole := &prefetch.Hint{Keys: hint.Keys, Tables: slices.Clone(hint.Tables)}
-	if hint.Selection != nil {
-		whole.Tables = append(whole.Tables, hint.Selection.Table)
-	}
-	for _, link := range hint.Links {
-		whole.Tables = append(whole.Tables, link.To)
-	}
-	return whole
-}
-
 // bundleOfHint collects the records that a hint lists. Those outside its tables are read through the read cache. They may
 // add up to readBytes, because the reader is likely to need each of them.
 func bundleOfHint(r *Replica, from *storage.View, subject record.Subject, hint *prefetch.Hint) (bundle, error) {

@@ -136,7 +136,6 @@ func appendHint(b []byte, h *prefetch.Hint) []byte {
 	if h.Selection == nil && len(h.Links) == 0 {
 		return b
 	}
-	// The rest needs versions.Release5.
 	b = binary.AppendUvarint(b, uint64(len(h.Links)))
 	for _, link := range h.Links {
 		b = append(b, byte(link.From), byte(link.To))

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"vertebra/cluster/shard/readtrace"
-	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -38,15 +37,12 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 		}
 		f.Position = f.Position.With(LogPosition{Shard: s.ID, Index: visible})
 	}
-	req, kind := viewRequest{freshness: f.forPeer(ctx, s.Host), subject: subject}, CallView
+	req, kind := viewRequest{freshness: f.forPeer(ctx), subject: subject}, CallView
 	if request != nil {
 		req.request = *request
 	}
-	if hint := prefetch.From(ctx); hint != nil && s.Host.Places.Version() >= versions.Release4 {
+	if hint := prefetch.From(ctx); hint != nil {
 		req.hint, kind = hint, CallHintedView
-		if s.Host.Places.Version() < versions.Release5 {
-			req.hint = withWholeTables(hint)
-		}
 	}
 	began := s.Host.Clock.Base.Now()
 	resp, server, err := s.callNearest(ctx, tried, kind, appendViewRequest(make([]byte, 0, 96), s.ID, req))
@@ -254,7 +250,7 @@ const (
 	readGet byte = iota + 1
 	readScan
 	readHistory
-	// readSelection needs versions.Release5. The Rest of its key is an encoded selection, followed by the first Rest to read.
+	// For readSelection, the Rest of the key is an encoded selection, followed by the first Rest to read.
 	readSelection
 )
 

@@ -138,7 +138,7 @@ func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, aw
 // searchAt has a node search its part.
 func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Freshness) (SearchResult, error) {
 	began := t.Host.Clock.Base.Now()
-	f = f.forPeer(ctx, t.Host)
+	f = f.forPeer(ctx)
 	req := record.AppendBytes(record.AppendBytes(nil, q.Name), q.Args)
 	req = binary.AppendUvarint(req, uint64(len(p.shards)))
 	for _, s := range p.shards {

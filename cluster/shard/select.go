@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -72,7 +71,7 @@ func labelled(r *Replica, view *storage.View, subject record.Subject, s *record.
 // selected yields at least the selected records, from the bundle if it has them.
 func (r *RemoteRead) selected(subject record.Subject, s *record.Selection) iter.Seq2[record.Record, error] {
 	own := subject == r.subject
-	if own && r.Bundle.Holds(s.Table) || r.shard.Host.Places.Version() < versions.Release5 {
+	if own && r.Bundle.Holds(s.Table) {
 		return r.ScanFrom(subject, s.Table, "")
 	}
 	if !own || !r.Bundle.holdsSelection(s) {

@@ -7,10 +7,9 @@ import (
 	"time"
 
 	"vertebra/cluster/shard/readtrace"
-	"vertebra/cluster/versions"
 )
 
-// Timed is set in the kind of an RPC to ask where the peer's time went. It needs versions.Release6.
+// Timed is set in the kind of an RPC to ask where the peer's time went.
 //
 // It is set in the status byte of a response that ends with that report: a cause and 32 bits of microseconds for each
 // wait, and then the number of waits.
@@ -29,7 +28,7 @@ func (h *Host) TimeCall(
 	defer wait.EndFor(server)
 	proposes := kind == CallPropose || kind == CallProposeAll
 	reads := kind == CallView || kind == CallHintedView || kind == CallRead || kind == CallSearch
-	if (proposes || reads) && h.Places.Version() >= versions.Release6 {
+	if proposes || reads {
 		kind |= Timed
 	}
 	resp, err := send(kind)

@@ -9,7 +9,6 @@ import (
 
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard/readtrace"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -293,11 +292,8 @@ func (d *Txn) Evaluate(view *View) (mutation record.Mutation, res TxnResult, rul
 		ruleErr = view.shareDocuments(&mutation)
 	}
 	d.spread = view.spreads(d.Subject, &mutation)
-	version := d.Shard.Host.Places.Version()
-	if version >= versions.Release4 {
-		storage.CompressWrites(&mutation)
-	}
-	if version >= versions.Release5 && ruleErr == nil {
+	storage.CompressWrites(&mutation)
+	if ruleErr == nil {
 		ruleErr = storage.CompressMessages(&mutation, view)
 	}
 	return mutation, res, view.retryIfUnreadable(ruleErr)

@@ -17,11 +17,16 @@ const (
 	// Release7 is the current release. Anything that a node of Release6 would misread waits for it.
 	Release7 = 41
 
-	// Oldest is the version of a node that has not registered one.
-	Oldest = Release1
+	// Oldest is the version of the previous release, the only other one that works beside this build. A lower stored
+	// version counts as this one.
+	Oldest = Release6
 	// Newest is the version of this build.
 	Newest = Release7
 )
 
 // Earlier returns the versions of all releases before this build, oldest first.
-func Earlier() []int { return []int{Release1, Release2, Release3, Release4, Release5} }
+func Earlier() []int { return []int{Release1, Release2, Release3, Release4, Release5, Release6} }
+
+// Protocol returns the version of the protocol between nodes that came with a cluster version. Each release has its
+// own, except that all up to Release6 share the first.
+func Protocol(version int) byte { return byte(1 + max(version-Release6, 0)) }

@@ -17,6 +17,11 @@ type Config struct {
 	// Self identifies this node, and Address is its advertised raft address.
 	Self    Peer
 	Address string
+	// Version is the highest protocol version of this release. Peers use the highest in common. The default is 1.
+	Version byte
+	// LowestVersion, if set, returns the lowest protocol version that a peer may use, and advice for the operator of one
+	// that cannot. It must not block. Call [Node.CloseOutdated] when the result rises.
+	LowestVersion func(Peer) (lowest byte, advice string)
 
 	// Listener accepts incoming connections and is closed with the node. If nil, the node only dials.
 	Listener net.Listener
@@ -111,6 +116,10 @@ func setDefault[T comparable](field *T, value T) {
 }
 
 func (c Config) withDefaults() Config {
+	c.Version = max(c.Version, 1)
+	if c.LowestVersion == nil {
+		c.LowestVersion = func(Peer) (byte, string) { return 1, "" }
+	}
 	l, t := &c.Limits, &c.Timing
 	setDefault(&l.FrameBytes, 8<<20)
 	setDefault(&l.PartBytes, 256<<10)

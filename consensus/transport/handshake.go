@@ -16,13 +16,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The range of protocol versions that this release supports. Peers use the highest version in common, which allows
-// rolling upgrades.
-const (
-	lowestVersion  = 1
-	highestVersion = 1
-)
-
 // A handshake message is: "VTBR" | payload length (2 bytes) | payload.
 const (
 	magic        = "VTBR"
@@ -138,6 +131,7 @@ type link struct {
 	reader  *bufio.Reader
 	peer    Peer
 	address string
+	version byte // of the protocol
 }
 
 const readBuffer = 32 << 10
@@ -188,7 +182,8 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 	if err := greet(); err != nil {
 		return nil, err
 	}
-	g := greeting{lowestVersion, highestVersion, c, n.config.Cluster, n.config.Self, want, n.config.Address}
+	lowest, advice := n.config.LowestVersion(want)
+	g := greeting{lowest, n.config.Version, c, n.config.Cluster, n.config.Self, want, n.config.Address}
 	if _, err := conn.Write(envelope(g.encode())); err != nil {
 		return nil, err
 	}
@@ -206,14 +201,16 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 		return nil, errCrossed
 	case r.verdict == full:
 		return nil, fmt.Errorf("%w: %v", ErrPeerBusy, r.verdict)
+	case r.verdict == wrongVersion && r.version < lowest:
+		return nil, outdatedError(want, advice)
 	case r.verdict != welcome:
 		return nil, &WrongPeerError{want.ServerID(), r.from.ServerID(), r.verdict.String()}
 	case r.from != want:
 		return nil, &WrongPeerError{want.ServerID(), r.from.ServerID(), "by its handshake"}
-	case r.version < lowestVersion || r.version > highestVersion:
+	case r.version < lowest || r.version > n.config.Version:
 		return nil, fmt.Errorf("%w: version %d", ErrCorrupt, r.version)
 	}
-	return &link{conn, reader, want, r.address}, nil
+	return &link{conn, reader, want, r.address, r.version}, nil
 }
 
 // secure performs the TLS handshake, if configured, and returns the node named in the peer's certificate.
@@ -318,6 +315,7 @@ func (n *Node) identify(ctx context.Context, raw net.Conn) (*link, greeting, err
 	if err != nil {
 		return nil, g, err
 	}
+	lowest, advice := n.config.LowestVersion(g.from)
 	v := welcome
 	switch {
 	case g.cluster != n.config.Cluster:
@@ -326,7 +324,9 @@ func (n *Node) identify(ctx context.Context, raw net.Conn) (*link, greeting, err
 		v = wrongNode
 	case n.config.TLS != nil && certified != g.from.Node, g.from == n.config.Self:
 		v = wrongSelf
-	case g.lowest > highestVersion || g.highest < lowestVersion:
+	case g.highest < lowest:
+		return nil, g, n.rejectOutdated(conn, g.from, advice)
+	case g.lowest > n.config.Version:
 		v = wrongVersion
 	}
 	if v != welcome {
@@ -337,7 +337,7 @@ func (n *Node) identify(ctx context.Context, raw net.Conn) (*link, greeting, err
 		_, _ = conn.Write(envelope(n.response(v).encode()))
 		return nil, g, &WrongPeerError{n.config.Self.ServerID(), g.to.ServerID(), fmt.Sprintf("%s dialled: %s", g.from.ServerID(), v)}
 	}
-	return &link{conn, reader, g.from, g.address}, g, nil
+	return &link{conn, reader, g.from, g.address, min(g.highest, n.config.Version)}, g, nil
 }
 
 func (n *Node) renewed(other Peer, called bool) {
@@ -347,7 +347,12 @@ func (n *Node) renewed(other Peer, called bool) {
 }
 
 func (n *Node) response(v verdict) response {
-	return response{v, highestVersion, n.config.Self, n.config.Address}
+	return response{v, n.config.Version, n.config.Self, n.config.Address}
+}
+
+// welcome returns the message that accepts an incoming connection.
+func (n *Node) welcome(l *link) []byte {
+	return envelope(response{welcome, l.version, n.config.Self, n.config.Address}.encode())
 }
 
 // deadlineFor sets a deadline d from now. An error means that the connection is closed, which the next read or write

@@ -172,6 +172,7 @@ func (p *peer) dial(ctx context.Context, a *attempt) {
 	p.mu.Unlock()
 	close(a.done)
 	old.close(ErrPeerLost)
+	p.closeIfOutdated() // the lowest version may have risen during the handshake
 	if err != nil && !errors.Is(err, errCrossed) {
 		p.node.count.dialFailures.Add(1)
 		p.node.config.Logger.Log(p.node.ctx, p.node.refusalLevel(err), "cannot connect to peer", "peer", p.id, "error", err)
@@ -242,9 +243,10 @@ func (n *Node) admit(l *link, g greeting) {
 	if p.attempt != nil {
 		p.attempt.cancel()
 	}
-	old := p.takeLocked(newSession(p, l, envelope(n.response(welcome).encode())))
+	old := p.takeLocked(newSession(p, l, n.welcome(l)))
 	p.mu.Unlock()
 	old.close(ErrPeerLost)
+	p.closeIfOutdated() // the lowest version may have risen during the handshake
 }
 
 func (n *Node) rejectConn(l *link, v verdict) {

@@ -183,7 +183,7 @@ func (n *Node) serveStream(l *link) {
 
 func (n *Node) stream(c *streamConn, l *link) {
 	defer func() { _ = c.Close() }()
-	if _, err := c.Write(envelope(n.response(welcome).encode())); err != nil {
+	if _, err := c.Write(n.welcome(l)); err != nil {
 		return
 	}
 	f, err := c.readFrame(kindWait)

@@ -128,9 +128,8 @@ func (n *node) serve(t *testing.T, services *api.Node, host *simnet.Host) {
 	clustertest.NoError(t, err)
 	n.locator = vertebrav1.NewLocatorClient(conn)
 
-	always := func() bool { return true }
 	shipper := &archive.Shipper{
-		Cluster: over, Log: accesses, Keep: 24 * time.Hour, KeepLocal: time.Hour, Logger: log, Indexed: always, Overlap: always,
+		Cluster: over, Log: accesses, Keep: 24 * time.Hour, KeepLocal: time.Hour, Logger: log,
 	}
 	var running sync.WaitGroup
 	running.Go(func() { _ = web.Serve(webPort) })

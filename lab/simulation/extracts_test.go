@@ -13,7 +13,6 @@ import (
 
 	"vertebra/bench/call"
 	"vertebra/bench/workloads"
-	"vertebra/cluster/versions"
 )
 
 // extracts is a workload that exports one practice while its patients change, with the previous export's time as
@@ -63,10 +62,6 @@ func (e *extracts) work(w *world, ready func()) {
 			return
 		}
 		if got, at := e.fetch(c, poll); got != nil {
-			if !calls && w.plan.Shape.Knows != 0 && w.plan.Shape.Knows < versions.Release4 {
-				// The upgrade compresses every Patient, after which one export repeats its unchanged version.
-				maps.DeleteFunc(got, func(number string, version uint64) bool { return want[number] == 0 && version == current[number] })
-			}
 			e.Jobs = append(e.Jobs, extractJob{w.bus.Now(), want, got})
 			if !calls {
 				changed, since = map[string]uint64{}, "&_since="+at

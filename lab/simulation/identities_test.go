@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -16,7 +15,6 @@ import (
 	"vertebra/bench/call"
 	"vertebra/bench/care"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -144,9 +142,6 @@ func (o *backOffice) Close() {
 
 func (o *backOffice) awaitHealth() {
 	err := o.w.await(2*time.Minute, func(node *cluster.Node, ctx context.Context) error {
-		if !node.Writes(versions.Release4) {
-			return errors.New("the cluster's version is too old")
-		}
 		return checkHealthy(node, ctx)
 	})
 	if err != nil {

@@ -17,7 +17,6 @@ import (
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/storage"
 )
@@ -117,8 +116,6 @@ func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.N
 	web, admin, rpc := e.Server(handler), &http.Server{Handler: e.Operator()}, e.GRPCServer(nil, nil)
 	shipper := &archive.Shipper{
 		Cluster: over, Log: accesses, Keep: 365 * 24 * time.Hour, KeepLocal: 24 * time.Hour, Logger: log,
-		Indexed: func() bool { return node.Writes(versions.Release2) },
-		Overlap: func() bool { return node.Writes(versions.Release4) },
 	}
 	var work sync.WaitGroup
 	work.Go(func() { _ = web.Serve(m.host.Listen(httpPort)) })

@@ -99,7 +99,7 @@ func (o planOptions) draw(seed uint64) plan {
 		s.Voters = 5
 	}
 	if d.IntN(5) == 0 {
-		s.Knows = oneOf(d, versions.Earlier()...)
+		s.Knows = oneOf(d, versions.Oldest) // the draw keeps the plans of recorded seeds
 	}
 	if o.storms {
 		s.Rest = 2

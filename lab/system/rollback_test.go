@@ -48,6 +48,26 @@ type rollingCluster struct {
 	patients map[string]string // the acknowledged resources, by NHS number
 }
 
+func startRollingCluster(t *testing.T, program string) *rollingCluster {
+	c := &rollingCluster{t: t, dir: t.TempDir(), patients: map[string]string{}}
+	c.ledger.names = rand.New(rand.NewPCG(1, 2))
+	for i := range c.ports {
+		c.ports[i] = freeAddresses(t, 5)
+	}
+	c.startAll(program)
+	return c
+}
+
+func (c *rollingCluster) startAll(program string) {
+	for i := range c.nodes {
+		c.start(i, program)
+	}
+	c.await(program, "status", ": healthy")
+	for _, p := range c.nodes {
+		p.waitReady()
+	}
+}
+
 // start starts a node without waiting for it. As in the runbook, the hold is a variable, which older releases ignore.
 func (c *rollingCluster) start(i int, program string) {
 	ports := c.ports[i]
@@ -88,6 +108,23 @@ func (c *rollingCluster) replace(i int, program string) {
 	c.start(i, program)
 	c.nodes[i].waitReady()
 	c.await(program, "status", ": healthy")
+	c.use(i)
+}
+
+// checkRejected restarts the last node with a program that must not connect. Both sides must log the advice, and the
+// other nodes must keep serving.
+func (c *rollingCluster) checkRejected(program, advice string) {
+	c.stop(2)
+	c.start(2, program)
+	for _, p := range c.nodes {
+		testenv.Eventually(c.t, "each node logs: "+advice, func() bool { return strings.Contains(p.log.String(), advice) })
+	}
+	c.use(0)
+	c.use(1)
+}
+
+// use writes through a node, and reads everything through it.
+func (c *rollingCluster) use(i int) {
 	for range 4 {
 		w := c.ledger.newborn()
 		created := c.request(i, w.method, w.path, w.id, string(w.body))
@@ -152,18 +189,7 @@ func (c *rollingCluster) awaitBackfills() {
 func TestRollbackOfARollingUpgrade(t *testing.T) {
 	previous, current := previousRelease(t), builtBinary(t)
 	t.Parallel()
-	c := &rollingCluster{t: t, dir: t.TempDir(), patients: map[string]string{}}
-	c.ledger.names = rand.New(rand.NewPCG(1, 2))
-	for i := range c.ports {
-		c.ports[i] = freeAddresses(t, 5)
-	}
-	for i := range c.nodes {
-		c.start(i, previous)
-	}
-	c.await(previous, "status", ": healthy")
-	for _, p := range c.nodes {
-		p.waitReady()
-	}
+	c := startRollingCluster(t, previous)
 	population := newLivedIn(c, previous)
 	stopLoad := population.startLoad()
 	for round, program := range []string{current, previous, current} {
@@ -185,12 +211,36 @@ func TestRollbackOfARollingUpgrade(t *testing.T) {
 	population.check("after the backfills")
 	population.finishPrescriptions()
 	c.await(current, "check", ": 0 findings")
-	c.stop(2)
-	c.start(2, previous)
-	c.nodes[2].awaitExit()
-	if c.nodes[2].Err() == nil {
-		t.Error("the previous release exits without an error after the upgrade was finalised")
+	c.checkRejected(previous, "install the release of the other nodes")
+	c.replace(2, current)
+	c.await(current, "check", ": 0 findings")
+}
+
+// TestSkippingAReleaseNeedsAStop starts this build beside the release before the previous one, and then beside the
+// previous one while that holds the older version. Neither works, but stopping all nodes does.
+func TestSkippingAReleaseNeedsAStop(t *testing.T) {
+	skipped := os.Getenv("VERTEBRA_BEFORE_PREVIOUS")
+	if skipped == "" {
+		t.Skip("VERTEBRA_BEFORE_PREVIOUS is not set; .ci/run formats sets it")
 	}
+	previous, current := previousRelease(t), builtBinary(t)
+	c := startRollingCluster(t, skipped)
+	c.use(2)
+	c.checkRejected(current, "must not skip a release")
+	c.replace(2, skipped)
+	for i := range c.nodes {
+		c.replace(i, previous)
+	}
+	c.checkRejected(current, "must not skip a release")
+	for i := range c.nodes {
+		c.stop(i)
+	}
+	c.startAll(current)
+	c.await(current, "status", "by n1, n2, n3, so the upgrade can be rolled back")
+	c.checkRejected(skipped, "install the release of the other nodes")
+	c.replace(2, current)
+	c.await(current, "finalise", "the upgrade is finalised")
+	c.await(current, "check", ": 0 findings")
 }
 
 // TestRollbackKeepsEveryService sends the requests of all transcripts to three nodes that hold the previous release's

@@ -30,7 +30,7 @@ type List struct {
 	Name []string
 	// Invalid is the error for a cursor that does not belong to the list.
 	Invalid error
-	// If set, Plain matches the positions that earlier releases use as cursors, without sealing them.
+	// If set, Plain matches the positions that earlier releases gave out as cursors, without sealing them.
 	Plain *regexp.Regexp
 }
 
@@ -46,9 +46,8 @@ type Cursor struct {
 // every node and never expires. The nonce is a keyed hash of the list and the content: it needs no state, and equal
 // requests get equal responses. A Pager is safe for concurrent use.
 type Pager struct {
-	secret   func(context.Context) ([]byte, error)
-	upgraded func() bool
-	keys     atomic.Pointer[keys]
+	secret func(context.Context) ([]byte, error)
+	keys   atomic.Pointer[keys]
 }
 
 type keys struct {
@@ -56,10 +55,9 @@ type keys struct {
 	nonce []byte
 }
 
-// New returns a Pager. It calls secret until that succeeds, and secret must return the same on every node. upgraded
-// reports whether every node can open sealed cursors.
-func New(secret func(context.Context) ([]byte, error), upgraded func() bool) *Pager {
-	return &Pager{secret: secret, upgraded: upgraded}
+// New returns a Pager. It calls secret until that succeeds, and secret must return the same on every node.
+func New(secret func(context.Context) ([]byte, error)) *Pager {
+	return &Pager{secret: secret}
 }
 
 func (p *Pager) load(ctx context.Context) (*keys, error) {
@@ -86,12 +84,8 @@ func (p *Pager) load(ctx context.Context) (*keys, error) {
 	return k, nil
 }
 
-// Seal returns the text of a cursor, which needs no escaping in a URL. While the next request may reach a node of an
-// earlier release, a list that such a node can continue gets a plain cursor.
+// Seal returns the text of a cursor, which needs no escaping in a URL.
 func (p *Pager) Seal(ctx context.Context, l List, c Cursor) (string, error) {
-	if l.Plain != nil && !p.upgraded() {
-		return c.Position, nil
-	}
 	k, err := p.load(ctx)
 	if err != nil {
 		return "", err

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,8 +18,8 @@ import (
 
 var errForeign = errors.New("foreign cursor")
 
-func pagerOf(secret string, upgraded bool) *Pager {
-	return New(func(context.Context) ([]byte, error) { return []byte(secret), nil }, func() bool { return upgraded })
+func pagerOf(secret string) *Pager {
+	return New(func(context.Context) ([]byte, error) { return []byte(secret), nil })
 }
 
 func listOf(name ...string) List { return List{Name: name, Invalid: errForeign} }
@@ -26,12 +27,12 @@ func listOf(name ...string) List { return List{Name: name, Invalid: errForeign} 
 func TestCursorOpensOnAnotherNodeForItsListOnly(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		want := Cursor{"9990000018" + rapid.String().Draw(r, "position"), rapid.String().Draw(r, "note")}
-		text, err := pagerOf("one", true).Seal(t.Context(), listOf("a", "b"), want)
+		text, err := pagerOf("one").Seal(t.Context(), listOf("a", "b"), want)
 		raw, _ := base64.RawURLEncoding.DecodeString(text[1:])
 		if err != nil || strings.Contains(text+string(raw), "9990000018") || url.QueryEscape(text) != text {
 			r.Fatalf("sealed as %q: %v", text, err)
 		}
-		if got, err := pagerOf("one", true).Open(t.Context(), listOf("a", "b"), text); got != want || err != nil {
+		if got, err := pagerOf("one").Open(t.Context(), listOf("a", "b"), text); got != want || err != nil {
 			r.Fatalf("opened as %q: %v", got, err)
 		}
 		raw[rapid.IntRange(0, len(raw)-1).Draw(r, "byte")] ^= 1
@@ -43,7 +44,7 @@ func TestCursorOpensOnAnotherNodeForItsListOnly(t *testing.T) {
 			"another list":    {"one", text, listOf("ab")},
 			"a changed bit":   {"one", "s" + base64.RawURLEncoding.EncodeToString(raw), listOf("a", "b")},
 		} {
-			if _, err := pagerOf(c.secret, true).Open(t.Context(), c.list, c.text); !errors.Is(err, errForeign) {
+			if _, err := pagerOf(c.secret).Open(t.Context(), c.list, c.text); !errors.Is(err, errForeign) {
 				r.Errorf("%s: error %v", name, err)
 			}
 		}
@@ -52,19 +53,19 @@ func TestCursorOpensOnAnotherNodeForItsListOnly(t *testing.T) {
 
 func TestPlainCursorsDuringAnUpgrade(t *testing.T) {
 	l := List{Plain: NumberForm, Invalid: errForeign}
-	for upgraded, prefix := range map[bool]string{false: "p", true: "s"} {
-		text, err := pagerOf("one", upgraded).SealNumber(t.Context(), l, "9990000018")
-		if err != nil || !strings.HasPrefix(text, prefix) {
-			t.Errorf("upgraded %t: cursor %q: %v", upgraded, text, err)
-		}
-		if n, err := pagerOf("one", !upgraded).OpenNumber(t.Context(), l, text); n != 9990000018 || err != nil {
-			t.Errorf("upgraded %t: %q opens as %d: %v", upgraded, text, n, err)
+	sealed, err := pagerOf("one").SealNumber(t.Context(), l, "9990000018")
+	if err != nil || sealed[0] != 's' {
+		t.Fatalf("cursor %q: %v", sealed, err)
+	}
+	for _, text := range []string{sealed, "p" + strconv.FormatInt(9990000018, 36)} {
+		if n, err := pagerOf("one").OpenNumber(t.Context(), l, text); n != 9990000018 || err != nil {
+			t.Errorf("%q opens as %d: %v", text, n, err)
 		}
 	}
 }
 
 func FuzzOpen(f *testing.F) {
-	p, l := pagerOf("one", true), List{Plain: NumberForm, Invalid: errForeign}
+	p, l := pagerOf("one"), List{Plain: NumberForm, Invalid: errForeign}
 	sealed, _ := p.SealNumber(f.Context(), l, "9990000018")
 	for _, seed := range []string{"", "s", "p", "pzzzzzzz", "p4lb2r1s", sealed, sealed[:50]} {
 		f.Add(seed)

@@ -10,7 +10,7 @@ import (
 )
 
 // AuditPeriod holds the settings that make up the cluster's period for audit entries. An entry expires at the later of
-// the time that was recorded with it and the end of that period. The record requires versions.Release6.
+// the time that was recorded with it and the end of that period.
 type AuditPeriod struct {
 	// Set is the period that an operator has set, or 0.
 	Set time.Duration `json:"set,omitempty"`

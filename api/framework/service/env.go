@@ -77,8 +77,6 @@ type Handler = func(context.Context, Call) (fhir.Response, error)
 
 // Cluster reports the state of the cluster and classifies its errors.
 type Cluster interface {
-	// Enabled reports whether every node supports Module.Since.
-	Enabled() bool
 	// Backfilled reports whether the named Backfill has finished in every shard.
 	Backfilled(ctx context.Context, name string) (bool, error)
 	// SameShard reports whether two subjects are in one shard that this node serves. A split can end that at any time.

@@ -21,10 +21,7 @@ import (
 // Module is everything that the server knows about a service.
 type Module struct {
 	// Name identifies the service in metrics, rate limits and the audit log.
-	Name string
-	// Since is the cluster version that introduced the service. Until every node supports it, requests get 503 and
-	// Hooks.OnMutation does not run, because an older node would treat the service's tables as empty.
-	Since  int
+	Name   string
 	API    API
 	Access Access
 	Errors ErrorFormat

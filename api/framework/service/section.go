@@ -18,8 +18,6 @@ type Section struct {
 	Types []string
 	// Operation names the service's operation whose permission is required to search the section.
 	Operation string
-	// If set, Enabled reports whether every node supports the section's tables. Until then the section is empty.
-	Enabled func() bool
 	// Read calls found for each record that the caller may read, under all numbers of the patient whose surviving
 	// number is n. r is a view of n. An *fhir.Issue denies the caller this section.
 	Read func(ctx context.Context, c Call, r record.Reader, n fhir.Number, found func(Text) error) error

@@ -4,16 +4,12 @@ import (
 	"context"
 	"time"
 
-	"vertebra/cluster/versions"
 	"vertebra/index"
 )
 
 // Tally returns the totals of a query that has an index.Tally, from data that may be up to age old. It reports false if
-// a node of an earlier release cannot compute them, or if the lists are too long. The caller must then use [Sweep].
+// the lists are too long. The caller must then use [Sweep].
 func Tally(ctx context.Context, env *Env, age time.Duration, q *index.Query) (index.Totals, bool, error) {
-	if !env.Supports(versions.Release5) {
-		return index.Totals{}, false, nil
-	}
 	found, err := env.Store.SearchWithin(ctx, age, q)
 	if err != nil || found.TooMany {
 		return index.Totals{}, false, err

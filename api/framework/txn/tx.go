@@ -163,7 +163,7 @@ func (tx *Tx) Append(key record.Key, body []byte) {
 	tx.mutation.Appends = append(tx.mutation.Appends, record.Append{Key: key, Body: body})
 }
 
-// Purge drops the history of records of the transaction's subject. Every node must support versions.Release5.
+// Purge drops the history of records of the transaction's subject.
 func (tx *Tx) Purge(p record.Purge) { tx.mutation.Purges = append(tx.mutation.Purges, p) }
 
 // Emit publishes events atomically with the writes.

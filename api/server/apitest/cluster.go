@@ -32,6 +32,8 @@ type Cluster struct {
 	Version int
 	// If set, Before is called with the name of each method, and can make it fail.
 	Before func(ctx context.Context, name string) error
+	// If set, Edit changes each mutation before it is applied, for example into what an earlier release stored.
+	Edit func(*record.Mutation)
 	// If set, Applied is called after each mutation. Update returns its error, although the mutation was applied.
 	Applied func(m record.Mutation) error
 	// If set, Deferred receives the tasks of Defer, which otherwise run before it returns.
@@ -177,6 +179,9 @@ func (c *Cluster) Update(ctx context.Context, subject record.Subject, request re
 		m, err := rule(&view{c, at, 0})
 		if err != nil || m.IsZero() {
 			return backend.Commit{Position: position(at)}, err
+		}
+		if c.Edit != nil {
+			c.Edit(&m)
 		}
 		at, err = c.apply(m)
 		switch {

@@ -11,7 +11,7 @@ type Round struct {
 	// Through is the round's last sequence number.
 	Through uint64
 	// Doublings gives the number of homes among which the round's entries are divided: the cluster's original number of
-	// shards, doubled so many times. Releases before versions.Release4 understand only 0.
+	// shards, doubled so many times.
 	Doublings uint8
 }
 

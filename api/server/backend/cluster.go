@@ -172,9 +172,6 @@ func ViewFunc(c Cluster, f cluster.Freshness) people.ViewFunc {
 	}
 }
 
-// HasOlder reports whether any node does not yet support a cluster version.
-func HasOlder(c Cluster, version int) bool { return !c.Supports(version) }
-
 // Update runs a transaction on the server's own records. It does not run the services' OnMutation hooks.
 func Update(ctx context.Context, c Cluster, subject record.Subject, fn txn.Func) error {
 	_, err := c.Update(ctx, subject, record.RequestID{}, txn.Rule(subject, fn))

@@ -12,7 +12,6 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/audit"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -188,11 +187,7 @@ func (e *Edge) writeAudit(x *Exchange, op operation, failed *Failure) error {
 	}
 	entry := e.entry(x, op, failed)
 	if !x.aboutSeveral {
-		// A node of an earlier release would show About to auditors as a part of the client's address.
 		entry.SetAbout()
-		if entry.About != "" && !e.supports(versions.Release4) {
-			entry.About = ""
-		}
 	}
 	return e.audit.Append(entry)
 }

@@ -30,7 +30,6 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/cluster/slowlog"
-	"vertebra/cluster/versions"
 )
 
 // Edge serves the requests of all services. It is safe for concurrent use and has no background goroutines.
@@ -141,8 +140,7 @@ func New(c Config) *Edge {
 	e.scheduler = c.Cluster.Scheduler()
 	e.loadGroups = make(chan struct{}, max(2, e.scheduler.Cores()))
 	e.builders = make(chan struct{}, max(2, e.scheduler.Cores()))
-	e.pager = paging.New(func(ctx context.Context) ([]byte, error) { return archive.Secret(ctx, c.Cluster, c.Random) },
-		func() bool { return e.supports(versions.Release4) })
+	e.pager = paging.New(func(ctx context.Context) ([]byte, error) { return archive.Secret(ctx, c.Cluster, c.Random) })
 	e.credentials, e.responses = newCredentialCache(), newResponseBudget(e.limits, e.metrics.responseBytes)
 	e.rates = &rates{edge: e, ledger: c.Quotas, owns: map[string]*cached[applicationLimit]{}}
 	e.rates.limits.Store(&cached[quota.Limits]{})

@@ -267,9 +267,6 @@ func (c *routeCall) Authorise(ctx context.Context) (caller access.Caller, err er
 	if err == nil {
 		err = c.on.edge.allows(c.operation, caller)
 	}
-	if err == nil && !c.on.Enabled() {
-		err = ErrNotUpgraded
-	}
 	return caller, err
 }
 

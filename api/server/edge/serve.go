@@ -20,7 +20,6 @@ import (
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit"
-	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -83,9 +82,6 @@ func (s *serviceHost) Serve(ctx context.Context, o service.Operation, handle fun
 	}
 	if unreadable != nil {
 		return refuse(unreadable)
-	}
-	if !s.Enabled() {
-		return refuse(ErrNotUpgraded)
 	}
 	resp, err := handle(ctx, c)
 	if err != nil && o.Body != nil {
@@ -263,12 +259,9 @@ func (s *serviceHost) IsOutcomeUnknown(err error) bool {
 	return errors.Is(err, cluster.ErrOutcomeUnknown)
 }
 
-// Enabled implements service.Cluster.
-func (s *serviceHost) Enabled() bool { return s.edge.supports(s.Since) }
-
 // supports reports whether every node supports a cluster version. Without a cluster, as in a restore, no node is older.
 func (e *Edge) supports(version int) bool {
-	return version == 0 || e.cluster == nil || !backend.HasOlder(e.cluster, version)
+	return e.cluster == nil || e.cluster.Supports(version)
 }
 
 // Snapshots implements service.Cluster. It returns nil for a test cluster without snapshots.
@@ -392,9 +385,15 @@ func methodsAt(path string) []string {
 // the policy does not list.
 func (e *Edge) allows(op operation, caller access.Caller) error {
 	line := e.rules[op.service].Rule(op.name)
+	if line.NoTokenReason != "" {
+		return nil
+	}
+	leftToService := line.CheckedByService && caller.Mode.Known()
+	permitted := leftToService || line.Allows(caller)
 	// A gateway or the sandbox is itself responsible for checking that a token covers the service.
 	_, strict := e.access.(access.Strict)
-	if line.NoTokenReason != "" || (line.CheckedByService && caller.Mode.Known() || line.Allows(caller)) && (!strict || line.CoversAPI(caller)) {
+	covered := !strict || line.CoversAPI(caller)
+	if permitted && covered {
 		return nil
 	}
 	return ErrNoAccess

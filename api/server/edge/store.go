@@ -173,13 +173,13 @@ func (e *Edge) runHooks(tx *txn.Tx, now time.Time) error {
 			}
 		}
 	}
-	return e.services.OnMutation(tx, now, e.supports)
+	return e.services.OnMutation(tx, now)
 }
 
-// OnMutation runs the OnMutation hooks of the services that every node supports.
-func (all Services) OnMutation(tx *txn.Tx, now time.Time, supports func(version int) bool) error {
+// OnMutation runs the OnMutation hooks of all services.
+func (all Services) OnMutation(tx *txn.Tx, now time.Time) error {
 	for i := range all {
-		if s := &all[i]; s.Hooks.OnMutation != nil && supports(s.Since) {
+		if s := &all[i]; s.Hooks.OnMutation != nil {
 			if err := s.Hooks.OnMutation(tx, now); err != nil {
 				return err
 			}

@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -88,13 +87,8 @@ func (r Registry) setOverride(ctx context.Context, _ url.Values, body io.Reader)
 	}
 	service.AdminAudit(ctx).SetTarget(change.auditTarget()...)
 	sent, reason := change.check()
-	switch {
-	case reason != "":
+	if reason != "" {
 		return nil, &service.BadOperationError{Reason: reason}
-	case backend.HasOlder(r.Cluster, versions.Release4): // an older node would still reject the writes
-		return nil, service.ErrNotUpgraded
-	case sent.Enforce != 0 && backend.HasOlder(r.Cluster, versions.Release5): // an older node would still accept them
-		return nil, service.ErrNotUpgraded
 	}
 	sent.Since = r.Cluster.Now().UTC().Truncate(time.Second)
 	key := overrideKey(sent.Application)

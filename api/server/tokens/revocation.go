@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -100,9 +99,6 @@ const maxUserBytes = 200
 // endSessions revokes all of a user's sessions. Refresh tokens stop working immediately, and access tokens after
 // twice revocationCacheAge.
 func endSessions(ctx context.Context, c backend.Cluster, user string) error {
-	if backend.HasOlder(c, versions.Release2) {
-		return fhir.GenericError(409, "conflict", "A node of an older build would let the user go on: upgrade all nodes first")
-	}
 	now := c.Now()
 	return backend.Update(ctx, c, revocationsKey.Subject, func(tx *txn.Tx) error {
 		e, _, err := endsTable.Get(tx, revocationsKey)

@@ -12,16 +12,12 @@ import (
 	"vertebra/api/server/registry"
 	"vertebra/api/server/tokens/published"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 // The control group stores the latest known roles of each healthcare worker, by issuer and user. Every exchanged ID
 // token and every role look-up updates the record, and the user's sessions adopt it at their next refresh. It expires
 // with the last session that could need it.
-//
-// The record is written only from versions.Release2 on, because an older node would mistake a token without
-// roles for a gateway's caller.
 
 // rolesTable holds the roles that an identity provider last stated for each user.
 var rolesTable = txn.Table[*access.StatedRoles]{ID: record.Sessions}
@@ -34,9 +30,6 @@ func rolesKey(issuer, user string) record.Key {
 
 // putRoles stores the newer of stated and last, which may be nil, for one session lifetime.
 func (e *Endpoint) putRoles(tx *txn.Tx, key record.Key, last *access.StatedRoles, stated access.StatedRoles, now time.Time) {
-	if backend.HasOlder(e.cluster, versions.Release2) {
-		return
-	}
 	if last != nil {
 		stated = stated.Newest(*last)
 	}

@@ -107,7 +107,7 @@ type server struct {
 func (s *server) metrics() []prometheus.Collector {
 	waiting := prometheus.GaugeOpts{Name: "vertebra_deaths_unresolved", Help: "Registrations in the work list, in the whole cluster."}
 	return []prometheus.Collector{s.events, prometheus.NewGaugeFunc(waiting, func() float64 {
-		if !s.env.Cluster.Enabled() || s.counting.Swap(true) {
+		if s.counting.Swap(true) {
 			return float64(s.waiting.Load())
 		}
 		defer s.counting.Store(false)

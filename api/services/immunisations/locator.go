@@ -30,7 +30,7 @@ func (s *server) recordKind() service.RecordKind {
 				response.Status = service.StatusNoRecords
 			}
 			return response, err
-		}}, s.available()
+		}}, nil
 	}
 	load := func(line []byte) (service.LoadSpec, error) {
 		resource, err := parse(line)
@@ -40,9 +40,6 @@ func (s *server) recordKind() service.RecordKind {
 		}
 		return service.LoadSpec{Subject: record.Subject(number), Do: func(ctx context.Context, c service.Call) (fhir.Response, error) {
 			d, err := s.validated(ctx, resource)
-			if err == nil {
-				err = s.checkUpgraded(d)
-			}
 			if err != nil {
 				return fhir.Response{}, err
 			}

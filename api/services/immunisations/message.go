@@ -21,7 +21,7 @@ var errForwardOnly = errors.New("immunisations: the message is only forwarded")
 // onPublish creates, replaces or deletes the record that a vaccinations-1 message identifies. A message that is
 // incomplete, outdated or from another supplier is only forwarded.
 func (s *server) onPublish(ctx context.Context, c service.Call, message service.PublishedMessage) error {
-	if message.Event != "vaccinations-1" || !s.env.Cluster.Enabled() {
+	if message.Event != "vaccinations-1" {
 		return nil
 	}
 	bundle := message.Bundle.Clone()

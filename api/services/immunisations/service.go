@@ -46,15 +46,6 @@ type server struct {
 	env *service.Env
 }
 
-// available returns an error until every node supports the service. The server checks that only for the service's own
-// routes.
-func (s *server) available() error {
-	if s.env.Cluster.Enabled() {
-		return nil
-	}
-	return newIssue(503, "transient", "Vaccination records are available once every node of the cluster has been upgraded")
-}
-
 func (s *server) url(id string) string {
 	return s.env.Server.BaseURL() + prefix + "/Immunization/" + id
 }
@@ -143,9 +134,6 @@ func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImm
 		}
 		if !may.allow("C", d.vaccine) {
 			return fhir.Response{}, forbiddenType()
-		}
-		if err := s.checkUpgraded(d); err != nil {
-			return fhir.Response{}, err
 		}
 		ch, err := s.begin(ctx, c, d.subject(), c.Request().ID(body))
 		if err != nil {

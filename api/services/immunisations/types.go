@@ -72,9 +72,6 @@ func readTypes(r record.Reader) (vaccineTypes, error) {
 
 // types returns all vaccine types, from data up to age old.
 func (s *server) types(ctx context.Context, age time.Duration) (all vaccineTypes, err error) {
-	if err := s.available(); err != nil {
-		return nil, err
-	}
 	err = s.env.Store.Within(age)(ctx, typesKey.Subject, func(r record.Reader) error {
 		all, err = readTypes(r)
 		return err
@@ -111,8 +108,6 @@ func (s *server) addType(ctx context.Context, _ url.Values, body io.Reader) (any
 		return nil, bad("the name of a vaccine type has 1 to 32 letters, digits, hyphens and underscores")
 	case len(diseases) == 0 || len(diseases) > maxDiseases:
 		return nil, bad("a vaccine type is against 1 to %d diseases", maxDiseases)
-	case s.available() != nil:
-		return nil, bad("vaccine types can be added once every node has been upgraded")
 	}
 	service.AdminAudit(ctx).SetTarget(name)
 	err := s.env.Store.Update(ctx, typesKey.Subject, func(tx *txn.Tx) error {

@@ -13,7 +13,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -55,14 +54,6 @@ func (d draft) subject() fhir.Number {
 		return fhir.Number(identifierOf(d.resource).name().Subject())
 	}
 	return d.person
-}
-
-// checkUpgraded rejects a record without an NHS number while the cluster has nodes that cannot handle one.
-func (s *server) checkUpgraded(d draft) error {
-	if d.person == "" && !s.env.Supports(versions.Release3) {
-		return newIssue(503, "transient", "Records without an NHS number are accepted once every node of the cluster has been upgraded")
-	}
-	return nil
 }
 
 // prepareMove makes the change of an unidentified record assign it to the patient of an NHS number.

@@ -17,7 +17,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -96,10 +95,7 @@ func (s *server) update(ctx context.Context, c service.Call, ch *ordering.Change
 	if _, same := all[named]; named != "" && !same {
 		return none, rest.Invalid("Consent.patient is not the patient in the URL")
 	}
-	under, _ := fhir.ParseNumber(path)      // load has checked it
-	if !s.env.Supports(versions.Release4) { // older nodes cannot handle an update under a merged number
-		under = patient.Number
-	}
+	under, _ := fhir.ParseNumber(path) // load has checked it
 	next.Version, next.Changed = max(version, all[under].Version)+1, s.env.Now()
 	next.Replaces = map[fhir.Number]uint64{}
 	for n, old := range all {

@@ -2,7 +2,6 @@ package newborn
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -30,15 +29,11 @@ type legacyScreening struct {
 
 // locate returns the child, and the key of the screening that the publisher's organisation has stored for the message,
 // or else a free key. A screening stays under the number for which it was first sent, even after a merge.
-//
-// upgraded means that every node finds a screening that is not stored under the name of its application.
 func (c Config) locate(
-	ctx context.Context, view people.ViewFunc, publisher access.Caller,
-	m *message, upgraded bool,
+	ctx context.Context, view people.ViewFunc, publisher access.Caller, m *message,
 ) (key record.Key, child people.Patient, err error) {
 	identity := m.identity(publisher)
 	var legacy []legacyScreening
-	var names []string
 	child, err = people.Resolve(ctx, view, publisher, m.Person, func(r record.Reader, holder people.Holder) error {
 		for rec, err := range r.Scan(record.Subject(holder.Number), screenings.ID) {
 			if err != nil {
@@ -47,8 +42,7 @@ func (c Config) locate(
 			if rec.Key.Rest == "" || rec.Key.Rest == overflowName {
 				continue
 			}
-			names = append(names, strings.Clone(rec.Key.Rest))
-			at := screenings.Key(record.Subject(holder.Number), names[len(names)-1])
+			at := screenings.Key(record.Subject(holder.Number), strings.Clone(rec.Key.Rest))
 			fields := gjson.GetManyBytes(rec.Body, "identity", "results.0.category.0.coding.0.code")
 			switch stored, event := fields[0].Str, fields[1].Str; {
 			case stored == identity, stored == carriedIdentity(identity, at.Subject):
@@ -68,9 +62,5 @@ func (c Config) locate(
 			return s.key, child, err
 		}
 	}
-	name := m.name(publisher.Application) // the only name under which an older node finds the screening
-	if upgraded || slices.Contains(names, name) {
-		name = identity
-	}
-	return screenings.Key(record.Subject(m.Person), name), child, nil
+	return screenings.Key(record.Subject(m.Person), identity), child, nil
 }

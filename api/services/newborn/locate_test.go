@@ -26,7 +26,7 @@ func TestScreeningsAreScopedToTheOrganisation(t *testing.T) {
 	colleague := access.Caller{Application: "other", Organisation: "RR8"}
 	stranger := access.Caller{Application: "shared", Organisation: "RX1"}
 
-	for _, c := range []struct{ legacy, upgraded bool }{{false, true}, {false, false}, {true, true}, {true, false}} {
+	for _, c := range []struct{ legacy bool }{{false}, {true}} {
 		shard := recordtest.New()
 		config := Config{
 			FindSender: func(context.Context, record.Subject, string, time.Time) (access.Caller, bool, error) {
@@ -35,7 +35,7 @@ func TestScreeningsAreScopedToTheOrganisation(t *testing.T) {
 		}
 		locate := func(publisher access.Caller) record.Key {
 			view := func(_ context.Context, _ record.Subject, fn func(record.Reader) error) error { return fn(shard) }
-			key, _, err := config.locate(t.Context(), view, publisher, m, c.upgraded)
+			key, _, err := config.locate(t.Context(), view, publisher, m)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -49,8 +49,8 @@ func TestScreeningsAreScopedToTheOrganisation(t *testing.T) {
 		}
 
 		key, identity, legacyKey := locate(first), m.identity(first), screenings.Key(child, m.name(first.Application))
-		if (key == legacyKey) == c.upgraded {
-			t.Errorf("%+v: the key must be the legacy one exactly while older nodes run", c)
+		if key == legacyKey {
+			t.Errorf("%+v: a new screening has the legacy key", c)
 		}
 		if c.legacy {
 			key, identity = legacyKey, ""

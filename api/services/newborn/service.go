@@ -15,7 +15,6 @@ import (
 	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -87,11 +86,11 @@ type server struct {
 // onPublish stores, replaces or withdraws the screening that a message identifies. Any other message is only forwarded.
 func (s server) onPublish(ctx context.Context, c service.Call, published service.PublishedMessage) error {
 	m, ok := readMessage(published)
-	if !ok || !s.env.Cluster.Enabled() {
+	if !ok {
 		return nil
 	}
 	store := c.Store()
-	key, child, err := s.locate(ctx, store.View, c.Caller(), m, s.env.Supports(versions.Release4))
+	key, child, err := s.locate(ctx, store.View, c.Caller(), m)
 	// The write below is rejected under a former identity, so that the publisher learns that the child's record lacks it.
 	if errors.Is(err, people.ErrCircle) || err == nil && child.Invalidated && !child.Restrictions.OfFormerIdentity() {
 		return nil

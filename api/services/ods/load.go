@@ -36,9 +36,6 @@ func (s *server) load(ctx context.Context, _ url.Values, body io.Reader) (any, e
 	if err := service.DecodeOperation(body, &rows); err != nil {
 		return nil, err
 	}
-	if !s.env.Cluster.Enabled() || slices.ContainsFunc(rows, directory.Row.IsArea) && !s.acceptsPostcodes() {
-		return nil, service.ErrNotUpgraded
-	}
 	if len(rows) > directory.MaxLoadRows {
 		return nil, &service.BadOperationError{Reason: fmt.Sprintf("more than %d rows", directory.MaxLoadRows)}
 	}

@@ -50,11 +50,8 @@ func (s *server) seedDirectory(seed service.Seed) (service.SeedFunc, error) {
 		}
 		rows = append(rows, valid...)
 	}
-	switch areas := len(areasOf(rows)); {
-	case areas > directory.MaxAreas:
+	if len(areasOf(rows)) > directory.MaxAreas {
 		return nil, &service.SeedError{Field: "seed.directory", Reason: tooManyAreas()}
-	case areas > 0 && !s.acceptsPostcodes():
-		return nil, &service.SeedError{Field: "seed.directory", Reason: "postcodes need a finalised upgrade"}
 	}
 	return func(ctx context.Context, update service.UpdateFunc) error {
 		for batch := range slices.Chunk(rows, directory.MaxLoadRows) {
@@ -91,7 +88,7 @@ func (s *server) addFixtures(tx *txn.Tx, today string) error {
 		return err
 	}
 	rows = slices.DeleteFunc(rows, func(row directory.Row) bool {
-		return !s.acceptsPostcodes() || tx.Version(directory.AreaKey(row.Area.Code)) != 0
+		return tx.Version(directory.AreaKey(row.Area.Code)) != 0
 	})
 	for _, d := range fixtures {
 		if tx.Version(directory.OrganisationKey(d.Code)) == 0 {

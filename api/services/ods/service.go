@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -53,9 +52,6 @@ func New(env *service.Env) service.Module {
 func (s *server) route(name, path string, handle func(context.Context, service.HTTPCall) error) service.Route {
 	return service.Route{Name: name, Path: path, Methods: []string{"GET"}, OpenData: true,
 		Admit: func(_ context.Context, c service.HTTPCall) (access.Caller, func(context.Context) error, error) {
-			if !s.env.Cluster.Enabled() {
-				return access.Caller{}, nil, service.ErrNotUpgraded
-			}
 			return access.Caller{}, func(ctx context.Context) error { return handle(ctx, c) }, nil
 		}}
 }
@@ -172,6 +168,3 @@ func unrouted(_, _ string, allowed []string, _ func() (access.Caller, error)) er
 	}
 	return fhir.GenericError(404, "not-found", "The paths are /organisations, /sync and /roles")
 }
-
-// acceptsPostcodes reports whether every node supports the positions of postcodes.
-func (s *server) acceptsPostcodes() bool { return s.env.Supports(versions.Release4) }

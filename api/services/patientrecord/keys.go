@@ -158,9 +158,6 @@ type listedKey struct {
 func (s keyStore) adminCalls() []service.AdminCall {
 	call := func(method string, do func(context.Context, url.Values) (keyRing, error)) service.AdminCall {
 		handle := func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
-			if !s.env.Cluster.Enabled() {
-				return nil, &service.BadOperationError{Reason: "card keys are available once every node has been upgraded"}
-			}
 			ring, err := do(ctx, query)
 			var list []listedKey
 			for _, k := range slices.Backward(ring) {

@@ -270,11 +270,9 @@ func (s *server) readVisible(ctx context.Context, c service.Call, r record.Reade
 
 // read calls found for each record of a section, if the caller may use the operation that reads such records.
 func (s *server) read(ctx context.Context, c service.Call, r record.Reader, n fhir.Number, section Section, found func(service.Text) error) error {
-	switch {
-	case !section.AccessRule.Allows(c.Caller()) || s.env.Server.Strict() && !section.AccessRule.CoversAPI(c.Caller()):
+	lacksScope := s.env.Server.Strict() && !section.AccessRule.CoversAPI(c.Caller())
+	if lacksScope || !section.AccessRule.Allows(c.Caller()) {
 		return errorCodes.Forbidden("The caller's token or role is not for these records")
-	case section.Enabled == nil || section.Enabled():
-		return section.Read(ctx, c, r, n, found)
 	}
-	return nil
+	return section.Read(ctx, c, r, n, found)
 }

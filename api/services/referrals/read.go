@@ -171,5 +171,5 @@ func (s *server) sections() []service.Section {
 			return err
 		})
 	}
-	return []service.Section{{Name: "referrals", Types: []string{referral, appointment}, Operation: "ReadReferral", Read: read, Enabled: s.env.Cluster.Enabled}}
+	return []service.Section{{Name: "referrals", Types: []string{referral, appointment}, Operation: "ReadReferral", Read: read}}
 }

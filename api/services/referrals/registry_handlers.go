@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -170,7 +169,7 @@ func (s *server) deleteEntry(ctx context.Context, in registryKind, id string) (*
 			case open:
 				return conflict("The service has open referrals or bookings. Set active to false, and delete it when they have ended")
 			}
-			if in == services && s.env.Supports(versions.Release6) {
+			if in == services {
 				note := followUpTask{Deleted: true, Of: own}
 				note.schedule(tx, registrySubject, deletionNote(own.Service), c.now.Add(deletionCheckInterval))
 			}

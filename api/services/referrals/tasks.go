@@ -22,7 +22,7 @@ type followUpTask struct {
 	Move bool `json:"move,omitempty"`
 	// Purge removes what an expired record left under its placeholder. The task's key ends in the record's id.
 	Purge bool `json:"purge,omitempty"`
-	// Deleted notes that the service Of has been deleted. It requires versions.Release6.
+	// Deleted notes that the service Of has been deleted.
 	Deleted bool `json:"deleted,omitempty"`
 }
 

@@ -18,7 +18,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -115,9 +114,6 @@ func (s *server) findPatient(ctx context.Context, c *call, t *transition) (err e
 			return nil
 		}
 	} else if t.creates() {
-		if !s.env.Supports(versions.Release3) {
-			return reject(503, "REC_SERVICE_UNAVAILABLE", "transient", "Patients without an NHS number are accepted once every node of the cluster has been upgraded")
-		}
 		if t.id, err = c.unidentifiedID(ctx); err != nil {
 			return err
 		}

@@ -124,9 +124,6 @@ func auditSystems(c service.HTTPCall, q *request) {
 }
 
 func (s *server) viewDirectory(ctx context.Context, fn func(record.Reader) error) error {
-	if !s.env.Cluster.Enabled() {
-		return service.ErrNotUpgraded
-	}
 	return s.env.Store.Within(directory.MaxAge)(ctx, directory.Subject, fn)
 }
 

@@ -34,9 +34,6 @@ func (s *server) add(ctx context.Context, _ url.Values, body io.Reader) (any, er
 	if err := prepare(list, s.CheckAddress); err != nil {
 		return nil, &service.BadOperationError{Reason: err.Error()}
 	}
-	if !s.env.Cluster.Enabled() {
-		return nil, service.ErrNotUpgraded
-	}
 	return struct{}{}, s.env.Store.Update(ctx, directory.Subject, func(tx *txn.Tx) error {
 		owner, err := s.Owner(tx, system.ASID)
 		if err != nil {

@@ -89,8 +89,6 @@ func (s *server) search(ctx context.Context, c service.HTTPCall) error {
 		return wrongMethod()
 	case !acceptsJSON(strings.Join(request.Headers()["Accept"], ",")):
 		return reject(406, "The Accept header must allow "+fhirJSON)
-	case !s.env.Cluster.Enabled():
-		return service.ErrNotUpgraded
 	}
 	q, err := parseSearch(resourceType, request.Query())
 	if err != nil {

@@ -270,6 +270,10 @@ func (r *restoreOptions) whole(ctx context.Context) error {
 	if len(found.Erasures) > 0 {
 		fmt.Fprintf(r.Stdout, "erasures to apply again before any client is served: %d\n", len(found.Erasures))
 	}
+	if r.exactly {
+		fmt.Fprintln(r.Stdout, "WARNING: --exactly does not apply the erasures of a successor: "+
+			"if another cluster has replaced this one, repeat its erasures")
+	}
 	maps.Copy(r.Set, found.Records(m))
 	if r.dryRun {
 		return r.printPlan(ctx, later)
@@ -346,7 +350,7 @@ func (r *restoreOptions) findLater(ctx context.Context, resumed *datadir.Restore
 		if len(r.Nodes) > 0 { // every replica must get the same records
 			now = r.Until()
 		}
-		later.Tables = api.Comparisons(r.Moment.Cut.Version, now)
+		later.Tables = api.Comparisons(now)
 	}
 	for _, source := range later.Sources {
 		m := source.Moment

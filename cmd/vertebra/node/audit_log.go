@@ -15,7 +15,6 @@ import (
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/sealed"
 )
@@ -57,8 +56,6 @@ func openAuditLog(ctx context.Context, node *cluster.Node, s Settings, with Deps
 	a.stop = stop
 	a.shipper = &archive.Shipper{
 		Cluster: over, Log: log, Keep: s.AuditRetention, KeepLocal: s.AuditLocal, Logger: with.Log,
-		Indexed: func() bool { return node.Writes(versions.Release2) },
-		Overlap: func() bool { return node.Writes(versions.Release4) },
 	}
 	a.work.Go(func() { a.shipper.Run(shipping) })
 	return a, nil

@@ -30,8 +30,8 @@ func Timers() map[record.Table]cluster.TimerFunc {
 	return map[record.Table]cluster.TimerFunc{record.AuditBlocks: rule}
 }
 
-// expireBlock deletes a block only if its home does not seal blocks, as in a cluster with nodes from before
-// versions.Release5. Any other expires with its volume, which heeds the cluster's period and legal holds.
+// expireBlock deletes a block only if a release before 0.5 wrote it, and its home has yet to start sealing
+// blocks. Any other expires with its volume, which heeds the cluster's period and legal holds.
 func expireBlock(tx *txn.Tx, key record.Key, now time.Time) error {
 	block, _, err := tx.Get(key)
 	if err != nil {

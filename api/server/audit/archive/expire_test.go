@@ -99,7 +99,7 @@ func TestAHoldKeepsABlockThatIsDueBeforeItIsSealed(t *testing.T) {
 		n.configure(&config)
 		k := n.started(clustertest.StartNode(t, config))
 		defer n.Close()
-		clustertest.Until(t, "the version has risen", func() bool { return n.Writes(versions.Release6) })
+		clustertest.Until(t, "the version has risen", func() bool { return n.Writes(versions.Newest) })
 		check(t, backend.Update(t.Context(), k.Cluster, homePatient(3), func(tx *txn.Tx) error {
 			people.PutHolds(tx, []people.Hold{{Reference: "Inquest 41"}})
 			return nil

@@ -12,7 +12,6 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -69,12 +68,8 @@ func homeCount(c backend.Topology, doublings uint8) int {
 	return first << doublings
 }
 
-// dueDoublings returns how often the homes can double without outnumbering the shards. It is 0 while any node would
-// query only the original homes.
+// dueDoublings returns how often the homes can double without outnumbering the shards.
 func dueDoublings(c backend.Topology) (doublings uint8) {
-	if !c.Supports(versions.Release4) {
-		return 0
-	}
 	for homes, shards := c.ShardCounts(); 2*homes <= shards; homes *= 2 {
 		doublings++
 	}

@@ -17,7 +17,6 @@ import (
 	"vertebra/cluster/backup"
 	backups "vertebra/cluster/backup/archive"
 	"vertebra/cluster/clustertest"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -89,15 +88,11 @@ func homesInUse(t *testing.T, over backend.Cluster) []record.Subject {
 	return slices.Sorted(maps.Keys(homes))
 }
 
-// Homes double only when every node can query them. All accesses are found through splits, a merge and a restore.
+// All accesses are found through splits, a merge and a restore.
 func TestHomesFollowTheShards(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		queries := func(c *cluster.Config) { c.Queries[audit.QueryBlocks] = audit.DecodeBlockSearch }
-		nodes := clustertest.StartCluster(t, 3, clustertest.OneShard, queries, func(c *cluster.Config) {
-			if c.NodeID == "n3" {
-				c.MaxVersion = versions.Release3
-			}
-		})
+		nodes := clustertest.StartCluster(t, 3, clustertest.OneShard, queries)
 		n, rounds := nodes[0], 0
 		log := apitest.OpenLog(t, unsyncedFiles{}, t.TempDir())
 		ship := func(reader *cluster.Node, wantHomes, wantShards int) {
@@ -118,10 +113,8 @@ func TestHomesFollowTheShards(t *testing.T) {
 				t.Fatalf("round %d: the homes %q are in the shards %v", rounds, homes, shards)
 			}
 		}
-		clustertest.Split(t, n, 1)
 		ship(nodes[2], 1, 1)
-		clustertest.Upgrade(t, nodes[2], n, clustertest.OneShard, queries)
-		clustertest.Until(t, "the version has risen", func() bool { return n.Writes(versions.Release4) })
+		clustertest.Split(t, n, 1)
 		ship(nodes[1], 1+2, 2)
 		clustertest.Split(t, n, 1, 2)
 		ship(nodes[1], 1+2+4, 4)
@@ -142,13 +135,13 @@ func TestInterruptedRoundKeepsItsHomes(t *testing.T) {
 	for _, added := range [][2]int{{0, 3}, {3, 9}, {9, 0}} {
 		over, dir := newFailingShards(), t.TempDir()
 		over.added, over.down[2] = added[0], true
-		s := startShipper(t, over, dir, true)
+		s := startShipper(t, over, dir)
 		if accessAll(t, s, over.Time) == nil {
 			t.Fatal("the round was not interrupted")
 		}
 		for range 2 { // the second start finds the round in a segment's header
 			clustertest.NoError(t, s.Log.Close())
-			s = startShipper(t, over, dir, true)
+			s = startShipper(t, over, dir)
 		}
 		over.added, over.down[2] = added[1], false
 		clustertest.NoError(t, accessAll(t, s, over.Time), s.Log.Close())
@@ -160,7 +153,7 @@ func TestInterruptedRoundKeepsItsHomes(t *testing.T) {
 func TestUnlistedHomesAreNotUsed(t *testing.T) {
 	over := newFailingShards()
 	over.added, over.down[0] = 3, true
-	s := startShipper(t, over, t.TempDir(), true)
+	s := startShipper(t, over, t.TempDir())
 	defer s.Log.Close()
 	_ = accessAll(t, s, over.Time) // the anchor cannot be written
 	checkAccesses(t, over, 1)
@@ -170,7 +163,7 @@ func TestUnlistedHomesAreNotUsed(t *testing.T) {
 func TestUnusedHomesAreNotSearched(t *testing.T) {
 	over, searches := newFailingShards(), 0
 	over.added = 9
-	s := startShipper(t, over, t.TempDir(), true)
+	s := startShipper(t, over, t.TempDir())
 	defer s.Log.Close()
 	clustertest.NoError(t, accessAll(t, s, over.Time.Add(-time.Hour))) // the first block of each home is late
 	checkAccesses(t, over, 1)
@@ -192,9 +185,8 @@ func TestEachHomeIndexesItsOwnBlocks(t *testing.T) {
 	const rounds = 42
 	over := newFailingShards()
 	over.shards = 1
-	s := startShipper(t, over, t.TempDir(), true)
+	s := startShipper(t, over, t.TempDir())
 	defer s.Log.Close()
-	s.Indexed = func() bool { return true }
 	for round := range rounds {
 		over.added, over.Time = round/3%2, over.Time.Add(time.Minute)
 		clustertest.NoError(t, accessAll(t, s, over.Time))

@@ -12,7 +12,6 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
@@ -113,9 +112,7 @@ func IndexStep(ctx context.Context, over backend.Cluster, home record.Subject, s
 	if s.index, err = audit.DecodePeopleIndex(rec); err != nil {
 		return nil, err
 	}
-	if over.Supports(versions.Release5) {
-		s.index.Chained = true
-	}
+	s.index.Chained = true
 	find := finder(ctx, over, home, new(audit.Query).BlockSearch)
 	sealed := func(from, to int64) (found bool, err error) {
 		err = backend.WithView(ctx, over, home, cluster.Freshness{}, func(v backend.View) error {
@@ -181,7 +178,7 @@ func (s *PendingStep) Finish(v record.Reader, now time.Time) (record.Mutation, e
 		return record.Mutation{}, err
 	}
 	m, err := s.write(v, []record.Write{write})
-	if err != nil || !s.index.Chained {
+	if err != nil {
 		return m, err
 	}
 	timers, err := txn.Run(v, s.home, func(tx *txn.Tx) error { return startTimers(tx, now) })
@@ -190,7 +187,7 @@ func (s *PendingStep) Finish(v record.Reader, now time.Time) (record.Mutation, e
 }
 
 // putBlock writes a block so that its home's index cannot miss it, unless it has been sealed already. It creates the
-// index if there is none and all nodes support it.
+// index if there is none.
 func (s *Shipper) putBlock(tx *txn.Tx, b *addressedBlock, block record.Write) error {
 	indexed, found, err := tx.Get(audit.IndexKey(tx.Subject()))
 	var header audit.IndexHeader
@@ -207,9 +204,7 @@ func (s *Shipper) putBlock(tx *txn.Tx, b *addressedBlock, block record.Write) er
 			return err
 		}
 	}
-	if header.Chained || s.Cluster.Supports(versions.Release5) {
-		block.Attributes = s.Log.ClusterKeys().SignBlock(block.Key, block.Body, end.Add(s.Keep))
-	}
+	block.Attributes = s.Log.ClusterKeys().SignBlock(block.Key, block.Body, end.Add(s.Keep))
 	writes := []record.Write{block}
 	switch {
 	case found:
@@ -222,7 +217,7 @@ func (s *Shipper) putBlock(tx *txn.Tx, b *addressedBlock, block record.Write) er
 			writes, err = audit.PrepareBlockWrite(block, record.Record{Attributes: write.Attributes})
 			writes = append(writes, write)
 		}
-	case s.Indexed != nil && s.Indexed():
+	default:
 		now := s.Cluster.Now()
 		fresh := audit.NewPeopleIndex(now)
 		var write record.Write

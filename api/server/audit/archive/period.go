@@ -13,7 +13,6 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -58,7 +57,7 @@ func (k *Keeper) period(ctx context.Context) (time.Duration, error) {
 
 // publishRetention records the node's setting in the cluster's period, unless it has done so.
 func (s *Shipper) publishRetention(ctx context.Context) error {
-	if s.published == s.Keep || !s.Cluster.Supports(versions.Release6) {
+	if s.published == s.Keep {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, shipEvery)

@@ -21,7 +21,6 @@ import (
 	"vertebra/api/server/backend"
 	backups "vertebra/cluster/backup/archive"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -228,15 +227,13 @@ type PlanChange struct {
 	Inherit bool `json:"inherit,omitempty"`
 }
 
-func (c PlanChange) validate(over backend.Topology) error {
+func (c PlanChange) validate() error {
 	reason := ""
 	switch {
 	case c.Off && c.Location != "":
 		reason = "give either a location or off"
 	case c.After != 0 && c.After < time.Hour:
 		reason = "the age at which entries move must be at least 1h"
-	case !over.Supports(versions.Release5):
-		reason = "some nodes do not support the audit archive: upgrade them first"
 	default:
 		return nil
 	}
@@ -262,7 +259,7 @@ func (a *Archive) ChangePlan(ctx context.Context, change PlanChange) (Plan, erro
 }
 
 func (a *Archive) changePlan(ctx context.Context, plan Plan, change PlanChange, id string) (Plan, error) {
-	if err := change.validate(a.Cluster); err != nil {
+	if err := change.validate(); err != nil {
 		return plan, err
 	}
 	var there []Place

@@ -87,7 +87,7 @@ func TestArchiveThroughSplitRotationAndRestore(t *testing.T) {
 		defer first.Close()
 		ship := func(n *keepingNode, total int) {
 			t.Helper()
-			clustertest.Until(t, "the version has risen", func() bool { return n.Writes(versions.Release5) })
+			clustertest.Until(t, "the version has risen", func() bool { return n.Writes(versions.Newest) })
 			s := openShipper(t, n.Load().Cluster, t.TempDir(), n.Identity().String())
 			s.Keep = 100 * day
 			check(t, accessAll(t, s, n.Now()))
@@ -231,7 +231,7 @@ func TestEveryAccessIsFoundOnceAfterFaults(t *testing.T) {
 			for _, n := range clustertest.StartCluster(t, len(ids), s.configure) {
 				s.started(n)
 			}
-			clustertest.Until(t, "the version has risen", func() bool { return s.nodes["n1"].Writes(versions.Release5) })
+			clustertest.Until(t, "the version has risen", func() bool { return s.nodes["n1"].Writes(versions.Newest) })
 			must(s.nodes["n1"].Load().ChangePlan(ctx, archive.PlanChange{Location: t.TempDir(), After: time.Hour}))
 			acknowledged, total := map[record.Subject][]string{}, 0
 			compare := func(k *keeping, person record.Subject) error {
@@ -301,7 +301,7 @@ func BenchmarkYearFromArchive(b *testing.B) {
 	n.configure(&config)
 	k := n.started(clustertest.StartNode(b, config))
 	defer n.Close()
-	clustertest.Until(b, "the version has risen", func() bool { return n.Writes(versions.Release5) })
+	clustertest.Until(b, "the version has risen", func() bool { return n.Writes(versions.Newest) })
 	s, rng := openShipper(b, k.Cluster, b.TempDir(), "n1@ab"), rand.New(rand.NewPCG(1, 2))
 	start := n.Now().Add(-360 * day).Truncate(time.Hour)
 	for i := range accesses * blocks {

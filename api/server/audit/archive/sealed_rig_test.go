@@ -65,9 +65,8 @@ func openShipper(t testing.TB, over backend.Cluster, dir, name string) *archive.
 	log, err := archive.OpenLog(t.Context(), over, options)
 	check(t, err)
 	t.Cleanup(func() { _ = log.Close() })
-	yes := func() bool { return true }
 	return &archive.Shipper{Cluster: over, Log: log, Keep: retention, KeepLocal: day,
-		Logger: slog.New(slog.DiscardHandler), Indexed: yes, Overlap: yes}
+		Logger: slog.New(slog.DiscardHandler)}
 }
 
 // export returns the results of an auditor's query.

@@ -51,11 +51,6 @@ type Shipper struct {
 	// Keep is the retention of blocks in the shards, and KeepLocal that of shipped segments on the node.
 	Keep, KeepLocal time.Duration
 	Logger          *slog.Logger
-	// Indexed reports whether all nodes support audit.PeopleIndex. If it is nil, no index is created.
-	Indexed func() bool
-	// Overlap reports whether a round may begin while an earlier one is unfinished. A release before
-	// versions.Release4 would join such rounds after a rollback, and store entries twice. If it is nil, none may.
-	Overlap func() bool
 
 	homes map[homeID]record.Subject
 	// listed is the number of doublings that the control group is known to list. After a failure to extend the list,
@@ -162,7 +157,7 @@ func (s *Shipper) addHomes(ctx context.Context) {
 func (s *Shipper) ship(ctx context.Context) error {
 	began := time.Now()
 	s.blocksShipped = 0
-	for s.loaded && ctx.Err() == nil && (len(s.unfinished) == 0 || s.Overlap != nil && s.Overlap()) {
+	for s.loaded && ctx.Err() == nil {
 		full, err := s.shipNew(ctx)
 		if err != nil {
 			return err

@@ -75,14 +75,13 @@ func (f unsyncedFiles) Create(path string) (audit.File, error) {
 }
 
 // startShipper opens the log in dir, with segments so small that rounds span several.
-func startShipper(t rapid.TB, over *failingShards, dir string, overlap bool) *archive.Shipper {
+func startShipper(t rapid.TB, over *failingShards, dir string) *archive.Shipper {
 	l, err := audit.Open(audit.Options{FS: unsyncedFiles{}, Dir: dir, Name: "n1@ab", Secret: make([]byte, audit.SecretBytes),
 		Random: rand.Reader, Now: time.Now, SegmentBytes: 2 << 10})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &archive.Shipper{Cluster: over, Log: l, Keep: time.Hour, Logger: slog.New(slog.DiscardHandler),
-		Overlap: func() bool { return overlap }}
+	return &archive.Shipper{Cluster: over, Log: l, Keep: time.Hour, Logger: slog.New(slog.DiscardHandler)}
 }
 
 // logAccesses appends an entry for each of several patients, and adds their requests and shards to logged.
@@ -102,7 +101,7 @@ func logAccesses(t rapid.TB, over *failingShards, l *audit.Log, logged map[strin
 func TestShardsAreShippedIndependently(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		over, dir, logged := newFailingShards(), filepath.Join(t.TempDir(), "audit"), map[string]cluster.ShardID{}
-		s := startShipper(rt, over, dir, true)
+		s := startShipper(rt, over, dir)
 		defer func() { _ = s.Log.Close() }()
 		ship := func(*rapid.T) {
 			for more := true; more; {
@@ -126,7 +125,7 @@ func TestShardsAreShippedIndependently(t *testing.T) {
 				if err := s.Log.Close(); err != nil {
 					rt.Fatal(err)
 				}
-				s = startShipper(rt, over, dir, true)
+				s = startShipper(rt, over, dir)
 			},
 		})
 		over.down = [4]bool{}
@@ -135,24 +134,4 @@ func TestShardsAreShippedIndependently(t *testing.T) {
 			rt.Fatalf("the round up to %d is unfinished", unfinished)
 		}
 	})
-}
-
-// A release that a node may be rolled back to understands only one unfinished round. The anchor advances regardless.
-func TestRoundsDoNotOverlapBeforeTheUpgrade(t *testing.T) {
-	over, logged := newFailingShards(), map[string]cluster.ShardID{}
-	s := startShipper(t, over, filepath.Join(t.TempDir(), "audit"), false)
-	defer s.Log.Close()
-	over.down = [4]bool{false, true, true, true}
-	for range 3 {
-		logAccesses(t, over, s.Log, logged)
-		if _, err := s.Round(t.Context()); err == nil {
-			t.Fatal("the failure is not reported")
-		}
-	}
-	if ends, err := s.Log.UnfinishedRounds(); err != nil || len(ends) != 1 {
-		t.Errorf("the unfinished rounds end at %v: %v", ends, err)
-	}
-	if anchor, _, err := archive.ReadAnchor(t.Context(), over, s.Log.Name()); err != nil || anchor.Number == 0 {
-		t.Errorf("the anchor is %+v: %v", anchor, err)
-	}
 }

@@ -11,15 +11,9 @@ import (
 
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
-	"vertebra/api/server/backend"
 	backups "vertebra/cluster/backup/archive"
 	"vertebra/storage/record"
 )
-
-// olderCluster is a cluster in which some node has an earlier release.
-type olderCluster struct{ backend.Cluster }
-
-func (olderCluster) Supports(int) bool { return false }
 
 // rewritePage replaces the second volume's page by a well-formed one with other entries.
 func rewritePage(change func([]audit.Line) []audit.Line) func(*sealedRig) {
@@ -281,22 +275,20 @@ func TestSealingKeepsTheEvidence(t *testing.T) {
 func TestEntriesThatWereNeverChained(t *testing.T) {
 	r := newSealedRig(t)
 	start := r.over.Time
-	r.shipper.Cluster, r.indexer.Cluster = olderCluster{r.over}, olderCluster{r.over}
+	r.over.Edit = func(m *record.Mutation) { // releases before 0.5 signed no block
+		for i, w := range m.Writes {
+			if w.Key.Table == record.AuditBlocks {
+				m.Writes[i].Attributes = nil
+			}
+		}
+	}
 	r.ship(4, time.Hour)
-	r.pass(day)
-	if len(r.records(record.AuditChains)) > 0 || len(r.records(record.AuditBlocks)[0].Attributes) > 0 {
-		t.Fatal("something new was written before all nodes support it")
-	}
-	if _, err := (&archive.Archive{Cluster: olderCluster{r.over}, Objects: r.Objects}).ChangePlan(
-		t.Context(), archive.PlanChange{Location: r.dir}); err == nil {
-		t.Error("an archive was accepted before all nodes support it")
-	}
+	r.over.Edit = nil
 	want := archive.Period{Entries: 12, First: start, Last: start.Add(3 * time.Hour)}
 	if got := r.report(); got.Unsigned != want || got.Unsealed != want || len(got.Findings) > 0 {
 		t.Errorf("before the upgrade: %+v", got)
 	}
-	r.indexer.Cluster = r.over // the shipper's node has not heard of the upgrade
-	r.pass(0)
+	r.pass(day)
 	r.ship(2, time.Hour)
 	r.moveAll()
 	if got := r.report(); got.Unsigned != want || got.Archived.Entries != 18 || len(got.Findings) > 0 {

@@ -13,7 +13,6 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/background"
 	backups "vertebra/cluster/backup/archive"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -38,7 +37,7 @@ type movedVolume struct {
 
 // moveAndWatch is the step of a home's moving timer.
 func (k *Keeper) moveAndWatch(ctx context.Context, home record.Subject, p *moveProgress) (more bool, err error) {
-	if more, err = k.move(ctx, home, p); more || !k.Cluster.Supports(versions.Release6) {
+	if more, err = k.move(ctx, home, p); more {
 		return more, err
 	}
 	_, _ = k.period(ctx) // for its warning

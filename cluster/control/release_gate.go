@@ -1,0 +1,90 @@
+package control
+
+import (
+	"fmt"
+	"regexp"
+	"sync/atomic"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard"
+	"vertebra/cluster/versions"
+	"vertebra/consensus/transport"
+)
+
+// releaseGate decides whether nodes of earlier releases may connect. A node that cannot connect neither votes nor leads.
+//
+// The previous release may connect only while the cluster has exactly its version. Above that version, it would misread
+// the log. Below it, the cluster may have or return to a still older release, which would misread what this build writes.
+//
+// The gate sees the stored state of the control group before any raft group starts. Only the control group's replica
+// calls observe; the other methods are safe for concurrent use.
+type releaseGate struct {
+	host     *shard.Host
+	peers    *Connections
+	fatal    *fatalError
+	supports int // Config.Knows
+
+	// version is the cluster version as the nodes have registered it, or 0 if unknown. Unlike ClusterState.Version, it
+	// can be below versions.Oldest. It never falls, even if the replica is rebuilt from an old part of the log.
+	version atomic.Int64
+}
+
+// The advice that both nodes log when the gate rejects a connection.
+const (
+	adviceUpgrade = "a node's release is too old for this cluster: install the release of the other nodes on it"
+	adviceSkipped = "a rolling upgrade must not skip a release: complete and finalise the upgrade to the previous " +
+		"release first, or stop all nodes and start them with the new one"
+)
+
+// observe updates the gate from a state in which no mutation is half applied. It ignores the history from before this
+// node joined.
+func (g *releaseGate) observe(e *ClusterState) {
+	version, isMember := e.Version, false
+	if !e.Stored || int64(version) <= g.version.Load() {
+		return
+	}
+	for _, n := range e.Nodes {
+		isMember = isMember || n.Server().String() == g.host.Server
+		registered, found := e.NodeVersions[n.ID]
+		if found && n.State != placement.Removed {
+			version = min(version, registered)
+		}
+	}
+	if !isMember || int64(version) <= g.version.Load() {
+		return
+	}
+	g.version.Store(int64(version))
+	if version > g.supports {
+		g.fatal.report(fmt.Errorf("%w: install the release of the other nodes", ErrTooOld))
+	}
+	g.enforce()
+}
+
+// enforce closes the connections that the gate no longer allows.
+func (g *releaseGate) enforce() {
+	if g.peers.connectable.Load() {
+		g.peers.Transport.CloseOutdated()
+	}
+}
+
+// beforeRelease6 matches the release that a node announces in gossip, if only that tells it from a node of 0.6.
+var beforeRelease6 = regexp.MustCompile(`^v?0\.[0-5]\.`)
+
+// lowestProtocol implements transport.Config.LowestVersion.
+func (g *releaseGate) lowestProtocol(peer transport.Peer) (lowest byte, advice string) {
+	version := int(g.version.Load())
+	advice = adviceUpgrade
+	if version < versions.Oldest {
+		advice = adviceSkipped
+	}
+	onlyOwn := version != 0 && version != versions.Oldest
+	for _, m := range g.peers.members() {
+		if m.ID == peer.Node && beforeRelease6.MatchString(m.Version) {
+			onlyOwn = true
+		}
+	}
+	if onlyOwn {
+		return versions.Protocol(g.supports), advice
+	}
+	return versions.Protocol(versions.Oldest), advice
+}
