@@ -48,8 +48,8 @@ type Change struct {
 // number is the state of one of the patient's NHS numbers.
 type number struct {
 	order
-	name, into fhir.Number
-	version    uint64
+	name    fhir.Number
+	version uint64
 }
 
 // Run calls attempt until it does not return ErrRestart, and then finishes the steps of its change.
@@ -90,7 +90,7 @@ func (ch *Change) Visit(visit func(record.Reader, people.Holder) error) func(rec
 		return visit
 	}
 	return func(r record.Reader, h people.Holder) (err error) {
-		n := number{name: h.Number, into: h.Into}
+		n := number{name: h.Number}
 		if n.order, n.version, err = orders.Get(r, Key(h.Number)); err != nil {
 			return err
 		}
@@ -112,35 +112,74 @@ func (ch *Change) find(name fhir.Number) number {
 // Claim returns nil if the change may be decided under a number. Otherwise it prepares that and returns ErrRestart. A
 // change under a number that the attempt has not read is not ordered.
 func (ch *Change) Claim(ctx context.Context, under fhir.Number) error {
+	verdict, numbers := ch.judgeClaim(under)
+	var err error
+	switch verdict {
+	case claimUnordered:
+		return nil
+	case claimAccepted:
+		ch.decider = ch.find(under)
+		return nil
+	case claimYields:
+		ch.known = number{}
+	case claimFinishes:
+		ch.prepared = true
+		err = ch.runner.finish(ctx, numbers[0])
+	case claimPrepares:
+		ch.known, ch.prepared = ch.find(under), true
+		err = service.Parallel(ctx, len(numbers), maxConcurrent, func(ctx context.Context, i int) error {
+			_, err := ch.runner.setDecider(ctx, numbers[i], under)
+			return err
+		})
+	}
+	if err != nil {
+		return err
+	}
+	return ErrRestart
+}
+
+// claimVerdict says what Claim must do.
+type claimVerdict int
+
+const (
+	// claimUnordered means that the attempt has not read the number.
+	claimUnordered claimVerdict = iota
+	// claimAccepted means that the change may be decided.
+	claimAccepted
+	// claimYields means that a competing change has taken a number since the last attempt, and should commit first.
+	claimYields
+	// claimFinishes means that the steps under a number must be applied first.
+	claimFinishes
+	// claimPrepares means that some numbers, or none, must name the decider, and that all must then be read again.
+	claimPrepares
+)
+
+// judgeClaim returns the verdict on a claim, and the numbers that Claim must update for it. It is pure.
+func (ch *Change) judgeClaim(under fhir.Number) (claimVerdict, []fhir.Number) {
 	own := ch.find(under)
 	if own.name == "" {
-		return nil
+		return claimUnordered, nil
 	}
+	merged := len(ch.numbers) > 1
 	var unclaimed []fhir.Number
 	for _, n := range ch.numbers {
 		if len(n.Steps) > 0 {
-			ch.prepared = true
-			return cmp.Or(ch.runner.finish(ctx, n.name), ErrRestart)
+			return claimFinishes, []fhir.Number{n.name}
 		}
-		if n.Decider != under && len(ch.numbers) > 1 {
+		if merged && n.Decider != under {
 			unclaimed = append(unclaimed, n.name)
 		}
 	}
-	readFirst := ch.numbers[0].name == under || ch.known.name == under && ch.known.version == own.version
+	claimedBefore := ch.known.name == under
+	unchanged := claimedBefore && ch.known.version == own.version
+	readFirst := ch.numbers[0].name == under || unchanged
 	switch {
 	case unclaimed == nil && readFirst:
-		ch.decider = own
-		return nil
-	case unclaimed != nil && ch.known.name == under: // let the competing change commit first
-		ch.known = number{}
-		return ErrRestart
+		return claimAccepted, nil
+	case unclaimed != nil && claimedBefore:
+		return claimYields, nil
 	}
-	ch.known, ch.prepared = own, true
-	err := service.Parallel(ctx, len(unclaimed), maxConcurrent, func(ctx context.Context, i int) error {
-		_, err := ch.runner.setDecider(ctx, unclaimed[i], under)
-		return err
-	})
-	return cmp.Or(err, ErrRestart)
+	return claimPrepares, unclaimed
 }
 
 // Decide runs fn in the transaction that decides the change, and stores the steps. It returns ErrRestart if another change
@@ -157,8 +196,11 @@ func (ch *Change) Decide(tx *txn.Tx, fn txn.Func) error {
 		ch.known = number{}
 		return ErrRestart
 	}
-	if err := fn(tx); err != nil || len(ch.Steps) == 0 {
+	if err := fn(tx); err != nil {
 		return err
+	}
+	if len(ch.Steps) == 0 {
+		return nil
 	}
 	next := ch.decider.order
 	applied := map[fhir.Number]uint64{}
