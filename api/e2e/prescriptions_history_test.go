@@ -36,10 +36,15 @@ func newPrescriptionModel(t *testing.T, seed uint64, outcomes map[string]int) *p
 	r.put(t, patientWithLocation(prescribed, "U", "Twitchett"))
 	issues := 1 + rng.IntN(5)
 	outcomes["histories"]++
-	return &prescriptionModel{
+	m := &prescriptionModel{
 		t: t, rng: rng, rig: r, handler: r.handler(t), london: london, outcomes: outcomes,
 		issues: make([]modelIssue, issues), items: [2]modelItem{{issues: issues}, {issues: 1 + rng.IntN(issues)}},
 	}
+	for k := range m.items {
+		m.items[k].reason = []string{"0001", "0002", "0008", "0009"}[rng.IntN(4)]
+	}
+	m.nominate()
+	return m
 }
 
 // step takes one random action. The weights favour those that the state allows.
@@ -65,6 +70,7 @@ func (m *prescriptionModel) step() {
 	add(m.release, 3, issue.release == "", 8)
 	add(m.moveClock, 3, !held, 3)
 	add(m.retry, 0, m.retries != nil, 2)
+	add(m.nominate, 2, false, 0)
 	add(m.report, 1, false, 0)
 	add(func() { m.notify(place, false) }, 0, issue.release != "", 4)
 	add(func() { m.notify(place, false) }, 0, held, 6)
@@ -81,11 +87,16 @@ func (m *prescriptionModel) newID() string {
 	return fmt.Sprintf("%08x-0000-4000-8000-%012x", m.rng.Uint32(), m.rng.Uint32())
 }
 
-func (m *prescriptionModel) request(persona, method, path, body, requestID string) (int, gjson.Result) {
+func (m *prescriptionModel) request(persona, method, path, body, requestID string, headers ...string) (int, gjson.Result) {
 	r, w := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
 	r.Header.Set("Authorization", "Bearer "+persona)
 	r.Header.Set("Content-Type", "application/fhir+json")
 	r.Header.Set("X-Request-ID", requestID)
+	r.Header.Set("nhsd-organization-uuid", "A83008")
+	r.Header.Set("nhsd-session-jobrole", "R8000")
+	for pair := range slices.Chunk(headers, 2) {
+		r.Header.Set(pair[0], pair[1])
+	}
 	m.handler.ServeHTTP(w, r)
 	return w.Code, gjson.Parse(w.Body.String())
 }
@@ -150,11 +161,15 @@ func (m *prescriptionModel) moveClock() {
 	if to.After(now) {
 		m.rig.cluster.Time = to.UTC()
 	}
+	m.runTimers(m.rng.IntN(4))
+}
+
+func (m *prescriptionModel) runTimers(count int) {
 	key := record.Key{Subject: prescribed, Table: record.Prescriptions, Rest: prescriptions.ID("E725A8-A83008-E4287S").Key()}
 	timer := func(r record.Reader) (record.Mutation, error) {
 		return service.Timer(prescriptions.Due).Rule(r, key, m.now())
 	}
-	for range m.rng.IntN(4) {
+	for range count {
 		_, err := m.rig.cluster.Update(m.t.Context(), key.Subject, record.RequestID{}, timer)
 		m.require(err == nil, "timer: %v", err)
 	}
@@ -189,15 +204,54 @@ func (m *prescriptionModel) order() {
 	}
 	response, ok := m.send("order", fmt.Sprintf("%+v until %s", m.items, end), "user:prescriber", eps+"/$process-message", body)
 	m.require(ok, "%s", response.Raw)
-	m.written = m.now()
+	m.written, m.nominated = m.now(), orderedPharmacy
 	if days >= 0 {
 		m.validUntil = until
 	}
 }
 
+// nominate changes or removes the patient's pharmacy. The model does not know if a prescription is finished, so it
+// leaves the choice alone unless the current issue is open.
+func (m *prescriptionModel) nominate() {
+	status := m.task().Get("businessStatus.coding.0.code").Str
+	open := status != "" && status <= "0003"
+	if !open && !m.written.IsZero() {
+		return
+	}
+	next := modelPharmacies[m.rng.IntN(2)]
+	patient := m.get(pds + "/Patient/" + prescribed)
+	at := slices.IndexFunc(patient.Get("extension.#.url").Array(), func(url gjson.Result) bool {
+		return strings.HasSuffix(url.Str, "NominatedPharmacy")
+	})
+	patch := fmt.Sprintf(`{"op":"replace","path":"/extension/%d","value":%s}`, at, nominationOf(next))
+	switch {
+	case at < 0:
+		patch = `{"op":"add","path":"/extension/-","value":` + nominationOf(next) + `}`
+	case next == m.choice:
+		next = ""
+		patch = fmt.Sprintf(`{"op":"test","path":"/extension/%d/url","value":%s},{"op":"remove","path":"/extension/%[1]d"}`,
+			at, gjson.Get(nominationOf(""), "url").Raw)
+	}
+	code, response := m.request("user:clinician", "PATCH", pds+"/Patient/"+prescribed, `{"patches":[`+patch+`]}`, m.newID(),
+		"Content-Type", "application/json-patch+json", "If-Match", `W/"`+patient.Get("meta.versionId").Str+`"`)
+	m.require(code == http.StatusOK, "%s", response.Raw)
+	m.story = append(m.story, "nomination of "+cmp.Or(next, "none"))
+	follows := m.nominated == m.choice || m.nominated == ""
+	if open && follows {
+		m.nominated, m.moved = next, true
+	}
+	m.choice = next
+}
+
+// sentBy returns a message as that of a pharmacy, if one is given.
+func sentBy(pharmacy, body string) string {
+	return strings.ReplaceAll(body, orderedPharmacy, cmp.Or(pharmacy, orderedPharmacy))
+}
+
 func (m *prescriptionModel) cancel() {
 	k := m.rng.IntN(len(m.items))
 	body := withJSON(m.message("cancel", m.newID(), ""),
+		"entry.1.resource.statusReason.coding.0.code", strconv.Quote(m.items[k].reason),
 		"entry.1.resource.identifier.0.value", fmt.Sprintf(`"11111111-1111-4111-8111-00000000000%d"`, 3+k))
 	response, _ := m.send("cancellation", fmt.Sprint("of item ", k), "user:prescriber", eps+"/$process-message", body)
 	request := response.Get(`entry.#(resource.resourceType=="MedicationRequest").resource`)
@@ -211,12 +265,16 @@ func (m *prescriptionModel) cancel() {
 }
 
 func (m *prescriptionModel) release() {
-	kind, body := "release", m.message("release", m.newID(), "")
-	ready := m.task().Get("businessStatus.coding.0.code").Str == "0001"
-	if m.rng.IntN(4) == 0 {
-		kind, body, ready = "nominated release", withJSON(body, "parameter.0", ""), ready && !m.everReleased
+	pharmacy, byID := modelPharmacies[m.rng.IntN(2)], m.rng.IntN(3) > 0
+	kind, body := "release", sentBy(pharmacy, m.message("release", m.newID(), ""))
+	status := m.task().Get("businessStatus.coding.0.code").Str
+	ready := status == "0001" || status == "0000"
+	if !byID {
+		kind, body = "nominated release", withJSON(body, "parameter.0", "")
+		ready = status == "0001" && pharmacy == m.nominated
+		m.runTimers(len(m.issues) + 1)
 	}
-	response, ok := m.send(kind, "", "user:dispenser", eps+"/Task/$release", body)
+	response, ok := m.send(kind, "by "+pharmacy, "user:dispenser", eps+"/Task/$release", body)
 	m.require(ok || !ready, "a prescription that is to be dispensed is not released")
 	if !ok {
 		return
@@ -224,10 +282,19 @@ func (m *prescriptionModel) release() {
 	order := response.Get("parameter.0.resource.entry.0.resource")
 	requests := order.Get(`entry.#(resource.resourceType=="MedicationRequest")#.resource`)
 	place := int(requests.Get("0.basedOn.0.extension.0.extension.1.valueInteger").Int())
-	m.require(m.issues[place].release == "" && m.isDue(place) && !m.hasExpired(place), "issue %d is released", place+1)
-	m.everReleased, m.issues[place] = true, modelIssue{release: response.Get("id").Str}
+	m.require(m.issues[place].release == "" && !m.hasExpired(place), "issue %d is released", place+1)
+	m.require(byID || ready, "%s downloads issue %d, which is nominated to %q", pharmacy, place+1, m.nominated)
+	if status == "0000" {
+		m.outcomes["early release"]++
+	}
+	if !byID && m.moved {
+		m.outcomes["download after a move"]++
+	}
+	m.everReleased, m.issues[place] = true, modelIssue{release: response.Get("id").Str, pharmacy: pharmacy}
 	for k, item := range m.items {
-		status := requests.Get(fmt.Sprintf(`%d.extension.#(url%%"*DispensingInformation").extension.0.valueCoding.code`, k)).Str
+		parts := requests.Get(fmt.Sprintf(`%d.extension.#(url%%"*DispensingInformation").extension`, k))
+		status, previous := parts.Get("0.valueCoding.code").Str, parts.Get(`#(url=="dateLastDispensed").valueDateTime`)
+		m.require(previous.Time().Equal(lastSupply(k, m.issues[:place]...)), "item %d was last supplied %q", k, previous.Str)
 		m.require(status != "0008" || !item.marked && place < item.issues, "item %d is released in issue %d", k, place+1)
 		m.require(status == "0008" || item.disputed || place >= item.issues, "item %d is released as %q", k, status)
 		m.issues[place].released[k] = status
@@ -238,7 +305,7 @@ func (m *prescriptionModel) release() {
 func (m *prescriptionModel) notify(place int, amends bool) {
 	issue := &m.issues[place]
 	n, kind, position := modelNotification{id: m.newID(), at: m.now()}, "notification", len(issue.notifications)
-	body := m.message("erd-dispense", n.id, issue.release)
+	body := sentBy(issue.pharmacy, m.message("erd-dispense", n.id, issue.release))
 	if amends {
 		kind, position = "amendment", position-1
 		body = withJSON(body, "entry.0.resource.extension", replacementOf(issue.notifications[position].id))
@@ -266,7 +333,8 @@ func (m *prescriptionModel) notify(place int, amends bool) {
 		}
 	}
 	body = m.withLines(body, place, n.statuses, quantities)
-	detail := fmt.Sprint("of issue ", place+1, n.statuses, quantities)
+	body = m.withProducts(body, &n)
+	detail := fmt.Sprint("of issue ", place+1, n.products, n.statuses, quantities)
 	if _, ok := m.send(kind, detail, "user:dispenser", eps+"/$process-message", body); ok {
 		m.require(!improper, "a cancelled or expired item is dispensed")
 		issue.notifications = append(issue.notifications[:position], n)
@@ -274,6 +342,26 @@ func (m *prescriptionModel) notify(place int, amends bool) {
 			m.outcomes["instalment"]++
 		}
 	}
+}
+
+// withProducts makes up each supply from one or two packs, of the ordered medicine or its substitute.
+func (m *prescriptionModel) withProducts(body string, n *modelNotification) string {
+	for k, total := range n.supplied {
+		if total == 0 {
+			continue
+		}
+		codes := []string{modelMedicines[k], modelSubstitutes[k]}
+		code, rest := codes[m.rng.IntN(2)], m.rng.IntN(2)*m.rng.IntN(total)
+		n.products[k] = map[string]int{code: total - rest}
+		body = withProduct(body, k+1, code, total-rest)
+		if rest > 0 {
+			code = codes[m.rng.IntN(2)]
+			n.products[k][code] += rest
+			body = withAnotherPack(body, k+1, code, rest)
+		}
+		m.outcomes["two products"] += len(n.products[k]) - 1
+	}
+	return body
 }
 
 // withLines sets the issue, the statuses and the quantities of a notification.
@@ -311,6 +399,7 @@ func (m *prescriptionModel) giveBack(place int) {
 	issue := &m.issues[place]
 	body := withJSON(m.message("return", m.newID(), cmp.Or(issue.release, m.newID())),
 		"extension", repeatInformation("numberOfRepeatsIssued", place))
+	body = sentBy(issue.pharmacy, body)
 	if _, ok := m.send("return", fmt.Sprint("of issue ", place+1), "user:dispenser", eps+"/Task", body); !ok {
 		return
 	}
@@ -321,13 +410,16 @@ func (m *prescriptionModel) giveBack(place int) {
 			m.outcomes["return of a cancelled item"]++
 		}
 	}
-	*issue = modelIssue{}
+	if !m.moved || m.nominated == issue.pharmacy {
+		m.nominated = ""
+	}
+	*issue = modelIssue{returned: true}
 }
 
 // claim claims for any dispensed issue, or amends an earlier claim.
 func (m *prescriptionModel) claim(place int) {
 	kind, id := "claim", m.newID()
-	body := m.message("claim", id, "")
+	body := sentBy(m.issues[place].pharmacy, m.message("claim", id, ""))
 	if earlier := m.issues[place].claim; earlier != "" {
 		kind, body = "amended claim", withJSON(body, "extension", replacementOf(earlier))
 	}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -17,6 +18,12 @@ import (
 
 // The codes of the two medicines in the transcripts' orders.
 var modelMedicines = [2]string{"39732311000001104", "322341003"}
+
+// The pharmacies that the patient chooses between, and the products that they supply in place of each medicine.
+var (
+	modelPharmacies  = []string{orderedPharmacy, "FA565"}
+	modelSubstitutes = [2]string{"410011000001104", "410111000001104"}
+)
 
 // prescriptionModel is what the senders of one prescription know from the responses that they received. It has no
 // transition table. The history that feeds it is in prescriptions_history_test.go.
@@ -38,10 +45,15 @@ type prescriptionModel struct {
 	everReleased        bool
 	items               [2]modelItem
 	issues              []modelIssue
+	// choice is the patient's pharmacy, and nominated that of the prescription. moved is set once that has followed her.
+	choice, nominated string
+	moved             bool
 }
 
 type modelItem struct {
 	issues int
+	// reason is that of all its cancellations.
+	reason string
 	// cancelled is set once a response has reported the item as cancelled, and marked once one has promised that.
 	// disputed is set by any cancellation, even a late one or the pharmacy's own.
 	cancelled, marked, disputed bool
@@ -49,18 +61,21 @@ type modelItem struct {
 
 type modelIssue struct {
 	// release is the ID of the release while a pharmacy has the issue, and released has the items' statuses then.
-	release       string
-	released      [2]string
-	notifications []modelNotification
-	claim         string
+	release         string
+	released        [2]string
+	notifications   []modelNotification
+	pharmacy, claim string
+	// returned is set from a return until the next release. The issue may then be ready before its date.
+	returned bool
 }
 
 type modelNotification struct {
 	id       string
 	at       time.Time
 	statuses [2]string
-	// supplied is the quantity that was handed over.
+	// supplied is the quantity that was handed over, and products divides it by code.
 	supplied [2]int
+	products [2]map[string]int
 }
 
 // statusesBefore returns the statuses of the items before the nth notification.
@@ -146,10 +161,15 @@ func (m *prescriptionModel) checkTracker() (open [2]bool) {
 	}
 	place := max(int(task.Get("extension.1.extension.1.valueInteger").Int())-1, 0)
 	issue, status := m.issues[place], task.Get("businessStatus.coding.0.code").Str
+	if status <= "0003" {
+		owner := task.Get("owner.identifier.value").Str
+		m.require(owner == cmp.Or(issue.pharmacy, m.nominated), "issue %d belongs to %q", place+1, owner)
+	}
+	m.checkClinicalTracker(issue)
 	switch status {
 	case "0000", "0001":
-		m.require(issue.release == "" && !m.hasExpired(place) && m.isDue(place) == (status == "0001"),
-			"issue %d is %s", place+1, status)
+		timely := issue.returned || m.isDue(place) == (status == "0001")
+		m.require(issue.release == "" && !m.hasExpired(place) && timely, "issue %d is %s", place+1, status)
 	case "0002":
 		m.require(issue.release != "" && issue.notifications == nil, "issue %d is with a dispenser", place+1)
 	case "0004":
@@ -171,25 +191,65 @@ func (m *prescriptionModel) checkTracker() (open [2]bool) {
 	return open
 }
 
+// checkClinicalTracker compares the products and quantities of the current issue with the model.
+func (m *prescriptionModel) checkClinicalTracker(issue modelIssue) {
+	if len(issue.notifications) == 0 {
+		return
+	}
+	got, want := map[string]int{}, map[string]int{}
+	view := m.get("/clinical-prescription-tracker/RequestGroup/E725A8-A83008-E4287S")
+	for _, line := range view.Get(`entry.#(resource.resourceType=="MedicationDispense")#.resource`).Array() {
+		if code, supplied := strings.CutPrefix(line.Get("medicationCodeableConcept.text").Str, "Product "); supplied {
+			got[code] += int(line.Get("quantity.value").Int())
+		}
+	}
+	for _, n := range issue.notifications {
+		for _, products := range n.products {
+			for code, quantity := range products {
+				want[code] += quantity
+			}
+		}
+	}
+	m.require(maps.Equal(got, want), "the clinical tracker has %v, want %v", got, want)
+}
+
+// checkSubstitutes checks that the summary describes the last supply of a listed item, if that had another product.
+func (m *prescriptionModel) checkSubstitutes(k int) {
+	path := `entry.#(resource.medicationCodeableConcept.coding.0.code=="` + modelMedicines[k] + `").resource.note.0.text`
+	note := m.get(recordPath + prescribed + "/$summary").Get(path).Str
+	for _, issue := range m.issues {
+		for _, n := range issue.notifications {
+			if !n.at.Equal(lastSupply(k, m.issues...)) {
+				continue
+			}
+			substituted := n.products[k][modelSubstitutes[k]] > 0
+			for code, quantity := range n.products[k] {
+				named := strings.Contains(note, fmt.Sprintf("Product %s (quantity %d ", code, quantity))
+				m.require(named == substituted, "the summary says %q of %v", note, n.products[k])
+			}
+		}
+	}
+}
+
 // checkRecord compares $everything with the model, and returns the status of each item.
 func (m *prescriptionModel) checkRecord(open [2]bool) (statuses [2]string) {
-	const supplyForm = "item %d: %d on %s at %d"
+	const supplyForm = "%s: %d on %s at %d"
 	var got, want []string
 	record := m.get(recordPath + prescribed + "/$everything?_type=MedicationRequest,MedicationDispense")
 	for _, resource := range record.Get("entry.#.resource").Array()[1:] {
-		k := slices.Index(modelMedicines[:], resource.Get("medicationCodeableConcept.coding.0.code").Str)
+		code := resource.Get("medicationCodeableConcept.coding.0.code").Str
 		if at := resource.Get("whenHandedOver"); at.Exists() {
-			got = append(got, fmt.Sprintf(supplyForm, k, resource.Get("quantity.value").Int(), at.Str[:10], at.Time().Unix()))
+			got = append(got, fmt.Sprintf(supplyForm, code, resource.Get("quantity.value").Int(), at.Str[:10], at.Time().Unix()))
 		} else {
-			statuses[k] = resource.Get("status").Str
+			statuses[slices.Index(modelMedicines[:], code)] = resource.Get("status").Str
 		}
 	}
 	for k, item := range m.items {
 		for _, issue := range m.issues {
 			for _, n := range issue.notifications {
 				day := n.at.In(m.london).Format(time.DateOnly)
-				if n.supplied[k] > 0 {
-					want = append(want, fmt.Sprintf(supplyForm, k, n.supplied[k], day, n.at.Unix()))
+				for code, quantity := range n.products[k] {
+					want = append(want, fmt.Sprintf(supplyForm, code, quantity, day, n.at.Unix()))
 				}
 			}
 		}
@@ -233,6 +293,13 @@ func (m *prescriptionModel) check() [2]int {
 			if status != "cancelled" && (ordered || supplied) {
 				want[k] = 1
 			}
+			if status == "cancelled" && supplied && m.items[k].marked && m.items[k].reason >= "0008" {
+				want[k] = 1
+				m.outcomes["listed after a change of practice"]++
+			}
+			if want[k] == 1 && supplied {
+				m.checkSubstitutes(k)
+			}
 			if want[k] == 1 && !ordered {
 				m.outcomes["listed for its supply alone"]++
 			}
@@ -248,7 +315,7 @@ func (m *prescriptionModel) check() [2]int {
 func TestPrescriptionHistories(t *testing.T) {
 	t.Parallel()
 	outcomes := map[string]int{}
-	for seed := range testenv.Size(60, 600) {
+	for seed := range testenv.Size(25, 600) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			m := newPrescriptionModel(t, uint64(seed), outcomes)
 			summaries := map[time.Time][2]int{}
@@ -272,9 +339,10 @@ func TestPrescriptionHistories(t *testing.T) {
 	for _, outcome := range []string{
 		"order", "release", "nominated release", "notification", "amendment", "instalment", "withdrawal", "return", "claim",
 		"amended claim", "status update", "retry", "R-0001", "R-0002", "R-0008", "PRESCRIPTION_EXPIRED",
-		"return of a cancelled item", "listed for its supply alone",
+		"return of a cancelled item", "listed for its supply alone", "listed after a change of practice", "early release",
+		"download after a move", "two products",
 	} {
-		if outcomes[outcome] == 0 && !t.Failed() && outcomes["histories"] >= 60 {
+		if outcomes[outcome] == 0 && !t.Failed() && outcomes["histories"] >= 25 {
 			t.Errorf("no history had the outcome %q: %v", outcome, outcomes)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/carry"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 )
 
@@ -25,6 +26,9 @@ type LifeEvents struct {
 	// EndAtDeath implements DeathEnds. For the number under which the death is recorded, it first runs in the
 	// transaction that records the death.
 	EndAtDeath EndFunc
+	// If set, Renominate makes the records follow a change of the patient's nominated dispensers. It runs like
+	// EndAtDeath. Changes first arrive in order, but any of them may be repeated later.
+	Renominate func(tx *txn.Tx, change people.NominationChange, now time.Time) (more bool, err error)
 	// Carry implements NewIdentityCarries. It copies the records under one former number to c.To, and leaves a copy that
 	// exists unchanged. It must pass every original to c even then, so that what was withheld is listed for review. The
 	// former number accepts no more writes by then.

@@ -33,7 +33,7 @@ var parameters = map[string]map[string]parameter{
 	"DocumentReference":  {"type": token("type"), "custodian": organisation("custodian")},
 	"Immunization":       {"target-disease": token("protocolApplied.#.targetDisease"), "date": date("occurrenceDateTime"), "vaccine-type": kind, "vaccine-code": token("vaccineCode")},
 	"MedicationRequest":  {"status": oneOf("status"), "authoredon": date("authoredOn"), "code": token("medicationCodeableConcept")},
-	"MedicationDispense": {"whenhandedover": date("whenHandedOver"), "code": token("medicationCodeableConcept")},
+	"MedicationDispense": {"whenhandedover": date("whenHandedOver"), "code": suppliedOrOrdered},
 	"ServiceRequest":     {"status": oneOf("status"), "authored": date("authoredOn")},
 	"Appointment":        {"status": oneOf("status"), "date": date("start")},
 	"Communication":      {"category": token("category"), "sent": date("sent")},
@@ -218,6 +218,18 @@ func token(paths ...string) parameter {
 			})
 		}
 	}
+}
+
+// suppliedOrOrdered is like token, for the product of a MedicationDispense or the one that was ordered, which is its Kind.
+func suppliedOrOrdered(value string) predicate {
+	supplied := token("medicationCodeableConcept")(value)
+	system, code, both := params.Token(value)
+	code = strings.TrimSpace(code)
+	otherSystem := both && strings.TrimSpace(system) != "http://snomed.info/sct"
+	if code == "" || otherSystem {
+		return supplied
+	}
+	return func(r service.Resource, now time.Time) bool { return r.Kind == code || supplied(r, now) }
 }
 
 // organisation compares references with an ODS code, optionally prefixed by its system or "Organization/".

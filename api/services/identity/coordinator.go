@@ -44,6 +44,8 @@ type followUp struct {
 	// If set, UnmergedFrom is the number that the task's number was merged into, from MergedAt until this write.
 	UnmergedFrom fhir.Number `json:"unmergedFrom,omitempty"`
 	MergedAt     int64       `json:"mergedAt,omitempty"`
+	// If set, Nominations lists the changes of nomination that may not have reached all records, oldest first.
+	Nominations []people.NominationChange `json:"nominations,omitempty"`
 }
 
 var followUps = txn.Table[followUp]{ID: record.IdentityOperations}
@@ -124,6 +126,11 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 	moved := was.Status != is.Status
 	death := people.DeathOf(patient.Body)
 	died := death.Dead && (moved || death != people.DeathOf(old.Body))
+	if old.Version != 0 && is.Status.State == people.Live && !death.Dead {
+		if err := s.onNomination(tx, old, patient, now); err != nil {
+			return err
+		}
+	}
 	more := died
 	if died && patient.Key.Subject == tx.Subject() {
 		if more, err = s.endAtDeath(tx, now); err != nil {
@@ -240,6 +247,8 @@ func (s *server) follow(ctx context.Context, store service.Store, key record.Key
 	switch {
 	case err != nil || written == 0:
 		return err
+	case len(f.Nominations) > 0:
+		return s.afterNominations(ctx, store, n, f.Nominations)
 	case f.UnmergedFrom == "":
 		return errors.Join(s.afterDeath(ctx, store, n, f.OwnDeath), spreadHolds(ctx, store, n))
 	}

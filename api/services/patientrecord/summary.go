@@ -48,8 +48,8 @@ type document struct {
 	sources map[string][]*fhir.Value
 	// gpSummaries has the content of each source that is a GP summary.
 	gpSummaries map[*fhir.Value]*gpSummary
-	// supplied has the references to the prescribed items that were handed over recently.
-	supplied map[string]bool
+	// supplied has the MedicationDispenses of the last supply of each item that was handed over recently, by reference.
+	supplied map[string][]*fhir.Value
 }
 
 // buildSummary returns the document Bundle for a record.

@@ -4,15 +4,17 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
+	"vertebra/api/framework/people"
 )
 
 const (
 	absentSystem = "http://hl7.org/fhir/uv/ips/CodeSystem/absent-unknown-uv-ips"
 	hl7Systems   = "http://terminology.hl7.org/CodeSystem/"
-	// supplyType gives no entries of its own, but decides which prescribed items are listed.
+	// supplyType gives no entries of its own, but decides which prescribed items are listed, and adds their notes.
 	supplyType = "MedicationDispense"
 )
 
@@ -62,9 +64,12 @@ var sections = []section{
 }
 
 // addMedicine adds a MedicationStatement. ordered and dosage may be nil.
-func (d *document) addMedicine(medicine, ordered, dosage *fhir.Value) *fhir.Value {
+func (d *document) addMedicine(medicine, ordered, dosage *fhir.Value, notes ...*fhir.Value) *fhir.Value {
 	statement := fhir.Object("status", "unknown", "medicationCodeableConcept", medicine, "subject", d.patient,
 		"effectiveDateTime", ordered, "dosage", dosage)
+	if len(notes) > 0 {
+		statement.Set("note", fhir.NewArray(notes...))
+	}
 	if ordered == nil {
 		statement.Set("_effectiveDateTime", unknown())
 	}
@@ -79,38 +84,79 @@ func (d *document) isRecent(dateTime string) bool {
 	return !calendar.HasEnded(dateTime, calendar.AddMonths(d.asOf, -medicineMonths))
 }
 
-// recentlySupplied returns the references to the items that were handed over in the last medicineMonths.
-func (d *document) recentlySupplied() map[string]bool {
-	supplied := map[string]bool{}
+// recentlySupplied returns the value of document.supplied.
+func (d *document) recentlySupplied() map[string][]*fhir.Value {
+	supplied, latest := map[string][]*fhir.Value{}, map[string]time.Time{}
 	for _, dispense := range d.sources[supplyType] {
-		if d.isRecent(dispense.Get("whenHandedOver").Str()) {
-			supplied[dispense.Get("authorizingPrescription").At(0).Get("reference").Str()] = true
+		when := dispense.Get("whenHandedOver").Str()
+		request := dispense.Get("authorizingPrescription").At(0).Get("reference").Str()
+		at, _ := calendar.Parse(when)
+		switch {
+		case !d.isRecent(when):
+		case at.Start.After(latest[request]):
+			supplied[request], latest[request] = []*fhir.Value{dispense}, at.Start
+		case at.Start.Equal(latest[request]):
+			supplied[request] = append(supplied[request], dispense)
 		}
 	}
 	return supplied
 }
 
-// prescribedItems lists an item that is not cancelled, if it was handed over recently, or if it was ordered recently
-// and is not stopped. The status "stopped" means expired or not dispensed.
+// isInUse reports whether the summary lists an item. supplied says that it was handed over recently.
+func (d *document) isInUse(request *fhir.Value, supplied bool) bool {
+	switch request.Get("status").Str() {
+	case "cancelled":
+		return supplied && people.IsDeduction(firstCode(request.Get("statusReason")))
+	case "stopped": // expired or not dispensed
+		return supplied
+	}
+	return supplied || d.isRecent(request.Get("authoredOn").Str())
+}
+
+// prescribedItems lists an item that is in use, as it was ordered. If its last supply had another product, it also
+// describes that supply.
 func prescribedItems(d *document, request *fhir.Value) []item {
-	status := request.Get("status").Str()
-	ordered := d.isRecent(request.Get("authoredOn").Str()) && status != "stopped"
-	supplied := d.supplied["MedicationRequest/"+request.Get("id").Str()]
-	if status == "cancelled" || !ordered && !supplied {
+	supply := d.supplied["MedicationRequest/"+request.Get("id").Str()]
+	if !d.isInUse(request, len(supply) > 0) {
 		return nil
 	}
 	medicine, dosage := cmp.Or(request.Get("medicationCodeableConcept"), unknown()), request.Get("dosageInstruction")
-	parts := []string{describe(medicine)}
-	for _, step := range dosage.List() {
+	text := describeMedicine(request)
+	differs := func(dispense *fhir.Value) bool {
+		return firstCode(dispense.Get("medicationCodeableConcept")) != firstCode(medicine)
+	}
+	var notes []*fhir.Value
+	if slices.ContainsFunc(supply, differs) {
+		var products []string
+		for _, dispense := range supply {
+			products = append(products, describeMedicine(dispense))
+		}
+		note := "Last supplied as " + strings.Join(products, ", and ")
+		notes = append(notes, fhir.Object("text", note))
+		text += ". " + note
+	}
+	date := request.Get("authoredOn")
+	return []item{{d.addMedicine(medicine, date, dosage, notes...), date.Str(), text}}
+}
+
+// describeMedicine returns the product and the directions of an order or a supply, and the quantity of a supply.
+func describeMedicine(resource *fhir.Value) string {
+	name := describe(resource.Get("medicationCodeableConcept"))
+	if quantity := resource.Get("quantity"); quantity.Get("value") != nil {
+		name += " (quantity " + strings.TrimSpace(quantity.Get("value").Text+" "+quantity.Get("unit").Str()) + ")"
+	}
+	parts := []string{name}
+	for _, step := range resource.Get("dosageInstruction").List() {
 		parts = append(parts, step.Get("text").Str())
 		for _, instruction := range step.Get("additionalInstruction").List() {
 			parts = append(parts, nameOf(instruction))
 		}
 		parts = append(parts, step.Get("patientInstruction").Str())
 	}
-	date := request.Get("authoredOn")
-	return []item{{d.addMedicine(medicine, date, dosage), date.Str(), joinParts(parts)}}
+	return joinParts(parts)
 }
+
+func firstCode(concept *fhir.Value) string { return concept.Get("coding").At(0).Get("code").Str() }
 
 // joinParts joins the parts of a narrative's line, except empty ones.
 func joinParts(parts []string) string {
@@ -165,7 +211,7 @@ func deviceItems(d *document, source *fhir.Value) []item {
 func describe(concepts ...*fhir.Value) string {
 	var name, code string
 	for _, c := range concepts {
-		name, code = cmp.Or(name, nameOf(c)), cmp.Or(code, c.Get("coding").At(0).Get("code").Str())
+		name, code = cmp.Or(name, nameOf(c)), cmp.Or(code, firstCode(c))
 	}
 	return cmp.Or(name, code, "Not named")
 }

@@ -66,7 +66,7 @@ type itemMove struct{ from, to itemSet }
 var table = []transition{
 	//  event            from                             to                items
 	row(EventOrder, "-", "0001 9001 9000", "- > 0007 0006"),
-	row(EventStart, "9001 0000", "0001", ""),
+	row(EventStart, "9001 0000", "0001", ""), // a release by ID starts an issue in 0000 early
 	row(EventRelease, "0001", "0002", "0007 > 0008"),
 	row(EventNotify, "0002 0003", "0003 0006 0007", "as sent"),
 	row(EventClaim, "0006", "0008", ""),

@@ -172,13 +172,13 @@ func TestReleaseOfEveryState(t *testing.T) {
 	why := map[string]Refusal{
 		"0002": AnotherDispenser, "0003": AnotherDispenser, "0004": IsExpired, "0005": IsCancelled, "9005": IsCancelled,
 		"0006": IsDispensed, "0007": IsDispensed, "0008": IsDispensed, "0009": IsDispensed,
-		"0000": InvalidTransition, "9000": InvalidTransition, "9001": InvalidTransition,
+		"9000": InvalidTransition, "9001": InvalidTransition,
 	}
 	each(func(status Status, items []ItemStatus) {
 		got := try(t, status, items, func(s *fakeShards, tx *txn.Tx, p *Prescription) (Result, error) {
 			return release(tx, Candidate{Person: patient, ID: p.ID}, &Release{By: corner, Response: "new"}, false, s.now)
 		})
-		if status == ToBeDispensed {
+		if status == ToBeDispensed || status == AwaitingRelease {
 			if want := stateOf(WithDispenser, becomes(items, "0007 0008")...); got.after != want || got.refusal != nil {
 				t.Errorf("%s: %s, %v", stateOf(status, items...), got.after, got.refusal)
 			}

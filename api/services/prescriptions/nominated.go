@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/framework/alias"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
@@ -23,11 +24,11 @@ type plan struct {
 	version uint64
 }
 
-// maxPlanned is the maximum number of candidates in a plan.
-const maxPlanned = planRounds * MaxNominated
+// maxPlanned is the maximum number of candidates in a plan. It is part of the stored format.
+const maxPlanned = 4 * MaxNominated
 
 // planRounds limits how often a release searches again because concurrent requests took all its candidates.
-const planRounds = 4
+const planRounds = 8
 
 func (p *plan) code(c *coder) {
 	text(c, &p.pharmacy)
@@ -57,13 +58,14 @@ var plans = txn.Table[plan]{
 }
 
 // extend stores the plan with more candidates, and returns it. If a concurrent retry has changed the plan since p was
-// read, extend returns that plan instead.
+// read, extend returns that plan instead. The request has lost all earlier candidates, so the first ones can make room.
 func (p plan) extend(tx *txn.Tx, key record.Key, more []Candidate, now time.Time) (plan, error) {
 	current, version, err := plans.Get(tx, key)
 	if err != nil || version != p.version {
 		return current, err
 	}
-	p.made, p.candidates = now, slices.Concat(p.candidates, more)
+	all := slices.Concat(p.candidates, more)
+	p.made, p.candidates = now, all[max(len(all)-maxPlanned, 0):]
 	p.version = plans.Put(tx, key, p, record.Due(now.Add(responseKept)))
 	return p, nil
 }
@@ -72,7 +74,7 @@ func (p plan) extend(tx *txn.Tx, key record.Key, more []Candidate, now time.Time
 // there are none. While a shard has no leader, it releases the oldest of the other shards, and fails if they have none.
 //
 // Each is released by a transaction in its patient's shard, so two requests never get the same one. After a partial
-// failure, a retry returns the same prescriptions.
+// failure, a retry returns the same prescriptions. A request that loses every round fails with alias.ErrContended.
 func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, error) {
 	p := plan{pharmacy: c.By.Organisation}
 	key := planKey(c.Response)
@@ -88,27 +90,45 @@ func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, er
 		return nil, err
 	}
 	again := p.version != 0
+	var lost []Candidate
 	for round := 0; ; round++ {
-		results, err := s.releasePlanned(ctx, c, p.candidates, again)
-		if err != nil || len(results) > 0 {
-			return results, err
-		}
-		search := readySearch{shards: s.Shards}
-		candidates, err := search.candidates(ctx, c.By.Organisation, p.candidates)
+		untried := without(p.candidates, lost)
+		results, err := s.releasePlanned(ctx, c, untried, again)
 		if err != nil {
 			return nil, err
 		}
-		if len(candidates) == 0 || round == planRounds {
+		if len(results) > 0 {
+			return results, nil
+		}
+		lost = append(lost, untried...)
+		search := readySearch{shards: s.Shards}
+		found, err := search.oldest(ctx, c.By.Organisation)
+		if err != nil {
+			return nil, err
+		}
+		found = without(found, lost)
+		switch {
+		case len(found) == 0 && !search.sampled:
 			return nil, cmp.Or(search.omitted, error(NoMore))
+		case len(found) == 0, round == planRounds:
+			return nil, alias.ErrContended
 		}
 		read := p
-		if _, err := s.Shards.UpdateOnce(ctx, key.Subject, record.RequestID{}, func(tx *txn.Tx) (err error) {
-			p, err = read.extend(tx, key, candidates, s.Shards.Now())
+		_, err = s.Shards.UpdateOnce(ctx, key.Subject, record.RequestID{}, func(tx *txn.Tx) (err error) {
+			p, err = read.extend(tx, key, found[:min(len(found), MaxNominated)], s.Shards.Now())
 			return err
-		}); err != nil {
+		})
+		if err != nil {
 			return nil, err
 		}
 	}
+}
+
+// without returns the candidates that are not among the excluded ones.
+func without(all, excluded []Candidate) []Candidate {
+	return slices.DeleteFunc(slices.Clone(all), func(c Candidate) bool {
+		return slices.ContainsFunc(excluded, func(e Candidate) bool { return e.Person == c.Person && e.ID == c.ID })
+	})
 }
 
 // releasePlanned releases the candidates that are still available. If some fail with a retryable error, it returns the others:
@@ -187,18 +207,8 @@ type readySearch struct {
 	shards Shards
 	// If set, omitted is the error of a shard that was left out.
 	omitted error
-}
-
-// candidates returns the oldest releasable prescriptions that are not yet in the plan.
-func (s *readySearch) candidates(ctx context.Context, pharmacy string, before []Candidate) ([]Candidate, error) {
-	found, err := s.oldest(ctx, pharmacy)
-	if err != nil {
-		return nil, err
-	}
-	found = slices.DeleteFunc(found, func(c Candidate) bool {
-		return slices.ContainsFunc(before, func(b Candidate) bool { return b.Person == c.Person && b.ID == c.ID })
-	})
-	return found[:min(len(found), MaxNominated)], nil
+	// sampled reports that a search had more matches than it returned.
+	sampled bool
 }
 
 // oldest returns at least the MaxNominated oldest releasable prescriptions in order, or all if there are fewer. If too
@@ -233,6 +243,7 @@ func (s *readySearch) search(ctx context.Context, pharmacy string, until time.Ti
 	q.AllowPartial = true
 	result, err := s.shards.Search(ctx, q)
 	s.omitted = cmp.Or(s.omitted, result.Omitted)
+	s.sampled = s.sampled || result.TooMany
 	for _, match := range result.Matches {
 		if parts := strings.Split(match.Subject, separator); len(parts) == 3 {
 			found = append(found, Candidate{record.Subject(parts[0]), ID(parts[1]), parts[2]})

@@ -6,8 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/api/framework/alias"
 	"vertebra/api/framework/service"
 	"vertebra/index"
+	"vertebra/storage/record"
 )
 
 // A batch of orders with one date neither delays older prescriptions nor multiplies the searches.
@@ -76,4 +78,44 @@ func TestNominatedReleaseWithoutOneShard(t *testing.T) {
 	if _, err := rules.ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x6001))}); !errors.Is(err, errNoLeader) {
 		t.Errorf("the missing shard may have more, but the error is %v", err)
 	}
+}
+
+// A rival terminal takes every candidate as soon as the request has planned it.
+func TestNominatedReleaseThatLosesEveryRoundCanBeRetried(t *testing.T) {
+	s := newFakeShards(t)
+	for i := range (planRounds + 2) * MaxNominated {
+		must2(t)(s.service().Order(background, acute(i+1, s.now.Add(-time.Duration(i)*time.Minute)), none))
+	}
+	c := &Release{By: pharmacy, Response: string(uuid(0x6000))}
+	s.after = func(subject record.Subject) (err error) {
+		if subject == planKey(c.Response).Subject {
+			s.serial++
+			_, err = s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: string(uuid(0x7000 + s.serial))})
+		}
+		return err
+	}
+	if _, err := s.service().ReleaseNominated(background, c); !errors.Is(err, alias.ErrContended) {
+		t.Errorf("prescriptions are ready, but the error is %v", err)
+	}
+	s.after = nil
+	for _, replayed := range []bool{false, true} {
+		results, err := s.service().ReleaseNominated(background, c)
+		if err != nil || len(results) != MaxNominated || results[0].Replayed != replayed {
+			t.Errorf("a retry has %d results: %v", len(results), err)
+		}
+	}
+}
+
+// A search can find a prescription whose issue is completed before the release reaches it.
+func TestNominatedReleaseIsNeverEarly(t *testing.T) {
+	s := newFakeShards(t)
+	o := repeats(1, 3, s.now)
+	must2(t)(s.service().Notify(background, s.notice(o, s.give(o), Dispensed, ItemDispensed, ItemDispensed), none))
+	c := &Release{By: pharmacy, Response: string(uuid(0x6000))}
+	results, err := s.service().releasePlanned(background, c, []Candidate{{Person: patient, ID: o.ID}}, false)
+	if err != nil || len(results) > 0 {
+		t.Errorf("%d results: %v", len(results), err)
+	}
+	s.release(o.ID, corner)
+	s.want(o.ID, "0006(0001 0001) *0002(0008 0008) 9000(0007 0007)")
 }

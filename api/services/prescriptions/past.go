@@ -4,6 +4,8 @@ import (
 	"iter"
 	"slices"
 	"time"
+
+	"vertebra/api/framework/people"
 )
 
 // changesUntil yields the log up to a time, or all of it if the time is zero.
@@ -51,6 +53,22 @@ func (p *Prescription) ItemStatusesAt(at time.Time) []ItemStatus {
 	return statuses
 }
 
+// CancelReasonAt returns why the item at an index was cancelled by a time, which is as for ItemStatusesAt, or "". Of
+// several reasons it prefers the first that says more than that the patient has left the practice.
+func (p *Prescription) CancelReasonAt(at time.Time, item int) (reason string) {
+	for c := range p.changesUntil(at) {
+		cancels := c.Event == EventCancel && c.Item == item
+		if !cancels && c.Event != EventDeath {
+			continue
+		}
+		reason = c.Reason
+		if !people.IsDeduction(reason) {
+			break
+		}
+	}
+	return reason
+}
+
 // reportsCancelled reports whether a change gave the prescriber a response that says that an item is cancelled.
 func (c *Change) reportsCancelled(item int) bool {
 	if c.Event != EventReturn {
@@ -81,58 +99,48 @@ type LoggedNotification struct {
 	By      Actor
 	// Items has each item's status before the notification, or before the one that it amends, and the reported status.
 	Items []ItemStep
+	// Place counts the issue's earlier notifications that were in effect together with this one.
+	Place int
+	// Ended reports that the notification was withdrawn or amended.
+	Ended bool
 }
 
-// DispensingHistory describes the dispense notifications of an issue.
-type DispensingHistory struct {
-	// InEffect lists those that were neither withdrawn nor amended, oldest first.
-	InEffect []LoggedNotification
-	// FormerSupplies is the largest number of supplies that each item can have had before a withdrawal or an amendment.
-	FormerSupplies [MaxItems]int
-}
-
-// DispensingAt returns the history of each issue up to a past time, or up to the present if the time is zero.
-func (p *Prescription) DispensingAt(at time.Time) []DispensingHistory {
-	all := make([]DispensingHistory, len(p.Issues))
+// DispensingAt returns the notifications of each issue, oldest first, up to a past time, or up to the present if the
+// time is zero.
+func (p *Prescription) DispensingAt(at time.Time) [][]LoggedNotification {
+	all := make([][]LoggedNotification, len(p.Issues))
 	for c := range p.changesUntil(at) {
 		for i := range c.Steps {
 			if step := &c.Steps[i]; step.Issue < len(all) {
-				all[step.Issue].apply(c, step)
+				all[step.Issue] = notificationsAfter(all[step.Issue], c, step)
 			}
 		}
 	}
 	return all
 }
 
-// apply adds one step of a change to the history.
-func (h *DispensingHistory) apply(c *Change, step *Step) {
-	last := len(h.InEffect) - 1
+// notificationsAfter applies one step of a change to the notifications of its issue.
+func notificationsAfter(all []LoggedNotification, c *Change, step *Step) []LoggedNotification {
+	next := LoggedNotification{Message: c.Message, By: c.By, Items: step.Items}
+	var last *LoggedNotification
+	for i := range all {
+		if !all[i].Ended {
+			last = &all[i]
+			next.Place++
+		}
+	}
 	switch {
 	case step.Event == EventNotify:
-		h.InEffect = append(h.InEffect, LoggedNotification{c.Message, c.By, step.Items})
-	case step.Event == EventWithdraw && last >= 0:
-		h.countSupplies()
-		h.InEffect = h.InEffect[:last]
-	case step.Event == EventAmend && last >= 0:
-		h.countSupplies()
-		items := slices.Clone(h.InEffect[last].Items)
-		for k := range min(len(items), len(step.Items)) {
-			items[k].To = step.Items[k].To
+		return append(all, next)
+	case step.Event == EventWithdraw && last != nil:
+		last.Ended = true
+	case step.Event == EventAmend && last != nil:
+		last.Ended = true
+		next.Place, next.Items = last.Place, slices.Clone(last.Items)
+		for k := range min(len(next.Items), len(step.Items)) {
+			next.Items[k].To = step.Items[k].To
 		}
-		h.InEffect[last] = LoggedNotification{c.Message, c.By, items}
+		return append(all, next)
 	}
-}
-
-// countSupplies raises FormerSupplies to cover the notifications in effect. The log has no quantities, so it counts
-// every partial supply.
-func (h *DispensingHistory) countSupplies() {
-	for k := range h.FormerSupplies {
-		count := 0
-		for _, n := range h.InEffect {
-			if k < len(n.Items) && n.Items[k].IsSupply(true) {
-				count++
-			}
-		}
-		h.FormerSupplies[k] = max(h.FormerSupplies[k], count)
-	}
+	return all
 }

@@ -38,3 +38,21 @@ func TestItemStatusesAt(t *testing.T) {
 		}
 	}
 }
+
+func TestAClinicalReasonOutweighsADeduction(t *testing.T) {
+	for _, reasons := range [][]string{{"0009", "0002"}, {"0002", "0009"}} {
+		s := newFakeShards(t)
+		o := repeats(1, 3, s.now)
+		s.give(o)
+		for _, reason := range reasons {
+			c := s.cancels(o, 0, doctor)
+			c.Reason = reason
+			must2(t)(s.service().Cancel(background, c, none))
+			s.pass(day)
+		}
+		p := s.held(o.ID)
+		if then, now := p.CancelReasonAt(o.Written, 0), p.CancelReasonAt(time.Time{}, 0); then != reasons[0] || now != "0002" {
+			t.Errorf("%q: first %q, then %q", reasons, then, now)
+		}
+	}
+}

@@ -55,7 +55,7 @@ type Item struct {
 	Issues int
 }
 
-// Nomination is a former nomination.
+// Nomination is a former nomination. Pharmacy is empty for a period without one.
 type Nomination struct {
 	Pharmacy string
 	Until    time.Time

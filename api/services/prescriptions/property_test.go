@@ -108,6 +108,10 @@ func (w *world) steps() map[string]func(*rapid.T) {
 			c := w.cancels(o, rapid.IntRange(0, 1).Draw(w.t, "item"), rapid.SampledFrom([]Actor{doctor, otherDoctor}).Draw(w.t, "by"))
 			w.send("cancel", func() (Result, error) { return w.service().Cancel(background, c, none) })
 		},
+		"nominate": func(*rapid.T) {
+			choices := rapid.SampledFrom([]string{"", pharmacy.Organisation, corner.Organisation})
+			w.renominate(pharmacyChange(choices.Draw(w.t, "from"), choices.Draw(w.t, "to"), time.Time{}))
+		},
 		"death": func(*rapid.T) {
 			if rapid.IntRange(0, 9).Draw(w.t, "dies") > 0 {
 				return
@@ -222,7 +226,7 @@ func (w *world) oneDispenser(rec record.Record) {
 		switch {
 		case c.Event == EventRelease && with[c.Issue] != "":
 			w.t.Fatalf("change %d releases issue %d, which %s has", c.Sequence, c.Issue, with[c.Issue])
-		case c.Event == EventRelease && len(c.Steps) == 1: // a failed release has a second step
+		case c.Event == EventRelease && c.Reason != ReasonSignature:
 			with[c.Issue] = c.By.Organisation
 		case c.Event == EventReturn:
 			delete(with, c.Issue)

@@ -19,7 +19,8 @@ var unreleasable = [endOfStatuses]Refusal{
 	Dispensed: IsDispensed, NotDispensed: IsDispensed, Claimed: IsDispensed, NoClaimed: IsDispensed,
 }
 
-// release releases one prescription to a pharmacy. If nominated is set, it must still be nominated to that pharmacy.
+// release releases one prescription to a pharmacy. If nominated is set, it must still be nominated to that pharmacy,
+// and its download date must have come.
 func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Time) (Result, error) {
 	p, found, err := loadVisible(tx, key.Person, key.ID)
 	switch {
@@ -45,7 +46,8 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 		place = p.Current
 	}
 	issue := &p.Issues[place]
-	if !isValidFrom(EventRelease, issue.Status) {
+	early := issue.Status == AwaitingRelease && !nominated
+	if !early && !isValidFrom(EventRelease, issue.Status) {
 		return Result{}, p.unreleasable(tx)
 	}
 	if err := checkPatient(tx, p.Person); err != nil {
@@ -53,6 +55,9 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 	}
 	d := p.begin(EventRelease, MessageID(c.Response), c.By, place, now)
 	d.change.Reference = c.Response
+	if early {
+		d.applyStep(place, EventStart, ToBeDispensed, nil)
+	}
 	d.applyStep(place, EventRelease, WithDispenser, nil)
 	issue.Release, issue.Released, issue.Dispenser = c.Response, now, c.By
 	holder := Holder{Owner: c.Owner, Agent: c.Agent}
@@ -141,16 +146,18 @@ func (i *Issue) dispensedBy(by Actor) bool {
 	return i.Dispenser.Organisation != "" && strings.EqualFold(by.Organisation, i.Dispenser.Organisation)
 }
 
-// returnIssue makes an issue available to any pharmacy again, and ends the nomination.
+// returnIssue makes an issue available to any pharmacy again, and ends the nomination, unless the patient has moved
+// that to another pharmacy.
 func (d *draft) returnIssue(place int) bool {
 	if !d.applyStep(place, EventReturn, ToBeDispensed, nil) {
 		return false
 	}
-	issue := &d.prescription.Issues[place]
-	issue.Release, issue.Released, issue.Dispenser = "", time.Time{}, Actor{}
-	if d.prescription.Nominated != "" {
-		d.prescription.Nominations = append(d.prescription.Nominations, Nomination{d.prescription.Nominated, d.now})
-		d.prescription.Nominated = ""
+	p := d.prescription
+	issue := &p.Issues[place]
+	moved := len(p.Nominations) > 0 && p.Nominated != issue.Dispenser.Organisation
+	if p.Nominated != "" && !moved {
+		p.nominate("", d.now)
 	}
+	issue.Release, issue.Released, issue.Dispenser = "", time.Time{}, Actor{}
 	return true
 }

@@ -7,12 +7,20 @@ import (
 	"vertebra/api/fhir/calendar"
 )
 
-// leadDays is how long before the previous supply runs out an issue can be released.
+// leadDays is how long before the previous supply runs out a nominated release includes an issue.
 const leadDays = 7
 
-// releaseDate returns the start of the first day on which the issue at an index can be released.
+// releaseDate returns the start of the first day on which a nominated release includes the issue at an index.
 func (p *Prescription) releaseDate(place int) time.Time {
 	return calendar.DayOf(p.effectiveDate()).AddDays(p.SupplyDays*place - leadDays).Start()
+}
+
+// SuppliedBefore returns when the item at an index was last handed over in the issues before a number, or zero.
+func (p *Prescription) SuppliedBefore(issue, item int) (last time.Time) {
+	for place := range issue - 1 {
+		last = latest(last, p.Issues[place].Items[item].Dispensed)
+	}
+	return last
 }
 
 // advance moves the current issue past those that are completed, including cancelled and expired ones. After the

@@ -13,8 +13,8 @@ func TestRepeats(t *testing.T) {
 	n.Issues = 3
 	must2(t)(s.service().Notify(background, n, none))
 	s.want(o.ID, "0006(0001 0001) *0000(0007 0007) 9000(0007 0007)")
-	_, err = s.service().Release(background, &Release{ID: o.ID, By: pharmacy, Response: "x"}, none)
-	refused(t, err, InvalidTransition)
+	_, err = s.service().ReleaseNominated(background, &Release{By: pharmacy, Response: "x"})
+	refused(t, err, NoMore)
 	s.pass(20 * day)
 	s.want(o.ID, "0006(0001 0001) *0000(0007 0007) 9000(0007 0007)")
 	s.pass(day)

@@ -228,17 +228,9 @@ func odsCode(organisation *fhir.Value) string {
 	return strings.ToUpper(identifier(organisation, organisationCode))
 }
 
-// maxODS is longer than any organisation's code, and short enough for a key.
-const maxODS = 16
-
-// isODS reports whether code has the form of an ODS code.
-func isODS(code string) bool {
-	return code != "" && len(code) <= maxODS && strings.Trim(code, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ") == ""
-}
-
 // checkActor checks that an actor's fields can be stored.
 func checkActor(a prescriptions.Actor) error {
-	if a.Organisation != "" && !isODS(a.Organisation) {
+	if a.Organisation != "" && !prescriptions.IsODS(a.Organisation) {
 		return invalidValue("Organization.identifier")
 	}
 	return checkLengths(

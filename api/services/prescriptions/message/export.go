@@ -15,7 +15,7 @@ import (
 )
 
 // ExportSpec declares that exports have a MedicationRequest for each item of a prescription, and a MedicationDispense for
-// each supply.
+// each product of a supply.
 func ExportSpec() service.ExportSpec {
 	return service.ExportSpec{Table: record.Prescriptions, Types: []string{"MedicationRequest", "MedicationDispense"},
 		Resources: exportedResources}
@@ -63,7 +63,7 @@ func RecordPart(operation string, now func() time.Time) service.RecordPart {
 
 // resourcesAt returns the resources of a prescription at a past time, or at present if the time is zero.
 func resourcesAt(r record.Reader, p *prescriptions.Prescription, at time.Time) ([]service.Resource, error) {
-	all, err := exportedItems(r, p, p.ItemStatusesAt(at))
+	all, err := exportedItems(r, p, at)
 	if err != nil {
 		return nil, err
 	}
@@ -77,27 +77,29 @@ func resourcesAt(r record.Reader, p *prescriptions.Prescription, at time.Time) (
 	return all, nil
 }
 
-// exportedItems returns a MedicationRequest for each of the statuses, which are in the order of the items.
-func exportedItems(r record.Reader, p *prescriptions.Prescription,
-	statuses []prescriptions.ItemStatus) ([]service.Resource, error) {
+// exportedItems returns a MedicationRequest for each item, as of a time.
+func exportedItems(r record.Reader, p *prescriptions.Prescription, at time.Time) ([]service.Resource, error) {
 	body, err := p.OrderBody(r)
 	if err != nil {
 		return nil, err
 	}
 	order, _ := ReadBundle(body) // a missing order has no items
 	var all []service.Resource
-	for k, status := range statuses {
+	for k, status := range p.ItemStatusesAt(at) {
 		item, id := p.Items[k], exportedItemID(p, k)
 		sent := order.orderedItem(item.ID)
 		request := fhir.Object("resourceType", "MedicationRequest", "id", id,
 			"identifier", list(identified(itemNumberSystem, strings.ToLower(item.ID))),
 			"status", cmp.Or(status.RequestStatus(), "unknown"), "intent", "order",
-			"medicationCodeableConcept", exportedMedicine(item), "subject", exportedSubject(p),
+			"medicationCodeableConcept", exportedMedicine(item.Code, item.Medication), "subject", exportedSubject(p),
 			"authoredOn", dateTime(p.Written), "requester", exportedOrganisation(p.Prescriber),
 			"groupIdentifier", identified(orderNumberSystem, p.ID.String()),
 			"courseOfTherapyType", fhir.Object("coding", list(courseOf(p.Course))),
 			"dosageInstruction", project(fullDosage, sent.Get("dosageInstruction")),
 			"dispenseRequest", project(fullSupply, sent.Get("dispenseRequest")))
+		if reason := p.CancelReasonAt(at, k); status == prescriptions.ItemCancelled && reason != "" {
+			request.Set("statusReason", concept(cancelReasonSystem, reason, cancelReasons[reason]))
+		}
 		all = append(all, service.Resource{Type: "MedicationRequest", ID: id, Body: request.JSON()})
 	}
 	return all, nil
@@ -105,73 +107,100 @@ func exportedItems(r record.Reader, p *prescriptions.Prescription,
 
 // supply is one handing over of an item.
 type supply struct {
-	status   prescriptions.ItemStatus
-	packs    []pack
+	status prescriptions.ItemStatus
+	// products has the packs of each product. It is empty if the supply was withdrawn.
+	products [][]pack
 	at       time.Time
 	pharmacy prescriptions.Actor
+	// ids is the largest number of products that the supply has had, also before a withdrawal or an amendment.
+	ids int
 }
 
-// exportedDispenses returns a MedicationDispense for each supply in an issue. One that was withdrawn has no body.
+// exportedDispenses returns a MedicationDispense for each product of each supply in an issue. One that was withdrawn
+// has no body. Its Kind is the code of the ordered medicine.
 func exportedDispenses(r record.Reader, p *prescriptions.Prescription, place int,
-	history prescriptions.DispensingHistory) ([]service.Resource, error) {
-	supplies, err := suppliesOf(r, p, &p.Issues[place], history.InEffect)
+	history []prescriptions.LoggedNotification) ([]service.Resource, error) {
+	supplies, err := suppliesOf(r, p, &p.Issues[place], history)
 	if err != nil {
 		return nil, err
 	}
 	var all []service.Resource
 	for k := range min(len(p.Items), prescriptions.MaxItems) {
-		for n := range max(len(supplies[k]), history.FormerSupplies[k]) {
-			name := []string{"dispense", string(p.ID), strconv.Itoa(k), strconv.Itoa(place)}
-			if n > 0 { // the first supply has the ID under which earlier releases exported their sum
-				name = append(name, strconv.Itoa(n))
+		for n, s := range supplies[k] {
+			for product := range s.ids {
+				id := exportedSupplyID(p, k, place, n, product)
+				one := service.Resource{Type: "MedicationDispense", ID: id, Kind: p.Items[k].Code}
+				if product < len(s.products) {
+					one.Body = exportedSupply(p, k, id, s, s.products[product])
+				}
+				all = append(all, one)
 			}
-			one := service.Resource{Type: "MedicationDispense", ID: NameUUID(name...)}
-			if n < len(supplies[k]) {
-				one.Body = exportedSupply(p, k, one.ID, supplies[k][n])
-			}
-			all = append(all, one)
 		}
 	}
 	return all, nil
 }
 
-// exportedSupply returns the MedicationDispense for a supply of the k-th item.
-func exportedSupply(p *prescriptions.Prescription, k int, id string, s supply) []byte {
+// exportedSupplyID returns the ID of a MedicationDispense from its indexes. The first supply and the first product have
+// the IDs under which earlier releases exported their sums.
+func exportedSupplyID(p *prescriptions.Prescription, item, issue, supply, product int) string {
+	name := []string{"dispense", string(p.ID), strconv.Itoa(item), strconv.Itoa(issue)}
+	if supply > 0 {
+		name = append(name, strconv.Itoa(supply))
+	}
+	if product > 0 {
+		name = append(name, "product", strconv.Itoa(product))
+	}
+	return NameUUID(name...)
+}
+
+// exportedSupply returns the MedicationDispense for the packs of one product in a supply of the k-th item.
+func exportedSupply(p *prescriptions.Prescription, k int, id string, s supply, packs []pack) []byte {
 	var performer, directions *fhir.Value
 	if actor := exportedOrganisation(s.pharmacy); actor != nil {
 		performer = list(fhir.Object("actor", actor))
 	}
-	for _, pack := range s.packs {
+	for _, pack := range packs {
 		directions = cmp.Or(pack.directions, directions)
 	}
 	return fhir.Object("resourceType", "MedicationDispense", "id", id, "status", "completed",
-		"medicationCodeableConcept", exportedMedicine(p.Items[k]), "subject", exportedSubject(p),
+		"medicationCodeableConcept", packs[0].medicine(p.Items[k]), "subject", exportedSubject(p),
 		"authorizingPrescription", list(fhir.Object("reference", "MedicationRequest/"+exportedItemID(p, k))),
 		"type", concept(dispenseTypeSystem, s.status.Code(), s.status.Display()),
 		"whenHandedOver", dateTime(s.at), "performer", performer,
-		"quantity", totalQuantity(s.packs), "dosageInstruction", project(fullDosage, directions)).JSON()
+		"quantity", totalQuantity(packs), "dosageInstruction", project(fullDosage, directions)).JSON()
 }
 
-// suppliesOf returns, for each item, the supplies in some notifications of an issue.
+// suppliesOf returns, for each item, the supplies in the notifications of an issue.
 func suppliesOf(r record.Reader, p *prescriptions.Prescription, issue *prescriptions.Issue,
 	notifications []prescriptions.LoggedNotification) (all [prescriptions.MaxItems][]supply, _ error) {
-	for i, n := range notifications {
+	// before has, by LoggedNotification.Place, the number of earlier supplies of each item.
+	before := make([][prescriptions.MaxItems]int, len(notifications)+1)
+	for _, n := range notifications {
 		body, err := p.NotificationBody(r, n.Message)
 		if err != nil {
 			return all, err
 		}
-		lines := packsOf(body)
+		lines, i := packsOf(body), n.Place
+		before[i+1] = before[i]
 		for k := range min(len(all), len(p.Items), len(n.Items)) {
 			packs := lines.of(p.Items[k].ID)
 			positive := slices.ContainsFunc(packs, func(one pack) bool { return isPositive(one.quantity) })
 			if !n.Items[k].IsSupply(positive) {
 				continue
 			}
-			s := supply{n.Items[k].To, packs, packs[0].handedOver, n.By}
+			before[i+1][k]++
+			if before[i][k] == len(all[k]) {
+				all[k] = append(all[k], supply{})
+			}
+			s, products := &all[k][before[i][k]], byProduct(packs)
+			s.ids = max(s.ids, len(products))
+			if n.Ended {
+				continue
+			}
+			*s = supply{n.Items[k].To, products, packs[0].handedOver, n.By, s.ids}
 			if i < len(issue.Notifications) && issue.Notifications[i].Message == n.Message { // it is still in effect
 				s.at, s.pharmacy = issue.Notifications[i].HandedOver, issue.Dispenser
 			}
-			all[k] = append(all[k], s)
 		}
 	}
 	return all, nil
@@ -181,8 +210,8 @@ func exportedItemID(p *prescriptions.Prescription, item int) string {
 	return NameUUID("request", string(p.ID), strconv.Itoa(item))
 }
 
-func exportedMedicine(item prescriptions.Item) *fhir.Value {
-	return concept("http://snomed.info/sct", item.Code, item.Medication)
+func exportedMedicine(code, name string) *fhir.Value {
+	return concept("http://snomed.info/sct", code, name)
 }
 
 func exportedSubject(p *prescriptions.Prescription) *fhir.Value {

@@ -238,7 +238,7 @@ func readNames(b *Bundle, o *prescriptions.Order, requests []*fhir.Value) (err e
 	if performer == nil && o.SiteType == "" {
 		return nil
 	}
-	if o.Nominated = odsCode(b.resolve(performer, r)); !isODS(o.Nominated) {
+	if o.Nominated = odsCode(b.resolve(performer, r)); !prescriptions.IsODS(o.Nominated) {
 		return invalidValue("MedicationRequest.dispenseRequest.performer")
 	}
 	return nil

@@ -10,7 +10,8 @@ import (
 )
 
 // ReleaseResponse returns the response to a release, with one Bundle for the released orders and one for those with invalid
-// signatures. It uses the times and statuses of the release, so a retry gets the same response.
+// signatures. It uses the times and statuses of the release, so a retry gets the same response. Only the previous
+// supplies are always current.
 func ReleaseResponse(response string, results []prescriptions.Result) []byte {
 	var at time.Time
 	var passed, failed []fhir.Entry
@@ -60,17 +61,13 @@ func releasedOrder(id string, r *prescriptions.Result) *fhir.Value {
 	if sent := instant(r.At); sent != nil && order.Get("timestamp") == nil {
 		order.Set("timestamp", sent)
 	}
-	items := map[string]prescriptions.ItemStatus{}
-	for i, status := range r.Items {
-		items[r.Prescription.Items[i].ID] = status
-	}
 	b := &Bundle{root: order}
 	for _, request := range b.resources("MedicationRequest") {
-		status := items[strings.ToUpper(identifier(request, itemNumberSystem))]
-		if status != prescriptions.NoItemStatus {
-			request.Set("status", fhir.NewString(status.RequestStatus()))
-			addExtension(request, extend(extDispensing, "extension", list(
-				extend("dispenseStatus", "valueCoding", coding(dispenseTypeSystem, status.Code(), status.Display())))))
+		number := strings.ToUpper(identifier(request, itemNumberSystem))
+		k := slices.IndexFunc(r.Prescription.Items, func(item prescriptions.Item) bool { return item.ID == number })
+		if k >= 0 && k < len(r.Items) {
+			request.Set("status", fhir.NewString(r.Items[k].RequestStatus()))
+			addExtension(request, releasedStatus(r.Items[k], r.Prescription.SuppliedBefore(r.Issue, k)))
 		}
 		if r.Prescription.Course != prescriptions.RepeatDispensing {
 			continue
@@ -86,6 +83,15 @@ func releasedOrder(id string, r *prescriptions.Result) *fhir.Value {
 			"receiver", identifiedBy(organisationCode, r.Holder.Organisation, r.Holder.OrganisationName))))
 	}
 	return order
+}
+
+// releasedStatus returns the extension with an item's status and, unless it is zero, the time of its previous supply.
+func releasedStatus(status prescriptions.ItemStatus, supplied time.Time) *fhir.Value {
+	parts := list(extend("dispenseStatus", "valueCoding", coding(dispenseTypeSystem, status.Code(), status.Display())))
+	if !supplied.IsZero() {
+		parts.Items = append(parts.Items, extend("dateLastDispensed", "valueDateTime", dateTime(supplied)))
+	}
+	return extend(extDispensing, "extension", parts)
 }
 
 // addExtension appends an extension, and removes any other with the same URL.

@@ -25,7 +25,8 @@ func (s *server) recordTypes() []service.RecordType {
 		Life: &service.LifeEvents{
 			Merge: service.MergeCombines, Unmerge: service.UnmergeSeparates, Death: service.DeathEnds,
 			Restriction: service.RestrictionRedacts, NewIdentity: service.NewIdentityCarries,
-			EndAtDeath: prescriptions.StopAtDeath, Release: prescriptions.ReleaseWithheld, Retire: prescriptions.Retire,
+			EndAtDeath: prescriptions.StopAtDeath, Renominate: prescriptions.Renominate,
+			Release: prescriptions.ReleaseWithheld, Retire: prescriptions.Retire,
 			Carry: prescriptions.Copier{AcceptsUnsigned: s.signatures.Unsigned, RewriteMessage: message.Rewrite}.Carry,
 		},
 		Visibility: message.Visibility(), Export: message.ExportSpec(),
