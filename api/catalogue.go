@@ -51,7 +51,7 @@ func serverRecords() []service.RecordType {
 		}),
 		service.InternalTables("events, and deliveries that are waiting or have failed",
 			record.Events, record.OutboxQueue, record.DeadLetters).Kept(service.Retention{
-			Period:  "events 7 days; the newest 1,000 dead letters of each target",
+			Period:  "events 7 days; dead letters 30 days, then the newest 1,000 of each target",
 			Why:     "operators can replay and resend them",
 			Erasure: service.ErasureLeaves,
 			Remains: "events, which may hold any detail, for 7 days; they are no longer delivered",

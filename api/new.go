@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/server/audit/archive"
+	"vertebra/api/server/delivery"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/quota"
 	"vertebra/api/server/registry"
@@ -70,8 +71,9 @@ type Config struct {
 	// If set, SlowLog receives the slow requests.
 	SlowLog *slowlog.Log
 
-	// followers is set by Node.Open.
+	// followers and withheld are set by Node.Open.
 	followers followers
+	withheld  delivery.WithheldCounter
 }
 
 // Edge serves the services of one node over HTTP (Handler) and gRPC
@@ -106,7 +108,7 @@ func New(c Config) (*Edge, error) {
 	})
 	e.cluster = e.AuditedCluster()
 	e.Deliverer = newDeliverer(e)
-	webhooks := e.Deliverer.Init()
+	deliveryMetrics := e.Deliverer.Init()
 	e.accesses = &archive.Archive{Cluster: e.cluster}
 	e.Indexer = &archive.Indexer{Cluster: c.Cluster, Log: c.Log}
 	e.services = services(e)
@@ -123,7 +125,9 @@ func New(c Config) (*Edge, error) {
 	}
 	err := e.Install(offer, c.Metrics)
 	if c.Metrics != nil {
-		err = errors.Join(err, c.Metrics.Register(webhooks))
+		for _, collector := range deliveryMetrics {
+			err = errors.Join(err, c.Metrics.Register(collector))
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("api: register metrics: %w", err)

@@ -131,7 +131,7 @@ func (n *Node) Started(node *cluster.Node) {
 
 // Open creates the node's Edge. Tasks can run from then on.
 func (n *Node) Open(c Config) (*Edge, error) {
-	c.followers = n.followers
+	c.followers, c.withheld = n.followers, n.outbox.Withheld
 	e, err := New(c)
 	if err == nil {
 		log, _ := c.Audit.(*audit.Log)

@@ -76,12 +76,16 @@ func services(e *Edge) edge.Services {
 			Owner:        mailboxes.Owner,
 			PublishHooks: func() []service.PublishHook { return e.services.PublishHooks() },
 		}.New),
-		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox}.New),
+		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox, Owner: mailboxes.Owner}.New),
 		e.Mount(func(env *service.Env) service.Module {
 			e.mailboxes = messages.NewServer(env, messages.Config{
 				Wait:     e.config.Limits.Wait,
 				Inbox:    func(mailbox string) (service.Inbox, bool) { return e.services.Inbox(mailbox) },
 				Notifier: func(workflow string) string { return e.services.Notifier(workflow) },
+				Withholds: func(ctx context.Context, m service.Message) (bool, error) {
+					return e.Deliverer.WithholdsMessage(ctx, m)
+				},
+				Uncollected: delivery.Uncollected,
 			})
 			return e.mailboxes.Module()
 		}),
@@ -223,16 +227,10 @@ type delivering struct {
 
 func newDeliverer(e *Edge) *delivery.Deliverer {
 	return &delivery.Deliverer{Cluster: e.cluster, Random: e.config.Random, Log: e.config.Log,
-		NoOutbox: edge.ErrUnsupportedMethod, Post: messages.Post{}, Writes: e.supportsVersion,
+		NoOutbox: edge.ErrUnsupportedMethod, Post: messages.Post{}, Withheld: e.config.withheld,
 		Send: func(ctx context.Context, m service.Message, body io.Reader) error {
 			return e.mailboxes.Send(ctx, messages.Notification(m), body)
 		}}
-}
-
-// supportsVersion reports whether every node supports a cluster version. Without a cluster, as in a restore, no node
-// is older.
-func (e *Edge) supportsVersion(version int) bool {
-	return e.config.Cluster == nil || e.config.Cluster.Supports(version)
 }
 
 // declared constructs the services without a node. Only their declarations and hooks may be used.

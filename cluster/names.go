@@ -45,6 +45,8 @@ type (
 	RecentEvent = jobs.RecentEvent
 	// Delivery is one event addressed to one target.
 	Delivery = jobs.Delivery
+	// QueuedDelivery is a delivery that awaits a retry, or has become a dead letter.
+	QueuedDelivery = jobs.QueuedDelivery
 	// Event is a committed event.
 	Event = jobs.Event
 	// EventID identifies an event by its position in a shard's log.
@@ -163,3 +165,15 @@ func ParsePosition(s string) (Position, error) { return shard.ParsePosition(s) }
 
 // CompressionBackfill returns [jobs.CompressionBackfill].
 func CompressionBackfill() Backfill { return jobs.CompressionBackfill() }
+
+// Constants documented in package jobs.
+const (
+	DefaultKeep = jobs.DefaultKeep
+	WebhookWork = jobs.WebhookWork
+)
+
+// Functions documented in package jobs.
+var (
+	ReadDeadLetter   = jobs.ReadDeadLetter
+	WriteDeadLetters = jobs.WriteDeadLetters
+)

@@ -154,10 +154,13 @@ func (n *Node) openReplica(s *shard.Shard) (*shard.Replica, error) {
 	return s.OpenReplica(n.jobs.Begin, nil)
 }
 
-// notices returns the problems from [Config.Notices] and those about saved copies of diverged replicas.
+// notices returns the problems from [Config.Notices] and those about deliveries and diverged replicas.
 func (n *Node) notices() (notices []placement.Problem) {
 	if n.config.Notices != nil {
 		notices = n.config.Notices()
+	}
+	for _, text := range n.jobs.Backlogs.DeliveryNotes() {
+		notices = append(notices, placement.Problem{Severity: placement.Note, Text: text})
 	}
 	return append(notices, n.dir.DivergedCopies()...)
 }

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/backend"
+	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -25,6 +26,7 @@ func operatorRequests(w *disclosureRig) map[string]string {
 	if w.rig != nil { // allDisclosurePaths needs only the routes
 		cardKey = w.idIn("PatientRecord/ReadCardKeys", `"kid":"`, `"`)
 		erasure = w.prepareErasure()
+		w.prepareSubscription()
 	}
 	hold := `{"nhsNumber":"` + w.number + `","reference":"case 7","reason":"inquest"}`
 	return map[string]string{
@@ -67,6 +69,10 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"POST /admin/v1/events/resend":      `{"id":"0"}`,
 		"POST /admin/v1/events/replay":      `{"mailbox":"MAILBOX","since":"2026-11-20T11:00:00Z"}`,
 
+		"POST /admin/v1/events/discard":      `{"id":"0"}`,
+		"GET /admin/v1/events/subscriptions": "",
+		"POST /admin/v1/events/unsubscribe":  `{"id":"` + spareSubscription + `"}`,
+
 		"POST /admin/v1/erasures/plan":               `{"nhsNumber":"` + w.number + `"}`,
 		"POST /admin/v1/erasures":                    erasure,
 		"GET /admin/v1/erasures":                     "",
@@ -88,6 +94,20 @@ func operatorRequests(w *disclosureRig) map[string]string {
 		"POST /admin/v1/directory/systems":       `{"asid":"200000000902","ods":"RR8"}`,
 		"GET /admin/v1/directory/systems":        "",
 		"DELETE /admin/v1/directory/systems":     "asid=200000000902",
+	}
+}
+
+const spareSubscription = "00000000-0000-4000-8000-000000000001"
+
+// prepareSubscription stores a subscription that the operator can end.
+func (w *disclosureRig) prepareSubscription() {
+	key := record.Key{Subject: events.RegistrySubject, Table: record.Subscriptions, Rest: spareSubscription}
+	err := backend.Update(w.Context(), w.cluster, key.Subject, func(tx *txn.Tx) error {
+		tx.Put(record.Write{Key: key, Body: []byte(`{"id":"` + spareSubscription + `","service":"mns"}`)})
+		return nil
+	})
+	if err != nil {
+		w.Fatal(err)
 	}
 }
 
@@ -143,6 +163,8 @@ type deadLetterCluster struct {
 }
 
 func (p deadLetterCluster) Outbox() backend.Outbox { return p }
+
+func (deadLetterCluster) Discard(context.Context, string) error { return nil }
 
 func (p deadLetterCluster) DeadLetters(context.Context, int) ([]cluster.DeadLetter, error) {
 	return p.w.letters, nil

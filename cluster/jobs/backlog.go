@@ -88,10 +88,14 @@ func (b *Backlogs) Run(ctx context.Context) {
 		began, items := clock.Now(), map[string]int64{}
 		for _, j := range b.led() {
 			limited, cancel := context.WithTimeout(ctx, timerTimeout)
-			if err := errors.Join(j.countQueued(limited, items), j.countOverdue(limited, items)); err != nil {
+			err := errors.Join(j.countQueued(limited, items), j.countOverdue(limited, items), j.surveyDeliveries(limited))
+			if err != nil {
 				b.host.Log.Debug("cannot measure the backlogs; will retry", "shard", j.Replica.ID, "error", err)
 			}
 			cancel()
+		}
+		if signals := b.deliveries().tables[inWebhooks].count; signals > 0 {
+			items[WebhookWork] = signals
 		}
 		now := clock.Now()
 		b.update(items, max(0, now.Sub(last)))

@@ -117,6 +117,7 @@ func (j *jobs) OnApplied(entries []storage.Entry, results [][]record.Result) {
 		for k := range entry.Commands {
 			if results[i][k].Conflict == nil && results[i][k].Replay == nil {
 				written.addMutation(&entry.Commands[k].Mutation, now)
+				j.noteDeliveryChanges(entry.Index, &entry.Commands[k])
 				j.noteQueueChanges(entry.Index, &entry.Commands[k].Mutation)
 			}
 		}

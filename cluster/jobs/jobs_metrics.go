@@ -34,6 +34,8 @@ func (c jobsCollector) Describe(to chan<- *prometheus.Desc) {
 	}
 	to <- c.timers.overdue
 	to <- c.outbox.behind
+	to <- c.outbox.letters
+	to <- c.outbox.lag
 }
 
 // Collect implements prometheus.Collector. Followers report 0, so that series do not appear and disappear with
@@ -42,6 +44,7 @@ func (c jobsCollector) Collect(to chan<- prometheus.Metric) {
 	for _, one := range c.collectors() {
 		one.Collect(to)
 	}
+	c.outbox.collectSurveys(to, c.backlogs)
 	for _, s := range c.shards() {
 		r := s.Local()
 		if r == nil {

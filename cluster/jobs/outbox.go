@@ -27,9 +27,15 @@ type Outbox struct {
 	Deliver func(v record.Reader, to record.Subject, deliveries []Delivery, now time.Time) (record.Mutation, error)
 	// If set, Withheld reports whether a delivery must be dropped. It is called for delayed and resent deliveries,
 	// whose match may be days old, and for those marked [Delivery.NeedsCheck]. get reads a record from any shard and returns the
-	// zero Record if there is none. The read is linearizable for a marked delivery, and otherwise at most a second old.
+	// zero Record if there is none. The read is linearizable for a marked delivery. Otherwise it is at most a second
+	// older than the round of deliveries.
 	Withheld func(d Delivery, get func(record.Key) (record.Record, error)) (bool, error)
-	// Keep is how long events are retained for replay, in cluster time; 0 means seven days.
+	// If set, Urgent reports whether an event may overtake a backlog of events about other subjects. The deliveries to
+	// its targets are then made twice, and Deliver must detect that.
+	Urgent func(e record.Event) bool
+	// If set, Note returns a remark for the cluster's status, or "". v is a view of the control group.
+	Note func(v record.Reader) (string, error)
+	// Keep is how long events are retained for replay, in cluster time; 0 means DefaultKeep.
 	Keep time.Duration
 }
 
@@ -69,6 +75,8 @@ type Event struct {
 	// Time is the cluster time in Unix microseconds.
 	Time int64
 	record.Event
+	// Replayed reports that an operator's replay matches the event again.
+	Replayed bool
 }
 
 // Delivery is one event addressed to one target.
@@ -91,7 +99,8 @@ type Delivery struct {
 	// More means that further deliveries of the same event to the same target follow. It is set by the outbox.
 	More bool `json:"more,omitempty"`
 
-	nth int // position among the event's deliveries to this target
+	nth   int  // position among the event's deliveries to this target
+	early bool // it overtakes other events, so it must not advance the target's high-water mark
 }
 
 // size returns the bytes that d counts towards a batch.
@@ -125,7 +134,8 @@ const (
 	trimEvery = time.Minute
 	// trimScanLimit limits the events scanned each time.
 	trimScanLimit = 100_000
-	defaultKeep   = 7 * 24 * time.Hour
+	// DefaultKeep is how long events can be replayed.
+	DefaultKeep = 7 * 24 * time.Hour
 )
 
 // outbox is a replica's in-memory outbox state. Events and queues are in the store.
@@ -136,6 +146,7 @@ type outbox struct {
 	delivered workCounter
 	// behind is the age of the oldest undelivered event, in microseconds.
 	behind atomic.Int64
+	survey outboxSurvey
 }
 
 func (o *outbox) wake() {

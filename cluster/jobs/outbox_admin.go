@@ -132,6 +132,31 @@ func (a *Supervisor) ReplayPart(ctx context.Context, to record.Subject, since ti
 
 // Resend moves a dead letter back into its target's queue.
 func (a *Supervisor) Resend(ctx context.Context, id string) error {
+	return a.changeDeadLetter(ctx, id, func(v record.Reader, letter record.Record) (record.Mutation, error) {
+		var to struct {
+			To string `json:"to"`
+		}
+		var d QueuedDelivery
+		if err := errors.Join(json.Unmarshal(letter.Body, &to), json.Unmarshal(letter.Body, &d)); err != nil {
+			return record.Mutation{}, fmt.Errorf("%w: dead letter: %w", record.ErrCorrupt, err)
+		}
+		d.Resent, d.Reason = true, ""
+		queue := record.Key{Subject: letter.Key.Subject, Table: record.OutboxTargets}
+		return EnqueueMutation(v, queue, to.To, a.Host.Clock.Now(), 0, []string{letter.Key.Rest}, []Delivery{d.Delivery})
+	})
+}
+
+// Discard deletes a dead letter.
+func (a *Supervisor) Discard(ctx context.Context, id string) error {
+	return a.changeDeadLetter(ctx, id, func(_ record.Reader, letter record.Record) (record.Mutation, error) {
+		return record.Mutation{Writes: []record.Write{{Key: letter.Key}}}, nil
+	})
+}
+
+// changeDeadLetter runs a transaction that depends on a dead letter.
+func (a *Supervisor) changeDeadLetter(
+	ctx context.Context, id string, change func(record.Reader, record.Record) (record.Mutation, error),
+) error {
 	s, key, err := a.parseDeadLetterID(id)
 	if err != nil {
 		return err
@@ -144,20 +169,20 @@ func (a *Supervisor) Resend(ctx context.Context, id string) error {
 		if !found {
 			return record.Mutation{}, ErrNoDeadLetter
 		}
-		var to struct {
-			To string `json:"to"`
-		}
-		var d QueuedDelivery
-		if err := errors.Join(json.Unmarshal(letter.Body, &to), json.Unmarshal(letter.Body, &d)); err != nil {
-			return record.Mutation{}, fmt.Errorf("%w: dead letter: %w", record.ErrCorrupt, err)
-		}
-		d.Resent, d.Reason = true, ""
-		m, err := EnqueueMutation(v, record.Key{Subject: key.Subject, Table: record.OutboxTargets}, to.To, a.Host.Clock.Now(), 0, []string{key.Rest}, []Delivery{d.Delivery})
+		m, err := change(v, letter)
 		m.Reads = append(m.Reads, record.Read{Key: key, Version: letter.Version})
-		m.Writes = append(m.Writes, record.Write{Key: key})
 		return m, err
 	})
 	return err
+}
+
+// ReadDeadLetter decodes a record of record.DeadLetters in a shard.
+func ReadDeadLetter(id shard.ShardID, found record.Record) (letter DeadLetter, err error) {
+	if err := json.Unmarshal(found.Body, &letter); err != nil {
+		return letter, fmt.Errorf("%w: dead letter: %w", storage.ErrCorrupt, err)
+	}
+	letter.ID = DeadLetterID(id, found.Key)
+	return letter, nil
 }
 
 // DeadLetterID returns the ID by which operators refer to a dead letter.
@@ -246,11 +271,10 @@ func (j *jobs) deadLetters(ctx context.Context, limit int) (resp OutboxResponse,
 		if err != nil || len(resp.Letters) >= limit {
 			return resp, err
 		}
-		var letter DeadLetter
-		if err := json.Unmarshal(found.Body, &letter); err != nil {
-			return resp, fmt.Errorf("%w: dead letter: %w", storage.ErrCorrupt, err)
+		letter, err := ReadDeadLetter(j.Replica.ID, found)
+		if err != nil {
+			return resp, err
 		}
-		letter.ID = DeadLetterID(j.Replica.ID, found.Key)
 		resp.Letters = append(resp.Letters, letter)
 	}
 	return resp, nil
@@ -286,7 +310,7 @@ func (j *jobs) replay(ctx context.Context, to record.Subject, since int64, behin
 			at = events[len(events)-1].EventID
 			events = slices.DeleteFunc(events, func(e Event) bool { return e.Time < since })
 			var matched int
-			if lines, matched, err = run.match(ctx, view, events); err == nil && matched < len(events) {
+			if lines, matched, err = run.match(ctx, view, events, nil); err == nil && matched < len(events) {
 				at, more = events[matched-1].EventID, true
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"vertebra/cluster/shard"
@@ -21,8 +22,11 @@ func markKey(to record.Subject, of shard.ShardID) record.Key {
 // delivery.
 const withheldAge = time.Second
 
+// recentReads maps a record.Key to its record, so that the deliveries of one round read each patient once.
+type recentReads struct{ sync.Map }
+
 // withhold returns the deliveries that are still permitted.
-func (j *jobs) withhold(ctx context.Context, deliveries []Delivery) (left []Delivery, err error) {
+func (j *jobs) withhold(ctx context.Context, deliveries []Delivery, reads *recentReads) (left []Delivery, err error) {
 	withheld := j.all.config.Outbox.Withheld
 	if withheld == nil {
 		return deliveries, nil
@@ -31,6 +35,9 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery) (left []Deli
 	defer cancel()
 	var fresh shard.Freshness
 	get := func(key record.Key) (record.Record, error) {
+		if found, ok := reads.Load(key); ok && fresh.Level == shard.Bounded {
+			return found.(record.Record), nil
+		}
 		view, err := j.all.View(ctx, key.Subject, fresh)
 		if err != nil {
 			return record.Record{}, err
@@ -38,6 +45,9 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery) (left []Deli
 		defer view.Close()
 		found, _, err := view.Get(key)
 		found.Attributes, found.Body = slices.Clone(found.Attributes), slices.Clone(found.Body) // they outlive the view
+		if err == nil {
+			reads.Store(key, found)
+		}
 		return found, err
 	}
 	for _, d := range deliveries {
@@ -83,7 +93,7 @@ func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries [
 			return record.Mutation{}, err
 		}
 		for _, d := range fresh { // a resent delivery may be ahead of pending ones, so it must not advance the mark
-			if !d.More && !d.Resent && d.Event.after(at) {
+			if !d.More && !d.early && !d.Resent && d.Event.after(at) {
 				at = d.Event
 			}
 		}

@@ -227,12 +227,13 @@ func TestStuckDeliveryBecomesDeadLetter(t *testing.T) {
 	})
 }
 
-// A shard keeps only as many dead letters per target as operators can list.
+// A new dead letter evicts an old one beyond the limit.
 func TestOldestDeadLettersAreDropped(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		n, p := StartMailNode(t)
 		p.Reject("s bad")
 		queue := addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
+		AdvanceClock(t, n, jobs.DeadLetterTime+time.Hour)
 		Emit(t, n, "s", "bad", "m1")
 		var dead []cluster.DeadLetter
 		Until(t, "it is dead, too", func() (found bool) {
@@ -266,7 +267,7 @@ func TestOldestDeadLetterCanFailAgain(t *testing.T) {
 		queue := addDeadLetters(t, n, 0, jobs.MaxDeadLetters)
 		again := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(cluster.EventID{}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
 		Update(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.ToDeadLetters(v, queue, again, cluster.ErrUndeliverable)
+			return jobs.ToDeadLetters(v, queue, again, cluster.ErrUndeliverable, n.Now())
 		})
 		if dead, err := n.Jobs().DeadLetters(t.Context(), 2*jobs.MaxDeadLetters); err != nil || len(dead) != jobs.MaxDeadLetters || dead[0].Reason == "" {
 			t.Errorf("%d dead letters, %v", len(dead), err)
@@ -285,7 +286,7 @@ func TestDeadLettersAreTrimmedInBatches(t *testing.T) {
 		}
 		next := jobs.QueueBatch{Keys: []record.Key{{Subject: queue, Table: record.OutboxQueue, Rest: jobs.QueueKeySuffix(cluster.EventID{Index: 1}, 0)}}, Deliveries: make([]jobs.QueuedDelivery, 1)}
 		Update(t, n, queue, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-			return jobs.ToDeadLetters(v, queue, next, cluster.ErrUndeliverable)
+			return jobs.ToDeadLetters(v, queue, next, cluster.ErrUndeliverable, n.Now().Add(2*jobs.DeadLetterTime))
 		})
 		if dead, err := n.Jobs().DeadLetters(t.Context(), 2*all); err != nil || len(dead) >= all {
 			t.Errorf("%d dead letters, %v", len(dead), err)

@@ -8,7 +8,7 @@ import (
 type outboxMetrics struct {
 	latency                 prometheus.Histogram
 	given, Queued, failures prometheus.Counter
-	behind                  *prometheus.Desc
+	behind, letters, lag    *prometheus.Desc
 }
 
 func newOutboxMetrics() outboxMetrics {
@@ -24,6 +24,11 @@ func newOutboxMetrics() outboxMetrics {
 		given:    counter("vertebra_cluster_deliveries_total", "Deliveries that succeeded on the first attempt."),
 		Queued:   counter("vertebra_cluster_deliveries_queued_total", "Deliveries that were queued for retry."),
 		failures: counter("vertebra_cluster_outbox_failures_total", "Outbox rounds that failed and were retried."),
+		letters: prometheus.NewDesc("vertebra_cluster_dead_letters",
+			"Dead letters on the shards that this node leads, counted up to about 10,000 for each.", nil, nil),
+		lag: prometheus.NewDesc("vertebra_cluster_delivery_lag_seconds",
+			"Age of the oldest delivery that waits for a webhook or a retry, on the shards that this node leads.",
+			[]string{"queue"}, nil),
 		behind: prometheus.NewDesc("vertebra_cluster_outbox_behind_seconds",
 			"Age of the shard's oldest undelivered event; 0 on followers.", []string{"shard"}, nil),
 	}

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -29,8 +30,9 @@ const (
 	// StuckTries is the number of consecutive errStuckAlone failures after which a delivery is dead-lettered. It is
 	// high because a shard that has just recovered may be slow.
 	StuckTries = 100
-	// MaxDeadLetters is the number of dead letters that a shard keeps per target, which is as many as operators can list.
+	// Every dead letter is kept for DeadLetterTime, and after that while it is among its queue's newest MaxDeadLetters.
 	// Without a limit, a subscription to a missing mailbox would accumulate them forever.
+	DeadLetterTime = 30 * 24 * time.Hour
 	MaxDeadLetters = 1000
 )
 
@@ -99,7 +101,7 @@ func (j *jobs) enqueue(ctx context.Context, line *targetBatch, deliveries []Deli
 }
 
 // EnqueueMutation builds the mutation that queues deliveries. For a new queue, it schedules the first attempt after the given
-// delay.
+// delay. A resent delivery replaces its dead letter.
 func EnqueueMutation(v record.Reader, key record.Key, to string, now time.Time, after time.Duration, rests []string, deliveries []Delivery) (record.Mutation, error) {
 	of, version, err := readTarget(v, key)
 	if err != nil {
@@ -130,6 +132,10 @@ func EnqueueMutation(v record.Reader, key record.Key, to string, now time.Time, 
 			return record.Mutation{}, err
 		}
 		m.Writes = append(m.Writes, record.Write{Key: waits, Version: 1, Body: body})
+		if d.Resent {
+			letter := record.Key{Subject: key.Subject, Table: record.DeadLetters, Rest: rests[i]}
+			m.Writes = append(m.Writes, record.Write{Key: letter})
+		}
 	}
 	return m, err
 }
@@ -276,7 +282,7 @@ func (j *jobs) deliverQueued(ctx context.Context, to record.Subject, first Queue
 	if err := j.all.AwaitControl(ctx); err != nil {
 		return err
 	}
-	left, err := j.withhold(ctx, first.plain())
+	left, err := j.withhold(ctx, first.plain(), &recentReads{})
 	if err != nil || len(left) == 0 {
 		return err
 	}
@@ -320,7 +326,7 @@ func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBa
 		if none {
 			of.Most = DeliveryCount
 		}
-		if m, err = ToDeadLetters(v, key.Subject, given, failed); err != nil {
+		if m, err = ToDeadLetters(v, key.Subject, given, failed, now); err != nil {
 			return m, err
 		}
 	}
@@ -349,38 +355,59 @@ func RecordAttempt(v record.Reader, key record.Key, now time.Time, given QueueBa
 	return m, nil
 }
 
-// ToDeadLetters builds the mutation that moves deliveries to the dead letters. It evicts the target's oldest dead letters
-// beyond MaxDeadLetters.
-func ToDeadLetters(v record.Reader, queue record.Subject, given QueueBatch, failed error) (m record.Mutation, err error) {
-	var before []record.Read
-	for found, err := range v.Scan(queue, record.DeadLetters) {
-		if err != nil {
-			return m, err
-		}
-		if !slices.ContainsFunc(given.Keys, func(k record.Key) bool { return k.Rest == found.Key.Rest }) { // a replayed delivery overwrites its old dead letter
-			before = append(before, record.Read{Key: found.Key, Version: found.Version})
-		}
-	}
-	// Older releases had no limit, so the excess may not fit in one mutation.
-	over := min(max(len(before)+len(given.Keys)-MaxDeadLetters, 0), DeliveryCount)
-	for _, oldest := range before[:over] {
-		m.Reads, m.Writes = append(m.Reads, oldest), append(m.Writes, record.Write{Key: oldest.Key})
-	}
+// ToDeadLetters builds the mutation that moves deliveries from their queue to its dead letters.
+func ToDeadLetters(
+	v record.Reader, queue record.Subject, given QueueBatch, failed error, now time.Time,
+) (m record.Mutation, err error) {
+	letters := map[string]QueuedDelivery{}
 	for i, d := range given.Deliveries {
 		d.Reason = failed.Error()
+		letters[given.Keys[i].Rest] = d
+	}
+	m.Writes, err = WriteDeadLetters(v, queue, letters, now)
+	for _, key := range given.Keys {
+		m.Writes = append(m.Writes, record.Write{Key: key})
+	}
+	return m, err
+}
+
+// WriteDeadLetters returns the writes that store dead letters under a subject, and evict those that are no longer kept.
+// The keys of letters are the records' Rest, and must sort by age.
+func WriteDeadLetters(
+	v record.Reader, under record.Subject, letters map[string]QueuedDelivery, now time.Time,
+) (writes []record.Write, err error) {
+	var old []record.Key
+	count := len(letters)
+	for found, err := range v.Scan(under, record.DeadLetters) {
+		if err != nil {
+			return nil, err
+		}
+		if _, replaced := letters[found.Key.Rest]; replaced {
+			continue
+		}
+		count++
+		if len(old) < DeliveryCount && now.Sub(time.UnixMicro(found.Time)) > DeadLetterTime {
+			old = append(old, found.Key)
+		}
+		if len(old) == 0 || count >= MaxDeadLetters+len(old)+DeliveryCount {
+			break
+		}
+	}
+	for _, key := range old[:min(max(count-MaxDeadLetters, 0), len(old))] {
+		writes = append(writes, record.Write{Key: key})
+	}
+	for _, rest := range slices.Sorted(maps.Keys(letters)) {
 		body, err := json.Marshal(struct {
 			QueuedDelivery
 			To string `json:"to"`
-		}{d, string(d.To)})
+		}{letters[rest], string(letters[rest].To)})
 		if err != nil {
-			return m, err
+			return nil, err
 		}
-		k := given.Keys[i]
-		m.Writes = append(m.Writes, record.Write{Key: k}, record.Write{
-			Key: record.Key{Subject: k.Subject, Table: record.DeadLetters, Rest: k.Rest}, Version: 1, Body: body,
-		})
+		key := record.Key{Subject: under, Table: record.DeadLetters, Rest: rest}
+		writes = append(writes, record.Write{Key: key, Version: 1, Body: body})
 	}
-	return m, nil
+	return writes, nil
 }
 
 // emptiedBy reports whether m leaves the queue empty.

@@ -41,6 +41,10 @@ type OutboxRun struct {
 	unsaved time.Time
 	trimmed time.Time
 	down    downShards
+	// crowded reports that the last round was long and left events waiting. searched is the last event that expedite
+	// has examined.
+	crowded  bool
+	searched EventID
 }
 
 // downShards is a circuit breaker for shards that have just failed a delivery. It avoids a separate timeout for each of
@@ -93,6 +97,10 @@ func (o *OutboxRun) loop(ctx context.Context) {
 			j.outbox.behind.Store(0)
 			j.outbox.drains.ReleaseUpTo(drains, int64(at))
 			o.sleep(ctx)
+		case err == nil && o.crowded:
+			if err := o.expedite(ctx); err != nil {
+				j.Replica.Host.Log.Debug("cannot deliver urgent events early", "shard", j.Replica.ID, "error", err)
+			}
 		}
 	}
 }
@@ -181,12 +189,13 @@ func (o *OutboxRun) Round(ctx context.Context) (more bool, at uint64, err error)
 			}
 		}
 	}()
-	lines, matched, err := o.match(ctx, view, events)
+	lines, matched, err := o.match(ctx, view, events, nil)
 	view.Close()
 	closed = true
 	if err != nil {
 		return false, at, err
 	}
+	o.crowded = matched < len(events)
 	more, events = more || matched < len(events), events[:matched]
 	if err := o.deliver(ctx, lines); err != nil {
 		return false, at, err
@@ -278,8 +287,10 @@ type targetBatch struct {
 }
 
 // match matches events until their deliveries reach outboxBytes. It returns the deliveries by target and the number of
-// events matched.
-func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event) (lines []*targetBatch, matched int, err error) {
+// events matched. If only is set, it ignores other targets.
+func (o *OutboxRun) match(
+	ctx context.Context, view *shard.View, events []Event, only map[record.Subject]bool,
+) (lines []*targetBatch, matched int, err error) {
 	if err := o.Jobs.all.AwaitControl(ctx); err != nil {
 		return nil, 0, err
 	}
@@ -292,7 +303,7 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 				return nil, 0, err
 			}
 		}
-		deliveries, err := o.Jobs.all.config.Outbox.Match(of, Event{e.origin(), e.Time, e.Event})
+		deliveries, err := o.Jobs.all.config.Outbox.Match(of, Event{e.origin(), e.Time, e.Event, o.replays})
 		if of != view {
 			of.Close()
 		}
@@ -302,6 +313,9 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 		for _, d := range deliveries {
 			if len(d.Body) > deliveryBody {
 				return nil, 0, fmt.Errorf("matching an event of type %s: %w", e.Type, record.ErrTooLarge)
+			}
+			if only != nil && !only[d.To] {
+				continue
 			}
 			size += len(d.Body)
 			line := by[d.To]
@@ -325,6 +339,16 @@ func (o *OutboxRun) match(ctx context.Context, view *shard.View, events []Event)
 
 // deliver sends each target its deliveries and queues those that fail.
 func (o *OutboxRun) deliver(ctx context.Context, lines []*targetBatch) error {
+	var reads recentReads
+	err := forEachTarget(lines, func(line *targetBatch) error { return o.deliverOrQueue(ctx, line, &reads) })
+	for _, line := range lines {
+		o.waits = max(o.waits, line.waits)
+	}
+	return err
+}
+
+// forEachTarget calls deliver for up to deliveryWorkers targets at a time.
+func forEachTarget(lines []*targetBatch, deliver func(*targetBatch) error) error {
 	workers := make(chan struct{}, deliveryWorkers)
 	errs := make([]error, len(lines))
 	var delivering sync.WaitGroup
@@ -332,13 +356,10 @@ func (o *OutboxRun) deliver(ctx context.Context, lines []*targetBatch) error {
 		workers <- struct{}{}
 		delivering.Go(func() {
 			defer func() { <-workers }()
-			errs[i] = o.deliverOrQueue(ctx, line)
+			errs[i] = deliver(line)
 		})
 	}
 	delivering.Wait()
-	for _, line := range lines {
-		o.waits = max(o.waits, line.waits)
-	}
 	return errors.Join(errs...)
 }
 
@@ -347,11 +368,11 @@ func (o *OutboxRun) deliver(ctx context.Context, lines []*targetBatch) error {
 const lateDelivery = 5 * time.Second
 
 // deliverOrQueue delivers to one target. It returns an error only if a delivery was neither completed nor queued.
-func (o *OutboxRun) deliverOrQueue(ctx context.Context, line *targetBatch) error {
+func (o *OutboxRun) deliverOrQueue(ctx context.Context, line *targetBatch, reads *recentReads) error {
 	j := o.Jobs
 	late := j.Replica.Clock.Now().Sub(time.UnixMicro(line.since)) > lateDelivery
 	if !line.queued && (late || slices.ContainsFunc(line.deliveries, func(d Delivery) bool { return d.NeedsCheck })) {
-		may, err := j.withhold(ctx, line.deliveries)
+		may, err := j.withhold(ctx, line.deliveries, reads)
 		line.queued = err != nil
 		if err == nil {
 			line.deliveries = may
@@ -385,7 +406,9 @@ func (o *OutboxRun) deliverDirectly(ctx context.Context, line *targetBatch) (lef
 			j.Replica.Host.Log.Warn("delivery failed; queueing it for retry", "shard", j.Replica.ID, "target", line.to, "error", err)
 			return left
 		}
-		j.all.Outbox.given.Add(float64(len(some)))
+		if !some[0].early {
+			j.all.Outbox.given.Add(float64(len(some)))
+		}
 		left = left[len(some):]
 	}
 	return left
@@ -445,7 +468,7 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 	j := o.Jobs
 	keep := j.all.config.Outbox.Keep
 	if keep == 0 {
-		keep = defaultKeep
+		keep = DefaultKeep
 	}
 	oldest := j.Replica.Clock.Now().Add(-keep).UnixMicro()
 	view, err := j.Replica.View(ctx)

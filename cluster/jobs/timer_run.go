@@ -232,7 +232,7 @@ func (t *timerRun) collect(ctx context.Context) {
 		switch {
 		case each.err == nil:
 			t.parked.finish(each.timer, now)
-			if !j.all.config.isQueue(l.id.table) {
+			if !j.all.config.isQueue(l.id.table) && l.id.name != WebhookWork { // their entries count instead
 				j.all.Backlogs.noteDone(l.backlogName(), 1)
 			}
 		case errors.Is(each.err, ErrLater):

@@ -163,6 +163,19 @@ groups:
         annotations:
           summary: "Signals wait for over an hour for the webhook {{ $labels.webhook }}."
           description: "vertebra events webhook list says since when it fails, and why."
+      - alert: VertebraDeliveriesBehind
+        expr: vertebra_cluster_delivery_lag_seconds > 2 * 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.queue }} of {{ $labels.instance }} are {{ $value | humanizeDuration }} behind."
+          description: "Run vertebra cluster status and vertebra events webhook list: webhooks may fail or be paused."
+      - alert: VertebraDeadLetters
+        expr: sum by (job) (vertebra_cluster_dead_letters) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} deliveries were abandoned."
+          description: "Run vertebra events dead-letters, and resend or discard them."
       - alert: VertebraReadsCrossDataCentres
         expr: sum without (kind) (rate(vertebra_api_reads_waited_total[10m])) / sum without (kind) (rate(vertebra_api_reads_total[10m])) > 0.1 and on (job, instance) vertebra_cluster_leases_given and sum without (kind) (rate(vertebra_api_reads_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1 or sum without (answered) (rate(vertebra_cluster_readings_total{answered="far"}[10m])) / sum without (answered) (rate(vertebra_cluster_readings_total[10m])) > 0.1 unless vertebra_cluster_declines_leases == 1
         for: 15m

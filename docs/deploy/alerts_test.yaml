@@ -35,6 +35,8 @@ tests:
       - {series: 'vertebra_api_requests_shed_total{job="vertebra",instance="n1",class="read"}', values: 0+1x90}
       - {series: 'vertebra_api_core_wait_seconds{job="vertebra",instance="n1"}', values: 0.02x90}
       - {series: 'vertebra_cluster_outbox_behind_seconds{job="vertebra",instance="n1",shard="1"}', values: 301x90}
+      - {series: 'vertebra_cluster_dead_letters{job="vertebra",instance="n1"}', values: 1x90}
+      - {series: 'vertebra_cluster_delivery_lag_seconds{job="vertebra",instance="n1",queue="webhooks"}', values: 7201x90}
       - {series: 'vertebra_api_webhook_wait_seconds_bucket{job="vertebra",instance="n1",webhook="w",le="3600"}', values: 0+1x90}
       - {series: 'vertebra_api_webhook_wait_seconds_bucket{job="vertebra",instance="n1",webhook="w",le="+Inf"}', values: 0+2x90}
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="here"}', values: 0+8x90}
@@ -77,6 +79,8 @@ tests:
           - {labels: '{alertname="VertebraTooFewCores"}', value: 1}
           - {labels: '{alertname="VertebraEventsLate"}', value: 1}
           - {labels: '{alertname="VertebraWebhookFails"}', value: 1}
+          - {labels: '{alertname="VertebraDeliveriesBehind"}', value: 1}
+          - {labels: '{alertname="VertebraDeadLetters"}', value: 1}
           - {labels: '{alertname="VertebraReadsCrossDataCentres"}', value: 2}
           - {labels: '{alertname="VertebraPeerUnsteady"}', value: 1}
           - {labels: '{alertname="VertebraLeadersChangeOften"}', value: 1}
@@ -129,6 +133,8 @@ tests:
       - {series: 'vertebra_api_requests_shed_total{job="vertebra",instance="n1",class="read"}', values: 3x90}
       - {series: 'vertebra_api_core_wait_seconds{job="vertebra",instance="n1"}', values: 0.001x90}
       - {series: 'vertebra_cluster_outbox_behind_seconds{job="vertebra",instance="n1",shard="1"}', values: 1x90}
+      - {series: 'vertebra_cluster_dead_letters{job="vertebra",instance="n1"}', values: 0x90}
+      - {series: 'vertebra_cluster_delivery_lag_seconds{job="vertebra",instance="n1",queue="webhooks"}', values: 60x90}
       - {series: 'vertebra_api_webhook_wait_seconds_bucket{job="vertebra",instance="n1",webhook="w",le="3600"}', values: 0+2x90}
       - {series: 'vertebra_api_webhook_wait_seconds_bucket{job="vertebra",instance="n1",webhook="w",le="+Inf"}', values: 0+2x90}
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="here"}', values: 0+8x90}

@@ -123,6 +123,10 @@ func commandsTried(data, token, file string) map[string]string {
 		"licences":              "",
 		"version":               "",
 
+		"events discard":           "!1",
+		"events subscription end":  "!1",
+		"events subscription list": "",
+
 		"erasure checked":            "",
 		"erasure forget-destination": "!/gone",
 		"erasure list":               "",

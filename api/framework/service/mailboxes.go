@@ -26,6 +26,8 @@ type Mailboxes interface {
 type Addressee struct {
 	Mailbox, Organisation string
 	Accepts               func(workflow string) bool
+	// Strict reports that the mailbox must get no workflow that it does not accept.
+	Strict bool
 }
 
 // Message is a message from a service to a mailbox.
@@ -36,5 +38,8 @@ type Message struct {
 	LocalID, Subject               string
 	// About lists the NHS numbers of the patients that the message concerns.
 	About []string
+	// Terms is JSON that stays with the message while it is in the inbox. Event delivery needs it to check a download,
+	// and to resend the message. Releases before 0.7 stored none.
+	Terms []byte
 	Body  []byte
 }

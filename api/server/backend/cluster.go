@@ -76,6 +76,8 @@ type Outbox interface {
 	DeadLetters(ctx context.Context, limit int) ([]cluster.DeadLetter, error)
 	// Resend moves a dead letter back into its target's queue.
 	Resend(ctx context.Context, id string) error
+	// Discard deletes a dead letter.
+	Discard(ctx context.Context, id string) error
 	// RecentEvents lists the newest events about a subject.
 	RecentEvents(ctx context.Context, about record.Subject) ([]cluster.RecentEvent, error)
 	// Replay queues a target's deliveries of the events since a time again, and returns their number.

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,14 +22,13 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
-	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
 // Kind classifies a task. Webhooks get their own pool, so that slow endpoints cannot delay other tasks.
 func (*Outbox) Kind(key record.Key) cluster.TaskKind {
 	if key.Table == record.Hooks && !events.IsTransfer(key) {
-		return cluster.TaskKind{Name: "webhooks", MaxConcurrent: hookConcurrency}
+		return cluster.TaskKind{Name: cluster.WebhookWork, MaxConcurrent: hookConcurrency}
 	}
 	return cluster.TaskKind{}
 }
@@ -44,9 +44,8 @@ const (
 	// requests to one host's slow webhooks, without affecting its fast ones.
 	hookSlow    = 2 * time.Second
 	slowPerHost = 4
-	// minSlowBackoff and maxSlowBackoff are the initial and maximum backoff after a slow attempt, even a successful one.
-	minSlowBackoff = time.Second
-	maxSlowBackoff = time.Minute
+	// turnTimeout is how long a slow webhook keeps its place without asking again, as when another node takes it over.
+	turnTimeout = 5 * time.Second
 	// hookForget is the idle time before a webhook can be dropped from the metrics. It prevents a lagging node from
 	// treating a new webhook as deleted.
 	hookForget = time.Minute
@@ -60,21 +59,21 @@ type hookTracker struct {
 	// resumed is set once webhooks are known not to be paused.
 	resumed atomic.Bool
 
-	mu   sync.Mutex
-	of   map[string]*hookState // by the webhook's id
-	busy map[string]int        // requests in flight to slow webhooks, by host
+	mu    sync.Mutex
+	of    map[string]*hookState // by the webhook's id
+	hosts map[string]*slowHost
 }
 
 // hookState is a webhook's state after its last attempt.
 type hookState struct {
 	host  string
-	slow  int    // consecutive slow attempts
+	slow  bool
 	why   string // reason for the last failure, or "" after a success
 	tried time.Time
 }
 
 func newHookTracker() *hookTracker {
-	return &hookTracker{of: map[string]*hookState{}, busy: map[string]int{},
+	return &hookTracker{of: map[string]*hookState{}, hosts: map[string]*slowHost{},
 		wait: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "vertebra_api_webhook_wait_seconds",
 			Help:    "Age of a webhook's oldest queued signal, observed at each delivery attempt.",
 			Buckets: []float64{1, 10, 60, 600, 3600, 6 * 3600, 24 * 3600, 72 * 3600}}, []string{"webhook"})}
@@ -104,9 +103,9 @@ func (b *hookTracker) Collect(to chan<- prometheus.Metric) {
 	b.wait.Collect(to)
 }
 
-// begin starts an attempt, or returns false if the webhook is slow and its host is at the limit. The caller must pass
-// the result to end, which returns the backoff and whether the failure reason changed.
-func (b *hookTracker) begin(id string) (end func(hookAttempt) (rest time.Duration, changed bool), ok bool) {
+// begin starts an attempt, or returns false if the webhook is slow and must wait for its turn at its host. The caller
+// must pass the result to end, which reports whether the failure reason changed.
+func (b *hookTracker) begin(id string) (end func(hookAttempt) (changed bool), ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.of[id]
@@ -115,38 +114,63 @@ func (b *hookTracker) begin(id string) (end func(hookAttempt) (rest time.Duratio
 		b.of[id] = s
 	}
 	s.tried = time.Now()
-	host, slow := s.host, s.slow > 0
-	if slow && b.busy[host] >= slowPerHost {
+	name, slow := s.host, s.slow
+	if slow && b.hosts[name] == nil {
+		b.hosts[name] = &slowHost{}
+	}
+	host := b.hosts[name]
+	if slow && !host.admit(s) {
 		return nil, false
 	}
-	if slow {
-		b.busy[host]++
-	}
-	return func(t hookAttempt) (time.Duration, bool) {
+	return func(t hookAttempt) bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if slow {
-			if b.busy[host]--; b.busy[host] == 0 {
-				delete(b.busy, host)
+			host.busy--
+			if host.busy == 0 && len(host.waiting) == 0 {
+				delete(b.hosts, name)
 			}
 		}
-		if t.taken == 0 && t.why == "" { // no request was sent
-			return 0, false
+		if t.taken == t.withheld && t.why == "" { // no request was sent
+			return false
 		}
 		changed := s.why != t.why
-		s.host, s.why = t.host, t.why
-		if !t.slow {
-			s.slow = 0
-			return 0, changed
-		}
-		s.slow++
-		return pacing.Backoff(minSlowBackoff, maxSlowBackoff, s.slow-1), changed
+		s.host, s.why, s.slow = t.host, t.why, t.slow
+		return changed
 	}, true
+}
+
+// slowHost gives a host's slow webhooks their attempts in turn, so that those with a long queue cannot starve the others.
+type slowHost struct {
+	busy    int
+	waiting []*hookState
+}
+
+// admit starts a webhook's attempt if it is its turn, and otherwise keeps its place.
+func (h *slowHost) admit(s *hookState) bool {
+	for len(h.waiting) > 0 && time.Since(h.waiting[0].tried) > turnTimeout {
+		h.waiting = h.waiting[1:]
+	}
+	place := slices.Index(h.waiting, s)
+	if place < 0 {
+		place = len(h.waiting)
+		h.waiting = append(h.waiting, s)
+	}
+	if h.busy+place >= slowPerHost {
+		return false
+	}
+	h.waiting = slices.Delete(h.waiting, place, place+1)
+	h.busy++
+	return true
 }
 
 // hookAttempt is the result of an attempt to deliver signals to a webhook.
 type hookAttempt struct {
-	taken int
+	// taken counts the finished signals, of which withheld were not sent.
+	taken, withheld int
+	// status is that of a refusal, and retryAfter the pause that it asked for.
+	status     int
+	retryAfter time.Duration
 	// host is the URL's scheme, host and port. The rest may be secret.
 	host string
 	// why is the reason for the endpoint's failure, safe to log, or "". inside is set if the failure was on this side.
@@ -168,18 +192,22 @@ type Deliverer struct {
 	Send func(ctx context.Context, m service.Message, body io.Reader) error
 	// NoOutbox is the error for operators if the cluster has no outbox, as in tests.
 	NoOutbox error
-	// Writes reports whether every node supports a cluster version.
-	Writes func(version int) bool
+	// If set, Withheld is the counter of the node's Outbox.
+	Withheld WithheldCounter
+	// Client calls the webhooks. Init sets it.
+	Client *http.Client
 
-	client  *http.Client
 	tracker *hookTracker
 }
 
 // Init initialises d and returns its metrics.
-func (d *Deliverer) Init() prometheus.Collector {
-	d.client, d.tracker = newHookClient(), newHookTracker()
+func (d *Deliverer) Init() []prometheus.Collector {
+	d.Client, d.tracker = newHookClient(), newHookTracker()
 	d.tracker.ended = d.hookEnded
-	return d.tracker
+	if d.Withheld.byReason == nil {
+		d.Withheld = newWithheldCounter()
+	}
+	return []prometheus.Collector{d.tracker, d.Withheld.byReason}
 }
 
 // logHealth logs a change in a webhook's health.

@@ -62,7 +62,7 @@ func TestWhyAWebhookFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log bytes.Buffer
-		e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: hook}}, client: newHookClient(), Log: slog.New(slog.NewTextHandler(&log, nil))}
+		e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: hook}}, Client: newHookClient(), Log: slog.New(slog.NewTextHandler(&log, nil))}
 		try := e.postAll(t.Context(), []events.Notice{{ID: "1", Hook: "h"}})
 		if try.why != want || try.failed() != (want != "") {
 			t.Errorf("%s: %q, want %q", url, try.why, want)
@@ -83,7 +83,7 @@ func TestWhyAWebhookFails(t *testing.T) {
 	}
 }
 
-// Slow webhooks are limited per host and back off, without delaying fast ones on the same host. A deleted webhook
+// Slow webhooks are limited per host and take turns, without delaying fast ones on the same host. A deleted webhook
 // leaves the metrics.
 func TestSlowURLsOfAHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -91,19 +91,12 @@ func TestSlowURLsOfAHost(t *testing.T) {
 		b.ended = func(id string) bool { return id == "b" }
 		slow, fast := hookAttempt{taken: 1, host: "http://h", slow: true}, hookAttempt{taken: 1, host: "http://h"}
 		ids := []string{"a", "b", "c", "d", "e", "f"}
-		for tries, want := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second} {
-			for _, id := range ids {
-				end, ok := b.begin(id)
-				if !ok {
-					t.Fatal("not begun", id)
-				}
-				b.wait.WithLabelValues(id).Observe(1)
-				if rest, _ := end(slow); rest != want {
-					t.Errorf("after %d tries: %v", tries+1, rest)
-				}
-			}
+		for _, id := range ids {
+			end, _ := b.begin(id)
+			b.wait.WithLabelValues(id).Observe(1)
+			end(slow)
 		}
-		var ends []func(hookAttempt) (time.Duration, bool)
+		var ends []func(hookAttempt) bool
 		for _, id := range ids {
 			if end, ok := b.begin(id); ok {
 				ends = append(ends, end)
@@ -119,10 +112,11 @@ func TestSlowURLsOfAHost(t *testing.T) {
 			}
 			end(fast)
 		}
-		if rest, _ := ends[0](fast); rest != 0 {
-			t.Errorf("one that is slow no more rests for %v", rest)
+		ends[0](slow)
+		if _, ok := b.begin("a"); ok {
+			t.Error("a slow one overtakes those that wait")
 		}
-		if _, ok := b.begin("f"); !ok {
+		if _, ok := b.begin("e"); !ok {
 			t.Error("no place after one has ended")
 		}
 		registry := prometheus.NewRegistry()

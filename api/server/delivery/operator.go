@@ -16,12 +16,9 @@ import (
 	"vertebra/storage/record"
 )
 
-// maxDeadLetters limits the dead letters in one response.
-const maxDeadLetters = 1000
-
 // Request is the body of an operator request about events. Each route uses only some of the fields.
 type Request struct {
-	// ID identifies a dead letter or a webhook.
+	// ID identifies a dead letter, a subscription or a webhook.
 	ID string `json:"id,omitempty"`
 	// Number is the NHS number of a person.
 	Number string `json:"nhsNumber,omitempty"`
@@ -48,11 +45,15 @@ type Request struct {
 	// Criteria and URL of a webhook.
 	Criteria string `json:"criteria,omitempty"`
 	URL      string `json:"url,omitempty"`
+	// If set, Replace is the webhook that gets a new secret, and Criteria and URL unless they are empty.
+	Replace string `json:"replace,omitempty"`
 }
 
 // Response is the response to a [Request].
 type Response struct {
 	Letters []cluster.DeadLetter `json:"letters,omitempty"`
+	// Next is the parameter "from" for the next page of dead letters or subscriptions, or "" after the last.
+	Next string `json:"next,omitempty"`
 	// Replayed is the number of deliveries queued again.
 	Replayed int `json:"replayed,omitempty"`
 	// Cursor is the cursor for the next page of a replay, or nil after the last.
@@ -64,7 +65,7 @@ type Response struct {
 	Note string `json:"note,omitempty"`
 	// Webhooks is a page of webhooks, without their secrets.
 	Webhooks []Webhook `json:"webhooks,omitempty"`
-	// Events and Subscriptions belong to the requested patient.
+	// Events belong to the requested patient. So do Subscriptions, unless they are a page of the list.
 	Events        []EventSummary        `json:"events,omitempty"`
 	Subscriptions []SubscriptionSummary `json:"subscriptions,omitempty"`
 	// Paused reports whether webhooks are paused, as they are after a restore. For a resume request it is the previous
@@ -80,24 +81,29 @@ type Webhook struct {
 	// Failing is when the current run of failures began, and Reason its cause. Both are empty for a healthy webhook.
 	Failing time.Time `json:"failing,omitzero"`
 	Reason  string    `json:"reason,omitempty"`
+	// LagSeconds is the age of the oldest signal that waits.
+	LagSeconds int64 `json:"lagSeconds,omitempty"`
 }
 
 // Operate returns the operator's calls about events:
 //
-//	GET  /admin/v1/events/dead-letters?limit=100
+//	GET  /admin/v1/events/dead-letters?limit=100, with from= for pages
+//	GET  /admin/v1/events/subscriptions?mailbox=&from=
+//	POST /admin/v1/events/unsubscribe {"id"}
+//	POST /admin/v1/events/discard {"id"}
 //	POST /admin/v1/events/resend {"id"}
 //	POST /admin/v1/events/replay {"mailbox" or "webhook", "since", "behind" for a part}
 //	POST /admin/v1/events/stage {"event", "stage"}
 //	POST /admin/v1/events/area {"postcode" or "practice", "authority", "ccg", "country"}, or {"sectors"}
 //	POST /admin/v1/events/system {"asid", "ods"}, or {"council", "mailbox"}
-//	POST /admin/v1/events/webhook {"criteria", "url"}, or {"id"} to end one
+//	POST /admin/v1/events/webhook {"criteria", "url", "replace"}, or {"id"} to end one
 //	POST /admin/v1/events/resume {}
 //	POST /admin/v1/events/person {"nhsNumber"}
 //	GET  /admin/v1/events/webhooks?behind=
 func (d *Deliverer) Operate() (all []service.AdminCall) {
 	for path, resp := range map[string]func(context.Context, Request) (Response, error){
 		"resend": d.resend, "replay": d.replayTo, "stage": d.setStage, "area": d.setArea, "system": d.setSystem, "webhook": d.setWebhook,
-		"resume": d.resume, "person": d.person,
+		"resume": d.resume, "person": d.person, "discard": d.discard, "unsubscribe": d.unsubscribe,
 	} {
 		limit := int64(4 << 10)
 		if path == "area" {
@@ -113,29 +119,39 @@ func (d *Deliverer) Operate() (all []service.AdminCall) {
 	}
 	return append(all,
 		service.AdminCall{Pattern: "GET /admin/v1/events/dead-letters", Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
-			return d.deadLetters(ctx, query.Get("limit"))
+			return d.deadLetters(ctx, query)
 		}},
+		service.AdminCall{Pattern: "GET /admin/v1/events/subscriptions", Handle: d.subscriptions},
 		service.AdminCall{Pattern: "GET /admin/v1/events/webhooks", Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 			return d.webhooks(ctx, query.Get("behind"))
 		}})
 }
 
-// webhooks lists webhooks, so that an operator can find and delete one whose ID was lost.
-func (d *Deliverer) webhooks(ctx context.Context, behind string) (a Response, err error) {
-	err = backend.WithView(ctx, d.Cluster, events.RegistrySubject, cluster.Freshness{}, func(v backend.View) error {
-		page, err := events.ListHooks(v, behind)
-		for _, s := range page {
-			a.Webhooks = append(a.Webhooks, Webhook{ID: s.ID, Criteria: s.Criteria, URL: s.Endpoint})
+// listHooks returns a page of webhooks, and whether they are paused.
+func (d *Deliverer) listHooks(ctx context.Context, behind string) (page []events.Subscription, paused bool, err error) {
+	err = backend.WithView(ctx, d.Cluster, events.RegistrySubject, cluster.Freshness{}, func(v backend.View) (err error) {
+		if page, err = events.ListHooks(v, behind); err != nil {
+			return err
 		}
-		if err == nil {
-			_, a.Paused, err = v.Get(PauseKey())
-		}
+		_, paused, err = v.Get(PauseKey())
 		return err
 	})
-	for i := range a.Webhooks {
-		w := &a.Webhooks[i]
-		err = errors.Join(err, backend.WithView(ctx, d.Cluster, events.HookSubject(w.ID), cluster.Freshness{}, func(v backend.View) (err error) {
-			w.Failing, w.Reason, err = events.HookFailure(v, w.ID)
+	return page, paused, err
+}
+
+// webhooks lists webhooks with the state of their queues.
+func (d *Deliverer) webhooks(ctx context.Context, behind string) (Response, error) {
+	page, paused, err := d.listHooks(ctx, behind)
+	a := Response{Paused: paused}
+	for _, s := range page {
+		queue := events.HookSubject(s.ID)
+		err = errors.Join(err, backend.WithView(ctx, d.Cluster, queue, cluster.Freshness{}, func(v backend.View) error {
+			status, err := events.ReadHookStatus(v, queue)
+			w := Webhook{ID: s.ID, Criteria: s.Criteria, URL: s.Endpoint, Failing: status.Failing, Reason: status.Reason}
+			if !status.Oldest.IsZero() {
+				w.LagSeconds = max(0, int64(d.Cluster.Now().Sub(status.Oldest).Seconds()))
+			}
+			a.Webhooks = append(a.Webhooks, w)
 			return err
 		}))
 	}
@@ -152,23 +168,41 @@ func (d *Deliverer) outbox() (backend.Outbox, error) {
 	return nil, d.NoOutbox
 }
 
-// deadLetters lists dead letters. It redacts the target of a relayed fact, which is an NHS number.
-func (d *Deliverer) deadLetters(ctx context.Context, limit string) (Response, error) {
-	n, err := strconv.Atoi(limit)
-	if err != nil || n < 1 || n > maxDeadLetters {
-		n = maxDeadLetters
+// deadLetters lists the first dead letters or, if the query has a cursor, a page of them all. It redacts the target of a
+// relayed fact, which is an NHS number.
+func (d *Deliverer) deadLetters(ctx context.Context, query url.Values) (a Response, err error) {
+	limit, err := strconv.Atoi(query.Get("limit"))
+	if err != nil || limit < 1 || limit > pageRecords {
+		limit = pageRecords
 	}
+	l, err := d.outbox()
+	if err != nil {
+		return a, err
+	}
+	if query.Has("from") {
+		a.Next, err = d.scanPage(ctx, record.DeadLetters, query.Get("from"), limit, func(rec record.Record) error {
+			letter, err := cluster.ReadDeadLetter(d.Cluster.Shard(rec.Key.Subject), rec)
+			a.Letters = append(a.Letters, letter)
+			return err
+		})
+	} else {
+		a.Letters, err = l.DeadLetters(ctx, limit)
+	}
+	for i, letter := range a.Letters {
+		if letter.Kind == kindRelay {
+			a.Letters[i].To = record.Subject(letter.To).Redacted()
+		}
+	}
+	return a, err
+}
+
+func (d *Deliverer) discard(ctx context.Context, r Request) (Response, error) {
 	l, err := d.outbox()
 	if err != nil {
 		return Response{}, err
 	}
-	all, err := l.DeadLetters(ctx, n)
-	for i := range all {
-		if all[i].Kind == kindRelay {
-			all[i].To = record.Subject(all[i].To).Redacted()
-		}
-	}
-	return Response{Letters: all}, err
+	service.AdminAudit(ctx).SetTarget(r.ID)
+	return Response{}, l.Discard(ctx, r.ID)
 }
 
 func (d *Deliverer) resend(ctx context.Context, r Request) (Response, error) {
@@ -207,6 +241,14 @@ func (d *Deliverer) replayTo(ctx context.Context, r Request) (a Response, err er
 	if err != nil {
 		return a, err
 	}
+	if kept := d.Cluster.Now().Add(-cluster.DefaultKeep); r.Since.Before(kept) {
+		a.Note = "events are kept for a week, so those before " + kept.UTC().Format(time.RFC3339) + " may be missing"
+	}
+	if r.Webhook != "" {
+		if _, err := d.wake(ctx, r.Webhook, false); err != nil {
+			return a, err
+		}
+	}
 	if r.Cursor != nil {
 		a.Replayed, a.Cursor, err = l.ReplayPart(ctx, to, r.Since, *r.Cursor)
 		return a, err
@@ -239,29 +281,64 @@ func (d *Deliverer) setSystem(ctx context.Context, r Request) (Response, error) 
 	return Response{}, badOperation("an ASID of 12 digits and an organisation, or a local authority and a mailbox are needed")
 }
 
-// setWebhook deletes the webhook r.ID, or creates one. This is the only response that contains the new secret.
+// setWebhook deletes the webhook r.ID, changes r.Replace, or creates one. Only this response contains the new secret.
 func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Response, err error) {
 	if r.ID != "" {
-		return d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error { return events.DeleteHook(tx, r.ID) })
+		return d.endWebhook(ctx, r.ID)
 	}
-	to, err := url.Parse(r.URL)
-	if err != nil || to.Host == "" || to.Scheme != "https" && to.Scheme != "http" || to.User != nil {
+	keeps := func(field string) bool { return r.Replace != "" && field == "" }
+	if !keeps(r.URL) && !isHookURL(r.URL) {
 		return a, badOperation("the URL of a webhook is http: or https: without a user")
 	}
-	if _, ok := events.ParseFilter(r.Criteria); !ok {
-		return a, badOperation("the criteria is not understood")
+	if !keeps(r.Criteria) {
+		if _, ok := events.ParseFilter(r.Criteria); !ok {
+			return a, badOperation("the criteria is not understood")
+		}
+		a.Note = events.SignalWarning(r.Criteria)
 	}
-	if a.ID, err = events.NewOrganisationID(d.Random); err != nil {
-		return a, err
+	store := events.ReplaceHook
+	a.ID = r.Replace
+	if r.Replace == "" {
+		store = events.NewHook
+		if a.ID, err = events.NewOrganisationID(d.Random); err != nil {
+			return a, err
+		}
 	}
 	var key []byte
 	key, a.Secret = events.NewSecret()
-	a.Note = events.SignalWarning(r.Criteria)
 	now := d.Cluster.Now()
 	_, err = d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error {
-		return events.NewHook(tx, a.ID, r.Criteria, r.URL, key, now)
+		return store(tx, a.ID, r.Criteria, r.URL, key, now)
 	})
-	return a, toOperatorError(err)
+	if err != nil {
+		return a, toOperatorError(err)
+	}
+	if r.Replace != "" {
+		_, _ = d.wake(ctx, a.ID, false) // a failure only delays the next attempt, and must not hide the secret
+	}
+	return a, nil
+}
+
+func isHookURL(text string) bool {
+	to, err := url.Parse(text)
+	if err != nil {
+		return false
+	}
+	isHTTP := to.Scheme == "https" || to.Scheme == "http"
+	return isHTTP && to.Host != "" && to.User == nil
+}
+
+// endWebhook deletes a webhook. Its next attempt withholds the signals that wait.
+func (d *Deliverer) endWebhook(ctx context.Context, id string) (Response, error) {
+	a, err := d.persistControl(ctx, events.RegistrySubject, func(tx *txn.Tx) error { return events.DeleteHook(tx, id) })
+	if err != nil {
+		return a, err
+	}
+	status, _ := d.wake(ctx, id, false) // a failure only delays that attempt
+	if !status.Oldest.IsZero() {
+		a.Note = "the signals that have waited since " + status.Oldest.UTC().Format(time.RFC3339) + " are discarded"
+	}
+	return a, nil
 }
 
 // toOperatorError converts a subscription error to an operator error.

@@ -17,18 +17,22 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 // Outbox supplies the cluster's outbox with the rules for routing and delivering events. It is created before the edge,
 // and is safe for concurrent use.
 type Outbox struct {
-	book        events.Registry
-	authorities *events.Authorities
-	mailboxes   *mailboxDirectory
-	notifiers   []NotifyFunc
-	post        service.Mailboxes
-	log         *slog.Logger
+	// Withheld is shared with the node's Deliverer.
+	Withheld WithheldCounter
+
+	book      events.Registry
+	systems   *systemsMirror
+	mailboxes *mailboxDirectory
+	notifiers []NotifyFunc
+	post      service.Mailboxes
+	log       *slog.Logger
 	// writes reports whether all nodes support a cluster version. It is nil until [Outbox.SetVersionCheck] is called.
 	writes atomic.Pointer[func(version int) bool]
 	// links is the base URL for links in events, or nil if it is not known yet.
@@ -57,9 +61,10 @@ func NewOutbox(post service.Mailboxes, notify ...NotifyFunc) *Outbox {
 		book: events.Registry{
 			Index: events.NewIndex(), Areas: events.NewAreas(), Stages: &events.StageCache{}, Closures: &directory.Closures{},
 		},
-		log:         slog.New(slog.DiscardHandler),
-		authorities: events.NewAuthorities(),
-		mailboxes:   mailboxes,
+		log:       slog.New(slog.DiscardHandler),
+		systems:   &systemsMirror{Authorities: events.NewAuthorities()},
+		Withheld:  newWithheldCounter(),
+		mailboxes: mailboxes,
 	}
 }
 
@@ -68,8 +73,12 @@ type NotifyFunc func(record.Reader, service.Event) ([]service.Notice, error)
 
 // Rules returns the callbacks for the cluster's outbox.
 func (o *Outbox) Rules() *cluster.Outbox {
-	return &cluster.Outbox{Match: o.Match, Deliver: o.Deliver, Withheld: withheld}
+	return &cluster.Outbox{Match: o.Match, Deliver: o.Deliver, Withheld: o.withholds, Urgent: isUrgent, Note: pauseNote}
 }
+
+// isUrgent reports whether an event is a service's own, such as a laboratory result, and not one for subscribers. Its
+// targets are mailboxes, which recognise a repeated message by its ID.
+func isUrgent(e record.Event) bool { return !events.IsFact(e.Type) && e.Type != events.DeadLetterEvent }
 
 // Followers returns the in-memory mirrors of the control group tables that routing needs.
 func (o *Outbox) Followers() map[record.Table]cluster.TableCache {
@@ -77,7 +86,7 @@ func (o *Outbox) Followers() map[record.Table]cluster.TableCache {
 		record.Subscriptions: o.book.Index,
 		record.Areas:         o.book.Areas,
 		record.EventStages:   o.book.Stages,
-		record.Systems:       o.authorities,
+		record.Systems:       o.systems,
 		record.Mailboxes:     o.mailboxes,
 
 		record.DirectoryOrganisations: o.book.Closures,
@@ -117,11 +126,11 @@ func (m *mailboxDirectory) Put(key record.Key, body []byte) {
 	m.ids[key.Subject], m.owned[owner] = a, append(m.owned[owner], key.Subject)
 }
 
-func (m *mailboxDirectory) has(id string) bool {
+func (m *mailboxDirectory) find(id string) (service.Addressee, bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	_, has := m.ids[m.post.Registration(id)]
-	return has
+	a, found := m.ids[m.post.Registration(id)]
+	return a, found
 }
 
 // of returns the sorted IDs of an organisation's mailboxes that accept a workflow.
@@ -152,6 +161,9 @@ const (
 // Match returns the deliveries for an event.
 func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, error) {
 	if e.Type == events.DeadLetterEvent {
+		if e.Replayed {
+			return nil, nil // the replay matches the original event
+		}
 		n, err := events.DecodeNotice(e.Body)
 		if err != nil {
 			return nil, nil // an undecodable event must not block the outbox
@@ -175,7 +187,11 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 		}
 		for _, n := range of {
 			n.Organisation = o.recipient(n, time.UnixMicro(e.Time))
-			all = append(all, o.addressed(n, e.Subject)...)
+			copies := o.addressed(n, e.Subject)
+			if len(copies) == 0 && !e.Replayed {
+				o.Withheld.count(noEndpoint)
+			}
+			all = append(all, copies...)
 		}
 	}
 	if len(all) == 0 {
@@ -189,9 +205,27 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 		return nil, err
 	}
 	for i := range all {
-		all[i].AuditPatients = peopleOf(e.Subject, all[i].RecheckPatients)
+		o.complete(&all[i], e)
 	}
 	return o.deliveries(all)
+}
+
+// complete adds to a matched notification what its later checks and its dead letter need.
+func (o *Outbox) complete(n *events.Notice, e cluster.Event) {
+	n.AuditPatients = peopleOf(e.Subject, n.RecheckPatients)
+	n.Letter = letterName(e.Time, e.Ordinal, n.ID)
+	if len(n.Subscribers) > 0 && n.Subscribers[0].Organisation != "" {
+		to, _ := o.mailboxes.find(n.Mailbox)
+		if len(n.Subscribers) > 1 || to.Organisation != n.Subscribers[0].Organisation {
+			n.Recipient = to.Organisation
+		}
+	}
+	if revoked, _ := isRevoked(*n, o.systems.revocation); revoked {
+		n.NeedsRecheck = true // so that the outbox withholds it
+	}
+	if n.Queue != "" && !e.Replayed {
+		o.Withheld.count(noEndpoint)
+	}
 }
 
 // recipient returns the organisation that receives a notice: the one that it names or, if that has closed, its
@@ -231,7 +265,7 @@ func (o *Outbox) addressed(n service.Notice, about record.Subject) (all []events
 	if n.WithholdIfRestricted {
 		notice.RecheckPatients, notice.NeedsRecheck = []string{string(about)}, true
 	}
-	to := []string{cmp.Or(n.Mailbox, o.authorities.Mailbox(n.Authority))}
+	to := []string{cmp.Or(n.Mailbox, o.systems.Mailbox(n.Authority))}
 	if n.Organisation != "" {
 		to = o.mailboxes.of(n.Organisation, n.Workflow)
 	}
@@ -255,36 +289,65 @@ const (
 // errBehindTransfer makes the outbox retry later, to preserve the order of a patient's messages.
 var errBehindTransfer = errors.New("a large message about the same person is still on its way")
 
+// deliveries addresses notifications to their targets.
 func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error) {
 	all := make([]cluster.Delivery, 0, len(notices))
 	for _, n := range notices {
-		body, err := n.Encode()
+		if n.Queue != "" {
+			continue // queue endpoints are not supported; see package events
+		}
+		d, err := newDelivery(n)
+		if err == nil && len(d.Body) > maxDeliveryBytes && d.Kind == kindMessage {
+			d, err = newDelivery(withoutContent(n, "the message is too large in the subscription's format"))
+		}
 		if err != nil {
 			return nil, err
 		}
-		if len(body) > maxDeliveryBytes {
-			continue // generated notices are smaller, and published ones are stored in parts
-		}
-		d := cluster.Delivery{Kind: kindMessage, To: o.post.Subject(n.Mailbox), Body: body, NeedsCheck: n.NeedsRecheck}
-		if n.Packed {
-			d.ExpandedSize = events.UnpackedSize(n.Body)
-		}
 		switch {
+		case len(d.Body) > maxDeliveryBytes: // signals and relayed facts have lower limits
+			o.log.Error("a notification is too large, and is not delivered", "kind", d.Kind, "bytes", len(d.Body))
+			continue
 		case n.Relay != nil:
-			d.Kind, d.To = kindRelay, n.Relay.Subject
+			d.To = n.Relay.Subject
 		case n.Hook != "":
-			d.Kind, d.To = kindHook, events.HookSubject(n.Hook)
-		case n.Queue != "":
-			continue // queue endpoints are not supported; see package events
-		case n.Parts != nil:
-			d.Kind = kindTransfer
-			if n.OrderingGroup != "" {
-				d.ExpandedSize = portionBytes // fill the batch, so that later deliveries see this transfer
-			}
+			d.To = events.HookSubject(n.Hook)
+		default:
+			d.To = o.post.Subject(n.Mailbox)
 		}
 		all = append(all, d)
 	}
 	return all, nil
+}
+
+// newDelivery encodes a notification. The caller must set the target.
+func newDelivery(n events.Notice) (cluster.Delivery, error) {
+	body, err := n.Encode()
+	d := cluster.Delivery{Kind: kindMessage, Body: body, NeedsCheck: n.NeedsRecheck}
+	switch {
+	case n.Relay != nil:
+		d.Kind = kindRelay
+	case n.Hook != "":
+		d.Kind = kindHook
+	case n.Parts != nil:
+		d.Kind = kindTransfer
+	case n.Packed:
+		d.ExpandedSize = events.UnpackedSize(n.Body)
+	}
+	transferred := d.Kind == kindTransfer || needsRedaction(n)
+	if transferred && n.OrderingGroup != "" {
+		d.ExpandedSize = portionBytes // fill the batch, so that later deliveries see this transfer
+	}
+	return d, err
+}
+
+// needsRedaction reports whether a notification is a dead letter whose content follows the patient's restriction. Only a
+// transfer can read the patient's shard.
+func needsRedaction(n events.Notice) bool { return n.Redact && n.FailureReason != "" }
+
+// transfersInline reports whether every node can run a transfer that has no parts.
+func (o *Outbox) transfersInline() bool {
+	writes := o.writes.Load()
+	return writes != nil && (*writes)(versions.Release7)
 }
 
 // Deliver returns the mutation that applies deliveries to one target. They are all of one kind, except that a mailbox
@@ -292,39 +355,49 @@ func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error)
 func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Delivery, now time.Time) (record.Mutation, error) {
 	tx := txn.Begin(v, to)
 	var drafts []service.Message
+	var refused []events.Abandoned
 	for _, d := range given {
 		n, err := events.DecodeNotice(d.Body)
 		if err != nil {
 			return record.Mutation{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
 		}
+		why, err := o.refusal(d, n)
+		if err != nil {
+			return record.Mutation{}, err
+		}
+		if why != "" {
+			n.FailureReason = why
+			refused = append(refused, events.Abandoned{Notice: n, Since: now.UnixMicro()})
+			continue
+		}
 		if d.Resent {
 			n.ID += "/" + now.UTC().Format(time.RFC3339Nano) // a redelivery must not be deduplicated
-		} else if n.FailureReason != "" {
-			return record.Mutation{}, fmt.Errorf("%w: %s", undeliverable(given), n.FailureReason)
+			dropLetter(tx, n)
 		}
 		switch overtakes, err := events.Overtakes(v, to, n); {
 		case err != nil:
 			return record.Mutation{}, err
 		case overtakes:
 			return record.Mutation{}, errBehindTransfer
-		case n.OrderingGroup != "" && !o.mailboxes.has(n.Mailbox): // dead-letter it, because the transfer could never finish
-			return record.Mutation{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
 		}
-		switch d.Kind {
-		case kindRelay:
+		switch {
+		case d.Kind == kindRelay:
 			tx.Emit(n.Relay.Event())
-		case kindHook:
+		case d.Kind == kindHook:
 			err = events.QueueHook(tx, n, d.Body, now)
-		case kindTransfer:
+		case d.Kind == kindTransfer, needsRedaction(n) && o.transfersInline():
 			err = events.BeginTransfer(tx, to, n, now)
 		default:
 			var draft service.Message
-			draft, err = o.draft(n)
+			draft, err = newDraft(n)
 			drafts = append(drafts, draft)
 		}
 		if err != nil {
 			return record.Mutation{}, err
 		}
+	}
+	if err := abandon(tx, now, refused...); err != nil {
+		return record.Mutation{}, err
 	}
 	if len(drafts) == 0 {
 		return tx.End(nil)
@@ -332,49 +405,34 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 	return tx.End(o.post.Deliver(tx, now, drafts))
 }
 
-// withheld reports whether a delivery concerns a patient that has since been erased or become restricted. An abandoned
-// delivery becomes a dead letter despite a restriction, and is checked if an operator resends it.
-func withheld(d cluster.Delivery, get func(record.Key) (record.Record, error)) (bool, error) {
-	n, err := events.DecodeNotice(d.Body)
+// refusal returns the reason, if any, for which a delivery becomes a dead letter at once. A missing mailbox is an error
+// instead, so that the outbox looks for it again.
+func (o *Outbox) refusal(d cluster.Delivery, n events.Notice) (string, error) {
+	if n.FailureReason != "" && !d.Resent {
+		return n.FailureReason, nil
+	}
+	if d.Kind == kindRelay || d.Kind == kindHook {
+		return "", nil
+	}
+	to, found := o.mailboxes.find(n.Mailbox)
+	switch {
+	case !found:
+		return "", fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
+	case to.Strict && !to.Accepts(n.Workflow):
+		return "the mailbox is strict, and does not receive the workflow " + n.Workflow, nil
+	}
+	return "", nil
+}
+
+// newDraft converts a notice to a mailbox message.
+func newDraft(n events.Notice) (service.Message, error) {
+	m, err := noticeMessage(n)
+	m.Body = n.Body
+	if err == nil && n.Packed {
+		m.Body, err = events.Unpack(n.Body)
+	}
 	if err != nil {
-		return false, nil // Deliver reports the error
+		return service.Message{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
 	}
-	erased, err := isErased(n.Patient(), get)
-	if err != nil || erased || n.FailureReason != "" && !d.Resent {
-		return erased, err
-	}
-	return n.ShouldWithhold(get)
-}
-
-// undeliverable returns the error for a batch with an abandoned delivery. It is ErrNoneDeliverable if all were
-// abandoned.
-func undeliverable(given []cluster.Delivery) error {
-	for _, d := range given {
-		if n, err := events.DecodeNotice(d.Body); err != nil || n.FailureReason == "" || d.Resent {
-			return cluster.ErrUndeliverable
-		}
-	}
-	return cluster.ErrNoneDeliverable
-}
-
-// draft converts a notice to a mailbox message.
-func (o *Outbox) draft(n events.Notice) (service.Message, error) {
-	if !o.mailboxes.has(n.Mailbox) {
-		return service.Message{}, fmt.Errorf("%w: no such mailbox", cluster.ErrNoneDeliverable)
-	}
-	body := n.Body
-	if n.Packed {
-		var err error
-		if body, err = events.Unpack(body); err != nil {
-			return service.Message{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
-		}
-	}
-	m := noticeMessage(n)
-	m.Body = body
 	return m, nil
-}
-
-func noticeMessage(n events.Notice) service.Message {
-	return service.Message{ID: n.ID, Mailbox: n.Mailbox, Workflow: n.Workflow, Partner: n.Partner, ContentType: n.ContentType, About: n.AuditPatients,
-		LocalID: n.LocalID, Subject: n.Subject}
 }

@@ -11,34 +11,37 @@ import (
 	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
 )
 
-// A whole batch is dead-lettered if its mailbox does not exist, or if all its signals were abandoned.
-func TestDeadLetteringWholeBatches(t *testing.T) {
-	deliveries := func(notices ...events.Notice) (given []cluster.Delivery) {
-		for _, n := range notices {
-			body, err := n.Encode()
-			if err != nil {
-				t.Fatal(err)
-			}
-			given = append(given, cluster.Delivery{Kind: kindHook, Body: body})
-			if n.Mailbox != "" {
-				given[0].Kind = kindMessage
-			}
-		}
-		return given
+// A missing mailbox fails the whole batch. A signal that 0.6 abandoned, and a transfer whose parts have expired, become
+// dead letters at their target.
+func TestUndeliverableNotices(t *testing.T) {
+	o, now := NewOutbox(noMailboxes{}), time.Unix(1, 0)
+	deliver := func(n events.Notice) (record.Mutation, error) {
+		given, _ := o.deliveries([]events.Notice{n})
+		return o.Deliver(recordtest.New(), "to", given, now)
 	}
-	old, next := events.Notice{Hook: "h", FailureReason: "not taken"}, events.Notice{Hook: "h"}
-	for want, given := range map[error][][]cluster.Delivery{
-		cluster.ErrNoneDeliverable: {deliveries(events.Notice{Mailbox: "NONE"}), deliveries(old), deliveries(old, old)},
-		cluster.ErrUndeliverable:   {deliveries(old, next)},
-	} {
-		for _, some := range given {
-			if _, err := NewOutbox(noMailboxes{}).Deliver(nil, "to", some, time.Time{}); !errors.Is(err, want) {
-				t.Errorf("%d of kind %s: %v, want %v", len(some), some[0].Kind, err, want)
-			}
+	wantLetter := func(m record.Mutation, err error) {
+		t.Helper()
+		if err != nil || len(m.Appends) > 0 || m.Writes[len(m.Writes)-1].Key.Table != record.DeadLetters {
+			t.Errorf("no dead letter: %+v, %v", m, err)
 		}
 	}
+	large := withoutContent(events.Notice{ID: "1", Mailbox: "NONE"}, "")
+	for _, n := range []events.Notice{{Mailbox: "NONE"}, large} {
+		if _, err := deliver(n); !errors.Is(err, cluster.ErrNoneDeliverable) {
+			t.Errorf("%+v: %v", n, err)
+		}
+	}
+	wantLetter(deliver(events.Notice{Hook: "h", FailureReason: "not taken"}))
+
+	m, _ := txn.Run(written{}, "to", func(tx *txn.Tx) error { return events.BeginTransfer(tx, "to", large, now) })
+	job, err := (&Deliverer{Cluster: emptyCluster{}}).Task(written{writes: m.Writes}, m.Writes[0].Key, now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantLetter(job(t.Context())(recordtest.New(), m.Writes[0].Key, now))
 }
 
 type noMailboxes struct{ service.Mailboxes }

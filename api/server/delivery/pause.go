@@ -4,8 +4,11 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
+	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -19,15 +22,15 @@ func PauseKey() record.Key {
 // pauseReadTimeout is the timeout for reading the pause record, which blocks a shard's timers.
 const pauseReadTimeout = time.Second
 
-// paused reports whether webhooks are paused. The record is written only before a cluster first starts, so an old view errs on
-// the safe side, and a node that has seen it absent need not look again.
+// paused reports whether webhooks are paused. The record is written only before a cluster first starts, so a node
+// that has seen it absent need not look again.
 func (d *Deliverer) paused(ctx context.Context) (paused bool, err error) {
 	if d.tracker.resumed.Load() {
 		return false, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, pauseReadTimeout)
 	defer cancel()
-	err = backend.WithView(ctx, d.Cluster, PauseKey().Subject, cluster.Freshness{Level: cluster.Bounded, MaxAge: followAge}, func(v backend.View) (err error) {
+	err = backend.WithView(ctx, d.Cluster, PauseKey().Subject, cluster.Freshness{}, func(v backend.View) (err error) {
 		_, paused, err = v.Get(PauseKey())
 		return err
 	})
@@ -37,7 +40,47 @@ func (d *Deliverer) paused(ctx context.Context) (paused bool, err error) {
 	return paused, err
 }
 
-// resume resumes webhooks, and reports whether they were paused.
+// pauseCheck is how often a paused webhook looks whether the pause has ended, in case resume did not reach it.
+const pauseCheck = time.Minute
+
+// postponeHook is the job of a webhook during the pause.
+func postponeHook(context.Context) cluster.TimerFunc {
+	return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
+		return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return events.ScheduleHook(tx, now.Add(pauseCheck)) })
+	}
+}
+
+// pauseNote implements cluster.Outbox.Note. A pause matters only if there are webhooks.
+func pauseNote(control record.Reader) (string, error) {
+	_, paused, err := control.Get(PauseKey())
+	if !paused {
+		return "", err
+	}
+	hooks, err := events.ListHooks(control, "")
+	if len(hooks) == 0 {
+		return "", err
+	}
+	return "webhooks are paused since a restore: vertebra events webhook resume", nil
+}
+
+// wake makes the next attempt of a webhook due now, if it has failed or was paused. It returns the previous status.
+func (d *Deliverer) wake(ctx context.Context, id string, wasPaused bool) (status events.HookStatus, err error) {
+	now := d.Cluster.Now()
+	err = backend.Update(ctx, d.Cluster, events.HookSubject(id), func(tx *txn.Tx) (err error) {
+		status, err = events.ReadHookStatus(tx, tx.Subject())
+		if err != nil {
+			return err
+		}
+		resting := wasPaused || status.Failures > 0
+		if status.Hook == "" || !resting {
+			return nil
+		}
+		return events.ScheduleHook(tx, now)
+	})
+	return status, err
+}
+
+// resume ends the pause and the backoff of all webhooks, and reports whether they were paused.
 func (d *Deliverer) resume(ctx context.Context, _ Request) (a Response, err error) {
 	err = backend.Update(ctx, d.Cluster, PauseKey().Subject, func(tx *txn.Tx) error {
 		if a.Paused = tx.Version(PauseKey()) != 0; a.Paused {
@@ -45,5 +88,27 @@ func (d *Deliverer) resume(ctx context.Context, _ Request) (a Response, err erro
 		}
 		return nil
 	})
-	return a, err
+	if err != nil {
+		return a, err
+	}
+	for behind := ""; ; {
+		page, _, err := d.listHooks(ctx, behind)
+		if err != nil {
+			return a, err
+		}
+		if len(page) == 0 {
+			return a, nil
+		}
+		var waking errgroup.Group
+		for _, hook := range page {
+			behind = hook.ID
+			waking.Go(func() error {
+				_, err := d.wake(ctx, hook.ID, a.Paused)
+				return err
+			})
+		}
+		if err := waking.Wait(); err != nil {
+			return a, err
+		}
+	}
 }

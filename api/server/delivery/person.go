@@ -18,13 +18,21 @@ type EventSummary struct {
 	Time time.Time `json:"time"`
 }
 
-// SubscriptionSummary summarises a subscription to a patient for an operator.
+// SubscriptionSummary summarises a subscription for an operator.
 type SubscriptionSummary struct {
 	ID       string    `json:"id"`
 	Owner    string    `json:"owner"`
 	Endpoint string    `json:"endpoint"`
 	Criteria string    `json:"criteria"`
 	Created  time.Time `json:"created"`
+	// State is set in the list of subscriptions: active, expired, owner-unknown or withheld.
+	State string `json:"state,omitempty"`
+}
+
+func summarise(s events.Subscription) SubscriptionSummary {
+	return SubscriptionSummary{
+		ID: s.ID, Owner: s.Owner, Endpoint: s.Endpoint, Criteria: s.Criteria, Created: time.UnixMicro(s.Created).UTC(),
+	}
 }
 
 // person lists a patient's recent events, newest first, and subscriptions. It lists nothing for a restricted patient,
@@ -40,7 +48,7 @@ func (d *Deliverer) person(ctx context.Context, r Request) (a Response, err erro
 		all, restricted, err = events.SubscriptionsAbout(v, number)
 		a.Subscriptions = nil
 		for _, s := range all {
-			a.Subscriptions = append(a.Subscriptions, SubscriptionSummary{s.ID, s.Owner, s.Endpoint, s.Criteria, time.UnixMicro(s.Created).UTC()})
+			a.Subscriptions = append(a.Subscriptions, summarise(s))
 		}
 		return err
 	})

@@ -9,12 +9,14 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/events"
@@ -24,40 +26,92 @@ import (
 
 // Task is the timer task for record.Hooks. It sends a webhook's oldest queued signals, or transfers a large message to
 // its mailbox.
-func (d *Deliverer) Task(v record.Reader, key record.Key, _ time.Time) (cluster.Job, error) {
+func (d *Deliverer) Task(v record.Reader, key record.Key, now time.Time) (cluster.Job, error) {
 	if events.IsTransfer(key) {
 		return d.transfer(v, key)
 	}
-	if paused, err := d.paused(context.Background()); paused || err != nil {
+	paused, err := d.paused(context.Background())
+	if err != nil {
 		return nil, cluster.ErrLater
 	}
-	hook, since, err := events.HookBacklog(v, key)
+	if paused {
+		return postponeHook, nil
+	}
+	status, err := events.ReadHookStatus(v, key.Subject)
 	if err != nil {
 		return nil, err
 	}
-	end, ok := d.tracker.begin(hook)
+	end, ok := d.tracker.begin(status.Hook)
 	if !ok {
 		return nil, cluster.ErrLater
 	}
-	first, err := events.NextHookBatch(v, key)
+	batch, err := events.NextHookBatch(v, key)
 	if err != nil {
 		end(hookAttempt{})
 		return nil, err
 	}
-	if !since.IsZero() {
-		d.tracker.wait.WithLabelValues(hook).Observe(d.Cluster.Now().Sub(since).Seconds())
+	if !status.Oldest.IsZero() {
+		d.tracker.wait.WithLabelValues(status.Hook).Observe(now.Sub(status.Oldest).Seconds())
 	}
 	return func(ctx context.Context) cluster.TimerFunc {
-		try := d.postAll(ctx, first)
-		rest, changed := end(try)
-		if changed {
-			d.logHealth(hook, try)
+		try := d.postAll(ctx, batch)
+		sent := events.SendResult{
+			Accepted: try.taken, Withheld: try.withheld, Failed: try.failed(), Reason: try.why, Delay: try.retryAfter,
 		}
-		sent := events.SendResult{Accepted: try.taken, Failed: try.failed(), Reason: try.why, Delay: rest}
-		return func(v record.Reader, key record.Key, now time.Time) (record.Mutation, error) {
-			return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return events.RecordHookResult(tx, key, sent, now) })
+		if try.taken == 0 && try.why != "" && try.retryAfter == 0 && status.ShouldProbe(now) {
+			sent.Probe = d.probe(ctx, batch, probeCandidates(batch, try.status), status.Failures)
+			sent.Superseded = sent.Probe > 0 && samePatient(batch[0], batch[sent.Probe])
 		}
+		if changed := end(try); changed {
+			d.logHealth(status.Hook, try)
+		}
+		return service.Timer(func(tx *txn.Tx, key record.Key, now time.Time) error {
+			abandoned, err := events.RecordHookResult(tx, key, sent, now)
+			if err != nil {
+				return err
+			}
+			return abandon(tx, now, abandoned...)
+		}).Rule
 	}, nil
+}
+
+func samePatient(a, b events.Notice) bool { return a.Patient() != "" && a.Patient() == b.Patient() }
+
+// probeCandidates returns the positions of the signals that may overtake the first, which has failed with an HTTP status
+// or 0. They are each other patient's first signal. Without one, the same patient's next signal will do, unless the
+// receiver as a whole seems to be unavailable.
+func probeCandidates(batch []events.Notice, status int) (positions []int) {
+	for i := 1; i < len(batch); i++ {
+		follows := slices.ContainsFunc(batch[:i], func(n events.Notice) bool { return samePatient(n, batch[i]) })
+		if batch[i].Hook != "" && !follows {
+			positions = append(positions, i)
+		}
+	}
+	refused := status >= http.StatusBadRequest && status <= http.StatusInternalServerError
+	if positions == nil && refused && len(batch) > 1 && batch[1].Hook != "" {
+		return []int{1}
+	}
+	return positions
+}
+
+// maxProbes limits the later signals that one attempt tries.
+const maxProbes = 3
+
+// probe finds out whether a receiver refuses only the first signal. It returns the position of a candidate that was
+// accepted, or 0. The candidates are spread over the batch and change with turn, because several may be refused.
+func (d *Deliverer) probe(ctx context.Context, batch []events.Notice, candidates []int, turn int) int {
+	probes := min(maxProbes, len(candidates))
+	for i := range probes {
+		at := candidates[(turn+i*len(candidates)/probes)%len(candidates)]
+		var try hookAttempt
+		if why := d.post(ctx, batch[at], &try); why == "" && !try.failed() {
+			return at
+		}
+		if try.slow || try.retryAfter > 0 {
+			break
+		}
+	}
+	return 0
 }
 
 // hookBatchTime is how long a job sends signals before it records its progress. Together with hookTimeout, it fits in a job's
@@ -68,7 +122,10 @@ const hookBatchTime = 10 * time.Second
 func (d *Deliverer) postAll(ctx context.Context, first []events.Notice) (try hookAttempt) {
 	for began := time.Now(); try.taken < len(first) && time.Since(began) < hookBatchTime; try.taken++ {
 		if n := first[try.taken]; n.Hook != "" {
-			d.post(ctx, n, &try)
+			if why := d.post(ctx, n, &try); why != "" {
+				d.Withheld.count(why)
+				try.withheld++
+			}
 			if try.failed() {
 				return try
 			}
@@ -77,54 +134,48 @@ func (d *Deliverer) postAll(ctx context.Context, first []events.Notice) (try hoo
 	return try
 }
 
-// hiddenAge is the maximum staleness of the restriction check, which lets it avoid the leader.
-const hiddenAge = time.Second
-
-// hides reports whether a queued notice concerns a patient that has since become restricted.
-func (d *Deliverer) hides(ctx context.Context, n events.Notice) (bool, error) {
-	return n.ShouldWithhold(func(key record.Key) (rec record.Record, err error) {
-		err = backend.WithView(ctx, d.Cluster, key.Subject, cluster.Freshness{Level: cluster.Bounded, MaxAge: hiddenAge}, func(v backend.View) (err error) {
-			rec, _, err = v.Get(key)
-			rec.Attributes = slices.Clone(rec.Attributes) // they outlive the view
-			return err
-		})
-		return rec, err
-	})
-}
-
 // hookTimeout is the timeout for one webhook request.
 const hookTimeout = 15 * time.Second
 
-// post sends a signal to its webhook and records the result in try. Signals for a deleted webhook are dropped, so the
-// look-up is linearizable: a stale read could miss a new webhook.
-func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookAttempt) {
+// post sends a signal to its webhook and records the result in try, or returns the reason to withhold it. The look-up
+// of the webhook is linearizable, because a stale read could take a new one for deleted.
+func (d *Deliverer) post(ctx context.Context, n events.Notice, try *hookAttempt) reason {
 	var hook events.Subscription
 	var found bool
 	err := backend.WithView(ctx, d.Cluster, events.RegistrySubject, cluster.Freshness{}, func(v backend.View) (err error) {
 		hook, found, err = events.FindHook(v, n.Hook)
 		return err
 	})
-	if err != nil || !found {
-		try.inside = err != nil
-		return
+	if err != nil {
+		try.inside = true
+		return ""
+	}
+	if !found {
+		return webhookEnded
 	}
 	if to, err := url.Parse(hook.Endpoint); err == nil {
 		try.host = to.Scheme + "://" + to.Host // the only part that may be logged
 	}
-	if hidden, err := d.hides(ctx, n); err != nil || hidden {
-		try.inside = err != nil
-		return
+	get := d.getter(ctx)
+	why, err := checkRight(n, get, get)
+	if err != nil {
+		try.inside = true
+		return ""
+	}
+	if why != "" {
+		return why
 	}
 	began := time.Now()
-	try.why = d.send(ctx, hook, n)
+	try.why = d.send(ctx, hook, n, try)
 	if ctx.Err() != nil {
 		try.why, try.inside = "", true // the node is stopping or has lost leadership
 	}
 	try.slow = try.slow || time.Since(began) > hookSlow
+	return ""
 }
 
-// send makes the HTTP request, and returns the reason for its failure or "".
-func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events.Notice) (why string) {
+// send makes the HTTP request, and returns the reason for its failure or "". It notes a refusal's details in try.
+func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events.Notice, try *hookAttempt) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, hookTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, hook.Endpoint, bytes.NewReader(n.Body))
@@ -135,13 +186,14 @@ func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events
 	for name, value := range events.SignHook(hook.Secret, n.ID, d.Cluster.Now(), n.Body) {
 		request.Header.Set(name, value)
 	}
-	resp, err := d.client.Do(request)
+	resp, err := d.Client.Do(request)
 	if err != nil {
 		return transportFailure(err)
 	}
 	defer resp.Body.Close()
 	_, _ = io.CopyN(io.Discard, resp.Body, 4<<10) // so that the connection can be used again
 	if resp.StatusCode/100 != 2 {
+		try.status, try.retryAfter = resp.StatusCode, retryAfter(resp, time.Now())
 		why = strings.TrimSpace(fmt.Sprintf("answered %d %s", resp.StatusCode, http.StatusText(resp.StatusCode)))
 	}
 	if resp.StatusCode/100 == 3 {
@@ -150,10 +202,30 @@ func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events
 	return why
 }
 
+// retryAfter returns the pause that a response asks for, or 0. The status 429 always asks for one.
+func retryAfter(resp *http.Response, now time.Time) (pause time.Duration) {
+	if resp.StatusCode == http.StatusTooManyRequests {
+		pause = time.Second
+	}
+	value := resp.Header.Get("Retry-After")
+	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
+		return max(pause, time.Duration(seconds)*time.Second)
+	}
+	if at, err := http.ParseTime(value); err == nil {
+		return max(pause, at.Sub(now))
+	}
+	return pause
+}
+
 // newHookClient returns the client for webhooks. It does not follow redirects, because the operator approved only one
 // URL.
 func newHookClient() *http.Client {
+	transport := &http.Transport{
+		Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: hookTimeout,
+		MaxIdleConns: hookConcurrency, MaxIdleConnsPerHost: hookConcurrency, IdleConnTimeout: 90 * time.Second,
+	}
 	return &http.Client{
+		Transport:     transport,
 		Timeout:       hookTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -167,39 +239,51 @@ func (d *Deliverer) transfer(v record.Reader, key record.Key) (cluster.Job, erro
 	}
 	return func(ctx context.Context) cluster.TimerFunc {
 		err := d.Fetch(ctx, n)
-		lost := errors.Is(err, events.ErrCorruptMessage)
-		return func(v record.Reader, key record.Key, _ time.Time) (record.Mutation, error) {
-			if err != nil && !lost {
-				return record.Mutation{}, err
+		return service.Timer(func(tx *txn.Tx, key record.Key, now time.Time) error {
+			tx.BlindDelete(key)
+			if !errors.Is(err, events.ErrCorruptMessage) {
+				return err
 			}
-			return txn.Run(v, key.Subject, func(tx *txn.Tx) error { return events.EndTransfer(tx, key, lost) })
-		}
+			lost := events.Abandoned{Notice: n, Since: now.UnixMicro()}
+			lost.FailureReason = "the message expired after thirty days"
+			return abandon(tx, now, lost)
+		}).Rule
 	}, nil
 }
 
-// Fetch assembles a large message and stores it in its mailbox, unless its patient has since become restricted.
+// Fetch assembles and redacts a message, and stores it in its mailbox unless it is withheld.
 func (d *Deliverer) Fetch(ctx context.Context, n events.Notice) error {
-	if hidden, err := d.hides(ctx, n); err != nil || hidden {
-		return err
-	}
-	view, err := d.Cluster.View(ctx, n.Parts.Subject(), cluster.Freshness{})
+	withheld, err := d.withholds(ctx, n)
 	if err != nil {
 		return err
 	}
-	packed, err := n.Parts.Read(view)
-	view.Close()
+	if withheld {
+		return nil
+	}
+	body, patient := n.Body, n.Patient()
+	if n.Parts != nil {
+		patient = n.Parts.Of
+		err := backend.WithView(ctx, d.Cluster, n.Parts.Subject(), cluster.Freshness{}, func(v backend.View) (err error) {
+			body, err = n.Parts.Read(v)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if body, n.ContentType, err = n.Open(body); err != nil {
+			return err
+		}
+	}
+	if n.Redact {
+		if body, err = d.redact(ctx, fhir.Number(patient), body); err != nil {
+			return err
+		}
+	}
+	m, err := noticeMessage(n)
 	if err != nil {
 		return err
 	}
-	body, form, err := n.Open(packed)
-	if err == nil && n.Redact {
-		body, err = d.redact(ctx, fhir.Number(n.Parts.Of), body)
-	}
-	if err != nil {
-		return err
-	}
-	n.ContentType = form
-	return d.Send(ctx, noticeMessage(n), bytes.NewReader(body))
+	return d.Send(ctx, m, bytes.NewReader(body))
 }
 
 // redact applies a patient's current redaction to a resource, for the mailbox to which it is addressed.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,7 +49,7 @@ func TestHookIsNew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, client: newHookClient()}
+	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, Client: newHookClient()}
 	if try := e.postAll(t.Context(), []events.Notice{{ID: "1", Hook: "h"}}); try.taken != 1 || sent != 1 {
 		t.Errorf("%+v, sent %d times", try, sent)
 	}
@@ -67,7 +68,7 @@ func TestHookInOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, client: newHookClient()}
+	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, Client: newHookClient()}
 	first := []events.Notice{{}, {ID: "1", Hook: "h"}, {ID: "2", Hook: "h"}, {ID: "3", Hook: "h"}}
 	for _, want := range []struct {
 		taken  int
@@ -109,7 +110,7 @@ func TestQueuedNoticesRespectNewRestrictions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &Deliverer{client: newHookClient(), Cluster: hidingCluster{lateCluster{record: record.Record{Version: 1, Body: hook}},
+	e := &Deliverer{Client: newHookClient(), Cluster: hidingCluster{lateCluster{record: record.Record{Version: 1, Body: hook}},
 		record.Record{Key: record.Key{Subject: number, Table: record.Demographics}, Version: 1, Attributes: attributes}}}
 	about := []string{number}
 	first := []events.Notice{{ID: "1", Hook: "h", RecheckPatients: about}, {ID: "2", Hook: "h"}}
@@ -141,6 +142,41 @@ func TestWithheld(t *testing.T) {
 		}
 		if gone, err := NewOutbox(nil).Rules().Withheld(cluster.Delivery{Body: body, Resent: c.again}, unread); gone || !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, %v", c, gone, err)
+		}
+	}
+}
+
+type emptyCluster struct{ backend.Cluster }
+
+func (emptyCluster) View(context.Context, record.Subject, cluster.Freshness) (backend.View, error) {
+	return lateView{}, nil
+}
+
+func TestRetryAfter(t *testing.T) {
+	now := time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
+	for value, want := range map[string]time.Duration{
+		"": 0, "120": 2 * time.Minute, "-1": 0, "soon": 0, "99999999999999": 0,
+		"Fri, 20 Nov 2026 12:05:00 GMT": 5 * time.Minute, "Fri, 20 Nov 2026 11:00:00 GMT": 0,
+	} {
+		if got := retryAfter(&http.Response{StatusCode: 503, Header: http.Header{"Retry-After": {value}}}, now); got != want {
+			t.Errorf("%q: %v, want %v", value, got, want)
+		}
+	}
+}
+
+// Each letter of a queue stands for a signal's patient.
+func TestProbesKeepEachPatientsOrder(t *testing.T) {
+	for _, c := range []struct {
+		queue  string
+		status int
+		want   []int
+	}{{"a", 400, nil}, {"aabbca", 503, []int{2, 4}}, {"aaa", 400, []int{1}}, {"aaa", 503, nil}, {"aaa", 0, nil}} {
+		var batch []events.Notice
+		for _, patient := range c.queue {
+			batch = append(batch, events.Notice{Hook: "h", AuditPatients: []string{string(patient)}})
+		}
+		if got := probeCandidates(batch, c.status); !slices.Equal(got, c.want) {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }

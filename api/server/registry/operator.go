@@ -12,7 +12,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -131,7 +130,7 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 	var client access.Client
 	key := applicationKey(change.APIKey)
 	table := txn.Table[access.Client]{ID: key.Table, KeepHistory: true}
-	err := backend.Update(ctx, r.Cluster, key.Subject, func(tx *txn.Tx) error {
+	err := r.update(ctx, key, func(tx *txn.Tx) error {
 		old, version, err := table.Get(tx, key)
 		if err != nil {
 			return err

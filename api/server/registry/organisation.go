@@ -9,7 +9,6 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/api/server/backend"
 	"vertebra/storage/record"
 )
 
@@ -29,7 +28,7 @@ func organisationKey(ods string) record.Key {
 // exactly one owner.
 func (r Registry) changeOrganisation(ctx context.Context, o access.Organisation, remove bool) error {
 	key := organisationKey(o.ODS)
-	return backend.Update(ctx, r.Cluster, key.Subject, func(tx *txn.Tx) error {
+	return r.update(ctx, key, func(tx *txn.Tx) error {
 		old, version, err := organisationTable.Get(tx, key)
 		switch {
 		case err != nil:

@@ -15,7 +15,7 @@ func (s Systems) RecordTypes() []service.RecordType {
 	return []service.RecordType{{
 		Table: record.Applications, Description: "applications",
 		Retention: service.KeptAsConfiguration(),
-		Reapply:   service.NarrowAccess(narrowApplication), Reapplied: "keys and rights taken away",
+		Reapply:   revoking(service.NarrowAccess(narrowApplication)), Reapplied: "keys and rights taken away",
 	}, {
 		Table: record.Issuers, Description: "identity providers",
 		Retention: service.KeptAsConfiguration(),
@@ -23,7 +23,7 @@ func (s Systems) RecordTypes() []service.RecordType {
 	}, {
 		Table: record.Organisations, Description: "organisations",
 		Retention: service.KeptAsConfiguration(),
-		Reapply:   s.narrowOrganisation, Reapplied: "systems taken away",
+		Reapply:   revoking(s.narrowOrganisation), Reapplied: "systems taken away",
 	}, {
 		Table: record.ValidationOverrides, Description: "validation overrides",
 		Retention: service.KeptAsConfiguration(),

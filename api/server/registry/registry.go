@@ -77,7 +77,7 @@ func (r Registry) put(ctx context.Context, key record.Key, value any) error {
 	if err != nil {
 		return err
 	}
-	return backend.Update(ctx, r.Cluster, key.Subject, func(tx *txn.Tx) error {
+	return r.update(ctx, key, func(tx *txn.Tx) error {
 		tx.Put(record.Write{Key: key, KeepHistory: true, Body: body})
 		return nil
 	})
@@ -85,11 +85,16 @@ func (r Registry) put(ctx context.Context, key record.Key, value any) error {
 
 // drop deletes a record. It returns service.ErrNoneOfThatName if there is none.
 func (r Registry) drop(ctx context.Context, key record.Key) error {
-	return backend.Update(ctx, r.Cluster, key.Subject, func(tx *txn.Tx) error {
+	return r.update(ctx, key, func(tx *txn.Tx) error {
 		if tx.Version(key) == 0 {
 			return service.ErrNoneOfThatName
 		}
 		tx.Delete(key)
 		return nil
 	})
+}
+
+// update runs a transaction that changes a registration.
+func (r Registry) update(ctx context.Context, key record.Key, change txn.Func) error {
+	return backend.Update(ctx, r.Cluster, key.Subject, withRevocations(change))
 }

@@ -18,7 +18,7 @@ func TestRecordChangesAreFilteredByWhatChanged(t *testing.T) {
 		{"Y12345", "Y99999", "gp number samename"},
 		{`"gender"`, `"telecom":[{"id":"d","system":"phone","use":"home","value":"01632960400"}],"gender"`,
 			"number practice samename telecom"},
-		{`"code":"U"`, `"code":"R"`, ""},
+		{`"code":"U"`, `"code":"R"`, "number security"},
 	} {
 		s := newShelf()
 		s.load(t, "", original)
@@ -35,7 +35,7 @@ func TestRecordChangesAreFilteredByWhatChanged(t *testing.T) {
 		if got := mailboxes(s.told(t, 1)); got != c.want {
 			t.Errorf("%s: delivered to %q, want %q", c.to, got, c.want)
 		}
-		if c.want != "" {
+		if c.want != "number security" {
 			continue
 		}
 		s.load(t, "", original)

@@ -55,6 +55,12 @@ func messageTypes() []MessageType {
 	}
 }
 
+// IsMessageWorkflow reports whether event messages are delivered under a workflow.
+func IsMessageWorkflow(workflow string) bool {
+	family, _, _ := strings.Cut(workflow, "_")
+	return slices.ContainsFunc(messageTypes(), func(t MessageType) bool { return t.Workflow == family })
+}
+
 func screeningResources() []string {
 	return []string{"Organization", "HealthcareService", "Patient", "Encounter", "Procedure", "Observation", "Practitioner", "PractitionerRole", "Location"}
 }

@@ -33,6 +33,7 @@ func HookTrace() service.Trace {
 		}
 		key := hookKey(rec.Key.Subject)
 		s, _, err := hookTable.Get(tx, key)
+		s.Overtaken = false // the first signal may be another one now
 		hookTable.Put(tx, key, s, record.Due(now.Add(hookMinBackoff)))
 		tx.Delete(rec.Key)
 		return err

@@ -53,7 +53,7 @@ const ownASID = "477121000324"
 // newEventContext decodes an event and reads its patient. ok is false for a corrupt event, or one of another service.
 func newEventContext(r record.Reader, e Event, links string) (o eventContext, ok bool, err error) {
 	o = eventContext{event: e, at: time.UnixMicro(e.Time).UTC(), links: links}
-	if !isFact(e.Type) {
+	if !IsFact(e.Type) {
 		return o, false, nil
 	}
 	if o.fact, err = fact.Parse(e.Event); err != nil {
@@ -73,7 +73,8 @@ func newEventContext(r record.Reader, e Event, links string) (o eventContext, ok
 	return o, o.describe(), nil
 }
 
-func isFact(kind string) bool {
+// IsFact reports whether events of a type are matched against subscriptions.
+func IsFact(kind string) bool {
 	switch kind {
 	case fact.Birth, fact.BirthToMother, fact.AddressChange, fact.GPChange, fact.Death, fact.RecordChange, fact.NumberChange, fact.FlagsChange,
 		fact.QualityChange, fact.Message, fact.Signal, fact.TestSignal:
@@ -101,7 +102,7 @@ func (o *eventContext) describe() bool {
 	case fact.Birth, fact.BirthToMother:
 		return o.describeBirth()
 	}
-	if _, ok := messageType(o.fact.Kind + "-1"); ok {
+	if _, ok := messageType(o.fact.Kind + "-1"); ok && !o.anyPatient(person.restricted) {
 		o.family = o.fact.Kind
 	}
 	for _, name := range signalTypes(o.fact.Kind) {
@@ -113,8 +114,11 @@ func (o *eventContext) describe() bool {
 				e.DataRef = o.links + "/data-quality/v1/Patient/" + e.Subject
 			}
 			e.VersionID = fmt.Sprintf(`W/"%d"`, o.fact.Version)
-			if !o.anyPatient(person.restricted) { // a matching filter would reveal the practice
+			switch {
+			case !o.anyPatient(person.restricted):
 				e.Filtering = o.filtering()
+			case o.fact.Kind == fact.RecordChange: // a match on any other attribute would reveal it
+				e.Filtering = map[string]string{"nhsnumber": e.Subject, "changed_security": "true"}
 			}
 		}
 		o.signals = append(o.signals, e)
@@ -126,10 +130,15 @@ func (o *eventContext) describe() bool {
 const patientPath = "/personal-demographics/FHIR/R4/Patient/"
 
 // suppressed reports whether the event must be suppressed, because a patient was restricted or invalidated at the time, or
-// is now. A restricted patient's change of flags is still signalled, with only the NHS number, so that subscribers know
+// is now. A change of the restriction itself is still signalled, with only the NHS number, so that subscribers know
 // to hide their copies.
 func (o *eventContext) suppressed() bool {
-	return o.anyPatient(person.invalidated) || o.anyPatient(person.restricted) && o.fact.Kind != fact.FlagsChange
+	if o.anyPatient(person.invalidated) {
+		return true
+	}
+	changedSecurity := o.replaced.known() && o.replaced.standing.Security != o.people.after.standing.Security
+	announcesRestriction := o.fact.Kind == fact.RecordChange && changedSecurity
+	return o.anyPatient(person.restricted) && o.fact.Kind != fact.FlagsChange && !announcesRestriction
 }
 
 // anyPatient reports whether the predicate holds for the patient, then or now, or for the mother.

@@ -14,6 +14,20 @@ type Filter struct {
 // Term requires an attribute to have a value.
 type Term struct{ Attribute, Value string }
 
+// selectivity ranks a term by how few events are likely to meet it.
+func (t Term) selectivity() int {
+	switch strings.TrimPrefix(t.Attribute, "filtering.") {
+	case "id", "subject", "nhsnumber":
+		return 3
+	case "source", "action", "immunisationtype", "subjectage", "sourceapplication":
+		return 1
+	}
+	if t.Attribute == "type" || t.Value == "true" || t.Value == "false" {
+		return 0
+	}
+	return 2
+}
+
 // The syntax of a filter. Quotes are optional.
 var (
 	filterStart = regexp.MustCompile(`^eventType=(?:'([^']+)'|"([^"]+)"|([^'"\s]+))`)

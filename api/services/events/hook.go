@@ -30,6 +30,9 @@ const (
 	deadLetterBatchBytes = 256 << 10
 	hookCount            = 64
 	hookBytes            = 256 << 10
+	// After probeFailures failures of a signal that has waited for probeAge, a later one is tried as well.
+	probeFailures = 5
+	probeAge      = 30 * time.Minute
 	// The length of a signing key, and the prefix of its text form.
 	secretBytes  = 24
 	secretPrefix = "whsec_"
@@ -62,6 +65,30 @@ func NewHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.Time)
 	}
 	create(tx, Subscription{ID: id, Service: Hooks, Owner: hookOwner, Created: microseconds(now), Criteria: criteria,
 		Endpoint: url, Payload: payloadEvent, Secret: secret}, "")
+	return startTestSignals(tx, filter, now)
+}
+
+// ReplaceHook gives a webhook a new secret, and new criteria or a new URL unless they are empty. Its queue stays.
+func ReplaceHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.Time) error {
+	h, found, err := findHook(tx, id)
+	if err != nil {
+		return err
+	}
+	if !found {
+		return fmt.Errorf("%w: no such webhook", ErrBadHook)
+	}
+	before, _ := ParseFilter(h.Criteria)
+	h.Criteria, h.Endpoint, h.Secret = cmp.Or(criteria, h.Criteria), cmp.Or(url, h.Endpoint), secret
+	filter, ok := ParseFilter(h.Criteria)
+	if !ok {
+		return fmt.Errorf("%w: criteria", ErrBadHook)
+	}
+	if filter.Type != before.Type {
+		if err := checkSignal(tx.Untracked(), filter.Type); err != nil {
+			return err
+		}
+	}
+	subscriptionTable.Put(tx, h.key, h.Subscription)
 	return startTestSignals(tx, filter, now)
 }
 
@@ -123,6 +150,8 @@ type hookState struct {
 	// Over reports that more expired signals remain. They are removed before the next request, because signals could
 	// otherwise expire faster than they are removed.
 	Over bool `json:"over,omitempty"`
+	// Overtaken reports that the receiver accepted a later signal just after it refused the first.
+	Overtaken bool `json:"overtaken,omitempty"`
 	// Tried is when progress was last stored, or the queue became non-empty. Resumed is when delivery resumed after a
 	// pause; the age of earlier signals counts from then.
 	Tried   int64 `json:"tried,omitempty"`
@@ -183,106 +212,154 @@ func NextHookBatch(r record.Reader, key record.Key) (first []Notice, err error) 
 	return first, nil
 }
 
-// HookBacklog returns a queue's webhook, and the time of its oldest signal, which is zero for an idle queue.
-func HookBacklog(r record.Reader, key record.Key) (hook string, since time.Time, err error) {
-	s, _, err := hookTable.Get(r, key)
-	if err != nil || !s.Waiting {
-		return s.Hook, time.Time{}, err
-	}
-	return s.Hook, time.UnixMicro(s.Since), nil
+// HookStatus describes a webhook's queue.
+type HookStatus struct {
+	Hook string
+	// Oldest is when the first signal was queued, or zero for an idle queue.
+	Oldest time.Time
+	// Failing is when requests began to fail, and Reason why the last one did. Both stay until a request succeeds.
+	Failing time.Time
+	Reason  string
+	// Failures counts the consecutive failures of the first signal.
+	Failures  int
+	overtaken bool
 }
 
-// HookFailure returns when a webhook started failing, and the last reason. The time is zero if no failure is recorded.
-func HookFailure(r record.Reader, id string) (since time.Time, why string, err error) {
-	s, _, err := hookTable.Get(r, hookKey(HookSubject(id)))
-	if err != nil || s.Failing == 0 {
-		return time.Time{}, "", err
+// ShouldProbe reports whether the first signal has failed for so long that a later one should be tried as well.
+func (s HookStatus) ShouldProbe(now time.Time) bool {
+	return !s.overtaken && s.Failures >= probeFailures && now.Sub(s.Oldest) >= probeAge
+}
+
+// ReadHookStatus reads the status of the queue under a HookSubject.
+func ReadHookStatus(r record.Reader, queue record.Subject) (HookStatus, error) {
+	s, _, err := hookTable.Get(r, hookKey(queue))
+	status := HookStatus{Hook: s.Hook, Reason: s.Why, Failures: s.Failures, overtaken: s.Overtaken}
+	if s.Waiting {
+		status.Oldest = time.UnixMicro(s.Since)
 	}
-	return time.UnixMicro(s.Failing), s.Why, nil
+	if s.Failing != 0 {
+		status.Failing = time.UnixMicro(s.Failing)
+	}
+	return status, err
+}
+
+// ScheduleHook forgets the backoff of the queue under the transaction's subject, and sets its next attempt. The result
+// of an attempt in progress is discarded, so its signals are sent again.
+func ScheduleHook(tx *txn.Tx, at time.Time) error {
+	key := hookKey(tx.Subject())
+	s, _, err := hookTable.Get(tx, key)
+	s.Failures, s.Overtaken = 0, false
+	hookTable.Put(tx, key, s, record.Due(at))
+	return err
 }
 
 // SendResult is the result of sending a batch.
 type SendResult struct {
-	// Accepted counts the accepted signals. Failed reports that the next one failed.
-	Accepted int
-	Failed   bool
-	// If set, Reason is the failure reason to store.
+	// Accepted counts the first signals that are finished, of which Withheld needed no request. Failed reports that the
+	// next one failed.
+	Accepted, Withheld int
+	Failed             bool
+	// If set, Reason is the receiver's failure.
 	Reason string
-	// Delay is the delay before the next batch for a slow endpoint.
+	// If set, Probe is the position of a later signal that was accepted after the first had failed. Superseded reports
+	// that both are about one patient, so that the first can no longer arrive in order.
+	Probe      int
+	Superseded bool
+	// Delay is the pause that the receiver asked for.
 	Delay time.Duration
 }
 
-// RecordHookResult stores the result of a batch. It removes the accepted signals, dead-letters the expired ones, and schedules
-// the next attempt.
-func RecordHookResult(tx *txn.Tx, key record.Key, sent SendResult, now time.Time) error {
+// apply records an attempt, and reports whether the first signal is to be abandoned because it alone is refused.
+func (s *hookState) apply(sent SendResult, now time.Time) (refused bool) {
+	refusedAgain := s.Overtaken && sent.Accepted == 0 && sent.Reason != "" && sent.Delay == 0
+	refused = refusedAgain || sent.Superseded
+	s.Overtaken = sent.Probe > 0 && !refused
+	if sent.Accepted > sent.Withheld || refused {
+		s.Failing, s.Why = 0, ""
+	}
+	if sent.Accepted > 0 || !sent.Failed || refused {
+		s.Failures = 0
+	}
+	if refused {
+		return true
+	}
+	if sent.Failed {
+		s.Failures++
+	}
+	if sent.Reason != "" {
+		s.Failing, s.Why = cmp.Or(s.Failing, now.UnixMicro()), sent.Reason
+	}
+	return false
+}
+
+// Abandoned is a notification that must become a dead letter, for its FailureReason.
+type Abandoned struct {
+	Notice
+	// Since is when it began to wait, in Unix microseconds.
+	Since int64
+}
+
+// RecordHookResult stores the result of a batch, and schedules the next attempt. It removes the finished signals, and
+// those that are refused or have expired, which it returns.
+//
+// Later pass: a newly emptied queue is checked again, because a concurrent QueueHook saw Waiting and set no timer.
+func RecordHookResult(tx *txn.Tx, key record.Key, sent SendResult, now time.Time) (abandoned []Abandoned, err error) {
 	s, _, err := hookTable.Get(tx, key)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	refused := false
 	if !s.Over { // otherwise nothing was sent
-		if sent.Accepted > 0 || !sent.Failed {
-			s.Failures, s.Failing, s.Why = 0, 0, ""
-		}
-		if sent.Failed {
-			s.Failures++
-		}
-		if sent.Reason != "" {
-			s.Failing, s.Why = cmp.Or(s.Failing, now.UnixMicro()), sent.Reason
-		}
+		refused = s.apply(sent, now)
 	}
 	if now.UnixMicro()-s.Tried > hookPause.Microseconds() {
 		s.Resumed = now.UnixMicro()
 	}
 	s.Waiting, s.Over, s.Tried = false, false, now.UnixMicro()
-	size, removed := 0, 0
+	size, at := 0, -1
+	abandon := func(rec record.Record, reason string) {
+		tx.BlindDelete(rec.Key)
+		size += len(rec.Body)
+		s.Overtaken = false
+		if n, err := DecodeNotice(rec.Body); err == nil {
+			n.FailureReason = reason
+			abandoned = append(abandoned, Abandoned{n, rec.Time})
+		}
+	}
 	for rec, err := range tx.Untracked().Scan(key.Subject, record.HookQueues) {
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if removed >= sent.Accepted {
-			size += len(rec.Body)
-			s.Over = now.UnixMicro()-max(rec.Time, s.Resumed) > hookMaxAge.Microseconds()
-			if !s.Over || size > deadLetterBatchBytes {
-				s.Waiting, s.Since = true, rec.Time
-				break
-			}
-			tx.Emit(deadLetterEvents(key.Subject, rec.Body, "the webhook did not accept it within three days")...)
+		at++
+		expired := now.UnixMicro()-max(rec.Time, s.Resumed) > hookMaxAge.Microseconds()
+		switch {
+		case at < sent.Accepted, at > 0 && at == sent.Probe:
+			tx.BlindDelete(rec.Key)
+		case s.Waiting: // the scan goes on only to find the probe
+		case at == 0 && refused:
+			abandon(rec, "the webhook accepts other signals, but not this one: "+sent.Reason)
+		case expired && size+len(rec.Body) <= deadLetterBatchBytes:
+			abandon(rec, "the webhook did not accept it within three days")
+		default:
+			s.Waiting, s.Since, s.Over = true, rec.Time, expired
 		}
-		tx.BlindDelete(rec.Key)
-		removed++
-	}
-	s.Over = s.Over && s.Waiting
-	due := now
-	if !s.Over {
-		due = now.Add(sent.Delay)
-		if s.Failures > 0 {
-			due = now.Add(max(hookBackoff(s.Failures), sent.Delay))
+		if s.Waiting && at >= sent.Probe {
+			break
 		}
 	}
-	// Later pass: a newly emptied queue is checked again, because a concurrent QueueHook saw Waiting and set no timer.
-	if !s.Waiting && removed == 0 {
+	switch {
+	case at < 0:
 		hookTable.Put(tx, key, s)
-	} else {
-		hookTable.Put(tx, key, s, record.Due(due))
+	case s.Failures == 0 || s.Over || s.Overtaken:
+		hookTable.Put(tx, key, s, record.Due(now))
+	default:
+		hookTable.Put(tx, key, s, record.Due(now.Add(max(hookBackoff(s.Failures), min(sent.Delay, hookMaxBackoff)))))
 	}
-	return nil
+	return abandoned, nil
 }
 
-// DeadLetterEvent is the type of the event that dead-letters a notification that failed after it left the outbox.
+// DeadLetterEvent is the type of the event with which releases before 0.7 abandoned a notification at its target.
 const DeadLetterEvent = "given-up"
-
-// deadLetterEvents returns the dead-letter event for a notification, or nothing if it is corrupt.
-func deadLetterEvents(to record.Subject, encoded []byte, reason string) []record.Event {
-	n, err := DecodeNotice(encoded)
-	if err != nil {
-		return nil
-	}
-	n.FailureReason = reason
-	if encoded, err = n.Encode(); err != nil {
-		return nil
-	}
-	return []record.Event{{Type: DeadLetterEvent, Subject: to, Body: encoded}}
-}
 
 // A transfer copies a message that is too large for the outbox into a mailbox. Its record is in the mailbox's shard,
 // and refers to parts in the patient's shard.
@@ -327,15 +404,4 @@ func Transfer(r record.Reader, key record.Key) (Notice, error) {
 		return Notice{}, err
 	}
 	return DecodeNotice(rec.Body)
-}
-
-// EndTransfer deletes a transfer. If lost is set, its parts have expired and it becomes a dead letter.
-func EndTransfer(tx *txn.Tx, key record.Key, lost bool) error {
-	tx.BlindDelete(key)
-	if !lost {
-		return nil
-	}
-	rec, _, err := tx.Get(key)
-	tx.Emit(deadLetterEvents(key.Subject, rec.Body, "the message expired after thirty days")...)
-	return err
 }

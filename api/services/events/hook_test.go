@@ -41,7 +41,7 @@ func TestHook(t *testing.T) {
 				t.Fatalf("%+v %v, want %q", first, err, want)
 			}
 			m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-				return events.RecordHookResult(tx, state, events.SendResult{Accepted: taken, Failed: taken == 0}, s.time)
+				return s.recordResult(tx, state, events.SendResult{Accepted: taken, Failed: taken == 0})
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -60,7 +60,7 @@ func TestHook(t *testing.T) {
 		}
 	}
 	last, err := txn.Run(s, "", func(tx *txn.Tx) error {
-		return events.RecordHookResult(tx, state, events.SendResult{Accepted: 0, Failed: false}, s.time)
+		return s.recordResult(tx, state, events.SendResult{Accepted: 0, Failed: false})
 	})
 	if err != nil || len(last.Writes[0].Postings) > 0 {
 		t.Error("it comes due although nothing waits:", err)
@@ -127,7 +127,7 @@ func TestQueueingKeepsBackoff(t *testing.T) {
 	}
 	queue()
 	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-		return events.RecordHookResult(tx, record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}, events.SendResult{Accepted: 0, Failed: true}, s.time)
+		return s.recordResult(tx, record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}, events.SendResult{Accepted: 0, Failed: true})
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestConcurrentlyQueuedSignalIsSent(t *testing.T) {
 	}
 	queue()
 	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-		return events.RecordHookResult(tx, key, events.SendResult{Accepted: 1, Failed: false}, s.time)
+		return s.recordResult(tx, key, events.SendResult{Accepted: 1, Failed: false})
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestHookPartialSuccess(t *testing.T) {
 	}
 	for range 3 {
 		m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-			return events.RecordHookResult(tx, key, events.SendResult{Accepted: 0, Failed: true}, s.time)
+			return s.recordResult(tx, key, events.SendResult{Accepted: 0, Failed: true})
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -193,7 +193,7 @@ func TestHookPartialSuccess(t *testing.T) {
 		t.Fatal(len(first), err)
 	}
 	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-		return events.RecordHookResult(tx, key, events.SendResult{Accepted: 30, Failed: true}, s.time)
+		return s.recordResult(tx, key, events.SendResult{Accepted: 30, Failed: true})
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -214,7 +214,7 @@ func refuse(t *testing.T, s *shelf, key record.Key, hours int) {
 	for range hours {
 		s.time = s.time.Add(time.Hour)
 		m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-			return events.RecordHookResult(tx, key, events.SendResult{Accepted: 0, Failed: true}, s.time)
+			return s.recordResult(tx, key, events.SendResult{Accepted: 0, Failed: true})
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -243,22 +243,22 @@ func TestHookAfterAPause(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-		return events.RecordHookResult(tx, key, events.SendResult{Accepted: len(first), Failed: false}, s.time)
+		return s.recordResult(tx, key, events.SendResult{Accepted: len(first), Failed: false})
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.apply(t, m)
-	if rest, err := events.NextHookBatch(s, key); err != nil || len(first)+len(rest) != 100 || len(s.events) > 0 {
-		t.Errorf("%d were sent, %d are next, %d were given up, %v", len(first), len(rest), len(s.events), err)
+	if rest, err := events.NextHookBatch(s, key); err != nil || len(first)+len(rest) != 100 || len(s.abandoned) > 0 {
+		t.Errorf("%d were sent, %d are next, %d were given up, %v", len(first), len(rest), len(s.abandoned), err)
 	}
 	refuse(t, s, key, 72)
-	if len(s.events) > 0 {
-		t.Errorf("%d were given up within three days", len(s.events))
+	if len(s.abandoned) > 0 {
+		t.Errorf("%d were given up within three days", len(s.abandoned))
 	}
 	refuse(t, s, key, 1)
-	if len(s.events) != 100-len(first) {
-		t.Errorf("%d were given up after three days", len(s.events))
+	if len(s.abandoned) != 100-len(first) {
+		t.Errorf("%d were given up after three days", len(s.abandoned))
 	}
 }
 
@@ -278,10 +278,9 @@ func TestHookGivesUp(t *testing.T) {
 	}
 	refuse(t, s, key, 1)
 	var lost []string
-	for _, e := range s.events {
-		n, err := events.DecodeNotice(e.Body)
-		if err != nil || e.Type != events.DeadLetterEvent || e.Subject != key.Subject || n.FailureReason == "" {
-			t.Errorf("%s %+v %v", e.Type, n, err)
+	for _, n := range s.abandoned {
+		if n.FailureReason == "" {
+			t.Errorf("no reason: %+v", n)
 		}
 		lost = append(lost, n.ID)
 	}
@@ -310,8 +309,8 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 		refuse(t, s, key, 72)
 		s.time = s.time.Add(time.Hour)
 		queue(10)
-		if hook, since, err := events.HookBacklog(s, key); err != nil || hook != "h" || s.time.Sub(since) != 73*time.Hour {
-			t.Errorf("%s waits since %v, %v", hook, since, err)
+		if status, err := events.ReadHookStatus(s, key.Subject); err != nil || s.time.Sub(status.Oldest) != 73*time.Hour {
+			t.Errorf("%+v, %v", status, err)
 		}
 		tries := 0
 		for round := range 5 {
@@ -324,7 +323,7 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 				tries++
 			}
 			m, err := txn.Run(s, "", func(tx *txn.Tx) error {
-				return events.RecordHookResult(tx, key, events.SendResult{Accepted: took, Failed: len(first) > 0 && taken == 0}, s.time)
+				return s.recordResult(tx, key, events.SendResult{Accepted: took, Failed: len(first) > 0 && taken == 0})
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -335,29 +334,8 @@ func TestHookThatDoesNotKeepUp(t *testing.T) {
 				t.Errorf("round %d: rests %v", round, rests)
 			}
 		}
-		if first, err := events.NextHookBatch(s, key); err != nil || len(first) != 10-taken || len(s.events) != 100-taken || tries != 2 {
-			t.Errorf("%d taken: %d wait, %d given up, %d tries, %v", taken, len(first), len(s.events), tries, err)
-		}
-	}
-}
-
-// A transfer whose parts have expired becomes a dead letter.
-func TestTransferIsGivenUp(t *testing.T) {
-	for _, lost := range []bool{false, true} {
-		s := newShelf()
-		tx := txn.Begin(s, "mailbox")
-		if err := events.BeginTransfer(tx, tx.Subject(), events.Notice{ID: "1", Mailbox: "A", Parts: &events.Parts{Of: number, Count: 1}}, s.time); err != nil {
-			t.Fatal(err)
-		}
-		s.apply(t, *tx.Pending())
-		key := tx.Pending().Writes[0].Key
-		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return events.EndTransfer(tx, key, lost) })
-		if err != nil {
-			t.Fatal(err)
-		}
-		s.apply(t, m)
-		if given := len(s.events) == 1 && s.events[0].Type == events.DeadLetterEvent; given != lost {
-			t.Errorf("lost %v: %+v", lost, s.events)
+		if first, err := events.NextHookBatch(s, key); err != nil || len(first) != 10-taken || len(s.abandoned) != 100-taken || tries != 2 {
+			t.Errorf("%d taken: %d wait, %d given up, %d tries, %v", taken, len(first), len(s.abandoned), tries, err)
 		}
 	}
 }
@@ -378,5 +356,21 @@ func TestLargeMessagesCanBeSentAgain(t *testing.T) {
 	}
 	if at, _ := pieces[0].Postings[0].Due(); at < s.time.AddDate(0, 0, replayed+tried+letter).UnixMicro() {
 		t.Errorf("gone at %v", time.UnixMicro(at))
+	}
+}
+
+func (s *shelf) recordResult(tx *txn.Tx, key record.Key, sent events.SendResult) error {
+	abandoned, err := events.RecordHookResult(tx, key, sent, s.time)
+	s.abandoned = append(s.abandoned, abandoned...)
+	return err
+}
+
+func TestFailureStaysUntilARequestSucceeds(t *testing.T) {
+	s, key := newShelf(), record.Key{Subject: events.HookSubject("h"), Table: record.Hooks}
+	for i, sent := range []events.SendResult{{Failed: true, Reason: "503"}, {}, {Accepted: 1, Withheld: 1}, {Accepted: 1}} {
+		s.update(t, func(tx *txn.Tx) { _ = s.recordResult(tx, key, sent) })
+		if status, err := events.ReadHookStatus(s, key.Subject); err != nil || status.Failing.IsZero() != (i == 3) {
+			t.Errorf("after %+v: %+v, %v", sent, status, err)
+		}
 	}
 }

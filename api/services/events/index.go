@@ -69,6 +69,7 @@ func (x *Index) Put(key record.Key, body []byte) {
 
 // compile parses a subscription's criteria, and reports whether they are valid.
 func compile(s Subscription) (c *compiled, ok bool) {
+	s.Resource = nil // matching does not need it
 	c = &compiled{Subscription: s}
 	if s.Service == Messages {
 		criteria, err := ParseCriteria(s.Criteria)
@@ -86,7 +87,8 @@ func compile(s Subscription) (c *compiled, ok bool) {
 	}
 	key := indexKey{event: c.filter.Type}
 	if len(c.filter.Terms) > 0 {
-		key.by, key.value = attributePrefix+c.filter.Terms[0].Attribute, c.filter.Terms[0].Value
+		best := slices.MaxFunc(c.filter.Terms, func(a, b Term) int { return a.selectivity() - b.selectivity() })
+		key.by, key.value = attributePrefix+best.Attribute, best.Value
 	}
 	c.keys = []indexKey{key}
 	return c, true
@@ -149,7 +151,7 @@ func (x *Index) candidates(event string, values func(by string) []string) iter.S
 	}
 }
 
-// Get returns a subscription of the index.
+// Get returns a subscription of the index, without its Resource.
 func (x *Index) Get(id string) (Subscription, bool) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -31,7 +31,7 @@ const createdSlack = time.Second
 // Notice is one notification: a message for a mailbox, a signal for a webhook, or a fact to relay to another shard.
 type Notice struct {
 	// ID is the same for the same event and destination.
-	ID string `json:"id"`
+	ID string `json:"id,omitempty"`
 	// Mailbox, with Workflow and Partner (mex-PartnerID), is set for a message.
 	Mailbox  string `json:"mailbox,omitempty"`
 	Workflow string `json:"workflow,omitempty"`
@@ -49,7 +49,7 @@ type Notice struct {
 	ContentType string `json:"contentType,omitempty"`
 	// If set, Form is the format to convert the JSON parts to.
 	Form string `json:"form,omitempty"`
-	// Redact applies the redaction of the patient in Parts when the message is assembled.
+	// Redact applies the redaction of the patient when the message is assembled.
 	Redact bool `json:"redact,omitempty"`
 	// Packed reports that Body is compressed. If set, Parts replaces Body.
 	Packed bool   `json:"packed,omitempty"`
@@ -61,6 +61,12 @@ type Notice struct {
 	RecheckPatients []string `json:"about,omitempty"`
 	// AuditPatients lists the patients for the audit entry of a download.
 	AuditPatients []string `json:"of,omitempty"`
+	// Subscribers has those of the matching subscriptions, of whom one must still have the right to the notification.
+	// If set, Recipient owns the mailbox of an event message, and must have it too.
+	Subscribers []Subscriber `json:"for,omitempty"`
+	Recipient   string       `json:"recipient,omitempty"`
+	// Letter is the Rest of the dead letter that the notification would become at its target. It is the same in a replay.
+	Letter string `json:"letter,omitempty"`
 	// NeedsRecheck reports that Match could not check the restriction, because the surviving record is in another shard.
 	NeedsRecheck bool `json:"-"`
 	// Relay is the fact for another shard.
@@ -102,7 +108,7 @@ func (b *Registry) Match(r record.Reader, e Event) ([]Notice, error) {
 func (b *Registry) relevant(e Event) bool {
 	switch e.Type {
 	case fact.Birth, fact.BirthToMother, fact.Message, fact.Signal:
-		return isFact(e.Type)
+		return IsFact(e.Type)
 	}
 	if b.Index.wanted(messageEvent(e.Type)) {
 		return true
@@ -244,7 +250,7 @@ func (b *Registry) copies(o *eventContext, matching []*compiled) []Notice {
 			if len(subscriptions[of]) == 0 {
 				order = append(order, of)
 			}
-			if !slices.ContainsFunc(subscriptions[of], func(s *compiled) bool { return s.ID == c.ID }) {
+			if listed := subscriptions[of]; len(listed) == 0 || listed[len(listed)-1] != c {
 				subscriptions[of] = append(subscriptions[of], c)
 			}
 		}
@@ -255,6 +261,11 @@ func (b *Registry) copies(o *eventContext, matching []*compiled) []Notice {
 		workflow := t.Workflow + "_" + of.event[strings.LastIndexByte(of.event, '-')+1:] // CHANGEOFGP_1
 		n := Notice{ID: uuidOf(o.event.ID, of.mailbox, of.event), Mailbox: of.mailbox, Workflow: workflow,
 			Partner: partner(subscriptions[of]), ContentType: FormatJSON}
+		for _, c := range subscriptions[of] {
+			if !slices.Contains(n.Subscribers, c.Subscriber()) {
+				n.Subscribers = append(n.Subscribers, c.Subscriber())
+			}
+		}
 		// The newest subscription determines the format.
 		newest := slices.MaxFunc(subscriptions[of], func(a, b *compiled) int { return cmp.Compare(a.Created, b.Created) })
 		o.setContent(&n, of.event, newest.Payload)
@@ -370,9 +381,13 @@ func (b *Registry) signals(o *eventContext) []Notice {
 			}
 			return []string{v}
 		}
+		var body []byte // encoded once for all subscriptions
 		for c := range b.Index.candidates(e.Type, values) {
 			if c.Service != Messages && o.existedAtEvent(c.Created) && c.filter.holds(e) {
-				notices = append(notices, signalNotice(e, c, b.BaseURL))
+				if body == nil {
+					body = e.JSON()
+				}
+				notices = append(notices, signalNotice(e, body, c, b.BaseURL))
 			}
 		}
 	}
@@ -388,8 +403,8 @@ func (f Filter) holds(e CloudEvent) bool {
 }
 
 // signalNotice renders a signal for one subscription. Republishing the signal gives the same notification ID.
-func signalNotice(e CloudEvent, c *compiled, links string) Notice {
-	n := Notice{ID: uuidOf(e.Source, e.ID, c.ID), ContentType: c.Payload, Body: e.JSON()}
+func signalNotice(e CloudEvent, body []byte, c *compiled, links string) Notice {
+	n := Notice{ID: uuidOf(e.Source, e.ID, c.ID), ContentType: c.Payload, Body: body}
 	switch {
 	case e.v1: // version 1 is always delivered unchanged
 		n.ContentType = payloadEvent
@@ -402,7 +417,8 @@ func signalNotice(e CloudEvent, c *compiled, links string) Notice {
 	case strings.HasPrefix(c.Endpoint, "arn:"):
 		n.Queue = c.Endpoint
 	default:
-		n.Mailbox, n.Workflow, _ = strings.Cut(strings.TrimPrefix(c.Endpoint, "mesh://"), "?workflow_id=")
+		n.Mailbox, n.Workflow = meshEndpoint(c.Endpoint)
+		n.Subscribers = []Subscriber{c.Subscriber()}
 	}
 	return n
 }

@@ -153,7 +153,7 @@ func TestReplayChecksCurrentRestrictions(t *testing.T) {
 	}
 }
 
-// The flags-change signal is the only notification about a restricted patient.
+// A restriction sends both signals.
 func TestFlagsAreSignalled(t *testing.T) {
 	s := newShelf()
 	s.load(t, "", patient(number, "LS9 9AA", "Y12345", "U"))
@@ -161,7 +161,7 @@ func TestFlagsAreSignalled(t *testing.T) {
 		s.subscribeSignals(t, "eventType="+name, "mesh://"+name[:3]+"?workflow_id=W")
 	}
 	s.load(t, "", patient(number, "LS9 9AA", "Y12345", "R"))
-	if got := mailboxes(s.told(t, len(s.events))); got != "pat" {
+	if got := mailboxes(s.told(t, len(s.events))); got != "pat pds" {
 		t.Error(got)
 	}
 }

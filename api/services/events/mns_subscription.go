@@ -3,7 +3,9 @@ package events
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -152,12 +154,63 @@ func (h storedSubscription) leaveQueue(tx *txn.Tx) {
 	}
 }
 
+// Mailbox returns the mailbox of the request's endpoint, or "" for a queue.
+func (q SignalRequest) Mailbox() string {
+	mailbox, _ := meshEndpoint(q.resource.Get("channel").Get("endpoint").Str())
+	return mailbox
+}
+
+// MaxIdentical limits an application's signal subscriptions with the same conditions and endpoint. Each of them gets its
+// own copy of every signal.
+const MaxIdentical = 200
+
+// identicalKey returns the key of a subscription's entry in the list of those that are identical to it.
+func identicalKey(s Subscription) record.Key {
+	f, _ := ParseFilter(s.Criteria)
+	var terms []string
+	for _, t := range f.Terms {
+		terms = append(terms, strings.TrimPrefix(t.Attribute, "filtering.")+"="+t.Value)
+	}
+	slices.Sort(terms)
+	list := strings.Join(append(slices.Compact(terms), f.Type, s.Endpoint, s.Owner), "\x00")
+	return record.Key{Subject: ownerSubject("identical", list), Table: record.SubscriptionOwners, Rest: s.ID}
+}
+
+// joinIdentical adds a subscription to that list, or returns a 409 error if it is full. Releases before 0.7 do not
+// maintain the list, so each entry is checked.
+//
+// Harmless: concurrent requests at different nodes may exceed the limit by a few.
+func joinIdentical(tx *txn.Tx, s Subscription) error {
+	key, count := identicalKey(s), 0
+	for entry, err := range tx.Untracked().Scan(key.Subject, key.Table) {
+		if err != nil {
+			return err
+		}
+		other, found, err := find(tx.Untracked(), entry.Key.Rest)
+		if err != nil {
+			return err
+		}
+		if found && identicalKey(other.Subscription) == entry.Key {
+			count++
+		}
+	}
+	if count >= MaxIdentical {
+		return NewSignalError(409, fmt.Sprintf("%d subscriptions already have this criteria and endpoint", count))
+	}
+	tx.Put(record.Write{Key: key})
+	return nil
+}
+
 // SubscribeSignals handles POST /subscriptions.
 func SubscribeSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller, request record.RequestID, now time.Time) (fhir.Response, error) {
 	if err := checkSignal(tx.Untracked(), q.filter.Type); err != nil {
 		return fhir.Response{}, err
 	}
-	create(tx, q.subscription(id, caller.Application, microseconds(now)), "")
+	s := q.subscription(id, caller.Application, microseconds(now))
+	create(tx, s, "")
+	if err := joinIdentical(tx, s); err != nil {
+		return fhir.Response{}, err
+	}
 	if err := q.takeQueue(tx, id); err != nil {
 		return fhir.Response{}, err
 	}
@@ -192,7 +245,14 @@ func ReplaceSignals(tx *txn.Tx, q SignalRequest, id string, caller access.Caller
 			return fhir.Response{}, err
 		}
 	}
-	subscriptionTable.Put(tx, h.key, q.subscription(h.ID, h.Owner, h.Created))
+	s := q.subscription(h.ID, h.Owner, h.Created)
+	subscriptionTable.Put(tx, h.key, s)
+	if before := identicalKey(h.Subscription); before != identicalKey(s) {
+		tx.BlindDelete(before)
+		if err := joinIdentical(tx, s); err != nil {
+			return fhir.Response{}, err
+		}
+	}
 	if err := h.moveQueue(tx, q); err != nil {
 		return fhir.Response{}, err
 	}
@@ -220,7 +280,6 @@ func UnsubscribeSignals(tx *txn.Tx, id string, caller access.Caller, request rec
 		return fhir.Response{}, err
 	}
 	remove(tx, h)
-	h.leaveQueue(tx)
 	return changed(tx, request), nil
 }
 

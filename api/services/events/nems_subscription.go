@@ -25,7 +25,7 @@ const directoryPrefix = "https://directory.spineservices.nhs.uk/STU3/Organizatio
 type Request struct {
 	Criteria Criteria
 	resource *fhir.Value
-	owner    string
+	owner    Subscriber
 	// end is Subscription.End.
 	end int64
 	// If set, warning is returned with the successful response.
@@ -56,7 +56,7 @@ func ParseRequest(body []byte, caller access.Caller) (Request, error) {
 		end = cmp.Or(microseconds(at), 1)
 	}
 	criteria, err := ParseCriteria(v.Get("criteria").Str())
-	return Request{Criteria: criteria, resource: v, owner: caller.Organisation, end: end}, err
+	return Request{Criteria: criteria, resource: v, owner: Subscriber{caller.Application, caller.Organisation}, end: end}, err
 }
 
 // checkRequest validates the fields other than criteria and end.
@@ -145,7 +145,8 @@ func Subscribe(tx *txn.Tx, q Request, id, base string, request record.RequestID,
 	if payload := q.resource.Get("channel").Get("payload").Str(); FormatOfContentType(payload) == FormatJSON || payload == contentTypeJSON {
 		form = FormatJSON
 	}
-	s := Subscription{ID: id, Service: Messages, Owner: q.owner, Created: microseconds(now), End: q.end,
+	s := Subscription{ID: id, Service: Messages, Owner: q.owner.Organisation, Application: q.owner.Application,
+		Created: microseconds(now), End: q.end,
 		Criteria: q.resource.Get("criteria").Str(), Endpoint: q.Mailbox(), Payload: form, Resource: q.storedResource(id, now)}
 	create(tx, s, q.Criteria.subject())
 	tx.SetOutcome(request, record.Outcome{Status: 201, Subject: tx.Subject(), Note: append([]byte(id), warning...)})

@@ -8,11 +8,10 @@ import (
 	"vertebra/storage/record"
 )
 
-// Restrictions are checked when a notification is created. They are checked again at delivery if it was delayed or
-// resent, or if it concerns a merged number, whose surviving record is in another shard.
+// Restrictions are checked when a notification is created. Package delivery checks them again when it is handed over.
 
-// markForRecheck records the patients to check at delivery. It exempts the flags-change signal of a restricted patient,
-// which is sent because of the restriction.
+// markForRecheck records the patients to check at delivery. It exempts the signals of a restricted patient, which are
+// sent because of the restriction.
 func (o *eventContext) markForRecheck(notices []Notice) []Notice {
 	if o.anyPatient(person.restricted) {
 		return notices

@@ -151,3 +151,22 @@ func TestMergedIntoTheHidden(t *testing.T) {
 		}
 	}
 }
+
+// The signal of a restriction matches only on the NHS number and changed_security. No message or later change follows it.
+func TestRestrictionIsSignalled(t *testing.T) {
+	s := newShelf()
+	s.load(t, "", patient(number, "LS9 9AA", "Y1", "U"))
+	s.subscribe(t, explicit+"pds-record-change-1", "MESSAGE")
+	for mailbox, term := range map[string]string{
+		"NUMBER": "nhsnumber=" + number, "SECURITY": "changed_security=True", "GP": "gpcode=Y1",
+		"REGISTERED": "registeredgpodscode=Y1", "MOVED": "changed_address=True", "NAME": "changed_name=False",
+	} {
+		s.subscribeSignals(t, "eventType=pds-record-change-2 AND "+term, "mesh://"+mailbox+"?workflow_id=W")
+	}
+	s.events = nil
+	s.load(t, "", patient(number, "LS9 9AB", "Y1", "R"))
+	s.load(t, "", patient(number, "LS9 9AD", "Y1", "R"))
+	if got := mailboxes(s.told(t, len(s.events))); got != "NUMBER SECURITY" {
+		t.Errorf("told %q", got)
+	}
+}

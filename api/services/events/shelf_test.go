@@ -24,6 +24,8 @@ type shelf struct {
 	time   time.Time
 	book   *events.Registry
 	drawn  *rand.ChaCha8
+
+	abandoned []events.Abandoned
 }
 
 func newShelf() *shelf {

@@ -33,6 +33,8 @@ type Subscription struct {
 	Service Service `json:"service"`
 	// Owner is an organisation for Messages, and an application for Signals.
 	Owner string `json:"owner"`
+	// Application is the application that created a message subscription. Releases before 0.7 did not store it.
+	Application string `json:"application,omitempty"`
 	// Created is the cluster time in Unix microseconds. Earlier events do not match.
 	Created int64 `json:"created"`
 	// If set, End is when a message subscription stops matching.
@@ -46,6 +48,37 @@ type Subscription struct {
 	Secret []byte `json:"secret,omitempty"`
 	// Resource is the response body of a read.
 	Resource json.RawMessage `json:"resource,omitempty"`
+}
+
+// Subscriber names those whose rights a subscription depends on. Only a message subscription has an Organisation.
+type Subscriber struct {
+	Application  string `json:"app,omitempty"`
+	Organisation string `json:"ods,omitempty"`
+}
+
+// Subscriber returns the subscriber of a message or signal subscription.
+func (s Subscription) Subscriber() Subscriber {
+	if s.Service == Messages {
+		return Subscriber{s.Application, s.Owner}
+	}
+	return Subscriber{Application: s.Owner}
+}
+
+// Mailbox returns the mailbox to which the subscription delivers, or "" if it has another kind of endpoint.
+func (s Subscription) Mailbox() string {
+	if s.Service == Messages {
+		return s.Endpoint
+	}
+	mailbox, _ := meshEndpoint(s.Endpoint)
+	return mailbox
+}
+
+// meshEndpoint returns the parts of a mesh: endpoint, or nothing for another kind.
+func meshEndpoint(endpoint string) (mailbox, workflow string) {
+	if rest, ok := strings.CutPrefix(endpoint, "mesh://"); ok {
+		mailbox, workflow, _ = strings.Cut(rest, "?workflow_id=")
+	}
+	return mailbox, workflow
 }
 
 // endedAt reports whether the subscription had ended at a time.
@@ -139,6 +172,27 @@ func remove(tx *txn.Tx, h storedSubscription) {
 	} else {
 		tx.Delete(ownerKey(h.Subscription))
 	}
+	if h.Service == Signals {
+		h.leaveQueue(tx)
+		tx.BlindDelete(identicalKey(h.Subscription))
+	}
+}
+
+// EndSubscription deletes a message or signal subscription for an operator, and reports whether it existed. The
+// transaction must be on SubjectOf(id).
+func EndSubscription(tx *txn.Tx, id string) (bool, error) {
+	if !isUUID4(id) {
+		return false, nil
+	}
+	h, found, err := find(tx, strings.ToLower(id))
+	if err != nil {
+		return false, err
+	}
+	if !found || h.Service == Hooks {
+		return false, nil
+	}
+	remove(tx, h)
+	return true, nil
 }
 
 // EndSubscriptions is the service.EndFunc that deletes the explicit subscriptions about the transaction's subject.

@@ -19,6 +19,7 @@ func MessageTrace() service.Trace {
 			return err
 		}
 		h.Patients, h.Subject, h.LocalID, h.FileName, h.PartnerID = nil, "", "", "", ""
+		h.Terms = nil
 		switch h.State {
 		case Accepted:
 			return h.leaveInbox(tx, Acknowledged, now)

@@ -30,7 +30,7 @@ func MessageDue(tx *txn.Tx, key record.Key, now time.Time) error {
 		if err := h.leaveInbox(tx, Undeliverable, now); err != nil {
 			return err
 		}
-		if h.Type == Data && isID(h.From) {
+		if h.Type == Data && isID(h.From) && h.From != Notifier {
 			h.scheduleTask(tx, now)
 		}
 	default:
@@ -38,6 +38,16 @@ func MessageDue(tx *txn.Tx, key record.Key, now time.Time) error {
 	}
 	return err
 }
+
+// Uncollected returns the notification that MessageDue would expire, if the key is that of one in an inbox. Its Body is
+// empty unless the content is inline.
+func Uncollected(r record.Reader, key record.Key) (d Draft, found bool, err error) {
+	h, found, err := find(r, key.Rest)
+	return Draft{h.Message, h.Body}, found && h.IsWaitingNotification(), err
+}
+
+// IsWaitingNotification reports whether the message is from Notifier, and in its inbox.
+func (m Message) IsWaitingNotification() bool { return m.From == Notifier && m.State == Accepted }
 
 // clean deletes some chunks of a finished message. When none remain and tracking has ended, it deletes the message.
 //

@@ -139,7 +139,7 @@ func CountAhead(v record.Reader, m Message, running string) (n int, err error) {
 	if h, found, err := find(v, m.ID); err != nil {
 		return 0, err
 	} else if !found || h.State != Accepted {
-		return 0, gone(m.ID)
+		return 0, Gone(m.ID)
 	}
 	if h, found, err := find(v, running); err != nil {
 		return 0, err
@@ -204,7 +204,7 @@ func Acknowledge(tx *txn.Tx, mailbox, id string, now time.Time) error {
 	case h.State == Acknowledged:
 		return nil
 	case h.State != Accepted:
-		return gone(id)
+		return Gone(id)
 	}
 	return h.leaveInbox(tx, Acknowledged, now)
 }

@@ -1,5 +1,7 @@
 package mailboxes
 
+import "fmt"
+
 // Issue is a client error of the mailbox API.
 type Issue struct {
 	// Status is the HTTP status.
@@ -105,8 +107,9 @@ func BadEncoding() *Issue {
 }
 
 // TooLarge returns the error for content that exceeds a limit.
-func TooLarge() *Issue {
-	return &Issue{Status: 413, Event: eventSend, Text: "The message or chunk is too large"}
+func TooLarge(limit int64) *Issue {
+	return &Issue{Status: 413, Event: eventSend,
+		Text: fmt.Sprintf("The message or chunk is too large: the limit is %d bytes", limit)}
 }
 
 // tooManyUploads returns the error for too many concurrent uploads.
@@ -120,7 +123,8 @@ func NoSuchMessage(id string) *Issue {
 }
 
 // gone returns the error for a message that is incomplete, acknowledged or expired.
-func gone(id string) *Issue {
+// Gone returns the error for a message that can no longer be downloaded.
+func Gone(id string) *Issue {
 	return (&Issue{Status: 410, Event: eventReceive, Text: "Message no longer available for download"}).of(id)
 }
 

@@ -42,10 +42,10 @@ type Address struct {
 	Receives []string `json:"receives,omitempty"`
 }
 
-// ReadAddress decodes the public part of a stored registration.
-func ReadAddress(body []byte) (Address, error) {
+// ReadAddress decodes the public part of a stored registration, and reports whether the mailbox is strict.
+func ReadAddress(body []byte) (a Address, strict bool, err error) {
 	m, err := mailboxTable.Value(record.Record{Body: body})
-	return m.address(), err
+	return m.address(), m.Strict, err
 }
 
 func (m Mailbox) address() Address {

@@ -97,6 +97,8 @@ type Message struct {
 	Content string `json:"content,omitempty"`
 	// Patients lists the patients that a service's message concerns. A download is audited as an access to each.
 	Patients []string `json:"about,omitempty"`
+	// Terms is service.Message.Terms, while the message is in the inbox.
+	Terms json.RawMessage `json:"terms,omitempty"`
 	// Notify marks a message that is passed to a service on arrival.
 	Notify bool `json:"notify,omitempty"`
 	// InboxPlace is the former inbox position of a message that has left, so that a listing can continue from it.
@@ -187,7 +189,7 @@ func FindMessage(v record.Reader, mailbox, id string) (Message, []byte, error) {
 	case h.mailbox() != mailbox:
 		return Message{}, nil, notYours(id)
 	case h.State != Accepted:
-		return Message{}, nil, gone(id)
+		return Message{}, nil, Gone(id)
 	}
 	return h.Message, h.Body, nil
 }
@@ -202,7 +204,7 @@ func FindHead(v record.Reader, mailbox, id string) (Message, error) {
 	case !found || h.mailbox() != mailbox && h.From != mailbox:
 		return Message{}, NoSuchMessage(id)
 	case h.From != mailbox && h.State != Accepted && h.State != Acknowledged:
-		return Message{}, gone(id)
+		return Message{}, Gone(id)
 	}
 	return h.Message, nil
 }
@@ -292,7 +294,7 @@ func (h *storedMessage) leaveInbox(tx *txn.Tx, state State, now time.Time) error
 		tx.Delete(place.Key)
 		h.InboxPlace = token(place.Key.Rest)
 	}
-	h.State, h.Ended = state, now.UnixMicro()
+	h.State, h.Ended, h.Terms = state, now.UnixMicro(), nil
 	due := time.UnixMicro(h.Sent).Add(KeepTime)
 	if h.Content != "" {
 		due = now // delete the chunks first

@@ -107,7 +107,7 @@ func (u Upload) open(v record.Reader) (h storedMessage, c storedChunk, done bool
 	case !found:
 		return h, c, false, NoSuchMessage(u.Message.ID)
 	case h.State == Undeliverable:
-		return h, c, false, gone(u.Message.ID)
+		return h, c, false, Gone(u.Message.ID)
 	case h.State != Uploading:
 		return h, c, true, nil
 	}
@@ -136,7 +136,7 @@ func (u Upload) Piece(tx *txn.Tx, piece int, body []byte) (done bool, err error)
 		return c.Pieces > 0, err
 	}
 	if !slices.Contains(c.Open, u.Attempt) || piece >= maxPieces {
-		return false, gone(u.Message.ID)
+		return false, Gone(u.Message.ID)
 	}
 	// The chunk's record is a precondition. Otherwise a piece written after the cleanup would never be deleted.
 	tx.BlindWrite(record.Write{Key: pieceKey(u.Message, u.Chunk, u.Attempt, piece), Version: 1, Body: body})
@@ -172,10 +172,10 @@ func (u Upload) Commit(tx *txn.Tx, id string, all UploadSummary, now time.Time) 
 	case done:
 		return h.Message, u.checkDuplicate(tx, all.Sum)
 	case !slices.Contains(c.Open, u.Attempt):
-		return h.Message, gone(u.Message.ID)
+		return h.Message, Gone(u.Message.ID)
 	}
 	if h.Size += all.Bytes; h.Size > MaxMessageBytes {
-		return h.Message, TooLarge()
+		return h.Message, TooLarge(MaxMessageBytes)
 	}
 	c.end(u.Attempt)
 	c.Attempt, c.Pieces, c.Bytes, c.Sum = u.Attempt, all.Pieces, all.Bytes, all.Sum[:]
@@ -244,7 +244,7 @@ func FindPart(v record.Reader, m Message, n int) (Part, error) {
 	}
 	c, err := findChunk(v, m, n)
 	if err == nil && c.Pieces == 0 {
-		err = gone(m.ID) // acknowledged or expired in the meantime
+		err = Gone(m.ID) // acknowledged or expired in the meantime
 	}
 	return Part{Message: m, Chunk: n, chunk: c.chunk}, err
 }
@@ -253,7 +253,7 @@ func FindPart(v record.Reader, m Message, n int) (Part, error) {
 func (p Part) Piece(v record.Reader, piece int) ([]byte, error) {
 	found, ok, err := v.Get(pieceKey(p.Message, p.Chunk, p.Attempt, piece))
 	if err == nil && !ok {
-		err = gone(p.Message.ID)
+		err = Gone(p.Message.ID)
 	}
 	return found.Body, err
 }

@@ -1,10 +1,13 @@
 package admincmd
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,8 +22,8 @@ import (
 // EventsCommand returns the events command.
 func EventsCommand(p *cli.Program) *cobra.Command {
 	o := &adminapi.Operator{Program: p}
-	resend := eventsCall(o, "resend ID", "Retry the delivery of a dead letter", cobra.ExactArgs(1), "resend",
-		func(args []string) (delivery.Request, error) { return delivery.Request{ID: args[0]}, nil }, nil)
+	resend := eachIDCommand(o, "resend ID...", "Retry the delivery of dead letters", "resend")
+	discard := eachIDCommand(o, "discard ID...", "Delete dead letters without delivering them", "discard")
 	stage := eventsCall(o, "stage EVENT STAGE", "Set an event type's lifecycle stage: active, deprecated, no-longer-supported or withdrawn",
 		cobra.ExactArgs(2), "stage", func(args []string) (delivery.Request, error) {
 			stage := events.Lifecycle(args[1])
@@ -33,7 +36,8 @@ func EventsCommand(p *cli.Program) *cobra.Command {
 			return delivery.Request{Event: args[0], Stage: stage}, nil
 		}, nil)
 	cmd := cli.Group("events", "Manage event routing, webhooks and failed deliveries",
-		deadLettersCommand(o), resend, replayCommand(o), stage, areaCommand(o), systemCommand(o), webhookCommand(o))
+		deadLettersCommand(o), resend, discard, replayCommand(o), stage, areaCommand(o), systemCommand(o),
+		subscriptionCommand(o), webhookCommand(o))
 	o.Flags(cmd.PersistentFlags())
 	return cmd
 }
@@ -54,20 +58,70 @@ func eventsCall(o *adminapi.Operator, use, short string, args cobra.PositionalAr
 	})
 }
 
-func deadLettersCommand(o *adminapi.Operator) *cobra.Command {
-	return cli.Command("dead-letters", "List abandoned deliveries and why they failed", cobra.NoArgs, func(ctx context.Context, _ []string) error {
-		var resp delivery.Response
-		if err := o.Call(ctx, http.MethodGet, "events/dead-letters", nil, &resp); err != nil {
-			return err
-		}
-		for _, l := range resp.Letters {
-			since := time.UnixMicro(l.Since).UTC().Format(time.RFC3339)
-			if _, err := fmt.Fprintf(o.Stdout, "%s\t%s\t%s\t%s\t%s\n", l.ID, since, l.Kind, l.To, l.Reason); err != nil {
-				return err
+// eachIDCommand returns a command that sends one request for each of its arguments.
+func eachIDCommand(o *adminapi.Operator, use, short, path string) *cobra.Command {
+	return cli.Command(use, short, cobra.MinimumNArgs(1), func(ctx context.Context, ids []string) error {
+		for _, id := range ids {
+			var resp delivery.Response
+			if err := o.Call(ctx, http.MethodPost, "events/"+path, delivery.Request{ID: id}, &resp); err != nil {
+				return fmt.Errorf("%s: %w", id, err)
 			}
 		}
 		return nil
 	})
+}
+
+// printPages prints every page of a list. Its path must end where the cursor follows.
+func printPages(ctx context.Context, o *adminapi.Operator, path string, print func(io.Writer, delivery.Response)) error {
+	out := bufio.NewWriter(o.Stdout)
+	for from := ""; ; {
+		var page delivery.Response
+		if err := o.Call(ctx, http.MethodGet, path+from, nil, &page); err != nil {
+			return err
+		}
+		print(out, page)
+		if err := out.Flush(); err != nil {
+			return err
+		}
+		if page.Next == "" {
+			return nil
+		}
+		from = page.Next
+	}
+}
+
+func printNote(o *adminapi.Operator, resp delivery.Response) (err error) {
+	if resp.Note != "" {
+		_, err = fmt.Fprintln(o.Stderr, resp.Note)
+	}
+	return err
+}
+
+func deadLettersCommand(o *adminapi.Operator) *cobra.Command {
+	return cli.Command("dead-letters", "List abandoned deliveries and why they failed", cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		return printPages(ctx, o, "events/dead-letters?from=", func(out io.Writer, page delivery.Response) {
+			for _, l := range page.Letters {
+				since := time.UnixMicro(l.Since).UTC().Format(time.RFC3339)
+				fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\n", l.ID, since, l.Kind, l.To, l.Reason)
+			}
+		})
+	})
+}
+
+func subscriptionCommand(o *adminapi.Operator) *cobra.Command {
+	var mailbox string
+	const short = "List subscriptions: ID, state, owner, endpoint and criteria"
+	list := cli.Command("list", short, cobra.NoArgs, func(ctx context.Context, _ []string) error {
+		path := "events/subscriptions?mailbox=" + url.QueryEscape(mailbox) + "&from="
+		return printPages(ctx, o, path, func(out io.Writer, page delivery.Response) {
+			for _, s := range page.Subscriptions {
+				fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%q\n", s.ID, s.State, s.Owner, s.Endpoint, s.Criteria)
+			}
+		})
+	})
+	list.Flags().StringVar(&mailbox, "mailbox", "", "list only the subscriptions that deliver to this mailbox")
+	end := eachIDCommand(o, "end ID...", "Delete subscriptions", "unsubscribe")
+	return cli.Group("subscription", "Manage the clients' subscriptions to messages and signals", list, end)
 }
 
 func replayCommand(o *adminapi.Operator) *cobra.Command {
@@ -78,15 +132,16 @@ func replayCommand(o *adminapi.Operator) *cobra.Command {
 			return cli.UsageError(cli.NotATime("since"))
 		}
 		replayed := 0
+		var part delivery.Response
 		for r.Cursor = (&cluster.EventID{}); r.Cursor != nil; {
-			var part delivery.Response
+			part = delivery.Response{}
 			if err := o.Call(ctx, http.MethodPost, "events/replay", r, &part); err != nil {
 				return fmt.Errorf("the replay stopped after %d deliveries: %w", replayed, err)
 			}
 			replayed, r.Cursor = replayed+part.Replayed, part.Cursor
 		}
 		_, err = fmt.Fprintf(o.Stdout, "%d deliveries are made again\n", replayed)
-		return err
+		return errors.Join(err, printNote(o, part))
 	})
 	flags := cmd.Flags()
 	flags.StringVar(&since, "since", "", "start time, such as 2026-11-20T12:00:00Z")
@@ -113,15 +168,15 @@ func webhookCommand(o *adminapi.Operator) *cobra.Command {
 		func([]string) (delivery.Request, error) { return r, nil },
 		func(a delivery.Response) error {
 			_, err := fmt.Fprintf(o.Stdout, "%s\t%s\n", a.ID, a.Secret)
-			if a.Note != "" {
-				fmt.Fprintln(o.Stderr, a.Note)
-			}
-			return err
+			return errors.Join(err, printNote(o, a))
 		})
 	add.Flags().StringVar(&r.Criteria, "criteria", "", "event filter, such as eventType='pds-change-of-gp-2'")
 	add.Flags().StringVar(&r.URL, "url", "", "URL to deliver events to")
-	end := eventsCall(o, "end ID", "Delete a webhook", cobra.ExactArgs(1), "webhook",
-		func(args []string) (delivery.Request, error) { return delivery.Request{ID: args[0]}, nil }, nil)
+	add.Flags().StringVar(&r.Replace, "replace", "",
+		"ID of a webhook that keeps its queue, and gets a new secret and any URL or criteria given")
+	end := eventsCall(o, "end ID", "Delete a webhook and the signals that wait for it", cobra.ExactArgs(1), "webhook",
+		func(args []string) (delivery.Request, error) { return delivery.Request{ID: args[0]}, nil },
+		func(a delivery.Response) error { return printNote(o, a) })
 	list := cli.Command("list", "List the webhooks, without their secrets", cobra.NoArgs, func(ctx context.Context, _ []string) error {
 		for behind := ""; ; {
 			var page delivery.Response
@@ -140,13 +195,16 @@ func webhookCommand(o *adminapi.Operator) *cobra.Command {
 				if !w.Failing.IsZero() {
 					fails = fmt.Sprintf("\tfails since %s: %s", w.Failing.UTC().Format(time.RFC3339), w.Reason)
 				}
+				if w.LagSeconds > 0 {
+					fails += fmt.Sprintf("\t%v behind", time.Duration(w.LagSeconds)*time.Second)
+				}
 				if _, err := fmt.Fprintf(o.Stdout, "%s\t%s\t%s%s\n", w.ID, w.Criteria, w.URL, fails); err != nil {
 					return err
 				}
 			}
 		}
 	})
-	resume := eventsCall(o, "resume", "Resume webhook deliveries after a restore, starting with queued events", cobra.NoArgs, "resume",
+	resume := eventsCall(o, "resume", "Try failing webhooks at once, and end the pause after a restore", cobra.NoArgs, "resume",
 		func([]string) (delivery.Request, error) { return delivery.Request{}, nil },
 		func(a delivery.Response) error {
 			text := "webhooks were not paused"

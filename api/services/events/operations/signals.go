@@ -9,6 +9,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -57,6 +58,7 @@ func issueOf(err error) *fhir.Issue {
 type SignalsConfig struct {
 	// CorrelationIDOptional generates a missing correlation ID instead of rejecting the request.
 	CorrelationIDOptional bool
+	Owner                 Owner
 }
 
 type signalsServer struct {
@@ -112,6 +114,16 @@ func write(ctx context.Context, c service.Call, subject record.Subject, request 
 	})
 }
 
+// warn adds the warnings about a subscription that has been stored. A failed look-up omits that about the mailbox.
+func (s *signalsServer) warn(ctx context.Context, q events.SignalRequest, resp fhir.Response) fhir.Response {
+	if mailbox := q.Mailbox(); mailbox != "" && resp.Status != 0 {
+		if ods, err := s.config.Owner(ctx, s.env.Store.Within(0), mailbox); err == nil && ods == "" {
+			resp = validate.Warn(resp, `unknown-mailbox="channel.endpoint"`)
+		}
+	}
+	return q.Warn(resp)
+}
+
 // SubscribeSignals implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.SubscribeSignalsRequest) (*httpbody.HttpBody, error) {
 	subscribe := service.Operation{Name: "SubscribeSignals", Writes: true, Body: r.GetBody()}
@@ -128,7 +140,7 @@ func (s *signalsServer) SubscribeSignals(ctx context.Context, r *vertebrav1.Subs
 		resp, err := write(ctx, c, events.RegistrySubject, request, func(tx *txn.Tx) (fhir.Response, error) {
 			return events.SubscribeSignals(tx, q, id, c.Caller(), request, now)
 		})
-		return q.Warn(resp), err
+		return s.warn(ctx, q, resp), err
 	})
 }
 
@@ -169,7 +181,7 @@ func (s *signalsServer) ReplaceSignals(ctx context.Context, r *vertebrav1.Replac
 		resp, err := write(ctx, c, events.RegistrySubject, request, func(tx *txn.Tx) (fhir.Response, error) {
 			return events.ReplaceSignals(tx, q, r.GetId(), c.Caller(), request, now)
 		})
-		return q.Warn(resp), err
+		return s.warn(ctx, q, resp), err
 	})
 }
 

@@ -111,6 +111,9 @@ func (c *call) download(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := c.server.checkRight(ctx, d.message); err != nil {
+		return err
+	}
 	c.auditMessage(d.message)
 	status := 200
 	if n < d.message.Chunks {
@@ -161,6 +164,9 @@ func (c *call) describe(ctx context.Context, id string, n int) error {
 	if err != nil {
 		return err
 	}
+	if err := c.server.checkRight(ctx, m); err != nil {
+		return err
+	}
 	c.auditMessage(m)
 	c.head(200, m, n, bytes)
 	return nil
@@ -200,7 +206,7 @@ func (c *call) stream(out io.Writer, d *download, unpack bool) error {
 	}
 	n, err := io.Copy(out, io.LimitReader(unpacked, maxUnpacked+1))
 	if err == nil && n > maxUnpacked {
-		err = mailboxes.TooLarge()
+		err = mailboxes.TooLarge(maxUnpacked)
 	}
 	return c.downloadError(err)
 }

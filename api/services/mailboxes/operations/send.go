@@ -142,7 +142,7 @@ type content struct {
 
 // begin acquires an upload permit, and reads and validates the first piece.
 func (c *call) begin(gzip bool) (*content, error) {
-	from, done, err := c.Upload(mailboxes.MaxChunkBytes, mailboxes.TooLarge())
+	from, done, err := c.Upload(mailboxes.MaxChunkBytes, mailboxes.TooLarge(mailboxes.MaxChunkBytes))
 	if err != nil {
 		return nil, err
 	}

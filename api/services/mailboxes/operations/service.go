@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster/background"
 	"vertebra/storage/record"
@@ -52,7 +53,7 @@ func (s *Server) Module() service.Module {
 			// The service that receives a message meters its own work.
 			TaskWork: map[record.Table]background.Kind{record.MailboxTasks: background.Unmetered},
 			Timers: map[record.Table]service.Timer{
-				record.Messages: mailboxes.MessageDue, record.SentMessages: mailboxes.SentDue,
+				record.Messages: s.messageDue, record.SentMessages: mailboxes.SentDue,
 				record.MailboxNonces: mailboxes.NonceDue,
 			},
 		},
@@ -90,6 +91,10 @@ type Config struct {
 	Inbox func(mailbox string) (inbox service.Inbox, found bool)
 	// Notifier returns the service that sends notifications with a workflow, or "".
 	Notifier func(workflow string) string
+	// Withholds reports whether a notification may no longer be handed over.
+	Withholds func(context.Context, service.Message) (bool, error)
+	// Uncollected stores the dead letter of a notification that expires. It must be pure.
+	Uncollected func(tx *txn.Tx, m service.Message, arrived, now time.Time) error
 }
 
 // Server implements the mailbox API on one node. It is safe for concurrent use.

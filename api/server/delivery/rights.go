@@ -1,0 +1,182 @@
+package delivery
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"vertebra/api/framework/service"
+	"vertebra/api/server/backend"
+	"vertebra/api/server/registry"
+	"vertebra/api/services/events"
+	"vertebra/cluster"
+	"vertebra/storage/record"
+)
+
+// reason says why a notification is withheld. The empty reason permits it.
+type reason string
+
+const (
+	patientRestricted reason = "patient-restricted" // or invalidated
+	patientErased     reason = "patient-erased"
+	subscriberRemoved reason = "subscriber-removed"
+	webhookEnded      reason = "webhook-ended"
+	// noEndpoint means that an organisation has no mailbox for the workflow, or that the endpoint is an SQS queue.
+	noEndpoint reason = "no-endpoint"
+)
+
+// getFunc reads a record of any shard. It returns the zero Record for an absent one.
+type getFunc = func(record.Key) (record.Record, error)
+
+// checkRight returns the reason, if any, for which a notification may not be handed over now. Every download and every
+// request to a webhook passes this check. The outbox and transfers also make it, to save work.
+func checkRight(n events.Notice, revocation, get getFunc) (reason, error) {
+	revoked, err := isRevoked(n, revocation)
+	if err != nil {
+		return "", err
+	}
+	if revoked {
+		return subscriberRemoved, nil
+	}
+	hidden, err := n.ShouldWithhold(get)
+	if err != nil {
+		return "", err
+	}
+	if !hidden && slices.Contains(n.RecheckPatients, n.Patient()) {
+		return "", nil // an erased patient is invalidated
+	}
+	erased, err := isErased(n.Patient(), get)
+	switch {
+	case err != nil:
+		return "", err
+	case erased:
+		return patientErased, nil
+	case hidden:
+		return patientRestricted, nil
+	}
+	return "", nil
+}
+
+// isRevoked reports whether a notification has subscribers, and none of them has the right to it any more.
+func isRevoked(n events.Notice, get getFunc) (revoked bool, err error) {
+	lost := func(right registry.Right, holder string) bool {
+		if holder == "" || err != nil {
+			return false
+		}
+		var rec record.Record
+		rec, err = get(right.RevocationKey(holder))
+		return rec.Version != 0
+	}
+	entitled := func(s events.Subscriber) bool {
+		if s.Organisation == "" {
+			return !lost(registry.ApplicationSignals, s.Application)
+		}
+		return !lost(registry.ApplicationMessages, s.Application) &&
+			!lost(registry.OrganisationMessages, s.Organisation) && !lost(registry.OrganisationMessages, n.Recipient)
+	}
+	revoked = len(n.Subscribers) > 0 && !slices.ContainsFunc(n.Subscribers, entitled)
+	return revoked, err
+}
+
+// systemsMirror mirrors the local authorities and the revocations in record.Systems. It is safe for concurrent use.
+type systemsMirror struct {
+	*events.Authorities
+	revoked sync.Map // its keys are the records' Rest
+}
+
+// Reset implements cluster.TableCache.
+func (m *systemsMirror) Reset() {
+	m.Authorities.Reset()
+	m.revoked.Clear()
+}
+
+// Put implements cluster.TableCache.
+func (m *systemsMirror) Put(key record.Key, body []byte) {
+	switch {
+	case key.Subject != registry.RevocationSubject:
+		m.Authorities.Put(key, body)
+	case body == nil:
+		m.revoked.Delete(key.Rest)
+	default:
+		m.revoked.Store(key.Rest, true)
+	}
+}
+
+// revocation is the getFunc for revocations. It never fails.
+func (m *systemsMirror) revocation(key record.Key) (rec record.Record, _ error) {
+	if _, found := m.revoked.Load(key.Rest); found {
+		rec.Version = 1
+	}
+	return rec, nil
+}
+
+// WithheldCounter counts the notifications that a node withholds. The zero value counts nothing.
+type WithheldCounter struct{ byReason *prometheus.CounterVec }
+
+func newWithheldCounter() WithheldCounter {
+	byReason := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "vertebra_api_deliveries_withheld_total",
+		Help: "Notifications that were deliberately not handed over. A repeated attempt counts again.",
+	}, []string{"reason"})
+	for _, why := range [...]reason{patientRestricted, patientErased, subscriberRemoved, webhookEnded, noEndpoint} {
+		byReason.WithLabelValues(string(why))
+	}
+	return WithheldCounter{byReason}
+}
+
+func (c WithheldCounter) count(why reason) {
+	if why != "" && c.byReason != nil {
+		c.byReason.WithLabelValues(string(why)).Inc()
+	}
+}
+
+// withholds implements cluster.Outbox.Withheld. An abandoned delivery becomes a dead letter unless its patient is erased,
+// and is checked in full if an operator resends it.
+func (o *Outbox) withholds(d cluster.Delivery, get getFunc) (bool, error) {
+	n, err := events.DecodeNotice(d.Body)
+	if err != nil {
+		return false, nil // Deliver reports the error
+	}
+	if n.FailureReason != "" && !d.Resent {
+		return isErased(n.Patient(), get)
+	}
+	why, err := checkRight(n, o.systems.revocation, get)
+	o.Withheld.count(why)
+	return why != "", err
+}
+
+// rightsAge is the maximum staleness of the check at a hand-over, which lets it avoid the leaders.
+const rightsAge = time.Second
+
+// getter returns the getFunc for that check.
+func (d *Deliverer) getter(ctx context.Context) getFunc {
+	recent := cluster.Freshness{Level: cluster.Bounded, MaxAge: rightsAge}
+	return func(key record.Key) (rec record.Record, err error) {
+		err = backend.WithView(ctx, d.Cluster, key.Subject, recent, func(v backend.View) (err error) {
+			rec, _, err = v.Get(key)
+			rec.Attributes, rec.Body = slices.Clone(rec.Attributes), slices.Clone(rec.Body) // they outlive the view
+			return err
+		})
+		return rec, err
+	}
+}
+
+// withholds reports whether a notification may no longer be handed over, and if so counts it.
+func (d *Deliverer) withholds(ctx context.Context, n events.Notice) (bool, error) {
+	get := d.getter(ctx)
+	why, err := checkRight(n, get, get)
+	d.Withheld.count(why)
+	return why != "", err
+}
+
+// WithholdsMessage reports whether a notification in an inbox may no longer be downloaded, and if so counts it.
+func (d *Deliverer) WithholdsMessage(ctx context.Context, m service.Message) (bool, error) {
+	n, err := messageNotice(m)
+	if err != nil {
+		return false, err
+	}
+	return d.withholds(ctx, n)
+}
