@@ -21,15 +21,16 @@ import (
 	"vertebra/storage/record"
 )
 
-// gatedDisk blocks the installation of the first snapshot file of shard 1.
+// gatedDisk blocks the installation of the first snapshot file of a shard.
 type gatedDisk struct {
 	storage.FS
+	shard         placement.ShardID // the default is 1
 	once          sync.Once
 	arrived, open chan struct{}
 }
 
 func (d *gatedDisk) Rename(from, to string) error {
-	if strings.Contains(to, "shard-1") && strings.Contains(to, "part-") {
+	if strings.Contains(to, fmt.Sprint("shard-", max(d.shard, 1))) && strings.Contains(to, "part-") {
 		d.once.Do(func() {
 			close(d.arrived)
 			<-d.open

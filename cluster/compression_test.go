@@ -62,6 +62,7 @@ func TestPatientsAreCompressedAfterAnUpgrade(t *testing.T) {
 		untilWriting(t, nodes, versions.Oldest)
 		plain, err := Put("old", "ann", town)(recordtest.New())
 		NoError(t, err)
+		plain.Subject = "old"
 		command := record.Command{Kind: record.KindMutation, Mutation: plain}
 		_, err = nodes[0].Table().ShardOf("old").Propose(t.Context(), command, shard.Turn{})
 		NoError(t, err)

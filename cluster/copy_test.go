@@ -14,7 +14,6 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/cluster/versions"
 	"vertebra/consensus"
 	"vertebra/lab/labdisk"
 	"vertebra/storage"
@@ -53,9 +52,6 @@ func startHeldCopy(t *testing.T) *heldCopy {
 		})
 	})
 	Populate(t, c.nodes[0], 60)
-	for _, n := range c.nodes {
-		Until(t, "the cluster has its version", func() bool { return n.Host().Places.Version() >= versions.Newest })
-	}
 	gate := &gatedDisk{FS: storage.NewMemFS(), arrived: make(chan struct{}), open: make(chan struct{})}
 	config := NetworkConfig(t, t.TempDir(), "n3", small)
 	config.FS, config.Logger = gate, slog.New(c.snapshots)
@@ -67,22 +63,24 @@ func startHeldCopy(t *testing.T) *heldCopy {
 	case <-time.After(HangTimeout):
 		t.Fatal("no snapshot is sent")
 	}
-	Until(t, "n3 knows the version", func() bool { return c.receiver.Host().Places.Version() >= versions.Newest })
 	return c
 }
 
-// write writes several times the limit for retention, and waits until n1 and n2 have compacted their logs.
+// write writes several times the limit for retention, and gives n1 and n2 time to compact their logs.
 func (c *heldCopy) write(t *testing.T) {
 	for i := range copyWrites {
 		subject := record.Subject(fmt.Sprint("s", i%60))
 		Update(t, c.nodes[0], subject, record.RequestID{}, Put(subject, fmt.Sprint("name", i%60), "leeds"))
 	}
+	Pause(t, time.Second)
+}
+
+// snapshotIndexes returns the index of the raft snapshots of n1 and n2.
+func (c *heldCopy) snapshotIndexes() (indexes []uint64) {
 	for _, n := range c.nodes {
-		Until(t, "the log is compacted", func() bool {
-			s := replicaOf(n, 1).Group().Stats()
-			return s.LastIndex-s.SnapshotIndex < retainedEntries
-		})
+		indexes = append(indexes, replicaOf(n, 1).Group().Stats().SnapshotIndex)
 	}
+	return indexes
 }
 
 // longestLog returns the number of entries in the longer log of n1 and n2.
@@ -134,9 +132,8 @@ func TestACopyNeedsOneSnapshot(t *testing.T) {
 		"the leader changes": func(t *testing.T, c *heldCopy) {
 			leader, _ := leading(t, c.nodes)
 			other := c.nodes[1-slices.Index(c.nodes, leader)]
-			Until(t, "the other node leads", func() bool {
-				return leader.TransferLeader(t.Context(), 1, other.Identity().Node) == nil && replicaOf(other, 1).Established()
-			})
+			NoError(t, leader.TransferLeader(t.Context(), 1, other.Identity().Node))
+			c.write(t)
 		},
 		"the leader's connections break": func(t *testing.T, c *heldCopy) {
 			c.mu.Lock()
@@ -150,8 +147,12 @@ func TestACopyNeedsOneSnapshot(t *testing.T) {
 	} {
 		RunSimulated(t, name, func(t *testing.T) {
 			c := startHeldCopy(t)
+			before := c.snapshotIndexes()
 			c.write(t)
 			meanwhile(t, c)
+			if after := c.snapshotIndexes(); !slices.Equal(after, before) {
+				t.Errorf("a leader could offer a snapshot that is newer than the copy: %v, and before %v", after, before)
+			}
 			if snapshots := c.finish(t); snapshots != 1 {
 				t.Errorf("the replica needed %d snapshots", snapshots)
 			}

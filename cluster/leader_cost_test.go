@@ -62,15 +62,10 @@ func tenures(nodes []*cluster.Node) map[cluster.ShardID]tenure {
 	return found
 }
 
-// pinLeader makes a node the leader of a shard. A transfer that the planner has already decided on can make the
-// operator's fail, or undo it a moment later.
+// pinLeader makes a node the leader of a shard.
 func pinLeader(t *testing.T, nodes []*cluster.Node, id cluster.ShardID, node string) {
 	t.Helper()
-	Until(t, "the pinned node leads", func() bool {
-		err := nodes[0].Control().Operator.TransferLeader(t.Context(), placement.ShardID(id), node)
-		Pause(t, time.Second)
-		return err == nil && tenures(nodes)[id].node == node
-	})
+	NoError(t, nodes[0].TransferLeader(t.Context(), placement.ShardID(id), node))
 }
 
 // expectLeads checks how many data shards each node leads, and that the status finds nothing wrong with that. The control

@@ -57,7 +57,7 @@ type watchdogConfig struct {
 func newWatchdog(table *shard.Table, disk *diskMonitor, config watchdogConfig) *watchdog {
 	handOvers := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "vertebra_cluster_watchdog_handovers_total",
-		Help: "Leaderships handed over because this node is slow, stuck or full, or its clock is behind.",
+		Help: "Leaderships handed over because this node is slow, stuck, full or still copying, or its clock is behind.",
 	}, []string{"cause"})
 	for _, cause := range health.Causes() {
 		handOvers.WithLabelValues(string(cause)) // increase() misses the first event of a series that starts at 1
@@ -94,9 +94,7 @@ func (w *watchdog) run(ctx context.Context, gossip *membership.Gossip) {
 			gossip.SetLoad(load)
 		}
 		w.host.Workers.Scheduler.SetPeersServing(w.peersServing(gossip))
-		if cause != "" {
-			w.shedLeaders(ctx, cause)
-		}
+		w.shedLeaders(ctx, cause)
 		select {
 		case <-shard.OnTick(w.clock, watchEvery):
 		case <-ctx.Done():
@@ -198,19 +196,23 @@ func (w *watchdog) markStuck(now time.Time) (longest waits) {
 	return longest
 }
 
-// shedLeaders transfers the node's leaderships to healthier voters. It keeps any shard that has none.
-func (w *watchdog) shedLeaders(ctx context.Context, cause health.QuarantineCause) {
+// shedLeaders transfers leaderships to healthier voters: all if nodeCause is set, and otherwise those of replicas that
+// lack their state. It keeps any shard that has no such voter.
+func (w *watchdog) shedLeaders(ctx context.Context, nodeCause health.QuarantineCause) {
 	now := w.clock.Now()
 	for _, s := range w.table.Shards() {
 		r := s.Local()
 		if r == nil || r.Group() == nil || !r.Group().IsLeader() {
 			continue
 		}
-		pause := handOverPause
-		if r.IsStuck() {
-			pause /= 4 // the last attempt may have gone through the stuck raft loop
+		cause, pause := nodeCause, handOverPause
+		if r.LacksState() {
+			cause = health.Copying
 		}
-		if now.Sub(w.lastHandOver[s.ID]) < pause {
+		if r.IsStuck() || r.LacksState() {
+			pause /= 4 // the shard serves nothing meanwhile
+		}
+		if cause == "" || now.Sub(w.lastHandOver[s.ID]) < pause {
 			continue
 		}
 		to := r.Successor()
@@ -242,11 +244,12 @@ func (w *watchdog) handOver(ctx context.Context, r *shard.Replica, to raft.Serve
 	log.Warn("transferred leadership because this node is unhealthy")
 }
 
-// transfer asks a voter to take over. It bypasses raft if the raft loop is stuck, or if the disk is full and a recent
-// failure with that voter forbids another raft transfer (see shard.Replica.Transfer). A full leader accepts no writes,
-// so it cannot wait; for the same reason, the voter soon has the whole log and wins.
+// transfer asks a voter to take over. It bypasses raft if the replica is stuck or lacks its state, or if the disk is
+// full and a recent failure with that voter forbids another raft transfer (see shard.Replica.Transfer). Such a leader
+// accepts no writes, so it cannot wait; for the same reason, the voter soon has the whole log and wins.
 func (w *watchdog) transfer(ctx context.Context, r *shard.Replica, to raft.Server) error {
-	if r.IsStuck() || w.disk.IsReadOnly() && !r.AsLeader.Transfers.May(string(to.ID), r.Clock.Base.Now()) {
+	fullAndBarred := w.disk.IsReadOnly() && !r.AsLeader.Transfers.May(string(to.ID), r.Clock.Base.Now())
+	if r.IsStuck() || r.LacksState() || fullAndBarred {
 		return r.Group().Membership.TriggerElection(ctx, string(to.ID))
 	}
 	moving, done := r.UntilStuck(ctx) // the raft loop may stall during the transfer

@@ -224,10 +224,10 @@ type Config struct {
 	// KeepForArchive is like KeepFrom, for entries not yet copied to the backup archive. The limits apply to each
 	// separately.
 	KeepForArchive func() uint64
-	// KeepForCopy is like KeepFrom, but no limit applies, so it must return 0 once the disk is short of space. It is
-	// given the log's first index, and may wait briefly for other nodes. It is called before each compaction, and every
-	// few seconds while it holds one back.
-	KeepForCopy func(ctx context.Context, first uint64) uint64
+	// KeepForCopy, if set, reports whether a member is receiving a copy, in which case no snapshot is taken. No limit
+	// applies, so it must return false once the disk is short of space. It may wait briefly for other nodes. It is called
+	// before each compaction, and every few seconds while it holds one back.
+	KeepForCopy func(context.Context) bool
 	// NodeGroups, if set, returns the number of groups that now share Limits.NodeCacheBytes and NodeLogBytes. It is
 	// called for each append, and must not block.
 	NodeGroups func() int

@@ -57,7 +57,7 @@ func newGroup(c Config) *Group {
 		Leadership: leadership{proposer: proposals, notify: make(chan bool, 64)},
 		Membership: membership{shared},
 		History:    history{core: shared},
-		Compactor:  compactor{core: shared, due: make(chan struct{}, 1), held: make(chan struct{}, 1)},
+		Compactor:  compactor{core: shared, due: make(chan struct{}, 1)},
 		backlog:    backlog{core: shared, less: make(chan struct{}, 1)},
 		term:       persistedTerm{lock: make(chan struct{}, 1)},
 	}

@@ -90,12 +90,14 @@ func (l *leadership) establish() {
 		observe()
 	}
 	for l.IsLeader() && l.closedErr() == nil {
+		began := l.config.Clock.Now()
 		entry, err := l.replicate(appendEntry(nil, nil))
 		if err != nil {
 			l.config.Logger.Debug("marker not committed", "error", err)
 			pacing.SleepOn(l.ctx, l.config.Clock, retryPause)
 			continue
 		}
+		l.queue.beginTerm(l.config.Clock.Now().Sub(began))
 		l.tenure.set(entry.term, entry.index, false)
 		l.config.Logger.Info("term established", "term", entry.term, "index", entry.index)
 		if l.config.OnLeadership != nil {

@@ -7,29 +7,26 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"vertebra/consensus/pacing"
 )
 
 // compactor compacts the log when it has grown by enough entries or bytes. Raft's own trigger counts only entries, and
 // during a bulk load 16,000 of them are gigabytes.
 //
-// A compaction keeps the longest of these suffixes:
+// A compaction keeps the longer of these suffixes:
 //
 //   - the trailing entries, for slow followers
 //   - what Config.KeepFrom or KeepForArchive asks for, if that is within the limits for retention
-//   - what Config.KeepForCopy asks for, however much that is
 //
-// The last can fill a disk, which stops the writes that trigger compaction. While it is what holds the log, the
-// compactor therefore asks again every copyRecheck.
+// Config.KeepForCopy postpones the whole compaction. That can fill a disk, which stops the writes that trigger
+// compaction, so the compactor asks again every copyRecheck.
 type compactor struct {
 	*core
 	due chan struct{} // capacity 1
-	// held receives a value when a compaction has been held back for a copy. Its capacity is 1.
-	held chan struct{}
 
 	mu             sync.Mutex
 	entries, bytes uint64 // since the last compaction
-	copyFrom       uint64 // the last result of Config.KeepForCopy
-	postponed      uint64 // the compaction point that copyFrom has lowered, or 0
 }
 
 // copyRecheck is the interval at which a log that is retained for a copy is reconsidered.
@@ -55,18 +52,10 @@ func signal(to chan<- struct{}) {
 }
 
 func (c *compactor) compactWhenDue() {
-	var recheck <-chan time.Time
 	for {
 		select {
 		case <-c.due:
 			c.compact()
-		case <-c.held:
-			if recheck == nil {
-				recheck = c.config.Clock.After(copyRecheck)
-			}
-		case <-recheck:
-			recheck = nil
-			c.releaseIfUnneeded()
 		case <-c.ctx.Done():
 			return
 		}
@@ -76,6 +65,9 @@ func (c *compactor) compactWhenDue() {
 // compact takes a snapshot. After a failure, the next attempt is due after half the usual growth.
 func (c *compactor) compact() {
 	err := c.Snapshot()
+	for errors.Is(err, ErrReplicaNeedsLog) && pacing.SleepOn(c.ctx, c.config.Clock, copyRecheck) {
+		err = c.Snapshot()
+	}
 	if err == nil {
 		return
 	}
@@ -87,43 +79,18 @@ func (c *compactor) compact() {
 	c.config.Logger.Info("log compaction failed; will retry", "error", err)
 }
 
-// releaseIfUnneeded completes a postponed compaction once no copy holds it back.
-func (c *compactor) releaseIfUnneeded() {
-	c.mu.Lock()
-	to := c.postponed
-	c.mu.Unlock()
-	if to == 0 {
-		return
-	}
-	if from := c.askCopies(); from > 0 && from <= to {
-		signal(c.held)
-		return
-	}
-	if err := c.logs.compact(to); err != nil {
-		c.config.Logger.Info("cannot delete the log that a copy no longer needs", "error", err)
-	}
-}
-
-// askCopies calls Config.KeepForCopy, and records the result for compactionLimit, which must not block.
-func (c *compactor) askCopies() (from uint64) {
-	if c.config.KeepForCopy == nil {
-		return 0
-	}
-	first, _ := c.logs.FirstIndex()
-	from = c.config.KeepForCopy(c.ctx, first)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.copyFrom = from
-	return from
-}
+func (c *compactor) isHeld() bool { return c.config.KeepForCopy != nil && c.config.KeepForCopy(c.ctx) }
 
 // Snapshot flushes the state and compacts the log, keeping a tail for slow followers. It runs automatically when the
-// log has grown by Limits.SnapshotEntries or SnapshotBytes. It returns nil if there is nothing new.
+// log has grown by Limits.SnapshotEntries or SnapshotBytes. It returns nil if there is nothing new, and
+// [ErrReplicaNeedsLog] during a copy.
 func (c *compactor) Snapshot() error {
 	if err := c.closedErr(); err != nil {
 		return err
 	}
-	c.askCopies()
+	if c.isHeld() {
+		return ErrReplicaNeedsLog
+	}
 	c.mu.Lock()
 	c.entries, c.bytes = 0, 0
 	c.mu.Unlock()
@@ -162,7 +129,6 @@ func (c *compactor) measure(limits Limits, last uint64) error {
 // compactionLimit lowers raft's compaction point to retain the entries that the backup archive or a lagging member
 // needs. Beyond the limits for retention nothing extra is kept for either, because a partial range is useless.
 func (c *compactor) compactionLimit(to, last uint64) uint64 {
-	to = c.holdForCopy(to)
 	limits := &c.config.Limits
 	keep := func(needs func() uint64, givenUp string) uint64 {
 		if needs == nil {
@@ -181,17 +147,4 @@ func (c *compactor) compactionLimit(to, last uint64) uint64 {
 	return min(
 		keep(c.config.KeepFrom, "log retention limit exceeded; a replica that is catching up will need a new snapshot"),
 		keep(c.config.KeepForArchive, "log retention limit exceeded; dropping entries that are not yet backed up"))
-}
-
-// holdForCopy lowers a compaction point to retain what a copy needs, and schedules the rest for later.
-func (c *compactor) holdForCopy(to uint64) uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.copyFrom == 0 || c.copyFrom > to {
-		c.postponed = 0
-		return to
-	}
-	c.postponed = to
-	signal(c.held)
-	return c.copyFrom - 1
 }

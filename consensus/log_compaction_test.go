@@ -121,18 +121,16 @@ func TestLogIsRetainedForACopyUntilReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := newMemoryLog()
 		config := loneConfig(log, &ledger{})
-		config.Limits = Limits{TrailingEntries: 5, RetainedEntries: 10, RetainedBytes: 1000}
-		var from atomic.Uint64
-		from.Store(3)
-		config.KeepForCopy = func(context.Context, uint64) uint64 { return from.Load() }
+		config.Limits = Limits{SnapshotEntries: 20, TrailingEntries: 5, RetainedEntries: 10, RetainedBytes: 1000}
+		var copied atomic.Bool
+		config.KeepForCopy = func(context.Context) bool { return !copied.Load() }
 		g := openLone(t, config)
 		proposeSized(t, g, 100, 1000)
-		must(t, g.Compactor.Snapshot())
 		time.Sleep(time.Minute)
-		if first, _, _ := log.Bounds(); first != 3 {
-			t.Errorf("during the copy, the log begins at %d", first)
+		if s := g.Stats(); s.FirstIndex != 1 || s.SnapshotIndex != 0 {
+			t.Errorf("during the copy, the log begins at %d and the snapshot is at %d", s.FirstIndex, s.SnapshotIndex)
 		}
-		from.Store(0)
+		copied.Store(true)
 		time.Sleep(2 * copyRecheck)
 		if first, last, _ := log.Bounds(); last-first+1 != 5 {
 			t.Errorf("after the copy, the log has %d to %d", first, last)

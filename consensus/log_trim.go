@@ -28,7 +28,7 @@ func (c *compactor) TrimBefore(index uint64) error {
 	switch {
 	case needs(c.config.KeepForArchive):
 		return ErrArchiveNeedsLog
-	case needs(c.config.KeepFrom), needs(c.askCopies):
+	case needs(c.config.KeepFrom), c.isHeld():
 		return ErrReplicaNeedsLog
 	}
 	if c.logs.compactable() < index {

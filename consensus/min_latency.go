@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,17 +25,22 @@ func (q minLatency) after(took time.Duration) minLatency {
 // isFar reports whether it is so long that nodes must be far from each other. It must not include time on disks.
 func (q minLatency) isFar() bool { return time.Duration(q) >= farFlight }
 
-// hasNearMajority reports whether a majority of the voters, which may include this server, is known to be nearby.
-func (c *Config) hasNearMajority(voters []raft.ServerID) bool {
-	near := 0
+// majorityTrip returns the round trip to the nearest majority of the voters, which may include this server. It returns
+// false if too few have been measured.
+func (c *Config) majorityTrip(voters []raft.ServerID) (time.Duration, bool) {
+	trips := make([]time.Duration, 0, 8)
 	for _, id := range voters {
 		if string(id) == c.ServerID {
-			near++
+			trips = append(trips, 0)
 		} else if c.ShortestRTT != nil {
-			if rtt, ok := c.ShortestRTT(id); ok && rtt < farFlight {
-				near++
+			if rtt, ok := c.ShortestRTT(id); ok {
+				trips = append(trips, rtt)
 			}
 		}
 	}
-	return near > len(voters)/2
+	if len(trips) <= len(voters)/2 {
+		return 0, false
+	}
+	slices.Sort(trips)
+	return trips[len(voters)/2], true
 }

@@ -24,7 +24,7 @@ func TestPingsOverrideSlowEntries(t *testing.T) {
 	} {
 		q := newTestQueue()
 		q.flight = minLatency(50 * time.Millisecond)
-		q.near.Store(config.hasNearMajority(test.voters))
+		q.setMajorityTrip(config.majorityTrip(test.voters))
 		for ok := true; ok; _, ok = q.tryTake(nil) {
 			pushed(t, q, 1)
 		}

@@ -4,7 +4,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -31,8 +30,6 @@ type response struct {
 type proposalQueue struct {
 	limits Limits
 	clock  Clock
-	// near is set while pings show that a majority is nearby, however long the entries take.
-	near atomic.Bool
 
 	mu             sync.Mutex
 	ready          sync.Cond // signalled when a lane may take a batch
@@ -43,6 +40,7 @@ type proposalQueue struct {
 	flight         minLatency    // time from proposing an entry to its result
 	syncing        minLatency    // duration of a local append
 	excess         time.Duration // moving average of the time by which entries exceed flight
+	near           bool          // pings show that a majority is nearby, however long the entries take
 	pace           pace
 	due            time.Time // earliest time that pace allows the next entry
 	recentPeak     int       // recent peak of proposals queued and in flight
@@ -136,10 +134,30 @@ const (
 // distance estimates network latency by subtracting two syncs, the leader's and a follower's, from an entry's time. It
 // assumes similar disks. Pipelining hides network latency, but only adds work to a slow disk or to busy cores.
 func (q *proposalQueue) distance() minLatency {
-	if q.near.Load() {
+	if q.near {
 		return 0
 	}
 	return q.flight - 2*q.syncing
+}
+
+// setMajorityTrip records the round trip to a majority. If entries used to be quicker than that, a nearer voter has been
+// lost, and their longer time is no excess.
+func (q *proposalQueue) setMajorityTrip(trip time.Duration, known bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.near = known && trip < farFlight
+	if trip-time.Duration(q.flight) > farFlight {
+		q.flight, q.excess = minLatency(trip), 0
+	}
+}
+
+// beginTerm replaces the times of an earlier term, whose majority may have been nearer, with that of the marker.
+func (q *proposalQueue) beginTerm(took time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.flight != 0 {
+		q.flight, q.excess = minLatency(took), 0
+	}
 }
 
 // synced notes how long an append to this node's log took.

@@ -154,7 +154,7 @@ func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 	began := p.config.Clock.Now()
 	entry, err := p.replicate(data)
 	took := p.config.Clock.Now().Sub(began)
-	p.queue.near.Store(p.config.hasNearMajority(p.servers.load().voterIDs))
+	p.queue.setMajorityTrip(p.config.majorityTrip(p.servers.load().voterIDs))
 	p.queue.complete(len(pack), took)
 	if observe := p.config.Observers.Batch; observe != nil {
 		observe(took, len(pack), len(data))

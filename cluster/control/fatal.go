@@ -14,7 +14,9 @@ func newFatalError(log *slog.Logger) *fatalError {
 }
 
 func (f *fatalError) report(err error) {
-	f.log.Error("fatal error; stopping the node", "error", err)
+	if !IsPlannedRemoval(err) {
+		f.log.Error("fatal error; stopping the node", "error", err)
+	}
 	select {
 	case f.first <- err:
 	default:

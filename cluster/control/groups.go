@@ -28,6 +28,8 @@ type groupsResponse struct {
 	Health *placement.Health `json:"health,omitempty"`
 	// Locality holds the measurements by which the planner places leaders.
 	Locality *placement.Locality `json:"locality,omitempty"`
+	// Behind lists the node's replicas that have not caught up. A node of 0.6 omits and ignores it.
+	Behind []placement.ShardID `json:"behind,omitempty"`
 	// Copies lists the node's replicas that are being copied.
 	Copies []placement.Copy `json:"copies,omitempty"`
 }
@@ -44,6 +46,9 @@ func (g *Control) groups() (report groupsResponse) {
 	}
 	for _, s := range g.Table.Shards() {
 		r := s.Local()
+		if r != nil && !r.CaughtUp() {
+			report.Behind = append(report.Behind, placement.ShardID(s.ID))
+		}
 		if r == nil || r.Group() == nil {
 			continue
 		}

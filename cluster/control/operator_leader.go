@@ -86,6 +86,9 @@ func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to 
 	if err != nil {
 		return err
 	}
+	if known, _ := o.directory.Load().Node(to); known.State == placement.Lost || !o.alive(server) {
+		return fmt.Errorf("%w, and nothing was changed: %s does not respond", shard.ErrStep, to)
+	}
 	if err := o.pinLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
 		return err
 	}
@@ -98,5 +101,8 @@ func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to 
 	if err != nil {
 		return err
 	}
-	return o.transfer(ctx, shard.ShardID(of), server)
+	if err := o.transfer(ctx, shard.ShardID(of), server); err != nil {
+		return fmt.Errorf("%s stays pinned for an hour, and will lead shard %d once it can: %w", to, of, err)
+	}
+	return nil
 }

@@ -22,8 +22,8 @@ const (
 	planTimeout = 5 * time.Second
 	// handOverEvery is the minimum interval between transfers of a shard's leadership to its preferred node.
 	handOverEvery = 10 * time.Second
-	// maxHandOvers limits the concurrent transfers. One at a time, many shards would take minutes to leave a slow link.
-	maxHandOvers = 4
+	// maxHandOvers limits the concurrent transfers. Over a slow link, each takes about a second.
+	maxHandOvers = 32
 )
 
 // planLoop registers this node and, while it leads the control group, reconciles the cluster: it marks lost nodes,
@@ -263,13 +263,20 @@ func (p *planner) handOver(
 	for _, g := range groups {
 		id := shard.ShardID(g.Shard)
 		to, wanted := now.HandOver(g, nodes)
+		wanted = wanted && slices.Contains(g.CaughtUp, to)
 		_, moving := now.MoveOf(g.Shard)
 		if !wanted || moving || p.now().Sub(p.handedOver[id]) < handOverEvery || ctx.Err() != nil {
 			continue
 		}
 		p.handedOver[id] = p.now()
 		req := stepRequest{Shard: id, Kind: placement.HandOver, Server: to.String()}
-		transfers.Go(func() error { return p.steps.stepAt(ctx, g.Leader.String(), req) })
+		transfers.Go(func() error {
+			err := p.steps.stepAt(ctx, g.Leader.String(), req)
+			if errors.Is(err, shard.ErrNotLeader) {
+				return nil // an operator's request or an election came first
+			}
+			return err
+		})
 	}
 	return transfers.Wait()
 }

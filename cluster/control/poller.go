@@ -154,6 +154,13 @@ func (p *poller) combineReports(
 			settings.Origins[placement.ShardID(id)] = from
 		}
 	}
+	for i, report := range polled {
+		for _, id := range report.Behind {
+			if g, led := byShard[id]; led {
+				byShard[id] = g.WithBehind(nodes[i].Server())
+			}
+		}
+	}
 	settings.Blame = placement.NewBlame(nodes, reports.health)
 	settings.Geography = placement.NewGeography(nodes, localities)
 	groups := make([]placement.Group, 0, len(byShard))

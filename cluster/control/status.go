@@ -27,12 +27,12 @@ func (g *Control) status(ctx context.Context, measure bool) (placement.Status, e
 	if measure {
 		g.measureLinks(ctx, s, reports.health)
 	}
+	s.AddCopies(reports.copies...)
 	s.AddHealth(reports.health)
 	s.AddProblems(reports.notices...)
 	s.AddProblems(upgradeProblems(nodes, g.Versions.supportedVersions())...)
 	s.AddProblems(g.Versions.problems()...)
 	s.AddBacklogs(reports.backlogs...)
-	s.AddCopies(reports.copies...)
 	if gossip := g.Connections.Gossip; gossip != nil {
 		members := gossip.Members()
 		risks, foreign := ancestorNodes(gossip.ForeignNodes(), g.Directory.Load().ancestors)

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -93,6 +94,9 @@ func (x *stepRunner) step(ctx context.Context, req stepRequest) (stepResponse, e
 	default:
 		return stepResponse{}, shard.ErrPeerCodec
 	}
+	if errors.Is(err, shard.ErrNotLeader) {
+		return stepResponse{}, err
+	}
 	if err != nil {
 		return stepResponse{Failed: err.Error()}, nil
 	}
@@ -110,21 +114,35 @@ func announceCommit(r *shard.Replica) {
 	_, _ = r.Shard.Propose(ctx, record.Command{Kind: record.KindMarker}, shard.Turn{}) // that timeout is the fallback
 }
 
-// transfer asks a shard's leader to hand over to a server, unless that server already leads.
+// transfer asks a shard's leader to hand over to a server, and returns once that server has confirmed its leadership.
+// It repeats a rejected request for shard.LeaderTimeout, because the server may be about to catch up.
 func (x *stepRunner) transfer(ctx context.Context, id shard.ShardID, server placement.Server) error {
-	s := x.table.ShardByID(id)
-	request := stepRequest{Shard: s.ID, Kind: placement.HandOver, Server: server.String()}
-	return s.AtLeader(ctx,
+	s, to := x.table.ShardByID(id), server.String()
+	var rejection error
+	handOver := func(leader string) error {
+		err := x.stepAt(ctx, leader, stepRequest{Shard: id, Kind: placement.HandOver, Server: to})
+		if err == nil || errors.Is(err, shard.ErrStep) {
+			rejection = err
+		}
+		return shard.ErrNotLeader // whatever happened, find out which server leads now
+	}
+	err := s.AtLeader(ctx,
 		func(r *shard.Replica) error {
-			if x.host.Server == request.Server {
-				return nil
+			if r.Server != to {
+				return handOver(r.Server)
 			}
-			return x.stepAt(ctx, x.host.Server, request)
+			_, err := r.ConfirmLeadership(ctx)
+			return err
 		},
 		func(leader string) error {
-			if leader == request.Server {
-				return nil
+			if leader != to {
+				return handOver(leader)
 			}
-			return x.stepAt(ctx, leader, request)
+			_, err := s.FetchReadIndex(ctx, leader)
+			return err
 		})
+	if err != nil {
+		return cmp.Or(rejection, err)
+	}
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard/leasepolicy"
 )
 
 // The thresholds count rounds instead of time, so that a node that was paused or starved of CPU concludes nothing.
@@ -158,7 +159,7 @@ func (l *Links) shortestByCentre() map[string]time.Duration {
 		if len(p.shortest) < tripSamples {
 			continue
 		}
-		trip := slices.Min(p.shortest)
+		trip := distanceOf(p.shortest)
 		if other, known := distances[p.node.DataCentre]; !known || trip < other {
 			distances[p.node.DataCentre] = trip
 		}
@@ -166,8 +167,20 @@ func (l *Links) shortestByCentre() map[string]time.Duration {
 	return distances
 }
 
+// distanceOf returns the least of a link's samples, unless two in a row were too long for a read lease. Reads then
+// wait for distant leaders, which must leave soon and not return early. Each sample is the fastest of several seconds'
+// pings, so a spike or a lost packet changes none.
+func distanceOf(samples []time.Duration) time.Duration {
+	for i := len(samples) - 1; i > 0; i-- {
+		if lasting := min(samples[i-1], samples[i]); lasting > leasepolicy.MaxRoundTrip {
+			return lasting
+		}
+	}
+	return slices.Min(samples)
+}
+
 // Distances returns the round trip to each data centre with a node that has been connected for tripSamples rounds. It
-// is that of the fastest ping in that time, which busy cores and queues hardly affect.
+// is normally that of the fastest ping in that time, which busy cores and queues hardly affect.
 func (l *Links) Distances() map[string]time.Duration { return maps.Clone(l.view.Load().distances) }
 
 // witnesses returns the connected peers to ask in this round.

@@ -25,11 +25,15 @@ const (
 	ClockBehind QuarantineCause = "clock"
 	// LinkCut means that a running node cannot be reached, and so could not follow this one.
 	LinkCut QuarantineCause = "link_cut"
+	// Copying means that one replica has won an election while it lacks its state.
+	Copying QuarantineCause = "copying"
 )
 
 // Causes returns every cause.
 func Causes() []QuarantineCause {
-	return []QuarantineCause{SlowAppend, stalledAppend, slowApply, stalledApply, stalledLoop, FullDisk, ClockBehind, LinkCut}
+	return []QuarantineCause{
+		SlowAppend, stalledAppend, slowApply, stalledApply, stalledLoop, FullDisk, ClockBehind, LinkCut, Copying,
+	}
 }
 
 // LatencyThresholds holds the thresholds at which a node counts as slow.

@@ -37,7 +37,7 @@ type Group struct {
 	Index   uint64
 	Servers []Replica
 	Leader  Server
-	// CaughtUp lists the learners that can be promoted without stalling writes.
+	// CaughtUp lists the servers that can be promoted or given leadership without stalling writes.
 	CaughtUp []Server
 	// Behind lists the voters that may not have received this configuration. They do not vote for a candidate that is
 	// not a voter in their own configuration.

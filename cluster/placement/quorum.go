@@ -48,8 +48,8 @@ type quorum struct {
 // quorumWithout decides whether a shard can commit without the given nodes. Every decision to stop or remove a node
 // comes from here.
 //
-// A voter is usable if it is up, stores what its leader sends, and has a working disk. tolerance is BriefLag or
-// lastingLag. With BriefLag, a node that is stopping and a link that has only just failed do not count either.
+// A voter is usable if it is up, has its state, stores what its leader sends, and has a working disk. tolerance is
+// BriefLag or lastingLag. With BriefLag, a stopping node and a link that has only just failed do not count either.
 func (s Status) quorumWithout(shard ShardStatus, nodes []string, tolerance time.Duration) (q quorum) {
 	strict := tolerance < lastingLag
 	for _, r := range shard.with(Voter) {
@@ -62,6 +62,8 @@ func (s Status) quorumWithout(shard ShardStatus, nodes []string, tolerance time.
 			q.faults = append(q.faults, "the disk of "+r.Node+" hangs")
 		case r.BehindSeconds >= tolerance.Seconds():
 			q.faults = append(q.faults, r.Node+" is behind")
+		case s.isCopying(shard.ID, r.Node):
+			q.faults = append(q.faults, r.Node+" is still copying")
 		case strict && n.Busy.ReadOnly:
 			q.faults = append(q.faults, r.Node+" is read-only")
 		case strict && n.Busy.Stopping:

@@ -3,8 +3,10 @@ package placement
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // CopyPhase says what a [Copy] is doing.
@@ -38,7 +40,23 @@ type Copy struct {
 	SecondsLeft int64 `json:"secondsLeft,omitempty"`
 }
 
-// AddCopies adds the copies that nodes have reported.
+// WithBehind returns g with a server's own report that it has not caught up, although it may have stored the whole log.
+func (g Group) WithBehind(s Server) Group {
+	g.CaughtUp = slices.DeleteFunc(slices.Clone(g.CaughtUp), func(other Server) bool { return other == s })
+	if slices.Contains(g.Servers, Replica{g.Shard, s, Voter}) {
+		lag := map[Server]time.Duration{s: BriefLag} // a measured lag is at least as long
+		maps.Copy(lag, g.Lag)
+		g.Lag = lag
+	}
+	return g
+}
+
+// isCopying reports whether a node's replica is receiving a snapshot, or catching up after one.
+func (s Status) isCopying(shard ShardID, node string) bool {
+	return slices.ContainsFunc(s.Copies, func(c Copy) bool { return c.Shard == shard && c.Node == node })
+}
+
+// AddCopies adds the copies that nodes have reported. Call it before [Status.AddHealth], which judges their voters.
 func (s *Status) AddCopies(copies ...Copy) {
 	s.Copies = append(s.Copies, copies...)
 	slices.SortFunc(s.Copies, func(a, b Copy) int {

@@ -89,7 +89,7 @@ func (h *Host) confirmOne(ctx context.Context, r *Replica, leader string) (readI
 	if !errors.Is(m.err, errUndecided) {
 		return m.result, m.err
 	}
-	visible, err := r.Shard.fetchReadIndex(ctx, leader)
+	visible, err := r.Shard.FetchReadIndex(ctx, leader)
 	if err != nil {
 		return readIndex{}, err
 	}

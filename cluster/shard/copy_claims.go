@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -13,15 +14,19 @@ import (
 )
 
 // A copy of a large shard takes hours, and is wasted unless the log that follows its snapshot still exists afterwards.
-// Before a replica compacts its log, it therefore asks the other members what they need. Followers ask too, because any
-// of them may lead by then. The receiver judges its own progress, and the replica that keeps the log its own disk.
+// While a member is copying, no other replica therefore takes a raft snapshot. Whichever of them leads, it has that log,
+// and any snapshot that it offers again is older than the copied state and costs nothing. The receiver judges its own
+// progress, and the replica that keeps the log its own disk.
 
-// CopyClaim is the response to CallCopy: the log that a replica needs in order to catch up.
+// CopyClaim is the response to CallCopy: the log that a replica needs in order to catch up. It is zero if the replica
+// has caught up.
 type CopyClaim struct {
 	// From is the first entry that it needs, or 0 if it has caught up or has stalled.
 	From uint64 `json:"from,omitempty"`
 	// Copying means that it is receiving a snapshot or has received one. Such a claim outlasts a restart of its node.
 	Copying bool `json:"copying,omitempty"`
+	// Behind means that it has not caught up, even if it claims nothing. A node of 0.6 omits and ignores it.
+	Behind bool `json:"behind,omitempty"`
 }
 
 // HandleCopy handles CallCopy.
@@ -29,13 +34,13 @@ func (t *Table) HandleCopy(body []byte) ([]byte, error) {
 	return HandleJSON(body, func(id ShardID) (claim CopyClaim, err error) {
 		s := t.ShardByID(id)
 		if s == nil {
-			return claim, nil
+			return CopyClaim{Behind: true}, nil
 		}
 		r := s.Local()
 		if r == nil {
-			return claim, nil
+			return CopyClaim{Behind: true}, nil
 		}
-		if r.Group() == nil && !r.restoring.Load() {
+		if r.Group() == nil && !r.LacksState() {
 			return claim, ErrUnavailable // it may be about to resume a copy
 		}
 		_, claim = r.observeCopy()
@@ -43,34 +48,32 @@ func (t *Table) HandleCopy(body []byte) ([]byte, error) {
 	})
 }
 
-// copyClaims holds the last claim of each other member that has made one. It is safe for concurrent use.
+// copyClaims holds when each member that is copying last said so. It is safe for concurrent use.
 type copyClaims struct {
-	mu sync.Mutex
-	of map[raft.ServerID]heardClaim
+	mu    sync.Mutex
+	heard map[raft.ServerID]time.Time
 }
 
-type heardClaim struct {
-	CopyClaim
-	at time.Time
-}
-
-// update records a member's claim, or its silence if claim is nil, and returns the claim that is now in force.
-func (c *copyClaims) update(now time.Time, member raft.ServerID, claim *CopyClaim) CopyClaim {
+// update records a member's claim, or its silence if claim is nil, and reports whether the member is copying. A node
+// that restarts while it catches up forgets its copy, so that lasts for as long as the member claims any log.
+func (c *copyClaims) update(now time.Time, member raft.ServerID, claim *CopyClaim) (copying bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.of, func(_ raft.ServerID, old heardClaim) bool { return now.Sub(old.at) > copyStallTimeout })
+	maps.DeleteFunc(c.heard, func(_ raft.ServerID, at time.Time) bool { return now.Sub(at) > copyStallTimeout })
+	_, copying = c.heard[member]
 	if claim == nil {
-		return c.of[member].CopyClaim
+		return copying
 	}
-	if !claim.Copying {
-		delete(c.of, member)
-		return *claim
+	continues := copying && claim.From > 0
+	if !claim.Copying && !continues {
+		delete(c.heard, member)
+		return false
 	}
-	if c.of == nil {
-		c.of = map[raft.ServerID]heardClaim{}
+	if c.heard == nil {
+		c.heard = map[raft.ServerID]time.Time{}
 	}
-	c.of[member] = heardClaim{*claim, now}
-	return *claim
+	c.heard[member] = now
+	return true
 }
 
 // claimTimeout is how long a replica waits for another member's claim.
@@ -91,31 +94,41 @@ func (r *Replica) fetchClaim(ctx context.Context, member raft.ServerID) *CopyCla
 	return &claim
 }
 
-// keepForCopy returns the lowest log index that another member claims, or 0 if there is none or the disk has no room.
-// It ignores a claim that the log, which begins at first, can no longer satisfy.
-func (r *Replica) keepForCopy(ctx context.Context, first uint64) uint64 {
+// keepForCopy reports whether another member is copying, and the disk has room to keep the whole log for it.
+func (r *Replica) keepForCopy(ctx context.Context) bool {
 	g := r.Group()
 	if g == nil {
-		return 0
+		return true // the compactor asks again
 	}
 	members := g.Membership.Members().Servers
-	needs := make([]uint64, len(members))
+	copying := make([]bool, len(members))
 	var asking sync.WaitGroup
 	for i, member := range members {
 		if string(member.ID) == r.Server {
 			continue
 		}
 		asking.Go(func() {
-			heard := r.fetchClaim(ctx, member.ID)
-			if claim := r.claims.update(r.Clock.Base.Now(), member.ID, heard); claim.From > 0 {
-				needs[i] = max(claim.From, r.AsLeader.fills.offered(member.ID))
-			}
+			claim := r.fetchClaim(ctx, member.ID)
+			copying[i] = r.claims.update(r.Clock.Base.Now(), member.ID, claim)
 		})
 	}
 	asking.Wait()
-	needs = slices.DeleteFunc(needs, func(from uint64) bool { return from == 0 || from < first })
-	if len(needs) == 0 || !r.Host.Disk.HasRoom() {
+	return slices.Contains(copying, true) && r.Host.Disk.HasRoom()
+}
+
+// keepLogFrom returns the lowest log index that a lagging member needs, or 0 if there is none. It ignores unreachable
+// members. Unlike keepForCopy it needs no response from the member, and the limits for retention apply.
+func (r *Replica) keepLogFrom() (from uint64) {
+	term, _, leading := r.Tenure()
+	if !leading || r.Host.Disk.IsReadOnly() {
 		return 0
 	}
-	return slices.Min(needs)
+	for _, member := range r.Group().Membership.Members().Servers {
+		has := r.AsLeader.Matches.In(term, member.ID)
+		server, err := placement.ParseServer(string(member.ID))
+		if err == nil && has > 0 && has < cmp.Or(from, r.Visible.Load()) && r.Host.Peers.Alive(server) {
+			from = has // not has+1: raft's consistency check needs the previous entry
+		}
+	}
+	return from
 }

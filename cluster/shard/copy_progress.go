@@ -99,7 +99,7 @@ func (c *copyProgress) observe(now time.Time, at replicaPosition) (placement.Cop
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// A state may be ahead of its log, and entries beyond the state may be uncommitted.
-	claim := CopyClaim{From: min(at.logged, at.applied), Copying: c.phase != ""}
+	claim := CopyClaim{From: min(at.logged, at.applied), Copying: c.phase != "", Behind: true}
 	status := placement.Copy{Phase: c.phase, Bytes: c.pulled.Bytes, BytesTotal: c.pulled.BytesTotal}
 	switch {
 	case c.isPulling():
@@ -115,7 +115,7 @@ func (c *copyProgress) observe(now time.Time, at replicaPosition) (placement.Cop
 		c.left.note(now, status.EntriesBehind)
 	}
 	if status.Stalled = c.isStalled(now); status.Stalled {
-		return status, CopyClaim{}
+		return status, CopyClaim{Behind: true}
 	}
 	if c.phase == placement.CopyReceiving || c.phase == placement.CopyCatchingUp {
 		status.SecondsLeft = c.left.seconds(now)
@@ -133,7 +133,7 @@ func (r *Replica) CopyStatus() (placement.Copy, bool) {
 func (r *Replica) observeCopy() (placement.Copy, CopyClaim) {
 	at := replicaPosition{applied: r.State.AppliedIndex(), announced: r.asFollower.announced.Load()}
 	if g := r.Group(); g != nil {
-		at.logged, at.current = g.LastIndex(), r.IsCurrent() || r.Established()
+		at.logged, at.current = g.LastIndex(), r.CaughtUp()
 	}
 	return r.copying.observe(r.Clock.Base.Now(), at)
 }

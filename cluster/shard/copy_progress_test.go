@@ -69,13 +69,24 @@ func TestCopyProgress(t *testing.T) {
 func TestOnlyTheClaimOfACopyOutlastsSilence(t *testing.T) {
 	var claims copyClaims
 	now := time.Unix(1e9, 0)
-	claims.update(now, "copying", &CopyClaim{From: 5, Copying: true})
-	claims.update(now, "lagging", &CopyClaim{From: 5})
-	now = now.Add(copyStallTimeout)
-	if copying, lagging := claims.update(now, "copying", nil), claims.update(now, "lagging", nil); copying.From != 5 || lagging.From != 0 {
-		t.Errorf("silent members claim %+v and %+v", copying, lagging)
-	}
-	if claim := claims.update(now.Add(time.Second), "copying", nil); claim.From != 0 {
-		t.Errorf("the claim %+v never expires", claim)
+	for _, step := range []struct {
+		name  string
+		after time.Duration
+		claim *CopyClaim
+		want  bool
+	}{
+		{"lagging", 0, &CopyClaim{From: 5}, false},
+		{"silent while lagging", 0, nil, false},
+		{"installed before raft has recorded it", 0, &CopyClaim{Copying: true}, true},
+		{"silent while copying", copyStallTimeout, nil, true},
+		{"restarted while catching up", 0, &CopyClaim{From: 5}, true},
+		{"silent for too long", copyStallTimeout + time.Second, nil, false},
+		{"copying again", 0, &CopyClaim{From: 5, Copying: true}, true},
+		{"stalled", 0, &CopyClaim{Behind: true}, false},
+	} {
+		now = now.Add(step.after)
+		if got := claims.update(now, "member", step.claim); got != step.want {
+			t.Errorf("%s: copying is %v", step.name, got)
+		}
 	}
 }

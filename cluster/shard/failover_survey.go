@@ -76,7 +76,7 @@ func (r *Replica) electionReport() replicaReport {
 	report.Leader, _ = g.Leader()
 	met := r.asFollower.met.Load()
 	compared := met != nil && *met == leaderTerm{report.Leader, report.Term}
-	unfit := r.IsStuck() || r.restoring.Load() || r.Host.Disk.IsReadOnly() || r.Host.ReadLeases.IsRetiring()
+	unfit := r.IsStuck() || !r.CaughtUp() || r.Host.Disk.IsReadOnly() || r.Host.ReadLeases.IsRetiring()
 	report.MayStand = compared && !unfit
 	return report
 }

@@ -114,11 +114,11 @@ func (s *Shard) hint(asked string) string {
 // is still receiving a snapshot need not catch up.
 func (s *Shard) Ready(ctx context.Context) error {
 	r := s.Local()
-	if r == nil || r.Group() == nil || r.restoring.Load() {
+	if r == nil || r.Group() == nil || r.LacksState() {
 		return s.AtLeader(ctx,
 			func(r *Replica) error { return r.ReadBarrier(ctx) },
 			func(leader string) error {
-				_, err := s.fetchReadIndex(ctx, leader)
+				_, err := s.FetchReadIndex(ctx, leader)
 				return err
 			})
 	}

@@ -4,50 +4,92 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/placement"
+	"vertebra/consensus"
 )
 
-// transfers records failed leadership transfers by target.
+// transfers holds a replica's leadership transfers.
 type transfers struct {
+	// turn has capacity 1, and is full while raft works on a transfer.
+	turn chan struct{}
+
 	mu     sync.Mutex
-	failed map[string]time.Time
+	failed map[string]time.Time // by target
 }
 
 // transferCooldown is how long a target is avoided after a failed leadership transfer.
 const transferCooldown = 45 * time.Second
 
-// Transfer transfers leadership to a voter, or to [Replica.Successor] if to is empty. It rejects a target that is
-// unreachable, is lagging or has recently failed to take over.
-//
-// Such targets can deadlock hashicorp/raft 1.8. Its leadershipTransfer signals the target's replication goroutine
-// through a channel of capacity one. While that goroutine is waiting for an unreachable peer, the channel stays full,
-// and a second transfer blocks forever. The node then rejects every proposal, even in later terms.
+// Transfer transfers leadership to a voter, or to [Replica.Successor] if to is empty. It is the only code that starts a
+// raft transfer. Requests take turns, so if an operator and the planner make the same one, the second gets
+// [ErrNotLeader].
 func (r *Replica) Transfer(ctx context.Context, to string) error {
+	g, all := r.Group(), &r.AsLeader.Transfers
+	term := g.Term()
 	if to == "" {
 		to = string(r.Successor().ID)
 	}
+	select {
+	case all.turn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	err := r.checkTarget(ctx, to)
+	if !g.IsLeader() || g.Term() != term {
+		err = ErrNotLeader
+	}
+	if err != nil {
+		<-all.turn
+		return err
+	}
+	result := make(chan error, 1)
+	go func() { // raft continues if the caller gives up, so the turn and the outcome do not depend on ctx
+		err := g.Membership.Transfer(r.Ctx, to)
+		if errors.Is(err, consensus.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+			err = ErrNotLeader // raft has not tried
+		} else if err != nil {
+			all.Note(to, r.Clock.Base.Now())
+		}
+		<-all.turn
+		result <- err
+	}()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// checkTarget rejects a target that is unreachable, has not caught up or has recently failed to take over.
+//
+// Such targets can also deadlock hashicorp/raft 1.8. Its leadershipTransfer signals the target's replication goroutine
+// through a channel of capacity one. While that goroutine is waiting for an unreachable peer, the channel stays full,
+// and a second transfer blocks forever. The node then rejects every proposal, even in later terms.
+func (r *Replica) checkTarget(ctx context.Context, to string) error {
 	server, err := placement.ParseServer(to)
 	if err != nil {
 		return fmt.Errorf("%w: no voter can take over leadership", ErrStep)
 	}
-	_, connected := r.Host.Peers.RoundTrip(to)
-	has := r.AsLeader.Matches.In(r.Group().Term(), raft.ServerID(to))
-	switch {
-	case !connected || !r.Host.Peers.Alive(server):
-		return fmt.Errorf("%w: %s does not respond", ErrStep, server.Node)
-	case has+CaughtUpBy < r.Group().LastIndex():
-		return fmt.Errorf("%w: %s has not caught up", ErrStep, server.Node)
-	case !r.AsLeader.Transfers.May(to, r.Clock.Base.Now()):
+	if !r.AsLeader.Transfers.May(to, r.Clock.Base.Now()) {
 		return fmt.Errorf("%w: %s recently failed to take over leadership", ErrStep, server.Node)
 	}
-	if err := r.Group().Membership.Transfer(ctx, to); err != nil {
-		r.AsLeader.Transfers.Note(to, r.Clock.Base.Now())
-		return err
+	var claim *CopyClaim // the target's last poll may be from before a restart, so ask it
+	if _, connected := r.Host.Peers.RoundTrip(to); connected {
+		claim = r.fetchClaim(ctx, raft.ServerID(to))
+	}
+	if claim == nil {
+		return fmt.Errorf("%w: %s does not respond", ErrStep, server.Node)
+	}
+	has := r.AsLeader.Matches.In(r.Group().Term(), raft.ServerID(to))
+	if *claim != (CopyClaim{}) || has+CaughtUpBy < r.Group().LastIndex() {
+		return fmt.Errorf("%w: %s has not caught up", ErrStep, server.Node)
 	}
 	return nil
 }
@@ -78,12 +120,17 @@ const CaughtUpBy = 64
 // up-to-date voter that is reachable and neither slow nor short of disk space. If this node cannot write at all, it
 // falls back to a slow voter, since the shard would otherwise reject writes until that voter's quarantine ends. A node
 // with a cut link falls back to a voter that only has a slow disk.
+//
+// A voter that has not reported to be caught up comes last. It is not excluded, because no voter can catch up with a
+// leader that serves nothing. Equal voters take turns by term, so that two without state do not keep choosing each other.
 func (r *Replica) Successor() (best raft.Server) {
 	loads := r.Host.Peers.Loads()
 	term := r.Group().Term()
 	slowToo := r.IsStuck() && r.Host.Disk.Hangs() || r.Host.Disk.IsReadOnly()
-	most, slow := uint64(0), false
-	for _, of := range r.Group().Membership.Members().Servers {
+	servers := r.Group().Membership.Members().Servers
+	var bestRank []uint64
+	for i := range uint64(len(servers)) {
+		of := servers[(term+i)%uint64(len(servers))]
 		server, err := placement.ParseServer(string(of.ID))
 		if err != nil || of.Suffrage != raft.Voter || string(of.ID) == r.Server || !r.Host.Peers.Alive(server) {
 			continue
@@ -93,9 +140,16 @@ func (r *Replica) Successor() (best raft.Server) {
 		if _, connected := r.Host.Peers.RoundTrip(string(of.ID)); !connected || load.ReadOnly || load.Slow && !slowToo && !betterLinked {
 			continue
 		}
-		has := r.AsLeader.Matches.In(term, of.ID)
-		if best.ID == "" || slow && !load.Slow || slow == load.Slow && has > most {
-			best, most, slow = of, has, load.Slow
+		var fitness uint64
+		if r.AsLeader.Reports.CaughtUp(string(of.ID)) {
+			fitness += 2
+		}
+		if !load.Slow {
+			fitness++
+		}
+		rank := []uint64{fitness, r.AsLeader.Matches.In(term, of.ID)}
+		if slices.Compare(rank, bestRank) > 0 {
+			best, bestRank = of, rank
 		}
 	}
 	return best

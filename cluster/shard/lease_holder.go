@@ -82,7 +82,8 @@ func (h *holder) awaitLogged(ctx context.Context, index uint64) bool {
 // wants reports whether a lease is wanted and allowed. A restarted replica waits until it has received entries, because
 // raft may still be backing off from it, and its lease would then block writes.
 func (h *holder) wants(now time.Time) bool {
-	return h.pending != nil && h.pending.Follows() && h.replica.Host.ReadLeases.Wants(now) && h.IsAllowed()
+	follows := h.pending != nil && h.pending.Follows() && h.replica.CaughtUp()
+	return follows && h.replica.Host.ReadLeases.Wants(now) && h.IsAllowed()
 }
 
 // IsAllowed reports whether the shard's configuration lets this replica hold a lease.

@@ -46,6 +46,7 @@ func newReplica(s *Shard, state *storage.Shard, control settings) *Replica {
 	}
 	r.Lease.replica = r
 	r.AsLeader.Grants.replica = r
+	r.AsLeader.Transfers.turn = make(chan struct{}, 1)
 	r.feed.fed.Store(state.AppliedIndex()) // nothing is applied before the group is joined
 	return r
 }
@@ -81,7 +82,7 @@ func (r *Replica) Join(servers []raft.Server) error {
 	}
 	if group != nil {
 		r.link.Store(group)
-		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), link{group, r}, h.Peers
+		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), group, h.Peers
 		config.KeepFrom, config.KeepForCopy, config.ShortestRTT = r.keepLogFrom, r.keepForCopy, group.ShortestRTT
 	}
 	if r.Lease.pending != nil {

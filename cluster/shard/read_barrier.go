@@ -100,8 +100,8 @@ func (r *Replica) catchUp(ctx context.Context, leader string) error {
 	return at.reach(ctx)
 }
 
-// fetchReadIndex has the leader confirm its leadership and return its visible index.
-func (s *Shard) fetchReadIndex(ctx context.Context, leader string) (uint64, error) {
+// FetchReadIndex has the leader confirm its leadership and return its visible index.
+func (s *Shard) FetchReadIndex(ctx context.Context, leader string) (uint64, error) {
 	resp, err := s.Host.Peers.Call(ctx, leader, CallProve, binary.AppendUvarint(nil, uint64(s.ID)))
 	if err != nil || len(resp) == 0 {
 		return 0, ErrNotLeader // safe to retry, possibly at another leader

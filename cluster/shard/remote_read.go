@@ -390,6 +390,6 @@ func (s *Shard) VisibleNow(ctx context.Context) (visible uint64, err error) {
 			visible = r.Visible.Load()
 			return err
 		},
-		func(leader string) (err error) { visible, err = s.fetchReadIndex(ctx, leader); return err })
+		func(leader string) (err error) { visible, err = s.FetchReadIndex(ctx, leader); return err })
 	return visible, err
 }

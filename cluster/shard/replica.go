@@ -33,7 +33,7 @@ import (
 // Only the group's apply loop performs steps 2 and 3 or installs a snapshot. Step 4 is repeated whenever a limit on the
 // visible index may have changed.
 //
-// The lock order is life, then Grants.mu or fills.mu, then the locks of Visible and Matches. No other lock is held
+// The lock order is life, then Grants.mu, then the locks of Visible and Matches. No other lock is held
 // while acquiring one of these.
 type Replica struct {
 	Shard  *Shard
@@ -53,9 +53,7 @@ type Replica struct {
 	AsLeader   asLeader
 	asFollower asFollower
 	indexing   indexed
-	// restoring is set while a snapshot is being pulled from another node.
-	restoring atomic.Bool
-	// copying is the progress of this replica's copy, and claims is the log that other members need for theirs.
+	// copying is the progress of this replica's copy, and claims lists the members that are receiving one.
 	copying   copyProgress
 	claims    copyClaims
 	reshaping reshaping
@@ -88,11 +86,10 @@ type feeding struct {
 
 // asLeader is the state that a replica uses while it is the leader.
 type asLeader struct {
-	Grants  grantor        // followers' read leases
-	Matches matches        // followers' match indexes
-	Reports reports        // followers' visible indexes
-	fills   snapshotOffers // followers receiving a snapshot
-	// Transfers records failed leadership transfers.
+	Grants  grantor // followers' read leases
+	Matches matches // followers' match indexes
+	Reports reports // followers' visible indexes
+	// Transfers serialises leadership transfers, and records those that failed.
 	Transfers transfers
 	// Origins counts recent writes by data centre, and led counts the commands committed through this replica.
 	Origins origins

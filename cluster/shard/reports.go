@@ -82,7 +82,7 @@ func (r *reports) forget(server string) {
 const maxPromotionLag = 1024
 
 // CaughtUp reports whether the server's last report was within maxPromotionLag of the leader. A server that shows
-// nothing is still receiving its snapshot, however short the log is.
+// nothing has not [Replica.CaughtUp], however short the log is.
 func (r *reports) CaughtUp(server string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -23,8 +23,6 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 		return ErrReadOnly // the leader will offer the snapshot again
 	}
 	r.asFollower.current.Store(false)
-	r.restoring.Store(true)
-	defer r.restoring.Store(false)
 	if t := r.Shard.table; !r.reshaping.wantsCopy.Swap(true) && t != nil {
 		t.notify() // a local replica of an absorbed shard may have to be dropped first
 	}
@@ -45,9 +43,9 @@ func (r *Replica) ReplaceState(atLeast uint64) (err error) {
 	if err != nil {
 		return fmt.Errorf("cluster: shard %d: %w", r.ID, err)
 	}
-	r.reshaping.wantsCopy.Store(false)
 	r.asFollower.goal.Store(r.asFollower.announced.Load())
 	r.MarkStale() // a poll that was in flight may have marked the old state as current
+	r.reshaping.wantsCopy.Store(false)
 	if r.Lease.pending != nil {
 		r.Lease.pending.Cover(r.State.AppliedIndex())
 	}

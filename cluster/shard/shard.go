@@ -49,8 +49,8 @@ func (s *Shard) Detach() *Replica { return s.local.Swap(nil) }
 // LocalLeader returns the local replica if it believes itself to be the leader, and nil otherwise.
 func (s *Shard) LocalLeader() *Replica {
 	r := s.Local()
-	if r == nil || r.Group() == nil || r.IsStuck() {
-		return nil // a stuck replica cannot serve, and its view of leadership may be stale
+	if r == nil || r.Group() == nil || r.IsStuck() || r.LacksState() {
+		return nil // such a replica cannot serve, and the watchdog hands its leadership over
 	}
 	if leader, _ := r.Group().Leader(); leader != s.Host.Server {
 		return nil

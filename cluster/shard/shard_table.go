@@ -28,9 +28,9 @@ type Table struct {
 // NewTable returns a table without routes. [Table.InitRoutes] adds them once the number of shards is known.
 func NewTable(h *Host) *Table { return &Table{Host: h} }
 
-// localVisible returns a shard's local visible index, or 0 if there is no local replica.
+// localVisible returns a shard's local visible index, or 0 unless a local replica has caught up.
 func (t *Table) localVisible(id ShardID) uint64 {
-	if r := t.ShardByID(id).Local(); r != nil {
+	if r := t.ShardByID(id).Local(); r != nil && r.CaughtUp() {
 		return r.Visible.Load()
 	}
 	return 0

@@ -82,19 +82,12 @@ func (s *Shard) Serving() *Replica {
 	return r
 }
 
-// maxServingLag is how many entries a replica may lag and still serve reads. Applying that many is quicker than reading from
-// a distant replica.
-const maxServingLag = 4096
-
 // behind reports whether reads should go to another replica.
 func (r *Replica) behind() bool {
 	if r.link.Load() != nil && (r.IsStuck() || r.asFollower.lag.holds(r.Visible.Load(), r.Host.Clock.Base)) {
 		return true
 	}
-	if !r.asFollower.current.Load() {
-		return !r.Established()
-	}
-	return r.asFollower.announced.Load() > r.feed.fed.Load()+maxServingLag
+	return !r.CaughtUp()
 }
 
 // lag records that a read timed out waiting for the log.

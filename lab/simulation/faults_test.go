@@ -268,16 +268,11 @@ func operatorFaults() []faultKind {
 		}},
 		{name: shardMerge, run: func(b injection) bool {
 			return b.operate(3*time.Second, func(ctx context.Context, node *cluster.Node) error {
-				shards := slices.Clone(node.Control().Directory.Load().Placement.Shards)
-				if len(shards) < 3 {
-					return errors.New("there are no two shards")
-				}
-				slices.SortFunc(shards, func(a, b placement.Shard) int { return int(a.Low) - int(b.Low) }) // the control group is last
-				at := b.rng.IntN(len(shards) - 2)
-				_, err := node.MergeShards(ctx, shards[at].ID, shards[at+1].ID)
+				_, err := b.mergeAny(ctx, node)
 				return err
 			})
 		}},
+		{name: missedMerge, reach: alone, run: injection.missMerge},
 		{name: upgraded, run: restarted(func(b injection) { b.m.Knows = 0 })},
 		{name: "read leases switched", weight: 1, longest: time.Second, run: restarted(func(b injection) { b.m.drawLeases(b.rng) })},
 		{name: "election timeout changed", weight: 1, longest: time.Second, run: restarted(func(b injection) {
@@ -291,6 +286,17 @@ const shardSplit, maxShards = "shard split", 8
 
 // shardMerge is also inserted by -splits.
 const shardMerge = "shard merge"
+
+// mergeAny starts a merge of two adjacent shards.
+func (b injection) mergeAny(ctx context.Context, node *cluster.Node) (placement.Merge, error) {
+	shards := slices.Clone(node.Control().Directory.Load().Placement.Shards)
+	if len(shards) < 3 {
+		return placement.Merge{}, errors.New("there are no two shards")
+	}
+	slices.SortFunc(shards, func(a, b placement.Shard) int { return int(a.Low) - int(b.Low) }) // the control group is last
+	at := b.rng.IntN(len(shards) - 2)
+	return node.MergeShards(ctx, shards[at].ID, shards[at+1].ID)
+}
 
 // add activates the machine's node.
 func (b injection) add() {

@@ -45,6 +45,8 @@ type machine struct {
 	// mu is held for reading during direct access to the node's stores, to keep them from being closed.
 	mu   sync.RWMutex
 	node atomic.Pointer[cluster.Node] // nil while none runs
+	// slowCopies stalls the snapshots that the node requests.
+	slowCopies atomic.Bool
 }
 
 // settings are a node's startup options.

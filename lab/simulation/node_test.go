@@ -45,7 +45,7 @@ func (m *machine) run(ctx context.Context) error {
 	defer peer.Close()
 	defer gossip.Close()
 	network := &cluster.Network{
-		Cluster: "simulated", Peer: peer, PeerAddress: m.address(peerPort), Dial: m.host.Dial, GossipTransport: gossip,
+		Cluster: "simulated", Peer: peer, PeerAddress: m.address(peerPort), Dial: m.dialPeer, GossipTransport: gossip,
 		Expect: s.Nodes, HTTP: m.address(httpPort), GRPC: m.address(grpcPort),
 	}
 	if m.joins {

@@ -171,6 +171,9 @@ func (o planOptions) draw(seed uint64) plan {
 	if o.lasts >= lastingFrom {
 		p.Faults = append(p.Faults, drawLastingFault(seed, "sickness", sicknesses(), s))
 	}
+	if o.splits {
+		p.Faults = append(p.Faults, drawLastingFault(seed, missedMerge, []faultKind{{name: missedMerge}}, s))
+	}
 	return p
 }
 

@@ -430,5 +430,13 @@ func plants() []plant {
 			edits: []edit{{"cluster/shard/restore.go", "r.MarkStale()", "_ = r"}},
 			pkg:   "./cluster", test: "^TestASnapshotLeavesAReplicaStale$",
 		},
+		{
+			name: "a voter without its state counts as caught up", splits: true, shards: 2,
+			edits: []edit{
+				{"cluster/shard/leadership.go", "*claim != (CopyClaim{}) || ", ""},
+				{"cluster/watchdog.go", "cause = health.Copying", "continue"},
+			},
+			pkg: "./cluster", test: "^TestVoterWithoutStateIsBehind$",
+		},
 	}, leasePlants()...)
 }

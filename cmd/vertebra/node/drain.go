@@ -2,9 +2,12 @@ package node
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"vertebra/cluster/control"
 )
 
 // detachable returns a context that ends with parent until detach is called, and afterwards only with cancel. A signal
@@ -18,14 +21,20 @@ func detachable(parent context.Context, allowed bool) (ctx context.Context, deta
 	return ctx, context.AfterFunc(parent, cancel), cancel
 }
 
-// drain retires the node and lets it serve for the period. It returns early with an error if the node fails.
+// drain retires the node and lets it serve for the period, even if it is removed meanwhile. It returns early with an
+// error if the node fails.
 func (r *Running) drain(ctx context.Context, period time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, period)
 	defer cancel()
-	return unlessFailed(ctx, r.Failed, func(ctx context.Context) error {
-		r.Retire(ctx)
-		return nil
-	})
+	for {
+		err := unlessFailed(ctx, r.Failed, func(ctx context.Context) error {
+			r.Retire(ctx)
+			return nil
+		})
+		if !control.IsPlannedRemoval(errors.Unwrap(err)) {
+			return err
+		}
+	}
 }
 
 // closeConnectionsIf asks each client to reconnect after its response while draining is set, because a TCP load

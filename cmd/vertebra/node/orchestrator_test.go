@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http/httptest"
@@ -10,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"vertebra/cluster"
 )
 
 func TestDrainPeriodKeepsAnUnreadyNodeRunning(t *testing.T) {
@@ -51,9 +54,32 @@ func TestDrainPeriodDoesNotDelayAStartingNode(t *testing.T) {
 	}
 }
 
+func TestRemovedNodeDrainsAndStopsCleanly(t *testing.T) {
+	barred := fmt.Errorf("%w: the cluster was recovered without it", cluster.ErrRemoved)
+	for failure, planned := range map[error]bool{cluster.ErrRemoved: true, barred: false} {
+		failed, drained := make(chan error, 1), false
+		runner := Runner{StartNode: func(_ context.Context, _ Settings, with Deps) (*Running, error) {
+			return &Running{
+				Failed: failed,
+				Shards: func(context.Context) error { return nil },
+				Retire: func(context.Context) { drained = with.Ready() != nil },
+				Stop:   func(context.Context) error { return nil },
+			}, nil
+		}}
+		settings := Settings{Admin: "127.0.0.1:0", DrainPeriod: time.Hour, OnReady: func() { failed <- failure }}
+		prepare := func(context.Context, *Running, *AdminServer) error { return nil }
+		err := runner.RunNode(t.Context(), settings, slog.New(slog.DiscardHandler), prepare)
+		if drained != planned || (err == nil) != planned {
+			t.Errorf("after %q: drained %v, error %v", failure, drained, err)
+		}
+	}
+}
+
 func TestDrainPeriodEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node, began := Running{Retire: func(ctx context.Context) { <-ctx.Done() }}, time.Now()
+		failed := make(chan error, 1)
+		failed <- cluster.ErrRemoved // a removal does not shorten it
+		node, began := Running{Failed: failed, Retire: func(ctx context.Context) { <-ctx.Done() }}, time.Now()
 		if err := node.drain(t.Context(), time.Minute); err != nil || time.Since(began) != time.Minute {
 			t.Errorf("got %v after %v", err, time.Since(began))
 		}

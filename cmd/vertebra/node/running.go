@@ -16,6 +16,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/cluster"
+	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage"
@@ -77,7 +78,7 @@ type Running struct {
 
 // RunNode starts the admin server and a node, calls prepare, and marks the node ready. It stops both when ctx is done
 // or the node fails. A node that is ready when ctx ends keeps serving for up to s.StopWait, and then for
-// s.DrainPeriod.
+// s.DrainPeriod. One that an operator removes serves for s.DrainPeriod, and stops without an error.
 func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prepare func(context.Context, *Running, *AdminServer) error) (err error) {
 	defer func() { err = preventRestart(err) }()
 	stopRequested := ctx.Done()
@@ -137,17 +138,20 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 		if drains && s.StopWait > 0 {
 			err = node.awaitSafeStop(ctx, s.StopWait, log)
 		}
-		ready.wait("the node is stopping")
-		if drains && err == nil && s.DrainPeriod > 0 {
-			log.Info("serving for the drain period before stopping", "seconds", s.DrainPeriod.Seconds())
-			err = node.drain(ctx, s.DrainPeriod)
+	case failure := <-node.Failed:
+		if !control.IsPlannedRemoval(failure) {
+			return nodeFailed(failure)
 		}
-		cancel()
-		log.Info("stopping")
-		return err
-	case err := <-node.Failed:
-		return nodeFailed(err)
+		log.Info("this node was removed from the cluster; it can join again only with an empty data directory")
 	}
+	ready.wait("the node is stopping")
+	if drains && err == nil && s.DrainPeriod > 0 {
+		log.Info("serving for the drain period before stopping", "seconds", s.DrainPeriod.Seconds())
+		err = node.drain(ctx, s.DrainPeriod)
+	}
+	cancel()
+	log.Info("stopping")
+	return err
 }
 
 // preventRestart gives exit status 2 to a node whose data directory has disappeared, so that supervisors do not restart it.
