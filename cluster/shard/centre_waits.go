@@ -2,6 +2,9 @@ package shard
 
 import (
 	"context"
+	"slices"
+
+	"github.com/hashicorp/raft"
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard/readtrace"
@@ -23,13 +26,22 @@ func (h *Host) noteCall(ctx context.Context, server string) {
 	}
 }
 
-// noteConfirmation notes a wait for the confirmation of a leader, which needs that leader and a majority of the voters.
-func (r *Replica) noteConfirmation(ctx context.Context, leader string) {
+// noteCentres notes a wait of a replica, which may be nil. A confirmation needs the leader and a majority of the voters.
+// Catching up needs no other node. Any other entry, such as a new leader's marker, needs every member in order to become
+// visible, because a follower cannot know which of them hold leases.
+func (r *Replica) noteCentres(ctx context.Context, cause readtrace.Cause, leader string) {
 	trace := readtrace.From(ctx)
-	if trace == nil || trace.Has(readtrace.Waited) {
+	if r == nil || r.Group() == nil || trace == nil || trace.Has(readtrace.Waited) || cause == readtrace.CatchUp {
 		return
 	}
-	if r.Host.isFar(leader) || r.majorityNeedsFarVoter() {
+	var far bool
+	if cause == readtrace.Confirmation {
+		far = r.Host.isFar(leader) || r.majorityNeedsFarVoter()
+	} else {
+		isFar := func(member raft.Server) bool { return r.Host.isFar(string(member.ID)) }
+		far = slices.ContainsFunc(r.Group().Membership.Members().Servers, isFar)
+	}
+	if far {
 		trace.Note(readtrace.Waited)
 	}
 }
@@ -49,29 +61,6 @@ func (r *Replica) majorityNeedsFarVoter() bool {
 		}
 	}
 	return anyFar && near <= len(voters)/2
-}
-
-// noteVisibility notes a wait for an entry, such as a new leader's marker, to become visible. That depends on every member
-// of the shard, because a follower cannot know which of them hold leases.
-func (r *Replica) noteVisibility(ctx context.Context) {
-	trace, g := readtrace.From(ctx), r.Group()
-	if trace == nil || g == nil {
-		return
-	}
-	for _, member := range g.Membership.Members().Servers {
-		if r.Host.isFar(string(member.ID)) {
-			trace.Note(readtrace.Waited)
-			return
-		}
-	}
-}
-
-// traceForPeer returns the context in which to serve a peer's request. It has a trace if the peer has asked for one.
-func traceForPeer(ctx context.Context, f Freshness) context.Context {
-	if !f.traced || readtrace.From(ctx) != nil {
-		return ctx
-	}
-	return readtrace.New(ctx)
 }
 
 // appendWaited appends whether a peer's request has waited for another data centre, if the peer has asked for that.

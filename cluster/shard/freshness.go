@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard/readtrace"
+	"vertebra/cluster/versions"
 )
 
 // Level is the consistency level of a read.
@@ -28,7 +29,7 @@ type Freshness struct {
 	Position Position
 
 	scope scope
-	// traced asks another node to report whether it waited for another data centre.
+	// traced asks whether the peer waited for another data centre, which a node of 0.6 omits from its [Timed] report.
 	traced bool
 }
 
@@ -45,10 +46,10 @@ const (
 )
 
 // forPeer returns f as another node may receive it.
-func (f Freshness) forPeer(ctx context.Context) Freshness {
+func (f Freshness) forPeer(ctx context.Context, h *Host) Freshness {
 	if f.scope != scopeConflicts {
 		f.scope = scopeUsual
 	}
-	f.traced = readtrace.From(ctx) != nil
+	f.traced = readtrace.From(ctx) != nil && h.Places.Version() < versions.Release7
 	return f
 }

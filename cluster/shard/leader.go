@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/cluster/admission"
-	"vertebra/cluster/background"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus"
 	"vertebra/storage/record"
@@ -37,16 +35,10 @@ const (
 	leaderHints = 3
 )
 
-// waitingForPeer begins a wait that may depend on another node. A write gives up its place, and a job its core.
-func waitingForPeer(ctx context.Context) background.Interval {
-	admission.Yield(ctx)
-	return background.Waiting(ctx)
-}
-
 // AtLeader calls here if this node leads the shard, and otherwise calls there with the presumed leader. It retries on
 // ErrNotLeader until LeaderTimeout has passed or ctx is done.
 func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there func(leader string) error) error {
-	defer waitingForPeer(ctx).Done()
+	defer beginWait(ctx, nil, readtrace.Unaccounted, "").end(nil)
 	var patience <-chan time.Time
 	wait, hint, hints, silent := leaderSoon, "", 0, ""
 	for attempt := 0; ; attempt++ {
@@ -91,7 +83,7 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 
 // pause waits for d before a retry. It returns false if ctx ends or timeout fires first. timeout may be nil.
 func (h *Host) pause(ctx context.Context, cause readtrace.Cause, d time.Duration, timeout <-chan time.Time) bool {
-	defer readtrace.Begin(ctx, cause).End()
+	defer beginWait(ctx, nil, cause, "").end(nil)
 	select {
 	case <-h.Clock.Base.After(d):
 		return true
@@ -154,7 +146,7 @@ type proposalResult struct {
 // proposeAll proposes a batch to the presumed leader, without retrying. If that node is not the leader, the commands
 // fail with ErrNotLeader and have no effect.
 func (s *Shard) proposeAll(ctx context.Context, commands []record.Command) []proposalResult {
-	defer waitingForPeer(ctx).Done()
+	defer beginWait(ctx, nil, readtrace.Unaccounted, "").end(nil)
 	if r := s.LocalLeader(); r != nil {
 		return r.proposeLocal(ctx, commands, s.Host.DataCentre)
 	}
@@ -180,9 +172,9 @@ func (r *Replica) proposeLocal(ctx context.Context, commands []record.Command, f
 	ctx, done := r.UntilStuck(ctx)
 	defer done()
 	if held := r.AsLeader.eventsHeld.Load(); held != nil && slices.ContainsFunc(commands, isHeld) {
-		wait := readtrace.Begin(ctx, readtrace.Resharding)
+		wait := beginWait(ctx, nil, readtrace.Resharding, "")
 		<-*held // a second at most
-		wait.End()
+		wait.end(nil)
 	}
 	made := make([]proposalResult, len(commands))
 	proposals := make([]consensus.Proposal, 0, len(commands))
@@ -196,9 +188,9 @@ func (r *Replica) proposeLocal(ctx context.Context, commands []record.Command, f
 		p.Measure = hop.On() && len(proposals) == 0
 		proposals, places = append(proposals, p), append(places, i)
 	}
-	wait := r.beginLogWait(ctx, readtrace.Replication)
+	wait := beginWait(ctx, r, readtrace.Replication, "")
 	responses := r.Group().ProposeAll(ctx, proposals)
-	wait.end()
+	wait.end(nil)
 	for i, resp := range responses {
 		hop.Stages(resp.Stages)
 		made[places[i]] = r.awaitResult(ctx, resp)

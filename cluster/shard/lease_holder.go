@@ -67,8 +67,6 @@ func (h *holder) check() (ahead pending.Snapshot, valid bool) {
 func (h *holder) awaitLogged(ctx context.Context, index uint64) bool {
 	r := h.replica
 	if r.Visible.Load() < index {
-		defer waitingForPeer(ctx).Done()
-		r.noteVisibility(ctx)
 		bounded, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
 		defer cancel()
 		if r.awaitVisible(bounded, index, readtrace.Conflict) != nil {

@@ -24,25 +24,12 @@ func (r *Replica) ReadBarrier(ctx context.Context) error {
 			_, err := r.ConfirmLeadership(bounded)
 			return err
 		},
-		func(leader string) error { return r.followerBarrier(bounded, leader) })
-}
-
-// followerBarrier is the read barrier on a follower.
-func (r *Replica) followerBarrier(ctx context.Context, leader string) error {
-	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
-	if hop.On() {
-		hop.at(r.Host.CentreOfServer(leader))
-	}
-	r.noteConfirmation(ctx, leader)
-	wait := readtrace.Begin(ctx, readtrace.Confirmation)
-	defer wait.EndFor(leader)
-	err := r.catchUp(ctx, leader)
-	if errors.Is(err, ErrNotLeader) { // the read now waits for a new leader
-		r.noteVisibility(ctx)
-		blameLeader(ctx, wait)
-	}
-	hop.End(err)
-	return err
+		func(leader string) error {
+			wait := beginWait(bounded, r, readtrace.Confirmation, leader)
+			err := r.catchUp(wait.ctx, leader)
+			wait.end(err)
+			return err
+		})
 }
 
 // ConfirmLeadership is the read barrier on the leader. It confirms leadership, by lease or by quorum, and returns the term once
@@ -56,30 +43,19 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
 
 // confirmWithQuorum is like ConfirmLeadership but always contacts a quorum. It uses the rounds of package consensus
 // instead of a [barrier], because they cost a waiting read no goroutine.
-func (r *Replica) confirmWithQuorum(ctx context.Context) (uint64, error) {
-	var wait readtrace.Wait
-	if !r.Group().Leadership.IsSoleVoter() {
-		defer waitingForPeer(ctx).Done()
-		r.noteConfirmation(ctx, r.Server)
-		wait = readtrace.Begin(ctx, readtrace.Confirmation)
-		defer wait.End()
-	}
-	ctx, hop := r.Shard.StartSpan(ctx, spanConfirm)
+func (r *Replica) confirmWithQuorum(ctx context.Context) (term uint64, err error) {
+	wait := beginWait(ctx, r, readtrace.Confirmation, "")
+	defer func() { wait.end(err) }()
 	asked := r.Clock.Base.Now()
-	term, err := r.Group().Leadership.ConfirmLeadership(ctx)
-	err = fromConsensus(err)
-	if errors.Is(err, ErrNotLeader) {
-		blameLeader(ctx, wait)
+	term, err = r.Group().Leadership.ConfirmLeadership(wait.ctx)
+	if err != nil {
+		return 0, fromConsensus(err)
 	}
-	var at readIndex
-	if err == nil {
-		at, err = leaderReadIndex(r, term, asked)
+	at, err := leaderReadIndex(r, term, asked)
+	if err != nil {
+		return 0, err
 	}
-	if err == nil {
-		err = at.reach(ctx)
-	}
-	hop.End(err)
-	return term, err
+	return term, at.reach(wait.ctx)
 }
 
 // catchUp fetches the leader's visible index and waits until it is visible locally. Staleness is measured from when the

@@ -71,7 +71,6 @@ func (at readIndex) wait(ctx context.Context) error {
 	if at.term == 0 {
 		return r.awaitLog(ctx, at.index)
 	}
-	r.noteVisibility(ctx)
 	ctx, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 	defer cancel()
 	if r.awaitVisible(ctx, at.index, readtrace.Election) != nil {

@@ -37,7 +37,7 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 		}
 		f.Position = f.Position.With(LogPosition{Shard: s.ID, Index: visible})
 	}
-	req, kind := viewRequest{freshness: f.forPeer(ctx), subject: subject}, CallView
+	req, kind := viewRequest{freshness: f.forPeer(ctx, s.Host), subject: subject}, CallView
 	if request != nil {
 		req.request = *request
 	}
@@ -86,7 +86,7 @@ var errServedHere = errors.New("cluster: the shard is served here now")
 // or has just split a shard, that is the only way forward.
 func (s *Shard) callNearest(ctx context.Context, tried *Replica, kind byte,
 	req []byte) (resp []byte, server string, err error) {
-	defer waitingForPeer(ctx).Done()
+	defer beginWait(ctx, nil, readtrace.Unaccounted, "").end(nil)
 	ctx, cancel := context.WithTimeout(ctx, remoteReadTimeout)
 	defer cancel()
 	for attempt := 0; ; attempt++ {
@@ -213,7 +213,7 @@ func (r *RemoteRead) Outcome(subject record.Subject, request record.RequestID) (
 // ask reads at the view's index from the node that opened the view, falling back to any replica that has reached that
 // index.
 func (r *RemoteRead) ask(what byte, key record.Key, skip int) (bundle, error) {
-	defer waitingForPeer(r.ctx).Done()
+	defer beginWait(r.ctx, nil, readtrace.Unaccounted, "").end(nil)
 	req := appendReadRequest(nil, r.shard.ID, r.at, what, key, skip)
 	resp, err := []byte(nil), ErrNoReplica
 	if r.server != "" {
@@ -267,7 +267,6 @@ func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte,
 	if r.IsStuck() || r.behind() {
 		return nil, ErrNoReplica // another replica can respond without catching up
 	}
-	ctx = traceForPeer(ctx, req.freshness)
 	view, err := r.viewAs(ctx, req.freshness, req.subject)
 	if err != nil {
 		return nil, r.NoReplicaIfClosed(AsNoReplica(err))

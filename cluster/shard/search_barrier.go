@@ -100,13 +100,12 @@ func readBarrierAll(ctx context.Context, in []*Replica) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 	defer cancel()
 	var waiting errgroup.Group
-	defer waitingForPeer(ctx).Done()
-	wait := readtrace.Begin(ctx, readtrace.Confirmation)
+	wait := beginWait(ctx, nil, readtrace.Confirmation, "")
 	leaders, failed := make([]string, len(in)), false
 	for i, r := range in {
 		if g := r.Group(); g != nil {
 			leaders[i], _ = g.Leader()
-			r.noteConfirmation(ctx, leaders[i])
+			r.noteCentres(ctx, readtrace.Confirmation, leaders[i])
 		}
 	}
 	h.confirmAll(ctx, in, func(r *Replica, at readIndex, err error) {
@@ -121,11 +120,11 @@ func readBarrierAll(ctx context.Context, in []*Replica) (err error) {
 	err = waiting.Wait()
 	for i, r := range in {
 		if failed && !r.Shard.Follows(leaders[i]) { // the barrier alone cannot tell a lost leader from a distant one
-			blameLeader(ctx, wait)
-			wait.EndFor(leaders[i])
+			wait.server = leaders[i]
+			wait.end(ErrNotLeader)
 			return err
 		}
 	}
-	wait.End()
+	wait.end(nil)
 	return err
 }

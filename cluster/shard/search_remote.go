@@ -68,7 +68,7 @@ func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here
 }
 
 func (t *Table) searchRemote(ctx context.Context, q *index.Query, f Freshness, away []*Shard, indexed bool, found *SearchResult) error {
-	defer waitingForPeer(ctx).Done()
+	defer beginWait(ctx, nil, readtrace.Unaccounted, "").end(nil)
 	if q.Name == "" {
 		return fmt.Errorf("%w: it has no name", ErrUnknownQuery)
 	}
@@ -138,7 +138,7 @@ func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, aw
 // searchAt has a node search its part.
 func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Freshness) (SearchResult, error) {
 	began := t.Host.Clock.Base.Now()
-	f = f.forPeer(ctx)
+	f = f.forPeer(ctx, t.Host)
 	req := record.AppendBytes(record.AppendBytes(nil, q.Name), q.Args)
 	req = binary.AppendUvarint(req, uint64(len(p.shards)))
 	for _, s := range p.shards {
@@ -212,7 +212,6 @@ func (t *Table) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, err
 	}
 	slices.SortFunc(in, func(a, b *Replica) int { return int(a.ID) - int(b.ID) })
-	ctx = traceForPeer(ctx, f)
 	found, err := t.SearchLocal(ctx, q, f, in)
 	if err != nil {
 		return nil, err

@@ -12,10 +12,10 @@ import (
 // Timed is set in the kind of an RPC to ask where the peer's time went.
 //
 // It is set in the status byte of a response that ends with that report: a cause and 32 bits of microseconds for each
-// wait, and then the number of waits.
+// wait, and then the number of waits. The cause otherCentre has no time, so a node of 0.6 can ignore it.
 const Timed byte = 1 << 7
 
-const reportedWaitBytes = 1 + 4
+const reportedWaitBytes, otherCentre = 1 + 4, 255
 
 // TimeCall makes an RPC with send, and records it in the trace of ctx together with the peer's own waits.
 func (h *Host) TimeCall(
@@ -38,7 +38,7 @@ func (h *Host) TimeCall(
 	if err != nil || kind&Timed == 0 {
 		return resp, err
 	}
-	resp, times, err := cutTimes(resp)
+	resp, times, err := cutTimes(resp, readtrace.From(ctx))
 	wait.Explain(&times)
 	return resp, err
 }
@@ -58,16 +58,20 @@ func ServeTimed(ctx context.Context, handle func(context.Context) ([]byte, error
 		return nil, err
 	}
 	times := trace.Breakdown(time.Since(began))
-	return appendTimes(resp, &times), nil
+	return appendTimes(resp, &times, trace.Has(readtrace.Waited)), nil
 }
 
 // appendTimes adds a report to a response, unless that might make it too large.
-func appendTimes(resp []byte, times *readtrace.Breakdown) []byte {
-	if len(resp) == 0 || len(resp)+int(readtrace.Causes+1)*reportedWaitBytes > MaxCallBytes {
+func appendTimes(resp []byte, times *readtrace.Breakdown, waited bool) []byte {
+	if len(resp) == 0 || len(resp)+int(readtrace.Causes+2)*reportedWaitBytes > MaxCallBytes {
 		return resp
 	}
 	resp[0] |= Timed
 	var count byte
+	if waited {
+		resp = append(resp, otherCentre, 0, 0, 0, 0)
+		count++
+	}
 	for c := range readtrace.Causes {
 		if micros := times.Of(c).Microseconds(); micros > 0 {
 			resp = append(resp, byte(c))
@@ -79,7 +83,7 @@ func appendTimes(resp []byte, times *readtrace.Breakdown) []byte {
 }
 
 // cutTimes is the inverse of appendTimes. The causes of later releases count as unaccounted.
-func cutTimes(resp []byte) (rest []byte, times readtrace.Times, err error) {
+func cutTimes(resp []byte, trace *readtrace.Trace) (rest []byte, times readtrace.Times, err error) {
 	if len(resp) == 0 || resp[0]&Timed == 0 {
 		return resp, times, nil
 	}
@@ -90,6 +94,9 @@ func cutTimes(resp []byte) (rest []byte, times readtrace.Times, err error) {
 	}
 	for at := start; at < last; at += reportedWaitBytes {
 		c := readtrace.Cause(resp[at])
+		if c == otherCentre {
+			trace.Note(readtrace.Waited)
+		}
 		if c >= readtrace.Causes {
 			c = readtrace.Unaccounted
 		}

@@ -82,7 +82,7 @@ func (s *Shard) FinishTurn(id uint64) {
 // TakeTurn tries to get a turn from the leader. On failure the transaction proceeds without one, which its
 // preconditions make safe.
 func (d *Txn) TakeTurn(ctx context.Context) {
-	defer waitingForPeer(ctx).Done()
+	defer beginWait(ctx, nil, readtrace.Unaccounted, "").end(nil)
 	leader := d.Shard.Leader()
 	if leader == "" || leader == d.Shard.Host.Server || d.turn != (Turn{}) {
 		return // on the leader, the local queue is enough

@@ -227,7 +227,6 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 				return v, LogPosition{r.ID, b.Generation, at}, nil
 			}
 			v.Close()
-			r.noteVisibility(ctx)
 			bounded, cancel := context.WithTimeout(ctx, ConfirmTimeout)
 			err := r.awaitVisible(bounded, b.Since, readtrace.Resharding)
 			cancel()
@@ -245,7 +244,7 @@ func (r *Replica) openVisible(ctx context.Context, open func(at uint64) (*storag
 		if !errors.Is(err, storage.ErrCollected) {
 			return nil, LogPosition{}, err
 		}
-		r.noteVisibility(ctx)
+		r.noteCentres(ctx, readtrace.Conflict, "") // the collection may not be visible anywhere yet
 		if err := r.awaitVisible(ctx, r.State.Floor(), readtrace.CatchUp); err != nil {
 			return nil, LogPosition{}, Retry(ErrUnavailable, time.Second)
 		}
