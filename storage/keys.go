@@ -290,6 +290,12 @@ func cutPostingOwner(b []byte) (record.Key, error) {
 // completeSlotsKey returns the key of the slots that the directory of postings covers.
 func completeSlotsKey() []byte { return append([]byte{spaceMeta}, "directory"...) }
 
+// rewriteKey returns the key of the store's RewriteProgress.
+func rewriteKey() []byte { return append([]byte{spaceMeta}, "rewrite"...) }
+
+// coarseKey rounds a key down to its space and its slot or shard, so that it identifies no person.
+func coarseKey(key []byte) []byte { return key[:min(len(key), 3)] }
+
 // appendDirectoryIndexKey appends the key of the applied index at which a shard last maintained the directory.
 func appendDirectoryIndexKey(b []byte, shard ShardID) []byte {
 	return append(appendSpace(b, spaceLocal, shard), "directory"...)

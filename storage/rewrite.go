@@ -3,9 +3,11 @@ package storage
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -19,31 +21,142 @@ import (
 const (
 	// rewriteBytes is about how much one compaction of a rewrite covers. Other compactions wait for it.
 	rewriteBytes = 256 << 20
-	// rewritePoll is how often a rewrite looks whether the replaced files have been deleted.
+	// rewritePoll is the longest pause before a rewrite looks again whether the replaced files have been deleted.
 	rewritePoll = time.Second
 )
 
-// Rewrite replaces every table and write-ahead log of both databases, so that no file keeps what was deleted before the
-// call. It returns once the old files are gone, which waits for open snapshots. The state's compactions are paced as
-// usual. Calls must not be concurrent.
-func (s *Store) Rewrite(ctx context.Context) error {
-	s.recycling.suspended.Store(true)
-	err := s.replaceWALs(ctx)
-	s.recycling.suspended.Store(false)
-	if err == nil {
-		err = s.rewriteTables(ctx, LogDir, s.logs, pebble.DefaultComparer.Split)
-	}
-	if err == nil {
-		err = s.rewriteTables(ctx, StateDir, s.state, recordSplit)
+// RewriteProgress describes a store's latest rewrite. It is kept in the state, and becomes durable with the next flush.
+type RewriteProgress struct {
+	// ID is the argument of Rewrite, or 0 if there is no rewrite.
+	ID   uint64 `json:"id"`
+	Done bool   `json:"done,omitempty"`
+	// LastTable is the highest number of a table that must be replaced. All keys below Next have been rewritten.
+	LastTable uint64 `json:"lastTable,omitempty"`
+	Next      []byte `json:"next,omitempty"`
+}
+
+// LastRewrite returns the progress of the latest rewrite.
+func (s *Store) LastRewrite() (p RewriteProgress, _ error) {
+	value, closer, err := s.state.Get(rewriteKey())
+	if errors.Is(err, pebble.ErrNotFound) {
+		return p, nil
 	}
 	if err != nil {
-		return fmt.Errorf("storage: rewrite: %w", err)
+		return p, err
+	}
+	defer closer.Close()
+	err = json.Unmarshal(value, &p)
+	return p, err
+}
+
+// ForgetRewrite durably discards the progress of the latest rewrite, so that the next one covers the whole store.
+func (s *Store) ForgetRewrite(ctx context.Context) error {
+	last, err := s.LastRewrite()
+	if err != nil {
+		return err
+	}
+	if last.ID == 0 {
+		return nil
+	}
+	if err := s.state.Delete(rewriteKey(), pebble.NoSync); err != nil {
+		return err
+	}
+	return flushWithin(ctx, s.state)
+}
+
+func (s *Store) saveRewrite(p RewriteProgress) error {
+	value, err := json.Marshal(p)
+	if err != nil {
+		return err
+	}
+	return s.state.Set(rewriteKey(), value, pebble.NoSync)
+}
+
+// Rewrite replaces every table and write-ahead log of both databases, so that no file keeps what was deleted before the
+// first call with the given ID, which must not be 0. A later call with that ID resumes the rewrite of the state, also
+// after a restart.
+//
+// It returns once the old files are gone, which waits for open snapshots. The state's compactions are paced as usual.
+// Calls must not be concurrent.
+func (s *Store) Rewrite(ctx context.Context, id uint64) error {
+	for _, each := range s.schedulers {
+		each.rewriting.Store(true)
+		defer each.rewriting.Store(false)
+	}
+	if err := s.rewriteLogs(ctx); err != nil {
+		return fmt.Errorf("storage: rewrite the log: %w", err)
+	}
+	if err := s.rewriteState(ctx, id, rewriteBytes); err != nil {
+		return fmt.Errorf("storage: rewrite the state: %w", err)
 	}
 	return nil
 }
 
+// rewriteLogs rewrites the log database. It saves no progress, because trimmed logs are small.
+func (s *Store) rewriteLogs(ctx context.Context) error {
+	if err := s.replaceWALs(ctx); err != nil {
+		return err
+	}
+	last, err := s.flushTables(ctx, LogDir, s.logs)
+	if err != nil {
+		return err
+	}
+	levels, err := s.logs.SSTables()
+	if err != nil {
+		return err
+	}
+	for _, part := range divideKeys(levels[len(levels)-1], pebble.DefaultComparer.Split, rewriteBytes) {
+		if err := rewriteSpan(ctx, s.logs, part); err != nil {
+			return err
+		}
+	}
+	return s.awaitReplacement(ctx, LogDir, s.logs, last)
+}
+
+// rewriteState rewrites the state database in spans of about the given size, and saves its progress after each.
+func (s *Store) rewriteState(ctx context.Context, id, spanBytes uint64) error {
+	p, err := s.LastRewrite()
+	if err == nil && p.ID != id {
+		p = RewriteProgress{ID: id}
+		p.LastTable, err = s.flushTables(ctx, StateDir, s.state)
+	}
+	if err != nil {
+		return err
+	}
+	levels, err := s.state.SSTables()
+	if err != nil {
+		return err
+	}
+	for _, part := range divideKeys(levels[len(levels)-1], recordSplit, spanBytes) {
+		if bytes.Compare(part.high, p.Next) <= 0 {
+			continue
+		}
+		if err := rewriteSpan(ctx, s.state, part); err != nil {
+			return err
+		}
+		p.Next = coarseKey(part.high)
+		if err := s.saveRewrite(p); err != nil {
+			return err
+		}
+	}
+	err = s.awaitReplacement(ctx, StateDir, s.state, p.LastTable)
+	if errors.Is(err, errTableKept) {
+		return errors.Join(err, s.ForgetRewrite(ctx))
+	}
+	if err != nil {
+		return err
+	}
+	p.Done = true
+	if err := s.saveRewrite(p); err != nil {
+		return err
+	}
+	return flushWithin(ctx, s.state)
+}
+
 // replaceWALs flushes the log database until it has taken each file out of its pool of recycled ones.
 func (s *Store) replaceWALs(ctx context.Context) error {
+	s.recycling.suspended.Store(true)
+	defer s.recycling.suspended.Store(false)
 	old, err := s.filesOf(LogDir, ".log")
 	if err != nil {
 		return err
@@ -51,31 +164,42 @@ func (s *Store) replaceWALs(ctx context.Context) error {
 	return s.awaitDeletion(ctx, LogDir, old, func() error { return flushWithin(ctx, s.logs) })
 }
 
-// rewriteTables compacts a database span by span.
+// rewriteSpan replaces the tables that overlap a span.
 //
 // A manual compaction leaves the lowest level alone, and moves a table down unchanged if nothing overlaps it. Even its
-// tombstones may hold names. Each span therefore first gets a deletion of range keys: the store has none, but the
+// tombstones may hold names. The span therefore first gets a deletion of range keys: the store has none, but the
 // deletion overlaps every table on its way down.
-func (s *Store) rewriteTables(ctx context.Context, folder string, db *pebble.DB, split pebble.Split) error {
-	if err := flushWithin(ctx, db); err != nil {
+func rewriteSpan(ctx context.Context, db *pebble.DB, part span) error {
+	if err := db.RangeKeyDelete(part.low, part.high, pebble.NoSync); err != nil {
 		return err
 	}
+	return db.Compact(ctx, part.low, part.high, false)
+}
+
+// flushTables flushes a database, and returns the highest number of its tables. Later tables get higher numbers.
+func (s *Store) flushTables(ctx context.Context, folder string, db *pebble.DB) (last uint64, _ error) {
+	if err := flushWithin(ctx, db); err != nil {
+		return 0, err
+	}
+	names, err := s.filesOf(folder, ".sst")
+	for _, name := range names {
+		last = max(last, tableNumber(name))
+	}
+	return last, err
+}
+
+func tableNumber(name string) uint64 {
+	number, _ := strconv.ParseUint(strings.TrimSuffix(name, ".sst"), 10, 64) // any other name counts as an old table
+	return number
+}
+
+// awaitReplacement waits until the tables with numbers up to last have been deleted, or returns errTableKept.
+func (s *Store) awaitReplacement(ctx context.Context, folder string, db *pebble.DB, last uint64) error {
 	old, err := s.filesOf(folder, ".sst")
 	if err != nil {
 		return err
 	}
-	levels, err := db.SSTables()
-	if err != nil {
-		return err
-	}
-	for _, part := range divideKeys(levels[len(levels)-1], split, rewriteBytes) {
-		if err := db.RangeKeyDelete(part.low, part.high, pebble.NoSync); err != nil {
-			return err
-		}
-		if err := db.Compact(ctx, part.low, part.high, false); err != nil {
-			return err
-		}
-	}
+	old = slices.DeleteFunc(old, func(name string) bool { return tableNumber(name) > last })
 	return s.awaitDeletion(ctx, folder, old, func() error {
 		live, err := s.tableFiles(db)
 		if err == nil && shareName(old, live) {
@@ -131,7 +255,7 @@ func shareName(sorted, others []string) bool {
 
 // awaitDeletion repeats step until a folder has none of the old files.
 func (s *Store) awaitDeletion(ctx context.Context, folder string, old []string, step func() error) error {
-	for {
+	for pause := time.Millisecond; ; pause = min(2*pause, rewritePoll) {
 		if err := step(); err != nil {
 			return err
 		}
@@ -139,7 +263,7 @@ func (s *Store) awaitDeletion(ctx context.Context, folder string, old []string, 
 		if err != nil || !shareName(old, names) {
 			return err
 		}
-		if !pacing.Sleep(ctx, rewritePoll) {
+		if !pacing.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

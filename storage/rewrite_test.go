@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -58,7 +60,11 @@ func TestRewriteLeavesNoDeletedBytes(t *testing.T) {
 			t.Fatalf("before the rewrite, the secret is in %q", got)
 		}
 
-		must(t, s.Rewrite(t.Context()))
+		began := time.Now()
+		must(t, s.Rewrite(t.Context(), 1))
+		if waited := time.Since(began); waited > time.Second { // work takes no simulated time
+			t.Errorf("the rewrite waited for %v", waited)
+		}
 		synctest.Wait()
 		if got := holders(); len(got) > 0 {
 			t.Errorf("the secret is still in %q", got)
@@ -67,6 +73,52 @@ func TestRewriteLeavesNoDeletedBytes(t *testing.T) {
 		_, closer, err := s.state.Get([]byte("lb"))
 		must(t, err)
 		must(t, closer.Close())
+	})
+}
+
+func TestRewriteResumesAfterARestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const tables = 8
+		disk := NewMemFS()
+		s := openLog(t, disk, false)
+		defer func() { s.Close() }()
+		for i := range byte(tables) {
+			must(t, s.state.Set([]byte{spaceLocal, 0, i, 'x'}, nil, pebble.NoSync))
+			must(t, s.state.Compact(t.Context(), []byte{spaceLocal, 0, i}, []byte{spaceLocal, 0, i, 'y'}, false))
+			if i == 0 { // the first table also has the store's metadata, and would overlap the others
+				must(t, s.state.Delete([]byte{spaceLocal, 0, i, 'x'}, pebble.NoSync))
+				must(t, s.Rewrite(t.Context(), 1))
+			}
+		}
+		firstTable := func() uint64 {
+			levels, err := s.state.SSTables()
+			must(t, err)
+			return uint64(levels[len(levels)-1][0].BackingSSTNum)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		stopped := make(chan error)
+		go func() { stopped <- s.rewriteState(ctx, 2, 1) }()
+		for p := (RewriteProgress{}); p.ID != 2 || bytes.Compare(p.Next, []byte{spaceLocal, 0, tables / 2}) < 0; {
+			time.Sleep(time.Second) // outside Rewrite, each span waits for the scheduler
+			p, _ = s.LastRewrite()
+		}
+		cancel()
+		if err := <-stopped; !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
+		must(t, s.Close())
+		s = openLog(t, disk, false)
+
+		rewritten := firstTable()
+		must(t, s.rewriteState(t.Context(), 2, 1))
+		if p, _ := s.LastRewrite(); !p.Done || firstTable() != rewritten {
+			t.Errorf("the rewrite began again, or did not end: %+v", p)
+		}
+		must(t, s.ForgetRewrite(t.Context()))
+		must(t, s.rewriteState(t.Context(), 2, 1))
+		if firstTable() == rewritten {
+			t.Error("a forgotten rewrite was resumed")
+		}
 	})
 }
 

@@ -3,6 +3,7 @@ package storage
 import (
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -22,12 +23,14 @@ const (
 //   - It does not poll ten times a second. A waiting compaction is normally started by a flush or by the end of the
 //     previous compaction.
 //   - It delays compaction after a small flush. Pebble rewrites the next level after every second flush, regardless of
-//     size, and a split or merge causes several flushes within a second.
+//     size, and a split or merge causes several flushes within a second. A rewrite suspends this delay.
 type scheduler struct {
 	*pebble.ConcurrencyLimitScheduler
 	memTable   uint64
 	look, stop chan struct{}
 	looking    sync.WaitGroup
+	// rewriting is set during a rewrite, each of whose compactions follows a small flush.
+	rewriting atomic.Bool
 
 	mu sync.Mutex
 	// flushes and bytes are counted since the last L0 compaction began. The next one waits for wanted flushes, or for
@@ -49,6 +52,11 @@ func schedule(p *pebble.Options) {
 			s.compacts()
 		}
 	}
+}
+
+// schedulerOf returns the scheduler that schedule has installed in p.
+func schedulerOf(p *pebble.Options) *scheduler {
+	return p.Experimental.CompactionScheduler.(*scheduler)
 }
 
 // flushed counts a flush.
@@ -80,7 +88,7 @@ func (s *scheduler) compacts() {
 func (s *scheduler) waits() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Now().Before(s.until)
+	return !s.rewriting.Load() && time.Now().Before(s.until)
 }
 
 // Register implements pebble.CompactionScheduler.

@@ -119,6 +119,7 @@ type Store struct {
 	gaps           gaps
 	stalls         *stalls
 	recycling      *recyclingFS
+	schedulers     []*scheduler
 	directory      directory
 
 	// merging is write-locked while a shard is absorbed, and read-locked by operations that may write a frozen shard:
@@ -182,6 +183,7 @@ func Open(dir string, o Options) (_ *Store, err error) {
 		shards: make(map[ShardID]*Shard), byGroup: make(map[uint32]*Log), readers: &readers{none: make(chan struct{})},
 		reads:    &readCache{seed: maphash.MakeSeed(), stripeBytes: int(o.CacheBytes / 8 / readStripes)},
 		sketches: newSketchCache(int(o.CacheBytes * 3 / 5)), recycling: recycling,
+		schedulers: []*scheduler{schedulerOf(ofState), schedulerOf(ofLogs)},
 	}
 	s.headCacheBytes = int(min(o.CacheBytes/8, maxHeadCacheBytes))
 	s.directory.lock = newChannelLock()

@@ -66,6 +66,35 @@ func TestAnErasedNameLeavesEveryFile(t *testing.T) {
 	})
 }
 
+// A copy of the store keeps an erasure from being clean, but does not delay the rewrite for a later one.
+func TestAnErasureWaitsForCopiesOfTheStore(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		const obstacle = "n1: an operator to delete damaged/ in its data directory"
+		w := newErasureRig(t, 1)
+		store, damaged := w.Host().Store, filepath.Join(w.Config().Dir, "damaged")
+		patients := []*lifeNumber{w.newPatient(), w.newPatient()}
+		clustertest.NoError(t, store.Copy(filepath.Join(damaged, "diverged")))
+		for i, person := range patients {
+			before, err := store.LastRewrite()
+			clustertest.NoError(t, err)
+			w.mustErase(person.number)
+			w.collectGarbage()
+			w.pass(8 * oneDay)
+			w.collectGarbage()
+			w.awaitRegister("erasures."+strconv.Itoa(i)+".waitsFor", obstacle)
+			if last, _ := store.LastRewrite(); !last.Done || last.ID <= before.ID {
+				t.Fatalf("after erasure %d, the last rewrite is %+v", i, last)
+			}
+		}
+		clustertest.NoError(t, os.RemoveAll(damaged))
+		w.awaitRegister("erasures.#.expunged", "[true,true]")
+
+		// Release 0.6 overlooked copies, and recorded no rewrite.
+		clustertest.NoError(t, store.Copy(filepath.Join(damaged, "diverged")), store.ForgetRewrite(t.Context()))
+		w.awaitRegister("erasures.0.waitsFor", obstacle)
+	})
+}
+
 // unmergeable is a number of live documents with which bleve never merges a node's segment.
 const unmergeable = 125_001
 

@@ -59,6 +59,15 @@ func (d *Dir) DivergedCopies() (notices []placement.Problem) {
 	return notices
 }
 
+// HasCopies reports whether the node keeps any data that was moved or copied aside, which no erasure reaches.
+func (d *Dir) HasCopies() (bool, error) {
+	names, err := d.below.List(filepath.Join(d.config.Dir, damagedDir))
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	return len(names) > 0, err
+}
+
 // CopyPath returns the path of the latest copy.
 func (d *Dir) CopyPath() string {
 	return filepath.Join(d.config.Dir, damagedDir, divergedDir)

@@ -9,6 +9,8 @@
 //     was written below it.
 //  3. Rewrite the index segments that have deleted documents. That also empties the store's queue for the index.
 //  4. Rewrite the store.
+//  5. Wait until an operator has deleted any copies of the store. Later passes do not wait for that.
 //
-// The node reports its progress in the control group. Every step can be repeated, and a restart begins the pass again.
+// The node reports its progress in the control group. Every step can be repeated, and a restart repeats the
+// first three. The store records how far step 4 has come, under the log index of the pass's last erasure.
 package expunge

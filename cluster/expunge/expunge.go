@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"vertebra/cluster/shard"
 	"vertebra/consensus/pacing"
+	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -25,6 +27,8 @@ type worker struct {
 	table *shard.Table
 	host  *shard.Host
 	key   record.Key
+	// hasCopies reports whether the node keeps copies of its store.
+	hasCopies func() (bool, error)
 	// progress is what the control group is known to have.
 	progress record.ExpungeProgress
 }
@@ -34,11 +38,13 @@ type batch struct {
 	// index is the highest of their log indexes, and latest the latest of their times.
 	index  uint64
 	latest time.Time
+	// rewritten is set if the erasures have left all files but the copies of the store.
+	rewritten bool
 }
 
 // Run runs the passes of the node with the given ID until ctx is done.
-func Run(ctx context.Context, table *shard.Table, node string) {
-	w := &worker{table: table, host: table.Host, key: record.ExpungeProgressKey(node)}
+func Run(ctx context.Context, table *shard.Table, node string, hasCopies func() (bool, error)) {
+	w := &worker{table: table, host: table.Host, key: record.ExpungeProgressKey(node), hasCopies: hasCopies}
 	for w.sleep(ctx, checkEvery) {
 		due, err := w.nextBatch(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -75,13 +81,51 @@ func (w *worker) nextBatch(ctx context.Context) (batch, error) {
 	var sweep struct{ Done uint64 }
 	w.progress = record.ExpungeProgress{}
 	err = errors.Join(readJSON(view, record.ErasureSweepKey(), &sweep), readJSON(view, w.key, &w.progress))
-	if err == nil && w.progress.Index > 0 && (w.progress.Server != w.host.Server || w.hasReplayedLog()) {
-		err = w.report(ctx, 0, "")
-	}
-	if err != nil || sweep.Done <= w.progress.Index {
+	if err != nil {
 		return batch{}, err
 	}
-	return dueErasures(view, w.progress.Index, sweep.Done, w.host.Clock.Now())
+	if sweep.Done == 0 {
+		return batch{}, nil
+	}
+	last, err := w.checkProgress(ctx)
+	if err != nil {
+		return batch{}, err
+	}
+	if sweep.Done <= w.progress.Index {
+		return batch{}, nil
+	}
+	if !last.Done && last.ID > w.progress.Index { // later erasures would make the interrupted rewrite start again
+		due, err := dueErasures(view, w.progress.Index, min(last.ID, sweep.Done), w.host.Clock.Now())
+		if due.index == last.ID {
+			return due, err
+		}
+	}
+	due, err := dueErasures(view, w.progress.Index, sweep.Done, w.host.Clock.Now())
+	due.rewritten = last.Done && last.ID == due.index
+	return due, err
+}
+
+// checkProgress returns the store's latest rewrite. It first discards all progress if that may not apply to the files
+// that the node has now.
+func (w *worker) checkProgress(ctx context.Context) (storage.RewriteProgress, error) {
+	last, lastErr := w.host.Store.LastRewrite()
+	hasCopies, copiesErr := w.hasCopies()
+	if err := errors.Join(lastErr, copiesErr); err != nil {
+		return last, err
+	}
+	if last.ID == 0 && w.progress.Index == 0 {
+		return last, nil
+	}
+	// A pass that left no record in the store, as in release 0.6, may have overlooked the copies.
+	overlooked := hasCopies && last.ID == 0
+	replayed := slices.ContainsFunc(w.table.Shards(), func(s *shard.Shard) bool { return w.hasReplayedLog(s.Local()) })
+	if w.progress.Server == w.host.Server && !overlooked && !replayed {
+		return last, nil
+	}
+	if err := w.host.Store.ForgetRewrite(ctx); err != nil {
+		return last, err
+	}
+	return storage.RewriteProgress{}, w.report(ctx, 0, "")
 }
 
 func readJSON(r record.Reader, key record.Key, into any) error {
@@ -112,6 +156,30 @@ func dueErasures(r record.Reader, after, swept uint64, now time.Time) (due batch
 
 // pass removes a batch of erasures from the node's files.
 func (w *worker) pass(ctx context.Context, due batch) error {
+	if !due.rewritten {
+		if err := w.rewrite(ctx, due); err != nil {
+			return err
+		}
+	}
+	hasCopies, err := w.hasCopies()
+	if err != nil {
+		return err
+	}
+	if hasCopies {
+		w.waitFor(ctx, "an operator to delete damaged/ in its data directory")
+		return nil
+	}
+	for w.report(ctx, due.index, "") != nil {
+		if !w.sleep(ctx, checkEvery) {
+			return ctx.Err()
+		}
+	}
+	w.host.Log.Info("removed erased people from this node's files", "erased_until", due.latest)
+	return nil
+}
+
+// rewrite performs steps 1 to 4.
+func (w *worker) rewrite(ctx context.Context, due batch) error {
 	marks := map[*shard.Replica]uint64{}
 	for obstacle := w.prepare(ctx, due, marks); obstacle != ""; obstacle = w.prepare(ctx, due, marks) {
 		w.waitFor(ctx, obstacle)
@@ -127,16 +195,7 @@ func (w *worker) pass(ctx context.Context, due batch) error {
 		return err
 	}
 	w.waitFor(ctx, "the rewrite of its store")
-	if err := w.host.Store.Rewrite(ctx); err != nil {
-		return err
-	}
-	for w.report(ctx, due.index, "") != nil {
-		if !w.sleep(ctx, checkEvery) {
-			return ctx.Err()
-		}
-	}
-	w.host.Log.Info("removed erased people from this node's files", "erased_until", due.latest)
-	return nil
+	return w.host.Store.Rewrite(ctx, due.index)
 }
 
 // waitFor reports what the pass is waiting for. The pass does not depend on the report.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"vertebra/cluster/shard"
@@ -64,6 +63,11 @@ func (w *worker) prepareReplica(ctx context.Context, r *shard.Replica, due batch
 	case w.host.Store.CompactionBacklogged(): // trimming a log may flush the store
 		return "other compactions", nil
 	}
+	if w.hasReplayedLog(r) { // the replica may have written to spans that an interrupted rewrite has passed
+		if err := w.host.Store.ForgetRewrite(ctx); err != nil {
+			return "", err
+		}
+	}
 	err := r.TrimLog()
 	switch {
 	case errors.Is(err, consensus.ErrArchiveNeedsLog):
@@ -89,15 +93,12 @@ func hasEventsUntil(ctx context.Context, r *shard.Replica, until time.Time) (boo
 
 // hasReplayedLog reports whether a replica has a log from the very first entry, which a pass would have trimmed. A new
 // replica receives that, with the erased people in it, if its leader has not finished its own pass.
-func (w *worker) hasReplayedLog() bool {
-	return slices.ContainsFunc(w.table.Shards(), func(s *shard.Shard) bool {
-		r := s.Local()
-		if r == nil || r.State.Floor() <= replayedFrom {
-			return false
-		}
-		first, _, err := w.host.Store.Log(uint32(r.ID)).Bounds()
-		return err == nil && first == replayedFrom
-	})
+func (w *worker) hasReplayedLog(r *shard.Replica) bool {
+	if r == nil || r.State.Floor() <= replayedFrom {
+		return false
+	}
+	first, _, err := w.host.Store.Log(uint32(r.ID)).Bounds()
+	return err == nil && first == replayedFrom
 }
 
 // replayedFrom is the index of a shard's first entry.

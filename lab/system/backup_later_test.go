@@ -69,6 +69,9 @@ func TestRestoreKeepsLaterProtections(t *testing.T) {
 		if reported := regexp.MustCompile(`(?s)people +1 +restrictions: 1\n.*opt-outs: 1\n.*applications +3 +keys and rights taken away: 2\n`).MatchString(output); reported != (c.optOuts == 1) || strings.Contains(output, "9990000042") {
 			t.Errorf("%s says\n%s", c.flag, output)
 		}
+		if strings.Contains(output, "does not apply the erasures of a successor") != (c.flag == "--exactly") {
+			t.Errorf("%s says\n%s", c.flag, output)
+		}
 		start(c.flag)
 		player.runSteps(t, fmt.Sprintf("> GET /Patient/9990000042\n< 200\nmeta.security.0.code = %q\nname.0.family = \"Quincey\"\n"+
 			"> GET %s?_id=%s\n> Authorization: as user:ndop\n< 200\ntotal = %d\n"+
