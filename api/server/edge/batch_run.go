@@ -28,7 +28,7 @@ func (s *batches) All(ctx context.Context, name string, b service.Batch) ([]*ver
 			return unreadable
 		}
 		if b.Size > s.edge.limits.BatchOperations {
-			return ErrBatchTooLarge
+			return limitError{ErrBatchTooLarge, s.edge.limits.BatchOperations, "operations"}
 		}
 		for i := range b.Size {
 			tasks = append(tasks, s.task(caller, freshness, b.Task(caller, i)))
@@ -111,7 +111,7 @@ func (s *batches) batch(ctx context.Context, hands *workerPool, b service.Batch,
 	freshness, unreadable := parseFreshness(b.Freshness)
 	err := cmp.Or(s.identifyAgain(ctx, freshness), unreadable)
 	if b.Size > s.edge.limits.BatchOperations {
-		err = ErrBatchTooLarge
+		err = limitError{ErrBatchTooLarge, s.edge.limits.BatchOperations, "operations"}
 	}
 	caller := *exchangeOf(ctx).caller
 	tasks := make([]task, b.Size)
@@ -348,7 +348,7 @@ func (s *batches) runGroup(
 	for n, i := range l.tasks {
 		tasks[i].call.shared = shared
 		if made.bytes() >= s.edge.limits.ResponseBytes {
-			tasks[i].reject(ErrResponseTooLarge)
+			tasks[i].reject(limitError{ErrResponseTooLarge, s.edge.limits.ResponseBytes, "bytes"})
 		} else if !made.hasRoom() {
 			if shared != nil {
 				shared.close() // the wait may be long, and an open view pins deleted data

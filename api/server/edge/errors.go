@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"time"
@@ -146,9 +147,12 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "api.UnsupportedPathError", Is: is[*UnsupportedPathError], Issue: unsupportedPath},
 		{Name: "api.ErrUnsupportedMethod", Is: service.Equals(ErrUnsupportedMethod), Issue: always(issues.UnsupportedService())},
 		{Name: "api.ErrTooManyCalls", Is: service.Equals(ErrTooManyCalls), Issue: always(tooManyRequests()), Retry: soon},
-		{Name: "api.ErrBodyTooLarge", Is: service.Equals(ErrBodyTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The request body is too large"))},
-		{Name: "api.ErrBatchTooLarge", Is: service.Equals(ErrBatchTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The batch has too many operations"))},
-		{Name: "api.ErrResponseTooLarge", Is: service.Equals(ErrResponseTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-costly", "The answer to the batch is too large for this operation: send it with the next"))},
+		{Name: "api.ErrBodyTooLarge", Is: service.Equals(ErrBodyTooLarge),
+			Issue: tooLarge("too-long", "The request body is too large")},
+		{Name: "api.ErrBatchTooLarge", Is: service.Equals(ErrBatchTooLarge),
+			Issue: tooLarge("too-long", "The batch has too many operations")},
+		{Name: "api.ErrResponseTooLarge", Is: service.Equals(ErrResponseTooLarge),
+			Issue: tooLarge("too-costly", "The answer to the batch is too large for this operation: send it with the next")},
 		{Name: "api.ErrNotUpgraded", Is: service.Equals(ErrNotUpgraded), Issue: always(issues.ServiceUnavailable()), Retry: later},
 		{Name: "service.ErrCrowded", Is: service.Equals(service.ErrCrowded), Fault: true},
 		{Name: "api.ErrQueryTooLong", Is: service.Equals(ErrQueryTooLong), Issue: always(issues.WithStatus(http.StatusRequestURITooLong, "too-long", "The path and query are too long"))},
@@ -195,7 +199,8 @@ func (all Services) Errors() []service.ErrorMapping {
 		{Name: "alias.TakenError", Is: is[*alias.TakenError], Fault: true}, // services translate it themselves
 		{Name: "quota.LimitError", Is: is[*quota.LimitError], Issue: overRate, Retry: soon},
 		{Name: "quota.ErrBadRate", Is: service.Equals(quota.ErrBadRate), Issue: always(issues.WithStatus(http.StatusBadRequest, "invalid", "There is no such limit"))},
-		{Name: "record.ErrTooLarge", Is: service.Equals(record.ErrTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long", "The record would be too large"))},
+		{Name: "record.ErrTooLarge", Is: service.Equals(record.ErrTooLarge), Issue: always(issues.WithStatus(http.StatusRequestEntityTooLarge, "too-long",
+			fmt.Sprintf("The record would be too large: one write may have %d bytes", record.MaxMutationBytes)))},
 		{Name: "context.DeadlineExceeded", Is: service.Equals(context.DeadlineExceeded), Issue: always(issues.ServiceUnavailable()), Code: codes.DeadlineExceeded, Retry: later},
 		{Name: "context.Canceled", Is: service.Equals(context.Canceled), Issue: always(issues.ServiceUnavailable()), Code: codes.Canceled, Retry: later},
 		{Name: "record.ErrCorrupt", Is: service.Equals(record.ErrCorrupt), Code: codes.DataLoss, Fault: true},
@@ -234,6 +239,27 @@ func is[E error](err error) bool {
 
 func always(issue *fhir.Issue) func(error) *fhir.Issue {
 	return func(error) *fhir.Issue { return issue }
+}
+
+// limitError is an error for a size, with the limit that applied.
+type limitError struct {
+	error
+	limit int
+	unit  string
+}
+
+// Unwrap returns the error without the limit.
+func (e limitError) Unwrap() error { return e.error }
+
+// tooLarge maps an error to a 413 whose text names the limit.
+func tooLarge(issueType, text string) func(error) *fhir.Issue {
+	return func(err error) *fhir.Issue {
+		var suffix string
+		if over, ok := errors.AsType[limitError](err); ok {
+			suffix = fmt.Sprintf(": the limit is %d %s", over.limit, over.unit)
+		}
+		return issues.WithStatus(http.StatusRequestEntityTooLarge, issueType, text+suffix)
+	}
 }
 
 func ownIssue(err error) *fhir.Issue {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/service"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -114,5 +117,14 @@ func TestSyncWait(t *testing.T) {
 		if got := syncWait(value, 10*time.Second); got != want {
 			t.Errorf("%q: %v", value, got)
 		}
+	}
+}
+
+func TestARejectionForSizeNamesTheLimit(t *testing.T) {
+	err := bodyReadError(&http.MaxBytesError{Limit: 1234})
+	mappings := Services{}.Errors()
+	at := slices.IndexFunc(mappings, func(m service.ErrorMapping) bool { return m.Is(err) })
+	if got := mappings[at].Issue(err).Diagnostics; got != "The request body is too large: the limit is 1234 bytes" {
+		t.Error(got)
 	}
 }

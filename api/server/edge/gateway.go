@@ -280,9 +280,9 @@ func (g *gateway) limitBody(w http.ResponseWriter, r *http.Request, body io.Read
 
 // bodyReadError returns the error to report for a body that could not be read.
 func bodyReadError(err error) error {
-	switch {
-	case is[*http.MaxBytesError](err):
-		return ErrBodyTooLarge
+	switch over, isOver := errors.AsType[*http.MaxBytesError](err); {
+	case isOver:
+		return limitError{ErrBodyTooLarge, int(over.Limit), "bytes"}
 	case errors.Is(err, ErrTooManyCalls):
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"mime"
 	"net/http"
@@ -165,7 +166,8 @@ func readForm(w http.ResponseWriter, r *http.Request) (url.Values, error) {
 	var over *http.MaxBytesError
 	switch {
 	case errors.As(err, &over):
-		return refuse(http.StatusRequestEntityTooLarge, "The request is too large")
+		return refuse(http.StatusRequestEntityTooLarge,
+			fmt.Sprintf("The request is too large: the limit is %d bytes", over.Limit))
 	case err != nil:
 		return nil, fhir.GenericError(http.StatusBadRequest, "structure", "The request body is incomplete")
 	}

@@ -2,6 +2,7 @@ package demographics
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,7 +66,7 @@ func ParseCreate(body []byte, now time.Time) (NewPatient, error) {
 // parseCreateBody parses a JSON object and canonicalises its extension URLs.
 func parseCreateBody(body []byte) (*fhir.Value, error) {
 	if len(body) > MaxCreateBytes {
-		return nil, issues.InvalidCreate("the body is too large")
+		return nil, issues.InvalidCreate(fmt.Sprintf("the body is too large: the limit is %d bytes", MaxCreateBytes))
 	}
 	v, err := fhir.ParseJSON(body)
 	if err != nil {

@@ -2,6 +2,7 @@ package demographics
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -18,7 +19,7 @@ const (
 // parsePatches returns the operations in the envelope {"patches":[...]}, or in a bare JSON Patch array.
 func parsePatches(body []byte) ([]*fhir.Value, error) {
 	if len(body) > maxPatchBytes {
-		return nil, issues.InvalidUpdate("the request is too large")
+		return nil, issues.InvalidUpdate(fmt.Sprintf("the request is too large: the limit is %d bytes", maxPatchBytes))
 	}
 	if len(strings.TrimSpace(string(body))) == 0 {
 		return nil, issues.InvalidUpdate("No patches found")

@@ -2,6 +2,7 @@ package preferences
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -52,7 +53,8 @@ var contentRules = validate.Rules{Release: schema.STU3}
 // parseForm parses and validates a Consent. If a new Consent has an id, that error comes before any other.
 func parseForm(body []byte, isNew bool) (form, error) {
 	if len(body) > maxFormBytes {
-		return form{}, errorCodes.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource", "The Consent is too large")
+		return form{}, errorCodes.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource",
+			fmt.Sprintf("The Consent is too large: the limit is %d bytes", maxFormBytes))
 	}
 	resource, err := fhir.ParseJSON(body)
 	if err != nil {

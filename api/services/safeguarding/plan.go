@@ -1,6 +1,7 @@
 package safeguarding
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -77,7 +78,8 @@ func parsePlan(number, planType string, body []byte, caller access.Caller) (plan
 	case !slices.Contains([]string{"LAC", "CPP", "UNBORN"}, planType):
 		return plan{}, codes.BadValue("The type of a plan must be LAC, CPP or UNBORN")
 	case len(body) > maxBodyBytes:
-		return plan{}, codes.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource", "The plan is too large")
+		return plan{}, codes.Coded(413, "too-long", "INVALID_RESOURCE", "Invalid validation of resource",
+			fmt.Sprintf("The plan is too large: the limit is %d bytes", maxBodyBytes))
 	}
 	sent, err := fhir.ParseJSON(body)
 	if err != nil {

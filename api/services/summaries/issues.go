@@ -1,6 +1,7 @@
 package summaries
 
 import (
+	"fmt"
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 )
@@ -30,7 +31,9 @@ func malformed(err *fhir.SyntaxError) *fhir.Issue {
 }
 
 // tooLarge returns the error for an oversized body.
-func tooLarge() *fhir.Issue { return issue(413, "too-long", "The Bundle is too large") }
+func tooLarge(limit int) *fhir.Issue {
+	return issue(413, "too-long", fmt.Sprintf("The Bundle is too large: the limit is %d bytes", limit))
+}
 
 // consentRefused returns the error for a patient who has withheld permission. The two spaces after "control" match the
 // national service.

@@ -60,7 +60,7 @@ func ParsePermission(body []byte) (PermissionChange, error) {
 // parseForm reads a small body of one resource type.
 func parseForm(body []byte, kind string) (*fhir.Value, error) {
 	if len(body) > maxFormBytes {
-		return nil, tooLarge()
+		return nil, tooLarge(maxFormBytes)
 	}
 	form, err := parse(body)
 	if err != nil {

@@ -44,7 +44,7 @@ func TestParsePermission(t *testing.T) {
 	if err := newFakeShard(ann).permit(stranger, "No"); textOf(err) != numberUnknown {
 		t.Errorf("nobody's number: %q", textOf(err))
 	}
-	if _, err := summaries.ParsePermission(make([]byte, 1<<20)); textOf(err) != "413 too-long The Bundle is too large" {
+	if _, err := summaries.ParsePermission(make([]byte, 1<<20)); textOf(err) != "413 too-long The Bundle is too large: the limit is 65536 bytes" {
 		t.Errorf("too large: %q", textOf(err))
 	}
 }

@@ -33,7 +33,7 @@ func (u Upload) Subject() record.Subject { return record.Subject(u.number) }
 // lists what it changes.
 func ParseUpload(body []byte) (Upload, error) {
 	if len(body) > MaxBundleBytes {
-		return Upload{}, tooLarge()
+		return Upload{}, tooLarge(MaxBundleBytes)
 	}
 	bundle, err := parse(body)
 	if err != nil {

@@ -2,6 +2,7 @@ package summaries_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -83,7 +84,8 @@ func TestParseUpload(t *testing.T) {
 	if _, err := summaries.ParseUpload([]byte(`{"a":`)); textOf(err) != "400 value Failed to parse JSON encoded FHIR content: unexpected end at byte 5 in 'a'" {
 		t.Errorf("half a body: %q", textOf(err))
 	}
-	if _, err := summaries.ParseUpload(make([]byte, summaries.MaxBundleBytes+1)); textOf(err) != "413 too-long The Bundle is too large" {
+	if _, err := summaries.ParseUpload(make([]byte, summaries.MaxBundleBytes+1)); textOf(err) !=
+		fmt.Sprintf("413 too-long The Bundle is too large: the limit is %d bytes", summaries.MaxBundleBytes) {
 		t.Errorf("too large: %q", textOf(err))
 	}
 }
