@@ -62,6 +62,12 @@ func causeOf(field, diagnostics string) string {
 	switch {
 	case strings.HasPrefix(diagnostics, "Invalid value - the replacement character"):
 		return ": an earlier conversion has replaced a letter with U+FFFD"
+	case strings.HasPrefix(diagnostics, "Invalid value - text that was encoded twice"):
+		return ": the text was encoded twice, as in Ã© for é"
+	case strings.HasPrefix(diagnostics, "Invalid value - a malformed email"):
+		return ": it is not an email address"
+	case strings.Contains(field, "meta/security/") && name == "code":
+		return ": an unknown security label may restrict the patient, so replace it with the confidentiality U, R or V"
 	case name == "birthDate" && dated:
 		return ": no such day, or in the future"
 	case name == "deceasedDateTime" && dated:

@@ -147,3 +147,16 @@ func Postcode(cell string) string {
 	}
 	return text
 }
+
+var finalPostcode = regexp.MustCompile(`(?i)(?:^|[ ,;.]+)([A-Z]{1,2}[0-9][A-Z0-9]? ?[0-9][A-Z]{2})` +
+	`([ ,;.]+(?:U\.?K|GB|United Kingdom|Great Britain|England|Wales|Scotland|Northern Ireland))*[ ,;.]*$`)
+
+// CutPostcode splits a line of an address into the British postcode at its end, if any, and the rest. The name of the
+// country may follow the postcode.
+func CutPostcode(line string) (rest, postcode string) {
+	at := finalPostcode.FindStringSubmatchIndex(line)
+	if at == nil {
+		return line, ""
+	}
+	return strings.Trim(line[:at[0]]+line[at[3]:], " ,;."), Postcode(line[at[2]:at[3]])
+}

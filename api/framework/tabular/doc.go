@@ -1,5 +1,6 @@
 // Package tabular reads tables as people and spreadsheets save them. Every command and service that accepts a table
-// reads it through this package, and keeps only its own columns and error codes.
+// reads it through this package, and keeps only its own columns and error codes. [FieldOf] knows the names of the
+// columns that describe a patient.
 //
 // A table is read in three steps:
 //

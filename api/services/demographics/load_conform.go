@@ -10,12 +10,13 @@ import (
 	"vertebra/api/fhir/issues"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
+	"vertebra/api/framework/textlines"
 )
 
 // conform makes the Patient valid FHIR, because a read returns the stored bytes. It repairs the faults of form that have
 // only one reading, and returns an error for the first other fault.
 func (f seedForm) conform() error {
-	if path, found := findLostLetter(f.patient); found {
+	if path, found := findText(f.patient, hasLostLetter); found {
 		return issues.NewIssue(issues.CodeInvalidValue,
 			"Invalid value - the replacement character is in field '"+f.at+path[1:]+"'")
 	}
@@ -40,19 +41,37 @@ func (f seedForm) conform() error {
 	return issues.NewIssue(issues.CodeInvalidValue, "Invalid value - the value in field '"+path+"' "+faults[0].Reason)
 }
 
-// findLostLetter returns the path of the first string with U+FFFD, which a faulty conversion leaves in place of a letter.
-func findLostLetter(v *fhir.Value) (path string, found bool) {
+// checkEncoding rejects a name or an address that was encoded twice, which no search would find. It must run before
+// their punctuation is normalised.
+func (f seedForm) checkEncoding() error {
+	for _, p := range f.patient.Properties {
+		if p.Name != "name" && p.Name != "address" && p.Name != "contact" {
+			continue
+		}
+		if path, found := findText(p.Value, textlines.IsEncodedTwice); found {
+			return issues.NewIssue(issues.CodeInvalidValue,
+				"Invalid value - text that was encoded twice is in field '"+f.at+p.Name+path+"'")
+		}
+	}
+	return nil
+}
+
+// hasLostLetter reports whether text has U+FFFD, which a faulty conversion leaves in place of a letter.
+func hasLostLetter(text string) bool { return strings.Contains(text, "\ufffd") }
+
+// findText returns the path of the first string that matches.
+func findText(v *fhir.Value, matches func(string) bool) (path string, found bool) {
 	for _, p := range v.Properties {
-		if path, found := findLostLetter(p.Value); found {
+		if path, found := findText(p.Value, matches); found {
 			return "/" + fhir.Truncate(p.Name) + path, true
 		}
 	}
 	for i, item := range v.Items {
-		if path, found := findLostLetter(item); found {
+		if path, found := findText(item, matches); found {
 			return indexed("", i) + path, true
 		}
 	}
-	return "", strings.Contains(v.Text, "\ufffd")
+	return "", matches(v.Text)
 }
 
 // repairObject repairs the fields of an object of type t, and removes those that are empty.

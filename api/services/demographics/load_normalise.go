@@ -112,7 +112,7 @@ func (f seedForm) normalise() error {
 }
 
 var normaliseSteps = [...]func(seedForm) error{
-	seedForm.readOrder, seedForm.checkLifeDates, seedForm.readDeath,
+	seedForm.readSecurity, seedForm.checkEncoding, seedForm.readOrder, seedForm.checkLifeDates, seedForm.readDeath,
 	seedForm.readNames, seedForm.readAddresses, seedForm.readTelecom,
 }
 
@@ -256,7 +256,32 @@ func (f seedForm) readTelecom() error {
 			return err
 		}
 	}
+	if err := f.readEmails(telecom, "telecom"); err != nil {
+		return err
+	}
 	f.register.History.Telecom = f.takeEnded(telecom, f.takeOld(telecom, f.register.History.Telecom))
+	for i, contact := range f.patient.Get("contact").List() {
+		if err := f.readEmails(contact.Get("telecom"), indexed("contact", i)+"/telecom"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readEmails omits remarks such as "no email" from a list of contact points, and rejects a malformed current address.
+func (f seedForm) readEmails(telecom *fhir.Value, path string) error {
+	for i := len(telecom.List()) - 1; i >= 0; i-- {
+		point := telecom.Items[i]
+		value := point.Get("value")
+		switch {
+		case point.Get("system").Str() != "email", !isString(value), isEmail(strings.TrimSpace(value.Text)):
+		case !strings.ContainsAny(value.Text, "@."):
+			telecom.Items = slices.Delete(telecom.Items, i, i+1)
+		case point.Get("use").Str() != "old" && !isOver(point, f.now):
+			return issues.NewIssue(issues.CodeInvalidValue,
+				"Invalid value - a malformed email address is in field '"+f.at+indexed(path, i)+"/value'")
+		}
+	}
 	return nil
 }
 

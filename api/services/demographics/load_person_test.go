@@ -117,7 +117,6 @@ func TestSeedErrors(t *testing.T) {
 		{wrap(`,"meta":{"security":{"code":"R"}}`, "null"), "MISSING_VALUE: Missing value - 'resource/meta/security/0/code'"},
 		{wrap(`,"meta":{"security":[{"display":"restricted"}]}`, "null"), "MISSING_VALUE: Missing value - 'resource/meta/security/0/code'"},
 		{wrap(`,"meta":[{"security":[{"code":"R"}]}]`, "null"), "INVALID_VALUE: Invalid value - '[{'security': [{'code': 'R'}]}]' in field 'resource/meta'"},
-		{wrap(`,"meta":{"security":[{"code":"U"},{"code":"R"}]}`, "null"), "TOO_MANY_VALUES_SUBMITTED: Too many values submitted - [{'code': 'U'}, {'code': 'R'}] in field 'resource/meta/security'"},
 		{wrap(`,"meta":{"security":[{"code":"X"}]}`, "null"), "INVALID_VALUE: Invalid value - 'X' in field 'resource/meta/security/0/code'"},
 		{wrap(`,"birthDate":"01/02/2003"`, "null"), "INVALID_VALUE: Invalid value - '01/02/2003' in field 'resource/birthDate'"},
 		{wrap(`,"gender":"m"`, "null"), "INVALID_VALUE: Invalid value - 'm' in field 'resource/gender'"},

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 
 	"vertebra/api/fhir"
@@ -177,7 +178,7 @@ func seedError(v *fhir.Value, path string) error {
 	return issues.InvalidValue(valueText(v), path)
 }
 
-// checkSimple validates the indexed scalar fields and the confidentiality.
+// checkSimple validates the indexed scalar fields.
 func checkSimple(p *fhir.Value, at string) error {
 	for _, m := range []struct {
 		name string
@@ -191,29 +192,56 @@ func checkSimple(p *fhir.Value, at string) error {
 			return seedError(v, at+m.name)
 		}
 	}
-	// Reject a malformed confidentiality, because ignoring it would leave the patient unrestricted. Reject several,
-	// because only the first would count.
-	meta := p.Get("meta")
-	if absent(meta) {
-		return nil
-	}
-	if !isObject(meta) {
-		return seedError(meta, at+"meta")
-	}
-	security := meta.Get("security")
-	if absent(security) {
-		return nil
-	}
-	if len(security.List()) > 1 {
-		return issues.TooManyValues(pythonValue(security), at+"meta/security")
-	}
-	switch v := security.At(0).Get("code"); v.Str() {
-	case "U", "R", "V":
-		return nil
-	default:
-		return seedError(v, at+"meta/security/0/code")
-	}
+	return nil
 }
+
+// readSecurity reduces the security labels to the strictest confidentiality, because readers look only at the first.
+// HL7's ordinary levels count as no label, so they lift no restriction. It rejects a malformed or unknown label, because
+// ignoring that could leave the patient unrestricted.
+func (f seedForm) readSecurity() error {
+	meta := f.patient.Get("meta")
+	if !absent(meta) && !isObject(meta) {
+		return seedError(meta, f.at+"meta")
+	}
+	labels := meta.Get("security")
+	if absent(labels) {
+		return nil
+	}
+	if !isArray(labels) {
+		return issues.MissingValue(f.at + "meta/security/0/code")
+	}
+	const ascending = "ULMNRV"
+	var strictest *fhir.Value
+	for i, label := range labels.Items {
+		code, system := label.Get("code").Str(), label.Get("system").Str()
+		known := true
+		switch code {
+		case "HTEST", "HRELIABLE", "RELIABLE", "PATAST", "PATRPT", "PROAST", "PRORPT", "MAPPED", "SYNTAC":
+			continue // these describe the origin of the data, and restrict nothing
+		case "U", "R", "V":
+		case "L", "M", "N":
+			known = system == "" || strings.HasSuffix(system, "Confidentiality") || system == confidentialityOID
+		default:
+			known = false
+		}
+		if !known {
+			return seedError(label.Get("code"), f.at+indexed("meta/security", i)+"/code")
+		}
+		if strings.Index(ascending, code) >= strings.Index(ascending, strictest.Get("code").Str()) {
+			strictest = label
+		}
+	}
+	switch strictest.Get("code").Str() {
+	case "U", "R", "V":
+		labels.Items = append(labels.Items[:0], strictest)
+	default:
+		meta.Delete("security")
+	}
+	return nil
+}
+
+// confidentialityOID is the older name of HL7's system of confidentiality codes.
+const confidentialityOID = "urn:oid:2.16.840.1.113883.5.25"
 
 func isGender(text string) bool {
 	switch text {

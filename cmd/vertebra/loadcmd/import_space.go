@@ -59,6 +59,7 @@ func (s *survey) sample(path string, size int64, format peoplefile.Options) erro
 	}
 	defer raw.Close()
 	counted := &countingReader{from: raw}
+	format.Rereadable = true
 	file, err := peoplefile.Open(counted, format)
 	if err != nil {
 		return cli.UsageError(fmt.Errorf("%s: %w", path, err))

@@ -257,10 +257,11 @@ func OpenPeople(p *cli.Program, path string, o peoplefile.Options) (*openFile, e
 			return nil, f.usageError(errors.New("is a directory: name a file, or use vertebra dev --load for Synthea's output"))
 		}
 	}
+	o.Rereadable = whole != nil
 	var err error
 	if f.File, err = peoplefile.Open(raw, o); err == nil && whole != nil {
 		if err = f.CheckEncoding(io.NewSectionReader(whole, 0, f.Size)); err == nil {
-			err = f.ScanDates(io.NewSectionReader(whole, 0, f.Size))
+			err = f.Survey(io.NewSectionReader(whole, 0, f.Size))
 		}
 	}
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 var (
 	errSex      = errors.New("is not male, female, other, unknown, or 1, 2, 9, 0 of the NHS data dictionary")
 	errYes      = errors.New("is neither yes nor no")
-	errSecurity = errors.New("is not U, R or V")
+	errSecurity = errors.New("is not U, R or V, nor a flag such as S, Y or N")
+	errTwice    = errors.New("was encoded twice, as in Ã© for é: export the table again as CSV UTF-8")
 	errAlive    = errors.New("says no, but the row has a date of death")
 	errPractice = errors.New("is not a practice code such as A81001")
 )
@@ -48,11 +49,12 @@ func readSex(text string) (string, error) {
 	return "", errSex
 }
 
-func readYes(text string) (bool, error) {
+// readDead parses a cell that says whether a patient has died.
+func readDead(text string) (bool, error) {
 	switch strings.ToLower(tabular.Code(text)) {
-	case "y", "yes", "true", "1", "t":
+	case "y", "yes", "true", "1", "t", "dead", "deceased", "died", "formal", "informal":
 		return true, nil
-	case "n", "no", "false", "0", "f":
+	case "n", "no", "false", "0", "f", "alive", "living":
 		return false, nil
 	}
 	return false, errYes
@@ -65,10 +67,27 @@ func readPractice(text string) (string, error) {
 	return text, nil
 }
 
+// readSecurity parses a confidentiality code or a sensitive flag. It returns "" for a flag that is not set and for
+// HL7's ordinary levels, because neither lifts a restriction.
 func readSecurity(text string) (string, error) {
-	switch text = strings.ToUpper(tabular.Code(text)); text {
-	case "U", "R", "V":
-		return text, nil
+	switch strings.ToLower(tabular.Code(text)) {
+	case "u", "unrestricted":
+		return "U", nil
+	case "r", "restricted", "s", "sensitive", "y", "yes", "true", "t", "1":
+		return "R", nil
+	case "v", "very restricted":
+		return "V", nil
+	case "n", "normal", "l", "m", "no", "false", "f", "0":
+		return "", nil
 	}
 	return "", errSecurity
+}
+
+// isFormalDeath reports whether a cell has the national death status 2. In any other column, 2 may mean no.
+func isFormalDeath(column, text string) bool {
+	if tabular.Code(text) != "2" {
+		return false
+	}
+	name := tabular.Heading(column)
+	return strings.Contains(name, "deathstatus") || strings.Contains(name, "deathnotification")
 }

@@ -3,7 +3,6 @@ package peoplefile
 import (
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"vertebra/api/framework/tabular"
@@ -23,29 +22,13 @@ type dateNumbers struct {
 	firstSerial map[field]int64
 }
 
-func isDateField(f field) bool { return f == fieldBirth || f == fieldDeath }
+func isDateField(f field) bool { return f == tabular.FieldBirth || f == tabular.FieldDeath }
 
 // observe records the six-digit dates of a row.
 func (d *dateNumbers) observe(h header, r tabular.Row) {
 	for i, cell := range r.Cells[:min(len(r.Cells), len(h.fields))] {
 		if isDateField(h.fields[i]) && tabular.IsSixDigitDate(tabular.Code(cell)) {
 			d.sixDigit[h.fields[i]] = true
-		}
-	}
-}
-
-// observeAll records the six-digit dates of all remaining rows.
-func (d *dateNumbers) observeAll(h header, rows *tabular.Reader) error {
-	for {
-		r, err := rows.Next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if r.Line > h.line {
-			d.observe(h, r)
 		}
 	}
 }
@@ -72,24 +55,11 @@ func (d *dateNumbers) check(h header, r tabular.Row) error {
 // warnings names the columns in which serial numbers were accepted before the first six-digit date appeared. This can
 // happen only if the table could not be scanned in advance.
 func (d *dateNumbers) warnings(h header) (notes []string) {
-	for _, f := range []field{fieldBirth, fieldDeath} {
+	for _, f := range []field{tabular.FieldBirth, tabular.FieldDeath} {
 		if line := d.firstSerial[f]; line > 0 && d.sixDigit[f] {
 			notes = append(notes, fmt.Sprintf("check column %q from line %d: numbers were read as a spreadsheet's day numbers, but later rows "+
 				"have six-digit dates; write the dates as 1975-04-23 and load the table again", h.nameOf(f), line))
 		}
 	}
 	return notes
-}
-
-// ScanDates reads a table a second time, from its beginning, to find six-digit dates beyond the part that Open has
-// seen. Call it before reading any rows. It does nothing for other kinds of file.
-func (f *File) ScanDates(r io.Reader) error {
-	if f.table == nil {
-		return nil
-	}
-	again, err := Open(r, f.table.options)
-	if err != nil {
-		return err
-	}
-	return f.table.dates.observeAll(f.table.header, tabular.NewReader(again.Text))
 }

@@ -28,6 +28,8 @@ type Options struct {
 	Columns []string
 	// TestNumbers gives a test number to each Patient without an NHS number.
 	TestNumbers bool
+	// Rereadable means that File.Survey will check the whole file before it is loaded.
+	Rereadable bool
 }
 
 // File is an open patient file.

@@ -75,7 +75,7 @@ func TestSixDigitDates(t *testing.T) {
 	} {
 		f, err := Open(strings.NewReader(datedHeader+c.rows), Options{})
 		if err == nil && c.scan {
-			err = f.ScanDates(strings.NewReader(datedHeader + c.rows))
+			err = f.Survey(strings.NewReader(datedHeader + c.rows))
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"vertebra/api/framework/tabular"
+	"vertebra/api/framework/textlines"
 )
 
 // patient is the FHIR Patient built from a table row.
@@ -84,13 +86,19 @@ func (e *cellError) Error() string {
 func (h header) patient(cells []string, order tabular.DateOrder) (*patient, error) {
 	p := patient{ResourceType: "Patient", Name: []name{{Use: "usual"}}}
 	lines := map[field]string{}
-	family := h.cell(cells, fieldFamily)
+	family := h.cell(cells, tabular.FieldFamily)
 	for i, f := range h.fields {
 		if f == "" || i >= len(cells) {
 			continue
 		}
 		text, err := tabular.Text(cells[i])
-		isName := f == fieldFamily || (f == fieldGiven || f == fieldMiddle) && isGivenName(text, family)
+		if textlines.IsEncodedTwice(cells[i]) {
+			err = errTwice
+		}
+		if f == tabular.FieldDead && isFormalDeath(h.cells[i], text) {
+			text = "yes"
+		}
+		isName := f == tabular.FieldFamily || (f == tabular.FieldGiven || f == tabular.FieldMiddle) && isGivenName(text, family)
 		if err == nil && text != "" && (isName || !tabular.IsPlaceholder(text)) {
 			err = p.set(f, text, order, lines)
 		}
@@ -100,20 +108,26 @@ func (h header) patient(cells []string, order tabular.DateOrder) (*patient, erro
 	}
 	switch {
 	case p.ID == "":
-		return nil, &cellError{h.nameOf(fieldNumber), tabular.ErrEmpty}
+		return nil, &cellError{h.nameOf(tabular.FieldNumber), tabular.ErrEmpty}
 	case p.Name[0].Family == "":
-		return nil, &cellError{h.nameOf(fieldFamily), tabular.ErrEmpty}
+		return nil, &cellError{h.nameOf(tabular.FieldFamily), tabular.ErrEmpty}
 	case p.Deceased != nil && !*p.Deceased && p.DeceasedDate != "":
-		return nil, &cellError{h.nameOf(fieldDead), errAlive}
+		return nil, &cellError{h.nameOf(tabular.FieldDead), errAlive}
 	}
 	if p.DeceasedDate != "" {
 		p.Deceased = nil
 	}
-	// Address lines follow addressFields, regardless of the order of the columns.
-	home := address{Use: "home", PostalCode: lines[fieldPostcode]}
-	if number := lines[fieldNumberOf]; number != "" && lines[fieldStreet] != "" {
-		lines[fieldStreet] = tabular.Code(number) + " " + lines[fieldStreet]
-		delete(lines, fieldNumberOf)
+	p.Address = homeAddress(lines)
+	return &p, nil
+}
+
+// homeAddress joins the parts of an address in the order of addressFields. If the row has no postcode, it takes the last
+// one that ends a line.
+func homeAddress(lines map[field]string) []address {
+	home := address{Use: "home", PostalCode: lines[tabular.FieldPostcode]}
+	if number := lines[tabular.FieldHouseNumber]; number != "" && lines[tabular.FieldStreet] != "" {
+		lines[tabular.FieldStreet] = tabular.Code(number) + " " + lines[tabular.FieldStreet]
+		delete(lines, tabular.FieldHouseNumber)
 	}
 	for _, f := range addressFields {
 		for line := range strings.Lines(lines[f]) {
@@ -122,10 +136,16 @@ func (h header) patient(cells []string, order tabular.DateOrder) (*patient, erro
 			}
 		}
 	}
-	if len(home.Line) > 0 || home.PostalCode != "" {
-		p.Address = []address{home}
+	for i := len(home.Line) - 1; i >= 0 && home.PostalCode == ""; i-- {
+		home.Line[i], home.PostalCode = tabular.CutPostcode(home.Line[i])
+		if home.Line[i] == "" {
+			home.Line = slices.Delete(home.Line, i, i+1)
+		}
 	}
-	return &p, nil
+	if len(home.Line) == 0 && home.PostalCode == "" {
+		return nil
+	}
+	return []address{home}
 }
 
 // encode returns the patient as one line of JSON.
@@ -143,49 +163,60 @@ func (p *patient) encode() ([]byte, error) {
 func (p *patient) set(f field, text string, order tabular.DateOrder, lines map[field]string) (err error) {
 	n, oneLine := &p.Name[0], strings.Join(strings.Fields(text), " ")
 	switch f {
-	case fieldNumber:
+	case tabular.FieldNumber:
 		number, err := tabular.NHSNumber(text)
 		p.ID, p.Identifier = string(number), []identifier{{nhsNumberSystem, string(number)}}
 		return err
-	case fieldTitle:
+	case tabular.FieldTitle:
 		n.Prefix = []string{oneLine}
-	case fieldSuffix:
+	case tabular.FieldSuffix:
 		n.Suffix = []string{oneLine}
-	case fieldFamily:
+	case tabular.FieldFamily:
 		n.Family = oneLine
-	case fieldGiven:
+	case tabular.FieldGiven:
 		n.Given = append(strings.Fields(text), n.Given...)
-	case fieldMiddle:
+	case tabular.FieldMiddle:
 		n.Given = append(n.Given, strings.Fields(text)...)
-	case fieldGender:
+	case tabular.FieldGender:
 		p.Gender, err = readSex(text)
-	case fieldBirth:
+	case tabular.FieldBirth:
 		p.BirthDate, err = tabular.Date(text, order)
-	case fieldDeath:
+	case tabular.FieldDeath:
 		p.DeceasedDate, err = tabular.Date(text, order)
-	case fieldDead:
+	case tabular.FieldDead:
 		p.Deceased = new(bool)
-		*p.Deceased, err = readYes(text)
-	case fieldPractice:
+		*p.Deceased, err = readDead(text)
+	case tabular.FieldPractice:
 		text, err = readPractice(text)
 		p.Practice = []practice{{"Organization", identifier{odsSystem, text}}}
-	case fieldSecurity:
+	case tabular.FieldSecurity:
 		text, err = readSecurity(text)
-		p.Meta = &meta{[]security{{securitySystem, text}}}
-	case fieldPostcode:
+		p.restrict(text)
+	case tabular.FieldPostcode:
 		lines[f] = tabular.Postcode(text)
-	case fieldPhone:
+	case tabular.FieldPhone:
 		err = p.addPhone(text, "home")
-	case fieldMobile:
+	case tabular.FieldMobile:
 		err = p.addPhone(text, "mobile")
-	case fieldWork:
+	case tabular.FieldWork:
 		err = p.addPhone(text, "work")
-	case fieldEmail:
+	case tabular.FieldEmail:
 		p.Telecom = append(p.Telecom, telecom{"email", tabular.Code(text), "home"})
 	default:
 		lines[f] = text
 	}
 	return err
+}
+
+// restrict sets the confidentiality to a result of readSecurity, unless another column has set a stricter one.
+func (p *patient) restrict(code string) {
+	const ascending = "URV"
+	if code == "" {
+		return
+	}
+	if p.Meta == nil || strings.Index(ascending, code) > strings.Index(ascending, p.Meta.Security[0].Code) {
+		p.Meta = &meta{[]security{{securitySystem, code}}}
+	}
 }
 
 func (p *patient) addPhone(text, use string) error {

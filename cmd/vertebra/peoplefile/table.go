@@ -34,6 +34,8 @@ type table struct {
 	options Options
 	dates   dateNumbers
 	seen    firstRows
+	// harmless has values that suggest no status.
+	harmless map[string]bool
 }
 
 // openTable determines the separator, the header and the format of dates from the first rows.
@@ -42,7 +44,8 @@ func (f *File) openTable(o Options) error {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	if whole := bytes.LastIndexAny(sample, "\r\n"); err == nil && whole > 0 {
+	hasMore := err == nil
+	if whole := bytes.LastIndexAny(sample, "\r\n"); hasMore && whole > 0 {
 		sample = sample[:whole]
 	}
 	encoded := encodingCounts{line: 1}
@@ -59,7 +62,7 @@ func (f *File) openTable(o Options) error {
 	t.renamed = map[string]string{}
 	for _, column := range o.Columns {
 		at := strings.LastIndexByte(column, '=')
-		if at < 1 || column[at+1:] != "" && fieldOf(column[at+1:]) == "" {
+		if at < 1 || column[at+1:] != "" && tabular.FieldOf(column[at+1:]) == "" {
 			return fmt.Errorf("--column: %q is not COLUMN=FIELD, such as 'Pat ID=NHS number'", column)
 		}
 		t.renamed[tabular.Heading(column[:at])] = column[at+1:]
@@ -72,17 +75,56 @@ func (f *File) openTable(o Options) error {
 			return err
 		}
 	}
-	if err := t.dates.observeAll(t.header, tabular.NewReader(bytes.NewReader(sample))); err != nil {
+	t.harmless = map[string]bool{}
+	if err := t.survey(bytes.NewReader(sample)); err != nil {
 		return err
+	}
+	if hasMore && !o.Rereadable {
+		if err := t.header.checkStatusNames(); err != nil {
+			return err
+		}
 	}
 	f.table, f.Format = t, t.String()
 	f.Columns, f.Split = nil, t.split
-	for i, name := range t.header.cells {
-		if strings.TrimSpace(name) != "" {
-			f.Columns = append(f.Columns, Column{strings.TrimSpace(name), string(t.header.fields[i])})
+	for i, name := range t.header.names {
+		if name != "" {
+			f.Columns = append(f.Columns, Column{name, string(t.header.fields[i])})
 		}
 	}
 	return nil
+}
+
+// Survey reads a table a second time, from its beginning, to find six-digit dates and unused statuses beyond the part
+// that Open has seen. Call it before reading any rows. It does nothing for other kinds of file.
+func (f *File) Survey(r io.Reader) error {
+	if f.table == nil {
+		return nil
+	}
+	again, err := Open(r, f.table.options)
+	if err != nil {
+		return err
+	}
+	return f.table.survey(again.Text)
+}
+
+// survey records the six-digit dates of all rows, and checks their unused columns.
+func (t *table) survey(text io.Reader) error {
+	for rows := tabular.NewReader(text); ; {
+		row, err := rows.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if row.Line <= t.header.line {
+			continue
+		}
+		t.dates.observe(t.header, row)
+		if err := t.checkStatuses(row); err != nil {
+			return err
+		}
+	}
 }
 
 // String describes the detected format.
@@ -110,7 +152,7 @@ func (t *table) findHeader(rows *tabular.Reader) error {
 			t.header = h
 			// Reject missing and duplicate columns. A row replaces the whole record, so a table without surnames would
 			// erase every patient's surname.
-			for _, needed := range []field{fieldNumber, fieldFamily, fieldBirth} {
+			for _, needed := range []field{tabular.FieldNumber, tabular.FieldFamily, tabular.FieldBirth} {
 				if !slices.Contains(h.fields, needed) {
 					return &KindError{fmt.Sprintf("a table without a column for the %s", needed),
 						fmt.Sprintf("rename the column, or use --column 'COLUMN=%s'; the header is line %d", needed, h.line)}
@@ -118,9 +160,9 @@ func (t *table) findHeader(rows *tabular.Reader) error {
 			}
 			for i, f := range h.fields {
 				first := slices.Index(h.fields, f)
-				if f != "" && first < i && f != fieldPhone && f != fieldMobile && f != fieldEmail {
-					return &KindError{fmt.Sprintf("a table with two columns for the %s, %q and %q", f, h.cells[first], h.cells[i]),
-						fmt.Sprintf("leave one out with --column '%s='", h.cells[i])}
+				if f != "" && first < i && !mayRepeat(f) {
+					return &KindError{fmt.Sprintf("a table with two columns for the %s, %q and %q", f, h.names[first], h.names[i]),
+						"leave one out with " + columnFlag(h.names[i], "")}
 				}
 			}
 			return nil
@@ -185,6 +227,9 @@ func (t *table) next() (load.Record, error) {
 		}
 		if !isPatient {
 			continue
+		}
+		if err := t.checkStatuses(row); err != nil {
+			return load.Record{}, err
 		}
 		t.file.counts.taken++
 		record := load.Record{Line: row.Line, End: row.End}
@@ -252,10 +297,10 @@ func (h header) cell(cells []string, f field) string {
 
 // hasNumber reports whether a row has an NHS number, even one that a spreadsheet has rounded.
 func (h header) hasNumber(r tabular.Row) bool {
-	_, err := tabular.NHSNumber(h.cell(r.Cells, fieldNumber))
+	_, err := tabular.NHSNumber(h.cell(r.Cells, tabular.FieldNumber))
 	return err == nil || errors.Is(err, tabular.ErrRounded)
 }
 
 func (h header) hasNameOrBirth(r tabular.Row) bool {
-	return tabular.Trim(h.cell(r.Cells, fieldFamily)) != "" || tabular.Trim(h.cell(r.Cells, fieldBirth)) != ""
+	return tabular.Trim(h.cell(r.Cells, tabular.FieldFamily)) != "" || tabular.Trim(h.cell(r.Cells, tabular.FieldBirth)) != ""
 }

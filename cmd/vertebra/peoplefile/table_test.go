@@ -156,19 +156,3 @@ func TestTablesThatAreRefused(t *testing.T) {
 		t.Errorf("windows-1252: %s, %v", texts, err)
 	}
 }
-
-// No column name maps to two fields.
-func TestNamesAreOfOneField(t *testing.T) {
-	of := map[string]field{}
-	for f, list := range names {
-		for _, name := range strings.Fields(list) {
-			if of[name] != "" || tabular.Heading(name) != name {
-				t.Errorf("%q is %q and %q", name, of[name], f)
-			}
-			of[name] = f
-			if got := fieldOf(name); got != f {
-				t.Errorf("%q is %q, want %q", name, got, f)
-			}
-		}
-	}
-}
