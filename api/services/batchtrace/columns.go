@@ -1,8 +1,10 @@
 package batchtrace
 
 import (
+	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"vertebra/api/framework/tabular"
 	"vertebra/index"
@@ -35,31 +37,94 @@ func currentLayout() layout {
 	return layout{0, 1, 2, 3, 4, 5, 6, inPostcode, 7, 8, 9, 10, 11, 12, 13, 15, inRegistrationDate, 16, 17, 18, 19, 20, 21, 22}
 }
 
-// parseLayout reads the line of column names of the current form. If the known names are in their standard places, the
-// other names do not matter. In any other order every name must be known, because reading a column as the wrong field
-// could match the wrong person. It returns nil if the line is no such header.
-func parseLayout(header []string) layout {
-	standard, names := currentLayout(), fieldNames()
-	for len(header) > 0 && strings.TrimSpace(header[len(header)-1]) == "" {
-		header = header[:len(header)-1]
-	}
-	var named layout
-	reordered := false
-	for i, name := range header {
-		field := slices.Index(names, strings.ReplaceAll(index.Fold(name), " ", ""))
-		if field >= 0 && slices.Contains(named, field) {
-			return nil
+// The entries of a layout for columns that are not read. An unknown column may be a field under another name.
+const ignored, unknown = -1, -2
+
+// matchedFields lists the fields by which a patient is found.
+var matchedFields = []int{inNumber, inFamily, inGiven, inOtherGiven, inGender, inBirth, inPostcode}
+
+// dateFields lists the fields that must be dates.
+var dateFields = []int{inBirth, inDeath, inAddressDate, inAsAt, inRegistrationDate}
+
+var remarkWords = regexp.MustCompile(`\b(remark|note|comment|description|memo|reason|free text)s?\b`)
+
+// fieldOf returns the field that a column holds, by its national name or any that patient tables use.
+func fieldOf(name string) int {
+	heading, shared := tabular.Heading(index.Fold(name)), tabular.FieldOf(name)
+	for field, national := range fieldNames() {
+		isSynonym := shared != "" && tabular.FieldOf(national) == shared
+		if heading == national || isSynonym {
+			return field
 		}
-		reordered = reordered || field >= 0 && (i >= len(standard) || field != standard[i])
+	}
+	if shared != "" || remarkWords.MatchString(tabular.Words(name)) {
+		return ignored
+	}
+	return unknown
+}
+
+// parseLayout reads the line of column names of the current form. It returns nil if the line is no such header.
+//
+// If the known names are in their standard places, the other columns are read by their position. In any other order,
+// an unknown name must not be able to stand for a matched field, because a trace without it could find the wrong person.
+func parseLayout(header []string) layout {
+	standard := currentLayout()
+	var named layout
+	reordered, hasUnknown := false, false
+	for i, name := range header {
+		field := fieldOf(name)
+		if field >= 0 && slices.Contains(named, field) {
+			if field == inReference || slices.Contains(matchedFields, field) {
+				return nil
+			}
+			field = ignored
+		}
+		if field >= 0 && slices.Index(standard, field) != i {
+			reordered = true
+		}
+		if field == unknown && !tabular.IsBlank(header[i:]) {
+			hasUnknown = true
+		}
 		named = append(named, field)
 	}
+	isIncomplete := slices.ContainsFunc(matchedFields, func(field int) bool { return !slices.Contains(named, field) })
 	switch {
-	case !slices.Contains(named, inReference), reordered && slices.Contains(named, -1):
+	case !slices.Contains(named, inReference), reordered && hasUnknown && isIncomplete:
 		return nil
 	case reordered:
 		return named
 	}
-	return standard
+	for i, field := range standard {
+		if i == len(named) {
+			named = append(named, unknown)
+		}
+		// The other dates are only validated, so reading an unknown column as one could only fail the row.
+		isUnusedDate := field != inBirth && slices.Contains(dateFields, field)
+		if named[i] == unknown && !isUnusedDate {
+			named[i] = field
+		}
+	}
+	return named
+}
+
+// withoutFalsePostcode ignores a column that is the postcode only by its position, if the first rows have values in it
+// but no postcode.
+func (l layout) withoutFalsePostcode(header []string, sample []tabular.Row) layout {
+	column := slices.Index(l, inPostcode)
+	if column < 0 || column >= len(header) || fieldOf(header[column]) == inPostcode {
+		return l
+	}
+	checked := slices.Clone(l)
+	for _, row := range sample {
+		text := tabular.Postcode(request{row.Cells, l}.field(inPostcode))
+		if _, postcode := tabular.CutPostcode(text); postcode != "" {
+			return l
+		}
+		if text != "" && !tabular.IsPlaceholder(text) {
+			checked[column] = ignored
+		}
+	}
+	return checked
 }
 
 // isContradictedBy reports whether a row is a second header with another layout, as in two files that were joined. The
@@ -100,4 +165,15 @@ func (r request) hasExtraColumns() bool {
 		return len(r.row) > originalColumns
 	}
 	return len(r.row) > len(r.layout)
+}
+
+// hasLongField reports whether a column that is read exceeds its limit.
+func (r request) hasLongField() bool {
+	for i, cell := range r.row {
+		isUnread := i < len(r.layout) && r.layout[i] < 0
+		if !isUnread && utf8.RuneCountInString(cell) > maxFieldCharacters {
+			return true
+		}
+	}
+	return false
 }

@@ -87,6 +87,8 @@ func (s *survey) read(in *tabular.Reader, workflow string) (code string, err err
 	if code != fileOK {
 		return code, nil
 	}
+	named := s.Layout
+	s.Layout = named.withoutFalsePostcode(header.Cells, in.Sample())
 	references := make([][16]byte, 0, max(declared, 0))
 	for {
 		row, err := in.Next()
@@ -95,7 +97,7 @@ func (s *survey) read(in *tabular.Reader, workflow string) (code string, err err
 		} else if err != nil {
 			return "", err
 		}
-		if s.Layout.isContradictedBy(row.Cells) {
+		if named.isContradictedBy(row.Cells) {
 			return fileNoCSV, nil
 		}
 		if s.Rows++; s.Rows > maxRows {

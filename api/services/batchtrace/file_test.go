@@ -5,6 +5,7 @@ import (
 	"encoding/csv"
 	"errors"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -40,7 +41,8 @@ func TestFileCodesOfTheCurrentForm(t *testing.T) {
 		{"NHS_NO,UNIQUE REFERENCE\nx,a\nx,b", "00", 2},
 		{"", "01", 0},
 		{"a,9000000009\nb,9000000017", "01", 0}, // without the names, the first row would be lost
-		{"UNIQUE REFERENCE,GENDER,Surname\na", "01", 0},
+		{"UNIQUE REFERENCE,GENDER,Surname\na", "00", 1},
+		{"UNIQUE REFERENCE,GENDER,Cyfenw\na", "01", 0},
 		{"UNIQUE REFERENCE,NHS_NO,NHS_NO\na", "01", 0},
 		{"UNIQUE REFERENCE,FAMILY_NAME,GIVEN_NAME\na\nUNIQUE REFERENCE,GIVEN_NAME,FAMILY_NAME\nb", "01", 0},
 		{head + "1\na", "03", 0},
@@ -50,6 +52,27 @@ func TestFileCodesOfTheCurrentForm(t *testing.T) {
 		s, err := surveyFile(strings.NewReader(c.file), currentWorkflow, received)
 		if err != nil || s.Code != c.code || s.Rows != c.rows || s.Reference != "MPTREQ_20261104093001" {
 			t.Errorf("%.100q: %+v, %v; want %s", c.file, s, err, c.code)
+		}
+	}
+}
+
+func TestFurtherColumnsDoNotChangeATrace(t *testing.T) {
+	const names = "UNIQUE REFERENCE,NHS_NO,FAMILY_NAME,GIVEN_NAME,OTHER_GIVEN_NAME,GENDER,DATE_OF_BIRTH"
+	const row = "a,,Hart,Ida,,2,19750423"
+	for _, c := range []struct{ header, row, postcode string }{
+		{names + ",POSTCODE,Remarks", row + ",LS1 4AP," + strings.Repeat("long ", 30), "LS1 4AP"},
+		{names + ",POSTCODE,Ward", row + ",LS1 4AP,Oak", "LS1 4AP"},
+		{names + ",Ward", row + ",Oak", ""},
+		{names + ",PC", row + ",ls14ap", "LS1 4AP"},
+		{"Ward," + names + ",POSTCODE", "Oak," + row + ",", ""},
+		{columnNames + ",Ward", row + strings.Repeat(",", 18) + "Oak", ""},
+		{"Unique reference,Notes,Forename,Patient Surname,Sex,DOB", "a,seen,Ida,Hart,2,19750423", ""},
+	} {
+		s, err := surveyFile(strings.NewReader(c.header+"\n"+c.row), currentWorkflow, received)
+		got, fault := request{strings.Split(c.row, ","), s.Layout}.parse()
+		want, _ := request{strings.Split(row+","+c.postcode, ","), currentLayout()}.parse()
+		if s.Code != fileOK || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: file code %s, row code %s, %+v, %v", c.header, s.Code, fault, got, err)
 		}
 	}
 }

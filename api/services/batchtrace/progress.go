@@ -48,7 +48,7 @@ func (s *server) save(ctx context.Context, c *checkpoint, results txn.Func) erro
 	return c.Save(ctx, s.env.Store, results, record.Due(s.env.Now().Add(checkpointTTL)))
 }
 
-// expire deletes a checkpoint and its parts.
+// expire deletes a checkpoint and its parts. It also serves the checkpoints of opt-out checks, which have no parts.
 func expire(tx *txn.Tx, key record.Key, _ time.Time) error {
 	p, _, err := traces.Get(tx, key)
 	if err != nil {

@@ -60,7 +60,7 @@ func (r request) parse() (d matching.Details, fault string) {
 	field := func(i int) string { return tabular.Trim(r.field(i)) }
 	code := func(i int) string { return tabular.Code(r.field(i)) }
 	number, invalid := tabular.NHSNumber(r.field(inNumber))
-	badDate := slices.ContainsFunc([]int{inBirth, inDeath, inAddressDate, inAsAt, inRegistrationDate}, func(i int) bool {
+	badDate := slices.ContainsFunc(dateFields, func(i int) bool {
 		return field(i) != "" && !isTime(code(i), "20060102")
 	})
 	switch {
@@ -68,7 +68,7 @@ func (r request) parse() (d matching.Details, fault string) {
 		return d, rowTooManyColumns
 	case field(inReference) == "":
 		return d, rowNoReference
-	case slices.ContainsFunc(r.row, func(f string) bool { return utf8.RuneCountInString(f) > maxFieldCharacters }):
+	case r.hasLongField():
 		return d, rowLongField
 	case !slices.Contains([]string{"", "0", "1", "2", "9"}, code(inGender)):
 		return d, rowBadGender

@@ -2,7 +2,6 @@ package preferences_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"testing/iotest"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -18,7 +16,6 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
-	"vertebra/api/framework/tabular"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/preferences"
 	"vertebra/storage/record"
@@ -336,73 +333,6 @@ func TestAllow(t *testing.T) {
 	}
 }
 
-// The reply keeps the order of the rows and omits the opt-outs. One invalid row fails the whole file.
-func TestFilterOptedOut(t *testing.T) {
-	var all []fhir.Number
-	for i := 0; len(all) < 1700; i++ {
-		if n, ok := fhir.NumberFor(fmt.Sprint(999_000_000 + i)); ok {
-			all = append(all, n)
-		}
-	}
-	ask := func(largest *int) func(context.Context, []fhir.Number) ([]bool, error) {
-		return func(_ context.Context, numbers []fhir.Number) ([]bool, error) {
-			*largest = max(*largest, len(numbers))
-			gone := make([]bool, len(numbers))
-			for i, n := range numbers {
-				gone[i] = n[8]%3 == 0
-			}
-			return gone, nil
-		}
-	}
-	for _, count := range []int{0, 1, 2, 511, 512, 513, 1024, 1700} {
-		var in, want strings.Builder
-		for _, n := range all[:count] {
-			fmt.Fprintf(&in, "%s,\n", n)
-			if n[8]%3 != 0 {
-				fmt.Fprintf(&want, "%s,\n", n)
-			}
-		}
-		for name, reader := range map[string]io.Reader{"whole": strings.NewReader(in.String()), "bytes": iotest.OneByteReader(strings.NewReader(in.String()))} {
-			var out bytes.Buffer
-			largest := 0
-			if err := preferences.FilterOptedOut(t.Context(), reader, &out, ask(&largest)); err != nil || out.String() != want.String() || largest > 512 {
-				t.Errorf("%d rows, %s: %v, %d of %d bytes, %d at a time", count, name, err, out.Len(), want.Len(), largest)
-			}
-		}
-	}
-	var out bytes.Buffer
-	largest := 0
-	if err := preferences.FilterOptedOut(t.Context(), strings.NewReader(bob+",\n"+ann+","), &out, ask(&largest)); err != nil || out.String() != ann+"," {
-		t.Errorf("without the last line feed: %q %v", out.String(), err)
-	}
-	spaced, wide := ann[:3]+" "+ann[3:6]+" "+ann[6:], "\xff\xfe"+strings.Join(strings.Split(ann+",\r\n", ""), "\x00")+"\x00"
-	for _, file := range []string{
-		ann + "\n", ann + ",\r\n", ann + ",\r", "\ufeff" + ann + ",\n", "\n" + ann + ",\n\n,\n ", " " + ann + " ,,\n", ann + ";\n", ann + "\t\n",
-		`"` + ann + `",""` + "\n", `"` + ann + `,"` + "\n", spaced + ",\n", wide, ann + ",\n" + bob,
-	} {
-		out.Reset()
-		if err := preferences.FilterOptedOut(t.Context(), strings.NewReader(file), &out, ask(&largest)); err != nil || out.String() != ann+",\n" {
-			t.Errorf("%q: %q, %v", file, out.String(), err)
-		}
-	}
-	for rows, want := range map[int]error{500_000: nil, 500_001: tabular.ErrTooLarge} {
-		if err := preferences.FilterOptedOut(t.Context(), strings.NewReader(strings.Repeat(ann+",\r\n", rows)), io.Discard, ask(&largest)); err != want {
-			t.Errorf("%d rows: %v", rows, err)
-		}
-	}
-	for _, file := range []string{"9990000010,\n", ann + ",x\n", ann + "," + bob, ann[:5] + "," + ann[5:], ann + ",\n9990000010,\n", "999000001,\n", `"` + ann} {
-		if err := preferences.FilterOptedOut(t.Context(), strings.NewReader(file), io.Discard, ask(&largest)); !errors.Is(err, preferences.ErrInvalidRows) {
-			t.Errorf("%q: %v", file, err)
-		}
-	}
-	for _, broken := range []error{errors.New("broken"), io.ErrUnexpectedEOF} {
-		file := io.MultiReader(strings.NewReader(ann+",\n"), iotest.ErrReader(broken))
-		if err := preferences.FilterOptedOut(t.Context(), file, io.Discard, ask(&largest)); !errors.Is(err, broken) {
-			t.Errorf("%v, want %v", err, broken)
-		}
-	}
-}
-
 // FuzzConsent checks that any body is either rejected with an issue, or can be stored and found.
 func FuzzConsent(f *testing.F) {
 	f.Add(consent(f, ann))
@@ -417,42 +347,6 @@ func FuzzConsent(f *testing.F) {
 		}
 		if err != nil || !json.Valid(a.Body) || gjson.GetBytes(a.Body, "status").String() != gjson.GetBytes(body, "status").String() {
 			t.Fatal(string(a.Body), err)
-		}
-	})
-}
-
-// FuzzUphold checks that the reply has only numbers from the file, in their order.
-func FuzzUphold(f *testing.F) {
-	f.Add([]byte(ann+",\n"+bob+",\n"), byte(3))
-	f.Add([]byte(ann+",\r\n"), byte(0))
-	f.Fuzz(func(t *testing.T, file []byte, odd byte) {
-		var out bytes.Buffer
-		err := preferences.FilterOptedOut(t.Context(), bytes.NewReader(file), &out, func(_ context.Context, numbers []fhir.Number) ([]bool, error) {
-			gone := make([]bool, len(numbers))
-			for i := range gone {
-				gone[i] = odd>>(i%8)&1 == 1
-			}
-			return gone, nil
-		})
-		if err != nil {
-			if !errors.Is(err, preferences.ErrInvalidRows) {
-				t.Fatal(err)
-			}
-			return
-		}
-		var rest []byte
-		for rows := tabular.NewMailboxReader(bytes.NewReader(file), 1<<20); err == nil; {
-			var row tabular.Row
-			row, err = rows.Next()
-			number, _ := tabular.NHSNumber(strings.Trim(strings.Join(row.Cells, ","), ",; \t"))
-			rest = append(rest, number+","...)
-		}
-		for row := range bytes.Lines(out.Bytes()) {
-			_, behind, ok := bytes.Cut(rest, bytes.TrimSpace(row))
-			if !ok {
-				t.Fatalf("%q is not a row of what is left of the file", row)
-			}
-			rest = behind
 		}
 	})
 }

@@ -31,8 +31,7 @@ func New(env *service.Env) service.Module {
 				vertebrav1.RegisterPreferencesServer, vertebrav1.RegisterPreferencesHandlerServer),
 		},
 		Access: service.Access{Policy: policy, Allow: Allow},
-		Errors: service.ErrorFormat{Codes: errorCodes,
-			Mappings: []service.ErrorMapping{service.Fault("preferences.ErrInvalidRows", ErrInvalidRows)}},
+		Errors: service.ErrorFormat{Codes: errorCodes},
 		Hooks: service.Hooks{
 			Inbox: service.Inbox{Mailbox: UpholdMailbox, Receive: s.checkOptOuts},
 			Steps: []service.StepHandler{updateStep.Handler(shareUpdate)},
