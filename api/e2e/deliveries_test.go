@@ -460,3 +460,30 @@ func TestPausedWebhooks(t *testing.T) {
 		}
 	})
 }
+
+// A receiver that refuses everything keeps its queue. Signals that alone are refused make way for the others, also for
+// those of the same patient.
+func TestRefusedSignalsMakeWay(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		w := newDeliveryRig(t, 1)
+		wantDead := func(ids ...int) {
+			t.Helper()
+			w.passSteps(18, 5*time.Minute)
+			if got := w.deadSignals(hookTarget); !slices.Equal(got, ids) {
+				t.Errorf("dead letters %v, want %v", got, ids)
+			}
+		}
+		w.locked(func() { w.outage = 400 })
+		for id, patient := range []int{1, 2, 1, 3, 2, 4} {
+			w.publishSignal(nth(patient), id < 2)
+		}
+		wantDead()
+		w.locked(func() { w.outage = 0 })
+		w.expect(w.admin("POST", "events/resume"), 200)
+		wantDead(0, 1)
+		w.publishSignal(nth(1), true)
+		w.publishSignal(nth(1), false)
+		wantDead(0, 1, 6)
+		w.checkEnds([]string{hookTarget})
+	})
+}

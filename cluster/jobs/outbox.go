@@ -89,6 +89,8 @@ type Delivery struct {
 	Event EventID `json:"event"`
 	// Body is the payload for Deliver, at most 64 KiB.
 	Body []byte `json:"body"`
+	// If set, Decoded is Body as Match had it in memory. It is lost when the delivery is queued.
+	Decoded any `json:"-"`
 	// ExpandedSize is the size to which Deliver expands Body, if that is larger.
 	ExpandedSize int `json:"unpacked,omitempty"`
 	// NeedsCheck requests a call to Withheld, because permission depends on records in other shards that Match cannot

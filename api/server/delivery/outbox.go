@@ -322,7 +322,14 @@ func (o *Outbox) deliveries(notices []events.Notice) ([]cluster.Delivery, error)
 // newDelivery encodes a notification. The caller must set the target.
 func newDelivery(n events.Notice) (cluster.Delivery, error) {
 	body, err := n.Encode()
+	if err != nil {
+		return cluster.Delivery{}, err
+	}
 	d := cluster.Delivery{Kind: kindMessage, Body: body, NeedsCheck: n.NeedsRecheck}
+	if n.Relay == nil {
+		n.Body = body[len(body)-len(n.Body):] // the original may not outlive its view
+		d.Decoded = n
+	}
 	switch {
 	case n.Relay != nil:
 		d.Kind = kindRelay
@@ -337,7 +344,15 @@ func newDelivery(n events.Notice) (cluster.Delivery, error) {
 	if transferred && n.OrderingGroup != "" {
 		d.ExpandedSize = portionBytes // fill the batch, so that later deliveries see this transfer
 	}
-	return d, err
+	return d, nil
+}
+
+// noticeOf reverses newDelivery.
+func noticeOf(d cluster.Delivery) (events.Notice, error) {
+	if n, ok := d.Decoded.(events.Notice); ok {
+		return n, nil
+	}
+	return events.DecodeNotice(d.Body)
 }
 
 // needsRedaction reports whether a notification is a dead letter whose content follows the patient's restriction. Only a
@@ -357,7 +372,7 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 	var drafts []service.Message
 	var refused []events.Abandoned
 	for _, d := range given {
-		n, err := events.DecodeNotice(d.Body)
+		n, err := noticeOf(d)
 		if err != nil {
 			return record.Mutation{}, fmt.Errorf("%w: %w", cluster.ErrUndeliverable, err)
 		}

@@ -136,7 +136,7 @@ func (c WithheldCounter) count(why reason) {
 // withholds implements cluster.Outbox.Withheld. An abandoned delivery becomes a dead letter unless its patient is erased,
 // and is checked in full if an operator resends it.
 func (o *Outbox) withholds(d cluster.Delivery, get getFunc) (bool, error) {
-	n, err := events.DecodeNotice(d.Body)
+	n, err := noticeOf(d)
 	if err != nil {
 		return false, nil // Deliver reports the error
 	}
