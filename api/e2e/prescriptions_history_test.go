@@ -68,6 +68,7 @@ func (m *prescriptionModel) step() {
 	add(m.order, 0, m.written.IsZero(), 60)
 	add(m.cancel, 1, notified && !marked, 3)
 	add(m.release, 3, issue.release == "", 8)
+	add(m.release, 0, m.task().Get("businessStatus.coding.0.code").Str == "0000", 15)
 	add(m.moveClock, 3, !held, 3)
 	add(m.retry, 0, m.retries != nil, 2)
 	add(m.nominate, 2, false, 0)
@@ -79,7 +80,8 @@ func (m *prescriptionModel) step() {
 	add(func() { m.withdraw(place) }, 0, notified && marked, 8)
 	add(func() { m.giveBack(place) }, 1, held, 3)
 	add(func() { m.giveBack(place) }, 0, held && marked, 12)
-	add(func() { m.claim(place) }, 0, notified, 1)
+	add(func() { m.claim(place) }, 0, notified, 2)
+	add(func() { m.claim(place) }, 0, issue.claim != "", 3)
 	choices[m.rng.IntN(len(choices))]()
 }
 

@@ -231,8 +231,8 @@ func (m *prescriptionModel) checkSubstitutes(k int) {
 	}
 }
 
-// checkRecord compares $everything with the model, and returns the status of each item.
-func (m *prescriptionModel) checkRecord(open [2]bool) (statuses [2]string) {
+// checkRecord compares $everything with the model, and returns the status of each item and the reason for it.
+func (m *prescriptionModel) checkRecord(open [2]bool) (statuses, reasons [2]string) {
 	const supplyForm = "%s: %d on %s at %d"
 	var got, want []string
 	record := m.get(recordPath + prescribed + "/$everything?_type=MedicationRequest,MedicationDispense")
@@ -241,7 +241,8 @@ func (m *prescriptionModel) checkRecord(open [2]bool) (statuses [2]string) {
 		if at := resource.Get("whenHandedOver"); at.Exists() {
 			got = append(got, fmt.Sprintf(supplyForm, code, resource.Get("quantity.value").Int(), at.Str[:10], at.Time().Unix()))
 		} else {
-			statuses[slices.Index(modelMedicines[:], code)] = resource.Get("status").Str
+			k := slices.Index(modelMedicines[:], code)
+			statuses[k], reasons[k] = resource.Get("status").Str, resource.Get("statusReason.coding.0.code").Str
 		}
 	}
 	for k, item := range m.items {
@@ -256,7 +257,7 @@ func (m *prescriptionModel) checkRecord(open [2]bool) (statuses [2]string) {
 		expected := statuses[k] != "" && (statuses[k] != "cancelled" || item.disputed)
 		switch {
 		case item.cancelled:
-			expected = statuses[k] == "cancelled"
+			expected = statuses[k] == "cancelled" && reasons[k] == item.reason
 		case open[k] && !item.marked:
 			expected = statuses[k] == "active"
 		case !m.everReleased && !item.disputed && m.hasExpired(0):
@@ -267,7 +268,7 @@ func (m *prescriptionModel) checkRecord(open [2]bool) (statuses [2]string) {
 	slices.Sort(got)
 	slices.Sort(want)
 	m.require(slices.Equal(got, want), "the whole record has the supplies %q, want %q", got, want)
-	return statuses
+	return statuses, reasons
 }
 
 // summary returns how often $summary lists each item.
@@ -287,13 +288,14 @@ func (m *prescriptionModel) check() [2]int {
 	var want [2]int
 	if !m.written.IsZero() {
 		yearAgo := m.addMonths(m.now(), -12)
-		for k, status := range m.checkRecord(m.checkTracker()) {
+		statuses, reasons := m.checkRecord(m.checkTracker())
+		for k, status := range statuses {
 			ordered := !m.written.Before(yearAgo) && status != "stopped"
 			supplied := !lastSupply(k, m.issues...).Before(yearAgo)
 			if status != "cancelled" && (ordered || supplied) {
 				want[k] = 1
 			}
-			if status == "cancelled" && supplied && m.items[k].marked && m.items[k].reason >= "0008" {
+			if status == "cancelled" && supplied && reasons[k] >= "0008" {
 				want[k] = 1
 				m.outcomes["listed after a change of practice"]++
 			}
