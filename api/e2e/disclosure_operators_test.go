@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/backend"
@@ -99,8 +100,33 @@ func operatorRequests(w *disclosureRig) map[string]string {
 
 const spareSubscription = "00000000-0000-4000-8000-000000000001"
 
-// prepareSubscription stores a subscription that the operator can end.
+// walkingCluster lets event delivery list the subscriptions of the patient and of the control group.
+type walkingCluster struct{ deadLetterCluster }
+
+func (c walkingCluster) Snapshots() service.Snapshots { return c }
+
+func (walkingCluster) Moment(context.Context) (record.Moment, error) { return record.Moment{}, nil }
+
+func (c walkingCluster) ViewSnapshot(
+	ctx context.Context, _ record.Moment, subject record.Subject, look func(record.Reader) error,
+) error {
+	return backend.ViewFunc(c, cluster.Freshness{})(ctx, subject, look)
+}
+
+func (c walkingCluster) Walk(
+	ctx context.Context, m record.Moment, from record.Cursor, _ []record.Table, visit func(record.Subject, record.Reader) error,
+) (record.Cursor, error) {
+	subject := events.RegistrySubject
+	if from.Slot == 0 {
+		subject = record.Subject(c.w.number)
+	}
+	err := c.ViewSnapshot(ctx, m, subject, func(r record.Reader) error { return visit(subject, r) })
+	return record.Cursor{Slot: subject.Slot() + 1}, err
+}
+
+// prepareSubscription stores a subscription that the operator can list and end.
 func (w *disclosureRig) prepareSubscription() {
+	w.edge.Deliverer.Cluster = walkingCluster{deadLetterCluster{w.cluster, w}}
 	key := record.Key{Subject: events.RegistrySubject, Table: record.Subscriptions, Rest: spareSubscription}
 	err := backend.Update(w.Context(), w.cluster, key.Subject, func(tx *txn.Tx) error {
 		tx.Put(record.Write{Key: key, Body: []byte(`{"id":"` + spareSubscription + `","service":"mns"}`)})

@@ -30,9 +30,10 @@ const (
 	// StuckTries is the number of consecutive errStuckAlone failures after which a delivery is dead-lettered. It is
 	// high because a shard that has just recovered may be slow.
 	StuckTries = 100
-	// Every dead letter is kept for DeadLetterTime, and after that while it is among its queue's newest MaxDeadLetters.
-	// Without a limit, a subscription to a missing mailbox would accumulate them forever.
+	// DeadLetterTime is how long every dead letter is kept.
 	DeadLetterTime = 30 * 24 * time.Hour
+	// MaxDeadLetters is the number of a queue's newest dead letters that are kept for longer.
+	// Without a limit, a subscription to a missing mailbox would accumulate them forever.
 	MaxDeadLetters = 1000
 )
 

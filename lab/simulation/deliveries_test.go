@@ -143,6 +143,9 @@ func (c *client) empty(id string, take func(message []byte)) {
 	c.expect(http.StatusOK, "a list", listed)
 	for _, message := range gjson.GetBytes(listed.Body, "messages").Array() {
 		a := c.asOwner(id, call.New(http.MethodGet, inbox+"/"+message.Str))
+		if a.Status == http.StatusGone && id == officeMailbox { // only the back office restricts patients
+			continue
+		}
 		if !c.expect(http.StatusOK, "a download", a) {
 			return
 		}

@@ -122,7 +122,6 @@ func NoSuchMessage(id string) *Issue {
 	return (&Issue{Status: 404, Event: eventReceive, Code: "20", Text: "Message does not exist"}).of(id)
 }
 
-// gone returns the error for a message that is incomplete, acknowledged or expired.
 // Gone returns the error for a message that can no longer be downloaded.
 func Gone(id string) *Issue {
 	return (&Issue{Status: 410, Event: eventReceive, Text: "Message no longer available for download"}).of(id)
