@@ -176,7 +176,7 @@ func (w *deliveryRig) resendAll() {
 	w.passSteps(3, time.Minute)
 }
 
-// deadSignals returns the IDs of the signals in a target's dead letters.
+// deadSignals returns the sorted IDs of the signals in a target's dead letters.
 func (w *deliveryRig) deadSignals(target string) (ids []int) {
 	subject := mailboxes.Subject(target)
 	if target == hookTarget {
@@ -193,6 +193,7 @@ func (w *deliveryRig) deadSignals(target string) (ids []int) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	slices.Sort(ids)
 	return ids
 }
 
