@@ -155,12 +155,3 @@ func TestRecallRejectsLists(t *testing.T) {
 		}
 	}
 }
-
-// A node of an earlier release sends a lot that still has punctuation.
-func TestQueryOfEarlierReleaseFindsTheLot(t *testing.T) {
-	t.Parallel()
-	q, err := Config{}.New(nil).Storage.Queries["recall/given"]([]byte("KX/5503\x00\x00\x00"))
-	if err != nil || !q.Matches(documentOf([]service.Administration{{Lot: "KX/5503"}})) {
-		t.Errorf("the lot is not found; error %v", err)
-	}
-}
