@@ -60,6 +60,8 @@ func TestRewriteLeavesNoDeletedBytes(t *testing.T) {
 			t.Fatalf("before the rewrite, the secret is in %q", got)
 		}
 
+		time.Sleep(flushWait + grantEvery) // a compaction that is already waiting starts only at the next grant
+		awaitManyFlushes(s)
 		began := time.Now()
 		must(t, s.Rewrite(t.Context(), 1))
 		if waited := time.Since(began); waited > time.Second { // work takes no simulated time
@@ -74,6 +76,16 @@ func TestRewriteLeavesNoDeletedBytes(t *testing.T) {
 		must(t, err)
 		must(t, closer.Close())
 	})
+}
+
+// awaitManyFlushes makes the schedulers wait after every small flush, instead of a random number of them.
+func awaitManyFlushes(s *Store) {
+	synctest.Wait()
+	for _, each := range s.schedulers {
+		each.mu.Lock()
+		each.flushes, each.wanted = 1, 1000
+		each.mu.Unlock()
+	}
 }
 
 func TestRewriteResumesAfterARestart(t *testing.T) {
@@ -95,6 +107,7 @@ func TestRewriteResumesAfterARestart(t *testing.T) {
 			must(t, err)
 			return uint64(levels[len(levels)-1][0].BackingSSTNum)
 		}
+		awaitManyFlushes(s)
 		ctx, cancel := context.WithCancel(t.Context())
 		stopped := make(chan error)
 		go func() { stopped <- s.rewriteState(ctx, 2, 1) }()

@@ -111,6 +111,8 @@ func TestARestoreSeparatesFromAnOlderErasure(t *testing.T) {
 		w.mustErase(person.number)
 		a := clustertest.OpenArchive(t, location, nil)
 		id := clustertest.RestoreOptionsFor(t, a, archive.Choice{}).Moment.Backup.Cluster
+		w.awaitRegister("erasures.0.swept", "true")
+		w.awaitRegister("erasures.0.missingFrom", "")
 		recorded, err := a.Cluster(id).Erasures(t.Context(), time.Time{})
 		clustertest.NoError(t, err)
 		clustertest.NoError(t, os.RemoveAll(filepath.Join(location, id, "erasures")))
