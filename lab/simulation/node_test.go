@@ -116,6 +116,7 @@ func (m *machine) serve(ctx context.Context, node *cluster.Node, services *api.N
 	web, admin, rpc := e.Server(handler), &http.Server{Handler: e.Operator()}, e.GRPCServer(nil, nil)
 	shipper := &archive.Shipper{
 		Cluster: over, Log: accesses, Keep: 365 * 24 * time.Hour, KeepLocal: 24 * time.Hour, Logger: log,
+		Speedup: archive.Speedup(m.world.plan.Shape.AuditSpeedup),
 	}
 	var work sync.WaitGroup
 	work.Go(func() { _ = web.Serve(m.host.Listen(httpPort)) })

@@ -21,7 +21,7 @@ import (
 const (
 	// indexEvery is how often a home's new blocks are indexed.
 	indexEvery = 10 * time.Minute
-	// indexStartDelay delays the first step, so that all nodes learn that the cluster supports the index.
+	// indexStartDelay delays the first step of an index or a chain.
 	indexStartDelay = 10 * time.Second
 	// usualDelay exceeds the usual age of a block when it is written.
 	usualDelay = time.Minute
@@ -213,7 +213,7 @@ func (s *Shipper) putBlock(tx *txn.Tx, b *addressedBlock, block record.Write) er
 		now := s.Cluster.Now()
 		fresh := audit.NewCompleteIndex(now.Add(-usualDelay))
 		var write record.Write
-		if write, err = fresh.Write(tx.Subject(), 1, now.Add(indexEvery)); err == nil {
+		if write, err = fresh.Write(tx.Subject(), 1, now.Add(s.Speedup.shorten(indexEvery))); err == nil {
 			writes, err = audit.PrepareBlockWrite(block, record.Record{Attributes: write.Attributes})
 			writes = append(writes, write)
 		}

@@ -51,6 +51,8 @@ type Shipper struct {
 	// Keep is the retention of blocks in the shards, and KeepLocal that of shipped segments on the node.
 	Keep, KeepLocal time.Duration
 	Logger          *slog.Logger
+	// If set, Speedup shortens the time until an added home is first indexed.
+	Speedup Speedup
 
 	homes map[homeID]record.Subject
 	// listed is the number of doublings that the control group is known to list. After a failure to extend the list,
