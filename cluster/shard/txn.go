@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"vertebra/cluster/background"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus/pacing"
 	"vertebra/storage"
@@ -71,10 +70,7 @@ func (d *Txn) RetryUntilFinal(ctx context.Context, res TxnResult, err error) (Tx
 			if errors.Is(err, ErrOutcomeUnknown) {
 				cause, wait = readtrace.Election, maxTxnBackoff
 			}
-			backoff := background.Waiting(ctx)
-			paused := d.Shard.Host.pause(ctx, cause, rand.N(wait), nil)
-			backoff.Done()
-			if !paused {
+			if !d.Shard.Host.pause(ctx, cause, rand.N(wait), nil) {
 				return TxnResult{}, d.failure(Retry(ErrContended, time.Second))
 			}
 			wait = pacing.Double(wait, maxTxnBackoff)

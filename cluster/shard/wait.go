@@ -62,7 +62,8 @@ func (w wait) end(err error) {
 		w.replica.noteCentres(w.ctx, readtrace.Election, "")
 		blameLeader(w.ctx, w.trace)
 	}
-	if r := w.replica; w.forLog {
+	if w.forLog {
+		r := w.replica
 		writing, _ := r.DiskWaits(r.Clock.Base.Now())
 		if !r.Host.isStall(writing) {
 			writing = 0
