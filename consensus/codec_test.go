@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 func proposalsOf() *rapid.Generator[[]Proposal] {
@@ -25,7 +27,7 @@ func proposalsOf() *rapid.Generator[[]Proposal] {
 }
 
 func TestEntryRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		proposals := proposalsOf().Draw(t, "proposals")
 		size := entryHeaderSize
 		var want Footprint
@@ -106,7 +108,7 @@ func TestTooManyHashesTouchTheWholeGroup(t *testing.T) {
 }
 
 func TestLogEntryRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		want := raft.Log{
 			Index:      rapid.Uint64().Draw(t, "index"),
 			Term:       rapid.Uint64().Draw(t, "term"),

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // hookedStore is a log store that records each hook call and the end of the log at that time.
@@ -128,7 +130,7 @@ func TestStoreRefusesWhatDoesNotFollow(t *testing.T) {
 
 // The store behaves like a map under any sequence of raft operations, and its cache stays within its limits.
 func TestLogStoreAgainstModel(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		h := newHookedStore(t)
 		model := map[uint64]uint64{} // index to term
 		last := uint64(0)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // show renders members as "(c) a b", learners in brackets.
@@ -104,7 +106,7 @@ func TestUncommittedChangeIsDiscarded(t *testing.T) {
 
 // After any sequence of operations, the latest configuration is the last one in the log, or else the snapshot's.
 func TestLatestConfigurationAgainstModel(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		l := &latestConfiguration{self: "a", clock: systemClock{}}
 		entries := map[uint64]bool{} // index: is it a configuration?
 		var last, committed, snapshot, inSnapshot uint64

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 func TestDocumentKeepsItsValues(t *testing.T) {
@@ -13,7 +15,7 @@ func TestDocumentKeepsItsValues(t *testing.T) {
 		f Field
 		v string
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var d Document
 		var want []pair
 		for range rapid.IntRange(0, 8).Draw(t, "values") {

@@ -6,6 +6,8 @@ import (
 	"unicode/utf8"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 func TestFold(t *testing.T) {
@@ -66,7 +68,7 @@ func TestSpell(t *testing.T) {
 }
 
 func TestSpellTwiceIsSpellOnce(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := rapid.OneOf(nameText(), rapid.StringOf(rapid.SampledFrom([]rune("aΣς’`´ʼ \u00a0\u00ad–-")))).Draw(t, "text")
 		once := NormalisePunctuation(s)
 		if twice := NormalisePunctuation(once); twice != once {
@@ -86,7 +88,7 @@ func nameText() *rapid.Generator[string] {
 }
 
 func TestFoldTwiceIsFoldOnce(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := nameText().Draw(t, "text")
 		once := Fold(s)
 		if twice := Fold(once); twice != once {

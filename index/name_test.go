@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 func TestSoundsLike(t *testing.T) {
@@ -25,7 +27,7 @@ func TestSoundsLike(t *testing.T) {
 }
 
 func TestSoundTakesAnything(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		codes := PhoneticCodes(rapid.String().Draw(t, "name"))
 		if len(codes) > 3 || slices.Contains(codes, "") {
 			t.Fatalf("codes %q", codes)
@@ -89,7 +91,7 @@ func TestEdits(t *testing.T) {
 }
 
 func TestOneMistakeIsOneEdit(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		a := []byte(rapid.StringMatching(`[a-c]{2,20}`).Draw(t, "name"))
 		b, at := slices.Clone(a), rapid.IntRange(0, len(a)-2).Draw(t, "at")
 		switch rapid.IntRange(0, 3).Draw(t, "mistake") {

@@ -5,13 +5,15 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 func TestValueStartsRejectNoMatch(t *testing.T) {
 	field := rapid.SampledFrom([]Field{1, 2, 200})
 	value := rapid.SampledFrom([]string{"", "a", "ab", "abc", "abcd", "abcde", "abd", "é", "b", strings.Repeat("ab", 70)})
 	rejected := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var q Query
 		for range rapid.IntRange(1, 3).Draw(t, "conjunctions") {
 			q.Any = append(q.Any, []Criterion{{

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // Short values over a small alphabet make matches likely.
@@ -149,7 +151,7 @@ func world(t *rapid.T) (map[string]Document, []entry) {
 // For any documents and query, both the planned scans and the engine's terms cover every match.
 func TestPlansAndTermsMissNothing(t *testing.T) {
 	profile, planned := person(), 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		documents, _ := world(t)
 		var postings []postingKey
 		for id, d := range documents {
@@ -222,7 +224,7 @@ func (l lookup) finds(term string) bool {
 // The real engine, including its queue, also misses no match.
 func TestEngineMissesNothing(t *testing.T) {
 	profile := person()
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		documents, updates := world(t)
 		dir, err := os.MkdirTemp("", "property")
 		if err != nil {

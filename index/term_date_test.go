@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // Every value in a range has one of the range's terms, even if it is not a valid date.
@@ -12,7 +14,7 @@ func TestDateTermsCoverTheirRange(t *testing.T) {
 	date := rapid.OneOf(rapid.StringMatching(`19(69|7[0-3])(0[1-9]|1[0-2])(0[1-9]|[12][0-9]|3[01])`), dateValue())
 	low := rapid.OneOf(date, rapid.StringMatching(`19(69|7[0-3])(0[1-9]|1[0-2])?`)) // a lower bound may be a year or month
 	ask := termBuilder{profile: 1, field: birth}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		value, bounds := date.Draw(t, "value"), []string{low.Draw(t, "low"), date.Draw(t, "high")}
 		terms, ok := ask.dates(&Criterion{Op: Range, Values: bounds})
 		if !ok || !inRange(value, bounds) {

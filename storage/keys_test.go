@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"pgregory.net/rapid"
 
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -69,7 +70,7 @@ func awkwardKey(t *rapid.T) record.Key {
 }
 
 func TestKeysReadBack(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		k, index := awkwardKey(t), rapid.Uint64().Draw(t, "index")
 		got, at, err := cutRecord(appendVersion(appendRecord(nil, k), index))
 		if err != nil || got != k || at != index {
@@ -86,7 +87,7 @@ func TestKeysReadBack(t *testing.T) {
 // The key encoding preserves order, and the comparer meets pebble's requirements.
 func TestKeysKeepOrder(t *testing.T) {
 	c := newComparer()
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		a, b := awkward(t, "a"), awkward(t, "b")
 		if got, want := bytes.Compare(appendPart(nil, a), appendPart(nil, b)), bytes.Compare([]byte(a), []byte(b)); got != want {
 			t.Fatalf("%q and %q compare as %d, want %d", a, b, got, want)
@@ -111,7 +112,7 @@ func TestKeysKeepOrder(t *testing.T) {
 
 // A value span contains exactly the values between its bounds.
 func TestValueSpan(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		low, value, high := awkward(t, "low"), awkward(t, "value"), awkward(t, "high")
 		s := valueSpan(1, 7, []byte(low), []byte(high))
 		key := appendPosting(nil, 1, record.Posting{Field: 7, Value: []byte(value)}, awkwardKey(t))

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -332,7 +333,7 @@ func describe(e Entry) string {
 // TestModel applies the same entries to a store and the model, with occasional power losses, and compares all readable
 // data, including through older views.
 func TestModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := world{T: t, model: newModel()}
 		r := openReplica(t, newDisk(rapid.Uint64Range(0, 1).Draw(t, "sealed")))
 		twin := openReplica(t, NewCrashableMemFS())

@@ -5,6 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -14,7 +15,7 @@ func TestSlotRanges(t *testing.T) {
 		a, b := record.Slot(slot.Draw(t, "end")), record.Slot(slot.Draw(t, "end"))
 		return min(a, b), max(a, b)
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		low, high := draw(t)
 		from, to := draw(t)
 		s := slotRange(low, high)

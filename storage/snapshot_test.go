@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -129,7 +130,7 @@ func sharedContents(t failer, r *replica) map[string]string {
 // After an import over any earlier state, the receiver equals the sender at every readable index, and stays equal as
 // more entries are applied.
 func TestSnapshotModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := world{T: t, model: newModel()}
 		from := openReplica(t, NewCrashableMemFS())
 		to := openReplica(t, newDisk(rapid.Uint64Range(0, 1).Draw(t, "sealed")))

@@ -43,8 +43,6 @@ type spine struct {
 	metrics *prometheus.Registry
 	// beforeQuality makes writes omit the records of data quality, as the first release did.
 	beforeQuality atomic.Bool
-	// upgrading simulates a node of the previous release in the cluster.
-	upgrading atomic.Bool
 	// backfilling simulates an unfinished backfill.
 	backfilling atomic.Bool
 
@@ -109,10 +107,6 @@ func (s *spine) intercept(around func(subject record.Subject, decide func(contex
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.around = around
-}
-
-func (s *spine) Supports(version int) bool {
-	return s.Node.Writes(version) && !(s.upgrading.Load() && version > versions.Oldest)
 }
 
 func (s *spine) Backfilled(ctx context.Context, name string) (bool, error) {

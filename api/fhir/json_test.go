@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/api/fhir"
+	"vertebra/lab/property"
 )
 
 func TestParseJSONKeepsOrderAndNumbers(t *testing.T) {
@@ -116,7 +117,7 @@ func jsonValue(depth int) *rapid.Generator[*fhir.Value] {
 }
 
 func TestParseJSONReadsWhatAppendJSONWrites(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		v := jsonValue(4).Draw(t, "value")
 		text := v.JSON()
 		if !json.Valid(text) {

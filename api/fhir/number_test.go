@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/api/fhir"
+	"vertebra/lab/property"
 )
 
 func TestParseNumber(t *testing.T) {
@@ -28,7 +29,7 @@ func TestParseNumber(t *testing.T) {
 
 // One in eleven nine-digit strings has no check digit, all others exactly one.
 func TestNumberForAgreesWithParseNumber(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		nine := fmt.Sprintf("%09d", rapid.IntRange(0, 999_999_999).Draw(t, "nine"))
 		made, ok := fhir.NumberFor(nine)
 		valid := 0

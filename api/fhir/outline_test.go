@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/api/fhir"
+	"vertebra/lab/property"
 )
 
 // classify assigns classes to fields by name, and to list items by their first letter.
@@ -94,7 +95,7 @@ func resource(t *rapid.T) *fhir.Value {
 }
 
 func TestSpliceIsFiltering(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		v := resource(t)
 		shown := fhir.Classes(rapid.Uint32().Draw(t, "shown"))
 		body := v.JSON()
@@ -111,7 +112,7 @@ func TestSpliceIsFiltering(t *testing.T) {
 
 // The callback sees exactly the fields that differ, and resources with different sets of fields are unequal.
 func TestEqualFieldsFunc(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		before, after := resource(t), fhir.NewObject()
 		for _, p := range before.Properties {
 			if !rapid.Bool().Draw(t, "same "+p.Name) {
@@ -170,7 +171,7 @@ func filtered(v *fhir.Value, shown fhir.Classes) *fhir.Value {
 // A corrupt or mismatched outline may produce a wrong view, but not a panic. One that points outside the body is
 // rejected, leaving dst unchanged.
 func TestSpliceSurvivesAnyOutline(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		outline := rapid.SliceOfN(rapid.Byte(), 0, 40).Draw(t, "outline")
 		body := []byte(rapid.StringN(0, 60, 60).Draw(t, "body"))
 		dst, ok := fhir.Splice([]byte("x"), body, outline, ^fhir.Classes(0))

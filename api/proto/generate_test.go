@@ -14,6 +14,7 @@ import (
 
 // TestGeneratedIsCurrent regenerates the code in a temporary directory and compares it with the committed files.
 func TestGeneratedIsCurrent(t *testing.T) {
+	testenv.RequireLong(t)
 	if err := testenv.DependOn("./internal/generate"); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/bench/people"
+	"vertebra/lab/property"
 )
 
 func TestNationalDensityAndNames(t *testing.T) {
@@ -46,7 +47,7 @@ func TestNationalCohortsShareNoBirthDate(t *testing.T) {
 
 func TestNationalRecordsAreCoherent(t *testing.T) {
 	dates := regexp.MustCompile(`\d{4}-\d\d-\d\d`)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		g := people.New(rapid.Uint64().Draw(t, "seed")).WithNationalDensity(true)
 		first, residents := rapid.IntRange(0, people.MaxPeople-20).Draw(t, "first"), map[string]bool{}
 		for i := range 20 {

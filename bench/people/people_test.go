@@ -14,6 +14,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/bench/people"
+	"vertebra/lab/property"
 	"vertebra/lab/testenv"
 )
 
@@ -72,7 +73,7 @@ func TestNumbersAreUnique(t *testing.T) {
 }
 
 func TestNumberIsThePersonsNumber(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		g := people.New(rapid.Uint64().Draw(t, "seed"))
 		i := rapid.IntRange(0, people.MaxPeople-1).Draw(t, "i")
 		p := g.Person(i)

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/cluster/placement"
+	"vertebra/lab/property"
 )
 
 // transmission returns the time that a link needs for a frame, including its header.
@@ -23,7 +24,7 @@ func evenly(gap time.Duration) ProbeResult { return ProbeResult{MeanGap: gap, Me
 
 // A link is narrow exactly if it has less than the needed bandwidth, and no probe occupies it for long.
 func TestFindLimitAgreesWithTheLink(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		rate := rapid.Int64Range(3_000, 2*maxBandwidth).Draw(t, "rate")
 		needed := rapid.Int64Range(minBandwidth, maxBandwidth).Draw(t, "needed")
 		probes := 0

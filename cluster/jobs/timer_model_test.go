@@ -14,6 +14,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
+	"vertebra/lab/property"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -87,7 +88,7 @@ func (m *chimeModel) run() {
 // Under random writes, deletes, clock changes and restarts, exactly the due timers fire, once each.
 func TestTimersMatchModel(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		dir, err := os.MkdirTemp("", "chimes")
 		if err != nil {
 			t.Fatal(err)

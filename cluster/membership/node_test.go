@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 func drawLoad(t *rapid.T) Load {
@@ -22,7 +24,7 @@ func drawLoad(t *rapid.T) Load {
 }
 
 func TestMetadataRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		text := rapid.StringN(0, 40, maxStringBytes)
 		c := nodeMeta{
 			node: Node{
@@ -57,7 +59,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 }
 
 func TestReportsRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		r := report{"n1", rapid.Int64().Draw(t, "started"), rapid.Uint64().Draw(t, "number"), drawLoad(t)}
 		encoded := r.encode()
 		if got, err := decodeReport(encoded); err != nil || got != r {

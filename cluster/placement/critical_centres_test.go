@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // centresNamed returns the data centres that the texts call critical.
@@ -58,7 +60,7 @@ func TestCriticalCentresAreForeseenAndReported(t *testing.T) {
 }
 
 func TestCriticalCentresAgreeWithCanStop(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		layout := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 3, 5).Draw(t, "centres")
 		layout = append([]string{"a", "b"}, layout...)
 		w := newWorld(t, newNodes(layout...), newShards(3), Settings{Voters: rapid.IntRange(3, 5).Draw(t, "voters")})

@@ -5,11 +5,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // The simulation of a drain agrees with real planning: both finish, or both are blocked on the same shards.
 func TestSimulateAgreesWithPlan(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		centres := rapid.SliceOfN(rapid.SampledFrom([]string{"a", "b", "c"}), 3, 6).Draw(t, "centres")
 		w := newWorld(t, newNodes(centres...), newShards(rapid.IntRange(1, 6).Draw(t, "shards")), Settings{})
 		if quiet := Simulate(w.placement, w.nodes, w.settings, w.now); len(quiet.Moves)+len(quiet.Blocked) > 0 {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // roundTrips holds round trips in milliseconds, by the names of two data centres in order.
@@ -228,7 +230,7 @@ func drawWrites(t *rapid.T) map[string]float64 {
 }
 
 func TestNodesOfTheCheapestCentreShareItsLeaders(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := drawWorld(t)
 		w.measure(unequalTrips(), nil)
 		if got := w.leadingCentres(); got != "a" {
@@ -240,7 +242,7 @@ func TestNodesOfTheCheapestCentreShareItsLeaders(t *testing.T) {
 }
 
 func TestEveryLeaderCostsNearlyTheLeast(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w, trips, writes := drawWorld(t), drawTrips(t, 6, 200), drawWrites(t)
 		w.settings.Origins = map[ShardID]map[string]float64{1: drawWrites(t)}
 		w.measure(trips, writes)
@@ -269,7 +271,7 @@ func TestEveryLeaderCostsNearlyTheLeast(t *testing.T) {
 
 // Round trips that differ only by load leave the decision as it is without measurements.
 func TestShortRoundTripsChangeNothing(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := drawWorld(t)
 		w.settings.Origins = map[ShardID]map[string]float64{1: drawWrites(t)}
 		want := Plan(w.placement, w.nodes, w.settings, w.now).Placement.Leaders
@@ -286,7 +288,7 @@ func TestShortRoundTripsChangeNothing(t *testing.T) {
 
 // Noise may tip a voter over a margin once, but leaders do not keep moving.
 func TestNoisyRoundTripsDoNotMoveLeadersBackAndForth(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w, writes := drawWorld(t), drawWrites(t)
 		trips := [2]roundTrips{drawTrips(t, 0, 100), {}}
 		for _, ends := range []string{"ab", "ac", "bc"} {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // evenCentres draws data centres with the same number of nodes each.
@@ -21,7 +23,7 @@ func evenCentres(t *rapid.T) (centres []string) {
 }
 
 func TestInitialIsEvenAndSpread(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		nodes := newNodes(evenCentres(t)...)
 		w := newWorld(t, nodes, newShards(rapid.IntRange(1, 30).Draw(t, "shards")), Settings{})
 		spreadOut(t, w)
@@ -34,7 +36,7 @@ func TestInitialIsEvenAndSpread(t *testing.T) {
 
 // A new data centre or node receives its share without any move between existing nodes.
 func TestScaleOutMovesLittle(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		nodes := newNodes(evenCentres(t)...)
 		w := newWorld(t, nodes, newShards(rapid.IntRange(3, 20).Draw(t, "shards")), Settings{})
 		added := newNodes("dc0", "dc1", "dc2", "dc3", "dc4")[rapid.IntRange(0, 4).Draw(t, "where")]

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // faultyWorld is a cluster whose nodes also report on their health.
@@ -91,7 +93,7 @@ func TestCanStop(t *testing.T) {
 
 // The model tries every set of voters as a majority, with every member as its leader.
 func TestCanStopAgreesWithAModel(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		size := rapid.IntRange(3, 5).Draw(t, "nodes")
 		w, works, cut := newFaultyWorld(t, size), make([]bool, size), map[[2]int]bool{}
 		var stopped []string

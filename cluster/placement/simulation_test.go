@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // world simulates the raft groups. It executes moves step by step and checks the invariants after each step.
@@ -308,7 +310,7 @@ func drawCentres(t *rapid.T) (centres []string) {
 }
 
 func TestPlanConvergesAfterNodeEvents(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		nodes := newNodes(drawCentres(t)...)
 		shards := newShards(rapid.IntRange(1, 12).Draw(t, "shards"))
 		settings := Settings{Moves: rapid.IntRange(1, 4).Draw(t, "moves"), MovesPerNode: rapid.IntRange(1, 2).Draw(t, "per node")}

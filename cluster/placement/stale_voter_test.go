@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // knownConfig is the latest voter configuration that a server has received.
@@ -97,7 +99,7 @@ func (w *world) leaderless(g Group) []Server {
 // Under any sequence of events and stale configurations, the remaining voters can elect a leader after one is lost, and
 // every move finishes.
 func TestHealthyVotersElectALeader(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		settings := Settings{Voters: rapid.SampledFrom([]int{3, 5}).Draw(t, "voters"), Moves: 4}
 		var centres []string
 		for i := range rapid.IntRange(settings.Voters+1, 9).Draw(t, "nodes") {

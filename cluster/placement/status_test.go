@@ -14,6 +14,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/lab/property"
 	"vertebra/lab/testenv"
 )
 
@@ -100,7 +101,7 @@ func TestRouteText(t *testing.T) {
 }
 
 func TestRecordsRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := newWorld(t, newNodes(drawCentres(t)...), newShards(rapid.IntRange(1, 9).Draw(t, "shards")), Settings{})
 		for range rapid.IntRange(0, 3).Draw(t, "events") {
 			w.randomEvent(t)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 func drawPosition(t *rapid.T) Position {
@@ -20,7 +22,7 @@ func drawPosition(t *rapid.T) Position {
 }
 
 func TestPositionRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		p := drawPosition(t)
 		back, err := ParsePosition(p.String())
 		if err != nil || back.String() != p.String() {
@@ -30,7 +32,7 @@ func TestPositionRoundTrip(t *testing.T) {
 }
 
 func TestPositionJoinIsALeastUpperBound(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		p, q := drawPosition(t), drawPosition(t)
 		both := p.Join(q)
 		for shard := range ShardID(10) {

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // faultyConn is a connection that injects a fault into one write, which is one frame.
@@ -118,7 +120,7 @@ type connFault struct {
 // so a hang is cheap and a busy machine causes no timeouts.
 func TestRepeatedConnectionFaults(t *testing.T) {
 	var equal, failed, struck atomic.Int64
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		accidents := rapid.SliceOfN(rapid.Custom(func(r *rapid.T) connFault {
 			return connFault{
 				rapid.Bool().Draw(r, "source"), rapid.IntRange(0, 14).Draw(r, "at"), rapid.IntRange(0, 1<<19).Draw(r, "place"),

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/lab/property"
 	"vertebra/storage"
 )
 
@@ -73,7 +74,7 @@ func TestRemoteErrorCodec(t *testing.T) {
 			t.Errorf("%v became %v", want, got)
 		}
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		b := rapid.SliceOf(rapid.Byte()).Draw(t, "bytes")
 		if err := decodeRemoteError(b); err == nil {
 			t.Fatal("no error")
@@ -89,7 +90,7 @@ func TestArbitraryPeerInput(t *testing.T) {
 	hasty := Timing{KeepaliveInterval: 4 * time.Millisecond, IOTimeout: 10 * time.Millisecond}
 	from, to := newReplica(t, 20), newReplica(t, 0)
 	source := newSource(t, from, func(c *SourceConfig) { c.Timing = hasty })
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		stream := rapid.SliceOfN(rapid.Byte(), 0, 200).Draw(r, "stream")
 		if rapid.Bool().Draw(r, "framed") { // get past the length check
 			stream = append([]byte{byte(rapid.IntRange(1, 8).Draw(r, "kind")), 0, 0, 0, byte(len(stream))}, stream...)

@@ -30,6 +30,7 @@ func read(t *testing.T, path ...string) string {
 }
 
 func TestEveryLicenceIsAllowed(t *testing.T) {
+	testenv.RequireLong(t)
 	read(t, repository, "go.mod") // a new module invalidates the cached result
 	modules, err := Modules(repository, "-test", "./...")
 	must(t, err)

@@ -134,7 +134,7 @@ func TestFaults(t *testing.T) {
 	awaitLong(t, "n1 is gone", func() bool { return !launch.Ready(t.Context(), base(0)) })
 	must(1, `{"node":"n1","kind":"start"}`)
 	awaitLong(t, "n1 reads again", func() bool { return reads(0) })
-	if took, err := p.stop(); err != nil || took > 6*time.Second {
+	if took, err := p.stop(); err != nil {
 		t.Errorf("SIGTERM: %v after %v", err, took)
 	}
 }

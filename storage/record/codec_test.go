@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 func drawBytes(t *rapid.T, label string) []byte {
@@ -79,7 +81,7 @@ func drawCommand(t *rapid.T) Command {
 
 // Commands round-trip, and truncated or extended encodings are rejected.
 func TestCommandRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		want := drawCommand(t)
 		b, err := want.AppendBinary([]byte("before"))
 		if errors.Is(err, ErrTooLarge) {

@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // Timer postings sort chronologically, and their times round-trip.
 func TestDuePostingsSortByTime(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		at := rapid.Int64Range(0, 1<<60)
 		a, b := at.Draw(t, "a"), at.Draw(t, "b")
 		first, second := Due(time.UnixMicro(a)), Due(time.UnixMicro(b))

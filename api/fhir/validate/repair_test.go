@@ -12,6 +12,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/xml"
+	"vertebra/lab/property"
 )
 
 var r4 = Rules{Release: schema.R4}
@@ -161,7 +162,7 @@ func TestRepairDoesNotHideALostValue(t *testing.T) {
 // A Bundle is accepted if and only if all its faults are of allowed rules, and then holds the corrected resources.
 func TestOverrideAgainstModel(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		allowed := RuleSet(rapid.Uint32().Draw(rt, "allowed"))
 		if rapid.Bool().Draw(rt, "all") {
 			allowed |= FormRules

@@ -5,10 +5,10 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/schema"
+	"vertebra/lab/property"
 )
 
 // patient wraps the elements of a Patient.
@@ -262,7 +262,7 @@ func (m *generator) text() *fhir.Value {
 
 // TestRandomRoundTrip writes resources of all types and reads them again. A failure names its seed.
 func TestRandomRoundTrip(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := property.Seed()
 	for range 200 {
 		seed++
 		for _, v := range []Version{STU3, R4} {

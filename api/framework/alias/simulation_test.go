@@ -11,6 +11,7 @@ import (
 
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/txn"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -139,7 +140,7 @@ type simulation struct {
 // may crash or lose the outcome of any step, whose proposal is then applied later or never. Shards split and merge.
 // After every mutation there must be at most one record, and the alias must point to it.
 func TestNeverTwoRecordsOfOneID(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := &simulation{T: t, world: newWorld(rapid.Byte().Draw(t, "seed")), name: alias.Name{Kind: "thing", ID: "7"}}
 		for home, n := rapid.Bool().Draw(t, "at home"), 0; home && !s.name.InSlotOf(people[0]); n++ {
 			s.name.ID = strconv.Itoa(n)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 var errForeign = errors.New("foreign cursor")
@@ -25,7 +27,7 @@ func pagerOf(secret string) *Pager {
 func listOf(name ...string) List { return List{Name: name, Invalid: errForeign} }
 
 func TestCursorOpensOnAnotherNodeForItsListOnly(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		want := Cursor{"9990000018" + rapid.String().Draw(r, "position"), rapid.String().Draw(r, "note")}
 		text, err := pagerOf("one").Seal(t.Context(), listOf("a", "b"), want)
 		raw, _ := base64.RawURLEncoding.DecodeString(text[1:])
@@ -78,7 +80,7 @@ func FuzzOpen(f *testing.F) {
 }
 
 func TestWindowsListEveryItemOnce(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		sizes := rapid.MapOf(rapid.StringMatching(`[a-d]{1,3}`), rapid.IntRange(0, 12)).Draw(r, "sizes")
 		want, count := slices.Sorted(maps.Keys(sizes)), rapid.IntRange(1, 5).Draw(r, "count")
 		var got []string
@@ -103,7 +105,7 @@ func TestWindowsListEveryItemOnce(t *testing.T) {
 }
 
 func TestReversedOrders(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		text, micros := rapid.StringMatching(`[0-2]{0,3}`), rapid.Int64Range(math.MinInt64/2, math.MaxInt64/2)
 		if a, b := text.Draw(r, "a"), text.Draw(r, "b"); a < b && Descending(a)+"a" <= Descending(b)+"z" {
 			r.Errorf("%q does not follow %q", a, b)

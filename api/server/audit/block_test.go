@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/index"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -206,7 +207,7 @@ func TestAnExportIsVerified(t *testing.T) {
 	if found := check(text); len(found) > 0 {
 		t.Fatalf("untouched: %v", found)
 	}
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		i := rapid.IntRange(0, len(lines)-2).Draw(r, "line")
 		changed := slices.Clone(lines)
 		switch rapid.SampledFrom([]string{"remove", "change", "swap", "duplicate", "truncate"}).Draw(r, "how") {

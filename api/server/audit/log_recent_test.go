@@ -9,13 +9,14 @@ import (
 
 	"pgregory.net/rapid"
 
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
 // Under intermittent disk failures, the cached entries must equal those in the files, so that a block rebuilt after a
 // crash is identical.
 func TestCacheMatchesFile(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		fs := newMemoryFS()
 		o := testOptions(fs)
 		o.SegmentBytes = 4 << 10

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // written returns a closed log of several segments, and its anchor.
@@ -62,7 +64,7 @@ func TestEveryChangeIsFound(t *testing.T) {
 		t.Fatalf("untouched: %v", report.Findings)
 	}
 	names, _ := segmentNumbers(original, "audit")
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		fs := original.clone(false)
 		segment := rapid.SampledFrom(names).Draw(r, "segment")
 		file := fs.files["audit/"+segmentName(segment)]

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 func unhex(t testing.TB, s string) []byte {
@@ -73,7 +75,7 @@ func TestSealOpens(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		plain := rapid.SliceOfN(rapid.Byte(), 0, 100).Draw(t, "plain")
 		sealed := one.seal(nil, plain)
 		if again := one.seal([]byte("x"), plain); !bytes.Equal(again[1:], sealed) {

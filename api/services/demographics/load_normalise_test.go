@@ -13,6 +13,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/services/demographics"
 	"vertebra/index"
+	"vertebra/lab/property"
 )
 
 // TestLoadOthersForms checks the normalisation of Patients from other servers.
@@ -121,7 +122,7 @@ func TestPunctuationVariants(t *testing.T) {
 		return strings.NewReplacer("'", rapid.SampledFrom(apostrophes).Draw(t, "apostrophe"), "-", rapid.SampledFrom(hyphens).Draw(t, "hyphen"),
 			" ", rapid.SampledFrom(blanks).Draw(t, "blank")).Replace(name)
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		name := rapid.SampledFrom([]string{"O'Leary", "Hart-Lowe", "van der Berg", "D'Arcy-O'Neill", "Ng", "Müller-St John"}).Draw(t, "name")
 		stored, asked := spell(t, name), spell(t, name)
 		if once := index.NormaliseInput(stored); index.NormaliseInput(once) != once || once != name {

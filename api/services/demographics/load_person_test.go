@@ -15,6 +15,7 @@ import (
 	"vertebra/api/services/demographics"
 	synthetic "vertebra/bench/people"
 	"vertebra/index"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -205,7 +206,7 @@ func TestRegister(t *testing.T) {
 // TestLoadIsFound checks that a loaded patient is found by name and birth date, and never by hidden values.
 func TestLoadIsFound(t *testing.T) {
 	g := synthetic.New(31)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		i := rapid.IntRange(0, 1_000_000).Draw(t, "i")
 		p := g.Person(i)
 		seed, err := demographics.ParseSeed(p.AppendLine(nil))

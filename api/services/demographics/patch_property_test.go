@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/services/demographics"
+	"vertebra/lab/property"
 )
 
 // anyOperation generates valid and nearly valid operations.
@@ -45,7 +46,7 @@ func likelyOperation() *rapid.Generator[string] {
 // item IDs, and that repeating it is a version mismatch.
 func TestPatchProperties(t *testing.T) {
 	accepted := 0
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		s := shelfWith(t)
 		before := bytes.Clone(s.patient(fullNumber))
 		operations := rapid.SliceOfN(rapid.OneOf(anyOperation(), likelyOperation(), likelyOperation()), 1, 4).Draw(rt, "operations")

@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/services/demographics"
 	"vertebra/index"
+	"vertebra/lab/property"
 )
 
 // sameElsewhere checks that a decoded query has the same candidates, matches and scores as the original.
@@ -60,7 +61,7 @@ func traced(t *rapid.T) url.Values {
 // TestSearchRoundTrip checks that any search survives encoding.
 func TestSearchRoundTrip(t *testing.T) {
 	documents := documentsOf(t, 60)
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var village []index.Document
 		for _, number := range []string{jane, jayne, merged, retained, hidden, joseph, anne, moved} {
 			village = append(village, documentOf(t, drawVillager(t, number).seed()))

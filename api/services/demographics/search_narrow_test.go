@@ -12,6 +12,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/services/demographics"
 	"vertebra/index"
+	"vertebra/lab/property"
 )
 
 // heldNarrowly checks that a matching document also satisfies the narrow conjunctions and the sieve.
@@ -37,7 +38,7 @@ var calledFuzzily = struct{ families, given []string }{
 // TestNarrowingLosesNoResult checks that narrowing loses no result of an exact or fuzzy search.
 func TestNarrowingLosesNoResult(t *testing.T) {
 	found := 0
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		family, given := rapid.SampledFrom(calledFuzzily.families), rapid.SampledFrom(calledFuzzily.given)
 		p := resident{number: jane, birth: "1980-01-01", gender: rapid.SampledFrom([]string{"male", "female"}).Draw(t, "gender"), postcode: "ZZ993VZ", security: "U",
 			names: named("usual", family.Draw(t, "family"), rapid.SliceOfN(given, 0, 3).Draw(t, "given")...)}

@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // TestDialledIsStable checks that normalising a phone number is idempotent.
 func TestDialledIsStable(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		written := rapid.StringMatching(`[+0-9 ().x-]{0,24}`).Draw(t, "number")
 		once := normalisePhone(written)
 		if again := normalisePhone(once); again != once {

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/services/demographics"
 	"vertebra/bench/people"
 	"vertebra/index"
+	"vertebra/lab/property"
 )
 
 // checkSieve checks that the query's sieve passes the document if Check accepts it, and reports whether Check does.
@@ -85,7 +86,7 @@ func sievedQueries(rng *rand.Rand, p matching.Probe, moreGiven ...string) map[st
 func TestSievesLoseNoResult(t *testing.T) {
 	matches := map[string]int{}
 	genders, postcodes := []string{"male", "female", "other", "unknown"}, []string{"LS16AE", "ZZ993VZ", "DN185DW"}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		rng := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 		for range 10 {
 			var names, families, givens []string

@@ -13,6 +13,7 @@ import (
 	"vertebra/api/services/demographics"
 	"vertebra/bench/people"
 	"vertebra/index"
+	"vertebra/lab/property"
 )
 
 // modelPatient is a patient in a model that shares no code with the search.
@@ -154,7 +155,7 @@ func drawRequest(t *rapid.T) request {
 // TestSearchEqualsRule compares the search with the model. A score is 1 exactly if there is no wildcard.
 func TestSearchEqualsRule(t *testing.T) {
 	numbers := []string{jane, jayne, merged, retained, hidden, joseph, anne, moved}
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s, village := newShelf(), make([]modelPatient, len(numbers))
 		for i, number := range numbers {
 			village[i] = drawVillager(t, number)
@@ -196,7 +197,7 @@ func TestSearchEqualsRule(t *testing.T) {
 
 // TestSearchesArePlanned checks that postings alone serve every non-fuzzy search.
 func TestSearchesArePlanned(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		r := drawRequest(t)
 		search, err := demographics.ParseSearch(r.values(), access.Caller{Mode: access.HealthcareWorker})
 		if err != nil {

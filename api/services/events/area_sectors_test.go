@@ -11,6 +11,7 @@ import (
 
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -38,7 +39,7 @@ func TestLoadedSectorsMatchAMap(t *testing.T) {
 			postcodes = append(postcodes, sector+unit)
 		}
 	}
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		s, model := newShelf(), map[string]string{}
 		for range rapid.IntRange(1, 12).Draw(r, "loads") {
 			postcode := rapid.SampledFrom(postcodes).Draw(r, "postcode")

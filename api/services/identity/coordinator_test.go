@@ -15,6 +15,7 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -143,7 +144,7 @@ func (w *world) runTasks(numbers ...fhir.Number) {
 }
 
 func TestADeathEndsRecordsUnderExactlyThePatientsNumbers(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
 		into, dead := map[fhir.Number]fhir.Number{}, map[fhir.Number]bool{}
 		survivor := func(n fhir.Number) fhir.Number {

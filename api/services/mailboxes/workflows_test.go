@@ -8,13 +8,14 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/api/framework/txn"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
 
 // Searches agree with a model although an earlier release has registered mailboxes without the index.
 func TestWorkflowSearchAcrossAnUpgrade(t *testing.T) {
-	rapid.Check(t, func(r *rapid.T) {
+	property.Check(t, func(r *rapid.T) {
 		shard, index, model := recordtest.New(), NewWorkflowIndex(), map[string]Address{}
 		upgrade := rapid.IntRange(0, 12).Draw(r, "upgrade")
 		for step := range 12 {

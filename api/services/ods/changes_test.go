@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/txn"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -27,7 +28,7 @@ func (c *scanCounter) Scan(subject record.Subject, table record.Table) iter.Seq2
 
 // A catalogue that follows changes equals a new one. It reads the directory again only if an earlier release wrote.
 func TestCatalogueFollowsChanges(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		shard, following, unrecorded := recordtest.New(), newCatalogue(), false
 		for step := range 12 {
 			code, old := rapid.StringMatching(`B0[0-5]`).Draw(t, "code"), rapid.IntRange(0, 5).Draw(t, "release") == 0

@@ -14,6 +14,7 @@ import (
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/service"
+	"vertebra/lab/property"
 )
 
 // The positions of the sections in a summary.
@@ -144,7 +145,7 @@ func (m *recordModel) gpSummary() *fhir.Value {
 // Every allergy, medicine and problem of a record is in its section's entries and narrative, or else the section says
 // that something is withheld. Nothing else becomes an entry.
 func TestSummaryHasEveryFactOrSaysThatItIsWithheld(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		m, found := &recordModel{T: t}, recordOf(`{"resourceType":"Patient"}`)
 		add := func(sourceType string, generate func() *fhir.Value) {
 			if m.upTo(4) == 4 {

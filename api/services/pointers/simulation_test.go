@@ -12,6 +12,7 @@ import (
 
 	"vertebra/api/framework/alias"
 	"vertebra/api/services/pointers"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -22,7 +23,7 @@ import (
 // After each mutation the ID must have at most one pointer, which its alias leads to. Each response must have been true
 // at some moment during its request, and the ID must be usable at the end.
 func TestNeverTwoPointersOfOneID(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) { newSimulation(t).run() })
+	property.Check(t, func(t *rapid.T) { newSimulation(t).run() })
 }
 
 // simulation holds one ID, its clients and their proposals in flight.

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"vertebra/api/framework/txn"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -237,7 +238,7 @@ func (w *world) oneDispenser(rec record.Record) {
 }
 
 func TestAnySequenceObeysTheTable(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
 		w.OneShard = rapid.Bool().Draw(t, "one shard")
 		t.Repeat(w.steps())
@@ -258,7 +259,7 @@ func TestIneffectiveCancellationIsNotLogged(t *testing.T) {
 
 // Withdrawals undo any number of notifications.
 func TestWithdrawalsUndoNotifications(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := newFakeShards(t)
 		o := acute(1, s.now)
 		r := s.give(o)
@@ -289,7 +290,7 @@ func TestWithdrawalsUndoNotifications(t *testing.T) {
 
 // Despite lost responses, each prescription goes to exactly one of a pharmacy's clients, and that client receives it.
 func TestNominatedReleaseGivesEachToOne(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := newFakeShards(t)
 		total := rapid.IntRange(1, 80).Draw(t, "prescriptions")
 		for i := range total {
@@ -431,7 +432,7 @@ func TestNominatedReleaseGivesTheOldestFirst(t *testing.T) {
 
 // An order is applied once, however many responses are lost.
 func TestOrderSurvivesLostAnswers(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		s := newFakeShards(t)
 		s.OneShard = rapid.Bool().Draw(t, "one shard")
 		o := acute(1, s.now)

@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/sender"
 	"vertebra/api/framework/txn"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 	"vertebra/storage/record/recordtest"
 )
@@ -148,7 +149,7 @@ func TestTheLastIssuedVersionIsCurrentInEveryOrder(t *testing.T) {
 	statuses := rapid.SampledFrom([]string{"registered", "partial", "preliminary", "final", "amended", "corrected",
 		"appended", "cancelled", "entered-in-error", "unknown"})
 	gaps := rapid.SampledFrom([]time.Duration{time.Millisecond, time.Second, 20 * time.Minute, 30 * time.Hour})
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		issued := time.Date(2025, 3, 29, 23, 0, 0, 0, time.UTC)
 		versions := make([]string, rapid.IntRange(2, 4).Draw(t, "versions"))
 		for i := range versions {

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"vertebra/lab/property"
 )
 
 // TestServiceAgainstModel compares random uploads and permission changes with a model.
 func TestServiceAgainstModel(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		c := newFakeShard(ann)
 		permitted, came := "Ask", []string{}
 		pick := rapid.IntRange(0, 5)

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/consensus"
 	"vertebra/index"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -131,7 +132,7 @@ func TestOverflow(t *testing.T) {
 // The model is the log itself. An earlier snapshot must not change.
 func TestListAgainstTheLog(t *testing.T) {
 	people := neighbours()
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		var l List
 		var log []record.Subject // "" for an entry that the list has not seen
 		var visible, wantEarlier uint64

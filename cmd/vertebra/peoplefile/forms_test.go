@@ -14,12 +14,13 @@ import (
 
 	"vertebra/api/services/demographics"
 	"vertebra/bench/people"
+	"vertebra/lab/property"
 )
 
 // Synthetic patients are read identically from NDJSON, Bundles, arrays, pretty-printed JSON and gzip, and from tables
 // for the fields that those support.
 func TestEveryFormIsTheSamePeople(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	property.Check(t, func(t *rapid.T) {
 		generator := people.New(rapid.Uint64().Draw(t, "seed"))
 		var lines, entries, rows []string
 		var plain []any

@@ -16,6 +16,7 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/cluster"
+	"vertebra/lab/property"
 	"vertebra/storage/record"
 )
 
@@ -99,7 +100,7 @@ func logAccesses(t rapid.TB, over *failingShards, l *audit.Log, logged map[strin
 // Through outages, restarts, splits and merges, every shard that is up has each of its entries exactly once after a
 // round. Segments are trimmed as early as possible.
 func TestShardsAreShippedIndependently(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
+	property.Check(t, func(rt *rapid.T) {
 		over, dir, logged := newFailingShards(), filepath.Join(t.TempDir(), "audit"), map[string]cluster.ShardID{}
 		s := startShipper(rt, over, dir)
 		defer func() { _ = s.Log.Close() }()
