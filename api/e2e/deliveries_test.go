@@ -335,8 +335,8 @@ func TestUncollectedResultsAreResent(t *testing.T) {
 		w.load(george.plain(), georgeII.plain(), harold.plain())
 		report := func(number string, size int) {
 			w.expect(w.ask("app:lab", "POST", labPath, labDocument(number, uuid.NewString(),
-				"entry.3.resource.identifier.0.value", `"B86016"`, 
-"entry.-1", `{"resource":{"resourceType":"Patient","address":[{"city":"Halifax"}]}}`,
+				"entry.3.resource.identifier.0.value", `"B86016"`,
+				"entry.-1", `{"resource":{"resourceType":"Patient","address":[{"city":"Halifax"}]}}`,
 				labReportAt+"conclusion", `"`+strings.Repeat("Normal. ", size/8)+`"`)), 200)
 		}
 		for _, size := range []int{100, 100 << 10, 300 << 10} {
