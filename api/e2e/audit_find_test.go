@@ -16,6 +16,7 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
 	"vertebra/index"
+	"vertebra/storage/record"
 )
 
 // busyCluster fails a search that scans too many blocks, as a real node does.
@@ -41,6 +42,7 @@ func TestBroadAuditQueriesAreSplit(t *testing.T) {
 
 func testBroadAuditQueriesAreSplit(t *testing.T) {
 	over := busyCluster{&apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, 7}
+	over.Edit = apitest.Without(record.AuditIndexes) // only blocks from before the index are scanned
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: 10000 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
 	const blocks = 100

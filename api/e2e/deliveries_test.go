@@ -249,8 +249,10 @@ func TestEveryDeliveryHasOneEnd(t *testing.T) {
 
 			w.locked(func() { w.outage = 0 })
 			w.expect(w.admin("POST", "events/resume"), 200)
-			for i := 0; i < 100 && w.expect(w.admin("GET", "events/webhooks"), 200).Get("webhooks.0.lagSeconds").Exists(); i++ {
-				w.pass(10 * time.Minute)
+			w.pass(time.Minute) // the last signals have no lag yet
+			// If no later signal gets through, refused ones wait for three days. A longer step would count as a pause.
+			for i := 0; i < 200 && w.expect(w.admin("GET", "events/webhooks"), 200).Get("webhooks.0.lagSeconds").Exists(); i++ {
+				w.pass(time.Hour + time.Minute)
 			}
 			w.pass(mailboxes.CollectTime + time.Hour)
 			if w.checkEnds(targets) > 0 {

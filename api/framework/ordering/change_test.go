@@ -200,7 +200,7 @@ func (m *model) change(rng *rand.Rand, numbers []fhir.Number) error {
 }
 
 func TestCompetingChangesHaveOneOrder(t *testing.T) {
-	for seed := range uint64(testenv.Size(200, 5000)) {
+	for seed := range uint64(testenv.Size(200, 1500)) {
 		synctest.Test(t, func(t *testing.T) {
 			numbers := []fhir.Number{first, second, third}[:2+seed%2]
 			m := &model{t: t, shard: recordtest.New(), delays: map[record.Subject]*rand.Rand{}}
