@@ -105,23 +105,14 @@ func TestACopyIsNotOutrunByWriters(t *testing.T) {
 		Settle(t, nodes[0])
 		CheckAllPatients(t, []*cluster.Node{joined}, 60)
 		counted.mu.Lock()
-		defer counted.mu.Unlock()
 		if counted.count < 1 || counted.count > leaders || written < 300 {
 			t.Errorf("the state came %d times from %d leaders while %d entries were written", counted.count, leaders, written)
 		}
-		first, last, err := leader.Host().Store.Log(1).Bounds()
-		if err != nil {
-			t.Fatal(err)
-		}
-		for i := 0; last-first > 100; i++ { // further entries trigger compaction
-			if i == 100 {
-				t.Fatalf("the log still has %d to %d", first, last)
-			}
-			Update(t, leader, "s1", record.RequestID{}, Put("s1", "name1", "leeds"))
-			if first, last, err = leader.Host().Store.Log(1).Bounds(); err != nil {
-				t.Fatal(err)
-			}
-		}
+		counted.mu.Unlock()
+		Until(t, "the log is compacted", func() bool {
+			first, last, err := leader.Host().Store.Log(1).Bounds()
+			return err == nil && last-first <= 100
+		})
 	})
 }
 

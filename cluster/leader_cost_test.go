@@ -62,10 +62,11 @@ func tenures(nodes []*cluster.Node) map[cluster.ShardID]tenure {
 	return found
 }
 
-// pinLeader makes a node the leader of a shard.
+// pinLeader makes a node the leader of a shard, and lets the followers compare their logs with it.
 func pinLeader(t *testing.T, nodes []*cluster.Node, id cluster.ShardID, node string) {
 	t.Helper()
 	NoError(t, nodes[0].TransferLeader(t.Context(), placement.ShardID(id), node))
+	Pause(t, time.Second)
 }
 
 // expectLeads checks how many data shards each node leads, and that the status finds nothing wrong with that. The control

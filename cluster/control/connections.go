@@ -109,6 +109,14 @@ func (w *Connections) Loads() map[string]placement.Load {
 	return loads
 }
 
+// IsBusy implements health.Network.
+func (w *Connections) IsBusy(server string) bool {
+	return slices.ContainsFunc(w.members(), func(m membership.Member) bool {
+		id := placement.Server{Node: m.ID, Incarnation: m.Incarnation}.String()
+		return m.Load.Saturated && (id == server || id == w.host.Server)
+	})
+}
+
 func loadOf(load membership.Load) placement.Load {
 	return placement.Load{
 		WritesPerSecond: float64(load.WritesPerSecond), ReadsPerSecond: float64(load.ReadsPerSecond),

@@ -13,7 +13,8 @@ import (
 // fakeNetwork has a witness, which is always connected, and a far node.
 type fakeNetwork struct {
 	connected, witnessed bool // whether this node, and the witness, reach the far node
-	earlierRelease       bool // the witness sends no report
+	silent               bool // the witness sends no report
+	busy                 bool
 	trip                 time.Duration
 }
 
@@ -31,8 +32,10 @@ func (f *fakeNetwork) ShortestRoundTrip(server string) (time.Duration, bool) {
 	return trip / 2, up
 }
 
+func (f *fakeNetwork) IsBusy(string) bool { return f.busy }
+
 func (f *fakeNetwork) FetchHealth(_ context.Context, server string) (*placement.Health, error) {
-	if server != witness.Server().String() || f.earlierRelease {
+	if server != witness.Server().String() || f.silent {
 		return nil, errors.New("no response")
 	}
 	link := placement.Link{State: placement.LinkDown}
@@ -55,7 +58,7 @@ func TestLinks(t *testing.T) {
 	}{
 		{"connected", whole, 1, placement.LinkUp, false, false},
 		{"a failed node", fakeNetwork{}, 100, placement.LinkDown, false, false},
-		{"a witness of an earlier release", fakeNetwork{witnessed: true, earlierRelease: true}, 100, placement.LinkDown, false, false},
+		{"a silent witness", fakeNetwork{witnessed: true, silent: true}, 100, placement.LinkDown, false, false},
 		{"a short cut", cut, cutAfter - 1, placement.LinkDown, false, false},
 		{"connected again", whole, 1, placement.LinkUp, false, false},
 		{"another short cut", cut, cutAfter - 1, placement.LinkDown, false, false},
@@ -80,7 +83,8 @@ func TestDistanceIsTheFastestPingOfALastingConnection(t *testing.T) {
 	network := &fakeNetwork{}
 	links := NewLinks(network, slog.New(slog.DiscardHandler))
 	quick := fakeNetwork{connected: true, trip: 2 * time.Millisecond}
-	busy := fakeNetwork{connected: true, trip: 2 * time.Second}
+	busy := fakeNetwork{connected: true, busy: true, trip: 2 * time.Second}
+	distant := fakeNetwork{connected: true, trip: 2 * time.Second}
 	for _, step := range []struct {
 		name    string
 		network fakeNetwork
@@ -93,6 +97,11 @@ func TestDistanceIsTheFastestPingOfALastingConnection(t *testing.T) {
 		{"a lasting delay", busy, 1, time.Second},
 		{"no connection", fakeNetwork{}, 1, 0},
 		{"connected again", quick, 1, 0},
+		{"measured again", quick, tripSamples, time.Millisecond},
+		{"one long sample", distant, 1, time.Millisecond},
+		{"too far for a lease", distant, 1, time.Second},
+		{"just repaired", quick, tripSamples - 1, time.Second},
+		{"repaired", quick, 1, time.Millisecond},
 	} {
 		*network = step.network
 		for range step.rounds {

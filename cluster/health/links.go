@@ -37,6 +37,8 @@ type Network interface {
 	RoundTrip(server string) (time.Duration, bool)
 	// ShortestRoundTrip is like RoundTrip, but returns the shortest of the recent pings.
 	ShortestRoundTrip(server string) (time.Duration, bool)
+	// IsBusy reports whether the cores of this node or of the server are saturated.
+	IsBusy(server string) bool
 	// FetchHealth returns a peer's report. It connects if necessary, and never uses a relay.
 	FetchHealth(ctx context.Context, server string) (*placement.Health, error)
 }
@@ -66,6 +68,10 @@ type peerLink struct {
 	shortest  []time.Duration // likewise, of ShortestRoundTrip
 	witness   string
 	witnessed int // consecutive rounds
+	// distant replaces the shortest sample for the next distantFor rounds. Reads wait for leaders that are so far away,
+	// so those must leave soon and not return early.
+	distant    time.Duration
+	distantFor int
 }
 
 // linkView is the result of a round.
@@ -143,6 +149,7 @@ func (l *Links) measure() (down []string) {
 		} else {
 			p.shortest = nil
 		}
+		l.noteDistance(server, p)
 	}
 	return down
 }
@@ -159,7 +166,10 @@ func (l *Links) shortestByCentre() map[string]time.Duration {
 		if len(p.shortest) < tripSamples {
 			continue
 		}
-		trip := distanceOf(p.shortest)
+		trip := slices.Min(p.shortest)
+		if p.distantFor > 0 {
+			trip = p.distant
+		}
 		if other, known := distances[p.node.DataCentre]; !known || trip < other {
 			distances[p.node.DataCentre] = trip
 		}
@@ -167,16 +177,17 @@ func (l *Links) shortestByCentre() map[string]time.Duration {
 	return distances
 }
 
-// distanceOf returns the least of a link's samples, unless two in a row were too long for a read lease. Reads then
-// wait for distant leaders, which must leave soon and not return early. Each sample is the fastest of several seconds'
-// pings, so a spike or a lost packet changes none.
-func distanceOf(samples []time.Duration) time.Duration {
-	for i := len(samples) - 1; i > 0; i-- {
-		if lasting := min(samples[i-1], samples[i]); lasting > leasepolicy.MaxRoundTrip {
-			return lasting
-		}
+// noteDistance updates distant with the latest sample. Two in a row must be too long for a read lease, without busy
+// cores to explain it. Each is the fastest of several seconds' pings, so a spike or a lost packet changes none.
+func (l *Links) noteDistance(server string, p *peerLink) {
+	p.distantFor = max(p.distantFor-1, 0)
+	if len(p.shortest) < 2 {
+		return
 	}
-	return slices.Min(samples)
+	lasting := slices.Min(p.shortest[len(p.shortest)-2:])
+	if lasting > leasepolicy.MaxRoundTrip && !l.network.IsBusy(server) {
+		p.distant, p.distantFor = lasting, tripSamples
+	}
 }
 
 // Distances returns the round trip to each data centre with a node that has been connected for tripSamples rounds. It
