@@ -29,6 +29,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"vertebra/cluster/membership"
+	"vertebra/cluster/versions"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
@@ -192,6 +193,7 @@ func callPeer(t *testing.T, n *secureNode, self string, show *transport.TLS) err
 	_, incarnation, _ := strings.Cut(serverOf(t, n), "@")
 	var dialer net.Dialer
 	caller, err := transport.Open(transport.Config{
+		Version: versions.Protocol(versions.Newest),
 		Cluster: node.ClusterName, Self: transport.Peer{Node: self, Incarnation: "test"}, Address: "127.0.0.1:1",
 		Dial: func(ctx context.Context, address string) (net.Conn, error) {
 			return dialer.DialContext(ctx, "tcp", address)
