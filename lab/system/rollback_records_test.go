@@ -340,6 +340,16 @@ func normaliseValues(values map[string]string) {
 	}
 }
 
+// isCorrected reports whether this release has changed a value on purpose. In the whole record, a supply names the
+// supplied product instead of the ordered one, and a cancelled item has its reason.
+func (r livedInRead) isCorrected(key string) bool {
+	entry, field, _ := strings.Cut(key, ".resource.")
+	field, _, _ = strings.Cut(field, ".")
+	corrected := []string{"MedicationDispense.medicationCodeableConcept", "MedicationRequest.statusReason"}
+	return strings.HasSuffix(r.Path, "$everything") &&
+		slices.Contains(corrected, r.want[entry+".resource.resourceType"]+"."+field)
+}
+
 // check repeats the request, and returns an error unless the response is that of the previous release.
 func (r livedInRead) check(ctx context.Context, api, admin *client.Client) error {
 	got, err := r.send(ctx, api, admin)
@@ -348,12 +358,12 @@ func (r livedInRead) check(ctx context.Context, api, admin *client.Client) error
 	}
 	var differences []string
 	for key, want := range r.want {
-		if got[key] != want {
+		if got[key] != want && !r.isCorrected(key) {
 			differences = append(differences, fmt.Sprintf("%s is %.100q, want %.100q", key, got[key], want))
 		}
 	}
 	for key, value := range got {
-		if _, known := r.want[key]; !known {
+		if _, known := r.want[key]; !known && !r.isCorrected(key) {
 			differences = append(differences, fmt.Sprintf("%s is %.100q, want none", key, value))
 		}
 	}
