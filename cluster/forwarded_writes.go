@@ -33,7 +33,14 @@ func newForwardedQueue(host *shard.Host, c *Config) *admission.Queue {
 	})
 }
 
-// handleForwarded handles CallPropose and CallProposeAll. The control group's writes never wait in the queue.
+// isForwardedWrite reports whether handleForwarded serves a kind of call.
+func isForwardedWrite(kind byte) bool {
+	kind &^= shard.Timed
+	return kind == shard.CallPropose || kind == shard.CallProposeAll
+}
+
+// handleForwarded handles CallPropose and CallProposeAll. The control group's writes never wait in the queue, so
+// only its own queue of proposals limits them.
 func (p *peerServer) handleForwarded(
 	ctx context.Context, s *shard.Shard, from transport.Peer, kind byte, body []byte,
 ) ([]byte, error) {

@@ -15,6 +15,9 @@ import (
 	"vertebra/storage"
 )
 
+// For each core, a node serves callsPerCore calls of one kind from a peer, and queues framesPerCore frames for it.
+const callsPerCore, framesPerCore = 128, 4096
+
 // configureTransport sets the transport's callbacks, limits and timing.
 func (p *peerServer) configureTransport(c *transport.Config) {
 	c.Term = p.termOf
@@ -25,7 +28,11 @@ func (p *peerServer) configureTransport(c *transport.Config) {
 	c.OnVisible = p.onVisible
 	c.OnCall = p.handle
 	c.OnStream = p.serveStream
-	c.Limits = transport.Limits{CallBytes: shard.MaxCallBytes}
+	c.QueuesCalls = isForwardedWrite
+	cores := max(2, p.host.Workers.Scheduler.Cores())
+	c.Limits = transport.Limits{
+		CallBytes: shard.MaxCallBytes, Calls: callsPerCore * cores, QueueFrames: framesPerCore * cores,
+	}
 	// Heartbeats of all groups are batched. Raft sends them every tenth to fifth of the election timeout, and the tick
 	// is slightly longer. With the default timeout, it coincides with the node's other periodic work.
 	c.Timing = transport.Timing{HeartbeatLinger: 20 * time.Millisecond, HeartbeatTick: shard.Tick}

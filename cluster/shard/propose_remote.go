@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"sync"
+	"time"
 
 	"vertebra/consensus/transport"
 	"vertebra/storage/record"
@@ -19,9 +20,12 @@ func (s *Shard) proposeRemote(ctx context.Context, leader string, command record
 		return record.Result{}, err
 	}
 	resp, err := s.Host.Peers.CallUnless(ctx, leader, CallPropose, req, func() bool { return s.leaderChanged(leader) })
-	if errors.Is(err, transport.ErrPeerDown) || errors.Is(err, transport.ErrPeerBusy) {
+	if errors.Is(err, transport.ErrPeerDown) {
 		s.SetLeaderHint("")
 		return record.Result{}, ErrNotLeader // nothing was sent, so a retry is safe
+	}
+	if errors.Is(err, transport.ErrPeerBusy) {
+		return record.Result{}, Retry(ErrOverloaded, time.Second)
 	}
 	if err != nil || len(resp) == 0 {
 		return record.Result{}, errors.Join(ErrOutcomeUnknown, err)
@@ -90,9 +94,11 @@ func (s *Shard) sendProposals(ctx context.Context, leader string, req []byte, se
 	}
 	resp, err := s.Host.Peers.CallUnless(ctx, leader, CallProposeAll, req, func() bool { return s.leaderChanged(leader) })
 	switch {
-	case errors.Is(err, transport.ErrPeerDown), errors.Is(err, transport.ErrPeerBusy):
+	case errors.Is(err, transport.ErrPeerDown):
 		s.SetLeaderHint("")
 		err = ErrNotLeader // nothing was sent
+	case errors.Is(err, transport.ErrPeerBusy):
+		err = Retry(ErrOverloaded, time.Second)
 	case errors.Is(err, transport.ErrRemote):
 		err = ErrNotLeader // an older release without this RPC
 	case err != nil || len(resp) == 0:

@@ -125,7 +125,8 @@ func (s *session) receiveCall(f frame) error {
 		s.reject(0, f.id, rejectedUnsupported, "")
 		return nil
 	}
-	if s.serving[kind].Add(1) > int32(s.node.config.Limits.Calls) {
+	queued := s.node.config.QueuesCalls != nil && s.node.config.QueuesCalls(kind)
+	if s.serving[kind].Add(1) > int32(s.node.config.Limits.Calls) && !queued {
 		s.serving[kind].Add(-1)
 		s.reject(0, f.id, rejectedBusy, "")
 		return nil

@@ -58,6 +58,8 @@ type Config struct {
 	// OnCall handles a call on a separate goroutine and may retain body. The context ends at the caller's deadline or
 	// when the connection closes. If it is nil, calls are rejected.
 	OnCall func(ctx context.Context, from Peer, kind byte, body []byte) ([]byte, error)
+	// If set, QueuesCalls reports whether OnCall limits the calls of a kind itself, so that Limits.Calls does not apply.
+	QueuesCalls func(kind byte) bool
 	// OnStream handles a stream opened by Node.Stream, which is closed when it returns. If it is nil, streams are
 	// rejected.
 	OnStream func(ctx context.Context, from Peer, kind byte, head []byte, conn net.Conn)
