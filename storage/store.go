@@ -41,6 +41,10 @@ const logL0Tables = 64
 // stateL0Deepest is the number of L0 sublevels at which writes to the state database stall.
 const stateL0Deepest = 24
 
+// sublevelsPerCompaction is the number of L0 sublevels that justify another concurrent compaction. With pebble's
+// default, writes would stall before a fourth began.
+const sublevelsPerCompaction = 3
+
 // stateBlockBytes is the sstable block size, about six patients. Pebble's default of 4 KiB holds only one or two, which
 // compresses poorly and adds per-block overhead to compactions.
 const stateBlockBytes = 16 << 10
@@ -59,6 +63,8 @@ type Options struct {
 	CacheBytes int64
 	// MemTableBytes is the size of one memtable of the state; 0 means 64 MiB. Writes stall when four are full.
 	MemTableBytes int64
+	// Cores is the number of the node's cores. A database that falls behind runs a compaction for every two of them.
+	Cores int
 	// If set, Pacing receives the time that the state's flushes and compactions take.
 	Pacing *Pacing
 	// Logger, if set, receives pebble's log messages.
@@ -212,6 +218,7 @@ func stateOptions(o Options, cache *pebble.Cache) *pebble.Options {
 	p.MaxOpenFiles = openTables()
 	p.MemTableSize = uint64(o.memTableBytes())
 	p.Experimental.SpanPolicyFunc = valuesInPlace
+	p.Experimental.L0CompactionConcurrency = sublevelsPerCompaction
 	p.Experimental.NumDeletionsThreshold = denseDeletions
 	p.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionBalanced })
 	for i := range p.Levels {
@@ -251,6 +258,7 @@ func commonOptions(o Options, cache *pebble.Cache) *pebble.Options {
 		MemTableStopWritesThreshold: 4,
 		L0CompactionThreshold:       4,
 		L0StopWritesThreshold:       stateL0Deepest,
+		CompactionConcurrencyRange:  func() (lower, upper int) { return 1, max(1, o.Cores/2) },
 		Logger:                      log,
 		EventListener:               newEventListener(o.Events, log),
 	}

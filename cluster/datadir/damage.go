@@ -120,6 +120,7 @@ func (d *Dir) openStore() error {
 		var err error
 		d.host.Store, err = storage.Open(d.config.Dir, storage.Options{
 			FS: d.disk, CacheBytes: d.config.CacheBytes, MemTableBytes: d.config.MemTableBytes,
+			Cores:  d.host.Workers.Scheduler.Cores(),
 			Logger: d.host.Log, Pacing: storePacing(d.host.Background.Ctx, d.host.Workers.Scheduler),
 			UnsafeSkipLogSync: d.config.UnsafeSkipLogSync, WaitForSpace: d.config.WaitForSpace,
 			Events: storage.Events{Damaged: func(corrupt *storage.DamageError) { d.ReportDamage(corrupt.Folder, corrupt.File, corrupt.Reason) }},
