@@ -25,6 +25,9 @@ type Issue struct {
 	Diagnostics string
 	// Expression names the elements at fault.
 	Expression []string
+	// If set, Detail tells the client how to correct the request. It is sent in a header, because the national APIs fix
+	// the text of the body. It may depend on the request and the caller's rights, but never on a patient's records.
+	Detail string `json:"-"`
 	// If set, Cause holds the details from which the issue was made. It is never sent.
 	Cause error `json:"-"`
 }
@@ -35,6 +38,12 @@ func (i *Issue) Error() string {
 		return i.Coding.Code
 	}
 	return i.Type
+}
+
+// WithDetail returns a copy of the issue with its Detail set.
+func (i Issue) WithDetail(detail string) *Issue {
+	i.Detail = detail
+	return &i
 }
 
 // Response is a service's response to a client.

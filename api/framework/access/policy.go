@@ -78,13 +78,18 @@ func (l Rule) Allows(c Caller) bool {
 	if c.IsProxy() && !l.Proxy {
 		return false
 	}
-	scoped := len(l.Scopes) == 0 || slices.ContainsFunc(c.Scopes, func(scope string) bool {
+	hasActivity := c.Mode != HealthcareWorker || c.HasActivity(l.Activities...)
+	return l.Verdict(c.Mode) != Denied && l.isScoped(c) && hasActivity
+}
+
+// isScoped reports whether the caller has one of the rule's scopes, or needs none.
+func (l Rule) isScoped(c Caller) bool {
+	return len(l.Scopes) == 0 || slices.ContainsFunc(c.Scopes, func(scope string) bool {
 		return slices.ContainsFunc(l.Scopes, func(need string) bool {
 			start, all := strings.CutSuffix(need, "*")
 			return scope == need || all && strings.HasPrefix(scope, start)
 		})
 	})
-	return l.Verdict(c.Mode) != Denied && scoped && (c.Mode != HealthcareWorker || c.HasActivity(l.Activities...))
 }
 
 // CoversAPI reports whether the caller's token has a scope for the rule's API.

@@ -24,7 +24,7 @@ func setCORSHeaders(h http.Header) {
 
 // exposed lists the additional response headers that pages may read. The mex- headers belong to mailbox messages.
 const exposed = "age, e-tag, etag, link, location, notification-id, retry-after, vertebra-position, x-correlation-id, x-request-id, " +
-	"vertebra-ignored-fields, vertebra-validation-warning, " +
+	"vertebra-error-detail, vertebra-ignored-fields, vertebra-validation-warning, " +
 	"mex-addresstype, mex-chunk-range, mex-content-checksum, mex-content-compressed, mex-content-encrypted, mex-content-type, mex-filename, " +
 	"mex-from, mex-linkedmsgid, mex-localid, mex-messageid, mex-messagetype, mex-partnerid, mex-statuscode, mex-statusdescription, " +
 	"mex-statusevent, mex-statussuccess, mex-statustimestamp, mex-subject, mex-to, mex-total-chunks, mex-version, mex-workflowid"

@@ -284,7 +284,7 @@ const (
 // CheckHeaders checks a request's scope, ASIDs and InteractionID. organisation returns the owner of an ASID.
 func CheckHeaders(i Interaction, header func(name string) string, caller access.Caller, organisation func(asid string) (string, error)) error {
 	if caller.Organisation == "" || !i.permitted(caller) {
-		return errorCodes().Forbidden("The token does not have the scope of this interaction")
+		return errorCodes().Forbidden("The token does not have the scope of this interaction").WithDetail(i.missing(caller))
 	}
 	from := header("fromASID")
 	for _, name := range [...]string{"fromASID", "toASID"} {
@@ -313,6 +313,17 @@ func (i Interaction) permitted(caller access.Caller) bool {
 		return slices.ContainsFunc(caller.Scopes, func(s string) bool { return strings.HasPrefix(s, "patient/") })
 	}
 	return slices.ContainsFunc(caller.Scopes, func(s string) bool { return slices.Contains(i.Scopes, s) })
+}
+
+// missing describes what a rejected caller lacks.
+func (i Interaction) missing(caller access.Caller) string {
+	switch {
+	case i.permitted(caller):
+		return "the application needs an organisation (vertebra access app --organisation)"
+	case len(i.Scopes) == 0:
+		return caller.NeedsPermission("patient/Bundle.write")
+	}
+	return caller.NeedsPermission(ScopeWrite, ScopeRead)
 }
 
 func (i Interaction) is(id string) bool {

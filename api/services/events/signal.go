@@ -102,7 +102,9 @@ func MayPublish(caller access.Caller, eventType string) error {
 	if accessPolicy.Rule("PublishSignal").Allows(caller) && slices.ContainsFunc(caller.Scopes, permits) {
 		return nil
 	}
-	return NewSignalError(403, "User is not authorized to handle the requested event type")
+	denied := NewSignalError(403, "User is not authorized to handle the requested event type")
+	denied.Detail = caller.NeedsPermission(PublishPermission + eventType)
+	return denied
 }
 
 // value returns an attribute for filtering.

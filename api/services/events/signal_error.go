@@ -10,6 +10,8 @@ import (
 type SignalError struct {
 	// Status is the HTTP status.
 	Status int
+	// If set, Detail becomes [fhir.Issue.Detail].
+	Detail string
 	body   *fhir.Value
 }
 
@@ -35,12 +37,12 @@ func (r *SignalError) Reason() string {
 
 // NewSignalError returns an error with the body {"errors": text}.
 func NewSignalError(status int, text string) *SignalError {
-	return &SignalError{status, fhir.NewObject(fhir.Property{Name: "errors", Value: fhir.NewString(text)})}
+	return &SignalError{Status: status, body: fhir.NewObject(fhir.Property{Name: "errors", Value: fhir.NewString(text)})}
 }
 
 // InvalidToken returns the 401 error, in the format of the national gateway.
 func InvalidToken() *SignalError {
-	return &SignalError{401, fhir.Object("fault", fhir.Object(
+	return &SignalError{Status: 401, body: fhir.Object("fault", fhir.Object(
 		"faultstring", fhir.NewString("Invalid Access Token"),
 		"detail", fhir.Object("errorcode", fhir.NewString("oauth.v2.InvalidAccessToken"))))}
 }
@@ -76,5 +78,5 @@ func (f *faults) err() error {
 	if len(f.fields) == 0 {
 		return nil
 	}
-	return &SignalError{400, fhir.Object("validationErrors", fhir.NewObject(f.fields...))}
+	return &SignalError{Status: 400, body: fhir.Object("validationErrors", fhir.NewObject(f.fields...))}
 }

@@ -26,8 +26,15 @@ func invariant(faults ...string) error {
 
 func forbidden() *fhir.Issue { return newIssue(403, "forbidden", "Unauthorized request") }
 
+// needsScope does not name the vaccine type, which may be that of a stored vaccination.
+const needsScope = "an application needs the scope imms:TYPE.LETTERS, with the vaccine type and the letter of the " +
+	"operation (C, R, U, D or S)"
+
+// noPermissions returns the error for a caller that may use no vaccine type.
+func noPermissions() error { return forbidden().WithDetail(needsScope) }
+
 func forbiddenType() error {
-	return newIssue(403, "forbidden", "Unauthorized request for vaccine type")
+	return newIssue(403, "forbidden", "Unauthorized request for vaccine type").WithDetail(needsScope)
 }
 
 func notFound(id string) error {

@@ -68,7 +68,7 @@ func parseQuery(sent map[string][]string, may permissions, types vaccineTypes) (
 	case p["target-disease"] != nil && (p["-immunization.target"] != nil || byIdentifier):
 		return q, invalid("Search parameter target-disease cannot be used with -immunization.target or identifier. Use one search type only.")
 	case len(may) == 0:
-		return q, forbidden()
+		return q, noPermissions()
 	case byIdentifier && p["patient.identifier"] != nil:
 		return q, invalid("Search parameter should have either identifier or patient.identifier")
 	case byIdentifier && (q.identifier.system == "" || q.identifier.value == "" || strings.Contains(q.identifier.system+q.identifier.value, " ")):

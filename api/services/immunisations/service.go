@@ -119,7 +119,7 @@ func (s *server) CreateImmunization(ctx context.Context, r *vertebrav1.CreateImm
 	return s.env.Server.Serve(ctx, create, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		may, body := permissionsOf(c.Caller(), true), r.GetBody().GetData()
 		if len(may) == 0 {
-			return fhir.Response{}, forbidden()
+			return fhir.Response{}, noPermissions()
 		}
 		resource, err := parse(body)
 		if err != nil {
@@ -151,7 +151,7 @@ func (s *server) ReadImmunization(ctx context.Context, r *vertebrav1.Immunizatio
 			return fhir.Response{}, err
 		}
 		if len(may) == 0 {
-			return fhir.Response{}, forbidden()
+			return fhir.Response{}, noPermissions()
 		}
 		found, to, err := s.readOne(ctx, c, idName(id), "R", func(r record.Reader, person record.Subject) (vaccination, error) {
 			return load(r, vaccinations.Key(person, id))
@@ -185,7 +185,7 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 		resource, malformed := parse(body)
 		switch {
 		case len(may) == 0:
-			return fhir.Response{}, forbidden()
+			return fhir.Response{}, noPermissions()
 		case tag == "":
 			return fhir.Response{}, invariant("Immunization resource version not specified in the request headers")
 		case checkID(id) != nil:
@@ -289,7 +289,7 @@ func (s *server) DeleteImmunization(ctx context.Context, r *vertebrav1.Immunizat
 			return fhir.Response{}, err
 		}
 		if len(may) == 0 {
-			return fhir.Response{}, forbidden()
+			return fhir.Response{}, noPermissions()
 		}
 		return s.changeRecord(ctx, c, id, nil, func(ch *change) (fhir.Response, error) {
 			return ch.remove(ctx, func(tx *txn.Tx) (vaccination, error) {

@@ -191,7 +191,8 @@ func (d Draft) authorise(q Requester) error {
 		return badRequest("The custodian of the provided DocumentReference does not match the expected ODS code for this organisation",
 			"custodian.identifier.value")
 	case !q.allowsType(d.kind):
-		return notPermitted("The type of the provided DocumentReference is not in the list of allowed types for this organisation", "type.coding[0].code")
+		return notPermitted("The type of the provided DocumentReference is not in the list of allowed types for this organisation", "type.coding[0].code").
+			needsGrant(q, "the pointer type "+d.kind)
 	case d.category != category:
 		return badRequest(fmt.Sprintf("The Category code of the provided document '%s' must match the allowed category for pointer type '%s' with a category value of '%s'",
 			d.category, d.kind, category), "category.coding[0].code")

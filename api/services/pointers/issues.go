@@ -183,3 +183,11 @@ func (r result) response(id ID) fhir.Response {
 	}
 	return resp
 }
+
+// needsGrant adds the detail that the requester lacks a grant. types must not come from a stored pointer, whose type is
+// a fact about the patient.
+func (r *RequestError) needsGrant(q Requester, types string) *RequestError {
+	r.Issues[0].Detail = "the application needs a grant of " + types + " for the organisation " + q.Organisation() +
+		" (vertebra access permission)"
+	return r
+}

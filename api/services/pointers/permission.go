@@ -80,7 +80,7 @@ func Authorise(r record.Reader, q Requester) (Requester, error) {
 		q.Types = KnownTypes()
 	}
 	if len(q.Types) == 0 {
-		return Requester{}, q.noPermissionError()
+		return Requester{}, q.noPermissionError().needsGrant(q, "pointer types")
 	}
 	return q, nil
 }

@@ -68,7 +68,8 @@ func ReadAny(r record.Reader, person record.Subject, id ID, q Requester) (fhir.R
 		return fhir.Response{}, notFound()
 	case !q.allowsType(p.kind):
 		return fhir.Response{}, reject(403, "forbidden", CodeAccessDenied,
-			"The requested DocumentReference is not of a type that this organisation is allowed to access")
+			"The requested DocumentReference is not of a type that this organisation is allowed to access").
+			needsGrant(q, "the pointer's type")
 	}
 	return fhir.Response{Status: 200, Body: p.record.Body}, nil
 }

@@ -173,7 +173,7 @@ func (q Requester) hasValidOrganisation() bool {
 }
 
 // noPermissionError returns the error for an organisation without any permitted type.
-func (q Requester) noPermissionError() error {
+func (q Requester) noPermissionError() *RequestError {
 	return reject(403, "forbidden", CodeAccessDenied, "Your organisation '"+q.ODS+
 		"' does not have permission to access this resource. Contact the onboarding team.")
 }

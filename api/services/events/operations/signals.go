@@ -51,7 +51,7 @@ func (c SignalsConfig) New(env *service.Env) service.Module {
 func issueOf(err error) *fhir.Issue {
 	var refusal *events.SignalError
 	errors.As(err, &refusal)
-	return &fhir.Issue{Status: refusal.Status, Severity: "error", Type: "processing"}
+	return &fhir.Issue{Status: refusal.Status, Severity: "error", Type: "processing", Detail: refusal.Detail}
 }
 
 // SignalsConfig configures the signal service.

@@ -46,6 +46,9 @@ func Permit(use RequestClass, caller access.Caller) error {
 	if !user && !(unattended && application) {
 		return forbidden(useNames[use] + " functionality can only be accessed using the user-restricted access mode.")
 	}
+	needed := access.Rule{
+		Worker: access.Open, Application: access.Open, Privileged: access.Open, Activities: activities[use],
+	}
 	functionality := strings.ToLower(useNames[use]) + " functionality."
 	// Accept the sandbox's scope, and both the current and the former national scopes, such as
 	// urn:nhsd:apim:user-nhs-id:aal3:fhir-prescribing.
@@ -55,10 +58,13 @@ func Permit(use RequestClass, caller access.Caller) error {
 			(strings.HasSuffix(s, ":fhir-"+side) || strings.HasSuffix(s, ":"+formerAPI+side))
 	}
 	if side != "" && !slices.ContainsFunc(caller.Scopes, scoped) {
-		return forbidden("Your app does not have permission to access " + functionality)
+		needed.APIs = []string{"fhir-" + side}
+		detail := strings.Join(needed.Missing(caller), "; ")
+		return forbidden("Your app does not have permission to access " + functionality).WithDetail(detail)
 	}
 	if !caller.HasActivity(activities[use]...) {
-		return forbidden("Your role does not have permission to access " + functionality)
+		detail := strings.Join(needed.Missing(caller), "; ")
+		return forbidden("Your role does not have permission to access " + functionality).WithDetail(detail)
 	}
 	return nil
 }

@@ -66,14 +66,17 @@ func invalidContent(faults validate.Faults) *fhir.Issue {
 	return issue
 }
 
-// contentCheck collects the faults of a message that is valid FHIR and that its parser has accepted.
+// contentCheck collects the faults of a message.
 type contentCheck struct {
 	*Bundle
 	faults validate.Faults
 }
 
-// add records a fault at a path of a resource, once.
+// add records a fault at a path of a resource, once. It ignores an absent resource, which is a fault of its own.
 func (c *contentCheck) add(resource *fhir.Value, path string, missing bool, reason string) {
+	if kind(resource) == "" {
+		return
+	}
 	fault := validate.Fault{Path: kind(resource) + "." + path, Missing: missing, Reason: reason}
 	for i, entry := range c.root.Get("entry").List() {
 		if entry.Get("resource") == resource {

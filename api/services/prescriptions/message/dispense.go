@@ -37,7 +37,8 @@ var commonOfDispenses = [...]path{
 // ParseDispense parses and validates a dispense-notification.
 func ParseDispense(b *Bundle) (prescriptions.Notification, error) {
 	notification, err := readNotification(b)
-	return notification, checkContent(b, err, (*contentCheck).dispense)
+	err = checkContent(b, err, (*contentCheck).dispense)
+	return notification, withAllFaults(b, err, (*contentCheck).wholeNotification)
 }
 
 // readNotification extracts a dispense notification from its message, and checks the fields that it reads.

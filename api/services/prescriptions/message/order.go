@@ -25,7 +25,8 @@ const (
 // signature is checked.
 func ParseOrder(b *Bundle, signatures Signatures, now time.Time) (prescriptions.Order, error) {
 	order, err := readOrder(b, signatures, now)
-	return order, checkContent(b, err, (*contentCheck).order)
+	err = checkContent(b, err, (*contentCheck).order)
+	return order, withAllFaults(b, err, (*contentCheck).wholeOrder)
 }
 
 // readOrder extracts an order from its message, and checks the fields that it reads.
@@ -194,7 +195,7 @@ func checkPractitioner(b *Bundle, r *fhir.Value) error {
 		return missingField("MedicationRequest", "requester")
 	}
 	organisation := b.resolve(role.Get("organization"), role)
-	primary := strings.HasPrefix(text(extension(r, extPrescriptionType), "valueCoding", "code"), "01")
+	primary := isPrimaryCare(r)
 	switch {
 	case primary && role.Get("healthcareService") != nil:
 		return badValue("Unexpected field of practitionerRole.healthcareService.")
@@ -202,6 +203,11 @@ func checkPractitioner(b *Bundle, r *fhir.Value) error {
 		return requiredField("organization.partOf")
 	}
 	return nil
+}
+
+// isPrimaryCare reports whether an item has one of the prescription types of primary care.
+func isPrimaryCare(item *fhir.Value) bool {
+	return strings.HasPrefix(text(extension(item, extPrescriptionType), "valueCoding", "code"), "01")
 }
 
 // readNames reads the message ID, patient, long-form ID, prescriber, prescription type and nomination.
