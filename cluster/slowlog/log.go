@@ -2,6 +2,7 @@ package slowlog
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"strings"
 	"sync"
@@ -30,6 +31,7 @@ type Log struct {
 	node                 string
 	measureRoundTrip     func() time.Duration
 	threshold, roundTrip atomic.Int64
+	traffic              atomic.Pointer[func() json.RawMessage]
 
 	mu sync.Mutex // guards the fields below
 	// ring has request number n at n%capacity. The requests from number flushed up to added lack their Runtime.
@@ -50,6 +52,9 @@ func New(node string, roundTrip func() time.Duration) *Log {
 
 // SetThreshold sets the delay from which a request is slow. With 0, none is.
 func (l *Log) SetThreshold(d time.Duration) { l.threshold.Store(int64(d)) }
+
+// SetTraffic sets the function that summarises all of the node's recent requests, for [Query.Traffic].
+func (l *Log) SetTraffic(summarise func() json.RawMessage) { l.traffic.Store(&summarise) }
 
 // IsSlow reports whether a delay reaches the threshold. A nil log has none.
 func (l *Log) IsSlow(delay time.Duration) bool {
@@ -87,6 +92,9 @@ func (l *Log) Add(r Request) {
 
 // Find runs a query.
 func (l *Log) Find(q Query) Report {
+	if summarise := l.traffic.Load(); q.Traffic && summarise != nil {
+		return Report{Traffic: map[string]json.RawMessage{l.node: (*summarise)()}}
+	}
 	id := strings.ToLower(q.ID)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -2,7 +2,9 @@ package slowlog
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -96,6 +98,8 @@ type Query struct {
 	// If set, ID is the request ID to find, in either case.
 	ID    string `json:"id,omitempty"`
 	Limit int    `json:"limit,omitempty"`
+	// Traffic asks for each node's summary of all its requests, instead of the slow ones.
+	Traffic bool `json:"traffic,omitempty"`
 }
 
 func (q Query) limit() int {
@@ -113,12 +117,18 @@ type Report struct {
 	Since time.Time `json:"since"`
 	// Missing lists the nodes that did not respond, or run a release without a slow log.
 	Missing []string `json:"missing,omitempty"`
+	// Traffic holds the summaries by node ID; see [Log.SetTraffic]. A node of release 0.6 sends none.
+	Traffic map[string]json.RawMessage `json:"traffic,omitempty"`
 }
 
 // Merge combines the reports of several nodes.
 func (q Query) Merge(reports []Report) Report {
 	all := Report{Requests: []Request{}}
+	if q.Traffic {
+		all.Traffic = map[string]json.RawMessage{}
+	}
 	for _, r := range reports {
+		maps.Copy(all.Traffic, r.Traffic)
 		all.Requests = append(all.Requests, r.Requests...)
 		all.Missing = append(all.Missing, r.Missing...)
 		if r.Since.After(all.Since) {

@@ -45,6 +45,7 @@ type clusterPage struct {
 	Map          shardMap
 	Rows         []nodeRow
 	Certificates []certificate
+	Centres      centres
 	Traffic      traffic
 	Pressure     pressure
 	Invalid      []ruleCount
@@ -68,6 +69,7 @@ func (c *Console) cluster(w http.ResponseWriter, r *http.Request, s placement.St
 			lostFor = max(lostFor, s.At.Sub(n.Since))
 		}
 	}
+	body.Centres = centresOf(s, c.summaries(r.Context()))
 	body.Traffic = c.meter.traffic(time.Now(), lostFor)
 	page := c.page(r, body.Verdict.Heading, Path, body)
 	page.Every = updateEvery

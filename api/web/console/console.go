@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"embed"
 	"encoding/json"
 	"net/http"
@@ -39,6 +40,8 @@ type Config struct {
 	Admin http.Handler
 	// Preview is the dry run of a change.
 	Preview func(placement.Intent) (placement.Forecast, error)
+	// If set, Summaries returns the [Console.Summary] of each node that responds before ctx ends, by node ID.
+	Summaries func(ctx context.Context) map[string]json.RawMessage
 	// Metrics holds all the node's metrics, which are gathered on demand.
 	Metrics prometheus.Gatherer
 	// Ready returns an error if the node is not accepting requests.

@@ -107,7 +107,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		Shards:  node.AwaitServing,
 		Handler: ports.httpServer.Handler, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
-		Status: node.Status,
+		Status: node.Status, slowLog: node.SlowLog(),
 		Retire: func(ctx context.Context) {
 			ports.draining.Store(true)
 			node.Retire(ctx)

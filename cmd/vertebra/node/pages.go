@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"encoding/json"
 	"net"
 	"net/http"
 	"time"
@@ -11,6 +13,7 @@ import (
 	"vertebra/api/web/console"
 	"vertebra/api/web/recordview"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/slowlog"
 	"vertebra/docs"
 )
 
@@ -45,6 +48,13 @@ func (s Settings) mountConsole(admin *AdminServer, metrics prometheus.Gatherer) 
 				return placement.Forecast{}, err
 			}
 			return operator.Preview(intent)
+		},
+		Summaries: func(ctx context.Context) map[string]json.RawMessage {
+			operator, err := admin.Cluster.attached()
+			if err != nil {
+				return nil
+			}
+			return operator.SlowRequests(ctx, slowlog.Query{Traffic: true, Limit: 1}).Traffic
 		},
 	})
 	for _, pattern := range []string{"GET /{$}", console.Path, web.AssetsPath} {

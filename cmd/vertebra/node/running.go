@@ -18,6 +18,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
+	"vertebra/cluster/slowlog"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/storage"
 )
@@ -53,6 +54,8 @@ type Running struct {
 	url string
 	// calls has the metrics of the API alone, which are cheap to gather. May be nil.
 	calls prometheus.Gatherer
+	// slowLog is set if calls is.
+	slowLog *slowlog.Log
 	// Shards blocks until the node can serve every shard or ctx is done.
 	Shards func(ctx context.Context) error
 	// Tokens is the node's token store. It may be nil.
@@ -114,6 +117,7 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 	s.Systemd.serveReloads(ctx, admin.Cluster.Reloader.Load())
 	if node.calls != nil {
 		defer console.Watch(node.calls, node.url)()
+		node.slowLog.SetTraffic(console.Summary)
 	}
 	if node.Operator != nil {
 		admin.Mux.Handle("/admin/v1/", node.Operator)

@@ -412,9 +412,11 @@ test("the full record shows a dose, and each jump link reveals a panel with data
 
 test("the console follows the loss and return of a node under load", async (t) => {
   let loading = true;
+  const second = new URL(CLIENTS); // n2, whose traffic the console of n1 must show
+  second.port++;
   const load = (async () => {
     for (let i = 0; loading; i++) {
-      await call(`${CLIENTS}${patients}${i % 5 ? "/9995000016" : "?family=Okafor&birthdate=eq1962-03-14"}`, undefined, { method: "GET" }).catch(() => {});
+      await call(`${second.origin}${patients}${i % 5 ? "/9995000016" : "?family=Okafor&birthdate=eq1962-03-14"}`, undefined, { method: "GET" }).catch(() => {});
       if (i % 20 === 0) await change("9995000016", { op: "replace", path: "/gender", value: i % 40 ? "female" : "unknown" }).catch(() => {});
       await new Promise((paced) => setTimeout(paced, 20));
     }
@@ -423,10 +425,14 @@ test("the console follows the loss and return of a node under load", async (t) =
   const page = await open(ADMIN + "/console/");
   await shows(page, "Healthy", "h1");
   await shows(page, "demographics/PatchPatient");
+  const centre = (name) => `[aria-labelledby=centres] tr:has-text("${name}")`;
+  await shows(page, /\d/, `${centre("dc2")}:has(path.read) [data-is="Read p99"]`);
   await inspect(page, "console");
   await call(CLIENTS + "/sandbox/v1/fault", { node: "n3", kind: "stop" });
   await shows(page, "vertebra cluster remove n3");
   await shows(page, "Do not stop another node", "h1");
+  await shows(page, "not known", centre("dc3"));
+  await shows(page, /\d %/, centre("dc2"));
   await inspect(page, "console-lost");
   await call(CLIENTS + "/sandbox/v1/fault", { node: "n3", kind: "start" });
   await shows(page, "Healthy", "h1");

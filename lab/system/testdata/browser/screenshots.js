@@ -1,6 +1,8 @@
 // Takes the manual's screenshots from a sandbox of three nodes: node screenshots.js BINARY DIRECTORY
 import { execSync, spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { createInterface } from "node:readline";
+import { setTimeout } from "node:timers/promises";
 import { chromium } from "playwright-core";
 
 const [binary, directory] = process.argv.slice(2);
@@ -39,6 +41,13 @@ try {
 
   await page.goto(urls.console);
   await page.locator(".verdict:not(.at-risk, .down)").waitFor();
+  const { nodes } = await (await fetch(new URL("/cluster/v1/status", urls.console))).json();
+  for (const end = Date.now() + 75_000; Date.now() < end; await setTimeout(100)) { // fills the last minute with reads
+    for (const { addresses } of nodes) {
+      const url = `http://${addresses.http}/personal-demographics/FHIR/R4/Patient/9995000008`;
+      await (await fetch(url, { headers: { "X-Request-ID": randomUUID() } })).text();
+    }
+  }
   await page.screenshot({ path: `${directory}/console.png` });
 } finally {
   sandbox.kill();
