@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
@@ -18,8 +19,32 @@ import (
 //go:embed example
 var exampleFiles embed.FS
 
-// exampleNumber is the NHS number in those files.
-const exampleNumber = "9995000008"
+// examplePatient is a synthetic patient who has every kind of record.
+type examplePatient struct {
+	Number, Given, Family string
+	// unique holds the other values that two patients must not share.
+	unique []string
+}
+
+// examplePatients lists the examples. The files describe the first, and the others replace her values with their own.
+var examplePatients = []examplePatient{
+	{"9995000008", "Margaret", "Okafor", []string{"Adaeze", "1962-03-14", "14 Larkspur", "0770090046",
+		"7B41D0-A83008-0C9E3B", "7b41d0aa", "5e2c81f4", "7C1E0A52", "2399d29d", "example-1", "K731"}},
+	{"9995001101", "Ifeoma", "Hartley", []string{"Rose", "1948-11-02", "3 Tansy", "0770090047",
+		"7B41D1-A83008-0C9E3M", "7b41d1aa", "5e2c81f5", "7C1E0A53", "2399d29e", "example-2", "K732"}},
+	{"9995001209", "Grace", "Nwosu", []string{"Amara", "1955-07-29", "27 Campion", "0770090048",
+		"7B41D2-A83008-0C9E3X", "7b41d2aa", "5e2c81f6", "7C1E0A54", "2399d29f", "example-3", "K733"}},
+}
+
+// replacer adapts the files to the patient and the date.
+func (p examplePatient) replacer(today string) *strings.Replacer {
+	first := examplePatients[0]
+	pairs := []string{"{{today}}", today, first.Number, p.Number, first.Given, p.Given, first.Family, p.Family}
+	for i, value := range p.unique {
+		pairs = append(pairs, first.unique[i], value)
+	}
+	return strings.NewReplacer(pairs...)
+}
 
 // sampleTrust holds the example's care plan. No persona works there, so trustHeaders name its system as a gateway would.
 const sampleTrust = "RR8"
@@ -39,7 +64,7 @@ type exampleStep struct {
 
 // exampleSteps returns the requests that create a patient with data in every panel. The example has its own mailboxes
 // and clinic, so that its messages do not appear in the mailboxes that the manual uses.
-func exampleSteps() []exampleStep {
+func exampleSteps(number string) []exampleStep {
 	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 	referralHeaders := map[string]string{
 		"X-Correlation-ID":       uuid.NewString(),
@@ -55,7 +80,7 @@ func exampleSteps() []exampleStep {
 	const referrer = "app:bars:" + sampleTrust
 	return []exampleStep{
 		{"person", clinicianPersona, "", "/sandbox/v1/seed", nil},
-		{"application", "patient-access:" + exampleNumber, "", registrationsPath, nil},
+		{"application", "patient-access:" + number, "", registrationsPath, nil},
 		{"registration", "user:clinician:Y12345", http.MethodPut, registrationsPath + "/{{id}}",
 			map[string]string{"If-Match": `W/"1"`}},
 		{"summary", clinicianPersona, "", summariesPath + "/Bundle", nil},
@@ -73,8 +98,10 @@ func exampleSteps() []exampleStep {
 	}
 }
 
-// example signs in as a clinician and opens the example record, creating it if needed.
+// example signs in as a clinician and opens the chosen example record or else the first, creating it if needed.
 func (v *view) example(w http.ResponseWriter, r *http.Request) {
+	chosen := slices.IndexFunc(examplePatients, func(p examplePatient) bool { return p.Number == r.PostFormValue("patient") })
+	patient := examplePatients[max(chosen, 0)]
 	// A double click cancels the first request. It must neither leave half an example nor create it twice.
 	r = r.WithContext(context.WithoutCancel(r.Context()))
 	v.making.Lock()
@@ -83,18 +110,19 @@ func (v *view) example(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	read := v.client(r, clinician).Do(web.Request{Target: patientsPath + "/" + exampleNumber})
-	if read.Status == http.StatusNotFound && !v.createExample(w, r) {
+	read := v.client(r, clinician).Do(web.Request{Target: patientsPath + "/" + patient.Number})
+	if read.Status == http.StatusNotFound && !v.createExample(w, r, patient) {
 		return
 	}
 	clinician.begin(w, r)
-	http.Redirect(w, r, clinician.seal(personPath, exampleNumber+" agreed"), http.StatusSeeOther)
+	http.Redirect(w, r, clinician.seal(personPath, patient.Number+" agreed"), http.StatusSeeOther)
 }
 
 // createExample runs the steps. If one fails, it responds with an error page and returns false.
-func (v *view) createExample(w http.ResponseWriter, r *http.Request) bool {
+func (v *view) createExample(w http.ResponseWriter, r *http.Request, patient examplePatient) bool {
+	replacer := patient.replacer(calendar.DayOf(v.Now()).String())
 	var response web.Response
-	for _, step := range exampleSteps() {
+	for _, step := range exampleSteps(patient.Number) {
 		caller, ok := v.persona(w, r, step.persona)
 		if !ok {
 			return false
@@ -104,7 +132,7 @@ func (v *view) createExample(w http.ResponseWriter, r *http.Request) bool {
 		request := web.Request{
 			Method: cmp.Or(step.method, http.MethodPost),
 			Target: strings.ReplaceAll(step.target, "{{id}}", response.Get("id").Str),
-			Body:   strings.ReplaceAll(string(body), "{{today}}", calendar.DayOf(v.Now()).String()),
+			Body:   replacer.Replace(string(body)),
 			Header: map[string]string{"Content-Type": "application/fhir+json", organisationHeader: caller.Organisation},
 		}
 		maps.Copy(request.Header, step.header)

@@ -157,7 +157,7 @@ func TestExampleIsCompletedAfterTheBrowserLeaves(t *testing.T) {
 	})
 	Handler(Config{API: api, Access: Sandbox, Now: func() time.Time { return today }}).
 		ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/records/example", nil))
-	if want := len(exampleSteps()); writes != want {
+	if want := len(exampleSteps("")); writes != want {
 		t.Errorf("%d of %d steps ran", writes, want)
 	}
 }

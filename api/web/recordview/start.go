@@ -16,6 +16,7 @@ type startPage struct {
 	// NotReady is the reason why the node is not accepting requests, if any.
 	NotReady error
 	Clock    string
+	Examples []examplePatient
 	// Searches holds example queries for a synthetic patient. Read, Find and Correct are curl commands for the same
 	// patient.
 	Searches            []string
@@ -32,6 +33,7 @@ func (v *view) start(w http.ResponseWriter, r *http.Request) {
 	client := v.client(r, session{})
 	var candidates []string
 	if v.Access == Sandbox {
+		body.Examples = examplePatients
 		candidates = web.Texts(client.Do(web.Request{Target: "/sandbox/v1/patients?n=20"}).Get("patients.#.nhsNumber"))
 	}
 	for _, number := range candidates {
