@@ -26,6 +26,10 @@ type Config struct {
 	// If set, HTTP2 makes the client use HTTP/2 with servers that offer it over TLS. That needs fewer connections than
 	// the default, HTTP/1.1, but costs a node more CPU time. TLS.NextProtos is ignored.
 	HTTP2 bool
+	// MaxConnections limits the requests in progress at each endpoint, and so the connections to it. Further requests
+	// wait, except for health checks. Downloads, uploads over 1 MiB and requests with X-Sync-Wait may use half of it. The
+	// default is 1,024.
+	MaxConnections int
 	// Credentials identifies the caller.
 	Credentials Credentials
 	// EndpointsOnly stops the client from connecting to the other nodes that it discovers. It is implied if the client
@@ -59,10 +63,13 @@ func (c Config) normalize() (Config, error) {
 		return c, errors.New("client: Config.Endpoints is empty")
 	case c.Timeout < 0 || c.AttemptTimeout < 0 || c.MaxAttempts < 0:
 		return c, errors.New("client: Config.Timeout, AttemptTimeout and MaxAttempts must not be negative")
+	case c.MaxConnections < 0:
+		return c, errors.New("client: Config.MaxConnections must not be negative")
 	case c.Timeout > maxTimeout:
 		return c, errors.New("client: Config.Timeout is over 12 hours")
 	}
 	c.Timeout, c.AttemptTimeout = cmp.Or(c.Timeout, time.Minute), cmp.Or(c.AttemptTimeout, 15*time.Second)
+	c.MaxConnections = cmp.Or(c.MaxConnections, 1024)
 	var endpoints []string
 	for _, endpoint := range c.Endpoints {
 		u, err := parseEndpoint(endpoint)

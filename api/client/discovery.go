@@ -125,11 +125,11 @@ func (p *pool) probeAll(ctx context.Context, timeout time.Duration) error {
 // probe checks one endpoint and records the result. It fails if there is no response.
 func (p *pool) probe(ctx context.Context, endpoint string, timeout time.Duration) error {
 	start := time.Now()
-	x := &exchange{endpoint: endpoint, timeout: timeout}
+	x := &exchange{endpoint: endpoint, timeout: timeout, class: classHealthCheck}
 	x.req = Request{Method: http.MethodGet, Path: "/readyz", Header: http.Header{}}
 	resp, err := p.send(ctx, x)
 	if err != nil {
-		p.transport.discardFailed(endpoint, start)
+		p.transport.discardFailed(endpoint, start, err)
 		p.routes.observe(endpoint, healthAfter(err), 0)
 		return fmt.Errorf("%s: %w", endpoint, err)
 	}

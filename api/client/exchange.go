@@ -25,6 +25,7 @@ type exchange struct {
 	endpoint string
 	req      Request
 	timeout  time.Duration
+	class    requestClass
 	// singleUse forbids net/http to send the request again by itself.
 	singleUse bool
 
@@ -36,6 +37,9 @@ type exchange struct {
 
 func (x *exchange) sent() bool { return x.sentAt.Load() != nil }
 
+// mayRetry reports whether another attempt is safe if this one gets no response.
+func (x *exchange) mayRetry() bool { return x.req.repeatable() || !x.sent() }
+
 // send makes the request and reads its response.
 func (p *pool) send(ctx context.Context, x *exchange) (*Response, error) {
 	if err := ctx.Err(); err != nil {
@@ -46,6 +50,9 @@ func (p *pool) send(ctx context.Context, x *exchange) (*Response, error) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, x.timeout)
 		defer cancel()
+	}
+	if x.class != classShort {
+		ctx = context.WithValue(ctx, requestClassKey{}, x.class)
 	}
 	var traced atomic.Bool
 	out, err := x.newRequest(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{

@@ -155,5 +155,16 @@ func (r Request) writes() bool {
 	return r.Method != http.MethodGet && r.Method != http.MethodHead || strings.HasSuffix(r.Path, "/$export")
 }
 
+// class returns classLong for a request that may occupy its connection for long: a download of a message, an exported
+// file or another system's document, a large upload, or one that sets its own time to wait.
+func (r Request) class() requestClass {
+	stored := strings.Contains(r.Path, "/inbox/") || strings.Contains(r.Path, "/files/")
+	download := stored && r.Method == http.MethodGet
+	if download || strings.HasPrefix(r.Path, "/ssp/") || len(r.Body) > maxWatchedBody || r.Header.Get("X-Sync-Wait") != "" {
+		return classLong
+	}
+	return classShort
+}
+
 // repeatable reports whether the request may be sent again although it may have been applied.
 func (r Request) repeatable() bool { return r.Idempotent || !r.writes() }

@@ -109,7 +109,7 @@ func (p *pool) attempt(ctx context.Context, c *call, endpoint string) (_ *Respon
 		return nil, new(*failure), !failure.isRejection()
 	}
 	c.endpoint = endpoint
-	x := &exchange{endpoint: endpoint, req: req, timeout: p.config.AttemptTimeout}
+	x := &exchange{endpoint: endpoint, req: req, timeout: p.config.AttemptTimeout, class: req.class()}
 	// A signature is valid once, and a GET that starts an export must not start two. Over HTTP/1.1, net/http would also
 	// repeat any other GET on each idle connection in turn, beyond MaxAttempts and without OnRetry.
 	x.singleUse = c.sign != nil || req.Method == http.MethodGet && (!req.repeatable() || !p.config.HTTP2)
@@ -150,15 +150,16 @@ func (p *pool) noResponse(ctx context.Context, x *exchange, start time.Time, err
 	switch {
 	case ctx.Err() != nil:
 		if errors.Is(ctx.Err(), context.DeadlineExceeded) && p.routes.markStalled(x.endpoint, start) {
-			p.transport.discardFailed(x.endpoint, start)
+			p.transport.discardFailed(x.endpoint, start, ctx.Err())
 		}
 		return &Error{}, false
 	case errors.Is(err, errResponseTooLarge), errors.Is(err, ErrInvalid):
 		return &Error{cause: err}, false
+	case !errors.Is(err, errUnready):
+		p.transport.discardFailed(x.endpoint, start, err)
+		p.routes.markFailed(x.endpoint, healthAfter(err))
 	}
-	p.transport.discardFailed(x.endpoint, start)
-	p.routes.markFailed(x.endpoint, healthAfter(err))
-	return &Error{kind: ErrUnavailable, cause: err}, x.req.repeatable() || !x.sent()
+	return &Error{kind: ErrUnavailable, cause: err}, x.mayRetry()
 }
 
 // authorize returns a copy of the request with the credentials for one attempt.

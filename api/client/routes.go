@@ -55,6 +55,8 @@ type route struct {
 	configured bool
 	member     member
 	health     health
+	// reportedUnready is the result of the latest health check. Unlike health, it ignores a 503 for a single shard.
+	reportedUnready bool
 	// roundTrip is the node's own round-trip time. distance is the shortest of any ready node in its data centre.
 	roundTrip, distance time.Duration
 	// served is when the node last completed a request, in Unix nanoseconds. It is written under a read lock.
@@ -189,6 +191,14 @@ func (rs *routes) isSilent(endpoint string) bool {
 	return r != nil && r.health == silent
 }
 
+// shouldLeave reports whether an endpoint is unready while another is ready.
+func (rs *routes) shouldLeave(endpoint string) bool {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	r := rs.find(endpoint)
+	return r != nil && r.reportedUnready && slices.ContainsFunc(rs.all, func(r *route) bool { return r.health == ready })
+}
+
 // anyReachable reports whether any node responded to its latest request.
 func (rs *routes) anyReachable() bool {
 	rs.mu.RLock()
@@ -204,7 +214,7 @@ func (rs *routes) observe(endpoint string, h health, roundTrip time.Duration) {
 	if r == nil || r.health == unverified && h >= unreachable {
 		return
 	}
-	r.health = h
+	r.health, r.reportedUnready = h, h == unready
 	if h >= unreachable {
 		return
 	}

@@ -62,7 +62,7 @@ func TestProgramsOwnCertificatesArePresented(t *testing.T) {
 		}
 		for kind, config := range map[string]*tls.Config{"the configuration": config, "a clone": load().Clone()} {
 			tc.change(config)
-			used := newTransport(Config{TLS: config}).poolFor("node").TLSClientConfig
+			used := newTransport(Config{TLS: config}).poolFor("node").config.TLS
 			config.Certificates = nil // as if for the next client
 			if got := presented(used); got != tc.want {
 				t.Errorf("%s: a client with %s presents %s, want %s", tc.name, kind, got, tc.want)

@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"crypto/tls"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -10,10 +11,6 @@ import (
 	"sync"
 	"time"
 )
-
-// maxIdleConnections limits the idle connections to one host. HTTP/1.1 needs one for each concurrent request, and every
-// connection that the pool drops costs the next burst a TLS handshake.
-const maxIdleConnections = 1024
 
 // transport is the http.RoundTripper below Config.WrapTransport. It keeps a pool of connections for each host, so that
 // the client can discard those of one node and keep the others.
@@ -24,20 +21,14 @@ type transport struct {
 	config Config
 
 	mu    sync.Mutex
-	hosts map[string]hostPool
+	hosts map[string]*hostPool
 	// certificate is the client certificate of the latest handshake, and renewed is when it last changed.
 	certificate []byte
 	renewed     time.Time
 }
 
-// hostPool holds the connections to one host.
-type hostPool struct {
-	*http.Transport
-	created time.Time
-}
-
 func newTransport(config Config) *transport {
-	t := &transport{config: config, hosts: map[string]hostPool{}}
+	t := &transport{config: config, hosts: map[string]*hostPool{}}
 	if config.DialContext == nil {
 		t.config.DialContext = (&net.Dialer{Timeout: 3 * time.Second}).DialContext
 	}
@@ -62,20 +53,11 @@ func (t *transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	return t.poolFor(req.URL.Host).RoundTrip(req)
 }
 
-func (t *transport) poolFor(host string) hostPool {
+func (t *transport) poolFor(host string) *hostPool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if _, ok := t.hosts[host]; !ok {
-		t.hosts[host] = hostPool{created: time.Now(), Transport: &http.Transport{
-			DialContext:         t.config.DialContext,
-			TLSClientConfig:     t.config.TLS.Clone(),
-			TLSHandshakeTimeout: 10 * time.Second,
-			ForceAttemptHTTP2:   t.config.HTTP2,
-			MaxIdleConnsPerHost: maxIdleConnections,
-			IdleConnTimeout:     time.Minute, // a node closes idle connections after two
-			// Pings detect a dead machine. TCP alone would keep its connection in use for about 15 minutes.
-			HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
-		}}
+		t.hosts[host] = newHostPool(&t.config)
 	}
 	return t.hosts[host]
 }
@@ -92,34 +74,20 @@ func (t *transport) noteCertificate(c *tls.Certificate) {
 	t.certificate = c.Certificate[0]
 }
 
-// discard stops using the pools that match. Their idle connections close at once. Requests in progress continue, and
-// their connections close afterwards. match is called with t.mu held.
-func (t *transport) discard(match func(host string, created time.Time) bool) {
-	var discarded []hostPool
-	t.mu.Lock()
-	for host, pool := range t.hosts {
-		if match(host, pool.created) {
-			discarded = append(discarded, pool)
-			delete(t.hosts, host)
-		}
-	}
-	t.mu.Unlock()
-	for _, pool := range discarded {
-		pool.CloseIdleConnections()
-	}
-}
-
-// discardFailed discards the connections to an endpoint after a request that began at start got no response. The others
-// are likely to be dead too, and each would use up an attempt. A pool that is newer than the request is kept.
-func (t *transport) discardFailed(endpoint string, start time.Time) {
-	failed := hostOf(endpoint)
-	t.discard(func(host string, created time.Time) bool { return host == failed && !created.After(start) })
+// discardFailed calls [hostPool.discardFailed] for an endpoint.
+func (t *transport) discardFailed(endpoint string, start time.Time, err error) {
+	t.poolFor(hostOf(endpoint)).discardFailed(start, err)
 }
 
 // discardOldCertificate discards the connections that may have presented an earlier client certificate. A token that is
 // bound to a certificate works only if all connections present the same one.
 func (t *transport) discardOldCertificate() {
-	t.discard(func(_ string, created time.Time) bool { return !created.After(t.renewed) })
+	t.mu.Lock()
+	hosts, renewed := maps.Clone(t.hosts), t.renewed
+	t.mu.Unlock()
+	for _, pool := range hosts {
+		pool.discard(func(c *connection) bool { return !c.created.After(renewed) })
+	}
 }
 
 // discardAllBut discards the connections to all hosts except those of the given nodes.
@@ -128,7 +96,18 @@ func (t *transport) discardAllBut(nodes []Node) {
 	for _, n := range nodes {
 		keep = append(keep, hostOf(n.Endpoint))
 	}
-	t.discard(func(host string, _ time.Time) bool { return !slices.Contains(keep, host) })
+	var discarded []*hostPool
+	t.mu.Lock()
+	for host, pool := range t.hosts {
+		if !slices.Contains(keep, host) {
+			discarded = append(discarded, pool)
+			delete(t.hosts, host)
+		}
+	}
+	t.mu.Unlock()
+	for _, pool := range discarded {
+		pool.close()
+	}
 }
 
 func hostOf(endpoint string) string {

@@ -17,7 +17,10 @@ const (
 	maxWatchedBody = 1 << 20
 )
 
-var errSilent = errors.New("the node has stopped responding")
+var (
+	errSilent  = errors.New("the node has stopped responding")
+	errUnready = errors.New("the node is not ready")
+)
 
 // watch abandons an attempt whose node has gone silent, as a paused process does, while the call still has time for
 // another node. A timeout alone could not tell a silent node from a slow request, so it asks the node:
@@ -26,13 +29,15 @@ var errSilent = errors.New("the node has stopped responding")
 //  2. If the node responds, or more of the attempt's response arrives, the attempt continues and the check is repeated.
 //  3. If neither happens within the patience, the node is marked as silent. The attempt is then abandoned as soon as
 //     another node is reachable, unless the request may have been sent and must not be repeated.
+//  4. If the node reports that it is not ready, as it does when its disk hangs, the attempt is likewise abandoned for a
+//     ready node, unless its response has begun.
 type watch struct {
 	pool     *pool
 	exchange *exchange
 	patience time.Duration
 }
 
-// sendWatched is like send, but returns errSilent if it abandons the attempt.
+// sendWatched is like send, but returns errSilent or errUnready if it abandons the attempt.
 func (p *pool) sendWatched(ctx context.Context, c *call, x *exchange) (*Response, error) {
 	roundTrip, alone := p.routes.describe(x.endpoint)
 	if alone || c.attempts == p.config.MaxAttempts || len(x.req.Body) > maxWatchedBody {
@@ -44,16 +49,14 @@ func (p *pool) sendWatched(ctx context.Context, c *call, x *exchange) (*Response
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(w.patience/2, func() {
-		p.spawn(func(context.Context) {
-			if w.shouldAbandon(ctx) {
-				cancel(errSilent)
-			}
-		})
+		p.spawn(func(context.Context) { cancel(w.run(ctx)) })
 	})
 	defer timer.Stop()
 	resp, err := p.send(ctx, x)
-	if err != nil && errors.Is(context.Cause(ctx), errSilent) {
-		return nil, errSilent
+	cause := context.Cause(ctx)
+	abandoned := errors.Is(cause, errSilent) || errors.Is(cause, errUnready)
+	if err != nil && abandoned {
+		return nil, cause
 	}
 	return resp, err
 }
@@ -61,26 +64,29 @@ func (p *pool) sendWatched(ctx context.Context, c *call, x *exchange) (*Response
 // leastPatience returns the shortest wait that says anything about a node. It allows for opening a TLS connection.
 func leastPatience(roundTrip time.Duration) time.Duration { return minPatience + 4*roundTrip }
 
-// shouldAbandon returns true when the attempt should be abandoned, and false when it has ended.
-func (w watch) shouldAbandon(ctx context.Context) bool {
+// run returns the reason to abandon the attempt as soon as there is one, and nil when it has ended.
+func (w watch) run(ctx context.Context) error {
 	routes, x := w.pool.routes, w.exchange
 	for ctx.Err() == nil {
 		received := x.received.Load()
 		if w.isSilent(ctx) && x.received.Load() == received {
 			routes.markFailed(x.endpoint, silent)
 			switch {
-			case x.sent() && !x.req.repeatable():
+			case !x.mayRetry():
 			case routes.anyReachable():
-				return true
+				return errSilent
 			default: // another node may have recovered since its last check
 				for _, n := range routes.list() {
 					w.pool.startCheck(n.Endpoint)
 				}
 			}
 		}
+		if x.mayRetry() && x.received.Load() == 0 && routes.shouldLeave(x.endpoint) {
+			return errUnready
+		}
 		pacing.Sleep(ctx, w.patience/2)
 	}
-	return false
+	return nil
 }
 
 // isSilent reports whether the node fails to respond to a health check in time. It does not wait for a node that is
