@@ -29,8 +29,8 @@ const (
 	shipPace = time.Second / 16
 	// shipLines is the approximate limit on entries per round.
 	shipLines = 20_000
-	// shipConcurrency limits concurrent block writes.
-	shipConcurrency = 4
+	// A round writes one block at a time for each linesPerWriter lines of backlog, but at least minWriters.
+	minWriters, linesPerWriter = 4, 500
 	// shipTimeout is the timeout for one write.
 	shipTimeout = 5 * time.Second
 	// listRetry is the pause after a failure to add homes.
@@ -216,7 +216,8 @@ func (s *Shipper) writeRound(ctx context.Context, r *round, lines []audit.Line) 
 	}
 	failed := make([]failedWrite, len(r.missing))
 	var writing errgroup.Group
-	writing.SetLimit(shipConcurrency)
+	end, _ := s.Log.End()
+	writing.SetLimit(max(minWriters, int((end-r.after)/linesPerWriter)))
 	for i, home := range r.missing {
 		if s.isStalled(home) {
 			continue
