@@ -23,6 +23,8 @@ const (
 	checkpointEvery = time.Second
 	// stalledAfter is how long a write or sync may take before appends fail immediately instead of waiting for it.
 	stalledAfter = 3 * time.Second
+	// blockedAfter is how long appends may wait for the disk before clients should prefer another node.
+	blockedAfter = time.Second
 	// maxPending limits the bytes buffered for writing.
 	maxPending = 8 << 20
 	// retryAfter is the interval between attempts to start a new segment after a failure.
@@ -53,6 +55,9 @@ type Options struct {
 
 // Log is one node's audit log. An entry survives a process crash once Append returns, and is synced to disk within
 // about 100 ms. A Log is safe for concurrent use, and must be closed.
+//
+// A system call cannot be interrupted, so callers of Append and Ready never use the disk themselves, and nothing uses it
+// while holding mu. They wait for another goroutine, and give up when one of its operations has lasted stalledAfter.
 type Log struct {
 	options Options
 	key     ed25519.PrivateKey
@@ -83,10 +88,10 @@ type Log struct {
 	rejections rejectionLimiter
 }
 
-// disk tracks whether the disk is responding. It is read without the log's lock, which stalled I/O may be holding.
+// disk tracks whether the disk is responding. It is read without the log's lock.
 type disk struct {
-	// writeBegan and syncBegan hold the value of elapsed at the start of the current write and sync, or 0 if there is
-	// none.
+	// writeBegan and syncBegan hold the value of elapsed at the start of the current call of useDisk and of the
+	// current background sync, or 0 if there is none.
 	writeBegan, syncBegan atomic.Int64
 	opened                time.Time
 	healthy               atomic.Bool
@@ -96,7 +101,7 @@ type disk struct {
 type encoder struct {
 	buf   []byte // encoded and not yet written
 	spare []byte
-	// pendingGroup is the group waiting for buf to be written, or nil if it has no leader yet. flying is the group whose
+	// pendingGroup is the group waiting for buf to be written, or nil if there is none. flying is the group whose
 	// write is in progress.
 	pendingGroup, flying *writeGroup
 	chain                *chain
@@ -113,8 +118,9 @@ type files struct {
 	// segments lists the existing segments. The last is the active one.
 	segments []segment
 	next     uint64 // number of the next segment
-	writing  bool
-	// rotating blocks appends while the active segment is finished. Frames already buffered still go to that segment.
+	// writing is set while a goroutine writes the buffer or creates a segment. syncFailed asks it to stop.
+	writing, syncFailed bool
+	// rotating blocks appends while the active segment is replaced. Frames already buffered still go to that segment.
 	rotating bool
 	// late wakes waiting callers when the disk stalls.
 	late *time.Timer
@@ -174,27 +180,22 @@ func (l *Log) Append(entries ...Entry) error {
 		}
 	}
 	l.recycle(d)
-	if err == nil && l.encoder.pendingGroup != nil {
-		c, done := l.encoder.pendingGroup, l.encoder.pendingGroup.join()
-		l.mu.Unlock()
-		<-done
-		return c.err
-	}
-	defer l.mu.Unlock()
 	if err != nil {
+		l.mu.Unlock()
 		return err
 	}
 	if len(l.encoder.buf) == 0 { // every entry was only counted
+		defer l.mu.Unlock()
 		return l.await(l.failureState.epoch, l.encoder.chain.number)
 	}
-	c := &writeGroup{}
-	l.encoder.pendingGroup = c
-	err = l.await(l.failureState.epoch, l.encoder.chain.number)
-	if l.encoder.pendingGroup == c { // failed before the write began
-		l.encoder.pendingGroup = nil
+	if l.encoder.pendingGroup == nil {
+		l.encoder.pendingGroup = &writeGroup{done: make(chan struct{})}
 	}
-	c.release(err)
-	return err
+	group := l.encoder.pendingGroup
+	l.startWriter()
+	l.mu.Unlock()
+	<-group.done
+	return group.err
 }
 
 // Ready returns ErrUnwritable if the log is known to be failing. Callers check it before they start an operation.
@@ -208,6 +209,12 @@ func (l *Log) Ready() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.admit()
+}
+
+// Blocked reports whether appends have been waiting for the disk for so long that it may have hung.
+func (l *Log) Blocked() bool {
+	began := l.disk.writeBegan.Load()
+	return began != 0 && l.elapsed()-began >= int64(blockedAfter)
 }
 
 // stalled returns ErrUnwritable if a write or sync has been running for longer than stalledAfter.
@@ -235,7 +242,12 @@ func (l *Log) wait() error {
 // admit returns nil if frames may be appended. After a failure, it tries to start a new segment at most once per
 // retryAfter. l.mu must be held.
 func (l *Log) admit() error {
-	for l.files.rotating || l.failureState.broken != nil && l.files.writing {
+	retryDue := l.failureState.broken != nil && !l.options.Now().Before(l.failureState.retry)
+	if retryDue && !l.files.rotating && !l.closed && l.stalled() == nil {
+		l.files.rotating = true
+		go l.resume()
+	}
+	for l.files.rotating {
 		if err := l.wait(); err != nil {
 			return err
 		}
@@ -248,27 +260,38 @@ func (l *Log) admit() error {
 		return fmt.Errorf("%w: it is closed", ErrUnwritable)
 	case len(l.encoder.buf) > maxPending:
 		return fmt.Errorf("%w: the write queue is full", ErrUnwritable)
-	case l.failureState.broken == nil:
-		return nil
-	case l.options.Now().Before(l.failureState.retry):
+	case l.failureState.broken != nil:
 		return fmt.Errorf("%w: %w", ErrUnwritable, l.failureState.broken)
 	}
-	l.disk.syncBegan.Store(l.elapsed()) // a disk that failed may hang now
-	if l.files.abandoned != nil {
-		// The new header will record this file's length. A file that can never be synced must not stop the log.
-		_ = l.files.abandoned.Sync()
-	}
+	return nil
+}
+
+// resume tries to start a new segment after a failure, and ends the rotation that admit has begun.
+func (l *Log) resume() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	// The new header will record the abandoned file's length. A file that can never be synced must not stop the log.
+	l.useDisk(l.syncAbandoned)
 	err := l.beginSegment()
-	l.disk.syncBegan.Store(0)
+	l.endRotation()
+	l.failureState.broken, l.failureState.retry = err, l.options.Now().Add(retryAfter)
 	if err != nil {
-		l.failureState.broken, l.failureState.retry = err, l.options.Now().Add(retryAfter)
-		return fmt.Errorf("%w: %w", ErrUnwritable, err)
+		return
 	}
-	l.releaseAbandoned()
-	l.failureState.broken = nil
 	l.disk.healthy.Store(true)
 	l.logger().Warn("the audit log can be written again")
-	return nil
+	l.releaseAbandoned()
+}
+
+// useDisk runs an operation for which appends wait, and releases l.mu meanwhile. Only one runs at a time.
+func (l *Log) useDisk(operation func()) {
+	l.disk.writeBegan.Store(l.elapsed())
+	l.files.late.Reset(stalledAfter + time.Millisecond)
+	l.mu.Unlock()
+	operation()
+	l.mu.Lock()
+	l.files.late.Stop()
+	l.disk.writeBegan.Store(0)
 }
 
 // encode encrypts and chains the frames of one entry of d, and appends them to l.buf.
@@ -284,13 +307,11 @@ func (l *Log) encode(d *draft, access int) {
 	}
 }
 
-// await returns once the frames up to number are in the file. It implements group commit: a caller that finds no write
-// in progress writes the whole buffer itself. l.mu must be held.
+// await returns once the frames up to number are in the file. l.mu must be held.
 func (l *Log) await(epoch, number uint64) error {
 	for l.failureState.epoch == epoch && l.progress.written < number {
-		if !l.files.writing {
-			l.writeOut()
-		} else if err := l.wait(); err != nil {
+		l.startWriter()
+		if err := l.wait(); err != nil {
 			return err
 		}
 	}
@@ -300,21 +321,32 @@ func (l *Log) await(epoch, number uint64) error {
 	return nil
 }
 
+// startWriter starts a goroutine that writes until the buffer is empty, unless one is running. l.mu must be held.
+func (l *Log) startWriter() {
+	if l.files.writing || l.files.syncFailed {
+		return
+	}
+	l.files.writing = true
+	go func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for len(l.encoder.buf) > 0 && !l.files.syncFailed {
+			l.writeOut()
+		}
+		l.files.writing = false
+		l.changed.Broadcast()
+	}()
+}
+
 // writeOut writes the buffer, releasing l.mu during the write. It does not yield to gather more entries,
 // because every response would then wait for a whole round of the run queue.
 func (l *Log) writeOut() {
-	l.files.writing = true
 	out, number, last, file := l.encoder.buf, l.encoder.chain.number, l.encoder.chain.last, l.files.file
 	l.encoder.buf, l.encoder.spare = l.encoder.spare[:0], nil
 	l.encoder.flying, l.encoder.pendingGroup = l.encoder.pendingGroup, nil
-	l.disk.writeBegan.Store(l.elapsed())
-	l.files.late.Reset(stalledAfter + time.Millisecond)
-	l.mu.Unlock()
-	n, err := file.Write(out)
-	l.mu.Lock()
-	l.files.late.Stop()
-	l.disk.writeBegan.Store(0)
-	l.files.writing = false
+	var n int
+	var err error
+	l.useDisk(func() { n, err = file.Write(out) })
 	if err == nil && n < len(out) {
 		err = io.ErrShortWrite
 	}
@@ -334,6 +366,8 @@ func (l *Log) writeOut() {
 		l.nudge()
 	}
 	l.changed.Broadcast()
+	l.encoder.flying.release(nil)
+	l.encoder.flying = nil
 }
 
 func (l *Log) nudge() {
@@ -355,7 +389,8 @@ func (l *Log) fail(err error) {
 	l.counts.Failures++
 	l.failureState.epoch++
 	l.failureState.broken, l.failureState.retry, l.files.file = err, l.options.Now().Add(retryAfter), nil
-	l.encoder.pendingGroup = nil      // its leader releases the others
+	l.files.syncFailed = false
+	l.releaseGroups(fmt.Errorf("%w: %w", ErrUnwritable, err))
 	l.encoder.buf = l.encoder.buf[:0] // the next segment chains from the last written frame
 	l.recent.discardAbove(l.progress.written)
 	l.changed.Broadcast()

@@ -62,28 +62,23 @@ func (l *Log) recycle(d *draft) {
 	}
 }
 
-// writeGroup is the group of callers that share one write. The first is the leader: it waits for the write and passes the
-// result to the others, so they need not take the log's lock again. That lock guards the group until it is released.
+// writeGroup is the group of callers that share one write. They may read err, without the log's lock, once done is closed.
 type writeGroup struct {
-	done     chan struct{} // made by the second caller
-	released bool
-	err      error
+	done chan struct{}
+	err  error
 }
 
-func (c *writeGroup) join() <-chan struct{} {
-	if c.done == nil {
-		c.done = make(chan struct{})
+// release wakes the group with err, unless g is nil.
+func (g *writeGroup) release(err error) {
+	if g != nil {
+		g.err = err
+		close(g.done)
 	}
-	return c.done
 }
 
-// release wakes the group with err. Only the first call has an effect.
-func (c *writeGroup) release(err error) {
-	if c == nil || c.released {
-		return
-	}
-	c.released, c.err = true, err
-	if c.done != nil {
-		close(c.done)
-	}
+// releaseGroups makes all waiting appends fail. l.mu must be held.
+func (l *Log) releaseGroups(err error) {
+	l.encoder.flying.release(err)
+	l.encoder.pendingGroup.release(err)
+	l.encoder.flying, l.encoder.pendingGroup = nil, nil
 }

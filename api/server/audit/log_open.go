@@ -54,8 +54,8 @@ func Open(o Options) (_ *Log, err error) {
 	l.files.late = time.AfterFunc(stalledAfter, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if err := l.stalled(); err != nil && l.files.writing {
-			l.encoder.flying.release(err) // the leader may itself be stuck in the write
+		if err := l.stalled(); err != nil {
+			l.releaseGroups(err)
 		}
 		l.changed.Broadcast()
 	})
@@ -174,7 +174,8 @@ func (l *Log) read(number uint64, most int64) ([]byte, error) {
 	return data, nil
 }
 
-// beginSegment creates the next segment and makes it the active one.
+// beginSegment creates the next segment and makes it the active one. It releases l.mu meanwhile, so appends must be
+// blocked.
 func (l *Log) beginSegment() error {
 	number := max(l.files.next, 1)
 	h := segmentHeader{log: l.options.Name, segment: number, time: l.options.Now().UnixMicro(), before: l.progress.writtenLink,
@@ -195,9 +196,16 @@ func (l *Log) beginSegment() error {
 	b = append(append(b, body...), sign(l.key, signsHead, body)...)
 	b = c.end(b, 0)
 	l.files.next = number + 1
-	file, err := l.create(number, b)
+	var file File
+	l.files.writing = true
+	l.useDisk(func() {
+		if file, err = l.create(number, b); err != nil {
+			err = errors.Join(err, l.options.FS.Remove(l.path(number))) // remove the partial file
+		}
+	})
+	l.files.writing = false
 	if err != nil {
-		return errors.Join(err, l.options.FS.Remove(l.path(number))) // remove the partial file
+		return err
 	}
 	l.files.segments = append(l.files.segments, segment{number: number, first: c.number, end: int64(len(b)), time: h.time, salt: h.salt})
 	l.encoder.seal, l.files.file, l.encoder.chain, l.progress.dirty = seal, &sharedFile{file, 1}, c, false

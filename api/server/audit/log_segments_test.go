@@ -318,7 +318,7 @@ func TestAnyChangedByte(t *testing.T) {
 	}
 }
 
-// Callers that share a hung write get an error, even though their leader is blocked.
+// All callers that share a hung write get an error.
 func TestASharedWriteHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := &heldFS{memoryFS: newMemoryFS()}
@@ -335,7 +335,7 @@ func TestASharedWriteHangs(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(stalledAfter + time.Second)
-		if len(responses) != sharing-1 {
+		if len(responses) != sharing {
 			t.Errorf("%d callers were answered", len(responses))
 		}
 		for len(responses) > 0 {
@@ -344,7 +344,8 @@ func TestASharedWriteHangs(t *testing.T) {
 			}
 		}
 		close(fs.writes)
-		if err := errors.Join(<-responses, l.Close()); err != nil {
+		synctest.Wait()
+		if err := l.Close(); err != nil {
 			t.Error(err)
 		}
 	})

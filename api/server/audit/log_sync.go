@@ -14,10 +14,13 @@ type sharedFile struct {
 	users int
 }
 
-func (f *sharedFile) release() error {
+// release ends one use of a file. It releases l.mu while it closes the file.
+func (l *Log) release(f *sharedFile) error {
 	if f.users--; f.users > 0 {
 		return nil
 	}
+	l.mu.Unlock()
+	defer l.mu.Lock()
 	return f.Close()
 }
 
@@ -51,7 +54,7 @@ func (l *Log) syncAbandoned() {
 	l.mu.Unlock()
 	err := file.Sync()
 	l.mu.Lock()
-	_ = file.release()
+	_ = l.release(file)
 	if err != nil {
 		l.nudge()
 	} else if l.files.abandoned == file {
@@ -61,9 +64,9 @@ func (l *Log) syncAbandoned() {
 
 // releaseAbandoned releases the abandoned file, if there is one. l.mu must be held.
 func (l *Log) releaseAbandoned() {
-	if l.files.abandoned != nil {
-		_ = l.files.abandoned.release() // its failure has been reported
+	if file := l.files.abandoned; file != nil {
 		l.files.abandoned = nil
+		_ = l.release(file) // its failure has been reported
 	}
 }
 
@@ -90,7 +93,11 @@ func (l *Log) flush(checkpoint bool) error {
 	}
 	if l.files.segments[len(l.files.segments)-1].end >= l.options.SegmentBytes {
 		defer l.mu.Unlock()
-		return l.rotate()
+		old := l.files.file
+		if err := l.rotate(); err != nil {
+			return err
+		}
+		return l.release(old)
 	}
 	file, epoch, dirty := l.files.file, l.failureState.epoch, l.progress.dirty || checkpoint
 	l.progress.dirty = false
@@ -120,11 +127,12 @@ func (l *Log) sync(file *sharedFile, epoch uint64) error {
 	l.disk.syncBegan.Store(0)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = file.release()
+	_ = l.release(file)
 	if err == nil { // closing loses nothing that was synced
 		return nil
 	}
-	for l.files.writing {
+	for l.files.writing && l.failureState.epoch == epoch {
+		l.files.syncFailed = true
 		l.changed.Wait()
 	}
 	if l.failureState.epoch == epoch {
@@ -150,22 +158,15 @@ func (l *Log) checkpoint(now time.Time, closing bool) error {
 // rotate syncs the active segment and starts the next. It blocks appends, which is acceptable because it is rare.
 func (l *Log) rotate() error {
 	l.files.rotating = true
-	defer func() {
-		l.files.rotating = false
-		l.changed.Broadcast()
-	}()
+	defer l.endRotation()
 	if err := l.await(l.failureState.epoch, l.encoder.chain.number); err != nil {
 		return err
 	}
 	old := l.files.file
 	old.users++
-	l.disk.syncBegan.Store(l.elapsed())
-	defer l.disk.syncBegan.Store(0)
-	l.files.late.Reset(stalledAfter + time.Millisecond)
-	l.mu.Unlock()
-	err := old.Sync()
-	l.mu.Lock()
-	_ = old.release()
+	var err error
+	l.useDisk(func() { err = old.Sync() })
+	_ = l.release(old)
 	if l.failureState.broken != nil { // an earlier sync failed
 		return errors.Join(ErrUnwritable, l.failureState.broken)
 	}
@@ -176,7 +177,12 @@ func (l *Log) rotate() error {
 		l.fail(err)
 		return fmt.Errorf("%w: %w", ErrUnwritable, err)
 	}
-	return old.release()
+	return nil
+}
+
+func (l *Log) endRotation() {
+	l.files.rotating = false
+	l.changed.Broadcast()
 }
 
 // MarkShipping durably records that a round is about to be shipped, so that identical blocks are rebuilt after a crash.
@@ -227,12 +233,17 @@ func (l *Log) ShippingProgress() (shipped, shipping uint64) {
 	return l.progress.shipped, roundOf(l.progress.shipping).Through
 }
 
-// Trim removes fully shipped segments that ended before the given time.
+// Trim removes fully shipped segments that ended before the given time. It must not be called concurrently with
+// itself or with Read.
 func (l *Log) Trim(before time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(l.files.segments) > 1 && l.files.segments[1].first <= l.progress.shipped && l.files.segments[1].time < before.UnixMicro() {
-		if err := l.options.FS.Remove(l.path(l.files.segments[0].number)); err != nil {
+		path := l.path(l.files.segments[0].number)
+		l.mu.Unlock()
+		err := l.options.FS.Remove(path)
+		l.mu.Lock()
+		if err != nil {
 			return fmt.Errorf("audit: trim: %w", err)
 		}
 		l.files.segments = l.files.segments[1:]
@@ -263,15 +274,15 @@ func (l *Log) Close() error {
 	l.mu.Unlock()
 	close(l.ended)
 	l.syncing.Wait()
-	if file == nil || err != nil {
+	if file == nil {
 		l.syncAbandoned()
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.releaseAbandoned()
 		return err
 	}
-	err = file.Sync()
+	err = errors.Join(err, file.Sync())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return errors.Join(err, file.release())
+	return errors.Join(err, l.release(file))
 }

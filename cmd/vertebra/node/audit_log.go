@@ -72,9 +72,12 @@ func (a *auditLogger) log() edge.AuditLog {
 // errAuditUnwritable is returned to health checks, which must not see the underlying error.
 var errAuditUnwritable = errors.New("cannot write the audit log")
 
-// checkWritable returns an error while the audit log is unwritable, which makes the node reject every request.
+// checkWritable returns an error while the audit log makes the node hold or reject every request.
 func (a *auditLogger) checkWritable() error {
-	if a != nil && a.local.Ready() != nil {
+	if a == nil {
+		return nil
+	}
+	if a.local.Blocked() || a.local.Ready() != nil {
 		return errAuditUnwritable
 	}
 	return nil
