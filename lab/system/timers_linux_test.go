@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +15,9 @@ import (
 
 // Every thread of a node has the configured timer slack, including Go's sysmon thread.
 func TestTimerSlack(t *testing.T) {
+	if runtime.NumCPU() > machine.MaxSlackCores {
+		t.Skip("a node keeps the default slack on a large machine")
+	}
 	t.Parallel()
 	p := startProcess(t, builtBinary(t), "dev", "--patients", "0")
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", p.PID()))

@@ -58,6 +58,7 @@ func (w *Watcher) update(now limits) {
 	known := w.Warnings()
 	if was := w.current.Swap(&now); was.cores == 0 && now.cores > 0 && os.Getenv("GOMAXPROCS") == "" {
 		runtime.SetDefaultGOMAXPROCS() // drops the spare processors, and lets the runtime follow the quota
+		limitProcessors(w.cores)
 	}
 	for _, text := range w.Warnings() {
 		if !slices.Contains(known, text) {

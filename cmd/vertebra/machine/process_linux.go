@@ -22,6 +22,10 @@ const (
 // that is already waiting.
 const TimerSlack = 4 * time.Millisecond
 
+// MaxSlackCores is the size of the largest machine on which a node raises its timer slack. The slack also delays an idle
+// thread that is about to take over a goroutine, which costs more as the idle cores grow in number.
+const MaxSlackCores = 4
+
 // cTunables is the variable that makes glibc use huge pages for large allocations, such as memtables. It has no effect
 // without cgo.
 const cTunables = "GLIBC_TUNABLES"
@@ -44,7 +48,7 @@ func RestartTuned() {
 	runtime.LockOSThread() // slack is per thread, and exec keeps the calling thread's
 	defer runtime.UnlockOSThread()
 	slack, _, code := syscall.RawSyscall(syscall.SYS_PRCTL, prGetTimerSlack, 0, 0)
-	if code == 0 && time.Duration(slack) == defaultSlack {
+	if code == 0 && time.Duration(slack) == defaultSlack && runtime.GOMAXPROCS(0) <= MaxSlackCores {
 		_, _, code = syscall.RawSyscall(syscall.SYS_PRCTL, prSetTimerSlack, uintptr(TimerSlack), 0)
 		tuned = tuned || code == 0
 	}

@@ -8,16 +8,32 @@ import (
 // spareProcessors is how many processors Go gets beyond the number of cores.
 const spareProcessors = 2
 
-// AddSpareProcessors raises GOMAXPROCS above the number of cores, and returns that number. Go polls the network promptly
-// only from an idle processor, so without spare ones a request waits for as long as background work occupies them all.
+// SetProcessors sets GOMAXPROCS a little above the number of cores, and returns that number, which is at most limit
+// unless limit is 0. Go polls the network promptly only from an idle processor, so without spare ones a request waits
+// for as long as background work occupies them all.
 //
-// It changes nothing if GOMAXPROCS is set, or under a CPU quota, where more threads would get the process throttled.
-func AddSpareProcessors() (cores int) {
+// It changes nothing if GOMAXPROCS is set. It adds nothing to a CPU quota, because the process would be throttled.
+func SetProcessors(limit int) (cores int) {
 	cores, spare := divideProcessors(runtime.GOMAXPROCS(0), runtime.NumCPU(), ownCgroups().cpuQuota())
-	if os.Getenv("GOMAXPROCS") == "" && spare > 0 {
+	if limit > 0 {
+		cores = min(cores, limit)
+	}
+	switch {
+	case os.Getenv("GOMAXPROCS") != "":
+	case spare > 0:
 		runtime.GOMAXPROCS(cores + spare)
+	default:
+		limitProcessors(cores)
 	}
 	return cores
+}
+
+// limitProcessors lowers GOMAXPROCS to what the cores need. On a busy host, further threads would wait in the kernel,
+// where the admission of requests cannot see them.
+func limitProcessors(cores int) {
+	if runtime.GOMAXPROCS(0) > cores+spareProcessors {
+		runtime.GOMAXPROCS(cores + spareProcessors)
+	}
 }
 
 // divideProcessors returns the numbers of cores and of spare processors, given Go's choice of GOMAXPROCS, the number of

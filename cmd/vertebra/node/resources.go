@@ -2,12 +2,16 @@ package node
 
 import (
 	"context"
+	"runtime"
 	"time"
 
 	"vertebra/api/server/edge"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/machine"
 )
+
+// The mutex profile records one in mutexSampling waits for a lock.
+const mutexSampling = 1000
 
 // resources describes what a node may use of its machine. The zero value selects the defaults of package cluster.
 type resources struct {
@@ -32,10 +36,8 @@ func StartSole(ctx context.Context, s Settings, with Deps) (*Running, error) {
 	budget := machine.NewBudget(total)
 	budget.LimitGarbage()
 	budget.LimitPages()
-	s.resources = resources{memory: budget, cores: machine.AddSpareProcessors(), coreWait: edge.CoreWait}
-	if s.Cores > 0 {
-		s.resources.cores = min(s.resources.cores, s.Cores)
-	}
+	s.resources = resources{memory: budget, cores: machine.SetProcessors(s.Cores), coreWait: edge.CoreWait}
+	runtime.SetMutexProfileFraction(mutexSampling)
 	if !s.Sandbox {
 		with.Log.Info("resources", "cores", s.resources.cores, "memory_mib", budget.Total>>20, "cache_mib", budget.Cache>>20,
 			"memtable_mib", budget.MemTable>>20, "go_mib", budget.Go>>20)
