@@ -49,6 +49,7 @@ func newCheckout(t *testing.T) checkout {
 		".gitignore":                       readFile(t, repository, ".gitignore"),
 		"lab/release/testdata/api":         "old\n",
 		"lab/system/testdata/released/old": "old\n",
+		"tmp/bin/go":                       "#!/bin/sh\necho ${GO_VERSION:-go1.99.0}\n",
 		"tmp/steps":                        "",
 	} {
 		writeFile(t, filepath.Join(c.dir, name), text)
@@ -62,7 +63,7 @@ func newCheckout(t *testing.T) checkout {
 func (c checkout) run(command string) (string, error) {
 	cmd := exec.CommandContext(c.t.Context(), "bash", "-c", command)
 	cmd.Dir = c.dir
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1"}
+	cmd.Env = []string{"PATH=" + filepath.Join(c.dir, "tmp/bin") + ":" + os.Getenv("PATH"), "GIT_CONFIG_NOSYSTEM=1"}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
