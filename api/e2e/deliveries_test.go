@@ -46,6 +46,7 @@ type deliveryRig struct {
 	// barred has the restricted patients, and the mailboxes of removed applications.
 	barred   map[string]bool
 	accepted map[string][]int // by target, in order
+	repeats  int
 }
 
 func newDeliveryRig(t *testing.T, nodes int) *deliveryRig {
@@ -67,13 +68,16 @@ func (w *deliveryRig) RoundTrip(req *http.Request) (*http.Response, error) {
 	w.model.Lock()
 	defer w.model.Unlock()
 	switch {
+	case slices.Contains(w.accepted[hookTarget], id):
+		// A new leader or a replaced webhook may repeat a signal, and a receiver must ignore that.
+		w.repeats++
 	case req.URL.Host != w.host:
 		status = 404
 	case w.outage != 0:
 		status = w.outage
 	case w.refused[id]:
 		status = 400
-	case !slices.Contains(w.accepted[hookTarget], id): // a new leader may repeat a signal
+	default:
 		w.accept(hookTarget, id)
 	}
 	return &http.Response{StatusCode: status, Body: http.NoBody}, err
@@ -328,6 +332,22 @@ func (w *deliveryRig) disturb(rng *rand.Rand, inboxes []string) {
 		w.publishSignal(number, false)
 	}
 	w.pass(2 * time.Second)
+}
+
+// Without a fault, no signal is repeated, whichever step of an attempt the next signal meets.
+func TestHealthyWebhookGetsNoRepeats(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		w := newDeliveryRig(t, 3)
+		for i := range 200 {
+			w.publishSignal(nth(i%7), false)
+			clustertest.Pause(t, time.Duration(i%20)*100*time.Microsecond)
+		}
+		w.passSteps(2, time.Second)
+		w.checkEnds([]string{hookTarget})
+		if w.repeats > 0 {
+			t.Errorf("%d signals were repeated", w.repeats)
+		}
+	})
 }
 
 // An uncollected result of any size can be resent, with the redaction that a merged patient has by then.

@@ -189,11 +189,15 @@ func hookBackoff(failures int) time.Duration {
 }
 
 // NextHookBatch returns the next batch to send, in which a corrupt entry is a zero Notice. The batch is empty while
-// expired signals are being removed.
+// expired signals are being removed. It is also empty until the queue is marked as waiting, because a new signal would
+// reschedule the task, which discards the result of the attempt.
 func NextHookBatch(r record.Reader, key record.Key) (first []Notice, err error) {
 	s, _, err := hookTable.Get(r, key)
-	if err != nil || s.Over {
+	if err != nil {
 		return nil, err
+	}
+	if s.Over || !s.Waiting {
+		return nil, nil
 	}
 	size := 0
 	for rec, err := range r.Scan(key.Subject, record.HookQueues) {

@@ -164,6 +164,22 @@ func TestConcurrentlyQueuedSignalIsSent(t *testing.T) {
 	if state := m.Writes[len(m.Writes)-1]; state.Key != key || len(state.Postings) != 1 {
 		t.Error("a signal waits, and nothing comes due")
 	}
+
+	// The next signal would reschedule the task, so the later pass must mark the queue before anything is sent.
+	for _, want := range []int{0, 1} {
+		batch, err := events.NextHookBatch(s, key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(batch) != want {
+			t.Fatalf("%d signals are sent, want %d", len(batch), want)
+		}
+		m, err := txn.Run(s, "", func(tx *txn.Tx) error { return s.recordResult(tx, key, events.SendResult{Accepted: want}) })
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.apply(t, m)
+	}
 }
 
 // A partial success removes the accepted signals and resets the backoff.
