@@ -103,10 +103,13 @@ func TestWritesArePipelinedAfterTheNearestVoterIsLost(t *testing.T) {
 			Pause(t, time.Second)
 			survivors := f.fail(leader == "n2")
 			Pause(t, time.Second)
+			at := survivors[0]
+			if !replicaOf(at, 1).Established() { // each shard has its own election
+				at = survivors[1]
+			}
 			took := make([]time.Duration, 60)
 			var clients sync.WaitGroup
 			for i := range took {
-				at, _ := leading(t, survivors) // the planner may move the leader
 				clients.Go(func() {
 					began := time.Now()
 					if err := f.write(t.Context(), at, 1, fmt.Sprint("w", i, "-")); err != nil {
