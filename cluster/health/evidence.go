@@ -36,16 +36,18 @@ type signal struct {
 	window int
 	// sameFault is the number of rounds after one with evidence in which more counts as the same fault.
 	sameFault int
+	// contrast is how many times as much evidence a peer must have as comparable peers in order to become unsteady.
+	contrast float64
 }
 
 // signals returns the signals, each before those that it would explain.
 func signals() []signal {
 	return []signal{
-		{symptom: placement.Intermittent, weigh: weighOutage, limit: 2, window: 300, sameFault: 3},
-		{symptom: placement.Pausing, weigh: weighSilence, limit: 6, window: 90, sameFault: 1},
-		{symptom: placement.Lossy, weigh: weighLoss, limit: 18, window: 40},
-		{symptom: placement.SlowToStore, weigh: weighLateAcks, limit: 7, window: 12},
-		{symptom: placement.SlowToStore, weigh: weighOverdueAcks, limit: 8, window: 60, sameFault: 1},
+		{symptom: placement.Intermittent, weigh: weighOutage, limit: 2, window: 300, sameFault: 3, contrast: 3},
+		{symptom: placement.Pausing, weigh: weighSilence, limit: 6, window: 90, sameFault: 1, contrast: 3},
+		{symptom: placement.Lossy, weigh: weighLoss, limit: 18, window: 40, contrast: 5}, // few pings make it noisy
+		{symptom: placement.SlowToStore, weigh: weighLateAcks, limit: 7, window: 12, contrast: 3},
+		{symptom: placement.SlowToStore, weigh: weighOverdueAcks, limit: 8, window: 60, sameFault: 1, contrast: 3},
 	}
 }
 
@@ -103,9 +105,10 @@ type evidence struct {
 
 // event is the evidence of one round.
 type event struct {
-	round   int
-	weight  float64
-	excused bool
+	round    int
+	weight   float64
+	excused  bool
+	observed Observation
 }
 
 // add records a round, and forgets those that have left the signal's window.
@@ -116,7 +119,8 @@ func (e *evidence) add(s signal, round int, o Observation) {
 	}
 	repeats := len(events) > 0 && round-events[len(events)-1].round <= s.sameFault
 	if weight := s.weigh(o); weight > 0 && !repeats {
-		events = append(events, event{round: round, weight: weight, excused: o.Busy && o.Link.Connections == 0})
+		excused := o.Busy && o.Link.Connections == 0
+		events = append(events, event{round: round, weight: weight, excused: excused, observed: o})
 	}
 	*e = evidence{events: events}
 	for _, past := range events {
@@ -127,12 +131,30 @@ func (e *evidence) add(s signal, round int, o Observation) {
 	}
 }
 
-// since returns the sum of all weights from a round on.
-func (e *evidence) since(round int) (sum float64) {
+// comparedWith returns the sum of the weights in the period of a suspect's evidence, which must not be empty. An earlier
+// fault therefore does not hide the suspect's.
+//
+// Each round is weighed with at most the suspect's mean traffic. Jitter, unlike loss, delays no more pings on a busier
+// link, so the correction in [weighLoss] would make the idlest link stand out when all share it.
+func (e *evidence) comparedWith(suspect *evidence, s signal) (sum float64) {
+	writes, bytes := suspect.meanTraffic()
 	for _, past := range e.events {
-		if past.round >= round {
-			sum += past.weight
+		if past.round >= suspect.events[0].round-sharedRounds {
+			o := past.observed
+			o.Link.Writes = min(o.Link.Writes, writes)
+			o.Link.Bytes = min(o.Link.Bytes, bytes)
+			sum += s.weigh(o)
 		}
 	}
 	return sum
+}
+
+// meanTraffic returns the link's mean traffic in the rounds with evidence.
+func (e *evidence) meanTraffic() (writes, bytes int64) {
+	for _, past := range e.events {
+		writes += past.observed.Link.Writes
+		bytes += past.observed.Link.Bytes
+	}
+	rounds := int64(len(e.events))
+	return writes / rounds, bytes / rounds
 }

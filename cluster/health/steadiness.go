@@ -11,8 +11,6 @@ import (
 const (
 	// settleRounds is the number of rounds in which a peer's new process must be connected before it is judged.
 	settleRounds = 5
-	// contrast is how many times as much evidence a peer must have as comparable peers in order to become unsteady.
-	contrast = 3
 	// sharedRounds is how much earlier a shared fault may show in one peer than in another.
 	sharedRounds = 10
 )
@@ -102,8 +100,10 @@ func (s *Steadiness) evidentSymptom(p *peerRecord) placement.Symptom {
 		if !p.evidence[i].fresh || level < signal.limit {
 			continue
 		}
-		began := p.evidence[i].events[0].round - sharedRounds // another peer's earlier fault must not hide this one
-		if s.standsOut(p, func(other *peerRecord) bool { return contrast*other.evidence[i].since(began) <= level }) {
+		isBetter := func(other *peerRecord) bool {
+			return signal.contrast*other.evidence[i].comparedWith(&p.evidence[i], signal) <= level
+		}
+		if s.standsOut(p, isBetter) {
 			return signal.symptom
 		}
 	}
