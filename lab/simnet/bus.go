@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"testing/synctest"
@@ -109,11 +110,13 @@ func (b *Bus) Run() {
 			e.do()
 			continue
 		}
-		b.sleeps = now + time.Hour
 		if len(b.waiting) > 0 {
 			b.sleeps = b.waiting[0].due
+			timer.Reset(b.sleeps - now)
+		} else {
+			b.sleeps = math.MaxInt64
+			timer.Stop()
 		}
-		timer.Reset(b.sleeps - now)
 		b.mu.Unlock()
 		select {
 		case <-timer.C:
