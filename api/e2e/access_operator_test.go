@@ -86,8 +86,7 @@ func TestOperatorGrantsAreAudited(t *testing.T) {
 		{"POST", "organisations", `{"ods":"X26"}`, "/organisations X26 by"},
 		{"DELETE", "organisations?ods=X26", "", "/organisations X26 by"},
 	} {
-		w := httptest.NewRecorder()
-		r.edge.Operator().ServeHTTP(w, httptest.NewRequest(c.method, "/admin/v1/"+c.path, strings.NewReader(c.body)))
+		w := sendAdmin(r.edge, c.method, "/admin/v1/"+c.path, c.body)
 		if got := written.take(); w.Code != 200 || len(got) != 1 || !strings.Contains(got[0], c.want) {
 			t.Errorf("%s: %d %s, written %q, want %q", c.path, w.Code, w.Body, got, c.want)
 		}

@@ -41,7 +41,7 @@ func TestBroadAuditQueriesAreSplit(t *testing.T) {
 }
 
 func testBroadAuditQueriesAreSplit(t *testing.T) {
-	over := busyCluster{&apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, 7}
+	over := busyCluster{&apitest.Cluster{Time: testDate()}, 7}
 	over.Edit = apitest.Without(record.AuditIndexes) // only blocks from before the index are scanned
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: 10000 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
@@ -55,10 +55,7 @@ func testBroadAuditQueriesAreSplit(t *testing.T) {
 		}
 	}
 	edge := auditedEdge(t, over, l)
-	services, err := edge.Handler()
-	if err != nil {
-		t.Fatal(err)
-	}
+	services := handlerOf(t, edge)
 	base := serveInBubble(t, &http.Server{Handler: services})
 	const own = "/access-record/FHIR/R4/AuditEvent?patient=9000000009"
 	ask := func() (int, string) { return audited(t, "GET", base+own, "Authorization", "Bearer patient") }
@@ -86,7 +83,7 @@ func TestAnHourOfManyAccesses(t *testing.T) {
 }
 
 func testAnHourOfManyAccesses(t *testing.T) {
-	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+	over := &apitest.Cluster{Time: testDate()}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	shipper := &archive.Shipper{Cluster: over, Log: l, Keep: 1000 * time.Hour, Logger: slog.New(slog.DiscardHandler)}
 	for i := range 240 {

@@ -47,7 +47,7 @@ func TestIndexOfAccesses(t *testing.T) {
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := mathrand.New(mathrand.NewPCG(seed, 7))
-			over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+			over := &apitest.Cluster{Time: testDate()}
 			open := func(name string) (*audit.Log, *archive.Shipper) {
 				l, err := audit.Open(audit.Options{FS: machineFiles{}, Dir: filepath.Join(t.TempDir(), name), Name: name,
 					Secret: bytes.Repeat([]byte{1}, audit.SecretBytes), Random: rand.Reader, Now: time.Now})
@@ -139,7 +139,7 @@ func TestIndexOfAccesses(t *testing.T) {
 // has passed their time, and blocks whose keys sort below those being indexed.
 func TestIndexAndLateBlocks(t *testing.T) {
 	t.Parallel()
-	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+	over := &apitest.Cluster{Time: testDate()}
 	edge := auditedEdge(t, over, openAuditLog(t, filepath.Join(t.TempDir(), "questions")))
 	type node struct {
 		log  *audit.Log
@@ -232,7 +232,7 @@ func TestIndexAndLateBlocks(t *testing.T) {
 // A deposed leader's step may run between the writes of the new leader's step and its commit, and then never commit.
 func TestIndexWithOverlappingSteps(t *testing.T) {
 	t.Parallel()
-	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+	over := &apitest.Cluster{Time: testDate()}
 	edge := auditedEdge(t, over, openAuditLog(t, filepath.Join(t.TempDir(), "questions")))
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	s := &archive.Shipper{Cluster: over, Log: l, Keep: 1e6 * time.Hour, Logger: slog.New(slog.DiscardHandler)}

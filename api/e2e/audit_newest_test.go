@@ -25,7 +25,7 @@ import (
 func TestAccessRecordPaging(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+		over := &apitest.Cluster{Time: testDate()}
 		over.Edit = apitest.Without(record.AuditIndexes)
 		looked := 0
 		open := func(name string) (look func(ago time.Duration)) {
@@ -51,10 +51,7 @@ func TestAccessRecordPaging(t *testing.T) {
 			one(time.Duration(60-i) * 3 * time.Hour)
 		}
 		edge := auditedEdge(t, busyCluster{over, 12}, openAuditLog(t, filepath.Join(t.TempDir(), "questions")))
-		services, err := edge.Handler()
-		if err != nil {
-			t.Fatal(err)
-		}
+		services := handlerOf(t, edge)
 		ask := func() (responses int) {
 			over.Before = func(_ context.Context, call string) error {
 				if call == "Search" {

@@ -31,7 +31,6 @@ import (
 	"vertebra/api/server/audit"
 	"vertebra/api/server/audit/archive"
 	"vertebra/api/server/edge"
-	"vertebra/api/services/demographics"
 	"vertebra/storage/record"
 )
 
@@ -266,8 +265,7 @@ func TestAuditFailureWithholdsResponse(t *testing.T) {
 		if fault.stuck && r.cluster.Writes() != before {
 			t.Error("something was changed that could not be written down")
 		}
-		operator := httptest.NewRecorder()
-		r.edge.Operator().ServeHTTP(operator, httptest.NewRequest("POST", "/admin/v1/history", strings.NewReader(`{"nhsNumber":"9000000009"}`)))
+		operator := sendAdmin(r.edge, "POST", "/admin/v1/history", `{"nhsNumber":"9000000009"}`)
 		if operator.Code != http.StatusServiceUnavailable || strings.Contains(operator.Body.String(), "9000000009") {
 			t.Errorf("operator: %d %s", operator.Code, operator.Body)
 		}
@@ -288,7 +286,7 @@ func openAuditLog(t testing.TB, dir string) *audit.Log {
 func TestAccessesAreShippedOnce(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "audit")
-	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+	over := &apitest.Cluster{Time: testDate()}
 	shipper := func(l *audit.Log) *archive.Shipper {
 		return &archive.Shipper{Cluster: over, Log: l, Keep: time.Hour, KeepLocal: 0, Logger: slog.New(slog.DiscardHandler)}
 	}
@@ -394,7 +392,7 @@ func TestAccessesAreShippedOnce(t *testing.T) {
 // patients, and accesses that must be hidden from a child's household.
 func TestPatientAccessRecord(t *testing.T) {
 	t.Parallel()
-	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+	over := &apitest.Cluster{Time: testDate()}
 	l := openAuditLog(t, filepath.Join(t.TempDir(), "audit"))
 	look := func(at time.Duration, service, organisation string, about ...record.Subject) {
 		t.Helper()
@@ -468,22 +466,15 @@ func auditedEdge(t testing.TB, over edge.Cluster, l *audit.Log) *api.Edge {
 	for token, caller := range map[string]access.Caller{"auditor": auditor, "healthcare-worker": worker, "patient": patient} {
 		known[access.TokenID(token)] = caller
 	}
-	edge, err := api.New(api.Config{Cluster: over, Access: access.Sandbox{Tokens: known}, Random: &counter{}, Numbers: func() (fhir.Number, error) { return "", demographics.ErrNoNumber }, Audit: l})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return edge
+	return newEdge(t, api.Config{Cluster: over, Access: access.Sandbox{Tokens: known}, Random: &counter{}, Audit: l})
 }
 
 func askAccesses(t testing.TB, edge *api.Edge, token, question string) *httptest.ResponseRecorder {
 	t.Helper()
-	r := httptest.NewRequest("POST", "/admin/v1/accesses", strings.NewReader(question))
 	if token != "" {
-		r.Header.Set("Authorization", "Bearer "+token)
+		token = "Bearer " + token
 	}
-	w := httptest.NewRecorder()
-	edge.Operator().ServeHTTP(w, r)
-	return w
+	return sendAdmin(edge, "POST", "/admin/v1/accesses", question, "Authorization", token)
 }
 
 // BenchmarkAudit compares reads with and without an on-disk audit log, from concurrent HTTP clients and over a stream.

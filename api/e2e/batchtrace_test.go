@@ -78,10 +78,10 @@ func (s *spine) traceReply() (reply string, chunks int) {
 
 func TestBatchTrace(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
+	var s *spine
 	run := func(name string, story func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newSpine(t)
 			s.openMailboxes()
 			s.load(harold.plain())
 			story(t)
@@ -250,35 +250,36 @@ func TestBatchTrace(t *testing.T) {
 
 // Each time slice of a service sends one chunk, and the reply becomes visible only when it is complete.
 func TestAReplyInChunks(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	s.openMailboxes()
-	s.failUpdates("trace/CLINIC") // so that the batch trace leaves the message where it is
-	id := s.expect(s.ask("CLINIC", "POST", "/messageexchange/CLINIC/outbox", "x", "mex-to", "X26HC037", "mex-WorkflowID", "SPINE_MPTPHASE4_TRACE", "mex-LocalID", "l1", "mex-Subject", "s1"), 202).Get("message_id").Str
-	var whole []bool
-	receive := func(ctx context.Context, l service.InboundMessage) error {
-		is, err := l.ReplyInChunks(ctx, "SPINE_MPT_RESPONSE", 3, func(n int) io.Reader { return strings.NewReader(strings.Repeat(fmt.Sprint(n), 300<<10)) })
-		whole = append(whole, is)
-		return err
-	}
-	exchange := messages.NewServer(s.env(), messages.Config{Inbox: func(string) (service.Inbox, bool) { return service.Inbox{Receive: receive}, true }})
-	view, err := s.View(t.Context(), mailboxes.Subject("X26HC037"), cluster.Freshness{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	job, err := exchange.Module().Hooks.Tasks[record.MailboxTasks](view, record.Key{Subject: mailboxes.Subject("X26HC037"), Table: record.MailboxTasks, Rest: id}, s.Now())
-	view.Close()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for turn := range 4 {
-		job(t.Context())
-		if len(s.inbox()) != min(turn/2, 1) {
-			t.Errorf("%d messages after turn %d", len(s.inbox()), turn)
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		s.openMailboxes()
+		s.failUpdates("trace/CLINIC") // so that the batch trace leaves the message where it is
+		id := s.expect(s.ask("CLINIC", "POST", "/messageexchange/CLINIC/outbox", "x", "mex-to", "X26HC037", "mex-WorkflowID", "SPINE_MPTPHASE4_TRACE", "mex-LocalID", "l1", "mex-Subject", "s1"), 202).Get("message_id").Str
+		var whole []bool
+		receive := func(ctx context.Context, l service.InboundMessage) error {
+			is, err := l.ReplyInChunks(ctx, "SPINE_MPT_RESPONSE", 3, func(n int) io.Reader { return strings.NewReader(strings.Repeat(fmt.Sprint(n), 300<<10)) })
+			whole = append(whole, is)
+			return err
 		}
-	}
-	reply, chunks := s.traceReply()
-	if want := strings.Repeat("1", 300<<10) + strings.Repeat("2", 300<<10) + strings.Repeat("3", 300<<10); reply != want || chunks != 3 || fmt.Sprint(whole) != "[false false true true]" {
-		t.Error(len(reply), chunks, whole)
-	}
+		exchange := messages.NewServer(s.env(), messages.Config{Inbox: func(string) (service.Inbox, bool) { return service.Inbox{Receive: receive}, true }})
+		view, err := s.View(t.Context(), mailboxes.Subject("X26HC037"), cluster.Freshness{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		job, err := exchange.Module().Hooks.Tasks[record.MailboxTasks](view, record.Key{Subject: mailboxes.Subject("X26HC037"), Table: record.MailboxTasks, Rest: id}, s.Now())
+		view.Close()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for turn := range 4 {
+			job(t.Context())
+			if len(s.inbox()) != min(turn/2, 1) {
+				t.Errorf("%d messages after turn %d", len(s.inbox()), turn)
+			}
+		}
+		reply, chunks := s.traceReply()
+		if want := strings.Repeat("1", 300<<10) + strings.Repeat("2", 300<<10) + strings.Repeat("3", 300<<10); reply != want || chunks != 3 || fmt.Sprint(whole) != "[false false true true]" {
+			t.Error(len(reply), chunks, whole)
+		}
+	})
 }

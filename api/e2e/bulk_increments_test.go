@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"vertebra/api"
+	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -15,59 +16,60 @@ import (
 // TestIncrementsAddUpForEveryType draws writes of every exported kind of record, deletions and life events. After each
 // round, an earlier export with its increments must equal a full export.
 func TestIncrementsAddUpForEveryType(t *testing.T) {
-	t.Parallel()
-	var kinds []*lifeKind
-	for _, declared := range api.Catalogue().Personal() {
-		if declared.Export.Resources != nil {
-			kinds = append(kinds, &lifeKind{declared.RecordType, lifeDrivers()[declared.Table]})
-		}
-	}
-	w := newLifeWorld(t, 1, kinds)
-	received, since := map[string]string{}, ""
-	compare := func() {
-		increment := w.extract("app:bulk", "/$export?_outputFormat=ndjson"+since)
-		increment.applyTo(received)
-		since = increment.since()
-		full := w.extract("app:bulk", "/$export").applyTo(map[string]string{})
-		all := maps.Clone(full)
-		maps.Copy(all, received)
-		for name := range all {
-			if received[name] != full[name] {
-				t.Errorf("%s: the client has\n%s\nand a full export\n%s", name, received[name], full[name])
+	clustertest.Simulate(t, func(t *testing.T) {
+		var kinds []*lifeKind
+		for _, declared := range api.Catalogue().Personal() {
+			if declared.Export.Resources != nil {
+				kinds = append(kinds, &lifeKind{declared.RecordType, lifeDrivers()[declared.Table]})
 			}
 		}
-		w.stopAtFailure()
-	}
-	for range testenv.Size(8, 30) {
+		w := newLifeWorld(t, 1, kinds)
+		received, since := map[string]string{}, ""
+		compare := func() {
+			increment := w.extract("app:bulk", "/$export?_outputFormat=ndjson"+since)
+			increment.applyTo(received)
+			since = increment.since()
+			full := w.extract("app:bulk", "/$export").applyTo(map[string]string{})
+			all := maps.Clone(full)
+			maps.Copy(all, received)
+			for name := range all {
+				if received[name] != full[name] {
+					t.Errorf("%s: the client has\n%s\nand a full export\n%s", name, received[name], full[name])
+				}
+			}
+			w.stopAtFailure()
+		}
+		for range testenv.Size(8, 30) {
+			w.replenish()
+			for _, kind := range kinds {
+				w.writeRecord(kind, w.draw((*lifeNumber).isValid))
+			}
+			for _, r := range w.records {
+				if r.id != "" && w.rng.IntN(4) == 0 {
+					w.withdraw(r)
+				}
+			}
+			possible := slices.DeleteFunc(w.lifeEvents(), func(e lifeEvent) bool {
+				return e.name == "new identity" || !slices.ContainsFunc(w.numbers, e.applies) // its checks allow no deletions
+			})
+			event := possible[w.rng.IntN(len(possible))]
+			n := w.draw(event.applies)
+			w.story = append(w.story, event.name+": "+n.number)
+			event.run(n)
+			w.settle()
+			compare()
+		}
 		w.replenish()
-		for _, kind := range kinds {
-			w.writeRecord(kind, w.draw((*lifeNumber).isValid))
-		}
-		for _, r := range w.records {
-			if r.id != "" && w.rng.IntN(4) == 0 {
-				w.withdraw(r)
-			}
-		}
-		possible := slices.DeleteFunc(w.lifeEvents(), func(e lifeEvent) bool {
-			return e.name == "new identity" || !slices.ContainsFunc(w.numbers, e.applies) // its checks allow no deletions
-		})
-		event := possible[w.rng.IntN(len(possible))]
-		n := w.draw(event.applies)
-		w.story = append(w.story, event.name+": "+n.number)
-		event.run(n)
-		w.settle()
 		compare()
-	}
-	w.replenish()
-	compare()
-	adopted := w.draw(func(n *lifeNumber) bool { return n.isVisible() && !w.isDead(n) })
-	w.expect(w.office("new-identity", adoptionArgs(adopted.number)), 200)
-	compare()
-	for year := 1; year <= 9; year++ { // timers delete prescriptions and ended referrals
-		w.story = append(w.story, fmt.Sprint("year ", year))
-		w.pass(350 * 24 * time.Hour)
+		adopted := w.draw(func(n *lifeNumber) bool { return n.isVisible() && !w.isDead(n) })
+		w.expect(w.office("new-identity", adoptionArgs(adopted.number)), 200)
 		compare()
-	}
+		for year := 1; year <= 9; year++ { // timers delete prescriptions and ended referrals
+			w.story = append(w.story, fmt.Sprint("year ", year))
+			w.pass(350 * 24 * time.Hour)
+			compare()
+		}
+	})
 }
 
 // withdraw deletes, replaces or revokes a record, if its service has such a request. The record may be gone already.
@@ -89,26 +91,27 @@ func (w *lifeWorld) withdraw(r *lifeRecord) {
 
 // A prescription is purged a year after its deletion, which is within the time that an increment may span.
 func TestAPurgedPrescriptionIsListedAsDeletedOnce(t *testing.T) {
-	t.Parallel()
-	w := newLifeWorld(t, 1, nil)
-	w.replenish()
-	n := w.numbers[0]
-	if err := w.order(&lifeRecord{under: n, serial: w.tick()}); err != nil {
-		t.Fatal(err)
-	}
-	const export, day = "/$export?_type=MedicationRequest", 24 * time.Hour
-	var before exportResult
-	for next := w.extract("app:bulk", export); len(next.output) > 0; next = w.extract("app:bulk", export) {
-		before = next
-		w.pass(20 * day)
-	}
-	w.pass(day)
-	after := w.extract("app:bulk", export)
-	w.pass(370 * day)
-	w.expect(w.get(recordPath+n.number+"/$everything?_type=MedicationRequest"), 200,
-		`entry.#(resource.resourceType=="MedicationRequest")`, "")
-	if got := len(w.extract("app:bulk", export+before.since()).deleted); got == 0 || got != len(before.output) {
-		t.Errorf("%d deletions since the last export with the prescription, want %d", got, len(before.output))
-	}
-	w.has(w.extract("app:bulk", export+after.since()), nil, nil)
+	clustertest.Simulate(t, func(t *testing.T) {
+		w := newLifeWorld(t, 1, nil)
+		w.replenish()
+		n := w.numbers[0]
+		if err := w.order(&lifeRecord{under: n, serial: w.tick()}); err != nil {
+			t.Fatal(err)
+		}
+		const export, day = "/$export?_type=MedicationRequest", 24 * time.Hour
+		var before exportResult
+		for next := w.extract("app:bulk", export); len(next.output) > 0; next = w.extract("app:bulk", export) {
+			before = next
+			w.pass(20 * day)
+		}
+		w.pass(day)
+		after := w.extract("app:bulk", export)
+		w.pass(370 * day)
+		w.expect(w.get(recordPath+n.number+"/$everything?_type=MedicationRequest"), 200,
+			`entry.#(resource.resourceType=="MedicationRequest")`, "")
+		if got := len(w.extract("app:bulk", export+before.since()).deleted); got == 0 || got != len(before.output) {
+			t.Errorf("%d deletions since the last export with the prescription, want %d", got, len(before.output))
+		}
+		w.has(w.extract("app:bulk", export+after.since()), nil, nil)
+	})
 }

@@ -63,11 +63,11 @@ func (e exportResult) applyTo(resources map[string]string) map[string]string {
 
 func TestExportsAddUp(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
+	var s *spine
 	const app, patients = "app:bulk", "/$export?_type=Patient"
 	run := func(name string, story func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newSpine(t)
 			s.load(citizen(1, "U", atPractice("A83008")), citizen(2, "U", atPractice("A83008")),
 				citizen(3, "U", atPractice("B85001")), citizen(4, "U", atPractice("B85001")))
 			story(t)

@@ -154,11 +154,11 @@ func (s *spine) holdJobs() (release func()) {
 
 func TestBulk(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
+	var s *spine
 	const app, dars, patients = "app:bulk", "app:bulk-dars", "/Patient/$export?_type=Patient"
 	run := func(name string, story func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newSpine(t)
 			s.load(citizen(1, "U"), citizen(2, "U"), citizen(3, "U"), citizen(4, "R"), citizen(5, "V"))
 			story(t)
 		})

@@ -1,14 +1,12 @@
 package e2e
 
 import (
-	"crypto/rand"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
@@ -37,7 +35,7 @@ type personaRig struct {
 
 // newPersonaRig returns a rig that accepts each persona's name as its token. If wrap is set, it wraps the cluster.
 func newPersonaRig(t *testing.T, wrap func(*apitest.Cluster) edge.Cluster, names ...string) *personaRig {
-	r := &personaRig{T: t, rig: &rig{cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, tokens: personas{}}}
+	r := &personaRig{T: t, rig: &rig{cluster: &apitest.Cluster{Time: testDate()}, tokens: personas{}}}
 	for _, name := range names {
 		r.tokens[access.TokenID(name)], _ = access.PersonaCaller(name)
 	}
@@ -47,15 +45,12 @@ func newPersonaRig(t *testing.T, wrap func(*apitest.Cluster) edge.Cluster, names
 		r.events = append(r.events, m.Events...)
 		return nil
 	}
-	config := api.Config{Cluster: r.cluster, Access: access.Sandbox{Tokens: r.tokens}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
-		Links: func() string { return "https://spine.example" }, CoreWait: func() time.Duration { return 0 }}
+	config := api.Config{Cluster: r.cluster, Access: access.Sandbox{Tokens: r.tokens},
+		Links: func() string { return "https://spine.example" }}
 	if wrap != nil {
 		config.Cluster = wrap(r.cluster)
 	}
-	var err error
-	if r.edge, err = api.New(config); err != nil {
-		t.Fatal(err)
-	}
+	r.edge = newEdge(t, config)
 	r.served = r.handler(t)
 	return r
 }
@@ -90,19 +85,12 @@ type personaResponse struct {
 
 // call makes a request. headers are names and values; an empty value removes a header.
 func (r *personaRig) call(persona, method, path, body string, headers ...string) personaResponse {
-	request := httptest.NewRequestWithContext(r.Context(), method, strings.TrimPrefix(path, "https://spine.example"), strings.NewReader(body))
 	headers = append([]string{"Authorization", "Bearer " + persona, "Content-Type", "application/fhir+json", "X-Request-ID", uuid.NewString()}, headers...)
-	for i := 0; i < len(headers); i += 2 {
-		request.Header.Set(headers[i], headers[i+1])
-		if headers[i+1] == "" {
-			request.Header.Del(headers[i])
-		}
-	}
-	resp, handler := httptest.NewRecorder(), r.served
+	handler := r.served
 	if strings.HasPrefix(path, "/admin/") {
 		handler = r.edge.Operator()
 	}
-	handler.ServeHTTP(resp, request)
+	resp := sendTo(handler, method, strings.TrimPrefix(path, "https://spine.example"), strings.NewReader(body), headers...)
 	return personaResponse{r.T, resp}
 }
 

@@ -16,6 +16,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/audit"
+	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
@@ -121,7 +122,6 @@ func replacedByCitizen(i int) string {
 // Each patient has a practice of their own, so the true counts show the populations that they are in.
 func TestAuditPopulations(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
 	const diabetes, hba1c = "44054006", "999791000000106"
 	on := func(date string) string { return `"effectiveDateTime":"` + date + `",` }
 	died := func(date string) string { return `"deceasedDateTime":"` + date + `",` }
@@ -141,25 +141,28 @@ func TestAuditPopulations(t *testing.T) {
 		{name: "death on the next British day", patient: died("2025-03-31T23:30:00+00:00"), want: "[1 1 0]"},
 		{name: "undated death", patient: `"deceasedBoolean":true,`, want: "[]"},
 	}
-	for i, c := range cases {
-		patient := citizen(i, "U", onListsOf(fmt.Sprint("A", 10000+i)), c.patient)
-		if c.born != "" {
-			patient = withJSON(patient, "birthDate", `"`+c.born+`"`)
-		}
-		s.load(patient)
-		s.storeCare(i, "Condition", diabetes, c.diagnosis)
-		s.storeCare(i, "Observation", hba1c, c.test)
-	}
 	care := measureGroup{"Condition?code=" + diabetes, "Patient?age=ge12", "Observation?code=" + hba1c}
-	_, tally := s.awaitAudit(s.startAudit(auditPeriod, care))
-	for i, c := range cases {
-		if got := fmt.Sprint(tally[fmt.Sprint("A", 10000+i)]); got != c.want {
-			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+	runStory(t, "cases", func(t *testing.T) {
+		s := newSpine(t)
+		for i, c := range cases {
+			patient := citizen(i, "U", onListsOf(fmt.Sprint("A", 10000+i)), c.patient)
+			if c.born != "" {
+				patient = withJSON(patient, "birthDate", `"`+c.born+`"`)
+			}
+			s.load(patient)
+			s.storeCare(i, "Condition", diabetes, c.diagnosis)
+			s.storeCare(i, "Observation", hba1c, c.test)
 		}
-	}
+		_, tally := s.awaitAudit(s.startAudit(auditPeriod, care))
+		for i, c := range cases {
+			if got := fmt.Sprint(tally[fmt.Sprint("A", 10000+i)]); got != c.want {
+				t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+			}
+		}
+	})
 
-	t.Run("filters", func(t *testing.T) {
-		s.begin(t)
+	runStory(t, "filters", func(t *testing.T) {
+		s := newSpine(t)
 		s.load(citizen(1, "U"), withJSON(citizen(2, "U"), "birthDate", `"2025-04-01"`))
 		s.storeCare(1, "Observation", hba1c, on("2020-01-01"))
 		s.storeCare(1, "Condition", diabetes, `"recordedDate":"2025-06-01",`)
@@ -171,8 +174,8 @@ func TestAuditPopulations(t *testing.T) {
 			measureGroup{"Observation?code=local", "Patient", "Patient"},
 		), "none:[2 1 0 1 1 1 1 1 1 1 0 0 0 0 0]")
 	})
-	t.Run("merged numbers", func(t *testing.T) {
-		s.begin(t)
+	runStory(t, "merged numbers", func(t *testing.T) {
+		s := newSpine(t)
 		for i := 0; i < 8; i += 2 {
 			s.load(citizen(i, "U", onListsOf("A10000")), citizen(i+1, "U", onListsOf("B10000")))
 			s.storeCare(i, "Condition", diabetes, "")
@@ -186,8 +189,8 @@ func TestAuditPopulations(t *testing.T) {
 		s.rewrite(7, "U", replacedByCitizen(6), died("2024-07-01T10:00:00+00:00"))
 		s.expectTally(s.startAudit(auditPeriod, care), "A10000:[1 1 1]")
 	})
-	t.Run("the snapshot decides", func(t *testing.T) {
-		s.begin(t)
+	runStory(t, "the snapshot decides", func(t *testing.T) {
+		s := newSpine(t)
 		s.load(citizen(1, "U"), citizen(2, "U", onListsOf("A10000 until 2025-06-01")),
 			citizen(3, "U", onListsOf("A10000 until 2020-01-01", "B10000")))
 		release := s.holdJobs()
@@ -201,77 +204,79 @@ func TestAuditPopulations(t *testing.T) {
 }
 
 func TestEveryFormOfEvaluateMeasure(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	s.load(citizen(1, "U"), citizen(2, "U"))
-	const (
-		canonical = "https://audits.example/Measure/a"
-		named     = `{"name":"measure","valueString":"` + canonical + `"}`
-		period    = `{"name":"periodStart","valueDate":"2024-04-01"},{"name":"periodEnd","valueDate":"2025-03-31"}`
-		byURL     = "/Measure/$evaluate-measure"
-	)
-	parameters := func(list string) string { return `{"resourceType":"Parameters","parameter":[` + list + `]}` }
-	create := func(g measureGroup) string {
-		body := withJSON(measureOf(g), "url", `"`+canonical+`"`)
-		return "/Measure/" + s.expect(s.ask(analyst, "POST", measuresPath, body), 201).Get("id").Str + "/$evaluate-measure"
-	}
-	older := create(everyPatient)
-	create(measureGroup{"Patient?birthdate=1951", "Patient", "Patient"})
-	s.expectTally(s.kickOff(analyst, "POST", older, parameters(period)), "none:[2 2 2]")
-	s.expectTally(s.kickOff(analyst, "POST", byURL, parameters(period+","+named)), "none:[1 1 1]")
-	s.expectTally(s.kickOff(analyst, "GET", "/Measure"+auditPeriod+"&measure="+canonical, ""), "none:[1 1 1]")
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		s.load(citizen(1, "U"), citizen(2, "U"))
+		const (
+			canonical = "https://audits.example/Measure/a"
+			named     = `{"name":"measure","valueString":"` + canonical + `"}`
+			period    = `{"name":"periodStart","valueDate":"2024-04-01"},{"name":"periodEnd","valueDate":"2025-03-31"}`
+			byURL     = "/Measure/$evaluate-measure"
+		)
+		parameters := func(list string) string { return `{"resourceType":"Parameters","parameter":[` + list + `]}` }
+		create := func(g measureGroup) string {
+			body := withJSON(measureOf(g), "url", `"`+canonical+`"`)
+			return "/Measure/" + s.expect(s.ask(analyst, "POST", measuresPath, body), 201).Get("id").Str + "/$evaluate-measure"
+		}
+		older := create(everyPatient)
+		create(measureGroup{"Patient?birthdate=1951", "Patient", "Patient"})
+		s.expectTally(s.kickOff(analyst, "POST", older, parameters(period)), "none:[2 2 2]")
+		s.expectTally(s.kickOff(analyst, "POST", byURL, parameters(period+","+named)), "none:[1 1 1]")
+		s.expectTally(s.kickOff(analyst, "GET", "/Measure"+auditPeriod+"&measure="+canonical, ""), "none:[1 1 1]")
 
-	s.expect(s.ask(analyst, "GET", measuresPath+auditPeriod+"&measure=urn:other", ""), 404)
-	s.expect(s.ask(analyst, "POST", bulkBase+byURL, parameters(period)), 400)
-	for _, list := range []string{period + "," + named, period + "," + period, period + `,{"name":"reportType"}`} {
-		s.expect(s.ask(analyst, "POST", bulkBase+older, parameters(list)), 400)
-	}
+		s.expect(s.ask(analyst, "GET", measuresPath+auditPeriod+"&measure=urn:other", ""), 404)
+		s.expect(s.ask(analyst, "POST", bulkBase+byURL, parameters(period)), 400)
+		for _, list := range []string{period + "," + named, period + "," + period, period + `,{"name":"reportType"}`} {
+			s.expect(s.ask(analyst, "POST", bulkBase+older, parameters(list)), 400)
+		}
+	})
 }
 
 func TestAuditAccess(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	s.load(citizen(1, "U"), citizen(2, "U"))
-	job := s.startAudit(auditPeriod, measureGroup{"Patient?birthdate=1951", "Patient", "Patient"})
-	s.expectTally(job, "none:[1 1 1]")
-	s.expect(s.ask(analyst, "GET", bulkBase+"/files/"+path.Base(job)+"/0", ""), 404)
-	s.expect(s.ask("app:bulk", "GET", job, ""), 404)
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		s.load(citizen(1, "U"), citizen(2, "U"))
+		job := s.startAudit(auditPeriod, measureGroup{"Patient?birthdate=1951", "Patient", "Patient"})
+		s.expectTally(job, "none:[1 1 1]")
+		s.expect(s.ask(analyst, "GET", bulkBase+"/files/"+path.Base(job)+"/0", ""), 404)
+		s.expect(s.ask("app:bulk", "GET", job, ""), 404)
 
-	const both = "bulk:group bulk:export:dars-0001"
-	for _, c := range []struct {
-		scopes, smartType string
-		search, report    int
-	}{
-		{both + " bulk:export", "", 200, 200}, {both, "*", 200, 200}, {both, "Patient", 403, 403},
-		{both + " bulk:export:other", "", 403, 403}, {"bulk:group bulk:export:other", "", 200, 403},
-		{"bulk:group bulk:export", "", 403, 403}, {"bulk:export:dars-0001", "", 403, 403},
-	} {
-		caller, _ := access.PersonaCaller(analyst)
-		caller.Scopes = strings.Fields(c.scopes)
-		if c.smartType != "" {
-			caller.SMART = &access.SMARTGrant{Types: []string{c.smartType}}
+		const both = "bulk:group bulk:export:dars-0001"
+		for _, c := range []struct {
+			scopes, smartType string
+			search, report    int
+		}{
+			{both + " bulk:export", "", 200, 200}, {both, "*", 200, 200}, {both, "Patient", 403, 403},
+			{both + " bulk:export:other", "", 403, 403}, {"bulk:group bulk:export:other", "", 200, 403},
+			{"bulk:group bulk:export", "", 403, 403}, {"bulk:export:dars-0001", "", 403, 403},
+		} {
+			caller, _ := access.PersonaCaller(analyst)
+			caller.Scopes = strings.Fields(c.scopes)
+			if c.smartType != "" {
+				caller.SMART = &access.SMARTGrant{Types: []string{c.smartType}}
+			}
+			token := uuid.NewString()
+			s.mu.Lock()
+			s.callers[access.TokenID(token)], s.accesses = caller, nil
+			s.mu.Unlock()
+			s.expect(s.ask("", "GET", measuresPath, "", "Authorization", "Bearer "+token), c.search)
+			s.expect(s.ask("", "GET", job, "", "Authorization", "Bearer "+token), c.report)
+			s.mu.Lock()
+			logged := slices.ContainsFunc(s.accesses, func(e audit.Entry) bool {
+				return strings.HasPrefix(e.Reason, "report of job") && strings.Contains(e.Reason, "2025-03-31; Patient")
+			})
+			s.mu.Unlock()
+			if logged != (c.report == 200) {
+				t.Errorf("%+v: the audit log has the report: %t", c, logged)
+			}
 		}
-		token := uuid.NewString()
-		s.mu.Lock()
-		s.callers[access.TokenID(token)], s.accesses = caller, nil
-		s.mu.Unlock()
-		s.expect(s.ask("", "GET", measuresPath, "", "Authorization", "Bearer "+token), c.search)
-		s.expect(s.ask("", "GET", job, "", "Authorization", "Bearer "+token), c.report)
-		s.mu.Lock()
-		logged := slices.ContainsFunc(s.accesses, func(e audit.Entry) bool {
-			return strings.HasPrefix(e.Reason, "report of job") && strings.Contains(e.Reason, "2025-03-31; Patient")
-		})
-		s.mu.Unlock()
-		if logged != (c.report == 200) {
-			t.Errorf("%+v: the audit log has the report: %t", c, logged)
+		for number, want := range map[string]int{citizenNumber(1): 1, citizenNumber(2): 0} {
+			log := s.expect(s.ask("patient-access:"+number, "GET", "/access-record/FHIR/R4/AuditEvent?patient="+number, ""), 200)
+			if got := strings.Count(log.Raw, "bulk/ExportWithoutName"); got != want {
+				t.Errorf("the access record of %s has %d audits, want %d", number, got, want)
+			}
 		}
-	}
-	for number, want := range map[string]int{citizenNumber(1): 1, citizenNumber(2): 0} {
-		log := s.expect(s.ask("patient-access:"+number, "GET", "/access-record/FHIR/R4/AuditEvent?patient="+number, ""), 200)
-		if got := strings.Count(log.Raw, "bulk/ExportWithoutName"); got != want {
-			t.Errorf("the access record of %s has %d audits, want %d", number, got, want)
-		}
-	}
+	})
 }
 
 func TestRejectedMeasuresAreNotStored(t *testing.T) {

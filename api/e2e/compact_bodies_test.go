@@ -3,7 +3,6 @@ package e2e
 import (
 	"bytes"
 	"context"
-	cryptorand "crypto/rand"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/framework/access"
 	"vertebra/api/server/backend"
 	lived "vertebra/bench/history"
 	"vertebra/bench/people"
@@ -59,15 +57,8 @@ func newBodyRig(t *testing.T) *bodyRig {
 func (r *bodyRig) use(t *testing.T, n *cluster.Node) {
 	clustertest.AwaitReady(t, n)
 	clustertest.Until(t, "the cluster has its version", func() bool { return n.Writes(versions.Newest) })
-	r.node, r.spine = n, &spine{Node: backend.Node{Node: n}, t: t, callers: map[string]access.Caller{}}
-	var err error
-	r.edge, err = api.New(api.Config{
-		Cluster: r, Access: access.Sandbox{Tokens: r}, Random: cryptorand.Reader,
-		Numbers: api.Numbers(cryptorand.Reader, true), CoreWait: func() time.Duration { return 0 },
-	})
-	clustertest.NoError(t, err)
-	r.handler, err = r.edge.Handler()
-	clustertest.NoError(t, err)
+	r.node, r.spine = n, spineOn(t, n)
+	r.serve(r)
 }
 
 func (r *bodyRig) Update(ctx context.Context, subject record.Subject, request record.RequestID,

@@ -14,6 +14,7 @@ import (
 
 	"vertebra/api/framework/txn"
 	"vertebra/cluster"
+	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
@@ -53,7 +54,6 @@ func (s *spine) arrive(a arrival, query, requestID string, status int) string {
 
 func TestEveryoneGetsOneNumber(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
 	mother, merged, another, restricted := winifred.number, oldWinifred.number, twinIris.number, hiddenMabel.number
 	const atOnce, byOverride, never = 0, 1, 2
 	for _, c := range []struct {
@@ -74,8 +74,8 @@ func TestEveryoneGetsOneNumber(t *testing.T) {
 		{"the mother's former number", arrival{"Baby", "Akhtar", 1, mother}, arrival{"Baby", "Akhtar", 1, merged}, never},
 		{"a hidden mother", arrival{"Baby", "Akhtar", 1, restricted}, arrival{"Baby", "Akhtar", 1, another}, byOverride},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, c.name, func(t *testing.T) {
+			s := newSpine(t)
 			s.loadRelatives()
 			id := uuid.NewString()
 			number := s.arrive(c.first, "", id, 201)
@@ -101,51 +101,53 @@ func TestEveryoneGetsOneNumber(t *testing.T) {
 
 // A request that is interrupted while it holds the claim delays others for seconds, and cannot add a second patient.
 func TestAbandonedCreateIsTakenOver(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	ann, id := arrival{given: "Ann", family: "Garside"}, uuid.NewString()
-	s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
-		if strings.HasPrefix(string(subject), "claim/") {
-			return decide(t.Context())
-		}
-		return cluster.ErrOutcomeUnknown
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		ann, id := arrival{given: "Ann", family: "Garside"}, uuid.NewString()
+		s.intercept(func(subject record.Subject, decide func(context.Context) error) error {
+			if strings.HasPrefix(string(subject), "claim/") {
+				return decide(t.Context())
+			}
+			return cluster.ErrOutcomeUnknown
+		})
+		s.arrive(ann, "", id, 503)
+		s.intercept(nil)
+		s.pass(10 * time.Second)
+		s.arrive(ann, "", uuid.NewString(), 201)
+		s.arrive(ann, "", id, 200)
 	})
-	s.arrive(ann, "", id, 503)
-	s.intercept(nil)
-	s.pass(10 * time.Second)
-	s.arrive(ann, "", uuid.NewString(), 201)
-	s.arrive(ann, "", id, 200)
 }
 
 // Release 0.5 has one claim for the exact family name, gender, birth date and postcode.
 func TestCreateIsRetriedAfterAnUpgrade(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	subjectOf := func(parts string) record.Subject {
-		sum := sha256.Sum256([]byte(strings.ReplaceAll(parts+" ", " ", "\x00")))
-		return record.Subject(fmt.Sprintf("claim/%x", sum[:16]))
-	}
-	update := func(subject record.Subject, fn txn.Func) { s.change(string(subject), txn.Rule(subject, fn)) }
-	ann, id := arrival{given: "Ann", family: "Garside"}, uuid.NewString()
-	number := s.arrive(ann, "", id, 201)
-	var reservation []byte
-	update(subjectOf("f 20010203"), func(tx *txn.Tx) error { // as if release 0.5 had served the request
-		for rec, err := range tx.Scan(tx.Subject(), record.Claims) {
-			if err != nil {
-				return err
-			}
-			if strings.HasPrefix(rec.Key.Rest, "request/") {
-				reservation = bytes.Clone(rec.Body)
-				tx.Delete(rec.Key)
-			}
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		subjectOf := func(parts string) record.Subject {
+			sum := sha256.Sum256([]byte(strings.ReplaceAll(parts+" ", " ", "\x00")))
+			return record.Subject(fmt.Sprintf("claim/%x", sum[:16]))
 		}
-		return nil
+		update := func(subject record.Subject, fn txn.Func) { s.change(string(subject), txn.Rule(subject, fn)) }
+		ann, id := arrival{given: "Ann", family: "Garside"}, uuid.NewString()
+		number := s.arrive(ann, "", id, 201)
+		var reservation []byte
+		update(subjectOf("f 20010203"), func(tx *txn.Tx) error { // as if release 0.5 had served the request
+			for rec, err := range tx.Scan(tx.Subject(), record.Claims) {
+				if err != nil {
+					return err
+				}
+				if strings.HasPrefix(rec.Key.Rest, "request/") {
+					reservation = bytes.Clone(rec.Body)
+					tx.Delete(rec.Key)
+				}
+			}
+			return nil
+		})
+		update(subjectOf("garside f 20010203 ls16ae"), func(tx *txn.Tx) error {
+			tx.Put(record.Write{Key: record.Key{Subject: tx.Subject(), Table: record.Claims}, Body: reservation})
+			return nil
+		})
+		if s.arrive(ann, "", id, 201) != number {
+			t.Error("a retry received another NHS number")
+		}
 	})
-	update(subjectOf("garside f 20010203 ls16ae"), func(tx *txn.Tx) error {
-		tx.Put(record.Write{Key: record.Key{Subject: tx.Subject(), Table: record.Claims}, Body: reservation})
-		return nil
-	})
-	if s.arrive(ann, "", id, 201) != number {
-		t.Error("a retry received another NHS number")
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
@@ -46,10 +47,10 @@ func informallyDead(d details, day string) string {
 
 func TestDoubtfulDeaths(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
+	var s *spine
 	run := func(name string, story func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newSpine(t)
 			s.loadRelatives()
 			story(t)
 		})
@@ -193,56 +194,55 @@ func (s *spine) recordUnconfirmed(n int, sent, person details) {
 }
 
 func TestReviewOfRecordedDeaths(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	s.loadRelatives()
-	s.load(informallyDead(harold, "2020-01-01"))
-	s.expect(s.register(1, "", dayOfDeath, winifred), 201, "status", "matched")
-	s.recordUnconfirmed(2, twinOlive.with("number", twinIris.number), twinIris)
-	s.expect(s.register(3, "", dayOfDeath, unnumbered(hiddenMabel)), 201, "reason", "doubtful")
-	s.expect(s.resolve(3, `{"nhsNumber":"`+hiddenMabel.number+`"}`), 200)
-	s.expect(s.register(4, "", dayOfDeath, sonJohn.with("gender", "female")), 201, "reason", "doubtful")
-	s.recordUnconfirmed(5, harold, harold)
-	s.expect(s.register(6, "", dayOfDeath, george), 201, "status", "matched")
-	s.vaccinate(george.number, "L1", "34680411000001107", "2024-10-01")
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		s.loadRelatives()
+		s.load(informallyDead(harold, "2020-01-01"))
+		s.expect(s.register(1, "", dayOfDeath, winifred), 201, "status", "matched")
+		s.recordUnconfirmed(2, twinOlive.with("number", twinIris.number), twinIris)
+		s.expect(s.register(3, "", dayOfDeath, unnumbered(hiddenMabel)), 201, "reason", "doubtful")
+		s.expect(s.resolve(3, `{"nhsNumber":"`+hiddenMabel.number+`"}`), 200)
+		s.expect(s.register(4, "", dayOfDeath, sonJohn.with("gender", "female")), 201, "reason", "doubtful")
+		s.recordUnconfirmed(5, harold, harold)
+		s.expect(s.register(6, "", dayOfDeath, george), 201, "status", "matched")
+		s.vaccinate(george.number, "L1", "34680411000001107", "2024-10-01")
 
-	review := func(query string) *httptest.ResponseRecorder {
-		w := httptest.NewRecorder()
-		s.edge.Operator().ServeHTTP(w, httptest.NewRequest("GET", "/admin/v1/deaths/review"+query, nil))
-		return w
-	}
-	versions := func() (all []uint64) {
-		for n, d := range []details{winifred, twinIris, hiddenMabel, sonJohn, harold, george} {
-			all = append(all, s.version(d.number, record.Demographics), s.version(fmt.Sprint("death/", n+1), record.DeathRegistrations))
+		review := func(query string) *httptest.ResponseRecorder {
+			return sendAdmin(s.edge, "GET", "/admin/v1/deaths/review"+query, "")
 		}
-		return all
-	}
-	before := versions()
-	var listed []string
-	for after, pages := "", 0; pages == 0 || after != ""; pages++ {
-		page := s.expect(review("?limit=2&after="+after), 200, "examined", []string{"2", "2", "1"}[pages])
-		for _, death := range page.Get("deaths").Array() {
-			listed = append(listed, fmt.Sprint(death.Get("registration"), " ", death.Get("nhsNumber"), " ", doubtCodes(death)))
+		versions := func() (all []uint64) {
+			for n, d := range []details{winifred, twinIris, hiddenMabel, sonJohn, harold, george} {
+				all = append(all, s.version(d.number, record.Demographics), s.version(fmt.Sprint("death/", n+1), record.DeathRegistrations))
+			}
+			return all
 		}
-		after = page.Get("next").Str
-	}
-	want := []string{"2 " + twinIris.number + " no-match given-name other-person", "5 " + harold.number + " date-of-death", "6 " + george.number + " sign-of-life"}
-	if !slices.Equal(listed, want) {
-		t.Errorf("listed %q, want %q", listed, want)
-	}
-	if !slices.Equal(before, versions()) {
-		t.Error("the review changed a record")
-	}
-	s.expect(review(""), 200, "examined", "5", "deaths.#", "3", "next", "")
-	s.mu.Lock()
-	entry := s.accesses[len(s.accesses)-1]
-	s.mu.Unlock()
-	for _, d := range []details{twinIris, harold, george} {
-		if entry.Service != "operator" || !slices.Contains(entry.Subjects, record.Subject(d.number)) {
-			t.Errorf("the audit entry of %s does not name %s", entry.Service, d.given)
+		before := versions()
+		var listed []string
+		for after, pages := "", 0; pages == 0 || after != ""; pages++ {
+			page := s.expect(review("?limit=2&after="+after), 200, "examined", []string{"2", "2", "1"}[pages])
+			for _, death := range page.Get("deaths").Array() {
+				listed = append(listed, fmt.Sprint(death.Get("registration"), " ", death.Get("nhsNumber"), " ", doubtCodes(death)))
+			}
+			after = page.Get("next").Str
 		}
-	}
-	for _, query := range []string{"?limit=1001", "?limit=0", "?after=x", "?other=1"} {
-		s.expect(review(query), 400)
-	}
+		want := []string{"2 " + twinIris.number + " no-match given-name other-person", "5 " + harold.number + " date-of-death", "6 " + george.number + " sign-of-life"}
+		if !slices.Equal(listed, want) {
+			t.Errorf("listed %q, want %q", listed, want)
+		}
+		if !slices.Equal(before, versions()) {
+			t.Error("the review changed a record")
+		}
+		s.expect(review(""), 200, "examined", "5", "deaths.#", "3", "next", "")
+		s.mu.Lock()
+		entry := s.accesses[len(s.accesses)-1]
+		s.mu.Unlock()
+		for _, d := range []details{twinIris, harold, george} {
+			if entry.Service != "operator" || !slices.Contains(entry.Subjects, record.Subject(d.number)) {
+				t.Errorf("the audit entry of %s does not name %s", entry.Service, d.given)
+			}
+		}
+		for _, query := range []string{"?limit=1001", "?limit=0", "?after=x", "?other=1"} {
+			s.expect(review(query), 400)
+		}
+	})
 }

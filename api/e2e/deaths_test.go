@@ -84,11 +84,11 @@ func notification(code string) string {
 
 func TestDeaths(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
+	var s *spine
 	const died, corrected = "2024-05-02", "2024-05-03"
 	run := func(name string, story func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newSpine(t)
 			s.load(winifred.plain(), george.plain(), georgeII.plain(), harold.plain())
 			story(t)
 		})

@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"time"
 
@@ -147,8 +146,8 @@ func (w *disclosureRig) prepareErasure() string {
 	if err != nil {
 		w.Fatal(err)
 	}
-	number, plan := `"nhsNumber":"`+nth(7000)+`"`, httptest.NewRecorder()
-	w.edge.Operator().ServeHTTP(plan, httptest.NewRequest("POST", "/admin/v1/erasures/plan", strings.NewReader("{"+number+"}")))
+	number := `"nhsNumber":"` + nth(7000) + `"`
+	plan := sendAdmin(w.edge, "POST", "/admin/v1/erasures/plan", "{"+number+"}")
 	return `{` + number + `,"reason":"case 7","confirm":` + gjson.Get(plan.Body.String(), "confirm").Raw + `}`
 }
 
@@ -166,10 +165,7 @@ func (w *disclosureRig) askOperators(check func(what, resp string), good func(st
 		if method != http.MethodPost {
 			path, text = path+"?"+text, ""
 		}
-		r := httptest.NewRequestWithContext(w.Context(), method, path, strings.NewReader(text))
-		r.Header.Set("Authorization", "Bearer auditor")
-		resp := httptest.NewRecorder()
-		w.edge.Operator().ServeHTTP(resp, r)
+		resp := sendAdmin(w.edge, method, path, text, "Authorization", "Bearer auditor")
 		good(call)
 		if resp.Code != http.StatusOK {
 			w.Errorf("%s: %d %s", call, resp.Code, resp.Body)

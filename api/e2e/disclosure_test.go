@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"io"
 	"maps"
@@ -204,13 +203,12 @@ func newDisclosureRig(t *testing.T, code, number string) *disclosureRig {
 func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Replacer, visit string) *disclosureRig {
 	w := &disclosureRig{T: t, number: number, code: code, elsewhere: elsewhere, visit: visit,
 		outbox: api.NewNode().Outbox(), asking: requests(),
-		rig: &rig{cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, tokens: personas{}, metrics: prometheus.NewRegistry(), log: &lines{}}}
+		rig: &rig{cluster: &apitest.Cluster{Time: testDate()}, tokens: personas{}, metrics: prometheus.NewRegistry(), log: &lines{}}}
 	w.cluster.Applied = w.applied
 	accesses := apitest.OpenLog(t, unsynced{}, t.TempDir())
 	w.accesses = &archive.Shipper{Cluster: w.cluster, Log: accesses, Keep: 24 * time.Hour, Logger: w.log.logger()}
 	var drawn atomic.Int64
-	var err error
-	w.edge, err = api.New(api.Config{Cluster: deadLetterCluster{w.cluster, w}, Access: access.Sandbox{Tokens: w.tokens}, Random: rand.Reader, Metrics: w.metrics, Log: w.log.logger(), Audit: accesses,
+	w.edge = newEdge(t, api.Config{Cluster: deadLetterCluster{w.cluster, w}, Access: access.Sandbox{Tokens: w.tokens}, Metrics: w.metrics, Log: w.log.logger(), Audit: accesses,
 		Domains: []string{"dars-0001"}, Numbers: func() (fhir.Number, error) {
 			for {
 				if n, ok := fhir.NumberFor(fmt.Sprint(999_100_000 + drawn.Add(1))); ok {
@@ -218,9 +216,6 @@ func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Re
 				}
 			}
 		}})
-	if err != nil {
-		t.Fatal(err)
-	}
 	w.base, w.connection, w.server = w.serve(t).URL, w.dial(t), grpc.NewServer()
 	t.Cleanup(w.server.Stop)
 	w.edge.RegisterGRPC(w.server, nil)
@@ -247,7 +242,7 @@ func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Re
 	}
 	w.tokens[access.TokenID("auditor")], _ = access.PersonaCaller("app:auditor")
 	for _, id := range testMailboxes {
-		_, err = w.cluster.Update(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
+		_, err := w.cluster.Update(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 			return mailboxes.Register(tx, mailboxNamed(id))
 		}))
 		if err != nil {
@@ -258,7 +253,7 @@ func newDisclosureWorld(t *testing.T, code, number string, elsewhere *strings.Re
 		t.Fatal(status, resp)
 	}
 	w.put(t, w.person(""), strings.TrimSuffix(elsewhere.Replace(patientWithLocation(formerNumber, "U", "Quincey")), "}")+`,"pds":{"supersededBy":"`+number+`"}}`)
-	_, err = w.cluster.Update(t.Context(), record.Subject(number), record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+	_, err := w.cluster.Update(t.Context(), record.Subject(number), record.RequestID{}, func(record.Reader) (record.Mutation, error) {
 		return record.Mutation{Subject: record.Subject(number), Writes: []record.Write{{Key: record.Key{Subject: record.Subject(number), Table: record.RelatedPersons, Rest: "r"},
 			Version: 1, Body: []byte(elsewhere.Replace(relative))}}}, nil
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 )
 
@@ -44,8 +45,7 @@ func TestRestrictedPlacesDoNotInterfere(t *testing.T) {
 				elsewhere := anotherHome(rand.New(rand.NewPCG(seed, uint64(code[0]))))
 				compareStreams(t, retrievals(t, code, number, strings.NewReplacer()), retrievals(t, code, number, elsewhere))
 			})
-			t.Run(fmt.Sprint(code, seed, " audit"), func(t *testing.T) {
-				t.Parallel()
+			clustertest.RunSimulated(t, fmt.Sprint(code, seed, " audit"), func(t *testing.T) {
 				s, elsewhere := newSpine(t), anotherHome(rand.New(rand.NewPCG(seed, uint64(code[0]))))
 				first := auditReports(s, code, number, strings.NewReplacer())
 				s.begin(t)

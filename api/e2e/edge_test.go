@@ -46,12 +46,12 @@ func newTracedRig(t testing.TB, limits edge.Limits, tracer trace.Tracer) *rig {
 func newAuditedRig(t testing.TB, limits edge.Limits, tracer trace.Tracer, written edge.AuditLog) *rig {
 	t.Helper()
 	r := &rig{
-		cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)},
+		cluster: &apitest.Cluster{Time: testDate()},
 		tokens:  personas{}, metrics: prometheus.NewRegistry(), log: &lines{},
 	}
 	source := &counter{}
 	var drawn atomic.Int64
-	edge, err := api.New(api.Config{
+	r.edge = newEdge(t, api.Config{
 		Cluster: r.cluster, Access: access.Sandbox{Tokens: r.tokens}, Random: source, Limits: limits, Metrics: r.metrics, Log: r.log.logger(),
 		Domains: []string{"dars-0001"},
 		Quotas:  quota.NewLedger(func() time.Time { return r.cluster.Time }),
@@ -64,20 +64,13 @@ func newAuditedRig(t testing.TB, limits edge.Limits, tracer trace.Tracer, writte
 			}
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.edge = edge
 	return r
 }
 
 // handler returns the edge's handler, including its web pages.
 func (r *rig) handler(t testing.TB) http.Handler {
 	t.Helper()
-	services, err := r.edge.Handler()
-	if err != nil {
-		t.Fatal(err)
-	}
+	services := handlerOf(t, r.edge)
 	return api.Pages(services, func() error { return nil })
 }
 

@@ -1,29 +1,22 @@
 package e2e
 
 import (
-	"crypto/rand"
 	"fmt"
 	"maps"
 	mathrand "math/rand/v2"
 	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"vertebra/api"
-	"vertebra/api/framework/access"
-	"vertebra/api/server/backend"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
 	"vertebra/cluster/backup"
 	"vertebra/cluster/backup/archive"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/recovery"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -35,27 +28,8 @@ type erasureRig struct {
 
 // newErasureRig starts a cluster on a fixed date. The test must run in clustertest.Simulate.
 func newErasureRig(t *testing.T, count int, changes ...func(*cluster.Config)) *erasureRig {
-	var services sync.Map
-	nodes := clustertest.StartCluster(t, count, func(c *cluster.Config) {
-		own := api.NewNode()
-		services.Store(c.NodeID, own)
-		c.Shards = 2
-		for _, change := range changes {
-			change(c)
-		}
-		*c = own.Configure(*c)
-	})
-	w := &erasureRig{}
-	for i, node := range nodes {
-		own, _ := services.Load(fmt.Sprint("n", i+1))
-		w.spines = append(w.spines, openSpine(t, own.(*api.Node), node))
-	}
+	w := &erasureRig{spines: newSpines(t, count, changes...)}
 	s := w.spines[0]
-	for _, each := range w.spines {
-		clustertest.Until(t, "the cluster's version", func() bool { return each.Writes(versions.Newest) })
-	}
-	clustertest.Settle(t, nodes[0])
-	s.pass(time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC).Sub(s.Now()))
 	(&secretWorld{spine: s}).register()
 	for _, id := range []string{lifeMailbox, "CLINIC", "B86016GP"} {
 		s.change(string(mailboxes.RegistrySubject(id)), practiceMailbox(id))
@@ -72,28 +46,6 @@ func newErasureRig(t *testing.T, count int, changes ...func(*cluster.Config)) *e
 		}
 	}
 	return w
-}
-
-// openSpine opens the services of a node that has started.
-func openSpine(t *testing.T, services *api.Node, node *cluster.Node, changes ...func(*spine)) *spine {
-	s := &spine{Node: backend.Node{Node: node}, t: t, metrics: prometheus.NewRegistry(), callers: map[string]access.Caller{}}
-	for _, change := range changes {
-		change(s)
-	}
-	services.Started(node)
-	var err error
-	s.edge, err = services.Open(api.Config{
-		Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
-		Domains: []string{"dars-0001"},
-		Metrics: s.metrics, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 },
-	})
-	if err == nil {
-		s.handler, err = s.edge.Handler()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
 }
 
 // newPatient loads a patient.
@@ -132,9 +84,7 @@ func (s *spine) admin(method, path string, fields ...string) *httptest.ResponseR
 }
 
 func (s *spine) adminJSON(method, path, body string) *httptest.ResponseRecorder {
-	resp := httptest.NewRecorder()
-	s.edge.Operator().ServeHTTP(resp, httptest.NewRequest(method, "/admin/v1/"+path, strings.NewReader(body)))
-	return resp
+	return sendAdmin(s.edge, method, "/admin/v1/"+path, body)
 }
 
 // erasureCode returns the code of a dry run.

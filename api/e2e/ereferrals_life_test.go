@@ -11,6 +11,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/pointers"
 	"vertebra/api/services/referrals"
+	"vertebra/cluster/clustertest"
 )
 
 func TestASearchForServicesUsesOnlyWhatThePatientsRecordShows(t *testing.T) {
@@ -70,23 +71,24 @@ func TestARestrictionHidesThePatientsChoice(t *testing.T) {
 }
 
 func TestAnExportHidesARestrictedPatientsReferrer(t *testing.T) {
-	t.Parallel()
-	w := newLifeWorld(t, 0, nil)
-	for number, code := range map[string]string{self: "R", someone: "U"} {
-		w.load(patientWithLocation(number, code, "Quincey"))
-		if err := eReferralDriver().write(w, &lifeRecord{under: &lifeNumber{details: details{number: number}}}); err != nil {
-			t.Fatal(err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		w := newLifeWorld(t, 0, nil)
+		for number, code := range map[string]string{self: "R", someone: "U"} {
+			w.load(patientWithLocation(number, code, "Quincey"))
+			if err := eReferralDriver().write(w, &lifeRecord{under: &lifeNumber{details: details{number: number}}}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	lines := w.extract("app:bulk", "/$export?_type=ServiceRequest").output
-	for _, line := range lines {
-		if strings.Contains(line.Raw, "A83008") != strings.Contains(line.Raw, someone) {
-			t.Errorf("only the unrestricted patient's referrer must be exported: %s", line.Raw)
+		lines := w.extract("app:bulk", "/$export?_type=ServiceRequest").output
+		for _, line := range lines {
+			if strings.Contains(line.Raw, "A83008") != strings.Contains(line.Raw, someone) {
+				t.Errorf("only the unrestricted patient's referrer must be exported: %s", line.Raw)
+			}
 		}
-	}
-	if len(lines) != 2 {
-		t.Errorf("%d referrals were exported, want 2", len(lines))
-	}
+		if len(lines) != 2 {
+			t.Errorf("%d referrals were exported, want 2", len(lines))
+		}
+	})
 }
 
 func TestAnEReferralsBookingFollowsItsNumber(t *testing.T) {

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"cmp"
-	"crypto/rand"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -16,7 +15,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
@@ -42,17 +40,13 @@ type formsRig struct {
 
 func newFormsRig(t *testing.T) *formsRig {
 	t.Helper()
-	c := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+	c := &apitest.Cluster{Time: testDate()}
 	r := &formsRig{strictRig: &strictRig{cluster: c}, audit: &fakeAuditLog{}}
-	var err error
-	r.edge, err = api.New(api.Config{
-		Cluster: c, Random: rand.Reader, Numbers: func() (fhir.Number, error) { return "", nil }, Audit: r.audit,
+	r.edge = newEdge(t, api.Config{
+		Cluster: c, Audit: r.audit,
 		Access: access.Strict{Tokens: tokens.Store{Cluster: c, Cache: &tokens.Cache{}}},
 		Quotas: quota.NewLedger(func() time.Time { return c.Time }),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	plain := &rig{cluster: c, edge: r.edge}
 	server := httptest.NewServer(plain.handler(t))
 	t.Cleanup(server.Close)

@@ -1,14 +1,12 @@
 package e2e
 
 import (
-	"errors"
 	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 
 	"vertebra/api"
-	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/server/apitest"
 	"vertebra/api/services/pointers"
@@ -47,14 +45,8 @@ func TestPreflight(t *testing.T) {
 // CORS must not allow any header that the node trusts from a gateway.
 func TestCORSDeniesGatewayHeaders(t *testing.T) {
 	t.Parallel()
-	edge, err := api.New(api.Config{Cluster: &apitest.Cluster{}, Access: access.Gateway{}, Random: &counter{}, Numbers: func() (fhir.Number, error) { return "", errors.New("none") }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	services, err := edge.Handler()
-	if err != nil {
-		t.Fatal(err)
-	}
+	edge := newEdge(t, api.Config{Cluster: &apitest.Cluster{}, Access: access.Gateway{}, Random: &counter{}})
+	services := handlerOf(t, edge)
 	server := httptest.NewServer(services)
 	defer server.Close()
 	var believed []string

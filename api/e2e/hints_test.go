@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"net/http/httptest"
 	"regexp"
@@ -18,7 +17,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"vertebra/api"
-	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
 	"vertebra/api/services/pointers"
@@ -42,7 +40,7 @@ type hintRig struct {
 }
 
 func newHintRig(t *testing.T) *hintRig {
-	clustertest.Pause(t, time.Until(time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC))) // the date of the prescriptions
+	skipToTestDate(t)
 	r := &hintRig{spans: tracetest.NewInMemoryExporter()}
 	nodes := clustertest.StartCluster(t, 4, func(c *cluster.Config) {
 		*c = api.NewNode().ConfigureSearch(*c)
@@ -51,15 +49,8 @@ func newHintRig(t *testing.T) *hintRig {
 	clustertest.Settle(t, nodes[0])
 	n := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.Table().ShardByID(1).Local() == nil })]
 	clustertest.Until(t, "the cluster has its version", func() bool { return n.Writes(versions.Newest) })
-	r.spine = &spine{Node: backend.Node{Node: n}, t: t, callers: map[string]access.Caller{}}
-	var err error
-	r.edge, err = api.New(api.Config{
-		Cluster: r, Access: access.Sandbox{Tokens: r}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
-		CoreWait: func() time.Duration { return 0 },
-	})
-	clustertest.NoError(t, err)
-	r.handler, err = r.edge.Handler()
-	clustertest.NoError(t, err)
+	r.spine = spineOn(t, n)
+	r.serve(r)
 	return r
 }
 

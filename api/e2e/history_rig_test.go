@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/rand"
 	"iter"
 	"net/http/httptest"
 	"slices"
@@ -19,7 +18,6 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"vertebra/api"
-	"vertebra/api/framework/access"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
@@ -50,7 +48,7 @@ type historyCluster struct {
 func newHistoryCluster(t testing.TB, shards int, changes ...func(*cluster.Config)) *historyCluster {
 	c := &historyCluster{t: t, shards: shards}
 	if clustertest.SimulatedHost(t) != nil {
-		clustertest.Pause(t, time.Until(time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)))
+		skipToTestDate(t)
 		c.spans = tracetest.NewInMemoryExporter()
 	}
 	c.nodes = clustertest.StartCluster(t, 4, append([]func(*cluster.Config){c.configure}, changes...)...)
@@ -90,28 +88,13 @@ func (c *historyCluster) rigs() (near, far *historyRig) {
 
 func (c *historyCluster) rig(n *cluster.Node) *historyRig {
 	r := &historyRig{cluster: c}
-	r.spine = &spine{Node: backend.Node{Node: n}, t: c.t, callers: map[string]access.Caller{}}
+	r.spine = spineOn(c.t, n)
 	if c.spans == nil {
 		r.serve(r.spine)
 	} else {
 		r.serve(r)
 	}
 	return r
-}
-
-// serve gives the spine a server that uses the given cluster.
-func (s *spine) serve(through backend.Cluster) {
-	var err error
-	s.edge, err = api.New(api.Config{
-		Cluster: through, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
-		CoreWait: func() time.Duration { return 0 },
-	})
-	if err == nil {
-		s.handler, err = s.edge.Handler()
-	}
-	if err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // readCost is what a request has read outside the control group.

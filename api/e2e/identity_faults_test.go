@@ -14,6 +14,7 @@ import (
 
 	"vertebra/api/framework/fact"
 	"vertebra/cluster"
+	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
@@ -96,8 +97,7 @@ func TestInterruptedIdentityOperationsCompleteOnce(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(operation, func(t *testing.T) {
-			t.Parallel()
+		clustertest.RunSimulated(t, operation, func(t *testing.T) {
 			s := newIdentitySpine(t)
 			for last, interrupted := 1, true; interrupted; last++ {
 				a, b := someoneAt(1000+2*last), someoneAt(1001+2*last)
@@ -140,76 +140,78 @@ func TestInterruptedIdentityOperationsCompleteOnce(t *testing.T) {
 
 // A node stalls before each transaction of a merge in turn, and continues after the merge has been finished and undone.
 func TestAStalledMergeCannotUndoALaterUnmerge(t *testing.T) {
-	t.Parallel()
-	s := newIdentitySpine(t)
-	for stall := 2; ; stall++ {
-		a, b := someoneAt(2000+2*stall), someoneAt(2001+2*stall)
-		s.load(a.plain(), b.plain())
-		var count atomic.Int64
-		stalled := make(chan func(context.Context) error, 1)
-		s.intercept(func(_ record.Subject, decide func(context.Context) error) error {
-			if int(count.Add(1)) == stall {
-				stalled <- decide
-				return cluster.ErrOutcomeUnknown
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newIdentitySpine(t)
+		for stall := 2; ; stall++ {
+			a, b := someoneAt(2000+2*stall), someoneAt(2001+2*stall)
+			s.load(a.plain(), b.plain())
+			var count atomic.Int64
+			stalled := make(chan func(context.Context) error, 1)
+			s.intercept(func(_ record.Subject, decide func(context.Context) error) error {
+				if int(count.Add(1)) == stall {
+					stalled <- decide
+					return cluster.ErrOutcomeUnknown
+				}
+				return decide(t.Context())
+			})
+			first := s.office("merge", mergeArgs(a.number, b.number), detailsArg("result-patient", `"gender":"unknown"`))
+			s.intercept(nil)
+			if len(stalled) == 0 {
+				return
 			}
-			return decide(t.Context())
-		})
-		first := s.office("merge", mergeArgs(a.number, b.number), detailsArg("result-patient", `"gender":"unknown"`))
-		s.intercept(nil)
-		if len(stalled) == 0 {
-			return
+			if first.Code == 202 {
+				first = s.finishOperation(first)
+			}
+			s.expect(first, 200)
+			s.expect(s.office("unmerge", numberArg("patient", a.number), detailsArg("survivor-details", `"gender":"male"`)), 200)
+			_ = (<-stalled)(t.Context())
+			s.expect(s.readPatient(a.number), 200, "id", a.number)
+			s.expect(s.office("restrict", numberArg("patient", b.number), codeArg("confidentiality", "U")), 200, resultAt+"gender", "male")
+			s.expect(s.office("invalidate", numberArg("patient", a.number)), 200)
 		}
-		if first.Code == 202 {
-			first = s.finishOperation(first)
-		}
-		s.expect(first, 200)
-		s.expect(s.office("unmerge", numberArg("patient", a.number), detailsArg("survivor-details", `"gender":"male"`)), 200)
-		_ = (<-stalled)(t.Context())
-		s.expect(s.readPatient(a.number), 200, "id", a.number)
-		s.expect(s.office("restrict", numberArg("patient", b.number), codeArg("confidentiality", "U")), 200, resultAt+"gender", "male")
-		s.expect(s.office("invalidate", numberArg("patient", a.number)), 200)
-	}
+	})
 }
 
 // Something else happens to the patients before each transaction of a merge in turn.
 func TestAMergeDoesNotInterleaveWithOtherChanges(t *testing.T) {
-	t.Parallel()
-	s := newIdentitySpine(t)
-	for at := 1; at <= 8; at++ {
-		// interrupt merges a into b, and runs other once on the way.
-		interrupt := func(a, b details, other func()) int {
-			s.load(a.plain(), b.plain())
-			var count atomic.Int64
-			s.intercept(func(_ record.Subject, decide func(context.Context) error) error {
-				if !bytes.Contains(debug.Stack(), []byte("identity.(*server).change")) {
-					return cluster.ErrUnavailable // a task, which would make the order depend on timing
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newIdentitySpine(t)
+		for at := 1; at <= 8; at++ {
+			// interrupt merges a into b, and runs other once on the way.
+			interrupt := func(a, b details, other func()) int {
+				s.load(a.plain(), b.plain())
+				var count atomic.Int64
+				s.intercept(func(_ record.Subject, decide func(context.Context) error) error {
+					if !bytes.Contains(debug.Stack(), []byte("identity.(*server).change")) {
+						return cluster.ErrUnavailable // a task, which would make the order depend on timing
+					}
+					if int(count.Add(1)) == at {
+						other()
+					}
+					return decide(t.Context())
+				})
+				w := s.office("merge", mergeArgs(a.number, b.number))
+				s.intercept(nil)
+				if w.Code == 202 {
+					w = s.finishOperation(w)
 				}
-				if int(count.Add(1)) == at {
-					other()
-				}
-				return decide(t.Context())
-			})
-			w := s.office("merge", mergeArgs(a.number, b.number))
-			s.intercept(nil)
-			if w.Code == 202 {
-				w = s.finishOperation(w)
+				return w.Code
 			}
-			return w.Code
-		}
-		a, b := someoneAt(3000+4*at), someoneAt(3001+4*at)
-		var reverse int
-		forward := interrupt(a, b, func() { reverse = s.office("merge", mergeArgs(b.number, a.number)).Code })
-		if min(forward, reverse) != 200 || max(forward, reverse) < 400 {
-			t.Errorf("at transaction %d, opposite merges got %d and %d", at, forward, reverse)
-		}
-		s.expect(s.readPatient(a.number), 200, "id", map[bool]string{true: b.number, false: a.number}[forward == 200])
+			a, b := someoneAt(3000+4*at), someoneAt(3001+4*at)
+			var reverse int
+			forward := interrupt(a, b, func() { reverse = s.office("merge", mergeArgs(b.number, a.number)).Code })
+			if min(forward, reverse) != 200 || max(forward, reverse) < 400 {
+				t.Errorf("at transaction %d, opposite merges got %d and %d", at, forward, reverse)
+			}
+			s.expect(s.readPatient(a.number), 200, "id", map[bool]string{true: b.number, false: a.number}[forward == 200])
 
-		if at <= 4 { // before the commit
-			a, b = someoneAt(3002+4*at), someoneAt(3003+4*at)
-			if status := interrupt(a, b, func() { s.load(a.line("U", `,"deceasedDateTime":"2020-01-01"`, "")) }); status != 409 {
-				t.Errorf("at transaction %d, the merge of a patient who has just died got %d", at, status)
+			if at <= 4 { // before the commit
+				a, b = someoneAt(3002+4*at), someoneAt(3003+4*at)
+				if status := interrupt(a, b, func() { s.load(a.line("U", `,"deceasedDateTime":"2020-01-01"`, "")) }); status != 409 {
+					t.Errorf("at transaction %d, the merge of a patient who has just died got %d", at, status)
+				}
+				s.expect(s.office("invalidate", numberArg("patient", a.number)), 200)
 			}
-			s.expect(s.office("invalidate", numberArg("patient", a.number)), 200)
 		}
-	}
+	})
 }

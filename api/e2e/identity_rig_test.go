@@ -10,7 +10,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -57,7 +56,6 @@ const (
 // newIdentitySpine returns a node on which the back office's operations are available, with a mailbox for A83008.
 func newIdentitySpine(t *testing.T) *spine {
 	s := newSpine(t)
-	s.await("the cluster's version", func() bool { return s.Writes(versions.Newest) })
 	if _, err := s.Update(t.Context(), mailboxes.RegistrySubject("A83008GP"), record.RequestID{}, practiceMailbox("A83008GP")); err != nil {
 		t.Fatal(err)
 	}

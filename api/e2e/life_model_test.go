@@ -10,6 +10,7 @@ import (
 
 	"vertebra/api"
 	"vertebra/api/framework/service"
+	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 )
 
@@ -36,8 +37,7 @@ func TestLifeEventsAgainstAModel(t *testing.T) {
 		}
 	}
 	for seed := range seeds {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			t.Parallel()
+		clustertest.RunSimulated(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newLifeWorld(t, seed, kinds)
 			for range rounds {
 				w.runRound()

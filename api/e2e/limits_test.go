@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"sync"
@@ -472,8 +471,7 @@ func testOverload(t *testing.T) {
 	if health, err := healthv1.NewHealthClient(r.dial(t)).Check(t.Context(), nil); err != nil || health.GetStatus() != healthv1.HealthCheckResponse_SERVING {
 		t.Error("health:", err)
 	}
-	recorder := httptest.NewRecorder()
-	r.edge.Operator().ServeHTTP(recorder, httptest.NewRequest(http.MethodPost, "/admin/v1/history", strings.NewReader(`{"nhsNumber":"9000000009"}`)))
+	recorder := sendAdmin(r.edge, http.MethodPost, "/admin/v1/history", `{"nhsNumber":"9000000009"}`)
 	if recorder.Code != 200 {
 		t.Error("the operator's call:", recorder.Code, recorder.Body)
 	}

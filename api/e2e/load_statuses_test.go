@@ -44,12 +44,12 @@ func (s *spine) awaitDead(dead int, patients ...details) {
 
 func TestStatusesThroughLoadsAndMerges(t *testing.T) {
 	t.Parallel()
-	s := newIdentitySpine(t)
+	var s *spine
 	const died, alive = "2024-05-02", `,"deceasedBoolean":false`
 	const dead = `,"deceasedDateTime":"` + died + `"`
 	run := func(name string, story func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newIdentitySpine(t)
 			s.load(george.plain(), georgeII.plain())
 			story(t)
 		})

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"vertebra/api"
-	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/apitest"
@@ -26,15 +25,11 @@ import (
 // newTokenRig returns a rig that stores its tokens in the cluster.
 func newTokenRig(t *testing.T, limits edge.Limits) *rig {
 	t.Helper()
-	r := &rig{cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, log: &lines{}}
-	var err error
-	r.edge, err = api.New(api.Config{
+	r := &rig{cluster: &apitest.Cluster{Time: testDate()}, log: &lines{}}
+	r.edge = newEdge(t, api.Config{
 		Cluster: r.cluster, Access: access.Strict{Tokens: tokens.Store{Cluster: r.cluster}}, Limits: limits, Log: r.log.logger(),
-		Random: &counter{}, Numbers: func() (fhir.Number, error) { return "", errors.New("none") }, Audiences: func(string) bool { return true },
+		Random: &counter{}, Audiences: func(string) bool { return true },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	return r
 }
 

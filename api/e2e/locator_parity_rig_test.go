@@ -3,8 +3,6 @@ package e2e
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -12,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
@@ -110,19 +107,14 @@ func parityCallers() map[string]parityCaller {
 }
 
 func newParityRig(t *testing.T) *parityRig {
-	c := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+	c := &apitest.Cluster{Time: testDate()}
 	r := &parityRig{
 		T: t, rig: &rig{cluster: c}, ledger: quota.NewLedger(c.Now), accesses: &fakeAuditLog{}, callers: parityCallers(),
 	}
-	var err error
-	r.edge, err = api.New(api.Config{
-		Cluster: c, Access: access.Strict{Tokens: tokens.Store{Cluster: c}}, Random: rand.Reader, Quotas: r.ledger,
-		Audit: r.accesses, Audiences: func(string) bool { return true }, CoreWait: func() time.Duration { return 0 },
-		Numbers: func() (fhir.Number, error) { return "", errors.New("no numbers") },
+	r.edge = newEdge(t, api.Config{
+		Cluster: c, Access: access.Strict{Tokens: tokens.Store{Cluster: c}}, Quotas: r.ledger,
+		Audit: r.accesses, Audiences: func(string) bool { return true },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	r.http, r.conn = r.handler(t), r.dial(t)
 	r.grant(t, "app", "A83008", crisisPlan)
 	r.grant(t, "app", writerCode, crisisPlan)

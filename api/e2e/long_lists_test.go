@@ -9,7 +9,6 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
@@ -29,7 +28,7 @@ type listServer struct {
 
 func newListServer(t *testing.T, n *cluster.Node, withoutTallies bool) *listServer {
 	s := &listServer{withoutTallies: withoutTallies}
-	s.spine = &spine{Node: backend.Node{Node: n}, t: t, callers: map[string]access.Caller{}}
+	s.spine = spineOn(t, n)
 	s.serve(s)
 	return s
 }

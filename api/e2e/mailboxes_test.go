@@ -5,7 +5,6 @@ import (
 	"compress/gzip"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -15,13 +14,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
@@ -40,18 +37,11 @@ type mailboxRig struct {
 
 func newExchange(t *testing.T) *mailboxRig {
 	t.Helper()
-	c := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
-	edge, err := api.New(api.Config{
+	c := &apitest.Cluster{Time: testDate()}
+	edge := newEdge(t, api.Config{
 		Cluster: c, Access: access.Gateway{}, Random: rand.NewChaCha8([32]byte{1}),
-		Numbers: func() (fhir.Number, error) { return "", errors.New("none") },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	x := &mailboxRig{t: t, cluster: c, edge: edge}
-	if x.handler, err = edge.Handler(); err != nil {
-		t.Fatal(err)
-	}
+	x := &mailboxRig{t: t, cluster: c, edge: edge, handler: handlerOf(t, edge)}
 	for _, id := range []string{"A", "B"} {
 		_, err := c.Update(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 			return mailboxes.Register(tx, x.mailbox(id))
@@ -70,15 +60,9 @@ func (x *mailboxRig) mailbox(id string) mailboxes.Mailbox {
 // do sends a request as a mailbox's owner. Header names and values alternate.
 func (x *mailboxRig) do(method, who, path string, body io.Reader, headers ...string) *httptest.ResponseRecorder {
 	x.t.Helper()
-	r := httptest.NewRequest(method, "/messageexchange/"+who+path, body)
-	r.Header.Set("Authorization", mailboxes.Sign(x.mailbox(who), uuid.NewString(), "1", x.cluster.Time))
-	r.Header.Set("Accept", "application/vnd.mesh.v2+json")
-	for i := 0; i < len(headers); i += 2 {
-		r.Header.Set(headers[i], headers[i+1])
-	}
-	w := httptest.NewRecorder()
-	x.handler.ServeHTTP(w, r)
-	return w
+	authorization := mailboxes.Sign(x.mailbox(who), uuid.NewString(), "1", x.cluster.Time)
+	usual := []string{"Authorization", authorization, "Accept", "application/vnd.mesh.v2+json"}
+	return sendTo(x.handler, method, "/messageexchange/"+who+path, body, append(usual, headers...)...)
 }
 
 func (x *mailboxRig) send(body io.Reader, headers ...string) *httptest.ResponseRecorder {
@@ -286,12 +270,9 @@ func TestMailboxRetriesWithoutLeader(t *testing.T) {
 func TestMailboxReplay(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
-	r := func() *http.Request { return httptest.NewRequest(http.MethodGet, "/messageexchange/A/inbox", nil) }
 	authorization := mailboxes.Sign(x.mailbox("A"), "n", "1", x.cluster.Time)
 	for i, want := range []int{200, 403} {
-		w, request := httptest.NewRecorder(), r()
-		request.Header.Set("Authorization", authorization)
-		x.handler.ServeHTTP(w, request)
+		w := sendTo(x.handler, http.MethodGet, "/messageexchange/A/inbox", nil, "Authorization", authorization)
 		if w.Code != want {
 			t.Error(i, w.Code, w.Body)
 		}
@@ -312,9 +293,7 @@ func TestMailboxNonceOutcomeLost(t *testing.T) {
 	}
 	authorization := mailboxes.Sign(x.mailbox("A"), "n", "1", x.cluster.Time)
 	for i, want := range []int{200, 403} {
-		w, request := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/messageexchange/A/inbox", nil)
-		request.Header.Set("Authorization", authorization)
-		x.handler.ServeHTTP(w, request)
+		w := sendTo(x.handler, http.MethodGet, "/messageexchange/A/inbox", nil, "Authorization", authorization)
 		if w.Code != want {
 			t.Error(i, w.Code, w.Body)
 		}
@@ -439,9 +418,7 @@ func TestOperatorMailboxes(t *testing.T) {
 	t.Parallel()
 	x := newExchange(t)
 	call := func(method, target, body string) *httptest.ResponseRecorder {
-		w := httptest.NewRecorder()
-		x.edge.Operator().ServeHTTP(w, httptest.NewRequest(method, target, strings.NewReader(body)))
-		return w
+		return sendAdmin(x.edge, method, target, body)
 	}
 	const path = "/admin/v1/mailboxes"
 	for body, want := range map[string]int{

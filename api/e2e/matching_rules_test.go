@@ -10,6 +10,7 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/mailboxes"
+	"vertebra/cluster/clustertest"
 )
 
 // Relatives and namesakes that are easily confused.
@@ -44,82 +45,84 @@ func (d details) with(changes ...string) details {
 }
 
 func TestContradictingDetailsOutweighANumber(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	nearTwin := details{nth(40), "Ormerod", "Harrold", "male", "1944-03-15", "M9 9AA"}
-	s.loadRelatives()
-	s.load(nearTwin.plain())
-	m := matching.Matcher{Store: s.env().Store, Index: demographics.Index{}}
-	const elsewhere = "N1 1AA"
-	w, unknown := winifred, nth(99)
-	for _, c := range []struct {
-		name   string
-		sent   details
-		want   string // outcome and step
-		person details
-	}{
-		{"a twin's number", twinOlive.with("number", twinIris.number), "matched 3", twinOlive},
-		{"the number of a twin, for one without a record", twinIris.with("given", "Doris"), "none 4", details{}},
-		{"a contradicting name and no other step", details{number: w.number, given: "Doris", birth: w.birth}, "none 1", details{}},
-		{"the widow's number", husbandFrank.with("number", wifeFrances.number), "matched 3", husbandFrank},
-		{"another gender with an equal birth date", w.with("gender", "male"), "matched 1", w},
-		{"no gender with a different birth date", w.with("gender", "", "birth", "1938-04-19"), "matched 1", w},
-		{"a given name that sounds alike", w.with("given", "Winnifrid"), "matched 1", w},
-		{"a given name one letter off", w.with("given", "Binifred"), "matched 1", w},
-		{"a middle name", w.with("given", "May"), "matched 1", w},
-		{"a former given name", w.with("given", "Wendy"), "matched 1", w},
-		{"the given name of a superseded record", w.with("given", "Freda"), "matched 1", w},
-		{"only the first given name counts", w.with("given", "Doris May", "postcode", elsewhere), "none 4", details{}},
-		{"a new family name", w.with("family", "Remarried", "postcode", elsewhere), "matched 1", w},
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		nearTwin := details{nth(40), "Ormerod", "Harrold", "male", "1944-03-15", "M9 9AA"}
+		s.loadRelatives()
+		s.load(nearTwin.plain())
+		m := matching.Matcher{Store: s.env().Store, Index: demographics.Index{}}
+		const elsewhere = "N1 1AA"
+		w, unknown := winifred, nth(99)
+		for _, c := range []struct {
+			name   string
+			sent   details
+			want   string // outcome and step
+			person details
+		}{
+			{"a twin's number", twinOlive.with("number", twinIris.number), "matched 3", twinOlive},
+			{"the number of a twin, for one without a record", twinIris.with("given", "Doris"), "none 4", details{}},
+			{"a contradicting name and no other step", details{number: w.number, given: "Doris", birth: w.birth}, "none 1", details{}},
+			{"the widow's number", husbandFrank.with("number", wifeFrances.number), "matched 3", husbandFrank},
+			{"another gender with an equal birth date", w.with("gender", "male"), "matched 1", w},
+			{"no gender with a different birth date", w.with("gender", "", "birth", "1938-04-19"), "matched 1", w},
+			{"a given name that sounds alike", w.with("given", "Winnifrid"), "matched 1", w},
+			{"a given name one letter off", w.with("given", "Binifred"), "matched 1", w},
+			{"a middle name", w.with("given", "May"), "matched 1", w},
+			{"a former given name", w.with("given", "Wendy"), "matched 1", w},
+			{"the given name of a superseded record", w.with("given", "Freda"), "matched 1", w},
+			{"only the first given name counts", w.with("given", "Doris May", "postcode", elsewhere), "none 4", details{}},
+			{"a new family name", w.with("family", "Remarried", "postcode", elsewhere), "matched 1", w},
 
-		{"an unknown number and the right postcode", w.with("number", unknown, "given", "Winifred"), "matched 3", w},
-		{"an unknown number and no postcode", w.with("number", unknown, "given", "Winifred", "postcode", ""), "matched 3", w},
-		{"an unknown number and another postcode", w.with("number", unknown, "postcode", elsewhere), "none 4", details{}},
-		{"another person's number and another postcode", w.with("number", george.number, "postcode", elsewhere), "none 4", details{}},
-		{"an unknown number, a typo and a former postcode", w.with("number", unknown, "family", "Arkright", "postcode", "YO1 7HH"), "matched 4", w},
-		{"no number and another postcode", w.with("number", "", "postcode", elsewhere), "matched 4", w},
-		{"a typo in the family name and another postcode", w.with("number", "", "family", "Arkright", "postcode", elsewhere), "none 4", details{}},
-		{"a typo in the given name and another postcode", w.with("number", "", "given", "Winnifred", "postcode", elsewhere), "none 4", details{}},
-		{"a typo and no postcode", w.with("number", "", "family", "Arkright", "postcode", ""), "matched 4", w},
-		{"a typo and the postcode of a superseded record", w.with("number", "", "family", "Arkright", "postcode", oldWinifred.postcode), "matched 4", w},
-		{"an excluded namesake is not the second best", georgeII.with("number", "", "family", "Pickels"), "matched 4", georgeII},
-		{"an excluded near namesake is not the second best", harold.with("number", "", "postcode", elsewhere), "matched 4", harold},
-		{"a restricted person's postcode counts as not sent", hiddenMabel.with("number", unknown, "given", "Mable", "postcode", elsewhere), "matched 4", hiddenMabel},
-		{"nor does it support a resemblance", hiddenMabel.with("number", "", "family", "Tarne"), "none 4", details{}},
-	} {
-		d := c.sent
-		got, err := m.Match(t.Context(), matching.Details{Number: fhir.Number(d.number), Names: []matching.Name{{Family: d.family, Given: d.given}},
-			Gender: d.gender, Birth: d.birth, Postcode: d.postcode})
-		if err != nil || fmt.Sprint(got.Outcome, " ", got.Step) != c.want || string(got.Person.Number) != c.person.number {
-			t.Errorf("%s: %s %d %s, %v; want %s %s", c.name, got.Outcome, got.Step, got.Person.Number, err, c.want, c.person.number)
+			{"an unknown number and the right postcode", w.with("number", unknown, "given", "Winifred"), "matched 3", w},
+			{"an unknown number and no postcode", w.with("number", unknown, "given", "Winifred", "postcode", ""), "matched 3", w},
+			{"an unknown number and another postcode", w.with("number", unknown, "postcode", elsewhere), "none 4", details{}},
+			{"another person's number and another postcode", w.with("number", george.number, "postcode", elsewhere), "none 4", details{}},
+			{"an unknown number, a typo and a former postcode", w.with("number", unknown, "family", "Arkright", "postcode", "YO1 7HH"), "matched 4", w},
+			{"no number and another postcode", w.with("number", "", "postcode", elsewhere), "matched 4", w},
+			{"a typo in the family name and another postcode", w.with("number", "", "family", "Arkright", "postcode", elsewhere), "none 4", details{}},
+			{"a typo in the given name and another postcode", w.with("number", "", "given", "Winnifred", "postcode", elsewhere), "none 4", details{}},
+			{"a typo and no postcode", w.with("number", "", "family", "Arkright", "postcode", ""), "matched 4", w},
+			{"a typo and the postcode of a superseded record", w.with("number", "", "family", "Arkright", "postcode", oldWinifred.postcode), "matched 4", w},
+			{"an excluded namesake is not the second best", georgeII.with("number", "", "family", "Pickels"), "matched 4", georgeII},
+			{"an excluded near namesake is not the second best", harold.with("number", "", "postcode", elsewhere), "matched 4", harold},
+			{"a restricted person's postcode counts as not sent", hiddenMabel.with("number", unknown, "given", "Mable", "postcode", elsewhere), "matched 4", hiddenMabel},
+			{"nor does it support a resemblance", hiddenMabel.with("number", "", "family", "Tarne"), "none 4", details{}},
+		} {
+			d := c.sent
+			got, err := m.Match(t.Context(), matching.Details{Number: fhir.Number(d.number), Names: []matching.Name{{Family: d.family, Given: d.given}},
+				Gender: d.gender, Birth: d.birth, Postcode: d.postcode})
+			if err != nil || fmt.Sprint(got.Outcome, " ", got.Step) != c.want || string(got.Person.Number) != c.person.number {
+				t.Errorf("%s: %s %d %s, %v; want %s %s", c.name, got.Outcome, got.Step, got.Person.Number, err, c.want, c.person.number)
+			}
 		}
-	}
+	})
 }
 
 func TestSubmittedDetailsOutweighANumber(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	s.loadRelatives()
-	s.openSubmissions()
-	line := func(id, number, reference, patient string) string {
-		return fmt.Sprintf(`{"resourceType":"Encounter","identifier":[{"value":%q}],%s,"subject":{%s"identifier":{"value":%q}},`+
-			`"contained":[{"resourceType":"Patient","id":"p",%s}]}`+"\n", id, finishedEncounter, reference, number, patient)
-	}
-	const linked, olive = `"reference":"#p",`, `"name":[{"family":"Sowden","given":["Olive"]}],"gender":"female"`
-	const born = `,"birthDate":"1944-09-17"`
-	s.submit("CLINIC", "l1", strings.Join([]string{
-		line("swapped", twinIris.number, linked, olive+born),
-		line("unlinked", twinIris.number, "", olive+born),
-		line("undated", twinOlive.number, linked, olive),
-		line("other-name", twinIris.number, linked, olive),
-		line("other-gender", twinIris.number, linked, `"gender":"male"`),
-	}, ""))
-	if got := s.submissionReport("l1"); got != "[5,3,0,0,0,0,2,[1,2,0]] 4:none 5:none" {
-		t.Error(got)
-	}
-	if got := fmt.Sprint(s.activities(twinIris.number), s.activities(twinOlive.number)); got != "[] [swapped undated unlinked]" {
-		t.Error(got)
-	}
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		s.loadRelatives()
+		s.openSubmissions()
+		line := func(id, number, reference, patient string) string {
+			return fmt.Sprintf(`{"resourceType":"Encounter","identifier":[{"value":%q}],%s,"subject":{%s"identifier":{"value":%q}},`+
+				`"contained":[{"resourceType":"Patient","id":"p",%s}]}`+"\n", id, finishedEncounter, reference, number, patient)
+		}
+		const linked, olive = `"reference":"#p",`, `"name":[{"family":"Sowden","given":["Olive"]}],"gender":"female"`
+		const born = `,"birthDate":"1944-09-17"`
+		s.submit("CLINIC", "l1", strings.Join([]string{
+			line("swapped", twinIris.number, linked, olive+born),
+			line("unlinked", twinIris.number, "", olive+born),
+			line("undated", twinOlive.number, linked, olive),
+			line("other-name", twinIris.number, linked, olive),
+			line("other-gender", twinIris.number, linked, `"gender":"male"`),
+		}, ""))
+		if got := s.submissionReport("l1"); got != "[5,3,0,0,0,0,2,[1,2,0]] 4:none 5:none" {
+			t.Error(got)
+		}
+		if got := fmt.Sprint(s.activities(twinIris.number), s.activities(twinOlive.number)); got != "[] [swapped undated unlinked]" {
+			t.Error(got)
+		}
+	})
 }
 
 const finishedEncounter = `"status":"finished","class":{"code":"AMB"}`

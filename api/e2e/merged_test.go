@@ -32,6 +32,7 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
+	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -232,7 +233,7 @@ func TestARetryLiftsNoNewerOptOut(t *testing.T) {
 // listed once.
 func TestAccessesUnderEveryNumber(t *testing.T) {
 	t.Parallel()
-	over := &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}
+	over := &apitest.Cluster{Time: testDate()}
 	l := openAuditLog(t, t.TempDir())
 	for i, about := range []string{"a", "e", "ae", "b"} {
 		entry := audit.Entry{Time: over.Time.Add(time.Duration(i) * time.Minute).UnixMicro(), Organisation: "ORG" + about, Service: "demographics", Operation: "Read", Status: 200}
@@ -532,55 +533,48 @@ func TestEveryKindFollowsAChain(t *testing.T) {
 
 // A backfill adds the reverse links for merges that earlier releases stored without them.
 func TestOldMergesAreNoted(t *testing.T) {
-	t.Parallel()
-	config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}
-	start := func() edge.NodeCluster {
-		node, err := cluster.Start(t.Context(), config)
-		if err == nil {
-			err = node.Ready(t.Context())
+	clustertest.Simulate(t, func(t *testing.T) {
+		config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}
+		skipToTestDate(t)
+		start := func() edge.NodeCluster { return edge.NodeCluster{Node: clustertest.StartNode(t, config)} }
+		noted := func(over edge.NodeCluster, letter string) (letters string) {
+			view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), cluster.Freshness{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer view.Close()
+			note, err := people.MergeListOf(view, fhir.Number(numberByLetter[letter]))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for letter, number := range numberByLetter {
+				if slices.Contains(note.Numbers, fhir.Number(number)) {
+					letters += letter
+				}
+			}
+			return letters
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		return edge.NodeCluster{Node: node}
-	}
-	noted := func(over edge.NodeCluster, letter string) (letters string) {
-		view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), cluster.Freshness{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer view.Close()
-		note, err := people.MergeListOf(view, fhir.Number(numberByLetter[letter]))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for letter, number := range numberByLetter {
-			if slices.Contains(note.Numbers, fhir.Number(number)) {
-				letters += letter
+		over := start()
+		for _, merge := range []string{"ac", "bc", "cd"} {
+			seed, err := demographics.ParseSeed(mergedPerson(numberByLetter[merge[:1]], numberByLetter[merge[1:]]))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := over.Update(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
+				t.Fatal(err)
 			}
 		}
-		return letters
-	}
-	over := start()
-	for _, merge := range []string{"ac", "bc", "cd"} {
-		seed, err := demographics.ParseSeed(mergedPerson(numberByLetter[merge[:1]], numberByLetter[merge[1:]]))
-		if err != nil {
+		if c := noted(over, "c"); c != "" {
+			t.Fatalf("noted already: %q", c)
+		}
+		if err := over.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := over.Update(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if c := noted(over, "c"); c != "" {
-		t.Fatalf("noted already: %q", c)
-	}
-	if err := over.Close(); err != nil {
-		t.Fatal(err)
-	}
-	config.Backfills = backfills("merges")
-	over = start()
-	defer over.Close()
-	testenv.Eventually(t, "the backfill records the old merges", func() bool {
-		return len(noted(over, "c")) >= 2 && noted(over, "d") == "c"
+		config.Backfills = backfills("merges")
+		over = start()
+		defer over.Close()
+		testenv.Eventually(t, "the backfill records the old merges", func() bool {
+			return len(noted(over, "c")) >= 2 && noted(over, "d") == "c"
+		})
 	})
 }

@@ -13,9 +13,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"vertebra/api"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
 	"vertebra/cluster/versions"
 	"vertebra/lab/testenv"
@@ -54,20 +52,9 @@ type raceWorld struct {
 const raceFollowUpTime = 8 * time.Second
 
 func newRaceWorld(t *testing.T) *raceWorld {
-	clustertest.Pause(t, time.Until(time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)))
-	var services []*api.Node
-	nodes := clustertest.StartCluster(t, 3, clustertest.NewCentres(t, 3).Configure, func(c *cluster.Config) {
-		c.Shards, c.Profiles, c.Queries, c.Logger = 2, nil, nil, nil
-		services = append(services, api.NewNode())
-		*c = services[len(services)-1].Configure(*c)
-	})
-	for i, n := range nodes {
-		services[i].Started(n)
-	}
-	clustertest.Settle(t, nodes[0])
 	w := &raceWorld{t: t}
-	for i, n := range nodes {
-		w.addCentre(serveSpine(t, services[i], n))
+	for _, s := range newSpines(t, 3, clustertest.NewCentres(t, 3).Configure) {
+		w.addCentre(s)
 	}
 	(&secretWorld{spine: w.centres[0].spine}).register()
 	w.centres[0].change(string(mailboxes.RegistrySubject("B86016GP")), practiceMailbox("B86016GP"))

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"vertebra/api"
+	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 )
 
@@ -103,8 +104,7 @@ func TestListsHavePages(t *testing.T) {
 			if i%5 != 0 { // all lists share one pager, so the default run takes a sample
 				testenv.RequireLong(t)
 			}
-			t.Parallel()
-			paged[name](t).check(t)
+			clustertest.Simulate(t, func(t *testing.T) { paged[name](t).check(t) })
 		})
 	}
 }

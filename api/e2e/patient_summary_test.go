@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
+
+	"vertebra/cluster/clustertest"
 )
 
 // After a merge, each number's summary counts until a practice uploads one that could know of the other.
@@ -90,43 +92,45 @@ func prescribe(s *spine, names ...string) {
 }
 
 func TestPatientSeesThePharmacysUpdate(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	s.load(details{self, "Quincey", "Ann", "female", "1984-03-02", "LS1 6AE"}.plain())
-	shows := func(want string) {
-		t.Helper()
-		s.expect(s.ask(recordOwner, "GET", "/prescriptions-for-patients/Bundle", ""), 200,
-			"entry.0.resource.entry.0.resource.extension.0.extension.0.valueCoding.code", want)
-	}
-	prescribe(s, "order", "update")
-	shows("Prescriber Approved")
-	prescribe(s, "release")
-	shows("Ready to Collect")
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		s.load(details{self, "Quincey", "Ann", "female", "1984-03-02", "LS1 6AE"}.plain())
+		shows := func(want string) {
+			t.Helper()
+			s.expect(s.ask(recordOwner, "GET", "/prescriptions-for-patients/Bundle", ""), 200,
+				"entry.0.resource.entry.0.resource.extension.0.extension.0.valueCoding.code", want)
+		}
+		prescribe(s, "order", "update")
+		shows("Prescriber Approved")
+		prescribe(s, "release")
+		shows("Ready to Collect")
+	})
 }
 
 func TestSummaryKeepsMedicinesAndTheirDoses(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	patient := details{self, "Quincey", "Ann", "female", "1984-03-02", "LS1 6AE"}
-	s.load(patient.plain())
-	prescribe(s, "order", "release", "dispense", "claim")
-	s.pass(40 * 24 * time.Hour)
-	s.expect(s.ask("user:clinician", "GET", eps+"/Task?patient:identifier="+self, ""), 200, "total", "0")
-	has := func(path, want string) {
-		t.Helper()
-		if body := s.expect(s.ask("user:clinician", "GET", path, ""), 200).Raw; !strings.Contains(body, want) {
-			t.Errorf("%s lacks %q: %s", path, want, body)
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		patient := details{self, "Quincey", "Ann", "female", "1984-03-02", "LS1 6AE"}
+		s.load(patient.plain())
+		prescribe(s, "order", "release", "dispense", "claim")
+		s.pass(40 * 24 * time.Hour)
+		s.expect(s.ask("user:clinician", "GET", eps+"/Task?patient:identifier="+self, ""), 200, "total", "0")
+		has := func(path, want string) {
+			t.Helper()
+			if body := s.expect(s.ask("user:clinician", "GET", path, ""), 200).Raw; !strings.Contains(body, want) {
+				t.Errorf("%s lacks %q: %s", path, want, body)
+			}
 		}
-	}
-	supplies := recordPath + self + "/$everything?_type=MedicationDispense"
-	for _, path := range []string{
-		supplies, recordPath + self + "/$summary", recordPath + self + "/$summary?_at=" + s.Now().UTC().Format(time.RFC3339),
-		recordSearchPath + self + "?_content=amoxicillin&sections=prescriptions",
-	} {
-		has(path, "Amoxicillin")
-	}
-	s.load(patient.line("R", "", ""))
-	has(recordPath+self+"/$summary", "Amoxicillin 250mg capsules; Directions withheld")
-	s.load(patient.line("V", "", ""))
-	has(recordPath+self+"/$everything?_type=MedicationRequest", "Directions withheld")
+		supplies := recordPath + self + "/$everything?_type=MedicationDispense"
+		for _, path := range []string{
+			supplies, recordPath + self + "/$summary", recordPath + self + "/$summary?_at=" + s.Now().UTC().Format(time.RFC3339),
+			recordSearchPath + self + "?_content=amoxicillin&sections=prescriptions",
+		} {
+			has(path, "Amoxicillin")
+		}
+		s.load(patient.line("R", "", ""))
+		has(recordPath+self+"/$summary", "Amoxicillin 250mg capsules; Directions withheld")
+		s.load(patient.line("V", "", ""))
+		has(recordPath+self+"/$everything?_type=MedicationRequest", "Directions withheld")
+	})
 }

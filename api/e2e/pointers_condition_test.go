@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
+
+	"vertebra/cluster/clustertest"
 )
 
 const ifNoneExist = "If-None-Exist"
@@ -150,32 +152,33 @@ func TestOvertakenConditionalCreate(t *testing.T) {
 
 // On a real node with several shards, one of many simultaneous requests creates.
 func TestSimultaneousConditionalCreates(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	survivor, merged, single := nth(1), nth(2), nth(3)
-	jane := func(number string) details {
-		return details{number, "Quincey", "Jane", "female", "1984-03-02", "LS1 6AE"}
-	}
-	s.load(jane(survivor).plain(), jane(merged).line("U", "", `"supersededBy":"`+survivor+`"`), jane(single).plain())
-	create := func(number, value string) int {
-		return s.ask("", "POST", producer, numberedPointer(number, value), ifNoneExist, "identifier="+value,
-			"NHSD-Correlation-Id", "c", "NHSD-Client-RP-Details", `{"developer.app.name":"name","developer.app.id":"app"}`,
-			"NHSD-Connection-Metadata", `{"nrl.ods-code":"A83008","nrl.app-id":"app","nrl.permissions":["allow-all-pointer-types"]}`).Code
-	}
-	for round, numbers := range [][]string{{single}, {survivor, merged}, {survivor, merged}, {merged}} {
-		value := fmt.Sprint(round)
-		var created atomic.Int64
-		var all sync.WaitGroup
-		for i := range 6 {
-			all.Go(func() {
-				if create(numbers[i%len(numbers)], value) == http.StatusCreated {
-					created.Add(1)
-				}
-			})
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		survivor, merged, single := nth(1), nth(2), nth(3)
+		jane := func(number string) details {
+			return details{number, "Quincey", "Jane", "female", "1984-03-02", "LS1 6AE"}
 		}
-		all.Wait()
-		if last := create(numbers[0], value); created.Load() != 1 || last != http.StatusOK {
-			t.Errorf("%v: %d requests created, and a later one got %d", numbers, created.Load(), last)
+		s.load(jane(survivor).plain(), jane(merged).line("U", "", `"supersededBy":"`+survivor+`"`), jane(single).plain())
+		create := func(number, value string) int {
+			return s.ask("", "POST", producer, numberedPointer(number, value), ifNoneExist, "identifier="+value,
+				"NHSD-Correlation-Id", "c", "NHSD-Client-RP-Details", `{"developer.app.name":"name","developer.app.id":"app"}`,
+				"NHSD-Connection-Metadata", `{"nrl.ods-code":"A83008","nrl.app-id":"app","nrl.permissions":["allow-all-pointer-types"]}`).Code
 		}
-	}
+		for round, numbers := range [][]string{{single}, {survivor, merged}, {survivor, merged}, {merged}} {
+			value := fmt.Sprint(round)
+			var created atomic.Int64
+			var all sync.WaitGroup
+			for i := range 6 {
+				all.Go(func() {
+					if create(numbers[i%len(numbers)], value) == http.StatusCreated {
+						created.Add(1)
+					}
+				})
+			}
+			all.Wait()
+			if last := create(numbers[0], value); created.Load() != 1 || last != http.StatusOK {
+				t.Errorf("%v: %d requests created, and a later one got %d", numbers, created.Load(), last)
+			}
+		}
+	})
 }

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/rand"
 	"flag"
 	"fmt"
 	"io"
@@ -16,8 +15,6 @@ import (
 	"time"
 
 	"vertebra/api"
-	"vertebra/api/fhir"
-	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
 	"vertebra/api/server/apitest"
 	"vertebra/cluster"
@@ -38,7 +35,7 @@ func newLocator(t *testing.T) *locator {
 	l := &locator{}
 	broken := func(percent int) bool { return l.faults.Load() && mathrand.IntN(100) < percent }
 	l.cluster = &apitest.Cluster{
-		Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC),
+		Time: testDate(),
 		Before: func(context.Context, string) error {
 			if broken(2) {
 				return cluster.ErrUnavailable
@@ -53,15 +50,8 @@ func newLocator(t *testing.T) *locator {
 		},
 	}
 	for i := range l.base {
-		edge, err := api.New(api.Config{Cluster: l.cluster, Access: access.Sandbox{Tokens: personas{}}, Random: rand.Reader,
-			Numbers: func() (fhir.Number, error) { return "", nil }})
-		if err != nil {
-			t.Fatal(err)
-		}
-		handler, err := edge.Handler()
-		if err != nil {
-			t.Fatal(err)
-		}
+		edge := newEdge(t, api.Config{Cluster: l.cluster})
+		handler := handlerOf(t, edge)
 		server := httptest.NewServer(handler)
 		t.Cleanup(server.Close)
 		l.base[i] = server.URL

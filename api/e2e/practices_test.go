@@ -8,6 +8,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api/services/mailboxes"
+	"vertebra/cluster/clustertest"
 )
 
 func (s registryRig) applicationsAndUnmerges() {
@@ -100,70 +101,71 @@ func (s registryRig) endedRegistration() {
 }
 
 func TestProxyRolesThroughLifeEvents(t *testing.T) {
-	t.Parallel()
-	s := newIdentitySpine(t)
-	person := func(n int) details { return details{nth(n), "Ward", "Ann", "female", "1950-01-01", "HX1 2AB"} }
-	for n := 1; n <= 9; n++ {
-		s.load(person(n).plain())
-	}
-	grant := func(patient, proxy int, edits ...string) string {
-		t.Helper()
-		w := s.ask("app:proxies", "POST", proxyRoles, proxyRoleBody(nth(patient), nth(proxy), edits...))
-		s.expect(w, 201)
-		return w.Header().Get("Location")
-	}
-	acts := func(patient, proxy, status int) {
-		t.Helper()
-		s.expect(s.ask("proxy:"+nth(proxy)+":"+nth(patient), "GET", ownPrescriptions, ""), status)
-	}
-	ends := func(role string) {
-		t.Helper()
-		s.await("the end of the role", func() bool {
-			return gjson.Get(s.ask("app", "GET", role, "").Body.String(), "entry.0.resource.status").Str == "inactive"
-		})
-	}
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newIdentitySpine(t)
+		person := func(n int) details { return details{nth(n), "Ward", "Ann", "female", "1950-01-01", "HX1 2AB"} }
+		for n := 1; n <= 9; n++ {
+			s.load(person(n).plain())
+		}
+		grant := func(patient, proxy int, edits ...string) string {
+			t.Helper()
+			w := s.ask("app:proxies", "POST", proxyRoles, proxyRoleBody(nth(patient), nth(proxy), edits...))
+			s.expect(w, 201)
+			return w.Header().Get("Location")
+		}
+		acts := func(patient, proxy, status int) {
+			t.Helper()
+			s.expect(s.ask("proxy:"+nth(proxy)+":"+nth(patient), "GET", ownPrescriptions, ""), status)
+		}
+		ends := func(role string) {
+			t.Helper()
+			s.await("the end of the role", func() bool {
+				return gjson.Get(s.ask("app", "GET", role, "").Body.String(), "entry.0.resource.status").Str == "inactive"
+			})
+		}
 
-	// An unmerge.
-	s.load(person(1).line("U", "", `"supersededBy":"`+nth(2)+`"`))
-	role := grant(1, 3)
-	acts(2, 3, 200)
-	s.load(person(1).plain())
-	acts(2, 3, 403)
-	acts(1, 3, 200)
+		// An unmerge.
+		s.load(person(1).line("U", "", `"supersededBy":"`+nth(2)+`"`))
+		role := grant(1, 3)
+		acts(2, 3, 200)
+		s.load(person(1).plain())
+		acts(2, 3, 403)
+		acts(1, 3, 200)
 
-	// A restriction. An unrelated caller's revocation has no effect, and the responses do not differ.
-	revocation := withJSON(proxyStatusPatch("inactive"), "1.value.0.valueCodeableConcept.text", `"At 2 Pier Road"`)
-	for _, c := range []struct{ by, status int }{{4, 200}, {1, 403}} {
-		s.load(person(1).line("R", "", ""))
-		s.expect(s.ask("patient-access:"+nth(c.by), "PATCH", role, revocation), 404)
-		s.load(person(1).line("U", "", ""))
-		acts(1, 3, c.status)
-	}
-	const reason = "entry.0.resource.extension.0.valueCodeableConcept."
-	own := proxyRoles + "?performer:identifier=" + nth(3)
-	s.expect(s.ask("app", "GET", own, ""), 200, reason+"text", "At 2 Pier Road")
-	s.expect(s.ask("patient-access:"+nth(3), "GET", own, ""), 200,
-		reason+"text", "", reason+"coding.0.code", "ROLE_CHANGED")
+		// A restriction. An unrelated caller's revocation has no effect, and the responses do not differ.
+		revocation := withJSON(proxyStatusPatch("inactive"), "1.value.0.valueCodeableConcept.text", `"At 2 Pier Road"`)
+		for _, c := range []struct{ by, status int }{{4, 200}, {1, 403}} {
+			s.load(person(1).line("R", "", ""))
+			s.expect(s.ask("patient-access:"+nth(c.by), "PATCH", role, revocation), 404)
+			s.load(person(1).line("U", "", ""))
+			acts(1, 3, c.status)
+		}
+		const reason = "entry.0.resource.extension.0.valueCodeableConcept."
+		own := proxyRoles + "?performer:identifier=" + nth(3)
+		s.expect(s.ask("app", "GET", own, ""), 200, reason+"text", "At 2 Pier Road")
+		s.expect(s.ask("patient-access:"+nth(3), "GET", own, ""), 200,
+			reason+"text", "", reason+"coding.0.code", "ROLE_CHANGED")
 
-	// A new identity.
-	grant(5, 6)
-	asProxy, kept := grant(7, 5), grant(7, 6)
-	renamed := s.expect(s.office("new-identity", adoptionArgs(nth(5))), 200).Get(newPath).Str
-	acts(7, 5, 403)
-	s.expect(s.ask("proxy:"+nth(6)+":"+renamed, "GET", ownPrescriptions, ""), 403)
-	s.pass(time.Second)
-	ends(asProxy)
-	s.expect(s.ask("app", "GET", kept, ""), 200, "entry.0.resource.status", "active")
+		// A new identity.
+		grant(5, 6)
+		asProxy, kept := grant(7, 5), grant(7, 6)
+		renamed := s.expect(s.office("new-identity", adoptionArgs(nth(5))), 200).Get(newPath).Str
+		acts(7, 5, 403)
+		s.expect(s.ask("proxy:"+nth(6)+":"+renamed, "GET", ownPrescriptions, ""), 403)
+		s.pass(time.Second)
+		ends(asProxy)
+		s.expect(s.ask("app", "GET", kept, ""), 200, "entry.0.resource.status", "active")
 
-	// A child turns 16. Only a role that is granted again afterwards continues.
-	birth := s.Now().AddDate(-16, 0, 3).Format(time.DateOnly)
-	s.load(person(8).but(func(d *details) { d.birth = birth }).plain())
-	role = grant(8, 9, "policyRule.coding.0.code", `"best-interest"`)
-	acts(8, 9, 200)
-	s.expect(s.ask("app:proxies", "POST", proxyRoles, proxyRoleBody(nth(9), nth(8))), 422)
-	s.pass(6 * 24 * time.Hour)
-	acts(8, 9, 403)
-	ends(role)
-	s.expect(s.ask("app:proxies", "PATCH", role, proxyStatusPatch("active")), 200)
-	acts(8, 9, 200)
+		// A child turns 16. Only a role that is granted again afterwards continues.
+		birth := s.Now().AddDate(-16, 0, 3).Format(time.DateOnly)
+		s.load(person(8).but(func(d *details) { d.birth = birth }).plain())
+		role = grant(8, 9, "policyRule.coding.0.code", `"best-interest"`)
+		acts(8, 9, 200)
+		s.expect(s.ask("app:proxies", "POST", proxyRoles, proxyRoleBody(nth(9), nth(8))), 422)
+		s.pass(6 * 24 * time.Hour)
+		acts(8, 9, 403)
+		ends(role)
+		s.expect(s.ask("app:proxies", "PATCH", role, proxyStatusPatch("active")), 200)
+		acts(8, 9, 200)
+	})
 }

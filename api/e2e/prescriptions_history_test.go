@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"slices"
 	"strconv"
@@ -90,16 +89,11 @@ func (m *prescriptionModel) newID() string {
 }
 
 func (m *prescriptionModel) request(persona, method, path, body, requestID string, headers ...string) (int, gjson.Result) {
-	r, w := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
-	r.Header.Set("Authorization", "Bearer "+persona)
-	r.Header.Set("Content-Type", "application/fhir+json")
-	r.Header.Set("X-Request-ID", requestID)
-	r.Header.Set("nhsd-organization-uuid", "A83008")
-	r.Header.Set("nhsd-session-jobrole", "R8000")
-	for pair := range slices.Chunk(headers, 2) {
-		r.Header.Set(pair[0], pair[1])
+	usual := []string{
+		"Authorization", "Bearer " + persona, "Content-Type", "application/fhir+json", "X-Request-ID", requestID,
+		"nhsd-organization-uuid", "A83008", "nhsd-session-jobrole", "R8000",
 	}
-	m.handler.ServeHTTP(w, r)
+	w := sendTo(m.handler, method, path, strings.NewReader(body), append(usual, headers...)...)
 	return w.Code, gjson.Parse(w.Body.String())
 }
 

@@ -90,7 +90,7 @@ func TestProxiesAreDeniedByDefault(t *testing.T) {
 
 func TestProxyRolesOverTime(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
+	var s *spine
 	person := func(n int) details { return details{nth(n), "Ward", "Ann", "female", "1950-01-01", "HX1 2AB"} }
 	merge := func(old, into int) { s.load(person(old).line("U", "", `"supersededBy":"`+nth(into)+`"`)) }
 	grant := func(patient, proxy, status int, edits ...string) string {
@@ -110,8 +110,8 @@ func TestProxyRolesOverTime(t *testing.T) {
 		})
 	}
 	run := func(name string, test func(*testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newSpine(t)
 			s.load(person(1).plain(), person(2).plain(), person(3).plain(), person(4).plain())
 			test(t)
 		})

@@ -15,6 +15,7 @@ import (
 	"vertebra/api/fhir/calendar"
 	"vertebra/api/framework/fact"
 	"vertebra/cluster"
+	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
@@ -41,10 +42,10 @@ func (s *spine) rename(d details, family string) {
 
 func TestQuality(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
+	var s *spine
 	run := func(name string, story func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newSpine(t)
 			s.pass(calendar.DayOf(s.Now()).AddDays(1).At(6 * time.Hour).Sub(s.Now())) // far from midnight
 			story(t)
 		})
@@ -252,19 +253,20 @@ func (s *spine) stored(table record.Table, of ...details) (n int) {
 }
 
 func TestQualityIsPartialUntilTheBackfillIsDone(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	if done, err := s.Backfilled(t.Context(), "never begun"); done || err != nil {
-		t.Error(done, err)
-	}
-	s.backfilling.Store(true)
-	partial := func(query string) bool {
-		return s.expect(s.ask(backOffice, "GET", qualityPath+"/summary"+query, ""), 200).Get("partial").Bool()
-	}
-	if !partial("") || !partial("?practice=A83008") {
-		t.Error("a summary is taken for whole")
-	}
-	s.backfilling.Store(false)
-	s.pass(11 * time.Minute)
-	s.await("whole summaries", func() bool { return !partial("") && !partial("?practice=A83008") })
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		if done, err := s.Backfilled(t.Context(), "never begun"); done || err != nil {
+			t.Error(done, err)
+		}
+		s.backfilling.Store(true)
+		partial := func(query string) bool {
+			return s.expect(s.ask(backOffice, "GET", qualityPath+"/summary"+query, ""), 200).Get("partial").Bool()
+		}
+		if !partial("") || !partial("?practice=A83008") {
+			t.Error("a summary is taken for whole")
+		}
+		s.backfilling.Store(false)
+		s.pass(11 * time.Minute)
+		s.await("whole summaries", func() bool { return !partial("") && !partial("?practice=A83008") })
+	})
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -16,9 +15,7 @@ import (
 // operate sends an operator request.
 func (r *rig) operate(t testing.TB, method, path, body string) (int, string) {
 	t.Helper()
-	w := httptest.NewRecorder()
-	q := httptest.NewRequest(method, "/admin/v1/"+path, strings.NewReader(body))
-	r.edge.Operator().ServeHTTP(w, q.WithContext(t.Context()))
+	w := sendAdmin(r.edge, method, "/admin/v1/"+path, body)
 	return w.Code, w.Body.String()
 }
 

@@ -20,6 +20,7 @@ import (
 	"vertebra/api/services/prescriptions"
 	"vertebra/api/services/prescriptions/message"
 	"vertebra/api/services/prescriptions/operations"
+	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
@@ -91,10 +92,10 @@ func mergedInto(d details, retained string) string {
 
 func TestRecall(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
+	var s *spine
 	run := func(name string, story func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newSpine(t)
 			story(t)
 		})
 	}
@@ -290,16 +291,17 @@ func TestRecall(t *testing.T) {
 }
 
 func TestRecallWaitsForOlderRecords(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	s.backfilling.Store(true)
-	w := s.ask("app:recall", "GET", recallPath+"?lot=1", "")
-	s.expect(w, 503)
-	if w.Header().Get("Retry-After") == "" {
-		t.Error("no Retry-After")
-	}
-	s.backfilling.Store(false)
-	s.recall("lot=1", "people", "[]")
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		s.backfilling.Store(true)
+		w := s.ask("app:recall", "GET", recallPath+"?lot=1", "")
+		s.expect(w, 503)
+		if w.Header().Get("Retry-After") == "" {
+			t.Error("no Retry-After")
+		}
+		s.backfilling.Store(false)
+		s.recall("lot=1", "people", "[]")
+	})
 }
 
 func TestRecordSearchFindsReferralsAndTheirPointers(t *testing.T) {

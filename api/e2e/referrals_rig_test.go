@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/base64"
 	"fmt"
 	"maps"
@@ -19,7 +18,6 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/api"
-	"vertebra/api/framework/access"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
@@ -181,9 +179,7 @@ func newBarsRig(t *testing.T) *barsRig {
 		return r.stepped
 	}, "app:bars:X26", "app:bars:X27", "app:bars:A83008", "app:bars:RR8", "app", "user:clinician", "patient-access:"+self, "patient-access:"+someone)
 	node := api.NewNode()
-	if _, err := node.Open(api.Config{Cluster: r.stepped, Access: access.Sandbox{}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true)}); err != nil {
-		t.Fatal(err)
-	}
+	openEdge(t, node.Open, api.Config{Cluster: r.stepped})
 	r.node = node.Configure(cluster.Config{})
 	seed := service.Seed{Now: r.cluster.Time, Take: func(member string, value any) error {
 		if member != "mailboxes" {

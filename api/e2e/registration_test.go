@@ -26,29 +26,38 @@ type registryRig struct{ *spine }
 
 func TestRegistries(t *testing.T) {
 	t.Parallel()
-	s := registryRig{newSpine(t)}
 	for _, c := range []struct {
 		name string
-		run  func()
+		run  func(registryRig)
 	}{
-		{"registration notices", s.registrationNotices}, {"concurrent registrations", s.concurrentRegistrations},
-		{"registration deadlines", s.registrationDeadlines}, {"registration after a merge", s.registrationAfterMerge},
-		{"registration at a death", s.registrationAtDeath}, {"work list", s.workList},
-		{"mail to a practice", s.mailToPractice}, {"implant recalls", s.implantRecalls},
-		{"result delivery", s.resultDelivery}, {"result pages", s.resultPages},
-		{"late results", s.lateResults}, {"unmerge", s.unmerge}, {"new identity", s.newIdentity},
-		{"closed requesters", s.resultsOfClosedRequesters},
-		{"applications and unmerges", s.applicationsAndUnmerges}, {"only practices", s.onlyPracticesRegister},
-		{"a closed practice", s.closedPractice}, {"an ended registration", s.endedRegistration},
-		{"declined invitations", s.declinedInvitations}, {"research erasure", s.researchErasure},
+		{"registration notices", registryRig.registrationNotices},
+		{"concurrent registrations", registryRig.concurrentRegistrations},
+		{"registration deadlines", registryRig.registrationDeadlines},
+		{"registration after a merge", registryRig.registrationAfterMerge},
+		{"registration at a death", registryRig.registrationAtDeath},
+		{"work list", registryRig.workList},
+		{"mail to a practice", registryRig.mailToPractice},
+		{"implant recalls", registryRig.implantRecalls},
+		{"result delivery", registryRig.resultDelivery},
+		{"result pages", registryRig.resultPages},
+		{"late results", registryRig.lateResults},
+		{"unmerge", registryRig.unmerge},
+		{"new identity", registryRig.newIdentity},
+		{"closed requesters", registryRig.resultsOfClosedRequesters},
+		{"applications and unmerges", registryRig.applicationsAndUnmerges},
+		{"only practices", registryRig.onlyPracticesRegister},
+		{"a closed practice", registryRig.closedPractice},
+		{"an ended registration", registryRig.endedRegistration},
+		{"declined invitations", registryRig.declinedInvitations},
+		{"research erasure", registryRig.researchErasure},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, c.name, func(t *testing.T) {
+			s := registryRig{newSpine(t)}
 			for i, id := range []string{"A83008A", "B86016A", "B86016B"} {
 				s.change(string(mailboxes.RegistrySubject(id)), practiceMailbox(id))
 				s.setPatient(i+1, "U")
 			}
-			c.run()
+			c.run(s)
 		})
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
+	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -235,57 +236,50 @@ func TestNewbornOfARestrictedMother(t *testing.T) {
 
 // A backfill propagates restrictions across merges that an earlier release stored.
 func TestOldMergesRestrict(t *testing.T) {
-	t.Parallel()
-	config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}
-	start := func() edge.NodeCluster {
-		node, err := cluster.Start(t.Context(), config)
-		if err == nil {
-			err = node.Ready(t.Context())
+	clustertest.Simulate(t, func(t *testing.T) {
+		config := cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20}
+		skipToTestDate(t)
+		start := func() edge.NodeCluster { return edge.NodeCluster{Node: clustertest.StartNode(t, config)} }
+		security := func(over edge.NodeCluster, letter string) people.Security {
+			view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), cluster.Freshness{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer view.Close()
+			rec, _, err := view.Get(record.Key{Subject: record.Subject(numberByLetter[letter]), Table: record.Demographics})
+			if err != nil {
+				t.Fatal(err)
+			}
+			standing, err := people.AccessStatusOf(rec)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return standing.Security
 		}
-		if err != nil {
+		over := start()
+		for _, step := range []string{"bU", "dU", "aR>b", "cU>d"} {
+			seed, err := demographics.ParseSeed([]byte(restrictedLine(step)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := over.Update(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if b := security(over, "b"); b != people.Unrestricted {
+			t.Fatalf("restricted already: %c", b)
+		}
+		if err := over.Close(); err != nil {
 			t.Fatal(err)
 		}
-		return edge.NodeCluster{Node: node}
-	}
-	security := func(over edge.NodeCluster, letter string) people.Security {
-		view, err := over.View(t.Context(), record.Subject(numberByLetter[letter]), cluster.Freshness{})
-		if err != nil {
-			t.Fatal(err)
+		config.Backfills = backfills("merges", "restrictions")
+		over = start()
+		defer over.Close()
+		testenv.Eventually(t, "the backfill restricts the surviving record", func() bool {
+			return security(over, "b") == people.Restricted
+		})
+		if d := security(over, "d"); d != people.Unrestricted {
+			t.Errorf("another is %c", d)
 		}
-		defer view.Close()
-		rec, _, err := view.Get(record.Key{Subject: record.Subject(numberByLetter[letter]), Table: record.Demographics})
-		if err != nil {
-			t.Fatal(err)
-		}
-		standing, err := people.AccessStatusOf(rec)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return standing.Security
-	}
-	over := start()
-	for _, step := range []string{"bU", "dU", "aR>b", "cU>d"} {
-		seed, err := demographics.ParseSeed([]byte(restrictedLine(step)))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := over.Update(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if b := security(over, "b"); b != people.Unrestricted {
-		t.Fatalf("restricted already: %c", b)
-	}
-	if err := over.Close(); err != nil {
-		t.Fatal(err)
-	}
-	config.Backfills = backfills("merges", "restrictions")
-	over = start()
-	defer over.Close()
-	testenv.Eventually(t, "the backfill restricts the surviving record", func() bool {
-		return security(over, "b") == people.Restricted
 	})
-	if d := security(over, "d"); d != people.Unrestricted {
-		t.Errorf("another is %c", d)
-	}
 }

@@ -58,7 +58,7 @@ func withProxy(t *testing.T, provide http.HandlerFunc, configure func(*api.Confi
 func runProxy(t *testing.T, provide http.HandlerFunc, configure func(*api.Config), test func(*proxyRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &proxyRig{personaRig: &personaRig{T: t, rig: &rig{
-			cluster: &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, tokens: personas{}, log: &lines{},
+			cluster: &apitest.Cluster{Time: testDate()}, tokens: personas{}, log: &lines{},
 		}}}
 		config := api.Config{
 			Cluster: r.cluster, Access: access.Strict{Tokens: r.tokens}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
@@ -105,10 +105,7 @@ func (r *proxyRig) startProvider(provide http.HandlerFunc) api.Providers {
 }
 
 func (r *proxyRig) start(config api.Config) {
-	var err error
-	if r.edge, err = api.New(config); err != nil {
-		r.Fatal(err)
-	}
+	r.edge = newEdge(r.T, config)
 	handler := r.handler(r.T)
 	r.served = http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		if names := request.Header.Values("Test-Certificate"); names != nil {

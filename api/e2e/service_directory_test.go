@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,13 +12,13 @@ import (
 	"vertebra/api"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
-	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/apitest"
 	"vertebra/api/server/backend"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
+	"vertebra/cluster/clustertest"
 	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
@@ -163,40 +162,24 @@ func storeServices(t testing.TB, c backend.Cluster, bodies map[string]string) {
 }
 
 func TestServiceDirectoryFindsWhatEarlierReleasesStored(t *testing.T) {
-	t.Parallel()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		skipToTestDate(t)
+		config, services := cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 1}, api.NewNode()
+		earlier := backend.Node{Node: clustertest.StartNode(t, services.ConfigureSearch(config))}
+		storeServices(t, earlier, map[string]string{"1": dentistBody("X26", "1", 53, -1)})
+		earlier.Close()
+
+		s := openSpine(t, services, clustertest.StartNode(t, services.Configure(config)))
+		s.await("the cluster's version", func() bool { return s.Writes(versions.Newest) })
+
+		storeServices(t, s, map[string]string{"2": dentistBody("X26", "2", 53.1, -1)})
+		s.expect(s.ask("app", "GET", findDentists+"&location.near=53.0987654321|-1", ""), 200, resourceIDs, `["2","1"]`)
+		if entries := fmt.Sprintf("%+v", s.accesses); strings.Contains(entries, "53.0987654321") {
+			t.Errorf("the audit log has the place: %s", entries)
 		}
-	}
-	start := func(c cluster.Config) backend.Node {
-		node, err := cluster.Start(t.Context(), c)
-		must(err)
-		must(node.Ready(t.Context()))
-		return backend.Node{Node: node}
-	}
-	config, services := cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 1}, api.NewNode()
-	earlier := start(services.ConfigureSearch(config))
-	storeServices(t, earlier, map[string]string{"1": dentistBody("X26", "1", 53, -1)})
-	earlier.Close()
-
-	s := &spine{Node: start(services.Configure(config)), t: t, callers: map[string]access.Caller{}}
-	defer s.Close()
-	e, err := services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader,
-		Numbers: api.Numbers(rand.Reader, true), Audit: spineLog{s}})
-	must(err)
-	s.handler, err = e.Handler()
-	must(err)
-	s.await("the cluster's version", func() bool { return s.Writes(versions.Newest) })
-
-	storeServices(t, s, map[string]string{"2": dentistBody("X26", "2", 53.1, -1)})
-	s.expect(s.ask("app", "GET", findDentists+"&location.near=53.0987654321|-1", ""), 200, resourceIDs, `["2","1"]`)
-	if entries := fmt.Sprintf("%+v", s.accesses); strings.Contains(entries, "53.0987654321") {
-		t.Errorf("the audit log has the place: %s", entries)
-	}
-	s.begin(t)
-	s.expect(s.ask("app", "GET", findDentists, ""), 200, "total", "0")
+		s.begin(t)
+		s.expect(s.ask("app", "GET", findDentists, ""), 200, "total", "0")
+	})
 }
 
 // laggingCluster serves views from another node, as a node does while it catches up.

@@ -23,6 +23,7 @@ import (
 	"vertebra/api/framework/access"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/registry"
+	"vertebra/cluster/clustertest"
 )
 
 func TestSMARTSignIn(t *testing.T) {
@@ -101,42 +102,43 @@ func TestSMARTSignIn(t *testing.T) {
 }
 
 func TestSMARTTokenCoversOnlyItsTypes(t *testing.T) {
-	t.Parallel()
-	s := newSpine(t)
-	s.load(citizen(1, "U"))
-	s.putProcedure(1, "p1", "completed")
-	const app = "app:bulk"
-	ask := func(resourceType, method, path string) *httptest.ResponseRecorder {
-		caller, _ := access.PersonaCaller(app)
-		caller.SMART = &access.SMARTGrant{Prefix: bulkBase, Types: []string{resourceType}}
-		s.mu.Lock()
-		s.callers[access.TokenID("smart")] = caller
-		s.mu.Unlock()
-		return s.ask("", method, path, "", "Authorization", "Bearer smart")
-	}
-	for resourceType, want := range map[string][]string{"Patient": {"Patient"}, "*": {"Patient", "Procedure"}} {
-		started := ask(resourceType, "GET", bulkBase+"/Patient/$export")
-		s.expect(started, 202)
-		export := s.awaitJob(app, started.Header().Get("Content-Location"))
-		if got := sortedAt(export.output, "resourceType"); !slices.Equal(got, want) {
-			t.Errorf("a token for %s exports %v, want %v", resourceType, got, want)
+	clustertest.Simulate(t, func(t *testing.T) {
+		s := newSpine(t)
+		s.load(citizen(1, "U"))
+		s.putProcedure(1, "p1", "completed")
+		const app = "app:bulk"
+		ask := func(resourceType, method, path string) *httptest.ResponseRecorder {
+			caller, _ := access.PersonaCaller(app)
+			caller.SMART = &access.SMARTGrant{Prefix: bulkBase, Types: []string{resourceType}}
+			s.mu.Lock()
+			s.callers[access.TokenID("smart")] = caller
+			s.mu.Unlock()
+			return s.ask("", method, path, "", "Authorization", "Bearer smart")
 		}
-		file := export.manifest.Get(`output.#(type=="Patient").url`).Str
-		s.expect(ask("Patient", "GET", file), 200)
-		s.expect(ask("Procedure", "GET", file), 403)
-	}
-	s.expect(ask("Patient", "GET", bulkBase+"/$export?_type=Patient,Procedure"), 403)
+		for resourceType, want := range map[string][]string{"Patient": {"Patient"}, "*": {"Patient", "Procedure"}} {
+			started := ask(resourceType, "GET", bulkBase+"/Patient/$export")
+			s.expect(started, 202)
+			export := s.awaitJob(app, started.Header().Get("Content-Location"))
+			if got := sortedAt(export.output, "resourceType"); !slices.Equal(got, want) {
+				t.Errorf("a token for %s exports %v, want %v", resourceType, got, want)
+			}
+			file := export.manifest.Get(`output.#(type=="Patient").url`).Str
+			s.expect(ask("Patient", "GET", file), 200)
+			s.expect(ask("Procedure", "GET", file), 403)
+		}
+		s.expect(ask("Patient", "GET", bulkBase+"/$export?_type=Patient,Procedure"), 403)
 
-	group := bulkBase + s.group(app, "women", "Patient?gender=female")
-	s.expect(ask("*", "GET", group), 200)
-	s.expect(ask("Patient", "GET", group), 403)
-	s.expect(ask("*", "DELETE", group), 403)
-	s.expect(ask("*", "POST", group+"/$call"), 403)
-	s.expect(ask("Patient", "GET", group+"/$export"), 202)
+		group := bulkBase + s.group(app, "women", "Patient?gender=female")
+		s.expect(ask("*", "GET", group), 200)
+		s.expect(ask("Patient", "GET", group), 403)
+		s.expect(ask("*", "DELETE", group), 403)
+		s.expect(ask("*", "POST", group+"/$call"), 403)
+		s.expect(ask("Patient", "GET", group+"/$export"), 202)
 
-	before := s.extract(app, "/$export?_type=Patient,Procedure")
-	s.rewrite(1, "V")
-	deletions := s.extract(app, "/$export?_type=Patient,Procedure"+before.since()).manifest.Get("deleted.0.url").Str
-	s.expect(ask("*", "GET", deletions), 200)
-	s.expect(ask("Patient", "GET", deletions), 403)
+		before := s.extract(app, "/$export?_type=Patient,Procedure")
+		s.rewrite(1, "V")
+		deletions := s.extract(app, "/$export?_type=Patient,Procedure"+before.since()).manifest.Get("deleted.0.url").Str
+		s.expect(ask("*", "GET", deletions), 200)
+		s.expect(ask("Patient", "GET", deletions), 403)
+	})
 }

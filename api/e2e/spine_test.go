@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/rand"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -28,7 +27,7 @@ import (
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
+	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
@@ -54,44 +53,7 @@ type spine struct {
 	around func(subject record.Subject, decide func(context.Context) error) error
 }
 
-func newSpine(t testing.TB) *spine {
-	t.Helper()
-	services := api.NewNode()
-	node, err := cluster.Start(t.Context(), services.Configure(cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 3}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { node.Close() })
-	if err := node.Ready(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	services.Started(node)
-	return serveSpine(t, services, node)
-}
-
-// serveSpine opens the services of a node that has started.
-func serveSpine(t testing.TB, services *api.Node, node *cluster.Node) *spine {
-	t.Helper()
-	s := &spine{Node: backend.Node{Node: node}, t: t, metrics: prometheus.NewRegistry(), callers: map[string]access.Caller{}}
-	s.await("the cluster's version and its backfills", func() bool {
-		done, _ := node.Backfilled(t.Context(), "quality")
-		packed, _ := node.Backfilled(t.Context(), "packs")
-		posted, _ := node.Backfilled(t.Context(), "unusual")
-		return done && packed && posted && node.Writes(versions.Newest)
-	})
-	var err error
-	s.edge, err = services.Open(api.Config{Cluster: s, Access: access.Sandbox{Tokens: s}, Random: rand.Reader, Numbers: api.Numbers(rand.Reader, true),
-		Metrics: s.metrics, Domains: []string{"dars-0001"}, Audit: spineLog{s}, CoreWait: func() time.Duration { return 0 }})
-	if err == nil {
-		s.handler, err = s.edge.Handler()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s
-}
-
-// begin empties the node for a subtest.
+// begin empties the node.
 func (s *spine) begin(t *testing.T) {
 	s.t = t
 	s.intercept(nil)
@@ -201,27 +163,29 @@ func (s *spine) pass(d time.Duration) {
 	}
 }
 
+// tick lets a millisecond pass on a standalone node, whose requests would otherwise all have the same simulated time.
+// The background work that can proceed ends first.
+func (s *spine) tick() {
+	if s.Config().Network == nil && clustertest.SimulatedHost(s.t) != nil {
+		clustertest.Pause(s.t, time.Millisecond)
+	}
+}
+
 // ask makes a request as a persona of the sandbox, or as a mailbox. Headers are name and value in turn.
 func (s *spine) ask(as, method, path, body string, headers ...string) *httptest.ResponseRecorder {
-	r := httptest.NewRequest(method, path, strings.NewReader(body))
-	r.Header.Set("X-Request-ID", uuid.NewString())
-	r.Header.Set("Content-Type", "application/json")
+	s.tick()
+	usual := []string{"X-Request-ID", uuid.NewString(), "Content-Type", "application/json"}
 	if caller, known := access.PersonaCaller(as); known {
 		token := fmt.Sprintf("t%x", as)
 		s.mu.Lock()
 		s.callers[access.TokenID(token)] = caller
 		s.mu.Unlock()
-		r.Header.Set("Authorization", "Bearer "+token)
+		usual = append(usual, "Authorization", "Bearer "+token)
 	} else if as != "" {
-		r.Header.Set("Authorization", mailboxes.Sign(mailboxes.Mailbox{ID: as, Password: "password", SharedKey: "key"}, uuid.NewString(), "1", s.Now()))
-		r.Header.Set("Accept", "application/vnd.mesh.v2+json")
+		usual = append(usual, "Authorization", mailboxes.Sign(mailboxes.Mailbox{ID: as, Password: "password", SharedKey: "key"}, uuid.NewString(), "1", s.Now()))
+		usual = append(usual, "Accept", "application/vnd.mesh.v2+json")
 	}
-	for i := 0; i < len(headers); i += 2 {
-		r.Header.Set(headers[i], headers[i+1])
-	}
-	w := httptest.NewRecorder()
-	s.handler.ServeHTTP(w, r)
-	return w
+	return sendTo(s.handler, method, path, strings.NewReader(body), append(usual, headers...)...)
 }
 
 // expect checks a response's status, and pairs of a JSON path and its expected value.
@@ -247,6 +211,7 @@ func (s *spine) load(lines ...string) {
 		return err
 	}
 	for _, line := range lines {
+		s.tick()
 		seed, err := demographics.ParseSeedAt([]byte(line), s.Now())
 		if err == nil {
 			err = seed.Store(update)

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -14,12 +13,11 @@ import (
 	"time"
 
 	"vertebra/api"
-	"vertebra/api/fhir"
-	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/edge"
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
+	"vertebra/cluster/clustertest"
 	"vertebra/storage/record"
 )
 
@@ -33,14 +31,7 @@ const (
 // TestCallsAreShallow samples the stacks of a serving node until one contains the target function.
 func TestCallsAreShallow(t *testing.T) {
 	// Not parallel: it reads the stacks of the whole process.
-	node, err := cluster.Start(t.Context(), cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20})
-	if err == nil {
-		err = node.Ready(t.Context())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer node.Close()
+	node := clustertest.StartNode(t, cluster.Config{NodeID: "n1", DataCentre: "dc1", Dir: t.TempDir(), CacheBytes: 8 << 20})
 	over := edge.NodeCluster{Node: node}
 	seed, err := demographics.ParseSeed(put(numberByLetter["a"], "Smith").GetPutPerson().GetJson())
 	if err != nil {
@@ -49,15 +40,8 @@ func TestCallsAreShallow(t *testing.T) {
 	if _, err := over.Update(t.Context(), seed.Subject(), record.RequestID{}, txn.Rule(seed.Subject(), seed.Put)); err != nil {
 		t.Fatal(err)
 	}
-	edge, err := api.New(api.Config{Cluster: over, Access: access.Sandbox{Tokens: personas{}}, Random: &counter{}, Audit: &fakeAuditLog{},
-		Numbers: func() (fhir.Number, error) { return "", io.EOF }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	handler, err := edge.Handler()
-	if err != nil {
-		t.Fatal(err)
-	}
+	edge := newEdge(t, api.Config{Cluster: over, Random: &counter{}, Audit: &fakeAuditLog{}})
+	handler := handlerOf(t, edge)
 	for _, c := range []struct {
 		method, reaches string
 		most            int

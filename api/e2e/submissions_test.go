@@ -16,7 +16,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -78,11 +77,10 @@ func tracedEncounter(id string, d details) string {
 
 func TestSubmissions(t *testing.T) {
 	t.Parallel()
-	s := newSpine(t)
-	s.await("the cluster's version", func() bool { return s.Writes(versions.Newest) })
+	var s *spine
 	run := func(name string, story func(t *testing.T)) {
-		t.Run(name, func(t *testing.T) {
-			s.begin(t)
+		runStory(t, name, func(t *testing.T) {
+			s = newSpine(t)
 			for _, id := range []string{"X26HC038", "CLINIC", "WARD"} {
 				_, err := s.Update(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 					return mailboxes.Register(tx, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id == "X26HC038"})

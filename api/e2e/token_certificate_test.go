@@ -52,10 +52,7 @@ func TestTokenBoundToCertificate(t *testing.T) {
 	if status, body := (&rig{edge: r.edge}).operate(t, "POST", "applications", `{"apiKey":"app-1","certificateBound":true}`); status != 200 {
 		t.Fatal(status, body)
 	}
-	services, err := r.edge.Handler()
-	if err != nil {
-		t.Fatal(err)
-	}
+	services := handlerOf(t, r.edge)
 	server := httptest.NewUnstartedServer(services)
 	settings := &tls.Config{ClientAuth: tls.RequestClientCert, Certificates: []tls.Certificate{selfSigned(t)}}
 	server.TLS = settings.Clone()

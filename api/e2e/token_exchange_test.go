@@ -10,7 +10,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http/httptest"
 	"net/url"
 	"strings"
 	"sync"
@@ -148,8 +147,7 @@ func (r *strictRig) operate(t *testing.T, method, path string, body any) (int, s
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := httptest.NewRecorder()
-	r.edge.Operator().ServeHTTP(w, httptest.NewRequest(method, path, strings.NewReader(string(text))))
+	w := sendAdmin(r.edge, method, path, string(text))
 	return w.Code, w.Body.String()
 }
 

@@ -97,8 +97,7 @@ func TestSessionRevocationIsAudited(t *testing.T) {
 	written := &fakeAuditLog{}
 	r := newAuditedRig(t, edge.Limits{}, nil, written)
 	for _, user := range []string{"555254239107", "9000000009"} {
-		w := httptest.NewRecorder()
-		r.edge.Operator().ServeHTTP(w, httptest.NewRequest("POST", "/admin/v1/sessions/end", strings.NewReader(fmt.Sprintf(`{"user":%q}`, user))))
+		w := sendAdmin(r.edge, "POST", "/admin/v1/sessions/end", fmt.Sprintf(`{"user":%q}`, user))
 		if w.Code != 200 {
 			t.Error(w.Code, w.Body)
 		}

@@ -67,24 +67,17 @@ func newStrictRigBehind(t *testing.T, front func(*apitest.Cluster) edge.Cluster)
 
 func startStrictRig(t *testing.T, r *strictRig, front func(*apitest.Cluster) edge.Cluster) *strictRig {
 	t.Helper()
-	r.cluster, r.kid = &apitest.Cluster{Time: time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)}, "k"
+	r.cluster, r.kid = &apitest.Cluster{Time: testDate()}, "k"
 	r.key = rsaKey(t, "application")
-	var err error
-	r.edge, err = api.New(api.Config{
-		Cluster: front(r.cluster), Random: rand.Reader, Numbers: func() (fhir.Number, error) { return "9990000018", nil },
+	r.edge = newEdge(t, api.Config{
+		Cluster: front(r.cluster), Numbers: func() (fhir.Number, error) { return "9990000018", nil },
 		Access:    access.Strict{Tokens: tokens.Store{Cluster: r.cluster, Cache: &tokens.Cache{}}},
 		Audiences: func(url string) bool { return url == r.base+"/oauth2/token" },
 		Domains:   []string{"dars-0001"},
 		FetchKeys: r.fetch,
 		Quotas:    quota.NewLedger(func() time.Time { return r.cluster.Time }),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	services, err := r.edge.Handler()
-	if err != nil {
-		t.Fatal(err)
-	}
+	services := handlerOf(t, r.edge)
 	server := httptest.NewServer(api.Pages(services, func() error { return nil }))
 	t.Cleanup(server.Close)
 	r.base = server.URL

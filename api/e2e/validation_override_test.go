@@ -11,23 +11,20 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/audit"
 	"vertebra/api/services/mailboxes"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
 // overrides sends a request to the admin port, checks its status, and returns its body.
 func (s *spine) overrides(status int, method, path, body string) gjson.Result {
 	s.t.Helper()
-	w := httptest.NewRecorder()
-	s.edge.Operator().ServeHTTP(w, httptest.NewRequestWithContext(s.t.Context(), method, "/admin/v1/"+path, strings.NewReader(body)))
+	w := sendAdmin(s.edge, method, "/admin/v1/"+path, body)
 	return s.expect(w, status)
 }
 
 func TestValidationOverrides(t *testing.T) {
 	t.Parallel()
 	const path, forClinic = "validation/overrides", `{"application":"CLINIC","rules":["empty-description"]}`
-	s := newSpine(t)
-	s.await("the cluster's version", func() bool { return s.Writes(versions.Newest) })
+	var s *spine
 	listed := func(want string) {
 		s.t.Helper()
 		if got := s.overrides(200, "GET", path, "").Get("overrides.#.[application,rules]").Raw; got != want {
@@ -35,8 +32,8 @@ func TestValidationOverrides(t *testing.T) {
 		}
 	}
 
-	t.Run("administration", func(t *testing.T) {
-		s.begin(t)
+	runStory(t, "administration", func(t *testing.T) {
+		s = newSpine(t)
 		for _, rules := range []string{`[]`, `["code-case","date"]`, `["unknown-field"]`, `["service"]`, `["all"]`} {
 			s.overrides(400, "POST", path, `{"application":"CLINIC","rules":`+rules+`}`)
 		}
@@ -58,8 +55,8 @@ func TestValidationOverrides(t *testing.T) {
 		listed(`[]`)
 	})
 
-	t.Run("request", func(t *testing.T) {
-		s.begin(t)
+	runStory(t, "request", func(t *testing.T) {
+		s = newSpine(t)
 		s.load(harold.plain())
 		body := hipImplant(harold.number, "S1", "note", `[{"text":""},{"text":"Left"}]`, "bodySite", `{"coding":[{"code":"24136001 "}]}`)
 		send := func() *httptest.ResponseRecorder {
@@ -81,8 +78,8 @@ func TestValidationOverrides(t *testing.T) {
 		s.expect(s.ask("app:implants", "GET", implantPath+"/"+id, ""), 200, "note", `[{"text":"Left"}]`, "bodySite.coding.0.code", "24136001")
 	})
 
-	t.Run("submitted lines", func(t *testing.T) {
-		s.begin(t)
+	runStory(t, "submitted lines", func(t *testing.T) {
+		s = newSpine(t)
 		for _, id := range []string{"X26HC038", "CLINIC"} {
 			_, err := s.Update(t.Context(), mailboxes.RegistrySubject(id), record.RequestID{}, txn.Rule("", func(tx *txn.Tx) error {
 				return mailboxes.Register(tx, mailboxes.Mailbox{ID: id, ODS: "RR8", Password: "password", SharedKey: "key", Service: id == "X26HC038"})

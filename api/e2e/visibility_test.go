@@ -17,6 +17,7 @@ import (
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/visibility"
+	"vertebra/cluster/clustertest"
 	"vertebra/lab/testenv"
 )
 
@@ -75,27 +76,27 @@ func TestVisibility(t *testing.T) {
 	if testenv.Long() {
 		seeds = 20
 	}
-	s := newSpine(t)
 	for seed := range seeds {
-		first := newSecretWorld(t, s, seed, 0)
-		shown := map[visibility.Path]string{}
-		var observed []*observation
-		for _, who := range observers {
-			observed = append(observed, observe(first, who, first.secrets, shown))
-		}
-		checkCoverage(t, shown)
-		for i, who := range observers {
-			t.Run(fmt.Sprintf("seed %d, %s", seed, who.name), func(t *testing.T) {
+		clustertest.RunSimulated(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
+			s := newSpine(t)
+			first := newSecretWorld(t, s, seed, 0)
+			shown := map[visibility.Path]string{}
+			var observed []*observation
+			for _, who := range observers {
+				observed = append(observed, observe(first, who, first.secrets, shown))
+			}
+			checkCoverage(t, shown)
+			for i, who := range observers {
 				second := observe(newSecretWorld(t, s, seed, who.hidden), who, first.secrets, map[visibility.Path]string{})
 				differences := 0
 				for _, request := range slices.Sorted(maps.Keys(second.responses)) {
 					if a, b := observed[i].responses[request], second.responses[request]; a != b && differences < 3 {
 						differences++
-						t.Errorf("%.300s depends on hidden data:\n%s", request, differingLines(a, b))
+						t.Errorf("%s: %.300s depends on hidden data:\n%s", who.name, request, differingLines(a, b))
 					}
 				}
-			})
-		}
+			}
+		})
 	}
 }
 

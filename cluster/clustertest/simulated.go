@@ -22,6 +22,11 @@ var simulatedHosts sync.Map
 // waits. A test that breaks either rule hangs until the timeout of go test prints its goroutines.
 func Simulate(t *testing.T, test func(*testing.T)) {
 	t.Parallel()
+	SimulateSerially(t, test)
+}
+
+// SimulateSerially is like [Simulate], but does not call t.Parallel.
+func SimulateSerially(t *testing.T, test func(*testing.T)) {
 	defer tolerateLeftovers(t)
 	synctest.Test(t, func(t *testing.T) {
 		bus := simnet.NewBus(nil)
