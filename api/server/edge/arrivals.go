@@ -15,7 +15,9 @@ const arrivalsPerCore = 16
 
 // HTTPListener wraps the listener of [Edge.Server], below TLS, so that a burst of writes on thousands of connections does
 // not fill the run queue. Even a write that is rejected costs ten times as much as receiving its first bytes.
+// The listener shares a limit on connections with [Edge.Listener].
 func (e *Edge) HTTPListener(l net.Listener) net.Listener {
+	l = limitedListener{l, e.connections}
 	return pacedListener{l, admission.NewTurnstile(arrivalsPerCore * e.scheduler.Cores()).Pass}
 }
 
@@ -58,7 +60,7 @@ func (c *pacedConn) NetConn() net.Conn { return c.Conn }
 
 // CloseWrite lets net/http deliver an error response before it closes a connection with an unread request.
 func (c *pacedConn) CloseWrite() error {
-	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+	if tcp, ok := connAs[*net.TCPConn](c.Conn); ok {
 		return tcp.CloseWrite()
 	}
 	return errors.ErrUnsupported
@@ -68,16 +70,10 @@ type pacedConnKey struct{}
 
 // withPacedConn implements http.Server.ConnContext.
 func withPacedConn(ctx context.Context, conn net.Conn) context.Context {
-	for {
-		switch c := conn.(type) {
-		case *pacedConn:
-			return context.WithValue(ctx, pacedConnKey{}, c)
-		case interface{ NetConn() net.Conn }:
-			conn = c.NetConn()
-		default:
-			return ctx
-		}
+	if c, ok := connAs[*pacedConn](conn); ok {
+		return context.WithValue(ctx, pacedConnKey{}, c)
 	}
+	return ctx
 }
 
 // notingWrites marks the connection of each HTTP/1 request that may be a write. An HTTP/2 connection carries other

@@ -76,6 +76,8 @@ type Edge struct {
 	// audit is Config.Audit. entries pools the slices in which batches collect their entries.
 	audit   AuditLog
 	entries sync.Pool
+	// connections limits the connections of both listeners.
+	connections *connectionLimit
 }
 
 // Page is an endpoint that belongs to no service, such as the token endpoint.
@@ -131,6 +133,7 @@ func New(c Config) *Edge {
 	if e.log == nil {
 		e.log = slog.New(slog.DiscardHandler)
 	}
+	e.connections = newConnectionLimit(e.log)
 	coreWait := CoreWait
 	if c.CoreWait != nil {
 		coreWait = func() func() time.Duration { return c.CoreWait }
@@ -324,6 +327,7 @@ func (e *Edge) fail(ctx context.Context, x *Exchange, op operation, err error) *
 		}
 		x.setHeader("WWW-Authenticate", challenge)
 	}
+	e.setErrorDetail(x, op, failure)
 	e.formatFailure(failure, x)
 	return failure
 }

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -36,11 +37,14 @@ type gateway struct {
 	bodies *shares
 	// nothing is the empty, read-only header passed to grpc-gateway. The Exchange has the real one.
 	nothing http.Header
+	// hints is computed for the first unknown path.
+	hints func() pathHints
 }
 
 // Handler returns the HTTP handler for all services. It responds to unknown paths with an OperationOutcome.
 func (e *Edge) Handler() (http.Handler, error) {
 	g := &gateway{edge: e, routes: map[string]*runtime.ServeMux{}, bodies: newShares(e.limits.BodiesBytes), nothing: http.Header{}}
+	g.hints = sync.OnceValue(e.services.pathHints)
 	for _, s := range e.services {
 		if s.API.Proto.Gateway == nil || g.routes[s.base] != nil { // gRPC only, or an additional prefix
 			continue
@@ -67,6 +71,7 @@ func (e *Edge) Server(handler http.Handler) *http.Server {
 	return &http.Server{
 		Handler:           notingWrites(handler),
 		ConnContext:       withPacedConn,
+		ConnState:         noteConnState,
 		ReadHeaderTimeout: e.limits.HeaderTime,
 		ReadTimeout:       e.limits.RequestTime,
 		WriteTimeout:      e.limits.writeTimeout(),
@@ -174,7 +179,7 @@ func (g *gateway) serveDirectly(ctx context.Context, w http.ResponseWriter, r *h
 	case isPing && g.edge.pages[of].HasPing:
 		g.ping(ctx, w, r, x)
 	case s == nil:
-		g.reject(ctx, w, x, noSuchPath())
+		g.reject(ctx, w, x, g.hints().notFound(r.URL.Path))
 	case rest == metadataPath && s.statement != nil, rest == "/_status" && s.API.PlainStatus:
 		g.describeService(ctx, w, r, s, rest)
 	case rest == "/_status" && s.API.StatusNeedsKey && r.Header.Get("apikey") == "":

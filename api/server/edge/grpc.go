@@ -51,6 +51,7 @@ func (e *Edge) GRPCServer(secure credentials.TransportCredentials, ready func() 
 		unary.Config{
 			Credentials: secure, Codec: trackingCodec{encoding.GetCodecV2(protobuf.Name)}, Interceptor: receipts.unary,
 			MessageBytes: e.limits.MessageBytes, HeaderBytes: e.limits.HeaderBytes, Streams: 1000, WindowBytes: windowBytes,
+			OnConn: noteGRPCConn,
 			// A direct call needs no tracking, because its message arrived with its headers.
 			Context: func(ctx context.Context, header metadata.MD) context.Context {
 				return context.WithValue(ctx, sentKey{}, header)

@@ -313,7 +313,9 @@ type clientAddr struct {
 }
 
 // Listener wraps a gRPC listener, so that closing a connection releases the memory of its responses.
-func (e *Edge) Listener(l net.Listener) net.Listener { return clientListener{l, e.responses} }
+func (e *Edge) Listener(l net.Listener) net.Listener {
+	return clientListener{limitedListener{l, e.connections}, e.responses}
+}
 
 type clientListener struct {
 	net.Listener

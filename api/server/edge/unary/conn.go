@@ -83,6 +83,13 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
+// hasCalls reports whether a call is open, or its response is still being sent.
+func (c *conn) hasCalls() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.calls)+len(c.streams) > 0 || c.out.writing
+}
+
 // fail cancels the direct calls and wakes every goroutine that waits. mu is held.
 func (c *conn) fail(err error) {
 	if c.err == nil {

@@ -26,6 +26,8 @@ type Config struct {
 	WindowBytes int
 	// If set, Context derives the context of a direct call, as a tap handle does for gRPC. It must not block.
 	Context func(ctx context.Context, header metadata.MD) context.Context
+	// If set, OnConn is called after each handshake, with a function that reports whether the connection is in use.
+	OnConn func(remote net.Addr, hasCalls func() bool)
 }
 
 // Server is a grpc.Server with a fast path for small unary calls. It is safe for concurrent use, but services must be
@@ -133,6 +135,9 @@ func (h handshake) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo
 	s := h.server
 	client := &peer.Peer{Addr: secured.RemoteAddr(), LocalAddr: secured.LocalAddr(), AuthInfo: info}
 	c := newConn(peer.NewContext(context.Background(), client), s, secured)
+	if s.config.OnConn != nil {
+		s.config.OnConn(client.Addr, c.hasCalls)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopped {
