@@ -31,7 +31,7 @@ func TestTrafficIsAddedUpByDataCentre(t *testing.T) {
 	}
 	page := pageOf(t, c, Path)
 	for _, want := range []string{
-		"reporting nodes, last minute</dt><dd>20 of 1,100", `"Per second">220<`, `"Read p99">60 ms<`, `"Waited">2.00 %<`,
+		"20 of 1,100 at the reporting nodes", `"Per second">220<`, `"Read p99">60 ms<`, `"Waited">2.00 %<`,
 		`class="read" d="M100.0 0L98.3 100L`, `class="failures" d="M100.0 98L`, "0 of 1 node", "No figures from n3.",
 	} {
 		if !strings.Contains(page, want) {
