@@ -3,8 +3,10 @@ package docs
 
 import "embed"
 
-// Manual holds the pages and their images. Deployment files are listed by name: the manual is served without
+// Manual holds the pages and their images. The other files are listed by name: the manual is served without
 // authentication, and a working copy may have an operator's own settings or keys beside them.
 //
 //go:embed *.md */*.md images deploy/alerts.yaml deploy/dashboard.json
+//go:embed examples/supplier.py examples/requirements.txt examples/patient.ndjson
+//go:embed examples/order.json examples/release.json examples/notification.json
 var Manual embed.FS
