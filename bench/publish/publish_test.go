@@ -33,7 +33,7 @@ func TestPageHasEveryTableAndChart(t *testing.T) {
 	if _, err := fill(string(page), r.tables()); err != nil {
 		t.Error(err)
 	}
-	if _, err := fillFile("../../"+readmePath, map[string]string{"reference": ""}); err != nil {
+	if _, err := fillFile("../../"+readmePath, map[string]string{"headline": ""}); err != nil {
 		t.Error(err)
 	}
 	for name := range r.charts {
