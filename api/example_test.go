@@ -15,7 +15,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// This is the service that CONTRIBUTING.md shows. TestServiceExample runs it.
+// This is the service that docs/development/services.md shows. TestServiceExample runs it.
 
 // reminder says when a clinic wants to see a patient again.
 type reminder struct {

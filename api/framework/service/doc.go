@@ -5,5 +5,5 @@
 // through the Call or a [Store], in transactions from package txn.
 //
 // Services do not import each other. They cooperate through [Hooks] and the small interfaces in this package, which
-// package api connects. CONTRIBUTING.md has a complete example.
+// package api connects. docs/development/services.md has a complete example.
 package service
