@@ -165,7 +165,15 @@ func retentionTables() map[string]string {
 	tables := map[string]string{schedule: "|---|---|---|---|\n", remains: "|---|---|\n"}
 	var rules []string
 	names := map[string][]string{} // by rule, so that records with the same one share a row
+	var ofPatients, others service.Catalogue
 	for _, kind := range Catalogue() {
+		if kind.Life != nil && kind.Internal == "" {
+			ofPatients = append(ofPatients, kind)
+		} else {
+			others = append(others, kind)
+		}
+	}
+	for _, kind := range slices.Concat(ofPatients, others) {
 		name, r, setting := kind.Description+kind.Internal, kind.Retention, ""
 		if r.Setting.Name != "" {
 			setting = fmt.Sprintf("`%s`, %d to %d ", r.Setting.Name, r.Setting.MinYears, r.Setting.MaxYears)

@@ -19,6 +19,6 @@ func recordTypes(kind service.RecordKind) []service.RecordType {
 		Visibility: Visibility(), Export: ExportSpec(), Part: ExportSpec().RecordPart("SearchImmunizations", "Immunization"),
 		Kinds: []service.RecordKind{kind}, Sections: []service.Section{kind.Section("vaccinations")},
 		Recall: service.RecallSource{Administrations: Administrations, Type: "Immunization"},
-	}, service.InternalTables("a setting that operators change",
+	}, service.InternalTables("the vaccine types, which operators set",
 		record.VaccineTypes).Kept(service.KeptAsConfiguration())}
 }

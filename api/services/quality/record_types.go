@@ -8,7 +8,7 @@ import (
 // recordTypes declares the service's kinds of record.
 func recordTypes() []service.RecordType {
 	return []service.RecordType{
-		service.InternalTables("derived from the Patient records whenever they change",
+		service.InternalTables("data-quality issues, which are derived from the Patient",
 			record.Quality, record.QualityQueues, record.QualitySummaries).Kept(service.Retention{
 			Period: "as long as the Patient", Why: "derived data",
 			Erasure: service.ErasureLeaves,
