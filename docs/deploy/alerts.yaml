@@ -229,6 +229,13 @@ groups:
         annotations:
           summary: "No backup has been verified for two intervals of --verify-every."
           description: "See vertebra backup status, and the log of the control group's leader."
+      - alert: VertebraAuditEntriesUnshipped
+        expr: vertebra_audit_unshipped_lines > 1000 + 120 * rate(vertebra_audit_accesses_total[5m])
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over two minutes of audit entries are only on {{ $labels.instance }}."
+          description: "Look for an unavailable shard in vertebra cluster status, and keep this node's disk."
       - alert: VertebraArchiveDamaged
         expr: sum by (job) (increase(vertebra_backup_damage_total[1h])) > 0
         for: 1m

@@ -9,6 +9,8 @@ tests:
       - {series: 'vertebra_cluster_applied_index{job="vertebra",instance="n1",shard="0"}', values: 5x90}
       - {series: 'vertebra_cluster_applied_index{job="vertebra",instance="n1",shard="1"}', values: 5x90}
       - {series: 'vertebra_audit_failures_total{job="vertebra",instance="n1"}', values: 0+1x90}
+      - {series: 'vertebra_audit_accesses_total{job="vertebra",instance="n1"}', values: 0+6000x90}
+      - {series: 'vertebra_audit_unshipped_lines{job="vertebra",instance="n1"}', values: 0+6000x90}
       - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="200"}', values: 0+1000x90}
       - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="503"}', values: 0+5x90}
       - {series: 'vertebra_api_validation_rejections_total{job="vertebra",instance="n1",service="summaries",rule="code-case"}', values: 0+2x90}
@@ -60,6 +62,7 @@ tests:
           - {labels: '{alertname="VertebraNodeDown"}', value: 1}
           - {labels: '{alertname="VertebraShardWithoutLeader"}', value: 1}
           - {labels: '{alertname="VertebraAuditLogFails"}', value: 1}
+          - {labels: '{alertname="VertebraAuditEntriesUnshipped"}', value: 1}
           - {labels: '{alertname="VertebraServerErrors"}', value: 1}
           - {labels: '{alertname="VertebraWritesInvalid"}', value: 1}
           - {labels: '{alertname="VertebraDiskFull"}', value: 1}
@@ -102,6 +105,8 @@ tests:
       - {series: 'vertebra_cluster_applied_index{job="vertebra",instance="n1",shard="0"}', values: 5x90}
       - {series: 'vertebra_cluster_applied_index{job="vertebra",instance="n1",shard="1"}', values: 5x90}
       - {series: 'vertebra_audit_failures_total{job="vertebra",instance="n1"}', values: 3x90}
+      - {series: 'vertebra_audit_accesses_total{job="vertebra",instance="n1"}', values: 0+6000x90}
+      - {series: 'vertebra_audit_unshipped_lines{job="vertebra",instance="n1"}', values: 2000x90}
       - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="200"}', values: 0+1000x90}
       - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="503"}', values: 5x90}
       - {series: 'vertebra_api_validation_rejections_total{job="vertebra",instance="n1",service="summaries",rule="code-case"}', values: 500x90}

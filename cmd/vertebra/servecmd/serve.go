@@ -50,7 +50,7 @@ file.`,
 	flags.String("monitor", "", "address for /livez, /readyz and /metrics without TLS or authentication (default none)")
 	flags.Duration("drain-period", 0, "how long to keep serving after SIGTERM while reporting unready, for load balancers")
 	flags.Duration("stop-wait", 0, "how long to keep running after SIGTERM while a shard needs this node for its majority")
-	flags.Int("cores", 0, "number of cores by which background work and concurrent searches are limited (default the cgroup's CPU limit, or the machine's cores)")
+	flags.Int("cores", 0, "number of cores by which threads, background work and concurrent searches are limited (default the cgroup's CPU limit, or the machine's cores)")
 	flags.Int("bootstrap-expect", node.UnsetExpect, "number of nodes that bootstrap the cluster; 0 joins an existing one (default 1, or 0 with --join)")
 	flags.Lookup("bootstrap-expect").DefValue = "0" // hide the sentinel default from the help text
 	flags.StringSlice("join", nil, "gossip addresses of one or more other nodes")
