@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	// A host has minDials dials in progress at most, and one more for each millisecond of its distance, up to maxDials.
-	minDials, maxDials = 4, 64
+	// A host that has responded within quietAfter has one dial in progress at most, because its other connections are
+	// clearing the queue. Any other has quietDials. Each millisecond of distance adds one, up to maxDials.
+	quietAfter           = 50 * time.Millisecond
+	quietDials, maxDials = 4, 64
 	// http2Streams is the number of requests that share an HTTP/2 connection. Few servers allow less.
 	http2Streams = 100
 )
@@ -57,7 +59,8 @@ type hostPool struct {
 	active, dials int
 	// distance is the shortest time that opening a socket has taken, or 0 if it is unknown.
 	distance time.Duration
-	// broken is set if a connection has broken since the latest response.
+	// heard is the time of the latest response, and broken is set if a connection has broken since.
+	heard          time.Time
 	broken, closed bool
 }
 
@@ -120,7 +123,8 @@ func (p *hostPool) acquire(ctx context.Context, class requestClass) *connection 
 		}
 	}
 	p.mu.Lock()
-	if class == classHealthCheck || p.hasRoom() {
+	mayStart := p.waiting.Len() == 0 && p.hasRoom()
+	if mayStart || class == classHealthCheck {
 		defer p.mu.Unlock()
 		return p.take()
 	}
@@ -129,7 +133,7 @@ func (p *hostPool) acquire(ctx context.Context, class requestClass) *connection 
 		w.lateAt = deadline.Add(-time.Until(deadline) / 2)
 	}
 	w.element = p.waiting.PushBack(w)
-	p.mu.Unlock()
+	p.serveAndUnlock()
 	select {
 	case c := <-w.granted:
 		return c
@@ -152,9 +156,15 @@ func (p *hostPool) hasRoom() bool {
 	if p.active >= p.config.MaxConnections {
 		return false
 	}
-	dials := min(minDials+int(p.distance.Milliseconds()), maxDials)
-	mayDial := p.dials < dials && len(p.conns) < p.config.MaxConnections
-	return len(p.free) > 0 || mayDial
+	if len(p.free) > 0 {
+		return true
+	}
+	dials := 1
+	if time.Since(p.heard) > quietAfter {
+		dials = quietDials
+	}
+	dials = min(dials+int(p.distance.Milliseconds()), maxDials)
+	return p.dials < dials && len(p.conns) < p.config.MaxConnections
 }
 
 // take assigns a request to a free connection, or to a new one. The caller holds p.mu.
@@ -200,7 +210,8 @@ func (p *hostPool) release(c *connection, class requestClass, responded bool) {
 	}
 	p.mu.Lock()
 	if responded {
-		c.heard, p.broken = time.Now(), false
+		p.heard, p.broken = time.Now(), false
+		c.heard = p.heard
 	}
 	if p.closed || !c.dialled {
 		p.retire(c)
