@@ -78,12 +78,13 @@ type Log struct {
 	failureState failureState
 	closed       bool
 
-	nudged  chan struct{} // capacity 1; wakes the sync loop
-	ended   chan struct{}
-	syncing sync.WaitGroup
-	counts  Counts
-	reader  reader
-	recent  entryCache
+	nudged   chan struct{} // capacity 1; wakes the sync loop
+	buffered chan struct{} // capacity 1; wakes the write loop
+	ended    chan struct{}
+	syncing  sync.WaitGroup
+	counts   Counts
+	reader   reader
+	recent   entryCache
 
 	rejections rejectionLimiter
 }
@@ -321,21 +322,25 @@ func (l *Log) await(epoch, number uint64) error {
 	return nil
 }
 
-// startWriter starts a goroutine that writes until the buffer is empty, unless one is running. l.mu must be held.
+// startWriter wakes writeLoop, unless it is at work. l.mu must be held.
 func (l *Log) startWriter() {
-	if l.files.writing || l.files.syncFailed {
-		return
+	if !l.files.writing && !l.files.syncFailed {
+		l.files.writing = true
+		l.buffered <- struct{}{}
 	}
-	l.files.writing = true
-	go func() {
+}
+
+// writeLoop empties the buffer whenever it is woken, until Close. Entries that arrive during a write share the next.
+func (l *Log) writeLoop() {
+	for range l.buffered {
 		l.mu.Lock()
-		defer l.mu.Unlock()
 		for len(l.encoder.buf) > 0 && !l.files.syncFailed {
 			l.writeOut()
 		}
 		l.files.writing = false
 		l.changed.Broadcast()
-	}()
+		l.mu.Unlock()
+	}
 }
 
 // writeOut writes the buffer, releasing l.mu during the write. It does not yield to gather more entries,

@@ -95,6 +95,8 @@ func Open(o Options) (_ *Log, err error) {
 	}
 	l.recent.after = l.progress.written
 	l.disk.healthy.Store(true)
+	l.buffered = make(chan struct{}, 1)
+	l.syncing.Go(l.writeLoop)
 	l.syncing.Go(l.run)
 	return l, nil
 }

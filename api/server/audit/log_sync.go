@@ -266,12 +266,13 @@ func (l *Log) Close() error {
 		l.summariseRejections(l.options.Now(), true)
 		err = l.checkpoint(l.options.Now(), true)
 	}
-	for l.files.writing {
+	for l.files.writing || l.files.syncFailed { // afterwards, nothing is left to write
 		l.changed.Wait()
 	}
 	file := l.files.file
 	l.files.file = nil // a sync that fails now does not release it
 	l.mu.Unlock()
+	close(l.buffered)
 	close(l.ended)
 	l.syncing.Wait()
 	if file == nil {
