@@ -47,6 +47,9 @@ type clients struct {
 	worker        string
 	read, patched []people.Person
 	results       results
+	// rate and thinning default to nationalRate and readThinning.
+	rate     int
+	thinning float64
 }
 
 // newClients registers the callers, and loads the patients and the prescriptions that are tracked.
@@ -59,7 +62,7 @@ func newClients(t *testing.T, nodes []*node) *clients {
 
 // signInClients registers the callers, and returns them with a token that may load patients.
 func signInClients(t *testing.T, nodes []*node) (c *clients, loader string) {
-	c = &clients{t: t, nodes: nodes}
+	c = &clients{t: t, nodes: nodes, rate: nationalRate, thinning: readThinning}
 	var err error
 	c.profile, err = profile.New()
 	clustertest.NoError(t, err)

@@ -45,6 +45,7 @@ type node struct {
 	*cluster.Node
 	centre     int
 	web, admin http.Handler
+	accesses   *audit.Log
 	// dial connects to a server of web on the simulated network.
 	dial    func(ctx context.Context, _, _ string) (net.Conn, error)
 	locator vertebrav1.LocatorClient
@@ -114,6 +115,7 @@ func (n *node) serve(t *testing.T, services *api.Node, host *simnet.Host) {
 		CoreWait:   func() time.Duration { return 0 }, // the simulated machine has cores of its own
 	})
 	clustertest.NoError(t, err)
+	n.accesses = accesses
 	n.admin = edge.Operator()
 	n.web, err = edge.Handler()
 	clustertest.NoError(t, err)

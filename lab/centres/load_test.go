@@ -79,7 +79,7 @@ func (c *clients) flows() []flow {
 		"pointer-search": visit.searchPointers, "summary-get": visit.getSummary,
 	}
 	for _, share := range mix.Shares {
-		rate := float64(nationalRate*share.Weight) / float64(total)
+		rate := float64(c.rate*share.Weight) / float64(total)
 		switch name := share.Operation; name {
 		case "prescription-order":
 			flows = append(flows, flow{rate, visit.prescribe})
@@ -96,7 +96,7 @@ func (c *clients) flows() []flow {
 			if run == nil {
 				run = c.searcher(name, kindOtherSearch)
 			}
-			flows = append(flows, flow{rate / readThinning, run})
+			flows = append(flows, flow{rate / c.thinning, run})
 		}
 	}
 	return flows
@@ -255,7 +255,7 @@ func (v visit) prescribe() {
 
 // collect orders a prescription, which its nominated pharmacy then releases.
 func (v visit) collect() {
-	p := prescription(firstNominated + v.index)
+	p := prescription(firstNominated*v.rate/nationalRate + v.index)
 	v.order(v.node(0), p)
 	clustertest.Pause(v.t, stepGap)
 	body := v.post(v.node(1), kindNominated, prescribing.ReleasePath, prescribing.Collect(uuid.NewString(), p.Pharmacy))
