@@ -30,7 +30,8 @@ func TestForwardedWritesGrowWithTheirWriters(t *testing.T) {
 					subject, sent := record.Subject(fmt.Sprint("p", w, "-", n)), time.Now()
 					_, err := f.reader.Update(t.Context(), subject, record.RequestID{}, Put(subject, "name", "town"))
 					mu.Lock()
-					if longest = max(longest, time.Since(sent)); err != nil {
+					longest = max(longest, time.Since(sent))
+					if err != nil {
 						failures[err.Error()]++
 					} else if time.Since(began) <= period {
 						done++
