@@ -23,7 +23,8 @@ const browser = await chromium.launch({
   executablePath: execSync("command -v chromium").toString().trim(),
   args: ["--disable-gpu", "--disable-lcd-text", "--no-first-run", "--disable-background-networking"],
 });
-const ports = ["--http", "--grpc", "--admin"].flatMap((flag) => [flag, "127.0.0.1:0"]);
+// The HTTP ports are fixed, because the status does not resolve port 0.
+const ports = ["--http", "127.0.0.1:18080", "--grpc", "127.0.0.1:0", "--admin", "127.0.0.1:0"];
 const sandbox = spawn(binary, ["dev", "--nodes", "3", "--shards", "6", ...ports], { stdio: ["ignore", "pipe", "inherit"] });
 try {
   const urls = await addresses(sandbox);
