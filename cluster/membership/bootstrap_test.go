@@ -31,7 +31,7 @@ func found(t *testing.T, n *network, expect int, numbers []int, within time.Dura
 		config.Expect = expect
 		g := startGossip(t, config)
 		go func() {
-			_ = g.Join(ctx, []string{fmt.Sprintf("127.0.0.1:%d", numbers[0])}) // the first joins itself
+			_ = g.Join(ctx, []string{nodeAddress(numbers[0])}) // the first joins itself
 			founders, err := g.WaitForExpected(ctx, expect)
 			var ids []string
 			for _, m := range founders {
@@ -53,7 +53,7 @@ func TestBootstrap(t *testing.T) {
 		bubble(t, func(t *testing.T) {
 			numbers := []int{4, 2, 5, 1, 3}[:expect]
 			var lists = map[string]bool{}
-			for _, o := range found(t, newNetwork(), expect, numbers, 5*time.Minute) {
+			for _, o := range found(t, newNetwork(t), expect, numbers, 5*time.Minute) {
 				if o.err != nil {
 					t.Errorf("%s: %v", o.by, o.err)
 				}
@@ -69,7 +69,7 @@ func TestBootstrap(t *testing.T) {
 // Bootstrap succeeds over streams even if every packet is lost.
 func TestBootstrapWithPacketLoss(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		n.deaf = true
 		for _, o := range found(t, n, 5, []int{1, 2, 3, 4, 5}, 20*time.Second) {
 			if o.err != nil {
@@ -81,7 +81,7 @@ func TestBootstrapWithPacketLoss(t *testing.T) {
 
 func TestBootstrapWaitsForAllNodes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		for _, o := range found(t, newNetwork(), 3, []int{1, 2}, testenv.Size(5*time.Minute, time.Hour)) {
+		for _, o := range found(t, newNetwork(t), 3, []int{1, 2}, testenv.Size(5*time.Minute, time.Hour)) {
 			if !errors.Is(o.err, context.DeadlineExceeded) {
 				t.Errorf("%s founded with %q: %v", o.by, o.list, o.err)
 			}
@@ -93,7 +93,7 @@ func TestBootstrapWaitsForAllNodes(t *testing.T) {
 func TestBootstrapWarnsOfDifferentSettings(t *testing.T) {
 	for terms, warned := range map[string]bool{"6 shards": false, "8 shards": true} {
 		bubble(t, func(t *testing.T) {
-			n := newNetwork()
+			n := newNetwork(t)
 			var text bytes.Buffer
 			first, second := testConfig(n, 1), testConfig(n, 2)
 			first.Expect, first.BootstrapSettings, first.Logger = 2, "6 shards", slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -115,7 +115,7 @@ func TestBootstrapWarnsOfDifferentSettings(t *testing.T) {
 func TestExtraNodeDoesNotBootstrap(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		lists := map[string]bool{}
-		for _, o := range found(t, newNetwork(), 3, []int{2, 3, 4, 1}, testenv.Size(5*time.Minute, time.Hour)) {
+		for _, o := range found(t, newNetwork(t), 3, []int{2, 3, 4, 1}, testenv.Size(5*time.Minute, time.Hour)) {
 			if o.err == nil {
 				lists[o.list] = true
 			}
@@ -129,7 +129,7 @@ func TestExtraNodeDoesNotBootstrap(t *testing.T) {
 // Neither a later node with the same flags nor one that crashed after voting bootstraps a second cluster.
 func TestNoBootstrapIfClusterExists(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		var nodes []*Gossip
 		lists := make(chan string, 3)
 		for number := 1; number <= 3; number++ {
@@ -181,7 +181,7 @@ func joinAndFound(t *testing.T, config Config, with *Gossip) ([]Member, error) {
 
 func TestBootstrapRequiresExpect(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		g := startGossip(t, testConfig(newNetwork(), 1))
+		g := startGossip(t, testConfig(newNetwork(t), 1))
 		if _, err := g.WaitForExpected(t.Context(), 1); !errors.Is(err, ErrNotBootstrapping) {
 			t.Errorf("a node of a cluster founds another: %v", err)
 		}
@@ -223,7 +223,7 @@ func wiped(t *testing.T, n *network, nodes []*Gossip, quietly bool, after time.D
 		if err := g.Close(); err != nil {
 			t.Fatal(err)
 		}
-		n.setCut(fmt.Sprintf("127.0.0.1:%d", i+1), false)
+		n.setCut(nodeAddress(i+1), false)
 	}
 	pass(after)
 	errs := make([]error, len(nodes))
@@ -233,7 +233,7 @@ func wiped(t *testing.T, n *network, nodes []*Gossip, quietly bool, after time.D
 		config.Node.Incarnation, config.Expect = "emptied", len(nodes)
 		g := startGossip(t, config)
 		founding.Go(func() {
-			if errs[i] = g.Join(t.Context(), []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"}[:len(nodes)]); errs[i] == nil {
+			if errs[i] = g.Join(t.Context(), []string{nodeAddress(1), nodeAddress(2), nodeAddress(3)}[:len(nodes)]); errs[i] == nil {
 				_, errs[i] = g.WaitForExpected(t.Context(), len(nodes))
 			}
 		})
@@ -248,11 +248,11 @@ func TestWipedNodesAreFound(t *testing.T) {
 		for _, quietly := range []bool{true, false} {
 			t.Run(fmt.Sprint(founders, " cut off ", quietly), func(t *testing.T) {
 				bubble(t, func(t *testing.T) {
-					n := newNetwork()
+					n := newNetwork(t)
 					var nodes []*Gossip
 					for number := 1; number <= founders+2; number++ {
 						g := startGossip(t, testConfig(n, number))
-						if err := g.Join(t.Context(), []string{"127.0.0.1:1"}); err != nil {
+						if err := g.Join(t.Context(), []string{nodeAddress(1)}); err != nil {
 							t.Fatal(err)
 						}
 						g.SetCluster(7)
@@ -279,7 +279,7 @@ func TestBootstrapDelay(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				n := newNetwork()
+				n := newNetwork(t)
 				first, second := testConfig(n, 1), testConfig(n, 2)
 				first.Expect, second.Expect = 2, 2
 				g, began := startGossip(t, first), time.Now()

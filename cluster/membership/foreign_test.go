@@ -18,7 +18,7 @@ func ids(members []Member) (ids []string) {
 // Two clusters that mixed before they knew their IDs separate once they do. A node without a cluster ID is accepted.
 func TestMixedClustersSeparate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		nodes, watchers := three(t, n)
 		nodes[0].SetCluster(1)
 		nodes[1].SetCluster(1)
@@ -45,7 +45,7 @@ func TestMixedClustersSeparate(t *testing.T) {
 // A node of another cluster fails to join, with a clear error. Sharing an ID with a member stops neither node.
 func TestAnotherClusterIsRefused(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		nodes, watchers := three(t, n)
 		for _, g := range nodes {
 			g.SetCluster(1)

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"vertebra/lab/simnet"
 )
 
 // three starts three nodes that know each other.
@@ -37,11 +39,15 @@ func three(t *testing.T, n *network) (nodes []*Gossip, watchers []*watcher) {
 
 func TestNodesFindEachOther(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
-		n.delay = 20 * time.Millisecond
+		n := newNetwork(t)
+		for from := 1; from <= 3; from++ {
+			for to := 1; to <= 3; to++ {
+				n.Host(nodeAddress(from)).To(n.Host(nodeAddress(to))).Degrade(simnet.Conditions{Delay: 20 * time.Millisecond})
+			}
+		}
 		nodes, watchers := three(t, n)
 		got := member(nodes[2], "n2")
-		if got.DataCentre != "dc2" || got.Peer != "p:1" || got.Incarnation != "inc2" || got.Address != "127.0.0.1:2" {
+		if got.DataCentre != "dc2" || got.Peer != "p:1" || got.Incarnation != "inc2" || got.Address != nodeAddress(2) {
 			t.Errorf("n3 sees %+v", got)
 		}
 		if len(watchers[2].of(Joined, "n2")) != 1 {
@@ -56,7 +62,7 @@ func TestNodesFindEachOther(t *testing.T) {
 
 func TestLoadIsSpread(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		nodes, _ := three(t, newNetwork())
+		nodes, _ := three(t, newNetwork(t))
 		for number := range uint64(20) {
 			nodes[0].SetLoad(Load{WritesPerSecond: number, ReadOnly: number == 19})
 		}
@@ -69,13 +75,13 @@ func TestLoadIsSpread(t *testing.T) {
 
 func TestDeadAndLeavingNodesAreDistinguished(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		nodes, watchers := three(t, n)
 		if err := nodes[1].Close(); err != nil {
 			t.Fatal(err)
 		}
 		await(t, 10*time.Second, "the goodbye is heard", func() bool { return liveness(nodes[0], "n2") == Gone })
-		n.setCut("127.0.0.1:3", true)
+		n.setCut(nodeAddress(3), true)
 		await(t, 3*time.Minute, "the death is noticed", func() bool { return liveness(nodes[0], "n3") == Failed })
 		if len(watchers[0].of(Left, "n2")) != 1 || len(watchers[0].of(Lost, "n3")) != 1 || len(watchers[0].of(Lost, "n2")) != 0 {
 			t.Errorf("n1 was told %v", watchers[0].events)
@@ -86,7 +92,7 @@ func TestDeadAndLeavingNodesAreDistinguished(t *testing.T) {
 // Close returns promptly even if all nodes stop together and none receives the announcement.
 func TestCloseIsPrompt(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		nodes, _ := three(t, newNetwork())
+		nodes, _ := three(t, newNetwork(t))
 		began := time.Now()
 		var closing sync.WaitGroup
 		for _, g := range nodes {
@@ -105,14 +111,14 @@ func TestCloseIsPrompt(t *testing.T) {
 
 func TestPartitionHeals(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		nodes, watchers := three(t, n)
-		n.setCut("127.0.0.1:3", true)
+		n.setCut(nodeAddress(3), true)
 		await(t, 5*time.Minute, "both sides notice", func() bool {
 			return liveness(nodes[0], "n3") == Failed && liveness(nodes[2], "n1") == Failed && liveness(nodes[2], "n2") == Failed
 		})
 		pass(time.Hour) // long after memberlist stops retrying
-		n.setCut("127.0.0.1:3", false)
+		n.setCut(nodeAddress(3), false)
 		await(t, time.Minute, "all are back", func() bool {
 			return liveness(nodes[0], "n3") == Alive && liveness(nodes[2], "n1") == Alive && liveness(nodes[2], "n2") == Alive
 		})
@@ -126,7 +132,7 @@ func TestACopiedFolderIsAConflict(t *testing.T) {
 	for name, incarnation := range map[string]string{"copied": "inc2", "emptied": "other"} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
-				n := newNetwork()
+				n := newNetwork(t)
 				nodes, watchers := three(t, n)
 				pass(time.Second)
 				w := &watcher{}
@@ -145,7 +151,7 @@ func TestACopiedFolderIsAConflict(t *testing.T) {
 					t.Errorf("the second n2 was told %+v", own)
 				}
 				pass(10 * time.Minute)
-				if got := member(nodes[0], "n2"); got.Address != "127.0.0.1:2" || len(watchers[0].of(Conflict, "n2")) != 1 {
+				if got := member(nodes[0], "n2"); got.Address != nodeAddress(2) || len(watchers[0].of(Conflict, "n2")) != 1 {
 					t.Errorf("n2 is %+v, conflicts %v", got, watchers[0].of(Conflict, "n2"))
 				}
 				if err := g.Close(); err != nil {
@@ -164,9 +170,9 @@ func TestACopiedFolderIsAConflict(t *testing.T) {
 // not respond.
 func TestANodeComesBackAtAnotherAddress(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		nodes, watchers := three(t, n)
-		n.setCut("127.0.0.1:2", true) // a crash, with no announcement
+		n.setCut(nodeAddress(2), true) // a crash, with no announcement
 		w := &watcher{}
 		again := testConfig(n, 8)
 		again.Node.ID, again.Node.Incarnation, again.OnEvent = "n2", "inc2", w.see
@@ -182,7 +188,7 @@ func TestANodeComesBackAtAnotherAddress(t *testing.T) {
 			}
 		}()
 		await(t, 10*time.Minute, "it is known at its new address", func() bool {
-			return member(nodes[2], "n2").Address == "127.0.0.1:8" && liveness(nodes[2], "n2") == Alive
+			return member(nodes[2], "n2").Address == nodeAddress(8) && liveness(nodes[2], "n2") == Alive
 		})
 	})
 }
@@ -193,7 +199,7 @@ func TestRestartedNodeStaysAlive(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for range 20 { // memberlist chooses its peers and delays at random
 				bubble(t, func(t *testing.T) {
-					n := newNetwork()
+					n := newNetwork(t)
 					nodes, watchers := three(t, n)
 					if err := nodes[2].Close(); err != nil {
 						t.Fatal(err)
@@ -218,13 +224,13 @@ func TestRestartedNodeStaysAlive(t *testing.T) {
 
 func TestJoinTriesAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		first := startGossip(t, testConfig(n, 1))
-		n.setCut("127.0.0.1:1", true)
+		n.setCut(nodeAddress(1), true)
 		second := startGossip(t, testConfig(n, 2))
-		time.AfterFunc(30*time.Second, func() { n.setCut("127.0.0.1:1", false) })
+		time.AfterFunc(30*time.Second, func() { n.setCut(nodeAddress(1), false) })
 		began := time.Now()
-		if err := second.Join(t.Context(), []string{"127.0.0.1:7", first.Address()}); err != nil {
+		if err := second.Join(t.Context(), []string{nodeAddress(7), first.Address()}); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took < 30*time.Second || took > 45*time.Second {
@@ -232,7 +238,7 @@ func TestJoinTriesAgain(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := second.Join(ctx, []string{"127.0.0.1:7"}); err == nil {
+		if err := second.Join(ctx, []string{nodeAddress(7)}); err == nil {
 			t.Error("joined nobody without an error")
 		}
 	})
@@ -241,9 +247,9 @@ func TestJoinTriesAgain(t *testing.T) {
 // Two partitioned nodes whose join lists include themselves keep trying until they find each other.
 func TestJoinRetriesAfterReachingOnlySelf(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		first := startGossip(t, testConfig(n, 1))
-		if err := first.Join(t.Context(), []string{"127.0.0.1:1", "127.0.0.1:2"}); err != nil {
+		if err := first.Join(t.Context(), []string{nodeAddress(1), nodeAddress(2)}); err != nil {
 			t.Fatal(err)
 		}
 		second := startGossip(t, testConfig(n, 2))
@@ -253,7 +259,7 @@ func TestJoinRetriesAfterReachingOnlySelf(t *testing.T) {
 
 func TestKeysAuthenticateAndRotate(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		n := newNetwork()
+		n := newNetwork(t)
 		nodes, _ := three(t, n)
 		next := []byte("fedcba9876543210fedcba9876543210")
 		strange := testConfig(n, 9)
@@ -288,7 +294,7 @@ func TestKeysAreDroppedTogether(t *testing.T) {
 	key := func(number int) []byte { return bytes.Repeat([]byte{byte(number)}, 16) }
 	for old := 1; old < maxKeys; old++ {
 		bubble(t, func(t *testing.T) {
-			config := testConfig(newNetwork(), 1)
+			config := testConfig(newNetwork(t), 1)
 			config.Keys = nil
 			for number := range old {
 				config.Keys = append(config.Keys, key(number))

@@ -2,112 +2,45 @@ package membership
 
 import (
 	"fmt"
-	"net"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"vertebra/lab/simnet"
 )
 
-// network is an in-memory network with partitions and delay, for use under synctest.
+// network is a simulated network on which node N gossips at nodeAddress(N).
 type network struct {
-	mu    sync.Mutex
-	ports map[string]*port
-	cut   map[string]bool // isolated addresses
-	delay time.Duration
-	deaf  bool // all packets are lost, and only streams arrive
+	*simnet.Network
+	deaf bool // all packets are lost, and only streams arrive
 }
 
-func newNetwork() *network {
-	return &network{ports: map[string]*port{}, cut: map[string]bool{}}
+func newNetwork(t *testing.T) *network {
+	bus := simnet.NewBus(nil)
+	go bus.Run()
+	t.Cleanup(bus.Close)
+	return &network{Network: simnet.NewNetwork(bus, 1)}
 }
 
-// port implements memberlist.Transport.
-type port struct {
-	net     *network
-	number  int
-	packets chan *memberlist.Packet
-	streams chan net.Conn
-	closed  chan struct{}
-}
+func nodeAddress(number int) string { return fmt.Sprintf("10.0.0.%d:1", number) }
 
-func (n *network) listen(number int) *port {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p := &port{net: n, number: number, packets: make(chan *memberlist.Packet, 256), streams: make(chan net.Conn, 16), closed: make(chan struct{})}
-	n.ports[p.address()] = p
-	return p
-}
-
-func (n *network) setCut(address string, cut bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.cut[address] = cut
-}
-
-func (n *network) reach(from, to string) (*port, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	p := n.ports[to]
-	if p == nil || n.cut[from] || n.cut[to] {
-		return nil, fmt.Errorf("%s does not reach %s", from, to)
+func (n *network) listen(number int) memberlist.Transport {
+	port := n.Host(nodeAddress(number)).Listen(1)
+	if n.deaf {
+		return streamsOnly{port}
 	}
-	return p, nil
+	return port
 }
 
-func (p *port) address() string { return fmt.Sprintf("127.0.0.1:%d", p.number) }
+func (n *network) setCut(address string, cut bool) { n.Host(address).SetOff(cut) }
 
-func (p *port) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
-	return net.IPv4(127, 0, 0, 1), p.number, nil
-}
+// streamsOnly is a transport that loses every packet.
+type streamsOnly struct{ memberlist.Transport }
 
-func (p *port) WriteTo(b []byte, address string) (time.Time, error) {
-	sent := time.Now()
-	to, err := p.net.reach(p.address(), address)
-	if err != nil || p.net.deaf {
-		return sent, nil // silently dropped
-	}
-	packet := &memberlist.Packet{Buf: append([]byte(nil), b...), From: &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: p.number}}
-	// Avoid a zero delay: under synctest such timers run on the calling goroutine, and two at once crash the race
-	// detector.
-	time.AfterFunc(max(p.net.delay, time.Nanosecond), func() {
-		packet.Timestamp = time.Now()
-		select {
-		case to.packets <- packet:
-		default:
-		}
-	})
-	return sent, nil
-}
-
-func (p *port) PacketCh() <-chan *memberlist.Packet { return p.packets }
-func (p *port) StreamCh() <-chan net.Conn           { return p.streams }
-
-func (p *port) DialTimeout(address string, _ time.Duration) (net.Conn, error) {
-	to, err := p.net.reach(p.address(), address)
-	if err != nil {
-		return nil, err
-	}
-	near, far := net.Pipe()
-	select {
-	case to.streams <- far:
-		return near, nil
-	case <-to.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (p *port) Shutdown() error {
-	p.net.mu.Lock()
-	defer p.net.mu.Unlock()
-	if p.net.ports[p.address()] == p {
-		delete(p.net.ports, p.address())
-	}
-	close(p.closed)
-	return nil
-}
+func (streamsOnly) WriteTo([]byte, string) (time.Time, error) { return time.Now(), nil }
 
 // watcher records a node's events.
 type watcher struct {
@@ -162,7 +95,6 @@ func startGossip(t *testing.T, config Config) *Gossip {
 func await(t *testing.T, limit time.Duration, what string, holds func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
-		synctest.Wait()
 		if holds() {
 			return
 		}

@@ -9,7 +9,7 @@ import (
 func TestContactKeepsARestartedNodeAlive(t *testing.T) {
 	for range 20 { // memberlist chooses its peers and delays at random
 		bubble(t, func(t *testing.T) {
-			n := newNetwork()
+			n := newNetwork(t)
 			nodes, watchers := three(t, n)
 			if err := nodes[2].Close(); err != nil {
 				t.Fatal(err)
@@ -32,16 +32,16 @@ func TestContactKeepsARestartedNodeAlive(t *testing.T) {
 func TestCrashedNodeIsFoundAtItsNewAddress(t *testing.T) {
 	for range 5 {
 		bubble(t, func(t *testing.T) {
-			n := newNetwork()
+			n := newNetwork(t)
 			nodes, _ := three(t, n)
 			pass(time.Second)
-			n.setCut("127.0.0.1:3", true)
+			n.setCut(nodeAddress(3), true)
 			again := testConfig(n, 8)
 			again.Node.ID, again.Node.Incarnation = "n3", "inc3"
 			if err := startGossip(t, again).Join(t.Context(), []string{nodes[0].Address()}); err != nil {
 				t.Fatal(err)
 			}
-			moved := func() bool { m := member(nodes[0], "n3"); return m.Liveness == Alive && m.Address == "127.0.0.1:8" }
+			moved := func() bool { m := member(nodes[0], "n3"); return m.Liveness == Alive && m.Address == nodeAddress(8) }
 			await(t, 5*time.Minute, "the old address fails", func() bool { return moved() || liveness(nodes[0], "n3") != Alive })
 			await(t, 5*time.Second, "n1 finds the new address", moved)
 		})
