@@ -14,6 +14,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -111,6 +112,7 @@ func TestDrainingADataCentreFailsNoRequest(t *testing.T) {
 }
 
 func TestReadOnlyDataCentreFailsNoRequest(t *testing.T) {
+	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		centres := inCentres("a", "a", "b", "r") // if r could vote, it would take a vote from a
 		nodes := StartCluster(t, 3, centres)

@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/lab/labdisk"
+	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -146,6 +147,9 @@ func TestACopyNeedsOneSnapshot(t *testing.T) {
 		},
 	} {
 		RunSimulated(t, name, func(t *testing.T) {
+			if name != "the leader changes" {
+				testenv.SkipIfShort(t)
+			}
 			c := startHeldCopy(t)
 			before := c.snapshotIndexes()
 			c.write(t)

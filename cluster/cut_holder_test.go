@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/lease"
 	"vertebra/lab/simnet"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -167,7 +168,7 @@ func (c *cutHolder) read(node int, subject record.Subject) {
 func TestACutHolderServesNothingStale(t *testing.T) {
 	t.Parallel()
 	run := func(name string, nodes int, change func(*cluster.Config), test func(*cutHolder)) {
-		if testing.Short() && name != "removal" && name != "split" {
+		if !testenv.Long() && name != "removal" && name != "split" {
 			return
 		}
 		RunSimulated(t, name, func(t *testing.T) { test(startCutHolder(t, nodes, change)) })

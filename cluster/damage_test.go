@@ -108,6 +108,9 @@ func TestCorruptionIsDetectedAndRepaired(t *testing.T) {
 	for encrypted, changed := range map[bool][]int{false: order[:half], true: order[half:]} {
 		r := rand.New(rand.NewPCG(changedSeed(t), uint64(changed[0])))
 		RunSimulated(t, fmt.Sprint("encrypted ", encrypted), func(t *testing.T) {
+			if !encrypted {
+				testenv.SkipIfShort(t)
+			}
 			with := func(c *cluster.Config) {
 				CompactOften(c)
 				c.Grace = time.Millisecond

@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
 	"vertebra/lab/labdisk"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -115,6 +116,7 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 // The last writes of an older release precede the marker that starts a reindex or backfill. A deposed leader with a
 // hung disk cannot see them, so it must not report the scan as complete.
 func TestDeposedLeaderDoesNotCompleteScan(t *testing.T) {
+	testenv.SkipByDefault(t)
 	t.Parallel()
 	disks := &faultyDisks{disks: map[string]*labdisk.Disk{}}
 	nodes := StartCluster(t, 3, disks.config, townToo, func(c *cluster.Config) { c.Shards, c.MaxVersion = 1, versions.Oldest })

@@ -17,6 +17,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/lab/simnet"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -191,6 +192,9 @@ func TestWritesResumeWithinASecond(t *testing.T) {
 		{5, 5, 0, false}, {5, 5, 2, false}, {5, 5, 0, true},
 	} {
 		RunSimulated(t, fmt.Sprintf("%+v", test), func(t *testing.T) {
+			if test.nodes > 3 || test.centre > 0 {
+				testenv.RequireLong(t)
+			}
 			f := startFailingCentre(t, test.nodes, test.centre, func(c *cluster.Config) { c.Voters = test.voters })
 			ThinkTime(t, shard.RefreshInterval)
 			survivors := f.fail(test.killed)

@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/versions"
 	"vertebra/lab/simnet"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -111,6 +112,9 @@ func TestEveryNodeServesAcrossACutLink(t *testing.T) {
 		"from the leader of the control group":       {0, 1, false},
 	} {
 		RunSimulated(t, name, func(t *testing.T) {
+			if c.bothWays {
+				testenv.SkipIfShort(t)
+			}
 			nodes := StartCluster(t, 3, onOwnHost(t, 3))
 			Settle(t, nodes[0])
 			nodes = controlLeaderFirst(t, nodes)
@@ -177,6 +181,7 @@ func TestStatusNamesANodeOnASlowNetwork(t *testing.T) {
 }
 
 func TestRestartedNodeIsNotReadyWhileBehind(t *testing.T) {
+	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, onOwnHost(t, 1))
 		Settle(t, nodes[0])

@@ -10,6 +10,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -93,6 +94,9 @@ func TestLeadersGatherInTheCheapestDataCentre(t *testing.T) {
 	t.Parallel()
 	for count, want := range map[int]map[string]int{3: {"n1": 3}, 6: {"n1": 1, "n4": 2}} {
 		RunSimulated(t, fmt.Sprint(count, " nodes"), func(t *testing.T) {
+			if count > 3 {
+				testenv.SkipIfShort(t)
+			}
 			_, nodes := startDistant(t, count)
 			expectLeads(t, nodes[1], want)
 			before := tenures(nodes)
@@ -105,6 +109,7 @@ func TestLeadersGatherInTheCheapestDataCentre(t *testing.T) {
 }
 
 func TestGatheredLeadersFollowOutagesAndOperators(t *testing.T) {
+	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		centres, nodes := startDistant(t, 3)
 		before := tenures(nodes)
@@ -135,6 +140,7 @@ func TestGatheredLeadersFollowOutagesAndOperators(t *testing.T) {
 
 // One node suffices to keep leaders spread, and it need not be the planner.
 func TestLeadersStaySpread(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for name, change := range map[string]func(*cluster.Config){
 		"by a setting":   func(c *cluster.Config) { c.SpreadLeaders = true },

@@ -67,6 +67,7 @@ func TestTransferToAStoppedNodeChangesNothing(t *testing.T) {
 }
 
 func TestLeadersLeaveADistantCentreSoon(t *testing.T) {
+	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		c := startSickCluster(t, 3)
 		Pause(t, 20*time.Second) // the links are measured, and the planner may move the leaders again
@@ -92,6 +93,7 @@ func TestLeadersLeaveADistantCentreSoon(t *testing.T) {
 
 // Both survivors have led before, when a majority with dc1 was 20 or 40 ms away. It is now 70 ms away.
 func TestWritesArePipelinedAfterTheNearestVoterIsLost(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, leader := range []string{"n1", "n2"} {
 		RunSimulated(t, leader+" leads", func(t *testing.T) {

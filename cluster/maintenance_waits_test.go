@@ -13,6 +13,7 @@ import (
 	"vertebra/cluster/backup"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -84,9 +85,7 @@ func (f *farReader) expectFewWaits(name string, subject record.Subject, operatio
 
 // Without writes, only the instant at which slots or members change may make a request wait.
 func TestReadsStayLocalDuringMaintenance(t *testing.T) {
-	if testing.Short() {
-		t.Skip("sends thousands of requests")
-	}
+	testenv.RequireLong(t)
 	Simulate(t, func(t *testing.T) {
 		f := startFarReader(t, 6)
 		n, ann := f.nodes[0], f.inShard("ann", 1)

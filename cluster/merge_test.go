@@ -22,6 +22,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
 	"vertebra/cluster/shard"
+	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -202,6 +203,9 @@ func TestMergeOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
 		RunSimulated(t, fmt.Sprint("leases ", leases), func(t *testing.T) {
+			if !leases {
+				testenv.SkipIfShort(t)
+			}
 			changes := []func(*cluster.Config){NewMail().Configure, func(c *cluster.Config) { c.Shards, c.ReadLeases = 3, leases }}
 			nodes := StartCluster(t, 3, changes...)
 			nodes = append(nodes, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", changes...)))

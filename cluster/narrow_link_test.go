@@ -9,6 +9,7 @@ import (
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/placement"
 	"vertebra/lab/simnet"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -22,6 +23,7 @@ func termsOf(n *cluster.Node) (sum uint64) {
 
 // The link between two followers carries almost nothing until their leader stops, so no lag reveals that it is narrow.
 func TestStatusFindsAnUnusedNarrowLink(t *testing.T) {
+	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, onOwnHost(t, 1))
 		Settle(t, nodes[0])

@@ -7,10 +7,12 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/recovery"
+	"vertebra/lab/testenv"
 )
 
 // Every disk is replaced in turn, as soon as the previous node is ready.
 func TestReplacingDisksInTurnKeepsTheMajority(t *testing.T) {
+	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		const people = 20
 		nodes := StartCluster(t, 3, CompactOften)
@@ -35,6 +37,7 @@ func TestReplacingDisksInTurnKeepsTheMajority(t *testing.T) {
 
 // Nodes join idle shards, so the later ones get raft snapshots that end in membership changes.
 func TestCheckAcceptsALogThatStartsAfterMembershipChanges(t *testing.T) {
+	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		last, _ := LoseTwo(t, 10)
 		if err := recovery.Recover(t.Context(), last.Config().Dir, nil); err != nil { // new replicas now need a snapshot

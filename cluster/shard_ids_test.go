@@ -12,6 +12,7 @@ import (
 	"vertebra/cluster/jobs"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -40,6 +41,7 @@ func useShardIDs(t *testing.T, n *cluster.Node, last placement.ShardID) {
 // Shards with the highest IDs serve requests through leaders, followers and a node without replicas. They can be
 // merged, copied to another node, backed up and restored, and their IDs are not reused.
 func TestHighestShardIDs(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
 		RunSimulated(t, fmt.Sprint("leases ", leases), func(t *testing.T) {

@@ -301,6 +301,9 @@ func TestSplitOfThreeNodes(t *testing.T) {
 	t.Parallel()
 	for _, leases := range []bool{false, true} {
 		RunSimulated(t, fmt.Sprint("leases ", leases), func(t *testing.T) {
+			if !leases {
+				testenv.SkipIfShort(t)
+			}
 			changes := []func(*cluster.Config){OneShard, NewMail().Configure, func(c *cluster.Config) { c.ReadLeases = leases }}
 			nodes := StartCluster(t, 3, changes...)
 			nodes = append(nodes, StartJoining(t, nodes[0], NetworkConfig(t, t.TempDir(), "n4", changes...)))

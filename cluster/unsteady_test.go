@@ -219,7 +219,7 @@ func sicknesses() map[string]sickness {
 func TestSickCentreDoesNotSlowTheOthers(t *testing.T) {
 	t.Parallel()
 	for name, s := range sicknesses() {
-		if testing.Short() && name != "leader flaps" {
+		if !testenv.Long() && name != "leader flaps" {
 			continue
 		}
 		for count := 3; count <= testenv.Size(3, 6); count += 3 {

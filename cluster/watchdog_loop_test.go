@@ -11,6 +11,7 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/lab/testenv"
 )
 
 // stuckLog is a log handler that can block, which stalls raft's main loop.
@@ -54,6 +55,7 @@ func (l *stuckLog) set() (end func()) {
 // A leader's raft loop stalls for a reason other than the disk. Its heartbeats continue and prevent an election, so it
 // must transfer leadership itself and report that it needs a restart.
 func TestStalledRaftLoop(t *testing.T) {
+	testenv.SkipByDefault(t)
 	t.Parallel() // in real time, because raft holds the mutex of its logger while the log is stuck
 	logs := map[string]*stuckLog{}
 	nodes := StartCluster(t, 3, func(c *cluster.Config) {

@@ -19,6 +19,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/lab/labdisk"
+	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -151,6 +152,7 @@ func writes(nodes []*cluster.Node, subject record.Subject) (end func() (gap time
 
 // A leader with a slow disk transfers leadership under load, and regains it only after its quarantine.
 func TestASlowLeaderHandsOver(t *testing.T) {
+	testenv.SkipByDefault(t)
 	t.Parallel()
 	for name, faults := range map[string]labdisk.Faults{
 		"slow":    {FsyncDelay: labdisk.Duration(300 * time.Millisecond)},
@@ -215,6 +217,7 @@ func runWithFaults(t *testing.T, name string, faults labdisk.Faults, test func(*
 		return
 	}
 	t.Run(name, func(t *testing.T) {
+		testenv.SkipByDefault(t)
 		t.Parallel()
 		test(t)
 	})

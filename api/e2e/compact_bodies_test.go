@@ -22,6 +22,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -154,11 +155,7 @@ type pastSummary struct {
 }
 
 func TestEveryVersionOfASummaryReadsBack(t *testing.T) {
-	seeds := uint64(3)
-	if testing.Short() {
-		seeds = 1
-	}
-	for seed := range seeds {
+	for seed := range testenv.Size[uint64](1, 3) {
 		clustertest.RunSimulated(t, fmt.Sprint(seed), func(t *testing.T) { testSummaryVersions(t, seed) })
 	}
 }

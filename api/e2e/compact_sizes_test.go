@@ -6,6 +6,7 @@ import (
 
 	lived "vertebra/bench/history"
 	"vertebra/cluster/clustertest"
+	"vertebra/lab/testenv"
 )
 
 // diskBytes returns the size of the state once garbage and the outcomes of requests have been collected.
@@ -75,9 +76,7 @@ func measureBodies(t *testing.T, patients int) (sizes bodySizes) {
 }
 
 func TestBodiesTakeLittleDiskSpace(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a smaller sample would measure the overhead of tables")
-	}
+	testenv.RequireLong(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		const patients = 160
 		sizes := measureBodies(t, patients)

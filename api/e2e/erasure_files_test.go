@@ -17,11 +17,13 @@ import (
 	"vertebra/index"
 	"vertebra/index/indextest"
 	"vertebra/lab/labdisk/tabletest"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
 // Eight days after an erasure on a quiet cluster, the name is in no table, log entry or index segment of any node.
 func TestAnErasedNameLeavesEveryFile(t *testing.T) {
+	testenv.RequireLong(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		w := newErasureRig(t, 3)
 		other := w.newPatient()

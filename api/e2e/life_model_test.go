@@ -21,7 +21,7 @@ import (
 // Every record has a unique mark, and every identity has unique names, so each word of a response has a known owner.
 func TestLifeEventsAgainstAModel(t *testing.T) {
 	t.Parallel()
-	seeds, rounds := uint64(1), 2
+	seeds, rounds := uint64(1), 1
 	if testenv.Long() {
 		seeds, rounds = 12, 4
 	}

@@ -15,6 +15,7 @@ import (
 	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
 	"vertebra/index"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -66,9 +67,7 @@ func (s *listServer) read(l longList) (pages []string) {
 // The tallies of the lists that grow with a practice agree with full searches through all kinds of change.
 // Repeating the first page of an unchanged list examines few documents.
 func TestLongListsAreTallied(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the lists take long to fill")
-	}
+	testenv.RequireLong(t)
 	clustertest.Simulate(t, func(t *testing.T) {
 		const size = 720 // enough for a cached part in each shard, and for two stretches of Tasks
 		c := newHistoryCluster(t, 4)

@@ -30,6 +30,9 @@ func TestWritesOfAMergedPatientHaveOneOrder(t *testing.T) {
 			for i, a := range set.writes {
 				running.Go(func() { w.checkAlone(set, a) })
 				for k, b := range slices.Concat(set.writes[i+1:], set.events) {
+					if (i+k)%testenv.Size(4, 1) != 0 { // the default run takes a sample
+						continue
+					}
 					running.Go(func() { w.checkPair(set, a, b, rand.New(rand.NewPCG(uint64(i), uint64(k)))) })
 				}
 			}

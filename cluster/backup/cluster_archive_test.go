@@ -434,6 +434,7 @@ func TestArchiveOfAnIdleCluster(t *testing.T) {
 
 // Each request takes 50 ms, and every chain and the journal list a day of objects at the previous release's rate.
 func TestArchiveWithADayOfLog(t *testing.T) {
+	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		const perDay = 28_800
 		a, shards := newTestArchive(t), testenv.Size(4, 32)

@@ -22,6 +22,7 @@ import (
 	"vertebra/cluster/faultpoint"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
+	"vertebra/lab/testenv"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -342,8 +343,8 @@ func TestDifferentRestoresFormNoCluster(t *testing.T) {
 		"empty": {func(*testing.T, *recovery.RestoreOptions, func()) bool { return false }, "r3 was not restored with --nodes"},
 	} {
 		RunSimulated(t, name, func(t *testing.T) {
-			if testing.Short() && name != "growing archive" {
-				t.Skip("one case is enough for the race detector")
+			if name != "growing archive" {
+				testenv.RequireLong(t)
 			}
 			old, location, early := twoBackups(t)
 			a := OpenArchive(t, location, nil)

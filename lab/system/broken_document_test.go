@@ -24,6 +24,9 @@ func TestBrokenDocumentIsNotComplete(t *testing.T) {
 	const interaction = "urn:nhs:names:services:gpconnect:documents:fhir:rest:read:binary-1"
 	for _, security := range []string{"plain", "TLS", "mutual TLS"} {
 		t.Run(security, func(t *testing.T) {
+			if security != "plain" {
+				testenv.RequireLong(t)
+			}
 			breaks := make(chan bool, 1)
 			provider := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				_, _ = io.WriteString(w, "Allergies: ")

@@ -4,10 +4,10 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
+	"vertebra/lab/testenv"
 )
 
 // 010 is ten on the command line, as it is in the file.
@@ -48,7 +48,7 @@ func TestUsageErrors(t *testing.T) {
 		{"check"}, {"recover"},
 	} {
 		p := newTestProgram()
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // a wrongly accepted command would run for ever
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.HangTimeout) // a wrongly accepted command would run for ever
 		status := p.Run(ctx, args)
 		cancel()
 		if status != cli.ExitUsage {

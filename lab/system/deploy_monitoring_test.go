@@ -13,6 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	"github.com/tidwall/gjson"
 	"go.yaml.in/yaml/v3"
+
+	"vertebra/lab/testenv"
 )
 
 // monitoringQueries returns the expressions in the alert rules and the dashboard.
@@ -76,6 +78,7 @@ func TestDeployQueriesFitTheMetrics(t *testing.T) {
 
 // TestDeployRulesWithPromtool runs the alert rule tests and checks that the dashboard's queries parse.
 func TestDeployRulesWithPromtool(t *testing.T) {
+	testenv.RequireLong(t)
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("promtool is not installed; it comes with Prometheus")
 	}

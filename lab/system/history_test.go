@@ -41,6 +41,7 @@ func historyLines(t *testing.T) string {
 }
 
 func TestSandboxLoadsHistoryOnce(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	node, lines := startProcess(t, builtBinary(t), "dev", "--patients", "0"), historyLines(t)
 	number := string(people.New(1).Number(0)) // has few enough accesses for one response

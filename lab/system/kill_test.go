@@ -205,7 +205,7 @@ func newKillClient(t *testing.T, p *process) *killClient {
 	transport := &http.Transport{MaxIdleConnsPerHost: 16}
 	t.Cleanup(transport.CloseIdleConnections)
 	c := &killClient{base: p.base() + servecmd.DemographicsPath, locator: vertebrav1.NewLocatorClient(conn), ctx: t.Context(),
-		http: &http.Client{Transport: transport, Timeout: 30 * time.Second}}
+		http: &http.Client{Transport: transport, Timeout: testenv.HangTimeout}}
 	for name, value := range gatewayHeaders() {
 		c.ctx = metadata.AppendToOutgoingContext(c.ctx, strings.ToLower(name), value)
 	}

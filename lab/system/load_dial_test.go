@@ -19,6 +19,7 @@ import (
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
+	"vertebra/lab/testenv"
 )
 
 // A permanent connection error ends a load immediately, with advice, instead of being retried for minutes.
@@ -69,7 +70,7 @@ func TestLoadStopsOnPermanentError(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newTestProgram()
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), testenv.HangTimeout)
 			defer cancel()
 			if status := p.Run(ctx, append([]string{"load", people}, test.args...)); status != cli.ExitFailed || !strings.Contains(p.err.String(), test.wantText) {
 				t.Errorf("status %d: %s", status, p.err.String())

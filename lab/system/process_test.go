@@ -116,7 +116,7 @@ func (p *process) checkRunning() {
 }
 
 // plainClient keeps no connection, so that none outlives a killed process.
-var plainClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 30 * time.Second}
+var plainClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testenv.HangTimeout}
 
 // freeAddresses reserves consecutive loopback ports for the duration of the test.
 func freeAddresses(t *testing.T, count int) []string {

@@ -59,6 +59,9 @@ func TestReleasedData(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
+			if file != files[len(files)-1] {
+				testenv.RequireLong(t)
+			}
 			dir, rec := unpackRecording(t, file)
 			data, backup := filepath.Join(dir, "data"), filepath.Join(dir, "backup")
 			runInProcess(t, "check", "--data", data)

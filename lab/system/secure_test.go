@@ -103,6 +103,7 @@ func threeNodes(t *testing.T) (nodes []*secureNode) {
 // Nodes form a cluster over TLS and require client certificates. Every port rejects a wrong certificate with a clear
 // error.
 func TestServeOverTLS(t *testing.T) {
+	testenv.RequireLong(t)
 	t.Parallel()
 	binary := builtBinary(t)
 	dir := filepath.Join(t.TempDir(), "certs")

@@ -24,6 +24,7 @@ import (
 	"vertebra/api"
 	"vertebra/api/framework/access"
 	"vertebra/cmd/vertebra/adminapi"
+	"vertebra/lab/testenv"
 )
 
 // strictProxy lets a client written for sandbox tokens use a strict node. It responds to a sandbox token request with a
@@ -114,7 +115,7 @@ func (p *strictProxy) operate(path string, body any) error {
 }
 
 func (p *strictProxy) post(url, contentType string, body []byte, into any) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.HangTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 	if err != nil {

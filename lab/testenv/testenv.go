@@ -27,6 +27,24 @@ func RequireLong(t testing.TB) {
 	}
 }
 
+// SkipByDefault skips a slow test unless VERTEBRA_LONG_TESTS is set. Unlike RequireLong it ignores -short, so CI also
+// runs the test under the race detector.
+func SkipByDefault(t testing.TB) {
+	t.Helper()
+	if on, _ := strconv.ParseBool(os.Getenv(longVariable)); !on {
+		t.Skipf("a slow test; set %s=1 to run it", longVariable)
+	}
+}
+
+// SkipIfShort skips a test under -short, which is how the race detector is run. Use it for a costly test whose
+// concurrent code other tests also reach.
+func SkipIfShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("too costly for -short")
+	}
+}
+
 // Size returns full if campaigns run at full size, and small otherwise.
 func Size[T any](small, full T) T {
 	if Long() {
