@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -74,9 +75,11 @@ func (c *cutHolder) replica(node int) *shard.Replica {
 // renew gives a node new leases.
 func (c *cutHolder) renew(node int) {
 	Find(c.t, c.nodes[node], FieldName, "nobody", 1)
+	c.replica(node).Lease.Renew()
+	Pause(c.t, time.Millisecond)
 	for _, s := range c.nodes[node].Table().Shards()[1:] {
-		if err := s.Local().Refresh(c.t.Context()); err != nil || !s.Local().Lease.Last().ValidAt(c.clocks[node].Now()) {
-			c.t.Errorf("the node has no lease, so the test shows nothing: %v", err)
+		if !s.Local().Lease.IsValid() {
+			c.t.Error("the node has no lease, so the test shows nothing")
 		}
 	}
 }
@@ -135,8 +138,9 @@ func (c *cutHolder) restart(node, member int, leases bool) {
 
 // check writes each subject through one node, and reads it through another as soon as the write is acknowledged.
 func (c *cutHolder) check(writer, holder int) {
-	if age := c.clocks[holder].Now().Sub(c.replica(holder).Lease.Last().Since); age >= lease.HolderDuration {
-		c.t.Fatalf("the lease is %v old, so the test shows nothing", age)
+	isRecent := func(p lease.Promise) bool { return c.clocks[holder].Now().Sub(p.Asked) < lease.HolderDuration }
+	if !slices.ContainsFunc(c.replica(holder).Lease.Promises(), isRecent) {
+		c.t.Fatal("the lease is over, so the test shows nothing")
 	}
 	var clients sync.WaitGroup
 	for _, subject := range c.subjects {

@@ -308,7 +308,7 @@ func TestElectionsNeedEvidence(t *testing.T) {
 	}
 }
 
-// A node that is cut off serves reads until its lease ends. A new leader counts that lease from the node's silence, and
+// A node that is cut off serves reads until its lease ends. A new leader learns of that lease from another voter, and
 // must acknowledge no write before its end. The test triggers the election, so that it comes early enough to tell.
 func TestSilentHolderServesNoStaleRead(t *testing.T) {
 	t.Parallel()
@@ -321,8 +321,8 @@ func TestSilentHolderServesNoStaleRead(t *testing.T) {
 			Update(t, writer, subject, record.RequestID{}, Put(subject, "ann", "leeds"))
 			t.Cleanup(f.Host(2).To(f.Host(successor)).Degrade(simnet.Conditions{Cut: true}))
 			Pause(t, 320*time.Millisecond) // the successor doubts the holder, which renews its lease through dc1
-			lease := holder.Table().ShardByID(1).Local().Lease.Last
-			for stale := lease(); lease() == stale; Pause(t, time.Millisecond) {
+			lease := &holder.Table().ShardByID(1).Local().Lease
+			for ; !lease.ValidAt(time.Now().Add(270 * time.Millisecond)); Pause(t, time.Millisecond) {
 				Get(t, holder, subject, cluster.Freshness{})
 			}
 			t.Cleanup(f.Isolate(2))
@@ -332,7 +332,7 @@ func TestSilentHolderServesNoStaleRead(t *testing.T) {
 			for now, _, leads := r.Tenure(); !leads || now == term; now, _, leads = r.Tenure() {
 				Pause(t, time.Millisecond)
 			}
-			if !lease().ValidAt(time.Now().Add(50 * time.Millisecond)) {
+			if !lease.ValidAt(time.Now().Add(50 * time.Millisecond)) {
 				t.Fatal("the lease ends too soon after the election, so the test shows nothing")
 			}
 			Update(t, writer, subject, record.RequestID{}, Put(subject, "ann", "york"))

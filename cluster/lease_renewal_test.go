@@ -30,7 +30,7 @@ func TestLeaseOutlastsABacklogOfApplies(t *testing.T) {
 		for range 30 {
 			resume := r.StallApply()
 			Pause(t, 190*time.Millisecond)
-			if !r.Lease.Last().ValidAt(time.Now()) {
+			if !r.Lease.ValidAt(time.Now()) {
 				lapses++
 			}
 			resume()

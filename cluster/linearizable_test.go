@@ -166,7 +166,7 @@ func (h *nameHistory) warm(n *cluster.Node) {
 		h.startReaders(n)
 		h.readers.Wait()
 		r := n.Table().ShardOf("s").Local()
-		return !h.leases || r == nil || r.Lease.Last().ValidAt(time.Now())
+		return !h.leases || r == nil || r.Lease.ValidAt(time.Now())
 	})
 }
 

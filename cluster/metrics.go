@@ -132,7 +132,7 @@ func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
 			leading++
 		}
 		if m.host.ReadLeases.Honoured() { // also on a follower, so that the series outlasts a change of leader
-			gauge(m.leases, float64(r.AsLeader.Grants.Count(m.host.Clock.Base.Now())), shard)
+			gauge(m.leases, float64(r.AsLeader.Gate.Count()), shard)
 		}
 	}
 	gauge(m.leading, float64(leading))

@@ -138,8 +138,8 @@ const (
 	Positioned   = shard.Positioned
 )
 
-// LeaderLeaseDuration is the maximum duration of a read lease.
-const LeaderLeaseDuration = lease.LeaderDuration
+// LeaseDuration is the maximum duration of a read lease.
+const LeaseDuration = lease.VoterDuration
 
 // SpanSnapshot is the name of the trace span for a snapshot transfer.
 const SpanSnapshot = shard.SpanSnapshot

@@ -24,6 +24,8 @@ func (p *peerServer) configureTransport(c *transport.Config) {
 	c.Admits = p.admits
 	c.WhileFollowing = p.whileFollowing
 	c.ScreenVoteRequest = p.checkVoteRequest
+	c.AppendNote = p.host.AppendHolders
+	c.OnNote = p.onHolders
 	c.OnMatched = p.onMatched
 	c.OnVisible = p.onVisible
 	c.OnCall = p.handle
@@ -45,6 +47,13 @@ func (p *peerServer) configureTransport(c *transport.Config) {
 func (p *peerServer) onMatched(group uint32, peer raft.ServerID, term, index uint64) {
 	if r := p.replicas.replica(group); r != nil {
 		r.Matched(peer, term, index)
+	}
+}
+
+// onHolders records the lease holders that a follower has listed in its acknowledgement.
+func (p *peerServer) onHolders(group uint32, peer raft.ServerID, term, index uint64, holders []byte) {
+	if r := p.replicas.replica(group); r != nil {
+		r.AsLeader.Gate.NoteAcknowledgement(peer, term, index, holders)
 	}
 }
 

@@ -101,7 +101,7 @@ func (n *Node) SetCopyRate(bytesPerSecond int64) {
 }
 
 // DeclineLeases sets whether the node holds no read lease, even as a leader. Its linearizable reads then confirm the
-// leader, and writes stop waiting for it within [LeaderLeaseDuration]. It still grants and honours other nodes' leases.
+// leader, and writes stop waiting for it within [LeaseDuration]. It still grants and honours other nodes' leases.
 func (n *Node) DeclineLeases(decline bool) { n.host.ReadLeases.Decline(decline) }
 
 // AdvanceClock moves the sandbox's clock forward, and waits for the timers that become due and for their events.

@@ -33,7 +33,7 @@ func newNode(config Config) *Node {
 	supervisor := jobs.New(n.table, n.host, c.jobs())
 	n.jobs = &supervisor
 	n.control = control.New(n.host, n.table, n.jobs, n.controlConfig())
-	n.host.SetCluster(&n.control.Connections, &n.control.Directory, n.control.HonoursLeases)
+	n.host.SetCluster(&n.control.Connections, &n.control.Directory)
 	n.dir = datadir.New(n.host, n.dirConfig())
 	n.replicas = newReplicaSet(n.table, n.dir, replicaSetConfig{
 		standalone:   c.Network == nil,

@@ -84,6 +84,10 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 	switch kind {
 	case shard.CallVisible:
 		return p.handleVisible(string(from.ServerID()), body), nil
+	case shard.CallPromise:
+		return shard.EncodeResponse(p.table.HandlePromise(from.ServerID(), body))
+	case shard.CallHolders:
+		return shard.EncodeResponse(p.table.HandleHolders(body))
 	case shard.CallSilence:
 		return shard.EncodeResponse(p.table.HandleSilence(body))
 	case shard.CallCopy:
@@ -174,7 +178,7 @@ func (p *peerServer) handleVisible(from string, body []byte) []byte {
 		body = body[size+width:]
 		report := shard.VisibleReport{Verdict: shard.StatusNotLeader}
 		if r := p.replicas.replica(uint32(min(id&^shard.LeaseRequested, shard.MaxShardID+1))); r != nil {
-			report = r.AsLeader.Grants.Report(from, seen, id&shard.LeaseRequested != 0)
+			report = shard.ReportVisible(r, from, seen)
 		}
 		resp = shard.AppendVisibleReport(resp, report)
 	}

@@ -32,13 +32,8 @@ func takeLease(t *testing.T, n *cluster.Node, subject record.Subject) {
 	t.Helper()
 	r := n.Table().Shards()[1].Local()
 	Until(t, "the node has a read lease", func() bool {
-		for range 100 {
-			Get(t, n, subject, cluster.Freshness{})
-			if held := r.Lease.Last(); held.ValidAt(time.Now()) && time.Since(held.Since) < lease.HolderDuration/4 {
-				return true
-			}
-		}
-		return false
+		Get(t, n, subject, cluster.Freshness{})
+		return r.Lease.ValidAt(time.Now().Add(lease.HolderDuration * 3 / 4))
 	})
 }
 
@@ -129,7 +124,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 		}
 		leased := 0
 		for _, n := range nodes {
-			if n.Table().Shards()[1].Local().Lease.Last() != nil {
+			if n.Table().Shards()[1].Local().Lease.Promises() != nil {
 				leased++
 			}
 		}
@@ -139,53 +134,7 @@ func TestALeasedReadSeesWhatWasAcknowledged(t *testing.T) {
 	})
 }
 
-// The holder times a lease from when it sent the request, which is before the leader starts timing it.
-func TestLeaseStartsAtRequest(t *testing.T) {
-	t.Parallel()
-	nodes := startLeasing(t)
-	Update(t, nodes[0], "ann", record.RequestID{}, Put("ann", "ann", "leeds"))
-	Settle(t, nodes[0])
-	Until(t, "a leader has been asked", func() bool {
-		leader, _ := leading(t, nodes)
-		follower := nodes[slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n != leader })]
-		takeLease(t, follower, "ann")
-		return requestDelayedLease(t, follower, leader)
-	})
-}
-
-// requestDelayedLease requests a lease from a leader whose response is delayed, and checks the expiry. It returns false
-// if the leader has changed.
-func requestDelayedLease(t *testing.T, follower, leader *cluster.Node) bool {
-	r := follower.Table().Shards()[1].Local()
-	for _, s := range follower.Table().Shards() { // another request could be mistaken for the lease request
-		var resume func()
-		Until(t, "no refresh is running", func() bool { resume = s.Local().TryStallRefresh(); return resume != nil })
-		defer resume()
-	}
-	Get(t, follower, "ann", cluster.Freshness{})
-	resumeGrants := leader.Table().Shards()[1].Local().AsLeader.Grants.Stall()
-	Until(t, "no request is pending", func() bool {
-		pending, _ := follower.Host().RoundState(leader.Host().Server)
-		return !pending
-	})
-	done := make(chan error, 1)
-	go func() { done <- r.Refresh(t.Context()) }()
-	Until(t, "the request is sent", func() bool {
-		_, sent := follower.Host().RoundState(leader.Host().Server)
-		return len(done) > 0 || sent
-	})
-	sentBy, early := time.Now(), len(done) > 0
-	resumeGrants()
-	if err := <-done; err != nil || early {
-		return false
-	}
-	if held := r.Lease.Last(); held.Since.After(sentBy) {
-		t.Errorf("the lease counts from %v after the request", held.Since.Sub(sentBy))
-	}
-	return true
-}
-
-// No lease is granted if any node has them disabled. That node still honours leases while others may hold them.
+// No lease is granted if any node has them disabled.
 func TestLeasesNeedEveryNode(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards, c.ReadLeases = 1, c.NodeID != "n2" })
@@ -199,11 +148,8 @@ func TestLeasesNeedEveryNode(t *testing.T) {
 			}
 		}
 		for _, n := range nodes {
-			if n.Table().Shards()[1].Local().Lease.Last() != nil {
+			if n.Table().Shards()[1].Local().Lease.Promises() != nil {
 				t.Errorf("%s has a lease", n.Identity().Node)
-			}
-			if !n.Host().EarlierLeases() {
-				t.Errorf("%s does not reckon with leases", n.Identity().Node)
 			}
 		}
 	})
@@ -231,7 +177,7 @@ func TestARestartedNodeKnowsItsLog(t *testing.T) {
 func TestLeasesFollowTheNodesReads(t *testing.T) {
 	Simulate(t, func(t *testing.T) {
 		nodes := StartCluster(t, 3, func(c *cluster.Config) { c.Shards, c.ReadLeases = 4, true })
-		for i := range 40 { // a replica takes no lease before it has received an entry
+		for i := range 40 {
 			subject := record.Subject(fmt.Sprint("s", i))
 			Update(t, nodes[0], subject, record.RequestID{}, Put(subject, "ann", "leeds"))
 		}
@@ -239,7 +185,7 @@ func TestLeasesFollowTheNodesReads(t *testing.T) {
 		reader := nodes[2]
 		leased := func() (count int) {
 			for _, s := range reader.Table().Shards()[1:] {
-				if s.Local().Lease.Last().ValidAt(time.Now()) {
+				if s.Local().Lease.ValidAt(time.Now()) {
 					count++
 				}
 			}

@@ -79,7 +79,7 @@ func TestALeaderShowsNothingBelowItsMarker(t *testing.T) {
 	n, _, _ := heldNode(t)
 	r := n.Table().Shards()[1].Local()
 	_, marker, _ := r.Tenure()
-	if s := r.AsLeader.Grants.Report("n2@x", 0, false); s.Verdict == shard.StatusOK && s.Visible < marker {
+	if s := shard.ReportVisible(r, "n2@x", 0); s.Verdict == shard.StatusOK && s.Visible < marker {
 		t.Errorf("says that it shows %d of term %d, whose marker is %d", s.Visible, s.Term, marker)
 	}
 }

@@ -100,6 +100,10 @@ func (c *core) AppliedIndex() uint64 { return c.feed.applied.load() }
 // not, raft's own included.
 func (c *core) LastIndex() uint64 { return c.raft.LastIndex() }
 
+// CommitIndex returns the index up to which this node's log is known to be committed. After a restart it is 0 until a
+// leader sends an append.
+func (c *core) CommitIndex() uint64 { return c.raft.CommitIndex() }
+
 // WaitApplied returns when the entry at index, and all before it, is applied
 // here. The index must be a proposal's: raft's own entries are not waited for. It
 // returns the context's error or ErrClosed.

@@ -96,6 +96,22 @@ func (p electionState) isBehind(than electionState) bool {
 	return p.LastTerm < than.LastTerm || p.LastTerm == than.LastTerm && p.Last < than.Last
 }
 
+// ErasedEnd returns the last index of the log that [SaveElectionState] has recorded. It returns 0 if there is none, or
+// once the log has a committed entry from a later term: all that was committed of the erased log precedes that entry,
+// and the rest may never be reached.
+func (g *Group) ErasedEnd() uint64 {
+	erased := g.erased.Load()
+	if erased == nil {
+		return 0
+	}
+	applied := g.feed.applied.position()
+	if applied.term > erased.LastTerm && applied.index <= g.CommitIndex() {
+		g.erased.Store(nil)
+		return 0
+	}
+	return erased.Last
+}
+
 // voteStore is a raft.StableStore that enforces the state saved by Leave. Raft's main loop stores a vote's term and
 // candidate in two calls, and votes writes both atomically on the second.
 type voteStore struct {

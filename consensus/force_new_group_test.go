@@ -106,7 +106,7 @@ func TestForceNewGroupErrors(t *testing.T) {
 		want error
 	}{
 		{"a state that is not whole", func(l *memoryLog) error {
-			return (&snapshotStore{log: l, servers: &latestConfiguration{clock: systemClock{}}}).put(
+			return (&snapshotStore{log: l, servers: &latestConfiguration{}}).put(
 				&storedSnapshot{Meta: raft.SnapshotMeta{Index: 5, Term: 1}, Data: encodeSnapshotData(5, nil)})
 		}, ErrNotRestored},
 		{"a log that begins too late", func(l *memoryLog) error { return l.Append(5, entry(5)) }, ErrLogLost},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -28,6 +29,8 @@ type Group struct {
 	Compactor  compactor
 	backlog    backlog
 	term       persistedTerm
+	// erased is the state of an earlier replica, until this one has overtaken it.
+	erased atomic.Pointer[electionState]
 }
 
 // Open starts a replica. It returns [ErrLogLost] if the log does not connect to the state, which means that
@@ -47,7 +50,7 @@ func Open(c Config) (*Group, error) {
 }
 
 func newGroup(c Config) *Group {
-	shared := &core{config: c, dead: make(chan struct{}), servers: latestConfiguration{self: c.ServerID, clock: c.Clock}}
+	shared := &core{config: c, dead: make(chan struct{}), servers: latestConfiguration{self: c.ServerID}}
 	shared.ctx, shared.cancel = context.WithCancel(context.Background())
 	proposals := &proposer{core: shared, queue: newProposalQueue(c.Limits, c.Clock), watch: stopwatch{now: c.Clock.Now}}
 	proposals.queue.startExtraLane = func() { shared.lanes.Go(proposals.runExtraLane) } // safe: shutDown closes the queue before it waits
@@ -166,6 +169,7 @@ func (g *Group) startRaft(conf *raft.Config, transport raft.Transport) (err erro
 	if err != nil {
 		return err
 	}
+	g.erased.Store(&stable.saved)
 	g.raft, err = raft.NewRaft(conf, g.feed, g.logs, stable, g.snapshots, transport)
 	g.running.Store(g.raft)
 	return err

@@ -1,10 +1,8 @@
 package consensus
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -12,28 +10,18 @@ import (
 // configuration is the set of servers from a log entry or snapshot. It is immutable.
 type configuration struct {
 	index    uint64
-	removed  time.Time // see Members
-	changed  time.Time // see Members
 	servers  []raft.Server
 	voters   []raft.Server
 	voterIDs []raft.ServerID
-	self     bool // this node is a voter
+	earlier  []raft.ServerID // see Members.EarlierVoters
+	self     bool            // this node is a voter
 }
 
 // make builds the configuration that follows was. If was is nil, the predecessor is unknown.
 func (l *latestConfiguration) make(was *configuration, servers []raft.Server, index uint64) *configuration {
 	c := &configuration{index: index, servers: servers}
-	if index > 1 {
-		c.changed = l.clock.Now()
-	}
-	isGone := func(s raft.Server) bool {
-		return !slices.ContainsFunc(servers, func(l raft.Server) bool { return l.ID == s.ID })
-	}
-	switch {
-	case was != nil && !slices.ContainsFunc(was.servers, isGone):
-		c.removed = was.removed
-	case index > 1: // the first configuration removes no server
-		c.removed = l.clock.Now()
+	if was != nil {
+		c.earlier = was.voterIDs
 	}
 	for _, s := range servers {
 		if s.Suffrage != raft.Voter {
@@ -50,7 +38,6 @@ func (l *latestConfiguration) make(was *configuration, servers []raft.Server, in
 // quorums. Raft's GetConfiguration is unsuitable, because it always reports index 0 and copies the servers.
 type latestConfiguration struct {
 	self    string
-	clock   Clock
 	current atomic.Pointer[configuration] // nil if there is none
 
 	mu sync.Mutex
@@ -74,7 +61,7 @@ func (l *latestConfiguration) appended(entry *raft.Log) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.take(entry)
+	l.take(entry, l.current.Load())
 }
 
 // read observes an entry read from disk. At startup raft reads every entry after the snapshot, so no separate scan is
@@ -86,20 +73,20 @@ func (l *latestConfiguration) read(entry *raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.truncated {
-		l.take(entry)
+		l.take(entry, nil)
 	}
 }
 
 // take records a configuration entry. Entries may arrive out of order, because raft reads the last one first at
-// startup.
-func (l *latestConfiguration) take(entry *raft.Log) {
+// startup. The predecessor is then unknown, and nil.
+func (l *latestConfiguration) take(entry *raft.Log, predecessor *configuration) {
 	now := l.current.Load()
 	switch {
 	case now == nil || entry.Index > now.index:
 		l.before = now
-		l.current.Store(l.make(now, raft.DecodeConfiguration(entry.Data).Servers, entry.Index))
+		l.current.Store(l.make(predecessor, raft.DecodeConfiguration(entry.Data).Servers, entry.Index))
 	case entry.Index < now.index && (l.before == nil || entry.Index > l.before.index):
-		l.before = l.make(l.before, raft.DecodeConfiguration(entry.Data).Servers, entry.Index)
+		l.before = l.make(nil, raft.DecodeConfiguration(entry.Data).Servers, entry.Index)
 	}
 }
 

@@ -37,7 +37,7 @@ func newHookedStore(t testing.TB) *hookedStore {
 		Limits:     Limits{CacheEntries: 4, CacheBytes: 1000},
 	}
 	var err error
-	if h.logStore, err = openLogStore(h.disk, c, func() uint64 { return h.snapshot }, &latestConfiguration{clock: systemClock{}}); err != nil {
+	if h.logStore, err = openLogStore(h.disk, c, func() uint64 { return h.snapshot }, &latestConfiguration{}); err != nil {
 		t.Fatal(err)
 	}
 	h.observe = func(uint64, int, int) func() { return func() {} }
@@ -203,7 +203,7 @@ func (h *hookedStore) compare(t *rapid.T, model map[uint64]uint64, last uint64) 
 
 func TestSnapshotStoreKeepsTheNewest(t *testing.T) {
 	disk := newMemoryLog()
-	s, err := openSnapshotStore(disk, &latestConfiguration{clock: systemClock{}})
+	s, err := openSnapshotStore(disk, &latestConfiguration{})
 	must(t, err)
 	s.logged = func(uint64, uint64) (bool, error) { return false, nil }
 	write := func(index uint64, data string) error {
@@ -221,7 +221,7 @@ func TestSnapshotStoreKeepsTheNewest(t *testing.T) {
 	if err := write(11, string(make([]byte, maxSnapshotMeta+1))); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("a huge one: %v", err)
 	}
-	s, err = openSnapshotStore(disk.crash(), &latestConfiguration{clock: systemClock{}})
+	s, err = openSnapshotStore(disk.crash(), &latestConfiguration{})
 	must(t, err)
 	list, err := s.List()
 	must(t, err)

@@ -12,18 +12,15 @@ import (
 	"vertebra/consensus/quorum"
 )
 
-// Members is a group's configuration as known to one node. The slice is shared and must not be modified.
+// Members is a group's configuration as known to one node. The slices are shared and must not be modified.
 type Members struct {
 	Servers []raft.Server // voters and learners
 	Index   uint64        // log index of the configuration, or 0 if there is none
 	// Committed reports whether this node knows the configuration to be committed. After a restart it knows that only
 	// of its snapshot, until it hears from a leader.
 	Committed bool
-	// Removed is when this node last learned that a server had been removed, or may have been, as after a restart. It
-	// is zero if none ever was.
-	Removed time.Time
-	// Changed is like Removed for any change of the configuration.
-	Changed time.Time
+	// EarlierVoters are the voters of the configuration before. They are unknown after a restart or a snapshot.
+	Voters, EarlierVoters []raft.ServerID
 }
 
 // membership reads and changes a group's configuration, which core.servers tracks.
@@ -40,7 +37,7 @@ func (m *membership) Members() Members {
 		// Recheck the configuration afterwards, in case another entry replaced it and was committed at the same index.
 		committed := now.index <= max(m.raft.CommitIndex(), m.snapshots.index())
 		if m.servers.current.Load() == now {
-			return Members{now.servers, now.index, committed, now.removed, now.changed}
+			return Members{now.servers, now.index, committed, now.voterIDs, now.earlier}
 		}
 	}
 }

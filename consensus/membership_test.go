@@ -107,7 +107,7 @@ func TestUncommittedChangeIsDiscarded(t *testing.T) {
 // After any sequence of operations, the latest configuration is the last one in the log, or else the snapshot's.
 func TestLatestConfigurationAgainstModel(t *testing.T) {
 	property.Check(t, func(rt *rapid.T) {
-		l := &latestConfiguration{self: "a", clock: systemClock{}}
+		l := &latestConfiguration{self: "a"}
 		entries := map[uint64]bool{} // index: is it a configuration?
 		var last, committed, snapshot, inSnapshot uint64
 		for range rapid.IntRange(1, 40).Draw(rt, "steps") {
@@ -147,7 +147,7 @@ func TestLatestConfigurationAgainstModel(t *testing.T) {
 					l.snapshot(raft.SnapshotMeta{Index: snapshot, ConfigurationIndex: inSnapshot})
 				}
 			case 5: // restart: raft reads the last entry, then all after the snapshot
-				l = &latestConfiguration{self: "a", clock: systemClock{}}
+				l = &latestConfiguration{self: "a"}
 				if inSnapshot > 0 {
 					l.snapshot(raft.SnapshotMeta{Index: snapshot, ConfigurationIndex: inSnapshot})
 				}
@@ -179,7 +179,7 @@ func configurationEntry(index uint64, kind raft.LogType) *raft.Log {
 
 // A snapshot's configuration overrides an uncommitted entry below its index.
 func TestAnInstalledSnapshotReplacesWhatWasNeverCommitted(t *testing.T) {
-	l := &latestConfiguration{self: "a", clock: systemClock{}}
+	l := &latestConfiguration{self: "a"}
 	l.appended(configurationEntry(3, raft.LogConfiguration))
 	l.appended(configurationEntry(50, raft.LogConfiguration))
 	l.snapshot(raft.SnapshotMeta{Index: 100, ConfigurationIndex: 3})
@@ -193,46 +193,52 @@ func TestAnInstalledSnapshotReplacesWhatWasNeverCommitted(t *testing.T) {
 	}
 }
 
-// Removals are tracked exactly through the log, but must be assumed when a snapshot skips entries.
-func TestRemovedServers(t *testing.T) {
-	servers := func(ids string) (all raft.Configuration) {
-		for _, id := range strings.Fields(ids) {
-			all.Servers = append(all.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
+// The configuration that a node had before is the predecessor only of one that it has just appended.
+func TestEarlierVoters(t *testing.T) {
+	l := &latestConfiguration{self: "a"}
+	for _, step := range []struct {
+		event, voters string
+		index         uint64
+		want          string
+	}{
+		{"append", "a b", 1, "[]"},
+		{"append", "a b c", 5, "[a b]"},
+		{"read", "a c d", 9, "[]"},
+		{"append", "a c", 11, "[a c d]"},
+		{"append", "a", 13, "[a c]"},
+		{"truncate", "", 13, "[a c d]"},
+		{"snapshot", "a e", 20, "[]"},
+	} {
+		var c raft.Configuration
+		for _, id := range strings.Fields(step.voters) {
+			c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id)})
 		}
-		return all
+		entry := &raft.Log{Index: step.index, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
+		switch step.event {
+		case "append":
+			l.appended(entry)
+		case "read":
+			l.read(entry)
+		case "truncate":
+			l.truncate(step.index)
+		case "snapshot":
+			l.snapshot(raft.SnapshotMeta{Index: step.index, ConfigurationIndex: step.index, Configuration: c})
+		}
+		if got := fmt.Sprint(l.load().earlier); got != step.want {
+			t.Errorf("%+v: got %s", step, got)
+		}
 	}
-	synctest.Test(t, func(t *testing.T) {
-		began := time.Now()
-		l := &latestConfiguration{self: "a", clock: systemClock{}}
-		for _, step := range []struct {
-			index    uint64
-			servers  string
-			snapshot bool
-			removed  time.Duration // since the beginning; negative: never
-		}{
-			{1, "a b", false, -1},
-			{5, "a b c", false, -1},
-			{7, "c a", false, 2 * time.Second},
-			{9, "a c d", false, 2 * time.Second},
-			{20, "a c d", true, 4 * time.Second},
-			{22, "a c d e", false, 4 * time.Second},
-		} {
-			entry := servers(step.servers)
-			if step.snapshot {
-				l.snapshot(raft.SnapshotMeta{Index: step.index, ConfigurationIndex: step.index, Configuration: entry})
-			} else {
-				l.appended(&raft.Log{Index: step.index, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(entry)})
-			}
-			removed := l.load().removed
-			if step.removed < 0 && !removed.IsZero() || step.removed >= 0 && removed.Sub(began) != step.removed {
-				t.Errorf("at %d: %v", step.index, removed.Sub(began))
-			}
-			if changed := l.load().changed; changed.Equal(time.Now()) != (step.index > 1) {
-				t.Errorf("at %d: changed at %v", step.index, changed)
-			}
-			time.Sleep(time.Second)
+}
+
+func TestErasedEndCountsUntilALaterTerm(t *testing.T) {
+	for saved, want := range map[uint64]uint64{1: 0, 2: 900} {
+		g := openLone(t, loneConfig(newMemoryLog(), &ledger{}))
+		must(t, g.Leadership.AwaitLeadership(t.Context()))
+		g.erased.Store(&electionState{LastTerm: saved, Last: 900})
+		if got := g.ErasedEnd(); got != want {
+			t.Errorf("erased in term %d, in term %d: got %d", saved, g.Term(), got)
 		}
-	})
+	}
 }
 
 func BenchmarkVoters(b *testing.B) {

@@ -209,7 +209,7 @@ func encodeSnapshotData(applied uint64, meta []byte) []byte {
 
 // RestorePending reports whether the replica stopped while restoring a snapshot.
 func RestorePending(log Log, m StateMachine) (bool, error) {
-	s, err := openSnapshotStore(log, &latestConfiguration{clock: systemClock{}})
+	s, err := openSnapshotStore(log, &latestConfiguration{})
 	if err != nil || s.newest.Load() == nil {
 		return false, err
 	}

@@ -23,7 +23,7 @@ func (l slowStableLog) SetStable(key string, value []byte) error {
 func TestSnapshotIndexDoesNotWaitForTheDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := slowStableLog{newMemoryLog(), func() { time.Sleep(time.Minute) }}
-		s, err := openSnapshotStore(disk, &latestConfiguration{clock: systemClock{}})
+		s, err := openSnapshotStore(disk, &latestConfiguration{})
 		must(t, err)
 		stored := make(chan error)
 		go func() { stored <- s.put(&storedSnapshot{Meta: raft.SnapshotMeta{Index: 7}}) }()

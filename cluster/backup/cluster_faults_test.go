@@ -386,7 +386,7 @@ func TestHoldDelaysAcknowledgements(t *testing.T) {
 				for _, n := range nodes {
 					var err error
 					r = n.Table().ShardByID(1).Local()
-					if _, visible, err = r.AsLeader.Grants.HoldVisible(id); err == nil {
+					if _, visible, err = r.AsLeader.Gate.HoldVisible(id); err == nil {
 						return true
 					}
 				}
@@ -401,13 +401,13 @@ func TestHoldDelaysAcknowledgements(t *testing.T) {
 			t.Errorf("%v was acknowledged while the leader held at %d", d.Position, visible)
 		}
 		Until(t, "the hold has lapsed", func() bool { return time.Since(began) > 2*shard.MaxHold && r.Visible.Load() > visible })
-		if err := r.AsLeader.Grants.ReleaseVisible(1)(t.Context()); err == nil {
+		if err := r.AsLeader.Gate.ReleaseVisible(1)(t.Context()); err == nil {
 			t.Error("a hold counts that had lapsed")
 		}
 		var prove func(context.Context) error
 		Until(t, "a hold counts", func() bool {
 			r, _ = hold(2)
-			prove = r.AsLeader.Grants.ReleaseVisible(2)
+			prove = r.AsLeader.Gate.ReleaseVisible(2)
 			return prove(t.Context()) == nil
 		})
 		term := r.Group().Term()

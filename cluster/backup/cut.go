@@ -195,7 +195,7 @@ func (s *source) hold(req holdRequest) (held []archive.ShardCut) {
 		s.claim(req, replicas)
 	}
 	for id, r := range replicas {
-		term, visible, err := r.AsLeader.Grants.HoldVisible(req.ID)
+		term, visible, err := r.AsLeader.Gate.HoldVisible(req.ID)
 		if err != nil {
 			continue
 		}
@@ -218,7 +218,7 @@ func (s *source) release(ctx context.Context, id uint64) (proved []archive.Shard
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for of, r := range s.replicas() {
-		prove := r.AsLeader.Grants.ReleaseVisible(id)
+		prove := r.AsLeader.Gate.ReleaseVisible(id)
 		wg.Go(func() {
 			if prove(ctx) == nil {
 				mu.Lock()

@@ -41,7 +41,7 @@ type Control struct {
 	changed      <-chan struct{} // wakes planLoop when the directory changes
 }
 
-// New creates a Control. The caller passes Connections, Directory and HonoursLeases to [shard.Host.SetCluster], and
+// New creates a Control. The caller passes Connections and Directory to [shard.Host.SetCluster], and
 // then calls Connect.
 func New(h *shard.Host, t *shard.Table, all *jobs.Supervisor, c Config) *Control {
 	g := &Control{

@@ -7,51 +7,23 @@ import (
 	"sync"
 	"time"
 
-	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/lease"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
 )
 
-// A new leader must know whether any read lease may exist, so each node records in the control group whether it honours
-// leases:
-//
-//   - A lease is granted only if all servers of the shard honour leases, so any next leader waits for it.
-//   - A node with leases disabled waits too, while any node has them enabled or until it has read the control group.
-//
-// Leases therefore start when the last node enables them, and can be disabled by a rolling restart.
-
+// Each node records in the control group whether it has read leases enabled, and a replica requests one only if all the
+// shard's servers have. That is only policy: every leader honours the promises that the voters report.
 const leasingSubjects = record.ControlPrefix + "read-leases/"
 
 func isLeasingKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), leasingSubjects) }
-
-// honoursLeases reports whether this node must allow for existing read leases when it becomes a data shard's leader.
-// The control group never uses leases, because it holds the lease settings.
-func (r *registration) honoursLeases() bool {
-	if r.peers.Transport == nil {
-		return false
-	}
-	if r.leases.Honoured() || !r.registered.Load() {
-		return true
-	}
-	e := r.directory.Load()
-	for _, of := range e.Nodes {
-		if of.State != placement.Removed && e.Leasing[of.ID] {
-			return true
-		}
-	}
-	return false
-}
-
-// HonoursLeases implements shard.Host.EarlierLeases.
-func (g *Control) HonoursLeases() bool { return g.registration.honoursLeases() }
 
 // PrepareShutdown prepares for shutdown by transferring all leadership and waiting for read leases to expire.
 func (g *Control) PrepareShutdown() {
 	g.Host.ReadLeases.Retire()
 	g.handOverAll()
-	// Keep replicating until the leases that this node holds or granted have expired, or writes would stall until then.
+	// Keep replicating until the promises to this node have ended, or writes would stall until then.
 	// If the planner hands leadership back during the wait, transfer it again to avoid an election.
 	if !g.Host.ReadLeases.Honoured() || g.Connections.Transport == nil {
 		return
@@ -61,7 +33,7 @@ func (g *Control) PrepareShutdown() {
 	}
 	for range 3 {
 		lastAttempt := leads() // the last transfer failed, so try only once more
-		<-g.Host.Clock.Base.After(lease.LeaderDuration)
+		<-g.Host.Clock.Base.After(lease.VoterDuration)
 		if !leads() {
 			return
 		}
@@ -72,7 +44,7 @@ func (g *Control) PrepareShutdown() {
 	}
 }
 
-// Retire stops the node from requesting or granting read leases, and transfers its leaderships until ctx is done. It
+// Retire stops the node from requesting read leases, and transfers its leaderships until ctx is done. It
 // repeats the transfers because one may fail, and because the node may still win an election.
 func Retire(ctx context.Context, g *Control) {
 	g.Host.ReadLeases.Retire()

@@ -93,14 +93,14 @@ func (m *Monitor) followsControl() bool {
 }
 
 // checkLinks runs a round of link checks. While a link is cut, other nodes serve the reads of each replica that has
-// lost its leader, until it has caught up again.
+// lost its leader and its lease, until it has caught up again.
 func (m *Monitor) checkLinks() {
 	m.links.Check(m.host.Background.Ctx, m.watch.peers(), m.followsControl())
 	if !m.links.IsCut() {
 		return
 	}
 	for _, s := range m.table.Shards() {
-		if r := s.Local(); r != nil && s.Follows("") {
+		if r := s.Local(); r != nil && s.Follows("") && !r.Lease.IsValid() {
 			r.MarkStale()
 		}
 	}

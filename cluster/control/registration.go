@@ -6,7 +6,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strconv"
-	"sync/atomic"
 	"time"
 
 	"vertebra/cluster/placement"
@@ -15,8 +14,7 @@ import (
 	"vertebra/storage/record"
 )
 
-// registration registers this node with the control group and detects its removal. Only planLoop's goroutine registers;
-// honoursLeases may be called concurrently.
+// registration registers this node with the control group and detects its removal. Only planLoop's goroutine uses it.
 type registration struct {
 	table     *shard.Table
 	directory *Directory
@@ -27,9 +25,6 @@ type registration struct {
 	fatal     *fatalError
 
 	records recordStore
-	// registered is set once this node's lease setting is stored in the control group and all earlier writes are
-	// visible locally.
-	registered atomic.Bool
 }
 
 func newRegistration(
@@ -195,6 +190,5 @@ func (r *registration) storeLeaseSetting(ctx context.Context) error {
 	if err == nil {
 		err = r.records.AwaitControl(ctx)
 	}
-	r.registered.Store(err == nil)
 	return err
 }

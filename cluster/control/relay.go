@@ -15,11 +15,11 @@ import (
 )
 
 // isRelayable reports whether an RPC may go through a third node. The exceptions measure the link itself, or depend on
-// the caller's identity. Raft's messages are never relayed; leadership moves instead. A new leader also relies
-// on every request for a read lease arriving directly from its holder.
+// the caller's identity. Raft's messages are never relayed; leadership moves instead.
 func isRelayable(kind byte) bool {
 	switch kind {
-	case shard.CallVisible, shard.CallClock, shard.CallHealth, shard.CallRelay, shard.CallSilence:
+	case shard.CallVisible, shard.CallClock, shard.CallHealth, shard.CallRelay, shard.CallSilence,
+		shard.CallPromise, shard.CallHolders:
 		return false
 	}
 	return true

@@ -13,7 +13,7 @@ import (
 	"vertebra/cluster/shard"
 )
 
-// peerWatch feeds a [health.Steadiness], and passes its verdicts to the lease grantors, the log and the metrics. The
+// peerWatch feeds a [health.Steadiness], and passes its verdicts to the lease policy, the log and the metrics. The
 // goroutine that calls check owns steadiness and caughtUp, and publishes an immutable map in verdicts.
 type peerWatch struct {
 	host       *shard.Host

@@ -9,7 +9,6 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
-	"vertebra/storage/record"
 )
 
 // OpenRequest asks a node to open an empty replica of a shard for a move.
@@ -79,20 +78,10 @@ func (x *stepRunner) step(ctx context.Context, req stepRequest) (stepResponse, e
 		return stepResponse{}, shard.ErrNotLeader
 	}
 	var err error
-	switch req.Kind {
-	case placement.AddLearner:
-		err = r.AddLearner(ctx, req.Server, req.Address, req.Index)
-	case placement.Promote:
-		err = r.Promote(ctx, req.Server, req.Index)
-	case placement.Demote:
-		err = r.Group().Membership.Demote(ctx, req.Server, req.Index)
-	case placement.Remove:
-		r.AsLeader.Grants.Withdraw(ctx, raft.ServerID(req.Server)) // otherwise writes would wait for a server that receives no log
-		err = r.Group().Membership.RemoveServer(ctx, req.Server, req.Index)
-	case placement.HandOver:
+	if req.Kind == placement.HandOver {
 		err = r.Transfer(ctx, req.Server)
-	default:
-		return stepResponse{}, shard.ErrPeerCodec
+	} else {
+		err = shard.ChangeMembers(ctx, r, req.Index, func(at uint64) error { return changeMember(ctx, r, req, at) })
 	}
 	if errors.Is(err, shard.ErrNotLeader) {
 		return stepResponse{}, err
@@ -100,18 +89,23 @@ func (x *stepRunner) step(ctx context.Context, req stepRequest) (stepResponse, e
 	if err != nil {
 		return stepResponse{Failed: err.Error()}, nil
 	}
-	if req.Kind != placement.HandOver && s.ID != 0 && x.host.ReadLeases.Honoured() {
-		x.host.Background.Run(func() { announceCommit(r) })
-	}
 	return stepResponse{}, nil
 }
 
-// announceCommit proposes a marker after a change of members. Followers renew no lease until they know that the change
-// is committed, which an idle leader would report only after raft's commit timeout.
-func announceCommit(r *shard.Replica) {
-	ctx, cancel := context.WithTimeout(r.Ctx, shard.LeaderTimeout)
-	defer cancel()
-	_, _ = r.Shard.Propose(ctx, record.Command{Kind: record.KindMarker}, shard.Turn{}) // that timeout is the fallback
+// changeMember applies a step to the configuration with the index at.
+func changeMember(ctx context.Context, r *shard.Replica, req stepRequest, at uint64) error {
+	switch req.Kind {
+	case placement.AddLearner:
+		return r.AddLearner(ctx, req.Server, req.Address, at)
+	case placement.Promote:
+		return r.Promote(ctx, req.Server, at)
+	case placement.Demote:
+		return r.Group().Membership.Demote(ctx, req.Server, at)
+	case placement.Remove:
+		r.AsLeader.Gate.Withdraw(ctx, raft.ServerID(req.Server)) // or writes would wait for a server that receives no log
+		return r.Group().Membership.RemoveServer(ctx, req.Server, at)
+	}
+	return shard.ErrPeerCodec
 }
 
 // transfer asks a shard's leader to hand over to a server, and returns once that server has confirmed its leadership.

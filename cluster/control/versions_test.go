@@ -27,7 +27,7 @@ func alone(t *testing.T) *Control {
 	table.InitRoutes(1)
 	all := jobs.New(table, h, jobs.Config{})
 	g := New(h, table, &all, Config{Knows: versions.Newest, Shards: 1, Notices: func() []placement.Problem { return nil }})
-	h.SetCluster(&g.Connections, &g.Directory, g.HonoursLeases)
+	h.SetCluster(&g.Connections, &g.Directory)
 	if err := g.Connect(t.Context(), placement.Server{Node: "n1", Incarnation: "a"}, true, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -154,10 +154,11 @@ func (d *draft) cheapVoters(p Placement, s Shard, eligible []int) []int {
 }
 
 // replicationTrip returns the round trip for which a leader in a data centre waits, or false if it is unknown. It waits
-// for a majority of the voters, and for every replica that may hold a read lease. The control group has no leases.
+// for a majority of the voters, and for every replica that may hold a read lease. The control group is seldom written,
+// so only its majority counts.
 //
-// The leader does not wait for a replica that is too far for a lease. The reads of each such replica wait for the leader
-// instead, so the result includes their round trips.
+// A replica that is too far for the leader's promise either delays every write, or has no lease and asks the leader for
+// every read. The result includes the round trip of each such replica.
 func (d *draft) replicationTrip(s Shard, replicas []Replica, from string) (time.Duration, bool) {
 	var voterTrips []time.Duration
 	var farthestHolder, remoteReads time.Duration

@@ -93,7 +93,7 @@ func (h *Host) confirmOne(ctx context.Context, r *Replica, leader string) (readI
 	if err != nil {
 		return readIndex{}, err
 	}
-	return followerReadIndex(r, visible, b.began, false), nil
+	return followerReadIndex(r, visible, b.began), nil
 }
 
 // join adds a replica in its current role. It returns false for one that is stuck, needs no message, has not been
@@ -166,9 +166,9 @@ func (b *barrier) run(ctx context.Context) {
 
 // joinRound adds a request's shards to the next round to its peer.
 func (b *barrier) joinRound(req *peerRequest) {
-	wanted := make([]wantedReport, len(req.members))
+	wanted := make([]*Shard, len(req.members))
 	for i, m := range req.members {
-		wanted[i] = wantedReport{m.replica.Shard, m.replica.Lease.wants(b.began)}
+		wanted[i] = m.replica.Shard
 	}
 	req.round = b.host.rounds.join(req.server, wanted...)
 }
@@ -216,7 +216,7 @@ func (b *barrier) decide(m *barrierMember) {
 	case decision == quorum.Rejected:
 		b.finish(m, readIndex{}, cmp.Or(m.report.Verdict.err(), errUndecided))
 	case decision == quorum.Confirmed && m.ownTerm == 0:
-		b.finish(m, followerReadIndex(r, m.report.Visible, b.began, m.report.lease), nil)
+		b.finish(m, followerReadIndex(r, m.report.Visible, b.began), nil)
 	case decision == quorum.Confirmed:
 		r.Group().Leadership.ObserveConfirmation(b.host.Clock.Base.Now().Sub(b.began))
 		at, err := leaderReadIndex(r, m.ownTerm, b.began)

@@ -28,10 +28,8 @@ const (
 //  2. The survey asks the voters of its shards whether they doubt it too, and how far their logs reach.
 //  3. At the limit, the voter with the best log starts an election if a majority agrees (see [ballot.shouldStand]).
 //  4. Every node abandons its calls to the silent node. A node without a replica finds the new leader in the reports.
-//  5. The new leader learns from the same reports when the silent node's read lease ends (see package lease).
 //
-// Raft tolerates any election, so only step 5 affects correctness. If a step fails, raft's timer elects a leader, which
-// waits for a whole lease.
+// Raft tolerates any election, so no step affects correctness. If one fails, raft's timer elects a leader.
 type failover struct {
 	host   *Host
 	survey survey

@@ -74,31 +74,3 @@ func TestShouldStand(t *testing.T) {
 		}
 	}
 }
-
-// A voter that is still in an earlier term can confirm further leases after its report.
-func TestReportsCountOnlyFromTheNewTerm(t *testing.T) {
-	report := &silenceReport{
-		Shards:   map[ShardID]replicaReport{1: {Term: 5}},
-		Servers:  map[string]contactReport{"holder": {Silence: time.Second}},
-		received: time.Unix(10, 0),
-	}
-	for name, test := range map[string]struct {
-		report *silenceReport
-		server string
-		shard  ShardID
-		term   uint64
-		want   bool
-	}{
-		"the new term":    {report, "holder", 1, 5, true},
-		"a later term":    {report, "holder", 1, 4, true},
-		"an earlier term": {report, "holder", 1, 6, false},
-		"another shard":   {report, "holder", 2, 5, false},
-		"another server":  {report, "other", 1, 5, false},
-		"no report":       {nil, "holder", 1, 5, false},
-	} {
-		at, counts := test.report.heardFrom(test.server, test.shard, test.term)
-		if counts != test.want || counts && !at.Equal(time.Unix(9, 0)) {
-			t.Errorf("%s: got %v, %v", name, at, counts)
-		}
-	}
-}

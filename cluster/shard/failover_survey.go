@@ -8,15 +8,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"vertebra/cluster/shard/lease"
 	"vertebra/consensus/pacing"
 )
 
 const (
 	// surveyPause is the pause between two requests to one node.
 	surveyPause = 15 * time.Millisecond
-	// surveyTime is how long a shard stays in the survey. After it, a new leader has no use for reports.
-	surveyTime = lease.LeaderDuration
+	// surveyTime is how long a shard stays in the survey.
+	surveyTime = 500 * time.Millisecond
 	// reportLife is how long a report counts towards an election.
 	reportLife = 250 * time.Millisecond
 )
@@ -44,10 +43,10 @@ type replicaReport struct {
 	MayStand bool   `json:"mayStand,omitempty"`
 }
 
-// contactReport is a node's contact with a server.
+// contactReport is a node's contact with a server. A leader of 0.6 takes it to mean that the server was just heard, and
+// so waits for the whole of its lease.
 type contactReport struct {
-	Silence time.Duration `json:"silence"`
-	Doubts  bool          `json:"doubts,omitempty"`
+	Doubts bool `json:"doubts,omitempty"`
 }
 
 // HandleSilence handles CallSilence.
@@ -59,9 +58,8 @@ func (t *Table) HandleSilence(body []byte) ([]byte, error) {
 				report.Shards[id] = r.electionReport()
 			}
 		}
-		// The silences are read after the terms, so that they cover every message that was handled in an earlier term.
 		for _, server := range req.Servers {
-			report.Servers[server] = contactReport{t.Host.Peers.Contact(server).Silence, t.Host.failover.doubts(server)}
+			report.Servers[server] = contactReport{t.Host.failover.doubts(server)}
 		}
 		return report, nil
 	})
@@ -79,16 +77,6 @@ func (r *Replica) electionReport() replicaReport {
 	unfit := r.IsStuck() || !r.CaughtUp() || r.Host.Disk.IsReadOnly() || r.Host.ReadLeases.IsRetiring()
 	report.MayStand = compared && !unfit
 	return report
-}
-
-// heardFrom returns the latest time at which the reporter can have heard from a server before it entered a shard's term.
-// It returns false unless the report was made in that term or a later one. The report may be nil.
-func (report *silenceReport) heardFrom(server string, id ShardID, term uint64) (time.Time, bool) {
-	if report == nil || report.Shards[id].Term < term {
-		return time.Time{}, false
-	}
-	contact, listed := report.Servers[server]
-	return report.received.Add(-contact.Silence), listed
 }
 
 // survey polls the voters of the shards that have a silent member. Each node gets one request at a time, for all its
@@ -136,16 +124,11 @@ func (v *survey) add(s *Shard) (voters []string) {
 	return entry.voters
 }
 
-// latest returns a node's latest report, or nil. The caller must not modify it.
-func (v *survey) latest(server string) *silenceReport {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.reports[server]
-}
-
-// recent is like latest, but returns nil for a report that is older than reportLife.
+// recent returns a node's latest report, or nil if that is older than reportLife. The caller must not modify it.
 func (v *survey) recent(server string) *silenceReport {
-	report := v.latest(server)
+	v.mu.Lock()
+	report := v.reports[server]
+	v.mu.Unlock()
 	if report == nil || v.host.Clock.Base.Now().Sub(report.received) > reportLife {
 		return nil
 	}
@@ -155,25 +138,19 @@ func (v *survey) recent(server string) *silenceReport {
 // poll requests reports from a node for as long as one of its shards is in the survey.
 func (v *survey) poll(server string) {
 	for {
-		req, shards := v.nextRequest(server)
-		if len(shards) == 0 {
+		req := v.nextRequest(server)
+		if len(req.Shards) == 0 {
 			return
 		}
-		if v.fetch(server, req) {
-			for _, s := range shards {
-				if r := s.Local(); r != nil && r.AsLeader.Grants.blocked.Load() {
-					r.AdvanceVisible()
-				}
-			}
-		}
+		v.fetch(server, req)
 		if !pacing.SleepOn(v.host.Background.Ctx, v.host.Clock.Base, surveyPause) {
 			return
 		}
 	}
 }
 
-// nextRequest returns the request for a node and the shards that it concerns. If there are none, it ends the polling.
-func (v *survey) nextRequest(server string) (req silenceRequest, shards []*Shard) {
+// nextRequest returns the request for a node. If that names no shard, it ends the polling.
+func (v *survey) nextRequest(server string) (req silenceRequest) {
 	now := v.host.Clock.Base.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -181,38 +158,28 @@ func (v *survey) nextRequest(server string) (req silenceRequest, shards []*Shard
 		if now.After(entry.until) {
 			delete(v.shards, s)
 		} else if slices.Contains(entry.voters, server) {
-			shards = append(shards, s)
 			req.Shards = append(req.Shards, s.ID)
 			req.Servers = append(req.Servers, entry.members...)
 		}
 	}
-	if len(shards) == 0 {
+	if len(req.Shards) == 0 {
 		delete(v.reports, server)
 	}
 	slices.Sort(req.Servers)
 	req.Servers = slices.Compact(req.Servers)
-	return req, shards
+	return req
 }
 
-// fetch stores a node's report, and reports whether the node responded.
-func (v *survey) fetch(server string, req silenceRequest) bool {
+// fetch stores a node's report, if it responds.
+func (v *survey) fetch(server string, req silenceRequest) {
 	ctx, cancel := context.WithTimeout(v.host.Background.Ctx, surveyTime)
 	defer cancel()
 	report := new(silenceReport)
 	if v.host.CallJSON(ctx, server, CallSilence, req, report) != nil {
-		return false
+		return
 	}
 	report.received = v.host.Clock.Base.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.reports[server] = report
-	return true
-}
-
-// addIfSilent requests the reports with which a new leader can stop waiting for a silent member's lease.
-func (v *survey) addIfSilent(r *Replica) {
-	isSilent := func(s raft.Server) bool { return string(s.ID) != r.Server && v.host.failover.doubts(string(s.ID)) }
-	if slices.ContainsFunc(r.Group().Membership.Members().Servers, isSilent) {
-		v.add(r.Shard)
-	}
 }

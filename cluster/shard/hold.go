@@ -11,7 +11,7 @@ import (
 // MaxHold is the time after which an unreleased hold expires.
 const MaxHold = 500 * time.Millisecond
 
-// hold is a leader's promise not to advance the visible index. It is guarded by grantor.mu. The zero value means no
+// hold is a leader's promise not to advance the visible index. It is guarded by gate.mu. The zero value means no
 // hold.
 type hold struct{ id, term uint64 }
 
@@ -20,7 +20,7 @@ type hold struct{ id, term uint64 }
 //
 // HoldVisible returns the term and the visible index, whose entry belongs to that term. It returns ErrNotLeader unless the
 // replica is the leader and all entries of earlier terms are visible.
-func (g *grantor) HoldVisible(id uint64) (term, visible uint64, err error) {
+func (g *gate) HoldVisible(id uint64) (term, visible uint64, err error) {
 	r := g.replica
 	term, marker, leading := r.Tenure()
 	g.mu.Lock()
@@ -43,7 +43,7 @@ func (g *grantor) HoldVisible(id uint64) (term, visible uint64, err error) {
 }
 
 // endHold ends a hold and returns its term, or 0 if it had already ended.
-func (g *grantor) endHold(id uint64) (term uint64) {
+func (g *gate) endHold(id uint64) (term uint64) {
 	g.mu.Lock()
 	if g.hold.id == id {
 		term, g.hold = g.hold.term, hold{}
@@ -57,7 +57,7 @@ func (g *grantor) endHold(id uint64) (term uint64) {
 
 // ReleaseVisible ends a hold immediately. The returned function returns nil if the hold had not expired and the replica
 // confirms that it still leads the same term, which shows that no other leader made anything visible during the hold.
-func (g *grantor) ReleaseVisible(id uint64) (confirm func(context.Context) error) {
+func (g *gate) ReleaseVisible(id uint64) (confirm func(context.Context) error) {
 	held := g.endHold(id)
 	return func(ctx context.Context) error {
 		if held == 0 {

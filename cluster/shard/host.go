@@ -72,14 +72,17 @@ type Host struct {
 	Server string // the node's raft server id
 	Peers  Peers
 	Places ClusterMap
-	// EarlierLeases reports whether a previous leader of a data shard may have granted leases that are still valid.
-	EarlierLeases func() bool
 
 	rounds    roundBatcher
 	refresher refresher
 	hedge     hedge
 	failover  failover
 	failed    func(*Replica, error)
+
+	voter       voter
+	holderWatch holderWatch
+	// leaseWanted has capacity 1, and wakes [Table.RenewLeases].
+	leaseWanted chan struct{}
 }
 
 // NewHost returns a host that has no stores or peers yet. Its background work runs in a child of ctx.
@@ -111,14 +114,17 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
 	h.refresher = refresher{host: h}
 	h.hedge = hedge{host: h}
+	h.voter = voter{clock: c.Clock, shards: map[ShardID]*shardPromises{}}
+	h.holderWatch.host = h
+	h.leaseWanted = make(chan struct{}, 1)
 	h.failover.host = h
 	h.failover.survey = survey{host: h, shards: map[*Shard]surveyedShard{}, reports: map[string]*silenceReport{}}
 	return h
 }
 
 // SetCluster gives the shards their view of the rest of the cluster. It must be called before a replica is opened.
-func (h *Host) SetCluster(peers Peers, places ClusterMap, earlierLeases func() bool) {
-	h.Peers, h.Places, h.EarlierLeases = peers, places, earlierLeases
+func (h *Host) SetCluster(peers Peers, places ClusterMap) {
+	h.Peers, h.Places = peers, places
 }
 
 // openGroups returns the number of the node's open replicas, including that of the control group.

@@ -47,7 +47,7 @@ func check(t *testing.T, err error) {
 func startReplica(t *testing.T) *Replica {
 	t.Helper()
 	env, h := &standaloneEnv{}, NewHost(context.Background(), HostConfig{})
-	h.SetCluster(env, env, func() bool { return false })
+	h.SetCluster(env, env)
 	r := openTestReplica(t, h)
 	check(t, r.Join([]raft.Server{{ID: "n1", Address: "n1"}}))
 	return r

@@ -154,25 +154,3 @@ func (r *Replica) Successor() (best raft.Server) {
 	}
 	return best
 }
-
-// AddLearner adds an empty replica to the group. It compacts the log first, because installing a snapshot is much
-// cheaper than sending, applying and indexing a long log.
-func (r *Replica) AddLearner(ctx context.Context, server, address string, at uint64) error {
-	if err := r.Group().Compactor.Snapshot(); err != nil {
-		r.Host.Log.Info("cannot compact the log; the new replica will receive all of it", "shard", r.ID, "error", err)
-	}
-	// Progress left over from an earlier replica on the same server would get the empty one promoted immediately.
-	r.AsLeader.Matches.forget(raft.ServerID(server))
-	r.AsLeader.Reports.forget(server)
-	return r.Group().Membership.AddNonvoter(ctx, server, address, at)
-}
-
-// Promote makes a learner a voter at the address that it was added with.
-func (r *Replica) Promote(ctx context.Context, server string, at uint64) error {
-	for _, of := range r.Group().Membership.Members().Servers {
-		if string(of.ID) == server {
-			return r.Group().Membership.AddVoter(ctx, server, string(of.Address), at)
-		}
-	}
-	return ErrNoSuchNode
-}

@@ -16,25 +16,43 @@ import (
 // leaseWaitTimeout is how long a leased read waits for a logged entry to become visible before it contacts the leader.
 const leaseWaitTimeout = 200 * time.Millisecond
 
-// holder is a replica's own read lease. A [barrier] requests it together with the leader's visible index. Package lease
-// has the protocol.
+// holder is a replica's own read lease, for which [Table.RenewLeases] collects promises. Package lease has the protocol.
 type holder struct {
 	replica *Replica
 	// pending is nil if leases are disabled.
 	pending *pending.List
-	held    atomic.Pointer[lease.Held]
+	// held is nil until the replica first wants a lease.
+	held     atomic.Pointer[lease.Held]
+	renewing atomic.Bool
 }
 
-// usable returns the lease if the replica may use it at now, and nil otherwise.
-func (h *holder) usable(now time.Time) *lease.Held {
+// leaseLog returns the state of a replica's log, without its last index, which needs a lock.
+func leaseLog(r *Replica) (log lease.Log) {
+	g := r.Group()
+	log.Erased = g.ErasedEnd()
+	log.Visible = r.Visible.Load()
+	log.Committed = g.CommitIndex()
+	m := g.Membership.Members()
+	log.Members = lease.Members{Index: m.Index, Servers: m.Servers, Voters: m.Voters, EarlierVoters: m.EarlierVoters}
+	return log
+}
+
+func tenureOf(r *Replica) lease.Tenure {
+	term, marker, leading := r.Tenure()
+	return lease.Tenure{Leading: leading, Term: term, Marker: marker}
+}
+
+// IsValid reports whether the replica has a lease that it may use.
+func (h *holder) IsValid() bool { return h.isValidOn(h.replica.Clock.Base.Now) }
+
+// isValidOn is like IsValid. It reads the clock at most once.
+func (h *holder) isValidOn(clock func() time.Time) bool {
 	held := h.held.Load()
-	if !held.ValidAt(now) || h.replica.Host.ReadLeases.Declines() {
-		return nil
+	if held == nil || h.replica.Host.ReadLeases.Declines() {
+		return false
 	}
-	if held.Term != 0 && !held.Confirms(leaseGroup{h.replica}.tenure()) {
-		return nil
-	}
-	return held
+	log := leaseLog(h.replica)
+	return held.IsLease(raft.ServerID(h.replica.Server), log, clock())
 }
 
 // check reports whether the replica has a usable lease. If so, every write that was acknowledged before the call is
@@ -47,16 +65,11 @@ func (h *holder) check() (ahead pending.Snapshot, valid bool) {
 		return ahead, false
 	}
 	r := h.replica
-	now := r.Clock.Base.Now()
-	r.Host.ReadLeases.NoteRead(now)
-	held := h.usable(now)
-	if held == nil {
+	if !h.isValidOn(r.Shard.noteRead) {
+		h.request(r.Shard.noteRead())
 		return ahead, false
 	}
-	if now.Sub(held.Since) > leasepolicy.RenewalAge {
-		r.RefreshAsync()
-	}
-	if held.Term != 0 {
+	if tenureOf(r).IsCurrent(r.Visible.Load()) {
 		return ahead, true // no replica is ahead of the leader
 	}
 	return h.pending.Above(r.Visible.Load()), true
@@ -77,30 +90,52 @@ func (h *holder) awaitLogged(ctx context.Context, index uint64) bool {
 	return true
 }
 
-// wants reports whether a lease is wanted and allowed. A restarted replica waits until it has received entries, because
+// noteRead records a linearizable read, and returns the time. Reads of the control group do not count, because every
+// node makes them.
+func (s *Shard) noteRead() time.Time {
+	now := s.Host.Clock.Base.Now()
+	if s.ID != 0 {
+		s.Host.ReadLeases.NoteRead(now)
+	}
+	return now
+}
+
+// request starts the renewals without waiting for the next tick, if a lease is wanted.
+func (h *holder) request(now time.Time) {
+	if h.renewing.Load() || !h.wants(now) {
+		return
+	}
+	select {
+	case h.replica.Host.leaseWanted <- struct{}{}:
+	default:
+	}
+}
+
+// wants reports whether a lease is wanted and allowed. A restarted replica waits until it has received an append, because
 // raft may still be backing off from it, and its lease would then block writes.
 func (h *holder) wants(now time.Time) bool {
-	follows := h.pending != nil && h.pending.Follows() && h.replica.CaughtUp()
-	return follows && h.replica.Host.ReadLeases.Wants(now) && h.IsAllowed()
+	r := h.replica
+	if !r.Host.ReadLeases.Wants(now) || !r.CaughtUp() || r.Group().CommitIndex() == 0 || !h.IsAllowed() {
+		return false
+	}
+	age, known := r.Age()
+	isRecent := known && age < leasepolicy.MaxAge
+	return isRecent || h.IsValid()
 }
 
-// IsAllowed reports whether the shard's configuration lets this replica hold a lease.
+// IsAllowed reports whether the cluster's version and the members' settings let this replica hold a lease.
 func (h *holder) IsAllowed() bool {
-	return leaseGroup{h.replica}.Members().MayHold(raft.ServerID(h.replica.Server))
+	r := h.replica
+	members := leaseLog(r).Members
+	return r.Host.usesPromises() && members.Has(raft.ServerID(r.Server)) && r.Host.Places.Leases(members.Servers)
 }
 
-// take stores a lease that was requested at since, unless a newer one is held.
-func (h *holder) take(since time.Time, term uint64) {
-	if held := h.held.Load(); held == nil || held.Since.Before(since) {
-		h.held.Store(&lease.Held{Since: since, Term: term})
+// take stores a promise that was requested after beginRenewal.
+func (h *holder) take(p lease.Promise) {
+	for {
+		held := h.held.Load()
+		if h.held.CompareAndSwap(held, new(held.With(p))) {
+			return
+		}
 	}
-}
-
-// renewalDelay applies [leasepolicy.RenewalDelay] to the lease, if a refresh that started at began has obtained one.
-func (h *holder) renewalDelay(began time.Time) (delay time.Duration, renews bool) {
-	held := h.held.Load()
-	if held == nil || held.Since.Before(began) {
-		return 0, false
-	}
-	return leasepolicy.RenewalDelay(h.replica.Clock.Base.Now().Sub(held.Since), RefreshInterval)
 }

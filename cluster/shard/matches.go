@@ -60,8 +60,7 @@ func (r *Replica) Matched(peer raft.ServerID, term, index uint64) {
 	if visible := r.Visible.Load(); leading && leads == term && before < visible && index > before {
 		r.spreadTo(peer, term, marker, visible)
 	}
-	r.AsLeader.Grants.noteMatch(peer, term, index)
-	if r.AsLeader.Grants.blocked.Load() {
+	if r.AsLeader.Gate.waiting.Load() {
 		r.AdvanceVisible()
 	}
 }

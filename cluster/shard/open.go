@@ -21,11 +21,11 @@ func (s *Shard) OpenReplica(newJobs func(*Replica) Jobs, control settings) (*Rep
 	}
 	r := newReplica(s, state, control)
 	r.Jobs = newJobs(r)
-	if control != nil {
-		return r, control.ReloadControl(state)
-	}
 	if h.ReadLeases.Honoured() {
 		r.Lease.pending = new(pending.List)
+	}
+	if control != nil {
+		return r, control.ReloadControl(state)
 	}
 	return r, h.Workers.Indexer.open(r)
 }
@@ -45,7 +45,7 @@ func newReplica(s *Shard, state *storage.Shard, control settings) *Replica {
 		end:      end,
 	}
 	r.Lease.replica = r
-	r.AsLeader.Grants.replica = r
+	r.AsLeader.Gate.replica = r
 	r.AsLeader.Transfers.turn = make(chan struct{}, 1)
 	r.feed.fed.Store(state.AppliedIndex()) // nothing is applied before the group is joined
 	return r
@@ -81,6 +81,7 @@ func (r *Replica) Join(servers []raft.Server) error {
 		return err
 	}
 	if group != nil {
+		h.voter.start()
 		r.link.Store(group)
 		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), group, h.Peers
 		config.KeepFrom, config.KeepForCopy, config.ShortestRTT = r.keepLogFrom, r.keepForCopy, group.ShortestRTT

@@ -200,6 +200,10 @@ const (
 	CallCopy byte = 36
 	// CallSlowRequests fetches a node's recent slow requests.
 	CallSlowRequests byte = 40
+	// CallPromise asks a voter for promises, from which read leases are made.
+	CallPromise byte = 48
+	// CallHolders asks a voter to whom it has promises.
+	CallHolders byte = 49
 )
 
 // EncodeResponse builds an RPC response: the status for err, followed by body if err is nil.

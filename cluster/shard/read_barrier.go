@@ -35,8 +35,11 @@ func (r *Replica) ReadBarrier(ctx context.Context) error {
 // ConfirmLeadership is the read barrier on the leader. It confirms leadership, by lease or by quorum, and returns the term once
 // all previously acknowledged writes are visible.
 func (r *Replica) ConfirmLeadership(ctx context.Context) (uint64, error) {
-	if held := r.Lease.usable(r.Clock.Base.Now()); held != nil && held.Term != 0 {
-		return held.Term, nil
+	if r.Lease.IsValid() {
+		tenure := tenureOf(r)
+		if tenure.IsCurrent(r.Visible.Load()) {
+			return tenure.Term, nil
+		}
 	}
 	return r.confirmWithQuorum(ctx)
 }

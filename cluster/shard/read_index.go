@@ -8,20 +8,18 @@ import (
 )
 
 // readIndex is the result of confirming a leader. Once index is visible on the replica, so is every write that was
-// acknowledged before the time asked. Every read barrier ends by reaching one, and no other code takes a lease.
+// acknowledged before the time asked. Every read barrier ends by reaching one.
 type readIndex struct {
 	replica *Replica
 	index   uint64
 	asked   time.Time
 	// term is the replica's term if it is the leader, and 0 otherwise.
 	term uint64
-	// granted means that the leader has granted the follower a lease.
-	granted bool
 }
 
 // leaderReadIndex returns the read index of a leader whose term a majority has confirmed.
 func leaderReadIndex(r *Replica, term uint64, asked time.Time) (readIndex, error) {
-	index, leading := leaseGroup{r}.tenure().ReadIndex(term)
+	index, leading := tenureOf(r).ReadIndex(term)
 	if !leading {
 		return readIndex{}, ErrNotLeader
 	}
@@ -29,12 +27,12 @@ func leaderReadIndex(r *Replica, term uint64, asked time.Time) (readIndex, error
 }
 
 // followerReadIndex returns the read index for a confirmed leader's visible index, which it announces to the replica.
-func followerReadIndex(r *Replica, visible uint64, asked time.Time, granted bool) readIndex {
+func followerReadIndex(r *Replica, visible uint64, asked time.Time) readIndex {
 	r.Announce(visible)
-	return readIndex{replica: r, index: visible, asked: asked, granted: granted}
+	return readIndex{replica: r, index: visible, asked: asked}
 }
 
-// tryReach reports whether the index is visible. If so, it records that the replica is fresh, and takes the lease.
+// tryReach reports whether the index is visible. If so, it records that the replica is fresh.
 func (at readIndex) tryReach() bool {
 	r := at.replica
 	if r.Visible.Load() < at.index {
@@ -43,16 +41,8 @@ func (at readIndex) tryReach() bool {
 	if at.index >= r.asFollower.goal.Load() {
 		r.asFollower.markFresh(at.asked)
 	}
-	if at.bringsLease() {
-		r.Lease.take(at.asked, at.term)
-	}
+	r.Lease.request(at.asked)
 	return true
-}
-
-// bringsLease reports whether the replica gets a lease when it reaches the index. A leader checks its membership after
-// the confirmation, so that a removed server gets none.
-func (at readIndex) bringsLease() bool {
-	return at.granted || at.term != 0 && at.replica.Lease.wants(at.asked)
 }
 
 // reach is like tryReach, but waits for the index.

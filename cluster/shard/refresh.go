@@ -6,9 +6,6 @@ import (
 	"runtime"
 	"sync"
 	"time"
-
-	"vertebra/cluster/shard/leasepolicy"
-	"vertebra/consensus/pacing"
 )
 
 // RefreshInterval is how often a node polls leaders for their visible indexes, which bounds the staleness of its
@@ -48,54 +45,19 @@ func (f *refresher) run() {
 	replicas := f.waiting
 	f.waiting = nil
 	f.mu.Unlock()
-	began := f.host.Clock.Base.Now()
 	f.host.confirmAll(f.host.Background.Ctx, replicas, func(r *Replica, at readIndex, err error) {
-		switch {
-		case err != nil:
-			f.host.Background.Run(func() { f.retry(r, began) })
-		case at.tryReach():
-			f.renewIfDue(r, began)
-		default:
-			f.reachLater(at)
+		if err != nil {
+			f.host.Background.Run(func() {
+				_ = r.Refresh(r.Ctx) // after a failure, staleness grows until the next poll
+				r.asFollower.pulling.Store(false)
+			})
+			return
 		}
-	})
-}
-
-// retry refreshes a replica that the shared barrier has not confirmed.
-func (f *refresher) retry(r *Replica, began time.Time) {
-	if r.Refresh(r.Ctx) != nil {
-		r.asFollower.pulling.Store(false) // staleness grows until the next regular poll
-		return
-	}
-	f.renewIfDue(r, began)
-}
-
-// renewIfDue ends a refresh, or requests the next one if the lease needs that before the next regular poll.
-func (f *refresher) renewIfDue(r *Replica, began time.Time) {
-	delay, renews := r.Lease.renewalDelay(began)
-	if !renews {
+		if !at.tryReach() { // the wait has a timeout, and does not delay the next poll
+			f.host.Background.Run(func() { _ = at.reach(r.Ctx) })
+		}
 		r.asFollower.pulling.Store(false)
-		return
-	}
-	f.host.Background.Run(func() { f.endAfter(r, delay, true) })
-}
-
-// reachLater waits for the apply loop without delaying the next renewal, so that a backlog delays each lease only once.
-// The waits are few: one begins in each [leasepolicy.RenewalAge] at most, and each has a timeout.
-func (f *refresher) reachLater(at readIndex) {
-	r := at.replica
-	f.host.Background.Run(func() { _ = at.reach(r.Ctx) }) // after a timeout, a later refresh takes over
-	delay := leasepolicy.RenewalAge - r.Clock.Base.Now().Sub(at.asked)
-	f.host.Background.Run(func() { f.endAfter(r, max(delay, 0), at.bringsLease()) })
-}
-
-// endAfter ends a refresh after a delay. If renews is set, it requests the next one.
-func (f *refresher) endAfter(r *Replica, delay time.Duration, renews bool) {
-	if pacing.SleepOn(r.Ctx, r.Clock.Base, delay) && renews {
-		f.add(r)
-		return
-	}
-	r.asFollower.pulling.Store(false)
+	})
 }
 
 // Refresh updates the replica's staleness bound. A follower catches up with the leader. A leader confirms its

@@ -37,6 +37,9 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 		}
 		f.Position = f.Position.With(LogPosition{Shard: s.ID, Index: visible})
 	}
+	if f.Level == Linearizable {
+		s.noteRead() // the node needs a lease on the control group in order to authorise its clients
+	}
 	req, kind := viewRequest{freshness: f.forPeer(ctx, s.Host), subject: subject}, CallView
 	if request != nil {
 		req.request = *request

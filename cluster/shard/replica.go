@@ -33,7 +33,7 @@ import (
 // Only the group's apply loop performs steps 2 and 3 or installs a snapshot. Step 4 is repeated whenever a limit on the
 // visible index may have changed.
 //
-// The lock order is life, then Grants.mu, then the locks of Visible and Matches. No other lock is held
+// The lock order is life, then Gate.mu, then the locks of Visible, Matches and the voter. No other lock is held
 // while acquiring one of these.
 type Replica struct {
 	Shard  *Shard
@@ -86,7 +86,7 @@ type feeding struct {
 
 // asLeader is the state that a replica uses while it is the leader.
 type asLeader struct {
-	Grants  grantor // followers' read leases
+	Gate    gate    // waits for the holders of read leases
 	Matches matches // followers' match indexes
 	Reports reports // followers' visible indexes
 	// Transfers serialises leadership transfers, and records those that failed.
@@ -102,7 +102,7 @@ type asLeader struct {
 type asFollower struct {
 	// announced is the highest visible index received from a leader.
 	announced atomic.Uint64
-	// freshAt is the send time of the latest poll whose result is visible locally, or nil if there is none.
+	// freshAt is the latest time whose acknowledged writes are all known to be visible locally, or nil.
 	freshAt atomic.Pointer[time.Time]
 	// current means that the replica has caught up with its leader since it started or installed a snapshot. Until
 	// then, other replicas serve its reads.
@@ -118,12 +118,16 @@ type asFollower struct {
 	headway growthRate // growth rate of the leader's log
 }
 
-// markFresh records that the replica has caught up with the leader's visible index as of the time asked. It ignores a
-// gain of under a millisecond, so that most reads write no shared memory.
+// markFresh records that the replica has caught up with the leader's visible index as of the time asked.
 func (f *asFollower) markFresh(asked time.Time) {
 	if !f.current.Load() {
 		f.current.Store(true)
 	}
+	f.noteFreshAt(asked)
+}
+
+// noteFreshAt advances freshAt. It ignores a gain of under a millisecond, so that most reads write no shared memory.
+func (f *asFollower) noteFreshAt(asked time.Time) {
 	for {
 		have := f.freshAt.Load()
 		if have != nil && asked.Sub(*have) < time.Millisecond || f.freshAt.CompareAndSwap(have, new(asked)) {
@@ -187,7 +191,7 @@ func (r *Replica) AdvanceVisible() {
 	term, marker, leading := r.Tenure()
 	if leading {
 		raised, first := false, false
-		if to, raised, first = r.AsLeader.Grants.advance(term, marker, to); raised {
+		if to, raised, first = r.AsLeader.Gate.advance(term, marker, to); raised {
 			r.spread(term, marker, to)
 		}
 		if first { // jobs start once all earlier terms are visible

@@ -17,8 +17,18 @@ type VisibleReport struct {
 	// Term is the leader's term, and configuration is the log index of its raft configuration.
 	Term, configuration uint64
 	Visible             uint64
-	// lease means "requested" in a request and "granted" in a response.
-	lease bool
+}
+
+// ReportVisible returns a leader's report for a peer, whose own visible index is seen.
+func ReportVisible(r *Replica, from string, seen uint64) VisibleReport {
+	r.AsLeader.Reports.note(from, seen, r.Visible.Load(), r.Clock.Base.Now())
+	tenure := tenureOf(r)
+	visible := r.Visible.Load()
+	if !tenure.IsCurrent(visible) {
+		return VisibleReport{Verdict: StatusNotLeader}
+	}
+	// The index of an uncommitted configuration is 0, which makes the requester use CallProve.
+	return VisibleReport{StatusOK, tenure.Term, r.Group().Membership.Configuration().Index, visible}
 }
 
 // claim returns the part of the report that a quorum must confirm.
@@ -76,14 +86,8 @@ func (r *round) await(ctx context.Context) error {
 	}
 }
 
-// wantedReport names a shard whose report a reader needs, and whether to request a read lease.
-type wantedReport struct {
-	shard *Shard
-	lease bool
-}
-
 // join adds shards to the next round to a server. That round has not been sent, so its reports are newer than the call.
-func (q *roundBatcher) join(server string, wanted ...wantedReport) *round {
+func (q *roundBatcher) join(server string, wanted ...*Shard) *round {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	at := q.peers[server]
@@ -93,11 +97,11 @@ func (q *roundBatcher) join(server string, wanted ...wantedReport) *round {
 	}
 	if at.next == nil {
 		shards := make(map[ShardID]VisibleReport, len(wanted))
-		at.next = &round{table: wanted[0].shard.table, shards: shards, done: make(chan struct{})}
+		at.next = &round{table: wanted[0].table, shards: shards, done: make(chan struct{})}
 	}
 	joined := at.next
-	for _, w := range wanted {
-		joined.shards[w.shard.ID] = VisibleReport{lease: w.lease || joined.shards[w.shard.ID].lease}
+	for _, s := range wanted {
+		joined.shards[s.ID] = VisibleReport{}
 	}
 	q.launch(at)
 	return joined
@@ -161,13 +165,9 @@ func (q *roundBatcher) send(r *round, server string) {
 	defer cancel()
 	ids := make([]ShardID, 0, len(r.shards))
 	req := binary.AppendUvarint(nil, uint64(len(r.shards)))
-	for id, asked := range r.shards {
+	for id := range r.shards {
 		ids = append(ids, id)
-		what := uint64(id)
-		if asked.lease {
-			what |= LeaseRequested
-		}
-		req = binary.AppendUvarint(req, what)
+		req = binary.AppendUvarint(req, uint64(id))
 		req = binary.AppendUvarint(req, r.table.localVisible(id))
 	}
 	r.sent = q.host.Clock.Base.Now()
@@ -186,20 +186,12 @@ func (q *roundBatcher) send(r *round, server string) {
 	}
 }
 
-// LeaseRequested is set in the shard ID to request a lease, and leaseGranted in the status byte to grant one. Releases
-// without lease support never receive them; see [ClusterMap].
-const (
-	LeaseRequested = 1 << 15
-	leaseGranted   = 1 << 7
-)
+// LeaseRequested is the bit that a node of 0.6 sets in a shard ID to ask the leader for a lease. It gets none.
+const LeaseRequested = 1 << 15
 
 // AppendVisibleReport appends the encoding of s to b.
 func AppendVisibleReport(b []byte, s VisibleReport) []byte {
-	what := byte(s.Verdict)
-	if s.lease {
-		what |= leaseGranted
-	}
-	b = append(b, what)
+	b = append(b, byte(s.Verdict))
 	b = binary.AppendUvarint(b, s.Term)
 	b = binary.AppendUvarint(b, s.configuration)
 	return binary.AppendUvarint(b, s.Visible)
@@ -209,7 +201,7 @@ func decodeVisibleReport(b []byte) (s VisibleReport, rest []byte, err error) {
 	if len(b) == 0 {
 		return s, nil, ErrPeerCodec
 	}
-	s.Verdict, s.lease, b = RPCStatus(b[0]&^leaseGranted), b[0]&leaseGranted != 0, b[1:]
+	s.Verdict, b = RPCStatus(b[0]), b[1:]
 	for _, field := range []*uint64{&s.Term, &s.configuration, &s.Visible} {
 		v, n := binary.Uvarint(b)
 		if n <= 0 {

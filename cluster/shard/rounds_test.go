@@ -23,7 +23,7 @@ func TestAReaderJoinsOnlyAnUnsentRound(t *testing.T) {
 		h.Peers = leader
 		table := NewTable(h)
 		table.InitRoutes(1)
-		wanted := wantedReport{shard: table.Shards()[1]}
+		wanted := table.Shards()[1]
 		first := h.rounds.join("leader", wanted)
 		synctest.Wait()
 		second := h.rounds.join("leader", wanted)

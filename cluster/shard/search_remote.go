@@ -138,6 +138,9 @@ func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, aw
 // searchAt has a node search its part.
 func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Freshness) (SearchResult, error) {
 	began := t.Host.Clock.Base.Now()
+	if f.Level == Linearizable {
+		t.Host.ReadLeases.NoteRead(t.Host.Clock.Base.Now()) // as in viewRemote
+	}
 	f = f.forPeer(ctx, t.Host)
 	req := record.AppendBytes(record.AppendBytes(nil, q.Name), q.Args)
 	req = binary.AppendUvarint(req, uint64(len(p.shards)))

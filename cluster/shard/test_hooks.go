@@ -3,8 +3,6 @@ package shard
 import (
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"vertebra/cluster/shard/lease"
 	"vertebra/storage/record"
 )
@@ -27,47 +25,34 @@ func (r *Replica) StallResize() (resume func()) {
 	return func() { r.indexing.searchable.Store(true) }
 }
 
-// Stall blocks a leader's lease grants and its visible index until resume is called. Simulated time stops while
-// either is blocked.
-func (g *grantor) Stall() (resume func()) {
-	g.mu.Lock()
-	return g.mu.Unlock
-}
-
-// TryStallRefresh suppresses [Replica.RefreshAsync] until resume is called. It returns nil if a refresh is running.
-func (r *Replica) TryStallRefresh() (resume func()) {
-	if !r.asFollower.pulling.CompareAndSwap(false, true) {
-		return nil
+// Promises returns the replica's latest promises, which may have ended.
+func (h *holder) Promises() lease.Held {
+	if held := h.held.Load(); held != nil {
+		return *held
 	}
-	return func() { r.asFollower.pulling.Store(false) }
+	return nil
 }
 
-// Last returns the replica's latest read lease, which may have expired, or nil if it never had one.
-func (h *holder) Last() *lease.Held { return h.held.Load() }
+// ValidAt is like IsValid at a given time.
+func (h *holder) ValidAt(now time.Time) bool { return h.isValidOn(func() time.Time { return now }) }
+
+// Renew asks the voters for promises at once, if the replica wants a lease.
+func (h *holder) Renew() { h.replica.Shard.table.renewLeases(false) }
 
 // IndexFor returns the log index that a leased read of slot would need. Leases must be enabled.
 func (h *holder) IndexFor(slot record.Slot) uint64 {
 	return h.pending.Above(0).ForSlot(slot)
 }
 
-// Inspect calls inspect with the expiry of the last lease granted to server, which cannot be renewed meanwhile. It
-// never blocks, and does nothing if there is no such lease or the grants are in use.
-func (g *grantor) Inspect(server string, inspect func(until time.Time)) {
-	if !g.mu.TryLock() {
-		return
+// PeekHolders returns the servers to which a replica's node has a promise. It never blocks, and reports them as unknown
+// if the promises are in use.
+func PeekHolders(r *Replica, now time.Time) lease.Holders {
+	v := &r.Host.voter
+	if !v.mu.TryLock() {
+		return lease.Holders{Unknown: true}
 	}
-	defer g.mu.Unlock()
-	if until := g.ledger.Expiry(raft.ServerID(server)); !until.IsZero() {
-		inspect(until)
-	}
-}
-
-// RoundState reports whether a request for visible indexes is pending for server, and whether it has been sent.
-func (h *Host) RoundState(server string) (pending, sent bool) {
-	h.rounds.mu.Lock()
-	defer h.rounds.mu.Unlock()
-	at := h.rounds.peers[server]
-	return at != nil, at != nil && at.inFlight > 0 && !at.gathering
+	defer v.mu.Unlock()
+	return v.of(r.ID).Holders(now)
 }
 
 // StallCopy makes it seem that the replica's copy last made progress longer ago than is allowed.
@@ -83,7 +68,7 @@ func MarkFresh(r *Replica, at time.Time) { r.asFollower.markFresh(at) }
 // CatchesUpAt reports whether the replica counts as having caught up if a poll that was sent at the given time returns
 // index. The time must be later than that of any real poll.
 func CatchesUpAt(r *Replica, index uint64, asked time.Time) bool {
-	followerReadIndex(r, index, asked, false).tryReach()
+	followerReadIndex(r, index, asked).tryReach()
 	fresh := r.asFollower.freshAt.Load()
 	return fresh != nil && fresh.Equal(asked)
 }

@@ -179,6 +179,10 @@ func CallName(kind byte) string {
 	switch kind {
 	case CallProve:
 		return "prove"
+	case CallPromise:
+		return "promise"
+	case CallHolders:
+		return "holders"
 	case CallCopy:
 		return "copy"
 	case CallPropose:

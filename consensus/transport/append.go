@@ -134,10 +134,16 @@ func (a *appendFuture) sendPart(part int, w *window, closed <-chan struct{}, pre
 		func(f frame, err error) {
 			w.release(size)
 			var r raft.AppendEntriesResponse
-			if err = f.checkResponse(kindAppendResponse, err); err == nil {
-				err = decodeAppendResponse(f.body, s.from, &r)
+			b := body{rest: f.body}
+			err = f.checkResponse(kindAppendResponse, err)
+			if err == nil {
+				b.appendResponse(s.from, &r)
+				err = b.err
 			}
 			if err == nil && r.Success && r.Term == a.request.Term {
+				if on := s.node.config.OnNote; on != nil {
+					on(a.group.id, s.peer.id, r.Term, through, b.rest)
+				}
 				a.group.matched(s.peer.id, a.request.Term, through)
 			}
 			a.arrived(part, r, err)

@@ -50,6 +50,10 @@ type Config struct {
 	// OnMatched, if set, is called when a peer's log is known to match this leader's through index, before raft sees
 	// the response. Like OnVisible, it runs on the read loop and must not block.
 	OnMatched func(group uint32, peer raft.ServerID, term, index uint64)
+	// AppendNote, if set, appends a note to each acknowledgement of an append, after the entries are stored. OnNote
+	// receives it just before OnMatched, and must not retain it. In version 1 of the protocol every note is empty.
+	AppendNote func(buf []byte, group uint32) []byte
+	OnNote     func(group uint32, peer raft.ServerID, term, index uint64, note []byte)
 	// OnVisible, if set, receives the visible indexes that a peer sent with Node.SendVisible. It must not retain the slice.
 	OnVisible func(from raft.ServerID, seen []VisibleIndex)
 	// OnIncarnationMismatch, if set, is called on an incarnation mismatch. If called is false, the dialled peer has a new

@@ -105,19 +105,21 @@ func (s *session) receiveRaft(f frame) error {
 // dispatch puts a request in the group's inbox and starts a goroutine to send the response. Raft's responses carry no
 // request ID, so one goroutine cannot serve them all. The cost is about a microsecond.
 func (s *session) dispatch(g *Group, id uint64, request any) {
+	p := urgent
+	a, isAppend := request.(*raft.AppendEntriesRequest) // the inbox may modify it once it is delivered
+	if isAppend && len(a.Entries) == 0 {
+		p |= lingering
+	}
+	hasNote := isAppend && !isHeartbeat(a) && s.link.version > 1 && s.node.config.AppendNote != nil
 	resp := make(chan raft.RPCResponse, 1)
 	if !g.deliver(raft.RPC{Command: request, RespChan: resp}) {
 		s.reject(g.id, id, rejectedBusy, "")
 		return
 	}
-	p := urgent
-	if a, ok := request.(*raft.AppendEntriesRequest); ok && len(a.Entries) == 0 {
-		p |= lingering
-	}
 	s.node.run(func() {
 		select {
 		case r := <-resp:
-			s.respond(p, g, id, r)
+			s.respond(p, g, id, r, hasNote)
 		case <-g.closed:
 			s.reject(g.id, id, rejectedClosed, "")
 		case <-s.done:
@@ -125,14 +127,20 @@ func (s *session) dispatch(g *Group, id uint64, request any) {
 	})
 }
 
-func (s *session) respond(p priority, g *Group, id uint64, r raft.RPCResponse) {
+func (s *session) respond(p priority, g *Group, id uint64, r raft.RPCResponse, hasNote bool) {
 	if r.Error != nil {
 		s.reject(g.id, id, rejectedFailed, r.Error.Error())
 		return
 	}
 	switch a := r.Response.(type) {
 	case *raft.AppendEntriesResponse:
-		s.reply(p, kindAppendResponse, g.id, id, func(b []byte) []byte { return encodeAppendResponse(b, a) })
+		s.reply(p, kindAppendResponse, g.id, id, func(b []byte) []byte {
+			b = encodeAppendResponse(b, a)
+			if hasNote {
+				b = s.node.config.AppendNote(b, g.id)
+			}
+			return b
+		})
 	case *raft.RequestVoteResponse:
 		s.reply(urgent, kindVoteResponse, g.id, id, func(b []byte) []byte { return encodeVoteResponse(b, a) })
 	case *raft.RequestPreVoteResponse:

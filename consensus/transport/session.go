@@ -95,7 +95,7 @@ func (s *session) read() {
 			now := s.node.uptime(time.Now())
 			previous := s.lastReceived.Swap(now)
 			s.peer.countFrame(len(f.body)+frameHeader, time.Duration(now-previous))
-			s.peer.noteHeard(now) // before the frame is handled, which read leases rely on
+			s.peer.noteHeard(now)
 			s.node.count.framesIn.Add(1)
 			s.node.count.bytesIn.Add(int64(len(f.body) + frameHeader))
 			s.in.unsampled.Add(int64(len(f.body) + frameHeader))

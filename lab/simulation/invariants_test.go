@@ -40,7 +40,7 @@ func (w *world) inspect() {
 			in.shard(replicas)
 			for _, r := range replicas {
 				if term, _, leading := r.Tenure(); leading {
-					in.leader(r, term, replicas)
+					in.leader(r, term)
 				}
 			}
 		}
@@ -58,9 +58,9 @@ func (in inspector) shard(replicas []*shard.Replica) {
 		in.visible[r], shown = visible, max(shown, visible)
 	}
 	for _, r := range replicas {
+		in.promises(r, replicas)
 		// A lease holder has every entry that is visible on any replica.
-		held := r.Lease.Last()
-		if held != nil && held.ValidAt(r.Clock.Base.(*simnet.Clock).Peek()) {
+		if r.Lease.ValidAt(peek(r)) {
 			if has := max(r.Group().LastIndex(), r.FedIndex()); has < shown {
 				in.report("shown behind a lease", "shard %d shows %d, and %s holds a lease with %d", r.ID, shown, r.Server, has)
 			}
@@ -98,9 +98,9 @@ func (in inspector) shard(replicas []*shard.Replica) {
 	}
 }
 
-// leader checks a replica that believes it leads a term. It must respect its read leases for as long as their holders
-// use them, and must fail to confirm its leadership once a later term has had a leader.
-func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Replica) {
+// leader checks a replica that believes it leads a term. It must fail to confirm its leadership
+// once a later term has had a leader.
+func (in inspector) leader(r *shard.Replica, term uint64) {
 	if later := in.latest[r.ID]; term < later {
 		go func() {
 			ctx, cancel := context.WithTimeout(in.ctx, time.Second)
@@ -112,19 +112,26 @@ func (in inspector) leader(r *shard.Replica, term uint64, replicas []*shard.Repl
 		return
 	}
 	in.latest[r.ID] = term
-	for _, holder := range replicas {
-		if holder == r {
-			continue
-		}
-		r.AsLeader.Grants.Inspect(holder.Server, func(until time.Time) {
-			over, now := r.Clock.Base.(*simnet.Clock).Peek().Sub(until), holder.Clock.Base.(*simnet.Clock).Peek()
-			if over > 0 && holder.Group().Term() == term && holder.Lease.Last().ValidAt(now) {
-				in.report("lease outlasts its grant", "shard %d: %s uses a lease that ended %v ago at %s",
-					r.ID, holder.Server, over, r.Server)
+}
+
+// promises checks that each voter keeps its promise for as long as a holder counts it.
+func (in inspector) promises(holder *shard.Replica, replicas []*shard.Replica) {
+	for _, promise := range holder.Lease.Promises() {
+		for _, voter := range replicas {
+			if voter.Server != string(promise.Voter) {
+				continue
 			}
-		})
+			kept := shard.PeekHolders(voter, peek(voter))
+			if !kept.Unknown && !isAmong(kept.Servers, holder.Server) && promise.ValidAt(peek(holder)) {
+				in.report("lease outlasts its promise", "shard %d: %s counts a promise that has ended at %s",
+					holder.ID, holder.Server, voter.Server)
+			}
+		}
 	}
 }
+
+// peek reads a replica's clock without yielding.
+func peek(r *shard.Replica) time.Time { return r.Clock.Base.(*simnet.Clock).Peek() }
 
 // isAmong reports whether ids contains server.
 func isAmong[ID ~string](ids []ID, server string) bool { return slices.Contains(ids, ID(server)) }

@@ -16,6 +16,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/storage/record"
+	"vertebra/storage/record/prefetch"
 )
 
 // revocations is the control group record of revoked sessions. Each revocation has a sequence number, and each token and
@@ -151,6 +152,7 @@ func (s Store) revoked(ctx context.Context, c access.Caller, now time.Time) (boo
 		}
 	}
 	fresh := &cachedRevocations{read: now}
+	ctx = prefetch.With(ctx, &prefetch.Hint{Keys: []record.Key{revocationsKey}}) // wait for no other write in flight
 	err := backend.WithView(ctx, s.Cluster, revocationsKey.Subject, freshness, func(v backend.View) (err error) {
 		fresh.ends, _, err = endsTable.Get(v, revocationsKey)
 		return err

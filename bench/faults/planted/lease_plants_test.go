@@ -4,44 +4,139 @@ package planted
 func leasePlants() []plant {
 	return []plant{
 		{
-			name: "a new leader ignores a removed server's lease", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", "members.SinceRemoval < LeaderDuration", "false"}},
-			pkg:   "./cluster/shard/lease", test: "^TestEarlierLeases$",
+			name: "a promise counts below its floor", leases: true,
+			edits: []edit{{"cluster/shard/lease/held.go", "p.Floor <= reached && ", ""}},
+			pkg:   "./cluster/shard/lease", test: "^TestLease$",
 		},
 		{
-			name: "a new leader ignores the leases of non-voters", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", "s.ID != l.leader", "s.ID != l.leader && s.Suffrage == raft.Voter"}},
-			pkg:   "./cluster/shard/lease", test: "^TestEarlierLeases$",
+			name: "a copied state counts as the log", leases: true,
+			edits: []edit{{"cluster/shard/lease/members.go", "min(l.Visible, l.Committed)", "l.Visible"}},
+			pkg:   "./cluster/shard/lease", test: "^TestLease$",
 		},
 		{
-			name: "every leader of a split shard skips the wait", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", " && e.Term == firstTerm", ""}},
-			pkg:   "./cluster/shard/lease", test: "^TestEarlierLeases$",
+			name: "half of the voters make a lease", leases: true,
+			edits: []edit{{"cluster/shard/lease/held.go", "len(voters)/2 + 1", "(len(voters) + 1) / 2"}},
+			pkg:   "./cluster/shard/lease", test: "^TestLease$",
 		},
 		{
-			name: "reports of silence count after a change of voters", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", " || members.SinceChange < LeaderDuration", ""}},
-			pkg:   "./cluster/shard/lease", test: "^TestReportsOfSilence$",
+			name: "a non-voter counts itself", leases: true,
+			edits: []edit{{"cluster/shard/lease/held.go", "slices.Contains(voters, self)", "len(voters) > 0"}},
+			pkg:   "./cluster/shard/lease", test: "^TestLease$",
 		},
 		{
-			name: "reports of silence count among uncommitted voters", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", "!members.Committed || ", ""}},
-			pkg:   "./cluster/shard/lease", test: "^TestReportsOfSilence$",
+			name: "a holder ignores its latest voters", leases: true,
+			edits: []edit{{
+				"cluster/shard/lease/held.go",
+				"return h.isMajority(", "return !log.Members.IsVisible(reached) || h.isMajority(",
+			}},
+			pkg: "./cluster/shard/lease", test: "^TestLease$",
 		},
 		{
-			name: "a lease is granted in an uncommitted configuration", leases: true,
-			edits: []edit{{"cluster/shard/lease/members.go", "m.Committed && ", ""}},
-			pkg:   "./cluster/shard/lease", test: "^TestGrants$",
+			name: "a holder ignores the earlier voters", leases: true,
+			edits: []edit{{"cluster/shard/lease/held.go", "log.Members.EarlierVoters", "log.Members.Voters"}},
+			pkg:   "./cluster/shard/lease", test: "^TestLease$",
 		},
 		{
-			name: "a lease is granted to a server that is no member", leases: true,
-			edits: []edit{{"cluster/shard/lease/members.go", "return s.ID == server", "return true"}},
-			pkg:   "./cluster/shard/lease", test: "^TestGrants$",
+			name: "a holder forgets its erased log", leases: true,
+			edits: []edit{{"cluster/shard/lease/held.go", "reached < log.Erased", "false"}},
+			pkg:   "./cluster/shard/lease", test: "^TestLease$",
 		},
 		{
-			name: "the leader waits no longer than the holder", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", "l.expiries[to] = now.Add(LeaderDuration)", "l.expiries[to] = now.Add(HolderDuration)"}},
-			pkg:   "./cluster/shard/lease", test: "^TestGrants$",
+			name: "one voter excuses a holder", leases: true,
+			edits: []edit{{"cluster/shard/lease/ledger.go", "(len(indexes)-1)/2", "len(indexes)-1"}},
+			pkg:   "./cluster/shard/lease", test: "^TestExcuses$",
+		},
+		{
+			name: "a delayed excuse covers later entries", leases: true,
+			edits: []edit{{"cluster/shard/lease/ledger.go", "index >= e.others", "true"}},
+			pkg:   "./cluster/shard/lease", test: "^TestExcuses$",
+		},
+		{
+			name: "an excuse from another term counts", leases: true,
+			edits: []edit{{"cluster/shard/lease/ledger.go", "term != l.term || ", ""}},
+			pkg:   "./cluster/shard/lease", test: "^TestExcuses$",
+		},
+		{
+			name: "a leader ignores a removed server's lease", leases: true,
+			edits: []edit{{
+				"cluster/shard/lease/ledger.go",
+				"holder != l.leader", "holder != l.leader && members.Has(holder)",
+			}},
+			pkg: "./cluster/shard/lease", test: "^TestExcuses$",
+		},
+		{
+			name: "a new leader ignores the old leases of non-voters", leases: true,
+			edits: []edit{{
+				"cluster/shard/lease/ledger.go",
+				"s.ID != l.leader", "s.ID != l.leader && s.Suffrage == raft.Voter",
+			}},
+			pkg: "./cluster/shard/lease", test: "^TestOldLeases$",
+		},
+		{
+			name: "a new leader ignores a removed server's old lease", leases: true,
+			edits: []edit{{"cluster/shard/lease/ledger.go", "!members.IsVisible(log.Visible)", "false"}},
+			pkg:   "./cluster/shard/lease", test: "^TestOldLeases$",
+		},
+		{
+			name: "a new leader forgets the old leases of the last one", leases: true,
+			edits: []edit{{"cluster/shard/lease/ledger.go", "l.term > firstTerm", "false"}},
+			pkg:   "./cluster/shard/lease", test: "^TestOldLeases$",
+		},
+		{
+			name: "a server that is no member gets a promise", leases: true,
+			edits: []edit{{"cluster/shard/lease/promises.go", "!log.Members.Has(to)", "false"}},
+			pkg:   "./cluster/shard/lease", test: "^TestHolders$",
+		},
+		{
+			name: "the voter waits no longer than the holder", leases: true,
+			edits: []edit{{"cluster/shard/lease/promises.go", "now.Add(VoterDuration)", "now.Add(HolderDuration)"}},
+			pkg:   "./cluster/shard/lease", test: "^TestHolders$",
+		},
+		{
+			name: "a node that starts assumes no promise", leases: true,
+			edits: []edit{{"cluster/shard/lease/promises.go", "p.Started.Add(VoterDuration)", "p.Started"}},
+			pkg:   "./cluster/shard/lease", test: "^TestHolders$",
+		},
+		{
+			name: "a node that starts has no floor", leases: true,
+			edits: []edit{{
+				"cluster/shard/lease/promises.go",
+				"return s.floor, true", "if p.Holders(now).Unknown { s.floor = 1 }; return s.floor, true",
+			}},
+			pkg: "./cluster/shard/lease", test: "^TestFloors$",
+		},
+		{
+			name: "a floor ignores an erased log", leases: true,
+			edits: []edit{{"cluster/shard/lease/members.go", "max(l.Last, l.Erased)", "l.Last"}},
+			pkg:   "./cluster/shard/lease", test: "^TestFloors$",
+		},
+		{
+			name: "a change does not wait for the previous one", leases: true,
+			edits: []edit{{"cluster/shard/lease/members.go", "m.Index <= visible", "true"}},
+			pkg:   "./cluster/shard", test: "^TestChangeWaitsUntilTheLastIsVisible$",
+		},
+		{
+			name: "a holder waits for no pending entry", leases: true,
+			edits: []edit{{"cluster/shard/lease_holder.go", "h.pending.Above(r.Visible.Load())", "ahead"}},
+			pkg:   "./cluster/shard", test: "^TestLeasedReadWaitsForPendingEntries$",
+		},
+		{
+			name: "a deposed leader waits for no pending entry", leases: true,
+			edits: []edit{{"cluster/shard/lease/held.go", "t.Leading && visible", "visible"}},
+			pkg:   "./cluster/shard", test: "^TestLeasedReadWaitsForPendingEntries$",
+		},
+		{
+			name: "a promise counts from its response", leases: true,
+			edits: []edit{{
+				"cluster/shard/lease_renewal.go",
+				"promise.Floor = floors[i]", "promise.Floor, promise.Asked = floors[i], h.Clock.Base.Now()",
+			}},
+			pkg: "./cluster/shard", test: "^TestPromiseCountsFromItsRequest$",
+		},
+		{
+			name: "a voter promises beside the previous release", leases: true,
+			edits: []edit{{"cluster/shard/lease_voter.go", ">= versions.Release7", ">= versions.Release6"}},
+			pkg:   "./cluster/shard", test: "^TestVoterRefusals$",
 		},
 		{
 			name: "a new leader reads before its marker is visible", leases: true,

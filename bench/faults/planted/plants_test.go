@@ -120,23 +120,18 @@ func plants() []plant {
 		},
 		{
 			name: "writes wait for no read lease", leases: true,
-			edits: []edit{{"cluster/shard/lease_grantor.go", "if g.ledger.IsEmpty() && g.followers.IsEmpty() {", "if g.ledger.Term() > 0 {"}},
+			edits: []edit{{"cluster/shard/lease_gate.go", "g.ledger.Limit(applied, log, g.match, now)", "applied"}},
 			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
 		},
 		{
 			name: "a new leader ignores the silent node's lease", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", "return end\n", "return time.Time{}\n"}},
+			edits: []edit{{"cluster/network.go", "c.AppendNote = p.host.AppendHolders", ""}},
 			pkg:   "./cluster", test: "^TestSilentHolderServesNoStaleRead$",
 		},
 		{
-			name: "a lease counts from the silence at one voter", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", "heard[majority-1]", "heard[0]"}},
-			pkg:   "./cluster", test: "^TestSilentHolderServesNoStaleRead$",
-		},
-		{
-			name: "a new leader forgets the read leases of the last one", leases: true,
-			edits: []edit{{"cluster/shard/lease_grantor.go", "r.ID == 0 || !r.Host.EarlierLeases()", "r.ID != 0"}},
-			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
+			name: "a restarted node forgets its promises", leases: true,
+			edits: []edit{{"cluster/shard/open.go", "h.voter.start()", ""}},
+			pkg:   "./cluster", test: "^TestACutHolderServesNothingStale$",
 		},
 		{
 			name: "a leased read does not wait for what the log has", leases: true,
@@ -172,11 +167,6 @@ func plants() []plant {
 			name: "a restarted node forgets what its log has", leases: true,
 			edits: []edit{{"consensus/group.go", "hook(max(last, g.feed.applied.load()))", "hook(last - last)"}},
 			pkg:   "./cluster", test: "^TestARestartedNodeKnowsItsLog$",
-		},
-		{
-			name: "a read lease counts from its answer", leases: true,
-			edits: []edit{{"cluster/shard/read_index.go", "r.Lease.take(at.asked, ", "r.Lease.take(r.Clock.Base.Now(), "}},
-			pkg:   "./cluster", test: "^TestLeaseStartsAtRequest$",
 		},
 		{
 			name:  "an entry is applied without its conditions",
@@ -306,7 +296,7 @@ func plants() []plant {
 		},
 		{
 			name: "a cut holds no leader", backups: true, shards: 3,
-			edits: []edit{{"cluster/shard/lease_grantor.go", "if g.hold.term == term {", "if false {"}},
+			edits: []edit{{"cluster/shard/lease_gate.go", "g.hold.term == term", "false"}},
 			pkg:   "./cluster/backup", test: "^TestHoldDelaysAcknowledgements$",
 		},
 		{

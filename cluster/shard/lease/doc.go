@@ -1,20 +1,30 @@
 // Package lease holds the safety rules of read leases. It has no network, clock or lock: the caller supplies the time,
-// the term, the members and their match indexes.
+// the members and the state of the log.
 //
-// A lease lets a replica serve linearizable reads without contacting other nodes. The guarantee is that, while a lease
-// is valid, every entry that is visible anywhere is in the holder's log. These steps maintain it:
+// A lease lets a replica serve linearizable reads without contacting other nodes. The guarantee is that, while a replica
+// has a lease, its log has every entry that is visible anywhere. These steps maintain it:
 //
-//  1. A replica notes the time, and asks the leader for its visible index and a lease.
-//  2. The leader records the lease ([Ledger.Grant]), and then reads its visible index. For [LeaderDuration] it makes
-//     visible only the entries that the holder has ([Ledger.Limit]).
-//  3. The replica confirms with a majority of the voters that no later leader existed at step 1 (package quorum), and
-//     waits until it has the leader's index. It then holds the lease until [HolderDuration] after step 1 ([Held]).
-//  4. A later leader was therefore elected after step 1. It does not know the holders, so it treats every server as one
-//     until that server's lease must have expired ([Ledger.Begin]).
+//  1. A replica notes the time, and asks the other voters for a promise. A voter records it for [VoterDuration], and
+//     returns its floor: the end of its log when its unbroken series of promises began ([Promises.Make]).
+//  2. The replica counts a promise until [HolderDuration] after its request, once it has reached the floor. Promises
+//     from a majority of the voters, among which a voter counts itself, are a lease ([Held.IsLease]).
+//  3. After storing entries, a voter tells the leader to whom it has a promise ([Promises.Holders]). It thereby excuses
+//     every other server from those entries ([Ledger.Note]). The leader counts itself likewise.
+//  4. A committed entry becomes visible when a majority has excused every server that lacks it ([Ledger.Limit]).
 //
-// A leader takes its own lease with steps 1 and 3, in which the index is that of its marker ([Tenure.ReadIndex]).
+// # Proof
 //
-// The only assumption is that no clock runs more than 1.5 times as fast as that of a holder. It is always safe not to
-// request, grant or use a lease, and package leasepolicy makes those choices. Package pending decides which entries of
-// the holder's log a read must wait for.
+// Suppose that a replica has a lease, and take the first visible entry that it lacks. One majority has promised, and
+// another has excused the replica from that entry. If they share a voter, that voter had the entry at a time when it had
+// no promise. The holder stops counting a promise before the voter does, so the current series began later, and its
+// floor covers the entry. But the replica has reached that floor.
+//
+// The majorities do share a voter, because their configurations are equal or differ by one server. A change waits until
+// the previous one is visible ([Members.IsVisible]), so the leader is at most one change ahead of what the replica has.
+// The replica's own latest change may yet be replaced by another, so until it is visible, the replica also needs a
+// majority of the earlier voters.
+//
+// Nothing here depends on who leads, so a lease survives elections. The only assumption is that no clock runs more than
+// 1.5 times as fast as that of a holder. It is always safe not to request, make or use a promise, and package
+// leasepolicy makes those choices. Package pending decides which entries of the holder's log a read must wait for.
 package lease

@@ -7,143 +7,110 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Group is a leader's knowledge of its raft group. Its methods only return what is already known.
-type Group interface {
-	Members() Members
-	// Match returns the index up to which a server has acknowledged the log of the term's leader, or 0.
-	Match(server raft.ServerID, term uint64) uint64
-	// LastHeard returns the latest time, on the leader's clock, at which a voter can have heard from a server before
-	// the voter entered term. It returns false if that is unknown.
-	LastHeard(voter, server raft.ServerID, term uint64) (time.Time, bool)
+// Ledger records the excuses that a leader has received in its term. The caller must serialise all calls.
+type Ledger struct {
+	leader raft.ServerID
+	term   uint64
+	// oldLeasesEnd is when the leases that earlier leaders of release 0.6 have granted are over, or zero.
+	oldLeasesEnd time.Time
+	voters       map[raft.ServerID]*excuses
 }
 
-// Election describes the beginning of a leader's term.
-type Election struct {
-	Leader raft.ServerID
-	Term   uint64
-	// LeasesUnused means that no earlier leader can have granted a lease.
-	LeasesUnused bool
-	// Reshaped means that the shard results from a split or a merge.
-	Reshaped bool
+// excuses holds the index up to which one voter has excused each server.
+type excuses struct {
+	// named has the servers whose index may be below that of all others.
+	named  map[raft.ServerID]uint64
+	others uint64
 }
+
+// of returns a server's index. e may be nil.
+func (e *excuses) of(server raft.ServerID) uint64 {
+	if e == nil {
+		return 0
+	}
+	if index, named := e.named[server]; named {
+		return index
+	}
+	return e.others
+}
+
+// NewLedger returns the ledger for a leader's term.
+func NewLedger(leader raft.ServerID, term uint64) Ledger {
+	return Ledger{leader: leader, term: term, voters: map[raft.ServerID]*excuses{}}
+}
+
+// Term returns the ledger's term.
+func (l *Ledger) Term() uint64 { return l.term }
 
 // firstTerm is the first term that can have a leader. Term 1 only holds a group's initial configuration.
 const firstTerm = 2
 
-// Ledger records the leases that a leader must honour. The zero value has begun no term.
-//
-// The caller must serialise all calls, and must not call Grant between Limit and the resulting advance of the visible
-// index.
-type Ledger struct {
-	leader raft.ServerID
-	term   uint64
-	// earlier is the latest expiry of any lease from a previous leader, or zero if there is none.
-	earlier time.Time
-	// expiries holds the end of each server's last lease of this term.
-	expiries map[raft.ServerID]time.Time
+// AssumeOldLeases makes a leader that was elected before now wait for every member at first. A leader of release 0.6
+// grants leases by itself, of which no voter knows.
+func (l *Ledger) AssumeOldLeases(now time.Time) {
+	if l.term > firstTerm {
+		l.oldLeasesEnd = now.Add(VoterDuration)
+	}
 }
 
-// Term returns the latest term that has begun.
-func (l *Ledger) Term() uint64 { return l.term }
-
-// Begin starts a term that the leader won before now, unless that or a later one has begun. Leases from earlier terms
-// expire within LeaderDuration, because they were requested before a majority entered this term.
-func (l *Ledger) Begin(e Election, now time.Time) {
-	if e.Term <= l.term {
+// Note records that a voter had the log of a term's leader up to index, and afterwards listed its holders. Each such
+// report stays true, so their order does not matter.
+func (l *Ledger) Note(voter raft.ServerID, term, index uint64, holders Holders) {
+	if term != l.term || holders.Unknown {
 		return
 	}
-	*l = Ledger{leader: e.Leader, term: e.Term, expiries: map[raft.ServerID]time.Time{}}
-	// Requests are waiting for the first leader after a split, which has no predecessor.
-	isFirst := e.Reshaped && e.Term == firstTerm
-	if !e.LeasesUnused && !isFirst {
-		l.earlier = now.Add(LeaderDuration)
+	e := l.voters[voter]
+	if e == nil {
+		e = &excuses{named: map[raft.ServerID]uint64{}}
+		l.voters[voter] = e
 	}
-}
-
-// Grant records a lease for a request that arrived before now, and reports whether it is allowed.
-func (l *Ledger) Grant(to raft.ServerID, term uint64, members Members, now time.Time) bool {
-	if term != l.term || !members.MayHold(to) {
-		return false
-	}
-	l.expiries[to] = now.Add(LeaderDuration)
-	return true
-}
-
-// Expiry returns the end of the last lease that a server was granted in this term, or zero.
-func (l *Ledger) Expiry(server raft.ServerID) time.Time { return l.expiries[server] }
-
-// Count returns the number of this term's leases that have not expired.
-func (l *Ledger) Count(now time.Time) (count int) {
-	for _, until := range l.expiries {
-		if now.Before(until) {
-			count++
+	for server, excused := range e.named {
+		switch {
+		case slices.Contains(holders.Servers, server):
+		case index >= e.others:
+			delete(e.named, server)
+		default:
+			e.named[server] = max(excused, index)
 		}
 	}
-	return count
+	for _, server := range holders.Servers {
+		e.named[server] = e.of(server)
+	}
+	e.others = max(e.others, index)
 }
 
-// IsEmpty reports whether no lease is recorded or assumed, in which case Limit allows every index.
-func (l *Ledger) IsEmpty() bool { return l.earlier.IsZero() && len(l.expiries) == 0 }
-
-// Limit returns the highest index, up to applied, that may be visible in the ledger's term. If that is less than
-// applied, retry is the first expiry among the leases that are in the way.
-func (l *Ledger) Limit(applied uint64, g Group, now time.Time) (limit uint64, retry time.Time) {
-	limit = applied
-	honour := func(match uint64, until time.Time) {
-		if match >= applied || !now.Before(until) {
-			return
-		}
-		limit = min(limit, match)
-		if retry.IsZero() || until.Before(retry) {
-			retry = until
+// Limit returns the highest index, up to applied, that may be visible. log must be from the ledger's term, and match
+// returns the index up to which a server has acknowledged it.
+func (l *Ledger) Limit(applied uint64, log Log, match func(raft.ServerID) uint64, now time.Time) uint64 {
+	members := log.Members
+	limit := min(applied, l.excused("", members.Voters)) // "" stands for the servers that no voter has named
+	for _, e := range l.voters {
+		for holder := range e.named { // it may no longer be a member
+			if holder != l.leader {
+				limit = min(limit, max(match(holder), l.excused(holder, members.Voters)))
+			}
 		}
 	}
-	for server, until := range l.expiries {
-		honour(g.Match(server, l.term), until)
+	if !now.Before(l.oldLeasesEnd) {
+		return limit
 	}
-	if !now.Before(l.earlier) {
-		l.earlier = time.Time{}
-		return limit, retry
-	}
-	members := g.Members()
-	if members.SinceRemoval < LeaderDuration {
-		honour(0, l.earlier) // the removed server may hold a lease, and receives no entries
+	if !members.IsVisible(log.Visible) {
+		return 0 // the change may have removed a server with an old lease
 	}
 	for _, s := range members.Servers {
 		if s.ID != l.leader {
-			honour(g.Match(s.ID, l.term), l.earlierExpiry(s.ID, members, g))
+			limit = min(limit, match(s.ID))
 		}
 	}
-	return limit, retry
+	return limit
 }
 
-// earlierExpiry returns the time by which a member's leases from earlier terms have expired.
-//
-// A holder times a lease from before it asks a majority of the voters, directly, whether they are in the leader's term.
-// Any majority of reports includes one of those voters, which heard the query before it entered a later term.
-func (l *Ledger) earlierExpiry(holder raft.ServerID, members Members, g Group) time.Time {
-	// A majority of earlier voters may have confirmed the lease, and need not overlap a majority of these.
-	if !members.Committed || members.SinceChange < LeaderDuration {
-		return l.earlier
+// excused returns the index up to which a majority has excused a server.
+func (l *Ledger) excused(server raft.ServerID, voters []raft.ServerID) uint64 {
+	indexes := make([]uint64, 0, 8)
+	for _, voter := range voters {
+		indexes = append(indexes, l.voters[voter].of(server))
 	}
-	var heard []time.Time
-	voters := 0
-	for _, s := range members.Servers {
-		if s.Suffrage != raft.Voter {
-			continue
-		}
-		voters++
-		if at, known := g.LastHeard(s.ID, holder, l.term); known && s.ID != holder {
-			heard = append(heard, at)
-		}
-	}
-	majority := voters/2 + 1
-	if len(heard) < majority {
-		return l.earlier
-	}
-	slices.SortFunc(heard, time.Time.Compare)
-	if end := heard[majority-1].Add(LeaderDuration); end.Before(l.earlier) {
-		return end
-	}
-	return l.earlier
+	slices.Sort(indexes)
+	return indexes[(len(indexes)-1)/2]
 }

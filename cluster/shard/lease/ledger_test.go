@@ -7,195 +7,129 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// applied is the leader's applied index in every script.
-const applied = 10
+func at(ms int) time.Time { return time.UnixMilli(int64(1e6 + ms)) }
 
-// script is a history as leader a sees it. Times are in milliseconds. Unless a script says otherwise, the voters are a,
-// b and c, and the others have all entries.
+// ids returns a server for each letter.
+func ids(letters string) (servers []raft.ServerID) {
+	for _, letter := range letters {
+		servers = append(servers, raft.ServerID(letter))
+	}
+	return servers
+}
+
+// logOf returns a log that is visible to its end.
+func logOf(voters string, last uint64) Log {
+	log := Log{Visible: last, Committed: last, Last: last, Members: Members{Index: 1, Voters: ids(voters)}}
+	for _, id := range ids(voters) {
+		log.Members.Servers = append(log.Members.Servers, raft.Server{ID: id})
+	}
+	return log
+}
+
+// script is term 3 as its leader a sees it. It has applied entry 10.
 type script struct {
 	*testing.T
 	Ledger
-	members Members
-	lacks   map[raft.ServerID]uint64
-	heard   map[raft.ServerID]int // by voter, about any server
+	log     Log
+	matches map[raft.ServerID]uint64
+	ms      int
 }
 
-func at(ms int) time.Time { return time.UnixMilli(int64(1e6 + ms)) }
-
-// stable returns an old configuration, with a server for each letter.
-func stable(voters, nonVoters string) Members {
-	m := Members{Committed: true, AllHonour: true, SinceChange: time.Hour, SinceRemoval: time.Hour}
-	for _, id := range voters {
-		m.Servers = append(m.Servers, raft.Server{ID: raft.ServerID(id), Suffrage: raft.Voter})
-	}
-	for _, id := range nonVoters {
-		m.Servers = append(m.Servers, raft.Server{ID: raft.ServerID(id), Suffrage: raft.Nonvoter})
-	}
-	return m
-}
-
-func (s *script) Members() Members { return s.members }
-
-func (s *script) Match(server raft.ServerID, _ uint64) uint64 { return applied - s.lacks[server] }
-
-func (s *script) LastHeard(voter, _ raft.ServerID, _ uint64) (time.Time, bool) {
-	ms, known := s.heard[voter]
-	return at(ms), known
-}
-
-func (s *script) elect(term uint64, ms int) { s.Begin(Election{Leader: "a", Term: term}, at(ms)) }
-
-func (s *script) grant(to raft.ServerID, term uint64, ms int, want bool) {
-	s.Helper()
-	if got := s.Grant(to, term, s.members, at(ms)); got != want {
-		s.Fatalf("at %d ms, granting %s a lease in term %d returns %v", ms, to, term, got)
-	}
-}
-
-func (s *script) expectLimit(ms int, want uint64) {
-	s.Helper()
-	if got, _ := s.Limit(applied, s, at(ms)); got != want {
-		s.Fatalf("at %d ms, entry %d may be visible, want %d", ms, got, want)
-	}
-}
-
-// expectWait checks that the leader stays at an index until exactly the given time.
-func (s *script) expectWait(index uint64, ms int) {
-	s.Helper()
-	s.expectLimit(ms-1, index)
-	if _, retry := s.Limit(applied, s, at(ms-1)); !retry.Equal(at(ms)) || s.IsEmpty() {
-		s.Fatalf("the leader retries at %v, want %d ms; the ledger is empty: %v", retry.Sub(at(0)), ms, s.IsEmpty())
-	}
-	s.expectLimit(ms, applied)
-}
-
-func runScripts(t *testing.T, scripts map[string]func(*script)) {
-	for name, run := range scripts {
-		t.Run(name, func(t *testing.T) {
-			// A leader has no match index for itself.
-			run(&script{T: t, members: stable("abc", ""), lacks: map[raft.ServerID]uint64{"a": applied}})
-		})
-	}
-}
-
-func TestGrants(t *testing.T) {
-	runScripts(t, map[string]func(*script){
-		"the leader waits half as long again as the holder": func(s *script) {
-			s.elect(3, 0)
-			s.grant("c", 3, 1000, true)
-			s.expectLimit(1000, applied)
-			s.lacks["b"], s.lacks["c"] = 5, 3
-			s.expectWait(7, 1000+int(HolderDuration.Milliseconds())*3/2)
-		},
-		"each holder counts until its own expiry": func(s *script) {
-			s.elect(3, 0)
-			s.grant("b", 3, 1000, true)
-			s.grant("c", 3, 1100, true)
-			s.lacks["b"], s.lacks["c"] = 5, 3
-			s.expectLimit(1479, 5)
-			s.expectWait(7, 1580)
-		},
-		"the holder must be a member": func(s *script) {
-			s.elect(3, 0)
-			s.grant("d", 3, 0, false)
-			s.members = stable("abc", "d")
-			s.grant("d", 3, 0, true)
-		},
-		"the configuration must be committed": func(s *script) {
-			s.elect(3, 0)
-			s.members.Committed = false
-			s.grant("c", 3, 0, false)
-		},
-		"every member must honour leases": func(s *script) {
-			s.elect(3, 0)
-			s.members.AllHonour = false
-			s.grant("c", 3, 0, false)
-		},
-		"a lease outlasts the holder's removal": func(s *script) {
-			s.elect(3, 0)
-			s.grant("c", 3, 1000, true)
-			s.members = stable("ab", "")
-			s.lacks["c"] = 3
-			s.expectWait(7, 1480)
-		},
-		"a delayed call changes nothing": func(s *script) {
-			s.elect(4, 0)
-			s.grant("c", 4, 1000, true)
-			s.elect(4, 0)
-			s.elect(3, 0)
-			s.grant("c", 3, 1100, false)
-			s.lacks["c"] = 3
-			s.expectWait(7, 1480)
-		},
+func runScript(t *testing.T, name, voters string, steps func(*script)) {
+	t.Run(name, func(t *testing.T) {
+		steps(&script{T: t, Ledger: NewLedger("a", 3), log: logOf(voters, 2), matches: map[raft.ServerID]uint64{}})
 	})
 }
 
-func TestEarlierLeases(t *testing.T) {
-	runScripts(t, map[string]func(*script){
-		"any voter may hold one": func(s *script) {
-			s.elect(3, 0)
-			s.expectLimit(0, applied)
-			s.lacks["c"] = 3
-			s.expectWait(7, 480)
-		},
-		"a non-voter may hold one": func(s *script) {
-			s.members = stable("abc", "d")
-			s.lacks["d"] = 3
-			s.elect(3, 0)
-			s.expectWait(7, 480)
-		},
-		"a recently removed server may hold one": func(s *script) {
-			s.elect(3, 0)
-			s.members.SinceRemoval = LeaderDuration
-			s.expectLimit(0, applied)
-			s.members.SinceRemoval--
-			s.expectWait(0, 480)
-		},
-		"only the first leader after a split skips the wait": func(s *script) {
-			s.lacks["c"] = 3
-			s.Begin(Election{Leader: "a", Term: 2, Reshaped: true}, at(0))
-			s.expectLimit(0, applied)
-			s.Begin(Election{Leader: "a", Term: 3, Reshaped: true}, at(0))
-			s.expectWait(7, 480)
-		},
-		"the first leader of an original shard waits": func(s *script) {
-			s.lacks["c"] = 3
-			s.elect(2, 0)
-			s.expectWait(7, 480)
-		},
-		"a cluster without leases does not wait": func(s *script) {
-			s.lacks["c"] = 3
-			s.Begin(Election{Leader: "a", Term: 3, LeasesUnused: true}, at(0))
-			s.expectLimit(0, applied)
-		},
-	})
-}
-
-// Server c is silent, and the leader is elected at 0 ms.
-func TestReportsOfSilence(t *testing.T) {
-	type heard = map[raft.ServerID]int
-	waits := func(members Members, reports heard, until int) func(*script) {
-		return func(s *script) {
-			s.members, s.heard = members, reports
-			s.lacks["c"] = 3
-			s.elect(3, 0)
-			s.expectWait(7, until)
+// ack reports that each of the voters has an entry, and promises to the holders. "?" stands for unknown ones.
+func (s *script) ack(voters string, index uint64, holders string) {
+	for _, voter := range ids(voters) {
+		s.Note(voter, s.Term(), index, Holders{Unknown: holders == "?", Servers: ids(holders)})
+		if voter != "a" {
+			s.matches[voter] = max(s.matches[voter], index)
 		}
 	}
-	uncommitted, changed := stable("abc", ""), stable("abc", "")
-	uncommitted.Committed = false
-	changed.SinceChange = LeaderDuration - 1
-	two, three := heard{"a": -300, "b": -400}, heard{"a": -300, "b": -400, "d": -100}
-	runScripts(t, map[string]func(*script){
-		"the later of two":         waits(stable("abc", ""), two, 180),
-		"one of three":             waits(stable("abc", ""), heard{"a": -300}, 480),
-		"two of four":              waits(stable("abcd", ""), two, 480),
-		"three of five":            waits(stable("abcde", ""), three, 380),
-		"the earliest majority":    waits(stable("abd", "c"), three, 180),
-		"the holder's own report":  waits(stable("abc", ""), heard{"a": -300, "c": -300}, 480),
-		"non-voters' reports":      waits(stable("ace", "bd"), three, 480),
-		"heard after the election": waits(stable("abc", ""), heard{"a": 50, "b": 50}, 480),
-		"uncommitted members":      waits(uncommitted, two, 480),
-		"recently changed members": waits(changed, two, 480),
+}
+
+func (s *script) expect(want uint64) {
+	s.Helper()
+	got := s.Limit(10, s.log, func(server raft.ServerID) uint64 { return s.matches[server] }, at(s.ms))
+	if got != want {
+		s.Fatalf("entry %d may be visible, want %d", got, want)
+	}
+}
+
+func TestExcuses(t *testing.T) {
+	runScript(t, "no holder but the leader", "abc", func(s *script) {
+		s.ack("a", 10, "")
+		s.ack("b", 12, "a")
+		s.expect(10)
+	})
+	runScript(t, "a holder that only another voter knows", "abc", func(s *script) {
+		s.ack("a", 10, "")
+		s.ack("b", 10, "c")
+		s.expect(0)
+		s.ack("c", 7, "")
+		s.expect(7)
+		s.ack("b", 10, "")
+		s.expect(10)
+	})
+	runScript(t, "an excuse covers no later entry", "abc", func(s *script) {
+		s.ack("ab", 5, "")
+		s.ack("ab", 10, "c")
+		s.expect(5)
+		s.ack("ab", 7, "") // these reports were delayed
+		s.expect(7)
+	})
+	runScript(t, "an excuse from another term", "abc", func(s *script) {
+		s.ack("a", 10, "")
+		s.Note("b", 2, 10, Holders{})
+		s.expect(0)
+	})
+	runScript(t, "a voter that has just started", "abc", func(s *script) {
+		s.ack("a", 10, "")
+		s.ack("b", 10, "?")
+		s.expect(0)
+		s.ack("c", 10, "")
+		s.expect(10)
+	})
+	runScript(t, "half of the voters and a non-voter", "abcd", func(s *script) {
+		s.ack("abx", 10, "")
+		s.ack("c", 10, "d")
+		s.expect(0)
+	})
+	runScript(t, "a minority keeps its promise", "abcde", func(s *script) {
+		s.ack("d", 10, "e")
+		s.ack("abc", 10, "")
+		s.expect(10)
+	})
+	runScript(t, "a holder that has been removed", "ab", func(s *script) {
+		s.ack("ab", 10, "c")
+		s.expect(0)
+	})
+}
+
+func TestOldLeases(t *testing.T) {
+	runScript(t, "a silent non-voter", "ab", func(s *script) {
+		s.log.Members.Servers = append(s.log.Members.Servers, raft.Server{ID: "x", Suffrage: raft.Nonvoter})
+		s.AssumeOldLeases(at(0))
+		s.ack("ab", 10, "")
+		s.ms = 479
+		s.expect(0)
+		s.ms = 480
+		s.expect(10)
+	})
+	runScript(t, "a recent removal", "ab", func(s *script) {
+		s.AssumeOldLeases(at(0))
+		s.ack("ab", 10, "")
+		s.expect(10)
+		s.log.Members.Index = 3
+		s.expect(0)
+	})
+	runScript(t, "the first leader", "abc", func(s *script) {
+		s.Ledger = NewLedger("a", firstTerm)
+		s.AssumeOldLeases(at(0))
+		s.ack("ab", 10, "")
+		s.expect(10)
 	})
 }

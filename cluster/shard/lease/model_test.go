@@ -1,265 +1,239 @@
 package lease
 
 import (
+	"cmp"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"vertebra/consensus/quorum"
 )
 
-// model runs the protocol in steps of tick, with delayed messages, cut links, elections and removals of non-voters. Raft
-// is reduced to its guarantee: a new leader has every committed entry, and has moved a majority to its term.
-type model struct {
-	rng     *rand.Rand
-	now     time.Duration
-	events  map[time.Duration][]func()
-	servers []*server // voters first
-	voters  []raft.ServerID
-	cuts    map[[2]*server]time.Duration // when each link recovers
-	members Members
-	// term is the latest term, committed the end of its log, and visible the highest index that any leader has shown.
-	term, committed, visible uint64
+// modelServers are all members of the model's group. Changes turn voters into non-voters and back.
+const modelServers = "abcde"
+
+// modelEntry is a log entry, with the voters from that entry on.
+type modelEntry struct {
+	term    uint64
+	voters  string
+	members *Members
 }
 
-const tick = 10 * time.Millisecond
+// modelNode runs the rules on a clock of its own.
+type modelNode struct {
+	id            raft.ServerID
+	rate          float64
+	entries       []modelEntry
+	term, visible uint64
+	// process counts the restarts, and side is the node's side of a partition.
+	process, side int
+	promises      Promises
+	held          Held
+	// The node leads if the ledger has its term.
+	ledger  Ledger
+	marker  uint64
+	matches map[raft.ServerID]uint64
+}
 
-// server is a replica with its own clock. It implements Group.
-type server struct {
-	m                     *model
-	id                    raft.ServerID
-	rate                  float64
-	offset                time.Duration
-	term, stored, visible uint64
-	heard                 map[raft.ServerID]time.Time
-	held                  *Held
-	tenure                Tenure
-	ledger                Ledger
-	matches               map[raft.ServerID]uint64
-	reports               map[[2]raft.ServerID]time.Time
+func (n *modelNode) last() modelEntry { return n.entries[len(n.entries)-1] }
+
+func (n *modelNode) leads() bool { return n.ledger.Term() == n.term }
+
+func (n *modelNode) log() Log {
+	return Log{Visible: n.visible, Committed: n.visible, Last: uint64(len(n.entries)), Members: *n.last().members}
+}
+
+// add appends an entry, which changes the voters if they differ.
+func (n *modelNode) add(voters string) {
+	members := n.last().members
+	if voters != n.last().voters {
+		members = &Members{uint64(len(n.entries) + 1), members.Servers, ids(voters), members.Voters}
+	}
+	n.entries = append(slices.Clip(n.entries), modelEntry{n.term, voters, members})
+}
+
+// model is a raft group whose elections are atomic. Its other messages are delayed, reordered and lost.
+type model struct {
+	rng      *rand.Rand
+	elapsed  time.Duration
+	nodes    []*modelNode
+	messages []func()
+	// shown is what is visible anywhere.
+	shown []modelEntry
 }
 
 func newModel(seed uint64) *model {
-	m := &model{
-		rng:     rand.New(rand.NewPCG(seed, 0)),
-		events:  map[time.Duration][]func(){},
-		cuts:    map[[2]*server]time.Duration{},
-		members: stable("abcde"[:3+seed%3], "xy"),
-		term:    1,
-	}
-	for _, s := range m.members.Servers {
-		m.servers = append(m.servers, &server{
-			m:      m,
-			id:     s.ID,
-			rate:   1 + float64(m.rng.IntN(3))/4,
-			offset: time.Duration(m.rng.IntN(1000)) * time.Second,
-			heard:  map[raft.ServerID]time.Time{},
-		})
-		if s.Suffrage == raft.Voter {
-			m.voters = append(m.voters, s.ID)
-		}
+	voters, first := modelServers[:3+seed%3], logOf(modelServers, 1).Members
+	first.Voters = ids(voters)
+	m := &model{rng: rand.New(rand.NewPCG(seed, 0)), shown: []modelEntry{{1, voters, &first}}}
+	for _, id := range ids(modelServers) {
+		rate := []float64{1, 1.49}[m.rng.IntN(2)]
+		m.nodes = append(m.nodes, &modelNode{id: id, rate: rate, entries: m.shown, term: 1})
 	}
 	return m
 }
 
-func (s *server) scale(d time.Duration) time.Duration { return time.Duration(s.rate * float64(d)) }
-
-func (s *server) now() time.Time { return at(0).Add(s.offset + s.scale(s.m.now)) }
-
-func (s *server) Members() Members {
-	members := s.m.members
-	members.SinceRemoval = s.scale(members.SinceRemoval)
-	members.SinceChange = members.SinceRemoval
-	return members
+func (m *model) now(n *modelNode) time.Time {
+	return at(0).Add(time.Duration(n.rate * float64(m.elapsed)))
 }
 
-func (s *server) Match(id raft.ServerID, _ uint64) uint64 { return s.matches[id] }
-
-func (s *server) LastHeard(voter, id raft.ServerID, _ uint64) (time.Time, bool) {
-	heard, known := s.reports[[2]raft.ServerID{voter, id}]
-	return heard, known
-}
-
-func (s *server) enter(term uint64) {
-	if term > s.term {
-		s.term = term
-		s.tenure.Leading = false
-	}
-}
-
-// send runs receive after a delay, unless the link is cut.
-func (s *server) send(to *server, receive func()) {
-	m := s.m
-	if m.now < m.cuts[[2]*server{s, to}] {
-		return
-	}
-	due := m.now + tick*time.Duration(1+m.rng.IntN(1+m.rng.IntN(8)))
-	m.events[due] = append(m.events[due], func() {
-		to.heard[s.id] = to.now()
-		receive()
-	})
-}
-
-// request asks a presumed leader, which may be s, for a lease.
-func (s *server) request(leader *server) {
-	held, index := &Held{Since: s.now()}, uint64(0)
-	c := quorum.ForFollower(quorum.Configuration{Voters: s.m.voters, Index: 1}, s.id, leader.id)
-	decide := func() {
-		if c.Decide(s.term) == quorum.Confirmed && s.visible >= index {
-			s.held = held
-		}
-	}
-	if s == leader {
-		c = quorum.ForLeader(s.m.voters, s.id, s.term)
-		held.Term = s.term
-		index, _ = s.tenure.ReadIndex(s.term)
-	} else {
-		s.send(leader, func() {
-			granted := leader.ledger.Grant(s.id, leader.term, leader.Members(), leader.now())
-			index = leader.visible
-			report := quorum.Report{Leads: granted && leader.tenure.IsCurrent(index), Term: leader.term, Configuration: 1}
-			leader.send(s, func() {
-				s.visible = max(s.visible, min(s.stored, index))
-				c.AddReport(report)
-				decide()
-			})
+func (m *model) send(from, to *modelNode, deliver func()) {
+	process := to.process
+	if from != to && from.side == to.side {
+		m.messages = append(m.messages, func() {
+			if to.process == process {
+				deliver()
+			}
 		})
 	}
-	for _, voter := range s.m.servers[:len(s.m.voters)] {
-		if c.NeedsTerm(voter.id) {
-			s.send(voter, func() {
-				term := voter.term
-				voter.send(s, func() {
-					c.AddTerm(term)
-					decide()
-				})
-			})
+}
+
+// isMajority reports whether most of a node's voters meet a condition.
+func (m *model) isMajority(n *modelNode, meets func(*modelNode) bool) bool {
+	count := 0
+	for _, letter := range n.last().voters {
+		if meets(m.nodes[letter-'a']) {
+			count++
 		}
+	}
+	return 2*count > len(n.last().voters)
+}
+
+func (m *model) elect(n *modelNode) {
+	n.term++
+	won := m.isMajority(n, func(v *modelNode) bool {
+		isAhead := cmp.Or(cmp.Compare(v.last().term, n.last().term), cmp.Compare(len(v.entries), len(n.entries))) > 0
+		if v.side != n.side || v.term >= n.term || isAhead {
+			return v == n
+		}
+		v.term = n.term
+		return true
+	})
+	if won && strings.Contains(n.last().voters, string(n.id)) {
+		n.add(n.last().voters)
+		n.ledger, n.marker, n.matches = NewLedger(n.id, n.term), uint64(len(n.entries)), map[raft.ServerID]uint64{}
 	}
 }
 
-// replicate sends the leader's log to a member, which responds with its match index and a report of silence.
-func (s *server) replicate(to *server) {
-	term, index, matches, reports := s.term, s.stored, s.matches, s.reports
-	s.send(to, func() {
-		if to.term > term {
+func (m *model) propose(n, other *modelNode) {
+	voters := n.last().voters
+	if m.rng.IntN(4) == 0 && other != n && m.committed(n) > 0 && n.log().Members.IsVisible(n.visible) {
+		before, after, votes := strings.Cut(voters, string(other.id))
+		voters += string(other.id)
+		if votes {
+			voters = before + after
+		}
+	}
+	n.add(voters)
+}
+
+func (m *model) replicate(n, f *modelNode) {
+	term, entries, visible := n.term, n.entries, n.visible
+	m.send(n, f, func() {
+		if f.term > term {
 			return
 		}
-		to.enter(term)
-		to.stored = max(to.stored, index)
-		silences := map[raft.ServerID]time.Duration{}
-		for id, heard := range to.heard {
-			silences[id] = to.now().Sub(heard)
+		if !hasPrefix(f.entries, entries) {
+			f.entries = entries
 		}
-		to.send(s, func() {
-			matches[to.id] = max(matches[to.id], index)
-			for id, silence := range silences {
-				reports[[2]raft.ServerID{to.id, id}] = s.now().Add(-silence)
+		f.term, f.visible = term, max(f.visible, visible)
+		holders := f.promises.Holders(m.now(f))
+		m.send(f, n, func() {
+			n.ledger.Note(f.id, term, uint64(len(entries)), holders)
+			if n.ledger.Term() == term {
+				n.matches[f.id] = max(n.matches[f.id], uint64(len(entries)))
 			}
 		})
 	})
 }
 
-// lead performs one step of a server that believes itself to be the leader.
-func (s *server) lead() {
-	m := s.m
-	if s.term == m.term && m.rng.IntN(20) == 0 {
-		m.committed++
-		s.stored = m.committed
-	}
-	s.replicate(m.servers[m.rng.IntN(len(m.members.Servers))])
-	m.servers[m.rng.IntN(len(m.servers))].request(s)
-	limit, _ := s.ledger.Limit(s.stored, s, s.now())
-	s.visible = max(s.visible, limit)
-	m.visible = max(m.visible, s.visible)
+func hasPrefix(log, prefix []modelEntry) bool {
+	return len(log) >= len(prefix) && log[len(prefix)-1] == prefix[len(prefix)-1]
 }
 
-func (m *model) elect() {
-	m.term++
-	m.committed++
-	majority := m.rng.Perm(len(m.voters))[:len(m.voters)/2+1]
-	for _, i := range majority {
-		m.servers[i].enter(m.term)
-	}
-	s := m.servers[majority[0]]
-	s.stored = m.committed
-	s.tenure = Tenure{Leading: true, Term: m.term, Marker: m.committed}
-	s.matches = map[raft.ServerID]uint64{}
-	s.reports = map[[2]raft.ServerID]time.Time{}
-	s.ledger.Begin(Election{Leader: s.id, Term: m.term, Reshaped: true}, s.now())
-}
-
-// cut cuts most of a server's links for up to a second.
-func (m *model) cut(s *server) {
-	until := m.now + tick*time.Duration(m.rng.IntN(100))
-	for _, other := range m.servers {
-		if m.rng.IntN(4) > 0 {
-			m.cuts[[2]*server{s, other}] = until
-			m.cuts[[2]*server{other, s}] = until
+// committed returns a leader's commit index, or 0 until that covers its marker.
+func (m *model) committed(n *modelNode) uint64 {
+	for index := uint64(len(n.entries)); index >= n.marker; index-- {
+		if m.isMajority(n, func(v *modelNode) bool { return v == n || n.matches[v.id] >= index }) {
+			return index
 		}
 	}
+	return 0
+}
+
+func (m *model) advance(n *modelNode) {
+	applied := m.committed(n)
+	n.ledger.Note(n.id, n.term, applied, n.promises.Holders(m.now(n)))
+	limit := n.ledger.Limit(applied, n.log(), func(id raft.ServerID) uint64 { return n.matches[id] }, m.now(n))
+	if limit >= n.marker {
+		n.visible = max(n.visible, limit)
+	}
+	if n.visible > uint64(len(m.shown)) {
+		m.shown = n.entries[:n.visible]
+	}
+}
+
+func (m *model) renew(n, voter *modelNode) {
+	asked := m.now(n)
+	m.send(n, voter, func() {
+		floor, _ := voter.promises.Make(n.id, voter.log(), m.now(voter))
+		m.send(voter, n, func() { n.held = n.held.With(Promise{voter.id, asked, floor}) })
+	})
 }
 
 func (m *model) step() {
-	m.now += tick
-	m.members.SinceRemoval += tick
-	for _, event := range m.events[m.now] {
-		event()
+	m.elapsed += time.Millisecond
+	n, other := m.nodes[m.rng.IntN(len(m.nodes))], m.nodes[m.rng.IntN(len(m.nodes))]
+	switch draw := m.rng.IntN(1000); {
+	case draw < 2:
+		n.process++
+		n.promises, n.held, n.ledger, n.visible = Promises{Started: m.now(n)}, nil, Ledger{}, 0
+	case draw < 10:
+		n.side = m.rng.IntN(4) / 3
+	case draw < 16:
+		m.elect(n)
+	case draw < 120:
+		m.renew(n, other)
+	case !n.leads():
+	case draw < 200:
+		m.propose(n, other)
+	default:
+		m.replicate(n, other)
+		m.advance(n)
 	}
-	delete(m.events, m.now)
-	switch draw := m.rng.IntN(300); {
-	case draw < 4 || m.term == 1:
-		m.elect()
-	case draw < 9:
-		m.cut(m.servers[m.rng.IntN(len(m.servers))])
-	case draw < 10 && len(m.members.Servers) > len(m.voters):
-		m.members.Servers = m.members.Servers[:len(m.members.Servers)-1]
-		m.members.SinceRemoval = 0
+	if i := m.rng.IntN(len(m.messages) + 3); i < len(m.messages) {
+		deliver := m.messages[i]
+		m.messages = slices.Delete(m.messages, i, i+1)
+		deliver()
 	}
-	for _, s := range m.servers {
-		if s.tenure.Leading {
-			s.lead()
-		}
-	}
-}
-
-// leasedIndex returns the newest entry that a leased read would take into account, or false without a usable lease.
-func (s *server) leasedIndex() (uint64, bool) {
-	switch {
-	case !s.held.ValidAt(s.now()):
-		return 0, false
-	case s.held.Term != 0:
-		return s.visible, s.held.Confirms(s.tenure)
-	}
-	return s.stored, true
 }
 
 func TestHoldersHaveEveryVisibleEntry(t *testing.T) {
-	seeds := uint64(300)
-	if testing.Short() {
-		seeds = 20
-	}
-	var reads, shown uint64
-	for seed := range seeds {
+	const seeds, steps = 60, 5000
+	leases, entries := 0, 0
+	for seed := range uint64(seeds) {
 		m := newModel(seed)
-		for range 400 {
+		for step := range steps {
 			m.step()
-			for _, s := range m.servers {
-				index, leased := s.leasedIndex()
-				if !leased {
+			for _, n := range m.nodes {
+				if !n.held.IsLease(n.id, n.log(), m.now(n)) {
 					continue
 				}
-				reads++
-				if index < m.visible {
-					t.Fatalf("seed %d, at %v: %s reads at entry %d, but %d is visible", seed, m.now, s.id, index, m.visible)
+				leases++
+				if !hasPrefix(n.entries, m.shown) {
+					t.Fatalf("seed %d, step %d: %s has a lease, and lacks entry %d", seed, step, n.id, len(m.shown))
+				}
+				skipsPending := Tenure{n.leads(), n.term, n.marker}.IsCurrent(n.visible)
+				if skipsPending && n.visible < uint64(len(m.shown)) {
+					t.Fatalf("seed %d, step %d: the leader %s serves a stale read", seed, step, n.id)
 				}
 			}
 		}
-		shown += m.visible
+		entries += len(m.shown)
 	}
-	if reads < 100*seeds || shown < 10*seeds {
-		t.Errorf("only %d leased reads and %d visible entries, so the model shows little", reads, shown)
+	if leases < seeds*steps/2 || entries < 20*seeds {
+		t.Errorf("%d checked leases and %d visible entries show too little", leases, entries)
 	}
 }

@@ -9,25 +9,22 @@ import (
 )
 
 const (
-	// MaxRoundTrip is the longest round trip over which a lease is granted. Beyond it, the lease would lapse between
+	// MaxRoundTrip is the longest round trip over which a voter makes a promise. Beyond it, the promise would lapse between
 	// renewals, and only slow the writes.
 	MaxRoundTrip = lease.HolderDuration / 2
 	// An acknowledgement is late, or overdue, if it takes this much longer than a round trip.
 	lateAfter    = 20 * time.Millisecond
 	overdueAfter = 200 * time.Millisecond
-	// overdueLasts is how long an overdue acknowledgement denies a lease after it has arrived. If the follower is still
-	// behind, the next one is overdue by then.
-	overdueLasts = time.Second
-	// maxBehind is how many entries a holder may lack.
-	maxBehind = 1024
-	// timedFor is how long after its last request a follower is timed, whether or not it got a lease.
+	// objectAfter is the delay from which the leader objects, so that the voters refuse a holder once it is overdue.
+	objectAfter = overdueAfter - 2*ObjectionInterval
+	// timedFor is how long a follower is timed after it last wanted a lease, whether or not it got one.
 	timedFor = 10 * time.Second
 	// suspension is how long [Followers.Suspend] lasts.
 	suspension = 10 * time.Second
 )
 
-// Followers times, for one term of one shard, the acknowledgements of the followers that request leases. It bounds the
-// wait of a write: whatever is thought of its node, a follower that is catching up or overdue gets no lease.
+// Followers times, for one term of one shard, the acknowledgements of the followers that want leases. It bounds the
+// wait of a write: whatever is thought of its node, the leader objects to a follower that is overdue.
 //
 // One entry at a time is timed, from when the leader applies it. A majority has it by then, so followers that are all
 // equally slow are not late. The caller must serialise all calls.
@@ -39,106 +36,87 @@ type Followers struct {
 
 // follower is one server's replication progress.
 type follower struct {
-	server raft.ServerID
-	// asked, roundTrip and admitted describe the last request.
-	asked       time.Time
-	roundTrip   time.Duration
-	admitted    bool
-	deniedUntil time.Time
+	wanted, suspendedUntil time.Time
+	roundTrip              time.Duration
 	// awaited is the entry being timed, or 0, and since is when that began. sampled is the newest entry considered.
 	awaited, sampled uint64
 	since            time.Time
 }
 
-// Request is a follower's request for a lease, with the leader's knowledge of that follower.
-type Request struct {
-	From raft.ServerID
-	// Match is the follower's match index, and Applied the leader's applied index.
-	Match, Applied uint64
-	// RoundTrip is the shortest recent round trip, or 0 if none has been measured.
-	RoundTrip time.Duration
-}
-
-// Admit reports whether a follower should get a lease, and whether it thereby loses one.
-func (fs *Followers) Admit(req Request, now time.Time) (admitted, withdrawn bool) {
-	f := fs.get(req.From)
-	catchingUp := req.Match == 0 || req.Match+maxBehind < req.Applied
-	if !catchingUp && req.RoundTrip <= MaxRoundTrip {
-		f.asked, f.roundTrip = now, req.RoundTrip
-		fs.measure(f, req.Match, req.Applied, now)
-		overdue := f.awaited != 0 && f.delay(now) > overdueAfter
-		admitted = !overdue && !now.Before(f.deniedUntil) && !fs.Peers.isUnsteady(req.From)
+// NoteHolder records that a server has asked the leader for a promise, or has one from another voter. roundTrip is the
+// shortest recent one, or 0 if there is no connection. It reports whether the leader has a lasting objection.
+func (fs *Followers) NoteHolder(server raft.ServerID, roundTrip time.Duration, now time.Time) (objects bool) {
+	if fs.byID == nil {
+		fs.byID = map[raft.ServerID]*follower{}
 	}
-	withdrawn = f.admitted && !admitted
-	f.admitted = admitted
-	return admitted, withdrawn
+	f := fs.byID[server]
+	if f == nil {
+		f = new(follower)
+		fs.byID[server] = f
+	}
+	f.wanted = now
+	f.roundTrip = min(roundTrip, 2*MaxRoundTrip) // the most that a voter between the two can explain
+	return fs.isBarred(server, now)
 }
 
-// Suspend denies a server leases for some seconds.
-func (fs *Followers) Suspend(server raft.ServerID, now time.Time) {
-	f := fs.get(server)
-	f.admitted = false
-	f.deny(now.Add(suspension))
+// Suspend objects to a server for some seconds, if it wants a lease. It returns how long its promises may still last.
+func (fs *Followers) Suspend(server raft.ServerID, now time.Time) time.Duration {
+	f := fs.byID[server]
+	if f == nil || now.Sub(f.wanted) > time.Second {
+		return 0
+	}
+	f.suspendedUntil = now.Add(suspension)
+	return 3*ObjectionInterval + MaxRoundTrip/2 + lease.VoterDuration
 }
 
-// IsEmpty reports whether no follower is tracked.
-func (fs *Followers) IsEmpty() bool { return len(fs.byID) == 0 }
+// IsSuspended reports whether a call of Suspend is in effect.
+func (fs *Followers) IsSuspended(server raft.ServerID, now time.Time) bool {
+	f := fs.byID[server]
+	return f != nil && now.Before(f.suspendedUntil)
+}
 
-// NoteApplied starts to time an applied entry for the followers that lack it. It reports whether any measurement is in
-// progress, and so needs NoteMatch.
-func (fs *Followers) NoteApplied(applied uint64, match func(raft.ServerID) uint64, now time.Time) (timing bool) {
+func (fs *Followers) isBarred(server raft.ServerID, now time.Time) bool {
+	return fs.IsSuspended(server, now) || fs.Peers.isUnsteady(server)
+}
+
+// Measure ends the timing of acknowledged entries, and starts to time the applied entry for the followers that lack it.
+// It reports whether any timing is in progress, and so needs a call after the next acknowledgement.
+func (fs *Followers) Measure(applied uint64, match func(raft.ServerID) uint64, now time.Time) (timing bool) {
 	for server, f := range fs.byID {
-		fs.measure(f, match(server), applied, now)
+		if now.Sub(f.wanted) > timedFor {
+			delete(fs.byID, server)
+			continue
+		}
+		has := match(server)
+		if f.awaited != 0 && has >= f.awaited {
+			f.awaited = 0
+			fs.Peers.noteAck(server, f.delay(now))
+		}
+		switch {
+		case f.awaited != 0, applied <= f.sampled:
+		case has >= applied:
+			f.sampled = applied
+			fs.Peers.noteAck(server, 0)
+		default:
+			f.awaited, f.sampled, f.since = applied, applied, now
+		}
 		timing = timing || f.awaited != 0
 	}
 	return timing
 }
 
-// NoteMatch records an acknowledgement.
-func (fs *Followers) NoteMatch(server raft.ServerID, match uint64, now time.Time) {
-	f := fs.byID[server]
-	if f == nil || f.awaited == 0 || match < f.awaited {
-		return
+// Objections returns the leader's objections, as of the last call of Measure.
+func (fs *Followers) Objections(now time.Time) (all []Objection) {
+	for server, f := range fs.byID {
+		switch {
+		case fs.isBarred(server, now):
+			all = append(all, Objection{Holder: server})
+		case f.awaited != 0 && f.delay(now) > objectAfter:
+			all = append(all, Objection{Holder: server, Entry: f.awaited})
+		}
 	}
-	f.awaited = 0
-	fs.Peers.noteAck(server, f.delay(now))
-	if f.delay(now) > overdueAfter {
-		f.deny(now.Add(overdueLasts))
-	}
-}
-
-// get returns a server's entry, creating it if necessary.
-func (fs *Followers) get(server raft.ServerID) *follower {
-	if fs.byID == nil {
-		fs.byID = map[raft.ServerID]*follower{}
-	}
-	if fs.byID[server] == nil {
-		fs.byID[server] = &follower{server: server}
-	}
-	return fs.byID[server]
-}
-
-// measure starts timing an applied entry that a follower lacks, unless one is already being timed.
-func (fs *Followers) measure(f *follower, match, applied uint64, now time.Time) {
-	fs.NoteMatch(f.server, match, now)
-	switch {
-	case now.Sub(f.asked) > timedFor:
-		f.awaited, f.sampled = 0, 0
-	case f.awaited != 0, applied <= f.sampled:
-	case match >= applied:
-		f.sampled = applied
-		fs.Peers.noteAck(f.server, 0)
-	default:
-		f.awaited, f.sampled, f.since = applied, applied, now
-	}
+	return all
 }
 
 // delay returns how much longer than a round trip the timed entry has taken.
 func (f *follower) delay(now time.Time) time.Duration { return now.Sub(f.since) - f.roundTrip }
-
-// deny denies the follower leases until at least the given time.
-func (f *follower) deny(until time.Time) {
-	if until.After(f.deniedUntil) {
-		f.deniedUntil = until
-	}
-}

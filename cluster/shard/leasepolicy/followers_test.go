@@ -1,66 +1,85 @@
 package leasepolicy
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-func TestOverdueFollowerGetsNoLease(t *testing.T) {
+const trip = 40 * time.Millisecond
+
+func matchOf(index uint64) func(raft.ServerID) uint64 {
+	return func(raft.ServerID) uint64 { return index }
+}
+
+func TestLeaderObjectsToALateHolder(t *testing.T) {
 	followers, now := Followers{Peers: new(Peers)}, time.Now()
+	followers.NoteHolder("a", trip, now)
 	for _, step := range []struct {
-		name                string
-		after               time.Duration
-		match, applied      uint64
-		admitted, withdrawn bool
+		name           string
+		after          time.Duration
+		match, applied uint64
+		want           string
 	}{
-		{"match index unknown", 0, 0, 5, false, false},
-		{"caught up", 0, 5, 5, true, false},
-		{"slightly behind", RenewalAge, 5, 9, true, false},
-		{"not yet overdue", overdueAfter, 6, 19, true, false},
-		{"overdue in spite of progress", 1, 7, 19, false, true},
-		{"still stuck after its lease has expired", time.Minute, 7, 19, false, false},
-		{"a minute behind", RenewalAge, 9, 30, false, false},
-		{"overdue again", overdueLasts, 10, 30, false, false},
-		{"just caught up", RenewalAge, 30, 30, false, false},
-		{"recovered", overdueLasts, 30, 30, true, false},
-		{"idle for long, and the last entry is new", time.Hour, 30, 31, true, false},
-		{"far behind", RenewalAge, 31, 32 + maxBehind, false, true},
+		{"caught up", 0, 5, 5, "[]"},
+		{"idle, and the last entry is new", time.Second, 5, 9, "[]"},
+		{"not yet late", trip + objectAfter, 6, 19, "[]"},
+		{"late in spite of progress", 1, 7, 19, "[{a 9}]"},
+		{"timed again", time.Second, 9, 30, "[]"},
+		{"late again", time.Second, 9, 30, "[{a 30}]"},
+		{"no longer a holder", timedFor, 9, 30, "[]"},
 	} {
 		now = now.Add(step.after)
-		admitted, withdrawn := followers.Admit(Request{From: "a", Match: step.match, Applied: step.applied}, now)
-		if admitted != step.admitted || withdrawn != step.withdrawn {
-			t.Errorf("%s: admitted is %v, and withdrawn %v", step.name, admitted, withdrawn)
+		followers.Measure(step.applied, matchOf(step.match), now)
+		if got := fmt.Sprint(followers.Objections(now)); got != step.want {
+			t.Errorf("%s: got %s, want %s", step.name, got, step.want)
 		}
 	}
 }
 
 func TestAcknowledgementsAreTimedWithoutALease(t *testing.T) {
-	const trip = 40 * time.Millisecond
 	followers, now := Followers{Peers: new(Peers)}, time.Now()
 	followers.Peers.SetUnsteady([]raft.ServerID{"a"})
-	match := uint64(5)
-	if admitted, _ := followers.Admit(Request{From: "a", Match: match, Applied: match, RoundTrip: trip}, now); admitted {
-		t.Error("an unsteady peer has a lease")
+	if !followers.NoteHolder("a", trip, now) || len(followers.Objections(now)) != 1 {
+		t.Error("the leader does not object to an unsteady peer")
 	}
-	followers.Peers.TakeAcks()
+	match := uint64(5)
 	for _, delay := range []time.Duration{0, lateAfter, lateAfter + 1, overdueAfter + 1} {
-		followers.NoteApplied(match+1, func(raft.ServerID) uint64 { return match }, now)
+		followers.Measure(match+1, matchOf(match), now)
 		now = now.Add(trip + delay)
 		match++
-		followers.NoteMatch("a", match, now)
+		followers.Measure(match, matchOf(match), now)
 	}
 	if got, want := followers.Peers.TakeAcks()["a"], (Acks{Timed: 4, Late: 2, Overdue: 1}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
 
-func TestDistantFollowerGetsNoLease(t *testing.T) {
-	for trip, want := range map[time.Duration]bool{MaxRoundTrip: true, MaxRoundTrip + 1: false} {
-		followers, req := Followers{Peers: new(Peers)}, Request{From: "a", Match: 5, Applied: 5, RoundTrip: trip}
-		if admitted, _ := followers.Admit(req, time.Now()); admitted != want {
-			t.Errorf("over %v: admitted is %v", trip, admitted)
+func TestVoterHeedsOnlyALastingObjection(t *testing.T) {
+	for name, test := range map[string]struct {
+		gap     time.Duration
+		entries []uint64
+		want    bool
+	}{
+		"repeated":                    {ObjectionInterval, []uint64{7, 7, 7}, true},
+		"brief":                       {ObjectionInterval, []uint64{7, 7}, false},
+		"about different entries":     {ObjectionInterval, []uint64{7, 7, 8, 8}, false},
+		"delivered together by a cut": {time.Millisecond, []uint64{7, 7, 7, 7, 7, 7}, false},
+		"long after each other":       {refusalLasts, []uint64{0, 0}, false},
+	} {
+		var refusals Refusals
+		now := time.Now()
+		for _, entry := range test.entries {
+			now = now.Add(test.gap)
+			refusals.Note([]Objection{{"a", entry}}, now)
+		}
+		for i, after := range []time.Duration{0, refusalLasts - 1, refusalLasts} {
+			refuses, first := refusals.Refuses("a", now.Add(after))
+			if refuses != (test.want && i < 2) || first != (test.want && i == 0) {
+				t.Errorf("%s: after %v, refuses is %v and first %v", name, after, refuses, first)
+			}
 		}
 	}
 }

@@ -3,17 +3,14 @@ package leasepolicy
 import (
 	"sync/atomic"
 	"time"
-
-	"vertebra/cluster/shard/lease"
 )
 
 const (
 	// retention is how long after its last linearizable read a node keeps leases on all its replicas.
 	retention = time.Minute
-	// RenewalAge is the age at which a read triggers a background renewal.
-	RenewalAge = 100 * time.Millisecond
-	// renewalMargin is the minimum time between a renewal and the expiry.
-	renewalMargin = 50 * time.Millisecond
+	// MaxAge is how recently a replica without a lease must have caught up in order to request one. A replica that does
+	// not follow the log would only delay writes.
+	MaxAge = time.Second
 )
 
 // Setting decides whether a node wants leases. Only a node that is being read does, so writes never wait for an idle
@@ -35,13 +32,13 @@ func NewSetting(enabled bool, now time.Time) *Setting {
 // Honoured reports whether the node's shards may use leases.
 func (s *Setting) Honoured() bool { return s.enabled }
 
-// Decline sets whether the node does without leases of its own. It still grants and honours those of other nodes.
+// Decline sets whether the node does without leases of its own. It still makes promises to other nodes.
 func (s *Setting) Decline(declines bool) { s.declines.Store(declines) }
 
 // Declines reports whether the node must neither request nor use a lease.
 func (s *Setting) Declines() bool { return s.declines.Load() }
 
-// Retire stops a node that is shutting down from requesting or granting leases. It still honours existing ones.
+// Retire stops a node that is shutting down from requesting leases. It still makes promises to other nodes.
 func (s *Setting) Retire() { s.retiring.Store(true) }
 
 // IsRetiring reports whether Retire has been called.
@@ -58,10 +55,4 @@ func (s *Setting) NoteRead(now time.Time) {
 // Wants reports whether the node requests leases.
 func (s *Setting) Wants(now time.Time) bool {
 	return !s.Declines() && !s.IsRetiring() && now.Sub(s.started) < time.Duration(s.wantedUntil.Load())
-}
-
-// RenewalDelay reports whether a lease that took so long to obtain would expire before the next regular poll completes,
-// and if so when to renew it. This lets a distant replica keep its lease between reads.
-func RenewalDelay(took, pollInterval time.Duration) (delay time.Duration, renews bool) {
-	return max(0, RenewalAge-took), pollInterval+took+renewalMargin >= lease.HolderDuration
 }

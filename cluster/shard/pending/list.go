@@ -18,7 +18,6 @@ const (
 type List struct {
 	// last is the index of the newest entry, listed or not. held is the index of the oldest listed entry, or 0.
 	last, held atomic.Uint64
-	follows    atomic.Bool
 
 	mu sync.Mutex
 	// entries is in log order. Snapshots share its array, so no element is ever overwritten.
@@ -33,9 +32,6 @@ func (l *List) Hooks() consensus.LogHooks {
 	return consensus.LogHooks{OnOpen: l.Cover, OnStore: l.store, OnTruncate: l.truncate}
 }
 
-// Follows reports whether the log has received an entry since it was opened.
-func (l *List) Follows() bool { return l.follows.Load() }
-
 // Cover makes the entries up to index conflict with everything. It is called after opening the log or installing a
 // snapshot.
 func (l *List) Cover(index uint64) {
@@ -47,7 +43,6 @@ func (l *List) Cover(index uint64) {
 }
 
 func (l *List) store(index uint64, footprint consensus.Footprint, data []byte) {
-	l.follows.Store(true)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.entries = append(l.entries, &entry{index: index, footprint: footprint, data: data})

@@ -237,7 +237,7 @@ func (f *fleet) fault(ctx context.Context, by *fleetNode, fault sandbox.Fault) e
 	case "isolate":
 		f.Isolate(n, true)
 		select {
-		case <-time.After(cluster.LeaderLeaseDuration): // until its leases expire, the node may still serve linearizable reads
+		case <-time.After(cluster.LeaseDuration): // until its leases expire, the node may still serve linearizable reads
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()

@@ -1,0 +1,93 @@
+package shard
+
+import (
+	"context"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"vertebra/cluster/shard/lease"
+)
+
+// RenewLeases requests promises for the replicas that want a lease, on every [Tick] until ctx is done. It asks every
+// voter and waits for none, so that losing one leaves no gap.
+func (t *Table) RenewLeases(ctx context.Context) {
+	h := t.Host
+	tick := OnTick(h.Clock.Base, Tick)
+	for {
+		select {
+		case <-tick:
+			tick = OnTick(h.Clock.Base, Tick)
+			t.renewLeases(false)
+		case <-h.leaseWanted:
+			t.renewLeases(true)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// renewLeases sends one request to each voter. If onlyNew is set, it leaves out the replicas that already renew.
+func (t *Table) renewLeases(onlyNew bool) {
+	byVoter := map[raft.ServerID][]*Replica{}
+	for _, s := range t.Shards() {
+		r := s.openReplica()
+		if r == nil {
+			continue
+		}
+		if onlyNew && r.Lease.renewing.Load() {
+			continue
+		}
+		for _, voter := range r.Lease.beginRenewal() {
+			byVoter[voter] = append(byVoter[voter], r)
+		}
+	}
+	for voter, replicas := range byVoter {
+		t.Host.Background.Run(func() { t.Host.requestPromises(voter, replicas) })
+	}
+}
+
+// beginRenewal returns the voters that the replica should ask. It also updates the staleness bound of a leased replica,
+// so that bounded reads do not depend on the leader either.
+func (h *holder) beginRenewal() []raft.ServerID {
+	r := h.replica
+	now := r.Clock.Base.Now()
+	wants := h.wants(now)
+	h.renewing.Store(wants)
+	if !wants {
+		return nil
+	}
+	h.held.CompareAndSwap(nil, new(lease.Held)) // a sole voter needs no promise
+	if h.IsValid() && h.pending.Above(r.Visible.Load()).IsEmpty() {
+		r.asFollower.noteFreshAt(now)
+	}
+	log := leaseLog(r)
+	voters := slices.Clone(log.Members.Voters)
+	if !log.Members.IsVisible(log.Reached()) {
+		voters = append(voters, log.Members.EarlierVoters...)
+		slices.Sort(voters)
+	}
+	return slices.DeleteFunc(slices.Compact(voters), func(id raft.ServerID) bool { return string(id) == r.Server })
+}
+
+// requestPromises asks one voter for a promise to each of the replicas.
+func (h *Host) requestPromises(voter raft.ServerID, replicas []*Replica) {
+	ctx, cancel := context.WithTimeout(h.Background.Ctx, lease.HolderDuration)
+	defer cancel()
+	ids := make([]ShardID, len(replicas))
+	for i, r := range replicas {
+		ids[i] = r.ID
+	}
+	promise := lease.Promise{Voter: voter, Asked: h.Clock.Base.Now()}
+	var floors []uint64
+	err := h.CallJSON(ctx, string(voter), CallPromise, ids, &floors)
+	if err != nil {
+		return // the other voters may suffice
+	}
+	for i, r := range replicas[:min(len(replicas), len(floors))] {
+		promise.Floor = floors[i]
+		if promise.Floor != 0 {
+			r.Lease.take(promise)
+		}
+	}
+}

@@ -1,0 +1,128 @@
+package shard
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"vertebra/cluster/shard/lease"
+	"vertebra/cluster/shard/leasepolicy"
+	"vertebra/cluster/versions"
+	"vertebra/storage/record"
+)
+
+// voter makes a node's promises, for all its shards. They belong to the node, because they must outlive a replica that
+// is erased.
+type voter struct {
+	clock Clock
+
+	mu sync.Mutex
+	// started is when the first replica joined its group. It stays zero on a standalone node.
+	started time.Time
+	shards  map[ShardID]*shardPromises
+}
+
+// shardPromises is a voter's state for one shard.
+type shardPromises struct {
+	lease.Promises
+	refusals leasepolicy.Refusals
+}
+
+// start must be called before a replica joins a group over the network.
+func (v *voter) start() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.started.IsZero() {
+		v.started = v.clock.Now()
+	}
+}
+
+// of returns a shard's state. The caller must hold v.mu.
+func (v *voter) of(id ShardID) *shardPromises {
+	if v.shards[id] == nil {
+		v.shards[id] = &shardPromises{Promises: lease.Promises{Started: v.started}}
+	}
+	return v.shards[id]
+}
+
+// holders returns the servers that have a promise for a shard.
+func (v *voter) holders(id ShardID) lease.Holders {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.of(id).Holders(v.clock.Now())
+}
+
+// heed records the objections of a shard's leader.
+func (v *voter) heed(id ShardID, objections []leasepolicy.Objection) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.of(id).refusals.Note(objections, v.clock.Now())
+}
+
+// promise returns the floor of a new promise, or 0 if it makes none. withdrawn means that the leader's objection has
+// just taken effect.
+func (v *voter) promise(r *Replica, to raft.ServerID) (floor uint64, withdrawn bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	p, now := v.of(r.ID), v.clock.Now()
+	if refuses, first := p.refusals.Refuses(to, now); refuses {
+		return 0, first
+	}
+	log := leaseLog(r)
+	log.Last = r.Group().LastIndex()
+	floor, _ = p.Make(to, log, now) // a log that has members is not empty
+	return floor, false
+}
+
+// usesPromises reports whether the node may request and make promises, which a leader of the previous release would
+// not honour.
+func (h *Host) usesPromises() bool {
+	return h.ReadLeases.Honoured() && h.Places.Version() >= versions.Release7
+}
+
+// HandlePromise handles CallPromise. For each shard it returns a floor, or 0 for a refusal.
+func (t *Table) HandlePromise(from raft.ServerID, body []byte) ([]byte, error) {
+	return HandleJSON(body, func(ids []ShardID) ([]uint64, error) {
+		floors := make([]uint64, len(ids))
+		roundTrip, _ := t.Host.Peers.ShortestRoundTrip(string(from))
+		if !t.Host.usesPromises() || roundTrip > leasepolicy.MaxRoundTrip {
+			return floors, nil
+		}
+		for i, id := range ids {
+			r := t.ShardByID(id).openReplica()
+			if r == nil {
+				continue
+			}
+			var withdrawn bool
+			floors[i], withdrawn = t.Host.voter.promise(r, from)
+			r.AsLeader.Gate.noteRequest(from, withdrawn)
+		}
+		return floors, nil
+	})
+}
+
+// AppendHolders appends a group's holders to an acknowledgement. An empty name stands for unknown holders.
+func (h *Host) AppendHolders(b []byte, group uint32) []byte {
+	holders := h.voter.holders(ShardID(group))
+	if holders.Unknown {
+		b = record.AppendBytes(b, "")
+	}
+	for _, server := range holders.Servers {
+		b = record.AppendBytes(b, string(server))
+	}
+	return b
+}
+
+// decodeHolders decodes the result of [Host.AppendHolders]. A malformed list excuses no server.
+func decodeHolders(b []byte) (holders lease.Holders) {
+	d := record.Decoder{Rest: b}
+	for len(d.Rest) > 0 {
+		server := raft.ServerID(d.Bytes())
+		if d.Bad || server == "" {
+			return lease.Holders{Unknown: true}
+		}
+		holders.Servers = append(holders.Servers, server)
+	}
+	return holders
+}
