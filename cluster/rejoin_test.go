@@ -4,15 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/recovery"
-	"vertebra/lab/testenv"
 )
 
 // Every disk is replaced in turn, as soon as the previous node is ready.
 func TestReplacingDisksInTurnKeepsTheMajority(t *testing.T) {
-	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		const people = 20
 		nodes := StartCluster(t, 3, CompactOften)
@@ -35,32 +31,20 @@ func TestReplacingDisksInTurnKeepsTheMajority(t *testing.T) {
 	})
 }
 
-// Nodes join idle shards, so the later ones get raft snapshots that end in membership changes.
+// A snapshot can end in membership changes, which the state does not count as applied, until the next marker.
 func TestCheckAcceptsALogThatStartsAfterMembershipChanges(t *testing.T) {
-	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
-		last, _ := LoseTwo(t, 10)
-		if err := recovery.Recover(t.Context(), last.Config().Dir, nil); err != nil { // new replicas now need a snapshot
-			t.Fatal(err)
-		}
-		first, gaps := MustResume(t, last), 0
-		AwaitReady(t, first)
-		var joined []*cluster.Node
-		for _, id := range []string{"n2", "n3"} {
-			joined = append(joined, Join(t, first, NetworkConfig(t, t.TempDir(), id)))
-		}
-		Settle(t, first)
+		n := StartPopulated(t, 10)
 		Pause(t, 5*time.Second) // for the search indexes
-		for _, n := range joined {
-			CheckIntegrity(t, n)
-			for _, s := range n.Table().Shards() {
-				if log := s.Local().Group().Stats(); log.FirstIndex > log.AppliedIndex+1 {
-					gaps++
-				}
-			}
+		g := n.Table().ShardByID(1).Local().Group()
+		for range 4 {
+			NoError(t, g.Membership.AddNonvoter(t.Context(), "n2@1", "n2", 0))
+			NoError(t, g.Membership.RemoveServer(t.Context(), "n2@1", 0))
 		}
-		if gaps == 0 && !first.Config().ReadLeases { // with leases, a marker follows each change
-			t.Error("no log starts after a gap, so nothing was tested")
+		NoError(t, g.Compactor.Snapshot())
+		if log := g.Stats(); log.FirstIndex <= log.AppliedIndex+1 {
+			t.Fatalf("the log starts after no gap, so nothing is tested: %+v", log)
 		}
+		CheckIntegrity(t, n)
 	})
 }

@@ -102,6 +102,12 @@ func TestVoterRefusals(t *testing.T) {
 			if string(floors) != want {
 				t.Errorf("%+v: the floors are %s, want %s", env, floors, want)
 			}
+			check(t, r.Group().Close(t.Context()))
+			floors, err = table.HandlePromise("away", []byte("[1]"))
+			check(t, err)
+			if string(floors) != "[0]" {
+				t.Errorf("a replica that neither leads nor has caught up returns %s", floors)
+			}
 		})
 	}
 }

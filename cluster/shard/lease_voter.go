@@ -81,6 +81,10 @@ func (h *Host) usesPromises() bool {
 	return h.ReadLeases.Honoured() && h.Places.Version() >= versions.Release7
 }
 
+// hasMetLeader reports whether a replica has led or caught up since it was opened. Until then it may run on an old copy
+// of its disk, whose floors would be too low.
+func hasMetLeader(r *Replica) bool { return r.asFollower.freshAt.Load() != nil || r.Established() }
+
 // HandlePromise handles CallPromise. For each shard it returns a floor, or 0 for a refusal.
 func (t *Table) HandlePromise(from raft.ServerID, body []byte) ([]byte, error) {
 	return HandleJSON(body, func(ids []ShardID) ([]uint64, error) {
@@ -91,7 +95,7 @@ func (t *Table) HandlePromise(from raft.ServerID, body []byte) ([]byte, error) {
 		}
 		for i, id := range ids {
 			r := t.ShardByID(id).openReplica()
-			if r == nil {
+			if r == nil || !hasMetLeader(r) {
 				continue
 			}
 			var withdrawn bool
