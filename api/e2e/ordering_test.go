@@ -23,6 +23,7 @@ import (
 // offsets, with one overtaking the other before each of its transactions, and with one cut off there. The statuses and
 // the final state must be those of a serial order. Every trial has a patient of its own.
 func TestWritesOfAMergedPatientHaveOneOrder(t *testing.T) {
+	testenv.RequireLong(t) // package ordering has a quick model of the same conflicts
 	clustertest.Simulate(t, func(t *testing.T) {
 		w := newRaceWorld(t)
 		var running sync.WaitGroup
@@ -30,9 +31,6 @@ func TestWritesOfAMergedPatientHaveOneOrder(t *testing.T) {
 			for i, a := range set.writes {
 				running.Go(func() { w.checkAlone(set, a) })
 				for k, b := range slices.Concat(set.writes[i+1:], set.events) {
-					if (i+k)%testenv.Size(4, 1) != 0 { // the default run takes a sample
-						continue
-					}
 					running.Go(func() { w.checkPair(set, a, b, rand.New(rand.NewPCG(uint64(i), uint64(k)))) })
 				}
 			}
