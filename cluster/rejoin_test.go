@@ -5,10 +5,12 @@ import (
 	"time"
 
 	. "vertebra/cluster/clustertest"
+	"vertebra/lab/testenv"
 )
 
 // Every disk is replaced in turn, as soon as the previous node is ready.
 func TestReplacingDisksInTurnKeepsTheMajority(t *testing.T) {
+	testenv.SkipIfShort(t)
 	Simulate(t, func(t *testing.T) {
 		const people = 20
 		nodes := StartCluster(t, 3, CompactOften)
