@@ -26,6 +26,14 @@ def comparison:
     table(["client", "requests/s, new/old", "server CPU, new/old"];
       group_by(.client)[] | [.[0].client, ratio(.rate), ratio(.cpu)]);
 
+# faults takes the lines of reports named FAULT_BUILD_TURN.md, and shows medians. A short turn has no p99.
+def faults:
+  def figure(column): map(column | tonumber?) | if . == [] then null else median end;
+  [inputs | gsub("[ ,]"; "") | split("|") | select(.[2] == "read" or .[2] == "write")
+    | (input_filename | capture("(?<fault>[a-z]+)_(?<build>old|new)_[0-9]+.md$") | [.fault, .build]) + .[2:]]
+  | table(["dc1", "build", "kind", "p50, ms", "p99, ms", "failed"];
+      group_by([.[2], .[0], .[1]])[] | .[0][:3] + [figure(.[4]), figure(.[5]), (map(.[6] | tonumber) | add)]);
+
 # cores_at returns the cores that a run's operations need at the given CPU seconds for each. It skips the others.
 def cores_at($costs): rates | to_entries | map(.value * ($costs[.key] // 0)) | add;
 

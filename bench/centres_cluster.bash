@@ -18,15 +18,24 @@ addresses() {
   for node in "${nodes[@]}"; do echo "${host[$node]}${1:+:$1}"; done | paste -sd ,
 }
 
-# set_links JSON sets the one-way delays from a list of [from, to, delay].
+# set_links JSON [CUTS] sets the one-way delays from a list of [from, to, delay].
 set_links() {
   local node
   for node in "${nodes[@]}"; do
     jq -n --arg node "$node" --arg at "${host[$node]}" \
       '{($node): {dc: $node[-3:], peer: "\($at):17080", gossip: "\($at):17946"}}'
-  done | jq -s --argjson links "$1" \
-    '{nodes: add, links: $links | map({from: .[0], to: .[1], delay: .[2], bothWays: true})}' >links.new
+  done | jq -s --argjson links "$1" --argjson cuts "${2:-[]}" \
+    '{nodes: add, $cuts, links: $links | map({from: .[0], to: .[1], delay: .[2], bothWays: true})}' >links.new
   mv links.new "${prefix}links.json"
+}
+
+# set_dc1 healthy|slow|lost separates the data centres.
+set_dc1() {
+  local extra=0 cuts=
+  [ "$1" != slow ] || extra=100
+  [ "$1" != lost ] || cuts='[{"from": "dc1", "to": "*", "cut": "stall", "bothWays": true}]'
+  set_links "$(printf '[["dc1", "dc2", "%dms"], ["dc1", "dc3", "%dms"], ["dc2", "dc3", "35ms"]]' \
+    $((10 + extra)) $((20 + extra)))" "$cuts"
 }
 
 stop_all() {
@@ -101,7 +110,7 @@ create_cluster() {
   await "$first" is_spread
   "$program" bench prepare "${secure[@]}" --http "${host[$first]}:18080" --admin "${host[$first]}:17070" \
     --national-density --imported "$people" --people "$with_records" --skip-vaccinations
-  set_links '[["dc1", "dc2", "10ms"], ["dc1", "dc3", "20ms"], ["dc2", "dc3", "35ms"]]'
+  set_dc1 healthy
   jq -n "$1 + {stateBytes: $state_bytes, restoreSeconds: $restore_seconds, copySeconds: $copy_seconds}" \
     >"${prefix}set-up.json"
 }
