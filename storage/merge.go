@@ -66,7 +66,8 @@ func (a *applier) freeze(c *record.Command, result *record.Result) error {
 // the neighbour's versions, or if its mutation conflicts. The caller must hold store.merging.
 func (a *applier) absorb(c *record.Command, result *record.Result) error {
 	b := &a.next.Bounds
-	if c.Merge.Generation != b.Generation || b.PendingChild != 0 || b.MigratingKeys() || a.next.index <= c.Merge.Frozen {
+	isStale := c.Merge.Generation != b.Generation || ShardID(c.Merge.With) == b.Absorbed // no replica could repeat a merge
+	if isStale || b.PendingChild != 0 || b.MigratingKeys() || a.next.index <= c.Merge.Frozen {
 		result.Conflict = &record.Conflict{}
 		return nil
 	}

@@ -151,6 +151,9 @@ func TestMergePreconditions(t *testing.T) {
 	refused("a freeze before the keys are folded in", 3, r.freeze(3, 1))
 	refused("a division before the keys are folded in", 3, splitCommand(record.KindPrepareSplit, 3, 4))
 	r.must(3, versionWrite(upper(), 2))
+	r.sortOn(3, func() {})
+	absorb.Merge.Generation = r.split.store.LookupShard(3).Bounds().Generation
+	refused("the merge again, from a deposed leader that has seen its result", 3, absorb)
 }
 
 // When both logs use the same indexes, their events and markers do not collide, postings stay ordered, and heads cached

@@ -191,6 +191,9 @@ func (j *jobs) absorb(frozen *jobs) error {
 		return err
 	}
 	defer ours.Close()
+	if j.Replica.FrozenNeighbour() != frozen.Replica {
+		return nil // another leader has merged them meanwhile, so ours may have a generation that would be accepted
+	}
 	command := record.Command{Kind: record.KindAbsorb, Merge: record.Merge{Generation: ours.Bounds().Generation, With: uint16(frozen.Replica.ID), Frozen: at}}
 	if command.Mutation, err = j.mergeMutation(ours, frozen, theirs, waiting); err != nil {
 		return err
