@@ -96,6 +96,7 @@ func await(t *testing.T, limit time.Duration, what string, holds func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); ; time.Sleep(100 * time.Millisecond) {
 		if holds() {
+			pass(time.Millisecond) // time passes only once the events of this instant have been dispatched
 			return
 		}
 		if time.Now().After(deadline) {
