@@ -116,8 +116,8 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Stats, error) {
 				if !ok {
 					return nil
 				}
-				if early := time.Until(due); early > 0 {
-					if err := wait(ctx, early); err != nil {
+				if time.Now().Before(due) {
+					if err := WaitUntil(ctx, due); err != nil {
 						return err
 					}
 					a.late(time.Since(due))

@@ -78,6 +78,19 @@ func TestStallIsFeltByAllWhoArriveInIt(t *testing.T) {
 	})
 }
 
+func TestShortStallShowsInTheTail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		recorder := outcome.NewRecorder(time.Now())
+		server := &stalling{time.Now(), time.Second, 1100 * time.Millisecond, recorder.Counter("read", outcome.KindRead, "")}
+		if _, err := Run(t.Context(), []Client{server}, Pacing{Rate: Steady(100), Seed: 1}, 3*time.Second); err != nil {
+			t.Fatal(err)
+		}
+		if p99 := recorder.End()[0].Latency.At(99); p99 < 30*time.Millisecond {
+			t.Errorf("p99 = %v, which hides a stall of 100 ms", p99)
+		}
+	})
+}
+
 // felt counts the operations that took at least d.
 func felt(o outcome.Operation, d time.Duration) int {
 	low, high := 0.0, 100.0

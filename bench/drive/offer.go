@@ -17,7 +17,7 @@ func Offer(ctx context.Context, rate float64, seed uint64, send func(i int, due 
 	for i := 0; rate > 0 && ctx.Err() == nil; i++ {
 		since, _ := schedule.Next()
 		due := began.Add(since)
-		if early := time.Until(due); early > 0 && wait(ctx, early) != nil {
+		if WaitUntil(ctx, due) != nil {
 			return
 		}
 		calls.Go(func() { send(i, due) })
