@@ -4,5 +4,9 @@ package drive
 
 import "time"
 
-// setAlarm does nothing, so Go's timers alone pace the arrivals.
-func setAlarm(time.Duration) (release func()) { return func() {} }
+// alarm does nothing, so Go's timers alone pace the arrivals.
+type alarm struct{}
+
+func (*alarm) set(time.Duration) {}
+
+func (*alarm) close() {}

@@ -108,6 +108,8 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Stats, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, c := range clients {
 		group.Go(func() error {
+			var wake alarm
+			defer wake.close()
 			for {
 				if err := c.Prepare(ctx); err != nil {
 					return unlessDone(err)
@@ -117,7 +119,7 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Stats, error) {
 					return nil
 				}
 				if time.Now().Before(due) {
-					if err := WaitUntil(ctx, due); err != nil {
+					if err := wake.waitUntil(ctx, due); err != nil {
 						return err
 					}
 					a.late(time.Since(due))

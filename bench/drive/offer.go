@@ -13,11 +13,13 @@ import (
 func Offer(ctx context.Context, rate float64, seed uint64, send func(i int, due time.Time)) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
+	var wake alarm
+	defer wake.close()
 	began, schedule := time.Now(), NewSchedule(Pacing{Rate: Steady(rate), Seed: seed}, math.MaxInt64)
 	for i := 0; rate > 0 && ctx.Err() == nil; i++ {
 		since, _ := schedule.Next()
 		due := began.Add(since)
-		if WaitUntil(ctx, due) != nil {
+		if wake.waitUntil(ctx, due) != nil {
 			return
 		}
 		calls.Go(func() { send(i, due) })
