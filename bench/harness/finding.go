@@ -2,7 +2,10 @@ package harness
 
 import (
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 
 	"vertebra/bench/outcome"
 )
@@ -10,29 +13,49 @@ import (
 // lateAt is the p99 client lateness above which a run gets a warning.
 const lateAt = 5 * time.Millisecond
 
-// findings returns warnings about the validity of a run.
+// findings returns warnings about the validity of a run. Each kind of count has one warning, with its total, which
+// names the affected phases unless it applies to all.
 func findings(r outcome.Run) (warnings []string) {
-	for _, p := range r.Phases {
-		warn := func(applies bool, format string, arg any) {
-			if applies {
-				warnings = append(warnings, p.Name+": "+fmt.Sprintf(format, arg))
+	warn := func(one, many, rest string, count func(outcome.Phase) int64) {
+		var total int64
+		var phases []string
+		for _, p := range r.Phases {
+			if n := count(p); n > 0 {
+				total, phases = total+n, append(phases, p.Name)
 			}
 		}
-		warn(p.Unsent > 0, "%d operations could not be sent: the rate was not sustained", p.Unsent)
-		if p.Lateness != nil {
-			late := p.Lateness.At(99).Round(time.Microsecond)
-			warn(late > lateAt, "idle clients started operations more than %v late: the generator is short of CPU", late)
+		text := fmt.Sprintf("%d %s%s", total, english.PluralWord(int(total), one, many), rest)
+		if len(phases) < len(r.Phases) {
+			text = strings.Join(phases, ", ") + ": " + text
 		}
-		for _, server := range p.Servers {
-			warn(server.Restarted, "%s stopped or restarted: its earlier resource use is not counted", server.Name)
+		if total > 0 {
+			warnings = append(warnings, text)
 		}
-		stale := int64(0)
+	}
+	warn("operation", "operations", " could not be sent: the rate was not sustained",
+		func(p outcome.Phase) int64 { return p.Unsent })
+	warn("operation", "operations", " failed or returned an incorrect response", outcome.Phase.Wrong)
+	warn("retry", "retries", ": a node was overloaded or unavailable, or applied a rate limit", outcome.Phase.Retries)
+	warn("read was", "reads were", " staler than allowed", func(p outcome.Phase) (stale int64) {
 		for _, o := range p.Operations {
 			stale += o.Stale
 		}
-		warn(p.Wrong() > 0, "%d operations failed or returned an incorrect response", p.Wrong())
-		warn(p.Retries() > 0, "%d retries: a node was overloaded or unavailable, or applied a rate limit", p.Retries())
-		warn(stale > 0, "%d reads were staler than allowed", stale)
+		return stale
+	})
+	var late time.Duration
+	for _, p := range r.Phases {
+		if p.Lateness != nil {
+			late = max(late, p.Lateness.At(99).Round(time.Microsecond))
+		}
+		for _, s := range p.Servers {
+			if s.Restarted {
+				warnings = append(warnings, p.Name+": "+s.Name+" stopped or restarted: its earlier resource use is not counted")
+			}
+		}
+	}
+	if late > lateAt {
+		warnings = append(warnings,
+			fmt.Sprintf("idle clients started operations more than %v late: the generator is short of CPU", late))
 	}
 	return warnings
 }

@@ -85,6 +85,18 @@ func TestFindings(t *testing.T) {
 	}
 }
 
+func TestFindingsAreGroupedAcrossPhases(t *testing.T) {
+	failed := []outcome.Operation{{Errors: map[string]int64{"timeout": 2}}}
+	got := findings(outcome.Run{Phases: []outcome.Phase{
+		{Name: "turn 1", Operations: failed}, {Name: "turn 2", Operations: failed, Unsent: 1},
+	}})
+	const want = "turn 2: 1 operation could not be sent: the rate was not sustained\n" +
+		"4 operations failed or returned an incorrect response"
+	if strings.Join(got, "\n") != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // The daily curve spans one phase, and the warm-up uses its initial rate.
 func TestPaced(t *testing.T) {
 	mix, err := bench.LookupMix(bench.SpineDay)

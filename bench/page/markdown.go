@@ -26,7 +26,8 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 	}
 	measured := func(r outcome.Run) string {
 		e := r.Environment
-		return text(fmt.Sprintf("Measured on %s with %s, %d cores.", e.Started.Format(time.DateOnly), e.Program(), e.CPUs))
+		return text(fmt.Sprintf("Measured on %s with %s, %s.", e.Started.Format(time.DateOnly), e.Program(),
+			counted(e.CPUs, "core")))
 	}
 	var b strings.Builder
 	line := func(cells ...string) {
@@ -83,7 +84,7 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 				line(o.Operation, cmp.Or(o.DataCentre, "all"), number(roughly(o.PerSecond)), o.P50, o.P99, fmt.Sprint(o.Wrong))
 			}
 		}
-		notes := slices.Clone(r.Findings)
+		notes := slices.Concat(r.Findings, failureReasons(r))
 		for _, fact := range causeFacts(r) {
 			notes = append(notes, fact[0]+": "+fact[1])
 		}

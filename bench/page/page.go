@@ -26,11 +26,7 @@ func Write(w io.Writer, runs []outcome.Run) error {
 		Title string
 		Plots []template.HTML
 		Runs  []shownRun
-	}{Title: "vertebra bench"}
-	shown.Plots = append(shown.Plots, percentilePlot(runs))
-	if p, ok := ratePlot(runs); ok {
-		shown.Plots = append(shown.Plots, p)
-	}
+	}{Title: "vertebra bench", Plots: draw(percentilePlot(runs), ratePlot(runs))}
 	for i, r := range runs {
 		shown.Runs = append(shown.Runs, show(i, r))
 	}
@@ -39,46 +35,48 @@ func Write(w io.Writer, runs []outcome.Run) error {
 
 // shownRun is the template data for a run.
 type shownRun struct {
-	Title, Started string
-	Result         result
-	Facts          [][2]string
-	Findings       []string
-	Centres        [][]string
-	Waits          string
-	Generators     [][]string
-	Rows           []row
-	DataCentres    []row
-	Phases         [][7]string
-	Servers        [][6]string
-	Plots          []template.HTML
-	Command        []string
+	Title, Started    string
+	Result            result
+	Facts             [][2]string
+	Findings, Reasons []string
+	Waits             string
+	// The first row of each table holds its headings.
+	Centres, Generators, Operations, DataCentres, Phases, Servers [][]string
+
+	Plots   []template.HTML
+	Command []string
 }
 
 func show(i int, r outcome.Run) shownRun {
 	s := shownRun{Title: fmt.Sprintf("%d. %s", i+1, describe(r)), Started: r.Environment.Started.Format(time.RFC3339), Findings: r.Findings, Result: resultOf(r),
-		Rows: rows(r.Phases, false), Command: r.Settings.Command, Generators: generatorTable(r)}
+		Operations: operationTable(r, false), Command: r.Settings.Command, Generators: generatorTable(r)}
 	s.Centres, s.Waits = centreTable(r), waitsText(r)
 	if several(r) {
-		s.DataCentres = rows(r.Phases, true)
+		s.DataCentres = operationTable(r, true)
 	}
 	s.Facts = [][2]string{
 		{"version", r.Environment.Program()}, {"cores of the generator's machine", fmt.Sprint(r.Environment.CPUs)},
-		{"seed", fmt.Sprint(r.Settings.Seed)}, {"shards, replicas", fmt.Sprintf("%d, %d", r.Settings.Shards, r.Settings.Replicas)},
+		{"seed", fmt.Sprint(r.Settings.Seed)},
+		{"shards", ifKnown("%d", r.Settings.Shards)}, {"replicas", ifKnown("%d", r.Settings.Replicas)},
 		{"warm-up, measured", fmt.Sprintf("%g s, %g s", r.Settings.WarmUp, r.Settings.Measure)},
-		{"server CPU", costText(r.Phases)},
 	}
 	s.Facts = append(s.Facts, causeFacts(r)...)
 	for _, l := range r.Settings.Links {
 		s.Facts = append(s.Facts, [2]string{"link " + l.From + " to " + l.To, fmt.Sprintf("%g ms, jitter %g ms, loss %g %%", l.Delay, l.Jitter, l.Loss*100)})
 	}
-	for _, p := range r.Phases {
-		all := p.Latency()
-		s.Phases = append(s.Phases, [7]string{p.Name, offered(p), fmt.Sprintf("%.0f", perSecond(p)), percentile(all, 50), percentile(all, 99),
-			fmt.Sprintf("%.1f", outcome.CPUPerOperation(p)), fmt.Sprint(p.Unsent)})
-	}
-	s.Servers = serverRows(r)
-	s.Plots = timelinePlots(r)
+	s.Phases, s.Servers, s.Reasons, s.Plots = phaseTable(r), serverTable(r), failureReasons(r), timelinePlots(r)
 	return s
+}
+
+// operationTable returns the headings and a row for each operation and, if apart is set, data centre.
+func operationTable(r outcome.Run, apart bool) [][]string {
+	table := [][]string{{"operation", "in", "count", "per second", "p50", "p90", "p99", "p99.9", "max", "p99 age",
+		"stale", "retries", "failed"}}
+	for _, o := range rows(r.Phases, apart) {
+		table = append(table, []string{o.Operation, o.DataCentre, fmt.Sprint(o.Count), number(roughly(o.PerSecond)),
+			o.P50, o.P90, o.P99, o.P999, o.Max, o.Age, o.Stale, fmt.Sprint(o.Retries), fmt.Sprint(o.Wrong)})
+	}
+	return withoutEmptyColumns(table)
 }
 
 // several reports whether clients stand in more than one data centre.
@@ -92,13 +90,12 @@ func several(r outcome.Run) bool {
 	return len(seen) > 1
 }
 
-// serverRows returns each server's usage over all phases.
-func serverRows(r outcome.Run) (all [][6]string) {
-	seconds := 0.0
+// serverTable returns the headings and each measured server's usage over all phases.
+func serverTable(r outcome.Run) [][]string {
+	table := [][]string{{"process", "in", "cores", "syncs", "MB written", "MB resident"}}
 	var order []string
 	sums := map[string]outcome.Process{}
 	for _, p := range r.Phases {
-		seconds += p.Seconds
 		for _, s := range p.Servers {
 			sum, ok := sums[s.Name]
 			if !ok {
@@ -109,15 +106,16 @@ func serverRows(r outcome.Run) (all [][6]string) {
 		}
 	}
 	for _, name := range order {
-		s := sums[name]
-		all = append(all, [6]string{name, s.DataCentre, fmt.Sprintf("%.2f", s.CPU/1e6/max(seconds, 1e-9)), number(float64(s.Fsyncs)),
-			fmt.Sprintf("%.1f", float64(s.Written)/1e6), fmt.Sprintf("%.0f", float64(s.Memory)/1e6)})
+		if s := sums[name]; s.CPU > 0 || s.Memory > 0 {
+			table = append(table, []string{name, s.DataCentre, ifKnown("%.2f", s.CPU/1e6/max(r.Seconds(), 1e-9)),
+				ifKnown("%d", int(s.Fsyncs)), ifKnown("%.1f", float64(s.Written)/1e6), ifKnown("%.0f", float64(s.Memory)/1e6)})
+		}
 	}
-	return all
+	return withoutEmptyColumns(table)
 }
 
 // percentilePlot draws one line per operation and run, on an axis that stretches the tail.
-func percentilePlot(runs []outcome.Run) template.HTML {
+func percentilePlot(runs []outcome.Run) plot {
 	p := plot{title: "Latency by percentile", y: axis{label: "ms", logarithmic: true}, x: axis{label: "percentile", low: 0, high: 5}}
 	for nines, text := range []string{"0", "90 %", "99 %", "99.9 %", "99.99 %", "99.999 %"} {
 		p.x.ticks = append(p.x.ticks, tick{float64(nines), text})
@@ -144,14 +142,16 @@ func percentilePlot(runs []outcome.Run) template.HTML {
 					l.points = append(l.points, point{x, float64(latency) / 1e6})
 				}
 			}
-			p.lines = append(p.lines, l)
+			if l.hasValues() {
+				p.lines = append(p.lines, l)
+			}
 		}
 	}
-	return p.svg()
+	return p
 }
 
 // ratePlot is throughput against latency, where a run has steps.
-func ratePlot(runs []outcome.Run) (template.HTML, bool) {
+func ratePlot(runs []outcome.Run) plot {
 	p := plot{title: "Latency against throughput", x: axis{label: "operations per second"}, y: axis{label: "ms", logarithmic: true}}
 	for i, r := range runs {
 		if len(r.Phases) < 2 || !differ(r.Phases) {
@@ -162,24 +162,25 @@ func ratePlot(runs []outcome.Run) (template.HTML, bool) {
 			for _, phase := range slices.SortedFunc(slices.Values(r.Phases), func(a, b outcome.Phase) int { return cmp.Compare(perSecond(a), perSecond(b)) }) {
 				l.points = append(l.points, point{perSecond(phase), float64(phase.Latency().Estimate(percentile)) / 1e6})
 			}
-			p.lines = append(p.lines, l)
+			if l.hasValues() {
+				p.lines = append(p.lines, l)
+			}
 		}
 	}
-	return p.svg(), len(p.lines) > 0
+	return p
 }
 
 // timelinePlots are the run second by second, with a line for each kind of operation and the faults shaded.
-func timelinePlots(r outcome.Run) (plots []template.HTML) {
+func timelinePlots(r outcome.Run) []template.HTML {
 	var bands []band
 	if len(r.Marks) == 0 && len(r.Phases) > 0 && r.Phases[0].Began >= 1 { // the warm-up and any calibration
-		bands = append(bands, band{0, r.Phases[0].Began, "not measured"})
+		bands = append(bands, band{0, r.Phases[0].Began, "warm-up"})
 	}
 	for _, m := range r.Marks {
 		bands = append(bands, band{m.At, m.Until, m.Text})
 	}
 	responded, wrong := plot{title: "Completed per second", x: axis{label: "seconds"}, bands: bands, height: 160}, plot{title: "Failures per second", x: axis{label: "seconds"}, bands: bands, height: 90}
 	latency := plot{title: "Tail latency by second: p99 of the slowest operation, or its maximum at low rates", x: axis{label: "seconds"}, y: axis{label: "ms", logarithmic: true}, bands: bands, height: 200}
-	failed := false
 	for _, kind := range []outcome.Kind{outcome.KindRead, outcome.KindSearch, outcome.KindWrite} {
 		name := map[outcome.Kind]string{outcome.KindRead: "reads", outcome.KindSearch: "searches", outcome.KindWrite: "writes"}[kind]
 		count, errors, p99 := line{name: name}, line{name: name}, line{name: name}
@@ -192,27 +193,22 @@ func timelinePlots(r outcome.Run) (plots []template.HTML) {
 				count.points[i].y += float64(s.Count[i])
 				errors.points[i].y += float64(s.Errors[i])
 				p99.points[i].y = max(p99.points[i].y, s.P99[i]/1000) // 0, without a response, is a gap on a logarithmic axis
-				failed = failed || s.Errors[i] > 0
 			}
 		}
-		if count.points != nil {
+		if count.hasValues() || errors.hasValues() {
+			count.points[len(count.points)-1].y = math.NaN() // the last second is incomplete, and would look like a stall
 			responded.lines, wrong.lines, latency.lines = append(responded.lines, count), append(wrong.lines, errors), append(latency.lines, p99)
 		}
 	}
-	plots = []template.HTML{responded.svg(), latency.svg()}
-	if failed {
-		plots = append(plots, wrong.svg())
-	}
-	cpu := (plot{title: "Server CPU", x: axis{label: "seconds"}, y: axis{label: "cores"}, bands: bands, height: 110})
-	if len(r.Timeline.Servers) > 0 {
-		for _, s := range r.Timeline.Servers {
-			l := line{name: s.Name}
-			for i, cores := range s.CPU {
-				l.points = append(l.points, point{float64(i) + 0.5, cores})
-			}
+	cpu := plot{title: "Server CPU", x: axis{label: "seconds"}, y: axis{label: "cores"}, bands: bands, height: 110}
+	for _, s := range r.Timeline.Servers {
+		l := line{name: s.Name}
+		for i, cores := range s.CPU {
+			l.points = append(l.points, point{float64(i) + 0.5, cores})
+		}
+		if l.hasValues() {
 			cpu.lines = append(cpu.lines, l)
 		}
-		plots = append(plots, cpu.svg())
 	}
-	return plots
+	return draw(responded, latency, wrong, cpu)
 }

@@ -64,7 +64,7 @@ func TestPageShowsWhatIsInTheRun(t *testing.T) {
 	text := written(t, twoCentres(100, 200))
 	for _, want := range []string{
 		"Latency by percentile", "Latency against throughput", "Tail latency by second", "Server CPU", "By client data centre",
-		"<td>dc2</td>", "a client was &lt;i&gt;late&lt;/i&gt;", `n1 &amp; &lt;b&gt;&#34;killed&#34;&lt;/b&gt;`, "&lt;script&gt;", "timeout: 4", "2,468", "link dc1 to dc2", "Failures per second",
+		"<td>dc2</td>", "a client was &lt;i&gt;late&lt;/i&gt;", `n1 &amp; &lt;b&gt;&#34;killed&#34;&lt;/b&gt;`, "&lt;script&gt;", "timeout: 4", "2468", "link dc1 to dc2", "Failures per second",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in the page", want)
@@ -124,6 +124,33 @@ func TestUnknownCPU(t *testing.T) {
 	}
 	if !strings.Contains(written(t, run), "not measured") {
 		t.Error("the page has a figure for what was not measured")
+	}
+}
+
+// A run against an existing cluster knows neither its size nor, without --admin, its resource use.
+func TestReportsShowOnlyWhatWasMeasured(t *testing.T) {
+	const reason = "HTTP 400 PRESCRIPTION_INVALID_STATE_TRANSITION"
+	run := twoCentres(100, 200)
+	run.Settings.Nodes, run.Settings.Clients, run.Environment.CPUs = 1, 1, 1
+	run.Timeline.Servers[0].CPU = []float64{0, 0}
+	run.Phases[0].Operations[0].Errors[reason], run.Phases[0].Operations[0].Retries = 3, 1
+	run.Phases[0].Operations = append(run.Phases[0].Operations,
+		outcome.Operation{Name: "never-sent", Latency: outcome.NewHistogram()})
+	for i := range run.Phases {
+		run.Phases[i].Servers = []outcome.Process{{Name: "n1"}}
+	}
+	var text, markdown strings.Builder
+	if err := errors.Join(WriteText(&text, run), WriteMarkdown(&markdown, []outcome.Run{run})); err != nil {
+		t.Fatal(err)
+	}
+	unwanted := regexp.MustCompile(`\b1 (node|clients|cores|retries)|shards|replicas|Server|µs|p99 age|never-sent|Lateness`)
+	for _, report := range []string{text.String(), strings.ReplaceAll(markdown.String(), `\`, ""), written(t, run)} {
+		if found := unwanted.FindString(report); found != "" || !strings.Contains(report, reason+": 3") {
+			t.Errorf("the report has %q, or lacks the reason for its failures:\n%s", found, report)
+		}
+	}
+	if strings.Contains(written(t, outcome.Run{}), "<svg") {
+		t.Error("a run without requests has a plot")
 	}
 }
 

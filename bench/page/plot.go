@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"html/template"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -58,6 +59,20 @@ const (
 // colours is a colour-blind-safe palette, after Okabe and Ito.
 var colours = [...]string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#000000", "#999933"}
 
+// draw renders the plots that have any positive value.
+func draw(plots ...plot) (drawn []template.HTML) {
+	for _, p := range plots {
+		if slices.ContainsFunc(p.lines, line.hasValues) {
+			drawn = append(drawn, p.svg())
+		}
+	}
+	return drawn
+}
+
+func (l line) hasValues() bool {
+	return slices.ContainsFunc(l.points, func(q point) bool { return q.y > 0 })
+}
+
 func (p plot) svg() template.HTML {
 	if p.height == 0 {
 		p.height = plotHeight
@@ -97,7 +112,7 @@ func (p plot) svg() template.HTML {
 			x, y := p.place(q)
 			fmt.Fprintf(&path, "%s%.1f %.1f", pen, x, y)
 			pen = "L"
-			if l.dots {
+			if l.dots || len(l.points) == 1 {
 				fmt.Fprintf(&b, `<circle cx="%.1f" cy="%.1f" r="3.5" fill="%s"/>`, x, y, colour)
 			}
 		}

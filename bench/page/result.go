@@ -47,8 +47,8 @@ func (r result) String() string {
 	if r.Offered == closedLoop {
 		offered = "in a " + closedLoop
 	}
-	return fmt.Sprintf("%s/s completed %s, p50 %s ms, p99 %s ms, server CPU %s, %d retries, %d failed",
-		r.Answered, offered, r.P50, r.P99, r.CPU, r.Retries, r.Failed)
+	return fmt.Sprintf("%s/s completed %s, p50 %s ms, p99 %s ms, server CPU %s, %s, %d failed",
+		r.Answered, offered, r.P50, r.P99, r.CPU, counted(int(r.Retries), "retry"), r.Failed)
 }
 
 const waitsLabel = "reads and searches that waited for another data centre"

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"vertebra/bench/outcome"
 )
 
@@ -19,8 +21,7 @@ type row struct {
 	PerSecond             float64
 	P50, P90, P99, P999   string
 	Max                   string
-	Age                   string
-	Stale                 int64
+	Age, Stale            string
 	Errors                string
 }
 
@@ -59,11 +60,17 @@ func rows(phases []outcome.Phase, apart bool) (all []row) {
 	slices.SortStableFunc(order, func(a, b key) int { return cmp.Compare(a.operation, b.operation) })
 	for _, k := range order {
 		o := *sums[k]
+		if o.Count+o.Wrong()+o.Retries+o.Latency.Count() == 0 { // the mix never drew it
+			continue
+		}
 		r := row{Operation: o.Name, DataCentre: o.DataCentre, Count: o.Count, Wrong: o.Wrong(), PerSecond: float64(o.Count) / max(seconds, 1e-9),
 			P50: percentile(o.Latency, 50), P90: percentile(o.Latency, 90), P99: percentile(o.Latency, 99),
-			P999: percentile(o.Latency, 99.9), Max: milliseconds(o.Latency.Max()), Stale: o.Stale, Retries: o.Retries}
+			P999: percentile(o.Latency, 99.9), Max: milliseconds(o.Latency.Max()), Retries: o.Retries}
 		if o.Age != nil {
 			r.Age = percentile(*o.Age, 99)
+		}
+		if o.Age != nil || o.Stale > 0 {
+			r.Stale = fmt.Sprint(o.Stale)
 		}
 		var kinds []string
 		for kind, n := range o.Errors {
@@ -110,11 +117,7 @@ func WriteText(w io.Writer, r outcome.Run) error {
 	writeAligned(&b, centreTable(r))
 	writeAligned(&b, generatorTable(r))
 	if len(r.Phases) > 1 && differ(r.Phases) {
-		fmt.Fprintf(&b, "%-12s %10s %10s %9s %9s %10s %8s\n", "", "offered/s", "ops/s", "p50 ms", "p99 ms", "CPU µs/op", "unsent")
-		for _, p := range r.Phases {
-			all := p.Latency()
-			fmt.Fprintf(&b, "%-12s %10s %10.0f %9s %9s %10.1f %8d\n", p.Name, offered(p), perSecond(p), percentile(all, 50), percentile(all, 99), outcome.CPUPerOperation(p), p.Unsent)
-		}
+		writeAligned(&b, phaseTable(r))
 	}
 	fmt.Fprintf(&b, "%-24s %-5s %10s %9s %9s %9s %9s %9s %7s %6s\n",
 		"operation", "in", "count", "ops/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "retries", "failed")
@@ -177,14 +180,14 @@ func costText(phases []outcome.Phase) string {
 // describe summarises a run's settings in one line.
 func describe(r outcome.Run) string {
 	s := r.Settings
-	text := fmt.Sprintf("%s: %s over %s, %d clients", s.System, s.Workload, s.Client, s.Clients)
+	text := fmt.Sprintf("%s: %s over %s, %s", s.System, s.Workload, s.Client, counted(s.Clients, "client"))
 	if r.Parts != nil {
-		text += fmt.Sprintf(", %d generators", len(r.Parts))
+		text += ", " + counted(len(r.Parts), "generator")
 	}
 	if s.Rate > 0 {
 		text += fmt.Sprintf(", %.0f/s offered", s.Rate)
 	}
-	text += fmt.Sprintf(", %d patients", s.People)
+	text += ", " + counted(s.People, "patient")
 	if s.NationalDensity {
 		text += " at national density"
 	}
@@ -192,7 +195,11 @@ func describe(r outcome.Run) string {
 		text += fmt.Sprintf(" with a %d-year history", s.Years)
 	}
 	if s.Nodes > 0 {
-		text += fmt.Sprintf(", %d nodes", s.Nodes)
+		noun := "node"
+		if s.System == "vertebra" && s.Shards == 0 { // of an existing cluster, a run knows only the addresses that it used
+			noun = "endpoint"
+		}
+		text += ", " + counted(s.Nodes, noun)
 	}
 	if s.Freshness != "" {
 		text += ", " + s.Freshness
@@ -204,4 +211,53 @@ func describe(r outcome.Run) string {
 		text += ", " + s.HTTP
 	}
 	return text
+}
+
+// counted formats a number with its noun, as in "1 node" and "3 nodes".
+func counted(n int, noun string) string {
+	return fmt.Sprintf("%d %s", n, english.PluralWord(n, noun, ""))
+}
+
+// ifKnown formats a value, or returns "" for zero, which results use for what was not measured.
+func ifKnown[T int | float64](format string, v T) string {
+	if v == 0 {
+		return ""
+	}
+	return fmt.Sprintf(format, v)
+}
+
+// withoutEmptyColumns removes the columns that have only a heading. It returns nil if the table has only headings.
+func withoutEmptyColumns(table [][]string) [][]string {
+	if len(table) == 1 {
+		return nil
+	}
+	for column := range slices.Backward(table[0]) {
+		if !slices.ContainsFunc(table[1:], func(row []string) bool { return row[column] != "" }) {
+			for i, row := range table {
+				table[i] = slices.Delete(row, column, column+1)
+			}
+		}
+	}
+	return table
+}
+
+// phaseTable returns the headings and a row for each phase.
+func phaseTable(r outcome.Run) [][]string {
+	table := [][]string{{"phase", "offered/s", "completed/s", "p50 ms", "p99 ms", "server CPU µs/op", "unsent"}}
+	for _, p := range r.Phases {
+		all := p.Latency()
+		table = append(table, []string{p.Name, offered(p), fmt.Sprintf("%.0f", perSecond(p)), percentile(all, 50),
+			percentile(all, 99), ifKnown("%.1f", outcome.CPUPerOperation(p)), fmt.Sprint(p.Unsent)})
+	}
+	return withoutEmptyColumns(table)
+}
+
+// failureReasons returns a line for each operation that has failures, or searches with too many matches.
+func failureReasons(r outcome.Run) (lines []string) {
+	for _, o := range rows(r.Phases, false) {
+		if o.Errors != "" {
+			lines = append(lines, o.Operation+": "+o.Errors)
+		}
+	}
+	return lines
 }
