@@ -310,9 +310,17 @@ func (m *loadClient) drawRelease(ctx context.Context) (operation, error) {
 	s := m.load.prescriptions
 	select {
 	case p := <-s.ordered:
-		return m.message(http.MethodPost, prescribing.ReleasePath, p.Release(uuid.NewString(), p.Pharmacy), func(a patientResponse) bool { return countReleased(a.body) == 1 }, func(a patientResponse) {
+		o := m.message(http.MethodPost, prescribing.ReleasePath, p.Release(uuid.NewString(), p.Pharmacy), func(a patientResponse) bool { return countReleased(a.body) == 1 }, func(a patientResponse) {
 			tryEnqueue(s.given, queuedPrescription{p.Prescription, gjson.GetBytes(a.body, "id").Str})
-		}), nil
+		})
+		check := o.check
+		o.check = func(i int, a patientResponse) verdict {
+			if isSignatureRejected(a.body) {
+				return verdict{fault: faultSignature}
+			}
+			return check(i, a)
+		}
+		return o, nil
 	default:
 		return m.substitute(ctx, opOrder, (*loadClient).drawOrder)
 	}

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -31,8 +33,9 @@ import (
 const (
 	// prescriptionEvery is the number of patients per prepared prescription. It is a multiple of blockSize.
 	prescriptionEvery = 20
-	// chunkPeople is the number of patients that are completed between two checkpoints.
-	chunkPeople = 10_000
+	// chunkPeople is the number of patients that are completed between two checkpoints. The first chunk is smaller,
+	// because the trial prescription follows it.
+	chunkPeople, firstChunkPeople = 10_000, 1000
 	// streamLife is shorter than the two minutes for which a token is still valid when its renewal begins.
 	streamLife = time.Minute
 	// maxSkipped keeps a profile below 1 MiB, which is the limit of a Kubernetes Secret.
@@ -52,6 +55,8 @@ type Preparation struct {
 	Profile *profile.Profile
 	// Checkpoint saves the profile. It is called before anything is registered, and after each chunk.
 	Checkpoint func() error
+	// Warn is called if the trial prescription fails. The preparation continues, because other workloads can still run.
+	Warn func(error)
 }
 
 // Run loads the patients from Profile.Loaded to Profile.People.
@@ -82,10 +87,15 @@ func (p Preparation) Run(ctx context.Context) (err error) {
 	if err := p.setSubscribed(ctx, true); err != nil {
 		return err
 	}
-	for from := p.Profile.Loaded; from < p.Profile.People; from = p.Profile.Loaded {
-		to := min(from+chunkPeople, p.Profile.People)
+	for size := firstChunkPeople; p.Profile.Loaded < p.Profile.People; size = chunkPeople {
+		from, to := p.Profile.Loaded, min(p.Profile.Loaded+size, p.Profile.People)
 		if err := p.loadChunk(ctx, locator, from, to); err != nil {
 			return err
+		}
+		if size == firstChunkPeople {
+			if err := p.tryPrescription(ctx, from, to); err != nil {
+				p.Warn(err)
+			}
 		}
 		p.Profile.Loaded = to
 		if err := p.Checkpoint(); err != nil {
@@ -291,6 +301,47 @@ func (p Preparation) order(ctx context.Context, patients population, from int) e
 		})
 	}
 	return group.Wait()
+}
+
+// tryPrescription dispenses a new prescription to the first suitable patient in [from, to), if there is one. An order
+// alone is no test, because a node reports an untrusted signature only at the release.
+func (p Preparation) tryPrescription(ctx context.Context, from, to int) error {
+	signer, err := p.Profile.Signer()
+	if err != nil {
+		return err
+	}
+	session := newHTTPSession(p.Target)
+	defer session.close()
+	patients := population{generator: p.Profile.Generator(), count: to, skipped: p.Profile.Skipped}
+	trial := prescribing.Series{Seed: rand.Uint64(), Patients: 1, Pharmacies: 1}.At(0)
+	for i := from; i < to; i++ {
+		if prepared, ok := patients.prescription(i); ok {
+			trial.Number = prepared.Number
+			return session.dispense(ctx, trial, signer)
+		}
+	}
+	return nil
+}
+
+// dispense orders, releases and dispenses a prescription.
+func (s *httpSession) dispense(ctx context.Context, p prescribing.Prescription, signer *prescribing.Signer) error {
+	post := func(path string, body []byte) (*client.Response, error) {
+		return s.do(ctx, call.Request{Method: http.MethodPost, Path: path, Header: prescribing.Caller(), Body: body})
+	}
+	if err := s.order(ctx, p, signer); err != nil {
+		return err
+	}
+	resp, err := post(prescribing.ReleasePath, p.Release(uuid.NewString(), p.Pharmacy))
+	if err != nil {
+		return err
+	}
+	if isSignatureRejected(resp.Body) {
+		return errors.New("the cluster rejected its signature: repeat the command with --prescriber, " +
+			"and a valid certificate that the nodes' --prescribers-ca trusts")
+	}
+	release := gjson.GetBytes(resp.Body, "id").Str
+	_, err = post(prescribing.MessagePath, p.Notification(uuid.NewString(), release, p.Pharmacy, time.Now()))
+	return err
 }
 
 // order sends an order, unless the cluster already has it.

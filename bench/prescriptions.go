@@ -136,6 +136,11 @@ func isTracked(resp []byte) bool { return bytes.Contains(resp, []byte(`"business
 // countReleased counts the prescriptions in a release response.
 func countReleased(resp []byte) int64 { return int64(bytes.Count(resp, []byte(`"Provenance"`))) }
 
+// isSignatureRejected reports whether a release response lists a prescription as failed for its signature.
+func isSignatureRejected(resp []byte) bool {
+	return bytes.Contains(resp, []byte(`Provenance.signature.data"`))
+}
+
 // A warm-up consumes at most 1/warmUpPart of the prescriptions.
 const warmUpPart = 5
 

@@ -42,6 +42,8 @@ const (
 	faultStale = "older version"
 	// faultForeign means that a write was not sent, because its NHS number now leads to another record.
 	faultForeign = "not a benchmark patient"
+	// faultSignature means that a release failed, because the cluster does not trust the prescriber.
+	faultSignature = "signature rejected (see bench prepare --prescriber)"
 )
 
 // httpFault is the prefix of faults that are HTTP statuses.

@@ -13,16 +13,24 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// The guide's commands run against a strict TLS node, and those of one block run concurrently. They use few patients
-// and short closed loops, so that the machine's speed does not matter.
+// The guide's commands run against a strict TLS node that checks prescribers, with the keys of the production guide.
+// Those of one block run concurrently. They use few patients and short closed loops, so that the machine's speed does
+// not matter.
 func TestBenchmarkingGuide(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()
-	binary, dir, n := builtBinary(t), t.TempDir(), newSecureNode(t, "n1")
-	runIn(t, dir, binary, "certs", "dev", "--out", "certs", "--nodes", "n1")
-	serveProcess(t, binary, n, "--bootstrap-expect", "1", "--certs", filepath.Join(dir, "certs"), "--access", "strict")
+	binary, dir, n := builtBinary(t), newGuideTrial(t).dir, newSecureNode(t, "n1")
+	serveProcess(t, binary, n, "--bootstrap-expect", "1", "--certs", filepath.Join(dir, "certs"), "--access", "strict",
+		"--prescribers-ca", filepath.Join(dir, "prescribers-ca.pem"))
 	n.awaitReady(t)
+
+	// Without a prescriber, the profile is still good for reads.
+	first, target := benchNode{dir: dir}, " --profile DIR/profile.json --certs DIR/certs --http "+n.http
+	first.command(t, 0, "repeat the command with --prescriber", "bench prepare --people 16 --admin "+n.admin+target)
+	first.command(t, 0, " 0 failed", "bench run --workload reads --clients 1 --warm-up 0s --turns 1 --measure 1ns"+target)
+
 	guide := string(resultOf(os.ReadFile("../../docs/guides/benchmarking.md")).must(t))
+	runIn(t, dir, "bash", "-c", regexp.MustCompile(`(?m)^\(umask .*`).FindString(guide))
 	for _, block := range shellPattern.FindAllStringSubmatch(guide, -1) {
 		// Without --allow-remote, an address that is not replaced here is rejected.
 		commands := strings.NewReplacer("\\\n", "", "--allow-remote", "", "100000", "64",
@@ -37,7 +45,9 @@ func TestBenchmarkingGuide(t *testing.T) {
 			wg.Go(func() {
 				cmd := exec.CommandContext(t.Context(), binary, strings.Fields(command)[1:]...)
 				cmd.Dir = dir
-				if out, err := cmd.CombinedOutput(); err != nil && !strings.HasSuffix(string(out), " s late\n") {
+				out, err := cmd.CombinedOutput()
+				failed := err != nil && !strings.HasSuffix(string(out), " s late\n")
+				if failed || strings.Contains(string(out), "trial prescription") {
 					t.Errorf("%s: %v\n%s", command, err, out)
 				}
 			})

@@ -41,6 +41,8 @@ func (n *benchNode) command(t *testing.T, status int, output, line string) {
 	got := p.Run(t.Context(), strings.Fields(strings.ReplaceAll(line, "DIR", n.dir)))
 	if text := p.out.String() + p.err.String(); got != status || !strings.Contains(text, output) {
 		t.Fatalf("%s: status %d, want %d with %q:\n%s", line, got, status, output, text)
+	} else if strings.Contains(text, "trial prescription") && !strings.Contains(output, "--prescriber") {
+		t.Errorf("%s:\n%s", line, text)
 	}
 }
 

@@ -51,7 +51,7 @@ func (p *benchProgram) benchPrepareCommand() *cobra.Command {
 Each patient gets three pointers and ten vaccinations, one in ten a summary, and one in twenty a
 prescription. Their NHS numbers start with 9, and their practice is BENCH. A number that already
 has another record is skipped, and that record is not changed. The patients cannot be deleted.
-They appear in searches, exports and duplicate checks like any others.
+The command also dispenses one prescription, and warns if that fails.
 
 The command writes --profile, which each generator needs. Its key can read and change every
 patient, so keep it secret, and run the command with --remove when you have finished.
@@ -140,6 +140,7 @@ func (p *benchProgram) prepare(ctx context.Context, s prepareSettings, files pre
 	admin := adminapi.NewClient([]string{s.Admin}, adminapi.ServicesPrefix, files.adminTLS)
 	defer admin.Close()
 	prepared, began := files.profile, time.Now()
+	var warning string
 	preparation := bench.Preparation{
 		Target:  bench.Target{HTTP: s.HTTP, GRPC: s.GRPC, TLS: files.clientTLS},
 		Profile: prepared,
@@ -154,6 +155,10 @@ func (p *benchProgram) prepare(ctx context.Context, s prepareSettings, files pre
 		Checkpoint: func() error {
 			fmt.Fprintf(p.Stderr, "  %d of %d patients loaded\n", prepared.Loaded, prepared.People)
 			return prepared.Save(s.Access.Profile)
+		},
+		Warn: func(err error) {
+			warning = fmt.Sprintf("warning: a trial prescription failed, so workloads that dispense will too: %v\n", err)
+			fmt.Fprint(p.Stderr, warning)
 		},
 	}
 	if s.Remove {
@@ -171,5 +176,6 @@ func (p *benchProgram) prepare(ctx context.Context, s prepareSettings, files pre
 		"before you measure, wait until 'vertebra cluster status' shows no backlog of duplicate checks\n",
 		prepared.People-len(prepared.Skipped), prepared.APIKey(call.Worker), time.Since(began).Round(time.Second),
 		len(prepared.Skipped))
+	fmt.Fprint(p.Stderr, warning) // again, because the progress of a long load hides it
 	return err
 }
