@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"vertebra/bench"
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
@@ -19,10 +21,11 @@ func (l Layout) totalNodes() int { return l.Clusters * l.Nodes }
 
 // String implements fmt.Stringer.
 func (l Layout) String() string {
+	cluster := fmt.Sprintf("%d nodes, %s", l.Nodes, english.Plural(l.Shards, "shard", ""))
 	if l.Clusters == 1 {
-		return fmt.Sprintf("%d nodes, %d shards", l.Nodes, l.Shards)
+		return cluster
 	}
-	return fmt.Sprintf("%d × (%d nodes, %d shards)", l.Clusters, l.Nodes, l.Shards)
+	return fmt.Sprintf("%d × (%s)", l.Clusters, cluster)
 }
 
 // Comparison describes two layouts whose nodes receive the same load.

@@ -9,18 +9,21 @@ import (
 	"vertebra/bench/outcome"
 )
 
-// WriteCapacity writes two Markdown tables: the CPU time per operation without the idle cost, and the idle cost.
+// WriteCapacity writes Markdown tables of the CPU time per operation without the idle cost, if any mix ran, and of the
+// idle cost. It then divides the idle cost between nodes and shards.
 func WriteCapacity(w io.Writer, results []CapacityResult) error {
-	var b strings.Builder
-	b.WriteString("| workload | cluster | baseline | read leases | offered/s | failed " +
-		"| CPU µs/op | baseline CPU µs/op | ratio | ratios of the turns |\n")
-	b.WriteString(strings.Repeat("|---", 10) + "|\n")
+	var b, mixes strings.Builder
 	for _, r := range results {
 		for _, mix := range r.Mixes {
-			r.writeMix(&b, mix)
+			r.writeMix(&mixes, mix)
 		}
 	}
-	b.WriteString("\n| cluster | baseline | read leases | idle cores per node | baseline idle cores per node | ratio " +
+	if mixes.Len() > 0 {
+		b.WriteString("| workload | cluster | baseline | read leases | offered/s | failed " +
+			"| CPU µs/op | baseline CPU µs/op | ratio | ratios of the turns |\n")
+		b.WriteString(strings.Repeat("|---", 10) + "|\n" + mixes.String() + "\n")
+	}
+	b.WriteString("| cluster | baseline | read leases | idle cores per node | baseline idle cores per node | ratio " +
 		"| resident MiB per node | baseline resident MiB per node |\n")
 	b.WriteString(strings.Repeat("|---", 8) + "|\n")
 	for _, r := range results {
@@ -32,8 +35,27 @@ func WriteCapacity(w io.Writer, results []CapacityResult) error {
 		fmt.Fprintf(&b, "| %v | %v | %s | %.4f | %.4f | %s | %d | %d |\n",
 			r.Sides[1], r.Sides[0], r.ReadLeases, cores[1], cores[0], costRatio(cores[1], cores[0]), memory[1], memory[0])
 	}
+	for _, r := range results {
+		r.writeIdleCosts(&b)
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// writeIdleCosts writes the idle cost of a node and of a shard, if the sides differ only in their shards. The
+// difference between the sides is the cost of the additional shards, and the nodes account for the rest.
+func (r CapacityResult) writeIdleCosts(b *strings.Builder) {
+	few, many := r.Sides[0], r.Sides[1]
+	if few.Nodes != many.Nodes || few.Shards == many.Shards {
+		return
+	}
+	shard := (r.IdleCores[1] - r.IdleCores[0]) / float64(many.Shards-few.Shards)
+	node := (r.IdleCores[0] - shard*float64(few.Shards)) / float64(few.Nodes)
+	costs := fmt.Sprintf("%.4f cores per node, plus %.4f per shard with all its replicas", node, shard)
+	if shard <= 0 || node <= 0 {
+		costs = "too noisy to divide between nodes and shards"
+	}
+	fmt.Fprintf(b, "\nIdle cost from %d and %d shards, read leases %s: %s.\n", few.Shards, many.Shards, r.ReadLeases, costs)
 }
 
 // writeMix writes the row of one mix. Its failures are those of both sides, and include unsent requests.

@@ -90,3 +90,23 @@ func TestWriteCapacitySubtractsIdleCPU(t *testing.T) {
 		}
 	}
 }
+
+func TestIdleCostOfANodeAndOfAShard(t *testing.T) {
+	shards := CompareShards(3, 6, 96, "true")
+	for _, test := range []struct {
+		comparison Comparison
+		cores      [2]float64
+		ending     string
+	}{
+		{shards, [2]float64{0.108, 0.378}, "0.0300 cores per node, plus 0.0030 per shard with all its replicas.\n"},
+		{shards, [2]float64{0.2, 0.1}, "too noisy to divide between nodes and shards.\n"},
+		{CompareShards(3, 6, 6, "true"), [2]float64{0.1, 0.2}, "|\n"},
+		{CompareNodes(3, 4, 6, 256, "true"), [2]float64{0.1, 0.2}, "|\n"},
+	} {
+		var got strings.Builder
+		err := WriteCapacity(&got, []CapacityResult{{Comparison: test.comparison, IdleCores: test.cores}})
+		if err != nil || !strings.HasPrefix(got.String(), "| cluster") || !strings.HasSuffix(got.String(), test.ending) {
+			t.Errorf("error %v; want only idle costs, ending in %q:\n%s", err, test.ending, &got)
+		}
+	}
+}

@@ -55,11 +55,10 @@ Both sides are loaded and then measured while idle. For each --workload, a close
 their capacity. They then take turns in an open loop, in which each node of both sides receives
 --capacity-share of the lower capacity per node.
 
-The results are Markdown tables of medians. CPU per operation covers all nodes of a side, and
-excludes their idle cost. The default run takes about seven minutes, and needs an otherwise idle
-machine. This takes about one:
+The results are medians. CPU per operation covers all nodes, without their idle cost. The default
+run needs an idle machine for seven minutes. This measures only the idle cost per node and shard:
 
-  vertebra bench capacity --compare shards --read-leases true --workload trace-exact
+  vertebra bench capacity --compare shards --read-leases true --workload=
 
 For a large population, add --import, and set VERTEBRA_MEMORY to each node's share of the memory.
 The nodes of both sides run at the same time.

@@ -50,3 +50,9 @@ func TestCapacityRejectsInvalidSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestCapacityAcceptsNoWorkload(t *testing.T) {
+	if c, err := parseCapacity(t, "--workload="); err != nil || len(c.Mixes) > 0 {
+		t.Errorf("%d mixes, error %v", len(c.Mixes), err)
+	}
+}
