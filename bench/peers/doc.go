@@ -15,6 +15,8 @@
 // "postgres-http-async" does not wait for the disks. Vertebra lies between them: it writes the entry to the operating
 // system before it responds, and syncs it within 100 ms. "floor" returns Vertebra's response bodies from memory.
 //
+// The workload patch sends the same requests to Vertebra and "postgres-http". The other systems store opaque bytes.
+//
 // Every read is checked. Clients share CPUs with the servers, so server CPU time per operation is the most reliable
 // figure.
 //

@@ -23,7 +23,7 @@ import (
 const (
 	workloadRead  = "read"
 	workloadWrite = "write"
-	// workloadPatch is a FHIR PATCH over HTTP for Vertebra, and the same as workloadWrite for the other systems.
+	// workloadPatch is a FHIR PATCH over HTTP for the systems that have one, and workloadWrite for the others.
 	workloadPatch = "patch"
 	// workloadFHIRRead is a FHIR read over HTTP for the systems that have one, and workloadRead for the others.
 	workloadFHIRRead = "fhir-read"
@@ -118,7 +118,7 @@ func parse(arguments []string) (s settings, err error) {
 	flags := flag.NewFlagSet("peers", flag.ContinueOnError)
 	peers := flags.String("peers", "defaults,etcd,postgres,redis,bare",
 		"systems to compare with; defaults is vertebra with its default shards and read leases; "+
-			"fhir-read and trace also have postgres-http, postgres-http-async and floor")
+			"fhir-read and trace also have postgres-http, postgres-http-async and floor, and patch has postgres-http")
 	flags.StringVar(&s.Workload, "workload", workloadRead, "read, write, patch, fhir-read or trace")
 	kind := flags.String("client", string(unary), "unary, or stream to batch the operations of vertebra, etcd and postgres")
 	flags.IntVar(&s.Clients, "clients", 64, "clients that ask at the same time")

@@ -10,8 +10,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
-// patientHandler serves FHIR reads and searches from PostgreSQL. Each request is one prepared statement, which selects
-// the records and inserts the audit entries, so it takes one round trip and one commit. The response follows the commit.
+// patientHandler serves FHIR reads, searches and PATCHes from PostgreSQL. A read or search is one prepared statement,
+// which selects the records and inserts the audit entries, so it takes one round trip and one commit. The response
+// follows the commit.
 //
 // The handler trusts the gateway's headers, and has no permissions, redaction, merged numbers or rate limits.
 type patientHandler struct{ pool *pgxpool.Pool }
@@ -31,6 +32,7 @@ func serveHandler(address, certs, source string) error {
 	mux.HandleFunc("GET /readyz", func(http.ResponseWriter, *http.Request) {})
 	mux.HandleFunc("GET "+patientPath+"/{number}", h.read)
 	mux.HandleFunc("GET "+patientPath, h.search)
+	mux.HandleFunc("PATCH "+patientPath+"/{number}", h.patch)
 	return listenAndServe(address, certs, mux)
 }
 

@@ -13,6 +13,7 @@ import (
 // program with handlerFlag. Its CPU time is that of the handler and both database servers.
 type postgresHTTP struct {
 	postgres
+	recordVersions
 	// If async is set, the handler responds before its audit entry is on disk. Otherwise the entry is synced on the
 	// primary and the standby first.
 	async bool
@@ -27,10 +28,11 @@ type postgresHTTP struct {
 // handlerFlag selects the handler's server. The next arguments are its address, certificates and connection string.
 const handlerFlag = "serve-handler"
 
-// handlerSchema stores each record as json, which keeps its bytes and needs no conversion, and adds the audit log. Like
-// Vertebra's, the log can be searched by patient.
+// handlerSchema stores each record as json, which keeps its bytes and needs no conversion, and adds the history and the
+// audit log. Like Vertebra's, the log can be searched by patient.
 const handlerSchema = `
-ALTER TABLE person ALTER body TYPE json;
+ALTER TABLE person ALTER body TYPE json, ADD version bigint NOT NULL DEFAULT 1;
+CREATE TABLE person_history (nhs text, version bigint, replaced timestamptz, body json, PRIMARY KEY (nhs, version));
 CREATE TABLE access_log (at timestamptz NOT NULL, application text, user_id text, role_id text, address text,
 	request_id text, operation text, nhs text);
 CREATE INDEX access_log_patient ON access_log (nhs, at);`
@@ -92,8 +94,11 @@ func (c *comparison) fillHandler(ctx context.Context, p *postgresHTTP, from *ver
 		}
 	}
 	indexes := peopleIndexes
-	if c.settings.Workload == workloadFHIRRead {
+	switch c.settings.Workload {
+	case workloadFHIRRead:
 		indexes = ""
+	case workloadPatch:
+		indexes = patchTuning + exactIndexes
 	}
 	return p.loadPeople(ctx, c.data, indexes, func(i int) []byte { return c.records[i] })
 }

@@ -122,13 +122,16 @@ func (p *postgres) loadPeople(ctx context.Context, d data, indexes string, recor
 	return nil
 }
 
-// peopleIndexes serve the designed look-ups, names that sound alike, and mistakes.
-const peopleIndexes = `
+// exactIndexes serve the designed look-ups.
+const exactIndexes = `
 CREATE INDEX person_family_birth ON person (family text_pattern_ops, birth)
 CREATE INDEX person_birth_family ON person (birth, family text_pattern_ops)
 CREATE INDEX person_birth_given ON person (birth, given, family text_pattern_ops)
 CREATE INDEX person_postcode ON person (postcode)
-CREATE INDEX person_sounds ON person USING gin (sounds)
+`
+
+// peopleIndexes also serve names that sound alike, and mistakes.
+const peopleIndexes = exactIndexes + `CREATE INDEX person_sounds ON person USING gin (sounds)
 CREATE INDEX person_family_trigrams ON person USING gin (family gin_trgm_ops)
 `
 

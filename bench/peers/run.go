@@ -147,9 +147,13 @@ func (c *comparison) askers(ctx context.Context, s system) (askers []asker, clos
 	if c.settings.Workload == workloadTrace {
 		return c.traceAskers(ctx, s)
 	}
-	if v, ok := s.(*vertebra); ok && c.settings.Workload == workloadPatch {
-		askers, closeAll = v.patchers(c.data.keys, c.settings.Clients)
-		return askers, closeAll, nil
+	if c.settings.Workload == workloadPatch {
+		switch s := s.(type) {
+		case *vertebra:
+			return s.patchers(s.http, c.data.keys, c.settings.Clients)
+		case *postgresHTTP:
+			return s.patchers([]string{s.address}, c.data.keys, c.settings.Clients)
+		}
 	}
 	clients, closeAll, err := c.connect(ctx, s)
 	for _, one := range clients {

@@ -101,7 +101,8 @@ func systems(names []string, s settings) ([]system, error) {
 		case "postgres":
 			all = append(all, &postgres{})
 		case "postgres-http", "postgres-http-async", "floor":
-			if s.Workload != workloadFHIRRead && !slices.Contains(s.Through, throughAPI) {
+			patches := name == "postgres-http" && s.Workload == workloadPatch
+			if !patches && s.Workload != workloadFHIRRead && !slices.Contains(s.Through, throughAPI) {
 				return nil, fmt.Errorf("the peer %s needs --workload fhir-read, or a trace with --through api", name)
 			}
 			if name == "floor" {

@@ -24,6 +24,7 @@ const voters = 3
 // vertebra is a three-node cluster, with versions, request ids, postings and access control enabled.
 type vertebra struct {
 	batchSizes
+	recordVersions
 	binary string
 	// shards is 0 for the default number.
 	shards int
@@ -32,8 +33,6 @@ type vertebra struct {
 	defaults bool
 	// If set, wanFile is the file of simulated links, and each node has a data centre of its own.
 	wanFile string
-	// versions holds the version of each record after its last PATCH.
-	versions []uint64
 	// If leads is set, clients send writes directly to the shard's leader.
 	leads bool
 	nodes []*launch.Process

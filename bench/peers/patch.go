@@ -12,9 +12,12 @@ import (
 	"vertebra/bench/call"
 )
 
-// patchers returns n clients that change patients as applications do: over HTTP through any node, with a request id
-// and If-Match, and with an event for every change. Each client has patients of its own, so no PATCH conflicts.
-func (v *vertebra) patchers(keys []string, n int) (askers []asker, closeAll func()) {
+// recordVersions holds the version of each of a system's records after its last PATCH.
+type recordVersions struct{ versions []uint64 }
+
+// patchers returns n clients that change patients as applications do: over HTTP through any of the addresses, with a
+// request id and If-Match. Each client has patients of its own, so no PATCH conflicts.
+func (v *recordVersions) patchers(addresses, keys []string, n int) (askers []asker, closeAll func(), _ error) {
 	if v.versions == nil {
 		v.versions = slices.Repeat([]uint64{1}, len(keys))
 	}
@@ -27,7 +30,7 @@ func (v *vertebra) patchers(keys []string, n int) (askers []asker, closeAll func
 			i := k + n*r.IntN(len(keys)/n)
 			version := v.versions[i]
 			body := birthPlacePatch(version)
-			a, err := client.Send(ctx, v.http[k%len(v.http)], call.Patch(keys[i], strconv.FormatUint(version, 10), body))
+			a, err := client.Send(ctx, addresses[k%len(addresses)], call.Patch(keys[i], strconv.FormatUint(version, 10), body))
 			if err != nil {
 				return err
 			}
@@ -42,7 +45,7 @@ func (v *vertebra) patchers(keys []string, n int) (askers []asker, closeAll func
 		for _, client := range clients {
 			client.Close()
 		}
-	}
+	}, nil
 }
 
 // birthPlacePatch returns a patch for a version of a record. No search or duplicate check uses the place of birth.
