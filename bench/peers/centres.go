@@ -24,12 +24,10 @@ type centresSettings struct {
 	systems []string
 	records int
 	seed    uint64
-	// share is the fraction of the capacity that the open loop offers.
-	share float64
-	// samples is the number of requests of each kind that the open loop aims to send in each data centre.
-	samples int
-	// saturate, warmUp and loss are the durations of their phases. measure is the shortest duration of the open loop.
-	saturate, warmUp, measure, loss time.Duration
+	// rate is the number of requests per second that the open loop offers in all data centres together.
+	rate int
+	// warmUp, measure and loss are the durations of their phases.
+	warmUp, measure, loss time.Duration
 	// settle limits each wait for Vertebra's background work.
 	settle       time.Duration
 	binary, json string
@@ -41,12 +39,9 @@ func parseCentres(arguments []string) (s centresSettings, err error) {
 	quick := flags.Bool("quick", false, "make the other defaults small, for a smoke test whose figures mean nothing")
 	flags.IntVar(&s.records, "records", 10_000, "number of patients")
 	flags.Uint64Var(&s.seed, "seed", 1, "seed of the patients and of the requests")
-	flags.Float64Var(&s.share, "capacity-share", 0.3, "fraction of the measured capacity that the open loop offers")
-	flags.IntVar(&s.samples, "samples", minTailRequests,
-		"extend the open loop, up to two minutes, until each data centre sends this many requests of each kind")
-	flags.DurationVar(&s.saturate, "saturate", 5*time.Second, "duration of the closed loop that measures the capacity")
-	flags.DurationVar(&s.warmUp, "warm-up", 3*time.Second, "time before each loop is counted")
-	flags.DurationVar(&s.measure, "measure", 20*time.Second, "shortest duration of the open loop")
+	flags.IntVar(&s.rate, "rate", 150, "requests per second in all data centres together")
+	flags.DurationVar(&s.warmUp, "warm-up", 3*time.Second, "time before the open loop is counted")
+	flags.DurationVar(&s.measure, "measure", 40*time.Second, "duration of the open loop")
 	flags.DurationVar(&s.loss, "loss", 7*time.Second, "how long a data centre stays lost; 0 skips the losses")
 	flags.DurationVar(&s.settle, "settle", 5*time.Minute, "longest wait for each of vertebra's background tasks")
 	flags.StringVar(&s.binary, "binary", "", "the program to measure; by default it is built from the repository")
@@ -55,8 +50,8 @@ func parseCentres(arguments []string) (s centresSettings, err error) {
 		return s, err
 	}
 	if *quick {
-		s.records, s.samples, s.settle = 500, 0, time.Second
-		s.saturate, s.warmUp, s.measure, s.loss = time.Second, time.Second/2, 3*time.Second, 5*time.Second
+		s.records, s.settle = 500, time.Second
+		s.warmUp, s.measure, s.loss = time.Second/2, 3*time.Second, 5*time.Second
 		_ = flags.Parse(arguments) // restores the explicit flags, which are known to be valid
 	}
 	s.systems = list(*systems)
@@ -69,14 +64,10 @@ func (s centresSettings) check(rest []string) error {
 		return fmt.Errorf("unexpected %q", rest)
 	case len(s.systems) == 0:
 		return errors.New("--systems names no system")
-	case s.records <= voters*saturatingClients:
-		return fmt.Errorf("--records must exceed the number of clients, %d", voters*saturatingClients)
-	case !(s.share > 0 && s.share <= 1):
-		return errors.New("--capacity-share must be above 0 and at most 1")
-	case s.saturate <= 0 || s.measure <= 0:
-		return errors.New("--saturate and --measure must be positive")
-	case s.samples < 0 || s.warmUp < 0 || s.settle < 0:
-		return errors.New("--samples, --warm-up and --settle must not be negative")
+	case s.records <= 0 || s.rate <= 0 || s.measure <= 0:
+		return errors.New("--records, --rate and --measure must be positive")
+	case s.warmUp < 0 || s.settle < 0:
+		return errors.New("--warm-up and --settle must not be negative")
 	case s.loss != 0 && s.loss <= recoveredFor:
 		return fmt.Errorf("--loss must be 0 or above %v", recoveredFor)
 	}
@@ -135,16 +126,13 @@ type site struct {
 // centresRun is a comparison across data centres. It measures one system at a time:
 //
 //  1. Start the members behind the simulated links, load the patients and place the leaders.
-//  2. Measure the capacity with a closed loop.
-//  3. Offer a share of it in an open loop, equally in each data centre, and record the latencies.
-//  4. Lose the farthest data centre and restore it, and then do the same with the leaders' data centre.
+//  2. Run an open loop, equally in each data centre, and record the latencies. The default rate is low, so that requests
+//     seldom wait for the cores that all members share.
+//  3. Lose the farthest data centre and restore it, and then do the same with the leaders' data centre.
 type centresRun struct {
 	centresSettings
 	data  data
 	links links
-	// reference is the capacity of the first system. It limits the rate of the others, so that all get the same load
-	// unless they are slower.
-	reference float64
 }
 
 // compareCentres prints the report. If a system fails, it still measures and reports the others.
@@ -177,6 +165,7 @@ func compareCentres(ctx context.Context, s centresSettings) (err error) {
 	for i, d := range all {
 		result, failed := c.measureSystem(ctx, d, filepath.Join(dir, fmt.Sprint(s.systems[i], i)))
 		result.System, result.Configuration = d.describe()
+		result.Linearizable = s.systems[i] != "postgres-standbys"
 		if failed != nil {
 			result.Error = failed.Error()
 		}
@@ -230,46 +219,35 @@ func (c *centresRun) measureSystem(ctx context.Context, d deployment, dir string
 		defer s.close()
 		w.sites = append(w.sites, s)
 	}
-	say("measuring the capacity and the latencies")
+	say("measuring the latencies")
 	if err := c.measureLatencies(ctx, d, w, &r); err != nil || c.loss == 0 {
 		return r, err
 	}
 	for _, lost := range []int{farthestCentre, bestCentre} {
 		say("losing " + centreName(lost))
 		losses, err := c.measureLoss(ctx, d, w, lost)
+		r.Losses = append(r.Losses, losses...)
 		if err != nil {
 			return r, err
 		}
-		r.Losses = append(r.Losses, losses...)
 	}
 	say("stopping")
 	return r, nil
 }
 
-// measureLatencies runs the closed loop and then the open loop.
+// measureLatencies runs the open loop once the servers are at rest.
 func (c *centresRun) measureLatencies(ctx context.Context, d deployment, w *centresWorkload, r *centresResult) error {
-	if _, err := d.placeLeaders(ctx); err != nil {
-		return err
-	}
-	r.Capacity, r.CapacityFailures = w.saturate(ctx, c.warmUp, c.saturate)
-	if r.Capacity == 0 {
-		return fmt.Errorf("the closed loop completed no request: %v", r.CapacityFailures)
-	}
-	if c.reference == 0 {
-		c.reference = r.Capacity
-	}
-	r.Offered = c.share * min(r.Capacity, c.reference)
 	cpuUntilIdle(ctx, pidsOf(d.servers()))
-	leaders, err := d.placeLeaders(ctx) // overload may have caused an election
+	leaders, err := d.placeLeaders(ctx)
 	if err != nil {
 		return err
 	}
-	duration := max(c.measure, timeForSamples(c.samples, r.Offered))
-	latencies := w.offer(ctx, r.Offered, c.warmUp, duration)
+	r.Offered = float64(c.rate)
+	latencies := w.offer(ctx, r.Offered, c.warmUp, c.measure)
 	if err := errors.Join(ctx.Err(), checkDelayed(latencies, c.links.shortestRoundTrip())); err != nil {
 		return err
 	}
-	r.Leaders, r.Seconds, r.Latencies = leaders, duration.Seconds(), latencies
+	r.Leaders, r.Seconds, r.Latencies = leaders, c.measure.Seconds(), latencies
 	return nil
 }
 

@@ -3,17 +3,19 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
 
-	"vertebra/consensus/pacing"
+	"vertebra/bench/drive"
 	"vertebra/lab/launch"
 )
 
 const (
-	// probeInterval is the time between the reads, and between the writes, of each surviving data centre.
-	probeInterval = 20 * time.Millisecond
+	// readInterval and writeInterval are the times between the requests of each surviving data centre. A pause of all
+	// requests can be that much longer than the longest request.
+	readInterval, writeInterval = 5 * time.Millisecond, 50 * time.Millisecond
 	// probeTimeout limits each of those requests.
 	probeTimeout = 2 * time.Second
 	// probeLead is how long the requests run before the loss, so that it also hits some in progress.
@@ -22,10 +24,11 @@ const (
 	recoveredFor = time.Second
 )
 
-// probe is one request around a loss. Its times count from the first request.
+// probe is one request around a loss. Its times count from the first request, and sent is its planned arrival.
 type probe struct {
 	sent, done time.Duration
 	err        error
+	patient    int
 }
 
 // measureLoss loses a data centre, measures the pauses in the others, and restores it.
@@ -43,11 +46,19 @@ func (c *centresRun) measureLoss(ctx context.Context, d deployment, w *centresWo
 	var losses []loss
 	var probing sync.WaitGroup
 	probing.Go(func() { losses = w.probeSurvivors(ctx, lost, probeLead+c.loss) })
-	pacing.Sleep(ctx, probeLead)
+	// The data centre serves reads until it is lost, so that it holds any leases for which writes must then wait.
+	lead, cancel := context.WithTimeout(ctx, probeLead)
+	defer cancel()
+	drive.Offer(lead, float64(c.rate)/voters, c.seed, func(i int, _ time.Time) {
+		_ = w.read(lead, w.sites[lost], i%len(w.patients)) // not measured
+	})
 	err = signalFamily(server, syscall.SIGSTOP)
 	probing.Wait()
 	for i := range losses {
 		losses[i].Leaders = leaders
+		if losses[i].Reads.Failures[errStale.Error()] > 0 {
+			err = errors.Join(err, errStale)
+		}
 	}
 	return losses, errors.Join(err, signalFamily(server, syscall.SIGCONT), ctx.Err())
 }
@@ -67,7 +78,7 @@ func signalFamily(server *launch.Process, signal syscall.Signal) error {
 func (w *centresWorkload) servesEverywhere(ctx context.Context) error {
 	for centre := range w.sites {
 		for _, kind := range []requestKind{kindWrite, kindRead} {
-			if err := w.send(ctx, centre, kind, w.random(phaseRecovery, centre, 0), requestTimeout); err != nil {
+			if err := w.send(ctx, centre, kind, w.random(phaseRecovery, centre, 0)); err != nil {
 				return err
 			}
 		}
@@ -77,37 +88,44 @@ func (w *centresWorkload) servesEverywhere(ctx context.Context) error {
 
 // probeSurvivors sends reads and writes at regular intervals from every data centre except the lost one, for d.
 func (w *centresWorkload) probeSurvivors(ctx context.Context, lost int, d time.Duration) (losses []loss) {
-	n := int(d / probeInterval)
-	reads, writes := make([][]probe, len(w.sites)), make([][]probe, len(w.sites))
-	var survivors []int
-	for centre := range w.sites {
+	began, before := time.Now(), slices.Clone(w.patients) // no write is in progress
+	written := func(p probe) bool { return w.state(p.patient) != before[p.patient] }
+	measure := func(centre int, send func(context.Context, site, int) error, interval time.Duration, parity int) []probe {
+		probes := make([]probe, d/interval)
+		var requests sync.WaitGroup
+		for i := range probes {
+			due := time.Duration(i) * interval
+			if drive.WaitUntil(ctx, began.Add(due)) != nil {
+				break
+			}
+			requests.Go(func() {
+				ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+				defer cancel()
+				patient := w.random(phaseLoss+lost, centre, 2*i+parity).IntN(len(w.patients))
+				err := send(ctx, w.sites[centre], patient)
+				probes[i] = probe{due, time.Since(began), err, patient}
+			})
+		}
+		requests.Wait()
+		// Requests that succeeded before the loss are the warm-up.
+		return slices.DeleteFunc(probes, func(p probe) bool { return p.err == nil && p.done < probeLead })
+	}
+	losses = make([]loss, len(w.sites))
+	var loops sync.WaitGroup
+	for centre := range losses {
 		if centre != lost {
-			survivors = append(survivors, centre)
-			reads[centre], writes[centre] = make([]probe, n), make([]probe, n)
+			l := &losses[centre]
+			l.Lost, l.Centre = centreName(lost), centreName(centre)
+			loops.Go(func() {
+				reads := measure(centre, w.read, readInterval, 0)
+				l.Reads = pauseOf(reads, d)
+				l.UnchangedReads = pauseOf(slices.DeleteFunc(reads, written), d)
+			})
+			loops.Go(func() { l.Writes = pauseOf(measure(centre, w.write, writeInterval, 1), d) })
 		}
 	}
-	began := time.Now()
-	send := func(centre int, kind requestKind, number int) probe {
-		sent := time.Since(began)
-		err := w.send(ctx, centre, kind, w.random(phaseLoss+lost, centre, number), probeTimeout)
-		return probe{sent, time.Since(began), err}
-	}
-	var requests sync.WaitGroup
-	for i := 0; i < n && ctx.Err() == nil; i++ {
-		for _, centre := range survivors {
-			requests.Go(func() { reads[centre][i] = send(centre, kindRead, 2*i) })
-			requests.Go(func() { writes[centre][i] = send(centre, kindWrite, 2*i+1) })
-		}
-		pacing.Sleep(ctx, time.Until(began.Add(time.Duration(i+1)*probeInterval)))
-	}
-	requests.Wait()
-	for _, centre := range survivors {
-		losses = append(losses, loss{
-			Lost: centreName(lost), Centre: centreName(centre),
-			Reads: pauseOf(reads[centre], d), Writes: pauseOf(writes[centre], d),
-		})
-	}
-	return losses
+	loops.Wait()
+	return slices.Delete(losses, lost, lost+1)
 }
 
 // pauseOf returns the pause of probes that were sent, in order, until end.

@@ -24,10 +24,10 @@ type centresReport struct {
 type centresResult struct {
 	System        string `json:"system"`
 	Configuration string `json:"configuration"`
+	// Linearizable is the guarantee of reads in that configuration. The run checks only that none is stale.
+	Linearizable bool `json:"linearizable"`
 	// If set, Error says why some or all measurements are missing.
-	Error            string   `json:"error,omitempty"`
-	Capacity         float64  `json:"capacity_per_s"`
-	CapacityFailures failures `json:"capacity_failures,omitempty"`
+	Error string `json:"error,omitempty"`
 	// Offered, Seconds, Leaders and Latencies describe the open loop.
 	Offered   float64   `json:"offered_per_s"`
 	Seconds   float64   `json:"seconds"`
@@ -54,6 +54,9 @@ type loss struct {
 	Centre  string `json:"centre"`
 	Reads   pause  `json:"reads"`
 	Writes  pause  `json:"writes"`
+	// UnchangedReads omits the patients who were written around the loss. A linearizable read may have to wait for such
+	// a write, so Reads depends on whether one happens to meet it.
+	UnchangedReads pause `json:"unchanged_reads"`
 }
 
 // pause is the interruption of one kind of request. Seconds is valid only if Resumed is set.
@@ -85,12 +88,10 @@ func (r centresReport) method() string {
 	text := fmt.Sprintf(`Each system has one member in each data centre, and runs alone on %d cores with its clients.
 The one-way delays are: %s.
 Every data centre sends %d%% reads, %d%% exact searches and %d%% writes of whole records, for the same %d patients.
-The capacity is what %d clients complete in a closed loop; it is a lower bound if they mostly wait for the network.
-An open loop then offers a share of the first system's capacity, or of the system's own if that is lower.
 Reads are checked for staleness. A failed request counts as %g s, and a p99 needs %d requests.
 
 `, r.CPUs, r.Links, 100-searchPercent-writePercent, searchPercent, writePercent, r.Records,
-		voters*saturatingClients, requestTimeout.Seconds(), minTailRequests)
+		requestTimeout.Seconds(), minTailRequests)
 	for _, s := range r.Systems {
 		text += fmt.Sprintf("- **%s.**\n  %s\n", s.System, strings.ReplaceAll(s.Configuration, "\n", "\n  "))
 	}
@@ -98,11 +99,10 @@ Reads are checked for staleness. A failed request counts as %g s, and a p99 need
 }
 
 func (r centresReport) loadTable() string {
-	text := tableHead("system", "leaders", "capacity/s", "failed at capacity", "offered/s", "share", "seconds")
+	text := tableHead("system", "leaders", "offered/s", "seconds")
 	for _, s := range r.Systems {
 		if len(s.Latencies) > 0 {
-			text += tableRow(s.System, s.Leaders, s.Capacity, s.CapacityFailures.total(), s.Offered,
-				fmt.Sprintf("%.0f%%", 100*s.Offered/s.Capacity), s.Seconds)
+			text += tableRow(s.System, s.Leaders, s.Offered, s.Seconds)
 		}
 	}
 	return text
@@ -138,18 +138,19 @@ func (s centresResult) latencyRow(kind requestKind, centre string) string {
 func (r centresReport) lossMethod() string {
 	return fmt.Sprintf(`A data centre is then lost for %g s, and no operator acts.
 Its server is frozen, so it falls silent and resets no connection.
-Each of the others sends a read and a write every %g ms, with a timeout of %g s. A pause is the longest that a request
-took, including its usual latency, or the time from the first failed request until requests succeed again.
-`, r.LossSeconds, milliseconds(probeInterval), probeTimeout.Seconds())
+Each of the others sends a read every %g ms and a write every %g ms, with a timeout of %g s. A pause is the longest that
+a request took from its planned arrival, or the time from the first failed request until requests succeed again.
+`, r.LossSeconds, milliseconds(readInterval), milliseconds(writeInterval), probeTimeout.Seconds())
 }
 
 func (r centresReport) lossTable() string {
-	text := tableHead("system", "leaders", "lost", "client in", "read pause, s", "write pause, s",
-		"failed reads", "failed writes", "stale reads")
+	text := tableHead("system", "leaders", "lost", "client in", "read pause, ms", "write pause, ms",
+		"failed reads", "failed writes", "stale reads", "read pause of unchanged patients, ms")
 	for _, s := range r.Systems {
 		for _, l := range s.Losses {
 			text += tableRow(s.System, l.Leaders, l.Lost, l.Centre, l.Reads.cell(), l.Writes.cell(),
-				l.Reads.Failures.total(), l.Writes.Failures.total(), l.Reads.Failures[errStale.Error()])
+				l.Reads.Failures.total(), l.Writes.Failures.total(), l.Reads.Failures[errStale.Error()],
+				l.UnchangedReads.cell())
 		}
 	}
 	return text
@@ -159,7 +160,7 @@ func (p pause) cell() any {
 	if !p.Resumed {
 		return "did not resume"
 	}
-	return p.Seconds
+	return p.Seconds * 1000
 }
 
 // problems lists the systems that were not fully measured, and why requests failed while no data centre was lost.
@@ -168,7 +169,6 @@ func (r centresReport) problems() (text string) {
 		if s.Error != "" {
 			text += fmt.Sprintf("- %s was not fully measured: %s\n", s.System, s.Error)
 		}
-		text += s.CapacityFailures.lines(s.System + ", at capacity")
 		for _, l := range s.Latencies {
 			text += l.Failures.lines(fmt.Sprintf("%s, %s in %s", s.System, l.Kind, l.Centre))
 		}

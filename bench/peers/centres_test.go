@@ -18,12 +18,11 @@ import (
 
 func TestCentresFlags(t *testing.T) {
 	s, err := parseCentres([]string{"--records", "700", "--quick"})
-	if err != nil || s.records != 700 || s.samples != 0 || len(s.systems) != 4 {
+	if err != nil || s.records != 700 || s.settle != time.Second || len(s.systems) != 4 {
 		t.Errorf("--quick with an explicit flag gave %+v, %v", s, err)
 	}
 	for _, arguments := range []string{
-		"--systems redis", "--systems ,", "--records 192", "--capacity-share 0", "--capacity-share 1.1",
-		"--capacity-share NaN", "--saturate 0s", "--measure 0s", "--samples -1", "--loss 1s", "etcd",
+		"--systems redis", "--systems ,", "--records 0", "--rate 0", "--measure 0s", "--warm-up -1s", "--loss 1s", "etcd",
 	} {
 		if _, err := parseCentres(strings.Fields(arguments)); err == nil {
 			t.Errorf("%q was accepted", arguments)
@@ -62,24 +61,12 @@ func memoryWorkload(t *testing.T, sleep func(time.Duration)) *centresWorkload {
 
 func near(got, want float64) bool { return got > 0.99*want && got < 1.01*want }
 
-func TestClosedLoopCountsOnlySuccessesAfterTheWarmUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := memoryWorkload(t, time.Sleep)
-		w.sites[0].read = func(context.Context, string) ([]byte, error) { return nil, errAbsent }
-		w.sites[0].write = func(context.Context, string, []byte) error { return errAbsent }
-		capacity, failed := w.saturate(t.Context(), time.Second, time.Second)
-		if want := float64(saturatingClients * (50 + 25)); !near(capacity, want) || failed[errAbsent.Error()] == 0 {
-			t.Errorf("capacity %v with failures %v, want %v with some", capacity, failed, want)
-		}
-	})
-}
-
-func TestOpenLoopCollectsEnoughSamplesInEachCentre(t *testing.T) {
+func TestOpenLoopCollectsEnoughReadsInEachCentre(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := memoryWorkload(t, time.Sleep)
 		w.sites[2].write = func(context.Context, string, []byte) error { return errAbsent }
-		const rate = 600
-		got := w.offer(t.Context(), rate, 10*time.Second, timeForSamples(minTailRequests, rate))
+		s, _ := parseCentres(nil)
+		got := w.offer(t.Context(), float64(s.rate), 10*time.Second, s.measure)
 		want := []latency{
 			{Kind: kindRead, Centre: "dc1", P50: 10}, {Kind: kindRead, Centre: "dc2", P50: 20},
 			{Kind: kindRead, Centre: "dc3", P50: 40}, {Kind: kindWrite, Centre: "dc1", P50: 10},
@@ -92,7 +79,8 @@ func TestOpenLoopCollectsEnoughSamplesInEachCentre(t *testing.T) {
 			if l.Kind != want[i].Kind || l.Centre != want[i].Centre || !near(l.P50, want[i].P50) {
 				t.Errorf("got %+v, want %+v", l, want[i])
 			}
-			if l.Requests < minTailRequests || l.Kind == kindWrite && l.Requests > 1300 {
+			// A quarter of these reads take the place of searches.
+			if l.Kind == kindRead && (l.Requests*3/4 < minTailRequests || l.Requests > 1800) {
 				t.Errorf("%s in %s has %d requests", l.Kind, l.Centre, l.Requests)
 			}
 			if failed := l.Failures.total(); i < 5 && failed != 0 || i == 5 && int64(failed) != l.Requests {
@@ -103,9 +91,6 @@ func TestOpenLoopCollectsEnoughSamplesInEachCentre(t *testing.T) {
 			t.Error("writes of 10 ms must pass a round trip of 5 ms, and fail one of 20 ms")
 		}
 	})
-	if got := timeForSamples(minTailRequests, 1e-12); got != longestOpenLoop {
-		t.Errorf("a tiny rate needs %v", got)
-	}
 }
 
 func TestResponsesAreChecked(t *testing.T) {
@@ -160,7 +145,7 @@ func TestFailureReasonsAreBoundedAndNameNoPatient(t *testing.T) {
 
 func TestPause(t *testing.T) {
 	const ms, end = time.Millisecond, 8 * time.Second
-	const usual, fails = 50 * ms, -1
+	const probeInterval, usual, fails = 20 * ms, 50 * ms, -1
 	// waitUntil is a system that holds requests from the loss, after 1 s, until it resumes.
 	waitUntil := func(resume time.Duration) func(time.Duration) time.Duration {
 		return func(sent time.Duration) time.Duration {
@@ -222,7 +207,44 @@ func TestOnlySurvivorsAreProbed(t *testing.T) {
 		}
 		got := w.probeSurvivors(t.Context(), 0, 3*time.Second)
 		if len(got) != 2 || got[0].Centre != "dc2" || got[0].Writes.Seconds != 0.02 || got[1].Reads.Seconds != 0.04 ||
-			got[1].Writes.Resumed || got[1].Writes.Failures.total() != 150 {
+			got[1].Writes.Resumed || got[1].Writes.Failures.total() != 60 {
+			t.Errorf("got %+v", got)
+		}
+	})
+}
+
+func TestProbesSeeAShortStallButNotTheWarmUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ms = time.Millisecond
+		began := time.Now()
+		w := memoryWorkload(t, func(time.Duration) {
+			switch since := time.Since(began); {
+			case since == 0:
+				time.Sleep(probeLead / 2)
+			case since > probeLead:
+				time.Sleep(probeLead + 18*ms - since)
+			}
+		})
+		for _, l := range w.probeSurvivors(t.Context(), 0, 3*time.Second) {
+			if !near(l.Reads.Seconds, 0.013) {
+				t.Errorf("a stall of 18 ms gave %+v", l)
+			}
+		}
+	})
+}
+
+func TestReadsOfUnchangedPatientsAreAlsoReportedAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := memoryWorkload(t, time.Sleep)
+		read := w.sites[1].read
+		w.sites[1].read = func(ctx context.Context, key string) ([]byte, error) {
+			if w.state(slices.Index(w.data.keys, key)).acknowledged > 0 {
+				time.Sleep(100 * time.Millisecond)
+			}
+			return read(ctx, key)
+		}
+		got := w.probeSurvivors(t.Context(), 0, 3*time.Second)[0]
+		if !near(got.Reads.Seconds, 0.12) || !near(got.UnchangedReads.Seconds, 0.02) {
 			t.Errorf("got %+v", got)
 		}
 	})
@@ -235,7 +257,11 @@ func TestLeadersOf(t *testing.T) {
 	if leaders, placed := leadersOf(status); leaders != "2 in dc1, 1 in dc3" || placed {
 		t.Errorf("got %q, %v", leaders, placed)
 	}
-	status.Shards[1].Leader = "n1"
+	status.Shards[1].ID, status.Shards[1].Preferred = 1, "n3"
+	if _, placed := leadersOf(status); placed {
+		t.Error("a data shard that is led from dc3 counts as placed")
+	}
+	status.Shards[1].Leader, status.Shards[1].Preferred = "n1", "n1"
 	if leaders, placed := leadersOf(status); leaders != "3 in dc1" || !placed {
 		t.Errorf("got %q, %v", leaders, placed)
 	}
@@ -244,7 +270,7 @@ func TestLeadersOf(t *testing.T) {
 func TestCentresReportShowsFailuresAndHidesUnsupportedPercentiles(t *testing.T) {
 	text := centresReport{LossSeconds: 7, Systems: []centresResult{
 		{
-			System: "a", Leaders: "dc1", Capacity: 900, Offered: 300, Seconds: 20,
+			System: "a", Leaders: "dc1", Offered: 300, Seconds: 20,
 			Latencies: []latency{
 				{Kind: kindRead, Centre: "dc2", Requests: 1000, P50: 1, P99: 2},
 				{Kind: kindWrite, Centre: "dc3", Requests: 999, P50: 3, P99: 4, Failures: failures{"503": 6}},
@@ -257,10 +283,10 @@ func TestCentresReportShowsFailuresAndHidesUnsupportedPercentiles(t *testing.T) 
 		{System: "b", Error: "not on this machine"},
 	}}.markdown()
 	for _, want := range []string{
-		"| a | dc1 | 900 | 0 | 300 | 33% | 20.0 |",
+		"| a | dc1 | 300 | 20.0 |",
 		"| read | dc2 | a | 1000 | 1.00 | 2.00 | 0 |",
 		"| write | dc3 | a | 999 | 3.00 | - | 6 |",
-		"| a | dc1 | dc1 | dc2 | 0.50 | did not resume | 2 | 9 | 1 |",
+		"| a | dc1 | dc1 | dc2 | 500 | did not resume | 2 | 9 | 1 |",
 		"- a, write in dc3: 6 failed: 503",
 		"- b was not fully measured: not on this machine",
 	} {

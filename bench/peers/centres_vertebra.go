@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -60,9 +59,10 @@ func (v *vertebraCentres) load(ctx context.Context, d data, record func(i int) [
 	return ctx.Err()
 }
 
-// placeLeaders waits until the cluster is healthy, and for a limited time until it has placed its leaders.
+// placeLeaders waits until the cluster is healthy and has placed its leaders. It accepts misplaced leaders only if
+// settle is shorter than patience.
 func (v *vertebraCentres) placeLeaders(ctx context.Context) (leaders string, err error) {
-	deadline := time.Now().Add(min(v.settle, patience/2))
+	deadline := time.Now().Add(v.settle)
 	err = await(ctx, func(ctx context.Context) error {
 		command := exec.CommandContext(ctx, v.binary, "cluster", "status", "--json", "--admin", v.admin[0].Admin)
 		out, err := command.Output()
@@ -76,7 +76,7 @@ func (v *vertebraCentres) placeLeaders(ctx context.Context) (leaders string, err
 		var placed bool
 		leaders, placed = leadersOf(status)
 		if !status.Healthy || !placed && time.Now().Before(deadline) {
-			return errors.New("the cluster is unhealthy, or is still moving its leaders")
+			return fmt.Errorf("the cluster is unhealthy, or is still moving its leaders: %s", leaders)
 		}
 		return nil
 	})
@@ -104,13 +104,15 @@ func (v *vertebraCentres) awaitLeases(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// leadersOf returns how many raft groups each data centre leads, and whether no leader is due to move.
+// leadersOf returns how many raft groups each data centre leads, and whether the best one leads every data shard
+// and no leader is due to move.
 func leadersOf(status placement.Status) (leaders string, placed bool) {
 	led := map[string]int{}
 	placed = status.Settled
 	for _, shard := range status.Shards {
 		led[shard.Leader]++
-		placed = placed && shard.Leader == shard.Preferred
+		inPlace := shard.ID == 0 || shard.Leader == nodeID(bestCentre) // 0 is the control group
+		placed = placed && inPlace && shard.Leader == shard.Preferred
 	}
 	var counts []string
 	for k := range voters {

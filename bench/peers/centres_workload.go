@@ -7,12 +7,10 @@ import (
 	"net/url"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"vertebra/bench/drive"
 	"vertebra/bench/outcome"
-	"vertebra/consensus/pacing"
 )
 
 // requestKind is a kind of request in a comparison across data centres.
@@ -30,14 +28,8 @@ const (
 	writePercent  = 20
 )
 
-const (
-	// saturatingClients is the number of the closed loop's clients in each data centre.
-	saturatingClients = 64
-	// requestTimeout limits each request of both loops. Clients do not retry.
-	requestTimeout = 5 * time.Second
-	// longestOpenLoop limits the time that is spent collecting samples.
-	longestOpenLoop = 2 * time.Minute
-)
+// requestTimeout limits each request of the open loop. Clients do not retry.
+const requestTimeout = 5 * time.Second
 
 var (
 	errWrongRecord = errors.New("the response is not the record")
@@ -80,15 +72,14 @@ func newCentresWorkload(d data, seed uint64) (*centresWorkload, error) {
 // initial returns the record that patient i has before the first write.
 func (w *centresWorkload) initial(i int) []byte { return w.data.value(i, uint64(i+1)) }
 
-// random returns the generator of a data centre's nth client or arrival in a phase. It is the same for every system.
+// random returns the generator of a data centre's nth arrival in a phase. It is the same for every system.
 func (w *centresWorkload) random(phase, centre, n int) *rand.Rand {
 	return rand.New(rand.NewPCG(w.seed, uint64(phase)<<48|uint64(centre)<<40|uint64(n)))
 }
 
 // The phases, which draw different patients. Each loss adds its data centre to phaseLoss.
 const (
-	phaseClosed = iota
-	phaseOpen
+	phaseOpen = iota
 	phaseRecovery
 	phaseLoss
 )
@@ -105,10 +96,8 @@ func (w *centresWorkload) drawKind(centre int, rng *rand.Rand) requestKind {
 }
 
 // send sends one request from a data centre, and checks the response.
-func (w *centresWorkload) send(
-	ctx context.Context, centre int, kind requestKind, rng *rand.Rand, timeout time.Duration,
-) error {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+func (w *centresWorkload) send(ctx context.Context, centre int, kind requestKind, rng *rand.Rand) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	switch kind {
 	case kindWrite:
@@ -178,50 +167,6 @@ func (w *centresWorkload) beginWrite(first int) (i int, number uint64, ok bool) 
 	return 0, 0, false
 }
 
-// saturate runs a closed loop in every data centre. It returns the successful requests per second after the warm-up,
-// and the failures of that time.
-func (w *centresWorkload) saturate(ctx context.Context, warmUp, d time.Duration) (float64, failures) {
-	const failurePause = 10 * time.Millisecond // keeps a rejected client from spinning
-	start := time.Now().Add(warmUp)
-	end := start.Add(d)
-	var completed atomic.Int64
-	var mu sync.Mutex
-	failed := failures{}
-	var clients sync.WaitGroup
-	for k := range len(w.sites) * saturatingClients {
-		clients.Go(func() {
-			centre := k % len(w.sites)
-			rng := w.random(phaseClosed, centre, k)
-			for ctx.Err() == nil && time.Now().Before(end) {
-				err := w.send(ctx, centre, w.drawKind(centre, rng), rng, requestTimeout)
-				now := time.Now()
-				if err == nil && now.After(start) && !now.After(end) {
-					completed.Add(1)
-				}
-				if err == nil {
-					continue
-				}
-				if now.After(start) {
-					mu.Lock()
-					failed.add(err)
-					mu.Unlock()
-				}
-				pacing.Sleep(ctx, failurePause)
-			}
-		})
-	}
-	clients.Wait()
-	return float64(completed.Load()) / d.Seconds(), failed
-}
-
-// timeForSamples returns how long an open loop at a total rate must run for each data centre to send that many requests
-// of the rarest kind. Arrivals are random, so it adds 15%, which is over four standard deviations of 1,000.
-func timeForSamples(samples int, rate float64) time.Duration {
-	rarest := rate / voters * min(searchPercent, writePercent) / 100
-	seconds := min(1.15*float64(samples)/rarest, longestOpenLoop.Seconds())
-	return time.Duration(seconds * float64(time.Second))
-}
-
 // offer runs an open loop at a total rate, and returns the latencies of each kind in each data centre. They count from
 // a request's arrival. A failed request counts as a timeout, so that failing quickly cannot improve a percentile.
 func (w *centresWorkload) offer(ctx context.Context, rate float64, warmUp, d time.Duration) (all []latency) {
@@ -246,7 +191,7 @@ func (w *centresWorkload) offer(ctx context.Context, rate float64, warmUp, d tim
 		send := func(i int, due time.Time) {
 			rng := w.random(phaseOpen, centre, i)
 			s := series{w.drawKind(centre, rng), centre}
-			err := w.send(ctx, centre, s.kind, rng, requestTimeout)
+			err := w.send(ctx, centre, s.kind, rng)
 			elapsed := time.Since(due)
 			if due.Before(start) {
 				return

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"vertebra/bench/drive"
 )
 
 // updater changes people while others are looked for.
@@ -66,20 +68,11 @@ func (c *comparison) beginUpdates(ctx context.Context, s system) (*updates, erro
 // arrive enqueues updates on schedule, catching up after delays. It drops them when the queue holds a second's worth,
 // so the report shows the achieved rate.
 func (c *comparison) arrive(ctx context.Context, due chan<- change) {
-	ticks := time.NewTicker(time.Millisecond)
-	defer ticks.Stop()
-	began := time.Now()
-	for made := 0; ; {
+	interval := time.Second / time.Duration(c.settings.Updates)
+	for next := time.Now(); ctx.Err() == nil && drive.WaitUntil(ctx, next) == nil; next = next.Add(interval) {
 		select {
-		case <-ctx.Done():
-			return
-		case <-ticks.C:
-		}
-		for ; made < int(time.Since(began).Seconds()*float64(c.settings.Updates)); made++ {
-			select {
-			case due <- c.data.change(c.write.Add(1)):
-			default:
-			}
+		case due <- c.data.change(c.write.Add(1)):
+		default:
 		}
 	}
 }
