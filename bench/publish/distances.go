@@ -15,10 +15,11 @@ var centres = []string{"dc1", "dc2", "dc3"}
 type distanceReport struct{ Systems []distantSystem }
 
 type distantSystem struct {
-	System, Error, Leaders string
-	Offered                float64 `json:"offered_per_s"`
-	Latencies              []distantLatency
-	Losses                 []loss
+	System, Error string
+	Linearizable  bool
+	Offered       float64 `json:"offered_per_s"`
+	Latencies     []distantLatency
+	Losses        []loss
 }
 
 type distantLatency struct {
@@ -31,13 +32,15 @@ type distantLatency struct {
 
 // loss is the effect of a lost data centre on the clients in one of the others.
 type loss struct {
-	Lost          string
-	Reads, Writes pause
+	Lost           string
+	Reads, Writes  pause
+	UnchangedReads pause `json:"unchanged_reads"`
 }
 
 type pause struct {
-	Resumed bool
-	Seconds float64
+	Resumed  bool
+	Seconds  float64
+	Failures map[string]int64
 }
 
 // distantSystems returns the systems of the comparison across data centres, all of which must have been measured.
@@ -51,81 +54,102 @@ func (r *results) distantSystems() []distantSystem {
 	return systems
 }
 
-func systemHeadings(systems []distantSystem, first ...any) []any {
+// systemCells returns a row with the given titles, and then a cell for each system.
+func systemCells(systems []distantSystem, cell func(distantSystem) string, titles ...any) []any {
 	for _, s := range systems {
-		first = append(first, s.System)
+		titles = append(titles, cell(s))
 	}
-	return first
+	return titles
 }
 
-// distances returns the p50 and p99 of each kind of request in each data centre, with a column for each system.
+func (s distantSystem) name() string { return s.System }
+
+func (s distantSystem) linearizable() string {
+	if s.Linearizable {
+		return "yes"
+	}
+	return "no"
+}
+
+// headline returns the table that the README shares with the page. The tables distances and pauses omit its figures.
+func (r *results) headline() string {
+	systems := r.distantSystems()
+	t := newTable(systemCells(systems, distantSystem.name, "times in ms")...)
+	t.row(systemCells(systems, r.latencyCell("read", "dc3"), "read in the farthest data centre, p50 / p99")...)
+	t.row(systemCells(systems, r.pauseCell("read", "dc1"), "longest read when the leaders' data centre is lost")...)
+	t.row(systemCells(systems, r.pauseCell("unchanged", "dc1"), "the same, of patients who are not being changed")...)
+	t.row(systemCells(systems, r.latencyCell("write", "dc3"), "write in the farthest data centre, p50")...)
+	t.row(systemCells(systems, distantSystem.linearizable, "reads are linearizable")...)
+	return t.String()
+}
+
+// distances returns the other latencies of each kind of request in each data centre.
 func (r *results) distances() string {
 	systems := r.distantSystems()
-	t := newTable(systemHeadings(systems, "p50 / p99, ms", "client in")...)
-	var bars []page.Bar
-	for _, kind := range []string{"read", "exact search", "write"} {
+	t := newTable(systemCells(systems, distantSystem.name, "times in ms")...)
+	rows := func(kind, figures string, centres []string) {
 		for _, centre := range centres {
-			cells := []any{kind, centre}
-			for _, s := range systems {
-				i := slices.IndexFunc(s.Latencies, func(l distantLatency) bool { return l.Kind == kind && l.Centre == centre })
-				if i < 0 {
-					cells = append(cells, "not offered")
-					continue
-				}
-				l := s.Latencies[i]
-				r.check(fmt.Sprintf("%s, %s in %s", s.System, kind, centre), l.Requests, sum(l.Failures))
-				cells = append(cells, percentiles(l.P50, l.P99))
-				if kind == "read" {
-					bars = append(bars, page.Bar{Group: "Client in " + centre, Name: s.System, Value: l.P99})
-				}
-			}
-			t.row(cells...)
+			t.row(systemCells(systems, r.latencyCell(kind, centre), kind+" in "+centre+", "+figures)...)
 		}
 	}
-	offered := []any{"requests offered/s", "all"}
-	for _, s := range systems {
-		offered = append(offered, s.Offered)
-	}
-	t.row(offered...)
-	r.charts["data-centres"] = page.BarChart("The p99 of reads in milliseconds; each group has its own scale", bars)
+	rows("read", "p50 / p99", centres[:2])
+	rows("exact search", "p50", centres)
+	rows("write", "p50", centres[:2])
+	t.row(systemCells(systems, func(s distantSystem) string { return page.Figure(s.Offered) }, "requests offered/s")...)
 	return t.String()
 }
 
-// pauses returns the longest pause that any client sees after the loss of a data centre.
+// pauses returns the other waits after the loss of a data centre.
 func (r *results) pauses() string {
 	systems := r.distantSystems()
-	t := newTable(systemHeadings(systems, "data centre lost", "pause of")...)
-	for _, lost := range []struct{ centre, title string }{{"dc3", "dc3, the farthest"}, {"dc1", "dc1, with the leaders"}} {
-		reads, writes := []any{lost.title, "reads"}, []any{lost.title, "writes"}
-		for _, s := range systems {
-			var ofReads, ofWrites []pause
-			for _, l := range s.Losses {
-				if l.Lost == lost.centre {
-					ofReads = append(ofReads, l.Reads)
-					ofWrites = append(ofWrites, l.Writes)
-				}
-			}
-			if len(ofReads) == 0 {
-				r.err = errors.Join(r.err, fmt.Errorf("%s did not lose %s", s.System, lost.centre))
-			}
-			reads = append(reads, longestPause(ofReads))
-			writes = append(writes, longestPause(ofWrites))
-		}
-		t.row(reads...)
-		t.row(writes...)
-	}
+	t := newTable(systemCells(systems, distantSystem.name, "data centre lost", "longest, ms")...)
+	t.row(systemCells(systems, r.pauseCell("write", "dc1"), "dc1, with the leaders", "write")...)
+	t.row(systemCells(systems, r.pauseCell("read", "dc3"), "dc3, the farthest", "read")...)
+	t.row(systemCells(systems, r.pauseCell("write", "dc3"), "dc3, the farthest", "write")...)
 	return t.String()
 }
 
-func longestPause(pauses []pause) string {
-	longest := 0.0
-	for _, p := range pauses {
-		if !p.Resumed {
-			return "did not resume"
+// latencyCell formats a system's latency in a data centre. At a low load, only reads are numerous enough for a p99.
+func (r *results) latencyCell(kind, centre string) func(distantSystem) string {
+	return func(s distantSystem) string {
+		i := slices.IndexFunc(s.Latencies, func(l distantLatency) bool { return l.Kind == kind && l.Centre == centre })
+		if i < 0 {
+			return "not offered"
 		}
-		longest = max(longest, p.Seconds)
+		l, what := s.Latencies[i], fmt.Sprintf("%s, %s in %s", s.System, kind, centre)
+		if kind != "read" {
+			r.check(what, minTailRequests, sum(l.Failures))
+			return page.Figure(l.P50)
+		}
+		r.check(what, l.Requests, sum(l.Failures))
+		return percentiles(l.P50, l.P99)
 	}
-	return page.Figure(longest) + " s"
+}
+
+// pauseCell formats a system's longest read or write in the data centres that survive a loss, with any failures.
+func (r *results) pauseCell(kind, lost string) func(distantSystem) string {
+	return func(s distantSystem) string {
+		var waits []float64
+		var failed int64
+		for _, l := range s.Losses {
+			if l.Lost != lost {
+				continue
+			}
+			p := map[string]pause{"read": l.Reads, "unchanged": l.UnchangedReads, "write": l.Writes}[kind]
+			if !p.Resumed {
+				return "did not resume"
+			}
+			waits, failed = append(waits, p.Seconds*1000), failed+sum(p.Failures)
+		}
+		if len(waits) != len(centres)-1 {
+			r.err = errors.Join(r.err, fmt.Errorf("%s was not measured in each survivor of %s", s.System, lost))
+			return ""
+		}
+		if failed > 0 {
+			return fmt.Sprintf("%s (%d failed)", page.Figure(slices.Max(waits)), failed)
+		}
+		return page.Figure(slices.Max(waits))
+	}
 }
 
 func sum(counts map[string]int64) (all int64) {

@@ -2,7 +2,9 @@ package main
 
 import (
 	"os"
+	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 func TestReadmeHasThePublishedFigures(t *testing.T) {
@@ -13,10 +15,31 @@ func TestReadmeHasThePublishedFigures(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, region := range regionPattern.FindAllStringSubmatch(string(text), -1) {
-			tables[region[1]] = region[2]
+			if region[1] == "headline" {
+				tables[path] = region[2]
+			}
 		}
 	}
-	if want := "\n\n" + headline(tables["distances"]) + "\n\n"; tables["headline"] != want {
-		t.Errorf("the README has%sbut the benchmarks have%s", tables["headline"], want)
+	if tables[readmePath] != tables[pagePath] {
+		t.Errorf("the README has%sbut the benchmarks have%s", tables[readmePath], tables[pagePath])
+	}
+}
+
+func TestHeadlineFiguresAppearOnce(t *testing.T) {
+	r := newResults(fstest.MapFS{"distances.json": {Data: []byte(`{"systems":[{"linearizable":true,"latencies":[
+		{"kind":"read","centre":"dc3","requests":1000,"p50_ms":1,"p99_ms":2},
+		{"kind":"write","centre":"dc3","requests":400,"p50_ms":90}],"losses":[
+		{"lost":"dc3"},
+		{"lost":"dc1","reads":{"resumed":true,"seconds":0.005,"failures":{"503":2}}},
+		{"lost":"dc1","reads":{"resumed":true,"seconds":0.012}}]},
+		{"losses":[{"lost":"dc3"},{"lost":"dc1"}]}]}`)}})
+	headline, others := r.headline(), r.distances()+r.pauses()
+	for _, want := range []string{"| 1.00 / 2.00 |", "| 12.0 (2 failed) | did not resume |", "| 90.0 |", "| yes | no |"} {
+		if !strings.Contains(headline, want) || strings.Contains(others, want) {
+			t.Errorf("%q must be in the first table only:\n%s\n%s", want, headline, others)
+		}
+	}
+	if r.err != nil {
+		t.Error(r.err)
 	}
 }

@@ -29,7 +29,7 @@ func publish(folder string, write bool) error {
 	r := newResults(os.DirFS(folder))
 	tables := r.tables()
 	text, pageErr := fillFile(pagePath, tables)
-	readme, readmeErr := fillFile(readmePath, map[string]string{"headline": headline(tables["distances"])})
+	readme, readmeErr := fillFile(readmePath, map[string]string{"headline": tables["headline"]})
 	if err := errors.Join(r.err, pageErr, readmeErr); err != nil {
 		return err
 	}
@@ -50,17 +50,6 @@ func publish(folder string, write bool) error {
 	}
 	_, err := fmt.Print(text)
 	return err
-}
-
-// headline returns the README's table: the heading of the table of distances, and its rows for the middle data centre.
-func headline(distances string) string {
-	var kept []string
-	for i, line := range strings.Split(strings.TrimSpace(distances), "\n") {
-		if i < 2 || strings.Contains(line, "| dc2 |") {
-			kept = append(kept, line)
-		}
-	}
-	return strings.Join(kept, "\n")
 }
 
 func fillFile(path string, tables map[string]string) (string, error) {

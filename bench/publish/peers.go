@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -40,6 +41,9 @@ func (p peerResult) name() string {
 	return p.System
 }
 
+// patchNames overrides the names in the comparison of PATCHes, where every system syncs and etcd does less work.
+var patchNames = map[string]string{"postgres-http": "PostgreSQL behind HTTP", "etcd": "etcd, opaque bytes"}
+
 // peers compares Vertebra's default settings with each other system.
 func (r *results) peers() string {
 	t := newTable("operation", "system", "operations/s", "p99 ms", "Vertebra's throughput / this")
@@ -56,9 +60,13 @@ func (r *results) peers() string {
 			continue
 		}
 		for _, p := range all {
-			r.check(run.title+" of "+p.name(), int64(p.PerSecond*report.Seconds), 0)
-			t.row(run.title, p.name(), p.PerSecond, p.P99/1000, all[ours].PerSecond/p.PerSecond)
-			bars = append(bars, page.Bar{Group: run.title, Name: p.name(), Value: p.PerSecond})
+			name := p.name()
+			if run.file == "patch" {
+				name = cmp.Or(patchNames[p.System], name)
+			}
+			r.check(run.title+" of "+name, int64(p.PerSecond*report.Seconds), 0)
+			t.row(run.title, name, p.PerSecond, p.P99/1000, all[ours].PerSecond/p.PerSecond)
+			bars = append(bars, page.Bar{Group: run.title, Name: name, Value: p.PerSecond})
 		}
 	}
 	r.charts["peers"] = page.BarChart("Operations per second; each group has its own scale", bars)
