@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -245,53 +244,38 @@ func TestShortPausesCauseNoElection(t *testing.T) {
 	})
 }
 
-// pausableClock is a clock whose timers do not fire while its node is paused.
-type pausableClock struct {
-	shard.SystemClock
-	resumes atomic.Int64 // in Unix nanoseconds
-}
-
-// After implements shard.Clock.
-func (c *pausableClock) After(d time.Duration) <-chan time.Time {
-	fired := make(chan time.Time, 1)
-	time.AfterFunc(d, func() {
-		time.AfterFunc(time.Until(time.Unix(0, c.resumes.Load())), func() { fired <- time.Now() })
-	})
-	return fired
-}
-
 // Each case interrupts the leader's traffic for longer than a silent leader is tolerated.
 func TestElectionsNeedEvidence(t *testing.T) {
 	t.Parallel()
 	const silence = 500 * time.Millisecond
 	for name, test := range map[string]struct {
-		interrupt func(f *failingCentre, followers *pausableClock) (restore func())
+		interrupt func(f *failingCentre, followers *PausableClock) (restore func())
 		elects    bool
 	}{
-		"the leader is silent": {elects: true, interrupt: func(f *failingCentre, _ *pausableClock) func() {
+		"the leader is silent": {elects: true, interrupt: func(f *failingCentre, _ *PausableClock) func() {
 			return f.Isolate(0)
 		}},
-		"the followers were paused too": {interrupt: func(f *failingCentre, followers *pausableClock) func() {
-			followers.resumes.Store(time.Now().Add(silence * 3 / 5).UnixNano())
+		"the followers were paused too": {interrupt: func(f *failingCentre, followers *PausableClock) func() {
+			followers.Pause(silence * 3 / 5)
 			return f.Isolate(0)
 		}},
-		"the leader is busy": {interrupt: func(f *failingCentre, _ *pausableClock) func() {
+		"the leader is busy": {interrupt: func(f *failingCentre, _ *PausableClock) func() {
 			for i := 1; i < 3; i++ {
 				defer f.Host(0).To(f.Host(i)).Degrade(simnet.Conditions{Jitter: 150 * time.Millisecond})()
 			}
 			Pause(f.t, 4*time.Second)
 			return f.Isolate(0)
 		}},
-		"one follower hears the leader": {interrupt: func(f *failingCentre, _ *pausableClock) func() {
+		"one follower hears the leader": {interrupt: func(f *failingCentre, _ *PausableClock) func() {
 			return f.Host(0).To(f.Host(1)).Degrade(simnet.Conditions{Cut: true})
 		}},
-		"the connections are replaced": {interrupt: func(f *failingCentre, _ *pausableClock) func() {
+		"the connections are replaced": {interrupt: func(f *failingCentre, _ *PausableClock) func() {
 			f.Host(0).Reset()
 			return func() {}
 		}},
 	} {
 		RunSimulated(t, name, func(t *testing.T) {
-			clock := new(pausableClock)
+			clock := new(PausableClock)
 			f := startFailingCentre(t, 3, 0, func(c *cluster.Config) {
 				if c.NodeID != "n1" {
 					c.Clock = clock

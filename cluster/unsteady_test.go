@@ -31,7 +31,7 @@ type sickCluster struct {
 	t      *testing.T
 	nodes  []*cluster.Node
 	disks  []*labdisk.Disk
-	clocks [3]pausableClock
+	clocks [3]PausableClock
 }
 
 // noCentre stands for none of the data centres.
@@ -149,7 +149,7 @@ func (c *sickCluster) around(centre int, conditions simnet.Conditions) (restore 
 // pausing stops the traffic and the timers of a data centre for a part of each period.
 func (c *sickCluster) pausing(centre int, lasts, period time.Duration) (restore func()) {
 	return simnet.Repeat(lasts, period, func() func() {
-		c.clocks[centre].resumes.Store(time.Now().Add(lasts).UnixNano())
+		c.clocks[centre].Pause(lasts)
 		return c.around(centre, simnet.Conditions{Cut: true})
 	})
 }

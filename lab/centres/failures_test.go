@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,22 +25,7 @@ import (
 // failingCluster is a cluster whose data centres fail one at a time. At first dc1 leads every group.
 type failingCluster struct {
 	*clients
-	clocks [centres]freezingClock
-}
-
-// freezingClock is a clock whose timers do not fire while its data centre is paused.
-type freezingClock struct {
-	shard.SystemClock
-	thaws atomic.Int64 // in Unix nanoseconds
-}
-
-// After implements shard.Clock.
-func (c *freezingClock) After(d time.Duration) <-chan time.Time {
-	fired := make(chan time.Time, 1)
-	time.AfterFunc(d, func() {
-		time.AfterFunc(time.Until(time.Unix(0, c.thaws.Load())), func() { fired <- time.Now() })
-	})
-	return fired
+	clocks [centres]clustertest.PausableClock
 }
 
 func startFailing(t *testing.T, count int) *failingCluster {
@@ -169,7 +153,7 @@ func centreFaults() map[string]func(f *failingCluster, centre int) {
 		"cut off": func(f *failingCluster, centre int) { f.degrade(centre, cut, 3*time.Second) },
 		"paused": func(f *failingCluster, centre int) {
 			for _, lasts := range []time.Duration{300 * time.Millisecond, 1500 * time.Millisecond} {
-				f.clocks[centre].thaws.Store(time.Now().Add(lasts).UnixNano())
+				f.clocks[centre].Pause(lasts)
 				f.degrade(centre, cut, lasts)
 				clustertest.Pause(f.t, time.Second)
 			}
