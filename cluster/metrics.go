@@ -67,7 +67,7 @@ func newNodeMetrics(table *shard.Table, sources metricSources) *nodeMetrics {
 		diskFree:       desc("vertebra_storage_disk_free_bytes", "Free space on the data disk."),
 		roundTrip:      desc("vertebra_cluster_peer_round_trip_seconds", "Measured round trip to another node.", "peer"),
 		lag:            desc("vertebra_cluster_follower_lag_entries", "Entries of the log that a follower of this leader has not acknowledged.", "shard", "peer"),
-		leases:         desc("vertebra_cluster_leases_given", "Read leases that this leader has granted. Writes wait for every lease holder.", "shard"),
+		leases:         desc("vertebra_cluster_leases_given", "Read leases that this leader has promised. Writes wait for every lease holder.", "shard"),
 		declinesLeases: desc("vertebra_cluster_declines_leases", "1 while the node declines read leases."),
 		visible:        desc("vertebra_cluster_visible_index", "Highest log index of the shard that is visible to reads.", "shard"),
 		applied:        desc("vertebra_cluster_applied_index", "Highest log index of the shard that this node has applied.", "shard"),

@@ -23,8 +23,7 @@ const (
 	// DecidedNewIdentity means that the number is invalid for good, because its patient has a new identity. The decision
 	// does not name the new number.
 	DecidedNewIdentity DecisionKind = "new-identity"
-	// DecidedErasure means that the number is invalid for good, because an operator has erased its patient. It requires
-	// versions.Release5.
+	// DecidedErasure means that the number is invalid for good, because an operator has erased its patient.
 	DecidedErasure DecisionKind = "erasure"
 )
 

@@ -98,9 +98,6 @@ func ParseCriteria(s string) (Criteria, error) {
 	return p.criteria, p.whole()
 }
 
-// oneServiceType is the error text for a repeated serviceType, and for a missing one during an upgrade.
-const oneServiceType = "serviceType must come exactly once"
-
 type criteriaParser struct {
 	criteria                           Criteria
 	services, people, rules, orgs, gps int
@@ -224,7 +221,7 @@ func (p *criteriaParser) whole() error {
 	explicit, generic := p.people > 0, p.rules > 0 || p.orgs > 0
 	switch {
 	case p.services > 1:
-		return badCriteria(oneServiceType)
+		return badCriteria("serviceType must come exactly once")
 	case p.people > 1:
 		return badCriteria("Patient.identifier must come exactly once")
 	case explicit && generic:
