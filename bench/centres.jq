@@ -1,4 +1,4 @@
-# The tables of bench/centres, as Markdown. Each result of `vertebra bench run` has one phase.
+# The tables of bench/centres, as Markdown. They use the last phase of each result of `vertebra bench run`.
 
 def cell: if type != "number" then . // "-" elif fabs < 10 then . * 100 | round / 100 else round end | tostring;
 def row: "| " + (map(cell) | join(" | ")) + " |";
@@ -6,10 +6,13 @@ def table(headings; rows): "", (headings | row, "|---" * length + "|"), (rows | 
 def median: sort | (.[(length - 1) / 2 | floor] + .[length / 2 | floor]) / 2;
 
 # rates returns the successes a second, by operation.
-def rates: .phases[0] | .seconds as $seconds | reduce .operations[] as $o ({}; .[$o.name] += $o.count / $seconds);
+def rates: .phases[-1] | .seconds as $seconds | reduce .operations[] as $o ({}; .[$o.name] += $o.count / $seconds);
 def rate: rates | add;
-def cores: .phases[0] | ([.servers[].cpu_us] | add) / .seconds / 1e6;
-def failed: [.phases[0] | .unsent // 0, (.operations[].errors // {})[]] | add;
+def cores: .phases[-1] | ([.servers[].cpu_us] | add) / .seconds / 1e6;
+def failed: [.phases[-1] | .unsent // 0, (.operations[].errors // {})[]] | add;
+
+# steps lists the rates in one data centre that add up to the given shares of a run's rate.
+def steps(shares): [rate * shares / 3 | ceil] | join(",");
 
 # ratio describes new/old over the pairs of turns, or returns null if there is one build.
 def ratio(figure):

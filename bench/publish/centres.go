@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"vertebra/bench/outcome"
+	"vertebra/bench/page"
 )
 
 // setUp is what bench/centres records about building its cluster.
@@ -12,27 +13,17 @@ type setUp struct {
 	People, StateBytes, RestoreSeconds, CopySeconds float64
 }
 
-// latenciesByKind returns the cells for a run's reads, patient searches and writes.
-func (r *results) latenciesByKind(what string, run outcome.Run) (cells []any) {
-	for _, keep := range []func(outcome.Operation) bool{isRead, isPatientSearch, isWrite} {
-		cells = append(cells, r.latency(what, total(run.Phases, keep)))
-	}
-	return cells
-}
-
-func (r *results) latency(what string, p outcome.Phase) string {
-	latency := p.Latency()
-	r.check(what, latency.Count(), p.Wrong()+p.Unsent)
-	return spread(latency)
-}
-
+// spread returns the cell for the p50 and the p99 of a histogram.
 func spread(h outcome.Histogram) string {
+	if h.Count() < minTailRequests {
+		return page.Figure(milliseconds(h.At(50))) + " / " + tooFew
+	}
 	return percentiles(milliseconds(h.At(50)), milliseconds(h.At(99)))
 }
 
 // waited returns the cell for the share of reads and searches that waited for another data centre.
-func waited(run outcome.Run) string {
-	waits, _ := run.Waits()
+func waited(phases []outcome.Phase) string {
+	waits, _ := outcome.Run{Phases: phases}.Waits()
 	if share := waits.Share(); share != nil {
 		return fmt.Sprintf("%.1f%%", 100**share)
 	}
@@ -56,10 +47,9 @@ func (r *results) costs() string {
 		all := total(phases, anyOperation)
 		reads := total(phases, isRead).Latency()
 		r.check("the reads in "+folder, reads.Count(), 0) // failures have a row
-		capacity := throughput(total(decode[outcome.Run](r, folder+"run-centres-capacity").Phases, anyOperation))
 		built := decode[setUp](r, folder+"set-up")
 		for i, value := range []any{
-			capacity, served, all.Wrong() + all.Unsent, spread(reads), outcome.CPUPerOperation(phases...),
+			r.capacity(folder), served, all.Wrong() + all.Unsent, spread(reads), outcome.CPUPerOperation(phases...),
 			built.StateBytes / built.People / 1000, built.RestoreSeconds, built.CopySeconds,
 		} {
 			rows[i] = append(rows[i], value)
@@ -70,6 +60,11 @@ func (r *results) costs() string {
 		t.row(row...)
 	}
 	return t.String()
+}
+
+// capacity returns the requests a second of the closed loop that precedes a reference run.
+func (r *results) capacity(folder string) float64 {
+	return throughput(total(decode[outcome.Run](r, folder+"run-centres-capacity").Phases, anyOperation))
 }
 
 // total sums the operations that keep selects over several phases.

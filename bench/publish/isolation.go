@@ -14,7 +14,7 @@ func (r *results) isolation() string {
 	t := newTable("beside", "read p50 / p99, ms", "longest read, ms", "search p50 / p99, ms", "write p50 / p99, ms",
 		"longest write, ms", "failed reads and searches", "failed writes")
 	for _, row := range []struct{ kind, title string }{
-		{"split", "splits and merges"}, {"flood", "a flood"},
+		{"split", "one split"}, {"flood", "a flood"},
 		{"detour", "a slow dc1"}, {"flap", "an intermittent dc1"}, {"cut", "a lost dc1"},
 	} {
 		turns := decode[scenarios.IsolationTurns](r, "isolation/"+row.kind+"/isolation")
@@ -47,7 +47,7 @@ func healthyRow(title string, all []scenarios.CentreReadings) []any {
 // worse returns the cell for the higher p50 and the higher p99.
 func worse(a, b scenarios.RequestSummary) string {
 	if min(a.Succeeded, b.Succeeded) < minTailRequests {
-		return "too few succeeded"
+		return tooFew
 	}
 	return percentiles(milliseconds(max(a.P50, b.P50)), milliseconds(max(a.P99, b.P99)))
 }

@@ -47,6 +47,7 @@ func TestPageHasEveryTableAndChart(t *testing.T) {
 }
 
 func TestRows(t *testing.T) {
+	const turn = `{"settings":{"people":5000},"phases":[{"seconds":2,"operations":[{"count":1000}]}]}`
 	const read = `{"systems":[{"system":"A","latencies":[{"kind":"read","centre":"dc2","p50_ms":2,"p99_ms":30,`
 	for _, test := range []struct{ table, file, content, want, problem string }{
 		{"peers", "peers-read.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":9000},
@@ -56,20 +57,22 @@ func TestRows(t *testing.T) {
 		{"writes", "peers-write-stream-512.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":1000},
 			{"system":"etcd","ops_per_s":2000,"p99_us":1500,"ops_per_batch":40}]}`,
 			"| batched | 512 | etcd | 2,000 | 1.50 | 40.0 | 0.50 |", ""},
-		{"reference", "reference/run-centres-auto-dc1.json", `{"phases":[{}]}`, "", "the control in dc1: 0 requests"},
-		{"distances", "distances.json", read + `"requests":1000}]}]}`, "| read | dc2 | 2.00 / 30.0 |", ""},
+		{"reference", "reference/run-centres-auto-dc1.json", `{"phases":[{}]}`, "", "differ in their steps"},
+		{"population", "population/run-large-reads-10.json", turn, "| read | 5,000 | 500 |", "read on the small node: 0"},
+		{"population", "population/run-large-reads-0.json", turn, "", "read on the large node: 0"},
+		{"distances", "distances.json", read + `"requests":1000}]}]}`, "| read in dc2, p50 / p99 | 2.00 / 30.0 |", ""},
 		{"distances", "distances.json", read + `"requests":999}]}]}`, "", "A, read in dc2: 999 requests are too few"},
 		{"distances", "distances.json", read + `"requests":1000,"failures":{"a":1,"b":2}}]}]}`, "", "3 requests failed"},
 		{"distances", "distances.json", `{"systems":[{"system":"A","error":"missing"}]}`, "", "A was not fully measured"},
 		{"pauses", "distances.json", `{"systems":[{"losses":[
 			{"lost":"dc3","reads":{"resumed":true,"seconds":0.5},"writes":{"resumed":true}},
 			{"lost":"dc3","reads":{"resumed":true,"seconds":0.2}}]}]}`,
-			"reads | 0.50 s |\n| dc3, the farthest | writes | did not resume |", ""},
+			"read | 500 |\n| dc3, the farthest | write | did not resume |", ""},
 		{"isolation", "isolation/cut/isolation.json", `[{"beside":{"centres":[{"reads":{"failed":50}},
 			{"reads":{"succeeded":1000,"p50":1000000,"p99":4000000,"max":5000000},"writes":{"succeeded":999,"rejected":3}},
 			{"reads":{"succeeded":1000,"p50":2000000,"p99":3000000,"failed":1},"searches":{"failed":1},
 			"writes":{"succeeded":1000,"max":7000000}}]}}]`,
-			"| a lost dc1 | 2.00 / 4.00 | 5.00 | too few succeeded | too few succeeded | 7.00 | 2 | 3 |", "a flood needs"},
+			"| a lost dc1 | 2.00 / 4.00 | 5.00 | too few | too few | 7.00 | 2 | 3 |", "a flood needs"},
 		{"costs", "new/run-centres-auto-dc1.json", `{"phases":[{"unsent":4}]}`, "| failed requests | 0 | 4 |", ""},
 	} {
 		r := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}})
@@ -91,7 +94,7 @@ func TestReferenceSeparatesKindsAndRejectsUnsentRequests(t *testing.T) {
 		}
 		return o
 	}
-	run, err := json.Marshal(outcome.Run{Phases: []outcome.Phase{{Unsent: 4, Operations: []outcome.Operation{
+	run, err := json.Marshal(outcome.Run{Phases: []outcome.Phase{{Rate: 100, Seconds: 2, Unsent: 4, Operations: []outcome.Operation{
 		operation("patient-read", outcome.KindRead, 100*time.Microsecond),
 		operation("prescription-track", outcome.KindSearch, 900*time.Microsecond),
 		operation("trace-exact", outcome.KindSearch, 200*time.Microsecond),
@@ -100,14 +103,18 @@ func TestReferenceSeparatesKindsAndRejectsUnsentRequests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := newResults(fstest.MapFS{"reference/run-centres-auto-dc3.json": {Data: run}})
+	folder := fstest.MapFS{}
+	for _, name := range []string{"capacity", "auto-dc1", "auto-dc2", "auto-dc3"} {
+		folder["reference/run-centres-"+name+".json"] = &fstest.MapFile{Data: run}
+	}
+	r := newResults(folder)
 	got := r.reference()
-	for _, want := range []string{"0.10 / 0.10 |\n| patient search", "0.20 / 0.20 |\n| write", "0.30 / 0.30 |\n| control"} {
+	for _, want := range []string{"is 2,000 requests", "| 15% | 0.10 / 0.10 |", "too few | 0.20 / 0.20 | 0.30 / 0.30 |"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("the table lacks %q:\n%s", want, got)
 		}
 	}
-	if want := "in dc3: 4 requests failed"; !strings.Contains(r.err.Error(), want) {
+	if want := "at 15%: 12 requests failed"; !strings.Contains(r.err.Error(), want) {
 		t.Errorf("the errors lack %q:\n%v", want, r.err)
 	}
 }

@@ -24,9 +24,9 @@ func newResults(folder fs.FS) *results { return &results{folder: folder, charts:
 // tables returns all tables by the names of their regions.
 func (r *results) tables() map[string]string {
 	return map[string]string{
-		"build": r.build(), "distances": r.distances(), "pauses": r.pauses(),
+		"build": r.build(), "headline": r.headline(), "distances": r.distances(), "pauses": r.pauses(),
 		"costs": r.costs(), "peers": r.peers(), "isolation": r.isolation(), "writes": r.writes(),
-		"reference": r.reference(), "reference-reads": r.referenceReads(),
+		"reference": r.reference(), "reference-reads": r.referenceReads(), "population": r.population(),
 	}
 }
 
@@ -75,6 +75,9 @@ func (t *table) row(cells ...any) {
 
 // minTailRequests is the number of requests that a published p99 needs, so that at least ten requests lie beyond it.
 const minTailRequests = 1000
+
+// tooFew replaces percentiles that would rest on fewer requests.
+const tooFew = "too few"
 
 // check reports a measurement that cannot be published, because requests failed or there are too few for a p99.
 func (r *results) check(what string, requests, failed int64) {

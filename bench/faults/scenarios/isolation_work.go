@@ -59,7 +59,7 @@ func isolationWorks() []isolationWork {
 		{"submission", "lines", (*isolationBench).createMailboxes, (*isolationBench).submit},
 		{"trace", "rows", (*isolationBench).createMailboxes, (*isolationBench).trace},
 		{"backup", "patients", nil, (*isolationBench).backUp},
-		{"split", "splits", nil, (*isolationBench).splitAndMerge},
+		{"split", "splits", nil, (*isolationBench).splitOrMerge},
 		{"copy", "nodes", nil, (*isolationBench).addAndRemoveNode},
 	}
 }
@@ -202,30 +202,34 @@ func (b *isolationBench) backUp(ctx context.Context) (int, error) {
 	return 0, err
 }
 
-// splitAndMerge splits the shard with the lowest slots, and merges its halves again.
-func (b *isolationBench) splitAndMerge(ctx context.Context) (int, error) {
+// splitOrMerge splits the shard with the lowest slots, or merges its halves again. The shortest run has one split.
+func (b *isolationBench) splitOrMerge(ctx context.Context) (splits int, err error) {
 	var status placement.Status
-	await := func(shards int) error {
-		return b.lab.WaitUntil(ctx, stepTimeout, fmt.Sprint("there are ", shards, " shards"), func(s placement.Status) bool {
-			status = s
-			return len(s.Shards)-1 == shards && s.Healthy && s.Settled
-		})
-	}
-	shards := b.lab.Config.Shards
-	if err := await(shards); err != nil {
+	err = b.lab.WaitUntil(ctx, stepTimeout, "the shards have settled", func(s placement.Status) bool {
+		status = s
+		return s.Healthy && s.Settled
+	})
+	if err != nil {
 		return 0, err
 	}
-	lowest := slices.MinFunc(status.Shards[1:], func(a, b placement.ShardStatus) int { return cmp.Compare(a.Low, b.Low) })
-	if err := b.lab.Command(ctx, fmt.Sprintf("shards/%d/split", lowest.ID), struct{}{}); err != nil {
+	if shards := status.Shards[1:]; len(shards) == b.lab.Config.Shards {
+		splits = 1
+		lowest := slices.MinFunc(shards, func(a, b placement.ShardStatus) int { return cmp.Compare(a.Low, b.Low) })
+		err = b.lab.Command(ctx, fmt.Sprintf("shards/%d/split", lowest.ID), struct{}{})
+	} else {
+		err = b.lab.Merge(ctx, faults.Neighbours(status)[0])
+	}
+	if err != nil {
 		return 0, err
 	}
-	if err := await(shards + 1); err != nil {
+	want := b.lab.Config.Shards + splits
+	err = b.lab.WaitUntil(ctx, stepTimeout, fmt.Sprint("there are ", want, " shards"), func(s placement.Status) bool {
+		return len(s.Shards)-1 == want && s.Healthy && s.Settled
+	})
+	if err != nil {
 		return 0, err
 	}
-	if err := b.lab.Merge(ctx, faults.Neighbours(status)[0]); err != nil {
-		return 0, err
-	}
-	return 1, await(shards)
+	return splits, faults.Sleep(ctx, time.Second) // so that every data centre sends requests to the new shards
 }
 
 // addAndRemoveNode makes the cluster copy replicas to a new node, and back again.
