@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -172,7 +173,7 @@ func (c *cutHolder) read(node int, subject record.Subject) {
 func TestACutHolderServesNothingStale(t *testing.T) {
 	t.Parallel()
 	run := func(name string, nodes int, change func(*cluster.Config), test func(*cutHolder)) {
-		if !testenv.Long() && name != "removal" && name != "split" {
+		if !testenv.Long() && name != "removal" && name != "split" && !strings.HasPrefix(name, "restart") {
 			return
 		}
 		RunSimulated(t, name, func(t *testing.T) { test(startCutHolder(t, nodes, change)) })
