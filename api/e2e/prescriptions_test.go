@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -136,6 +137,34 @@ func TestTrackerRedactsAddress(t *testing.T) {
 					t.Errorf("%s, merged %v, %s: told %s, want %s", code, merged, path, got, reported[i])
 				}
 			}
+		}
+	}
+}
+
+// The claim of an order's ID stores no outcome, so the cluster cannot repeat it after the loss of a leader.
+func TestOrderRepeatsTheClaimOfItsID(t *testing.T) {
+	t.Parallel()
+	for losses, want := range map[int]int{1: http.StatusOK, 100: http.StatusServiceUnavailable} {
+		r, ask := prescriptionRig(t)
+		lost := 0
+		lose := func() error {
+			if lost == losses {
+				return nil
+			}
+			lost++
+			return cluster.ErrOutcomeUnknown
+		}
+		r.cluster.Applied = func(record.Mutation) error { return lose() }
+		r.cluster.Before = func(context.Context, string) error {
+			if lost == 0 {
+				return nil
+			}
+			return lose()
+		}
+		order := prescriptionMessage(t, "order.json")
+		status, _, resp := ask("user:prescriber", http.MethodPost, prescriptionBase+"/$process-message", order)
+		if status != want || lost == 0 {
+			t.Errorf("after %d unknown outcomes: status %d, want %d: %s", lost, status, want, resp)
 		}
 	}
 }

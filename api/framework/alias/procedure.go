@@ -15,6 +15,8 @@ type Step struct {
 	Func    txn.Func
 	// Wait is the delay before the step.
 	Wait time.Duration
+	// If Repeatable is set and the step's outcome is unknown, the caller may skip OnResult, and get the step again.
+	Repeatable bool
 }
 
 // Rule runs the step once and returns its mutation. It has the signature that the cluster expects.

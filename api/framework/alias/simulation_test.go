@@ -221,7 +221,9 @@ func (s *simulation) act(p alias.Procedure) {
 		if m, err := step.Rule(s); err == nil && len(m.Writes) > 0 {
 			s.limbo = append(s.limbo, m)
 		}
-		p.OnResult(nil, errors.New("outcome unknown"))
+		if !step.Repeatable || rapid.Bool().Draw(s.T, "give up") {
+			p.OnResult(nil, errors.New("outcome unknown"))
+		}
 	default:
 		s.now = s.now.Add(step.Wait)
 		replay, err := s.decide(step)
