@@ -47,6 +47,7 @@ func TestPageHasEveryTableAndChart(t *testing.T) {
 }
 
 func TestRows(t *testing.T) {
+	const turn = `{"settings":{"people":5000},"phases":[{"seconds":2,"operations":[{"count":1000}]}]}`
 	const read = `{"systems":[{"system":"A","latencies":[{"kind":"read","centre":"dc2","p50_ms":2,"p99_ms":30,`
 	for _, test := range []struct{ table, file, content, want, problem string }{
 		{"peers", "peers-read.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":9000},
@@ -57,6 +58,8 @@ func TestRows(t *testing.T) {
 			{"system":"etcd","ops_per_s":2000,"p99_us":1500,"ops_per_batch":40}]}`,
 			"| batched | 512 | etcd | 2,000 | 1.50 | 40.0 | 0.50 |", ""},
 		{"reference", "reference/run-centres-auto-dc1.json", `{"phases":[{}]}`, "", "differ in their steps"},
+		{"population", "population/run-large-reads-10.json", turn, "| read | 5,000 | 500 |", "read on the small node: 0"},
+		{"population", "population/run-large-reads-0.json", turn, "", "read on the large node: 0"},
 		{"distances", "distances.json", read + `"requests":1000}]}]}`, "| read in dc2, p50 / p99 | 2.00 / 30.0 |", ""},
 		{"distances", "distances.json", read + `"requests":999}]}]}`, "", "A, read in dc2: 999 requests are too few"},
 		{"distances", "distances.json", read + `"requests":1000,"failures":{"a":1,"b":2}}]}]}`, "", "3 requests failed"},
