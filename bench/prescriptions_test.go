@@ -154,3 +154,24 @@ func testPrescriptionsRunOut(t *testing.T) {
 		t.Errorf("%v\n%s", err, &table)
 	}
 }
+
+// A release with a rejected signature has the status 200, and contains the prescription too.
+func TestRejectedSignatureIsAFault(t *testing.T) {
+	_, load, _ := generatorOf(t, "reads", 1)
+	series := prescribing.Series{Seed: 1, Patients: 10, Pharmacies: 3}
+	load.prescriptions = newPrescriptionQueues(series, nil)
+	ordered := series.At(0)
+	load.prescriptions.ordered <- queuedPrescription{Prescription: &ordered}
+	release, err := load.clients[0].drawRelease(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for body, want := range map[string]string{
+		`[{"resourceType":"Provenance"}]`:                                              "",
+		`[{"expression":["Provenance.signature.data"]},{"resourceType":"Provenance"}]`: faultSignature,
+	} {
+		if got := release.check(0, patientResponse{body: []byte(body)}).fault; got != want {
+			t.Errorf("the fault of %s is %q, want %q", body, got, want)
+		}
+	}
+}

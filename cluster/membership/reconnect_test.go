@@ -47,3 +47,20 @@ func TestCrashedNodeIsFoundAtItsNewAddress(t *testing.T) {
 		})
 	}
 }
+
+// The restarted node contacts nobody, and the next periodic retry is not yet due.
+func TestSeekFindsANewIncarnationAtOnce(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		n := newNetwork(t)
+		nodes, _ := three(t, n)
+		if err := nodes[2].Close(); err != nil {
+			t.Fatal(err)
+		}
+		await(t, time.Minute, "n1 knows that n3 has left", func() bool { return liveness(nodes[0], "n3") != Alive })
+		again := testConfig(n, 3)
+		again.Node.Incarnation = "restarted"
+		restarted := startGossip(t, again)
+		nodes[0].Seek("n3", "restarted")
+		await(t, 0, "n1 contacts n3", func() bool { return member(restarted, "n1").ID == "n1" })
+	})
+}
