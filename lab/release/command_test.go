@@ -122,6 +122,13 @@ func TestReleaseRunsWhatHasNotPassed(t *testing.T) {
 			{"AT=test DO=false " + release + " --retry-skipped", "test", "test failed", false},
 			{release, "test files record", passed, true},
 		},
+		"shared work": {
+			{release + " --only fuz", "", "there is no check", false},
+			{release + " --only fuzz:b", "fuzz:b", "Copy", true},
+			{"AT=fuzz:a DO=false " + release + " --only fuzz test", "fuzz:a", "fuzz:a failed", false},
+			{release + " --only fuzz", "fuzz:a", "Copy", true},
+			{release, "test files record", passed, true},
+		},
 		"step left out": {
 			{"SKIP=fuzz " + rehearse, "test files", "fuzz:b: the whole step", true},
 			{release, "fuzz:a fuzz:b files record", passed, true},
