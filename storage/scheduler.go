@@ -59,6 +59,17 @@ func schedulerOf(p *pebble.Options) *scheduler {
 	return p.Experimental.CompactionScheduler.(*scheduler)
 }
 
+// openScheduled opens a database whose options have a scheduler. Pebble does not unregister after a failure, so the
+// scheduler would go on polling a database whose memory has been freed.
+func openScheduled(dir string, p *pebble.Options) (db *pebble.DB, err error) {
+	defer func() {
+		if db == nil {
+			schedulerOf(p).Unregister()
+		}
+	}()
+	return pebble.Open(dir, p)
+}
+
 // flushed counts a flush.
 func (s *scheduler) flushed(bytes uint64) {
 	s.mu.Lock()

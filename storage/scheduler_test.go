@@ -2,12 +2,17 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
 // flusher is a store whose flushes all overlap.
@@ -98,4 +103,24 @@ func TestAStoreIsBehindLongBeforeItHoldsBackWrites(t *testing.T) {
 			t.Error("not behind")
 		}
 	})
+}
+
+// The bubble fails the test if a goroutine outlives it.
+func TestFailedOpenStopsTheScheduler(t *testing.T) {
+	for _, dir := range []string{StateDir, LogDir} {
+		// Pebble creates the manifest before it registers with the scheduler, and the other files afterwards.
+		for _, file := range []string{"MANIFEST-", ".log", ".dbtmp"} {
+			synctest.Test(t, func(t *testing.T) {
+				var failing atomic.Bool
+				failing.Store(true)
+				fs := refusingDisk(&failing, syscall.EACCES, func(op errorfs.Op) bool {
+					return op.Kind == errorfs.OpCreate && strings.HasPrefix(op.Path, "data/"+dir) && strings.Contains(op.Path, file)
+				})
+				_, err := Open("data", Options{FS: fs})
+				if !errors.Is(err, syscall.EACCES) {
+					t.Errorf("Open without %s in %s: %v", file, dir, err)
+				}
+			})
+		}
+	}
 }

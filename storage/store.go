@@ -175,11 +175,11 @@ func Open(dir string, o Options) (_ *Store, err error) {
 	ofState.Lock = lock
 	recycling := &recyclingFS{FS: o.FS}
 	ofLogs.FS = recycling
-	state, err := pebble.Open(filepath.Join(dir, StateDir), ofState)
+	state, err := openScheduled(filepath.Join(dir, StateDir), ofState)
 	if err != nil {
 		return nil, fmt.Errorf("storage: open state: %w", orDamage(StateDir, err))
 	}
-	logs, err := pebble.Open(filepath.Join(dir, LogDir), ofLogs)
+	logs, err := openScheduled(filepath.Join(dir, LogDir), ofLogs)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("storage: open log: %w", orDamage(LogDir, err)), state.Close())
 	}
