@@ -48,7 +48,7 @@ func plants() []plant {
 				"func (s stableStore) setVote(term uint64, candidate []byte) error {\n",
 				"func (s stableStore) setVote(term uint64, candidate []byte) error {\n\tif term > 0 {\n\t\treturn nil\n\t}\n",
 			}},
-			mix: "kill-all", nodes: 3, during: 20 * time.Second,
+			pkg: "./consensus", test: "^TestAVoteOutlivesALossOfPower$",
 		},
 		{
 			name: "the proof takes any term",
