@@ -125,7 +125,6 @@ func (n *Node) Outbox() *delivery.Outbox { return n.outbox }
 
 // Started tells the services which node they run on.
 func (n *Node) Started(node *cluster.Node) {
-	n.outbox.SetVersionCheck(node.Writes)
 	n.auditObjects.Destinations = node.Backups().Destinations()
 }
 

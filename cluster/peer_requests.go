@@ -177,7 +177,7 @@ func (p *peerServer) handleVisible(from string, body []byte) []byte {
 		}
 		body = body[size+width:]
 		report := shard.VisibleReport{Verdict: shard.StatusNotLeader}
-		if r := p.replicas.replica(uint32(min(id&^shard.LeaseRequested, shard.MaxShardID+1))); r != nil {
+		if r := p.replicas.replica(uint32(min(id, shard.MaxShardID+1))); r != nil {
 			report = shard.ReportVisible(r, from, seen)
 		}
 		resp = shard.AppendVisibleReport(resp, report)

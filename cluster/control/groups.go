@@ -28,7 +28,7 @@ type groupsResponse struct {
 	Health *placement.Health `json:"health,omitempty"`
 	// Locality holds the measurements by which the planner places leaders.
 	Locality *placement.Locality `json:"locality,omitempty"`
-	// Behind lists the node's replicas that have not caught up. A node of 0.6 omits and ignores it.
+	// Behind lists the node's replicas that have not caught up.
 	Behind []placement.ShardID `json:"behind,omitempty"`
 	// Copies lists the node's replicas that are being copied.
 	Copies []placement.Copy `json:"copies,omitempty"`

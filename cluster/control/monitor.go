@@ -122,7 +122,7 @@ func (m *Monitor) sampleLogs() {
 func (m *Monitor) report() *placement.Health {
 	return &placement.Health{
 		Links: m.links.Report(), Stalled: max(m.stalled(), m.disk.Stalled()),
-		FollowsControl: m.followsControl(), CatchingUp: m.catchUp.Check() != nil, MeasuresLinks: true,
+		FollowsControl: m.followsControl(), CatchingUp: m.catchUp.Check() != nil,
 		DeclinesLeases: m.host.ReadLeases.Declines(), Unsteady: m.watch.unsteady(),
 	}
 }

@@ -79,7 +79,7 @@ func (w *Connections) relayJSON(ctx context.Context, via, server string, kind by
 	return json.Unmarshal(resp[1:], into)
 }
 
-// FetchHealth implements health.Network. It fails for a peer that runs an earlier release, after connecting to it.
+// FetchHealth implements health.Network.
 func (w *Connections) FetchHealth(ctx context.Context, server string) (*placement.Health, error) {
 	report := new(placement.Health)
 	return report, w.host.CallJSON(ctx, server, shard.CallHealth, struct{}{}, report)

@@ -2,13 +2,11 @@ package control
 
 import (
 	"fmt"
-	"regexp"
 	"sync/atomic"
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
-	"vertebra/consensus/transport"
 )
 
 // releaseGate decides whether nodes of earlier releases may connect. A node that cannot connect neither votes nor leads.
@@ -67,23 +65,14 @@ func (g *releaseGate) enforce() {
 	}
 }
 
-// beforeRelease6 matches the release that a node announces in gossip, if only that tells it from a node of 0.6.
-var beforeRelease6 = regexp.MustCompile(`^v?0\.[0-5]\.`)
-
 // lowestProtocol implements transport.Config.LowestVersion.
-func (g *releaseGate) lowestProtocol(peer transport.Peer) (lowest byte, advice string) {
+func (g *releaseGate) lowestProtocol() (lowest byte, advice string) {
 	version := int(g.version.Load())
 	advice = adviceUpgrade
 	if version < versions.Oldest {
 		advice = adviceSkipped
 	}
-	onlyOwn := version != 0 && version != versions.Oldest
-	for _, m := range g.peers.members() {
-		if m.ID == peer.Node && beforeRelease6.MatchString(m.Version) {
-			onlyOwn = true
-		}
-	}
-	if onlyOwn {
+	if version != 0 && version != versions.Oldest {
 		return versions.Protocol(g.supports), advice
 	}
 	return versions.Protocol(versions.Oldest), advice

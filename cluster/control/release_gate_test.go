@@ -7,7 +7,6 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/cluster/versions"
-	"vertebra/consensus/transport"
 )
 
 func TestReleaseGate(t *testing.T) {
@@ -46,7 +45,7 @@ func TestReleaseGate(t *testing.T) {
 			}
 			gate.observe(e)
 		}
-		lowest, advice := gate.lowestProtocol(transport.Peer{Node: "a"})
+		lowest, advice := gate.lowestProtocol()
 		if lowest == versions.Protocol(previous) {
 			advice = ""
 		}

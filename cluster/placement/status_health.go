@@ -19,8 +19,6 @@ type Health struct {
 	FollowsControl bool `json:"followsControl,omitempty"`
 	// CatchingUp means that the node is not ready because it has been behind since it started.
 	CatchingUp bool `json:"catchingUp,omitempty"`
-	// MeasuresLinks is always set. Without it, a node of 0.6 would not ask for the bandwidth of the links.
-	MeasuresLinks bool `json:"measuresLinks,omitempty"`
 	// DeclinesLeases means that the node is set to hold no read lease.
 	DeclinesLeases bool `json:"declinesLeases,omitempty"`
 	// Unsteady holds the peers that the node finds unsteady.

@@ -62,28 +62,3 @@ func (r *Replica) majorityNeedsFarVoter() bool {
 	}
 	return anyFar && near <= len(voters)/2
 }
-
-// appendWaited appends whether a peer's request has waited for another data centre, if the peer has asked for that.
-func appendWaited(ctx context.Context, b []byte, f Freshness) []byte {
-	switch {
-	case !f.traced:
-		return b
-	case readtrace.From(ctx).Has(readtrace.Waited):
-		return append(b, 1)
-	}
-	return append(b, 0)
-}
-
-// cutWaited removes what appendWaited wrote from the start of a response, and notes it in the trace of ctx.
-func cutWaited(ctx context.Context, b []byte, f Freshness) (rest []byte, err error) {
-	if !f.traced {
-		return b, nil
-	}
-	if len(b) == 0 {
-		return nil, ErrPeerCodec
-	}
-	if b[0] != 0 {
-		readtrace.From(ctx).Note(readtrace.Waited)
-	}
-	return b[1:], nil
-}

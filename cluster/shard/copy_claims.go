@@ -25,7 +25,7 @@ type CopyClaim struct {
 	From uint64 `json:"from,omitempty"`
 	// Copying means that it is receiving a snapshot or has received one. Such a claim outlasts a restart of its node.
 	Copying bool `json:"copying,omitempty"`
-	// Behind means that it has not caught up, even if it claims nothing. A node of 0.6 omits and ignores it.
+	// Behind means that it has not caught up, even if it claims nothing.
 	Behind bool `json:"behind,omitempty"`
 }
 

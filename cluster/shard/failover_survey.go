@@ -43,8 +43,7 @@ type replicaReport struct {
 	MayStand bool   `json:"mayStand,omitempty"`
 }
 
-// contactReport is a node's contact with a server. A leader of 0.6 takes it to mean that the server was just heard, and
-// so waits for the whole of its lease.
+// contactReport is a node's contact with a server.
 type contactReport struct {
 	Doubts bool `json:"doubts,omitempty"`
 }

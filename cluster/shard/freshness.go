@@ -1,12 +1,6 @@
 package shard
 
-import (
-	"context"
-	"time"
-
-	"vertebra/cluster/shard/readtrace"
-	"vertebra/cluster/versions"
-)
+import "time"
 
 // Level is the consistency level of a read.
 type Level uint8
@@ -29,8 +23,6 @@ type Freshness struct {
 	Position Position
 
 	scope scope
-	// traced asks whether the peer waited for another data centre, which a node of 0.6 omits from its [Timed] report.
-	traced bool
 }
 
 // scope selects the pending writes for which a leased reader waits.
@@ -46,10 +38,9 @@ const (
 )
 
 // forPeer returns f as another node may receive it.
-func (f Freshness) forPeer(ctx context.Context, h *Host) Freshness {
+func (f Freshness) forPeer() Freshness {
 	if f.scope != scopeConflicts {
 		f.scope = scopeUsual
 	}
-	f.traced = readtrace.From(ctx) != nil && h.Places.Version() < versions.Release7
 	return f
 }

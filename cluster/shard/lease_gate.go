@@ -10,7 +10,6 @@ import (
 
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/leasepolicy"
-	"vertebra/cluster/versions"
 	"vertebra/consensus/pacing"
 )
 
@@ -44,7 +43,7 @@ func (g *gate) advance(term, marker, applied uint64) (visible uint64, raised, fi
 	g.waiting.Store(true) // before the match indexes are read, so that a concurrent acknowledgement is not missed
 	g.ledger.Note(raft.ServerID(r.Server), term, applied, r.Host.voter.holders(r.ID))
 	now := r.Clock.Base.Now()
-	limit := g.ledger.Limit(applied, log, g.match, now)
+	limit := g.ledger.Limit(applied, log, g.match)
 	timing := g.followers.Measure(applied, g.match, now)
 	if timing || limit < r.feed.fed.Load() { // a call with a higher index may already be waiting
 		g.watch()
@@ -67,9 +66,6 @@ func (g *gate) enter(term uint64) bool {
 	r := g.replica
 	g.followers = leasepolicy.Followers{Peers: &r.Host.LeasePeers}
 	g.ledger = lease.NewLedger(raft.ServerID(r.Server), term)
-	if r.ID != 0 && r.link.Load() != nil && r.Host.Places.Version() < versions.Release7 {
-		g.ledger.AssumeOldLeases(r.Clock.Base.Now())
-	}
 	return true
 }
 

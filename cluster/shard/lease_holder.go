@@ -123,11 +123,11 @@ func (h *holder) wants(now time.Time) bool {
 	return isRecent || h.IsValid()
 }
 
-// IsAllowed reports whether the cluster's version and the members' settings let this replica hold a lease.
+// IsAllowed reports whether the members' settings let this replica hold a lease.
 func (h *holder) IsAllowed() bool {
 	r := h.replica
 	members := leaseLog(r).Members
-	return r.Host.usesPromises() && members.Has(raft.ServerID(r.Server)) && r.Host.Places.Leases(members.Servers)
+	return r.Host.ReadLeases.Honoured() && members.Has(raft.ServerID(r.Server)) && r.Host.Places.Leases(members.Servers)
 }
 
 // take stores a promise that was requested after beginRenewal.

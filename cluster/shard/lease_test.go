@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -16,7 +15,6 @@ import (
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/cluster/transfer"
-	"vertebra/cluster/versions"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -26,7 +24,6 @@ type leasingEnv struct {
 	standaloneEnv
 	snapshots *transfer.Source
 	roundTrip time.Duration
-	version   int
 }
 
 func (*leasingEnv) Leases([]raft.Server) bool        { return true }
@@ -34,7 +31,6 @@ func (*leasingEnv) Leader(ShardID) string            { return "away" }
 func (*leasingEnv) Loads() map[string]placement.Load { return nil }
 
 func (e *leasingEnv) ShortestRoundTrip(string) (time.Duration, bool) { return e.roundTrip, true }
-func (e *leasingEnv) Version() int                                   { return cmp.Or(e.version, versions.Newest) }
 
 // Call responds to a request for one promise.
 func (e *leasingEnv) Call(context.Context, string, byte, []byte) ([]byte, error) {
@@ -90,7 +86,6 @@ func TestVoterRefusals(t *testing.T) {
 	for env, want := range map[*leasingEnv]string{
 		{roundTrip: leasepolicy.MaxRoundTrip}:     "[3,0]",
 		{roundTrip: leasepolicy.MaxRoundTrip + 1}: "[0,0]",
-		{version: versions.Release6}:              "[0,0]",
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := leadAway(t, env.newHost())

@@ -8,7 +8,6 @@ import (
 
 	"vertebra/cluster/shard/lease"
 	"vertebra/cluster/shard/leasepolicy"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -75,12 +74,6 @@ func (v *voter) promise(r *Replica, to raft.ServerID) (floor uint64, withdrawn b
 	return floor, false
 }
 
-// usesPromises reports whether the node may request and make promises, which a leader of the previous release would
-// not honour.
-func (h *Host) usesPromises() bool {
-	return h.ReadLeases.Honoured() && h.Places.Version() >= versions.Release7
-}
-
 // hasMetLeader reports whether a replica has led or caught up since it was opened. Until then it may run on an old copy
 // of its disk, whose floors would be too low.
 func hasMetLeader(r *Replica) bool { return r.asFollower.freshAt.Load() != nil || r.Established() }
@@ -90,7 +83,7 @@ func (t *Table) HandlePromise(from raft.ServerID, body []byte) ([]byte, error) {
 	return HandleJSON(body, func(ids []ShardID) ([]uint64, error) {
 		floors := make([]uint64, len(ids))
 		roundTrip, _ := t.Host.Peers.ShortestRoundTrip(string(from))
-		if !t.Host.usesPromises() || roundTrip > leasepolicy.MaxRoundTrip {
+		if !t.Host.ReadLeases.Honoured() || roundTrip > leasepolicy.MaxRoundTrip {
 			return floors, nil
 		}
 		for i, id := range ids {

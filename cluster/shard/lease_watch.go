@@ -73,7 +73,7 @@ func (w *holderWatch) run() {
 	}
 }
 
-// ask sends queries to a voter. A node of the previous release rejects them, but its acknowledgements name no holder.
+// ask sends queries to a voter.
 func (w *holderWatch) ask(voter raft.ServerID, queries []holdersQuery) {
 	ctx, cancel := context.WithTimeout(w.host.Background.Ctx, holdersTimeout)
 	defer cancel()

@@ -99,8 +99,6 @@ func (s *Shard) sendProposals(ctx context.Context, leader string, req []byte, se
 		err = ErrNotLeader // nothing was sent
 	case errors.Is(err, transport.ErrPeerBusy):
 		err = Retry(ErrOverloaded, time.Second)
-	case errors.Is(err, transport.ErrRemote):
-		err = ErrNotLeader // an older release without this RPC
 	case err != nil || len(resp) == 0:
 		err = errors.Join(ErrOutcomeUnknown, err)
 	default:

@@ -28,18 +28,11 @@ func appendKey(b []byte, k record.Key) []byte {
 
 // A request starts with the shard ID, which the dispatcher strips before it calls a decoder.
 
-// The byte that holds the level also holds Freshness.traced in tracedBit, and the scope from scopeShift upwards.
-const (
-	tracedBit  = 1 << 5
-	scopeShift = 6
-)
+// The byte that holds the level also holds the scope, from scopeShift upwards.
+const scopeShift = 6
 
 func appendFreshness(b []byte, id ShardID, f Freshness) []byte {
-	packed := byte(f.Level) | byte(f.scope)<<scopeShift
-	if f.traced {
-		packed |= tracedBit
-	}
-	b = append(b, packed)
+	b = append(b, byte(f.Level)|byte(f.scope)<<scopeShift)
 	b = binary.AppendVarint(b, int64(f.MaxAge))
 	at := f.Position.Of(id)
 	b = binary.AppendUvarint(b, uint64(at.Generation))
@@ -49,8 +42,8 @@ func appendFreshness(b []byte, id ShardID, f Freshness) []byte {
 func (c *decoder) freshness(id ShardID) Freshness {
 	packed := c.Byte()
 	f := Freshness{
-		Level: Level(packed & (tracedBit - 1)), MaxAge: time.Duration(c.Varint()),
-		scope: scope(packed >> scopeShift), traced: packed&tracedBit != 0,
+		Level: Level(packed & (1<<scopeShift - 1)), MaxAge: time.Duration(c.Varint()),
+		scope: scope(packed >> scopeShift),
 	}
 	if at := (LogPosition{id, uint32(c.Uvarint()), c.Uvarint()}); at.Index > 0 {
 		f.Position = Position{}.With(at)

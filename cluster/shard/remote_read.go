@@ -40,7 +40,7 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 	if f.Level == Linearizable {
 		s.noteRead() // the node needs a lease on the control group in order to authorise its clients
 	}
-	req, kind := viewRequest{freshness: f.forPeer(ctx, s.Host), subject: subject}, CallView
+	req, kind := viewRequest{freshness: f.forPeer(), subject: subject}, CallView
 	if request != nil {
 		req.request = *request
 	}
@@ -49,10 +49,6 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 	}
 	began := s.Host.Clock.Base.Now()
 	resp, server, err := s.callNearest(ctx, tried, kind, appendViewRequest(make([]byte, 0, 96), s.ID, req))
-	if err != nil {
-		return nil, err
-	}
-	resp, err = cutWaited(ctx, resp, req.freshness)
 	if err != nil {
 		return nil, err
 	}
@@ -283,8 +279,7 @@ func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	resp := appendWaited(ctx, nil, req.freshness)
-	resp = appendSkipped(resp, req.freshness, view.ahead.SubjectsIn(req.subject.Slot()))
+	resp := appendSkipped(nil, req.freshness, view.ahead.SubjectsIn(req.subject.Slot()))
 	resp = binary.AppendUvarint(resp, uint64(view.Place.Generation))
 	resp = binary.AppendUvarint(resp, view.Place.Index)
 	resp = binary.AppendVarint(resp, int64(view.age))

@@ -186,9 +186,6 @@ func (q *roundBatcher) send(r *round, server string) {
 	}
 }
 
-// LeaseRequested is the bit that a node of 0.6 sets in a shard ID to ask the leader for a lease. It gets none.
-const LeaseRequested = 1 << 15
-
 // AppendVisibleReport appends the encoding of s to b.
 func AppendVisibleReport(b []byte, s VisibleReport) []byte {
 	b = append(b, byte(s.Verdict))

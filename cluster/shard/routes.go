@@ -22,8 +22,8 @@ import (
 // Table methods follow the move. For callers that address a whole shard, it wraps ErrUnavailable.
 var ErrMoved = fmt.Errorf("%w: its slots are moving to another shard", Retry(ErrUnavailable, time.Second))
 
-// MaxShardID is the highest shard ID. The next bit is LeaseRequested.
-const MaxShardID = LeaseRequested - 1
+// MaxShardID is the highest shard ID.
+const MaxShardID = 1<<15 - 1
 
 // Limits on the transactions queued on a node, per subject and per shard.
 const (

@@ -141,7 +141,7 @@ func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Fre
 	if f.Level == Linearizable {
 		t.Host.ReadLeases.NoteRead(t.Host.Clock.Base.Now()) // as in viewRemote
 	}
-	f = f.forPeer(ctx, t.Host)
+	f = f.forPeer()
 	req := record.AppendBytes(record.AppendBytes(nil, q.Name), q.Args)
 	req = binary.AppendUvarint(req, uint64(len(p.shards)))
 	for _, s := range p.shards {
@@ -149,10 +149,6 @@ func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Fre
 		req = appendFreshness(req, s.ID, f)
 	}
 	resp, err := t.Host.CallAt(ctx, p.server, CallSearch, req)
-	if err != nil {
-		return SearchResult{}, err
-	}
-	resp, err = cutWaited(ctx, resp, f)
 	if err != nil {
 		return SearchResult{}, err
 	}
@@ -219,7 +215,7 @@ func (t *Table) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp := appendSkipped(appendWaited(ctx, nil, f), f, found.skipped)
+	resp := appendSkipped(nil, f, found.skipped)
 	return appendSearchResult(resp, found), nil
 }
 

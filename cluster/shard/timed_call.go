@@ -12,7 +12,7 @@ import (
 // Timed is set in the kind of an RPC to ask where the peer's time went.
 //
 // It is set in the status byte of a response that ends with that report: a cause and 32 bits of microseconds for each
-// wait, and then the number of waits. The cause otherCentre has no time, so a node of 0.6 can ignore it.
+// wait, and then the number of waits. The cause otherCentre has no time.
 const Timed byte = 1 << 7
 
 const reportedWaitBytes, otherCentre = 1 + 4, 255

@@ -117,7 +117,7 @@ type Report struct {
 	Since time.Time `json:"since"`
 	// Missing lists the nodes that did not respond, or run a release without a slow log.
 	Missing []string `json:"missing,omitempty"`
-	// Traffic holds the summaries by node ID; see [Log.SetTraffic]. A node of release 0.6 sends none.
+	// Traffic holds the summaries by node ID; see [Log.SetTraffic].
 	Traffic map[string]json.RawMessage `json:"traffic,omitempty"`
 }
 

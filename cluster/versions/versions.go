@@ -14,18 +14,22 @@ const (
 	Release5 = 39
 	// Release6 added one order for the changes to a merged patient, and the rewriting of files after an erasure.
 	Release6 = 40
-	// Release7 is the current release. Anything that a node of Release6 would misread waits for it.
+	// Release7 added read leases from a majority of the voters, and prescriptions that follow a nomination.
 	Release7 = 41
+	// Release8 is the current release. Anything that a node of Release7 would misread waits for it.
+	Release8 = 42
 
 	// Oldest is the version of the previous release, the only other one that works beside this build. A lower stored
 	// version counts as this one.
-	Oldest = Release6
+	Oldest = Release7
 	// Newest is the version of this build.
-	Newest = Release7
+	Newest = Release8
 )
 
 // Earlier returns the versions of all releases before this build, oldest first.
-func Earlier() []int { return []int{Release1, Release2, Release3, Release4, Release5, Release6} }
+func Earlier() []int {
+	return []int{Release1, Release2, Release3, Release4, Release5, Release6, Release7}
+}
 
 // Protocol returns the version of the protocol between nodes that came with a cluster version. Each release has its
 // own, except that all up to Release6 share the first.

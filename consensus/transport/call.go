@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"time"
 
@@ -39,12 +38,8 @@ func (n *Node) CallWithFailover(ctx context.Context, to raft.ServerID, kind byte
 	if err != nil {
 		return nil, err
 	}
-	if span := trace.SpanContextFromContext(ctx); span.IsSampled() && !s.untraced.Load() {
-		resp, err := s.call(ctx, kindTracedCall, appendSpan(nil, span), kind, body, elsewhere)
-		if !errors.Is(err, ErrUnsupported) {
-			return resp, err
-		}
-		s.untraced.Store(true) // an older release ignored the call; retry without the span
+	if span := trace.SpanContextFromContext(ctx); span.IsSampled() {
+		return s.call(ctx, kindTracedCall, appendSpan(nil, span), kind, body, elsewhere)
 	}
 	return s.call(ctx, kindCall, nil, kind, body, elsewhere)
 }

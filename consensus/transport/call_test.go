@@ -2,35 +2,13 @@ package transport
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"net"
 	"sync"
 	"testing"
 	"testing/synctest"
 
 	"go.opentelemetry.io/otel/trace"
 )
-
-// older simulates a peer without traced calls, by rewriting their kind to an unknown number.
-type older struct {
-	net.Conn
-	traced *int // count of traced calls
-}
-
-// Write implements net.Conn. The writer of a session writes whole frames.
-func (o older) Write(b []byte) (int, error) {
-	b = append([]byte(nil), b...)
-	if string(b[:len(magic)]) != magic {
-		for rest := b; len(rest) > 0; rest = rest[lengthSize+int(binary.LittleEndian.Uint32(rest)):] {
-			if kind(rest[lengthSize]) == kindTracedCall {
-				rest[lengthSize] = 0xff
-				*o.traced++
-			}
-		}
-	}
-	return o.Conn.Write(b)
-}
 
 func sampledSpan() trace.SpanContext {
 	return trace.NewSpanContext(trace.SpanContextConfig{
@@ -62,39 +40,6 @@ func TestACallCarriesItsSpan(t *testing.T) {
 			if within := <-served; !within.Equal(want) {
 				t.Errorf("served within %v, called within %v", within, span)
 			}
-		}
-	})
-}
-
-// When an older release rejects a traced call, it is retried without the span, and later calls omit the span from the
-// start.
-func TestAnOlderBuildIsCalledWithoutASpan(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		lattice, traced, served := newMemoryNetwork(), 0, 0
-		a := echo(t, lattice, "a", func(c *Config) {
-			dial := c.Dial
-			c.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-				conn, err := dial(ctx, address)
-				if err != nil {
-					return nil, err
-				}
-				return older{conn, &traced}, nil
-			}
-		})
-		echo(t, lattice, "b", func(c *Config) {
-			c.OnCall = func(context.Context, Peer, byte, []byte) ([]byte, error) {
-				served++
-				return nil, nil
-			}
-		})
-		ctx := trace.ContextWithSpanContext(t.Context(), sampledSpan())
-		for range 3 {
-			if _, err := a.Call(ctx, "b@1", 1, nil); err != nil {
-				t.Error(err)
-			}
-		}
-		if traced != 1 || served != 3 {
-			t.Errorf("%d traced calls, %d served", traced, served)
 		}
 	})
 }

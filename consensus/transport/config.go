@@ -21,7 +21,7 @@ type Config struct {
 	Version byte
 	// LowestVersion, if set, returns the lowest protocol version that a peer may use, and advice for the operator of one
 	// that cannot. It must not block. Call [Node.CloseOutdated] when the result rises.
-	LowestVersion func(Peer) (lowest byte, advice string)
+	LowestVersion func() (lowest byte, advice string)
 
 	// Listener accepts incoming connections and is closed with the node. If nil, the node only dials.
 	Listener net.Listener
@@ -124,7 +124,7 @@ func setDefault[T comparable](field *T, value T) {
 func (c Config) withDefaults() Config {
 	c.Version = max(c.Version, 1)
 	if c.LowestVersion == nil {
-		c.LowestVersion = func(Peer) (byte, string) { return 1, "" }
+		c.LowestVersion = func() (byte, string) { return 1, "" }
 	}
 	l, t := &c.Limits, &c.Timing
 	setDefault(&l.FrameBytes, 8<<20)

@@ -182,7 +182,7 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 	if err := greet(); err != nil {
 		return nil, err
 	}
-	lowest, advice := n.config.LowestVersion(want)
+	lowest, advice := n.config.LowestVersion()
 	g := greeting{lowest, n.config.Version, c, n.config.Cluster, n.config.Self, want, n.config.Address}
 	if _, err := conn.Write(envelope(g.encode())); err != nil {
 		return nil, err
@@ -315,7 +315,7 @@ func (n *Node) identify(ctx context.Context, raw net.Conn) (*link, greeting, err
 	if err != nil {
 		return nil, g, err
 	}
-	lowest, advice := n.config.LowestVersion(g.from)
+	lowest, advice := n.config.LowestVersion()
 	v := welcome
 	switch {
 	case g.cluster != n.config.Cluster:

@@ -17,7 +17,7 @@ func (p *peer) closeIfOutdated() {
 	if s == nil {
 		return
 	}
-	lowest, _ := p.node.config.LowestVersion(s.link.peer)
+	lowest, _ := p.node.config.LowestVersion()
 	if s.link.version < lowest {
 		s.close(ErrPeerLost)
 	}

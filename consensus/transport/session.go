@@ -38,8 +38,6 @@ type session struct {
 	in, out      traffic
 	// silent is set if the session was closed because the peer stopped responding.
 	silent atomic.Bool
-	// untraced is set if the peer's release does not support kindTracedCall.
-	untraced atomic.Bool
 }
 
 func newSession(p *peer, l *link, preamble []byte) *session {

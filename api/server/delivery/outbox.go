@@ -17,7 +17,6 @@ import (
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -33,8 +32,6 @@ type Outbox struct {
 	notifiers []NotifyFunc
 	post      service.Mailboxes
 	log       *slog.Logger
-	// writes reports whether all nodes support a cluster version. It is nil until [Outbox.SetVersionCheck] is called.
-	writes atomic.Pointer[func(version int) bool]
 	// links is the base URL for links in events, or nil if it is not known yet.
 	links atomic.Pointer[string]
 }
@@ -44,9 +41,6 @@ func (o *Outbox) SetBaseURL(url string) {
 	url = strings.TrimRight(url, "/")
 	o.links.Store(&url)
 }
-
-// SetVersionCheck sets the function that reports whether all nodes support a cluster version. Call it once the node has started.
-func (o *Outbox) SetVersionCheck(writes func(version int) bool) { o.writes.Store(&writes) }
 
 // SetLog sets the log for warnings. Call it before the node starts.
 func (o *Outbox) SetLog(log *slog.Logger) { o.log = cmp.Or(log, o.log) }
@@ -359,12 +353,6 @@ func noticeOf(d cluster.Delivery) (events.Notice, error) {
 // transfer can read the patient's shard.
 func needsRedaction(n events.Notice) bool { return n.Redact && n.FailureReason != "" }
 
-// transfersInline reports whether every node can run a transfer that has no parts.
-func (o *Outbox) transfersInline() bool {
-	writes := o.writes.Load()
-	return writes != nil && (*writes)(versions.Release7)
-}
-
 // Deliver returns the mutation that applies deliveries to one target. They are all of one kind, except that a mailbox
 // can receive both messages and transfers.
 func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Delivery, now time.Time) (record.Mutation, error) {
@@ -400,7 +388,7 @@ func (o *Outbox) Deliver(v record.Reader, to record.Subject, given []cluster.Del
 			tx.Emit(n.Relay.Event())
 		case d.Kind == kindHook:
 			err = events.QueueHook(tx, n, d.Body, now)
-		case d.Kind == kindTransfer, needsRedaction(n) && o.transfersInline():
+		case d.Kind == kindTransfer, needsRedaction(n):
 			err = events.BeginTransfer(tx, to, n, now)
 		default:
 			var draft service.Message

@@ -8,7 +8,6 @@ import (
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -22,7 +21,7 @@ const (
 // onNomination makes the records of a living patient follow her nominations. It reads nothing unless they have changed.
 func (s *server) onNomination(tx *txn.Tx, old, patient record.Record, now time.Time) (err error) {
 	change := people.NominationChange{From: people.NominationsOf(old.Body), To: people.NominationsOf(patient.Body)}
-	if change.From == change.To || !s.env.Supports(versions.Release7) {
+	if change.From == change.To {
 		return nil
 	}
 	n, more := fhir.Number(patient.Key.Subject), true

@@ -8,7 +8,6 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
-	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -55,7 +54,4 @@ func TestOnlyAChangeOfNominationReachesTheRecords(t *testing.T) {
 	nominate("F")
 	w.put(merged, "", false)
 	expect("an unmerge", "E>F", "E>F")
-	w.env.Supports = func(version int) bool { return version < versions.Release7 }
-	nominate("G")
-	expect("during an upgrade")
 }

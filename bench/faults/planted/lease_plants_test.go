@@ -65,24 +65,6 @@ func leasePlants() []plant {
 			pkg: "./cluster/shard/lease", test: "^TestExcuses$",
 		},
 		{
-			name: "a new leader ignores the old leases of non-voters", leases: true,
-			edits: []edit{{
-				"cluster/shard/lease/ledger.go",
-				"s.ID != l.leader", "s.ID != l.leader && s.Suffrage == raft.Voter",
-			}},
-			pkg: "./cluster/shard/lease", test: "^TestOldLeases$",
-		},
-		{
-			name: "a new leader ignores a removed server's old lease", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", "!members.IsVisible(log.Visible)", "false"}},
-			pkg:   "./cluster/shard/lease", test: "^TestOldLeases$",
-		},
-		{
-			name: "a new leader forgets the old leases of the last one", leases: true,
-			edits: []edit{{"cluster/shard/lease/ledger.go", "l.term > firstTerm", "false"}},
-			pkg:   "./cluster/shard/lease", test: "^TestOldLeases$",
-		},
-		{
 			name: "a server that is no member gets a promise", leases: true,
 			edits: []edit{{"cluster/shard/lease/promises.go", "!log.Members.Has(to)", "false"}},
 			pkg:   "./cluster/shard/lease", test: "^TestHolders$",
@@ -132,11 +114,6 @@ func leasePlants() []plant {
 				"promise.Floor = floors[i]", "promise.Floor, promise.Asked = floors[i], h.Clock.Base.Now()",
 			}},
 			pkg: "./cluster/shard", test: "^TestPromiseCountsFromItsRequest$",
-		},
-		{
-			name: "a voter promises beside the previous release", leases: true,
-			edits: []edit{{"cluster/shard/lease_voter.go", ">= versions.Release7", ">= versions.Release6"}},
-			pkg:   "./cluster/shard", test: "^TestVoterRefusals$",
 		},
 		{
 			name: "a new leader reads before its marker is visible", leases: true,

@@ -120,7 +120,7 @@ func plants() []plant {
 		},
 		{
 			name: "writes wait for no read lease", leases: true,
-			edits: []edit{{"cluster/shard/lease_gate.go", "g.ledger.Limit(applied, log, g.match, now)", "applied"}},
+			edits: []edit{{"cluster/shard/lease_gate.go", "g.ledger.Limit(applied, log, g.match)", "applied"}},
 			pkg:   "./cluster", test: "^TestWritesWaitForLeaseExpiry$",
 		},
 		{

@@ -2,7 +2,6 @@ package lease
 
 import (
 	"slices"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -11,9 +10,7 @@ import (
 type Ledger struct {
 	leader raft.ServerID
 	term   uint64
-	// oldLeasesEnd is when the leases that earlier leaders of release 0.6 have granted are over, or zero.
-	oldLeasesEnd time.Time
-	voters       map[raft.ServerID]*excuses
+	voters map[raft.ServerID]*excuses
 }
 
 // excuses holds the index up to which one voter has excused each server.
@@ -41,17 +38,6 @@ func NewLedger(leader raft.ServerID, term uint64) Ledger {
 
 // Term returns the ledger's term.
 func (l *Ledger) Term() uint64 { return l.term }
-
-// firstTerm is the first term that can have a leader. Term 1 only holds a group's initial configuration.
-const firstTerm = 2
-
-// AssumeOldLeases makes a leader that was elected before now wait for every member at first. A leader of release 0.6
-// grants leases by itself, of which no voter knows.
-func (l *Ledger) AssumeOldLeases(now time.Time) {
-	if l.term > firstTerm {
-		l.oldLeasesEnd = now.Add(VoterDuration)
-	}
-}
 
 // Note records that a voter had the log of a term's leader up to index, and afterwards listed its holders. Each such
 // report stays true, so their order does not matter.
@@ -81,7 +67,7 @@ func (l *Ledger) Note(voter raft.ServerID, term, index uint64, holders Holders) 
 
 // Limit returns the highest index, up to applied, that may be visible. log must be from the ledger's term, and match
 // returns the index up to which a server has acknowledged it.
-func (l *Ledger) Limit(applied uint64, log Log, match func(raft.ServerID) uint64, now time.Time) uint64 {
+func (l *Ledger) Limit(applied uint64, log Log, match func(raft.ServerID) uint64) uint64 {
 	members := log.Members
 	limit := min(applied, l.excused("", members.Voters)) // "" stands for the servers that no voter has named
 	for _, e := range l.voters {
@@ -89,17 +75,6 @@ func (l *Ledger) Limit(applied uint64, log Log, match func(raft.ServerID) uint64
 			if holder != l.leader {
 				limit = min(limit, max(match(holder), l.excused(holder, members.Voters)))
 			}
-		}
-	}
-	if !now.Before(l.oldLeasesEnd) {
-		return limit
-	}
-	if !members.IsVisible(log.Visible) {
-		return 0 // the change may have removed a server with an old lease
-	}
-	for _, s := range members.Servers {
-		if s.ID != l.leader {
-			limit = min(limit, match(s.ID))
 		}
 	}
 	return limit

@@ -32,7 +32,6 @@ type script struct {
 	Ledger
 	log     Log
 	matches map[raft.ServerID]uint64
-	ms      int
 }
 
 func runScript(t *testing.T, name, voters string, steps func(*script)) {
@@ -53,7 +52,7 @@ func (s *script) ack(voters string, index uint64, holders string) {
 
 func (s *script) expect(want uint64) {
 	s.Helper()
-	got := s.Limit(10, s.log, func(server raft.ServerID) uint64 { return s.matches[server] }, at(s.ms))
+	got := s.Limit(10, s.log, func(server raft.ServerID) uint64 { return s.matches[server] })
 	if got != want {
 		s.Fatalf("entry %d may be visible, want %d", got, want)
 	}
@@ -106,30 +105,5 @@ func TestExcuses(t *testing.T) {
 	runScript(t, "a holder that has been removed", "ab", func(s *script) {
 		s.ack("ab", 10, "c")
 		s.expect(0)
-	})
-}
-
-func TestOldLeases(t *testing.T) {
-	runScript(t, "a silent non-voter", "ab", func(s *script) {
-		s.log.Members.Servers = append(s.log.Members.Servers, raft.Server{ID: "x", Suffrage: raft.Nonvoter})
-		s.AssumeOldLeases(at(0))
-		s.ack("ab", 10, "")
-		s.ms = 479
-		s.expect(0)
-		s.ms = 480
-		s.expect(10)
-	})
-	runScript(t, "a recent removal", "ab", func(s *script) {
-		s.AssumeOldLeases(at(0))
-		s.ack("ab", 10, "")
-		s.expect(10)
-		s.log.Members.Index = 3
-		s.expect(0)
-	})
-	runScript(t, "the first leader", "abc", func(s *script) {
-		s.Ledger = NewLedger("a", firstTerm)
-		s.AssumeOldLeases(at(0))
-		s.ack("ab", 10, "")
-		s.expect(10)
 	})
 }

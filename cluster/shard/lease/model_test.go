@@ -166,7 +166,7 @@ func (m *model) committed(n *modelNode) uint64 {
 func (m *model) advance(n *modelNode) {
 	applied := m.committed(n)
 	n.ledger.Note(n.id, n.term, applied, n.promises.Holders(m.now(n)))
-	limit := n.ledger.Limit(applied, n.log(), func(id raft.ServerID) uint64 { return n.matches[id] }, m.now(n))
+	limit := n.ledger.Limit(applied, n.log(), func(id raft.ServerID) uint64 { return n.matches[id] })
 	if limit >= n.marker {
 		n.visible = max(n.visible, limit)
 	}
