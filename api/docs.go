@@ -12,23 +12,29 @@ import (
 )
 
 // Pages serves the OpenAPI descriptions at /openapi.json and /openapi3.json, and the probes /livez and /readyz.
-// The latter returns 503 while ready fails. All other requests go to others.
-func Pages(others http.Handler, ready func() error) http.Handler {
+// The latter returns 503 while ready fails. now dates the examples. All other requests go to others.
+func Pages(others http.Handler, ready func() error, now func() time.Time) http.Handler {
 	mux := http.NewServeMux()
 	describe := sync.OnceValues(func() (openapi.Documents, error) { return openapi.Describe(vertebrav1.OpenAPI()) })
 	description := gzhttp.GzipHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Access-Control-Allow-Origin", "*")
 		documents, err := describe()
 		switch {
 		case err != nil:
 			http.Error(w, "this build cannot describe its interface: "+err.Error(), http.StatusInternalServerError)
 		case r.URL.Path == "/openapi.json":
-			writePage(w, "application/json", documents.Swagger.On(time.Now()))
+			writePage(w, "application/json", documents.Swagger.On(now()))
 		default:
-			writePage(w, "application/json", documents.OpenAPI3.On(time.Now()))
+			writePage(w, "application/json", documents.OpenAPI3.On(now()))
 		}
 	}))
-	mux.HandleFunc("GET /openapi.json", description)
-	mux.HandleFunc("GET /openapi3.json", description)
+	for _, path := range []string{"/openapi.json", "/openapi3.json"} {
+		mux.HandleFunc("GET "+path, description)
+		mux.HandleFunc("OPTIONS "+path, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Access-Control-Allow-Origin", "*")
+			w.Header().Set("Access-Control-Allow-Headers", "authorization, *")
+		})
+	}
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writePage(w, "text/plain", "ok\n") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		if err := ready(); err != nil {

@@ -4,6 +4,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"vertebra/api"
 )
@@ -13,7 +14,7 @@ func TestPlainRoutesAreDescribed(t *testing.T) {
 	t.Parallel()
 	for _, path := range []string{"/openapi.json", "/openapi3.json"} {
 		resp := httptest.NewRecorder()
-		api.Pages(nil, nil).ServeHTTP(resp, httptest.NewRequest("GET", path, nil))
+		api.Pages(nil, nil, time.Now).ServeHTTP(resp, httptest.NewRequest("GET", path, nil))
 		for service, tag := range map[string]string{"mailboxes": "Mailboxes", "bulk": "Bulk", "access": "Tokens",
 			"organisations": "Organisations", "systems": "Systems", "retrieval": "Retrieval"} {
 			for _, line := range api.Rules()[service] {
@@ -30,7 +31,7 @@ func TestDescriptionIsCompressed(t *testing.T) {
 	t.Parallel()
 	request, resp := httptest.NewRequest("GET", "/openapi3.json", nil), httptest.NewRecorder()
 	request.Header.Set("Accept-Encoding", "gzip")
-	api.Pages(nil, nil).ServeHTTP(resp, request)
+	api.Pages(nil, nil, time.Now).ServeHTTP(resp, request)
 	if resp.Code != 200 || resp.Header().Get("Content-Encoding") != "gzip" || resp.Body.Len() > 200_000 {
 		t.Errorf("%d, %d bytes, %v", resp.Code, resp.Body.Len(), resp.Header())
 	}

@@ -71,7 +71,7 @@ func newAuditedRig(t testing.TB, limits edge.Limits, tracer trace.Tracer, writte
 func (r *rig) handler(t testing.TB) http.Handler {
 	t.Helper()
 	services := handlerOf(t, r.edge)
-	return api.Pages(services, func() error { return nil })
+	return api.Pages(services, func() error { return nil }, time.Now)
 }
 
 // serve starts a server on loopback.

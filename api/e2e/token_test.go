@@ -78,7 +78,7 @@ func startStrictRig(t *testing.T, r *strictRig, front func(*apitest.Cluster) edg
 		Quotas:    quota.NewLedger(func() time.Time { return r.cluster.Time }),
 	})
 	services := handlerOf(t, r.edge)
-	server := httptest.NewServer(api.Pages(services, func() error { return nil }))
+	server := httptest.NewServer(api.Pages(services, func() error { return nil }, time.Now))
 	t.Cleanup(server.Close)
 	r.base = server.URL
 	r.register(t, "app-1", "deid:pseudonymise:dars-0001")

@@ -90,7 +90,7 @@ func (r *benchReader) start(b *testing.B) {
 	r.base, into.GRPC = scheme+running.HTTPAddress+servecmd.DemographicsPath+"/Patient/", running.GRPCAddress
 	const people = 2000
 	p := &node.Runner{Program: cli.Program{People: cli.SyntheticPatients, Stderr: io.Discard}}
-	if err := servecmd.LoadSynthetic(b.Context(), p, node.Settings{Seed: 1, Patients: people, TemporaryData: true}, into); err != nil {
+	if err := servecmd.LoadSynthetic(b.Context(), p, node.Settings{Seed: 1, Patients: people, TemporaryData: true}, into, nil); err != nil {
 		b.Fatal(err)
 	}
 	for i := range people {

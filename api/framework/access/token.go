@@ -12,13 +12,16 @@ import (
 // tokenBytes is the number of random bytes in a token.
 const tokenBytes = 24
 
-// NewToken returns an opaque access token with 192 random bits.
+// NewToken returns an opaque access token with 186 random bits. It contains a hyphen, so that [Sandbox] cannot mistake
+// it for a made-up token once it has expired.
 func NewToken(random io.Reader) (string, error) {
 	var bits [tokenBytes]byte
 	if _, err := io.ReadFull(random, bits[:]); err != nil {
 		return "", fmt.Errorf("access: make a token: %w", err)
 	}
-	return base64.RawURLEncoding.EncodeToString(bits[:]), nil
+	token := base64.RawURLEncoding.AppendEncode(nil, bits[:])
+	token[len(token)/2] = '-'
+	return string(token), nil
 }
 
 // smartPrefix starts every token from a SMART token endpoint. No other token contains a dot.

@@ -81,15 +81,20 @@ func (e *Edge) Server(handler http.Handler) *http.Server {
 	}
 }
 
-// ServeHTTP implements http.Handler.
-func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// begin returns the exchange of a request, and a context that has it.
+func (g *gateway) begin(w http.ResponseWriter, r *http.Request) (context.Context, *Exchange) {
 	r.URL.Path = g.edge.services.expandPath(r.URL.Path)
 	x := &Exchange{carrier: httpCarrier{r.Header, w.Header()}, method: r.Method, path: r.URL.Path, tls: r.TLS}
 	x.remote, x.query = r.RemoteAddr, r.URL.RawQuery
-	ctx := withExchange(r.Context(), x)
 	if r.Header.Get("Origin") != "" {
 		setCORSHeaders(w.Header())
 	}
+	return withExchange(r.Context(), x), x
+}
+
+// ServeHTTP implements http.Handler.
+func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	ctx, x := g.begin(w, r)
 	service, rest := g.edge.services.At(r.URL.Path)
 	if err := g.prepare(r, service); err != nil {
 		g.reject(ctx, w, x, err)

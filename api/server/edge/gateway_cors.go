@@ -22,12 +22,12 @@ func setCORSHeaders(h http.Header) {
 	h.Set("Access-Control-Expose-Headers", exposed)
 }
 
-// exposed lists the additional response headers that pages may read. The mex- headers belong to mailbox messages.
+// exposed lets pages read every response header. The names serve clients that do not know the wildcard.
 const exposed = "age, e-tag, etag, link, location, notification-id, retry-after, vertebra-position, x-correlation-id, x-request-id, " +
 	"vertebra-error-detail, vertebra-ignored-fields, vertebra-validation-warning, " +
 	"mex-addresstype, mex-chunk-range, mex-content-checksum, mex-content-compressed, mex-content-encrypted, mex-content-type, mex-filename, " +
 	"mex-from, mex-linkedmsgid, mex-localid, mex-messageid, mex-messagetype, mex-partnerid, mex-statuscode, mex-statusdescription, " +
-	"mex-statusevent, mex-statussuccess, mex-statustimestamp, mex-subject, mex-to, mex-total-chunks, mex-version, mex-workflowid"
+	"mex-statusevent, mex-statussuccess, mex-statustimestamp, mex-subject, mex-to, mex-total-chunks, mex-version, mex-workflowid, *"
 
 // allowed lists the request headers that every preflight response permits.
 var allowed = []string{"authorization", "content-type", "if-match", "cache-control", "vertebra-position", "x-request-id", "x-correlation-id",

@@ -47,9 +47,9 @@ type cached[T any] struct {
 }
 
 const (
-	// ratesAge is the lifetime of cached limits. They are refreshed from the local replica, so that an unreachable
+	// LimitsAge is the lifetime of cached limits. They are refreshed from the local replica, so that an unreachable
 	// leader does not block stale reads.
-	ratesAge = time.Second
+	LimitsAge = time.Second
 	// maxOwns is the number of applications at which the cache is cleared.
 	maxOwns = 50_000
 	// usualCounterparts is the number of counterparts that are counted without an allocation.
@@ -58,7 +58,7 @@ const (
 
 // old reports to exactly one caller that the value has expired.
 func (d *cached[T]) old(now time.Time) bool {
-	return now.Sub(d.read) > ratesAge && d.again.CompareAndSwap(false, true)
+	return now.Sub(d.read) > LimitsAge && d.again.CompareAndSwap(false, true)
 }
 
 // take counts a request against the limits of its operation and its counterparts, and sets the rate limit headers. It

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,7 +18,8 @@ const maxCounters = 50_000
 // Ledger counts a node's requests and tracks the counts of other nodes, which [Ledger.Report] and [Ledger.Merge] exchange.
 // Create one with NewLedger. It is safe for concurrent use.
 type Ledger struct {
-	now func() time.Time
+	now       func() time.Time
+	suspended atomic.Bool
 
 	mu       sync.RWMutex
 	counters map[name]*counter
@@ -28,6 +30,18 @@ type Ledger struct {
 // NewLedger returns an empty ledger. now must be the cluster's clock, so that all nodes agree on the window.
 func NewLedger(now func() time.Time) *Ledger {
 	return &Ledger{now: now, counters: map[name]*counter{}, reports: map[string]peerReport{}, lost: map[name]lostCounts{}}
+}
+
+// Suspend forgets all counts, and admits every request until resume is called. A sandbox suspends the ledgers of all
+// its nodes together, because peers would restore the counts of a single one.
+func (l *Ledger) Suspend() (resume func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.suspended.Store(true)
+	clear(l.counters)
+	clear(l.reports)
+	clear(l.lost)
+	return func() { l.suspended.Store(false) }
 }
 
 // Kind identifies the limit that rejected a request.
@@ -87,7 +101,7 @@ type Counterpart struct {
 func (l *Ledger) Take(limits *Limits, a Request, counterparts ...Counterpart) (v Verdict) {
 	var now time.Time // the clock is read only if a limit applies
 	charge := func(limit Limit, n name, spike, quota Kind) {
-		if limit.IsZero() || v.Exceeded != KindNone {
+		if limit.IsZero() || v.Exceeded != KindNone || l.suspended.Load() {
 			return
 		}
 		if now.IsZero() {

@@ -108,6 +108,9 @@ func (l *Ledger) Merge(node string, report []byte) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.suspended.Load() {
+		return
+	}
 	before := l.reports[node]
 	for _, e := range entries[:losses] {
 		for loser, requests := range e.Lost {

@@ -28,10 +28,7 @@ func (c Config) clock(ctx context.Context, r *http.Request) (any, error) {
 		return nil, fieldError("advance", fmt.Sprintf("time ends with the year %d; reset it", lastYear))
 	}
 	if request.Reset {
-		if err := c.Store.Reset(ctx); err != nil {
-			return nil, err
-		}
-		if err := c.Clock.Reset(ctx); err != nil {
+		if err := c.resetAll(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -46,13 +43,28 @@ func (c Config) clock(ctx context.Context, r *http.Request) (any, error) {
 	return map[string]string{"now": c.Clock.Now().UTC().Format(time.RFC3339)}, nil
 }
 
+// resetAll deletes the data and returns to real time. The first deletion removes the work that is due. A shard's
+// timestamps never decrease until its data is deleted, so the second one follows once every node has the new time.
+func (c Config) resetAll(ctx context.Context) error {
+	for _, step := range []func(context.Context) error{c.Store.Reset, c.Clock.Reset, c.Store.WaitVisible, c.Store.Reset} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxTokenSeconds is the longest lifetime that a token can be given: ten years.
+const maxTokenSeconds = 10 * 365 * 24 * 60 * 60
+
 // token makes a token for a persona.
 func (c Config) token(ctx context.Context, r *http.Request) (any, error) {
 	var request struct {
-		Persona string   `json:"persona"`
-		Roles   []string `json:"roles"`
-		ODS     string   `json:"ods"`
-		Scopes  []string `json:"scopes"`
+		Persona   string   `json:"persona"`
+		Roles     []string `json:"roles"`
+		ODS       string   `json:"ods"`
+		Scopes    []string `json:"scopes"`
+		ExpiresIn *int     `json:"expires_in"`
 	}
 	if err := read(r, &request); err != nil {
 		return nil, err
@@ -71,6 +83,14 @@ func (c Config) token(ctx context.Context, r *http.Request) (any, error) {
 		caller.Scopes = request.Scopes
 		caller = caller.WithPermissions()
 	}
+	resp := map[string]any{"token_type": "Bearer"}
+	if seconds := request.ExpiresIn; seconds != nil {
+		if *seconds < 1 || *seconds > maxTokenSeconds {
+			return nil, fieldError("expires_in", fmt.Sprintf("is a number of seconds from 1 to %d", maxTokenSeconds))
+		}
+		caller.Expires = c.Clock.Now().Add(time.Duration(*seconds) * time.Second)
+		resp["expires_in"] = *seconds
+	}
 	token, err := access.NewToken(c.Random)
 	if err != nil {
 		return nil, err
@@ -79,7 +99,8 @@ func (c Config) token(ctx context.Context, r *http.Request) (any, error) {
 	if err := c.Tokens.PutToken(ctx, access.TokenID(token), caller); err != nil {
 		return nil, err
 	}
-	return map[string]string{"access_token": token, "token_type": "Bearer"}, nil
+	resp["access_token"] = token
+	return resp, nil
 }
 
 // application registers an application.
@@ -102,15 +123,15 @@ func (c Config) application(ctx context.Context, r *http.Request) (any, error) {
 	return struct{}{}, err
 }
 
-// maxPatients limits the patients in one response.
-const maxPatients = 1000
+// MaxListed limits the patients in one response.
+const MaxListed = 1000
 
 // patients lists some of the synthetic people.
 func (c Config) patients(ctx context.Context, r *http.Request) (any, error) {
 	n := 20
 	if text := r.URL.Query().Get("n"); text != "" {
 		var err error
-		if n, err = strconv.Atoi(text); err != nil || n < 1 || n > maxPatients {
+		if n, err = strconv.Atoi(text); err != nil || n < 1 || n > MaxListed {
 			return nil, fieldError("n", "is a number from 1 to 1000")
 		}
 	}
@@ -127,12 +148,23 @@ func (c Config) fault(ctx context.Context, r *http.Request) (any, error) {
 	if err := read(r, &request); err != nil {
 		return nil, err
 	}
-	if request.Node == "" {
-		return nil, fieldError("node", "is required")
-	}
 	switch request.Kind {
+	case kindUnavailable, kindLoseResponse:
+		if request.Count != nil && *request.Count < 0 {
+			return nil, fieldError("count", "cannot be negative")
+		}
+		if request.Delay != 0 {
+			return nil, fieldError("delay", "applies only to slow-disk")
+		}
 	case "stop", "start", "isolate", "heal", "slow-disk":
-		return struct{}{}, c.Fault(ctx, request)
+		if request.Node == "" {
+			return nil, fieldError("node", "is required")
+		}
+		if request.Count != nil {
+			return nil, fieldError("count", "applies only to unavailable and lose-response")
+		}
+	default:
+		return nil, fieldError("kind", "is stop, start, isolate, heal, slow-disk, unavailable or lose-response")
 	}
-	return nil, fieldError("kind", "is stop, start, isolate, heal or slow-disk")
+	return struct{}{}, c.Fault(ctx, request)
 }

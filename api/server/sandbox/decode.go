@@ -65,7 +65,8 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 func parseDuration(text string) (time.Duration, error) {
 	form := regexp.MustCompile(`^P(?:(\d{1,9})W)?(?:(\d{1,9})D)?(?:T(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9}(?:\.\d{1,9})?)S)?)?$`)
 	parts := form.FindStringSubmatch(text)
-	malformed := fieldError("", fmt.Sprintf("%.40q is not an ISO 8601 duration such as PT72H", text))
+	malformed := fieldError("", fmt.Sprintf(
+		"%.40q is not an ISO 8601 duration in weeks, days, hours, minutes or seconds, such as P180D or PT72H", text))
 	if parts == nil || strings.HasSuffix(text, "T") || text == "P" {
 		return 0, malformed
 	}

@@ -66,13 +66,19 @@ type Person struct {
 
 // Fault describes a fault to inject into a node.
 type Fault struct {
+	// Node defaults to the node that received the request, if the fault affects requests.
 	Node string `json:"node"`
-	// Kind is stop, start, isolate, heal or slow-disk. Healing ends isolation and slowness, but does not start a
-	// stopped node.
+	// Kind is stop, start, isolate, heal, slow-disk, unavailable or lose-response. Healing ends the other faults, but
+	// does not start a stopped node.
 	Kind string `json:"kind"`
 	// Delay is the time added to each fsync of a slow disk.
 	Delay Duration `json:"delay"`
+	// If set, Count is the number of requests that fail, instead of one.
+	Count *int `json:"count"`
 }
+
+// AffectsRequests reports whether the fault belongs to [RequestFaults].
+func (f Fault) AffectsRequests() bool { return f.Kind == kindUnavailable || f.Kind == kindLoseResponse }
 
 // ErrFault is wrapped by Config.Fault errors that are caused by an invalid request.
 var ErrFault = errors.New("no such fault here")
@@ -99,6 +105,8 @@ type Config struct {
 	People func(ctx context.Context, n int) ([]Person, error)
 	// Fault injects a fault, and returns once it is in effect.
 	Fault func(ctx context.Context, f Fault) error
+	// Restore calls empty, and then loads what the first start of the sandbox would load.
+	Restore func(ctx context.Context, empty func(context.Context) error) error
 	// Remember receives the numbers of the patients that a seed generated, so that People can list them.
 	Remember func(ctx context.Context, made []fhir.Number) error
 	Random   io.Reader
@@ -113,6 +121,8 @@ func Handler(c Config) http.Handler {
 		}
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			value, err := resp(r.Context(), r)
+			// A large restore outlasts the server's write timeout. The error means that there is no deadline.
+			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Minute))
 			write(w, value, err)
 		})
 	}

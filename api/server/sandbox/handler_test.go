@@ -128,7 +128,11 @@ func TestInvalidRequests(t *testing.T) {
 		{"seed", `{"sed":{}}`, 400, "sed"},
 		{"seed", `{"reset":true,"seed":{"patiens":[]}}`, 400, "patiens"},
 		{"seed", `{"seed":{},"seed":{}}`, 400, "seed"},
-		{"seed", `{"seed":{"patients":["9000000000"]}}`, 400, "seed.patients[0]"},
+		{"seed", `{"seed":{"patients":["9000000000"]}}`, 400, "seed.patients[0]: is an invalid NHS number"},
+		{"seed", `{"restore":true,"seed":{"patients":[9000000009]}}`, 400, "NHS number in quotes"},
+		{"clock", `{"advance":"P1Y"}`, 400, "days"},
+		{"token", `{"persona":"app","expires_in":0}`, 400, "expires_in"},
+		{"token", `{"persona":"app","expires_in":99999999999}`, 400, "expires_in"},
 		{"seed", `{"reset":true,"seed":{"patients":["9000000009",{"resourceType":"Patient"}]}}`, 400, "seed.patients[1]"},
 		{"seed", `{"seed":{"patients":{}}}`, 400, "seed.patients"},
 		{"seed", `{"seed":{"mailboxes":"all"}}`, 400, "seed.mailboxes"},
@@ -176,6 +180,7 @@ func TestFault(t *testing.T) {
 	for body, want := range map[string]int{
 		`{"node":"n1","kind":"slow-disk","delay":"PT0.2S"}`: 200, `{"node":"n9","kind":"stop"}`: 400, `{"node":"n2","kind":"stop"}`: 503,
 		`{"kind":"stop"}`: 400, `{"node":"n1","kind":"burn"}`: 400, `{"node":"n1","kind":"stop","now":true}`: 400,
+		`{"kind":"unavailable","count":-1}`: 400, `{"kind":"unavailable","delay":"PT1S"}`: 400, `{"node":"n1","kind":"stop","count":1}`: 400,
 	} {
 		if code, text := post(h, "fault", body); code != want {
 			t.Errorf("%s: %d %s", body, code, text)
@@ -186,7 +191,7 @@ func TestFault(t *testing.T) {
 	}
 }
 
-// Durations use ISO 8601, and a reset clears the data before the clock.
+// Durations use ISO 8601, and a reset clears the data again after the clock.
 func TestClock(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"PT72H": 72 * time.Hour, "P200D": 200 * 24 * time.Hour, "P1DT2H3M4.5S": 26*time.Hour + 3*time.Minute + 4500*time.Millisecond, "P2W": 336 * time.Hour,
@@ -202,7 +207,7 @@ func TestClock(t *testing.T) {
 		t.Error("beyond the end of time:", code, body)
 	}
 	w, h = newWorld()
-	if code, body := post(h, "clock", `{"reset":true}`); code != 200 || strings.Join(w.steps, ",") != "reset,clock reset,settled" {
+	if code, body := post(h, "clock", `{"reset":true}`); code != 200 || strings.Join(w.steps, ",") != "reset,clock reset,settled,reset,settled" {
 		t.Error(code, body, w.steps)
 	}
 }

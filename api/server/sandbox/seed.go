@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/service"
@@ -18,20 +19,35 @@ import (
 // maxPeople bounds the patients of a seed.
 const maxPeople = 100_000
 
-// seed loads seed data, after an optional reset. It validates the whole seed before changing anything.
+// seed loads seed data, after an optional reset or restore. It validates the whole seed before changing anything.
 func (c Config) seed(ctx context.Context, r *http.Request) (any, error) {
 	var request struct {
-		Reset bool                       `json:"reset"`
-		Seed  map[string]json.RawMessage `json:"seed"`
+		Reset   bool                       `json:"reset"`
+		Restore bool                       `json:"restore"`
+		Seed    map[string]json.RawMessage `json:"seed"`
 	}
 	if err := read(r, &request); err != nil {
 		return nil, err
 	}
-	seed, madeUp, seedings, err := c.check(request.Seed)
+	now := c.Clock.Now()
+	if request.Restore {
+		now = time.Now()
+	}
+	seed, madeUp, seedings, err := c.check(request.Seed, now)
 	if err != nil {
 		return nil, err
 	}
-	if request.Reset {
+	switch {
+	case request.Restore && c.Restore == nil:
+		return nil, errNotImplemented
+	case request.Restore:
+		if err := c.Restore(ctx, c.resetAll); err != nil {
+			return nil, fmt.Errorf("restore: %w", err)
+		}
+		if request.Seed == nil {
+			seedings = nil // even an empty seed adds fixtures, which a first start may not
+		}
+	case request.Reset:
 		if err := c.Store.Reset(ctx); err != nil {
 			return nil, fmt.Errorf("reset: %w", err)
 		}
@@ -42,7 +58,7 @@ func (c Config) seed(ctx context.Context, r *http.Request) (any, error) {
 		}
 	}
 	if c.Remember != nil && len(madeUp) > 0 {
-		if err := c.Remember(ctx, madeUp[:min(len(madeUp), maxPatients)]); err != nil {
+		if err := c.Remember(ctx, madeUp[:min(len(madeUp), MaxListed)]); err != nil {
 			return nil, err
 		}
 	}
@@ -55,9 +71,9 @@ func (c Config) seed(ctx context.Context, r *http.Request) (any, error) {
 
 // check parses the shared fields of a seed, generates patients for bare NHS numbers, and lets each service validate its
 // own fields.
-func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, madeUp []fhir.Number, seedings []service.SeedFunc, err error) {
+func (c Config) check(members map[string]json.RawMessage, now time.Time) (seed service.Seed, madeUp []fhir.Number, seedings []service.SeedFunc, err error) {
 	untaken := maps.Clone(members)
-	seed = service.Seed{Now: c.Clock.Now(), Take: func(member string, value any) error {
+	seed = service.Seed{Now: now, Take: func(member string, value any) error {
 		delete(untaken, member)
 		if members[member] == nil {
 			return nil
@@ -75,13 +91,20 @@ func (c Config) check(members map[string]json.RawMessage) (seed service.Seed, ma
 		return seed, nil, nil, fieldError("seed.patients", fmt.Sprintf("more than %d", maxPeople))
 	}
 	for i, patient := range seed.Patients {
-		var text string
-		if patient[0] != '"' || json.Unmarshal(patient, &text) != nil || c.Adult == nil {
+		if patient[0] == '{' || c.Adult == nil {
 			continue
 		}
-		if number, ok := fhir.ReadNumber(text); ok {
-			seed.Patients[i], madeUp = c.Adult(number), append(madeUp, number)
+		field := fmt.Sprintf("seed.patients[%d]", i)
+		var text string
+		if json.Unmarshal(patient, &text) != nil {
+			return seed, nil, nil, fieldError(field, "is neither an object nor an NHS number in quotes")
 		}
+		number, ok := fhir.ReadNumber(text)
+		if !ok {
+			return seed, nil, nil, fieldError(field, "is an invalid NHS number: it needs ten digits, the last a correct check digit")
+		}
+		seed.Patients[i] = c.Adult(number)
+		madeUp = append(madeUp, number)
 	}
 	if err := seed.Take("organisations", &seed.Organisations); err != nil {
 		return seed, nil, nil, err

@@ -53,7 +53,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 			stopWithTimeout(&err, StopTimeout, ports.stop) // ctx may be cancelled already
 		}
 	}()
-	if !s.Sandbox { // the sandbox has no rate limits
+	if !s.Sandbox || s.Limits {
 		ports.quotas = quota.NewLedger(ports.now)
 	}
 	keys, err := s.openKeys(ctx, with)
@@ -107,7 +107,7 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		HTTPAddress: ports.http.Addr().String(), GRPCAddress: ports.grpc.Addr().String(), url: s.links(ports.http.Addr()), calls: ports.calls,
 		Shards:  node.AwaitServing,
 		Handler: ports.httpServer.Handler, Tokens: ports.tokens, Operator: ports.operator, Reload: func() error { return errors.Join(s.reloadKeys(node), node.ReloadKeys(ctx)) }, Failed: failed, Stop: ports.stop,
-		Status: node.Status, slowLog: node.SlowLog(),
+		Status: node.Status, Quotas: ports.quotas, slowLog: node.SlowLog(),
 		Retire: func(ctx context.Context) {
 			ports.draining.Store(true)
 			node.Retire(ctx)
@@ -202,10 +202,13 @@ func (p *ports) open(s Settings, with Deps) error {
 	if err != nil {
 		return err
 	}
+	if s.RequestFaults != nil {
+		services = s.RequestFaults.Handler(services, http.HandlerFunc(edge.ServeUnavailable))
+	}
 	if s.Sandbox {
 		services = sandboxHandler(p.node, over, edge.Rule, tokens, random, s, p.providerURL, services)
 	}
-	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.Ready), p.operator, with, p.node.Now))
+	return p.listen(s, with, edge, s.recordView(api.Pages(services, with.Ready, p.node.Now), p.operator, with, p.node.Now))
 }
 
 // signatures returns the policy for verifying prescription signatures, and registers the metric for overdue CRLs.

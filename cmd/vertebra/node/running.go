@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"vertebra/api/framework/access"
+	"vertebra/api/server/quota"
 	"vertebra/cluster"
 	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
@@ -60,6 +61,8 @@ type Running struct {
 	Shards func(ctx context.Context) error
 	// Tokens is the node's token store. It may be nil.
 	Tokens access.Tokens
+	// Quotas counts requests against the rate limits. It is nil if there are none.
+	Quotas *quota.Ledger
 	// If set, Operator serves /admin/v1/ on the admin port.
 	Operator http.Handler
 	// If set, Reload reloads the gossip keys and the encryption keys.

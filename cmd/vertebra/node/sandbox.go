@@ -2,11 +2,10 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
+	"vertebra/api/server/backend"
 	"vertebra/api/server/edge"
 	"vertebra/api/server/registry"
 	"vertebra/api/server/sandbox"
@@ -36,6 +36,7 @@ func sandboxHandler(node *cluster.Node, over edge.Cluster, newRule func(record.S
 		CheckAddress: s.InternalPorts.checkProvider,
 		ProviderURL:  providerURL,
 		Fault:        s.Fault,
+		Restore:      s.Restore,
 		Adult:        func(number fhir.Number) []byte { return generator.Adult(number).AppendLine(nil) },
 		People: func(ctx context.Context, n int) ([]sandbox.Person, error) {
 			return presentPeople(ctx, over, generator, s.Patients, n)
@@ -105,45 +106,44 @@ func seededPeople() record.Key {
 	return record.Key{Subject: record.ControlPrefix + "seed/patients", Table: record.Seeds}
 }
 
-// remember stores the seeded NHS numbers, replacing any earlier list.
+// remember adds NHS numbers to the list of seeded patients, up to as many as the sandbox can list.
 func (s sandboxRecords) remember(ctx context.Context, made []fhir.Number) error {
-	body, err := json.Marshal(made)
-	if err != nil {
-		return err
-	}
-	key := seededPeople()
-	_, err = s.cluster.Update(ctx, key.Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
-		old, _, err := v.Get(key)
-		return record.Mutation{
-			Reads:  []record.Read{{Key: key, Version: old.Version}},
-			Writes: []record.Write{{Key: key, Version: old.Version + 1, Body: body}},
-		}, err
+	key, table := seededPeople(), txn.Table[[]fhir.Number]{ID: record.Seeds}
+	return backend.Update(ctx, s.cluster, key.Subject, func(tx *txn.Tx) error {
+		all, _, err := table.Get(tx, key)
+		if err != nil {
+			return err
+		}
+		for _, number := range made {
+			if len(all) < sandbox.MaxListed && !slices.Contains(all, number) {
+				all = append(all, number)
+			}
+		}
+		table.Put(tx, key, all)
+		return nil
 	})
-	return err
 }
 
 // remembered returns the seeded NHS numbers.
 func (s sandboxRecords) remembered(ctx context.Context) (made []fhir.Number, err error) {
 	key := seededPeople()
-	view, err := s.cluster.View(ctx, key.Subject, cluster.Freshness{})
-	if err != nil {
-		return nil, err
-	}
-	defer view.Close()
-	if kept, found, err := view.Get(key); err != nil || !found {
-		return nil, err
-	} else if err := json.Unmarshal(kept.Body, &made); err != nil {
-		return nil, fmt.Errorf("the sandbox's seeded people: %w", err)
-	}
-	return made, nil
+	err = backend.WithView(ctx, s.cluster, key.Subject, cluster.Freshness{}, func(v backend.View) (err error) {
+		made, _, _, err = backend.Read[[]fhir.Number](v, key)
+		return err
+	})
+	return made, err
 }
 
 // presentPeople returns up to n readable synthetic patients that a reset has not removed. Those loaded at startup come
 // before seeded ones.
 func presentPeople(ctx context.Context, over edge.Cluster, g *people.Generator, made, n int) (present []sandbox.Person, err error) {
+	seeded, err := sandboxRecords{over}.remembered(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for i := 0; i < made && len(present) < n; i++ {
 		person := g.Person(i)
-		if !person.Live {
+		if !person.Live || slices.Contains(seeded, person.Number) {
 			continue
 		}
 		here, err := patientExists(ctx, over, record.Subject(person.Number))
@@ -155,14 +155,10 @@ func presentPeople(ctx context.Context, over edge.Cluster, g *people.Generator, 
 		}
 		present = append(present, personOf(person))
 	}
-	if len(present) == n {
-		return present, nil
-	}
-	seeded, err := sandboxRecords{over}.remembered(ctx)
 	for _, number := range seeded[:min(len(seeded), n-len(present))] {
 		present = append(present, personOf(g.Adult(number)))
 	}
-	return present, err
+	return present, nil
 }
 
 // personOf converts a synthetic patient to an entry in the sandbox's list.

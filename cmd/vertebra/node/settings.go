@@ -138,6 +138,10 @@ type Settings struct {
 	Audiences *Audiences `koanf:"-"`
 	// Fault injects a fault into a sandbox node. It is nil in serve.
 	Fault func(ctx context.Context, f sandbox.Fault) error `koanf:"-"`
+	// RequestFaults holds the faults of a sandbox node's next requests. It is nil in serve.
+	RequestFaults *sandbox.RequestFaults `koanf:"-"`
+	// Restore implements the field of sandbox.Config. It is nil in serve.
+	Restore func(ctx context.Context, empty func(context.Context) error) error `koanf:"-"`
 	// If set, Clock replaces the system clock as the source of the cluster's time. Only tests set it.
 	Clock shard.Clock `koanf:"-"`
 	// WAN is a file of simulated network conditions. dev also accepts the name of a preset.
@@ -146,13 +150,14 @@ type Settings struct {
 	LabDisk string `koanf:"lab-disk"`
 	// LabHistory makes the node accept invented accesses, as a sandbox does. Only serve uses it.
 	LabHistory bool `koanf:"lab-history"`
-	// Only dev uses Nodes, Patients, Years, Seed, Import and Load.
+	// Only dev uses Nodes, Patients, Years, Seed, Import, Load and Limits.
 	Nodes    int    `koanf:"nodes"`
 	Patients int    `koanf:"patients"`
 	Years    int    `koanf:"years"`
 	Seed     uint64 `koanf:"seed"`
 	Import   bool   `koanf:"import"`
 	Load     string `koanf:"load"`
+	Limits   bool   `koanf:"limits"`
 	// resources is set by StartSole.
 	resources resources
 }

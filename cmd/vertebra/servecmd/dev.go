@@ -48,6 +48,7 @@ func DevCommand(p *node.Runner) *cobra.Command {
 	flags.Int("years", 0, cli.YearsUsage)
 	flags.Bool("import", false, "import the synthetic patients of a new sandbox: faster for many, but without audit entries")
 	flags.String("load", "", "patient file or Synthea folder to load; patients without an NHS number get a test number")
+	flags.Bool("limits", false, "apply rate limits and quotas, as in production")
 	flags.String("wan", "", "simulated network between data centres: uk, wide, or a file name")
 	flags.StringSlice("public-url", nil, "base URL that clients use when the node is behind a proxy; repeatable")
 	flags.Int("shards", DevShards, "number of data shards at the first start")
@@ -100,8 +101,11 @@ func nodeOf(s node.Settings, k int) (node.Settings, error) {
 	return s, nil
 }
 
-// fill loads the sandbox's patients through the node's gRPC port, as any other client would.
-func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running) error {
+// historyWriter writes all or part of a population's history.
+type historyWriter = func(history.Population, context.Context, io.Writer) error
+
+// fillSandbox loads the sandbox's patients through the node's gRPC port, as any other client would.
+func fillSandbox(ctx context.Context, p *node.Runner, s node.Settings, running *node.Running, part historyWriter) error {
 	if s.Patients == 0 && s.Load == "" {
 		return nil
 	}
@@ -124,10 +128,10 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 				return fmt.Errorf("example mailboxes and permissions: %w", err)
 			}
 		}
-		if err := adoptImported(ctx, f.runner, s, into); err != nil {
+		if err := adoptImported(ctx, p, s, into); err != nil {
 			return err
 		}
-		if err := LoadSynthetic(ctx, f.runner, s, into); err != nil {
+		if err := LoadSynthetic(ctx, p, s, into, part); err != nil {
 			return fmt.Errorf("synthetic patients: %w", err)
 		}
 	}
@@ -138,18 +142,18 @@ func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running
 		if err := postSeed(ctx, running.HTTPAddress, loadcmd.FolderSeed); err != nil {
 			return fmt.Errorf("--load: register mailboxes: %w", err)
 		}
-		if err := loadcmd.LoadFolder(ctx, &f.runner.Program, s.Load, running.HTTPAddress, into); err != nil {
+		if err := loadcmd.LoadFolder(ctx, &p.Program, s.Load, running.HTTPAddress, into); err != nil {
 			return fmt.Errorf("--load %s: %w", s.Load, err)
 		}
 		return nil
 	}
-	file, err := loadcmd.OpenPeople(&f.runner.Program, s.Load, peoplefile.Options{TestNumbers: true})
+	file, err := loadcmd.OpenPeople(&p.Program, s.Load, peoplefile.Options{TestNumbers: true})
 	if err != nil {
 		return fmt.Errorf("--load: %w", err)
 	}
 	defer file.Close()
-	defer file.Note(f.runner.Stderr)
-	return fill(ctx, f.runner, file.Source, into, f.runner.Stderr)
+	defer file.Note(p.Stderr)
+	return fill(ctx, p, file.Source, into, p.Stderr)
 }
 
 // fixturesSeed gives a new sandbox the mailboxes, systems and permissions that the examples use.
@@ -179,7 +183,7 @@ func postSeed(ctx context.Context, address, seed string) error {
 const syntheticMarkerFile = "made-up"
 
 // LoadSynthetic generates and loads the synthetic patients that have not been loaded before.
-func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into loadcmd.Settings) error {
+func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into loadcmd.Settings, part historyWriter) error {
 	var had int
 	var of uint64
 	note := filepath.Join(s.Data, syntheticMarkerFile)
@@ -191,7 +195,7 @@ func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into lo
 	if had >= s.Patients {
 		return nil
 	}
-	people, stop := generate(syntheticLines(ctx, &p.Program, s, had, history.Population.Write))
+	people, stop := generate(syntheticLines(ctx, &p.Program, s, had, part))
 	report := io.Discard // the banner has the number of patients
 	if s.LevelVar != nil && s.LevelVar.Level() <= slog.LevelInfo {
 		report = p.Stderr
@@ -206,8 +210,7 @@ func LoadSynthetic(ctx context.Context, p *node.Runner, s node.Settings, into lo
 
 // syntheticLines returns a function that writes the synthetic patients from the given one on. If they have a history,
 // it writes them with part.
-func syntheticLines(ctx context.Context, p *cli.Program, s node.Settings, from int,
-	part func(history.Population, context.Context, io.Writer) error) func(io.Writer) error {
+func syntheticLines(ctx context.Context, p *cli.Program, s node.Settings, from int, part historyWriter) func(io.Writer) error {
 	return func(w io.Writer) error {
 		if s.Years == 0 {
 			all := p.People(s.Seed)

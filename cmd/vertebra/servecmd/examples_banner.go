@@ -1,6 +1,7 @@
 package servecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,9 +19,6 @@ import (
 
 // DemographicsPath is the base path of the demographics API.
 const DemographicsPath = "/personal-demographics/FHIR/R4"
-
-// errNoExamplePatient means that none of the first synthetic patients suits the example requests.
-var errNoExamplePatient = errors.New("found no patient that suits the examples")
 
 // maxTryCandidates limits the search for an example patient. Few are restricted, dead or merged, so the first usually
 // qualifies.
@@ -49,11 +47,15 @@ func (f *fleet) printExamples(ctx context.Context, s node.Settings, running *nod
 		lines = []string{lines[0], lines[2],
 			"vertebra access app my-system --scope urn:nhsd:apim:app:level3:personal-demographics-service --admin " + admin.Address()}
 	case s.Patients > 0:
-		person, err := f.findExample(ctx, base, s)
+		person, ok, err := f.findExample(ctx, base, s)
 		if err != nil {
 			return fmt.Errorf("example requests: %w", err)
 		}
-		lines = person.lines(base)
+		if ok {
+			lines = person.lines(base)
+		} else if person.number == "" { // a reset has deleted them
+			s.Patients = 0
+		}
 	}
 	nodes, data := "one node", "in "+s.Data
 	if s.Nodes > 1 {
@@ -88,18 +90,23 @@ Try
 	return nil
 }
 
-// findExample returns the first synthetic patient that is alive, unrestricted and not merged.
-func (f *fleet) findExample(ctx context.Context, base string, s node.Settings) (example, error) {
+// findExample returns the first synthetic patient that is alive, unrestricted and not merged. If there is none, ok is
+// false, and e is one of those that exist.
+func (f *fleet) findExample(ctx context.Context, base string, s node.Settings) (e example, ok bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	person := f.runner.People(s.Seed)
 	for i := range min(s.Patients, maxTryCandidates) {
 		found, ok, err := readExample(ctx, base, NumberOf(person(i, nil)))
-		if ok || err != nil {
-			return found, err
+		if err != nil {
+			return e, false, err
 		}
+		if ok {
+			return found, true, nil
+		}
+		e = cmp.Or(e, found)
 	}
-	return example{}, errNoExamplePatient
+	return e, false, nil
 }
 
 // NumberOf returns the NHS number in a generated NDJSON line.

@@ -1,17 +1,20 @@
 package servecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"vertebra/api/server/sandbox"
+	"vertebra/bench/history"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/node"
@@ -28,7 +31,11 @@ type fleet struct {
 	ctx   context.Context
 	// firstGossiping is closed when the first node's gossip address is known.
 	firstGossiping chan struct{}
-	Nodes          []*fleetNode
+	// filled is closed when the starting data has been loaded.
+	filled chan struct{}
+	// restoring lets one restore run at a time.
+	restoring sync.Mutex
+	Nodes     []*fleetNode
 
 	mu sync.Mutex
 	// file holds the network conditions that apply when no node is isolated.
@@ -39,7 +46,10 @@ type fleet struct {
 // fleetNode is a sandbox node, which may be running or stopped.
 type fleetNode struct {
 	// disk keeps its injected faults across restarts of the node.
-	disk *labdisk.Disk
+	disk          *labdisk.Disk
+	requestFaults sandbox.RequestFaults
+	// running is the handle of the node's latest run, or nil before the first.
+	running atomic.Pointer[node.Running]
 
 	// The fields below are guarded by fleet.mu.
 	settings node.Settings
@@ -49,8 +59,8 @@ type fleetNode struct {
 	done     chan struct{}      // closed when the current run ends
 }
 
-// run runs the nodes, each in its own data centre, until ctx is done or one of them fails. Once all are ready, it loads
-// the patients through the first node and prints example requests.
+// run runs the nodes, each in its own data centre, until ctx is done or one of them fails. Once all are up, it loads
+// the patients through the first node and prints example requests. No node is ready before then.
 func (f *fleet) run(ctx context.Context, s node.Settings) error {
 	f.group, f.ctx = errgroup.WithContext(ctx)
 	f.group.Go(func() error { <-f.ctx.Done(); return nil }) // keep running even if every node is stopped
@@ -64,17 +74,18 @@ func (f *fleet) run(ctx context.Context, s node.Settings) error {
 		if err := awaitEnd(ctx, all); err != nil {
 			return err
 		}
-		if err := f.fill(ctx, s, running); err != nil {
+		if err := f.fill(ctx, s, running, admin, also); err != nil {
 			return err
 		}
-		return f.printExamples(ctx, s, running, admin, also)
+		close(f.filled)
+		return nil
 	})
 	for k, n := range f.Nodes[1:] {
 		ready := sync.OnceFunc(others.Done)
-		ended := f.start(n, func(_ context.Context, running *node.Running, _ *node.AdminServer) error {
+		ended := f.start(n, func(ctx context.Context, running *node.Running, _ *node.AdminServer) error {
 			also[k] = "http://" + running.HTTPAddress
 			ready()
-			return nil
+			return awaitEnd(ctx, f.filled)
 		})
 		f.group.Go(func() error { // do not wait for a node that stops before it is ready
 			<-ended
@@ -85,9 +96,18 @@ func (f *fleet) run(ctx context.Context, s node.Settings) error {
 	return f.group.Wait()
 }
 
+// fill loads the starting data and prints the banner.
+func (f *fleet) fill(ctx context.Context, s node.Settings, running *node.Running, admin *node.AdminServer, also []string) error {
+	defer f.suspendLimits()()
+	if err := fillSandbox(ctx, f.runner, s, running, history.Population.Write); err != nil {
+		return err
+	}
+	return f.printExamples(ctx, s, running, admin, also)
+}
+
 // NewFleet configures the nodes and their simulated network without starting them.
 func NewFleet(p *node.Runner, s node.Settings, log *slog.Logger) (f *fleet, err error) {
-	f = &fleet{runner: p, log: log, firstGossiping: make(chan struct{})}
+	f = &fleet{runner: p, log: log, firstGossiping: make(chan struct{}), filled: make(chan struct{})}
 	if s.Nodes > 1 {
 		if f.file, err = fleetFile(s); err != nil {
 			return nil, cli.UsageError(&cli.SettingError{Name: "wan", Reason: err.Error()})
@@ -101,6 +121,10 @@ func NewFleet(p *node.Runner, s node.Settings, log *slog.Logger) (f *fleet, err 
 			return nil, err
 		}
 		n.settings.Fault = func(ctx context.Context, fault sandbox.Fault) error { return f.fault(ctx, n, fault) }
+		n.settings.RequestFaults = &n.requestFaults
+		n.settings.Restore = func(ctx context.Context, empty func(context.Context) error) error {
+			return f.restore(ctx, s, n, empty)
+		}
 		if s.Nodes > 1 {
 			n.settings.Lab = node.Lab{Network: f.Network, Disk: n.disk}
 			n.settings.OnPeers = func(peer, gossip string) {
@@ -187,6 +211,7 @@ func (f *fleet) start(n *fleetNode, prepare func(context.Context, *node.Running,
 			f.mu.Lock() // keep the assigned ports for a restart
 			n.settings.HTTP, n.settings.GRPC, n.settings.Admin = up.HTTPAddress, up.GRPCAddress, admin.Address()
 			f.mu.Unlock()
+			n.running.Store(up)
 			return prepare(ctx, up, admin)
 		})
 		if ctx.Err() != nil && f.ctx.Err() == nil {
@@ -221,14 +246,19 @@ func (f *fleet) settingsOf(ctx context.Context, n *fleetNode) (node.Settings, er
 
 // fault injects or clears a fault. by is the node that received the request.
 func (f *fleet) fault(ctx context.Context, by *fleetNode, fault sandbox.Fault) error {
-	if len(f.Nodes) == 1 {
+	if len(f.Nodes) == 1 && !fault.AffectsRequests() {
 		return fmt.Errorf("%w: this sandbox is one node: start it with --nodes 3", sandbox.ErrFault)
 	}
+	fault.Node = cmp.Or(fault.Node, by.settings.NodeID)
 	i := slices.IndexFunc(f.Nodes, func(n *fleetNode) bool { return n.settings.NodeID == fault.Node })
 	if i < 0 {
 		return fmt.Errorf("%w: node: there are n1 to n%d", sandbox.ErrFault, len(f.Nodes))
 	}
 	n := f.Nodes[i]
+	if fault.AffectsRequests() {
+		n.requestFaults.Set(fault)
+		return nil
+	}
 	switch fault.Kind {
 	case "stop":
 		return f.stop(ctx, n, n == by)
@@ -244,6 +274,7 @@ func (f *fleet) fault(ctx context.Context, by *fleetNode, fault sandbox.Fault) e
 		}
 	case "heal":
 		f.Isolate(n, false)
+		n.requestFaults.Clear()
 		return n.disk.Set(labdisk.Faults{})
 	case "slow-disk":
 		delay := time.Duration(fault.Delay)
