@@ -1,9 +1,11 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"vertebra/bench/outcome"
@@ -121,20 +123,60 @@ func (e *UnknownMixError) Error() string {
 	for _, m := range Mixes() {
 		names = append(names, m.Name)
 	}
-	return fmt.Sprintf("there is no workload %q; there are %s", e.Name, strings.Join(names, ", "))
+	return fmt.Sprintf("there is no workload %q; there are %s, and the operations %s",
+		e.Name, strings.Join(names, ", "), strings.Join(OperationNames(), ", "))
 }
 
-// LookupMix returns the named mix. The name of an operation gives a mix of only that operation.
+// OperationNames returns the sorted names of the operations that a mix can have.
+func OperationNames() []string { return slices.Sorted(maps.Keys(operations())) }
+
+// LookupMix returns the named mix. The name of an operation gives a mix of only that operation, and a list such as
+// "patient-read=80,patient-update=20" gives one with those relative weights.
 func LookupMix(name string) (Mix, error) {
 	for _, m := range Mixes() {
 		if m.Name == name {
 			return m, nil
 		}
 	}
+	if strings.ContainsAny(name, "=,") {
+		return parseMix(name)
+	}
 	if operations()[name] == nil {
 		return Mix{}, &UnknownMixError{name}
 	}
 	return Mix{Name: name, Description: "nothing but " + name, Shares: []Share{{name, 1}}}, nil
+}
+
+// maxWeight keeps the sum of a mix's weights far from overflowing.
+const maxWeight = 1_000_000
+
+// parseMix parses a list of operations with weights. It omits those whose weight is 0.
+func parseMix(list string) (Mix, error) {
+	mix := Mix{Description: "a custom mix"}
+	known := operations()
+	var seen, parts []string
+	for part := range strings.SplitSeq(list, ",") {
+		name, text, _ := strings.Cut(part, "=")
+		name = strings.TrimSpace(name)
+		weight, err := strconv.Atoi(strings.TrimSpace(text))
+		switch {
+		case known[name] == nil:
+			return Mix{}, fmt.Errorf("there is no operation %q; there are %s", name, strings.Join(OperationNames(), ", "))
+		case err != nil, weight < 0, weight > maxWeight:
+			return Mix{}, fmt.Errorf("%s needs a weight that is a whole number from 0 to %d, as in %[1]s=20", name, maxWeight)
+		case slices.Contains(seen, name):
+			return Mix{}, fmt.Errorf("%s is listed twice", name)
+		case weight > 0:
+			mix.Shares = append(mix.Shares, Share{name, weight})
+			parts = append(parts, name+"="+strconv.Itoa(weight))
+		}
+		seen = append(seen, name)
+	}
+	if len(parts) == 0 {
+		return Mix{}, errors.New("every weight is 0")
+	}
+	mix.Name = strings.Join(parts, ",")
+	return mix, nil
 }
 
 // has reports whether the mix contains any of the operations.

@@ -125,6 +125,9 @@ func WriteText(w io.Writer, r outcome.Run) error {
 		fmt.Fprintf(&b, "%-24s %-5s %10d %9.0f %9s %9s %9s %9s %7d %6d  %s\n", row.Operation, cmp.Or(row.DataCentre, "all"),
 			row.Count, row.PerSecond, row.P50, row.P99, row.P999, row.Max, row.Retries, row.Wrong, row.Errors)
 	}
+	if shares := sharesText(r); shares != "" {
+		fmt.Fprintf(&b, "shares: %s\n", shares)
+	}
 	cpu, clients, seconds := 0.0, 0.0, 0.0
 	for _, p := range r.Phases {
 		for _, s := range p.Servers {
@@ -153,6 +156,23 @@ func WriteText(w io.Writer, r outcome.Run) error {
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// sharesText returns each operation's measured share of a run whose workload is a list of weights, and otherwise "".
+func sharesText(r outcome.Run) string {
+	if !strings.Contains(r.Settings.Workload, "=") {
+		return ""
+	}
+	all := rows(r.Phases, false)
+	var total int64
+	for _, row := range all {
+		total += row.Count + row.Wrong
+	}
+	var shares []string
+	for _, row := range all {
+		shares = append(shares, fmt.Sprintf("%s %.1f%%", row.Operation, 100*float64(row.Count+row.Wrong)/float64(max(total, 1))))
+	}
+	return strings.Join(shares, ", ")
 }
 
 func offered(p outcome.Phase) string {

@@ -64,19 +64,25 @@ type runSettings struct {
 	JSON     string        `koanf:"json"`
 	HTML     string        `koanf:"html"`
 
-	HTTPVersion string            `koanf:"http-version"`
-	ControlRate float64           `koanf:"control-rate"`
-	Attempts    int               `koanf:"attempts"`
-	Access      accessSettings    `koanf:",squash"`
-	Generator   generatorSettings `koanf:",squash"`
+	HTTPVersion  string            `koanf:"http-version"`
+	ControlRate  float64           `koanf:"control-rate"`
+	Attempts     int               `koanf:"attempts"`
+	Access       accessSettings    `koanf:",squash"`
+	Generator    generatorSettings `koanf:",squash"`
+	CheckTargets bool              `koanf:"check-targets"`
+	// hasTarget is set if the user gave --p99-reads or --p99-writes.
+	hasTarget bool
 	// markdown is set only by bench report.
 	markdown bool
 }
 
 func (p *benchProgram) benchRunCommand() *cobra.Command {
-	var mixes strings.Builder
+	var mixes, operations strings.Builder
 	for _, m := range bench.Mixes() {
 		fmt.Fprintf(&mixes, "  %-16s %s\n", m.Name, m.Description)
+	}
+	for names := range slices.Chunk(bench.OperationNames(), 4) {
+		fmt.Fprintf(&operations, "  %s\n", strings.Join(names, " "))
 	}
 	cmd := &cobra.Command{
 		Use:   "run",
@@ -99,7 +105,8 @@ percentile with too few requests: p50 needs 10, p99 needs 500 and p99.9 needs 5,
 Without --rate, the load is a closed loop: each client sends its next request when it receives a
 response. With --rate, operations arrive on schedule even if all clients are busy, and latency
 includes the wait. --steps runs several rates. --search finds the highest rate that meets
---p99-reads and --p99-writes.
+--p99-reads and --p99-writes. With --check-targets, any other run fails if it misses either target:
+over all its turns together, or at any of its --steps.
 
 With --control-rate 50, the generator also calls a local server that does no work, with the same
 HTTP version and use of TLS. The report shows that latency and the generator's own lateness, and
@@ -114,8 +121,12 @@ includes duplicate checks and indexing; --drain 80s also includes removing old v
 
 Workloads:
 ` + mixes.String() + `
-A single operation or trace can also be run by name, such as trace-exact.
+You can also name one operation, or several with relative weights, as in
+patient-read=80,patient-update=20. An operation that lacks its input runs the one that creates it:
+a release orders a prescription if none is waiting.
 
+Operations:
+` + operations.String() + `
 A fault is kind:target:start:duration, such as kill:leader:10s:5s or cut:dc3:30s:15s. The target
 is leader, follower or a node. The last four kinds also accept a data centre, or a link like dc1-dc2.
 
@@ -128,8 +139,8 @@ is leader, follower or a node. The last four kinds also accept a data centre, or
   detour     makes round trips 200 ms longer
   lossy      loses 5% of the packets
 
-Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses or a rate that could not
-be sustained.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses, a rate that could not be
+sustained, or a missed target.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
@@ -144,6 +155,7 @@ be sustained.`,
 	flags.Bool("search", false, "find the highest rate that meets the p99 targets, starting from --rate")
 	flags.Duration("p99-reads", 10*time.Millisecond, "p99 latency target for reads and searches")
 	flags.Duration("p99-writes", 50*time.Millisecond, "p99 latency target for writes")
+	flags.Bool("check-targets", false, "exit with status 3 if the run misses --p99-reads or --p99-writes")
 	flags.Bool("import", false, "import the patients instead of loading them, which is faster for many; needs --nodes 1")
 	flags.Duration("drain", 0, "also count the CPU time of deferred work, for at least this long after the run")
 	flags.Bool("apart", false, "simulate delays of 10, 20 and 35 ms between three data centres")
@@ -157,6 +169,7 @@ be sustained.`,
 	flags.String("json", "", "write the results to this file, or with - as the last line of the output")
 	flags.String("html", "", "write an HTML report to this file")
 	cmd.RunE = cli.WithSettings(p.Program, func(s *runSettings) (harness.Plan, error) {
+		s.hasTarget = flags.Changed("p99-reads") || flags.Changed("p99-writes")
 		plan, err := s.plan(p)
 		invalid := slices.Concat(s.planRunning(&plan, flags), s.planGenerator(&plan), s.planControl(&plan))
 		return plan, errors.Join(err, errors.Join(invalid...))
@@ -166,7 +179,7 @@ be sustained.`,
 
 // addRunFlags adds the flags shared by bench run and bench compare.
 func addRunFlags(flags *pflag.FlagSet) {
-	flags.String("workload", "reads", "workload to run")
+	flags.String("workload", "reads", "workload to run, or operations with weights, such as patient-read=80,patient-update=20")
 	flags.String("client", "http", "protocol: http, grpc, unary or stream; unsupported operations use HTTP")
 	flags.Int("clients", 16, "number of concurrent clients, up to 1024")
 	flags.Float64("rate", 0, "operations per second; 0 runs a closed loop")
@@ -298,7 +311,7 @@ func (p *benchProgram) runWorkload(ctx context.Context, s runSettings, plan harn
 	if err := errors.Join(err, p.saveRuns(s, []outcome.Run{seen})); err != nil {
 		return err
 	}
-	return RunError(seen, s.Search || len(s.Steps) > 0)
+	return errors.Join(RunError(seen, s.Search || len(s.Steps) > 0), s.checkTargets(p.Stderr, seen.Phases))
 }
 
 // runPhases runs a rate search, a series of rates or a single rate, depending on the settings.
