@@ -64,7 +64,7 @@ func TestPatientsAreCompressedAfterAnUpgrade(t *testing.T) {
 		NoError(t, err)
 		plain.Subject = "old"
 		command := record.Command{Kind: record.KindMutation, Mutation: plain}
-		_, err = nodes[0].Table().ShardOf("old").Propose(t.Context(), command, shard.Turn{})
+		_, err = nodes[0].Table().ShardOf("old").Propose(t.Context(), command)
 		NoError(t, err)
 		want := inspectPatient(t, nodes[0], "old")
 		if want.compressed {

@@ -97,7 +97,7 @@ func TestADeposedLeaderCollectsOnce(t *testing.T) {
 		r, collection := n.Table().Shards()[1].Local(), record.Command{Kind: record.KindCollect}
 		collection.Floor = r.Visible.Load()
 		RetryUntilLeader(t, func() error {
-			_, err := r.Shard.Propose(t.Context(), collection, shard.Turn{})
+			_, err := r.Shard.Propose(t.Context(), collection)
 			return err
 		})
 		Get(t, n, "s", cluster.Freshness{})

@@ -49,7 +49,7 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 		for i := range 10 {
 			Update(t, n1, record.Subject(fmt.Sprint("lost", i)), record.RequestID{}, Put(record.Subject(fmt.Sprint("lost", i)), "ann", "york"))
 		}
-		if _, err := n1.Table().Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil { // the control group may have had no writes
+		if _, err := n1.Table().Shards()[0].Propose(t.Context(), record.Command{Kind: record.KindMarker}); err != nil { // the control group may have had no writes
 			t.Fatal(err)
 		}
 		CloseNode(t, n1)

@@ -66,7 +66,7 @@ func (f *failingCentre) voterInCentre(id cluster.ShardID) string {
 // write makes an idempotent write to a shard through a node.
 func (f *failingCentre) write(ctx context.Context, n *cluster.Node, id cluster.ShardID, prefix string) error {
 	if id == 0 {
-		_, err := n.Table().ShardByID(0).Propose(ctx, record.Command{Kind: record.KindMarker}, shard.Turn{})
+		_, err := n.Table().ShardByID(0).Propose(ctx, record.Command{Kind: record.KindMarker})
 		return err
 	}
 	subject := subjectWhere(prefix, func(s record.Subject) bool { return n.Table().ShardOf(s).ID == id })

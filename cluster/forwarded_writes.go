@@ -54,9 +54,5 @@ func (p *peerServer) handleForwarded(
 		defer place.Leave()
 		admission.Yield(place.Context(ctx)) // the sender has done nearly all the work
 	}
-	centre := p.host.Places.Centre(from.Node)
-	if kind == shard.CallProposeAll {
-		return s.HandleProposeAll(ctx, centre, body)
-	}
-	return s.HandlePropose(ctx, centre, body)
+	return s.HandlePropose(ctx, p.host.Places.Centre(from.Node), kind, body)
 }

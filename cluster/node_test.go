@@ -137,31 +137,6 @@ func TestUpdateOnRemovedReplicaIsRetried(t *testing.T) {
 	})
 }
 
-// If one attempt has an unknown outcome, a later failure must not imply that nothing was written, unless the error
-// comes from the transaction function.
-func TestUpdatePreservesUnknownOutcome(t *testing.T) {
-	Simulate(t, func(t *testing.T) {
-		n := StartNode(t, NodeConfig(t.TempDir()))
-		defer CloseNode(t, n)
-		refusal := errors.New("refused")
-		for last, want := range map[error]error{
-			shard.Retry(cluster.ErrUnavailable, 0): cluster.ErrOutcomeUnknown,
-			shard.Retry(cluster.ErrOverloaded, 0):  cluster.ErrOutcomeUnknown,
-			shard.Retry(cluster.ErrReadOnly, 0):    cluster.ErrOutcomeUnknown,
-			cluster.ErrClosed:                      cluster.ErrOutcomeUnknown,
-			context.DeadlineExceeded:               cluster.ErrOutcomeUnknown,
-			refusal:                                refusal,
-		} {
-			d := &shard.Txn{Shard: n.Table().ShardOf("s"), Subject: "s", Request: record.RequestID{7}, Idempotent: true,
-				Rule: func(record.Reader) (record.Mutation, error) { return record.Mutation{}, last }}
-			decided, err := d.ProposalResult(record.Result{}, cluster.ErrOutcomeUnknown)
-			if _, err = d.RetryUntilFinal(t.Context(), decided, err); !errors.Is(err, want) {
-				t.Errorf("after %v it is answered with %v", last, err)
-			}
-		}
-	})
-}
-
 // With many writers on few subjects, the versions equal the number of acknowledged writes.
 func TestUpdateLosesNoWrite(t *testing.T) {
 	t.Parallel()

@@ -101,7 +101,7 @@ func (r *bodyRig) collect() {
 					return cluster.ErrUnavailable
 				}
 				command := record.Command{Kind: record.KindCollect, Floor: replica.Visible.Load()}
-				if _, err = s.Propose(r.t.Context(), command, shard.Turn{}); err == nil {
+				if _, err = s.Propose(r.t.Context(), command); err == nil {
 					more, err = replica.State.Collectable()
 				}
 				return err

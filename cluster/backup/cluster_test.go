@@ -18,7 +18,6 @@ import (
 	"vertebra/cluster/datadir"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/recovery"
-	"vertebra/cluster/shard"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -132,7 +131,7 @@ func TestBackupTakesNewBases(t *testing.T) {
 			return n.Table().ShardByID(1).RetainLog(nil) == nil
 		})
 		for range 10 {
-			if _, err := n.Table().ShardByID(1).Propose(t.Context(), record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
+			if _, err := n.Table().ShardByID(1).Propose(t.Context(), record.Command{Kind: record.KindMarker}); err != nil {
 				t.Fatal(err)
 			}
 		}

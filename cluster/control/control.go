@@ -129,7 +129,7 @@ func (g *Control) setClock(ctx context.Context, next func(time.Duration) time.Du
 func (g *Control) Wipe(ctx context.Context, keep ...record.Table) error {
 	keep = append(keep, record.Settings, record.ShardComposites)
 	for _, s := range g.Table.Shards() {
-		result, err := s.Propose(ctx, record.Command{Kind: record.KindWipe, Keep: keep}, shard.Turn{})
+		result, err := s.Propose(ctx, record.Command{Kind: record.KindWipe, Keep: keep})
 		if err != nil {
 			return err
 		} else if result.Conflict != nil { // it was frozen

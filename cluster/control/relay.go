@@ -35,8 +35,6 @@ func (w *Connections) relay(
 	switch {
 	case errors.Is(err, transport.ErrTooLarge):
 		return nil, transport.ErrPeerDown
-	case errors.Is(err, transport.ErrRemote): // callers take that error to mean that the server lacks the RPC
-		return nil, transport.ErrPeerLost
 	case err != nil:
 		return nil, err
 	case len(resp) > 0 && shard.RPCStatus(resp[0]) == shard.StatusOK:

@@ -139,7 +139,7 @@ func (j *jobs) Collect(ctx context.Context, floor uint64) error {
 				return err
 			}
 		}
-		collected, err := r.Shard.Propose(ctx, record.Command{Kind: record.KindCollect, Floor: step}, shard.Turn{})
+		collected, err := r.Shard.Propose(ctx, record.Command{Kind: record.KindCollect, Floor: step})
 		if err != nil || r.Visible.Load() < collected.Index {
 			return err // if leadership has moved, the local state is stale and the new leader continues
 		}

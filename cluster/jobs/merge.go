@@ -202,7 +202,7 @@ func (j *jobs) absorb(frozen *jobs) error {
 	if now := j.Replica.Group().Membership.Members(); now.Index != members.Index || !now.Committed {
 		return errServersChanging
 	}
-	result, err := j.Replica.Shard.Propose(ctx, command, shard.Turn{})
+	result, err := j.Replica.Shard.Propose(ctx, command)
 	if err == nil && result.Conflict != nil {
 		return fmt.Errorf("the merge at %d was refused", result.Index)
 	} else if err == nil {

@@ -13,7 +13,6 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -128,7 +127,7 @@ func fillOutbox(b *testing.B, n *cluster.Node) {
 				defer func() { <-workers }()
 				m := record.Mutation{Subject: w[0].Key.Subject, Writes: w}
 				for range 20 {
-					if _, err := n.Table().Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err == nil {
+					if _, err := n.Table().Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}); err == nil {
 						return
 					}
 					<-time.After(time.Second)

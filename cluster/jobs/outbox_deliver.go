@@ -70,8 +70,7 @@ func (j *jobs) withhold(ctx context.Context, deliveries []Delivery, reads *recen
 func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries []Delivery) error {
 	ctx, cancel := context.WithTimeout(ctx, DeliveryTimeout)
 	defer cancel()
-	// Bypass the subject's queue, since appends to a mailbox from different shards do not conflict.
-	_, err := j.all.ShardOf(to).UpdateUnqueued(ctx, to, func(v record.Reader) (record.Mutation, error) {
+	err := j.updateTarget(ctx, to, func(v record.Reader) (record.Mutation, error) {
 		key := markKey(to, j.Replica.ID)
 		if first := slices.IndexFunc(deliveries, func(d Delivery) bool { return !d.Resent }); first >= 0 && j.claim().Generation > 0 {
 			key = markKey(to, deliveries[first].Event.Shard) // a queue from before a split holds the parent's events
@@ -105,11 +104,18 @@ func (j *jobs) deliverBatch(ctx context.Context, to record.Subject, deliveries [
 	return nil
 }
 
+// updateTarget runs a transaction on a target. Deliveries from different shards do not conflict, so it is concurrent.
+func (j *jobs) updateTarget(ctx context.Context, to record.Subject, rule shard.TxnFunc) error {
+	d := shard.Txn{Shard: j.all.ShardOf(to), Subject: to, Rule: rule, Concurrent: true}
+	_, err := d.Run(ctx)
+	return err
+}
+
 // touch rewrites a target's mark unchanged, to test whether its shard accepts writes.
 func (j *jobs) touch(ctx context.Context, to record.Subject) error {
 	ctx, cancel := context.WithTimeout(ctx, DeliveryTimeout)
 	defer cancel()
-	_, err := j.all.ShardOf(to).UpdateUnqueued(ctx, to, func(v record.Reader) (record.Mutation, error) {
+	err := j.updateTarget(ctx, to, func(v record.Reader) (record.Mutation, error) {
 		key := markKey(to, j.Replica.ID)
 		mark, _, err := v.Get(key)
 		if err != nil {

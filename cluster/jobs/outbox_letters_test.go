@@ -432,7 +432,7 @@ func TestStaleTransactionKeepsRecreatedQueue(t *testing.T) {
 		Pause(t, time.Millisecond) // a new queue takes its first version from the clock
 		fill("next")
 		emptying.Subject = key.Subject
-		late, err := s.Propose(t.Context(), record.Command{Kind: record.KindMutation, Mutation: emptying}, shard.Turn{})
+		late, err := s.Propose(t.Context(), record.Command{Kind: record.KindMutation, Mutation: emptying})
 		if err != nil || late.Conflict == nil {
 			t.Errorf("it was made: %v", err)
 		}

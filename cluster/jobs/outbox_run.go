@@ -490,7 +490,7 @@ func (o *OutboxRun) Trim(ctx context.Context) error {
 	if floor == 0 {
 		return nil
 	}
-	_, err = j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindTrim, Floor: floor}, shard.Turn{})
+	_, err = j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindTrim, Floor: floor})
 	return err
 }
 

@@ -113,7 +113,7 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 	split := record.Split{Generation: b.Generation, New: uint16(planned.New)}
 	switch {
 	case b.MigratingKeys():
-		if _, err := j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindMigrateKeys}, shard.Turn{}); err != nil {
+		if _, err := j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindMigrateKeys}); err != nil {
 			return false, err
 		}
 		faultpoint.Reach(ctx, faultpoint.SplitSorted)
@@ -121,7 +121,7 @@ func (j *jobs) splitStep(ctx context.Context, planned shard.PlannedSplit) (sorte
 	case planned.New == 0 || planned.Generation != b.Generation:
 		return false, nil // the placement has not observed the finished split yet
 	case b.PendingChild == 0:
-		result, err := j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindPrepareSplit, Split: split}, shard.Turn{})
+		result, err := j.Replica.Shard.Propose(ctx, record.Command{Kind: record.KindPrepareSplit, Split: split})
 		return result.Conflict == nil, err
 	case planned.Moving:
 		return false, errMoving
@@ -171,7 +171,7 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 	j.splitting.rested = j.Replica.Clock.Base.Now().Add(holdCooldown)
 	for holding.Err() == nil {
 		// The marker is a barrier for proposals made before the pause.
-		marked, err := j.Replica.Shard.Propose(holding, record.Command{Kind: record.KindMarker}, shard.Turn{})
+		marked, err := j.Replica.Shard.Propose(holding, record.Command{Kind: record.KindMarker})
 		floor := uint64(math.MaxUint64)
 		if err == nil && delivers {
 			floor = marked.Index
@@ -193,7 +193,7 @@ func (j *jobs) proposeDrained(ctx context.Context, configured uint64, last func(
 		if now := j.Replica.Group().Membership.Members(); now.Index != configured || !now.Committed {
 			return 0, errServersChanging
 		}
-		result, err := j.Replica.Shard.Propose(ctx, command, shard.Turn{})
+		result, err := j.Replica.Shard.Propose(ctx, command)
 		if err != nil {
 			return 0, err
 		}

@@ -15,7 +15,6 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -81,7 +80,7 @@ func fillTimers(b *testing.B, n *cluster.Node, name string, count int, due func(
 			}
 			m.Subject = m.Writes[0].Key.Subject
 			for {
-				_, err := n.Table().Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{})
+				_, err := n.Table().Shards()[id].Propose(context.Background(), record.Command{Kind: record.KindMutation, Mutation: m})
 				if err == nil {
 					return
 				}

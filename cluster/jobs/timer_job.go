@@ -41,7 +41,8 @@ func (t *timerRun) spawn(run func() []timerResult) {
 	})
 }
 
-// runTransactions runs timers that have no job. Those of one subject run sequentially, in order of due time.
+// runTransactions runs timers that have no job. Those of one subject run sequentially, in order of due time, unless
+// it is a collection.
 func (t *timerRun) runTransactions(ctx context.Context, kind background.Kind, batch []timer) []timerResult {
 	slices.SortStableFunc(batch, func(a, b timer) int { return cmp.Compare(a.due, b.due) })
 	results, bySubject := make([]timerResult, len(batch)), map[record.Subject][]int{}
@@ -51,6 +52,9 @@ func (t *timerRun) runTransactions(ctx context.Context, kind background.Kind, ba
 	var running sync.WaitGroup
 	for first, each := range batch {
 		indexes := bySubject[each.key.Subject]
+		if each.key.Subject.IsCollection() {
+			indexes = []int{first}
+		}
 		if indexes[0] != first {
 			continue
 		}

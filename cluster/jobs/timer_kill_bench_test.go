@@ -10,7 +10,6 @@ import (
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
 	"vertebra/storage/record"
 )
 
@@ -100,7 +99,7 @@ func fillAlarms(b *testing.B, n *cluster.Node, count int, due func(i int) time.T
 			for len(writes) > 0 {
 				some := writes[:min(len(writes), 500)]
 				m := record.Mutation{Subject: some[0].Key.Subject, Writes: some}
-				if _, err := n.Table().Shards()[id].Propose(b.Context(), record.Command{Kind: record.KindMutation, Mutation: m}, shard.Turn{}); err != nil {
+				if _, err := n.Table().Shards()[id].Propose(b.Context(), record.Command{Kind: record.KindMutation, Mutation: m}); err != nil {
 					b.Error(err)
 				}
 				writes = writes[len(some):]

@@ -34,7 +34,7 @@ func ChangeMembers(ctx context.Context, r *Replica, at uint64, change func(at ui
 func proposeMarker(ctx context.Context, r *Replica) {
 	ctx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()
-	_, _ = r.Shard.Propose(ctx, record.Command{Kind: record.KindMarker}, Turn{}) // any later command serves as well
+	_, _ = r.Shard.Propose(ctx, record.Command{Kind: record.KindMarker}) // any later command serves as well
 }
 
 // AddLearner adds an empty replica to the group. It compacts the log first, because installing a snapshot is much

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,40 +12,64 @@ import (
 	"vertebra/storage/record"
 )
 
-// proposeRemote sends a command to a remote leader. The command carries its preconditions, so the leader needs neither
-// the original request nor the caller's identity.
-func (s *Shard) proposeRemote(ctx context.Context, leader string, command record.Command, turn uint64) (record.Result, error) {
-	req := binary.AppendUvarint(binary.AppendUvarint(nil, uint64(s.ID)), turn)
-	req, err := command.AppendBinary(req)
-	if err != nil {
-		return record.Result{}, err
+// A CallPropose holds a turn and one command, and its response is that command's. A CallProposeAll holds a list of
+// commands, and its response is a status followed by the list of theirs.
+
+// maxForwardBytes limits a list of commands. It leaves room for a length, and for the header of a relayed call.
+const maxForwardBytes = MaxCallBytes - 1<<10
+
+// forward sends proposals to a remote leader, in one message if they fit, and sets their results. A command carries its
+// preconditions, so the leader needs neither the original request nor the caller's identity.
+func (s *Shard) forward(ctx context.Context, leader string, all []*proposal, turn uint64) {
+	kind, req, count := encodeProposals(s.ID, all, turn)
+	if rest := all[count:]; len(rest) > 0 {
+		var sending sync.WaitGroup
+		defer sending.Wait()
+		sending.Go(func() { s.forward(ctx, leader, rest, 0) })
 	}
-	resp, err := s.Host.Peers.CallUnless(ctx, leader, CallPropose, req, func() bool { return s.leaderChanged(leader) })
-	if errors.Is(err, transport.ErrPeerDown) {
-		s.SetLeaderHint("")
-		return record.Result{}, ErrNotLeader // nothing was sent, so a retry is safe
+	if !slices.ContainsFunc(all[:count], func(p *proposal) bool { return p.err == nil }) {
+		return
 	}
-	if errors.Is(err, transport.ErrPeerBusy) {
-		return record.Result{}, Retry(ErrOverloaded, time.Second)
+	resp, err := s.Host.Peers.CallUnless(ctx, leader, kind, req, func() bool { return s.leaderChanged(leader) })
+	body, err := s.proposalStatus(resp, err)
+	list := record.Decoder{Rest: body}
+	for _, p := range all[:count] {
+		if p.err != nil {
+			continue // it was not sent
+		}
+		p.err = err
+		if err == nil && kind == CallProposeAll {
+			body, p.err = s.proposalStatus(list.Bytes(), nil)
+		}
+		if p.err != nil {
+			continue
+		}
+		p.result, p.err = decodeResult(body)
+		if p.err != nil {
+			p.err = errors.Join(ErrOutcomeUnknown, p.err)
+		}
 	}
-	if err != nil || len(resp) == 0 {
-		return record.Result{}, errors.Join(ErrOutcomeUnknown, err)
-	}
-	if err := s.ResponseError(resp); err != nil {
-		return record.Result{}, err
-	}
-	made := decodeProposalResult(resp)
-	return made.result, made.err
 }
 
-// HandlePropose handles CallPropose.
-func (s *Shard) HandlePropose(ctx context.Context, from string, body []byte) ([]byte, error) {
-	turn, size := binary.Uvarint(body)
-	if size <= 0 {
-		return nil, ErrPeerCodec
+// proposalStatus returns the body of a leader's response. Unless a failure proves that nothing was proposed, it is an
+// unknown outcome.
+func (s *Shard) proposalStatus(resp []byte, err error) ([]byte, error) {
+	switch {
+	case errors.Is(err, transport.ErrPeerDown):
+		s.SetLeaderHint("")
+		return nil, ErrNotLeader
+	case errors.Is(err, transport.ErrPeerBusy):
+		return nil, Retry(ErrOverloaded, time.Second)
+	case err != nil, len(resp) == 0:
+		return nil, errors.Join(ErrOutcomeUnknown, err)
 	}
+	return resp[1:], s.ResponseError(resp)
+}
+
+// HandlePropose handles CallPropose and CallProposeAll. from is the caller's data centre.
+func (s *Shard) HandlePropose(ctx context.Context, from string, kind byte, body []byte) ([]byte, error) {
+	all, turn, err := decodeProposals(kind, body)
 	defer s.FinishTurn(turn)
-	command, err := record.DecodeCommand(body[size:])
 	if err != nil {
 		return EncodeResponse(nil, err)
 	}
@@ -52,106 +77,61 @@ func (s *Shard) HandlePropose(ctx context.Context, from string, body []byte) ([]
 	if r == nil {
 		return s.NotLeaderResponse(), nil
 	}
-	made := r.proposeLocal(ctx, []record.Command{command}, from)[0]
-	if errors.Is(made.err, ErrNotLeader) {
-		return s.NotLeaderResponse(), nil
+	r.proposeLocal(ctx, all, from)
+	list := []byte{byte(StatusOK)}
+	for _, p := range all {
+		resp, _ := EncodeResponse(appendResult(nil, p.result), p.err)
+		if errors.Is(p.err, ErrNotLeader) {
+			resp = s.NotLeaderResponse()
+		}
+		if kind == CallPropose {
+			return resp, nil
+		}
+		list = record.AppendBytes(list, resp)
 	}
-	return EncodeResponse(appendResult(nil, made.result), made.err)
+	return list, nil
 }
 
-// proposeAllRemote sends a batch of commands to a remote leader, in one message if they fit.
-func (s *Shard) proposeAllRemote(ctx context.Context, leader string, commands []record.Command) []proposalResult {
-	all := make([]proposalResult, len(commands))
-	sent := make([]*proposalResult, 0, len(commands))
-	req := binary.AppendUvarint(nil, uint64(s.ID))
+// encodeProposals returns the call for the first count proposals. It omits any that it cannot encode, and sets their
+// errors.
+func encodeProposals(id ShardID, all []*proposal, turn uint64) (kind byte, req []byte, count int) {
+	req = binary.AppendUvarint(nil, uint64(id))
+	if len(all) == 1 {
+		req, all[0].err = all[0].command.AppendBinary(binary.AppendUvarint(req, turn))
+		return CallPropose, req, 1
+	}
 	var encoded []byte
-	for i := range commands {
-		var err error
-		if encoded, err = commands[i].AppendBinary(encoded[:0]); err != nil {
-			all[i].err = err
-			continue
+	for i, p := range all {
+		encoded, p.err = p.command.AppendBinary(encoded[:0])
+		if i > 0 && len(req)+len(encoded) > maxForwardBytes {
+			return CallProposeAll, req, i
 		}
-		if len(req)+len(encoded)+binary.MaxVarintLen64 > MaxCallBytes { // send the rest separately
-			var rest []proposalResult
-			var sending sync.WaitGroup
-			sending.Go(func() { rest = s.proposeAllRemote(ctx, leader, commands[i:]) })
-			s.sendProposals(ctx, leader, req, sent)
-			sending.Wait()
-			copy(all[i:], rest)
-			return all
+		if p.err == nil {
+			req = record.AppendBytes(req, encoded)
 		}
-		req = record.AppendBytes(req, encoded)
-		sent = append(sent, &all[i])
 	}
-	s.sendProposals(ctx, leader, req, sent)
-	return all
+	return CallProposeAll, req, len(all)
 }
 
-// sendProposals sends one CallProposeAll message and stores each command's result in sent.
-func (s *Shard) sendProposals(ctx context.Context, leader string, req []byte, sent []*proposalResult) {
-	if len(sent) == 0 {
-		return // none of the commands could be encoded
-	}
-	resp, err := s.Host.Peers.CallUnless(ctx, leader, CallProposeAll, req, func() bool { return s.leaderChanged(leader) })
-	switch {
-	case errors.Is(err, transport.ErrPeerDown):
-		s.SetLeaderHint("")
-		err = ErrNotLeader // nothing was sent
-	case errors.Is(err, transport.ErrPeerBusy):
-		err = Retry(ErrOverloaded, time.Second)
-	case err != nil || len(resp) == 0:
-		err = errors.Join(ErrOutcomeUnknown, err)
-	default:
-		err = s.ResponseError(resp)
-	}
-	if err != nil {
-		for _, p := range sent {
-			p.err = err
+// decodeProposals is the inverse of encodeProposals, for the part after the shard ID. It returns at least one proposal.
+func decodeProposals(kind byte, body []byte) (all []*proposal, turn uint64, err error) {
+	c := record.Decoder{Rest: body}
+	for len(all) == 0 || len(c.Rest) > 0 {
+		var encoded []byte
+		if kind == CallPropose {
+			turn = c.Uvarint()
+			encoded, c.Rest = c.Rest, nil
+		} else {
+			encoded = c.Bytes()
 		}
-		return
-	}
-	c := record.Decoder{Rest: resp[1:]}
-	for _, p := range sent {
-		*p = decodeProposalResult(c.Bytes())
-	}
-}
-
-// decodeProposalResult decodes the leader's result for one command.
-func decodeProposalResult(b []byte) proposalResult {
-	if len(b) == 0 {
-		return proposalResult{err: ErrOutcomeUnknown}
-	}
-	if err := RPCStatus(b[0]).err(); err != nil {
-		return proposalResult{err: err}
-	}
-	result, err := decodeResult(b[1:])
-	if err != nil {
-		return proposalResult{err: errors.Join(ErrOutcomeUnknown, err)}
-	}
-	return proposalResult{result: result}
-}
-
-// HandleProposeAll handles CallProposeAll.
-func (s *Shard) HandleProposeAll(ctx context.Context, from string, body []byte) ([]byte, error) {
-	var commands []record.Command
-	for c := (record.Decoder{Rest: body}); len(c.Rest) > 0; {
-		command, err := record.DecodeCommand(c.Bytes())
-		if err != nil || c.Bad {
-			return nil, ErrPeerCodec
+		if c.Bad {
+			return nil, 0, ErrPeerCodec
 		}
-		commands = append(commands, command)
+		command, err := record.DecodeCommand(encoded)
+		if err != nil {
+			return nil, turn, err
+		}
+		all = append(all, &proposal{command: command})
 	}
-	if len(commands) == 0 {
-		return nil, ErrPeerCodec
-	}
-	r := s.LocalLeader()
-	if r == nil {
-		return s.NotLeaderResponse(), nil
-	}
-	resp := []byte{byte(StatusOK)}
-	for _, made := range r.proposeLocal(ctx, commands, from) {
-		encoded, _ := EncodeResponse(appendResult(nil, made.result), made.err)
-		resp = record.AppendBytes(resp, encoded)
-	}
-	return resp, nil
+	return all, turn, nil
 }

@@ -258,7 +258,7 @@ func (r *Replica) ReloadSettings() {
 	}
 	r.reloadPending.Store(true) // takes effect with the next entry; the marker below ensures that there is one
 	for r.reloadPending.Load() && r.Ctx.Err() == nil {
-		if _, err := r.Shard.Propose(r.Ctx, record.Command{Kind: record.KindMarker}, Turn{}); err != nil {
+		if _, err := r.Shard.Propose(r.Ctx, record.Command{Kind: record.KindMarker}); err != nil {
 			r.Host.Log.Info("cannot reload the control group's records; will retry", "error", err)
 		}
 		pacing.SleepOn(r.Ctx, r.Clock.Base, RefreshInterval)

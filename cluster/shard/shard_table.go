@@ -43,7 +43,7 @@ func (t *Table) ShardOf(subject record.Subject) *Shard { return t.routes.Load().
 // visible on the leader. An error from rule is returned unchanged, after the view is confirmed as current.
 //
 // If request is not zero and an outcome was stored for it through Mutation.Request, the outcome is returned in Replay
-// and nothing changes. Such a transaction is also retried automatically if a leader failure leaves its outcome unknown.
+// and nothing changes. If the outcome is unknown, such a transaction runs again, as does one with Mutation.Repeatable.
 //
 // ErrOverloaded, ErrUnavailable, ErrReadOnly, ErrContended, ErrClosed, record.ErrTooLarge and context errors mean that
 // nothing changed. ErrOutcomeUnknown means that the mutation may have committed.
@@ -52,30 +52,23 @@ func (t *Table) Update(ctx context.Context, subject record.Subject, request reco
 	s := t.ShardOf(subject)
 	ctx, hop := s.StartSpan(ctx, spanUpdate)
 	defer func() { hop.End(err) }()
-	// This repeats [Shard.Update] to keep the call stack shallow.
-	if err := s.enter(ctx, subject); err != nil {
-		return TxnResult{}, err
-	}
-	defer s.Queue.Leave(subject)
-	d := &Txn{Shard: s, Subject: subject, Request: request, Rule: rule}
-	res, err = d.attempt(ctx, false)
-	return d.RetryUntilFinal(ctx, res, err)
+	return s.Update(ctx, subject, request, rule)
 }
 
 // UpdateAll runs a batch of transactions in no particular order, each with the semantics of [Table.Update].
 // Transactions on the same shard share the view, the message to the leader and the wait for the log.
 func (t *Table) UpdateAll(ctx context.Context, txns []BatchTxn) []BatchResult {
 	readtrace.From(ctx).Note(readtrace.Wrote)
-	responses := make([]BatchResult, len(txns))
+	all := make([]Txn, len(txns))
 	var first *Shard
-	shards := map[*Shard][]*batchedTxn{}
+	shards := map[*Shard][]*Txn{}
 	for i, txn := range txns {
 		s := t.ShardOf(txn.Subject)
 		if first == nil {
 			first = s
 		}
-		d := Txn{Shard: s, Subject: txn.Subject, Request: txn.Request, Rule: txn.Rule}
-		shards[s] = append(shards[s], &batchedTxn{Txn: d, resp: &responses[i]})
+		all[i] = Txn{Shard: s, Subject: txn.Subject, Request: txn.Request, Rule: txn.Rule}
+		shards[s] = append(shards[s], &all[i])
 	}
 	var others sync.WaitGroup
 	for s, batch := range shards {
@@ -91,7 +84,11 @@ func (t *Table) UpdateAll(ctx context.Context, txns []BatchTxn) []BatchResult {
 	}
 	defer background.Waiting(ctx).Done()
 	others.Wait()
-	return responses
+	results := make([]BatchResult, len(all))
+	for i := range all {
+		results[i] = BatchResult{all[i].res, all[i].err}
+	}
+	return results
 }
 
 // AwaitControl blocks until all previously acknowledged control group writes are visible locally.

@@ -4,26 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"time"
 
-	"vertebra/cluster/shard/readtrace"
-	"vertebra/consensus/pacing"
 	"vertebra/storage"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
-)
-
-// maxTxnAttempts limits how often a transaction is retried after a conflict. Transactions on one subject queue on
-// their node and, from the second attempt, at the leader. Further conflicts come only from another subject's mutation
-// that writes the same record, or from one already in flight when the turn was granted.
-const maxTxnAttempts = 16
-
-// Bounds of the backoff for a transaction that conflicts despite queueing at the leader. The delay is random so that
-// competing writers do not collide again.
-const (
-	minTxnBackoff = time.Millisecond
-	maxTxnBackoff = 64 * time.Millisecond
 )
 
 // TxnFunc is a transaction function. It reads the view and returns the mutation to commit, or an error for the caller. It
@@ -41,62 +25,56 @@ type TxnResult struct {
 
 // Update runs a transaction on one of the shard's subjects. See [Table.Update].
 func (s *Shard) Update(ctx context.Context, subject record.Subject, request record.RequestID, rule TxnFunc) (TxnResult, error) {
-	if err := s.enter(ctx, subject); err != nil {
-		return TxnResult{}, err
-	}
-	defer s.Queue.Leave(subject)
-	d := &Txn{Shard: s, Subject: subject, Request: request, Rule: rule}
-	res, err := d.attempt(ctx, false)
-	return d.RetryUntilFinal(ctx, res, err)
+	return (&Txn{Shard: s, Subject: subject, Request: request, Rule: rule}).Run(ctx)
 }
 
-// RetryUntilFinal retries the transaction until it has a final result. res and err are the result of the first attempt.
-func (d *Txn) RetryUntilFinal(ctx context.Context, res TxnResult, err error) (TxnResult, error) {
-	defer func() { d.Shard.endTurn(d.turn) }()
-	wait, moved := minTxnBackoff, time.Time{}
-	for attempt := 1; d.shouldRetry(ctx, err); attempt++ {
-		if attempt == maxTxnAttempts {
-			return TxnResult{}, d.failure(Retry(ErrContended, time.Second))
+// Run runs the transaction until it has a final result.
+func (d *Txn) Run(ctx context.Context) (TxnResult, error) {
+	defer d.release()
+	if !d.tryEnter() {
+		if err := d.queue(ctx); err != nil {
+			return TxnResult{}, err
 		}
-		// The first retry needs no backoff, since the likely cause is a stale view rather than contention.
-		if errors.Is(err, ErrMoved) { // stay in the old shard's queue; the preconditions keep this safe
-			d.Shard.endTurn(d.turn)
-			d.turn, attempt = Turn{}, 0 // redirects are limited by time instead
-			if d.Shard, err = d.Shard.follow(ctx, d.Subject, &moved); err != nil {
-				return TxnResult{}, d.failure(err)
-			}
-		} else if attempt > 1 || !errors.Is(err, ErrRetryTxn) {
-			cause := readtrace.Conflict
-			if errors.Is(err, ErrOutcomeUnknown) {
-				cause, wait = readtrace.Election, maxTxnBackoff
-			}
-			if !d.Shard.Host.pause(ctx, cause, rand.N(wait), nil) {
-				return TxnResult{}, d.failure(Retry(ErrContended, time.Second))
-			}
-			wait = pacing.Double(wait, maxTxnBackoff)
-		}
-		if !errors.Is(err, errUnconfirmed) {
-			d.TakeTurn(ctx)
-		}
-		res, err = d.attempt(ctx, true)
 	}
-	return res, d.failure(err)
+	attempt(ctx, d.Shard.Serving(), d)
+	return d.retry(ctx)
 }
 
-// shouldRetry reports whether the transaction should be retried after err.
-func (d *Txn) shouldRetry(ctx context.Context, err error) bool {
-	return errors.Is(err, ErrRetryTxn) || errors.Is(err, ErrMoved) || errors.Is(err, ErrOutcomeUnknown) && d.Idempotent && ctx.Err() == nil
+// tryEnter admits the transaction if that needs no waiting, and reports whether it did.
+func (d *Txn) tryEnter() bool {
+	q := d.Shard.Queue
+	if d.Concurrent || d.Subject.IsCollection() {
+		if q.admit() {
+			d.admittedBy = q
+		}
+	} else if q.enterFree(d.Subject) {
+		d.admittedBy, d.queued = q, true
+	}
+	return d.admittedBy != nil
 }
 
-// UpdateUnqueued runs a transaction without entering the subject's queue, and queues only after a conflict. It suits
-// transactions that rarely conflict, which the queue would limit to one per log entry.
-func (s *Shard) UpdateUnqueued(ctx context.Context, subject record.Subject, rule TxnFunc) (TxnResult, error) {
-	d := &Txn{Shard: s, Subject: subject, Rule: rule}
-	res, err := d.attempt(ctx, false)
-	if errors.Is(err, ErrRetryTxn) || errors.Is(err, ErrMoved) {
-		return s.Update(ctx, subject, record.RequestID{}, rule)
+// queue waits until the transaction holds its subject on this node.
+func (d *Txn) queue(ctx context.Context) error {
+	if d.queued {
+		return nil // possibly in a former shard's queue, which the preconditions make safe
 	}
-	return res, err
+	d.release()
+	if err := d.Shard.enter(ctx, d.Subject); err != nil {
+		return err
+	}
+	d.admittedBy, d.queued = d.Shard.Queue, true
+	return nil
+}
+
+// release gives up the transaction's places on this node and at the leader.
+func (d *Txn) release() {
+	d.Shard.endTurn(d.turn)
+	if d.queued {
+		d.admittedBy.Leave(d.Subject)
+	} else if d.admittedBy != nil {
+		d.admittedBy.inside.Add(-1)
+	}
+	d.turn, d.admittedBy, d.queued = Turn{}, nil, false
 }
 
 // enter waits in the subject's queue.
@@ -116,7 +94,7 @@ var errUnconfirmed = fmt.Errorf("%w: its view may be stale", ErrRetryTxn)
 
 // Txn is an optimistic transaction. It commits the result of a [TxnFunc] in these steps:
 //
-//  1. Wait in this node's queue for the subject.
+//  1. Wait in this node's queue for the subject. A concurrent transaction does that only after a conflict.
 //  2. Open a view at the visible index.
 //  3. If the request has a stored outcome, return it.
 //  4. Run the function, which returns a mutation or an error.
@@ -137,91 +115,105 @@ type Txn struct {
 	Subject record.Subject
 	Request record.RequestID
 	Rule    TxnFunc
+	// Concurrent suits a transaction that rarely conflicts, which the queue would limit to one per log entry. It is
+	// implied if the subject is a collection.
+	Concurrent bool
+
+	// res and err are the result of the last attempt, and proposal holds its mutation.
+	res      TxnResult
+	err      error
+	proposal proposal
+	// admittedBy counts the transaction against its limit. queued means that it also holds the subject there.
+	admittedBy *SubjectQueue
+	queued     bool
+	// fresh asks for a linearizable view. The first may be stale, which is safe because the mutation's preconditions
+	// validate it, and which lets a follower commit in one round trip.
+	fresh bool
 	// turn is the transaction's place in the leader's queue, if any.
 	turn Turn
 	// scope widens to the whole shard once a view has proved too narrow.
 	scope scope
 	// waited is set once opening a view has timed out.
 	waited bool
-	// Idempotent means that the last mutation stores its outcome under Request, so that retrying it is safe.
-	Idempotent bool
 	// ruleFirst postpones step 3, and omits it if applying the mutation will make the same check.
 	ruleFirst bool
 	// spread means that the last mutation writes several slots, all of which belonged to its view.
 	spread bool
-	// unknown is the error of an earlier attempt whose outcome is unknown.
-	unknown error
 }
 
-// failure returns the error to report for err. An error that implies that nothing changed is replaced if an earlier
-// attempt may have committed.
-func (d *Txn) failure(err error) error {
-	_, unchanged := errors.AsType[*RetryError](err)
-	ended := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
-	if d.unknown != nil && (unchanged || ended || errors.Is(err, ErrClosed)) {
-		return d.unknown
-	}
-	return err
-}
-
-// attempt makes one attempt at the transaction.
-//
-// If fresh is set, the view is linearizable. Otherwise it may be stale, which is safe because the mutation's
-// preconditions validate it, and which lets a follower commit in one round trip.
-func (d *Txn) attempt(ctx context.Context, fresh bool) (TxnResult, error) {
-	view, proof, err := d.view(ctx, fresh)
-	if errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrMoved) && !d.waited && ctx.Err() == nil {
-		d.waited = true // a write waits longer than a read
-		return TxnResult{}, ErrRetryTxn
-	}
+// attempt makes one attempt at transactions of one shard, and sets their results. They share a view, a message to the
+// leader and a confirmation. local is the shard's serving replica or nil; a batch of several needs one.
+func attempt(ctx context.Context, local *Replica, batch ...*Txn) {
+	first := batch[0]
+	view, isCurrent, err := first.view(ctx, local)
 	if err != nil {
-		return TxnResult{}, err
-	}
-	consulted := false
-	defer func() {
-		if !consulted { // after a panic, a leaked view would block the store's Close
-			view.Close()
+		for _, d := range batch {
+			d.res, d.err = TxnResult{}, err
 		}
-	}()
-	hint := prefetch.From(ctx)
-	d.ruleFirst = hint != nil && hint.RejectsRepeats
-	mutation, res, ruleErr := d.Evaluate(view)
-	consulted = true
-	view.Close()
-	if view.late && fresh {
-		d.scope = scopeShard
+		return
 	}
-	if !mutation.IsZero() && ruleErr == nil {
-		result, err := d.Shard.Propose(ctx, d.command(mutation), d.turn)
-		d.turn = Turn{} // the proposal released it
-		return d.ProposalResult(result, err)
+	proposals := evaluateAll(ctx, view, batch)
+	if len(proposals) > 0 {
+		first.Shard.propose(ctx, proposals, first.turn)
+		first.turn = Turn{} // the proposal released it
 	}
-	return d.finishReadOnly(res, ruleErr, func() bool { return proof(ctx) })
+	var asked, current bool
+	for _, d := range batch {
+		switch {
+		case d.proposes():
+			d.res, d.err = d.proposalResult()
+		case d.res.Replay != nil, errors.Is(d.err, ErrMoved):
+		default: // the transaction is a linearizable read
+			if !asked {
+				asked, current = true, isCurrent(ctx)
+			}
+			if !current {
+				d.res, d.err = TxnResult{}, errUnconfirmed
+			}
+		}
+	}
 }
 
-// finishReadOnly completes a transaction that produced no mutation. This is a linearizable read, so the view must be
-// confirmed as current unless the result is a replayed outcome.
-func (d *Txn) finishReadOnly(res TxnResult, ruleErr error, proof func() bool) (TxnResult, error) {
-	if res.Replay == nil && !errors.Is(ruleErr, ErrMoved) && !proof() {
-		return TxnResult{}, errUnconfirmed
+// evaluateAll evaluates the transactions, closes the view, and returns their proposals.
+func evaluateAll(ctx context.Context, view *View, batch []*Txn) (proposals []*proposal) {
+	defer view.Close() // after a panic, a leaked view would block the store's Close
+	hint := prefetch.From(ctx)
+	for _, d := range batch {
+		d.ruleFirst = hint != nil && hint.RejectsRepeats
+		command := &d.proposal.command
+		command.Mutation, d.res, d.err = d.Evaluate(view)
+		command.Kind, command.Mutation.Subject = record.KindMutation, d.Subject
+		if view.late && d.fresh {
+			d.scope = scopeShard
+		}
+		if d.proposes() {
+			proposals = append(proposals, &d.proposal)
+		}
 	}
-	return res, ruleErr
+	return proposals
 }
+
+// proposes reports whether the transaction's evaluation has produced a mutation.
+func (d *Txn) proposes() bool { return d.err == nil && !d.proposal.command.Mutation.IsZero() }
 
 // view opens the transaction's view, and returns a function that reports whether the view was current.
-func (d *Txn) view(ctx context.Context, fresh bool) (*View, func(context.Context) bool, error) {
-	if fresh {
-		return d.freshView(ctx)
+func (d *Txn) view(ctx context.Context, local *Replica) (view *View, isCurrent func(context.Context) bool, err error) {
+	switch {
+	case d.fresh:
+		view, isCurrent, err = d.freshView(ctx)
+	case local != nil:
+		view, isCurrent, err = local.firstView(ctx)
+	default:
+		view, err = d.Shard.View(ctx, d.Subject, Freshness{Level: Positioned}, &d.Request)
+		isCurrent = func(context.Context) bool { return false }
 	}
-	if r := d.Shard.Serving(); r != nil {
-		view, proof, err := r.firstView(ctx)
-		if errors.Is(err, storage.ErrDropped) {
-			err = ErrRetryTxn // the replica was just removed; retry on another
-		}
-		return view, proof, err
+	switch {
+	case errors.Is(err, storage.ErrDropped):
+		err = errUnconfirmed // the replica was just removed; retry on another
+	case errors.Is(err, ErrUnavailable) && !errors.Is(err, ErrMoved) && !d.waited && ctx.Err() == nil:
+		d.waited, err = true, errUnconfirmed // a write waits longer than a read
 	}
-	view, err := d.Shard.View(ctx, d.Subject, Freshness{Level: Positioned}, &d.Request)
-	return view, func(context.Context) bool { return false }, err
+	return view, isCurrent, err
 }
 
 // freshView opens a linearizable view. Under a lease that holds only for the subject's slot, and no precondition checks
@@ -331,20 +323,11 @@ func (v *View) retryIfUnreadable(err error) error {
 	return err
 }
 
-// command wraps a mutation for proposal.
-func (d *Txn) command(mutation record.Mutation) record.Command {
-	mutation.Subject = d.Subject
-	d.Idempotent = !mutation.Request.IsZero() && mutation.Request == d.Request
-	return record.Command{Kind: record.KindMutation, Mutation: mutation}
-}
-
-// ProposalResult converts the result of a proposal to the result of the transaction.
-func (d *Txn) ProposalResult(result record.Result, err error) (TxnResult, error) {
+// proposalResult converts the result of the proposal to the result of the transaction.
+func (d *Txn) proposalResult() (TxnResult, error) {
+	result, err := &d.proposal.result, d.proposal.err
 	switch {
-	case errors.Is(err, ErrOutcomeUnknown):
-		d.unknown = err
-		return TxnResult{}, err
-	case errors.Is(err, ErrNotLeader), err == nil && result.Conflict != nil:
+	case err == nil && result.Conflict != nil:
 		return TxnResult{}, ErrRetryTxn
 	case errors.Is(err, storage.ErrMisplaced) && d.spread:
 		return TxnResult{}, ErrRetryTxn // a split has since moved one of the other slots

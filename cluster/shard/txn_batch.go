@@ -20,75 +20,34 @@ type BatchResult struct {
 	Err error
 }
 
-// batchedTxn is a transaction whose first attempt is part of a batch.
-type batchedTxn struct {
-	Txn
-	resp     *BatchResult
-	mutation record.Mutation
-}
-
-// updateAll runs transactions on one shard as a batch. A transaction runs individually instead if its subject is busy
-// or it needs a retry.
-func (s *Shard) updateAll(ctx context.Context, decisions []*batchedTxn) {
+// updateAll runs transactions on one shard as a batch, and sets their results. A transaction runs individually instead
+// if its subject is busy or it needs a retry.
+func (s *Shard) updateAll(ctx context.Context, batch []*Txn) {
 	ctx, hop := s.StartSpan(ctx, spanUpdate)
 	defer hop.End(nil)
 	var alone sync.WaitGroup
 	defer alone.Wait()
-	together := make([]*batchedTxn, 0, len(decisions))
-	r := s.Serving()
-	for _, d := range decisions {
-		if r != nil && s.Queue.enterFree(d.Subject) {
+	together := batch[:0]
+	local := s.Serving()
+	for _, d := range batch {
+		if local != nil && d.tryEnter() {
 			together = append(together, d)
 			continue
 		}
-		alone.Go(func() { d.resp.TxnResult, d.resp.Err = s.Update(ctx, d.Subject, d.Request, d.Rule) })
+		alone.Go(func() { d.res, d.err = d.Run(ctx) })
 	}
 	if len(together) == 0 {
 		return
 	}
-	s.attemptAll(ctx, r, together)
+	attempt(ctx, local, together...)
 	for _, d := range together {
-		if !d.shouldRetry(ctx, d.resp.Err) {
-			s.Queue.Leave(d.Subject)
+		if d.nextStep() == stepFinish {
+			d.release()
 			continue
 		}
 		alone.Go(func() {
-			defer s.Queue.Leave(d.Subject)
-			d.resp.TxnResult, d.resp.Err = d.RetryUntilFinal(ctx, d.resp.TxnResult, d.resp.Err)
+			defer d.release()
+			d.res, d.err = d.retry(ctx)
 		})
-	}
-}
-
-// attemptAll makes the first attempt for a batch. The transactions share one view, one proposal and, if read-only, one
-// leadership confirmation.
-func (s *Shard) attemptAll(ctx context.Context, r *Replica, decisions []*batchedTxn) {
-	view, proof, err := r.firstView(ctx)
-	if err != nil {
-		for _, d := range decisions {
-			d.resp.Err = ErrRetryTxn // retry individually, with a write's timeout
-		}
-		return
-	}
-	var changing []*batchedTxn
-	var commands []record.Command
-	for _, d := range decisions {
-		d.mutation, d.resp.TxnResult, d.resp.Err = d.Evaluate(view)
-		if d.resp.Err == nil && !d.mutation.IsZero() {
-			changing, commands = append(changing, d), append(commands, d.command(d.mutation))
-		}
-	}
-	view.Close()
-	proved := sync.OnceValue(func() bool { return proof(ctx) })
-	for _, d := range decisions {
-		if d.resp.Err != nil || d.mutation.IsZero() {
-			d.resp.TxnResult, d.resp.Err = d.finishReadOnly(d.resp.TxnResult, d.resp.Err, proved)
-		}
-	}
-	if len(commands) == 0 {
-		return
-	}
-	for i, p := range s.proposeAll(ctx, commands) {
-		d := changing[i]
-		d.resp.TxnResult, d.resp.Err = d.ProposalResult(p.result, p.err)
 	}
 }

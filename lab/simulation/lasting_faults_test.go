@@ -8,7 +8,6 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 	"vertebra/lab/labdisk"
 	"vertebra/lab/simnet"
 	"vertebra/storage/record"
@@ -113,7 +112,7 @@ func (b injection) checkStopping() {
 func (w *world) checkWritable(kind string, m *machine, during string) {
 	write := func(ctx context.Context, node *cluster.Node) error {
 		for _, s := range node.Table().Shards() {
-			if _, err := s.Propose(ctx, record.Command{Kind: record.KindMarker}, shard.Turn{}); err != nil {
+			if _, err := s.Propose(ctx, record.Command{Kind: record.KindMarker}); err != nil {
 				return fmt.Errorf("shard %d: %w", s.ID, err)
 			}
 		}

@@ -44,6 +44,9 @@ type Mutation struct {
 	Events []Event
 	// Purges drop the history of Subject's records. They require cluster version 39.
 	Purges []Purge
+	// Repeatable lets the transaction run again if the outcome is unknown, although it stores no Request. It is not
+	// encoded.
+	Repeatable bool
 }
 
 // IsZero reports whether the mutation would change nothing.

@@ -43,6 +43,21 @@ func (s Subject) Slot() Slot {
 	return Slot(xxhash.Sum64String(string(s)) % Slots)
 }
 
+// The subjects that are collections.
+const (
+	// MailboxPrefix begins the subject of a mailbox's messages, and NoncesPrefix those of its nonces.
+	MailboxPrefix, NoncesPrefix = "mailbox/", "mailbox-nonces/"
+	// SubscriptionRegistry is the subject of the subscriptions that name no patient.
+	SubscriptionRegistry Subject = ControlPrefix + "subscriptions"
+)
+
+// IsCollection reports whether the subject holds many unrelated records, so that its transactions rarely conflict and
+// may run concurrently.
+func (s Subject) IsCollection() bool {
+	return s == SubscriptionRegistry ||
+		strings.HasPrefix(string(s), MailboxPrefix) || strings.HasPrefix(string(s), NoncesPrefix)
+}
+
 const redactedPrefix = "subject#"
 
 // Redacted returns the form of the subject used in logs, a hash of five hexadecimal digits.

@@ -15,8 +15,6 @@ type Step struct {
 	Func    txn.Func
 	// Wait is the delay before the step.
 	Wait time.Duration
-	// If Repeatable is set and the step's outcome is unknown, the caller may skip OnResult, and get the step again.
-	Repeatable bool
 }
 
 // Rule runs the step once and returns its mutation. It has the signature that the cluster expects.
@@ -92,11 +90,11 @@ func (a *Abandonment) Next(now time.Time) (Step, bool) {
 	case a.done:
 		return Step{}, false
 	case a.fenced:
-		return Step{Subject: a.name.Subject(), Func: a.removeAlias}, true
+		return Step{Subject: a.name.Subject(), Func: txn.Repeatable(a.removeAlias)}, true
 	}
-	return Step{Subject: a.gone.Person, Func: func(tx *txn.Tx) error {
+	return Step{Subject: a.gone.Person, Func: txn.Repeatable(func(tx *txn.Tx) error {
 		return fence(tx, a.name, a.gone, a.exists, now)
-	}}, true
+	})}, true
 }
 
 func (a *Abandonment) removeAlias(tx *txn.Tx) error {

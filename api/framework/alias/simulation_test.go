@@ -218,10 +218,11 @@ func (s *simulation) act(p alias.Procedure) {
 	case "later":
 		s.now = s.now.Add(alias.Hold)
 	case "unknown":
-		if m, err := step.Rule(s); err == nil && len(m.Writes) > 0 {
+		m, err := step.Rule(s)
+		if err == nil && len(m.Writes) > 0 {
 			s.limbo = append(s.limbo, m)
 		}
-		if !step.Repeatable || rapid.Bool().Draw(s.T, "give up") {
+		if !m.Repeatable || rapid.Bool().Draw(s.T, "give up") {
 			p.OnResult(nil, errors.New("outcome unknown"))
 		}
 	default:

@@ -85,7 +85,7 @@ type runner struct {
 
 // setDecider names the decider under n. It does nothing and reports false if n has unfinished steps.
 func (r runner) setDecider(ctx context.Context, n, decider fhir.Number) (set bool, err error) {
-	err = r.store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
+	err = r.store.Update(ctx, record.Subject(n), txn.Repeatable(func(tx *txn.Tx) error {
 		o, _, err := orders.Get(tx, Key(n))
 		set = len(o.Steps) == 0
 		if set && o.Decider != decider {
@@ -93,7 +93,7 @@ func (r runner) setDecider(ctx context.Context, n, decider fhir.Number) (set boo
 			orders.Put(tx, Key(n), o)
 		}
 		return err
-	})
+	}))
 	return set, err
 }
 
@@ -119,18 +119,18 @@ func (r runner) finish(ctx context.Context, n fhir.Number) error {
 		}
 	}
 	o.Steps = nil
-	return r.store.Update(ctx, record.Subject(n), func(tx *txn.Tx) error {
+	return r.store.Update(ctx, record.Subject(n), txn.Repeatable(func(tx *txn.Tx) error {
 		if tx.Version(Key(n)) == version {
 			orders.Put(tx, Key(n), o)
 		}
 		return nil
-	})
+	}))
 }
 
 // apply runs fn as a step, unless that step has been applied.
 func (r runner) apply(ctx context.Context, step storedStep, fn txn.Func) error {
 	now := r.env.Now()
-	err := r.store.Update(ctx, record.Subject(step.Number), func(tx *txn.Tx) error {
+	err := r.store.Update(ctx, record.Subject(step.Number), txn.Repeatable(func(tx *txn.Tx) error {
 		o, _, err := orders.Get(tx, Key(step.Number))
 		if err != nil || o.Applied >= step.Serial {
 			return err
@@ -145,13 +145,13 @@ func (r runner) apply(ctx context.Context, step storedStep, fn txn.Func) error {
 		o.Applied = step.Serial
 		orders.Put(tx, Key(step.Number), o, timer...)
 		return fn(tx)
-	})
+	}))
 	for range people.MaxHops {
 		moved, merged := errors.AsType[*people.SupersededError](err)
 		if !merged {
 			break
 		}
-		err = r.store.Update(ctx, record.Subject(moved.By), fn)
+		err = r.store.Update(ctx, record.Subject(moved.By), txn.Repeatable(fn))
 	}
 	return err
 }

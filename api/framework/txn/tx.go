@@ -50,6 +50,18 @@ func Rule(subject record.Subject, fn Func) func(record.Reader) (record.Mutation,
 	return func(snapshot record.Reader) (record.Mutation, error) { return Run(snapshot, subject, fn) }
 }
 
+// Repeatable marks a whole transaction as safe to run again when its outcome is unknown, as after the loss of a leader.
+// One that calls [Tx.SetOutcome] needs no mark.
+//
+// The second run may or may not see the effect of the first, and must give the caller a correct result in both cases.
+// The first mutation may also arrive after the second, so it must then conflict or be harmless.
+func Repeatable(fn Func) Func {
+	return func(tx *Tx) error {
+		tx.mutation.Repeatable = true
+		return fn(tx)
+	}
+}
+
 // Subject returns the subject that the transaction is about.
 func (tx *Tx) Subject() record.Subject { return tx.mutation.Subject }
 

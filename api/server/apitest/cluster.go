@@ -175,7 +175,7 @@ func (c *Cluster) Update(ctx context.Context, subject record.Subject, request re
 	case known:
 		return backend.Commit{Position: position(at), Replay: &outcome}, nil
 	}
-	for {
+	for repeated := false; ; {
 		m, err := rule(&view{c, at, 0})
 		if err != nil || m.IsZero() {
 			return backend.Commit{Position: position(at)}, err
@@ -189,6 +189,10 @@ func (c *Cluster) Update(ctx context.Context, subject record.Subject, request re
 			continue
 		case err == nil && c.Applied != nil:
 			err = c.Applied(m)
+		}
+		if errors.Is(err, cluster.ErrOutcomeUnknown) && m.Repeatable && !repeated { // a node tries more often
+			repeated = true
+			continue
 		}
 		return backend.Commit{Position: position(at)}, err
 	}

@@ -2,7 +2,6 @@ package edge
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"time"
 
@@ -72,10 +71,10 @@ func (s *batches) task(caller access.Caller, f cluster.Freshness, of service.Bat
 // newLoad returns the transaction that loads a resource.
 func (s *batches) newLoad(l *service.LoadSpec) *loadTransaction {
 	d := &loadTransaction{}
-	d.Transaction = Transaction{Subject: l.Subject, Rule: s.edge.Rule(l.Subject, func(tx *txn.Tx) (err error) {
+	d.Transaction = Transaction{Subject: l.Subject, Rule: s.edge.Rule(l.Subject, txn.Repeatable(func(tx *txn.Tx) (err error) {
 		d.response, err = l.Rule(tx)
 		return err
-	})}
+	}))}
 	return d
 }
 
@@ -129,9 +128,6 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 	decision := s.newLoad(l)
 	once := func() error {
 		decided, err := s.edge.cluster.Update(ctx, t.Subject, record.RequestID{}, decision.Rule)
-		if errors.Is(err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil { // retry once, like decideAll
-			decided, err = s.edge.cluster.Update(ctx, t.Subject, record.RequestID{}, decision.Rule)
-		}
 		resp, err = decision.result(t.call, decided, err)
 		return err
 	}

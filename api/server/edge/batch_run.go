@@ -284,32 +284,13 @@ func (s *batches) decideTogether(ctx context.Context, numbers []int, tasks []tas
 			asks, asked = append(asks, s.pacedAsk(ctx, &tasks[i])), append(asked, k)
 		}
 	}
-	for n, resp := range s.decideAll(ctx, asks) {
+	for n, resp := range s.edge.cluster.UpdateAll(ctx, asks) {
 		responses[asked[n]] = resp
 	}
 	for k, i := range numbers {
 		results[i] = s.decided(admitted, &tasks[i], responses[k])
 		measured[k].end(tasks[i].call.Exchange)
 	}
-}
-
-// decideAll proposes transactions together, and retries once those whose outcome is unknown. That is safe because loads
-// are idempotent.
-func (s *batches) decideAll(ctx context.Context, asks []Transaction) []TransactionResult {
-	results := s.edge.cluster.UpdateAll(ctx, asks)
-	var open []int
-	var again []Transaction
-	for i, resp := range results {
-		if errors.Is(resp.Err, cluster.ErrOutcomeUnknown) && ctx.Err() == nil {
-			open, again = append(open, i), append(again, asks[i])
-		}
-	}
-	if len(again) > 0 {
-		for n, resp := range s.edge.cluster.UpdateAll(ctx, again) {
-			results[open[n]] = resp
-		}
-	}
-	return results
 }
 
 // decided returns the result of a batched transaction, or runs it again on its own if it needs more steps.

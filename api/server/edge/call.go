@@ -91,30 +91,16 @@ func (c *call) ReadPatient(ctx context.Context, n fhir.Number, rule func(record.
 	return fhir.Response{}, people.ErrCircle
 }
 
-// Write implements service.Call. It inlines Edge.Rule and auditedCluster.Update, to keep the stack of a write shallow.
+// Write implements service.Call.
 func (c *call) Write(ctx context.Context, subject record.Subject, request record.RequestID, fn service.WriteFunc,
 	replay service.ReplayFunc) (fhir.Response, error) {
-	node := c.edge.rawCluster()
-	now := node.Now()
 	for range people.MaxHops {
 		var response fhir.Response
-		current := subject
-		c.addSubject(current)
-		decided, err := node.Update(ctx, current, request, func(r record.Reader) (m record.Mutation, err error) {
-			defer func() {
-				if p := recover(); p != nil {
-					err = service.NewPanicError(p)
-				}
-			}()
-			if mayLeadToPatient(current) {
-				r = auditedReader{r, ctx}
-			}
-			tx := txn.Begin(r, current)
-			if response, err = fn(tx); err == nil {
-				err = c.edge.runHooks(tx, now)
-			}
-			return tx.End(err)
-		})
+		c.addSubject(subject)
+		decided, err := c.edge.cluster.Update(ctx, subject, request, c.edge.Rule(subject, func(tx *txn.Tx) (err error) {
+			response, err = fn(tx)
+			return err
+		}))
 		if by, superseded := supersededBy(err); superseded {
 			subject = record.Subject(by)
 			continue

@@ -104,12 +104,8 @@ func (s *store) UpdateMany(ctx context.Context, updates []service.Update) error 
 	return nil
 }
 
-// maxStepRepeats limits how often a procedure repeats steps whose outcome is unknown, as after the loss of a leader.
-const maxStepRepeats = 3
-
 // RunProcedure implements service.Store.
 func (s *store) RunProcedure(ctx context.Context, p alias.Procedure) error {
-	repeats := 0
 	for {
 		step, more := p.Next(s.edge.cluster.Now())
 		if !more {
@@ -120,13 +116,7 @@ func (s *store) RunProcedure(ctx context.Context, p alias.Procedure) error {
 				return err
 			}
 		}
-		replay, err := s.UpdateOnce(ctx, step.Subject, step.Request, step.Func)
-		mayRepeat := step.Repeatable && repeats < maxStepRepeats && ctx.Err() == nil
-		if mayRepeat && errors.Is(err, cluster.ErrOutcomeUnknown) {
-			repeats++
-			continue
-		}
-		p.OnResult(replay, err)
+		p.OnResult(s.UpdateOnce(ctx, step.Subject, step.Request, step.Func))
 	}
 }
 

@@ -39,13 +39,13 @@ func (e *Endpoint) putRoles(tx *txn.Tx, key record.Key, last *access.StatedRoles
 // storeRoles stores the roles of an ID token whose exchange failed.
 func (e *Endpoint) storeRoles(ctx context.Context, issuer, user string, stated access.StatedRoles, now time.Time) error {
 	key := rolesKey(issuer, user)
-	return backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
+	return backend.Update(ctx, e.cluster, key.Subject, txn.Repeatable(func(tx *txn.Tx) error {
 		last, _, err := rolesTable.Get(tx, key)
 		if err == nil && (last == nil || stated.Issued >= last.Issued) {
 			e.putRoles(tx, key, last, stated, now)
 		}
 		return err
-	})
+	}))
 }
 
 // refreshRoles updates a session's roles. It returns an *access.TokenError if the session must end.

@@ -69,7 +69,7 @@ func (e *Endpoint) beginSession(ctx context.Context, session access.Session, sta
 	session.TokenID = access.TokenID(secret)
 	id = access.TokenFor(session.Caller, id)
 	key := sessionKey(id)
-	err := backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
+	err := backend.Update(ctx, e.cluster, key.Subject, txn.Repeatable(func(tx *txn.Tx) error {
 		ends, _, err := endsTable.Get(tx, revocationsKey)
 		if err != nil {
 			return err
@@ -84,7 +84,7 @@ func (e *Endpoint) beginSession(ctx context.Context, session access.Session, sta
 			e.putRoles(tx, roles, last, *stated, now)
 		}
 		return err
-	})
+	}))
 	return sessionResponse(session, token, id+"."+secret, now), err
 }
 
@@ -128,7 +128,7 @@ func (e *Endpoint) renewSession(ctx context.Context, refresh, requestID string, 
 	}
 	var session access.Session
 	var rejection error
-	err = backend.Update(ctx, e.cluster, key.Subject, func(tx *txn.Tx) error {
+	err = backend.Update(ctx, e.cluster, key.Subject, txn.Repeatable(func(tx *txn.Tx) error {
 		rejection = nil
 		held, err := loadSession(tx, key)
 		if err != nil {
@@ -157,7 +157,7 @@ func (e *Endpoint) renewSession(ctx context.Context, refresh, requestID string, 
 			return err
 		}
 		return putSession(tx, key, session, token, now)
-	})
+	}))
 	if err = cmp.Or(err, rejection); err != nil {
 		return tokenResponse{}, err
 	}

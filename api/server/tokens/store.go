@@ -28,9 +28,9 @@ func tokenKey(id string) record.Key {
 
 // PutToken implements access.Tokens.
 func (s Store) PutToken(ctx context.Context, id string, caller access.Caller) error {
-	return backend.Update(ctx, s.Cluster, tokenKey(id).Subject, func(tx *txn.Tx) error {
+	return backend.Update(ctx, s.Cluster, tokenKey(id).Subject, txn.Repeatable(func(tx *txn.Tx) error {
 		return putToken(tx, id, caller)
-	})
+	}))
 }
 
 var tokenTable = txn.Table[access.Caller]{ID: record.Tokens}

@@ -91,13 +91,13 @@ func (w *memberWriter) store(ctx context.Context, env *service.Env, end record.C
 	}
 	write := record.Write{Key: w.of.blockKey(end), Version: 1, Body: w.block, Postings: []record.Posting{record.Due(w.of.Moment.Time.Add(exportRetention))}}
 	w.block, w.last = nil, 0
-	return env.Store.Update(ctx, write.Key.Subject, func(tx *txn.Tx) error {
+	return env.Store.Update(ctx, write.Key.Subject, txn.Repeatable(func(tx *txn.Tx) error {
 		// Keep an existing block with the same end. Its predecessors are known to exist, and this one's may not.
 		if tx.Version(write.Key) == 0 {
 			tx.Put(write)
 		}
 		return nil
-	})
+	}))
 }
 
 // memberReader looks up patients in scan order, caching one block.

@@ -48,12 +48,12 @@ func (s segment) pieceKey(n int) record.Key {
 }
 
 func (s segment) remove(ctx context.Context, env *service.Env) error {
-	return env.Store.Update(ctx, record.Subject(s.Subject), func(tx *txn.Tx) error {
+	return env.Store.Update(ctx, record.Subject(s.Subject), txn.Repeatable(func(tx *txn.Tx) error {
 		for n := range s.Pieces {
 			tx.BlindDelete(s.pieceKey(n))
 		}
 		return nil
-	})
+	}))
 }
 
 // newEncoder returns the encoder of one node, which allocates its buffers on first use. It has a channel, so the
@@ -125,10 +125,10 @@ func (w *writer) store(ctx context.Context, all bool) error {
 		for len(s.frames) >= pieceBytes || all && len(s.frames) > 0 {
 			n := min(len(s.frames), pieceBytes)
 			write := record.Write{Key: s.pieceKey(s.Pieces), Version: 1, Body: s.frames[:n:n], Postings: []record.Posting{record.Due(w.expires)}}
-			err := w.env.Store.Update(ctx, write.Key.Subject, func(tx *txn.Tx) error {
+			err := w.env.Store.Update(ctx, write.Key.Subject, txn.Repeatable(func(tx *txn.Tx) error {
 				tx.BlindWrite(write)
 				return nil
-			})
+			}))
 			if err != nil {
 				return err
 			}

@@ -84,16 +84,16 @@ func (p procedure) finishPlan(ctx context.Context) (g registration, err error) {
 		}
 		var came result
 		now := p.env.Now()
-		err = p.store.Update(ctx, record.Subject(g.Plan[0].Person), func(tx *txn.Tx) (err error) {
+		err = p.store.Update(ctx, record.Subject(g.Plan[0].Person), txn.Repeatable(func(tx *txn.Tx) (err error) {
 			came, err = p.people.applyStep(tx, g, now)
 			return err
-		})
+		}))
 		if err != nil {
 			return g, err
 		}
 		// If the result belongs to a later step, the registration has a later version too, and this write fails.
 		g.advance(came)
-		err = p.store.Update(ctx, p.key.Subject, func(tx *txn.Tx) error { return g.write(tx, now) })
+		err = p.store.Update(ctx, p.key.Subject, txn.Repeatable(func(tx *txn.Tx) error { return g.write(tx, now) }))
 		g.version++
 		if !errors.Is(err, job.ErrSuperseded) && (err != nil || len(g.Plan) == 0) {
 			return g, err

@@ -176,15 +176,15 @@ func (n *creation) claim(ctx context.Context) (claim Claim, err error) {
 func (n *creation) acquire(ctx context.Context, keys []record.Key, take txn.Func) error {
 	wait := claimWaitFirst
 	for {
-		err := n.updateClaims(ctx, keys, take)
+		err := n.updateClaims(ctx, keys, txn.Repeatable(take))
 		var held *ClaimHeldError
 		if !errors.As(err, &held) {
 			return err
 		}
 		if held.Expired != "" {
-			err := n.env.Store.Update(ctx, record.Subject(held.Expired), func(tx *txn.Tx) error {
+			err := n.env.Store.Update(ctx, record.Subject(held.Expired), txn.Repeatable(func(tx *txn.Tx) error {
 				return BlockNumber(tx, held.Expired) // fences off the previous holder
-			})
+			}))
 			if err != nil {
 				return err
 			}

@@ -179,7 +179,7 @@ func identicalKey(s Subscription) record.Key {
 // joinIdentical adds a subscription to that list, or returns a 409 error if it is full. Releases before 0.7 do not
 // maintain the list, so each entry is checked.
 //
-// Harmless: concurrent requests at different nodes may exceed the limit by a few.
+// Harmless: the requests that are in flight together may exceed the limit.
 func joinIdentical(tx *txn.Tx, s Subscription) error {
 	key, count := identicalKey(s), 0
 	for entry, err := range tx.Untracked().Scan(key.Subject, key.Table) {

@@ -97,7 +97,7 @@ var subscriptionTable = txn.Table[Subscription]{
 }
 
 // RegistrySubject is the subject of all subscriptions except explicit ones. It is in the control group.
-const RegistrySubject record.Subject = record.ControlPrefix + "subscriptions"
+const RegistrySubject = record.SubscriptionRegistry
 
 // keyOf returns the key of a subscription. person is empty unless it is explicit.
 func keyOf(id string, person record.Subject) record.Key {

@@ -96,7 +96,7 @@ func (s *server) follow(ctx context.Context, steps service.Store, key record.Key
 	if err := s.finishMove(ctx, steps, left); !errors.Is(err, errFormerIdentity) {
 		return left.owner, err
 	}
-	return key.Subject, steps.Update(ctx, key.Subject, func(tx *txn.Tx) error { return undoMove(tx, key, left.move) })
+	return key.Subject, steps.Update(ctx, key.Subject, txn.Repeatable(func(tx *txn.Tx) error { return undoMove(tx, key, left.move) }))
 }
 
 // undoMove restores the version from before a move, unless that has been done.
@@ -150,7 +150,7 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, left vacci
 		return err
 	}
 	key := left.record.Key
-	return steps.Update(ctx, key.Subject, func(tx *txn.Tx) error {
+	return steps.Update(ctx, key.Subject, txn.Repeatable(func(tx *txn.Tx) error {
 		retired, err := load(tx, key)
 		if err != nil || !retired.current() {
 			return err
@@ -159,7 +159,7 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, left vacci
 		vaccinations.Put(tx, key, retired)
 		alias.Redirect(tx, name, alias.Alias{Attempt: next.attempt, Person: left.owner})
 		return nil
-	})
+	}))
 }
 
 // retryMove is the task that completes a move. A record is due only while its move is unfinished.

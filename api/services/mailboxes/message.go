@@ -109,7 +109,7 @@ type Message struct {
 type Sum [sha256.Size]byte
 
 // Subject returns the subject of a mailbox's messages.
-func Subject(mailbox string) record.Subject { return record.Subject("mailbox/" + mailbox) }
+func Subject(mailbox string) record.Subject { return record.Subject(record.MailboxPrefix + mailbox) }
 
 // MessageID derives the ID of a message from a seed, so that a retry gets the same ID. The ID ends with the mailbox.
 func MessageID(to, seed string) string {

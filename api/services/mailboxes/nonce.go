@@ -33,7 +33,7 @@ func (a Authorization) hash() [sha256.Size]byte {
 // NonceSubject returns the subject of the nonce's lane.
 func (a Authorization) NonceSubject() record.Subject {
 	sum := a.hash()
-	return record.Subject(fmt.Sprintf("mailbox-nonces/%s/%x", a.Mailbox, sum[0]%nonceLanes))
+	return record.Subject(fmt.Sprintf(record.NoncesPrefix+"%s/%x", a.Mailbox, sum[0]%nonceLanes))
 }
 
 func (a Authorization) nonceKey(hour int64) record.Key {

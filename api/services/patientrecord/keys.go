@@ -107,7 +107,7 @@ func (s keyStore) update(ctx context.Context, change func(keyRing) (keyRing, err
 	if err != nil {
 		return nil, err
 	}
-	err = s.env.Store.Update(ctx, keyRingKey.Subject, func(tx *txn.Tx) (err error) {
+	err = s.env.Store.Update(ctx, keyRingKey.Subject, txn.Repeatable(func(tx *txn.Tx) (err error) {
 		if ring, _, err = keyRings.Get(tx, keyRingKey); err != nil || ring.index(spare.Key.KeyID) >= 0 {
 			return err // without an error, an earlier attempt of this transaction was applied
 		}
@@ -119,7 +119,7 @@ func (s keyStore) update(ctx context.Context, change func(keyRing) (keyRing, err
 		}
 		keyRings.Put(tx, keyRingKey, ring)
 		return nil
-	})
+	}))
 	return ring, err
 }
 

@@ -50,7 +50,7 @@ func (l *Load) Next(now time.Time) (Step, bool) {
 	case l.done:
 		return l.cleanup.Next(now)
 	case l.exists:
-		return Step{Subject: l.person, Func: l.replace}, true
+		return Step{Subject: l.person, Func: txn.Repeatable(l.replace)}, true
 	}
 	return l.placement.Next(now)
 }

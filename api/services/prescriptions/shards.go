@@ -83,10 +83,10 @@ func (s Service) stopAfterDeath(ctx context.Context, person record.Subject) erro
 	more, err := s.survivorIsDead(ctx, person)
 	for more && err == nil {
 		ctx := prefetch.With(ctx, nil) // the transaction reads every visible prescription
-		_, err = s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) (err error) {
+		_, err = s.Shards.UpdateOnce(ctx, person, record.RequestID{}, txn.Repeatable(func(tx *txn.Tx) (err error) {
 			more, err = StopAtDeath(tx, s.Shards.Now())
 			return err
-		})
+		}))
 	}
 	return err
 }
@@ -156,7 +156,7 @@ func (s Service) Order(ctx context.Context, o *Order, request record.RequestID) 
 
 // deletePlaceholder deletes another patient's placeholder, so that an order can use its ID.
 func (s Service) deletePlaceholder(ctx context.Context, id ID, person record.Subject) error {
-	_, err := s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) error {
+	_, err := s.Shards.UpdateOnce(ctx, person, record.RequestID{}, txn.Repeatable(func(tx *txn.Tx) error {
 		p, found, err := load(tx, id.key(person))
 		switch {
 		case err != nil || !found:
@@ -166,7 +166,7 @@ func (s Service) deletePlaceholder(ctx context.Context, id ID, person record.Sub
 		}
 		tx.Delete(id.key(person))
 		return nil
-	})
+	}))
 	return err
 }
 

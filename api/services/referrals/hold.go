@@ -133,7 +133,7 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 		// Try on a view first. Transactions on a slot are queued, so those of waiting requests would delay the
 		// holder's.
 		err := c.current(ctx, key.Subject, func(r record.Reader) error {
-			_, err := txn.Run(r, key.Subject, rule)
+			_, err := txn.Run(r, key.Subject, txn.Repeatable(rule))
 			return err
 		})
 		if err == nil {
@@ -150,7 +150,7 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 
 // endHold returns the transaction that books or frees a slot. It does nothing unless the appointment has the slot.
 func endHold(key record.Key, appointment string, booked bool) txn.Func {
-	return func(tx *txn.Tx) error {
+	return txn.Repeatable(func(tx *txn.Tx) error {
 		one, err := loadSlot(tx, key)
 		switch h := one.Holder; {
 		case err != nil || h == nil || h.Appointment != appointment || booked && h.Until.IsZero():
@@ -162,7 +162,7 @@ func endHold(key record.Key, appointment string, booked bool) txn.Func {
 		}
 		tx.Put(one.write())
 		return nil
-	}
+	})
 }
 
 func fenceKey(person record.Subject, appointment string) record.Key {
@@ -173,7 +173,7 @@ func fenceKey(person record.Subject, appointment string) record.Key {
 // prevents its creation.
 func (s *server) settle(ctx context.Context, person record.Subject, appointment string) (booked bool, err error) {
 	now := s.env.Now()
-	err = s.env.Store.Update(ctx, person, func(tx *txn.Tx) error {
+	err = s.env.Store.Update(ctx, person, txn.Repeatable(func(tx *txn.Tx) error {
 		made, err := loadState(tx, person, appointment)
 		booked = made.hasSlot()
 		if err != nil || made.Version != 0 {
@@ -183,7 +183,7 @@ func (s *server) settle(ctx context.Context, person record.Subject, appointment 
 			tx.Put(record.Write{Key: fence, Postings: due(now.Add(fenceRetention))})
 		}
 		return nil
-	})
+	}))
 	return booked, err
 }
 

@@ -67,10 +67,10 @@ func (s *server) prepare(ctx context.Context, c *call, t *transition, bundle *fh
 	}
 	for part := range slices.Chunk(l.bundle, partBytes) {
 		write := record.Write{Key: l.parts().Key(l.key.Subject, l.Parts), Version: 1, Body: part, Postings: due(c.now.Add(partWait))}
-		err := s.env.Store.Update(ctx, l.key.Subject, func(tx *txn.Tx) error {
+		err := s.env.Store.Update(ctx, l.key.Subject, txn.Repeatable(func(tx *txn.Tx) error {
 			tx.BlindWrite(write)
 			return nil
-		})
+		}))
 		if err != nil {
 			return l, err
 		}

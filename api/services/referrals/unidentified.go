@@ -211,12 +211,12 @@ func requestIndex(from, to party, bundleID string) record.Subject {
 // is harmless if the request then fails.
 func (c *call) indexRequest(ctx context.Context, t *transition) error {
 	key := record.Key{Subject: requestIndex(t.next.Sender, t.next.Receiver, t.sent.bundle.Get("id").Str()), Table: record.ReferralRequests, Rest: t.next.ID}
-	return c.Store().Update(ctx, key.Subject, func(tx *txn.Tx) error {
+	return c.Store().Update(ctx, key.Subject, txn.Repeatable(func(tx *txn.Tx) error {
 		if tx.Version(key) == 0 {
 			tx.Put(record.Write{Key: key, Postings: due(calendar.AddYears(c.now, yearsKept))})
 		}
 		return nil
-	})
+	}))
 }
 
 // referralsRequestedBy returns the ids of the referrals that a response may be about, according to the requestIndex.
@@ -294,12 +294,12 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, id string)
 		}
 	}
 	now := s.env.Now()
-	err = steps.Update(ctx, to, func(tx *txn.Tx) error { return s.adopt(tx, left, content, pointer, now) })
+	err = steps.Update(ctx, to, txn.Repeatable(func(tx *txn.Tx) error { return s.adopt(tx, left, content, pointer, now) }))
 	undo := errors.Is(err, errFormerIdentity)
 	if err != nil && !undo {
 		return err
 	}
-	return steps.Update(ctx, from, func(tx *txn.Tx) error {
+	return steps.Update(ctx, from, txn.Repeatable(func(tx *txn.Tx) error {
 		current, err := loadState(tx, from, id)
 		if err != nil || current.Moved || current.Owner != left.Owner {
 			return err
@@ -313,7 +313,7 @@ func (s *server) finishMove(ctx context.Context, steps service.Store, id string)
 		// Neither this write nor that of identify changes the version that clients see.
 		stateTable.Put(tx, stateKey(from, id), current)
 		return nil
-	})
+	}))
 }
 
 // adopt stores a moving record under its owner, unless it is already there.

@@ -128,12 +128,12 @@ func (s *server) finishChange(ctx context.Context, key record.Key) error {
 	survivor, err := people.ViewFunc(s.env.Store.View).Survivor(ctx, fhir.Number(key.Subject))
 	now := s.env.Now()
 	if err == nil {
-		err = s.env.Store.Update(ctx, record.Subject(survivor.Number), func(tx *txn.Tx) error {
+		err = s.env.Store.Update(ctx, record.Subject(survivor.Number), txn.Repeatable(func(tx *txn.Tx) error {
 			return s.applyChange(tx, change, now)
-		})
+		}))
 	}
 	if err != nil {
 		return err
 	}
-	return s.env.Store.Update(ctx, key.Subject, func(tx *txn.Tx) error { return deleteRecord(tx, key, time.Time{}) })
+	return s.env.Store.Update(ctx, key.Subject, txn.Repeatable(func(tx *txn.Tx) error { return deleteRecord(tx, key, time.Time{}) }))
 }

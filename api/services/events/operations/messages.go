@@ -253,7 +253,7 @@ func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.Publi
 			}
 		}
 		for _, piece := range p.Pieces(id, s.env.Now()) {
-			if err := s.env.Store.Update(ctx, subject, func(tx *txn.Tx) error { tx.Put(piece); return nil }); err != nil {
+			if err := s.env.Store.Update(ctx, subject, txn.Repeatable(func(tx *txn.Tx) error { tx.Put(piece); return nil })); err != nil {
 				return fhir.Response{}, err
 			}
 		}

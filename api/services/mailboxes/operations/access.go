@@ -30,14 +30,16 @@ func (s *Server) authenticate(ctx context.Context, a mailboxes.Authorization) (m
 	return mailbox, s.useNonce(ctx, a, now)
 }
 
-// useNonce consumes a request's nonce. It retries an unknown outcome itself, because the client's retry would get 403.
+// useNonce consumes a request's nonce. The transaction is repeatable, because the client's retry would get 403.
 // The nonce's record identifies the request, which saves storing a separate outcome.
 func (s *Server) useNonce(ctx context.Context, a mailboxes.Authorization, now time.Time) error {
 	var use mailboxes.NonceUse
 	if _, err := io.ReadFull(s.env.Random, use[:]); err != nil {
 		return err
 	}
-	return s.repeat(ctx, s.env.Cluster.IsOutcomeUnknown, a.NonceSubject(), func(tx *txn.Tx) error { return mailboxes.UseNonce(tx, a, use, now) })
+	return s.env.Store.Update(ctx, a.NonceSubject(), txn.Repeatable(func(tx *txn.Tx) error {
+		return mailboxes.UseNonce(tx, a, use, now)
+	}))
 }
 
 // Mailbox returns a mailbox's registration, if it has one. It confirms a miss with a linearizable read, because the
@@ -58,19 +60,13 @@ func (s *Server) Mailbox(ctx context.Context, id string) (m mailboxes.Mailbox, f
 // retryTimeout is how long a transaction is retried. Failing earlier would make the client upload its chunk again.
 const retryTimeout = 20 * time.Second
 
-// updateWithRetry runs an idempotent transaction, and retries it during a leader election.
+// updateWithRetry runs a repeatable transaction, and waits while its shard is unavailable.
 func (s *Server) updateWithRetry(ctx context.Context, subject record.Subject, rule txn.Func) error {
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
-	passing := func(err error) bool { return s.env.Cluster.IsRetryable(err) || s.env.Cluster.IsOutcomeUnknown(err) }
-	return s.repeat(ctx, passing, subject, rule)
-}
-
-// repeat runs an idempotent transaction until it succeeds, again rejects its error, or ctx ends.
-func (s *Server) repeat(ctx context.Context, again func(error) bool, subject record.Subject, rule txn.Func) error {
 	for {
-		err := s.env.Store.Update(ctx, subject, rule)
-		if err == nil || !again(err) || service.Pause(ctx, 100*time.Millisecond) != nil {
+		err := s.env.Store.Update(ctx, subject, txn.Repeatable(rule))
+		if !s.env.Cluster.IsRetryable(err) || service.Pause(ctx, 100*time.Millisecond) != nil {
 			return err
 		}
 	}

@@ -1,0 +1,152 @@
+package shard
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"vertebra/cluster/shard/readtrace"
+	"vertebra/consensus"
+	"vertebra/storage/record"
+)
+
+// proposal is a command on its way to the log, and then its result.
+type proposal struct {
+	command record.Command
+	result  record.Result
+	err     error
+}
+
+// Propose replicates a command and returns its result once it is visible on the leader.
+func (s *Shard) Propose(ctx context.Context, command record.Command) (record.Result, error) {
+	p := &proposal{command: command}
+	s.propose(ctx, []*proposal{p}, Turn{})
+	return p.result, p.err
+}
+
+// propose takes proposals to the leader and sets their results. It overwrites the slice. It releases t, even if t was
+// granted by a former leader.
+func (s *Shard) propose(ctx context.Context, open []*proposal, t Turn) {
+	keepRedirected := func() error {
+		open = slices.DeleteFunc(open, func(p *proposal) bool { return !errors.Is(p.err, ErrNotLeader) })
+		if len(open) > 0 {
+			return ErrNotLeader
+		}
+		return nil
+	}
+	err := s.AtLeader(ctx,
+		func(r *Replica) error {
+			r.proposeLocal(ctx, open, s.Host.DataCentre)
+			return keepRedirected()
+		},
+		func(leader string) error {
+			s.forward(ctx, leader, open, t.at(leader))
+			if open[0].err == nil && t.Server == leader {
+				t = Turn{} // the leader released it
+			}
+			return keepRedirected()
+		})
+	for _, p := range open {
+		p.err = err
+	}
+	s.endTurn(t)
+}
+
+// proposeLocal stamps commands with the cluster time and replicates them. from is their data centre of origin.
+func (r *Replica) proposeLocal(ctx context.Context, all []*proposal, from string) {
+	ctx, hop := r.Shard.StartSpan(ctx, SpanPropose)
+	r.AsLeader.Origins.Count(from, len(all), r.Clock.Base.Now())
+	ctx, done := r.UntilStuck(ctx)
+	defer done()
+	held := r.AsLeader.eventsHeld.Load()
+	if held != nil && slices.ContainsFunc(all, func(p *proposal) bool { return isHeld(p.command) }) {
+		wait := beginWait(ctx, nil, readtrace.Resharding, "")
+		<-*held // a second at most
+		wait.end(nil)
+	}
+	entries := make([]consensus.Proposal, 0, len(all))
+	for _, p := range all {
+		var entry consensus.Proposal
+		entry, p.err = r.prepare(&p.command)
+		if p.err == nil {
+			entry.Measure = hop.On() && len(entries) == 0
+			entries = append(entries, entry)
+		}
+	}
+	wait := beginWait(ctx, r, readtrace.Replication, "")
+	responses := r.Group().ProposeAll(ctx, entries)
+	wait.end(nil)
+	for _, p := range all {
+		if p.err == nil {
+			hop.Stages(responses[0].Stages)
+			p.result, p.err = r.awaitResult(ctx, responses[0])
+			responses = responses[1:]
+		}
+	}
+	hop.End(all[0].err)
+}
+
+// prepare validates, timestamps and encodes a command.
+func (r *Replica) prepare(command *record.Command) (p consensus.Proposal, err error) {
+	if err := r.checkAccepting(command.Kind); err != nil {
+		return p, err
+	}
+	if r.State.Bounds().MergeTarget != 0 && command.Kind != record.KindMarker {
+		return p, ErrMoved
+	}
+	if command.Kind == record.KindMutation {
+		if err := r.State.CheckMutation(&command.Mutation); err != nil {
+			if hasMoved(r.State.Bounds(), command.Mutation.Subject.Slot()) {
+				return p, ErrMoved
+			}
+			return p, err // applying it would halt every replica
+		}
+		p.Footprint = command.Mutation.Footprint()
+	}
+	command.Mutation.Time = r.Clock.Now().UnixMicro()
+	p.Payload, err = command.AppendBinary(nil)
+	return p, err
+}
+
+// awaitResult waits until a proposal is visible and returns its result.
+func (r *Replica) awaitResult(ctx context.Context, resp consensus.ProposalResult) (record.Result, error) {
+	if resp.Err != nil {
+		return record.Result{}, r.redirectIfStuck(fromConsensus(resp.Err))
+	}
+	r.AsLeader.led.Add(1)
+	result := resp.Result.(record.Result)
+	if err := r.awaitVisible(ctx, max(result.Index, result.ReplayIndex), readtrace.LeaseHolders); err != nil {
+		return record.Result{}, errors.Join(ErrOutcomeUnknown, err)
+	}
+	return result, nil
+}
+
+// checkAccepting returns an error if this leader cannot accept a command now. It rejects mutations until it has checked its
+// clock against a peer's. It also rejects them while short of disk space, with ErrNotLeader if another voter can take
+// over. The space check exempts the control group, which records repairs, and other kinds of command, which can free
+// space.
+func (r *Replica) checkAccepting(kind record.Kind) error {
+	switch {
+	case kind != record.KindMutation:
+		return nil
+	case r.Clock.others.Load() == nil && !r.Group().Leadership.IsSoleVoter():
+		return ErrNotLeader // the local clock is unverified; the caller retries
+	case r.ID == 0, !r.Host.Disk.IsReadOnly():
+		return nil
+	case r.Successor().ID == "":
+		return Retry(ErrReadOnly, readOnlyRetry)
+	}
+	return ErrNotLeader
+}
+
+// redirectIfStuck converts the error of a proposal that was withdrawn from a stuck or closed replica to ErrNotLeader, so that
+// the caller retries at another leader.
+func (r *Replica) redirectIfStuck(err error) error {
+	if errors.Is(r.NoReplicaIfClosed(err), ErrNoReplica) && !errors.Is(err, ErrOutcomeUnknown) {
+		return ErrNotLeader
+	}
+	if r.IsStuck() && !errors.Is(err, ErrOutcomeUnknown) && errors.Is(err, context.Canceled) {
+		return ErrNotLeader
+	}
+	return err
+}
