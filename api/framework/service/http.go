@@ -44,8 +44,8 @@ type HTTPCall interface {
 	// Relay returns the methods for passing the request on to another server.
 	Relay() Relay
 	// Upload returns the request body, and holds one of the node's upload slots until done is called. A body of more
-	// than maxBytes fails with tooLong.
-	Upload(maxBytes int64, tooLong error) (body io.Reader, done func(), err error)
+	// than maxBytes fails with tooLong. No caller can take all the slots, and neither can a recipient, which may be "".
+	Upload(recipient string, maxBytes int64, tooLong error) (body io.Reader, done func(), err error)
 	// Download holds one of the node's download slots until done is called.
 	Download() (done func(), err error)
 	// ExtendDeadline gives the client more time. Call it whenever a transfer has made progress.

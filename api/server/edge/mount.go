@@ -52,7 +52,7 @@ func (e *Edge) Mount(newModule func(*service.Env) service.Module) Mounted {
 		return s.unrouted(ctx, x, rest, methodsAt(api.Prefix+rest))
 	}}
 	if api.Routes != nil {
-		m.streams = &routeServer{s, api.Routes, newShares(uploadsAtOnce), newShares(downloadsAtOnce)}
+		m.streams = &routeServer{s, api.Routes, newShares(uploadsAtOnce), newShares(uploadsAtOnce), newShares(downloadsAtOnce)}
 		m.API.Proto.Gateway = noRoutes
 	}
 	return m

@@ -33,8 +33,8 @@ const (
 type routeServer struct {
 	*serviceHost
 	routes []service.Route
-	// uploads and downloads are shared by callers.
-	uploads, downloads *shares
+	// uploads and downloads are shared by callers, and recipients divides the same uploads by their recipients.
+	uploads, recipients, downloads *shares
 }
 
 // ServeHTTP implements http.Handler.
@@ -291,12 +291,26 @@ func (c *routeCall) Response() service.HTTPResponse { return c }
 func (c *routeCall) AuditAs(service string) { c.operation.service = service }
 
 // Upload implements service.HTTPCall.
-func (c *routeCall) Upload(most int64, tooLong error) (io.Reader, func(), error) {
+func (c *routeCall) Upload(recipient string, most int64, tooLong error) (io.Reader, func(), error) {
 	if c.r.ContentLength > most {
 		return nil, nil, tooLong
 	}
 	done, err := c.transfer(c.on.uploads)
-	return uploadedBody{http.MaxBytesReader(c.w, c.r.Body, most), tooLong}, done, err
+	if err != nil {
+		return nil, nil, err
+	}
+	body := uploadedBody{http.MaxBytesReader(c.w, c.r.Body, most), tooLong}
+	if recipient == "" {
+		return body, done, nil
+	}
+	if !c.on.recipients.take(recipient, 1) {
+		done()
+		return nil, nil, ErrTooManyTransfers
+	}
+	return body, func() {
+		c.on.recipients.leave(recipient, 1)
+		done()
+	}, nil
 }
 
 // Download implements service.HTTPCall.

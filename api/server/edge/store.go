@@ -83,7 +83,11 @@ func (s *store) UpdateOnce(ctx context.Context, subject record.Subject, request 
 	}
 	s.observe(decided.Position)
 	if _, isPatient := fhir.ParseNumber(string(subject)); isPatient && decided.Replay != nil {
-		if err := s.View(ctx, subject, func(r record.Reader) error { return rejectErased(r, subject) }); err != nil {
+		err := s.View(ctx, subject, func(r record.Reader) error { return rejectErased(r, subject) })
+		if service.Is[*cluster.RetryError](err) {
+			return nil, cluster.ErrOutcomeUnknown // that error would imply that nothing has changed
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

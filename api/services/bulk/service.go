@@ -206,7 +206,7 @@ func (c call) resource(resourceType string) (*fhir.Value, []byte, error) {
 func (c call) limitedResource(resourceType string, maxBytes int64, limit string) (*fhir.Value, []byte, error) {
 	tooLong := errorCodes.Coded(413, "too-long", "INVALID_VALUE", "Provided value is invalid",
 		"The body is larger than "+limit)
-	body, done, err := c.Upload(maxBytes, tooLong)
+	body, done, err := c.Upload("", maxBytes, tooLong)
 	if err != nil {
 		return nil, nil, err
 	}

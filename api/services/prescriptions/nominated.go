@@ -3,72 +3,20 @@ package prescriptions
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
+	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 	"vertebra/storage/record/prefetch"
 )
-
-// plan lists the prescriptions of a nominated release, and is stored before any of them is released. A retry uses the
-// same plan, because a new search would miss those that the first attempt has released.
-type plan struct {
-	pharmacy   string
-	made       time.Time
-	candidates []Candidate
-
-	version uint64
-}
-
-// maxPlanned is the maximum number of candidates in a plan. It is part of the stored format.
-const maxPlanned = 4 * MaxNominated
-
-// planRounds limits how often a release searches again because concurrent requests took all its candidates.
-const planRounds = 8
-
-func (p *plan) code(c *coder) {
-	text(c, &p.pharmacy)
-	c.timestamp(&p.made)
-	list(c, &p.candidates, maxPlanned, func(k *Candidate) {
-		text(c, &k.Person)
-		text(c, &k.ID)
-	})
-}
-
-// planKey returns the key of a release's plan. The plan has its own subject, because it covers several patients.
-func planKey(response string) record.Key {
-	return plans.Key(record.Subject("prescription-release/"+strings.ToLower(response)), "")
-}
-
-var plans = txn.Table[plan]{
-	ID: record.PrescriptionReleases,
-	Encode: func(p plan, w *record.Write) (err error) {
-		w.Body, err = encode(p.code)
-		return err
-	},
-	Decode: func(rec record.Record) (plan, error) {
-		p := plan{version: rec.Version}
-		err := decode(rec.Body, p.code)
-		return p, err
-	},
-}
-
-// extend stores the plan with more candidates, and returns it. If a concurrent retry has changed the plan since p was
-// read, extend returns that plan instead. The request has lost all earlier candidates, so the first ones can make room.
-func (p plan) extend(tx *txn.Tx, key record.Key, more []Candidate, now time.Time) (plan, error) {
-	current, version, err := plans.Get(tx, key)
-	if err != nil || version != p.version {
-		return current, err
-	}
-	all := slices.Concat(p.candidates, more)
-	p.made, p.candidates = now, all[max(len(all)-maxPlanned, 0):]
-	p.version = plans.Put(tx, key, p, record.Due(now.Add(responseKept)))
-	return p, nil
-}
 
 // ReleaseNominated releases the oldest MaxNominated prescriptions that are ready for a pharmacy. It returns NoMore if
 // there are none. While a shard has no leader, it releases the oldest of the other shards, and fails if they have none.
@@ -76,52 +24,63 @@ func (p plan) extend(tx *txn.Tx, key record.Key, more []Candidate, now time.Time
 // Each is released by a transaction in its patient's shard, so two requests never get the same one. After a partial
 // failure, a retry returns the same prescriptions. A request that loses every round fails with alias.ErrContended.
 func (s Service) ReleaseNominated(ctx context.Context, c *Release) ([]Result, error) {
-	p := plan{pharmacy: c.By.Organisation}
-	key := planKey(c.Response)
-	hint := &prefetch.Hint{Keys: []record.Key{key}}
-	err := s.Shards.View(prefetch.With(ctx, hint), key.Subject, func(r record.Reader) (err error) {
-		held, _, err := plans.Get(r, key)
-		if held.version != 0 {
-			p = held
-		}
-		return err
-	})
+	p, err := s.joinPlan(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	again := p.version != 0
 	var lost []Candidate
 	for round := 0; ; round++ {
 		untried := without(p.candidates, lost)
-		results, err := s.releasePlanned(ctx, c, untried, again)
-		if err != nil {
-			return nil, err
-		}
-		if len(results) > 0 {
-			return results, nil
-		}
-		lost = append(lost, untried...)
-		search := readySearch{shards: s.Shards}
-		found, err := search.oldest(ctx, c.By.Organisation)
-		if err != nil {
-			return nil, err
-		}
-		found = without(found, lost)
+		results, err := s.releasePlanned(ctx, c, untried)
 		switch {
-		case len(found) == 0 && !search.sampled:
-			return nil, cmp.Or(search.omitted, error(NoMore))
-		case len(found) == 0, round == planRounds:
+		case err != nil && len(results) > 0 && p.state == planExclusive:
+			return s.respondInPart(ctx, c, p, results, err)
+		case err != nil:
+			return nil, err
+		case len(results) > 0:
+			return results, nil
+		case p.state == planClosed:
+			return nil, NoMore
+		case round == planRounds:
 			return nil, alias.ErrContended
 		}
-		read := p
-		_, err = s.Shards.UpdateOnce(ctx, key.Subject, record.RequestID{}, func(tx *txn.Tx) (err error) {
-			p, err = read.extend(tx, key, found[:min(len(found), MaxNominated)], s.Shards.Now())
-			return err
-		})
+		lost = append(lost, untried...)
+		p, err = s.replan(ctx, c, p, lost)
 		if err != nil {
 			return nil, err
 		}
 	}
+}
+
+// replan adds new candidates to a plan that has lost all its own, or closes it if there are none.
+func (s Service) replan(ctx context.Context, c *Release, p plan, lost []Candidate) (plan, error) {
+	search := readySearch{shards: s.Shards}
+	found, err := search.oldest(ctx, c.By.Organisation)
+	found = without(found, lost)
+	switch {
+	case err != nil:
+		return p, err
+	case len(found) > 0:
+		return s.savePlan(ctx, c, p.extended(found))
+	case search.sampled:
+		return p, alias.ErrContended
+	case search.omitted != nil:
+		return p, search.omitted
+	}
+	return s.savePlan(ctx, c, p.closed(nil))
+}
+
+// respondInPart returns the results of an attempt that could not reach some candidates. After an error, the pharmacy might
+// send a new request, and never learn of those already released to it. It returns cause if a retry has joined the plan.
+func (s Service) respondInPart(ctx context.Context, c *Release, p plan, results []Result, cause error) ([]Result, error) {
+	p, err := s.savePlan(ctx, c, p.closed(results))
+	if err != nil {
+		return nil, err
+	}
+	if p.state != planClosed {
+		return nil, cause
+	}
+	return results, nil
 }
 
 // without returns the candidates that are not among the excluded ones.
@@ -131,15 +90,14 @@ func without(all, excluded []Candidate) []Candidate {
 	})
 }
 
-// releasePlanned releases the candidates that are still available. If some fail with a retryable error, it returns the others:
-// after an error the pharmacy might send a new request, and never learn of those already released to it. On a retry
-// (again), a failed candidate may have been released earlier, so the whole request fails.
-func (s Service) releasePlanned(ctx context.Context, c *Release, planned []Candidate, again bool) (results []Result, err error) {
+// releasePlanned releases the candidates that are still available. If some fail and are known to be unchanged, it returns
+// the others together with the error.
+func (s Service) releasePlanned(ctx context.Context, c *Release, planned []Candidate) (results []Result, err error) {
 	given, people := make([]*Result, len(planned)), groupByPatient(planned)
 	left := make([]error, len(people))
 	err = s.Shards.Each(ctx, len(people), func(ctx context.Context, i int) error {
 		err := s.releaseForPatient(ctx, c, planned, people[i], given)
-		if s.Shards.IsRetryable(err) {
+		if s.Shards.IsRetryable(err) && !errors.Is(err, errUnread) {
 			left[i], err = err, nil
 		}
 		return err
@@ -152,10 +110,7 @@ func (s Service) releasePlanned(ctx context.Context, c *Release, planned []Candi
 			results = append(results, *result)
 		}
 	}
-	if err := cmp.Or(left...); err != nil && (again || len(results) == 0) {
-		return nil, err
-	}
-	return results, nil
+	return results, cmp.Or(left...)
 }
 
 // releaseForPatient releases one patient's candidates in sequence. The shard serialises them anyway, and a few requests with 25
@@ -166,27 +121,58 @@ func (s Service) releaseForPatient(ctx context.Context, c *Release, planned []Ca
 		return err
 	}
 	for _, place := range places {
-		ctx := prefetch.With(ctx, planned[place].ID.hint())
-		result, err := s.transact(ctx, person, record.RequestID{}, func(tx *txn.Tx) (Result, error) {
-			return release(tx, planned[place], c, true, s.Shards.Now())
-		})
-		var refused Refusal
+		result, err := s.releaseCandidate(ctx, c, planned[place])
 		switch {
-		case err == nil, errors.Is(err, ReleaseEnded): // an earlier attempt of this request released it
+		case err == nil:
 			given[place] = &result
-		case errors.Is(err, IsExpired): // store the expiry, or stale entries could fill every search
-			_, err = s.Shards.UpdateOnce(ctx, person, record.RequestID{}, func(tx *txn.Tx) error {
-				return saveCaughtUp(tx, planned[place].ID.key(person), s.Shards.Now())
-			})
-			if err != nil {
-				return err
-			}
-		case !errors.As(err, &refused):
+		case service.Is[Refusal](err), service.Is[*fhir.Issue](err): // the latter means an erasure or a new identity
+		default:
 			return err
 		}
 	}
 	return nil
 }
+
+// releaseCandidate releases a candidate, or returns a [Refusal]. Every attempt of the request gets the same decision,
+// even if the prescription becomes available later.
+func (s Service) releaseCandidate(ctx context.Context, c *Release, k Candidate) (result Result, err error) {
+	ctx = prefetch.With(ctx, k.ID.hint())
+	request, key := record.RequestID(sha256.Sum256([]byte(c.Response+string(k.ID)))), k.ID.key(k.Person)
+	rule := func(tx *txn.Tx) (Result, error) { return release(tx, k, c, true, s.Shards.Now()) }
+	var rejection error
+	replay, err := s.Shards.UpdateOnce(ctx, k.Person, request, func(tx *txn.Tx) error {
+		tx.SetOutcome(request, record.Outcome{Status: http.StatusOK, Subject: k.Person})
+		result, rejection = rule(tx)
+		if errors.Is(rejection, ReleaseEnded) { // an earlier attempt released it
+			rejection = nil
+		}
+		if !service.Is[Refusal](rejection) || tx.Version(key) == 0 || !tx.Pending().IsZero() {
+			return rejection
+		}
+		tx.SetOutcome(request, record.Outcome{Status: http.StatusGone, Subject: k.Person})
+		tx.BlindDelete(plans.Key(k.Person, "")) // no such record exists, but an outcome is stored only with a write
+		if errors.Is(rejection, IsExpired) {    // store the expiry, or stale entries could fill every search
+			return saveCaughtUp(tx, key, s.Shards.Now())
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+		return Result{}, err
+	case replay == nil:
+		return result, rejection
+	case replay.Status != http.StatusOK:
+		return Result{}, NotFound
+	}
+	result, err = s.replayResult(ctx, k.Person, rule)
+	if err != nil {
+		return Result{}, errors.Join(errUnread, err)
+	}
+	return result, nil
+}
+
+// errUnread means that a candidate has been released, so a response must not omit it.
+var errUnread = errors.New("prescriptions: cannot read a released prescription")
 
 // groupByPatient groups the indexes of the candidates by patient.
 func groupByPatient(planned []Candidate) (people [][]int) {

@@ -112,7 +112,7 @@ func TestNominatedReleaseIsNeverEarly(t *testing.T) {
 	o := repeats(1, 3, s.now)
 	must2(t)(s.service().Notify(background, s.notice(o, s.give(o), Dispensed, ItemDispensed, ItemDispensed), none))
 	c := &Release{By: pharmacy, Response: string(uuid(0x6000))}
-	results, err := s.service().releasePlanned(background, c, []Candidate{{Person: patient, ID: o.ID}}, false)
+	results, err := s.service().releasePlanned(background, c, []Candidate{{Person: patient, ID: o.ID}})
 	if err != nil || len(results) > 0 {
 		t.Errorf("%d results: %v", len(results), err)
 	}

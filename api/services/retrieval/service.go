@@ -203,7 +203,7 @@ func readBody(c service.HTTPCall) ([]byte, error) {
 	if c.Relay().Incoming().ContentLength == 0 {
 		return nil, nil
 	}
-	body, done, err := c.Upload(maxRequestBytes, reject(http.StatusRequestEntityTooLarge, "REQUEST_TOO_LARGE"))
+	body, done, err := c.Upload("", maxRequestBytes, reject(http.StatusRequestEntityTooLarge, "REQUEST_TOO_LARGE"))
 	if err != nil {
 		return nil, err
 	}

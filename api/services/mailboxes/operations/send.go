@@ -35,7 +35,7 @@ func (c *call) send(ctx context.Context) error {
 	if err := mailboxes.CheckWorkflow(m.Workflow, c.mailbox, to); err != nil {
 		return err
 	}
-	body, err := c.begin(m.Gzip)
+	body, err := c.begin(m.To, m.Gzip)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (c *call) sendChunk(ctx context.Context) error {
 	if gzip, err := mailboxes.ParseEncoding(headers); err != nil || gzip != m.Gzip {
 		return mailboxes.BadEncoding()
 	}
-	body, err := c.begin(m.Gzip)
+	body, err := c.begin(m.To, m.Gzip)
 	if err != nil {
 		return err
 	}
@@ -141,8 +141,8 @@ type content struct {
 }
 
 // begin acquires an upload permit, and reads and validates the first piece.
-func (c *call) begin(gzip bool) (*content, error) {
-	from, done, err := c.Upload(mailboxes.MaxChunkBytes, mailboxes.TooLarge(mailboxes.MaxChunkBytes))
+func (c *call) begin(to string, gzip bool) (*content, error) {
+	from, done, err := c.Upload(to, mailboxes.MaxChunkBytes, mailboxes.TooLarge(mailboxes.MaxChunkBytes))
 	if err != nil {
 		return nil, err
 	}
