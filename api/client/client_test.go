@@ -20,7 +20,7 @@ func TestClientLinksNoStorageEngine(t *testing.T) {
 	}
 	allowed := []string{
 		"vertebra/api/client", "vertebra/storage/record", "github.com/cespare/xxhash", "github.com/go-jose/",
-		"github.com/google/uuid", "github.com/tidwall/", "golang.org/x/", "vertebra/consensus/pacing",
+		"github.com/google/uuid", "github.com/tidwall/", "golang.org/x/", "vertebra/consensus/pacing", "vertebra/api/framework/pemfile",
 	}
 	for path := range strings.FieldsSeq(string(out)) {
 		if !slices.ContainsFunc(allowed, func(prefix string) bool { return strings.HasPrefix(path, prefix) }) {
@@ -37,7 +37,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 		"over 12 hours":   func(c *Config) { c.Timeout = 24 * time.Hour },
 		"negative":        func(c *Config) { c.MaxAttempts = -1 },
 		"Key or KeyFile":  func(c *Config) { c.Credentials.APIKey = "app" },
-		"RSA private key": func(c *Config) { c.Credentials = Credentials{APIKey: "app", KeyFile: "doc.go"} },
+		"private RSA key": func(c *Config) { c.Credentials = Credentials{APIKey: "app", KeyFile: "doc.go"} },
 		"returned nil":    func(c *Config) { c.WrapTransport = func(http.RoundTripper) http.RoundTripper { return nil } },
 		"certificate":     func(c *Config) { c.TLS = nil },
 	} {

@@ -5,17 +5,15 @@ import (
 	"crypto"
 	"crypto/rand"
 	"crypto/rsa"
-	"crypto/x509"
 	"encoding/hex"
-	"encoding/pem"
 	"errors"
-	"fmt"
 	"net/http"
-	"os"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"vertebra/api/framework/pemfile"
 )
 
 // assertionLife is below the server's limit of five minutes, so that the clocks may differ in either direction.
@@ -55,7 +53,7 @@ func (c Credentials) newSigner() (_ jose.Signer, err error) {
 	case c.APIKey == "" || (c.Key == nil) == (c.KeyFile == ""):
 		return nil, errors.New("a sign-in needs APIKey, and either Key or KeyFile")
 	case c.Key == nil:
-		if c.Key, err = readKey(c.KeyFile); err != nil {
+		if c.Key, err = pemfile.LoadRSAKey(c.KeyFile); err != nil {
 			return nil, err
 		}
 	}
@@ -68,24 +66,6 @@ func (c Credentials) newSigner() (_ jose.Signer, err error) {
 	}
 	return jose.NewSigner(jose.SigningKey{Algorithm: jose.RS512, Key: c.Key},
 		new(jose.SignerOptions).WithType("JWT").WithHeader("kid", c.KeyID))
-}
-
-// readKey reads a PEM-encoded RSA key in PKCS #1 or PKCS #8 form.
-func readKey(path string) (*rsa.PrivateKey, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		if key, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
-			return key, nil
-		}
-		parsed, _ := x509.ParsePKCS8PrivateKey(block.Bytes) // nil for a block of another kind
-		if key, ok := parsed.(*rsa.PrivateKey); ok {
-			return key, nil
-		}
-	}
-	return nil, fmt.Errorf("%s contains no unencrypted RSA private key in PEM form", path)
 }
 
 // signAssertion returns a single-use assertion that is valid at the token endpoints below the given base URLs.

@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha256"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
@@ -18,6 +17,8 @@ import (
 
 	"github.com/tidwall/gjson"
 	"github.com/tidwall/sjson"
+
+	"vertebra/api/framework/pemfile"
 )
 
 const signatureNamespace = "http://www.w3.org/2000/09/xmldsig#"
@@ -31,7 +32,7 @@ type Prescriber struct {
 
 // LoadPrescriber reads a certificate and its unencrypted RSA key from PEM files.
 func LoadPrescriber(certFile, keyFile string) (Prescriber, error) {
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	pair, err := pemfile.LoadKeyPair(certFile, keyFile)
 	if err != nil {
 		return Prescriber{}, fmt.Errorf("client: %w", err)
 	}

@@ -3,13 +3,13 @@ package client
 import (
 	"bytes"
 	"crypto/tls"
-	"crypto/x509"
-	"errors"
 	"fmt"
 	"os"
 	"reflect"
 	"slices"
 	"sync"
+
+	"vertebra/api/framework/pemfile"
 )
 
 // LoadTLS returns a TLS configuration from PEM files. If caFile is empty, the system's CAs are trusted. If certFile and
@@ -17,21 +17,18 @@ import (
 //
 // The configuration's GetClientCertificate reads the certificate and key for each new connection, so they can be
 // renewed while the program runs. It keeps the last valid pair while the files are missing or do not match. The CAs
-// are read once.
+// are read once. If only part of a file is usable, the default logger of log/slog gets a warning.
 //
 // If the program changes Certificates, those are presented instead of the files. A program that changes them in a clone,
 // and does not pass that clone to [New], must also clear its GetClientCertificate.
 func LoadTLS(caFile, certFile, keyFile string) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS13}
 	if caFile != "" {
-		data, err := os.ReadFile(caFile)
+		roots, err := pemfile.LoadPool(caFile)
 		if err != nil {
 			return nil, fmt.Errorf("client: %w", err)
 		}
-		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(data) {
-			return nil, fmt.Errorf("client: %s contains no PEM certificate", caFile)
-		}
+		config.RootCAs = roots
 	}
 	if certFile != "" || keyFile != "" {
 		files := &certificateFiles{certFile: certFile, keyFile: keyFile, config: config}
@@ -62,19 +59,18 @@ type certificateFiles struct {
 func (f *certificateFiles) load() (*tls.Certificate, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	certPEM, certErr := os.ReadFile(f.certFile)
-	if f.pair != nil && bytes.Equal(certPEM, f.certPEM) {
-		return f.pair, nil
-	}
-	keyPEM, keyErr := os.ReadFile(f.keyFile)
-	if err := errors.Join(certErr, keyErr); err != nil {
-		return f.pair, err
-	}
-	pair, err := tls.X509KeyPair(certPEM, keyPEM)
+	certPEM, err := os.ReadFile(f.certFile)
 	if err != nil {
 		return f.pair, err
 	}
-	f.pair, f.certPEM = &pair, certPEM
+	if f.pair != nil && bytes.Equal(certPEM, f.certPEM) {
+		return f.pair, nil
+	}
+	pair, err := pemfile.LoadKeyPair(f.certFile, f.keyFile)
+	if err != nil {
+		return f.pair, err
+	}
+	f.pair, f.certPEM = pair, certPEM
 	return f.pair, nil
 }
 

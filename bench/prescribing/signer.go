@@ -15,9 +15,10 @@ import (
 	"math/big"
 	"time"
 
-	"vertebra/api/services/prescriptions/message"
-
 	"github.com/tidwall/gjson"
+
+	"vertebra/api/framework/pemfile"
+	"vertebra/api/services/prescriptions/message"
 )
 
 // Signer signs orders as a prescriber's smartcard does. It is safe for concurrent use.
@@ -47,8 +48,13 @@ func NewSigner(now time.Time) (*Signer, error) {
 }
 
 // ParseSigner returns the signer for a certificate and its RSA key, which are together in PEM form.
-func ParseSigner(pem []byte) (*Signer, error) {
-	pair, err := tls.X509KeyPair(pem, pem)
+func ParseSigner(text []byte) (*Signer, error) {
+	blocks, err := pemfile.Decode(text)
+	if err != nil {
+		return nil, err
+	}
+	text = pemfile.Encode(blocks...)
+	pair, err := tls.X509KeyPair(text, text)
 	if err != nil {
 		return nil, err
 	}

@@ -3,8 +3,6 @@ package adminapi
 import (
 	"context"
 	"crypto/rsa"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -21,10 +19,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"vertebra/api/client"
+	"vertebra/api/framework/pemfile"
 	"vertebra/api/server/tokens"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
-	"vertebra/cmd/vertebra/textfile"
 	"vertebra/storage/sealed"
 )
 
@@ -137,18 +135,5 @@ func readPrivateKey(path string) (*rsa.PrivateKey, error) {
 	if err := sealed.CheckPrivate(path); err != nil {
 		return nil, err
 	}
-	text, err := textfile.Read(path)
-	if err != nil {
-		return nil, err
-	}
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if key, err := x509.ParsePKCS1PrivateKey(block.Bytes); err == nil {
-			return key, nil
-		}
-		parsed, _ := x509.ParsePKCS8PrivateKey(block.Bytes)
-		if key, ok := parsed.(*rsa.PrivateKey); ok {
-			return key, nil
-		}
-	}
-	return nil, fmt.Errorf("%s has no private RSA key in PEM without a passphrase", path)
+	return pemfile.LoadRSAKey(path)
 }

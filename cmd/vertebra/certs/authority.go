@@ -2,13 +2,14 @@ package certs
 
 import (
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"slices"
 	"time"
+
+	"vertebra/api/framework/pemfile"
 )
 
 // authority is a set of CAs and their CRLs, reloaded when the files change.
@@ -18,9 +19,10 @@ type authority struct{ watched[trustStore] }
 func newAuthority(file, revokedFile string, listed bool, log *slog.Logger) *authority {
 	return &authority{watched[trustStore]{
 		files: []string{file, revokedFile}, log: log,
-		read: func() (trustStore, error) { return readTrusted(file, revokedFile, listed) },
+		read: func(r pemfile.Reader) (trustStore, error) { return readTrusted(r, file, revokedFile, listed) },
 		onReload: func(t trustStore) {
-			log.Info("reloaded the CAs and CRLs", "file", file, "revoked", len(t.revoked))
+			log.Info("reloaded the CAs and CRLs", "file", file, "cas", len(t.authorities), "crls", len(t.lists),
+				"revoked", len(t.revoked))
 		},
 		failureMessage: "cannot reload the CAs and CRLs; keeping the current ones",
 	}}
@@ -29,8 +31,7 @@ func newAuthority(file, revokedFile string, listed bool, log *slog.Logger) *auth
 // trustStore is the parsed content of a CA file and its CRL file.
 type trustStore struct {
 	roots *x509.CertPool
-	// revoked maps the revokedName of a certificate to its revocation time.
-	revoked map[string]time.Time
+	revocations
 	// authorities holds the CA certificates, and known is the set of their DER encodings.
 	authorities []*x509.Certificate
 	known       map[string]bool
@@ -38,53 +39,42 @@ type trustStore struct {
 	lists []*x509.RevocationList
 }
 
-// isRevoked reports whether c has been revoked.
-func (t trustStore) isRevoked(c *x509.Certificate) bool {
-	_, revoked := t.revoked[nameOf(c)]
-	return revoked
-}
-
-func nameOf(c *x509.Certificate) string { return revokedName(c.RawIssuer, c.SerialNumber.Bytes()) }
-
-// revokedName identifies a certificate. A serial number is unique only within its issuer.
-func revokedName(issuer, serial []byte) string { return string(issuer) + "\x00" + string(serial) }
-
-func readTrusted(file, revokedFile string, listed bool) (t trustStore, err error) {
-	var certificates []*x509.Certificate
-	data, err := os.ReadFile(file)
+func readTrusted(r pemfile.Reader, file, revokedFile string, listed bool) (t trustStore, err error) {
+	t.authorities, err = r.Certificates(file)
 	if err != nil {
-		return t, err
+		return t, invalid(err)
 	}
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return t, fmt.Errorf("%w: %s: %w", ErrInvalid, file, err)
-		}
-		certificates = append(certificates, c)
-	}
-	if len(certificates) == 0 {
-		return t, fmt.Errorf("%w: %s holds no certificate", ErrInvalid, file)
-	}
-	t.roots, t.authorities, t.known = x509.NewCertPool(), certificates, map[string]bool{}
-	for _, c := range certificates {
-		t.roots.AddCert(c)
+	t.roots, t.known = pemfile.Pool(t.authorities), map[string]bool{}
+	for _, c := range t.authorities {
 		t.known[string(c.Raw)] = true
 	}
-	return t, t.readRevoked(revokedFile, listed, certificates)
+	if err := t.readRevoked(r, revokedFile, listed, t.authorities); err != nil {
+		return t, err
+	}
+	t.findPaths(t.authorities)
+	return t, nil
+}
+
+// invalid wraps an error about a file's content in [ErrInvalid].
+func invalid(err error) error {
+	if _, unreadable := errors.AsType[*os.PathError](err); unreadable {
+		return err
+	}
+	return fmt.Errorf("%w: %w", ErrInvalid, err)
 }
 
 // readRevoked reads a file of CRLs, each of which must be signed by one of the CAs in by. A missing file is an error
 // only if listed is true.
-func (t *trustStore) readRevoked(path string, listed bool, by []*x509.Certificate) error {
+func (t *trustStore) readRevoked(r pemfile.Reader, path string, listed bool, by []*x509.Certificate) error {
 	t.revoked = map[string]time.Time{}
-	data, err := os.ReadFile(path)
+	blocks, err := r.Blocks(path)
 	if errors.Is(err, os.ErrNotExist) && !listed {
 		return nil
 	}
 	if err != nil {
-		return err
+		return invalid(err)
 	}
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
+	for _, block := range blocks {
 		list, err := x509.ParseRevocationList(block.Bytes)
 		if err != nil {
 			return fmt.Errorf("%w: %s: %w", ErrInvalid, path, err)
@@ -93,7 +83,8 @@ func (t *trustStore) readRevoked(path string, listed bool, by []*x509.Certificat
 			return fmt.Errorf("%w: %s: a CRL is not signed by any of the CAs", ErrInvalid, path)
 		}
 		for _, entry := range list.RevokedCertificateEntries {
-			t.revoked[revokedName(list.RawIssuer, entry.SerialNumber.Bytes())] = entry.RevocationTime
+			name := revokedName(list.RawIssuer, entry.SerialNumber.Bytes())
+			t.revoked[name] = earliest(t.revoked[name], entry.RevocationTime)
 		}
 		t.lists = append(t.lists, &x509.RevocationList{ThisUpdate: list.ThisUpdate, NextUpdate: list.NextUpdate})
 	}

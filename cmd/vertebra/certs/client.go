@@ -2,11 +2,9 @@ package certs
 
 import (
 	"crypto/tls"
-	"crypto/x509"
-	"fmt"
-	"os"
 	"path/filepath"
 
+	"vertebra/api/framework/pemfile"
 	"vertebra/storage/sealed"
 )
 
@@ -19,22 +17,17 @@ const (
 // Client returns the TLS configuration for a command that connects to a node. It trusts clients-ca.pem in dir and
 // presents the named key pair. The files are not reloaded, because commands are short-lived.
 func Client(dir, name string) (*tls.Config, error) {
-	f := &Directory{dir: dir}
-	data, err := os.ReadFile(f.path("clients-ca.pem"))
+	roots, err := pemfile.LoadPool(filepath.Join(dir, "clients-ca.pem"))
 	if err != nil {
-		return nil, err
-	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(data) {
-		return nil, fmt.Errorf("%w: %s holds no certificate", ErrInvalid, f.path("clients-ca.pem"))
+		return nil, invalid(err)
 	}
 	key := filepath.Join(dir, name+".key")
 	if err := sealed.CheckPrivate(key); err != nil {
 		return nil, err
 	}
-	shown, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".pem"), key)
+	shown, err := pemfile.LoadKeyPair(filepath.Join(dir, name+".pem"), key)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrInvalid, key, err)
+		return nil, invalid(err)
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, Certificates: []tls.Certificate{shown}}, nil
+	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots, Certificates: []tls.Certificate{*shown}}, nil
 }

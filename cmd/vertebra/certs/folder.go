@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"vertebra/api/framework/pemfile"
 	"vertebra/cluster/membership"
 	"vertebra/cmd/vertebra/textfile"
 	"vertebra/consensus/transport"
@@ -85,22 +86,22 @@ func (f *Directory) pair(name string, log *slog.Logger, check func(*x509.Certifi
 func newPair(certificateFile, keyFile string, log *slog.Logger, check func(*x509.Certificate, *x509.CertPool) error) *pair {
 	return &pair{watched[*tls.Certificate]{
 		files: []string{certificateFile, keyFile}, retry: true, log: log,
-		read: func() (*tls.Certificate, error) {
+		read: func(r pemfile.Reader) (*tls.Certificate, error) {
 			if err := sealed.CheckPrivate(keyFile); err != nil {
 				return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 			}
-			certificate, err := tls.LoadX509KeyPair(certificateFile, keyFile)
+			certificate, err := r.KeyPair(certificateFile, keyFile)
+			if err != nil {
+				return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+			}
+			err = check(certificate.Leaf, pemfile.Pool(chainOf(certificate)[1:]))
+			if errors.Is(err, errIssuerRevoked) { // does not prevent a start
+				return certificate, r.Flaw(certificateFile, err)
+			}
 			if err != nil {
 				return nil, fmt.Errorf("%w: %s: %w", ErrInvalid, certificateFile, err)
 			}
-			between := x509.NewCertPool()
-			for _, c := range chainOf(&certificate)[1:] {
-				between.AddCert(c)
-			}
-			if err := check(certificate.Leaf, between); err != nil {
-				return nil, fmt.Errorf("%w: %s: %w", ErrInvalid, certificateFile, err)
-			}
-			return &certificate, nil
+			return certificate, nil
 		},
 		onReload: func(c *tls.Certificate) {
 			log.Info("reloaded a certificate", "file", certificateFile, "until", c.Leaf.NotAfter)
@@ -125,19 +126,24 @@ func (f *Directory) checkPeer(node string, c *x509.Certificate, between *x509.Ce
 		return fmt.Errorf("is for %v and this node is %s", c.URIs, name)
 	}
 	trust := f.nodes.get()
-	if trust.isRevoked(c) {
+	if trust.isListed(c) {
 		return errRevoked
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
-		_, err := c.Verify(x509.VerifyOptions{
+		chains, err := c.Verify(x509.VerifyOptions{
 			Roots: trust.roots, Intermediates: between, CurrentTime: f.now(), KeyUsages: []x509.ExtKeyUsage{usage},
 		})
 		if err != nil {
 			return err
 		}
+		if !trust.trusts(chains) {
+			return errIssuerRevoked
+		}
 	}
 	return nil
 }
+
+var errIssuerRevoked = errors.New("its CA is revoked, so other nodes reject it")
 
 // Peer returns the TLS configuration for connections between nodes.
 func (f *Directory) Peer() *transport.TLS {

@@ -3,7 +3,6 @@ package certs
 import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/base64"
@@ -18,6 +17,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"vertebra/api/framework/pemfile"
 	"vertebra/consensus/transport"
 )
 
@@ -85,7 +85,7 @@ func CanExtend(dir string) bool {
 }
 
 func loadAuthority(dir, name string, random io.Reader) (credential, error) {
-	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key"))
+	pair, err := pemfile.LoadKeyPair(filepath.Join(dir, name+".pem"), filepath.Join(dir, name+".key"))
 	if err != nil {
 		return credential{}, fmt.Errorf("%w: %s: %w", ErrInvalid, name, err)
 	}

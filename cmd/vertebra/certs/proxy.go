@@ -3,19 +3,18 @@ package certs
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
-	"fmt"
 	"log/slog"
 	"slices"
 	"time"
 
-	"vertebra/cmd/vertebra/textfile"
+	"vertebra/api/framework/pemfile"
 )
 
 // Proxy holds the certificates with which the retrieval proxy calls providers. It is safe for concurrent use.
 type Proxy struct {
 	config      *tls.Config
 	authorities []Validity
+	flaw        error // why part of the CA file is unused
 	own         *pair // nil without a certificate
 }
 
@@ -24,7 +23,7 @@ type Proxy struct {
 func OpenProxy(caFile, certificateFile, keyFile string, log *slog.Logger) (*Proxy, error) {
 	p := &Proxy{config: &tls.Config{MinVersion: tls.VersionTLS12}}
 	if caFile != "" {
-		if err := p.trust(caFile); err != nil {
+		if err := p.trust(caFile, log); err != nil {
 			return nil, err
 		}
 	}
@@ -44,22 +43,18 @@ func OpenProxy(caFile, certificateFile, keyFile string, log *slog.Logger) (*Prox
 	return p, p.own.load()
 }
 
-// trust loads a CA file. Like x509.CertPool.AppendCertsFromPEM, it skips blocks that are not valid certificates.
-func (p *Proxy) trust(file string) error {
-	text, err := textfile.Read(file)
-	if err != nil {
-		return err
+// trust loads a CA file.
+func (p *Proxy) trust(file string, log *slog.Logger) error {
+	cas := watched[[]*x509.Certificate]{
+		files: []string{file}, log: log,
+		read: func(r pemfile.Reader) ([]*x509.Certificate, error) { return r.Certificates(file) },
 	}
-	p.config.RootCAs = x509.NewCertPool()
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if c, err := x509.ParseCertificate(block.Bytes); err == nil && block.Type == "CERTIFICATE" {
-			p.config.RootCAs.AddCert(c)
-			p.authorities = append(p.authorities,
-				Validity{File: file, Number: len(p.authorities) + 1, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
-		}
+	if err := cas.load(); err != nil {
+		return invalid(err)
 	}
-	if len(p.authorities) == 0 {
-		return fmt.Errorf("%w: %s has no PEM certificate", ErrInvalid, file)
+	p.config.RootCAs, p.flaw = pemfile.Pool(cas.last), cas.flaw
+	for i, c := range cas.last {
+		p.authorities = append(p.authorities, Validity{File: file, Number: i + 1, NotBefore: c.NotBefore, NotAfter: c.NotAfter})
 	}
 	return nil
 }
@@ -72,11 +67,11 @@ func (p *Proxy) Config() *tls.Config {
 	return p.config
 }
 
-// Validities returns the validity periods of the CAs and the certificate, and an error if that failed to reload.
+// Validities returns the validity periods of the CAs and the certificate, and the problems of their files.
 func (p *Proxy) Validities() ([]Validity, []error) {
 	if p == nil {
 		return nil, nil
 	}
 	own, err := p.own.terms()
-	return slices.Concat(p.authorities, own), appendError(nil, err)
+	return slices.Concat(p.authorities, own), appendError(appendError(nil, p.flaw), err)
 }

@@ -2,7 +2,6 @@ package certs
 
 import (
 	"crypto"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -12,12 +11,14 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"vertebra/api/framework/pemfile"
 )
 
 // Revoke adds the certificate NAME.pem, for each name, to the CRL of an authority ("nodes", "clients" or "operators").
 // It replaces the CRL atomically. It returns [ErrInvalid] if a file is invalid or was signed by another CA.
 func Revoke(dir, authority string, names []string, now time.Time, random io.Reader) error {
-	by, err := tls.LoadX509KeyPair(filepath.Join(dir, authority+"-ca.pem"), filepath.Join(dir, authority+"-ca.key"))
+	by, err := pemfile.LoadKeyPair(filepath.Join(dir, authority+"-ca.pem"), filepath.Join(dir, authority+"-ca.key"))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
@@ -28,15 +29,14 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 	}
 	for _, name := range names {
 		file := filepath.Join(dir, name+".pem")
-		data, err := os.ReadFile(file)
+		blocks, err := pemfile.Reader{}.Blocks(file)
 		if err != nil {
-			return err
+			return invalid(err)
 		}
-		block, _ := pem.Decode(data)
-		if block == nil {
+		if len(blocks) == 0 {
 			return fmt.Errorf("%w: %s holds no certificate", ErrInvalid, file)
 		}
-		c, err := x509.ParseCertificate(block.Bytes)
+		c, err := x509.ParseCertificate(blocks[0].Bytes)
 		if err == nil {
 			err = c.CheckSignatureFrom(by.Leaf)
 		}
@@ -45,7 +45,7 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 		}
 		entries = append(entries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: now})
 	}
-	signer, _ := by.PrivateKey.(crypto.Signer) // every key that LoadX509KeyPair returns is a Signer
+	signer, _ := by.PrivateKey.(crypto.Signer) // every key that crypto/tls parses is a Signer
 	list, err := x509.CreateRevocationList(random, &x509.RevocationList{
 		Number: big.NewInt(now.UnixNano()), ThisUpdate: now, NextUpdate: by.Leaf.NotAfter, RevokedCertificateEntries: entries,
 	}, by.Leaf, signer)
@@ -58,25 +58,24 @@ func Revoke(dir, authority string, names []string, now time.Time, random io.Read
 // revokedBefore returns the entries of the first CRL in a file, which by must have signed. It also returns the rest of
 // the file, which holds the other CA's CRL during a rotation.
 func revokedBefore(path string, by *x509.Certificate) (entries []x509.RevocationListEntry, others []byte, err error) {
-	data, err := os.ReadFile(path)
+	blocks, err := pemfile.Reader{}.Blocks(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil, nil
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, invalid(err)
 	}
-	block, others := pem.Decode(data)
-	if block == nil {
+	if len(blocks) == 0 {
 		return nil, nil, fmt.Errorf("%w: %s holds no CRL", ErrInvalid, path)
 	}
-	list, err := x509.ParseRevocationList(block.Bytes)
+	list, err := x509.ParseRevocationList(blocks[0].Bytes)
 	if err == nil {
 		err = list.CheckSignatureFrom(by)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %s: %w", ErrInvalid, path, err)
 	}
-	return list.RevokedCertificateEntries, others, nil
+	return list.RevokedCertificateEntries, pemfile.Encode(blocks[1:]...), nil
 }
 
 // putFile replaces a file by renaming, so that readers never see a partial file.

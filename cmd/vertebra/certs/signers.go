@@ -20,8 +20,8 @@ func OpenSigners(file, revokedFile string, log *slog.Logger) (*Signers, error) {
 // Roots returns the trusted CAs.
 func (s *Signers) Roots() *x509.CertPool { return s.by.get().roots }
 
-// Revoked returns the time at which c was revoked, or the zero time if it has not been.
-func (s *Signers) Revoked(c *x509.Certificate) time.Time { return s.by.get().revoked[nameOf(c)] }
+// Revoked returns the time from which c, or a CA on every path to its root, is revoked. Otherwise it returns zero.
+func (s *Signers) Revoked(c *x509.Certificate) time.Time { return s.by.get().revokedAt(c) }
 
 // Overdue returns how far the most outdated CRL is past its next update time, or zero if all are current.
 func (s *Signers) Overdue(now time.Time) (overdue time.Duration) {

@@ -23,7 +23,9 @@ const (
 // ExpiresSoon reports whether expiry is close enough to warn the operator.
 func (t Validity) ExpiresSoon(now time.Time) bool {
 	ahead := warnAhead
-	if life := t.NotAfter.Sub(t.NotBefore); life < shortLived {
+	life := t.NotAfter.Sub(t.NotBefore)
+	monthlyCRL := t.IsCRL && life <= warnAhead // its warning would never clear
+	if life < shortLived || monthlyCRL {
 		ahead = life / 4
 	}
 	return t.NotAfter.Sub(now) < ahead

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"vertebra/api/framework/pemfile"
 	"vertebra/cluster/background"
 	"vertebra/cluster/slowlog"
 	"vertebra/cmd/vertebra/adminapi"
@@ -95,6 +96,11 @@ func runServe(ctx context.Context, p *node.Runner, s node.Settings, log *slog.Lo
 			return err
 		}
 		keys = s.CertDirectory.GossipStamp()
+	}
+	if file := os.Getenv("SSL_CERT_FILE"); file != "" { // crypto/x509 reads it
+		if err := pemfile.CheckPlain(file); err != nil {
+			log.Warn("some CAs in SSL_CERT_FILE are ignored", "error", err)
+		}
 	}
 	if s.Proxy, err = certs.OpenProxy(s.ProxyCA, s.ProxyCert, s.ProxyKey, log); err != nil {
 		return fmt.Errorf("certificates of the retrieval proxy: %w", err)

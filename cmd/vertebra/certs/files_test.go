@@ -1,0 +1,259 @@
+package certs
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/binary"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/big"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf16"
+
+	"vertebra/api/framework/pemfile"
+)
+
+func readText(t testing.TB, file string) string {
+	t.Helper()
+	data, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
+func writeText(t testing.TB, file, text string) {
+	t.Helper()
+	if err := putFile(file, []byte(text)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func inUTF16(order binary.ByteOrder, text string) string {
+	data, _ := binary.Append(nil, order, utf16.Encode([]rune(text)))
+	return string(data)
+}
+
+// savedForms returns the ways in which editors and portals save a file.
+func savedForms() map[string]func(string) string {
+	newlines := func(with string) func(string) string {
+		return func(s string) string { return strings.ReplaceAll(s, "\n", with) }
+	}
+	return map[string]func(string) string{
+		"CRLF": newlines("\r\n"), "CR": newlines("\r"), "blank lines": newlines("\r\r\n"), "indented": newlines(" \n\t"),
+		"no final newline": strings.TrimSpace,
+		"byte order mark":  func(s string) string { return "\ufeff" + s },
+		"Ctrl-Z":           func(s string) string { return s + "\x1a" },
+		"comments":         func(s string) string { return "subject=Z\xfcrich\n-----\n" + strings.Repeat("aF", 32) + "\n" + s },
+		"disabled copy":    func(s string) string { return "# " + newlines("\n# ")(s) + "\n" + s },
+		"UTF-16LE":         func(s string) string { return inUTF16(binary.LittleEndian, "\ufeffGyőr\r\n"+s) },
+		"UTF-16BE":         func(s string) string { return inUTF16(binary.BigEndian, "\ufeff"+s) },
+		"UTF-16, no mark":  func(s string) string { return inUTF16(binary.LittleEndian, s) },
+	}
+}
+
+func sampleBlock() string {
+	return string(pemfile.Encode(&pem.Block{Type: "X509 CRL", Bytes: bytes.Repeat([]byte("content"), 15)}))
+}
+
+func TestJoinedFilesAreReadWholeOrRejected(t *testing.T) {
+	block := sampleBlock()
+	for first, a := range savedForms() {
+		for second, b := range savedForms() {
+			blocks, err := pemfile.Decode([]byte(a(block) + b(block)))
+			mixed := first != second && strings.Contains(first+second, "UTF-16")
+			if mixed && err != nil {
+				continue
+			}
+			if err != nil || string(pemfile.Encode(blocks...)) != block+block {
+				t.Errorf("%s, then %s: %d blocks, %v", first, second, len(blocks), err)
+			}
+		}
+	}
+}
+
+func TestDamageIsReported(t *testing.T) {
+	block := sampleBlock()
+	damaged := []string{"\x00\x00\x00\x00", "0\x82\x01\x02", strings.ReplaceAll(block, "-----", "——"), "# CA" + block,
+		strings.Replace(block, "Y", "!", 1), block[30:], block[1:]}
+	for length := 1; length < len(block)-1; length++ {
+		damaged = append(damaged, block[:length])
+	}
+	for _, part := range damaged {
+		for _, text := range []string{block + part, part + block, inUTF16(binary.LittleEndian, block+part)} {
+			if _, err := pemfile.Decode([]byte(text)); err == nil {
+				t.Errorf("no error for %q", text)
+			}
+		}
+	}
+}
+
+// Whatever surrounds a block, it is read or there is an error.
+func FuzzPEM(f *testing.F) {
+	block := sampleBlock()
+	for _, save := range savedForms() {
+		f.Add(save(block), "# end")
+	}
+	f.Fuzz(func(t *testing.T, before, after string) {
+		_, _ = pemfile.Decode([]byte(before))
+		blocks, err := pemfile.Decode([]byte(before + block + after))
+		if err == nil && !strings.Contains(string(pemfile.Encode(blocks...)), block) {
+			t.Error("a block was skipped silently")
+		}
+	})
+}
+
+func TestEveryFileWorksInEverySavedForm(t *testing.T) {
+	for name, save := range savedForms() {
+		dir := makeFolder(t, options("n1"))
+		revoke := func() error { return Revoke(dir, "clients", []string{Gateway}, time.Now(), rand.Reader) }
+		if err := revoke(); err != nil {
+			t.Fatal(err)
+		}
+		files, _ := filepath.Glob(dir + "/*.???")
+		for _, file := range files {
+			writeText(t, file, save(readText(t, file)))
+		}
+		folder, openErr := open(dir, "n1")
+		proxy, proxyErr := OpenProxy(dir+"/nodes-ca.pem", dir+"/n1.pem", dir+"/n1.key", slog.New(slog.DiscardHandler))
+		_, clientErr := Client(dir, Gateway)
+		_, extendErr := Extend(dir, options("n2"))
+		if err := errors.Join(openErr, proxyErr, clientErr, extendErr, revoke()); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		_, problems := folder.Validities()
+		if len(problems) > 0 || proxy.flaw != nil {
+			t.Errorf("%s: %v, %v", name, problems, proxy.flaw)
+		}
+		plain := x509.NewCertPool().AppendCertsFromPEM([]byte(readText(t, dir+"/nodes-ca.pem")))
+		if err := pemfile.CheckPlain(dir + "/nodes-ca.pem"); plain != (err == nil) {
+			t.Errorf("%s: crypto/x509 reads it: %v, but got %v", name, plain, err)
+		}
+	}
+}
+
+func TestFlawedFileStartsANodeButIsNotReloaded(t *testing.T) {
+	dir, other := makeFolder(t, options("n1")), makeFolder(t, options("n1"))
+	for _, d := range []string{dir, other} {
+		if err := Revoke(d, "clients", []string{Gateway}, time.Now(), rand.Reader); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, name := range []string{"nodes-ca.pem", "clients-ca.pem", "clients-crl.pem", "n1.pem", "n1-server.key"} {
+		file := filepath.Join(dir, name)
+		whole := readText(t, file)
+		texts := []string{whole + whole[:100], whole + "\x00\x00", "\ufeff" + sampleBlock()[:40] + "\n" + whole}
+		if !strings.HasSuffix(name, "-ca.pem") { // encoding/pem does not see the unsuitable block
+			texts = append(texts, "\ufeff"+readText(t, filepath.Join(other, name))+whole)
+		}
+		for _, text := range texts {
+			running, runningErr := open(dir, "n1")
+			writeText(t, file, text)
+			started, err := open(dir, "n1")
+			if err := errors.Join(runningErr, err); err != nil {
+				t.Fatal(err)
+			}
+			for _, folder := range []*Directory{running, started} {
+				_, problems := folder.Validities()
+				err := errors.Join(problems...)
+				if !strings.Contains(fmt.Sprint(err), name) || errors.Is(err, ErrFlawed) != (folder == started) {
+					t.Errorf("%s: got %v", name, err)
+				}
+			}
+			writeText(t, file, whole)
+			if _, problems := started.Validities(); len(problems) > 0 {
+				t.Errorf("after the repair: %v", problems)
+			}
+		}
+	}
+}
+
+// issueUnder returns a new CA that expires after life. If like is set, it has that CA's name and key.
+func issueUnder(t *testing.T, by, like *credential, life time.Duration) *credential {
+	t.Helper()
+	form := Options{Now: time.Now(), Validity: life}.template(rand.Text())
+	form.IsCA, form.KeyUsage = true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
+	c, err := sign(rand.Reader, "", form, by)
+	if err == nil && like != nil {
+		form.Subject, c.key = like.certificate.Subject, like.key
+		der, _ := x509.CreateCertificate(rand.Reader, form, by.certificate, like.key.Public(), by.key)
+		c.certificate, err = x509.ParseCertificate(der)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &c
+}
+
+func bundleOf(cas ...*credential) (text string) {
+	for _, ca := range cas {
+		text += string(ca.files()[0].data)
+	}
+	return text
+}
+
+func listOf(t *testing.T, by, revoked *credential, at time.Time) string {
+	t.Helper()
+	entries := []x509.RevocationListEntry{{SerialNumber: revoked.certificate.SerialNumber, RevocationTime: at}}
+	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: at, NextUpdate: at, RevokedCertificateEntries: entries}
+	der, err := x509.CreateRevocationList(rand.Reader, list, by.certificate, by.key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(pemfile.Encode(&pem.Block{Type: "X509 CRL", Bytes: der}))
+}
+
+func TestRevocationFollowsIssuers(t *testing.T) {
+	under := func(by *credential) *credential { return issueUnder(t, by, nil, time.Hour) }
+	root, otherRoot := under(nil), under(nil)
+	policy, sibling := under(root), under(root)
+	cards := under(policy)
+	card := under(cards)
+	crossed, expired := issueUnder(t, otherRoot, policy, time.Hour), issueUnder(t, root, policy, -30*time.Minute)
+	late := time.Now().Truncate(time.Second)
+	early, never := late.Add(-time.Minute), time.Time{}
+	chain, cross, stolen := bundleOf(root, policy, cards), bundleOf(otherRoot, crossed), listOf(t, root, policy, early)
+	for name, test := range map[string]struct {
+		cas, lists string
+		want       time.Time
+	}{
+		"the issuer":             {chain, listOf(t, policy, cards, late), late},
+		"its issuer":             {chain, stolen, early},
+		"the card later":         {chain, stolen + listOf(t, cards, card, late), early},
+		"listed twice":           {chain, stolen + listOf(t, root, policy, late), early},
+		"another CA":             {chain + bundleOf(sibling), listOf(t, root, sibling, late), never},
+		"without the root":       {bundleOf(policy, cards), listOf(t, policy, cards, late), late},
+		"a lone intermediate":    {bundleOf(cards, root, sibling), listOf(t, root, sibling, late), never},
+		"one of two paths":       {chain + cross, stolen, never},
+		"both paths":             {chain + cross, stolen + listOf(t, otherRoot, crossed, late), late},
+		"an expired predecessor": {chain + bundleOf(expired), stolen, early},
+		"an expired revoked CA":  {bundleOf(root, expired, cards), listOf(t, root, expired, early), early},
+		"a flawed CA file":       {chain + chain[:100], stolen, early},
+	} {
+		dir := t.TempDir()
+		writeText(t, dir+"/ca", test.cas)
+		writeText(t, dir+"/crl", listOf(t, cards, under(cards), early))
+		signers, err := OpenSigners(dir+"/ca", dir+"/crl", slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		// The second file is truncated, so it changes nothing.
+		for _, lists := range []string{test.lists, listOf(t, cards, under(cards), early) + test.lists[:100]} {
+			writeText(t, dir+"/crl", lists)
+			if got := signers.Revoked(card.certificate); !got.Equal(test.want) {
+				t.Errorf("%s: revoked from %v, want %v", name, got, test.want)
+			}
+			chains, err := card.certificate.Verify(x509.VerifyOptions{Roots: signers.Roots()})
+			if got := signers.by.get().trusts(chains); err != nil || got != test.want.IsZero() {
+				t.Errorf("%s: a connection is trusted: %v, %v", name, got, err)
+			}
+		}
+	}
+}
