@@ -41,7 +41,8 @@ type Config struct {
 	DisableDiscovery bool
 	// Timeout limits a request with all its retries. The default is one minute, and the maximum is 12 hours.
 	Timeout time.Duration
-	// AttemptTimeout limits one attempt, including the transfer of its bodies. The default is 15 seconds.
+	// AttemptTimeout limits one attempt, including the transfer of its bodies, but not its wait in a queue that is
+	// moving. The default is 15 seconds.
 	AttemptTimeout time.Duration
 	// If set, MaxAttempts limits the attempts of a request. The value 1 disables retries.
 	MaxAttempts int

@@ -18,6 +18,9 @@ const (
 	// clearing the queue. Any other has quietDials. Each millisecond of distance adds one, up to maxDials.
 	quietAfter           = 50 * time.Millisecond
 	quietDials, maxDials = 4, 64
+	// A dial is overtaken when the host responds on another connection this long after it began. Its handshake may never
+	// end, so it then counts only against the limit of a quiet host.
+	overtakenAfter = 100 * time.Millisecond
 	// http2Streams is the number of requests that share an HTTP/2 connection. Few servers allow less.
 	http2Streams = 100
 )
@@ -56,7 +59,9 @@ type hostPool struct {
 	free  []*connection
 	// waiting holds *waiter values, oldest first, and late holds them newest first.
 	waiting, late list.List
-	active, dials int
+	active        int
+	// dials holds the connections whose handshake has not ended.
+	dials []*connection
 	// distance is the shortest time that opening a socket has taken, or 0 if it is unknown.
 	distance time.Duration
 	// heard is the time of the latest response, and broken is set if a connection has broken since.
@@ -90,7 +95,10 @@ func newHostPool(config *Config) *hostPool {
 func (p *hostPool) RoundTrip(req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
 	class, _ := ctx.Value(requestClassKey{}).(requestClass)
+	timer, _ := ctx.Value(attemptTimerKey{}).(*attemptTimer)
+	timer.setQueued(true)
 	c := p.acquire(ctx, class)
+	timer.setQueued(false)
 	if c == nil {
 		if trace := httptrace.ContextClientTrace(ctx); trace != nil && trace.GetConn != nil {
 			trace.GetConn(req.URL.Host) // without GotConn, this shows that nothing was sent
@@ -159,12 +167,17 @@ func (p *hostPool) hasRoom() bool {
 	if len(p.free) > 0 {
 		return true
 	}
-	dials := 1
-	if time.Since(p.heard) > quietAfter {
-		dials = quietDials
+	extra := int(p.distance.Milliseconds())
+	if len(p.conns) >= p.config.MaxConnections || len(p.dials) >= min(quietDials+extra, maxDials) {
+		return false
 	}
-	dials = min(dials+int(p.distance.Milliseconds()), maxDials)
-	return p.dials < dials && len(p.conns) < p.config.MaxConnections
+	recent := 0
+	for _, c := range p.dials {
+		if p.heard.Sub(c.created) <= overtakenAfter {
+			recent++
+		}
+	}
+	return recent <= extra || time.Since(p.heard) > quietAfter
 }
 
 // take assigns a request to a free connection, or to a new one. The caller holds p.mu.
@@ -174,7 +187,7 @@ func (p *hostPool) take() *connection {
 		now := time.Now()
 		c := &connection{created: now, heard: now, active: 1}
 		p.conns[c] = struct{}{}
-		p.dials++
+		p.dials = append(p.dials, c)
 		return c
 	}
 	last := len(p.free) - 1
@@ -235,10 +248,11 @@ func (p *hostPool) retire(c *connection) {
 	}
 	c.retired = true
 	delete(p.conns, c)
-	if c.capacity == 0 {
-		p.dials--
-	}
-	p.free = slices.DeleteFunc(p.free, func(other *connection) bool { return other == c })
+	p.dials, p.free = without(p.dials, c), without(p.free, c)
+}
+
+func without(conns []*connection, c *connection) []*connection {
+	return slices.DeleteFunc(conns, func(other *connection) bool { return other == c })
 }
 
 // discard retires the connections that match. Idle ones close at once, and the others after their requests.
@@ -339,7 +353,7 @@ func (p *hostPool) establish(c *connection, capacity int) {
 	if c.retired || c.capacity > 0 {
 		return
 	}
-	p.dials--
+	p.dials = without(p.dials, c)
 	c.capacity = capacity
 	if c.active < capacity {
 		p.free = append(p.free, c)

@@ -231,3 +231,82 @@ func TestRepeatableRequestLeavesAnUnreadyNode(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitInAMovingQueueIsNotTimed(t *testing.T) {
+	for _, req := range []Request{write, {Path: "/bulk/files/1/1"}} {
+		simulateFaults(t, func(t *testing.T, f *fakeCluster, _ *faultyNetwork) {
+			f.config.DisableDiscovery, f.config.MaxConnections, f.config.MaxAttempts = true, 4, 1
+			f.config.AttemptTimeout = time.Second
+			f.work = map[string]time.Duration{n1: 900 * time.Millisecond}
+			startMany(t, f.connect(), 40, req)()
+		})
+	}
+}
+
+func TestRequestsLeaveAQueueThatDoesNotMove(t *testing.T) {
+	simulateFaults(t, func(t *testing.T, f *fakeCluster, _ *faultyNetwork) {
+		f.config.MaxConnections, f.config.MaxAttempts = 2, 2
+		c := preferFirstNode(f)
+		f.change(func() { f.work = map[string]time.Duration{n1: time.Hour} })
+		startMany(t, c, 40, read)()
+	})
+}
+
+// hangingTransport never responds.
+type hangingTransport struct{}
+
+func (hangingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	<-req.Context().Done()
+	return nil, req.Context().Err()
+}
+
+func TestAttemptThroughAWrapperTimesOut(t *testing.T) {
+	simulate(t, func(t *testing.T, f *fakeCluster) {
+		f.config.DisableDiscovery, f.config.MaxAttempts, f.config.AttemptTimeout = true, 1, time.Second
+		f.config.WrapTransport = func(http.RoundTripper) http.RoundTripper { return hangingTransport{} }
+		start := time.Now()
+		err := doWithin(f.connect(), time.Minute, read)
+		if took := time.Since(start); took != time.Second || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+func TestPoolGrowsPastSilentHandshakes(t *testing.T) {
+	simulateFaults(t, func(t *testing.T, f *fakeCluster, network *faultyNetwork) {
+		f.config.DisableDiscovery = true
+		f.work = map[string]time.Duration{n1: 40 * time.Millisecond}
+		dial := f.config.DialContext
+		f.config.DialContext = func(ctx context.Context, kind, host string) (net.Conn, error) {
+			conn, err := dial(ctx, kind, host)
+			conn.(*faultyConn).dead.Store(network.opened() == 3 || network.opened() == 6)
+			return conn, err
+		}
+		c := f.connect()
+		startMany(t, c, 1, read)()
+		if failed := arrive(c, 400, 5*time.Second); failed > 2 {
+			t.Errorf("%d reads failed", failed)
+		}
+	})
+}
+
+func TestClientLeavesACutOffNodeAndReturns(t *testing.T) {
+	simulateFaults(t, func(t *testing.T, f *fakeCluster, _ *faultyNetwork) {
+		c := preferFirstNode(f)
+		f.change(func() { f.cutOff, f.work = []string{n1}, map[string]time.Duration{n1: time.Hour} })
+		if err := doWithin(c, 2*time.Second, read); err != nil {
+			t.Errorf("a read stayed at the node: %v", err)
+		}
+		all := []string{n1, n2, n3}
+		for _, step := range []struct{ cutOff, unready, want []string }{
+			{all[:1], nil, all[1:]},
+			{all, nil, all[:1]},
+			{all, all[:2], all[2:]},
+			{nil, nil, all[:1]},
+		} {
+			f.change(func() { f.cutOff, f.unready, f.work = step.cutOff, step.unready, nil })
+			time.Sleep(2 * refreshInterval)
+			f.expectHosts(c, write, step.want...)
+		}
+	})
+}

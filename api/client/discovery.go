@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -126,14 +127,18 @@ func (p *pool) probeAll(ctx context.Context, timeout time.Duration) error {
 func (p *pool) probe(ctx context.Context, endpoint string, timeout time.Duration) error {
 	start := time.Now()
 	x := &exchange{endpoint: endpoint, timeout: timeout, class: classHealthCheck}
-	x.req = Request{Method: http.MethodGet, Path: "/readyz", Header: http.Header{}}
+	x.req = Request{Method: http.MethodGet, Path: "/readyz", Query: url.Values{"majority": {""}}, Header: http.Header{}}
+	h := ready
 	resp, err := p.send(ctx, x)
+	if err == nil && resp.Status >= 500 {
+		h, x.req.Query = cutOff, nil
+		resp, err = p.send(ctx, x)
+	}
 	if err != nil {
 		p.transport.discardFailed(endpoint, start, err)
 		p.routes.observe(endpoint, healthAfter(err), 0)
 		return fmt.Errorf("%s: %w", endpoint, err)
 	}
-	h := ready
 	if resp.Status >= 500 { // a gateway may reject this path although it works
 		h = unready
 	}

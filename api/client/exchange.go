@@ -41,15 +41,20 @@ func (x *exchange) sent() bool { return x.sentAt.Load() != nil }
 func (x *exchange) mayRetry() bool { return x.req.repeatable() || !x.sent() }
 
 // send makes the request and reads its response.
-func (p *pool) send(ctx context.Context, x *exchange) (*Response, error) {
+func (p *pool) send(ctx context.Context, x *exchange) (_ *Response, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	start := time.Now()
 	if deadline, ok := ctx.Deadline(); !ok || deadline.Sub(start) > x.timeout {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, x.timeout)
-		defer cancel()
+		var stop func()
+		ctx, stop = p.withAttemptTimer(ctx, x)
+		defer stop()
+		defer func() {
+			if errors.Is(err, context.Canceled) && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
+				err = context.DeadlineExceeded
+			}
+		}()
 	}
 	if x.class != classShort {
 		ctx = context.WithValue(ctx, requestClassKey{}, x.class)

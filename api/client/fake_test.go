@@ -37,6 +37,8 @@ type fakeCluster struct {
 	members []member
 	// latency delays all requests to a host, and work all except health checks.
 	latency, work map[string]time.Duration
+	// cutOff and unready list the hosts that fail /readyz?majority, and both health checks.
+	cutOff, unready []string
 	// handle serves all requests except health checks and discovery, and requests records them.
 	handle   http.HandlerFunc
 	requests []*http.Request
@@ -98,6 +100,9 @@ func (f *fakeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	switch {
+	case r.Form.Has("majority") && slices.Contains(f.cutOff, r.Host),
+		r.URL.Path == "/readyz" && slices.Contains(f.unready, r.Host):
+		w.WriteHeader(http.StatusServiceUnavailable)
 	case r.URL.Path == "/readyz", r.Context().Err() != nil:
 	case r.URL.Path == nodesPath && f.members == nil:
 		http.NotFound(w, r)

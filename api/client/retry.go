@@ -130,7 +130,7 @@ func (p *pool) attempt(ctx context.Context, c *call, endpoint string) (_ *Respon
 	}
 	switch {
 	case failure.kind == ErrUnavailable:
-		p.routes.markFailed(endpoint, unready)
+		p.routes.markFailed(endpoint, failing)
 		retry = req.repeatable()
 	case failure.kind == ErrRateLimited:
 		retry = req.repeatable()

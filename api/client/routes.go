@@ -1,7 +1,7 @@
 package client
 
 import (
-	"math"
+	"cmp"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -33,6 +33,10 @@ type health int64
 
 const (
 	ready health = iota
+	// failing is a node that passed its health check, but has been unavailable for a request since.
+	failing
+	// cutOff is a ready node that reaches no majority of the control group. That may be true of all nodes.
+	cutOff
 	unready
 	unreachable
 	// silent is a node that let a request time out. Trying it is slow, so any other node is better.
@@ -55,8 +59,8 @@ type route struct {
 	configured bool
 	member     member
 	health     health
-	// reportedUnready is the result of the latest health check. Unlike health, it ignores a 503 for a single shard.
-	reportedUnready bool
+	// reported is the result of the latest health check. Unlike health, it ignores a 503 for a single shard.
+	reported health
 	// roundTrip is the node's own round-trip time. distance is the shortest of any ready node in its data centre.
 	roundTrip, distance time.Duration
 	// served is when the node last completed a request, in Unix nanoseconds. It is written under a read lock.
@@ -91,12 +95,9 @@ func newRoutes(endpoints []string) *routes {
 func (rs *routes) pick(c *call) (endpoint string) {
 	rs.mu.RLock()
 	defer rs.mu.RUnlock()
-	nearest := time.Duration(math.MaxInt64)
-	for _, r := range rs.all {
-		if r.health == ready {
-			nearest = min(nearest, r.distance)
-		}
-	}
+	nearest := slices.MinFunc(rs.all, func(a, b *route) int {
+		return cmp.Or(cmp.Compare(a.health, b.health), cmp.Compare(a.distance, b.distance))
+	}).distance
 	slot, routed := record.Subject(c.req.NHSNumber).Slot(), c.req.NHSNumber != ""
 	now := time.Now()
 	var best [10]int64
@@ -156,6 +157,16 @@ func (rs *routes) markServed(endpoint string) {
 	}
 }
 
+// lastServed returns when an endpoint last completed a request.
+func (rs *routes) lastServed(endpoint string) time.Time {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	if r := rs.find(endpoint); r != nil {
+		return time.Unix(0, r.served.Load())
+	}
+	return time.Time{}
+}
+
 // markStalled is called when an attempt that began at start has used up its call's time. It makes other calls avoid the
 // endpoint for a while and returns true, unless the wait was too short to judge, or the node served other requests.
 func (rs *routes) markStalled(endpoint string, start time.Time) bool {
@@ -191,12 +202,15 @@ func (rs *routes) isSilent(endpoint string) bool {
 	return r != nil && r.health == silent
 }
 
-// shouldLeave reports whether an endpoint is unready while another is ready.
+// shouldLeave reports whether an endpoint is cut off or unready while another is in better health.
 func (rs *routes) shouldLeave(endpoint string) bool {
 	rs.mu.RLock()
 	defer rs.mu.RUnlock()
 	r := rs.find(endpoint)
-	return r != nil && r.reportedUnready && slices.ContainsFunc(rs.all, func(r *route) bool { return r.health == ready })
+	if r == nil || r.reported >= unreachable {
+		return false
+	}
+	return slices.ContainsFunc(rs.all, func(other *route) bool { return other.health < r.reported })
 }
 
 // anyReachable reports whether any node responded to its latest request.
@@ -214,7 +228,7 @@ func (rs *routes) observe(endpoint string, h health, roundTrip time.Duration) {
 	if r == nil || r.health == unverified && h >= unreachable {
 		return
 	}
-	r.health, r.reportedUnready = h, h == unready
+	r.health, r.reported = h, h
 	if h >= unreachable {
 		return
 	}

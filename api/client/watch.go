@@ -29,8 +29,8 @@ var (
 //  2. If the node responds, or more of the attempt's response arrives, the attempt continues and the check is repeated.
 //  3. If neither happens within the patience, the node is marked as silent. The attempt is then abandoned as soon as
 //     another node is reachable, unless the request may have been sent and must not be repeated.
-//  4. If the node reports that it is not ready, as it does when its disk hangs, the attempt is likewise abandoned for a
-//     ready node, unless its response has begun.
+//  4. If the node reports that it is cut off, or not ready as when its disk hangs, the attempt is likewise abandoned
+//     for a better node, unless its response has begun.
 type watch struct {
 	pool     *pool
 	exchange *exchange
