@@ -121,7 +121,7 @@ func New(c Config) (*Edge, error) {
 		if c.FetchKeys == nil {
 			c.FetchKeys = published.OverHTTP()
 		}
-		offer.Pages = edge.TokenPages(e.Edge, tokens.NewEndpoint(e.cluster, c.Random, c.Audiences, c.FetchKeys), e.services)
+		offer.Pages = edge.TokenPages(e.Edge, tokens.NewEndpoint(e.cluster, c.Random, c.Audiences, c.FetchKeys, c.Log), e.services)
 	}
 	err := e.Install(offer, c.Metrics)
 	if c.Metrics != nil {

@@ -276,7 +276,12 @@ func TestIssuers(t *testing.T) {
 	if err != nil || len(keys) != 1 || !access.HasKey(keys, "a") || access.HasKey(keys, "c") || access.HasKey(keys, "") {
 		t.Error(len(keys), err)
 	}
-	for _, text := range []string{"", "{}", "[]", `{"keys":[]}`, `{"keys":[{"kty":"oct"}]}`, `{"keys":[` + strings.Repeat(`{},`, 200) + `{}]}`} {
+	for _, text := range []string{`{"keys":[]}`, `{"keys":[{"kty":"oct"}]}`, `{"keys":[` + strings.Repeat(`{},`, 200) + `{}]}`} {
+		if keys, err := access.ParseKeySet([]byte(text)); err != nil || len(keys) > 0 {
+			t.Error(text, err)
+		}
+	}
+	for _, text := range []string{"", "{}", "[]", `{"keys":null}`, `{"keys":{}}`} {
 		if _, err := access.ParseKeySet([]byte(text)); !errors.Is(err, access.ErrBadKeySet) {
 			t.Error(text, err)
 		}

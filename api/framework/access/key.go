@@ -114,20 +114,20 @@ func findKey(keys []json.RawMessage, id string, algorithms ...jose.SignatureAlgo
 	return nil, false
 }
 
-// ErrBadKeySet is returned for a published document that is not a JSON Web Key Set with a key
-// that can be used.
+// ErrBadKeySet is returned for a published document that is not a JSON Web Key Set.
 var ErrBadKeySet = errors.New("access: no set of keys")
 
-// maxPublishedKeys limits the size of a published key set.
+// maxPublishedKeys limits the keys that are kept of a published set.
 const maxPublishedKeys = 100
 
 // ParseKeySet parses a published JSON Web Key Set and omits the keys that cannot verify a supported signature. Keys of
-// different types may share a kid (RFC 7517, section 4.5); the first that fits a token's algorithm verifies it.
+// different types may share a kid (RFC 7517, section 4.5); the first that fits a token's algorithm verifies it. The
+// result may be empty, which is how a publisher withdraws its last key.
 func ParseKeySet(text []byte) ([]json.RawMessage, error) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	if json.Unmarshal(text, &set) != nil || len(set.Keys) > maxPublishedKeys {
+	if json.Unmarshal(text, &set) != nil || set.Keys == nil {
 		return nil, ErrBadKeySet
 	}
 	// A key is kept if it is the first with its kid in one of these groups.
@@ -141,12 +141,9 @@ func ParseKeySet(text []byte) ([]json.RawMessage, error) {
 				seen[i][key.KeyID], first = true, true
 			}
 		}
-		if first {
+		if first && len(keys) < maxPublishedKeys {
 			keys = append(keys, raw)
 		}
-	}
-	if keys == nil {
-		return nil, ErrBadKeySet
 	}
 	return keys, nil
 }

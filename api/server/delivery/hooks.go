@@ -20,6 +20,7 @@ import (
 
 	"vertebra/api/framework/service"
 	"vertebra/api/server/backend"
+	"vertebra/api/server/outbound"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -177,6 +178,8 @@ type hookAttempt struct {
 	why    string
 	inside bool
 	slow   bool
+	// cause is the underlying error if there was no response.
+	cause error
 }
 
 func (t hookAttempt) failed() bool { return t.inside || t.why != "" }
@@ -197,12 +200,13 @@ type Deliverer struct {
 	// Client calls the webhooks. Init sets it.
 	Client *http.Client
 
-	tracker *hookTracker
+	tracker  *hookTracker
+	failures outbound.Failures
 }
 
 // Init initialises d and returns its metrics.
 func (d *Deliverer) Init() []prometheus.Collector {
-	d.Client, d.tracker = newHookClient(), newHookTracker()
+	d.Client, d.tracker = outbound.NewClient(hookTimeout), newHookTracker()
 	d.tracker.ended = d.hookEnded
 	if d.Withheld.byReason == nil {
 		d.Withheld = newWithheldCounter()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"vertebra/api/server/outbound"
 	"vertebra/api/services/events"
 	"vertebra/storage/record"
 )
@@ -62,12 +63,15 @@ func TestWhyAWebhookFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log bytes.Buffer
-		e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: hook}}, Client: newHookClient(), Log: slog.New(slog.NewTextHandler(&log, nil))}
+		e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: hook}}, Client: outbound.NewClient(hookTimeout), Log: slog.New(slog.NewTextHandler(&log, nil))}
 		try := e.postAll(t.Context(), []events.Notice{{ID: "1", Hook: "h"}})
 		if try.why != want || try.failed() != (want != "") {
 			t.Errorf("%s: %q, want %q", url, try.why, want)
 		}
 		e.logHealth("h", try)
+		if want != "" && try.status == 0 {
+			e.failures.Warn(e.Log, "failed", try.host, try.cause)
+		}
 		if !strings.Contains(log.String(), url) || !strings.Contains(log.String(), want) || strings.Contains(log.String(), "secret") || strings.Contains(log.String(), "9995000008") {
 			t.Errorf("the log says %s", log.String())
 		}

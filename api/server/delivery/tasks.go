@@ -19,6 +19,7 @@ import (
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/api/server/backend"
+	"vertebra/api/server/outbound"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
 	"vertebra/storage/record"
@@ -64,6 +65,9 @@ func (d *Deliverer) Task(v record.Reader, key record.Key, now time.Time) (cluste
 		}
 		if changed := end(try); changed {
 			d.logHealth(status.Hook, try)
+		}
+		if try.cause != nil && !try.inside {
+			d.failures.Warn(d.Log, "cannot call a webhook", try.host, try.cause)
 		}
 		return service.Timer(func(tx *txn.Tx, key record.Key, now time.Time) error {
 			abandoned, err := events.RecordHookResult(tx, key, sent, now)
@@ -188,6 +192,7 @@ func (d *Deliverer) send(ctx context.Context, hook events.Subscription, n events
 	}
 	resp, err := d.Client.Do(request)
 	if err != nil {
+		try.cause = outbound.Cause(err)
 		return transportFailure(err)
 	}
 	defer resp.Body.Close()
@@ -215,20 +220,6 @@ func retryAfter(resp *http.Response, now time.Time) (pause time.Duration) {
 		return max(pause, at.Sub(now))
 	}
 	return pause
-}
-
-// newHookClient returns the client for webhooks. It does not follow redirects, because the operator approved only one
-// URL.
-func newHookClient() *http.Client {
-	transport := &http.Transport{
-		Proxy: http.ProxyFromEnvironment, TLSHandshakeTimeout: hookTimeout,
-		MaxIdleConns: hookConcurrency, MaxIdleConnsPerHost: hookConcurrency, IdleConnTimeout: 90 * time.Second,
-	}
-	return &http.Client{
-		Transport:     transport,
-		Timeout:       hookTimeout,
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
 }
 
 // transfer returns a job that copies a large message from the patient's shard to a mailbox.

@@ -13,6 +13,7 @@ import (
 
 	"vertebra/api/framework/people"
 	"vertebra/api/server/backend"
+	"vertebra/api/server/outbound"
 	"vertebra/api/services/demographics"
 	"vertebra/api/services/events"
 	"vertebra/cluster"
@@ -49,7 +50,7 @@ func TestHookIsNew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, Client: newHookClient()}
+	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, Client: outbound.NewClient(hookTimeout)}
 	if try := e.postAll(t.Context(), []events.Notice{{ID: "1", Hook: "h"}}); try.taken != 1 || sent != 1 {
 		t.Errorf("%+v, sent %d times", try, sent)
 	}
@@ -68,7 +69,7 @@ func TestHookInOrder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, Client: newHookClient()}
+	e := &Deliverer{Cluster: lateCluster{record: record.Record{Version: 1, Body: body}}, Client: outbound.NewClient(hookTimeout)}
 	first := []events.Notice{{}, {ID: "1", Hook: "h"}, {ID: "2", Hook: "h"}, {ID: "3", Hook: "h"}}
 	for _, want := range []struct {
 		taken  int
@@ -110,7 +111,7 @@ func TestQueuedNoticesRespectNewRestrictions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &Deliverer{Client: newHookClient(), Cluster: hidingCluster{lateCluster{record: record.Record{Version: 1, Body: hook}},
+	e := &Deliverer{Client: outbound.NewClient(hookTimeout), Cluster: hidingCluster{lateCluster{record: record.Record{Version: 1, Body: hook}},
 		record.Record{Key: record.Key{Subject: number, Table: record.Demographics}, Version: 1, Attributes: attributes}}}
 	about := []string{number}
 	first := []events.Notice{{ID: "1", Hook: "h", RecheckPatients: about}, {ID: "2", Hook: "h"}}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"mime"
 	"net/http"
 	"net/url"
@@ -16,6 +17,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/server/backend"
+	"vertebra/api/server/outbound"
 	"vertebra/api/server/registry"
 	"vertebra/api/server/tokens/published"
 )
@@ -37,14 +39,22 @@ type Endpoint struct {
 	// audiences reports whether a URL names this endpoint.
 	audiences func(url string) bool
 	keys      published.Keys
+	log       *slog.Logger
+	failures  outbound.Failures
 	// rolesRetryAt maps a roles URL that failed to the time at which it may be tried again.
 	rolesRetryAt sync.Map
 }
 
 // NewEndpoint returns a token endpoint. audiences reports whether an assertion's aud claim names it. random must be
 // safe for concurrent use.
-func NewEndpoint(c backend.Cluster, random io.Reader, audiences func(url string) bool, fetch published.Fetch) *Endpoint {
-	return &Endpoint{cluster: c, registry: registry.Registry{Cluster: c}, random: random, audiences: audiences, keys: published.Keys{Fetch: fetch, Now: c.Now}}
+func NewEndpoint(
+	c backend.Cluster, random io.Reader, audiences func(url string) bool, fetch published.Fetch, log *slog.Logger,
+) *Endpoint {
+	e := &Endpoint{cluster: c, registry: registry.Registry{Cluster: c}, random: random, audiences: audiences, log: log}
+	e.keys = published.Keys{Fetch: fetch, Now: c.Now, OnFailure: func(url string, err error) {
+		e.failures.Warn(log, "cannot get the keys of an application or identity provider", url, err)
+	}}
+	return e
 }
 
 // Call is the edge's handle for one request.

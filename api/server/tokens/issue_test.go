@@ -50,7 +50,7 @@ func newSlowCluster() *slowCluster {
 func (c *slowCluster) redeem(ctx context.Context, life time.Duration) (trips int, err error) {
 	began := time.Now()
 	a := access.Assertion{APIKey: "app", ID: "jti", Expires: c.Time.Add(life)}
-	err = NewEndpoint(c, rand.Reader, nil, nil).redeem(ctx, a, rand.Text(), access.Caller{Application: "app"}, c.Time)
+	err = NewEndpoint(c, rand.Reader, nil, nil, nil).redeem(ctx, a, rand.Text(), access.Caller{Application: "app"}, c.Time)
 	return int(time.Since(began) / trip), err
 }
 

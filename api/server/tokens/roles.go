@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"time"
 
 	"vertebra/api/framework/access"
@@ -90,7 +91,9 @@ func (e *Endpoint) fetchRoles(ctx context.Context, issuer access.Issuer, user st
 		if listed.Roles, ok = access.ParseUserInfoRoles(info, user); ok {
 			return listed
 		}
+		err = errors.New("the response does not list that user's roles")
 	}
+	e.failures.Warn(e.log, "cannot get a user's roles from an identity provider", issuer.RolesURLFor(user), err)
 	e.rolesRetryAt.Store(issuer.RolesURL, time.Now().Add(rolesPause))
 	return nil
 }

@@ -6,8 +6,8 @@ import (
 	"io"
 	"log/slog"
 	"net"
-	"sync"
-	"time"
+
+	"vertebra/consensus/pacing"
 )
 
 // cause is a kind of failure of a request to a provider.
@@ -56,43 +56,15 @@ func failureOf(err error, usual cause) *failure {
 	return &failure{usual, "malformed HTTP, or a closed connection"}
 }
 
-// In each failureWindow, the log gets one line for each receiver and cause, and at most maxFailureLines.
-const (
-	failureWindow   = time.Minute
-	maxFailureLines = 100
-)
-
 // failureLog logs failures at a limited rate. It is safe for concurrent use.
 type failureLog struct {
-	log *slog.Logger
-
-	mu sync.Mutex
-	// logged holds the lines of the window that started at began.
-	logged map[failureKey]bool
-	began  time.Time
-}
-
-type failureKey struct {
-	receiver string
-	cause    cause
+	log   *slog.Logger
+	limit pacing.LogLimit
 }
 
 func (l *failureLog) record(q *request, f *failure) {
-	if l.admit(failureKey{q.receiver.ASID, f.cause}) {
+	if l.limit.Allow(q.receiver.ASID + string(f.cause)) {
 		l.log.Warn("a request to a provider failed", "receiver", q.receiver.ASID, "host", q.url.Host,
 			"cause", string(f.cause), "detail", f.detail)
 	}
-}
-
-func (l *failureLog) admit(key failureKey) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now := time.Now(); now.Sub(l.began) >= failureWindow {
-		l.logged, l.began = map[failureKey]bool{}, now
-	}
-	if l.logged[key] || len(l.logged) >= maxFailureLines {
-		return false
-	}
-	l.logged[key] = true
-	return true
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"vertebra/api/framework/directory"
+	"vertebra/consensus/pacing"
 )
 
 // A failure at any stage reaches the client as an error, and the log with its receiver and cause but without the path.
@@ -112,8 +113,8 @@ func TestFailuresAreLoggedAtALimitedRate(t *testing.T) {
 		}
 		check(2, causeTLS, 2)
 		check(2, causeTLS, 0)
-		check(2*maxFailureLines, causeTimeout, maxFailureLines-2)
-		time.Sleep(failureWindow)
+		check(2*pacing.MaxLogLines, causeTimeout, pacing.MaxLogLines-2)
+		time.Sleep(pacing.LogWindow)
 		check(1, causeTLS, 1)
 	})
 }

@@ -96,6 +96,7 @@ func openBucket(text string) (*bucket, error) {
 		return nil, err
 	}
 	transport.MaxIdleConnsPerHost = parallelDeletes * parallelFolders
+	transport.IdleConnTimeout = stallTimeout / 2 // a retry must not take another connection that a firewall has forgotten
 	b := &bucket{bucketLocation: at}
 	b.client, err = minio.New(endpoint.Host, &minio.Options{
 		Creds: credentials.New(&requiredCredentials{}), Transport: observer{transport, &b.versioned},

@@ -1,12 +1,15 @@
 package published
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
 	"net/http"
 	"strconv"
 	"time"
+
+	"vertebra/api/server/outbound"
 )
 
 // Fetch returns the document at a URL.
@@ -33,27 +36,30 @@ func IsGone(err error) bool {
 	return errors.As(err, &s) && (s == http.StatusNotFound || s == http.StatusGone)
 }
 
-// OverHTTP returns a Fetch that uses HTTP. It does not follow redirects, because the operator approved only one URL.
+// OverHTTP returns a Fetch that uses HTTP. Its errors may be logged.
 func OverHTTP() Fetch {
-	client := &http.Client{Timeout: Timeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := outbound.NewClient(Timeout)
 	return func(ctx context.Context, url string) ([]byte, error) {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
-			return nil, err
+			return nil, outbound.Cause(err)
 		}
 		request.Header.Set("Accept", "application/json")
 		response, err := client.Do(request)
 		if err != nil {
-			return nil, err
+			return nil, outbound.Cause(err)
 		}
 		defer func() { _ = response.Body.Close() }()
 		if response.StatusCode != http.StatusOK {
 			return nil, status(response.StatusCode)
 		}
 		text, err := io.ReadAll(io.LimitReader(response.Body, maxBytes+1))
-		if err == nil && len(text) > maxBytes {
-			err = errTooLarge
+		if err != nil {
+			return nil, outbound.Cause(err)
 		}
-		return text, err
+		if len(text) > maxBytes {
+			return nil, errTooLarge
+		}
+		return bytes.TrimPrefix(text, []byte("\ufeff")), nil
 	}
 }

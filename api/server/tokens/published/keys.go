@@ -1,6 +1,7 @@
 package published
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,8 +21,10 @@ const (
 	maxSources       = 1000
 )
 
-// errNoKeys means that a discovery document is invalid.
-var errNoKeys = errors.New("published: invalid discovery document")
+var (
+	errDiscovery = errors.New("published: the discovery document is invalid, or names another issuer")
+	errNoKeys    = errors.New("published: the set has no usable key, so all signatures are rejected")
+)
 
 // Source is where keys are published.
 type Source struct {
@@ -34,6 +37,8 @@ type Source struct {
 type Keys struct {
 	Fetch Fetch
 	Now   func() time.Time
+	// OnFailure receives each failed fetch.
+	OnFailure func(url string, err error)
 
 	mu   sync.Mutex
 	held map[Source]*cacheEntry
@@ -109,8 +114,13 @@ func (k *Keys) refresh(source Source, h *cacheEntry, done chan struct{}) {
 }
 
 // read fetches and parses a key set, using discovery if needed.
-func (k *Keys) read(ctx context.Context, source Source) ([]json.RawMessage, error) {
+func (k *Keys) read(ctx context.Context, source Source) (keys []json.RawMessage, err error) {
 	url := source.URL
+	defer func() {
+		if len(keys) == 0 {
+			k.OnFailure(url, cmp.Or(err, errNoKeys))
+		}
+	}()
 	if source.Issuer != "" {
 		text, err := k.Fetch(ctx, url)
 		if err != nil {
@@ -121,7 +131,7 @@ func (k *Keys) read(ctx context.Context, source Source) ([]json.RawMessage, erro
 			Keys   string `json:"jwks_uri"`
 		}
 		if json.Unmarshal(text, &discovered) != nil || discovered.Issuer != source.Issuer || !access.IsKeysURL(discovered.Keys) {
-			return nil, errNoKeys
+			return nil, errDiscovery
 		}
 		url = discovered.Keys
 	}

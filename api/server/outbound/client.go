@@ -1,0 +1,41 @@
+package outbound
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+const (
+	// quietFor is how long a connection may be quiet before it is closed or, if HTTP/2 is using it, pinged. A firewall
+	// that forgets connections tells neither end.
+	quietFor    = 10 * time.Second
+	pingTimeout = 5 * time.Second
+	maxIdle     = 256
+)
+
+// NewClient returns a client whose requests end after timeout. It honours HTTPS_PROXY. It does not follow redirects,
+// because the operator approved only one URL.
+func NewClient(timeout time.Duration) *http.Client {
+	return &http.Client{
+		Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: checkTunnel,
+			DialContext: (&net.Dialer{Timeout: timeout}).DialContext, TLSHandshakeTimeout: timeout,
+			MaxIdleConns: maxIdle, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: quietFor,
+			ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: quietFor, PingTimeout: pingTimeout},
+		},
+		Timeout:       timeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// checkTunnel makes a proxy's rejection recognisable. net/http would return only the proxy's own text.
+func checkTunnel(_ context.Context, proxy *url.URL, _ *http.Request, resp *http.Response) error {
+	if resp.StatusCode == http.StatusOK {
+		return nil
+	}
+	return &net.OpError{Op: "proxyconnect", Err: fmt.Errorf("%s responded with status %d", proxy.Host, resp.StatusCode)}
+}
