@@ -11,17 +11,14 @@ import (
 	"testing"
 )
 
-func TestClientsNoticeAnAbortedResponse(t *testing.T) {
+func TestClientsNoticeAnAbortedLargeResponse(t *testing.T) {
 	for _, version := range []string{"1.0", "1.1"} {
 		for _, secure := range []bool{false, true} {
-			received := make(chan struct{})
-			server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				c := &routeCall{r: r, control: http.NewResponseController(w)}
-				_, _ = io.WriteString(w, "Allergies: ")
-				_ = c.control.Flush()
-				<-received
-				c.abort()
-			}))
+			handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				_, _ = w.Write(make([]byte, maxHeldBytes+1))
+				panic(http.ErrAbortHandler)
+			})
+			server := httptest.NewUnstartedServer(holdingEdge(maxHeldBytes, io.Discard).withLengths(handler))
 			conn, err := net.Dial("tcp", server.Listener.Addr().String())
 			if err != nil {
 				t.Fatal(err)
@@ -36,12 +33,11 @@ func TestClientsNoticeAnAbortedResponse(t *testing.T) {
 			}
 			fmt.Fprintf(conn, "GET / HTTP/%s\r\nHost: node\r\n\r\n", version)
 			resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
-			close(received)
-			if err != nil {
-				t.Fatal(err)
+			if err == nil {
+				_, err = io.Copy(io.Discard, resp.Body)
 			}
-			if body, err := io.ReadAll(resp.Body); err == nil {
-				t.Errorf("HTTP/%s, TLS %t: %q passes for complete", version, secure, body)
+			if err == nil {
+				t.Errorf("HTTP/%s, TLS %t: the response passes for complete", version, secure)
 			}
 			_ = conn.Close()
 			server.Close()

@@ -15,7 +15,7 @@ import (
 func (e *Edge) Operator(calls []service.AdminCall) http.Handler {
 	mux := http.NewServeMux()
 	operator.Add(mux, operators{e}, e.limits.Wait, calls)
-	return operators{e}.accounted(mux)
+	return e.withLengths(operators{e}.accounted(mux))
 }
 
 // operators implements operator.Edge.

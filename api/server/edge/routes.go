@@ -62,7 +62,7 @@ func (s *routeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.edge.waits.report(measured, x, span, took)
 		s.edge.tracing.end(span, x)
 		if c.begun && x.failed != nil {
-			c.abort()
+			panic(http.ErrAbortHandler) // so that the client cannot take the response for complete
 		}
 	}()
 	if err == nil {
