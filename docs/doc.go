@@ -9,4 +9,5 @@ import "embed"
 //go:embed *.md */*.md images deploy/alerts.yaml deploy/dashboard.json
 //go:embed examples/supplier.py examples/requirements.txt examples/patient.ndjson
 //go:embed examples/order.json examples/release.json examples/notification.json
+//go:embed examples/haproxy.cfg examples/nginx.conf
 var Manual embed.FS
