@@ -184,17 +184,24 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the reads of {{ $labels.instance }} wait for other data centres."
           description: "Run vertebra cluster status: local replicas may be down, or have lost their leases."
       - alert: VertebraCertificateEndsSoon
-        expr: vertebra_certs_end_timestamp_seconds - time() < 30 * 86400
+        expr: vertebra_certs_expiry_urgency > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.file }} of {{ $labels.instance }} expires within 30 days."
+          summary: "{{ $labels.file }} of {{ $labels.instance }} is due for renewal."
           description: "Rotate it as the runbook says."
       - alert: VertebraCertificateEnds
-        expr: vertebra_certs_end_timestamp_seconds - time() < 3 * 86400
+        expr: vertebra_certs_expiry_urgency > 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.file }} of {{ $labels.instance }} expires within three days, or has expired."
           description: "Rotate it as the runbook says."
+      - alert: VertebraCertificateFileBad
+        expr: vertebra_certs_bad_files > 0
+        for: 1m # a certificate and its key are replaced one after the other
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use all of a certificate, CRL or key file."
+          description: "vertebra cluster status names the file and the cause."
       - alert: VertebraRevocationsOverdue
         expr: vertebra_certs_revocations_overdue_seconds > 0
         labels: {severity: warning}

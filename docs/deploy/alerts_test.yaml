@@ -44,7 +44,9 @@ tests:
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="here"}', values: 0+8x90}
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="far"}', values: 0+2x90}
       - {series: 'vertebra_cluster_declines_leases{job="vertebra",instance="n1"}', values: 0x90}
-      - {series: 'vertebra_certs_end_timestamp_seconds{job="vertebra",instance="n1",file="n1.pem"}', values: 86400x90}
+      - {series: 'vertebra_certs_expiry_urgency{job="vertebra",instance="n1",file="n1.pem"}', values: 2x90}
+      - {series: 'vertebra_certs_expiry_urgency{job="vertebra",instance="n1",file="clients-crl.pem"}', values: 1x90}
+      - {series: 'vertebra_certs_bad_files{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_certs_revocations_overdue_seconds{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_backup_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
@@ -87,7 +89,8 @@ tests:
           - {labels: '{alertname="VertebraReadsCrossDataCentres"}', value: 2}
           - {labels: '{alertname="VertebraPeerUnsteady"}', value: 1}
           - {labels: '{alertname="VertebraLeadersChangeOften"}', value: 1}
-          - {labels: '{alertname="VertebraCertificateEndsSoon"}', value: 1}
+          - {labels: '{alertname="VertebraCertificateEndsSoon"}', value: 2}
+          - {labels: '{alertname="VertebraCertificateFileBad"}', value: 1}
           - {labels: '{alertname="VertebraCertificateEnds"}', value: 1}
           - {labels: '{alertname="VertebraRevocationsOverdue"}', value: 1}
           - {labels: '{alertname="VertebraBackupOld"}', value: 1}
@@ -97,6 +100,9 @@ tests:
           - {labels: '{alertname="VertebraArchiveDamaged"}', value: 1}
           - {labels: '{alertname="VertebraArchiveNotPruned"}', value: 1}
           - {labels: '{alertname="VertebraLogNotShipped"}', value: 1}
+      - expr: count by (file) (ALERTS{alertname="VertebraCertificateEnds"})
+        eval_time: 90m
+        exp_samples: [{labels: '{file="n1.pem"}', value: 1}]
   - name: all is well, though counters have risen earlier
     interval: 1m
     input_series:
@@ -146,7 +152,9 @@ tests:
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n1",answered="far"}', values: 0x90}
       - {series: 'vertebra_cluster_readings_total{job="vertebra",instance="n3",answered="far"}', values: 0+8x90}
       - {series: 'vertebra_cluster_declines_leases{job="vertebra",instance="n3"}', values: 1x90}
-      - {series: 'vertebra_certs_end_timestamp_seconds{job="vertebra",instance="n1",file="n1.pem"}', values: 3000000x90}
+      - {series: 'vertebra_certs_end_timestamp_seconds{job="vertebra",instance="n1",file="clients-crl.pem"}', values: 86400x90}
+      - {series: 'vertebra_certs_expiry_urgency{job="vertebra",instance="n1",file="clients-crl.pem"}', values: 0x90}
+      - {series: 'vertebra_certs_bad_files{job="vertebra",instance="n1"}', values: 0x89 1}
       - {series: 'vertebra_certs_revocations_overdue_seconds{job="vertebra",instance="n1"}', values: 0x90}
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}
       - {series: 'vertebra_backup_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}

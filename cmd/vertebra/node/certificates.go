@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -45,18 +46,50 @@ func (c certificates) validities() ([]certs.Validity, []error) {
 	return terms, slices.Concat(refused, errs, proxyErrs)
 }
 
-var expiryMetric = prometheus.NewDesc("vertebra_certs_end_timestamp_seconds",
-	"Unix time at which a certificate in use expires, or a CRL is due for renewal.", []string{"file", "number"}, nil)
+var (
+	expiryMetric = prometheus.NewDesc("vertebra_certs_end_timestamp_seconds",
+		"Unix time at which a certificate in use expires, or a CRL is due for renewal.", []string{"file", "number"}, nil)
+	urgencyMetric = prometheus.NewDesc("vertebra_certs_expiry_urgency",
+		"1 if the status has a note about the expiry of a certificate or CRL, 2 if it is a risk, and otherwise 0.",
+		[]string{"file", "number"}, nil)
+	badFilesMetric = prometheus.NewDesc("vertebra_certs_bad_files",
+		"Certificate, CRL and key files that cannot be reloaded, or are in use despite a flaw.", nil, nil)
+)
 
 // Describe implements prometheus.Collector.
-func (c certificates) Describe(into chan<- *prometheus.Desc) { into <- expiryMetric }
+func (c certificates) Describe(into chan<- *prometheus.Desc) {
+	into <- expiryMetric
+	into <- urgencyMetric
+	into <- badFilesMetric
+}
 
 // Collect implements prometheus.Collector.
 func (c certificates) Collect(into chan<- prometheus.Metric) {
-	terms, _ := c.validities()
+	terms, errs := c.validities()
 	for _, t := range terms {
-		into <- prometheus.MustNewConstMetric(expiryMetric, prometheus.GaugeValue, float64(t.NotAfter.Unix()), t.File, strconv.Itoa(t.Number))
+		labels := []string{t.File, strconv.Itoa(t.Number)}
+		into <- prometheus.MustNewConstMetric(expiryMetric, prometheus.GaugeValue, float64(t.NotAfter.Unix()), labels...)
+		into <- prometheus.MustNewConstMetric(urgencyMetric, prometheus.GaugeValue, float64(urgency(t, c.now())), labels...)
 	}
+	into <- prometheus.MustNewConstMetric(badFilesMetric, prometheus.GaugeValue, float64(len(errs)))
+}
+
+// The values of urgencyMetric.
+const (
+	expiryDistant = iota
+	expiryNote
+	expiryRisk
+)
+
+// urgency rates an expiry for both the status and the alerts.
+func urgency(t certs.Validity, now time.Time) int {
+	switch {
+	case !t.ExpiresSoon(now):
+		return expiryDistant
+	case t.IsCRL || t.NotAfter.Sub(now) >= urgentExpiry:
+		return expiryNote
+	}
+	return expiryRisk
 }
 
 // urgentExpiry is how long a notice may go unread. An expiry within this time is a risk; a later one is only a note.
@@ -66,16 +99,20 @@ const urgentExpiry = 3 * 24 * time.Hour
 func (c certificates) notices() (found []placement.Problem) {
 	terms, refused := c.validities()
 	for _, err := range refused {
-		found = append(found, placement.Problem{Severity: placement.Risk,
-			Text: fmt.Sprintf("cannot reload a changed file; fix it, or the node will fail to restart: %v", err)})
+		text := err.Error()
+		if !errors.Is(err, certs.ErrFlawed) {
+			text = "cannot reload a changed file; fix it before the node restarts: " + text
+		}
+		found = append(found, placement.Problem{Severity: placement.Risk, Text: text})
 	}
 	now := c.now()
 	near := slices.DeleteFunc(terms, func(t certs.Validity) bool { return !t.ExpiresSoon(now) })
 	if len(near) == 0 {
 		return found
 	}
+	slices.SortStableFunc(near, func(a, b certs.Validity) int { return urgency(b, now) - urgency(a, now) })
 	first := placement.Problem{Severity: placement.Note, Text: describeExpiry(near[0], now)}
-	if !near[0].IsCRL && near[0].NotAfter.Sub(now) < urgentExpiry {
+	if urgency(near[0], now) == expiryRisk {
 		first.Severity = placement.Risk
 	}
 	if more := len(near) - 1; more > 0 {

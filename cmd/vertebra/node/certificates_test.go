@@ -50,10 +50,10 @@ func TestCertificateExpiryIsReported(t *testing.T) {
 		registry.MustRegister(c)
 		ends := map[string]float64{}
 		families, err := registry.Gather()
-		if err != nil || len(families) != 1 {
+		if err != nil || len(families) != 3 {
 			t.Fatal(families, err)
 		}
-		for _, m := range families[0].Metric {
+		for _, m := range families[1].Metric {
 			ends[strings.TrimPrefix(m.Label[0].GetValue(), filepath.Dir(dir))] = m.Gauge.GetValue() - float64(time.Now().Unix())
 		}
 		for _, name := range []string{"n1.pem", "n1-server.pem", "nodes-ca.pem", "clients-ca.pem", "operators-ca.pem"} {
@@ -79,6 +79,14 @@ func TestCertificateExpiryIsReported(t *testing.T) {
 			found := c.notices()
 			if severity == "" && len(found) > 0 || severity != "" && (len(found) != 1 || found[0].Severity != severity) {
 				t.Errorf("after %v: the status says %+v", after, found)
+			}
+			families, _ := registry.Gather()
+			exported := expiryRisk * families[0].Metric[0].Gauge.GetValue()
+			for _, m := range families[2].Metric {
+				exported = max(exported, m.Gauge.GetValue())
+			}
+			if want := map[placement.Severity]float64{placement.Note: 1, placement.Risk: 2}[severity]; exported != want {
+				t.Errorf("after %v: the metrics show the urgency %v, want %v", after, exported, want)
 			}
 		}
 		look(0, 0, "")
