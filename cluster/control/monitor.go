@@ -134,6 +134,14 @@ func (m *Monitor) HasCutLink() bool { return m.links.IsCut() }
 // link separates it from the control group.
 func (m *Monitor) CheckReady() error { return errors.Join(m.catchUp.Check(), m.links.CheckStranded()) }
 
+// CheckMajority returns an error while the node is cut off; see [health.Links.CheckMajority].
+func (m *Monitor) CheckMajority() error {
+	if m.followsControl() {
+		return nil
+	}
+	return m.links.CheckMajority()
+}
+
 // AwaitCatchUp waits until a starting node has caught up; see health.CatchUp. If ctx reaches its deadline first, it
 // returns health.ErrCatchingUp, as does CheckReady until the node has caught up. Only the first call has any effect.
 func (m *Monitor) AwaitCatchUp(ctx context.Context, status func(context.Context) (placement.Status, error)) error {

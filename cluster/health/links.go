@@ -27,6 +27,9 @@ const (
 	tripSamples = 20
 	// newWitnesses is the number of peers that each round asks in rotation, in addition to known witnesses.
 	newWitnesses = 2
+	// cutOffAfter is how long a node may be without the control group's leader before it counts as cut off. It is a
+	// time, because the rounds of such a node are slow.
+	cutOffAfter = 5 * time.Second
 	// requestTimeout limits each request of a round.
 	requestTimeout = time.Second
 )
@@ -44,9 +47,10 @@ type Network interface {
 }
 
 // Links distinguishes a cut link from a failed node. If this node cannot connect to a peer, it asks other peers whether they
-// can. One that can is a witness, and also serves as a relay. While all links work, it sends nothing.
+// can. One that can is a witness, and also serves as a relay. While all links work and the control group has a
+// leader, it sends nothing.
 //
-// The goroutine that calls Check owns peers, turn and the counters. It publishes an immutable view after each round,
+// The goroutine that calls Check owns peers, turn, detour and the counters. It publishes an immutable view after each round,
 // which the other methods read without a lock.
 type Links struct {
 	network Network
@@ -54,10 +58,13 @@ type Links struct {
 
 	peers      map[string]*peerLink // by server ID
 	turn       int
-	recovering int // rounds until the node may lead again
-	stranded   int // consecutive rounds without the control group's leader
+	detour     string // a peer that followed the control group in the last round, while this node did not
+	recovering int    // rounds until the node may lead again
+	stranded   int    // consecutive rounds without the control group's leader
 
 	view atomic.Pointer[linkView]
+	// leaderlessSince is when rounds stopped finding the control group's leader, here or at a peer. It is nil if they do.
+	leaderlessSince atomic.Pointer[time.Time]
 }
 
 // peerLink is the history of the link to one peer.
@@ -91,13 +98,15 @@ func NewLinks(network Network, log *slog.Logger) *Links {
 
 // Check runs one round. followsControl reports whether this node knows a leader of the control group.
 func (l *Links) Check(ctx context.Context, peers []placement.Node, followsControl bool) {
+	began := time.Now()
 	l.track(peers)
 	down := l.measure()
 	l.fetch(ctx, down) // reconnects
 	var reports map[string]*placement.Health
-	if len(down) > 0 {
+	if len(down) > 0 || !followsControl {
 		reports = l.fetch(ctx, l.witnesses())
 	}
+	l.noteLeader(began, followsControl, reports)
 	view := &linkView{links: map[placement.Server]placement.Link{}, relays: map[string]string{}}
 	view.distances = l.shortestByCentre()
 	l.recovering = max(l.recovering-1, 0)
@@ -204,6 +213,12 @@ func (l *Links) witnesses() (ask []string) {
 			ask = append(ask, p.witness)
 		}
 	}
+	if l.detour != "" {
+		ask = append(ask, l.detour)
+	}
+	if l.leaderlessSince.Load() != nil { // the rotation might find a detour too late
+		ask = append(ask, connected...)
+	}
 	for range min(newWitnesses, len(connected)) {
 		l.turn++
 		ask = append(ask, connected[l.turn%len(connected)])
@@ -302,6 +317,33 @@ var ErrStranded = errors.New("a cut link separates the node from the control gro
 func (l *Links) CheckStranded() error {
 	if l.view.Load().stranded {
 		return ErrStranded
+	}
+	return nil
+}
+
+// noteLeader records whether a round has found the control group's leader. A peer reports only the leader that it follows
+// itself, so nodes that are cut off together cannot vouch for each other.
+func (l *Links) noteLeader(began time.Time, followsControl bool, reports map[string]*placement.Health) {
+	l.detour = ""
+	for server, report := range reports {
+		if report.FollowsControl && !followsControl {
+			l.detour = max(l.detour, server)
+		}
+	}
+	if followsControl || l.detour != "" {
+		l.leaderlessSince.Store(nil)
+	} else {
+		l.leaderlessSince.CompareAndSwap(nil, &began)
+	}
+}
+
+var errCutOff = errors.New("the node reaches no leader of the control group")
+
+// CheckMajority returns an error if, for longer than an election takes, the node has reached the control group's leader
+// neither directly nor through a peer. That applies to all nodes if the group has no majority. It sends nothing.
+func (l *Links) CheckMajority() error {
+	if since := l.leaderlessSince.Load(); since != nil && time.Since(*since) >= cutOffAfter {
+		return errCutOff
 	}
 	return nil
 }

@@ -130,6 +130,8 @@ func (f *fakeCluster) SetAutoSplit(ctx context.Context, on bool) error {
 	return f.enter(ctx, fmt.Sprint("auto-split ", on))
 }
 
+func (f *fakeCluster) CheckMajority() error { return nil }
+
 func (f *fakeCluster) Finalise(context.Context) (int, error) { return versions.Release4, nil }
 
 func (f *fakeCluster) ChangeCentres(ctx context.Context, intent placement.Intent) error {

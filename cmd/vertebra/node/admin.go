@@ -52,7 +52,7 @@ func StartAdmin(address string, folder *certs.Directory, registry *prometheus.Re
 		http.NotFound(w, r)
 	})
 	// Any client that can connect is authorised, so block requests made by web pages in an operator's browser.
-	handler := http.NewCrossOriginProtection().Handler(mux)
+	handler := http.NewCrossOriginProtection().Handler(withMajority(calls.checkMajority, mux))
 	if !folder.RequiresOperatorCert() {
 		handler = checkHostHeader(handler, nil)
 	}

@@ -18,6 +18,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
+	"vertebra/cluster/control"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/slowlog"
 	"vertebra/cmd/vertebra/adminapi"
@@ -336,6 +337,8 @@ type ClusterOperator interface {
 	ChangeCentres(ctx context.Context, intent placement.Intent) error
 	// Finalise ends the rollback window, and returns the new cluster version.
 	Finalise(ctx context.Context) (int, error)
+	// CheckMajority returns an error while the node is cut off from the control group.
+	CheckMajority() error
 }
 
 // operatorOf returns the operator commands of a node.
@@ -344,7 +347,8 @@ func operatorOf(n *cluster.Node) ClusterOperator {
 		nodeOperator
 		*cluster.Centres
 		*cluster.Versions
-	}{ownVersion{n}, n.Control().Centres, n.Control().Versions}
+		*control.Monitor
+	}{ownVersion{n}, n.Control().Centres, n.Control().Versions, n.Control().Monitor}
 }
 
 // nodeOperator is the part of ClusterOperator that cluster.Node implements.

@@ -251,6 +251,7 @@ func (p *ports) listen(s Settings, with Deps, edge *api.Edge, handler http.Handl
 	if s.Audiences != nil {
 		s.Audiences.add(p.http.Addr(), s.CertDirectory != nil && s.CertDirectory.ServesTLS())
 	}
+	handler = withMajority(p.node.Control().Monitor.CheckMajority, handler)
 	if s.Access == AccessGateway && (s.CertDirectory == nil || !s.CertDirectory.ServesTLS()) {
 		handler = checkHostHeader(handler, s.isAllowedHost)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"vertebra/cluster"
+	"vertebra/cmd/vertebra/cli"
 )
 
 func TestDrainPeriodKeepsAnUnreadyNodeRunning(t *testing.T) {
@@ -128,6 +129,22 @@ func TestMonitorServesOnlyProbesAndMetrics(t *testing.T) {
 		handler.ServeHTTP(w, httptest.NewRequest("GET", test.path, nil))
 		if w.Code != test.want || strings.Contains(w.Body.String(), unready.Error()) {
 			t.Errorf("%s: got %d %.80q, want %d", test.path, w.Code, w.Body, test.want)
+		}
+	}
+}
+
+func TestSystemdDoesNotRestartARemovedNode(t *testing.T) {
+	for _, atStart := range []error{nil, cluster.ErrRemoved} {
+		failed, nothing := make(chan error, 1), func(context.Context) error { return nil }
+		runner := Runner{StartNode: func(context.Context, Settings, Deps) (*Running, error) {
+			return &Running{Failed: failed, Shards: nothing, Stop: nothing}, atStart
+		}}
+		settings := Settings{Admin: "127.0.0.1:0", OnReady: func() { failed <- cluster.ErrRemoved }}
+		settings.Systemd = &Systemd{notify: func(string) error { return nil }}
+		prepare := func(context.Context, *Running, *AdminServer) error { return nil }
+		err := runner.RunNode(t.Context(), settings, slog.New(slog.DiscardHandler), prepare)
+		if exit, ok := errors.AsType[*cli.StatusError](err); !ok || exit.Status != cli.ExitUsage {
+			t.Errorf("after a start with %v: got %#v, want status 2", atStart, err)
 		}
 	}
 }

@@ -84,7 +84,7 @@ type Running struct {
 
 // RunNode starts the admin server and a node, calls prepare, and marks the node ready. It stops both when ctx is done
 // or the node fails. A node that is ready when ctx ends keeps serving for up to s.StopWait, and then for
-// s.DrainPeriod. One that an operator removes serves for s.DrainPeriod, and stops without an error.
+// s.DrainPeriod. One that an operator removes serves for s.DrainPeriod, and stops without an error unless systemd runs it.
 func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prepare func(context.Context, *Running, *AdminServer) error) (err error) {
 	defer func() { err = preventRestart(err) }()
 	stopRequested := ctx.Done()
@@ -103,7 +103,8 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 	}
 	defer stopWithTimeout(&err, AdminStopTimeout, admin.Stop)
 	if s.Monitor != "" {
-		monitor, err := startMonitor(s.Monitor, monitorHandler(registry, ready.ready), log)
+		handler := withMajority(admin.Cluster.checkMajority, monitorHandler(registry, ready.ready))
+		monitor, err := startMonitor(s.Monitor, handler, log)
 		if err != nil {
 			return err
 		}
@@ -150,6 +151,9 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 			return nodeFailed(failure)
 		}
 		log.Info("this node was removed from the cluster; it can join again only with an empty data directory")
+		if s.Systemd != nil { // it restarts a node after status 0
+			defer func() { err = errors.Join(err, failure) }()
+		}
 	}
 	ready.wait("the node is stopping")
 	if drains && err == nil && s.DrainPeriod > 0 {
@@ -162,8 +166,12 @@ func (p *Runner) RunNode(ctx context.Context, s Settings, log *slog.Logger, prep
 }
 
 // preventRestart gives exit status 2 to a node whose data directory has disappeared, so that supervisors do not restart it.
-// Nodes that restart in empty directories or bare mount points could bootstrap an empty cluster and accept writes.
+// Nodes that restart in empty directories or bare mount points could bootstrap an empty cluster and accept writes. A
+// removed node gets that status too, because it can never start again.
 func preventRestart(err error) error {
+	if errors.Is(err, cluster.ErrRemoved) {
+		return cli.UsageError(err)
+	}
 	if errors.Is(err, storage.ErrDirReplaced) {
 		return cli.UsageError(fmt.Errorf("%w; see 'Stopping' in docs/operations/configure.md before you start the node again", storage.ErrDirReplaced))
 	}

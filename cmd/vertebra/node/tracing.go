@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -14,6 +13,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
 
 	"vertebra/api/server/release"
 	"vertebra/cluster"
@@ -27,13 +28,20 @@ const tracedShare = 0.01
 // warnOfSpansEvery rate-limits the warning about dropped spans. Every batch fails while the collector is unreachable.
 const warnOfSpansEvery = 10 * time.Minute
 
+// pingAfter is the shortest interval between pings that gRPC allows.
+const pingAfter = 10 * time.Second
+
 // Tracing returns a tracer that exports to the --otlp collector, and a function that flushes and stops it. Both are nil
 // without --otlp. If the collector is slow or unreachable, spans are dropped and requests are not delayed.
 func Tracing(ctx context.Context, s Settings, log *slog.Logger) (trace.Tracer, func(context.Context) error, error) {
 	if s.OTLP == "" {
 		return nil, nil, nil
 	}
-	options := []otlptracegrpc.Option{otlptracegrpc.WithEndpoint(s.OTLP)}
+	options := []otlptracegrpc.Option{
+		otlptracegrpc.WithEndpoint(s.OTLP),
+		// Pings replace a connection that a firewall has forgotten.
+		otlptracegrpc.WithDialOption(grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingAfter})),
+	}
 	if cli.IsLoopback(s.OTLP) {
 		options = append(options, otlptracegrpc.WithInsecure()) // other hosts use TLS with the system roots
 	}
@@ -47,7 +55,7 @@ func Tracing(ctx context.Context, s Settings, log *slog.Logger) (trace.Tracer, f
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		now, last := time.Now().UnixNano(), warned.Load()
 		if now-last >= int64(warnOfSpansEvery) && warned.CompareAndSwap(last, now) {
-			log.Warn("cannot export trace spans; check the --otlp collector", "error", fmt.Sprintf("%T", err))
+			log.Warn("cannot export trace spans; check the --otlp collector", "host", s.OTLP, "error", err)
 		}
 	}))
 	provider := sdktrace.NewTracerProvider(
