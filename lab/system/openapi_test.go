@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/rsa"
+	"errors"
 	"fmt"
 	"io"
 	"mime"
@@ -30,10 +31,12 @@ type describedExample struct {
 	before func(body string, send func(body string) (status int, response string))
 	// If set, signIn returns the access token that replaces that of a sandbox persona.
 	signIn func(persona string) string
+	// If set, api checks the bodies of the request and the response against their schemas.
+	api *describedAPI
 }
 
 // TestDescribedExamplesWork sends each example in /openapi3.json to a new sandbox. Each response must have the
-// documented status and media type, and each operation must accept every media type that it lists.
+// documented status, media type and schema, and each operation must accept every media type that it lists.
 func TestDescribedExamplesWork(t *testing.T) {
 	t.Parallel()
 	s := exampleSandbox{process: startProcess(t, builtBinary(t), "dev", "--patients", "10")}
@@ -45,6 +48,7 @@ func TestDescribedExamplesWork(t *testing.T) {
 		}
 		chosen := map[string]string{}
 		for _, e := range round {
+			e.api = resultOf(loadDescribedAPI()).must(t)
 			s.sendDescribed(t, document, e, chosen)
 		}
 	}
@@ -200,6 +204,13 @@ func (s exampleSandbox) sendDescribed(t *testing.T, document gjson.Result, e des
 	if resp.StatusCode != int(e.step.Get("status").Int()) {
 		t.Errorf("%s at %s: %d %.600s", name, at, resp.StatusCode, output)
 		return
+	}
+	if e.api != nil {
+		o, _ := e.api.operationOf(resp.Request)
+		err := errors.Join(e.api.checkBody(o, "requestBody", resp.Request.Header, []byte(body)), e.api.checkResponse(resp, []byte(output)))
+		if err != nil {
+			t.Errorf("%s: %.1500v", name, err)
+		}
 	}
 	for described := range e.operation.Get(fmt.Sprintf("responses.%d.headers", resp.StatusCode)).ForEach {
 		if resp.Header.Get(described.Str) == "" {

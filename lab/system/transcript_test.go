@@ -279,6 +279,9 @@ func (p *transcriptPlayer) send(t *testing.T) {
 	}
 	p.status, p.header = response.StatusCode, response.Header
 	if p.validates {
+		if err := resultOf(loadDescribedAPI()).must(t).checkResponse(response, p.body); err != nil {
+			t.Errorf("%s %s: the OpenAPI description is wrong: %.1500v", p.request.method, p.request.path, err)
+		}
 		if err := invalidFHIR(request.URL.Path, p.header, p.body); err != nil {
 			t.Errorf("%s %s: the response is not valid FHIR: %v\n%.1500s", p.request.method, p.request.path, err, p.body)
 		}

@@ -36,6 +36,8 @@ type description struct {
 	tags    []object
 	schemas object
 	routes  []*route
+	// nested collects service.Nested.
+	nested []string
 }
 
 // route is an operation at one path. An operation with several paths has a route for each.
@@ -44,7 +46,9 @@ type route struct {
 	method, path, id, tag string
 	// statuses lists the success statuses.
 	statuses []int
-	examples []numberedExample
+	// schemaByStatus holds the schemas that replace that of Answers.
+	schemaByStatus map[int]string
+	examples       []numberedExample
 }
 
 // numberedExample is an example with its position in the file, and with BodyOf resolved.
@@ -94,6 +98,9 @@ func describe(generated string, files fs.FS) (Documents, error) {
 		return Documents{}, fmt.Errorf("openapi: %w", err)
 	}
 	d.addMetadataRoutes()
+	if err := d.addFHIRSchemas(); err != nil {
+		return Documents{}, fmt.Errorf("openapi: %w", err)
+	}
 	d.tags = slices.DeleteFunc(d.tags, func(tag object) bool { // drop gRPC-only services
 		return !slices.ContainsFunc(d.routes, func(r *route) bool { return r.tag == tag["name"] })
 	})
@@ -166,7 +173,38 @@ func (d *description) add(s service) error {
 			r.statuses, r.examples = append(r.statuses, e.Status), append(r.examples, numberedExample{e, step + 1})
 		}
 	}
+	d.nested = append(d.nested, s.Nested...)
+	for name, signature := range s.Signatures {
+		if byName[name] == nil {
+			return fmt.Errorf("there is no operation %s", name)
+		}
+		for _, r := range byName[name] {
+			if err := r.applySignature(signature); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
+}
+
+// applySignature sets the route's resources, and marks its required parameters.
+func (r *route) applySignature(s signature) error {
+	r.overlay(operation{Reads: body{Schema: s.Request}, Answers: body{Schema: s.Response}})
+	r.schemaByStatus = s.Statuses
+	r.statuses = slices.AppendSeq(r.statuses, maps.Keys(s.Statuses))
+	for _, name := range s.Required {
+		at := slices.IndexFunc(r.Parameters, func(p parameter) bool { return p.Name == name })
+		if at < 0 {
+			return fmt.Errorf("%s has no parameter %s", r.name(), name)
+		}
+		r.Parameters[at].Required = true
+	}
+	return nil
+}
+
+// response returns the body of the response with a success status.
+func (r *route) response(status int) body {
+	return body{cmp.Or(r.schemaByStatus[status], r.Answers.Schema), r.Answers.Types}
 }
 
 // overlay overrides r with the fields set in o. It never adds a body to a route without one, or a path parameter that

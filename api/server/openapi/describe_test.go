@@ -42,6 +42,20 @@ func TestServiceFileOverlay(t *testing.T) {
 				put + "parameters.0.examples.e.value": `"7"`,
 			},
 		},
+		"a signature": {
+			file: "tags: {Recalls: R}\nnested: [Flag]\n" +
+				"signatures: {Store: {request: STU3Consent, statuses: {201: Patient}}, Read: {response: Bundle | Task, required: [on]}}",
+			swagger: map[string]string{get + "responses.200.schema.$ref": `"#/definitions/Resource"`, "definitions.AnyResource.oneOf": ""},
+			openAPI3: map[string]string{
+				get + "parameters.0.required": "true", get + "responses.200.content.*.schema.oneOf.#": "2",
+				put + "responses.201.content.*.schema.$ref":                   `"#/components/schemas/Patient"`,
+				"components.schemas.HumanName.properties.given":               `{"items":{"type":"string"},"type":"array"}`,
+				"components.schemas.STU3Consent.properties.resourceType.enum": `["Consent"]`,
+				"components.schemas.Flag.additionalProperties":                "true", "components.schemas.Consent": "",
+			},
+		},
+		"an unknown required parameter": {file: "tags: {Recalls: R}\nsignatures: {Read: {required: [off]}}", refusal: "no parameter off"},
+		"a second copy of a FHIR type":  {file: "schemas: {Coding: {type: object}}", refusal: "Coding"},
 		"a key that the form has not":   {file: "tags: {Recalls: R}\nexample: []", refusal: "services/a.yaml"},
 		"an operation that is not":      {file: "tags: {Recalls: R}\noperations: {Delete: {}}", refusal: "no operation Delete"},
 		"an example of no operation":    {file: "tags: {Recalls: R}\nexamples: [{name: e, operation: Delete}]", refusal: "no operation Delete"},
@@ -89,6 +103,10 @@ func TestDocumentsAreConsistent(t *testing.T) {
 					t.Errorf("%s is there twice, or lacks a parameter of %s", id, rest)
 				}
 				ids[id] = true
+				isUntyped := strings.Contains(operation.Raw, `"#/components/schemas/Resource"`)
+				if isUntyped && id != "Retrieval_ForwardRequest" { // which forwards any body
+					t.Errorf("%s needs a signature that names its resources", id)
+				}
 			}
 		}
 	}

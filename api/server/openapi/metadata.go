@@ -25,6 +25,10 @@ func (d *description) addMetadataRoutes() {
 			statuses: []int{http.StatusOK},
 		}
 		metadata.Summary, metadata.Security, metadata.Reads.Schema = "Read the service's CapabilityStatement.", none, none
+		metadata.Answers.Schema = "CapabilityStatement"
+		if capability.VersionOf(prefix) == capability.STU3 {
+			metadata.Answers.Schema = stu3Prefix + metadata.Answers.Schema
+		}
 		d.routes = append(d.routes, metadata)
 	}
 }

@@ -16,6 +16,8 @@ const (
 	formType = "application/x-www-form-urlencoded"
 	// binary is the schema name for a body of arbitrary bytes.
 	binary = "binary"
+	// definitions is the prefix of references in Swagger, and in description.schemas.
+	definitions = "#/definitions/"
 
 	bearerText  = "A token from /oauth2/token or, in a sandbox, from /sandbox/v1/token."
 	mailboxText = "NHSMESH mailbox:nonce:count:yyyyMMddHHmm:signature. The signature is the HMAC-SHA256 of " +
@@ -35,7 +37,26 @@ func (b body) schema(below string) object {
 	if b.Schema == binary {
 		return object{"type": "string", "format": "binary"}
 	}
-	return object{"$ref": below + b.Schema}
+	names := b.alternatives()
+	switch {
+	case len(names) == 1:
+		return object{"$ref": below + b.Schema}
+	case below == definitions: // Swagger has no alternatives
+		return object{"$ref": below + "Resource"}
+	}
+	return oneOf(below, names)
+}
+
+// alternatives returns the names of the schemas that the body may have.
+func (b body) alternatives() []string { return strings.Split(b.Schema, " | ") }
+
+// oneOf returns the union of the named schemas.
+func oneOf(below string, names []string) object {
+	var references []object
+	for _, name := range names {
+		references = append(references, object{"$ref": below + name})
+	}
+	return object{"oneOf": references}
 }
 
 // paths renders the parts of each route that both formats share, and calls complete for the rest.
@@ -76,7 +97,12 @@ func (p parameter) render() (o, schema object) {
 
 // swagger renders d as Swagger 2.0.
 func (d *description) swagger() object {
-	const schemas = "#/definitions/"
+	schemas := maps.Clone(d.schemas)
+	for name, schema := range schemas {
+		if schema.(object)["oneOf"] != nil { // Swagger has no alternatives
+			schemas[name] = d.schemas["Resource"]
+		}
+	}
 	paths := d.paths(func(r *route, o object) {
 		parameters := []object{}
 		add := func(p parameter) {
@@ -100,13 +126,13 @@ func (d *description) swagger() object {
 			}
 		default:
 			o["consumes"] = r.Reads.Types
-			parameters = append(parameters, object{"name": "body", "in": "body", "required": true, "schema": r.Reads.schema(schemas)})
+			parameters = append(parameters, object{"name": "body", "in": "body", "required": true, "schema": r.Reads.schema(definitions)})
 		}
-		responses := object{"default": object{"description": "An error.", "schema": r.Refuses.schema(schemas)}}
+		responses := object{"default": object{"description": "An error.", "schema": r.Refuses.schema(definitions)}}
 		for _, status := range r.statuses {
 			success := object{"description": http.StatusText(status)}
 			if r.Answers.Schema != none {
-				success["schema"] = r.Answers.schema(schemas)
+				success["schema"] = r.response(status).schema(definitions)
 			}
 			responses[strconv.Itoa(status)] = success
 		}
@@ -116,7 +142,7 @@ func (d *description) swagger() object {
 		return object{"type": "apiKey", "in": "header", "name": "Authorization", "description": text}
 	}
 	return object{
-		"swagger": "2.0", "info": info(), "tags": d.tags, "paths": paths, "definitions": d.schemas,
+		"swagger": "2.0", "info": info(), "tags": d.tags, "paths": paths, "definitions": schemas,
 		"consumes":            []string{"application/fhir+json", "application/json", "application/json-patch+json"},
 		"produces":            []string{"application/fhir+json"},
 		"securityDefinitions": object{"bearer": header("Bearer, a space and a token. " + bearerText), "mailbox": header(mailboxText)},
@@ -168,7 +194,7 @@ func (d *description) openAPI3() object {
 		for _, status := range r.statuses {
 			success, headers := object{"description": http.StatusText(status)}, object{}
 			if r.Answers.Schema != none {
-				success["content"] = orderedObject{r.Answers.Types, content(r.Answers)}
+				success["content"] = orderedObject{r.Answers.Types, content(r.response(status))}
 			}
 			for name, text := range r.Headers {
 				headers[name] = object{"description": text, "schema": object{"type": "string"}}
@@ -181,7 +207,7 @@ func (d *description) openAPI3() object {
 	return object{
 		"openapi": "3.0.3", "info": info(), "servers": []object{{"url": "/"}}, "tags": d.tags, "paths": paths,
 		"components": object{
-			"schemas": json.RawMessage(strings.ReplaceAll(encode(d.schemas), "#/definitions/", schemas)), "examples": bodies,
+			"schemas": json.RawMessage(strings.ReplaceAll(encode(d.schemas), definitions, schemas)), "examples": bodies,
 			"securitySchemes": object{
 				"bearer":  object{"type": "http", "scheme": "bearer", "description": bearerText},
 				"mailbox": object{"type": "apiKey", "in": "header", "name": "Authorization", "description": mailboxText},

@@ -22,8 +22,21 @@ type service struct {
 	Defaults operation
 	// Operations are keyed by the name of the method.
 	Operations map[string]operation
-	Schemas    map[string]object
-	Examples   []example
+	// Signatures are keyed in the same way, and override Operations.
+	Signatures map[string]signature
+	// Nested lists the FHIR resources that need a schema although they occur only inside others, such as a Bundle.
+	Nested   []string
+	Schemas  map[string]object
+	Examples []example
+}
+
+// signature names the FHIR resources of an operation, and the parameters that it always needs. A resource of STU3 has
+// that prefix, as in STU3Consent, and " | " separates alternatives.
+type signature struct {
+	Request, Response string
+	// Statuses replaces Response for some success statuses, which need no example.
+	Statuses map[int]string
+	Required []string
 }
 
 // operation holds a file's additions to a generated operation.

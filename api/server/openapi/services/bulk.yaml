@@ -89,6 +89,14 @@ operations:
     reads: {schema: SMARTTokenRequest, types: [application/x-www-form-urlencoded]}
     answers: {schema: SMARTToken, types: [application/json]}
     refuses: *oauth
+signatures:
+  CallGroup: {request: Parameters}
+  CreateGroup: {request: Group, response: Group}
+  CreateMeasure: {request: Measure, response: Measure}
+  ReadGroup: {response: Group}
+  ReadMeasure: {response: Measure}
+  SearchGroups: {response: Bundle}
+  SearchMeasures: {response: Bundle}
 schemas:
   SMARTTokenRequest:
     type: object

@@ -8,6 +8,8 @@ operations:
   ReadDeath: {answers: {schema: DeathRegistration}}
   ResolveDeath: {reads: {schema: DeathResolution}}
   ReadDeathFigures: {answers: {schema: DeathFigures}}
+signatures:
+  ReadDeathFigures: {required: [from, to]}
 schemas:
   Errors:
     type: object

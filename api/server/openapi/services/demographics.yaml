@@ -23,9 +23,18 @@ operations:
     headers: {ETag: The new version.}
   CreatePatient:
     description: If the details match existing patients, the response is 200 with an OperationOutcome, and no person is created.
-    also: [200]
-  ProcessBirthDetails:
-    also: [200]
+signatures:
+  CreatePatient: {request: Patient, statuses: {200: OperationOutcome, 201: Patient}}
+  MatchPatient: {request: Parameters, response: Bundle}
+  PatchPatient: {response: Patient}
+  ProcessBirthDetails: {request: Bundle, statuses: {200: OperationOutcome, 201: Patient}}
+  ReadCoverage: {response: Bundle, required: ["subscriber:identifier"]}
+  ReadPatient: {response: Patient}
+  ReadPatientVersion: {response: Patient}
+  ReadRelatedPersons: {response: Bundle}
+  ReplaceCoverage: {request: Coverage, response: Bundle}
+  SearchPatients: {response: Bundle | OperationOutcome}
+  SearchPatientsByForm: {response: Bundle | OperationOutcome}
 schemas:
   PatientSearch:
     type: object

@@ -17,6 +17,17 @@ operations:
       - {name: If-Match, in: header, required: true, example: 'W/"2"', description: The referral's current version.}
   RejectEReferral: *versioned
   CancelEReferral: *versioned
+signatures:
+  AcceptEReferral: {response: STU3ReferralRequest}
+  BookEReferral: {request: STU3Appointment, response: STU3Appointment}
+  CancelEReferral: {request: STU3Parameters, response: STU3Parameters}
+  CreateEReferral: {request: STU3Parameters, response: STU3ReferralRequest}
+  FetchWorklist: {request: STU3Parameters, response: STU3List}
+  ReadEReferral: {response: STU3ReferralRequest}
+  ReadEReferralVersion: {response: STU3ReferralRequest}
+  RejectEReferral: {request: STU3Parameters, response: STU3ReferralRequest}
+  SearchEReferralSlots: {response: STU3Bundle, required: ["schedule.actor:HealthcareService"]}
+  SearchServicesForPatient: {request: STU3Parameters, response: STU3List}
 examples:
   - name: search-services-for-patient
     summary: A GP looks for a skin clinic for Megan Kenworth

@@ -9,8 +9,12 @@ defaults:
     - {name: InteractionID, in: header, required: true, description: Names the operation; for a message also the event.}
 operations:
   CreateSubscription: {summary: Subscribe a mailbox to event messages., headers: {Location: Ends in the subscription's id.}}
-  ReadSubscription: {summary: Read a subscription., answers: {schema: Resource}}
+  ReadSubscription: {summary: Read a subscription.}
   DeleteSubscription: {summary: "Delete a subscription. There is no update: delete and create."}
+signatures:
+  CreateSubscription: {request: STU3Subscription}
+  PublishMessage: {request: STU3Bundle}
+  ReadSubscription: {response: STU3Subscription}
 examples:
   - name: create-subscription
     summary: Vaccinations and moves of Megan Kenworth

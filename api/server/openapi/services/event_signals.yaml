@@ -10,6 +10,11 @@ operations:
   UnsubscribeSignals: {summary: Delete a subscription., answers: {schema: none}}
   ListEventTypes: {answers: {schema: EventTypes}}
   PublishSignal: {reads: {schema: CloudEvent, types: [application/cloudevents+json, application/json]}, answers: {schema: Identified}}
+signatures:
+  ListSignals: {response: Bundle}
+  ReadSignals: {response: Subscription}
+  ReplaceSignals: {request: Subscription}
+  SubscribeSignals: {request: Subscription}
 schemas:
   Identified: {type: object, required: [id], properties: {id: {type: string}}}
   SignalError:

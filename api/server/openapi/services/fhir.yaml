@@ -1,28 +1,16 @@
-# The schemas of all FHIR services. A resource is an open object: its members are HL7's to define.
+# What the FHIR services share. The schemas of resources are rendered from HL7's definitions.
 schemas:
   Resource:
     type: object
     description: A FHIR resource.
     additionalProperties: true
     properties: {resourceType: &text {type: string}, id: *text}
-  OperationOutcome:
-    type: object
-    description: "A FHIR OperationOutcome: an error, or the result of an operation."
-    additionalProperties: true
-    properties:
-      resourceType: *text
-      issue:
-        type: array
-        items:
-          type: object
-          additionalProperties: true
-          properties:
-            severity: *text
-            code: *text
-            diagnostics: *text
-            details:
-              type: object
-              additionalProperties: true
-              properties:
-                text: *text
-                coding: {type: array, items: {type: object, additionalProperties: true, properties: {system: *text, code: *text, display: *text}}}
+nested: [
+  AllergyIntolerance, Basic, CarePlan, CareTeam, Communication, CommunicationRequest, Composition, Condition, Device,
+  DiagnosticReport, EpisodeOfCare, Flag, ImmunizationRecommendation, List, Location, MeasureReport, Medication,
+  MedicationDispense, MedicationRequest, MedicationStatement, MessageDefinition, MessageHeader, Observation,
+  Organization, Practitioner, PractitionerRole, Procedure, Provenance, RelatedPerson, RequestGroup, Schedule, Slot,
+  Specimen,
+  STU3Encounter, STU3HealthcareService, STU3Immunization, STU3MessageHeader, STU3Organization, STU3Patient,
+  STU3Procedure, STU3Schedule, STU3Slot
+]

@@ -1,6 +1,17 @@
 tags: {Identity: Identity}
 defaults:
   reads: {types: [application/fhir+json, application/json]}
+signatures:
+  FindIdentityLink: {request: Parameters, response: Parameters}
+  GiveNewIdentity: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
+  InvalidatePatient: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
+  ListReviewItems: {request: Parameters, response: Parameters}
+  MarkNotDuplicate: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
+  MergePatients: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
+  ReadIdentityOperation: {statuses: {200: Parameters, 202: Parameters}}
+  RestrictPatient: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
+  ReviewItems: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
+  UnmergePatient: {request: Parameters, statuses: {200: Parameters, 202: Parameters}}
 examples:
   - name: preview-merge
     summary: Show what a merge would do

@@ -11,6 +11,12 @@ operations:
       - {name: E-Tag, in: header, required: true, example: "1", description: The version that is replaced.}
   DeleteImmunization: {answers: {schema: none}}
   SearchImmunizationsByForm: {reads: {schema: ImmunizationSearch, types: [application/x-www-form-urlencoded]}}
+signatures:
+  CreateImmunization: {request: Immunization}
+  ReadImmunization: {response: Immunization}
+  SearchImmunizations: {response: Bundle}
+  SearchImmunizationsByForm: {response: Bundle}
+  UpdateImmunization: {request: Immunization}
 schemas:
   ImmunizationSearch:
     type: object

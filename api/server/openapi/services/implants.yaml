@@ -6,6 +6,11 @@ operations:
     headers: {ETag: The new version.}
     parameters:
       - {name: If-Match, in: header, required: true, example: 'W/"1"', description: The version that is replaced.}
+signatures:
+  CreateImplant: {request: DeviceUseStatement, response: DeviceUseStatement}
+  ReadImplant: {response: DeviceUseStatement}
+  SearchImplants: {response: Bundle, required: ["patient:identifier"]}
+  UpdateImplant: {request: DeviceUseStatement, response: DeviceUseStatement}
 examples:
   - name: create-implant
     summary: Record a hip implant from its barcode

@@ -6,6 +6,9 @@ operations:
     headers: {ETag: The new version.}
     parameters:
       - {name: If-Match, in: header, required: true, example: 'W/"0"', description: The version that is replaced.}
+signatures:
+  ReadInvitationPreferences: {response: Consent}
+  UpdateInvitationPreferences: {request: Consent, response: Consent}
 examples:
   - name: decline-invitations
     summary: Decline breast screening, and ask for other invitations by email

@@ -6,6 +6,12 @@ operations:
     description: "With `Accept: application/smart-health-card`, the response is a file for a wallet."
   ReadCardKeys: {security: none, answers: {schema: CardKeys, types: [application/json]}}
   ReadCardConfiguration: {security: none, answers: {schema: CardConfiguration, types: [application/json]}}
+signatures:
+  IssueHealthCards: {request: Parameters, response: Parameters}
+  ReadEverything: {response: Bundle}
+  ReadEverythingByBody: {request: Parameters, response: Bundle}
+  ReadPatientSummary: {response: Bundle}
+  ReadPatientSummaryByBody: {request: Parameters, response: Bundle}
 schemas:
   CardKeys:
     type: object

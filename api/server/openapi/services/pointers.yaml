@@ -10,8 +10,6 @@ operations:
       match, it is 412.
     parameters:
       - {name: If-None-Exist, in: header, description: "A query with identifier, type, category or subject:identifier."}
-    also: [200]
-    answers: {schema: Resource}
     headers: {Location: Ends in the pointer's id.}
   UpsertPointer: {answers: {schema: OperationOutcome}, headers: {Location: Ends in the pointer's id.}}
   UpdatePointer: {answers: {schema: OperationOutcome}}
@@ -24,6 +22,17 @@ operations:
   SearchOwnPointersByBody: {reads: {schema: PointerSearch, types: [application/json]}}
   SearchPointersByBody: {reads: {schema: PointerSearch, types: [application/json]}}
   CountPointers: {summary: Count the pointers about a person.}
+signatures:
+  CountPointers: {response: Bundle, required: ["subject:identifier"]}
+  CreatePointer: {request: DocumentReference, statuses: {200: DocumentReference, 201: OperationOutcome}}
+  ReadOwnPointer: {response: DocumentReference}
+  ReadPointer: {response: DocumentReference}
+  SearchOwnPointers: {response: Bundle, required: ["subject:identifier"]}
+  SearchOwnPointersByBody: {response: Bundle}
+  SearchPointers: {response: Bundle, required: ["subject:identifier"]}
+  SearchPointersByBody: {response: Bundle}
+  UpdatePointer: {request: DocumentReference}
+  UpsertPointer: {request: DocumentReference}
 schemas:
   PointerSearch:
     type: object

@@ -3,6 +3,13 @@ defaults:
   reads: {types: [application/fhir+json, application/json+fhir]}
 operations:
   CreateConsent: {headers: {Location: Ends in the Consent's id.}}
+signatures:
+  CreateConsent: {request: STU3Consent, response: STU3Consent}
+  FindConsent: {response: STU3Bundle}
+  ReadConsent: {response: STU3Consent}
+  ReadConsentHistory: {response: STU3Bundle}
+  ReadConsentVersion: {response: STU3Consent}
+  UpdateConsent: {request: STU3Consent, response: STU3Consent}
 examples:
   - name: create-consent
     summary: Megan Kenworth opts out

@@ -13,6 +13,20 @@ operations:
       - {name: nhsd-session-jobrole, in: header, required: true, example: "S8000:G8000:R8000", description: The user's job role.}
   ViewPrescription: *tracker
   UpdateStatus: {also: [200]} # a bundle without entries
+signatures:
+  DescribePrescriptions: {response: CapabilityStatement}
+  DescribeTracker: {response: CapabilityStatement}
+  FindPrescriptions: {response: Bundle}
+  PrepareOrder: {request: Bundle, response: Parameters}
+  ProcessMessage: {request: Bundle, response: Bundle | OperationOutcome}
+  ReleasePrescriptions: {request: Parameters, response: Parameters | OperationOutcome}
+  SendClaim: {request: Claim, response: OperationOutcome}
+  SendTask: {request: Task | Bundle, statuses: {200: OperationOutcome, 201: Bundle}}
+  TrackPrescriptions: {response: Bundle}
+  UpdateStatus: {request: Bundle, response: Bundle}
+  ValidateMessage: {request: AnyResource, response: OperationOutcome}
+  VerifySignature: {request: Bundle, response: Parameters}
+  ViewPrescription: {response: Bundle}
 examples:
   - {name: describe-tracker, summary: The CapabilityStatement, operation: DescribeTracker}
   - {name: describe-prescriptions, summary: The CapabilityStatement, operation: DescribePrescriptions}

@@ -3,6 +3,12 @@ operations:
   CreateProxyRole: {answers: {schema: OperationOutcome}, headers: {Location: The path of the role.}}
   PatchProxyRole: {reads: {schema: ProxyRolePatch, types: [application/json-patch+json]}, answers: {schema: OperationOutcome}}
   RequestProxyAccess: {answers: {schema: OperationOutcome}, headers: {Location: The path of the request.}}
+signatures:
+  CreateProxyRole: {request: Consent}
+  ReadProxyRequest: {response: QuestionnaireResponse}
+  ReadProxyRole: {response: Bundle}
+  RequestProxyAccess: {request: QuestionnaireResponse}
+  SearchProxyRoles: {response: Bundle}
 schemas:
   ProxyRolePatch:
     type: array

@@ -6,6 +6,8 @@ operations:
   ConfirmRecord: {reads: {schema: none}, answers: {schema: none}}
   ListIssues: {answers: {schema: PracticeIssues}}
   SummariseIssues: {answers: {schema: IssueSummary}}
+signatures:
+  ListIssues: {required: [practice]}
 schemas:
   PersonIssues:
     type: object

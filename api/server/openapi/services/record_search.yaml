@@ -1,6 +1,8 @@
 tags: {RecordSearch: Text in a record}
 defaults:
   answers: {schema: RecordHits, types: [application/json]}
+signatures:
+  SearchRecord: {required: [_content]}
 schemas:
   RecordHits:
     type: object

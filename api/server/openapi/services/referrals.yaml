@@ -22,6 +22,27 @@ operations:
   DeleteEndpoint: {answers: {schema: OperationOutcome}}
   PutHealthcareService: {also: [201]}
   PutEndpoint: {also: [200]}
+signatures:
+  CreateAppointment: {request: Appointment, response: Appointment}
+  CreateEndpoint: {request: Endpoint, response: Endpoint}
+  CreateHealthcareService: {request: HealthcareService, response: HealthcareService}
+  NoteEncounter: {request: Encounter, response: Encounter}
+  OfferSlots: {request: Bundle, response: Bundle}
+  PutEndpoint: {request: Endpoint, response: Endpoint}
+  PutHealthcareService: {request: HealthcareService, response: HealthcareService}
+  ReadAppointment: {response: Appointment}
+  ReadEndpoint: {response: Endpoint}
+  ReadHealthcareService: {response: HealthcareService}
+  ReadReferral: {response: ServiceRequest}
+  SearchAppointments: {response: Bundle, required: ["patient:identifier"]}
+  SearchEncounters: {response: Bundle, required: ["patient:identifier"]}
+  SearchEndpoints: {response: Bundle}
+  SearchHealthcareServices: {response: Bundle}
+  SearchMessageDefinitions: {response: Bundle, required: [context]}
+  SearchReferrals: {response: Bundle, required: ["patient:identifier"]}
+  SearchSlots: {response: Bundle, required: [status, start, _include]}
+  SendReferralMessage: {request: Bundle, response: Bundle}
+  UpdateAppointment: {request: Appointment, response: Appointment}
 examples:
   - name: refer
     summary: West Yorkshire 111 refers Megan Kenworth to an urgent treatment centre

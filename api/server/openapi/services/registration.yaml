@@ -6,6 +6,11 @@ operations:
     headers: {ETag: The new version.}
     parameters:
       - {name: If-Match, in: header, required: true, example: 'W/"1"', description: The version that is replaced.}
+signatures:
+  CreateRegistrationTask: {request: Task, response: Task}
+  ReadRegistrationTask: {response: Task}
+  SearchRegistrationTasks: {response: Bundle}
+  UpdateRegistrationTask: {request: Task, response: Task}
 examples:
   - name: apply-to-practice
     summary: Megan Kenworth applies to a practice from her new address

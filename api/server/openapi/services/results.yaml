@@ -1,6 +1,10 @@
 tags: {Pathology: Laboratory reporting, LaboratoryResults: Laboratory results}
 defaults:
   reads: {types: [application/fhir+json, application/json]}
+signatures:
+  ReadResult: {response: Bundle}
+  ReportResult: {request: Bundle, response: Bundle}
+  SearchResults: {response: Bundle, required: ["patient:identifier"]}
 examples:
   - name: report-result
     summary: A laboratory reports a blood count

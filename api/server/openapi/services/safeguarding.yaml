@@ -7,6 +7,8 @@ operations:
     answers: {schema: Plans}
     parameters:
       - {name: NHSD-End-User-Organisation-ODS, in: header, required: true, example: A83008, description: The requesting organisation.}
+signatures:
+  FindPlans: {required: [patient, setting, care]}
 schemas:
   Plan:
     type: object

@@ -1,6 +1,10 @@
 tags: {ServiceDirectory: Directory of Services}
 defaults:
   reads: {types: [application/fhir+json, application/json]}
+signatures:
+  FindServices: {response: Bundle}
+  ReadListedService: {response: HealthcareService}
+  SetCapacity: {request: Parameters, response: Parameters}
 examples:
   - name: find-services
     summary: Find the nearest open minor injuries unit for a child

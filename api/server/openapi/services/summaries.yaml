@@ -3,6 +3,12 @@ operations:
   UploadSummary: {answers: {schema: none}}
   SetPermission: {answers: {schema: none}}
   RaiseAlert: {answers: {schema: none}}
+signatures:
+  FindSummary: {response: Bundle, required: [patient]}
+  GetSummary: {response: Bundle, required: [composition.identifier, "composition.subject:Patient.identifier"]}
+  RaiseAlert: {request: AuditEvent}
+  SetPermission: {request: Parameters, required: [NHSD-Session-URID]}
+  UploadSummary: {request: Bundle}
 examples:
   - name: upload-summary
     summary: Her first summary

@@ -20,6 +20,9 @@ operations:
   SearchEndpoints:
     route: GET /spine-directory/FHIR/R4/Endpoint
     summary: Find addresses by at least two of organisation, interaction and party key.
+signatures:
+  SearchDevices: {response: Bundle, required: [organization, identifier]}
+  SearchEndpoints: {response: Bundle}
 examples:
   - {name: find-system, summary: The sample trust's ASID, operation: SearchDevices}
   - {name: find-system-address, summary: The address of the sample trust's documents, operation: SearchEndpoints}
