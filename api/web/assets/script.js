@@ -63,7 +63,15 @@ function keepFresh(main) {
   const reload = () => Date.now() - left > patience && location.reload();
   const warn = (why) => {
     const text = `This page was last updated at ${updated}: ${why}.`;
-    if (stale.textContent !== text) stale.textContent = text;
+    if (stale.textContent === text) return;
+    stale.textContent = text;
+    // An old verdict must not pass for the current one. The next update restores it.
+    const verdict = main.querySelector("[data-health]");
+    if (!verdict) return;
+    verdict.classList.add("at-risk");
+    document.title = `Status unknown: ${why}`;
+    verdict.querySelector("h1, h2").textContent = document.title;
+    verdict.querySelector("p").textContent = `The rest of this page is from ${updated}.`;
   };
   async function refresh(after) {
     if (busy || document.hidden || Date.now() - fetched < after) return;

@@ -61,9 +61,7 @@ func (m *meter) summary() summary {
 	s.Waits = last.waits.since(first.waits)
 	for age := range min(len(m.points), trendPoints) {
 		p := m.points[len(m.points)-1-age]
-		for _, rate := range p.rate {
-			s.Rates[age] += rate
-		}
+		s.Rates[age] = p.totalRate
 		s.FailureRates[age] = s.Rates[age] * p.failed / max(p.calls, p.failed, 1)
 	}
 	return s

@@ -35,6 +35,10 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 	resp := func(status int) { c.pages.Render(w, status, "change", c.page(r, "Change the cluster", changePath, p)) }
 	shard, err := strconv.ParseUint(r.FormValue("shard"), 10, 16)
 	p.Intent.Shard = placement.ShardID(shard)
+	name := fmt.Sprintf("shard %d", shard)
+	if shard == 0 {
+		name = "the control group (shard 0)"
+	}
 	from, to := p.Intent.From, p.To
 	var target, line string
 	with, unpaired := strconv.ParseUint(r.FormValue("with"), 10, 16)
@@ -62,7 +66,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 		p.Title, p.Subject = web.Capital(p.Verb)+" "+node, node
 		target, line = "nodes/"+url.PathEscape(node), web.Quote(node)+" --wait"
 	case p.Verb == "move" && err == nil:
-		p.Title, p.Subject = fmt.Sprintf("Move a replica of shard %d from %s to %s", shard, cmp.Or(from, "no node"), cmp.Or(to, "no node")), fmt.Sprint(shard)
+		p.Title, p.Subject = fmt.Sprintf("Move a replica of %s from %s to %s", name, cmp.Or(from, "no node"), cmp.Or(to, "no node")), fmt.Sprint(shard)
 		target, line, body = "shards/"+p.Subject, p.Subject, map[string]any{"from": from, "to": to}
 		for _, end := range []string{"from", "to"} {
 			if node := r.FormValue(end); node != "" {
@@ -71,7 +75,7 @@ func (c *Console) change(w http.ResponseWriter, r *http.Request, s placement.Sta
 		}
 		line += " --wait"
 	case p.Verb == "transfer" && err == nil:
-		p.Title, p.Subject = fmt.Sprintf("Make %s the leader of shard %d", to, shard), fmt.Sprint(shard)
+		p.Title, p.Subject = fmt.Sprintf("Make %s the leader of %s", to, name), fmt.Sprint(shard)
 		target, line, body = "shards/"+p.Subject, p.Subject+" --to "+web.Quote(to), map[string]any{"to": to}
 	case p.Verb == "split" && err == nil:
 		p.Title, p.Subject = fmt.Sprintf("Split shard %d", shard), fmt.Sprint(shard)

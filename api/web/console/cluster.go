@@ -120,8 +120,7 @@ func verdictOf(s placement.Status) verdict {
 	case len(s.Shards) == 0:
 		return verdict{"down", "The cluster status is not available yet", "Start the other nodes. Do not empty a data directory."}
 	case len(s.Problems) > 0 && s.Problems[0].Severity == placement.Outage:
-		return verdict{"down", "Outage: not all shards accept writes", "Bring back the unreachable nodes. Do not stop or remove a node, and do not empty a data directory. " +
-			"If only " + s.From + " is cut off, the console of another node shows a different picture."}
+		return outageVerdict(s)
 	case !s.Healthy && len(needed) > 0 && len(s.Members()) > 1:
 		return verdict{"at-risk", "Clients are served. Do not stop another node", lead}
 	case !s.Healthy:
@@ -130,6 +129,25 @@ func verdictOf(s placement.Status) verdict {
 		return verdict{"", "Healthy", "All shards accept writes. There is one node, so there is no other copy."}
 	}
 	return verdict{"", "Healthy", lead}
+}
+
+// outageVerdict says how many shards have stopped. Like the rest of the page, it counts the control group as one.
+func outageVerdict(s placement.Status) verdict {
+	stopped := map[placement.ShardID]bool{}
+	for _, p := range s.Problems {
+		if p.Severity == placement.Outage {
+			for _, id := range p.Shards {
+				stopped[id] = true
+			}
+		}
+	}
+	heading := fmt.Sprintf("Outage: %d of %d shards have stopped", len(stopped), len(s.Shards))
+	if len(stopped) == 1 {
+		heading = fmt.Sprintf("Outage: 1 of %d shards has stopped", len(s.Shards))
+	}
+	return verdict{"down", heading, "A stopped shard accepts no writes. Without a majority its reads fail too, unless they allow stale data. " +
+		"Bring back the unreachable nodes. Do not stop or remove a node, and do not empty a data directory. " +
+		"If only " + s.From + " is cut off, the console of another node shows a different picture."}
 }
 
 // findings returns a node's problems, or all problems if node is empty. The first for each unreachable node includes

@@ -66,7 +66,7 @@ func TestVerdictAndAdvice(t *testing.T) {
 	}{
 		{2, 0, "any one node may fail", "Safe to stop now", "Start it again"},
 		{2, 1, "Do not stop another node", "Do not stop it now", "Do not remove it"},
-		{2, 2, "Outage", "Do not stop it now", "cluster remove"},
+		{2, 2, "Outage: 3 of 3 shards have stopped", "Do not stop it now", "cluster remove"},
 		{200, 1, "vertebra cluster remove n1", "201 shards would stop accepting writes", "Outage"},
 	} {
 		s := statusOf(t, c.shards, c.lost)
@@ -84,7 +84,24 @@ func TestVerdictAndAdvice(t *testing.T) {
 			t.Errorf("%d columns", columns)
 		}
 		pageOf(t, console, "/")
-		pageOf(t, console, changePath)
+		forms := pageOf(t, console, changePath)
+		if !strings.Contains(forms, `"0">C (control group)`) || strings.Contains(forms, `name="shard"><option value="0"`) {
+			t.Errorf("%+v: the control group is unnamed or the default", c)
+		}
+	}
+}
+
+func TestOperationsCountUnderTheirKind(t *testing.T) {
+	for operation, want := range map[string][len(kinds)]float64{
+		"quality/SummariseIssues": {1, 0, 0}, "demographics/MatchPatient": {0, 1, 0}, "demographics/PatchPatient": {0, 0, 1},
+		"edge/refused": {}, "mailboxes/unrouted": {},
+	} {
+		var m meter
+		m.add(sample{at: time.Unix(1, 0)})
+		m.add(sample{at: time.Unix(2, 0), totals: map[string]tally{operation: {calls: 1, within: map[float64]float64{0.01: 1}}}})
+		if s := m.summary(); m.points[0].rate != want || s.ReadsWithin["0.01"] != want[0] || s.Rates[0] != 1 {
+			t.Errorf("%s: %v, %+v", operation, m.points[0].rate, s)
+		}
 	}
 }
 

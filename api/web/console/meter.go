@@ -27,18 +27,24 @@ var kinds = [...]struct{ Class, Name string }{{"read", "Reads"}, {"search", "Sea
 
 // Metrics have only an operation's name, so it is classified by its leading verb. All other verbs count as writes.
 var (
-	readName   = regexp.MustCompile(`/(Read|Get|View|List|Describe|Download|Validate|Verify|Prepare|Pseudonymise|Reidentify|UserInfo|Leaders|refused|unrouted)`)
-	searchName = regexp.MustCompile(`/(Search|Find|Track|Count|Lookup)`)
+	readName = regexp.MustCompile(`/(Read|Get|View|List|Describe|Download|Validate|Verify|Prepare|Pseudonymise|Reidentify|` +
+		`UserInfo|Leaders|Summarise|Retrieve|Open|Handshake|Identify|IssueHealthCards|SMARTConfiguration|OAuthMetadata)`)
+	searchName = regexp.MustCompile(`/(Search|Find|Track|Count|Lookup|Match|Fetch|Sync)`)
+	// noOperation matches the requests that were rejected before they reached an operation.
+	noOperation = regexp.MustCompile(`/(refused|unrouted)$`)
 )
 
-func kindOf(operation string) int {
+// kindOf returns an operation's index in kinds, or false if it belongs to none.
+func kindOf(operation string) (int, bool) {
 	switch {
+	case noOperation.MatchString(operation):
+		return 0, false
 	case readName.MatchString(operation):
-		return 0
+		return 0, true
 	case searchName.MatchString(operation):
-		return 1
+		return 1, true
 	}
-	return 2
+	return 2, true
 }
 
 // tally counts all requests, and those with 4xx and 5xx responses.
@@ -142,6 +148,8 @@ type point struct {
 	at            time.Time
 	rate, p99     [len(kinds)]float64
 	calls, failed float64
+	// totalRate includes the requests of no kind.
+	totalRate float64
 	// slowest is the operation that took longest, if that was slow.
 	slowest slowCall
 }
@@ -165,12 +173,15 @@ func (m *meter) add(s sample) {
 		var byKind [len(kinds)]tally
 		for operation, total := range s.totals {
 			t := total.plus(-1, last.totals[operation])
-			byKind[kindOf(operation)] = byKind[kindOf(operation)].plus(1, t)
+			if kind, ok := kindOf(operation); ok {
+				byKind[kind] = byKind[kind].plus(1, t)
+			}
 			p.calls, p.failed = p.calls+t.calls, p.failed+t.failed
 			if _, low, high := t.quantile(1); low >= slowAfter && low > p.slowest.Low {
 				p.slowest = slowCall{operation, now, t.calls - t.within[low], low, high}
 			}
 		}
+		p.totalRate = p.calls / now.Sub(last.at).Seconds()
 		for i, t := range byKind {
 			p.rate[i] = t.calls / now.Sub(last.at).Seconds()
 			p.p99[i], _, _ = t.quantile(0.99)
@@ -209,7 +220,10 @@ func (m *meter) traffic(now time.Time, lostFor time.Duration) (t traffic) {
 	t.Waits = last.waits.since(first.waits)
 	for operation, total := range last.totals {
 		if d := total.plus(-1, first.totals[operation]); d.calls > 0 {
-			row := operationRow{Name: operation, Class: kinds[kindOf(operation)].Class, Rate: d.calls / last.at.Sub(first.at).Seconds(), Refused: d.refused, Failed: d.failed}
+			row := operationRow{Name: operation, Rate: d.calls / last.at.Sub(first.at).Seconds(), Refused: d.refused, Failed: d.failed}
+			if kind, ok := kindOf(operation); ok {
+				row.Class = kinds[kind].Class
+			}
 			row.P50, _, _ = d.quantile(0.5)
 			row.P99, _, _ = d.quantile(0.99)
 			t.Operations = append(t.Operations, row)

@@ -520,3 +520,51 @@ test("a dead letter is sent again", async (t) => {
   await call(CLIENTS + "/sandbox/v1/clock", { advance: "PT1M" });
   await taken;
 });
+
+test("the console withdraws its verdict while its node does not respond", async () => {
+  const page = await open(ADMIN + "/console/");
+  await page.route("**/console/", (route) => route.abort("timedout"));
+  await shows(page, "Status unknown", "h1");
+  assert.match(await page.title(), /^Status unknown/);
+  await page.unrouteAll();
+  await shows(page, "All shards accept writes");
+  assert.doesNotMatch((await page.title()) + (await page.locator("h1").textContent()), /unknown/);
+});
+
+test("a page of another origin uses the services, but not the sandbox's routes or the admin port", async (t) => {
+  const site = createServer((_, response) => response.end("another site")).listen(0, "127.0.0.1");
+  t.after(() => site.close());
+  await once(site, "listening");
+  await call(CLIENTS + "/sandbox/v1/seed", { restore: true });
+  const page = await browser.newPage();
+  await page.goto(`http://127.0.0.1:${site.address().port}`);
+  const get = (url, options) => page.evaluate(async ([url, options]) => {
+    const response = await fetch(url, options);
+    return { status: response.status, headers: Object.fromEntries(response.headers), text: await response.text() };
+  }, [new URL(url, CLIENTS).href, options]);
+
+  const codes = [];
+  for (let next = "/ORD/2-0-0/organisations?Status=Active&Limit=1"; next; ) {
+    const { headers, text } = await get(next);
+    codes.push(...JSON.parse(text).Organisations.map(({ OrgId }) => OrgId));
+    next = headers["next-page"];
+  }
+  assert.deepEqual(codes.sort(), ["A83008", "RR8", "VNE51", "Y12345"]);
+
+  const bulk = { headers: { Authorization: "Bearer " + (await tokenOf("app:bulk")), Prefer: "respond-async" } };
+  const job = (await get("/bulk-data/FHIR/R4/Patient/$export?_type=Patient", bulk)).headers["content-location"];
+  let progress;
+  do progress = await get(job, bulk);
+  while (progress.status === 202);
+  assert.match((await get(JSON.parse(progress.text).output[0].url, bulk)).text, /"resourceType":"Patient"/);
+  for (const path of ["/openapi.json", "/openapi3.json"]) assert.equal((await get(path, bulk)).status, 200);
+
+  for (const closed of ["/sandbox/v1/patients", ADMIN + "/metrics", ADMIN + "/cluster/v1/status"]) {
+    await assert.rejects(get(closed), /Failed to fetch/);
+  }
+  await assert.rejects(get("/sandbox/v1/token", { method: "POST", body: '{"persona":"app"}' }), /Failed to fetch/);
+  await get("/sandbox/v1/fault", { method: "POST", mode: "no-cors", body: '{"kind":"unavailable"}' });
+  assert.equal((await get(job, bulk)).status, 200, "a request whose response the page cannot read has no effect");
+  await call(CLIENTS + "/sandbox/v1/fault", { kind: "unavailable" });
+  assert.equal((await get(job, bulk)).status, 503);
+});
