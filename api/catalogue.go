@@ -43,7 +43,8 @@ func serverRecords() []service.RecordType {
 		service.InternalTables("client-chosen IDs, which lead to records in other tables",
 			record.Aliases, record.AliasFences).
 			Kept(service.KeptForEver("an ID must not be used twice", aliasTrace())),
-		service.InternalTables("short-lived credentials, which a restore drops or outlasts",
+		// A restore drops or outlasts these.
+		service.InternalTables("short-lived credentials",
 			record.Tokens, record.Sessions, record.UsedAssertions).Kept(service.Retention{
 			Period: "at most 12 hours", Why: "they expire",
 			Erasure: service.ErasureLeaves,
@@ -68,7 +69,8 @@ func serverRecords() []service.RecordType {
 			Erasure: service.ErasureLeaves,
 			Remains: "the NHS number and IDs of records, for 24 hours",
 		}),
-		service.InternalTables("the audit log, which stays with the NHS number that was accessed",
+		// An entry stays with the NHS number that was accessed.
+		service.InternalTables("the audit log",
 			record.AuditLogs, record.AuditBlocks, record.AuditSecrets, record.AuditIndexes,
 			record.AuditChains, record.AuditManifests, record.AuditPages).Kept(service.Retention{
 			Period: "8 years, or the [audit period](#the-audit-period)", Why: "accountability for every access",

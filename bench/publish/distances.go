@@ -32,9 +32,8 @@ type distantLatency struct {
 
 // loss is the effect of a lost data centre on the clients in one of the others.
 type loss struct {
-	Lost           string
-	Reads, Writes  pause
-	UnchangedReads pause `json:"unchanged_reads"`
+	Lost          string
+	Reads, Writes pause
 }
 
 type pause struct {
@@ -77,7 +76,6 @@ func (r *results) headline() string {
 	t := newTable(systemCells(systems, distantSystem.name, "times in ms")...)
 	t.row(systemCells(systems, r.latencyCell("read", "dc3"), "read in the farthest data centre, p50 / p99")...)
 	t.row(systemCells(systems, r.pauseCell("read", "dc1"), "longest read when the leaders' data centre is lost")...)
-	t.row(systemCells(systems, r.pauseCell("unchanged", "dc1"), "the same, of patients who are not being changed")...)
 	t.row(systemCells(systems, r.latencyCell("write", "dc3"), "write in the farthest data centre, p50")...)
 	t.row(systemCells(systems, distantSystem.linearizable, "reads are linearizable")...)
 	return t.String()
@@ -135,7 +133,7 @@ func (r *results) pauseCell(kind, lost string) func(distantSystem) string {
 			if l.Lost != lost {
 				continue
 			}
-			p := map[string]pause{"read": l.Reads, "unchanged": l.UnchangedReads, "write": l.Writes}[kind]
+			p := map[string]pause{"read": l.Reads, "write": l.Writes}[kind]
 			if !p.Resumed {
 				return "did not resume"
 			}

@@ -13,7 +13,28 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// The guide's commands run against a strict TLS node that checks prescribers, with the keys of the production guide.
+// The guide's first two commands need no cluster. They are made small, with a target that no machine can meet.
+func TestBenchmarkingGuideStartsItsOwnNodes(t *testing.T) {
+	testenv.RequireLong(t)
+	t.Parallel()
+	for i, want := range []struct {
+		status int
+		output string
+	}{
+		{0, "add --check-targets"},
+		{3, `(?s)shares: patient-read [6-9]\d\.\d%, patient-update .*the run missed the p99 targets`},
+	} {
+		command := strings.ReplaceAll(guideBlocks(t, "benchmarking.md", "sh")[i], "\\\n", "") +
+			" --nodes 1 --people 100 --warm-up 0s --measure 1s --turns 1 --p99-reads 1ns"
+		cmd := exec.CommandContext(t.Context(), builtBinary(t), strings.Fields(command)[1:]...)
+		out, err := cmd.CombinedOutput()
+		if cmd.ProcessState.ExitCode() != want.status || !regexp.MustCompile(want.output).Match(out) {
+			t.Errorf("%s: %v\n%s", command, err, out)
+		}
+	}
+}
+
+// The guide's later commands run against a strict TLS node that checks prescribers, with the keys of the production guide.
 // Those of one block run concurrently. They use few patients and short closed loops, so that the machine's speed does
 // not matter.
 func TestBenchmarkingGuide(t *testing.T) {
@@ -30,10 +51,11 @@ func TestBenchmarkingGuide(t *testing.T) {
 	first.command(t, 0, " 0 failed", "bench run --workload reads --clients 1 --warm-up 0s --turns 1 --measure 1ns"+target)
 
 	guide := string(resultOf(os.ReadFile("../../docs/guides/benchmarking.md")).must(t))
-	runIn(t, dir, "bash", "-c", regexp.MustCompile(`(?m)^\(umask .*`).FindString(guide))
+	_, guide, _ = strings.Cut(guide, "## Prepare a deployed cluster")
+	runIn(t, dir, "bash", "-c", "umask 077; cat prescriber.pem prescriber.key >signer.pem")
 	for _, block := range shellPattern.FindAllStringSubmatch(guide, -1) {
 		// Without --allow-remote, an address that is not replaced here is rejected.
-		commands := strings.NewReplacer("\\\n", "", "--allow-remote", "", "100000", "64",
+		commands := strings.NewReplacer("\\\n", "", "--allow-remote", "", "100000", "64 --prescriber signer.pem",
 			"n1.example:8080", n.http, "n2.example:8080", n.http, "n1.example:9090", n.grpc, "n1.example:7070", n.admin,
 			"2030-01-31T09:00:00Z", time.Now().Format(time.RFC3339)).Replace(block[1])
 		var wg sync.WaitGroup

@@ -94,8 +94,9 @@ func (c Config) New(env *service.Env) service.Module {
 
 // recordTypes declares the service's tables.
 func recordTypes() []service.RecordType {
+	// These stay with their NHS number, and a restore reports their effects.
 	return []service.RecordType{service.InternalTables(
-		"the back office's procedures and notes, which stay with their NHS number; a restore reports their effects",
+		"the back office's procedures and notes",
 		record.IdentityOperations, record.IdentityNotes).Kept(service.Retention{
 		Period: "procedures 30 days; notes for ever", Why: "later decisions depend on earlier ones",
 		Erasure: service.ErasureDeletes,

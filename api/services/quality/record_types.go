@@ -8,7 +8,8 @@ import (
 // recordTypes declares the service's kinds of record.
 func recordTypes() []service.RecordType {
 	return []service.RecordType{
-		service.InternalTables("data-quality issues, which are derived from the Patient",
+		// These are derived from the Patient.
+		service.InternalTables("data-quality issues",
 			record.Quality, record.QualityQueues, record.QualitySummaries).Kept(service.Retention{
 			Period: "as long as the Patient", Why: "derived data",
 			Erasure: service.ErasureLeaves,
