@@ -11,7 +11,6 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
-	"vertebra/cluster/shard"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"

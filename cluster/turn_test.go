@@ -92,7 +92,7 @@ func TestATurnThatIsNotTakenIsGivenBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		command := record.Command{Kind: record.KindMutation, Mutation: record.Mutation{Subject: "s", Writes: []record.Write{{Key: PatientKey("s"), Version: 1}}}}
-		if _, err := asks.Propose(ctx, command, shard.Turn{Server: led.Host.Server, ID: id}); err != nil {
+		if _, err := asks.ProposeInTurn(ctx, command, shard.Turn{Server: led.Host.Server, ID: id}); err != nil {
 			t.Fatal(err)
 		}
 		if err := led.Queue.Enter(ctx, "s"); err != nil {

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"time"
 
 	"vertebra/cluster/shard/lease"
@@ -71,4 +72,11 @@ func CatchesUpAt(r *Replica, index uint64, asked time.Time) bool {
 	followerReadIndex(r, index, asked).tryReach()
 	fresh := r.asFollower.freshAt.Load()
 	return fresh != nil && fresh.Equal(asked)
+}
+
+// ProposeInTurn is like [Shard.Propose], for a transaction that holds a turn.
+func (s *Shard) ProposeInTurn(ctx context.Context, command record.Command, t Turn) (record.Result, error) {
+	p := &proposal{command: command}
+	s.propose(ctx, []*proposal{p}, t)
+	return p.result, p.err
 }
