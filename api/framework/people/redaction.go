@@ -2,6 +2,7 @@ package people
 
 import (
 	"bytes"
+	"math"
 	"sync"
 
 	"vertebra/api/fhir"
@@ -35,7 +36,8 @@ func NumberOnly() *Redaction { return &Redaction{security: VeryRestricted} }
 
 func redactionOf(r record.Reader, person record.Record, security Security) (*Redaction, error) {
 	c := &Redaction{security: security, own: [][]byte{bytes.Clone(person.Body)}}
-	c.ownDetails = sync.OnceValue(func() (d details) {
+	c.ownDetails = sync.OnceValue(func() details {
+		d := details{exempt: math.MaxInt}
 		for _, body := range c.own {
 			if own, err := fhir.ParseJSON(body); err == nil {
 				d.note(own, security == Restricted)

@@ -9,6 +9,8 @@ import (
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/access"
+	"vertebra/storage/record"
+	"vertebra/storage/record/recordtest"
 )
 
 // TestEveryPlaceInTheSchemaIsRemoved puts an address or a position into each element that can have one.
@@ -146,5 +148,23 @@ func TestNothingIsStruckForParties(t *testing.T) {
 				t.Errorf("%+v, read in mode %q: %s", c.parties, caller.Mode, got)
 			}
 		}
+	}
+}
+
+func TestALongHistoryLosesNoDetail(t *testing.T) {
+	t.Parallel()
+	addresses := fhir.NewArray()
+	for i := range 3 * maxDetails {
+		addresses.Items = append(addresses.Items, fhir.Object("postalCode", fmt.Sprintf("LS%d 1AB", i)))
+	}
+	patient := record.Record{Key: Key("9995000008"), Body: fhir.Object("address", addresses).JSON()}
+	hidden, err := redactionOf(recordtest.New(), patient, Restricted)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := hidden.JSON([]byte(`{"resourceType":"DiagnosticReport","conclusion":"LS599 1AB or YO1 7HH",
+		"contained":[{"resourceType":"Patient","address":[{"postalCode":"YO1 7HH"}]}]}`))
+	if err != nil || !strings.Contains(string(got), `"[withheld] or [withheld]"`) {
+		t.Errorf("got %s, error %v", got, err)
 	}
 }

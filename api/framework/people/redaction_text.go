@@ -24,11 +24,13 @@ type details struct {
 	words []string
 	// longWords are towns and names of houses, in lower case. They match whole words in any case and in any text.
 	longWords []string
+	// exempt is how many details of each list do not count towards maxDetails.
+	exempt int
 }
 
 const (
-	// maxDetails bounds the work for a resource with thousands of addresses. Details from the patient's own record take
-	// priority.
+	// maxDetails bounds the work for a resource with thousands of addresses. It does not apply to the patient's own
+	// record, whose size is bounded.
 	maxDetails = 200
 	// Shorter details are not folded, because they would match by chance. A digit makes a short detail distinctive, and
 	// so does being a full name.
@@ -39,8 +41,10 @@ const (
 	wholeWords = 10
 )
 
+// clone returns a copy with room for the details of another resource.
 func (d details) clone() details {
-	return details{slices.Clone(d.folded), slices.Clone(d.words), slices.Clone(d.longWords)}
+	exempt := max(len(d.folded), len(d.words), len(d.longWords))
+	return details{slices.Clone(d.folded), slices.Clone(d.words), slices.Clone(d.longWords), exempt}
 }
 
 // note adds the hidden details of a Patient or RelatedPerson. If named is set, the patient's name and date of birth are
@@ -54,7 +58,7 @@ func (d *details) note(person *fhir.Value, named bool) {
 		case p.Name == "birthDate" && !related && !named:
 			if born, err := time.Parse(time.DateOnly, p.Value.Str()); err == nil {
 				for _, form := range [...]string{time.DateOnly, "02/01/2006", "2 January 2006", "02-Jan-2006"} {
-					d.words = withDetail(d.words, born.Format(form))
+					d.words = d.with(d.words, born.Format(form))
 				}
 			}
 		}
@@ -138,7 +142,7 @@ func (d *details) add(text string) {
 	text = strings.TrimSpace(text)
 	switch isWord := !strings.ContainsFunc(text, func(c rune) bool { return !unicode.IsLetter(c) }); {
 	case isWord && len(text) >= shortestDetail:
-		d.longWords = withDetail(d.longWords, lowerInPlace(text))
+		d.longWords = d.with(d.longWords, lowerInPlace(text))
 	case isWord && len(text) >= shortestTown:
 		d.addWord(text)
 	case strings.ContainsAny(text, "0123456789"):
@@ -150,7 +154,7 @@ func (d *details) add(text string) {
 
 func (d *details) addFolded(text string, shortest int) {
 	if folded, _ := fold(text); len(folded) >= shortest {
-		d.folded = withDetail(d.folded, folded)
+		d.folded = d.with(d.folded, folded)
 	}
 }
 
@@ -158,12 +162,12 @@ func (d *details) addFolded(text string, shortest int) {
 func (d *details) addWord(word string) {
 	first, size := utf8.DecodeRuneInString(word)
 	for _, form := range [...]string{word, string(unicode.ToUpper(first)) + strings.ToLower(word[size:]), strings.ToUpper(word)} {
-		d.words = withDetail(d.words, form)
+		d.words = d.with(d.words, form)
 	}
 }
 
-func withDetail(list []string, detail string) []string {
-	if len(list) >= maxDetails || slices.Contains(list, detail) {
+func (d *details) with(list []string, detail string) []string {
+	if len(list)-d.exempt >= maxDetails || slices.Contains(list, detail) {
 		return list
 	}
 	return append(list, detail)
