@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"math/rand/v2"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"vertebra/cluster"
+	"vertebra/lab/testenv"
 	"vertebra/storage/record"
 )
 
@@ -221,4 +223,48 @@ func (r *barsRig) underFaults(seed uint64, client func(i int)) {
 		apply()
 	}
 	r.advance(time.Minute)
+}
+
+// A patient can collect any number of unanswered referrals. Her death ends each once, although most mutations that follow
+// it fail as they do when a leader is lost: before or after they are applied.
+func TestADeathEndsALongHistoryOfReferrals(t *testing.T) {
+	t.Parallel()
+	r, total := newBarsRig(t), testenv.Size(300, 2000)
+	for i := range total {
+		refer := func(contact int) personaResponse {
+			start := testDate().Add(-time.Duration(contact) * time.Minute).Format(time.RFC3339)
+			return r.send(referralMessage(self, "entry.3.resource.period.start", strconv.Quote(start)))
+		}
+		refer(i).is(200)
+		if i%100 == 99 {
+			refer(total).is(422, "issue.0.code", "too-costly")
+			r.stepped.ahead.Add(int64(30 * 24 * time.Hour))
+		}
+	}
+	r.advance(0)
+	r.mail()
+	r.stepped.applied = func(m record.Mutation) {
+		if len(m.Events) > 110 {
+			t.Errorf("a mutation has %d events", len(m.Events))
+		}
+	}
+	r.recordDeath()
+	attempts := 0
+	r.stepped.fault = func(_ context.Context, apply func()) error {
+		attempts++
+		switch attempts % 3 {
+		case 0:
+			return nil
+		case 2:
+			apply()
+		}
+		return cluster.ErrOutcomeUnknown
+	}
+	for range total / 50 {
+		r.advance(time.Minute)
+	}
+	r.pointers(self).is(200, "total", "0")
+	if notices, line := r.mail(); len(notices) != 2*total || strings.Count(line, "revoked") != 2*total {
+		t.Errorf("%d messages about %d referrals", len(notices), total)
+	}
 }

@@ -223,6 +223,14 @@ func (r *barsRig) offer() (slot string) {
 	return r.as("X26", centre, "POST", "/Slot", slotsBody(1)).is(200).get("entry.0.resource.id")
 }
 
+// recordDeath records the death of the patient self.
+func (r *barsRig) recordDeath() {
+	r.call("user:clinician", "PATCH", pds+"/Patient/"+self, `{"patches":[{"op":"add","path":"/deceasedDateTime","value":"2026-11-19T10:00:00+00:00"},
+		{"op":"add","path":"/extension/-","value":{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-DeathNotificationStatus","extension":[{"url":"deathNotificationStatus",
+		"valueCodeableConcept":{"coding":[{"system":"https://fhir.hl7.org.uk/CodeSystem/UKCore-DeathNotificationStatus","code":"1"}]}}]}}]}`,
+		"Content-Type", "application/json-patch+json", "If-Match", r.call("user:clinician", "GET", pds+"/Patient/"+self, "").get(":ETag")).is(200)
+}
+
 // pointers searches for a patient's pointers.
 func (r *barsRig) pointers(number string) personaResponse {
 	r.Helper()

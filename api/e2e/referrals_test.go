@@ -425,10 +425,7 @@ func TestADeathEndsReferralsAndBookings(t *testing.T) {
 	r.mail()
 
 	writes := r.cluster.Writes()
-	r.call("user:clinician", "PATCH", pds+"/Patient/"+self, `{"patches":[{"op":"add","path":"/deceasedDateTime","value":"2026-11-19T10:00:00+00:00"},
-		{"op":"add","path":"/extension/-","value":{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-DeathNotificationStatus","extension":[{"url":"deathNotificationStatus",
-		"valueCodeableConcept":{"coding":[{"system":"https://fhir.hl7.org.uk/CodeSystem/UKCore-DeathNotificationStatus","code":"1"}]}}]}}]}`,
-		"Content-Type", "application/json-patch+json", "If-Match", r.call("user:clinician", "GET", pds+"/Patient/"+self, "").get(":ETag")).is(200)
+	r.recordDeath()
 	notices, _ := r.mail()
 	var lines []string
 	for _, n := range notices {

@@ -182,7 +182,7 @@ func releaseRecords(ctx context.Context, store service.Store, n fhir.Number, app
 // retire ends the originals, so that they expire and do not prevent the deletion of a service. Their slots belong to the
 // copies, and the parties are not notified.
 func (n Config) retire(tx *txn.Tx, now time.Time) (more bool, err error) {
-	return false, eachToEnd(tx, now, func(old, next state) error {
+	return eachToEnd(tx, now, func(old, next state) error {
 		if old.hasChoice() {
 			next.cancel(decision{By: sender}, now)
 		}

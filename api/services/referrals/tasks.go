@@ -41,6 +41,7 @@ func (s *server) runFollowUp(r record.Reader, key record.Key, now time.Time) (se
 			return s.checkDeletion(ctx, e)
 		}
 		var err error
+		var unfinished bool
 		slot := slotKey(e.Of, e.Free)
 		if e.Free != "" {
 			err = s.env.Store.Update(ctx, slot.Subject, endHold(slot, key.Rest, false))
@@ -63,13 +64,15 @@ func (s *server) runFollowUp(r record.Reader, key record.Key, now time.Time) (se
 				return err
 			})
 			for i := 0; err == nil && dead && i < len(numbers); i++ {
-				err = s.env.Store.Update(ctx, record.Subject(numbers[i]), func(tx *txn.Tx) error {
-					_, err := s.endAtDeath(tx, now)
+				var more bool
+				err = s.env.Store.Update(ctx, record.Subject(numbers[i]), func(tx *txn.Tx) (err error) {
+					more, err = s.endAtDeath(tx, now)
 					return err
 				})
+				unfinished = unfinished || more
 			}
 		}
-		if err == nil {
+		if err == nil && !unfinished {
 			return deleteExpired
 		}
 		return func(tx *txn.Tx, key record.Key, now time.Time) error {
@@ -93,7 +96,7 @@ func (n Config) endAtDeath(tx *txn.Tx, now time.Time) (more bool, err error) {
 			followUpTask{}.schedule(tx, tx.Subject(), "death", now)
 		}
 	}
-	return false, eachToEnd(tx, now, func(old, next state) error {
+	return eachToEnd(tx, now, func(old, next state) error {
 		if old.hasChoice() { // the referrer learns of it from the worklist
 			next.cancel(decision{Reason: "PATIENT_DIED"}, now)
 		} else {
@@ -104,16 +107,22 @@ func (n Config) endAtDeath(tx *txn.Tx, now time.Time) (more bool, err error) {
 }
 
 // eachToEnd calls end for each open referral and future booking of the transaction's subject, with the state that ends
-// it. maxOpen bounds their number.
-func eachToEnd(tx *txn.Tx, now time.Time, end func(old, next state) error) error {
+// it. It ends at most maxOpen of each kind, and reports whether more remain.
+func eachToEnd(tx *txn.Tx, now time.Time, end func(old, next state) error) (more bool, err error) {
 	all, err := guardedStates(tx, tx.Subject())
 	if err != nil {
-		return err
+		return false, err
 	}
+	ended := map[string]int{}
 	for _, old := range all {
 		if !old.current() || old.Kind == appointment && !old.Start.After(now) {
 			continue
 		}
+		if ended[old.Kind] == maxOpen {
+			more = true
+			continue
+		}
+		ended[old.Kind]++
 		next := old
 		next.Status = "revoked"
 		if old.Kind == appointment {
@@ -122,8 +131,8 @@ func eachToEnd(tx *txn.Tx, now time.Time, end func(old, next state) error) error
 		next.touch(now)
 		tx.Require(stateKey(tx.Subject(), old.ID), old.Version)
 		if err := end(old, next); err != nil {
-			return err
+			return false, err
 		}
 	}
-	return nil
+	return more, nil
 }

@@ -29,6 +29,8 @@ const (
 	maxOpen     = 100
 	maxStates   = 5000
 	maxVersions = 500
+	// countedFor is how long an open referral counts towards maxOpen. Many never get a response, and so never end.
+	countedFor = 30 * 24 * time.Hour
 	// maxContentBytes leaves room in a mutation for the other records of a transition.
 	maxContentBytes = 900 << 10
 	// requestKept is how long a request ID is remembered.
@@ -334,9 +336,11 @@ func (t *transition) admit(others []state, now time.Time) error {
 	return nil
 }
 
+// countOpen counts the bookings to come, or the recent open referrals.
 func countOpen(states []state, kind string, now time.Time) (open int) {
 	for _, s := range states {
-		if s.Kind == kind && s.open(now) {
+		counts := kind == appointment || now.Sub(s.Created) < countedFor
+		if counts && s.Kind == kind && s.open(now) {
 			open++
 		}
 	}
