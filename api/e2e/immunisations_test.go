@@ -320,10 +320,16 @@ func TestPublishedVaccinationsAreKept(t *testing.T) {
 	publish("update", "03").is(200, lot, "LOT-2")
 	publish("delete", "05").is(200, "total", "0")
 	publish("update", "04").is(200, "total", "0")
+	for day, withdrawal := range [][]string{{given + "notGiven", "true"}, {given + "status", `"entered-in-error"`}} {
+		publish("new", strconv.Itoa(10+2*day)).is(200, "total", "1")
+		publish("update", "09", withdrawal...).is(200, "total", "1")
+		publish("update", strconv.Itoa(11+2*day), append(withdrawal, given+"vaccinationProtocol", "")...).is(200, "total", "0")
+	}
 
 	r.call("app:imms", "POST", imms, dose(t, "9991679847", "theirs")).is(201)
 	theirs := []string{given + "identifier.0", `{"system":"https://pharmacy.example/vaccinations","value":"theirs"}`}
 	publish("update", "09", theirs...).is(200, "total", "1", lot, "")
+	publish("update", "09", append(theirs, given+"notGiven", "true")...).is(200, "total", "1")
 	publish("delete", "09", theirs...).is(200, "total", "1")
 }
 

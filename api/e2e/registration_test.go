@@ -40,6 +40,7 @@ func TestRegistries(t *testing.T) {
 		{"implant recalls", registryRig.implantRecalls},
 		{"result delivery", registryRig.resultDelivery},
 		{"result pages", registryRig.resultPages},
+		{"corrections after a merge", registryRig.correctionsAfterAMerge},
 		{"late results", registryRig.lateResults},
 		{"unmerge", registryRig.unmerge},
 		{"new identity", registryRig.newIdentity},

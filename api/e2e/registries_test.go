@@ -77,6 +77,26 @@ func (s registryRig) lateResults() {
 	s.receive("A83008A", labReportAt+"conclusion", "6.8")
 }
 
+func (s registryRig) correctionsAfterAMerge() {
+	send := func(number, id, status, day string) string {
+		return s.expect(s.ask("app:lab", "POST", labPath, labDocument(number, id, labReportAt+"status", strconv.Quote(status),
+			labReportAt+"issued", `"2025-03-`+day+`T15:00:00Z"`,
+			"entry.0.resource.identifier", `{"system":"urn:reports","value":"H-1"}`)), 200).Get("id").Str
+	}
+	s.load(george.plain(), harold.plain())
+	id := send(george.number, "1", "final", "10")
+	s.load(mergedInto(george, harold.number))
+	send(harold.number, "2", "corrected", "12")
+	send(harold.number, "3", "amended", "11")
+	s.get(oldGP, reportsPath+ofPatient+harold.number, "total", "1", "entry.0.resource.id", id,
+		"entry.0.resource.status", "corrected")
+
+	// With one such report under each number, a correction could mean either.
+	send(harold.number, "4", "final", "13")
+	send(harold.number, "5", "corrected", "14")
+	s.get(oldGP, reportsPath+ofPatient+harold.number, "total", "3")
+}
+
 func (s registryRig) resultPages() {
 	report := func(i, identifier int, values ...string) gjson.Result {
 		body := labDocument(citizenNumber(i), fmt.Sprint(identifier), "entry.3.resource.identifier.0.value", `"RR8"`)

@@ -18,8 +18,9 @@ import (
 // errForwardOnly means that a message must not change the stored record.
 var errForwardOnly = errors.New("immunisations: the message is only forwarded")
 
-// onPublish creates, replaces or deletes the record that a vaccinations-1 message identifies. A message that is
-// incomplete, outdated or from another supplier is only forwarded.
+// onPublish creates, replaces or deletes the record that a vaccinations-1 message identifies. A dose that was not given
+// or was entered in error is deleted, however incomplete its message. Any other message that is incomplete, and any
+// that is outdated or from another supplier, is only forwarded.
 func (s *server) onPublish(ctx context.Context, c service.Call, message service.PublishedMessage) error {
 	if message.Event != "vaccinations-1" {
 		return nil
@@ -28,8 +29,10 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	fhirvalidate.DropEmptyStrings(bundle) // they are allowed in a message, but not in a record
 	resource := fromMessage(bundle, message.Person)
 	sent, _ := fhir.ParseDateTime(resource.Get("meta").Get("lastUpdated").Str())
+	status := resource.Get("status").Str()
+	withdraws := message.Withdraws || status == "not-done" || status == "entered-in-error"
 	replaces := func(old vaccination) error {
-		if !old.current() && message.Withdraws || old.supplier != c.Caller().Application {
+		if !old.current() && withdraws || old.supplier != c.Caller().Application {
 			return errForwardOnly
 		}
 		kept, err := old.resource()
@@ -41,7 +44,7 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	ch, err := s.begin(ctx, c, message.Person, service.RequestFor(message.Request, "immunisations"))
 	switch {
 	case err != nil:
-	case message.Withdraws:
+	case withdraws:
 		if len(ch.numbers) > 1 {
 			var owner fhir.Number
 			if owner, err = s.locate(ctx, c, identifierOf(resource).name()); err != nil {

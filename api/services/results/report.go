@@ -30,7 +30,7 @@ const (
 	// reportOperation is the operation that stores a document.
 	reportOperation = "ReportResult"
 	// maxResults limits the results under one NHS number.
-	maxResults = 5000
+	maxResults = 20_000
 )
 
 // Config configures the service to which laboratories send results.

@@ -52,6 +52,9 @@ type result struct {
 	Changed time.Time `json:"first"`
 	Last    time.Time `json:"last"`
 	Status  string    `json:"status"`
+	// ReportNumber is the result of reportNumber, which saves a correction from reading the document. It is empty if a
+	// release before 0.8 wrote the result.
+	ReportNumber string `json:"reportNumber,omitempty"`
 	// Codes holds the distinct values of codesOf that fit in maxCodingBytes. AllCodes is set if none is left out.
 	Codes    []string `json:"codes,omitempty"`
 	AllCodes bool     `json:"allCodes,omitempty"`
@@ -71,6 +74,7 @@ const aliasKind = "Bundle"
 func (res *result) describe(d document) {
 	report := reportOf(d.bundle)
 	res.Requester, res.Status, res.Codes, res.AllCodes = d.requester, report.Get("status").Str(), nil, true
+	res.ReportNumber = reportNumber(d.bundle)
 	size := 0
 	for code := range codesOf(d.bundle) {
 		if slices.Contains(res.Codes, code) {

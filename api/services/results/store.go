@@ -25,6 +25,7 @@ import (
 // A document replaces the result that its sender stored with the same identifier, unless it was issued before that
 // result's current version. Links lead from identifiers to results. The first sender to use an identifier under an NHS
 // number gets the shared link, which is the only one that older nodes know. Each further sender gets a link of its own.
+// A correction without a link may replace a result by its report number; see correction.go.
 type upload struct {
 	document
 	// If set, change orders the upload among those for the patient's other numbers.
@@ -34,16 +35,19 @@ type upload struct {
 	// legacySenders holds the senders of the legacy results that place examined, by the key of their current document.
 	// The value is empty if the audit log does not name the sender.
 	legacySenders map[record.Key]string
+	// reportNumbers holds the report numbers that were read from documents, by the same key.
+	reportNumbers map[record.Key]string
+	// ambiguous is set if the document is a correction, and several of its sender's results have its report number.
+	ambiguous bool
 }
 
 // links returns the keys of the shared link and the sender's own link under an NHS number. It reports false if the
 // document has no complete identifier, and so replaces nothing.
 func (u *upload) links(n record.Subject) (shared, own record.Key, identified bool) {
-	system, value := u.bundle.Get("identifier").Get("system").Str(), u.bundle.Get("identifier").Get("value").Str()
-	sum := sha256.Sum256(append(record.AppendBytes(nil, system), value...))
+	sum, identified := hashIdentifier(u.bundle)
 	shared = results.Key(n, fmt.Sprintf("#%x", sum))
 	own = results.Key(n, fmt.Sprintf("#/%x", sha256.Sum256(append(sum[:], u.sender...))))
-	return shared, own, system != "" && value != ""
+	return shared, own, identified
 }
 
 // candidate returns the result under an NHS number that the document may replace, or a result with version 0. It may be
@@ -70,24 +74,45 @@ func (u *upload) candidate(r record.Reader, n record.Subject) (result, error) {
 // replaces, or else the one that it was sent for. The number need not be known, because a result must not be lost.
 func (u *upload) place(ctx context.Context, view people.ViewFunc, caller access.Caller,
 	findSender sender.Lookup) (p people.Patient, under record.Subject, err error) {
-	var candidates []result
+	var linked, numbered []result
+	u.legacySenders, u.reportNumbers = map[record.Key]string{}, map[record.Key]string{}
 	p, err = people.Resolve(ctx, view, caller, u.patient, u.change.Visit(func(r record.Reader, h people.Holder) error {
 		res, err := u.candidate(r, record.Subject(h.Number))
-		if res.Version != 0 {
-			candidates = append(candidates, res)
+		if err != nil {
+			return err
 		}
+		if res.Version != 0 {
+			linked = append(linked, res)
+		}
+		if res.Sender == u.sender || !u.isCorrection() {
+			return nil
+		}
+		found, err := u.sameNumber(r, h.Number)
+		numbered = append(numbered, found...)
 		return err
 	}))
 	if err != nil {
 		return p, "", err
 	}
-	u.legacySenders = map[record.Key]string{}
-	for _, res := range candidates {
+	own, err := u.firstOwn(ctx, linked, 1, findSender)
+	if err == nil && own == nil {
+		own, err = u.firstOwn(ctx, numbered, 2, findSender)
+	}
+	u.ambiguous = len(own) > 1
+	if len(own) == 1 {
+		return p, record.Subject(own[0].Number), err
+	}
+	return p, record.Subject(u.patient), err
+}
+
+// firstOwn returns up to limit results that are the sender's. It looks up the senders of legacy ones.
+func (u *upload) firstOwn(ctx context.Context, all []result, limit int, find sender.Lookup) (own []result, _ error) {
+	for _, res := range all {
 		from := res.Sender
 		if res.isLegacy() {
-			writer, known, err := findSender(ctx, record.Subject(res.Number), reportOperation, res.Last)
+			writer, known, err := find(ctx, record.Subject(res.Number), reportOperation, res.Last)
 			if err != nil {
-				return p, "", err
+				return nil, err
 			}
 			if known {
 				from = sender.Of(writer)
@@ -95,14 +120,26 @@ func (u *upload) place(ctx context.Context, view people.ViewFunc, caller access.
 			u.legacySenders[res.documentKey()] = from
 		}
 		if from == u.sender {
-			return p, record.Subject(res.Number), nil
+			own = append(own, res)
+		}
+		if len(own) == limit {
+			break
 		}
 	}
-	return p, record.Subject(u.patient), nil
+	return own, nil
+}
+
+// owns reports, within the transaction, whether a result is the sender's.
+func (u *upload) owns(res result) (bool, error) {
+	legacySender, examined := u.legacySenders[res.documentKey()]
+	if res.isLegacy() && !examined { // an older node has written it since place
+		return false, alias.ErrContended
+	}
+	return cmp.Or(res.Sender, legacySender) == u.sender, nil
 }
 
 // store writes the document as the next version of the result that it replaces, or as a new result with newID, and
-// sends it to the requester. If the current version was issued later, store changes nothing and reports false.
+// sends it to the requester. If the current version was issued later, store leaves it in place and reports false.
 func (u *upload) store(tx *txn.Tx, newID alias.Name, now time.Time) (res result, stored bool, err error) {
 	if res, err = u.findOrAdd(tx, newID); err != nil {
 		return res, false, err
@@ -148,17 +185,23 @@ func (u *upload) findOrAdd(tx *txn.Tx, newID alias.Name) (result, error) {
 	}
 	link, own, identified := u.links(tx.Subject())
 	if res.Version != 0 {
-		legacySender, examined := u.legacySenders[res.documentKey()]
-		if res.isLegacy() && !examined { // an older node has written it since place
-			return res, alias.ErrContended
+		isOwn, err := u.owns(res)
+		if err != nil {
+			return res, err
 		}
-		if cmp.Or(res.Sender, legacySender) == u.sender {
+		if isOwn {
 			return res, nil
 		}
 		link = own
 	}
+	if res, err = u.corrected(tx); err != nil {
+		return res, err
+	}
 	if identified {
-		tx.Put(record.Write{Key: link, Body: []byte(newID.ID)})
+		tx.Put(record.Write{Key: link, Body: []byte(cmp.Or(res.ID, newID.ID))})
+	}
+	if res.Version != 0 {
+		return res, nil
 	}
 	if count := tx.Put(record.Write{Key: results.Key(tx.Subject(), "")}); count > maxResults {
 		return result{}, rest.TooMany(maxResults, "results for a patient")

@@ -121,9 +121,15 @@ func (f *fixture) listed(path string) string {
 
 // downgrade rewrites the results as a release of format 3 stores them.
 func (f *fixture) downgrade() {
-	for _, res := range f.visibleTo(access.HealthcareWorker) {
-		res.Sender, res.AllCodes, res.Codes = "", false, nil
+	f.rewrite(func(res *result) {
+		res.Sender, res.ReportNumber, res.AllCodes, res.Codes = "", "", false, nil
 		res.Report, _ = sjson.DeleteBytes(res.Report, "result")
+	})
+}
+
+func (f *fixture) rewrite(change func(*result)) {
+	for _, res := range f.visibleTo(access.HealthcareWorker) {
+		change(&res)
 		_, err := f.shard.Decide(patient, record.RequestID{}, txn.Rule(patient, func(tx *txn.Tx) error {
 			results.Put(tx, results.Key(patient, res.ID), res)
 			return nil
@@ -297,6 +303,58 @@ func TestReportsAreFoundAndListedByTheirTests(t *testing.T) {
 				}
 			}
 			f.downgrade()
+		}
+	}
+}
+
+// numbered returns a document whose conclusion is its own identifier, and whose report number is always the same.
+func numbered(id, status string) string {
+	body, _ := sjson.Set(withReport(`"status":"`+status+`","conclusion":"`+id+`"`), "identifier.value", id)
+	body, _ = sjson.SetRaw(body, "entry.3.resource.identifier", `{"system":"urn:reports","value":"H-1"}`)
+	return body
+}
+
+func TestACorrectionReplacesTheOnlyResultWithItsNumber(t *testing.T) {
+	for format, rewrite := range map[string]func(*fixture){
+		"current": func(*fixture) {},
+		"0.7":     func(f *fixture) { f.rewrite(func(res *result) { res.ReportNumber = "" }) },
+		"legacy":  (*fixture).downgrade,
+	} {
+		f := newFixture(t)
+		f.audited = &labA
+		f.send(labA, numbered("a1", "final"))
+		rewrite(f)
+		for _, c := range []struct {
+			from             access.Caller
+			id, status, want string
+		}{
+			{labB, "b1", "corrected", "[a1 b1]"},
+			{labA, "a2", "corrected", "[a2 b1]"},
+			{labA, "a3", "entered-in-error", "[a3 b1]"},
+			{labB, "a3", "amended", "[a3 a3]"},
+			{labA, "a1", "final", "[a1 a3]"}, // every identifier leads to the result
+			{labA, "a2", "final", "[a2 a3]"},
+			{labA, "a4", "final", "[a2 a3 a4]"},
+			{labA, "a5", "corrected", "[a2 a3 a4 a5]"},
+		} {
+			f.send(c.from, numbered(c.id, c.status))
+			if got := f.listed("conclusion"); got != c.want {
+				t.Fatalf("%s: got %s, want %s", format, got, c.want)
+			}
+		}
+	}
+}
+
+func TestACorrectionSeesTheResultsThatOvertakeIt(t *testing.T) {
+	for count, want := range []string{"[fix]", "[fix]", "[0 1 fix]"} {
+		f := newFixture(t)
+		late := f.place(labA, numbered("fix", "corrected"))
+		for i := range count {
+			f.send(labA, numbered(fmt.Sprint(i), "final"))
+		}
+		_, err := f.store(late)
+		if got := f.listed("conclusion"); err != nil || got != want {
+			t.Errorf("got %s, %v, want %s", got, err, want)
 		}
 	}
 }
