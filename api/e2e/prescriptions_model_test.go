@@ -231,6 +231,18 @@ func (m *prescriptionModel) checkSubstitutes(k int) {
 	}
 }
 
+// checkPending checks that an active item of the whole record has the clinical tracker's flag of a pending cancellation.
+func (m *prescriptionModel) checkPending(k int, item gjson.Result) {
+	const flag = `"lineItemPendingCancellation","valueBoolean":true`
+	pending := strings.Contains(item.Raw, flag)
+	m.require(!pending || m.items[k].disputed && item.Get("status").Str == "active", "wrongly pending: %s", item.Raw)
+	if m.items[k].disputed && item.Get("status").Str == "active" && len(m.issues) == 1 {
+		view := m.get("/clinical-prescription-tracker/RequestGroup/E725A8-A83008-E4287S")
+		tracked := view.Get(`entry.#(resource.resourceType=="MedicationRequest")#`).Array()[k]
+		m.require(pending == strings.Contains(tracked.Raw, flag), "item %d is pending: %t, unlike in the tracker", k, pending)
+	}
+}
+
 // checkRecord compares $everything with the model, and returns the status of each item and the reason for it.
 func (m *prescriptionModel) checkRecord(open [2]bool) (statuses, reasons [2]string) {
 	const supplyForm = "%s: %d on %s at %d"
@@ -243,6 +255,7 @@ func (m *prescriptionModel) checkRecord(open [2]bool) (statuses, reasons [2]stri
 		} else {
 			k := slices.Index(modelMedicines[:], code)
 			statuses[k], reasons[k] = resource.Get("status").Str, resource.Get("statusReason.coding.0.code").Str
+			m.checkPending(k, resource)
 		}
 	}
 	for k, item := range m.items {

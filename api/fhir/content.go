@@ -100,7 +100,7 @@ func (c Content) In(resource []byte) bool {
 			missing++
 		}
 	}
-	eachText(resource, func(_ string, folded *foldedText) bool {
+	eachText(resource, nil, func(_ string, folded *foldedText) bool {
 		for i, w := range c {
 			for following, t := range w.terms {
 				words := covered[i : i+following+1]
@@ -119,9 +119,10 @@ func (c Content) In(resource []byte) bool {
 	return len(c) > 0 && missing == 0
 }
 
-// Passages returns up to limit distinct texts of a resource that hold one of the words, without markup.
-func (c Content) Passages(resource []byte, limit int) (passages []string) {
-	eachText(resource, func(text string, folded *foldedText) bool {
+// Passages returns up to limit distinct texts of a resource that hold one of the words, without markup. If set,
+// annotate rewrites markup before it is removed. Invisible characters that it adds beside a tag do not affect matching.
+func (c Content) Passages(resource []byte, limit int, annotate func(xhtml string) string) (passages []string) {
+	eachText(resource, annotate, func(text string, folded *foldedText) bool {
 		if slices.ContainsFunc(c, func(w contentWord) bool { return !w.optional && slices.ContainsFunc(w.terms, folded.has) }) {
 			text = strings.Join(strings.Fields(strings.ReplaceAll(text, removedTag, "")), " ")
 			if !slices.Contains(passages, text) {
@@ -141,13 +142,13 @@ const (
 
 var (
 	inlineMarkup = regexp.MustCompile(`(?is)</?` + inlineElements + `(?:\s[^<>]*)?/?>|<!--.*?-->`)
-	// bareTag has no attributes, because in plain text "<a week, but >3 days" is not a tag.
-	bareTag = regexp.MustCompile(`(?i)</?` + inlineElements + `/?>`)
+	// bareTag matches in escaped plain text. It has no attributes, because "<a week, but >3 days" is not a tag.
+	bareTag = regexp.MustCompile(`(?i)&lt;(/?` + inlineElements + `/?)&gt;`)
 )
 
 // eachText yields the strings of a resource and the blocks of its narratives, each also in folded form. It skips fields
 // that only programs read, because every resource would otherwise match "fhir" and "snomed".
-func eachText(resource []byte, yield func(text string, folded *foldedText) bool) {
+func eachText(resource []byte, annotate func(string) string, yield func(text string, folded *foldedText) bool) {
 	var name []byte
 	var folded foldedText
 	give := func(text string) bool {
@@ -167,18 +168,23 @@ func eachText(resource []byte, yield func(text string, folded *foldedText) bool)
 		}
 		switch string(name) {
 		case "resourceType", "system", "url", "fullUrl", "reference", "profile", "data", "hash", "contentType", "versionId":
-		case "div":
-			if !eachBlock(gjson.ParseBytes(resource[start:at]).Str, give) {
-				return
-			}
-		default:
-			text := gjson.ParseBytes(resource[start:at]).Str
-			if strings.Contains(text, "<") {
-				text = bareTag.ReplaceAllString(text, removedTag)
-			}
-			if !give(text) {
-				return
-			}
+			continue
+		}
+		text, isMarkup := gjson.ParseBytes(resource[start:at]).Str, string(name) == "div"
+		if !isMarkup && strings.Contains(text, "<") {
+			text, isMarkup = bareTag.ReplaceAllString(html.EscapeString(text), "<$1>"), true
+		}
+		if isMarkup && annotate != nil {
+			text = annotate(text)
+		}
+		var more bool
+		if isMarkup {
+			more = eachBlock(text, give)
+		} else {
+			more = give(text)
+		}
+		if !more {
+			return
 		}
 	}
 }

@@ -22,7 +22,7 @@ func TestHasContent(t *testing.T) {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
 	}
-	got := ParseContent("pepper penicillin rash").Passages([]byte(contentSample), 2)
+	got := ParseContent("pepper penicillin rash").Passages([]byte(contentSample), 2, nil)
 	if want := []string{`Allergy to "Phenoxymethylpenicillin"`, "Salt & pepper"}; !slices.Equal(got, want) {
 		t.Errorf("passages %q, want %q", got, want)
 	}
@@ -90,7 +90,7 @@ func TestContentWordBoundaries(t *testing.T) {
 			t.Errorf("%q in %q: found = %v, want %v", c.typed, c.written, got, c.want)
 		}
 	}
-	got := ParseContent("coamoxiclav").Passages(resourceWith("div", "<p>No <b>co</b>-amoxiclav</p><p>Other</p>"), 3)
+	got := ParseContent("coamoxiclav").Passages(resourceWith("div", "<p>No <b>co</b>-amoxiclav</p><p>Other</p>"), 3, nil)
 	if want := []string{"No co-amoxiclav"}; !slices.Equal(got, want) {
 		t.Errorf("passages %q, want %q", got, want)
 	}

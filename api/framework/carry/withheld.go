@@ -14,10 +14,10 @@ import (
 
 // A notice is noticeStart, a reference and noticeEnd.
 const (
-	noticeStart = "Withheld until the back office has reviewed it (reference "
-	noticeEnd   = ")"
+	noticeStart = fhir.ReviewNoticeStart
+	noticeEnd   = fhir.ReviewNoticeEnd
 	// referenceBytes is the length of a reference before it is written in hexadecimal.
-	referenceBytes = 8
+	referenceBytes = fhir.ReviewReferenceLength / 2
 	narrativeStart = `<div xmlns="http://www.w3.org/1999/xhtml">`
 )
 
@@ -54,15 +54,6 @@ func ReferenceIn(text string) (reference string, found bool) {
 		return "", false
 	}
 	return reference, true
-}
-
-// ShortNotice replaces a notice for which there is no room. It has no reference.
-const ShortNotice = "Withheld"
-
-// IsNotice reports whether text is a notice and nothing else.
-func IsNotice(text string) bool {
-	reference, found := ReferenceIn(text)
-	return found && text == noticeStart+reference+noticeEnd || text == ShortNotice
 }
 
 // Narrative returns plain text as the div of a narrative.

@@ -59,7 +59,3 @@ func dayAfter(text string) time.Time {
 	}
 	return last.Last().AddDays(1).UTC()
 }
-
-// IsDeduction reports whether a national reason for cancelling a prescription only says that the patient has left the
-// practice's list, which is no decision about treatment.
-func IsDeduction(reason string) bool { return reason == "0008" || reason == "0009" }

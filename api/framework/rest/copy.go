@@ -22,9 +22,9 @@ func CopyJSON(resource *fhir.Value) []byte {
 
 func shortenNotices(v *fhir.Value) {
 	if _, found := carry.ReferenceIn(v.Str()); found && v.Text[0] == '<' {
-		v.Text = carry.Narrative(carry.ShortNotice)
+		v.Text = carry.Narrative(fhir.ShortReviewNotice)
 	} else if found {
-		v.Text = carry.ShortNotice
+		v.Text = fhir.ShortReviewNotice
 	}
 	for _, item := range v.Items {
 		shortenNotices(item)

@@ -161,6 +161,9 @@ func (m *message) observation(source gjson.Result, key record.Key, index int) *f
 		"effectiveDateTime", cmp.Or(effective, visibility.DateTime(m.encounter.Get("period.start"))),
 		"performer", performer, "dataAbsentReason", absentReason)
 	result.Properties = append(result.Properties, value.Properties...)
+	if flag := concept("interpretation"); flag != nil {
+		result.Set("interpretation", fhir.Array(flag))
+	}
 	if sites := source.Get("bodySite").Array(); len(sites) == 1 { // an Observation cannot have several
 		if site := visibility.ConceptWithText(sites[0]); site != nil {
 			result.Set("bodySite", site)

@@ -3,6 +3,7 @@ package patientrecord
 import (
 	"cmp"
 	"context"
+	"html"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/calendar"
+	"vertebra/api/fhir/clinical"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 )
@@ -47,9 +49,8 @@ type document struct {
 	// sources has the resources of the record by type.
 	sources map[string][]*fhir.Value
 	// gpSummaries has the content of each source that is a GP summary.
-	gpSummaries map[*fhir.Value]*gpSummary
-	// supplied has the MedicationDispenses of the last supply of each item that was handed over recently, by reference.
-	supplied map[string][]*fhir.Value
+	gpSummaries map[*fhir.Value]*clinical.GPSummary
+	supplies    clinical.Supplies
 }
 
 // buildSummary returns the document Bundle for a record.
@@ -62,8 +63,8 @@ func buildSummary(found *contents, id uuid.UUID) ([]byte, error) {
 		}
 		byType[one.Type] = append(byType[one.Type], resource)
 	}
-	d := &document{id: id, asOf: found.asOf, sources: byType, gpSummaries: map[*fhir.Value]*gpSummary{}}
-	d.supplied = d.recentlySupplied()
+	d := &document{id: id, asOf: found.asOf, sources: byType, gpSummaries: map[*fhir.Value]*clinical.GPSummary{}}
+	d.supplies = clinical.SuppliesByOrder(byType[supplyType])
 	composition := fhir.Object("status", "final", "type", concept(loincSystem, "60591-5", "Patient summary Document"),
 		"date", string(fhir.AppendTimestamp(nil, found.asOf)), "title", "International Patient Summary")
 	d.add("Composition", composition)
@@ -76,12 +77,12 @@ func buildSummary(found *contents, id uuid.UUID) ([]byte, error) {
 	// An optional section without entries is left out, so only this narrative can say that it was withheld.
 	notes := []string{"Generated from national records, which may be incomplete. No clinician has reviewed it."}
 	for _, bundle := range byType[gpSummaryType] {
-		d.gpSummaries[bundle] = readGPSummary(bundle)
-		if d.gpSummaries[bundle].withheld && !slices.Contains(notes, withheldByPractice) {
-			notes = append(notes, withheldByPractice)
+		d.gpSummaries[bundle] = clinical.ReadGPSummary(bundle)
+		if d.gpSummaries[bundle].Withheld && !slices.Contains(notes, clinical.WithheldByPractice) {
+			notes = append(notes, clinical.WithheldByPractice)
 		}
-		if len(d.gpSummaries[bundle].unreviewed) > 0 && !slices.Contains(notes, awaitsReview) {
-			notes = append(notes, awaitsReview)
+		if len(d.gpSummaries[bundle].Unreviewed) > 0 && !slices.Contains(notes, clinical.AwaitsReview) {
+			notes = append(notes, clinical.AwaitsReview)
 		}
 	}
 	for _, s := range sections {
@@ -137,7 +138,7 @@ func (d *document) section(s section, withheld []string) (built *fhir.Value, not
 	switch {
 	case entries == nil && s.absent == nil:
 		return nil, notices
-	case entries == nil && slices.Contains(lines, awaitsReview):
+	case entries == nil && slices.Contains(lines, clinical.AwaitsReview):
 		lines = append(lines, "This does not mean that there are none.")
 		return fhir.Object("title", s.title, "code", concept(loincSystem, s.code, ""), "text", narrative(append(lines, notices...)),
 			"emptyReason", concept(hl7Systems+"list-empty-reason", "withheld", "Information Withheld")), notices
@@ -246,4 +247,14 @@ func dayOf(dateTime string) string {
 		return span.First().String()
 	}
 	return dateTime[:min(len(dateTime), len(time.DateOnly))]
+}
+
+// narrative returns a FHIR Narrative with a paragraph for each text.
+func narrative(texts []string) *fhir.Value {
+	var div strings.Builder
+	div.WriteString(`<div xmlns="http://www.w3.org/1999/xhtml">`)
+	for _, text := range texts {
+		div.WriteString("<p>" + strings.ReplaceAll(html.EscapeString(strings.Map(clinical.Printable, text)), "\n", "<br/>") + "</p>")
+	}
+	return fhir.Object("status", "generated", "div", div.String()+"</div>")
 }

@@ -22,6 +22,8 @@ const (
 	medicationSection = iota
 	allergySection
 	problemSection
+	// discontinued stands for the end of the medication section's narrative.
+	discontinued
 )
 
 // fact is a uniquely named medicine, allergy or problem in a generated record.
@@ -62,7 +64,7 @@ func (m *recordModel) order() *fhir.Value {
 
 // narrative mixes facts with statements of absence and struck-out text.
 func (m *recordModel) narrative(section int, shown bool) *fhir.Value {
-	div := m.oneOf("", allergyColumns+"</table>")
+	div := m.oneOf("", "<table><thead><tr><th>Date</th><th>Description</th><th>Who</th></tr></thead></table>")
 	for range m.upTo(3) {
 		var text string
 		switch m.oneOf("fact", "absence", "struck") {
@@ -90,7 +92,7 @@ func (m *recordModel) section() *fhir.Value {
 		{"AllergiesHeader", "Allergies and Adverse Reactions", allergySection, true},
 		{"RepeatMedsHeader", "Current Repeat Medications", medicationSection, true},
 		{"AcuteMedsHeader", "Acute Medications (for the past 12 months)", medicationSection, true},
-		{"DiscRepeatMedsHeader", "Discontinued Repeat Medications", medicationSection, false},
+		{"DiscRepeatMedsHeader", "Discontinued Repeat Medications", discontinued, true},
 		{"ProblemsHeader", "Problems and Issues", problemSection, true},
 		{"DiagnosesHeader", "Diagnoses", problemSection, true},
 		{"LifestyleHeader", "Lifestyle", problemSection, false},
@@ -189,6 +191,12 @@ func (m *recordModel) checkSection(body []byte, position int, withheld []string)
 	}
 	for _, f := range m.facts {
 		switch {
+		case f.section == discontinued && position == medicationSection:
+			current, stopped, _ := strings.Cut(div, "Discontinued")
+			want := f.shown && !slices.Contains(withheld, f.sourceType)
+			if strings.Contains(stopped, f.name) != want || strings.Contains(current+entries, f.name) {
+				m.Errorf("%s must be quoted as discontinued: %t, in %s", f.name, want, div)
+			}
 		case f.section != position:
 		case !f.shown:
 			if strings.Contains(string(body), f.name) {

@@ -3,16 +3,13 @@ package patientrecord
 import (
 	"cmp"
 	"slices"
-	"strings"
-	"time"
 
 	"vertebra/api/fhir"
-	"vertebra/api/fhir/calendar"
-	"vertebra/api/framework/people"
+	"vertebra/api/fhir/clinical"
 )
 
 const (
-	absentSystem = "http://hl7.org/fhir/uv/ips/CodeSystem/absent-unknown-uv-ips"
+	absentSystem = clinical.AbsentSystem
 	hl7Systems   = "http://terminology.hl7.org/CodeSystem/"
 	// supplyType gives no entries of its own, but decides which prescribed items are listed, and adds their notes.
 	supplyType = "MedicationDispense"
@@ -76,91 +73,24 @@ func (d *document) addMedicine(medicine, ordered, dosage *fhir.Value, notes ...*
 	return d.add("MedicationStatement", statement)
 }
 
-// medicineMonths is how long an order or a supply keeps a medicine in the summary.
-const medicineMonths = 12
-
-// isRecent reports whether a dateTime is in the last medicineMonths. One that cannot be read counts as recent.
-func (d *document) isRecent(dateTime string) bool {
-	return !calendar.HasEnded(dateTime, calendar.AddMonths(d.asOf, -medicineMonths))
-}
-
-// recentlySupplied returns the value of document.supplied.
-func (d *document) recentlySupplied() map[string][]*fhir.Value {
-	supplied, latest := map[string][]*fhir.Value{}, map[string]time.Time{}
-	for _, dispense := range d.sources[supplyType] {
-		when := dispense.Get("whenHandedOver").Str()
-		request := dispense.Get("authorizingPrescription").At(0).Get("reference").Str()
-		at, _ := calendar.Parse(when)
-		switch {
-		case !d.isRecent(when):
-		case at.Start.After(latest[request]):
-			supplied[request], latest[request] = []*fhir.Value{dispense}, at.Start
-		case at.Start.Equal(latest[request]):
-			supplied[request] = append(supplied[request], dispense)
-		}
-	}
-	return supplied
-}
-
-// isInUse reports whether the summary lists an item. supplied says that it was handed over recently.
-func (d *document) isInUse(request *fhir.Value, supplied bool) bool {
-	switch request.Get("status").Str() {
-	case "cancelled":
-		return supplied && people.IsDeduction(firstCode(request.Get("statusReason")))
-	case "stopped": // expired or not dispensed
-		return supplied
-	}
-	return supplied || d.isRecent(request.Get("authoredOn").Str())
-}
-
-// prescribedItems lists an item that is in use, as it was ordered. If its last supply had another product, it also
-// describes that supply.
+// prescribedItems lists a current item as it was ordered. Its notes describe the last supply if that had another
+// product, and any warning.
 func prescribedItems(d *document, request *fhir.Value) []item {
-	supply := d.supplied["MedicationRequest/"+request.Get("id").Str()]
-	if !d.isInUse(request, len(supply) > 0) {
+	m := clinical.ReadMedicine(request, d.supplies, d.asOf)
+	if !m.Current {
 		return nil
 	}
-	medicine, dosage := cmp.Or(request.Get("medicationCodeableConcept"), unknown()), request.Get("dosageInstruction")
-	text := describeMedicine(request)
-	differs := func(dispense *fhir.Value) bool {
-		return firstCode(dispense.Get("medicationCodeableConcept")) != firstCode(medicine)
+	text, remarks := m.Text(), m.Warnings
+	if last := m.LastSupply(); last.Recent && last.Substituted {
+		remarks = slices.Insert(remarks, 0, "Last supplied as "+last.Text())
 	}
 	var notes []*fhir.Value
-	if slices.ContainsFunc(supply, differs) {
-		var products []string
-		for _, dispense := range supply {
-			products = append(products, describeMedicine(dispense))
-		}
-		note := "Last supplied as " + strings.Join(products, ", and ")
-		notes = append(notes, fhir.Object("text", note))
-		text += ". " + note
+	for _, remark := range remarks {
+		notes = append(notes, fhir.Object("text", remark))
+		text += ". " + remark
 	}
-	date := request.Get("authoredOn")
-	return []item{{d.addMedicine(medicine, date, dosage, notes...), date.Str(), text}}
-}
-
-// describeMedicine returns the product and the directions of an order or a supply, and the quantity of a supply.
-func describeMedicine(resource *fhir.Value) string {
-	name := describe(resource.Get("medicationCodeableConcept"))
-	if quantity := resource.Get("quantity"); quantity.Get("value") != nil {
-		name += " (quantity " + strings.TrimSpace(quantity.Get("value").Text+" "+quantity.Get("unit").Str()) + ")"
-	}
-	parts := []string{name}
-	for _, step := range resource.Get("dosageInstruction").List() {
-		parts = append(parts, step.Get("text").Str())
-		for _, instruction := range step.Get("additionalInstruction").List() {
-			parts = append(parts, nameOf(instruction))
-		}
-		parts = append(parts, step.Get("patientInstruction").Str())
-	}
-	return joinParts(parts)
-}
-
-func firstCode(concept *fhir.Value) string { return concept.Get("coding").At(0).Get("code").Str() }
-
-// joinParts joins the parts of a narrative's line, except empty ones.
-func joinParts(parts []string) string {
-	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), "; ")
+	medicine, date := cmp.Or(request.Get("medicationCodeableConcept"), unknown()), request.Get("authoredOn")
+	return []item{{d.addMedicine(medicine, date, request.Get("dosageInstruction"), notes...), date.Str(), text}}
 }
 
 func (d *document) addAllergy(code *fhir.Value) *fhir.Value {
@@ -178,7 +108,7 @@ func vaccinationItems(d *document, source *fhir.Value) []item {
 		"lotNumber", "site", "route", "doseQuantity", "protocolApplied")
 	dose.Set("patient", d.patient)
 	// The product is often unknown, whereas the first extension names the procedure.
-	text := describe(dose.Get("extension").At(0).Get("valueCodeableConcept"), dose.Get("vaccineCode"))
+	text := clinical.Describe(dose.Get("extension").At(0).Get("valueCodeableConcept"), dose.Get("vaccineCode"))
 	if status := dose.Get("status").Str(); status != "completed" {
 		text += " (" + status + ")"
 	}
@@ -203,24 +133,6 @@ func deviceItems(d *document, source *fhir.Value) []item {
 	}
 	use.Set("subject", d.patient)
 	use.Set("device", d.add("Device", device))
-	text := cmp.Or(device.Get("deviceName").At(0).Get("name").Str(), describe(device.Get("type")))
+	text := cmp.Or(device.Get("deviceName").At(0).Get("name").Str(), clinical.Describe(device.Get("type")))
 	return []item{{d.add("DeviceUseStatement", use), use.Get("timingPeriod").Get("start").Str(), text}}
-}
-
-// describe returns the first text or display name in the concepts, or else the first code.
-func describe(concepts ...*fhir.Value) string {
-	var name, code string
-	for _, c := range concepts {
-		name, code = cmp.Or(name, nameOf(c)), cmp.Or(code, firstCode(c))
-	}
-	return cmp.Or(name, code, "Not named")
-}
-
-// nameOf returns the text of a CodeableConcept, or else its first display name, or "".
-func nameOf(concept *fhir.Value) string {
-	name := concept.Get("text").Str()
-	for _, coding := range concept.Get("coding").List() {
-		name = cmp.Or(name, coding.Get("display").Str())
-	}
-	return name
 }

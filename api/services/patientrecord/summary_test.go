@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir/clinical"
 	"vertebra/api/fhir/schema"
 	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/service"
@@ -43,11 +44,13 @@ func TestSummarySections(t *testing.T) {
 		"ordered earlier":    {medicine("active", "2025-05-31"), "0", "No information"},
 		"cancelled":          {medicine("cancelled", "2026-05-01"), "0", "No information"},
 		"expired":            {medicine("stopped", "2026-05-01"), "0", "No information"},
-		"nested sections":    {nested, "1", "summary: Latex<br/>Kiwi<"},
-		"uncoded section":    {nested, "2", "summary: Gout<"},
-		"vaccination":        {dose, "3", "2020-01-02: MMR"},
-		"implant":            {implant("active"), "3", "Pacemaker"},
-		"removed implant":    {implant("completed"), "3", ""},
+		"a reducing course": {strings.Replace(medicine("active", "2026-05-01"), `{"text":"<2 a day"}`,
+			`{"sequence":2,"text":"one"},{"sequence":1,"text":"two"},{"sequence":1,"text":"six"}`, 1), "0", "two; six; then one<"},
+		"nested sections": {nested, "1", "summary: Latex<br/>Kiwi<"},
+		"uncoded section": {nested, "2", "summary: Gout<"},
+		"vaccination":     {dose, "3", "2020-01-02: MMR"},
+		"implant":         {implant("active"), "3", "Pacemaker"},
+		"removed implant": {implant("completed"), "3", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const patient = `{"resourceType":"Patient","generalPractitioner":[{"reference":"Organization/1"}]}`
@@ -94,45 +97,14 @@ func TestSuppliedMedicineStaysForTwelveMonths(t *testing.T) {
 	}
 }
 
-var narratives = map[string]string{
-	"<div><p>Pen<b>icillin</b></p><p>Nuts &amp;&nbsp;\n eggs</p></div>":                "Penicillin\nNuts & eggs",
-	"<table><tr><th>What</th><th>When</th></tr><tr><td>Latex<td>2020</tr>":             "What | When\nLatex | 2020",
-	"4 x 10<sup>9</sup><br/>pH < 7<!-- note -->":                                       "4 x 10^9\npH < 7",
-	"<title/><![CDATA[a<b]]><p>c&#1;":                                                  "a<b\nc",
-	"<p>Nuts <del>and <b>eggs</b></del></p><s>A</s><STRIKE>B</STRIKE><x:del>C</x:del>": "Nuts",
-	`<tr style="TEXT-DECORATION: Line-Through"><td>A<td>B<tr><td>Nuts`:                 "Nuts",
-	`<li class="a strikethrough">A<ul><li>B</li></ul>C</li><li>Nuts</li>`:              "Nuts",
-	"<del/>Nuts<p><s>A</p><p>Eggs</p></s><s>B<br>C</s>":                                "Nuts\nEggs",
-	"<span style='text-decoration:line-through'><span>A</span>B</span>1<s>.</s>5":      "1 5",
-	"<style>p {}</style>Nuts":                                                          "Nuts",
-	"<div> </div>":                                                                     "",
-}
-
-func TestReadNarrative(t *testing.T) {
-	for div, want := range narratives {
-		if got := joinLines(readNarrative(div).lines); got != want {
-			t.Errorf("readNarrative(%q) = %q, want %q", div, got, want)
-		}
-	}
-}
-
 // FuzzNarrative checks that the text of any narrative becomes well-formed XML, with no markup from its source.
 func FuzzNarrative(f *testing.F) {
-	for div := range narratives {
-		f.Add(div)
-	}
+	f.Add("<title/><![CDATA[a<b]]><p>c&#1;<tr><td>&amp;<td>")
 	f.Fuzz(func(t *testing.T, div string) {
 		var parsed struct {
 			Lines []string `xml:"p"`
 		}
-		read := readNarrative(div).lines
-		if saysNothing(read) && saysNothing(append(read, line{text: "Latex"})) {
-			t.Errorf("%q hides an allergy that follows it", div)
-		}
-		var lines []string
-		for _, l := range read {
-			lines = append(lines, l.text)
-		}
+		lines := strings.Split(clinical.ReadNarrative(div).Text(), "\n")
 		err := xml.Unmarshal([]byte(narrative(lines).Get("div").Str()), &parsed)
 		if err != nil || strings.Join(parsed.Lines, "\n") != strings.Join(lines, "\n") {
 			t.Errorf("%q became %q: %v", lines, parsed.Lines, err)

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"vertebra/api/framework/people"
+	"vertebra/api/fhir/clinical"
 )
 
 // changesUntil yields the log up to a time, or all of it if the time is zero.
@@ -62,12 +62,15 @@ func (p *Prescription) CancelReasonAt(at time.Time, item int) (reason string) {
 			continue
 		}
 		reason = c.Reason
-		if !people.IsDeduction(reason) {
+		if !clinical.IsDeduction(reason) {
 			break
 		}
 	}
 	return reason
 }
+
+// IsAtDispenser reports whether a dispenser has the item, so that a cancellation stays pending.
+func (s ItemStatus) IsAtDispenser() bool { return atDispenser.has(s) }
 
 // reportsCancelled reports whether a change gave the prescriber a response that says that an item is cancelled.
 func (c *Change) reportsCancelled(item int) bool {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/fhir/clinical"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/paging"
 	"vertebra/api/framework/people"
@@ -113,6 +114,7 @@ type (
 		ID       string   `json:"id,omitempty"`
 		Date     string   `json:"date,omitempty"`
 		Passages []string `json:"passages"`
+		Cautions []string `json:"cautions,omitempty"`
 		// order is the place of the hit in the order of reading.
 		order int
 	}
@@ -169,14 +171,17 @@ func (s *server) parse(parameters map[string][]string) (content fhir.Content, se
 		return nil, nil, errorCodes.BadValue(fmt.Sprintf("_content must have 1 to %d words of letters or digits", maxWords))
 	}
 	named := strings.Fields(strings.ToLower(strings.ReplaceAll(query["sections"], ",", " ")))
+	selects := slices.ContainsFunc(named, func(name string) bool { return name[0] != '-' })
 	var known []string
 	for _, section := range s.sections {
 		known = append(known, section.Name)
-		if len(named) == 0 || slices.Contains(named, section.Name) {
+		selected := !selects || slices.Contains(named, section.Name)
+		if selected && !slices.Contains(named, "-"+section.Name) {
 			sections = append(sections, section)
 		}
 	}
-	if slices.ContainsFunc(named, func(name string) bool { return !slices.Contains(known, name) }) {
+	isUnknown := func(name string) bool { return !slices.Contains(known, strings.TrimPrefix(name, "-")) }
+	if slices.ContainsFunc(named, isUnknown) {
 		return nil, nil, errorCodes.BadValue("sections must be some of " + strings.Join(known, ", "))
 	}
 	return content, sections, nil
@@ -214,13 +219,14 @@ func (s *server) search(ctx context.Context, c service.Call, r record.Reader, n 
 			if position = fmt.Sprintf("%s/%08x", position, repeats[position]); !w.Wants(position) {
 				return nil
 			}
-			passages := content.Passages(shown, maxPassages)
+			passages := clinical.Passages(content, shown, maxPassages)
 			for i, passage := range passages {
 				if len(passage) > maxPassageBytes {
 					passages[i] = strings.ToValidUTF8(passage[:maxPassageBytes], "") + "..."
 				}
 			}
-			w.Add(position, 0, hit{section.Name, t.Type, t.ID, t.Date, passages, found.Total})
+			parsed, _ := fhir.ParseJSON(shown) // a record that is too deep to parse is still a hit
+			w.Add(position, 0, hit{section.Name, t.Type, t.ID, t.Date, passages, clinical.Cautions(content, parsed), found.Total})
 			return nil
 		}
 		err := s.readVisible(ctx, c, r, n, section, concealed.Security(), match)

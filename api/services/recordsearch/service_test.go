@@ -15,6 +15,8 @@ func TestParameters(t *testing.T) {
 	for query, want := range map[string]string{
 		"_content=asthma":                       "summary pointers",
 		"_content=asthma&sections=Pointers":     "pointers",
+		"_content=a&sections=-summary":          "pointers",
+		"_content=a&sections=-":                 "sections must be some of summary, pointers",
 		"_content=a&sections=pointers,+summary": "summary pointers",
 		"_content=asthma&sections=letters":      "sections must be some of summary, pointers",
 		"_content=a+b+c+d+e+f+g+h+i+j":          "summary pointers",

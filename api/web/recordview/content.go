@@ -20,8 +20,10 @@ type contentSearch struct {
 }
 
 type contentHit struct {
-	Section, Date string
-	Passages      []string
+	Section, Date      string
+	Passages, Cautions []string
+	// If set, URL opens the result with the ID.
+	id, URL string
 }
 
 // findContent redirects to the record with the submitted search words, which may be empty.
@@ -44,13 +46,14 @@ func searchContent(client web.Client, number, words string, summary summary) con
 	}
 	sections := ""
 	if summary.MustAsk || summary.Failed() != nil {
-		sections = "pointers,vaccinations,prescriptions,referrals,activities"
+		sections = "-summary"
 		found.NotSearched = []web.Fact{{Label: "summary", Values: []string{"It has not been opened"}}}
 	}
 	resp := client.Do(web.Request{Target: "/record-search/v1/Patient/" + number + query("_content", words, "sections", sections)})
 	found.Calls, found.Total = []web.Response{resp}, int(resp.Get("total").Int())
 	for _, hit := range resp.Get("hits").Array() {
-		found.Items = append(found.Items, contentHit{hit.Get("section").Str, hit.Get("date").Str, web.Texts(hit.Get("passages"))})
+		found.Items = append(found.Items, contentHit{Section: hit.Get("section").Str, Date: hit.Get("date").Str,
+			id: hit.Get("id").Str, Passages: web.Texts(hit.Get("passages")), Cautions: web.Texts(hit.Get("cautions"))})
 	}
 	for _, refusal := range resp.Get("notSearched").Array() {
 		found.NotSearched = append(found.NotSearched, web.Fact{Label: refusal.Get("section").Str, Values: []string{refusal.Get("reason").Str}})

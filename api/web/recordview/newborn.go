@@ -34,18 +34,16 @@ func readNewbornResults(client web.Client, child web.Patient) newbornPanel {
 	return p
 }
 
-// readNewbornResult returns the zero value for an Observation whose category is not an event type.
+// readNewbornResult returns the zero value for an Observation that is neither a screening's result, whose category is an
+// event type, nor the notice that some of its results are missing.
 func readNewbornResult(o gjson.Result) newbornResult {
-	if !strings.HasSuffix(o.Get("category.0.coding.0.system").Str, "/CodeSystem/EventType-1") {
+	screening, isNotice := strings.CutSuffix(o.Get("code.text").Str, ": some results were not stored")
+	if strings.HasSuffix(o.Get("category.0.coding.0.system").Str, "/CodeSystem/EventType-1") {
+		screening = web.Concept(o.Get("category.0"))
+	} else if !isNotice {
 		return newbornResult{}
 	}
-	quantity := o.Get("valueQuantity")
-	amount := web.Join(" ", quantity.Get("comparator").Str, quantity.Get("value").Raw,
-		cmp.Or(quantity.Get("unit").Str, quantity.Get("code").Str))
-	return newbornResult{
-		Screening: web.Concept(o.Get("category.0")), Status: o.Get("status").Str, Date: o.Get("effectiveDateTime").Str,
-		Test: web.Join(", ", web.Concept(o.Get("code")), web.Concept(o.Get("bodySite"))),
-		Outcome: cmp.Or(web.Concept(o.Get("valueCodeableConcept")), amount, o.Get("valueString").Str,
-			o.Get("valueBoolean").Raw, web.Join(": ", "No result", web.Concept(o.Get("dataAbsentReason")))),
-	}
+	test := readTest(o)
+	return newbornResult{Screening: screening, Status: o.Get("status").Str, Date: o.Get("effectiveDateTime").Str,
+		Test: test.Name, Outcome: web.Join(", ", test.Value, test.Flag)}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir/calendar"
 	"vertebra/api/web"
 )
 
@@ -126,7 +127,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 				Header: map[string]string{organisationHeader: s.Organisation}},
 			findVaccinations(subject), findIssues(p.Number()))
 		p.Summary = readSummary(client, responses[0], ground, false)
-		p.Prescriptions = readPrescriptions(client, responses[1], p.Number())
+		p.Prescriptions = readPrescriptions(client, responses[1], p.Number(), p.Now)
 		p.Vaccinations = panelOf(responses[3], "Immunization", readVaccination)
 		p.Pointers = panelOf(responses[2], "DocumentReference", readPointer)
 		p.Referrals = withEReferrals(client, pointedReferrals(client, p.Pointers, p.Number()), p.Number())
@@ -139,6 +140,7 @@ func (v *view) person(w http.ResponseWriter, r *http.Request, s session, about s
 	p.Registries = readRegistries(client, p)
 	p.nameOrganisations()
 	p.linkDocuments(s)
+	p.linkResults(s, about)
 	p.Newborn = readNewbornResults(client, p.Patient)
 	p.Read, p.Timeline = append(p.Read, p.Issues.Calls...), p.timeline()
 	page := v.page(r, "A person’s record", findPath, p)
@@ -161,6 +163,9 @@ func alerts(p web.Patient, asked string) (all []string) {
 	if language, interpreter := p.Language(); interpreter {
 		all = append(all, web.Join(": ", "Needs an interpreter", language))
 	}
+	if ended := p.Get("generalPractitioner.0.identifier.period.end").Str; calendar.HasEnded(ended, p.Now) {
+		all = append(all, "The registration with the practice ended on "+web.Date(ended))
+	}
 	if removal := web.Extension(p.Result, "RemovalFromRegistration"); removal.Exists() {
 		all = append(all, web.Join(": ", "Removed from registration", web.Concept(removal.Get("extension.#.valueCodeableConcept|0"))))
 	}
@@ -175,12 +180,14 @@ func (p personPage) timeline() (all []timelineEntry) {
 		}
 	}
 	add(p.Get("deceasedDateTime").Str, "Died", p.DeathSource())
+	for _, supply := range p.Prescriptions.supplies(p.names) {
+		add(supply.At, supply.What, supply.Detail)
+	}
 	for _, one := range p.Prescriptions.Items {
-		add(one.Dispensed, "Dispensed", web.Join(", ", one.Medicines(), one.Pharmacy))
 		add(one.Written, "Prescribed", one.Medicines())
 	}
 	for _, one := range p.Pointers.Items {
-		add(one.Date, one.Type, "Held by "+one.Custodian)
+		add(one.Date, web.Join(": ", one.Type, one.Status), "Held by "+one.Custodian)
 	}
 	for _, one := range p.Referrals.Items {
 		if one.Kind == eReferralKind { // other referrals appear through their pointers
@@ -192,7 +199,7 @@ func (p personPage) timeline() (all []timelineEntry) {
 	}
 	for _, r := range p.Registries {
 		for _, one := range r.Items {
-			add(one.Date, one.Name, "Current status: "+one.Status)
+			add(one.Date, one.Name, web.Join(". ", one.Tests, "Current status: "+one.Status))
 		}
 	}
 	for _, one := range p.Summary.Items {

@@ -24,25 +24,33 @@ func bundleOf(resources ...string) reply {
 	return reply{200, `{"entry":[{"resource":` + strings.Join(resources, `},{"resource":`) + `}]}`}
 }
 
-// renderPerson returns the page of a patient with the given fields. replies maps path suffixes to responses, and every
-// other search finds nothing.
+// renderPerson returns the page of a patient with the given fields. replies maps suffixes of paths or queries to
+// responses, and every other search finds nothing.
 func renderPerson(s session, fields string, replies map[string]reply) string {
+	return render((*view).person, "9995000008", s, fields, replies)
+}
+
+var parsedPages = web.Parse(templates)
+
+// render is like renderPerson, but for any page with a sealed URL.
+func render(page func(*view, http.ResponseWriter, *http.Request, session, string), about string, s session,
+	fields string, replies map[string]reply) string {
 	api := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		response := reply{200, `{"total":0}`}
 		if r.URL.Path == patientsPath+"/9995000008" {
 			response.body = `{"id":"9995000008",` + fields + `}`
 		}
 		for suffix, one := range replies {
-			if strings.HasSuffix(r.URL.Path, suffix) {
+			if strings.HasSuffix(r.URL.Path, suffix) || strings.HasSuffix(r.URL.RawQuery, suffix) {
 				response = one
 			}
 		}
 		w.WriteHeader(response.status)
 		fmt.Fprint(w, response.body)
 	})
-	v := &view{Config: Config{API: api, Now: func() time.Time { return today }}, pages: web.Parse(templates)}
+	v := &view{Config: Config{API: api, Now: func() time.Time { return today }}, pages: parsedPages}
 	w := httptest.NewRecorder()
-	v.person(w, httptest.NewRequest(http.MethodGet, "/", nil), s, "9995000008")
+	page(v, w, httptest.NewRequest(http.MethodGet, "/", nil), s, about)
 	return w.Body.String()
 }
 
@@ -58,7 +66,11 @@ func withoutTags(html string) string {
 	return strings.Join(strings.Fields(regexp.MustCompile(`<[^>]*>`).ReplaceAllString(html, " ")), " ")
 }
 
-const adult = `"birthDate":"1962-03-14"`
+const (
+	adult          = `"birthDate":"1962-03-14"`
+	restricted     = `"meta":{"security":[{"code":"R"}]}`
+	pointersSuffix = "consumer/FHIR/R4/DocumentReference"
+)
 
 func TestEveryKindOfDeathIsInTheBanner(t *testing.T) {
 	notification := func(code string) string {
@@ -88,7 +100,7 @@ func TestEveryKindOfDeathIsInTheBanner(t *testing.T) {
 
 func TestEveryPanelHasAJumpLink(t *testing.T) {
 	baby := `"birthDate":"` + today.Format(time.DateOnly) + `"`
-	for _, fields := range []string{adult, baby, `"meta":{"security":[{"code":"R"}]}`} {
+	for _, fields := range []string{adult, baby, restricted} {
 		for _, own := range []bool{false, true} {
 			html := renderPerson(session{Patient: own}, fields, nil)
 			panels := groupsOf(`<section class="panel[^"]*"(?: id="([^"]*)")?`, html)

@@ -2,12 +2,15 @@ package recordview
 
 import (
 	"cmp"
-	"regexp"
+	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/clinical"
 	"vertebra/api/web"
 )
 
@@ -20,149 +23,178 @@ type prescriptionPanel struct {
 	TrackerOnly, Withheld bool
 	// Omitted counts the prescriptions beyond maxUntracked.
 	Omitted int
+	// NoSupplies is set if the whole record was too large to read with its supplies.
+	NoSupplies bool
+	// medicines has every item of the whole record.
+	medicines []*clinical.Medicine
 }
 
-// maxUntracked limits the prescriptions that the panel lists although the tracker does not.
+// maxUntracked limits the prescriptions that the panel lists although the tracker does not. Beyond that, it
+// lists only the newest one of each other current medicine.
 const maxUntracked = 50
 
 // AllCalls returns the responses behind the panel.
 func (p prescriptionPanel) AllCalls() []web.Response { return slices.Concat(p.Calls, p.doseCalls) }
 
 // readPrescriptions builds the panel from the tracker's Tasks and the whole record. Only the whole record has doses,
-// and the prescriptions that the tracker has dropped.
-func readPrescriptions(client web.Client, tasks web.Response, number string) prescriptionPanel {
+// supplies, and the prescriptions that the tracker has dropped.
+func readPrescriptions(client web.Client, tasks web.Response, number string, now time.Time) prescriptionPanel {
 	p := prescriptionPanel{panel: panelOf(tasks, "Task", readPrescription)}
 	if p.Failed() != nil {
 		return p
 	}
-	response := client.Do(web.Request{Target: wholeRecordPath + number + "/$everything?_type=MedicationRequest"})
-	p.doseCalls = []web.Response{response}
-
+	p.readMedicines(client, number, now)
 	// The prescriber chooses an item's ID, so it is unique only within its prescription.
 	type key struct{ prescription, item string }
-	orders := map[key]gjson.Result{}
-	for _, order := range response.Resources("MedicationRequest") {
-		orders[key{order.Get("groupIdentifier.value").Str, order.Get("identifier.0.value").Str}] = order
+	byID := map[key]*clinical.Medicine{}
+	for _, m := range p.medicines {
+		byID[key{prescriptionID(m), m.Order.Get("identifier").At(0).Get("value").Str()}] = m
 	}
-	p.Withheld = response.Refused() || response.Get(`entry.#(resource.issue.0.code=="suppressed")`).Exists()
-	if p.TrackerOnly = p.Withheld || !response.OK(); !p.TrackerOnly {
-		earlier := untracked(response.Resources("MedicationRequest"), p.Items)
-		p.Omitted = max(len(earlier)-maxUntracked, 0)
-		p.Items = append(p.Items, earlier[:len(earlier)-p.Omitted]...)
-	}
-	slices.SortStableFunc(p.Items, newestFirst)
 	for _, one := range p.Items {
-		for i := range one.Items {
-			item := &one.Items[i]
-			if order, ok := orders[key{one.ID, item.id}]; ok && response.OK() {
-				item.Order = readDose(order)
-			}
-			item.Withheld = p.Withheld
+		for i, item := range one.Items {
+			one.Items[i].Order, one.Items[i].Withheld = byID[key{one.ID, item.id}], p.Withheld
 		}
 	}
+	p.addUntracked()
+	slices.SortStableFunc(p.Items, newestFirst)
 	return p
+}
+
+func (p *prescriptionPanel) readMedicines(client web.Client, number string, now time.Time) {
+	orders := wholeRecordPath + number + "/$everything?_type=MedicationRequest"
+	response := client.Do(web.Request{Target: orders + ",MedicationDispense"})
+	if response.Cut || response.Status == http.StatusUnprocessableEntity {
+		response = client.Do(web.Request{Target: orders})
+		p.NoSupplies = true
+	}
+	p.doseCalls = []web.Response{response}
+	p.Withheld = response.Refused() || response.Get(`entry.#(resource.issue.0.code=="suppressed")`).Exists()
+	p.TrackerOnly = p.Withheld || !response.OK()
+	if p.TrackerOnly {
+		return
+	}
+	parsed := func(resourceType string) (all []*fhir.Value) {
+		for _, resource := range response.Resources(resourceType) {
+			v, _ := fhir.ParseJSON([]byte(resource.Raw)) // the node has built it
+			all = append(all, v)
+		}
+		return all
+	}
+	supplies := clinical.SuppliesByOrder(parsed("MedicationDispense"))
+	for _, order := range parsed("MedicationRequest") {
+		p.medicines = append(p.medicines, new(clinical.ReadMedicine(order, supplies, now)))
+	}
+}
+
+func prescriptionID(m *clinical.Medicine) string {
+	return m.Order.Get("groupIdentifier").Get("value").Str()
 }
 
 func newestFirst(a, b prescription) int { return cmp.Compare(b.Written, a.Written) }
 
-// untracked groups the MedicationRequests of the prescriptions that are not among the tracked ones, newest first.
-func untracked(orders []gjson.Result, tracked []prescription) (all []prescription) {
+// addUntracked adds the prescriptions that only the whole record has.
+func (p *prescriptionPanel) addUntracked() {
+	named := map[string]bool{}
+	noteCurrent := func(one prescription) (isNew bool) {
+		for _, item := range one.Items {
+			if item.Order != nil && item.Order.Current && !named[item.Order.Name] {
+				named[item.Order.Name], isNew = true, true
+			}
+		}
+		return isNew
+	}
+	for _, one := range p.Items {
+		noteCurrent(one)
+	}
+	for i, one := range untracked(p.medicines, p.Items) {
+		if noteCurrent(one) || i < maxUntracked {
+			p.Items = append(p.Items, one)
+		} else {
+			p.Omitted++
+		}
+	}
+}
+
+// untracked groups the items of the prescriptions that are not among the tracked ones, newest first.
+func untracked(medicines []*clinical.Medicine, tracked []prescription) (all []prescription) {
 	const listed = -1
 	places := map[string]int{}
 	for _, one := range tracked {
 		places[one.ID] = listed
 	}
-	for _, order := range orders {
-		id := order.Get("groupIdentifier.value").Str
+	for _, m := range medicines {
+		id := prescriptionID(m)
 		place, known := places[id]
 		if place == listed {
 			continue
 		}
-		status := web.Capital(order.Get("status").Str)
+		status, prescriber := web.Capital(m.Order.Get("status").Str()), m.Order.Get("requester")
 		if !known {
 			place, places[id] = len(all), len(all)
-			all = append(all, prescription{ID: id, Status: status, Written: order.Get("authoredOn").Str,
-				Prescriber: web.Organisation(order.Get("requester"))})
+			all = append(all, prescription{ID: id, Status: status, Written: m.Order.Get("authoredOn").Str(),
+				Prescriber: cmp.Or(prescriber.Get("display").Str(), prescriber.Get("identifier").Get("value").Str())})
 		}
 		one := &all[place]
 		if one.Status != status {
 			one.Status = "See each item’s status"
 		}
-		one.Items = append(one.Items, prescribedItem{id: order.Get("identifier.0.value").Str, Status: status,
-			Medicine: cmp.Or(web.Concept(order.Get("medicationCodeableConcept")), "A medicine without a name")})
+		one.Items = append(one.Items, prescribedItem{Medicine: m.Name, Status: status, Order: m})
 	}
 	slices.SortStableFunc(all, newestFirst)
+	return all
+}
+
+// supplies returns a timeline entry for each visit at which a pharmacy handed something over. Without the whole record's
+// supplies, it has only those of the tracker's current issues.
+func (p prescriptionPanel) supplies(names organisationNames) (all []timelineEntry) {
+	type visit struct{ when, pharmacy string }
+	var visits []visit
+	products := map[visit][]string{}
+	add := func(v visit, product string) {
+		if products[v] == nil {
+			visits = append(visits, v)
+		}
+		products[v] = append(products[v], product)
+	}
+	for _, m := range p.medicines {
+		for _, supply := range m.Supplies {
+			for _, product := range supply.Products {
+				add(visit{supply.When, supply.Pharmacy}, product.Name)
+			}
+		}
+	}
+	lacksSupplies := p.TrackerOnly || p.NoSupplies
+	for _, one := range p.Items {
+		for _, item := range one.Items {
+			if lacksSupplies && item.handedOver {
+				add(visit{one.Dispensed, one.Pharmacy}, item.Medicine)
+			}
+		}
+	}
+	for _, v := range visits {
+		detail := web.Join(", ", strings.Join(products[v], "; "), names.of(v.pharmacy))
+		all = append(all, timelineEntry{v.when, "Dispensed", detail})
+	}
 	return all
 }
 
 // prescribedItem is one medicine of a prescription.
 type prescribedItem struct {
 	id, Medicine, Status string
+	// handedOver is set if the tracker says that the current issue has supplied any of it.
+	handedOver bool
 	// Order is nil if it was withheld from the user or could not be read.
-	Order    *orderedDose
+	Order    *clinical.Medicine
 	Withheld bool
 }
 
-// orderedDose is the dose and quantity that the prescriber ordered.
-type orderedDose struct {
-	Directions []string
-	Quantity   string
-	// Withheld is set if the API has replaced any of the directions with a notice.
-	Withheld bool
-}
-
-// withheldNotice matches the API's notices for the directions of a restricted patient and for text that awaits review.
-var withheldNotice = regexp.MustCompile(
-	`^(Directions withheld: see the prescription|Withheld( until the back office has reviewed it \(reference \w+\))?)$`)
-
-// readDose returns the dose of a MedicationRequest. It has no directions if any part of them is withheld, because the
-// rest could be mistaken for the whole dose.
-func readDose(order gjson.Result) *orderedDose {
-	dose := &orderedDose{Quantity: supply(order)}
-	for _, dosage := range order.Get("dosageInstruction").Array() {
-		texts := append(web.Texts(dosage.Get("additionalInstruction.#.text")),
-			dosage.Get("text").Str, dosage.Get("patientInstruction").Str)
-		dose.Withheld = dose.Withheld || slices.ContainsFunc(texts, withheldNotice.MatchString)
-	}
-	if !dose.Withheld {
-		dose.Directions = directions(order)
-	}
-	return dose
-}
-
-// directions returns the prescriber's words for each dosage of a MedicationRequest. Dosages with the same sequence
-// number apply together, and the others follow each other. No wording is derived from coded doses.
-func directions(order gjson.Result) (lines []string) {
-	dosages := order.Get("dosageInstruction").Array()
-	bySequence := func(a, b gjson.Result) int { return cmp.Compare(a.Get("sequence").Int(), b.Get("sequence").Int()) }
-	slices.SortStableFunc(dosages, bySequence)
-	for i, dosage := range dosages {
-		line := cmp.Or(dosage.Get("text").Str, "not given in words: see the prescription")
-		for _, instruction := range dosage.Get("additionalInstruction").Array() {
-			line = web.Join("; ", line, web.Concept(instruction))
-		}
-		line = web.Join("; ", line, dosage.Get("patientInstruction").Str)
-		if i > 0 && bySequence(dosages[i-1], dosage) == 0 {
-			line = "and " + line
-		} else if i > 0 {
-			line = "then " + line
-		}
-		lines = append(lines, line)
-	}
-	return lines
-}
-
-// supply returns the quantity of a MedicationRequest, with its digits and unit as prescribed.
-func supply(order gjson.Result) string {
-	quantity := order.Get("dispenseRequest.quantity")
-	if !quantity.Get("value").Exists() {
-		return ""
-	}
-	unit := quantity.Get("unit").Str
-	if code := quantity.Get("code").Str; unit == "" && code != "" {
-		unit = "(unit code " + code + ")" // a bare SNOMED CT code would read as a second number
-	}
-	return web.Join(" ", quantity.Get("value").Raw, unit)
+// SupplyDiffers reports whether the last supply had another product, quantity or directions than the order.
+func (i prescribedItem) SupplyDiffers() bool {
+	last := i.Order.LastSupply()
+	return last.Substituted || slices.ContainsFunc(last.Products, func(p clinical.Product) bool {
+		relabelled := p.Doses != nil && !slices.Equal(p.Doses, i.Order.Doses)
+		return relabelled || p.Quantity != i.Order.Quantity
+	})
 }
 
 // prescription is a Task of the prescription tracker.
@@ -194,10 +226,12 @@ func readPrescription(task gjson.Result) prescription {
 		p.Repeat = "repeat " + web.Join(" of ", number("numberOfRepeatsIssued"), number("numberOfRepeatsAllowed"))
 	}
 	for _, item := range task.Get("input").Array() {
-		status := web.Extension(item.Get("extension.0"), "dispenseStatus").Get("valueCoding.display").Str
+		status := web.Extension(item.Get("extension.0"), "dispenseStatus").Get("valueCoding")
+		code := status.Get("code").Str
 		p.Items = append(p.Items, prescribedItem{
-			id: item.Get("valueReference.identifier.value").Str, Status: status,
-			Medicine: cmp.Or(item.Get("valueReference.display").Str, "A medicine without a name"),
+			id: item.Get("valueReference.identifier.value").Str, Status: status.Get("display").Str,
+			handedOver: code == "0001" || code == "0003",
+			Medicine:   cmp.Or(item.Get("valueReference.display").Str, "A medicine without a name"),
 		})
 	}
 	stage, open := stages[task.Get("businessStatus.coding.0.code").Str]
@@ -221,10 +255,17 @@ func readPrescription(task gjson.Result) prescription {
 	return p
 }
 
-// Medicines names the items.
+// Medicines names the items, and marks those that the prescriber has withdrawn.
 func (p prescription) Medicines() string {
 	var names []string
 	for _, item := range p.Items {
+		switch m := item.Order; {
+		case m == nil:
+		case m.Order.Get("status").Str() == "cancelled":
+			item.Medicine += " (cancelled)"
+		case m.Warnings != nil:
+			item.Medicine += " (" + strings.ToLower(strings.Join(m.Warnings, ", ")) + ")"
+		}
 		names = append(names, item.Medicine)
 	}
 	return cmp.Or(strings.Join(names, "; "), "No items")

@@ -32,8 +32,13 @@ func readReferral(r gjson.Result) referral {
 		return referral{eReferralKind, status, r.Get("authoredOn").Str, web.Join(", ", web.Concept(r.Get("code")),
 			r.Get("priority").Str, r.Get("performer.0.display").Str, "booking reference "+reference)}
 	}
+	reason := cmp.Or(web.Concept(r.Get("reasonCode.0")),
+		web.Join(", ", web.Texts(r.Get("category.#.coding.#.display|@flatten"))...))
+	if r.Get("doNotPerform").Bool() {
+		reason = web.Join(": ", "Marked as not to be performed", reason)
+	}
 	return referral{"Referral", r.Get("status").Str, cmp.Or(r.Get("authoredOn").Str, r.Get("meta.lastUpdated").Str),
-		cmp.Or(web.Concept(r.Get("reasonCode.0")), web.Join(", ", web.Texts(r.Get("category.#.coding.#.display|@flatten"))...))}
+		web.Join(", ", reason, r.Get("priority").Str)}
 }
 
 // bookingReference returns the UBRN of an e-referral, or "".

@@ -14,7 +14,11 @@ const (
 )
 
 // registryEntry is an implant, a laboratory result or a registration Task.
-type registryEntry struct{ Name, Status, Date, Detail string }
+type registryEntry struct {
+	Name, Status, Date, Detail string
+	// A result has the names of its tests, and an ID from which linkResults makes the URL of its page.
+	Tests, resultID, URL string
+}
 
 // registry is the panel of one of these kinds.
 type registry struct {
@@ -36,7 +40,7 @@ func readRegistries(client web.Client, p personPage) []registry {
 	}
 	search := query("patient:identifier", numberSystem+p.Number())
 	responses := client.DoAll(web.Request{Target: implantsPath + search},
-		web.Request{Target: "/patient-data-manager/FHIR/R4/DiagnosticReport" + search})
+		web.Request{Target: resultsPath + "/DiagnosticReport" + search})
 	all[0].panel = panelOf(responses[0], "DeviceUseStatement", readImplant)
 	all[1].panel = panelOf(responses[1], "DiagnosticReport", readResult)
 	all[1].Truncated = responses[1].Get(`link.#(relation=="next")`).Exists()
@@ -50,25 +54,24 @@ func readRegistries(client web.Client, p personPage) []registry {
 
 func readImplant(r gjson.Result) registryEntry {
 	device := r.Get(`contained.#(resourceType=="Device")`)
-	labelled := func(label, path string) string {
-		if value := device.Get(path).Str; value != "" {
-			return label + " " + value
-		}
-		return ""
-	}
 	status := "in place"
 	if r.Get("status").Str == "completed" {
 		status = "removed"
 	}
 	name := cmp.Or(device.Get("deviceName.0.name").Str, web.Concept(device.Get("type")), "Implant")
-	return registryEntry{web.Join(", ", name, web.Concept(r.Get("bodySite"))), status, r.Get("timingPeriod.start").Str,
-		web.Join(", ", device.Get("manufacturer").Str, labelled("GTIN", "udiCarrier.0.deviceIdentifier"),
-			labelled("lot", "lotNumber"), labelled("serial number", "serialNumber"))}
+	detail := web.Join(", ", labelled("Until", web.Date(r.Get("timingPeriod.end").Str)), concepts(device.Get("safety")),
+		device.Get("manufacturer").Str, labelled("GTIN", device.Get("udiCarrier.0.deviceIdentifier").Str),
+		labelled("lot", device.Get("lotNumber").Str), labelled("serial number", device.Get("serialNumber").Str),
+		labelled("device", unusual(device, "active")))
+	return registryEntry{Name: web.Join(", ", name, web.Concept(r.Get("bodySite"))), Status: status,
+		Date: r.Get("timingPeriod.start").Str, Detail: detail}
 }
 
 func readResult(r gjson.Result) registryEntry {
-	return registryEntry{web.Concept(r.Get("code")), r.Get("status").Str,
-		cmp.Or(r.Get("effectiveDateTime").Str, r.Get("issued").Str, r.Get("meta.lastUpdated").Str), r.Get("conclusion").Str}
+	return registryEntry{Name: web.Concept(r.Get("code")), Status: inWords(r.Get("status").Str), resultID: r.Get("id").Str,
+		Date: cmp.Or(r.Get("effectiveDateTime").Str, r.Get("effectivePeriod.start").Str, r.Get("issued").Str,
+			r.Get("meta.lastUpdated").Str),
+		Tests: web.Join("; ", web.Texts(r.Get("result.#.display"))...), Detail: r.Get("conclusion").Str}
 }
 
 func readRegistration(r gjson.Result) registryEntry {
@@ -76,6 +79,6 @@ func readRegistration(r gjson.Result) registryEntry {
 	if r.Get("requester").Exists() {
 		name = "Record transfer from "
 	}
-	return registryEntry{name + web.Organisation(r.Get("owner")), r.Get("status").Str, r.Get("authoredOn").Str,
-		r.Get("statusReason.text").Str}
+	return registryEntry{Name: name + web.Organisation(r.Get("owner")), Status: r.Get("status").Str,
+		Date: r.Get("authoredOn").Str, Detail: r.Get("statusReason.text").Str}
 }

@@ -2,9 +2,6 @@ package recordview
 
 import (
 	"cmp"
-	"encoding/xml"
-	"errors"
-	"io"
 	"net/http"
 	"regexp"
 	"slices"
@@ -12,6 +9,8 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/fhir"
+	"vertebra/api/fhir/clinical"
 	"vertebra/api/web"
 )
 
@@ -32,9 +31,9 @@ type summary struct {
 	Partial     bool
 	// Exists is set if the patient has a summary. MustAsk is set if the user must give a reason to open it.
 	Exists, MustAsk bool
-	// Allergies lists the recorded allergies. AllergyNote is a statement such as "no known allergies".
-	Allergies   []string
-	AllergyNote string
+	Allergies       clinical.AllergyList
+	// Withheld is set if a practice says that it withheld entries.
+	Withheld bool
 }
 
 // AllCalls returns the responses behind the panel.
@@ -43,36 +42,12 @@ func (s summary) AllCalls() []web.Response { return slices.Concat(s.Calls, s.Who
 // summaryDocument is one summary record, section by section.
 type summaryDocument struct {
 	Date     string
-	Sections []section
+	Sections []clinical.Section
+	// HidesMedicines is set if a part of a restricted patient's medicines is left out.
+	HidesMedicines bool
 }
 
-// section is a titled narrative, reduced to paragraphs and tables of plain text.
-type section struct {
-	Title  string
-	Blocks []block
-	// Damaged is set if the narrative is malformed, so that Blocks may be incomplete.
-	Damaged bool
-	// Struck is set if text was left out because it was struck out.
-	Struck bool
-}
-
-// block is a paragraph or a table.
-type block struct {
-	Text string
-	Head []string
-	Rows [][]string
-}
-
-// struckCell stands for a table cell all of whose text is struck out, so that its row is not read as complete.
-const struckCell = "(struck-out text left out)"
-
-var (
-	lineThrough   = regexp.MustCompile(`(?i)\bline-through\b`)
-	allergyTitle  = regexp.MustCompile(`(?i)allerg|adverse`)
-	medicineTitle = regexp.MustCompile(`(?i)medic(ation|ine)`)
-	// noAllergy matches only a whole statement of absence: "no known drug allergies, but latex" is an alarm.
-	noAllergy = regexp.MustCompile(`(?i)^(no known (\w+ )?allerg(y|ies)|no relevant information available( for this category)?|none( known| recorded)?)\.?$`)
-)
+var medicineTitle = regexp.MustCompile(`(?i)medic(ation|ine)`)
 
 func findSummary(subject string) web.Request {
 	return web.Request{Target: summariesPath + "/DocumentReference" + query("patient", subject)}
@@ -120,164 +95,42 @@ func readSummary(client web.Client, found web.Response, ground string, restricte
 		documents = []gjson.Result{gjson.ParseBytes(newest.Body)}
 	}
 	for _, document := range documents {
-		s.addDocument(web.Response{Body: []byte(document.Raw)}, restricted)
+		bundle, err := fhir.ParseJSON([]byte(document.Raw))
+		if err != nil { // it must not read as "no allergies"
+			s.Calls[len(s.Calls)-1].Cut = true
+		}
+		s.addDocument(clinical.ReadGPSummary(bundle), restricted)
 	}
 	return s
 }
 
-// addDocument adds a summary record. For a restricted patient it keeps only allergies and medicines, because other
-// sections name the practice.
-func (s *summary) addDocument(bundle web.Response, restricted bool) {
-	composition := bundle.Get(`entry.#(resource.resourceType=="Composition").resource`)
-	document := summaryDocument{Date: composition.Get("date").Str}
-	for pending := composition.Get("section").Array(); len(pending) > 0; {
-		one := pending[0]
-		pending = append(one.Get("section").Array(), pending[1:]...)
-		part := readNarrative(one.Get("text.div").Str)
-		part.Title = cmp.Or(one.Get("title").Str, "Without a title")
-		allergies := allergyTitle.MatchString(part.Title + web.Concept(one.Get("code")))
-		if allergies {
-			s.noteAllergies(part)
+// addDocument adds a summary record. For a restricted patient it keeps only allergies and the sections that are titled as
+// medicines, because others name the practice or a pharmacy.
+func (s *summary) addDocument(g *clinical.GPSummary, restricted bool) {
+	s.Allergies.Add(g)
+	s.Withheld = s.Withheld || g.Withheld
+	document := summaryDocument{Date: g.Date}
+	for _, section := range g.Sections {
+		if restricted && !section.HasAllergies && !medicineTitle.MatchString(section.Title) {
+			medicines := []string{clinical.RepeatMedsSection, clinical.AcuteMedsSection, clinical.DiscontinuedSection}
+			document.HidesMedicines = document.HidesMedicines || slices.Contains(medicines, section.Code)
+			continue
 		}
-		if !restricted || allergies || medicineTitle.MatchString(part.Title) {
-			document.Sections = append(document.Sections, part)
+		section.Title = cmp.Or(section.Title, "Without a title")
+		if section.Code == clinical.DiscontinuedSection && !strings.Contains(strings.ToLower(section.Title), "discontinued") {
+			section.Title += " (discontinued)"
 		}
+		document.Sections = append(document.Sections, section)
 	}
-	for _, allergy := range bundle.Resources("AllergyIntolerance") {
-		if status := allergy.Get("verificationStatus.coding.0.code").Str; status != "refuted" && status != "entered-in-error" {
-			s.noteAllergies(section{Blocks: []block{{Text: cmp.Or(web.Concept(allergy.Get("code")), "An allergy without a name")}}})
+	coded := clinical.Section{Title: "Coded allergies"}
+	for _, allergy := range g.Allergies {
+		if restricted {
+			allergy.Text = allergy.Brief
 		}
+		coded.Blocks = append(coded.Blocks, clinical.Block{Text: allergy.Text})
+	}
+	if coded.Blocks != nil {
+		document.Sections = append(document.Sections, coded)
 	}
 	s.Items = append(s.Items, document)
-}
-
-// noteAllergies records each paragraph and table row of a section as an allergy, using the Description column if there
-// is one.
-func (s *summary) noteAllergies(part section) {
-	var lines []string
-	for _, b := range part.Blocks {
-		lines = append(lines, b.Text)
-		if len(b.Head) == 1 && len(b.Rows) == 0 { // a heading without rows is the content
-			lines = append(lines, b.Head[0])
-		}
-		column := slices.IndexFunc(b.Head, func(head string) bool { return strings.EqualFold(head, "Description") })
-		for _, row := range b.Rows {
-			if column >= 0 && len(row) == len(b.Head) && row[column] != "" {
-				row = row[column : column+1]
-			}
-			lines = append(lines, web.Join(", ", slices.DeleteFunc(slices.Clone(row), isStruckOrEmpty)...))
-		}
-	}
-	if part.Damaged {
-		lines = append(lines, "There may be more: this part of the summary is damaged")
-	}
-	for _, line := range lines {
-		switch {
-		case noAllergy.MatchString(line):
-			s.AllergyNote = line
-		case line != "" && !slices.Contains(s.Allergies, line):
-			s.Allergies = append(s.Allergies, line)
-		}
-	}
-}
-
-func isStruckOrEmpty(cell string) bool { return cell == "" || cell == struckCell }
-
-// strikesOut reports whether an element strikes out its content. The class is the one that FHIR defines.
-func strikesOut(e xml.StartElement) bool {
-	return slices.Contains([]string{"del", "s", "strike"}, strings.ToLower(e.Name.Local)) ||
-		slices.ContainsFunc(e.Attr, func(a xml.Attr) bool {
-			name, words := strings.ToLower(a.Name.Local), strings.Fields(strings.ToLower(a.Value))
-			return name == "style" && lineThrough.MatchString(a.Value) ||
-				name == "class" && slices.Contains(words, "strikethrough")
-		})
-}
-
-// inlineTags are the elements that do not end a paragraph or a word.
-var inlineTags = []string{"a", "b", "i", "u", "em", "strong", "span", "small", "code", "del", "s", "strike", "ins", "font"}
-
-// readNarrative reduces XHTML to paragraphs and tables, without what is struck out. No tag or attribute of it reaches a
-// page.
-func readNarrative(div string) (s section) {
-	decoder := xml.NewDecoder(strings.NewReader(div))
-	decoder.Strict, decoder.AutoClose, decoder.Entity = false, xml.HTMLAutoClose, xml.HTMLEntity
-	var text strings.Builder
-	var row []string
-	// depth counts open tables: one within a cell becomes that cell's text.
-	depth, headings := 0, true
-	// struck counts the open elements from the outermost that strikes out. lost is set if text lacks struck-out words.
-	struck, lost := 0, false
-	taken := func() string {
-		defer text.Reset()
-		lost = false
-		return strings.Join(strings.Fields(text.String()), " ")
-	}
-	paragraph := func(words string) {
-		if words != "" {
-			s.Blocks = append(s.Blocks, block{Text: words})
-		}
-	}
-	for {
-		token, err := decoder.Token()
-		if err != nil {
-			paragraph(web.Join(", ", append(row, taken())...))
-			s.Damaged = !errors.Is(err, io.EOF)
-			return s
-		}
-		var tag string
-		var ends bool
-		switch t := token.(type) {
-		case xml.CharData:
-			if struck > 0 && strings.TrimSpace(string(t)) != "" {
-				s.Struck, lost, t = true, true, []byte(" ") // the text on both sides must not join into another number
-			}
-			text.Write(t)
-			continue
-		case xml.StartElement:
-			tag = strings.ToLower(t.Name.Local)
-			if struck > 0 || strikesOut(t) {
-				struck++
-			}
-		case xml.EndElement: // the decoder supplies any that are missing
-			tag, ends, struck = strings.ToLower(t.Name.Local), true, max(struck-1, 0)
-		}
-		switch {
-		case tag == "" || slices.Contains(inlineTags, tag):
-		case tag == "sup" && !ends && struck == 0: // 10^9 must not become 109
-			text.WriteByte('^')
-		case tag == "sup", tag == "sub":
-		case tag == "table" && !ends:
-			if depth++; depth == 1 {
-				paragraph(taken())
-			}
-		case tag == "table":
-			if depth--; depth == 0 {
-				paragraph(web.Join(", ", append(row, taken())...))
-				row = nil
-			}
-		case depth == 0, depth == 1 && tag == "caption":
-			paragraph(taken())
-		case depth == 1 && ends && (tag == "td" || tag == "th"):
-			if lost && strings.TrimSpace(text.String()) == "" {
-				text.WriteString(struckCell)
-			}
-			row, headings = append(row, taken()), headings && tag == "th"
-		case depth == 1 && ends && tag == "tr" && slices.Contains(row, struckCell) &&
-			!slices.ContainsFunc(row, func(cell string) bool { return !isStruckOrEmpty(cell) }):
-			row, headings = nil, true
-		case depth == 1 && ends && tag == "tr" && len(row) > 0:
-			if last := len(s.Blocks) - 1; headings || last < 0 || s.Blocks[last].Text != "" {
-				s.Blocks = append(s.Blocks, block{})
-			}
-			table := &s.Blocks[len(s.Blocks)-1]
-			if headings {
-				table.Head = row
-			} else {
-				table.Rows = append(table.Rows, row)
-			}
-			row, headings = nil, true
-		default:
-			text.WriteByte(' ')
-		}
-	}
 }

@@ -87,6 +87,7 @@ func Handler(c Config) http.Handler {
 		mux.HandleFunc("POST "+findPath+"{$}", v.find)
 		mux.HandleFunc("GET "+foundPath+"{sealed}", v.sealed(v.found))
 		mux.HandleFunc("GET "+personPath+"{sealed}", v.sealed(v.personOrDownload))
+		mux.HandleFunc("GET "+resultPath+"{sealed}", v.sealed(v.result))
 		mux.HandleFunc("GET "+documentPath+"{sealed}", v.sealed(v.document))
 		mux.HandleFunc("POST "+personPath+"{sealed}", v.sealed(v.openSummary))
 		v.mountOffice(mux)

@@ -54,7 +54,7 @@ func TestPrescriptionsOutliveTheTracker(t *testing.T) {
 		checkTexts(t, render(reply{status: status}), "Earlier prescriptions may be missing", "!Prescriptions None recorded")
 	}
 	for _, notice := range []string{
-		"Directions withheld: see the prescription", "Withheld until the back office has reviewed it (reference 0a1b)",
+		"Directions withheld: see the prescription", "Withheld until the back office has reviewed it (reference 0a1b0a1b0a1b0a1b)",
 	} {
 		checkTexts(t, render(bundleOf(order("A", "2026-01-05", "Methadone", notice))),
 			"Methadone Dose Withheld. See the prescription for the directions. Quantity")
@@ -64,28 +64,48 @@ func TestPrescriptionsOutliveTheTracker(t *testing.T) {
 		many = append(many, order(fmt.Sprint(i), "2026-01-05", "Senna", "two"))
 	}
 	checkTexts(t, render(bundleOf(many...)), "Not listed: 1 older prescription", "!Warfarin")
+	many[0] = order("oldest", "2026-01-01", "Warfarin", "one")
+	checkTexts(t, render(bundleOf(many...)), "!Not listed", "Warfarin Dose one")
 }
 
-func TestStruckOutTextIsLeftOut(t *testing.T) {
-	const head = "<tr><th>Date</th><th>Description</th></tr>"
-	for div, want := range map[string]string{
-		`<p><del>Aspirin</del> Latex</p>`:                                             `["Latex"] true`,
-		`<p><S>a<b>b</b>c</S>Latex<strike>d</strike></p>`:                             `["Latex"] true`,
-		`<p>1<s>0</s>5 mg<s><sup>2</sup></s></p>`:                                     `["1 5 mg"] true`,
-		`<p style="text-decoration: Line-Through">Nuts</p><p>Latex</p>`:               `["Latex"] true`,
-		`<ul class="a strikethrough"><li>Nuts</li><li>Eggs</li></ul>Latex`:            `["Latex"] true`,
-		`<p><del/>Latex</p>`:                                                          `["Latex"] false`,
-		`<p><del>Nuts</p><p>Latex</p>`:                                                `["Latex"] true`,
-		`<p><del>Nuts<br/>Eggs</del></p><p>Latex</p>`:                                 `["Latex"] true`,
-		`<table>` + head + `<tr><td>2009</td><td><s>Nuts</s></td></tr></table>`:       `[] true`,
-		`<table>` + head + `<tr><td><s>2009</s></td><td>Nuts</td></tr></table>`:       `["Nuts"] true`,
-		`<table><tr class="strikethrough"><td>a</td></tr><tr><td>b</td></tr></table>`: `["b"] true`,
-	} {
-		var s summary
-		part := readNarrative("<div>" + div + "</div>")
-		s.noteAllergies(part)
-		if got := fmt.Sprintf("%q %v", s.Allergies, part.Struck); got != want {
-			t.Errorf("%s: %s, want %s", div, got, want)
-		}
+// summaryWith returns the replies for a GP summary with the given resources.
+func summaryWith(resources ...string) map[string]reply {
+	return map[string]reply{"/Bundle": bundleOf(append(resources, `{"resourceType":"Composition"}`)...),
+		summariesPath + "/DocumentReference": bundleOf(`{"resourceType":"DocumentReference"}`)}
+}
+
+func TestARestrictedRecordShowsItsAllergiesButNoNotes(t *testing.T) {
+	replies := summaryWith(`{"resourceType":"Composition","section":[
+		{"title":"Allergies","section":[{"title":"Drugs","text":{"div":"Penicillin"}}]},
+		{"title":"Medicines","section":[{"title":"Collection","text":{"div":"Pier Pharmacy"}}]}]}`,
+		`{"resourceType":"AllergyIntolerance","code":{"text":"Drug allergy"},"note":[{"text":"Seen at Pier Clinic"}],
+		"reaction":[{"substance":{"text":"Ceftriaxone"},"manifestation":[{"text":"Anaphylaxis"}]}]}`)
+	const banner = "Allergies: Penicillin; Drug allergy; Ceftriaxone; Anaphylaxis"
+	checkTexts(t, renderPerson(session{}, adult, replies), banner, "Pier Clinic", "Pier Pharmacy")
+	checkTexts(t, renderPerson(session{}, restricted, replies), banner, "!Pier", "Part of the medicines is not shown")
+}
+
+func TestPlansAndContactPages(t *testing.T) {
+	render := func(status, format string) string {
+		return renderPerson(session{}, adult, map[string]reply{pointersSuffix: bundleOf(fmt.Sprintf(
+			`{"resourceType":"DocumentReference","type":{"text":"Plan"},"description":"Not for CPR","date":"2026",
+			"docStatus":%q,"content":[{"attachment":{"url":"https://a.example"},"format":{"code":%q}}]}`, status, format))})
 	}
+	checkTexts(t, render("preliminary", ""), "Plan draft", "Plan: draft", "Not for CPR", "Open the document")
+	checkTexts(t, render("entered-in-error", ""), "Plan entered in error", "Plan: entered in error", "!CPR", "!Open the doc")
+	checkTexts(t, render("final", "urn:nhs-ic:record-contact"), "contact details, see https://a.example", "!Open the doc")
+}
+
+func TestDosesSurviveARecordWithTooManySupplies(t *testing.T) {
+	checkTexts(t, renderPerson(session{}, adult, map[string]reply{",MedicationDispense": {status: 422},
+		"=MedicationRequest": bundleOf(`{"resourceType":"MedicationRequest","dosageInstruction":[{"text":"one"}]}`),
+	}), "Dose one", "Supplies are missing")
+}
+
+func TestASearchSkipsOnlyTheUnopenedSummary(t *testing.T) {
+	checkTexts(t, render((*view).person, "9995000008\nmrsa", session{}, adult, map[string]reply{
+		summariesPath + "/DocumentReference": bundleOf(
+			`{"resourceType":"DocumentReference","securityLabel":[{"coding":[{"code":"Ask"}]}]}`),
+		"sections=-summary": {200, `{"hits":[{"section":"results","passages":["MRSA"],"cautions":["report: partial"]}]}`},
+	}), "Report: partial. MRSA Open the result", "Not searched: summary")
 }

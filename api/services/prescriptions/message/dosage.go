@@ -74,7 +74,7 @@ func project(keep visibility.Keep, v *fhir.Value) *fhir.Value {
 }
 
 // withheldDosage replaces the free text of a restricted patient's dosage.
-const withheldDosage = "Directions withheld: see the prescription"
+const withheldDosage = fhir.WithheldDirections
 
 // redactPlaces removes the organisations from an item or a dispense. It also removes the free text of the dosage,
 // which can name the place where a dose is supervised. Each step that loses anything says so, because its coded part

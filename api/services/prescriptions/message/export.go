@@ -97,7 +97,15 @@ func exportedItems(r record.Reader, p *prescriptions.Prescription, at time.Time)
 			"courseOfTherapyType", fhir.Object("coding", list(courseOf(p.Course))),
 			"dosageInstruction", project(fullDosage, sent.Get("dosageInstruction")),
 			"dispenseRequest", project(fullSupply, sent.Get("dispenseRequest")))
-		if reason := p.CancelReasonAt(at, k); status == prescriptions.ItemCancelled && reason != "" {
+		if flag := sent.Get("doNotPerform"); flag != nil && flag.Kind == fhir.KindBool && flag.Text == "true" {
+			request.Set("doNotPerform", flag)
+		}
+		switch reason := p.CancelReasonAt(at, k); {
+		case reason == "":
+		case status.IsAtDispenser():
+			pending := extend("lineItemPendingCancellation", "valueBoolean", true)
+			request.Set("extension", list(extend(extPending, "extension", list(pending))))
+		case status == prescriptions.ItemCancelled:
 			request.Set("statusReason", concept(cancelReasonSystem, reason, cancelReasons[reason]))
 		}
 		all = append(all, service.Resource{Type: "MedicationRequest", ID: id, Body: request.JSON()})

@@ -30,6 +30,7 @@ func Visibility() []visibility.Rule {
 					"unknown"),
 				"intent":                    visibility.OneOf("order"),
 				"medicationCodeableConcept": visibility.Concept,
+				"doNotPerform":              visibility.Boolean,
 				"authoredOn":                visibility.DateTime,
 				"requester":                 visibility.Organisation,
 				"dosageInstruction":         codedDosage,

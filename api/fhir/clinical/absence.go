@@ -1,4 +1,4 @@
-package patientrecord
+package clinical
 
 import (
 	"regexp"
@@ -16,7 +16,7 @@ import (
 const (
 	kinds = `(?:(?:known|recorded|reported|documented|current|active|past|previous|relevant|significant|major|clinical|` +
 		`medical|drug|medication|medicine|food|environmental|latex|insect|adverse|allergic|regular|repeat|acute|` +
-		`prescribed|ongoing) (?:and |or )?)*`
+		`prescribed|ongoing|discontinued|stopped) (?:and |or )?)*`
 	pluralTopic = kinds + `(?:allergies|intolerances|(?:hyper)?sensitivities|reactions|adrs|medications?|` +
 		`medicines|meds|` +
 		`drugs|prescriptions|repeats|problems|issues|diagnoses|conditions|allergy status) `
@@ -28,7 +28,7 @@ const (
 	title  = pluralTopic + `(?:(?:, )?(?:and |or )?` + pluralTopic + `)*`
 	// plainTitle is a section's title that cannot be a finding, as "Food allergies" can.
 	plainTitle = `(?:allergies(?: ,)?(?: (?:and|or))?(?: (?:adverse (?:drug )?reactions|intolerances|sensitivities))?|` +
-		`allergy status|(?:(?:current|repeat|acute) )*(?:medications?|medicines)|` +
+		`allergy status|(?:(?:current|repeat|acute|discontinued) )*(?:medications?|medicines)|` +
 		`(?:active )?problems(?: and issues)?|diagnoses) `
 	subject = `(?:(?:the |this )?(?:patient|pt) |there |she |he )?(?:currently )?` +
 		`(?:(?:is|are|has|have|reports|states|takes) )?(?:currently )?(?:on |taking )?`
@@ -64,7 +64,7 @@ var (
 		`status|category|code|name|item|term|allergy|allergies|allergen|substance|causative|agent|adverse|` +
 		`reactions?|drug|` +
 		`medications?|medicines?|dosage|dose|instructions|directions|quantity|duration|problems?|diagnosis|diagnoses|` +
-		`condition|significance) )+$`)
+		`condition|significance|discontinued|reason) )+$`)
 
 	month = `(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(?:uary|ruary|ch|il|e|y|ust|t|tember|ober|ember)?`
 	date  = regexp.MustCompile(`\b(?:(?:on|as of|as at|since) )?(?:\d{4}-\d\d(?:-\d\d)?|\d\d?[/.-]\d\d?[/.-]\d{2,4}|` +

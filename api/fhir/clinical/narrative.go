@@ -1,27 +1,16 @@
-package patientrecord
+package clinical
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 
 	"golang.org/x/net/html"
-
-	"vertebra/api/fhir"
 )
 
-// narrative returns a FHIR Narrative with a paragraph for each text.
-func narrative(texts []string) *fhir.Value {
-	var div strings.Builder
-	div.WriteString(`<div xmlns="http://www.w3.org/1999/xhtml">`)
-	for _, text := range texts {
-		div.WriteString("<p>" + strings.ReplaceAll(html.EscapeString(strings.Map(printable, text)), "\n", "<br/>") + "</p>")
-	}
-	return fhir.Object("status", "generated", "div", div.String()+"</div>")
-}
-
-// printable replaces a character that XML does not allow with a space.
-func printable(r rune) rune {
+// Printable replaces a character that XML does not allow with a space.
+func Printable(r rune) rune {
 	if r != '\n' && unicode.IsControl(r) || r == 0xfffe || r == 0xffff {
 		return ' '
 	}
@@ -37,13 +26,31 @@ type line struct {
 
 const cellSeparator = " | "
 
-// plainText is the content of an XHTML narrative.
-type plainText struct {
-	lines []line
-	// struck is set if text was left out because it was struck out.
-	struck bool
+// Narrative is the content of an XHTML narrative.
+type Narrative struct {
+	// Blocks and lines have the same text. A row whose cells have line breaks is several lines.
+	Blocks []Block
+	lines  []line
+	// Struck is set if text was left out because it was struck out.
+	Struck bool
+	// Damaged is set if the markup ends early, so that text may be missing.
+	Damaged bool
 	// withheld is set if the narrative has a GP summary's notice of withheld entries.
 	withheld bool
+}
+
+// Text returns the lines of the narrative, separated by line breaks.
+func (n Narrative) Text() string { return joinLines(n.lines) }
+
+// SaysNothing reports whether the narrative has only headings, dates and statements such as "None recorded".
+func (n Narrative) SaysNothing() bool { return saysNothing(n.lines) }
+
+// Quotation is like Text, but omits the headings of a narrative that says nothing.
+func (n Narrative) Quotation() string {
+	if n.SaysNothing() {
+		return joinLines(slices.DeleteFunc(slices.Clone(n.lines), line.isHeading))
+	}
+	return n.Text()
 }
 
 // withheldNoticeID is the ID of that notice.
@@ -55,53 +62,89 @@ type element struct {
 	struck, heading bool
 }
 
-// narrativeReader is the state of readNarrative. It uses the HTML tokenizer and not the HTML parser, which would read
+// narrativeReader is the state of ReadNarrative. It uses the HTML tokenizer and not the HTML parser, which would read
 // an empty XHTML element such as <del/> as striking out all that follows.
 type narrativeReader struct {
-	plainText
+	Narrative
+	layout
 	// open is the stack of open elements, and counts has their number by name.
 	open   []element
 	counts map[string]int
 	// text is the current line. hasBody is set if any of it is outside a heading.
 	text              strings.Builder
 	hasBody, newTable bool
+	// afterSuperscript is set from the end of a superscript until the next text.
+	afterSuperscript bool
 }
 
-// readNarrative returns the text of an XHTML narrative, without what is struck out. It accepts malformed markup,
+// ReadNarrative returns the text of an XHTML narrative, without what is struck out. It accepts malformed markup,
 // because an allergy must not be lost over a missing end tag.
-func readNarrative(div string) plainText {
+func ReadNarrative(div string) Narrative { return readNarrative(div, func(string, tokenRole) {}) }
+
+// tokenRole says how a piece of markup differs from the plain text that remains when its tags are dropped.
+type tokenRole uint8
+
+const (
+	ordinaryToken tokenRole = iota
+	struckText
+	superscriptStart
+	digitAfterSuperscript
+)
+
+// readNarrative is like ReadNarrative, and also calls visit with each piece of the markup in turn.
+func readNarrative(div string, visit func(raw string, role tokenRole)) Narrative {
 	r := narrativeReader{open: []element{{}}, counts: map[string]int{}}
 	tokens := html.NewTokenizer(strings.NewReader(div))
 	tokens.AllowCDATA(true)
 	for tokens.Next() != html.ErrorToken {
 		tokens.NextIsNotRawText()
+		size, role := len(tokens.Raw()), ordinaryToken
 		switch token := tokens.Token(); token.Type {
 		case html.TextToken:
-			r.addText(token.Data)
+			role = r.addText(token.Data)
 		case html.StartTagToken, html.EndTagToken, html.SelfClosingTagToken:
-			r.addTag(token)
+			role = r.addTag(token)
 		}
+		visit(div[:size], role)
+		div = div[size:]
 	}
+	visit(div, ordinaryToken)
 	r.endLine()
-	return r.plainText
+	r.endRow()
+	r.Damaged = div != "" || r.counts["div"] > 0
+	return r.Narrative
 }
 
 func (r *narrativeReader) innermost() element { return r.open[len(r.open)-1] }
 
-func (r *narrativeReader) addText(text string) {
+func (r *narrativeReader) addText(text string) (role tokenRole) {
 	parent, visible := r.innermost(), strings.TrimSpace(text) != ""
 	switch {
 	case parent.name == "script" || parent.name == "style":
 	case parent.struck:
-		r.struck = r.struck || visible
-		r.text.WriteByte(' ') // the text on both sides must not join into another word or number
+		if visible {
+			r.Struck, r.cellStruck, role = true, true, struckText
+		}
+		r.write(" ") // the text on both sides must not join into another word or number
 	default:
+		if r.afterSuperscript && strings.IndexFunc(text, unicode.IsDigit) == 0 {
+			text, role = " "+text, digitAfterSuperscript
+		}
 		r.hasBody = r.hasBody || visible && !parent.heading
-		r.text.WriteString(text)
+		r.write(text)
 	}
+	r.afterSuperscript = false
+	return role
 }
 
-func (r *narrativeReader) addTag(tag html.Token) {
+// write adds text to the current line and cell.
+func (r *narrativeReader) write(text string) {
+	r.text.WriteString(text)
+	r.cell.WriteString(text)
+}
+
+func (r *narrativeReader) addTag(tag html.Token) (role tokenRole) {
+	nested := r.counts["table"] > 1
 	name := tag.Data[strings.LastIndexByte(tag.Data, ':')+1:] // without a namespace prefix
 	if tag.Type == html.EndTagToken {
 		r.closeElement(name)
@@ -112,17 +155,24 @@ func (r *narrativeReader) addTag(tag html.Token) {
 	case "a", "b", "i", "u", "em", "strong", "span", "small", "code", "sub", "del", "s", "strike", "ins", "font", "big",
 		"tt", "abbr", "acronym", "q", "cite", "dfn", "kbd", "samp", "var":
 	case "sup": // 10^9 must not become 109
-		if starts && !r.innermost().struck {
-			r.text.WriteByte('^')
+		r.afterSuperscript = !starts
+		if tag.Type == html.StartTagToken && !r.innermost().struck {
+			r.write("^")
+			role = superscriptStart
 		}
 	case "td", "th":
 		if starts {
 			r.text.WriteString(cellSeparator)
+			r.startCell(nested)
 		}
 	default:
 		r.endLine()
 		r.newTable = r.newTable && name != "table" || starts && name == "table"
+		if !nested && r.counts["table"] <= 1 {
+			r.addBoundary(name)
+		}
 	}
+	return role
 }
 
 var (
@@ -168,14 +218,17 @@ func (r *narrativeReader) closeElement(name string) {
 }
 
 func (r *narrativeReader) endLine() {
-	words := strings.Fields(strings.Map(printable, r.text.String()))
-	if text := strings.Trim(strings.Join(words, " "), "| "); text != "" {
+	if text := strings.Trim(tidy(r.text.String()), "| "); text != "" {
 		r.lines = append(r.lines, line{text: text, heading: !r.hasBody, firstRow: r.newTable})
 		r.newTable = false
 	}
 	r.text.Reset()
-	r.hasBody = false
+	r.hasBody, r.afterSuperscript = false, false
+	r.endParagraph()
 }
+
+// tidy reduces each run of white space and control characters to one space, and trims the text.
+func tidy(text string) string { return strings.Join(strings.Fields(strings.Map(Printable, text)), " ") }
 
 // joinLines returns the texts of lines, separated by line breaks.
 func joinLines(lines []line) string {

@@ -1,4 +1,4 @@
-package patientrecord
+package clinical
 
 import "testing"
 
@@ -17,13 +17,14 @@ func TestStatementsOfAbsence(t *testing.T) {
 		"No relevant information available for this category.", "No allergy information available", "No current medication",
 		"No repeat medications", "Not on any regular medication", "Patient is not currently taking any medication",
 		"No acute medication has been issued", "No active problems", "No significant past medical history",
+		"No discontinued repeat medications",
 		"No diagnoses recorded", "<h2>Allergies and Adverse Reactions</h2><p>None</p>", "<p>NKDA</p><p>No known food allergies</p>",
 		allergyColumns, allergyColumns + "<tr><td>12-May-2020</td><td>No known allergy</td><td/><td>Active</td></tr>",
 		allergyColumns + "<tr><td>14-Nov-06</td><td><del>Penicillin</del></td></tr>",
 		"<table><tr><td>Date</td><td>Description</td></tr><tr><td>2020-05-12</td><td>None</td></tr></table>",
 		"<table><tr><th>Allergies</th><td>None</td></tr></table>",
 	} {
-		if !saysNothing(readNarrative(div).lines) {
+		if !saysNothing(ReadNarrative(div).lines) {
 			t.Errorf("%q would become an entry", div)
 		}
 	}
@@ -44,7 +45,7 @@ func TestFindingsAreNotStatementsOfAbsence(t *testing.T) {
 		allergyColumns + "<tr><td>12-May-2020</td><td>Unknown</td><td>Severe</td></tr>",
 		allergyColumns + "<tr><td>Penicillin</td><td>None</td></tr>",
 	} {
-		if saysNothing(readNarrative(div).lines) {
+		if saysNothing(ReadNarrative(div).lines) {
 			t.Errorf("%q would give no entry", div)
 		}
 	}

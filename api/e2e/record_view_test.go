@@ -1,0 +1,152 @@
+package e2e
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"vertebra/api/web/recordview"
+	"vertebra/lab/testenv"
+)
+
+// viewedHistory adds GP summaries and merges to the random history of a prescription.
+type viewedHistory struct {
+	*prescriptionModel
+	view http.Handler
+	// numbers are the patient's, of which the first merged have been merged, each into the next.
+	numbers       []string
+	merged, facts int
+	// compared says which comparisons have had anything to compare, in any history.
+	compared map[string]bool
+}
+
+// fact fills a random form with a new name.
+func (h *viewedHistory) fact(kind string, forms ...string) string {
+	h.facts++
+	return strings.ReplaceAll(forms[h.rng.IntN(len(forms))], "@", fmt.Sprint(kind, h.facts))
+}
+
+func (h *viewedHistory) section(title, kind string) string {
+	const table = "<table><tr><th>Date</th><th>Description</th><th>Notes</th></tr><tr><td/>"
+	div := `<div xmlns="http://www.w3.org/1999/xhtml">`
+	for range 1 + h.rng.IntN(2) {
+		div += h.fact(kind, "<p>@</p>", "<p>NKDA</p>", "<p><s>@</s></p>", "<ul><li>None except @</li></ul>",
+			table+"<td>@<br/>since May</td><td>A note</td></tr></table>", table+"<td>None known</td><td>@</td></tr></table>")
+	}
+	text := `"text":{"status":"generated","div":` + strconv.Quote(div+"</div>") + `}`
+	if h.rng.IntN(2) == 0 {
+		text = `"section":[{"title":"Drugs",` + text + `}]`
+	}
+	return `{"title":"` + title + `",` + text + `}`
+}
+
+func (h *viewedHistory) upload() {
+	const named = `"code":{"text":"@"}`
+	allergy := h.fact("Allergen", named, `"code":{"text":"NKDA"}`,
+		`"code":{"text":"Drug allergy"},"reaction":[{"manifestation":[{"text":"@"}]}]`,
+		named+`,"clinicalStatus":{"coding":[{"code":"resolved"}]}`,
+		named+`,"verificationStatus":{"coding":[{"code":"refuted"}]}`)
+	number := h.numbers[h.merged+h.rng.IntN(len(h.numbers)-h.merged)]
+	body := withJSON(summaryOf(number, h.newID()), "entry.0.resource.section", "["+h.section("Allergies", "Allergen")+","+
+		h.section("Repeat medication", "Remedy")+","+h.section("Discontinued medication", "Remedy")+"]",
+		"entry.-1", `{"resource":{"resourceType":"AllergyIntolerance","patient":{"reference":"Patient/P1"},`+allergy+`}}`)
+	status, response := h.request("user:clinician", "POST", scr+"/Bundle", body, h.newID())
+	h.require(status == http.StatusCreated, "%s", response.Raw)
+	h.story = append(h.story, "upload for "+number)
+}
+
+func (h *viewedHistory) merge() {
+	(&personaRig{T: h.t, rig: h.rig}).merge(h.numbers[h.merged], h.numbers[h.merged+1])
+	h.story = append(h.story, "merge of "+h.numbers[h.merged])
+	h.merged++
+}
+
+// page returns the record view of the patient, with the summary open.
+func (h *viewedHistory) page() string {
+	cookie := "vertebra-session=eyJ0b2tlbiI6InVzZXI6Y2xpbmljaWFuIn0" // {"token":"user:clinician"}
+	path := "/records/"
+	for _, form := range []string{"q=" + prescribed, "ground=agreed"} {
+		path = sendTo(h.view, "POST", path, strings.NewReader(form), "Cookie", cookie,
+			"Content-Type", "application/x-www-form-urlencoded").Header().Get("Location")
+	}
+	page := sendTo(h.view, "GET", path, nil, "Cookie", cookie)
+	h.require(page.Code == http.StatusOK, "%s", page.Body)
+	return page.Body.String()
+}
+
+// allMatches joins the matches of a pattern in a text.
+func allMatches(pattern, text string) string {
+	return strings.Join(regexp.MustCompile("(?s)"+pattern).FindAllString(text, -1), "\n")
+}
+
+// compare checks that two texts have the same set of matches of a pattern.
+func (h *viewedHistory) compare(what, pattern, inView, inAPI string) {
+	set := func(text string) string {
+		return strings.Join(slices.Compact(slices.Sorted(strings.SplitSeq(allMatches(pattern, text), "\n"))), ", ")
+	}
+	got, want := set(inView), set(inAPI)
+	h.require(got == want, "%s: the view has %q, but the API %q", what, got, want)
+	h.compared[what] = h.compared[what] || got != ""
+}
+
+func (h *viewedHistory) check() {
+	page, entries := h.page(), map[string]string{}
+	for _, r := range h.get(recordPath + prescribed + "/$summary").Get("entry.#.resource").Array() {
+		entries[r.Get("resourceType").Str+r.Get("clinicalStatus.coding.0.code").Str] += r.Raw
+	}
+	panel := func(id string) string { return allMatches(`id="`+id+`".*?</section>`, page) }
+	const allergen, product = `Allergen\d+`, `Amoxicillin|Co-codamol`
+	h.compare("allergies", allergen, allMatches(`class="allergic".*?</ul>`, page), entries["AllergyIntoleranceactive"])
+	h.compare("ended allergies", allergen, allMatches(`class="ended".*?</p>`, page), entries["AllergyIntoleranceresolved"])
+	medicines := entries["MedicationStatement"]
+	h.compare("the GP's medicines", `Remedy\d+`, allMatches(`Repeat medication.*?Discontinued`, panel("summary")), medicines)
+	current := allMatches(`<h3><bdi>[^<]*</bdi></h3>.*?</dl>`, panel("prescriptions")) // the others have a label
+	h.compare("prescribed medicines", product, current, medicines)
+	h.compare("substitutes", `Product (`+strings.Join(modelSubstitutes[:], "|")+`)`, current, medicines)
+	h.compare("pending cancellations", "Cancellation was requested", current, medicines)
+	h.compare("supplies", product+`|Product \d+`, allMatches(`>Dispensed<.*?</li>`, panel("timeline")),
+		h.get(recordPath+prescribed+"/$everything?_type=MedicationDispense").Raw)
+	h.compared["several summaries"] = h.compared["several summaries"] || strings.Contains(page, "summaries, because")
+}
+
+// After any uploads, orders, cancellations, supplies and merges, the record view and $summary name the same current
+// allergies and medicines.
+func TestTheRecordViewAgreesWithThePatientSummary(t *testing.T) {
+	t.Parallel()
+	compared := map[string]bool{}
+	for seed := range testenv.Size(12, 100) {
+		h := &viewedHistory{prescriptionModel: newPrescriptionModel(t, uint64(seed), map[string]int{}),
+			numbers: []string{citizenNumber(1), citizenNumber(2), prescribed}, compared: compared}
+		h.story = append(h.story, fmt.Sprint("seed ", seed))
+		h.view = recordview.Handler(recordview.Config{API: h.handler, Access: recordview.Strict, Now: h.now})
+		for _, n := range []string{citizenNumber(1), citizenNumber(2), citizenNumber(3)} {
+			h.rig.put(t, patientWithLocation(n, "U", "Twitchett"))
+		}
+		for step, end := 0, h.now().AddDate(0, 17, 0); step < 40 && h.now().Before(end); step++ {
+			switch draw := h.rng.IntN(12); {
+			case draw < 3:
+				h.upload()
+			case draw == 3 && h.merged < 2:
+				h.merge()
+			default:
+				h.step()
+			}
+			h.check()
+			h.rig.cluster.Time = h.now().Add(time.Second)
+		}
+		h.numbers = append(h.numbers, citizenNumber(3)) // the prescription ends up under a merged number
+		for h.merged < 3 {
+			h.merge()
+		}
+		h.check()
+	}
+	if slices.Contains(slices.Collect(maps.Values(compared)), false) {
+		t.Errorf("the histories try too little: %v", compared)
+	}
+}

@@ -1,0 +1,91 @@
+package clinical
+
+import (
+	"regexp"
+	"slices"
+)
+
+// AllergyList names the allergies of a patient's GP summaries briefly, and each once. The zero value is empty.
+type AllergyList struct {
+	// Current also has a notice for any text about allergies that cannot be read. Ended has those no longer active.
+	Current, Ended []string
+	// Denial is a statement such as "No known allergies", if there is one.
+	Denial string
+	listed map[string]bool
+}
+
+// Add adds the allergies of a summary.
+func (l *AllergyList) Add(g *GPSummary) {
+	for _, section := range g.Sections {
+		if hasText := len(section.lines) > 0 || section.Damaged; section.HasAllergies && hasText {
+			l.addSection(section)
+		}
+	}
+	for _, allergy := range g.Allergies {
+		switch {
+		case allergy.Ended:
+			l.Ended = l.with(l.Ended, allergy.Brief)
+		case allergy.Source != nil || allergy.Text == AwaitsReview:
+			l.Current = l.with(l.Current, allergy.Brief)
+		default:
+			l.Denial = allergy.Text
+		}
+	}
+	if g.Unreviewed[AllergiesSection] {
+		l.Current = l.with(l.Current, AwaitsReview)
+	}
+}
+
+func (l *AllergyList) with(list []string, name string) []string {
+	if l.listed[name] {
+		return list
+	}
+	if l.listed == nil {
+		l.listed = map[string]bool{}
+	}
+	l.listed[name] = true
+	return append(list, name)
+}
+
+// qualifies matches a title or a status that the list repeats beside an allergy. Free text never makes one ended.
+var qualifies = regexp.MustCompile(`(?i)^.{0,40}\b(resolved|inactive|ended|refuted|unconfirmed|error)\b.{0,40}$`)
+
+// addSection adds each paragraph and row. A row gives only its description if that names the allergy, because the other
+// columns can have long notes.
+func (l *AllergyList) addSection(section Section) {
+	add := func(lines []line, name, status string) {
+		if saysNothing(lines) {
+			if !slices.ContainsFunc(lines, line.isHeading) && deniesAllergy.MatchString(name) {
+				l.Denial = name
+			}
+			return
+		}
+		for _, qualifier := range []string{status, section.Title} {
+			if qualifies.MatchString(qualifier) {
+				name += " (" + qualifier + ")"
+			}
+		}
+		l.Current = l.with(l.Current, name)
+	}
+	for _, b := range section.Blocks {
+		add(b.lines, b.Text, "")
+		if b.cell(b.Head, "Description") == "" { // some systems put their content in header cells
+			add(b.Head.lines, join(", ", b.Head.Cells), "")
+		}
+		for _, row := range b.Rows {
+			description := b.cell(row, "Description")
+			isWhole := description != "" && saysNothing(row.lines)
+			if isWhole || statesSomething(description) {
+				add(row.lines, description, b.cell(row, "Status"))
+			} else {
+				add(row.lines, join(", ", row.Cells), "")
+			}
+		}
+	}
+	if section.Damaged {
+		l.Current = l.with(l.Current, "There may be more: this part of the summary is damaged")
+	}
+}
+
+// deniesAllergy tells a statement of absence from a bare date.
+var deniesAllergy = regexp.MustCompile(`(?i)\b(no|not|none|nothing|nil|denies|unknown|n\W?k\w*|n/?a)\b`)
