@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -18,7 +19,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// A client must notice a document that breaks off, whatever wraps the node's sockets. In HTTP/1.0 only a reset shows it.
+// A client must notice a document that breaks off, whatever wraps the node's sockets. HTTP/1.0 gets an error status.
 func TestBrokenDocumentIsNotComplete(t *testing.T) {
 	t.Parallel()
 	const interaction = "urn:nhs:names:services:gpconnect:documents:fhir:rest:read:binary-1"
@@ -50,8 +51,14 @@ func TestBrokenDocumentIsNotComplete(t *testing.T) {
 				fmt.Fprintf(conn, "GET /ssp/%s/Binary/1 %s\r\nHost: %s\r\nSsp-InteractionID: %s\r\nSsp-TraceID: 1\r\n"+
 					"Ssp-From: 200000000001\r\nSsp-To: 200000000002\r\nNHSD-ASID: 200000000001\r\n"+
 					"Authorization: Bearer e30.e30.\r\n\r\n", provider.URL, version, n.http, interaction)
-				resp := resultOf(http.ReadResponse(bufio.NewReader(conn), nil)).must(t)
 				breaks <- broken
+				resp := resultOf(http.ReadResponse(bufio.NewReader(conn), nil)).must(t)
+				if resp.StatusCode != http.StatusOK {
+					return nil, errors.New(resp.Status)
+				}
+				if version == "HTTP/1.0" && resp.ContentLength < 0 {
+					t.Error("an HTTP/1.0 response has no length")
+				}
 				return io.ReadAll(resp.Body)
 			}
 			for _, version := range []string{"HTTP/1.0", "HTTP/1.1"} {

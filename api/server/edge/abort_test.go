@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-func TestClientsNoticeAnAbortedLargeResponse(t *testing.T) {
+func TestClientsNoticeAnAbortedResponse(t *testing.T) {
 	for _, version := range []string{"1.0", "1.1"} {
 		for _, secure := range []bool{false, true} {
 			handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
