@@ -46,12 +46,15 @@ func readAllergy(source *fhir.Value) Allergy {
 		denial := cmp.Or(nameOf(code), "a code for no known allergy")
 		return Allergy{Text: denial, Brief: denial}
 	}
-	name, marks := []string{Describe(named)}, allergyMarks(source)
-	return Allergy{
+	name, marks := Describe(named), allergyMarks(source)
+	a := Allergy{
 		Source: source, Code: named, Ended: hasCode(source.Get("clinicalStatus"), "inactive", "resolved"),
-		Text:  join("; ", slices.Concat(name, details, marks)),
-		Brief: join("; ", slices.Concat(name, allergyDetails(source, nameOf(named) == ""), marks)),
+		Text: join("; ", slices.Concat([]string{name}, details, marks)), Brief: name,
 	}
+	if more := join(", ", append(allergyDetails(source, nameOf(named) == ""), marks...)); more != "" {
+		a.Brief += " (" + more + ")"
+	}
+	return a
 }
 
 func statesSomething(text string) bool { return !statesAbsence(text) && !fhir.IsReviewNotice(text) }

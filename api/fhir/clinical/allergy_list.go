@@ -17,7 +17,8 @@ type AllergyList struct {
 // Add adds the allergies of a summary.
 func (l *AllergyList) Add(g *GPSummary) {
 	for _, section := range g.Sections {
-		if hasText := len(section.lines) > 0 || section.Damaged; section.HasAllergies && hasText {
+		hasText := len(section.lines) > 0 || section.Damaged
+		if section.HasAllergies && hasText {
 			l.addSection(section)
 		}
 	}

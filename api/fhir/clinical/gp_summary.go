@@ -60,7 +60,10 @@ type Section struct {
 	Title, Code string
 	// HasAllergies is also set for a section of another kind whose name mentions them, such as "Problems and allergies".
 	HasAllergies bool
-	div          *fhir.Value
+	// Within is the title of the section whose code a subsection shares. IsParent is set if a section has subsections.
+	Within   string
+	IsParent bool
+	div      *fhir.Value
 }
 
 var mentionsAllergies = regexp.MustCompile(`(?i)allerg|adverse`)
@@ -94,7 +97,12 @@ func (g *GPSummary) addResource(resource *fhir.Value) {
 func (g *GPSummary) addSections(parent *fhir.Value, parentCode string) {
 	for _, section := range parent.Get("section").List() {
 		title, code := section.Get("title").Str(), sectionCode(section, parentCode)
+		within := ""
+		if code != "" && code == parentCode {
+			within = fhir.Truncate(parent.Get("title").Str())
+		}
 		g.Sections = append(g.Sections, Section{
+			Within: within, IsParent: section.Get("section").At(0) != nil,
 			Narrative: g.readText(section, code), Title: title, Code: code, div: section.Get("text").Get("div"),
 			HasAllergies: code == AllergiesSection || mentionsAllergies.MatchString(title+Describe(section.Get("code"))),
 		})

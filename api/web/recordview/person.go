@@ -1,7 +1,6 @@
 package recordview
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -218,7 +217,10 @@ func (p personPage) timeline() (all []timelineEntry) {
 		}
 	}
 	add(born, "Born", "")
-	// Text order is chronological, except for nearby times in different zones.
-	slices.SortStableFunc(all, func(a, b timelineEntry) int { return cmp.Compare(b.At, a.At) })
+	slices.SortStableFunc(all, func(a, b timelineEntry) int {
+		first, _ := calendar.Parse(a.At)
+		second, _ := calendar.Parse(b.At)
+		return second.Start.Compare(first.Start)
+	})
 	return all
 }

@@ -115,7 +115,11 @@ func (d *labReader) resolve(from *labResource, reference gjson.Result, kind stri
 
 // addTexts adds the narratives of a resource and its sections.
 func (d *labReader) addTexts(part gjson.Result, title string) {
-	if read := clinical.ReadNarrative(part.Get("text.div").Str); read.Blocks != nil || read.Struck {
+	read := clinical.ReadNarrative(part.Get("text.div").Str)
+	if read.Struck { // the template's own note names a practice
+		read.Struck, read.Blocks = false, append(read.Blocks, clinical.Block{Text: "Struck-out text is left out."})
+	}
+	if read.Blocks != nil {
 		d.Texts = append(d.Texts, clinical.Section{Title: title, Narrative: read})
 	}
 	for _, section := range part.Get("section").Array() {

@@ -116,6 +116,9 @@ func (s *summary) addDocument(g *clinical.GPSummary, restricted bool) {
 			document.HidesMedicines = document.HidesMedicines || slices.Contains(medicines, section.Code)
 			continue
 		}
+		if !restricted || section.HasAllergies { // "Drugs" alone would not read as allergies
+			section.Title = web.Join(": ", section.Within, section.Title)
+		}
 		section.Title = cmp.Or(section.Title, "Without a title")
 		if section.Code == clinical.DiscontinuedSection && !strings.Contains(strings.ToLower(section.Title), "discontinued") {
 			section.Title += " (discontinued)"

@@ -80,8 +80,9 @@ func TestARestrictedRecordShowsItsAllergiesButNoNotes(t *testing.T) {
 		{"title":"Medicines","section":[{"title":"Collection","text":{"div":"Pier Pharmacy"}}]}]}`,
 		`{"resourceType":"AllergyIntolerance","code":{"text":"Drug allergy"},"note":[{"text":"Seen at Pier Clinic"}],
 		"reaction":[{"substance":{"text":"Ceftriaxone"},"manifestation":[{"text":"Anaphylaxis"}]}]}`)
-	const banner = "Allergies: Penicillin; Drug allergy; Ceftriaxone; Anaphylaxis"
-	checkTexts(t, renderPerson(session{}, adult, replies), banner, "Pier Clinic", "Pier Pharmacy")
+	const banner = "Allergies: Penicillin; Drug allergy (Ceftriaxone, Anaphylaxis)"
+	checkTexts(t, renderPerson(session{}, adult, replies), banner, "Pier Clinic", "Pier Pharmacy",
+		"Allergies: Drugs Penicillin", "!no text here")
 	checkTexts(t, renderPerson(session{}, restricted, replies), banner, "!Pier", "Part of the medicines is not shown")
 }
 

@@ -160,6 +160,32 @@ test("the full record shows an e-referral, no failed panel and no jargon", async
   await inspect(page, "person-example");
 });
 
+test("a clinician opens a result, whose abnormal value stands out without colour", async () => {
+  const page = await open(CLIENTS);
+  const reads = async () => {
+    const headers = { method: "GET", Authorization: "Bearer " + (await tokenOf("patient-access:9995000008")) };
+    const log = await call(`${CLIENTS}/access-record/FHIR/R4/AuditEvent?patient=https://fhir.nhs.uk/Id/nhs-number|9995000008`, undefined, headers);
+    return (await log.json()).entry.filter(({ resource }) => resource.subtype[0].code === "results/ReadResult").length;
+  };
+  await press(page, "open a full record");
+  await shows(page, "Electrolytes", "#results");
+  assert.equal(await reads(), 0, "the record does not read the document");
+  await follow(page, "Open the result");
+  await shows(page, "1 flagged value");
+  assert.equal(await reads(), 1);
+  await inspect(page, "result");
+  for (const width of [1366, 320]) {
+    await page.setViewportSize({ width, height: 850 });
+    const row = page.locator("tr.abnormal");
+    assert.match(await row.innerText(), /Serum potassium\s+5\.7 mmol\/L\s+! High\s+3\.5 to 5\.3 mmol\/L/);
+    assert.equal(await row.evaluate((e) => getComputedStyle(e).borderLeftWidth), "6px");
+    const weight = (value) => page.getByText(value).evaluate((e) => Number(getComputedStyle(e).fontWeight));
+    assert.ok(await weight("5.7 mmol/L") > await weight("139 mmol/L"));
+  }
+  await follow(page, "Back to the record");
+  await shows(page, "Penicillin", ".allergic");
+});
+
 test("a clinician opens the care plan, and the patient sees that access", async () => {
   const page = await open(CLIENTS);
   await find(page, "margaret okafor 14 3 62");
