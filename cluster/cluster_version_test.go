@@ -146,7 +146,7 @@ func TestReleaseBeforeThePreviousCannotConnectToAHeldCluster(t *testing.T) {
 		})
 		untilWriting(t, nodes, versions.Oldest)
 		CloseNode(t, nodes[0])
-		nodes[0] = restart(t, nodes[0], func(c *cluster.Config) { c.MaxVersion, c.Version = versions.Oldest, "0.5.0" }, nodes[1:])
+		nodes[0] = restart(t, nodes[0], func(c *cluster.Config) { c.MaxVersion = versions.Release6 }, nodes[1:])
 		checkRejected(t, nodes[0], nodes[1:], "install the release of the other nodes")
 	})
 }

@@ -70,6 +70,9 @@ func (s *Shard) proposalStatus(resp []byte, err error) ([]byte, error) {
 func (s *Shard) HandlePropose(ctx context.Context, from string, kind byte, body []byte) ([]byte, error) {
 	all, turn, err := decodeProposals(kind, body)
 	defer s.FinishTurn(turn)
+	if errors.Is(err, ErrPeerCodec) {
+		return nil, err
+	}
 	if err != nil {
 		return EncodeResponse(nil, err)
 	}

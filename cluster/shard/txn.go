@@ -31,7 +31,7 @@ func (s *Shard) Update(ctx context.Context, subject record.Subject, request reco
 // Run runs the transaction until it has a final result.
 func (d *Txn) Run(ctx context.Context) (TxnResult, error) {
 	defer d.release()
-	if !d.tryEnter() {
+	if !d.isConcurrent() || !d.tryEnter() {
 		if err := d.queue(ctx); err != nil {
 			return TxnResult{}, err
 		}
@@ -40,10 +40,12 @@ func (d *Txn) Run(ctx context.Context) (TxnResult, error) {
 	return d.retry(ctx)
 }
 
+func (d *Txn) isConcurrent() bool { return d.Concurrent || d.Subject.IsCollection() }
+
 // tryEnter admits the transaction if that needs no waiting, and reports whether it did.
 func (d *Txn) tryEnter() bool {
 	q := d.Shard.Queue
-	if d.Concurrent || d.Subject.IsCollection() {
+	if d.isConcurrent() {
 		if q.admit() {
 			d.admittedBy = q
 		}
