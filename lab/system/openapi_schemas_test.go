@@ -41,6 +41,8 @@ var loadDescribedAPI = sync.OnceValues(func() (*describedAPI, error) {
 		return nil, err
 	}
 	text := documents.OpenAPI3.On(time.Now())
+	// JSON Schema has a type for what OpenAPI calls nullable.
+	text = regexp.MustCompile(`("\w+"),\s*"nullable": true`).ReplaceAllString(text, `[$1, "null"]`)
 	document, err := jsonschema.UnmarshalJSON(strings.NewReader(text))
 	if err != nil {
 		return nil, err

@@ -159,6 +159,7 @@ func (d *description) openAPI3() object {
 		}
 		return types
 	}
+	fromSwagger := strings.NewReplacer(definitions, schemas, `"x-nullable"`, `"nullable"`)
 	bodies := object{}
 	paths := d.paths(func(r *route, o object) {
 		o["parameters"] = r.parameters3()
@@ -207,7 +208,7 @@ func (d *description) openAPI3() object {
 	return object{
 		"openapi": "3.0.3", "info": info(), "servers": []object{{"url": "/"}}, "tags": d.tags, "paths": paths,
 		"components": object{
-			"schemas": json.RawMessage(strings.ReplaceAll(encode(d.schemas), definitions, schemas)), "examples": bodies,
+			"schemas": json.RawMessage(fromSwagger.Replace(encode(d.schemas))), "examples": bodies,
 			"securitySchemes": object{
 				"bearer":  object{"type": "http", "scheme": "bearer", "description": bearerText},
 				"mailbox": object{"type": "apiKey", "in": "header", "name": "Authorization", "description": mailboxText},

@@ -42,7 +42,7 @@ schemas:
         items: {type: object, properties: {code: {type: string}, text: {type: string}}}
       doubtedNhsNumber: {type: string, description: The candidate that the doubts are about.}
       received: {type: string}
-      deathDate: {type: string, description: Null where it is not known or not shown.}
+      deathDate: {type: string, x-nullable: true, description: Null where it is not known or not shown.}
       subject: {type: object, additionalProperties: true}
       nhsNumber: {type: string}
       candidates:
@@ -68,7 +68,7 @@ schemas:
       matchedLater: {type: integer}
       byHand: {type: integer}
       unresolved: {type: integer}
-      medianDaysToRecord: {type: number, description: Null where none was matched.}
+      medianDaysToRecord: {type: number, x-nullable: true, description: Null where none was matched.}
 examples:
   - name: register-death
     summary: A woman who has no record here

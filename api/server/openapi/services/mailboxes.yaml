@@ -80,8 +80,6 @@ operations:
     route: PUT /messageexchange/{mailbox_id}/inbox/{message_id}/status/acknowledged
     summary: Take a message out of the inbox.
     reads: {schema: none}
-signatures:
-  Track: {required: [messageID]}
 schemas:
   Inbox: {type: object, required: [messages], properties: {messages: {type: array, items: {type: string}}}}
   Sent: {type: object, required: [messageID], properties: {messageID: {type: string}, blockID: {type: integer}}}

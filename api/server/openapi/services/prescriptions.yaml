@@ -12,6 +12,7 @@ operations:
       - {name: nhsd-organization-uuid, in: header, required: true, example: A83008, description: The user's organisation.}
       - {name: nhsd-session-jobrole, in: header, required: true, example: "S8000:G8000:R8000", description: The user's job role.}
   ViewPrescription: *tracker
+  ProcessMessage: {refuses: {schema: OperationOutcome | Bundle}} # a cancellation is rejected with a message
   UpdateStatus: {also: [200]} # a bundle without entries
 signatures:
   DescribePrescriptions: {response: CapabilityStatement}

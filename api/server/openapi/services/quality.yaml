@@ -14,7 +14,7 @@ schemas:
     properties:
       nhsNumber: {type: string}
       practice: {type: string}
-      confirmed: {type: string, description: The day of the last confirmation; null for none.}
+      confirmed: {type: string, x-nullable: true, description: The day of the last confirmation; null for none.}
       issues:
         type: array
         items: {type: object, properties: {code: {type: string}, severity: {type: string, enum: [serious, minor]}, since: {type: string}}}
