@@ -13,7 +13,7 @@ schemas:
         type: array
         items:
           type: object
-          properties: {section: {type: string}, resourceType: {type: string}, id: {type: string}, date: {type: string}, passages: {type: array, items: {type: string}}}
+          properties: {section: {type: string}, resourceType: {type: string}, id: {type: string}, date: {type: string}, passages: {type: array, items: {type: string}}, cautions: {type: array, items: {type: string}}}
       notSearched: {type: array, items: {type: object, properties: {section: {type: string}, reason: {type: string}}}}
       link: {type: array, items: {type: object, properties: {relation: {type: string}, url: {type: string}}}}
 examples:
