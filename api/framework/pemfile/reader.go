@@ -14,25 +14,40 @@ import (
 
 // Reader reads PEM files. The zero Reader reads all of a file, or rejects it.
 type Reader struct {
-	// lenient lists the files whose unusable parts are skipped. If plain is set, so is all that encoding/pem skips.
-	lenient []string
-	plain   bool
+	// lenient lists the files whose unusable parts are skipped. In those of plain, so is all that encoding/pem skips.
+	lenient, plain []string
 }
 
 // Salvage calls read with the zero Reader. If that fails, it tries again with the usable parts of the given files, and
-// returns the first error as flaw if they suffice. Its last attempt sees what encoding/pem sees, so a file that works
+// returns their flaws if they suffice. Its last attempts see what encoding/pem sees, so a file that works
 // with the standard library keeps working.
 func Salvage[T any](read func(Reader) (T, error), files ...string) (value T, flaw, err error) {
 	value, err = read(Reader{})
 	if err == nil || len(files) == 0 {
 		return value, nil, err
 	}
-	for _, plain := range []bool{false, true} {
-		if part, again := read(Reader{files, plain}); again == nil {
-			return part, err, nil
+	attempts := slices.AppendSeq([][]string{nil}, slices.Chunk(files, 1))
+	for _, plain := range append(attempts, files) {
+		r := Reader{files, plain}
+		if part, again := read(r); again == nil {
+			return part, addFlaws(err, read, r), nil
 		}
 	}
 	return value, nil, err
+}
+
+// addFlaws adds the flaw of each file that r tolerates to flaws, because a read stops at the first.
+func addFlaws[T any](flaws error, read func(Reader) (T, error), r Reader) error {
+	for _, file := range r.lenient {
+		others := func(files []string) []string {
+			return slices.DeleteFunc(slices.Clone(files), func(other string) bool { return other == file })
+		}
+		_, err := read(Reader{others(r.lenient), others(r.plain)})
+		if err != nil && !strings.Contains(flaws.Error(), err.Error()) {
+			flaws = fmt.Errorf("%w; %w", flaws, err)
+		}
+	}
+	return flaws
 }
 
 // load is like [Salvage], but logs the flaw to the default logger. It is for programs that have no status to show it in.
@@ -58,7 +73,7 @@ func (r Reader) Blocks(file string) ([]*pem.Block, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.plain && slices.Contains(r.lenient, file) {
+	if slices.Contains(r.plain, file) {
 		return decodePlain(data), nil
 	}
 	blocks, err := Decode(data)
@@ -71,7 +86,7 @@ func CheckPlain(file string) error {
 	if err != nil {
 		return err
 	}
-	seen, _ := Reader{[]string{file}, true}.Certificates(file) // an error means that it sees none
+	seen, _ := Reader{plain: []string{file}}.Certificates(file) // an error means that it sees none
 	if len(seen) < len(all) {
 		return fmt.Errorf("%s: save it as UTF-8 without a byte order mark, with each BEGIN at the start of a line", file)
 	}

@@ -175,6 +175,18 @@ func TestFlawedFileStartsANodeButIsNotReloaded(t *testing.T) {
 	}
 }
 
+func TestOneFlawDoesNotHideAnother(t *testing.T) {
+	dir := makeFolder(t, options("n1"))
+	for _, file := range []string{dir + "/n1.pem", dir + "/n1.key"} {
+		writeText(t, file, readText(t, file)+"-----BEG")
+	}
+	folder, err := open(dir, "n1")
+	_, problems := folder.Validities()
+	if text := fmt.Sprint(problems); strings.Count(text, "n1.pem") != 1 || strings.Count(text, "n1.key") != 1 {
+		t.Errorf("got %s, %v", text, err)
+	}
+}
+
 // issueUnder returns a new CA that expires after life. If like is set, it has that CA's name and key.
 func issueUnder(t *testing.T, by, like *credential, life time.Duration) *credential {
 	t.Helper()
