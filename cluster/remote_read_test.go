@@ -10,6 +10,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/shard"
+	"vertebra/cluster/shard/detour"
 	"vertebra/storage/record"
 )
 
@@ -96,8 +97,8 @@ type polledClock struct {
 }
 
 func (c *polledClock) After(d time.Duration) <-chan time.Time {
-	if polled := c.polled.Load(); d == shard.LeaderPoll && polled != nil {
-		(*polled)()
+	if polled := c.polled.Load(); d == detour.MinDelay && polled != nil {
+		time.AfterFunc(d/2, *polled)
 	}
 	return c.SystemClock.After(d)
 }

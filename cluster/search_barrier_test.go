@@ -70,8 +70,8 @@ func labelledGoroutines(t *testing.T, value string) (total int) {
 	return total
 }
 
-// While it waits for its barrier, a search has its own goroutine and at most three for each peer: one that queries the
-// terms, one that sends the round and one that awaits it.
+// While it waits for its barrier, a search has two goroutines of its own and at most three for each peer: one that queries
+// the terms, one that sends the round and one that awaits it.
 func TestSearchGoroutinesDoNotGrowWithShards(t *testing.T) {
 	t.Parallel()
 	for _, shards := range []int{6, testenv.Size(18, 96)} {
@@ -94,12 +94,12 @@ func TestSearchGoroutinesDoNotGrowWithShards(t *testing.T) {
 				count := labelledGoroutines(t, t.Name())
 				links["n1"].SetCut(false)
 				NoError(t, <-done)
-				if count >= 2 && count <= 7 {
+				if count >= 2 && count <= 8 {
 					return
 				}
 				counts = append(counts, count)
 			}
-			t.Errorf("the searches had %v goroutines, want 2 to 7", counts)
+			t.Errorf("the searches had %v goroutines, want 2 to 8", counts)
 		})
 	}
 }

@@ -18,7 +18,9 @@ func TestAHitThatIsNotHereIsRefusedAsAnyRead(t *testing.T) {
 		found := shard.SearchResult{Position: made.Position}
 		ahead := made.Position.Of(n.Table().ShardOf("a").ID)
 		ahead.Index += 1000
-		if _, err := n.ViewAtSearch(t.Context(), shard.SearchResult{Position: cluster.Position{}.With(ahead)}, "a"); !errors.Is(err, cluster.ErrBadPosition) {
+		view, err := n.ViewAtSearch(t.Context(), shard.SearchResult{Position: cluster.Position{}.With(ahead)}, "a")
+		NoError(t, err)
+		if _, _, err := view.Get(PatientKey("a")); !errors.Is(err, cluster.ErrUnavailable) {
 			t.Errorf("at a position that the replica has not reached: %v", err)
 		}
 		CloseNode(t, n)

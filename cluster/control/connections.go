@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -153,6 +154,8 @@ func failoverOf(kind byte) func() bool {
 	case shard.CallProve, shard.CallVisible, shard.CallTurn, shard.CallView, shard.CallHintedView, shard.CallRead,
 		shard.CallSearch:
 		return anywhere
+	case shard.CallPropose, shard.CallProposeAll: // at a relay, whose caller finds the next leader
+		return anywhere
 	}
 	return nil
 }
@@ -173,7 +176,8 @@ func (w *Connections) CallUnless(
 		hop.Call(kind, w.host.CentreOfServer(server))
 	}
 	resp, err := w.host.TimeCall(ctx, server, kind, func(kind byte) ([]byte, error) {
-		if via := w.relayFor(server); via != "" && isRelayable(kind) {
+		if via := cmp.Or(w.host.Relay(server), w.relayFor(server)); via != "" && isRelayable(kind) {
+			w.host.NoteDetour(ctx, server)
 			return w.relay(ctx, via, server, kind, body, elsewhere)
 		}
 		return w.Transport.CallWithFailover(ctx, raft.ServerID(server), kind, body, elsewhere)

@@ -122,8 +122,6 @@ const (
 	// logWaitTimeout is how long a read waits for a follower to reach the leader's visible index. That normally takes one
 	// message, but raft backs off for up to twenty seconds from a follower that was unreachable.
 	logWaitTimeout = 500 * time.Millisecond
-	// lagLasts is how long reads bypass the replica after such a timeout.
-	lagLasts = time.Second
 )
 
 // awaitLog waits until an index is visible locally. It returns errStuck if another replica is likely to be faster.
@@ -141,8 +139,6 @@ func (r *Replica) awaitLog(ctx context.Context, visible uint64) error {
 	if ctx.Err() != nil {
 		return Retry(ErrUnavailable, time.Second)
 	}
-	r.asFollower.lag.until.Store(r.Host.Clock.Base.Now().Add(lagLasts).UnixNano())
-	r.asFollower.lag.want.Store(visible)
 	return errors.Join(errStuck, Retry(ErrUnavailable, time.Second))
 }
 

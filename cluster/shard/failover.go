@@ -2,6 +2,7 @@ package shard
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -10,13 +11,14 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"vertebra/consensus/pacing"
+	"vertebra/consensus/transport"
 )
 
 const (
 	// incidentPoll is the interval between checks while a leader is in doubt.
 	incidentPoll = 10 * time.Millisecond
-	// incidentTime is how long after its limit a silent leader is followed. By then raft's timer has fired, and the
-	// transport has closed the connection.
+	// incidentTime is how long after its limit a silent leader is followed closely. By then raft's timer has fired, and
+	// the transport has closed the connection.
 	incidentTime = 2 * time.Second
 	// maxWakeDelay is how late a check may start before this node counts as paused or starved.
 	maxWakeDelay = 50 * time.Millisecond
@@ -28,6 +30,8 @@ const (
 //  2. The survey asks the voters of its shards whether they doubt it too, and how far their logs reach.
 //  3. At the limit, the voter with the best log starts an election if a majority agrees (see [ballot.shouldStand]).
 //  4. Every node abandons its calls to the silent node. A node without a replica finds the new leader in the reports.
+//  5. If a voter still hears the leader, only the link has failed. Calls go through that voter until the leader is
+//     heard again, or leads no more.
 //
 // Raft tolerates any election, so no step affects correctness. If one fails, raft's timer elects a leader.
 type failover struct {
@@ -36,19 +40,54 @@ type failover struct {
 	// Only the goroutine of [Table.WatchLeaders] writes the remaining fields. due is the uptime of its next check, and
 	// resumed that of the last check that started late.
 	due, resumed atomic.Int64
-	// replaced lists the silent servers that have lost a leadership.
-	replaced atomic.Pointer[[]string]
+	latest       atomic.Pointer[verdict]
 }
+
+// verdict is the immutable result of a check.
+type verdict struct {
+	// silent lists the servers that do not respond, and replaced those of them that have just lost a leadership.
+	silent, replaced []string
+	// relays has the voter through which a silent leader can be reached.
+	relays map[string]string
+	// urgent means that an incident has just begun.
+	urgent bool
+}
+
+// verdict returns the result of the last check. It takes no lock.
+func (f *failover) verdict() verdict {
+	if v := f.latest.Load(); v != nil {
+		return *v
+	}
+	return verdict{}
+}
+
+// Relay returns the voter through which calls to a silent leader should go, or "" for the direct link.
+func (h *Host) Relay(server string) string { return h.failover.verdict().relays[server] }
 
 // overdue applies [overdue] to a server. A node that was paused has yet to read what its peers sent meanwhile, and may
 // have shared the pause with them, so it counts their silence from when it resumed.
 func (f *failover) overdue(server string) time.Duration {
+	return f.lateness(f.host.Peers.Contact(server))
+}
+
+// unresponsive is like overdue, but also counts the time for which a server that can be heard has ignored this node.
+// It is negative for a server that has never been connected.
+func (f *failover) unresponsive(server string) time.Duration {
+	c := f.host.Peers.Contact(server)
+	if !c.Known {
+		return -silenceLimit
+	}
+	c.Silence = max(c.Silence, c.Ignored)
+	return f.lateness(c)
+}
+
+func (f *failover) lateness(c transport.Contact) time.Duration {
 	now := f.uptime()
 	attentive := now - time.Duration(f.resumed.Load())
 	if f.isLate(now) {
 		attentive = 0
 	}
-	return overdue(f.host.Peers.Contact(server), attentive, f.host.ElectionTimeout)
+	return overdue(c, attentive, f.host.ElectionTimeout)
 }
 
 func (f *failover) uptime() time.Duration { return f.host.Uptime(f.host.Clock.Base.Now()) }
@@ -63,15 +102,14 @@ func (f *failover) doubts(server string) bool { return f.overdue(server) >= -dou
 
 // isReplaced reports whether a server is silent and has just lost a leadership. It takes no lock.
 func (f *failover) isReplaced(server string) bool {
-	replaced := f.replaced.Load()
-	return replaced != nil && slices.Contains(*replaced, server)
+	return slices.Contains(f.verdict().replaced, server)
 }
 
 // leaderWatch is the state of [Table.WatchLeaders].
 type leaderWatch struct {
 	*failover
 	incidents map[string]*incident
-	// late caches each leader's result of overdue during one check.
+	// late caches each leader's result of unresponsive during one check.
 	late map[string]time.Duration
 }
 
@@ -82,6 +120,9 @@ type incident struct {
 	// stood holds the term in which this node last started an election for a shard.
 	stood    map[*Shard]uint64
 	replaced bool
+	// If set, relay is a voter that hears the leader. leads means that this check has met a shard that it still leads.
+	relay string
+	leads bool
 }
 
 // WatchLeaders replaces the leaders that fall silent, and moves waiting requests to their successors, until ctx is done.
@@ -113,23 +154,26 @@ func (w *leaderWatch) check(ctx context.Context, shards []*Shard) (soonest time.
 		if leader == "" || leader == w.host.Server {
 			continue
 		}
+		if s.openReplica() != nil && s.Follows(leader) {
+			s.SetLeaderHint(leader) // raft forgets a leader that it cannot hear
+		}
 		late, known := w.late[leader]
 		if !known {
-			late = w.overdue(leader)
+			late = w.unresponsive(leader)
 			w.late[leader] = late
 		}
 		switch r := s.openReplica(); {
-		case late > incidentTime:
-		case r != nil && late >= -doubtLead:
-			w.elect(ctx, r, leader, late)
-		case r != nil:
+		case r == nil, late > incidentTime: // without a replica there are no heartbeats, so short silences are normal
+		case late >= -doubtLead:
+			w.elect(ctx, r, leader, w.overdue(leader))
+		default:
 			soonest = min(soonest, -doubtLead-late)
-		case late >= 0: // without a replica there are no heartbeats, so shorter silences are normal
-			w.findSuccessor(s, leader)
+		}
+		if late >= 0 {
+			w.findRoute(s, leader, late)
 		}
 	}
-	w.releaseRequests()
-	if len(w.incidents) > 0 {
+	if w.publish().urgent {
 		return incidentPoll
 	}
 	return soonest
@@ -152,7 +196,7 @@ func (w *leaderWatch) follow(leader string, s *Shard, term uint64) *incident {
 func (w *leaderWatch) elect(ctx context.Context, r *Replica, leader string, late time.Duration) {
 	own := r.electionReport()
 	in := w.follow(leader, r.Shard, own.Term)
-	voters := w.survey.add(r.Shard)
+	voters := w.survey.add(r.Shard, leader)
 	if own.Leader != leader || in.stood[r.Shard] == own.Term || !slices.Contains(voters, r.Server) {
 		return
 	}
@@ -183,34 +227,44 @@ func rankOf(server string, id ShardID) uint64 {
 	return xxhash.Sum64String(server + strconv.Itoa(int(id)))
 }
 
-// findSuccessor sets the leader hint of a shard without a local replica, once its replicas report a new leader.
-func (w *leaderWatch) findSuccessor(s *Shard, leader string) {
+// findRoute learns from the voters' reports who leads a shard, and which of them still hears its silent leader. When a
+// data centre is lost, one voter notices before another, so a relay must wait for rivalPatience.
+func (w *leaderWatch) findRoute(s *Shard, leader string, late time.Duration) {
 	in := w.follow(leader, s, 0)
+	in.leads = true
 	var newest replicaReport
-	for _, server := range w.survey.add(s) {
-		report := w.survey.recent(server)
-		if report == nil {
+	for _, voter := range w.survey.add(s, leader) {
+		report := w.survey.recent(voter)
+		if report == nil || voter == leader {
 			continue
 		}
-		if of := report.Shards[s.ID]; of.Term > newest.Term || of.Term == newest.Term && of.Leader != "" {
+		of := report.Shards[s.ID]
+		if of.Term > newest.Term || of.Term == newest.Term && of.Leader != "" {
 			newest = of
 		}
+		contact, asked := report.Servers[leader]
+		switch reaches := asked && !contact.Doubts && !contact.Ignored; {
+		case !reaches && in.relay == voter:
+			in.relay = ""
+		case reaches && in.relay == "" && of.Leader == leader && late >= rivalPatience:
+			in.relay = voter
+		}
 	}
-	if newest.Leader != "" && newest.Leader != leader {
+	if newest.Leader != "" {
 		s.SetLeaderHint(newest.Leader)
-		in.replaced = true
+		in.replaced = in.replaced || newest.Leader != leader
 	}
 }
 
-// releaseRequests abandons the calls to each silent server that has lost a leadership, and ends the incidents that are
-// over. It does not act on this node's doubt alone, because the server may only be busy.
-func (w *leaderWatch) releaseRequests() {
-	if len(w.incidents) == 0 {
-		return
-	}
-	var replaced []string
+// publish ends the incidents that are over, and abandons the calls to each silent server that has a relay or has lost a
+// leadership. It does not act on this node's doubt alone, because the server may only be busy.
+func (w *leaderWatch) publish() *verdict {
+	v := &verdict{relays: map[string]string{}}
+	v.silent = slices.DeleteFunc(w.host.Peers.Others(), func(server string) bool { return w.unresponsive(server) < 0 })
 	for server, in := range w.incidents {
-		if late := w.overdue(server); late < -doubtLead || late > incidentTime {
+		late := w.unresponsive(server)
+		recent := late <= incidentTime
+		if late < -doubtLead || !recent && !in.leads {
 			delete(w.incidents, server)
 			continue
 		}
@@ -219,12 +273,20 @@ func (w *leaderWatch) releaseRequests() {
 				in.replaced = true
 			}
 		}
-		if in.replaced {
-			replaced = append(replaced, server)
+		if !in.leads || w.unresponsive(in.relay) >= 0 {
+			in.relay = ""
 		}
+		if in.relay != "" {
+			v.relays[server] = in.relay
+		} else if in.replaced && recent {
+			v.replaced = append(v.replaced, server)
+		}
+		in.leads = false
+		v.urgent = v.urgent || recent
 	}
-	w.replaced.Store(&replaced)
-	for _, server := range replaced {
+	w.latest.Store(v)
+	for _, server := range slices.Concat(v.replaced, slices.Sorted(maps.Keys(v.relays))) {
 		w.host.Peers.Abandon(server)
 	}
+	return v
 }

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// surveyPause is the pause between two requests to one node.
+	// surveyPause is the pause between two requests to one node, early in an incident.
 	surveyPause = 15 * time.Millisecond
 	// surveyTime is how long a shard stays in the survey.
 	surveyTime = 500 * time.Millisecond
@@ -46,6 +46,8 @@ type replicaReport struct {
 // contactReport is a node's contact with a server.
 type contactReport struct {
 	Doubts bool `json:"doubts,omitempty"`
+	// Ignored means that the server does not respond to the node, even if the node hears it.
+	Ignored bool `json:"ignored,omitempty"`
 }
 
 // HandleSilence handles CallSilence.
@@ -58,7 +60,7 @@ func (t *Table) HandleSilence(body []byte) ([]byte, error) {
 			}
 		}
 		for _, server := range req.Servers {
-			report.Servers[server] = contactReport{t.Host.failover.doubts(server)}
+			report.Servers[server] = contactReport{t.Host.failover.doubts(server), t.Host.failover.unresponsive(server) >= -doubtLead}
 		}
 		return report, nil
 	})
@@ -92,23 +94,23 @@ type survey struct {
 // surveyedShard is a shard in the survey.
 type surveyedShard struct {
 	until time.Time
-	// voters are asked about members.
-	voters, members []string
+	// voters are asked about leader.
+	voters []string
+	leader string
 }
 
-// add polls a shard's voters for the next surveyTime, and returns them.
-func (v *survey) add(s *Shard) (voters []string) {
-	entry := surveyedShard{until: v.host.Clock.Base.Now().Add(surveyTime)}
+// add polls a shard's voters about its leader for the next surveyTime, and returns them.
+func (v *survey) add(s *Shard, leader string) (voters []string) {
+	entry := surveyedShard{until: v.host.Clock.Base.Now().Add(surveyTime), leader: leader}
 	if r := s.openReplica(); r != nil {
 		for _, server := range r.Group().Membership.Members().Servers {
-			entry.members = append(entry.members, string(server.ID))
 			if server.Suffrage == raft.Voter {
 				entry.voters = append(entry.voters, string(server.ID))
 			}
 		}
 	} else {
 		for _, replica := range s.RemoteReplicas() { // any of them can name the leader
-			entry.voters = append(entry.voters, replica.server)
+			entry.voters = append(entry.voters, replica.Server)
 		}
 	}
 	v.mu.Lock()
@@ -142,7 +144,11 @@ func (v *survey) poll(server string) {
 			return
 		}
 		v.fetch(server, req)
-		if !pacing.SleepOn(v.host.Background.Ctx, v.host.Clock.Base, surveyPause) {
+		pause := Tick
+		if v.host.failover.verdict().urgent {
+			pause = surveyPause
+		}
+		if !pacing.SleepOn(v.host.Background.Ctx, v.host.Clock.Base, pause) {
 			return
 		}
 	}
@@ -158,7 +164,7 @@ func (v *survey) nextRequest(server string) (req silenceRequest) {
 			delete(v.shards, s)
 		} else if slices.Contains(entry.voters, server) {
 			req.Shards = append(req.Shards, s.ID)
-			req.Servers = append(req.Servers, entry.members...)
+			req.Servers = append(req.Servers, entry.leader)
 		}
 	}
 	if len(req.Shards) == 0 {

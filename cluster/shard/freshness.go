@@ -1,6 +1,10 @@
 package shard
 
-import "time"
+import (
+	"time"
+
+	"vertebra/cluster/shard/leasepolicy"
+)
 
 // Level is the consistency level of a read.
 type Level uint8
@@ -21,8 +25,52 @@ type Freshness struct {
 	Level    Level
 	MaxAge   time.Duration
 	Position Position
+	// Local is for a reader that needs this node's own state. It then gets a remote view only if no local replica serves.
+	Local bool
 
-	scope scope
+	scope    scope
+	patience patience
+}
+
+// patience says when a replica returns ErrNoReplica instead of waiting until it is fresh enough.
+type patience uint8
+
+const (
+	waitAlways patience = iota
+	// waitUnlessStranded is for a peer's read, which should not wait for a leader that is in doubt.
+	waitUnlessStranded
+	// waitNever is for a local read before its race.
+	waitNever
+)
+
+// mayWait reports whether a read may wait at the replica. On a standalone node there is no other.
+func (r *Replica) mayWait(f Freshness) bool {
+	switch f.patience {
+	case waitUnlessStranded:
+		return !r.isStranded()
+	case waitNever:
+		return r.link.Load() == nil
+	}
+	return true
+}
+
+// isStranded reports whether the replica has no lease, and its leader is unknown or in doubt.
+func (r *Replica) isStranded() bool {
+	if r.Lease.IsValid() {
+		return false
+	}
+	leader, _ := r.Group().Leader()
+	return leader != r.Server && (leader == "" || r.Host.failover.doubts(leader) || r.Host.Relay(leader) != "")
+}
+
+// isLastResort reports whether the local replica is unlikely to satisfy f soon. Apart from a stranded one, that is one
+// whose polls fail, as while raft backs off from a follower that was unreachable.
+func (r *Replica) isLastResort(f Freshness) bool {
+	if _, recent := r.isRecent(f); recent || r.Lease.IsValid() {
+		return false
+	}
+	age, _ := r.Age()
+	return age > leasepolicy.MaxAge || r.isStranded()
 }
 
 // scope selects the pending writes for which a leased reader waits.

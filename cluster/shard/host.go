@@ -16,6 +16,7 @@ import (
 	"vertebra/cluster/background"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard/candidates"
+	"vertebra/cluster/shard/detour"
 	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/consensus"
 	"vertebra/consensus/transport"
@@ -75,7 +76,7 @@ type Host struct {
 
 	rounds    roundBatcher
 	refresher refresher
-	hedge     hedge
+	chooser   detour.Chooser
 	failover  failover
 	failed    func(*Replica, error)
 
@@ -113,7 +114,6 @@ func NewHost(ctx context.Context, c HostConfig) *Host {
 	h.Workers = BackgroundWork{Scheduler: c.Scheduler, Indexer: newIndexer(h), Recalled: c.RecallIndex}
 	h.rounds = roundBatcher{host: h, peers: map[string]*rounds{}}
 	h.refresher = refresher{host: h}
-	h.hedge = hedge{host: h}
 	h.voter = voter{clock: c.Clock, shards: map[ShardID]*shardPromises{}}
 	h.holderWatch.host = h
 	h.leaseWanted = make(chan struct{}, 1)
@@ -256,7 +256,7 @@ func (h *Host) CentreOfServer(server string) string {
 // CallAt sends an RPC and converts the response's status byte to an error.
 func (h *Host) CallAt(ctx context.Context, server string, kind byte, req []byte) ([]byte, error) {
 	resp, err := h.Peers.Call(ctx, server, kind, req)
-	if !errors.Is(ctx.Err(), context.Canceled) { // a read does not wait for the slower of two hedged calls
+	if !errors.Is(ctx.Err(), context.Canceled) { // a read does not wait for the loser of a race
 		h.noteCall(ctx, server)
 	}
 	if err != nil || len(resp) == 0 {

@@ -57,6 +57,9 @@ func (s *Shard) AtLeader(ctx context.Context, here func(*Replica) error, there f
 		if err == nil {
 			s.noteLeader()
 		}
+		if err == nil && attempt > 0 {
+			s.SetLeaderHint(leader)
+		}
 		if errors.Is(err, errNoResponse) {
 			silent = leader
 		}

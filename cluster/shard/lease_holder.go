@@ -77,9 +77,12 @@ func (h *holder) check() (ahead pending.Snapshot, valid bool) {
 
 // awaitLogged waits until an entry in the local log is visible, and reports whether that happened in time. If not, the
 // caller needs a read barrier, because the entry may never be committed.
-func (h *holder) awaitLogged(ctx context.Context, index uint64) bool {
+func (h *holder) awaitLogged(ctx context.Context, f Freshness, index uint64) bool {
 	r := h.replica
 	if r.Visible.Load() < index {
+		if !r.mayWait(f) {
+			return false
+		}
 		bounded, cancel := context.WithTimeout(ctx, leaseWaitTimeout)
 		defer cancel()
 		if r.awaitVisible(bounded, index, readtrace.Conflict) != nil {
@@ -117,6 +120,9 @@ func (h *holder) wants(now time.Time) bool {
 	r := h.replica
 	if !r.Host.ReadLeases.Wants(now) || !r.CaughtUp() || r.Group().CommitIndex() == 0 || !h.IsAllowed() {
 		return false
+	}
+	if r.Host.Relay(r.Shard.Leader()) != "" {
+		return false // no entry can reach the replica, so every write would wait until it loses its lease
 	}
 	age, known := r.Age()
 	isRecent := known && age < leasepolicy.MaxAge

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"context"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus"
 )
 
@@ -19,7 +21,7 @@ type Metrics struct {
 	leased, suspended       prometheus.Counter
 	failovers               prometheus.Counter
 	withdrawn, elected      *prometheus.CounterVec
-	slowApplies             *prometheus.CounterVec
+	detours, slowApplies    *prometheus.CounterVec
 	pulledBytes             *prometheus.GaugeVec
 	fsync, apply, proof     *prometheus.HistogramVec
 	pack                    *prometheus.HistogramVec
@@ -54,6 +56,10 @@ func newMetrics() Metrics {
 			Name: "vertebra_cluster_peer_leases_withdrawn_total",
 			Help: "Times that this leader stopped renewing a read lease, by the node that held it.",
 		}, []string{"peer"}),
+		detours: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "vertebra_cluster_detours_total",
+			Help: "Reads that another replica served, and calls that were relayed, by the node or link that they avoided.",
+		}, []string{"peer"}),
 		elected: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "vertebra_consensus_leader_changes_total",
 			Help: "Times that this node became the shard's leader, by an election or a transfer.",
@@ -82,12 +88,23 @@ func (c *Metrics) LocalViews() uint64 { return c.views.Load() }
 func (c *Metrics) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		c.fsync, c.apply, c.proof, c.pack, c.by, c.hedged, c.hedgedTotal, c.leased, c.suspended, c.failovers,
-		c.pulledBytes, c.slowApplies, c.withdrawn, c.elected,
+		c.pulledBytes, c.slowApplies, c.withdrawn, c.elected, c.detours,
 	}
 }
 
 // AddPeer creates the series of another node, because increase() misses the first event of a series that starts at 1.
-func (c *Metrics) AddPeer(node string) { c.withdrawn.WithLabelValues(node) }
+func (c *Metrics) AddPeer(node string) {
+	c.withdrawn.WithLabelValues(node)
+	c.detours.WithLabelValues(node)
+}
+
+// NoteDetour records that the request of ctx has gone around a server, or the link to it.
+func (h *Host) NoteDetour(ctx context.Context, server string) {
+	if avoided, err := placement.ParseServer(server); err == nil {
+		h.Counts.detours.WithLabelValues(avoided.Node).Inc()
+		readtrace.From(ctx).NoteAvoided(avoided.Node)
+	}
+}
 
 // countWithdrawal counts a read lease that a server has lost.
 func (c *Metrics) countWithdrawal(server string) {

@@ -29,7 +29,6 @@ func FuzzPeerCodec(f *testing.F) {
 		_, _, _, _ = decodeViewResponse(resp, id, key.Subject)
 		_, _ = decodeSearchResult(resp)
 		_, _, _ = decodeVisibleReport(resp)
-		_, _ = decodeResult(resp)
 		if result, err := decodeResult(resp); err == nil {
 			once := appendResult(nil, result)
 			if again, err := decodeResult(once); err != nil || !bytes.Equal(appendResult(nil, again), once) {

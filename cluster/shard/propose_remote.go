@@ -30,7 +30,10 @@ func (s *Shard) forward(ctx context.Context, leader string, all []*proposal, tur
 	if !slices.ContainsFunc(all[:count], func(p *proposal) bool { return p.err == nil }) {
 		return
 	}
-	resp, err := s.Host.Peers.CallUnless(ctx, leader, kind, req, func() bool { return s.leaderChanged(leader) })
+	relay := s.Host.Relay(leader)
+	resp, err := s.Host.Peers.CallUnless(ctx, leader, kind, req, func() bool {
+		return s.leaderChanged(leader) || s.Host.Relay(leader) != relay
+	})
 	body, err := s.proposalStatus(resp, err)
 	list := record.Decoder{Rest: body}
 	for _, p := range all[:count] {
@@ -56,7 +59,6 @@ func (s *Shard) forward(ctx context.Context, leader string, all []*proposal, tur
 func (s *Shard) proposalStatus(resp []byte, err error) ([]byte, error) {
 	switch {
 	case errors.Is(err, transport.ErrPeerDown):
-		s.SetLeaderHint("")
 		return nil, ErrNotLeader
 	case errors.Is(err, transport.ErrPeerBusy):
 		return nil, Retry(ErrOverloaded, time.Second)

@@ -24,12 +24,13 @@ type RemoteRead struct {
 	subject record.Subject
 	Bundle  bundle
 	moved   time.Time // see Shard.follow
+	// histories holds what has been read ahead, by keys without a Rest.
+	histories map[record.Key]*readAhead
 }
 
-// viewRemote opens a view on the nearest available remote replica, hedging to a second if the first is slow. tried
-// is as for callNearest.
-func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.Subject, f Freshness,
-	request *record.RequestID) (*View, error) {
+// open asks r.server for a view, and returns one that reads through r.
+func (r *RemoteRead) open(ctx context.Context, f Freshness, request *record.RequestID) (*View, error) {
+	s, subject := r.shard, r.subject
 	if f.scope == scopeShard { // no request can ask for that, but the leader's position implies it
 		visible, err := s.VisibleNow(ctx)
 		if err != nil {
@@ -48,7 +49,7 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 		req.hint, kind = hint, CallHintedView
 	}
 	began := s.Host.Clock.Base.Now()
-	resp, server, err := s.callNearest(ctx, tried, kind, appendViewRequest(make([]byte, 0, 96), s.ID, req))
+	resp, err := s.Host.CallAt(ctx, r.server, kind, appendViewRequest(make([]byte, 0, 96), s.ID, req))
 	if err != nil {
 		return nil, err
 	}
@@ -66,65 +67,10 @@ func (s *Shard) viewRemote(ctx context.Context, tried *Replica, subject record.S
 		age += s.Host.Clock.Base.Now().Sub(began)
 	}
 	if f.Level == Bounded && age > f.MaxAge {
-		return s.viewRemote(ctx, tried, subject, Freshness{Position: f.Position, scope: f.scope}, request)
+		return r.open(ctx, Freshness{Position: f.Position, scope: f.scope}, request)
 	}
-	reading := &RemoteRead{ctx: ctx, shard: s, server: server, at: place.Index, subject: subject, Bundle: b}
-	return &View{Reading: reading, Place: place, age: age, skipped: skipped, guarded: len(skipped) > 0}, nil
-}
-
-// remoteReadTimeout is the timeout for a remote read. It allows for a leadership confirmation and the network round trip.
-const remoteReadTimeout = ConfirmTimeout + 500*time.Millisecond
-
-// errServedHere means that the local replica became available during a remote read.
-var errServedHere = errors.New("cluster: the shard is served here now")
-
-// callNearest sends a request to the remote replicas, nearest first, and retries until one succeeds or the timeout expires.
-//
-// tried is the local replica that the caller found serving but could not use, or nil. callNearest returns errServedHere
-// once any other local replica serves, even one that began to just before the call. For a single node that is starting
-// or has just split a shard, that is the only way forward.
-func (s *Shard) callNearest(ctx context.Context, tried *Replica, kind byte,
-	req []byte) (resp []byte, server string, err error) {
-	defer beginWait(ctx, nil, readtrace.Unaccounted, "").end(nil)
-	ctx, cancel := context.WithTimeout(ctx, remoteReadTimeout)
-	defer cancel()
-	for attempt := 0; ; attempt++ {
-		if s.IsRetired() {
-			return nil, "", ErrMoved
-		}
-		away := s.RemoteReplicas()
-		for i, at := range away {
-			var also *remoteReplica
-			if i+1 < len(away) {
-				also = &away[i+1]
-			}
-			resp, server, err = s.Host.hedge.call(ctx, at, also, kind, req)
-			if err == nil {
-				s.Host.countRemote(server)
-				return resp, server, nil
-			}
-			if final(err) {
-				return nil, "", err
-			}
-		}
-		if err == nil || errors.Is(err, ErrNoReplica) || ctx.Err() != nil {
-			err = Retry(ErrUnavailable, time.Second)
-		}
-		if !s.Host.pause(ctx, readtrace.Peer, LeaderPoll, nil) {
-			return nil, "", err
-		}
-		if r := s.Serving(); r != nil && r != tried {
-			return nil, "", errServedHere
-		}
-	}
-}
-
-// ErrNoReplica means that a node has no replica of the shard, has one that cannot serve yet, or is unreachable.
-var ErrNoReplica = errors.New("cluster: the node cannot serve the shard")
-
-// final reports whether every replica would return the same error.
-func final(err error) bool {
-	return errors.Is(err, ErrMoved) || errors.Is(err, ErrBadPosition) || errors.Is(err, ErrTooBroad) || errors.Is(err, ErrPeerCodec) || errors.Is(err, storage.ErrCollected)
+	r.at, r.Bundle = place.Index, b
+	return &View{Reading: r, Place: place, age: age, skipped: skipped, guarded: len(skipped) > 0}, nil
 }
 
 // Close implements [StateReader]. There is nothing to release.
@@ -141,6 +87,13 @@ func (r *RemoteRead) Get(key record.Key) (record.Record, bool, error) {
 		if r.Bundle.holdsKey(key) {
 			return record.Record{}, false, nil
 		}
+	}
+	ahead, err := r.readAheadTo(key)
+	if err != nil {
+		return record.Record{}, false, err
+	}
+	if ahead.covers(key) {
+		return ahead.get(key)
 	}
 	found, err := r.ask(readGet, key, 0)
 	if err != nil || len(found.Records) == 0 {
@@ -209,30 +162,33 @@ func (r *RemoteRead) Outcome(subject record.Subject, request record.RequestID) (
 	return record.Outcome{}, 0, false, ErrPeerCodec // only the request named when opening the view is supported
 }
 
-// ask reads at the view's index from the node that opened the view, falling back to any replica that has reached that
-// index.
+// callAtIndex makes a read at a log index, on a replica that has reached it. It returns the response and its server.
+// handle is the local handler of the call.
+func (s *Shard) callAtIndex(ctx context.Context, prefer string, at uint64, kind byte, req []byte,
+	handle func(context.Context, []byte) ([]byte, error)) ([]byte, string, error) {
+	rc := race[[]byte]{
+		work: CallName(kind), prefer: prefer,
+		judge: func(r *Replica) (bool, bool) { return true, r.Visible.Load() < at },
+		local: func(ctx context.Context, _ []*Replica) ([]byte, error) {
+			_, size := binary.Uvarint(req)
+			return handle(ctx, req[size:])
+		},
+		remote: func(ctx context.Context, server string, _ []*Shard) ([]byte, error) {
+			return s.Host.CallAt(ctx, server, kind, req)
+		},
+	}
+	return rc.one(ctx, s)
+}
+
+// ask reads at the view's index. It prefers the node that last responded, which is known to have that index.
 func (r *RemoteRead) ask(what byte, key record.Key, skip int) (bundle, error) {
-	defer beginWait(r.ctx, nil, readtrace.Unaccounted, "").end(nil)
 	req := appendReadRequest(nil, r.shard.ID, r.at, what, key, skip)
-	resp, err := []byte(nil), ErrNoReplica
-	if r.server != "" {
-		resp, err = r.shard.Host.CallAt(r.ctx, r.server, CallRead, req)
-	}
-	local := r.shard.Serving()
-	if err != nil && !final(err) && !r.shard.IsRetired() && local != nil {
-		_, size := binary.Uvarint(req)
-		resp, err = r.shard.HandleRead(r.ctx, req[size:])
-	}
-	if err != nil && !final(err) {
-		resp, _, err = r.shard.callNearest(r.ctx, local, CallRead, req)
-	}
+	resp, server, err := r.shard.callAtIndex(r.ctx, r.server, r.at, CallRead, req, r.shard.HandleRead)
+	r.server = server
 	if errors.Is(err, ErrMoved) { // the slot's new owner has the old versions too
 		if r.shard, err = r.shard.follow(r.ctx, key.Subject, &r.moved); err != nil {
 			return bundle{}, err
 		}
-		r.server, err = "", errServedHere
-	}
-	if errors.Is(err, errServedHere) {
 		return r.ask(what, key, skip)
 	}
 	if errors.Is(err, storage.ErrCollected) {
@@ -259,13 +215,11 @@ func (s *Shard) HandleView(ctx context.Context, kind byte, body []byte) ([]byte,
 	if err != nil {
 		return nil, err
 	}
-	r := s.Local()
-	if r == nil || r.Group() == nil {
+	r := s.Serving()
+	if r == nil {
 		return nil, ErrNoReplica
 	}
-	if r.IsStuck() || r.behind() {
-		return nil, ErrNoReplica // another replica can respond without catching up
-	}
+	req.freshness.patience = waitUnlessStranded
 	view, err := r.viewAs(ctx, req.freshness, req.subject)
 	if err != nil {
 		return nil, r.NoReplicaIfClosed(AsNoReplica(err))
@@ -304,8 +258,8 @@ func (s *Shard) HandleRead(ctx context.Context, body []byte) ([]byte, error) {
 	if r == nil || r.Group() == nil {
 		return nil, ErrNoReplica
 	}
-	if err := r.awaitVisible(ctx, at, readtrace.CatchUp); err != nil {
-		return nil, Retry(ErrUnavailable, time.Second)
+	if err := r.awaitLog(ctx, at); err != nil {
+		return nil, AsNoReplica(err)
 	}
 	state := r.State
 	if taken := state.AbsorbedShard(); taken != nil && at <= taken.Bounds().FrozenAt && taken.Bounds().Owns(key.Slot()) {

@@ -6,28 +6,19 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+
+	"vertebra/cluster/shard/detour"
 )
 
-// remoteReplica is a remote replica and its distance.
-type remoteReplica struct {
-	server string
-	// sameCentre reports that it is in this node's data centre.
-	sameCentre bool
-	// rank orders equally near nodes. It is a hash of both nodes' names, so that each node prefers different ones.
-	rank uint64
-	// roundTrip is measured if possible, and otherwise estimated from the data centres.
-	roundTrip time.Duration
-}
-
-// Estimates of the round-trip time. Only their order matters.
+// Estimates of the round-trip time.
 const (
 	guessNear = time.Millisecond
 	guessFar  = 50 * time.Millisecond
 )
 
 // RemoteReplicas lists the shard's reachable remote replicas, nearest first.
-func (s *Shard) RemoteReplicas() []remoteReplica {
-	var found []remoteReplica
+func (s *Shard) RemoteReplicas() []detour.Candidate {
+	var found []detour.Candidate
 	replicas := s.Host.Places.Replicas(s.ID)
 	for from := s.parent; len(replicas) == 0 && from != nil; from = from.parent { // the local placement predates the split
 		replicas = s.Host.Places.Replicas(from.ID)
@@ -37,37 +28,32 @@ func (s *Shard) RemoteReplicas() []remoteReplica {
 		if server == s.Host.Server || !s.Host.Peers.Alive(r.Server) {
 			continue
 		}
-		at := remoteReplica{server: server, roundTrip: guessFar, rank: xxhash.Sum64String(s.Host.Server + r.Server.Node)}
-		at.sameCentre = s.Host.Places.Centre(r.Server.Node) == s.Host.DataCentre
+		at := detour.Candidate{Server: server, RoundTrip: guessFar, Rank: xxhash.Sum64String(s.Host.Server + r.Server.Node)}
+		at.SameCentre = s.Host.Places.Centre(r.Server.Node) == s.Host.DataCentre
 		if measured, ok := s.Host.Peers.ShortestRoundTrip(server); ok {
-			at.roundTrip = measured
-		} else if at.sameCentre {
-			at.roundTrip = guessNear
+			at.RoundTrip = measured
+		} else if at.SameCentre {
+			at.RoundTrip = guessNear
 		}
 		found = append(found, at)
 	}
-	sortByDistance(found)
+	slices.SortFunc(found, func(a, b detour.Candidate) int { return cmp.Compare(a.RoundTrip, b.RoundTrip) })
 	return found
 }
 
-// equallyNear is the difference between round trips below which processing and noise dominate.
-const equallyNear = time.Millisecond
+// replicaList is an immutable result of [Shard.RemoteReplicas].
+type replicaList struct {
+	replicas []detour.Candidate
+	made     time.Time
+}
 
-// sortByDistance sorts replicas by round trip. Among those that are as near as the nearest, it prefers this node's data
-// centre, and then the lower rank.
-func sortByDistance(replicas []remoteReplica) {
-	slices.SortFunc(replicas, func(a, b remoteReplica) int { return cmp.Compare(a.roundTrip, b.roundTrip) })
-	near := 0
-	for near < len(replicas) && replicas[near].roundTrip < replicas[0].roundTrip+equallyNear {
-		near++
+// recentReplicas is like RemoteReplicas, but may return a shared list of up to RefreshInterval ago, unless renew is
+// set. That is safe, because a node rejects a read of a shard that it no longer serves.
+func (s *Shard) recentReplicas(now time.Time, renew bool) []detour.Candidate {
+	list := s.remote.Load()
+	if renew || list == nil || now.Sub(list.made).Abs() >= RefreshInterval {
+		list = &replicaList{s.RemoteReplicas(), now}
+		s.remote.Store(list)
 	}
-	slices.SortFunc(replicas[:near], func(a, b remoteReplica) int {
-		switch {
-		case a.sameCentre == b.sameCentre:
-			return cmp.Compare(a.rank, b.rank)
-		case a.sameCentre:
-			return -1
-		}
-		return 1
-	})
+	return list.replicas
 }

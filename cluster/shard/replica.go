@@ -114,7 +114,6 @@ type asFollower struct {
 	met atomic.Pointer[leaderTerm]
 	// pulling is set while a poll of the leader is in flight.
 	pulling atomic.Bool
-	lag     lag
 	headway growthRate // growth rate of the leader's log
 }
 

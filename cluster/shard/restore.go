@@ -128,7 +128,7 @@ func (s *SnapshotSources) dial(ctx context.Context, head []byte) (net.Conn, erro
 // Servers lists the sources, best first. A slow node counts as having failed twice.
 func (s *SnapshotSources) Servers() (servers []string) {
 	for _, at := range s.Replica.Shard.RemoteReplicas() {
-		servers = append(servers, at.server)
+		servers = append(servers, at.Server)
 	}
 	if leader := s.Replica.Shard.Leader(); leader != "" && leader != s.Replica.Server {
 		servers = append(servers, leader) // the local placement may not list it yet

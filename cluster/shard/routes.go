@@ -256,7 +256,7 @@ func (s *Shard) awaitRoutes(ctx context.Context, known func(asked int) bool) err
 		if away := s.RemoteReplicas(); len(away) > 0 {
 			callCtx, cancel := context.WithTimeout(ctx, claimsTimeout)
 			var resp SplitResponse
-			if s.Host.CallJSON(callCtx, away[attempt%len(away)].server, CallSplit, SplitRequest{}, &resp) == nil {
+			if s.Host.CallJSON(callCtx, away[attempt%len(away)].Server, CallSplit, SplitRequest{}, &resp) == nil {
 				s.table.ApplyClaims(resp.Claims...)
 			}
 			cancel()

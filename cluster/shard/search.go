@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster/shard/candidates"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/index"
+	"vertebra/storage"
 	"vertebra/storage/record"
 )
 
@@ -66,44 +67,33 @@ func (f *SearchResult) add(part SearchResult, limit int) {
 }
 
 // ViewAtSearch returns a view of a subject's shard at the position of the search, so that the records read still match the
-// query. If that position has been collected, which takes at least a minute, it returns a later view. So it does for a
-// subject that is not a match and had a pending write.
+// query. That position stays readable for at least a minute. A subject that is not a match and had a pending write gets
+// a later view.
 func (t *Table) ViewAtSearch(ctx context.Context, found SearchResult, subject record.Subject) (*View, error) {
 	if found.skipped.has(subject) {
 		return t.View(ctx, subject, Freshness{})
 	}
-	v, err := t.viewAtPosition(ctx, found, subject)
-	if err != nil {
-		return nil, err
-	}
-	v.skipped = found.skipped
-	v.guarded = len(found.skipped) > 0
-	return v, nil
-}
-
-func (t *Table) viewAtPosition(ctx context.Context, found SearchResult, subject record.Subject) (*View, error) {
 	s := cmp.Or(found.routes, t.routes.Load()).shardOf(subject)
-	at := found.Position.Of(s.ID)
-	if r := s.Local(); r != nil && found.Servers[s.ID] == "" {
-		if v, err := r.State.View(at.Index); err == nil && !v.Bounds().Owns(subject.Slot()) {
-			v.Close()
-			return &View{Reading: &RemoteRead{ctx: ctx, shard: s, at: at.Index}, Place: at, age: found.Age}, nil
-		} else if err == nil {
-			v.SetReadTimer(readtrace.From(ctx))
-			return &View{Reading: v, Place: at, age: found.Age}, nil
-		}
+	at, server := found.Position.Of(s.ID), found.Servers[s.ID]
+	if at.Index == 0 { // the shard was not searched
+		return t.View(ctx, subject, Freshness{})
 	}
-	server := found.Servers[s.ID]
-	if server == "" { // searched locally, but the replica or that position is gone
-		v, err := t.View(ctx, subject, Freshness{Level: Positioned, Position: Position{}.With(at)})
+	v := &View{Place: at, age: found.Age, skipped: found.skipped, guarded: len(found.skipped) > 0}
+	if r := s.Local(); r != nil && server == "" {
+		state, err := r.State.View(at.Index)
+		if err == nil && state.Bounds().Owns(subject.Slot()) {
+			state.SetReadTimer(readtrace.From(ctx))
+			v.Reading = state
+			return v, nil
+		}
 		if err == nil {
-			v.age = found.Age
+			state.Close()
+		} else if errors.Is(err, storage.ErrClosed) {
+			return nil, ErrClosed
 		}
-		return v, err
 	}
-	// Read at exactly that index, since a later version may not match.
-	reading := &RemoteRead{ctx: ctx, shard: s, server: server, at: at.Index}
-	return &View{Reading: reading, Place: at, age: found.Age}, nil
+	v.Reading = &RemoteRead{ctx: ctx, shard: s, server: server, at: at.Index} // a later version may not match
+	return v, nil
 }
 
 // Search runs a query on every data shard at its visible index. Shards without a local replica are searched on a small
@@ -114,9 +104,6 @@ func (t *Table) viewAtPosition(ctx context.Context, found SearchResult, subject 
 func (t *Table) Search(ctx context.Context, q *index.Query, f Freshness) (SearchResult, error) {
 	began := t.Host.Clock.Base.Now()
 	found, err := t.searchOnce(ctx, q, f)
-	if errors.Is(err, errStuck) { // the retry bypasses the stuck replica
-		found, err = t.searchOnce(ctx, q, f)
-	}
 	if !errors.Is(err, ErrUnavailable) || t.Host.Clock.Base.Now().Sub(began) < suspectAfter {
 		return found, err
 	}
@@ -144,39 +131,17 @@ func (t *Table) searchOnce(ctx context.Context, q *index.Query, f Freshness) (Se
 // search runs the query according to the current routes. The partial results cover each slot exactly once only if their
 // generations match the routes, so it retries on a mismatch.
 func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (SearchResult, error) {
-	indexed, waited := false, time.Duration(0) // whether the index is needed, and the time spent waiting for it
 	for tries := 0; tries < searchTries; {
 		routes := t.routes.Load()
-		here, away := routes.searchers(indexed)
-		if q.ShardOf != "" {
-			in := routes.shardOf(record.Subject(q.ShardOf))
-			here = slices.DeleteFunc(here, func(r *Replica) bool { return r.Shard != in })
-			away = slices.DeleteFunc(away, func(s *Shard) bool { return s != in })
-		}
+		shards := routes.shardsOf(q)
 		var omitted error
-		if f.Level == Linearizable {
-			here, away, omitted = withoutLeaderless(here, away)
+		if f.Level == Linearizable && slices.ContainsFunc(shards, (*Shard).isLeaderless) {
+			shards, omitted = slices.DeleteFunc(slices.Clone(shards), (*Shard).isLeaderless), Retry(ErrUnavailable, time.Second)
 		}
-		if omitted != nil && (!q.AllowPartial || len(here)+len(away) == 0) {
+		if omitted != nil && (!q.AllowPartial || len(shards) == 0) {
 			return SearchResult{}, omitted
 		}
-		if indexed && slices.ContainsFunc(away, func(s *Shard) bool { return s.Serving() != nil && len(s.RemoteReplicas()) == 0 }) {
-			// No other node has the shard, so wait for the local index if it is nearly ready.
-			if waited += LeaderPoll; waited > indexWaitTimeout || t.Host.Workers.Indexer.Remaining() > indexWaitTimeout || ctx.Err() != nil {
-				break
-			}
-			t.Host.pause(ctx, readtrace.SearchIndex, LeaderPoll, nil)
-			continue
-		}
-		found, err := t.searchAll(ctx, q, routes.fresh(f), here, away, indexed)
-		if errors.Is(err, ErrNoReplica) {
-			indexed = indexed || errors.Is(err, errNotIndexed)
-			tries++
-			continue
-		}
-		if errors.Is(err, errServedHere) {
-			continue
-		}
+		found, err := t.searchAll(ctx, q, routes.fresh(f), shards)
 		if errors.Is(err, ErrMoved) { // a shard is frozen; any node may have the new routes
 			if err := routes.shards[0].awaitRoutes(ctx, func(int) bool { return t.routes.Load() != routes }); err != nil {
 				return SearchResult{}, err
@@ -197,14 +162,19 @@ func (t *Table) search(ctx context.Context, q *index.Query, f Freshness) (Search
 			f.Level, tries = Linearizable, tries+1
 		}
 	}
-	if indexed {
-		return SearchResult{}, Retry(ErrUnavailable, max(time.Second, t.Host.Workers.Indexer.Remaining()))
-	}
 	return SearchResult{}, Retry(ErrUnavailable, time.Second)
 }
 
-// indexWaitTimeout is how long a search waits for the search index.
-const indexWaitTimeout = 2 * time.Second
+// searchTries limits how often a search meets a replica that is behind the routes.
+const searchTries = 3
+
+// shardsOf returns the shards that a query needs. The caller must not modify the list.
+func (r *routes) shardsOf(q *index.Query) []*Shard {
+	if q.ShardOf != "" {
+		return []*Shard{r.shardOf(record.Subject(q.ShardOf))}
+	}
+	return r.shards[1:]
+}
 
 // errNotIndexed means that the search needs an index that is being rebuilt or is far behind.
 var errNotIndexed = fmt.Errorf("%w: its search index is behind", ErrNoReplica)

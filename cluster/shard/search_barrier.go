@@ -36,6 +36,10 @@ func awaitAll(
 			continue
 		}
 		entries, leased := r.Lease.check()
+		if !leased && !r.mayWait(f) {
+			_ = waiting.Wait()
+			return 0, nil, ErrNoReplica
+		}
 		if !leased {
 			unconfirmed = append(unconfirmed, r)
 			continue
@@ -46,7 +50,7 @@ func awaitAll(
 			}
 			ahead[i] = entries
 		}
-		awaitLeased(ctx, r, need(entries), &waiting)
+		awaitLeased(ctx, r, f, need(entries), &waiting)
 	}
 	err = confirmEach(ctx, unconfirmed)
 	if failed := waiting.Wait(); err != nil || failed != nil {
@@ -59,16 +63,16 @@ func awaitAll(
 }
 
 // awaitLeased waits for an entry in the log of a leased replica, in a goroutine of waiting unless it is visible.
-func awaitLeased(ctx context.Context, r *Replica, index uint64, waiting *errgroup.Group) {
+func awaitLeased(ctx context.Context, r *Replica, f Freshness, index uint64, waiting *errgroup.Group) {
 	if r.Visible.Load() >= index {
 		r.Host.Counts.leased.Inc()
 		return
 	}
 	waiting.Go(func() error {
-		if r.Lease.awaitLogged(ctx, index) {
+		if r.Lease.awaitLogged(ctx, f, index) {
 			return nil
 		}
-		return r.NoReplicaIfClosed(r.ReadBarrier(ctx))
+		return r.NoReplicaIfClosed(r.barrierFor(ctx, f))
 	})
 }
 

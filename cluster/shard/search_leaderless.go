@@ -33,11 +33,7 @@ type leaderProbe struct {
 // probeLeaders returns the probes of a query's shards, and starts those that are not running. since is when the failed
 // search began.
 func (t *Table) probeLeaders(q *index.Query, since time.Time) (probes []*leaderProbe) {
-	shards := t.Shards()[1:]
-	if q.ShardOf != "" {
-		shards = []*Shard{t.ShardOf(record.Subject(q.ShardOf))}
-	}
-	for _, s := range shards {
+	for _, s := range t.routes.Load().shardsOf(q) {
 		p := &leaderProbe{decided: make(chan struct{})}
 		if !s.probe.CompareAndSwap(nil, p) {
 			p = s.probe.Load()
@@ -121,15 +117,4 @@ func (s *Shard) isLeaderless() bool {
 	}
 	leader, _ := r.Group().Leader()
 	return leader == ""
-}
-
-// withoutLeaderless removes the leaderless shards from both lists. If there are any, omitted wraps ErrUnavailable.
-func withoutLeaderless(here []*Replica, away []*Shard) (_ []*Replica, _ []*Shard, omitted error) {
-	all := len(here) + len(away)
-	here = slices.DeleteFunc(here, func(r *Replica) bool { return r.Shard.isLeaderless() })
-	away = slices.DeleteFunc(away, (*Shard).isLeaderless)
-	if len(here)+len(away) < all {
-		omitted = Retry(ErrUnavailable, time.Second)
-	}
-	return here, away, omitted
 }

@@ -7,25 +7,18 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"vertebra/cluster/background"
-	"vertebra/cluster/shard/readtrace"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
 // Searchers divides the data shards into searchable local replicas and shards that must be searched remotely.
-func (t *Table) Searchers() (here []*Replica, away []*Shard) { return t.routes.Load().searchers(false) }
-
-// searchers implements Table.Searchers. If indexed is set, a local replica also needs a usable search index.
-func (r *routes) searchers(indexed bool) (here []*Replica, away []*Shard) {
-	here = make([]*Replica, 0, len(r.shards)-1)
-	for _, s := range r.shards[1:] {
+func (t *Table) Searchers() (here []*Replica, away []*Shard) {
+	for _, s := range t.Shards()[1:] {
 		r := s.Serving()
-		if r == nil || indexed && !r.isIndexed() {
+		if r == nil {
 			away = append(away, s)
 			continue
 		}
@@ -37,118 +30,76 @@ func (r *routes) searchers(indexed bool) (here []*Replica, away []*Shard) {
 // ErrUnknownQuery means that a query has no registered name, so it cannot run on another node.
 var ErrUnknownQuery = errors.New("cluster: unknown query")
 
-// searchTries limits how often part of a search is reassigned to another node.
-const searchTries = 3
+// errIndexRebuilding means that a search needs this node's index, which will not be ready before the search times out.
+var errIndexRebuilding = fmt.Errorf("%w: the search index is being rebuilt", ErrUnavailable)
 
-// searchAll runs the local and remote parts concurrently and merges their results. If a node fails, its shards are
-// reassigned.
-func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, here []*Replica, away []*Shard, indexed bool) (SearchResult, error) {
-	if len(away) == 0 {
-		return t.SearchLocal(ctx, q, f, here)
+// searchAll searches the shards, and merges the results of the nodes.
+func (t *Table) searchAll(ctx context.Context, q *index.Query, f Freshness, shards []*Shard) (SearchResult, error) {
+	if here := servingAll(shards); here != nil {
+		prompt := f
+		prompt.patience = waitNever
+		found, err := t.SearchLocal(ctx, q, prompt, here)
+		if !errors.Is(err, ErrNoReplica) {
+			return found, err
+		}
 	}
-	found := SearchResult{Servers: map[ShardID]string{}}
-	var part SearchResult
-	var searching errgroup.Group
-	if len(here) > 0 {
-		searching.Go(func() (err error) {
-			defer background.Working(ctx).Done()
-			part, err = t.SearchLocal(ctx, q, f, here)
-			return err
-		})
-	}
-	err := t.searchRemote(ctx, q, f, away, indexed, &found)
-	if failed := searching.Wait(); failed != nil {
-		return SearchResult{}, failed
-	}
-	if err != nil {
+	rc := t.newSearchRace(q, f)
+	if err := rc.run(ctx, shards...); err != nil {
 		return SearchResult{}, err
 	}
-	found.add(part, q.Limit)
+	found := SearchResult{Servers: make(map[ShardID]string, len(shards))}
+	for _, c := range rc.won {
+		found.add(c.result, q.Limit)
+		for _, i := range c.Shards {
+			if c.Server != t.Host.Server {
+				found.Servers[shards[i].ID] = c.Server
+			}
+		}
+	}
 	return found, nil
 }
 
-func (t *Table) searchRemote(ctx context.Context, q *index.Query, f Freshness, away []*Shard, indexed bool, found *SearchResult) error {
-	defer beginWait(ctx, nil, readtrace.Unaccounted, "").end(nil)
+// newSearchRace returns the race for a query. Once that is known to need the search index, a local replica takes part
+// only if it is indexed.
+func (t *Table) newSearchRace(q *index.Query, f Freshness) *race[SearchResult] {
+	var needsIndex atomic.Bool
+	onlyHere := func(r *Replica) bool { return !r.isIndexed() && len(r.Shard.RemoteReplicas()) == 0 }
+	return &race[SearchResult]{
+		work: "search " + q.Name, lengthy: true, keepLocal: q.Name == "",
+		judge: func(r *Replica) (bool, bool) { return !needsIndex.Load() || r.isIndexed(), r.isLastResort(f) },
+		local: func(ctx context.Context, in []*Replica) (SearchResult, error) {
+			found, err := t.SearchLocal(ctx, q, f, in)
+			if errors.Is(err, errNotIndexed) {
+				needsIndex.Store(true)
+				if left := t.Host.Workers.Indexer.Remaining(); left > ConfirmTimeout && slices.ContainsFunc(in, onlyHere) {
+					err = Retry(errIndexRebuilding, left)
+				}
+			}
+			return found, err
+		},
+		remote: func(ctx context.Context, server string, shards []*Shard) (SearchResult, error) {
+			return t.searchAt(ctx, server, shards, q, f)
+		},
+	}
+}
+
+// searchAt has another node search some shards.
+func (t *Table) searchAt(ctx context.Context, server string, shards []*Shard, q *index.Query, f Freshness) (SearchResult, error) {
 	if q.Name == "" {
-		return fmt.Errorf("%w: it has no name", ErrUnknownQuery)
+		return SearchResult{}, fmt.Errorf("%w: it has no name", ErrUnknownQuery)
 	}
-	patience := t.Host.Clock.Base.After(LeaderTimeout)
-	failing := map[string]bool{}
-	for attempt := 0; ; attempt++ {
-		left, err := t.searchCover(ctx, q, f, away, failing, found)
-		if err != nil {
-			return err
-		}
-		if len(left) == 0 {
-			return nil
-		}
-		away = left
-		for _, s := range left { // a split's new shard opens just after it is routed, and may exist only here
-			if r := s.Serving(); r != nil && (!indexed || r.isIndexed()) && s.Claim().Generation > 0 {
-				return errServedHere
-			}
-			if s.IsRetired() {
-				return ErrMoved
-			}
-		}
-		if attempt < searchTries {
-			continue
-		}
-		clear(failing) // they may have recovered
-		if !t.Host.pause(ctx, readtrace.Peer, LeaderPoll, patience) {
-			return Retry(ErrUnavailable, time.Second)
-		}
-	}
-}
-
-// searchCover searches the shards on a covering set of nodes, and returns the shards that could not be searched.
-func (t *Table) searchCover(ctx context.Context, q *index.Query, f Freshness, away []*Shard, failing map[string]bool, found *SearchResult) (left []*Shard, err error) {
-	parts, left := t.covers.get(away, failing, t.Host.Clock.Base.Now())
-	type resp struct {
-		part SearchResult
-		err  error
-	}
-	responses := make([]resp, len(parts))
-	var searching errgroup.Group
-	for i, p := range parts {
-		searching.Go(func() error {
-			responses[i].part, responses[i].err = t.searchAt(ctx, p, q, f)
-			return nil
-		})
-	}
-	_ = searching.Wait()
-	for i, p := range parts {
-		switch a := responses[i]; {
-		case a.err == nil:
-			t.Host.countRemote(p.server)
-			found.add(a.part, q.Limit)
-			for _, s := range p.shards {
-				found.Servers[s.ID] = p.server
-			}
-		case final(a.err):
-			return nil, a.err
-		default:
-			failing[p.server] = true
-			left = append(left, p.shards...)
-		}
-	}
-	return left, nil
-}
-
-// searchAt has a node search its part.
-func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Freshness) (SearchResult, error) {
 	began := t.Host.Clock.Base.Now()
 	if f.Level == Linearizable {
-		t.Host.ReadLeases.NoteRead(t.Host.Clock.Base.Now()) // as in viewRemote
+		t.Host.ReadLeases.NoteRead(t.Host.Clock.Base.Now()) // as for a remote view
 	}
 	f = f.forPeer()
 	req := record.AppendBytes(record.AppendBytes(nil, q.Name), q.Args)
-	req = binary.AppendUvarint(req, uint64(len(p.shards)))
-	for _, s := range p.shards {
+	req = binary.AppendUvarint(req, uint64(len(shards)))
+	for _, s := range shards {
 		req = binary.AppendUvarint(req, uint64(s.ID))
 		req = appendFreshness(req, s.ID, f)
 	}
-	resp, err := t.Host.CallAt(ctx, p.server, CallSearch, req)
+	resp, err := t.Host.CallAt(ctx, server, CallSearch, req)
 	if err != nil {
 		return SearchResult{}, err
 	}
@@ -162,7 +113,7 @@ func (t *Table) searchAt(ctx context.Context, p coverPart, q *index.Query, f Fre
 		found.Age += t.Host.Clock.Base.Now().Sub(began)
 	}
 	if err == nil && f.Level == Bounded && found.Age > f.MaxAge {
-		return SearchResult{}, Retry(ErrUnavailable, time.Second)
+		return t.searchAt(ctx, server, shards, q, Freshness{Position: f.Position, scope: f.scope})
 	}
 	return found, err
 }
@@ -210,6 +161,7 @@ func (t *Table) HandleSearch(ctx context.Context, body []byte) ([]byte, error) {
 	if err := c.end(); err != nil {
 		return nil, err
 	}
+	f.patience = waitUnlessStranded
 	slices.SortFunc(in, func(a, b *Replica) int { return int(a.ID) - int(b.ID) })
 	found, err := t.SearchLocal(ctx, q, f, in)
 	if err != nil {

@@ -20,6 +20,8 @@ type Shard struct {
 	local atomic.Pointer[Replica]
 	// leaderHint is the latest leader hint, used when no local replica knows the leader.
 	leaderHint atomic.Pointer[string]
+	// remote caches the other replicas.
+	remote atomic.Pointer[replicaList]
 	// probe is set while the node checks whether the shard has a leader.
 	probe atomic.Pointer[leaderProbe]
 	// unarchived, if set, is the part of the local log that backups still need.
@@ -120,7 +122,7 @@ func (s *Shard) leaderAt(attempt int) string {
 	if len(away) == 0 {
 		return ""
 	}
-	return away[attempt/2%len(away)].server
+	return away[attempt/2%len(away)].Server
 }
 
 // NotLeaderResponse returns a "not leader" RPC response, with a leader hint if one is known.

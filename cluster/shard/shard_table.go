@@ -21,7 +21,6 @@ type Table struct {
 	// learning is held while the routes are replaced.
 	learning sync.Mutex
 	watchers []chan struct{}
-	covers   coverCache
 	tallies  candidates.TallyCache
 }
 

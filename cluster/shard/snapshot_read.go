@@ -43,10 +43,9 @@ func (t *Table) Walk(ctx context.Context, m record.Moment, from record.Cursor, t
 		return from, Retry(ErrUnavailable, time.Second)
 	}
 	s := t.Shards()[at]
-	local := s.Serving()
 	state, err := s.stateAt(ctx, span.Index, from.Slot)
 	if errors.Is(err, ErrNoReplica) {
-		return s.walkRemote(ctx, local, walkRequest{span, from, tables}, visit)
+		return s.walkRemote(ctx, walkRequest{span, from, tables}, visit)
 	} else if err != nil {
 		return from, fromMoment(err)
 	}
@@ -61,7 +60,7 @@ func (t *Table) Walk(ctx context.Context, m record.Moment, from record.Cursor, t
 // stateAt opens the local replica at a log index and checks that it owns slot.
 func (s *Shard) stateAt(ctx context.Context, at uint64, slot record.Slot) (*storage.View, error) {
 	r := s.Serving()
-	if r == nil {
+	if r == nil || r.Visible.Load() < at && r.isLastResort(Freshness{}) {
 		return nil, ErrNoReplica
 	}
 	if err := r.awaitLog(ctx, at); err != nil {
@@ -85,7 +84,7 @@ func fromMoment(err error) error {
 		return record.ErrMomentGone
 	case errors.Is(err, storage.ErrClosed):
 		return ErrClosed
-	case errors.Is(err, ErrMoved), errors.Is(err, errServedHere):
+	case errors.Is(err, ErrMoved):
 		return Retry(ErrUnavailable, time.Second)
 	}
 	return err
@@ -99,14 +98,15 @@ type walkRequest struct {
 }
 
 // walkRemote implements Walk on a remote replica. Records of the requested tables are prefetched, and any other read
-// costs an RPC. tried is as for callNearest.
-func (s *Shard) walkRemote(ctx context.Context, tried *Replica, q walkRequest,
+// costs an RPC.
+func (s *Shard) walkRemote(ctx context.Context, q walkRequest,
 	visit func(record.Subject, record.Reader) error) (record.Cursor, error) {
 	req, err := json.Marshal(q)
 	if err != nil {
 		return q.From, err
 	}
-	resp, server, err := s.callNearest(ctx, tried, CallWalk, append(binary.AppendUvarint(nil, uint64(s.ID)), req...))
+	req = append(binary.AppendUvarint(nil, uint64(s.ID)), req...)
+	resp, server, err := s.callAtIndex(ctx, "", q.Span.Index, CallWalk, req, s.HandleWalk)
 	if err != nil {
 		return q.From, fromMoment(err)
 	}
@@ -164,7 +164,7 @@ func (s *Shard) HandleWalk(ctx context.Context, body []byte) ([]byte, error) {
 // OldestRetainedIndex returns the lowest log index that any retained snapshot needs in the slot range, or math.MaxUint64 if there is
 // none. It reads the control group linearizably.
 func (t *Table) OldestRetainedIndex(ctx context.Context, low, high record.Slot) (uint64, error) {
-	view, err := t.View(ctx, record.ControlPrefix, Freshness{})
+	view, err := t.View(ctx, record.ControlPrefix, Freshness{Local: true})
 	if err != nil {
 		return 0, err
 	}

@@ -222,7 +222,8 @@ func (d *Txn) view(ctx context.Context, local *Replica) (view *View, isCurrent f
 // what a rejection has read. A local view therefore refuses other subjects with pending writes. A remote one does not know
 // them, so it counts as current only if the function stays within the slot.
 func (d *Txn) freshView(ctx context.Context) (*View, func(context.Context) bool, error) {
-	view, err := d.Shard.View(ctx, d.Subject, Freshness{scope: d.scope}, &d.Request)
+	leads := d.Shard.LocalLeader() != nil // its jobs read more than a remote view offers
+	view, err := d.Shard.View(ctx, d.Subject, Freshness{Local: leads, scope: d.scope}, &d.Request)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -3,7 +3,6 @@ package shard
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"vertebra/cluster/shard/lease"
@@ -17,7 +16,7 @@ import (
 // Opening a view has these steps, which this file has in order:
 //
 //  1. [Table.View] routes the subject to its shard, and follows a split or merge.
-//  2. [Shard.View] uses the local replica if it is serving, and otherwise a remote one (remote_read.go).
+//  2. [Shard.View] uses the local replica if that needs no wait, and otherwise runs a [race] among the replicas.
 //  3. [Replica.await] waits until that replica is fresh enough: by its age, its lease or a read barrier.
 //  4. [Replica.View] opens the state at the visible index.
 
@@ -54,22 +53,38 @@ func (s *Shard) View(ctx context.Context, subject record.Subject, f Freshness, r
 	return v, err
 }
 
-func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
-	r := s.Serving()
-	if r != nil {
-		v, err := r.viewAs(ctx, f, subject)
-		if err == nil {
-			s.Host.Counts.here.Inc()
-			s.Host.Counts.views.Add(1)
-		}
-		if err = r.NoReplicaIfClosed(err); !errors.Is(err, ErrNoReplica) && !errors.Is(err, storage.ErrDropped) && !errors.Is(err, errStuck) {
-			return v, err
-		}
+func (s *Shard) open(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (v *View, err error) {
+	err = ErrNoReplica
+	if r := s.Serving(); r != nil {
+		prompt := f
+		prompt.patience = waitNever
+		v, err = r.viewAs(ctx, prompt, subject)
+		err = r.NoReplicaIfClosed(AsNoReplica(err))
 	}
-	v, err := s.viewRemote(ctx, r, subject, f, request)
-	if errors.Is(err, errServedHere) {
-		return s.open(ctx, subject, f, request)
+	if errors.Is(err, ErrNoReplica) {
+		v, err = s.raceForView(ctx, subject, f, request)
 	}
+	if err == nil && v.Of != nil {
+		s.Host.Counts.here.Inc()
+		s.Host.Counts.views.Add(1)
+	}
+	return v, err
+}
+
+// raceForView opens a view on whichever replica is first.
+func (s *Shard) raceForView(ctx context.Context, subject record.Subject, f Freshness, request *record.RequestID) (*View, error) {
+	rc := race[*View]{
+		work: "view", keepLocal: f.Local, discard: (*View).Close,
+		judge: func(r *Replica) (bool, bool) { return true, r.isLastResort(f) },
+		local: func(ctx context.Context, in []*Replica) (*View, error) {
+			v, err := in[0].viewAs(ctx, f, subject)
+			return v, in[0].NoReplicaIfClosed(AsNoReplica(err))
+		},
+		remote: func(call context.Context, server string, _ []*Shard) (*View, error) {
+			return (&RemoteRead{ctx: ctx, shard: s, server: server, subject: subject}).open(call, f, request)
+		},
+	}
+	v, _, err := rc.one(ctx, s)
 	return v, err
 }
 
@@ -84,21 +99,10 @@ func (s *Shard) Serving() *Replica {
 
 // behind reports whether reads should go to another replica.
 func (r *Replica) behind() bool {
-	if r.link.Load() != nil && (r.IsStuck() || r.asFollower.lag.holds(r.Visible.Load(), r.Host.Clock.Base)) {
+	if r.link.Load() != nil && r.IsStuck() {
 		return true
 	}
 	return !r.CaughtUp()
-}
-
-// lag records that a read timed out waiting for the log.
-type lag struct {
-	want  atomic.Uint64
-	until atomic.Int64
-}
-
-// holds reports whether reads should still bypass a replica with the given visible index.
-func (l *lag) holds(visible uint64, clock Clock) bool {
-	return l.want.Load() > visible && clock.Now().UnixNano() < l.until.Load()
 }
 
 // NoReplicaIfClosed converts err to ErrNoReplica if the replica has closed while the node is still running, so that the caller tries
@@ -153,7 +157,7 @@ func (r *Replica) await(
 ) (age time.Duration, ahead pending.Snapshot, err error) {
 	if !r.hasReached(f.Position) {
 		// A position beyond the leader's visible index was not issued by this shard, and waiting for it could hang.
-		if err := r.ReadBarrier(ctx); err != nil {
+		if err := r.barrierFor(ctx, f); err != nil {
 			return 0, ahead, err
 		}
 		if !r.hasReached(f.Position) {
@@ -163,10 +167,18 @@ func (r *Replica) await(
 	if age, ok := r.isRecent(f); ok {
 		return age, ahead, nil
 	}
-	if ahead, valid := r.Lease.check(); valid && r.Lease.awaitLogged(ctx, need(ahead)) {
+	if ahead, valid := r.Lease.check(); valid && r.Lease.awaitLogged(ctx, f, need(ahead)) {
 		return 0, ahead, nil
 	}
-	return 0, ahead, r.ReadBarrier(ctx)
+	return 0, ahead, r.barrierFor(ctx, f)
+}
+
+// barrierFor runs a read barrier, if the read may wait for one.
+func (r *Replica) barrierFor(ctx context.Context, f Freshness) error {
+	if !r.mayWait(f) {
+		return ErrNoReplica
+	}
+	return r.ReadBarrier(ctx)
 }
 
 // hasReached reports whether the replica's part of a position is visible.

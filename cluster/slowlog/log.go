@@ -121,6 +121,7 @@ func (l *Log) Run(ctx context.Context, log *slog.Logger) {
 		if r, count := l.flush(); count > 0 {
 			log.Info("slow request", "request_id", r.ID, "service", r.Service, "operation", r.Operation,
 				"status", r.Status, "took", r.Took.String(), "waits", r.Summary(), "peer", r.Peer,
+				"avoided", strings.Join(r.Avoided, ","),
 				"runtime", r.Runtime.String(), "others", count-1)
 		}
 		if !pacing.Sleep(ctx, time.Second) {

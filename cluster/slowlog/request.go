@@ -41,6 +41,8 @@ type Request struct {
 	Waits []Wait `json:"waits"`
 	// If set, Peer is the other node for which the request waited longest.
 	Peer string `json:"peer,omitempty"`
+	// Avoided lists the nodes that the request went around, because they or the links to them were slow or had failed.
+	Avoided []string `json:"avoided,omitempty"`
 	// Runtime covers the seconds in which the request ran, for the whole process.
 	Runtime Runtime `json:"runtime"`
 }
@@ -61,7 +63,7 @@ func (w Wait) Label() string {
 	return w.Cause
 }
 
-// SetTimes sets Took, Waits and Peer.
+// SetTimes sets Took, Waits, Peer and Avoided.
 func (r *Request) SetTimes(b *readtrace.Breakdown) {
 	r.Took = MillisOf(b.Local.Sum() + b.Remote.Sum())
 	for c := range readtrace.Causes {
@@ -73,6 +75,7 @@ func (r *Request) SetTimes(b *readtrace.Breakdown) {
 		}
 	}
 	slices.SortStableFunc(r.Waits, func(a, b Wait) int { return cmp.Compare(b.Took, a.Took) })
+	r.Avoided = b.Avoided
 	if server, err := placement.ParseServer(b.Server); err == nil {
 		r.Peer = server.Node
 	}

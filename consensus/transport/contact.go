@@ -14,6 +14,8 @@ type Contact struct {
 	// Silence is the time since the last frame arrived. For a peer that is not Known it is the time since the node was
 	// opened, because an earlier process may have heard from the peer until then.
 	Silence time.Duration
+	// Ignored is how long the response to a ping is overdue. It reveals a link that works only towards this node.
+	Ignored time.Duration
 	// Broken is the time since the connection was reset or closed. It is 0 if there is a connection, or if the last one
 	// timed out.
 	Broken time.Duration
@@ -30,6 +32,7 @@ func (n *Node) Contact(id raft.ServerID) Contact {
 	now := time.Now()
 	heard := p.heard.Load()
 	c := Contact{Known: heard != 0, Silence: time.Duration(max(n.uptime(now)-heard, 0))}
+	c.Ignored = max(time.Duration(n.uptime(now)-p.ponged.Load())-2*n.config.Timing.Ping, 0)
 	c.RoundTrip = time.Duration(p.shortest.Load())
 	c.Jitter = max(time.Duration(p.longest.Load())-c.RoundTrip, 0)
 	p.mu.Lock()
@@ -73,6 +76,7 @@ func (n *Node) knownPeer(id raft.ServerID) *peer {
 
 // noteRoundTrips records the extremes of a session's round trips. Only that session's reader may call it.
 func (p *peer) noteRoundTrips(r *roundTrips) {
+	p.ponged.Store(p.heard.Load())
 	p.shortest.Store(r.shortest.Load())
 	p.longest.Store(slices.Max(r.recent[:]))
 }

@@ -21,6 +21,7 @@ type peer struct {
 	streams chan struct{} // semaphore for outgoing streams
 	served  chan struct{} // semaphore for incoming streams
 	heard   atomic.Int64  // node uptime when the last frame or connection arrived, or 0
+	ponged  atomic.Int64  // likewise for the last response to a ping, or connection
 	// shortest and longest are the extremes of the recent round trips on the current or last connection.
 	shortest, longest atomic.Int64
 	count             linkCounters
@@ -207,6 +208,7 @@ func (p *peer) takeLocked(s *session) (old *session) {
 	p.unreachableSince, p.outageLogged = time.Time{}, false
 	p.brokenAt = time.Time{}
 	p.noteHeard(p.node.uptime(time.Now()))
+	p.ponged.Store(p.heard.Load())
 	p.count.connections.Add(1)
 	s.start()
 	return old

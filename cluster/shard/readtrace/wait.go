@@ -2,6 +2,7 @@ package readtrace
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 )
@@ -23,6 +24,8 @@ type Breakdown struct {
 	Local, Remote Times
 	// Server is the other node for which the request waited longest, or "".
 	Server string
+	// Avoided lists the nodes that the request went around.
+	Avoided []string
 	// RoundTrips counts the calls, confirmations and proposals that were made one after another.
 	RoundTrips int
 }
@@ -165,6 +168,19 @@ func (t *Trace) Since(c Cause, began time.Time) {
 	}
 	l.settled = time.Now()
 	l.Local[c] += l.settled.Sub(began)
+}
+
+// NoteAvoided records that the request has gone around a node.
+func (t *Trace) NoteAvoided(node string) {
+	if t == nil {
+		return
+	}
+	l := t.openLedger()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !slices.Contains(l.Avoided, node) {
+		l.Avoided = append(l.Avoided, node)
+	}
 }
 
 // AddReadTime records time spent in [Store].

@@ -2,6 +2,7 @@ package readtrace
 
 import (
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"sync"
 	"testing"
@@ -46,7 +47,7 @@ func TestWaitsDivideARequest(t *testing.T) {
 			},
 			Remote: Times{Conflict: 6 * ms, Store: 2 * ms}, Server: "n2", RoundTrips: 3,
 		}
-		if got := trace.Breakdown(time.Since(began)); got != want {
+		if got := trace.Breakdown(time.Since(began)); !reflect.DeepEqual(got, want) {
 			t.Errorf("got  %v\nwant %v", got, want)
 		}
 	})

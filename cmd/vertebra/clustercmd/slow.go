@@ -55,6 +55,9 @@ func slowText(report slowlog.Report) string {
 	for _, r := range report.Requests {
 		fmt.Fprintf(&b, "%s at %s on %s\n", cmp.Or(r.ID, "no request ID"), r.Ended.UTC().Format(time.DateTime), r.Node)
 		fmt.Fprintf(&b, "%s/%s returned %d after %s", r.Service, r.Operation, r.Status, r.Took)
+		if len(r.Avoided) > 0 {
+			fmt.Fprintf(&b, ", avoiding %s", strings.Join(r.Avoided, " and "))
+		}
 		if r.Peer != "" {
 			fmt.Fprintf(&b, ", and waited for %s", r.Peer)
 		}

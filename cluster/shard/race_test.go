@@ -1,0 +1,186 @@
+package shard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"vertebra/cluster/placement"
+	"vertebra/cluster/shard/detour"
+	"vertebra/cluster/shard/readtrace"
+	"vertebra/consensus/pacing"
+	"vertebra/storage"
+	"vertebra/storage/record"
+)
+
+// scatteredEnv has five peers, 10 ms apart. Each shard is on three of them. If set, serve handles every call.
+type scatteredEnv struct {
+	standaloneEnv
+	serve func(req []byte) ([]byte, error)
+}
+
+func (*scatteredEnv) Alive(placement.Server) bool { return true }
+func (*scatteredEnv) Centre(node string) string   { return node }
+
+func (*scatteredEnv) ShortestRoundTrip(server string) (time.Duration, bool) {
+	return time.Duration(server[0]-'a') * 10 * time.Millisecond, true
+}
+
+func (*scatteredEnv) Replicas(id ShardID) (all []placement.Replica) {
+	for i := range ShardID(3) {
+		all = append(all, placement.Replica{Server: placement.Server{Node: string(rune('a' + (id+i)%5)), Incarnation: "1"}})
+	}
+	return all
+}
+
+func (e *scatteredEnv) Call(_ context.Context, _ string, _ byte, req []byte) ([]byte, error) {
+	return EncodeResponse(e.serve(req[1:]))
+}
+
+func (e *scatteredEnv) newTable(shards int) *Table {
+	table := NewTable(NewHost(context.Background(), HostConfig{}))
+	table.Host.Server = "self"
+	table.Host.SetCluster(e, e)
+	table.InitRoutes(shards)
+	return table
+}
+
+// Two nodes hang, fail or are slow. Each shard must be served once, and every other result must be released.
+func TestRaceServesEveryShardOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for seed := range uint64(300) {
+			rng, shards := rand.New(rand.NewPCG(seed, 0)), new(scatteredEnv).newTable(7).Shards()[1:]
+			var delays [5]time.Duration
+			for range 2 {
+				delays[rng.IntN(5)] = []time.Duration{-1, time.Hour, time.Duration(rng.IntN(150)) * time.Millisecond}[rng.IntN(3)]
+			}
+			var open atomic.Int64
+			rc := race[[]*Shard]{discard: func([]*Shard) { open.Add(-1) }}
+			rc.remote = func(ctx context.Context, server string, asked []*Shard) ([]*Shard, error) {
+				delay := delays[server[0]-'a']
+				if delay < 0 {
+					return nil, ErrNoReplica
+				}
+				pacing.Sleep(ctx, delay+time.Millisecond)
+				open.Add(1) // a cancelled call may succeed too
+				return asked, nil
+			}
+			trace, began := readtrace.New(t.Context()), time.Now()
+			check(t, rc.run(trace, shards...))
+			var served []*Shard
+			for _, c := range rc.won {
+				served = append(served, c.result...)
+			}
+			slices.SortFunc(served, func(a, b *Shard) int { return cmp.Compare(a.ID, b.ID) })
+			if took := time.Since(began); !slices.Equal(served, shards) || int(open.Load()) != len(rc.won) || took > 200*time.Millisecond {
+				t.Fatalf("seed %d: %d shards after %v; %d results are open, and %d used", seed, len(served), took, open.Load(), len(rc.won))
+			}
+			if avoided := trace.Breakdown(0).Avoided; delays[0] == time.Hour && !slices.Contains(avoided, "a") {
+				t.Fatalf("seed %d: the trace names %v", seed, avoided)
+			}
+		}
+	})
+}
+
+func TestRaceEnds(t *testing.T) {
+	for _, row := range []struct {
+		name        string
+		lengthy     bool
+		takes, ends time.Duration
+		err, want   error
+	}{
+		{"all hang", false, time.Hour, remoteReadTimeout, nil, ErrUnavailable},
+		{"all fail", true, 0, remoteReadTimeout, ErrNoReplica, ErrUnavailable},
+		{"all time out", true, ConfirmTimeout, remoteReadTimeout, ErrUnavailable, ErrUnavailable},
+		{"a long search", true, 8 * time.Second, 8 * time.Second, nil, nil},
+		{"a broad search", true, 0, 0, ErrTooBroad, ErrTooBroad},
+		{"collected everywhere", false, 0, detour.MinDelay, storage.ErrCollected, storage.ErrCollected},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int64
+			rc := race[int]{lengthy: row.lengthy, remote: func(ctx context.Context, _ string, _ []*Shard) (int, error) {
+				calls.Add(1)
+				pacing.Sleep(ctx, row.takes)
+				return 0, row.err
+			}}
+			began := time.Now()
+			_, _, err := rc.one(t.Context(), new(scatteredEnv).newTable(1).ShardByID(1))
+			if took := time.Since(began); !errors.Is(err, row.want) || took != row.ends || calls.Load() > 150 {
+				t.Errorf("%s: %v after %v and %d calls", row.name, err, took, calls.Load())
+			}
+		})
+	}
+}
+
+func put(t *testing.T, s *Shard, key record.Key, version uint64, size int) Position {
+	res, err := s.Update(t.Context(), key.Subject, record.RequestID{}, func(record.Reader) (record.Mutation, error) {
+		return record.Mutation{Writes: []record.Write{{Key: key, Version: version, Body: make([]byte, size)}}}, nil
+	})
+	check(t, err)
+	return res.Position
+}
+
+// The replica that was searched has left the node, and the match has changed since.
+func TestMatchIsReadAtTheIndexOfItsSearch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, key := startReplica(t).Shard, record.Key{Subject: "s", Table: record.Demographics}
+		found := SearchResult{Position: put(t, s, key, 1, 1)}
+		put(t, s, key, 2, 1)
+		env := scatteredEnv{serve: func(req []byte) ([]byte, error) { return s.HandleRead(t.Context(), req) }}
+		view, err := env.newTable(1).ViewAtSearch(t.Context(), found, "s")
+		check(t, err)
+		if rec, _, err := view.Get(key); rec.Version != 1 {
+			t.Errorf("got version %d, %v", rec.Version, err)
+		}
+	})
+}
+
+func TestRemoteHistoryIsReadInPages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const count, size = 400, 10 << 10
+		s, calls := startReplica(t).Shard, 0
+		key := func(i int) record.Key {
+			return record.Key{Subject: "s", Table: record.Results, Rest: fmt.Sprint(1000 + i)}
+		}
+		var at Position
+		for i := 1; i < count; i += 2 {
+			at = put(t, s, key(i), uint64(i), size)
+		}
+		env := scatteredEnv{serve: func(req []byte) ([]byte, error) {
+			calls++
+			return s.HandleRead(t.Context(), req)
+		}}
+		for _, step := range []int{1, count - 1, 171} { // forwards, backwards and scattered
+			calls = 0
+			r := &RemoteRead{ctx: t.Context(), shard: env.newTable(1).ShardByID(1), at: at.Of(1).Index}
+			for n := range count {
+				i := n * step % count
+				if rec, found, err := r.Get(key(i)); err != nil || found != (i%2 == 1) || int(rec.Version) != i%2*i {
+					t.Fatalf("record %d: version %d, %v", i, rec.Version, err)
+				}
+			}
+			if calls > allPagesAt+count/2*size/readBytes+1 {
+				t.Errorf("step %d: %d calls", step, calls)
+			}
+		}
+	})
+}
+
+func TestReadAheadIsBounded(t *testing.T) {
+	a, body := new(readAhead), make([]byte, maxAheadBytes/32)
+	for i := 100; i < 140; i++ {
+		a.add(bundle{Records: []record.Record{{Key: record.Key{Rest: fmt.Sprint(i)}, Body: body}}})
+	}
+	for rest, want := range map[string]bool{"107": false, "108": true, "139": true, "1390": false} {
+		if a.covers(record.Key{Rest: rest}) != want {
+			t.Errorf("covers %s: want %t", rest, want)
+		}
+	}
+}
