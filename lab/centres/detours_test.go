@@ -39,7 +39,8 @@ func startDetours(t *testing.T, count int) *detourCluster {
 	})
 	var loader string
 	d.clients, loader = signInClients(t, nodes)
-	d.load(loader, 12, patchedEach*count, 0)
+	d.load(loader, 12, 18, 0)
+	clustertest.Pause(t, 12*time.Second) // the duplicate checks of the load
 	d.leadFrom(0)
 	d.awaitLeases(-1)
 	return d
@@ -84,9 +85,6 @@ const usualRead, detouredRead, usualWrite = 200 * time.Millisecond, 500 * time.M
 
 // A hung disk and a link that works in one direction take longer to notice.
 const delayedWrite = 3 * time.Second
-
-// patchedEach is the number of patients that a node patches in turn, so that no PATCH meets the follow-up of another.
-const patchedEach = 12
 
 var cut = simnet.Conditions{Cut: true}
 
@@ -220,10 +218,12 @@ func (d *detourCluster) use(ctx context.Context, n *node, reads, writes *longest
 			d.fail(kindExactSearch, "the patient was not found: %.400s", body)
 		}
 	})
-	for own := range slices.Chunk(d.patched[patchedEach*place:][:patchedEach], patchedEach/2) {
+	for _, p := range d.patched[2*place:][:2] {
 		repeat(writes, 300*time.Millisecond, func(i int) { // a write that was applied twice would fail the next
-			p := &own[i%len(own)]
-			p.Gender = gjson.GetBytes(d.send(n, kindPatch, genderPatch(*p, int64(i/len(own))), http.StatusOK), "gender").Str
+			version := gjson.GetBytes(p.Resource, "meta.versionId").Int() + int64(i)
+			change := []string{`"add","value":1`, `"remove"`}[i%2] // no duplicate check follows, and competes
+			body := fmt.Appendf(nil, `{"patches":[{"op":%s,"path":"/multipleBirthInteger"}]}`, change)
+			d.send(n, kindPatch, call.Patch(string(p.Number), fmt.Sprint(version), body), http.StatusOK)
 		})
 	}
 }
