@@ -165,15 +165,18 @@ test("a clinician opens a result, whose abnormal value stands out without colour
   const reads = async () => {
     const headers = { method: "GET", Authorization: "Bearer " + (await tokenOf("patient-access:9995000008")) };
     const log = await call(`${CLIENTS}/access-record/FHIR/R4/AuditEvent?patient=https://fhir.nhs.uk/Id/nhs-number|9995000008`, undefined, headers);
-    return (await log.json()).entry.filter(({ resource }) => resource.subtype[0].code === "results/ReadResult").length;
+    return ((await log.json()).entry ?? []).filter(({ resource }) => resource.subtype[0].code === "results/ReadResult").length;
   };
   await press(page, "open a full record");
   await shows(page, "Electrolytes", "#results");
-  assert.equal(await reads(), 0, "the record does not read the document");
   await follow(page, "Open the result");
   await shows(page, "1 flagged value");
-  assert.equal(await reads(), 1);
   await inspect(page, "result");
+  // An access reaches the patient's access record about a second later.
+  for (const deadline = Date.now() + 60_000; await reads() === 0 && Date.now() < deadline;) {
+    await new Promise((paced) => setTimeout(paced, 500));
+  }
+  assert.equal(await reads(), 1, "only opening the result reads the document");
   for (const width of [1366, 320]) {
     await page.setViewportSize({ width, height: 850 });
     const row = page.locator("tr.abnormal");
