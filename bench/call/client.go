@@ -2,7 +2,9 @@ package call
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -122,6 +124,7 @@ type Client struct {
 	// MaxResponseBytes is the number of bytes at which a response is truncated.
 	MaxResponseBytes int64
 	http             http.Client
+	scheme           string
 	buffer           bytes.Buffer
 }
 
@@ -138,13 +141,18 @@ func (c *Client) SetDialer(dial func(ctx context.Context, network, address strin
 	c.http.Transport.(*http.Transport).DialContext = dial
 }
 
+// SetTLS makes the client use HTTPS. Call it before the first request.
+func (c *Client) SetTLS(config *tls.Config) {
+	c.scheme, c.http.Transport.(*http.Transport).TLSClientConfig = "https://", config.Clone()
+}
+
 // Close closes the connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Send sends a request to a host:port without retrying. If a persistent connection breaks, net/http may still retry a
 // read or an unsent request, which appears as one slow call.
 func (c *Client) Send(ctx context.Context, address string, r Request) (Response, error) {
-	request, err := http.NewRequestWithContext(ctx, r.Method, "http://"+address+r.Path, bytes.NewReader(r.Body))
+	request, err := http.NewRequestWithContext(ctx, r.Method, cmp.Or(c.scheme, "http://")+address+r.Path, bytes.NewReader(r.Body))
 	if err != nil {
 		return Response{}, withoutURL(err)
 	}

@@ -117,6 +117,11 @@ func newLab(ctx context.Context, c Config, dir string) (_ *Lab, err error) {
 			return nil, err
 		}
 	}
+	if c.Secure {
+		if err := l.issueCertificates(ctx); err != nil {
+			return nil, errors.Join(err, l.close())
+		}
+	}
 	if c.Import != nil {
 		if err := l.importInto(ctx, l.Nodes[0]); err != nil {
 			return nil, errors.Join(err, l.close())
@@ -164,7 +169,12 @@ func (l *Lab) arguments(n *Node, member string, expect int) []string {
 		"--node-id", member, "--dc", n.DataCentre, "--data", n.DataPath(),
 		"--http", n.HTTP, "--grpc", n.GRPC, "--admin", n.Admin, "--peer", n.Peer, "--gossip", n.Gossip,
 		"--bootstrap-expect", strconv.Itoa(expect), "--join", strings.Join(join, ","), "--replicas", strconv.Itoa(l.Config.Replicas),
-		"--shards", strconv.Itoa(l.Config.Shards), "--access", "gateway", "--election-timeout", l.Config.ElectionTimeout.String(),
+		"--shards", strconv.Itoa(l.Config.Shards), "--election-timeout", l.Config.ElectionTimeout.String(),
+	}
+	if l.Config.Secure {
+		arguments = append(arguments, "--certs", l.certsPath(), "--public-url", "https://"+n.HTTP)
+	} else {
+		arguments = append(arguments, "--access", "gateway")
 	}
 	if l.supports.wan {
 		arguments = append(arguments, "--wan", l.wanPath())

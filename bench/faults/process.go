@@ -2,6 +2,7 @@ package faults
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,6 +27,9 @@ type Node struct {
 	// ID is the member ID of the first process. It stays the same when the member is replaced.
 	ID, DataCentre                  string
 	HTTP, GRPC, Admin, Peer, Gossip string
+	// If set, TLS is the configuration of its clients, and LoadToken authorises Load.
+	TLS       *tls.Config
+	LoadToken string
 	// ports reserves the original addresses, and moved those of a replacement at different addresses.
 	ports, moved *freeport.Row
 	// Dir holds the node's data and log. disk is the file that the process polls for disk faults.
@@ -264,6 +268,9 @@ func (n *Node) WaitReady(ctx context.Context) error {
 func (n *Node) Ready(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
+	if n.TLS != nil {
+		return launch.Ready(ctx, "http://"+n.Admin)
+	}
 	return launch.Ready(ctx, "http://"+n.HTTP)
 }
 

@@ -32,6 +32,8 @@ type Config struct {
 	ElectionTimeout time.Duration
 	// If set, ReadLeases ("true", "false" or "auto") is passed to serve. Otherwise the environment or the default applies.
 	ReadLeases string
+	// Secure gives the nodes TLS and strict access. Their clients must then use Node.TLS, and sign in.
+	Secure bool `json:",omitempty"`
 	// NoAudit turns the nodes' audit log off.
 	NoAudit bool `json:",omitempty"`
 	// InventedAccesses lets the nodes' audit logs accept a generated history.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
@@ -27,13 +28,17 @@ const maxLineBytes = 512 << 10
 
 // Load bulk-loads patients and their records through the node. progress may be nil.
 func (n *Node) Load(ctx context.Context, lines io.Reader, progress func(bulk.Summary)) (bulk.Summary, error) {
-	conn, err := grpc.NewClient("passthrough:///"+n.GRPC, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	transport := insecure.NewCredentials()
+	caller := metadata.Pairs("nhsd-access-mode", "application-restricted", "nhsd-application-id", "bench", "nhsd-scopes", access.LoadScope)
+	if n.TLS != nil {
+		transport, caller = credentials.NewTLS(n.TLS), metadata.Pairs("authorization", "Bearer "+n.LoadToken)
+	}
+	conn, err := grpc.NewClient("passthrough:///"+n.GRPC, grpc.WithTransportCredentials(transport))
 	if err != nil {
 		return bulk.Summary{}, err
 	}
 	defer conn.Close()
-	ctx = metadata.NewOutgoingContext(ctx, metadata.Pairs(
-		"nhsd-access-mode", "application-restricted", "nhsd-application-id", "bench", "nhsd-scopes", access.LoadScope))
+	ctx = metadata.NewOutgoingContext(ctx, caller)
 	return bulk.Run(ctx, vertebrav1.NewLocatorClient(conn), lines, bulk.Options{OnProgress: progress})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os/exec"
 	"slices"
 	"sync"
@@ -51,6 +52,8 @@ func Isolation(ctx context.Context, c faults.Config, run IsolationRun) (turns Is
 				which := (i + turn) % len(binaries)
 				c.Binary = binaries[which]
 				b := &isolationBench{run: run, result: IsolationTurn{Kind: work.kind, Unit: work.unit, Old: which == 1}}
+				b.fault = detourFaultOf(work.kind)
+				c.Secure = b.fault != nil
 				if err := faults.WithLab(ctx, c, "isolation", func(l *faults.Lab) error { return b.measure(ctx, l, work) }); err != nil {
 					return turns, fmt.Errorf("%s: %w", work.kind, err)
 				}
@@ -68,6 +71,8 @@ type isolationBench struct {
 	lab     *faults.Lab
 	run     IsolationRun
 	clients *isolationClients
+	// If set, fault is the work, and only its healthy node gets requests.
+	fault *detourFault
 	// loaded counts the generated patients so far, and living are those of the first load that can be read.
 	loaded int
 	living []people.Person
@@ -122,6 +127,15 @@ func (b *isolationBench) prepare(ctx context.Context) error {
 	if err := b.lab.WaitHealthy(ctx, faults.ReadyTimeout); err != nil {
 		return err
 	}
+	var signedIn http.Header
+	nodes := b.lab.Nodes
+	if b.fault != nil {
+		nodes = nodes[b.fault.healthy:][:1]
+		var err error
+		if signedIn, err = b.signIn(ctx); err != nil {
+			return err
+		}
+	}
 	before, began := b.cpu(), time.Now()
 	count, err := b.load(ctx)
 	if err != nil {
@@ -135,7 +149,8 @@ func (b *isolationBench) prepare(ctx context.Context) error {
 			b.living = append(b.living, p)
 		}
 	}
-	b.clients = newIsolationClients(b.lab.Nodes, b.living)
+	b.clients = newIsolationClients(nodes, b.living)
+	b.clients.signedIn = signedIn
 	return nil
 }
 

@@ -15,18 +15,31 @@ const (
 	centreWriteRate = 40
 	// faultyCentre has the leaders when a fault begins.
 	faultyCentre = "dc1"
+	// remeasureTime is how long the transport remembers a shorter round trip.
+	remeasureTime = 4 * time.Second
 )
 
-// IsolationFaults lists the faults of the leaders' data centre that Isolation can measure.
-func IsolationFaults() []string { return []string{"detour", "flap", "cut"} }
+// centreFaults lists the faults of the leaders' data centre, during which every node gets requests.
+func centreFaults() []string { return []string{"detour", "flap", "cut"} }
+
+// IsolationFaults lists the faults that Isolation can measure.
+func IsolationFaults() (kinds []string) {
+	for _, w := range faultWorks() {
+		kinds = append(kinds, w.kind)
+	}
+	return kinds
+}
 
 func faultWorks() (all []isolationWork) {
-	for _, kind := range IsolationFaults() {
+	for _, kind := range centreFaults() {
 		inject := func(b *isolationBench, ctx context.Context) (int, error) {
 			err := b.lab.InjectFault(ctx, faults.FaultSpec{What: kind, Target: faultyCentre, For: b.run.For})
 			return 1, errors.Join(err, ctx.Err())
 		}
 		all = append(all, isolationWork{kind, "faults", nil, inject})
+	}
+	for _, f := range detourFaults() {
+		all = append(all, isolationWork{f.kind, "faults", nil, f.inject})
 	}
 	return all
 }
@@ -45,12 +58,15 @@ func (b *isolationBench) writesBeside(ctx context.Context, work func() error) (w
 	if !b.run.Across {
 		return nil, work()
 	}
-	writes = make([]RequestSummary, len(dataCentres))
+	writes, rate := make([]RequestSummary, len(dataCentres)), float64(centreWriteRate)
+	if b.fault != nil {
+		writes, rate = writes[:1], detourWriteRate
+	}
 	during(ctx, func() { err = work() }, func(running context.Context) {
 		var loops sync.WaitGroup
 		for k := range writes { // node k is in data centre k
 			write := func(int) int { return b.clients.write(ctx, k, "steady") }
-			loops.Go(func() { writes[k] = offer(running, centreWriteRate, ^b.lab.Config.Seed-uint64(k), write) })
+			loops.Go(func() { writes[k] = offer(running, rate, ^b.lab.Config.Seed-uint64(k), write) })
 		}
 		loops.Wait()
 	})
@@ -59,10 +75,17 @@ func (b *isolationBench) writesBeside(ctx context.Context, work func() error) (w
 
 // separate adds the delays between the data centres, and waits until the leaders have gathered in the central one.
 func (b *isolationBench) separate(ctx context.Context) error {
+	wait := adaptTime
+	if b.fault != nil {
+		wait = remeasureTime
+		if err := b.gatherLeaders(ctx); err != nil {
+			return err
+		}
+	}
 	if err := b.lab.SetLinks(ThreeCentres()); err != nil {
 		return err
 	}
-	if err := faults.Sleep(ctx, adaptTime); err != nil {
+	if err := faults.Sleep(ctx, wait); err != nil {
 		return err
 	}
 	if err := b.lab.WaitHealthy(ctx, faults.ReadyTimeout); err != nil {

@@ -101,6 +101,8 @@ func (t *requestTally) summary() RequestSummary {
 // isolationClients reads and changes unrestricted patients through all nodes. It is safe for concurrent use.
 type isolationClients struct {
 	nodes []*faults.Node
+	// If set, signedIn identifies the caller to nodes with TLS and strict access.
+	signedIn http.Header
 	// unwritten holds the patients that are read. No write changes them, so that reads meet no conflict.
 	unwritten []readTarget
 	// writable holds the patients that no write is in progress for.
@@ -152,7 +154,12 @@ func (c *isolationClients) send(ctx context.Context, i int, r call.Request) (sta
 	n := c.nodes[i%len(c.nodes)]
 	c.mu.Lock()
 	if len(c.idle[n]) == 0 {
-		c.idle[n] = append(c.idle[n], faults.NewClient(15*time.Second))
+		one := faults.NewClient(15 * time.Second)
+		if n.TLS != nil {
+			one.Header = c.signedIn
+			one.SetTLS(n.TLS)
+		}
+		c.idle[n] = append(c.idle[n], one)
 	}
 	last := len(c.idle[n]) - 1
 	one := c.idle[n][last]
@@ -199,7 +206,7 @@ func (c *isolationClients) write(ctx context.Context, i int, application string)
 		body = []byte(`{"patches":[{"op":"remove","path":"/multipleBirthInteger"}]}`)
 	}
 	patch := call.Patch(p.number, strconv.FormatUint(p.version, 10), body)
-	if application != "" {
+	if application != "" && c.signedIn == nil {
 		patch.Header.Set("Nhsd-Application-Id", application)
 	}
 	status, version := c.send(ctx, i, patch)

@@ -3,15 +3,18 @@ package scenarios
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"net/http"
 	"os"
 	"slices"
 	"sync"
 
+	"vertebra/api/client"
 	"vertebra/bench/faults"
 )
 
@@ -37,6 +40,12 @@ type readPlan struct {
 	Targets   []readTarget
 	Rate      float64
 	Seed      uint64
+	// Across adds searches, and the results of each data centre.
+	Across bool
+	// If set, SignedIn identifies the caller, and CA is the file from which tls is loaded.
+	SignedIn http.Header
+	CA       string
+	tls      *tls.Config
 }
 
 // send sends the plan's requests until running ends.
@@ -48,9 +57,9 @@ func (p readPlan) send(ctx, running context.Context) Readings {
 	for k, name := range slices.Sorted(maps.Keys(p.Addresses)) {
 		clients := newIsolationClients(nil, nil)
 		defer clients.close()
-		clients.unwritten = p.Targets
+		clients.unwritten, clients.signedIn = p.Targets, p.SignedIn
 		for _, address := range p.Addresses[name] {
-			clients.nodes = append(clients.nodes, &faults.Node{HTTP: address})
+			clients.nodes = append(clients.nodes, &faults.Node{HTTP: address, TLS: p.tls})
 		}
 		centres[k].Centre = name
 		seed := p.Seed + 2*uint64(k)
@@ -59,14 +68,14 @@ func (p readPlan) send(ctx, running context.Context) Readings {
 			offerInto(running, rate, seed, func(i int) int { return clients.read(ctx, i) }, reads, all)
 			centres[k].Reads = reads.summary()
 		})
-		if len(centres) > 1 {
+		if p.Across {
 			loops.Go(func() {
 				centres[k].Searches = offer(running, rate, seed+1, func(i int) int { return clients.search(ctx, i) })
 			})
 		}
 	}
 	loops.Wait()
-	if len(centres) == 1 {
+	if !p.Across {
 		centres = nil
 	}
 	return Readings{all.summary(), centres}
@@ -83,6 +92,12 @@ func IsolationReads(ctx context.Context, in io.Reader, out io.Writer) error {
 	if len(plan.Addresses) == 0 || len(plan.Targets) == 0 {
 		return errors.New("the plan has no nodes or no patients")
 	}
+	if plan.SignedIn != nil {
+		var err error
+		if plan.tls, err = client.LoadTLS(plan.CA, "", ""); err != nil {
+			return err
+		}
+	}
 	if _, err := fmt.Fprintln(out); err != nil {
 		return err
 	}
@@ -97,8 +112,9 @@ func IsolationReads(ctx context.Context, in io.Reader, out io.Writer) error {
 func (b *isolationBench) readsBeside(ctx context.Context, work func() error) (reads Readings, err error) {
 	plan := readPlan{
 		Addresses: map[string][]string{}, Targets: b.clients.unwritten, Rate: b.run.ReadRate, Seed: b.lab.Config.Seed,
+		Across: b.run.Across, SignedIn: b.clients.signedIn, CA: b.lab.ClientsCA(),
 	}
-	for _, n := range b.lab.Nodes {
+	for _, n := range b.clients.nodes {
 		plan.Addresses[n.DataCentre] = append(plan.Addresses[n.DataCentre], n.HTTP)
 	}
 	readers := b.run.Readers(ctx)

@@ -55,7 +55,7 @@ func (t IsolationTurn) build() string {
 func (t IsolationTurn) failedReads() int {
 	count := t.Alone.failedReads() + t.Beside.failedReads() + t.BesideFew.failedReads()
 	for _, c := range t.Beside.Centres {
-		if c.Centre == faultyCentre && slices.Contains(IsolationFaults(), t.Kind) {
+		if c.Centre == faultyCentre && slices.Contains(centreFaults(), t.Kind) {
 			count -= c.Reads.Unserved() + c.Searches.Unserved()
 		}
 	}
@@ -88,6 +88,9 @@ type isolationFigure struct {
 }
 
 func (t IsolationTurn) figures() []isolationFigure {
+	if detourFaultOf(t.Kind) != nil {
+		return t.detourFigures()
+	}
 	all := []isolationFigure{
 		{"reads alone, p99 ms", t.Alone.tail(), false},
 		{"reads beside, p50 ms", t.Beside.estimate(t.Beside.P50, 50), false},
@@ -201,14 +204,14 @@ func (all IsolationTurns) WriteText(w io.Writer) error {
 
 // Wrong implements [faults.Report]. The old binary is only compared with, so its failures do not count.
 func (all IsolationTurns) Wrong() string {
-	reads, changes := 0, 0
+	failed, changes := 0, 0
 	for _, t := range all {
 		if !t.Old {
-			reads, changes = reads+t.failedReads(), changes+t.LeaderChanges
+			failed, changes = failed+t.failedReads()+t.failedDetourWrites(), changes+t.LeaderChanges
 		}
 	}
-	if reads+changes == 0 {
+	if failed+changes == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d reads failed, and leadership changed %d times", reads, changes)
+	return fmt.Sprintf("%d requests failed, and leadership changed %d times", failed, changes)
 }

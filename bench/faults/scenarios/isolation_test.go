@@ -88,3 +88,15 @@ func TestIsolationReportsEachDataCentre(t *testing.T) {
 		}
 	}
 }
+
+func TestAnyFailureAtTheHealthyNodeIsAFinding(t *testing.T) {
+	failed := RequestSummary{Failed: 1}
+	for i, during := range []CentreReadings{{}, {Searches: failed}, {Writes: failed}} {
+		during.Centre = faultyCentre
+		turn := IsolationTurn{Kind: "leader-paused"}
+		turn.Alone.Centres, turn.Beside.Centres = []CentreReadings{{}}, []CentreReadings{during}
+		if finding := (IsolationTurns{turn}).Wrong(); (finding == "") != (i == 0) {
+			t.Errorf("%+v: the finding is %q", during, finding)
+		}
+	}
+}

@@ -33,6 +33,16 @@ With --across-centres the nodes are in three data centres with one-way delays of
 second, and has its own rows in the report. --beside then also accepts a fault of dc1's links:
 detour, flap or cut, as in 'bench run --break'. Requests to dc1 may fail during it.
 
+The faults below run with TLS and users' tokens. One healthy node gets all reads and searches,
+and 10 writes a second. None may fail. A neighbour is another node in its data centre, so all but
+the first two need at least six nodes. Use --nodes 9 --shards 18 --rate 40.
+
+  centre-link, centre-lost             dc1 is cut off from dc3, or from both others
+  neighbour-link, leader-link          the link to a neighbour or to a distant leader is cut
+  neighbour-stranded, leader-stranded  a neighbour, which may lead, reaches no other data centre
+  neighbour-paused, leader-paused      such a neighbour is paused
+  neighbour-slow, neighbour-killed     a neighbour's round trips take 300 ms, or it is killed
+
 For an overload it raises the rate of PATCH requests until no more succeed, and then offers
 three times that capacity. It compares the throughput of 64 clients before the overload and
 within five seconds after it. A flood is a closed loop of 1,024 writers, which is compared with
@@ -44,7 +54,7 @@ the totals of failures and leader changes.
 
 Duplicate checks begin 15 seconds after the load. Use --steady 2m to keep them out of long runs.
 
-Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload moved a leader.`,
+Exit status: 0 success, 1 stopped, 2 usage error, 3 a request failed or an overload moved a leader.`,
 		numbers: []numberFlag{
 			{"runs", 3, 1, 100, "number of turns"},
 			{"people", 10_000, 200, 1_000_000, "patients to load first, and the size of each load, submission and batch trace"},
@@ -70,6 +80,8 @@ Exit status: 0 success, 1 stopped, 2 usage error, 3 a read failed or an overload
 				isFault := slices.Contains(scenarios.IsolationFaults(), kind)
 				f.Check(isFault || slices.Contains(kinds, kind), "beside", "%q is not one of %s", kind, strings.Join(kinds, ", "))
 				f.Check(!isFault || s.Across, "beside", "%q needs --across-centres", kind)
+				least := scenarios.IsolationNodes(kind)
+				f.Check(s.Nodes >= least, "beside", "%q needs at least %d nodes", kind, least)
 			}
 		},
 		run: func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error) {
