@@ -113,7 +113,7 @@ func (c *call) claim(ctx context.Context) (retry bool, err error) {
 	caller := c.Caller()
 	sum := sha256.Sum256([]byte(caller.Application + "\x00" + c.organisation + caller.Patient + "\x00" + strings.ToLower(c.Request().Header("X-Request-Id"))))
 	key := record.Key{Subject: record.Subject("referral-request/" + hex.EncodeToString(sum[:])), Table: record.ReferralRequests}
-	err = c.Store().Update(ctx, key.Subject, func(tx *txn.Tx) error {
+	err = c.Store().Update(ctx, key.Subject, txn.Repeatable(func(tx *txn.Tx) error {
 		old, _, err := tx.Get(key)
 		switch retry = old.Version != 0; {
 		case err != nil:
@@ -123,7 +123,7 @@ func (c *call) claim(ctx context.Context) (retry bool, err error) {
 			err = reject(409, "REC_CONFLICT", "duplicate", "The X-Request-Id was used for another message")
 		}
 		return err
-	})
+	}))
 	return retry, err
 }
 
