@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -141,7 +140,7 @@ func (s Service) releaseCandidate(ctx context.Context, c *Release, k Candidate) 
 	rule := func(tx *txn.Tx) (Result, error) { return release(tx, k, c, true, s.Shards.Now()) }
 	var rejection error
 	replay, err := s.Shards.UpdateOnce(ctx, k.Person, request, func(tx *txn.Tx) error {
-		tx.SetOutcome(request, record.Outcome{Status: http.StatusOK, Subject: k.Person})
+		tx.SetOutcome(request, record.Outcome{Status: 200, Subject: k.Person})
 		result, rejection = rule(tx)
 		if errors.Is(rejection, ReleaseEnded) { // an earlier attempt released it
 			rejection = nil
@@ -149,7 +148,7 @@ func (s Service) releaseCandidate(ctx context.Context, c *Release, k Candidate) 
 		if !service.Is[Refusal](rejection) || tx.Version(key) == 0 || !tx.Pending().IsZero() {
 			return rejection
 		}
-		tx.SetOutcome(request, record.Outcome{Status: http.StatusGone, Subject: k.Person})
+		tx.SetOutcome(request, record.Outcome{Status: 410, Subject: k.Person})
 		tx.BlindDelete(plans.Key(k.Person, "")) // no such record exists, but an outcome is stored only with a write
 		if errors.Is(rejection, IsExpired) {    // store the expiry, or stale entries could fill every search
 			return saveCaughtUp(tx, key, s.Shards.Now())
@@ -161,7 +160,7 @@ func (s Service) releaseCandidate(ctx context.Context, c *Release, k Candidate) 
 		return Result{}, err
 	case replay == nil:
 		return result, rejection
-	case replay.Status != http.StatusOK:
+	case replay.Status != 200:
 		return Result{}, NotFound
 	}
 	result, err = s.replayResult(ctx, k.Person, rule)
