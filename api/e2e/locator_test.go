@@ -79,8 +79,8 @@ func TestALoadOutlivesItsLeader(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, edge.Limits{})
 	var decisions atomic.Int32
-	r.cluster.Before = func(_ context.Context, name string) error {
-		if name == "Decide" && decisions.Add(1) == 2 {
+	r.cluster.Applied = func(record.Mutation) error {
+		if decisions.Add(1) == 2 {
 			return cluster.ErrOutcomeUnknown
 		}
 		return nil
@@ -102,8 +102,8 @@ func TestALoadOutlivesItsLeader(t *testing.T) {
 			t.Errorf("person %d: %v", i+1, result)
 		}
 	}
-	if n := decisions.Load(); n != 4 {
-		t.Errorf("%d decisions, want 4: only the open one is taken again", n)
+	if n := decisions.Load(); n != 3 {
+		t.Errorf("%d writes, want 3: the repeat finds the first attempt's record", n)
 	}
 }
 

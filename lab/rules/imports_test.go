@@ -130,8 +130,8 @@ var forbidden = []struct {
 	{"pacing and condlock are leaves, so that every layer can use them", func(i imports) bool {
 		return within(i.from, pacing, condlock) && (i.own || strings.Contains(i.to, "."))
 	}},
-	{"the cluster versions and the quorum's decision depend on no other package", func(i imports) bool {
-		return i.own && (i.from == clusterVersions || i.from == "consensus/quorum")
+	{"the cluster versions, the choice of replicas and the quorum's decision depend on no other package", func(i imports) bool {
+		return i.own && (i.from == clusterVersions || i.from == "cluster/shard/detour" || i.from == "consensus/quorum")
 	}},
 	{"the safety rules of leases depend on no other package, and their policy on no replica", func(i imports) bool {
 		const rules = "cluster/shard/lease"

@@ -175,7 +175,7 @@ func (c *Cluster) Update(ctx context.Context, subject record.Subject, request re
 	case known:
 		return backend.Commit{Position: position(at), Replay: &outcome}, nil
 	}
-	for repeated := false; ; {
+	for repeats := 0; ; {
 		m, err := rule(&view{c, at, 0})
 		if err != nil || m.IsZero() {
 			return backend.Commit{Position: position(at)}, err
@@ -190,8 +190,8 @@ func (c *Cluster) Update(ctx context.Context, subject record.Subject, request re
 		case err == nil && c.Applied != nil:
 			err = c.Applied(m)
 		}
-		if errors.Is(err, cluster.ErrOutcomeUnknown) && m.Repeatable && !repeated { // a node tries more often
-			repeated = true
+		if errors.Is(err, cluster.ErrOutcomeUnknown) && m.Repeatable && repeats < 3 { // a node tries more often
+			repeats++
 			continue
 		}
 		return backend.Commit{Position: position(at)}, err

@@ -70,7 +70,7 @@ func TestRedeem(t *testing.T) {
 		{name: "replayed", life: time.Minute, used: true, want: rejected},
 		{name: "replayed on a stale replica", life: time.Minute, used: true, behind: 2, want: rejected, tokens: 1},
 		{name: "valid for too long", life: time.Hour, want: rejected},
-		{name: "the token fails", life: time.Minute, failing: record.Tokens, want: unknown, tokens: 2}, // the same one, repeated
+		{name: "the token fails", life: time.Minute, failing: record.Tokens, want: unknown, tokens: 4}, // the same one, repeated
 		{name: "the assertion fails", life: time.Minute, failing: record.UsedAssertions, want: unknown, tokens: 1},
 	} {
 		t.Run(test.name, func(t *testing.T) {
