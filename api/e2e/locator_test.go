@@ -13,6 +13,7 @@ import (
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/server/edge"
 	"vertebra/cluster"
+	"vertebra/storage/record"
 )
 
 func get(number string) *vertebrav1.Operation {

@@ -200,7 +200,7 @@ func plants() []plant {
 		},
 		{
 			name:  "a nominated release forgets what it was going to give",
-			edits: []edit{{"api/services/prescriptions/nominated.go", "if held.version != 0 {", "if held.version != 0 && held.pharmacy == \"\" {"}},
+			edits: []edit{{"api/services/prescriptions/nominated_plan.go", "p.pharmacy = c.By.Organisation", "p = plan{version: p.version}"\" {"}},
 			pkg:   "./api/services/prescriptions", test: "^TestNominatedReleaseGivesEachToOne$",
 		},
 		{
