@@ -10,4 +10,6 @@
 //   - A scan depends on the records that it returned, and does not detect a concurrent insert. An invariant over a
 //     range needs a guard record that every insert updates.
 //   - All keys must be in one shard, which is guaranteed only for subjects in the same slot.
+//
+// After the loss of a leader, a transaction runs again only if it stores an outcome or is marked [Repeatable].
 package txn

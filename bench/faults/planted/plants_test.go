@@ -199,8 +199,28 @@ func plants() []plant {
 			mix:   "pause", nodes: 3, during: 30 * time.Second,
 		},
 		{
+			name:  "an empty download leaves its plan open",
+			edits: []edit{{"api/services/prescriptions/nominated.go", "return s.savePlan(ctx, c, p.closed(nil))", "return p, NoMore"}},
+			pkg:   "./api/services/prescriptions", test: "^TestOverlappingDownloadsAgree$",
+		},
+		{
+			name:  "a partial download ignores its retry",
+			edits: []edit{{"api/services/prescriptions/nominated.go", "if p.state != planClosed {", "if p.version == 0 {"}},
+			pkg:   "./api/services/prescriptions", test: "^TestOverlappingDownloadsAgree$",
+		},
+		{
+			name:  "a download decides a lost candidate again",
+			edits: []edit{{"api/services/prescriptions/nominated.go", `tx.BlindDelete(plans.Key(k.Person, ""))`, ""}},
+			pkg:   "./api/services/prescriptions", test: "^TestOverlappingDownloadsAgree$",
+		},
+		{
+			name:  "a cancelled duplicate keeps its view",
+			edits: []edit{{"cluster/shard/race.go", "rc.discard(c.result)", ""}},
+			pkg:   "./cluster/shard", test: "^TestRaceServesEveryShardOnce$",
+		},
+		{
 			name:  "a nominated release forgets what it was going to give",
-			edits: []edit{{"api/services/prescriptions/nominated_plan.go", "p.pharmacy = c.By.Organisation", "p = plan{version: p.version}"\" {"}},
+			edits: []edit{{"api/services/prescriptions/nominated_plan.go", "p.pharmacy = c.By.Organisation", "p = plan{version: p.version}"}},
 			pkg:   "./api/services/prescriptions", test: "^TestNominatedReleaseGivesEachToOne$",
 		},
 		{
