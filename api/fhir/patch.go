@@ -9,6 +9,13 @@ import (
 // Pointer is a parsed JSON Pointer (RFC 6901). An empty Pointer refers to the whole document.
 type Pointer []string
 
+// The replacers are shared, because building one allocates up to 6 KB.
+var (
+	escapeStep   = strings.NewReplacer("~", "~0", "/", "~1")
+	unescapeStep = strings.NewReplacer("~1", "/", "~0", "~")
+	dropEscapes  = strings.NewReplacer("~0", "", "~1", "")
+)
+
 // ParsePointer parses a JSON Pointer and reports whether it is valid.
 func ParsePointer(s string) (Pointer, bool) {
 	if s == "" {
@@ -22,10 +29,10 @@ func ParsePointer(s string) (Pointer, bool) {
 		if !strings.Contains(step, "~") {
 			continue
 		}
-		if strings.Contains(strings.NewReplacer("~0", "", "~1", "").Replace(step), "~") {
+		if strings.Contains(dropEscapes.Replace(step), "~") {
 			return nil, false
 		}
-		steps[i] = strings.NewReplacer("~1", "/", "~0", "~").Replace(step)
+		steps[i] = unescapeStep.Replace(step)
 	}
 	return steps, true
 }
@@ -35,7 +42,7 @@ func (p Pointer) String() string {
 	var b strings.Builder
 	for _, step := range p {
 		b.WriteByte('/')
-		b.WriteString(strings.NewReplacer("~", "~0", "/", "~1").Replace(step))
+		b.WriteString(escapeStep.Replace(step))
 	}
 	return b.String()
 }
