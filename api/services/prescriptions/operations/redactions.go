@@ -24,9 +24,18 @@ func (c *redactions) of(person record.Subject) *people.Redaction {
 // survivingNumber returns the surviving NHS number, and records the patient's redaction. It must run before an order is
 // disclosed.
 func (p *call) survivingNumber(ctx context.Context, person record.Subject) (record.Subject, error) {
-	holder, err := people.ViewFunc(p.store.View).Survivor(ctx, fhir.Number(person))
+	holder, err := p.survivor(ctx, person)
 	if err != nil {
 		return person, err
+	}
+	return record.Subject(holder.Number), nil
+}
+
+// survivor is like survivingNumber, but also returns the number's status.
+func (p *call) survivor(ctx context.Context, person record.Subject) (people.Holder, error) {
+	holder, err := people.ViewFunc(p.store.View).Survivor(ctx, fhir.Number(person))
+	if err != nil {
+		return holder, err
 	}
 	p.redactions.mu.Lock()
 	defer p.redactions.mu.Unlock()
@@ -34,5 +43,5 @@ func (p *call) survivingNumber(ctx context.Context, person record.Subject) (reco
 		p.redactions.people = map[record.Subject]*people.Redaction{}
 	}
 	p.redactions.people[person] = holder.Restrictions
-	return record.Subject(holder.Number), nil
+	return holder, nil
 }

@@ -99,9 +99,7 @@ func (s *server) ProcessMessage(ctx context.Context, r *vertebrav1.ProcessMessag
 				err = s.checkNomination(ctx, order.Nominated)
 			}
 			if err == nil {
-				if err = service.RejectInvalidated(ctx, p.server.env.Store, fhir.Number(order.Person), message.NumberInvalidated()); err == nil {
-					result, err = p.rules().Order(ctx, &order, p.request())
-				}
+				result, err = p.orderRules(order.Person).Order(ctx, &order, p.request())
 			}
 			response, err := p.done(result, err)
 			return national.Finish(withWarning(response, b, cmp.Or(result.At, s.env.Now())), err)
@@ -278,6 +276,23 @@ func admittingBy(by func(header access.Headers, identify func() (access.Caller, 
 // rules returns the prescription rules, bound to the request's store.
 func (p *call) rules() prescriptions.Service {
 	return prescriptions.Service{Shards: shards{p.store, p.server.env.Cluster, p.server.env}, SurvivingNumber: p.survivingNumber}
+}
+
+// orderRules is like rules, for an order under the given NHS number. When the rules follow that number's merges, it does
+// the check of [service.RejectInvalidated] with the same reads.
+func (p *call) orderRules(number record.Subject) prescriptions.Service {
+	rules := p.rules()
+	rules.SurvivingNumber = func(ctx context.Context, person record.Subject) (record.Subject, error) {
+		holder, err := p.survivor(ctx, person)
+		if err != nil {
+			return person, err
+		}
+		if holder.Invalidated && person == number {
+			return person, message.NumberInvalidated()
+		}
+		return record.Subject(holder.Number), nil
+	}
+	return rules
 }
 
 // request returns the ID by which a retry is recognised.
