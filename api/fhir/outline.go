@@ -3,6 +3,7 @@ package fhir
 import (
 	"bytes"
 	"encoding/binary"
+	"iter"
 )
 
 // Class is the category by which a filtered view shows or hides a part of a resource. Each service defines its own
@@ -112,6 +113,19 @@ func RawField(body, outline []byte, name string) []byte {
 		}
 	}
 	return nil
+}
+
+// OutlinedFields is like [RawFields], but takes the positions of the fields from the resource's outline.
+func OutlinedFields(body, outline []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(name, value []byte) bool) {
+		for r := (outlineReader{rest: outline}); len(r.rest) > 0; {
+			member := r.member(body)
+			name := nameOf(member)
+			if name == nil || !yield(name, valueOf(member)) {
+				return
+			}
+		}
+	}
 }
 
 // EqualFieldsFunc reports whether two versions of a resource have the same top-level fields in the same order, and alike

@@ -20,19 +20,27 @@ type Death struct {
 	Date string
 }
 
+// deathNotification ends the URL of the extension that says who notified a death.
+const deathNotification = "DeathNotificationStatus"
+
 // DeathOf returns the death details of a stored Patient. A substring search avoids parsing most records, but a match
 // must be confirmed, because it could be part of an address.
-func DeathOf(patient []byte) (d Death) {
-	const date, known, notification = "deceasedDateTime", "deceasedBoolean", "DeathNotificationStatus"
-	if bytes.Contains(patient, []byte(date)) {
-		d.Date = fhir.StringField(patient, date)
+func DeathOf(patient []byte) Death {
+	if !bytes.Contains(patient, []byte("deceased")) && !bytes.Contains(patient, []byte(deathNotification)) {
+		return Death{}
 	}
-	d.Dead = d.Date != "" || bytes.Contains(patient, []byte(known)) && gjson.GetBytes(patient, known).Type == gjson.True
-	if !bytes.Contains(patient, []byte(notification)) {
+	return FieldsOf(patient).Death()
+}
+
+// Death is like [DeathOf].
+func (f Fields) Death() (d Death) {
+	d.Date = fhir.RawText(f.deathDate)
+	d.Dead = d.Date != "" || string(f.deceased) == "true"
+	if !bytes.Contains(f.extensions, []byte(deathNotification)) {
 		return d
 	}
-	for _, e := range gjson.GetBytes(patient, "extension").Array() {
-		if strings.HasSuffix(e.Get("url").Str, notification) {
+	for _, e := range gjson.ParseBytes(f.extensions).Array() {
+		if strings.HasSuffix(e.Get("url").Str, deathNotification) {
 			status := e.Get(`extension.#(url=="deathNotificationStatus").valueCodeableConcept.coding.0.code`).Str
 			d.Dead, d.Formal = d.Dead || status == "1" || status == "2", d.Formal || status == "2"
 		}

@@ -11,30 +11,40 @@ import (
 type Fields struct {
 	Name, Address, Telecom, Gender, BirthDate []byte
 
-	practitioners, birthOrder []byte
+	practitioners, birthOrder, extensions, deathDate, deceased []byte
 }
 
-// FieldsOf locates the fields of a stored Patient.
+// FieldsOf locates the fields of a stored Patient by scanning it. [VersionOf] is faster, but needs the whole record.
 func FieldsOf(patient []byte) (f Fields) {
 	for field, value := range fhir.RawFields(patient) {
-		switch string(field) {
-		case "name":
-			f.Name = value
-		case "address":
-			f.Address = value
-		case "telecom":
-			f.Telecom = value
-		case "gender":
-			f.Gender = value
-		case "birthDate":
-			f.BirthDate = value
-		case "generalPractitioner":
-			f.practitioners = value
-		case "multipleBirthInteger":
-			f.birthOrder = value
-		}
+		f.set(field, value)
 	}
 	return f
+}
+
+func (f *Fields) set(field, value []byte) {
+	switch string(field) {
+	case "name":
+		f.Name = value
+	case "address":
+		f.Address = value
+	case "telecom":
+		f.Telecom = value
+	case "gender":
+		f.Gender = value
+	case "birthDate":
+		f.BirthDate = value
+	case "generalPractitioner":
+		f.practitioners = value
+	case "multipleBirthInteger":
+		f.birthOrder = value
+	case "extension":
+		f.extensions = value
+	case "deceasedDateTime":
+		f.deathDate = value
+	case "deceasedBoolean":
+		f.deceased = value
+	}
 }
 
 // BirthOrder returns the patient's place in a multiple birth, or 0.

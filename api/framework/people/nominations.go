@@ -26,19 +26,13 @@ type NominationChange struct {
 	Merged Nominations `json:"-"`
 }
 
-// NominationsOf returns the nominations in a stored Patient, in upper case.
-func NominationsOf(patient []byte) (n Nominations) {
-	for field, value := range fhir.RawFields(patient) {
-		if string(field) != "extension" {
-			continue
+// Nominations returns the patient's nominations, in upper case.
+func (f Fields) Nominations() (n Nominations) {
+	for extension := range fhir.RawItems(f.extensions) {
+		if code := n.field(fhir.StringField(extension, "url")); code != nil {
+			sent := gjson.GetBytes(extension, "valueReference.identifier.value").Str
+			*code = strings.ToUpper(strings.TrimSpace(sent))
 		}
-		for extension := range fhir.RawItems(value) {
-			if code := n.field(fhir.StringField(extension, "url")); code != nil {
-				sent := gjson.GetBytes(extension, "valueReference.identifier.value").Str
-				*code = strings.ToUpper(strings.TrimSpace(sent))
-			}
-		}
-		break
 	}
 	return n
 }

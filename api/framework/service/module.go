@@ -135,8 +135,9 @@ type Hooks struct {
 	// Queues lists the tables whose entries the cluster's status reports as a backlog.
 	Queues []Queue
 	// OnMutation runs at the end of any service's transaction, and adds this service's consequences atomically. Only
-	// backfills skip it, so they must neither delete a resource nor change what a Patient says.
-	OnMutation func(tx *txn.Tx, now time.Time) error
+	// backfills skip it, so they must neither delete a resource nor change what a Patient says. patients describes
+	// the Patients that the transaction writes. All hooks share it, so a hook must not write a Patient itself.
+	OnMutation func(tx *txn.Tx, patients []people.Change, now time.Time) error
 	// Guard runs before OnMutation, except in a Timer, which cannot be rejected. It may add preconditions, and rejects
 	// the transaction by returning an error.
 	Guard txn.Func

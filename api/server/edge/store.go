@@ -182,9 +182,13 @@ func (e *Edge) runHooks(tx *txn.Tx, now time.Time) error {
 
 // OnMutation runs the OnMutation hooks of all services.
 func (all Services) OnMutation(tx *txn.Tx, now time.Time) error {
+	patients, err := people.Changes(tx)
+	if err != nil {
+		return err
+	}
 	for i := range all {
 		if s := &all[i]; s.Hooks.OnMutation != nil {
-			if err := s.Hooks.OnMutation(tx, now); err != nil {
+			if err := s.Hooks.OnMutation(tx, patients, now); err != nil {
 				return err
 			}
 		}

@@ -121,11 +121,13 @@ func (c Config) New(env *service.Env) service.Module {
 			Timers: map[record.Table]service.Timer{
 				record.BulkPieces: expireRecord, record.BulkMembers: expireRecord, record.BulkNotes: expireRecord, record.Removals: expireRecord,
 			},
-			Tasks:      map[record.Table]service.Task{record.BulkJobs: s.due},
-			TaskWork:   map[record.Table]background.Kind{record.BulkJobs: background.Unmetered}, // each page is metered
-			OnMutation: func(tx *txn.Tx, now time.Time) error { return cmp.Or(removals(tx, now), s.noteErasure(tx, now)) },
-			Seed:       s.seedMeasures,
-			Metrics:    []prometheus.Collector{s.written},
+			Tasks:    map[record.Table]service.Task{record.BulkJobs: s.due},
+			TaskWork: map[record.Table]background.Kind{record.BulkJobs: background.Unmetered}, // each page is metered
+			OnMutation: func(tx *txn.Tx, _ []people.Change, now time.Time) error {
+				return cmp.Or(removals(tx, now), s.noteErasure(tx, now))
+			},
+			Seed:    s.seedMeasures,
+			Metrics: []prometheus.Collector{s.written},
 		},
 	}
 }

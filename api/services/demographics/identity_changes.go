@@ -65,9 +65,7 @@ func (BackOffice) Unmerge(tx *txn.Tx, details *fhir.Value, security people.Secur
 func (BackOffice) Correct(tx *txn.Tx, details *fhir.Value, wrong bool, now time.Time) error {
 	return restate(tx, now, func(patient *fhir.Value, p *Person) {
 		applyDetails(patient, details, now)
-		if !wrong {
-			p.Register = nextRegister(p.Register, p.Before.Body, patient.JSON())
-		}
+		p.keepsFormer = !wrong
 	})
 }
 

@@ -162,7 +162,7 @@ func (req *PatchRequest) decide(tx *txn.Tx, n fhir.Number, rec record.Record, bo
 	}
 	next := Person{
 		Number: n, Version: rec.Version + 1, Body: body, Now: req.Now,
-		Register: nextRegister(register, rec.Body, body), Before: rec, RegisterBefore: stored,
+		Register: register, Before: rec, RegisterBefore: stored, keepsFormer: true,
 	}
 	writes, err := PersonWrites(next)
 	if err != nil {

@@ -29,6 +29,8 @@ type Person struct {
 	Before, RegisterBefore record.Record
 	// tidy means that Body and Register are already normalised.
 	tidy bool
+	// If keepsFormer is set, the values that Body replaces in Before are added to the history in Register.
+	keepsFormer bool
 }
 
 // Register holds the values stored beside a Patient, which no response includes. A search matches History on request,
@@ -96,6 +98,17 @@ func PersonWrites(p Person) ([]record.Write, error) {
 	if err != nil {
 		return nil, err
 	}
+	writes := make([]record.Write, 1, 2)
+	writes[0] = record.Write{
+		Key: people.Key(p.Number), Version: p.Version, KeepHistory: true, Attributes: attributes, Body: p.Body,
+	}
+	if p.keepsFormer {
+		change, err := people.NewChange(p.Before, writes[0])
+		if err != nil {
+			return nil, err
+		}
+		p.Register = nextRegister(p.Register, change.Before.Fields, change.After.Fields)
+	}
 	// The register is always written with the Patient, and shares its version.
 	register := record.Write{Key: record.Key{Subject: record.Subject(p.Number), Table: record.Register}}
 	if !p.Register.IsZero() {
@@ -103,14 +116,6 @@ func PersonWrites(p Person) ([]record.Write, error) {
 		if register.Body, err = p.Register.AppendBinary(nil); err != nil {
 			return nil, err
 		}
-	}
-	writes := make([]record.Write, 1, 2)
-	writes[0] = record.Write{
-		Key:         record.Key{Subject: record.Subject(p.Number), Table: record.Demographics},
-		Version:     p.Version,
-		KeepHistory: true,
-		Attributes:  attributes,
-		Body:        p.Body,
 	}
 	if p.canReuseDocument(attributes, register.Body) {
 		writes[0].SameDocument = p.Before.SameDocument
@@ -126,12 +131,12 @@ func PersonWrites(p Person) ([]record.Write, error) {
 
 // nextRegister returns the register after an update. A name, address or contact point becomes history if it was removed
 // or a searchable value changed; so does a replaced gender or birth date. Items are identified by their object IDs.
-func nextRegister(old Register, before, after []byte) Register {
+func nextRegister(old Register, was, is people.Fields) Register {
 	next := old
-	if next.DeathFrom != "" && people.DeathOf(before) != people.DeathOf(after) {
+	if next.DeathFrom != "" && was.Death() != is.Death() {
 		next.DeathFrom = ""
 	}
-	h, was, is := &next.History, people.FieldsOf(before), people.FieldsOf(after)
+	h := &next.History
 	h.Name = former(h.Name, was.Name, is.Name, "family", "given")
 	h.Address = former(h.Address, was.Address, is.Address, "postalCode", "line")
 	h.Telecom = former(h.Telecom, was.Telecom, is.Telecom, "value")

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"vertebra/api/framework/people"
 )
 
 // TestNextRegister checks that removed and replaced values become history once, and that moved or extended ones do not.
@@ -27,7 +29,7 @@ func TestNextRegister(t *testing.T) {
 			"address":[{"id":"C","line":["2 High St"],"postalCode":"LS1 6AE"}],"telecom":[{"id":"D","value":"03"},{"id":"E","value":"02"}]}`,
 			names: 2, addresses: 1, telecoms: 1, genders: []string{"male"}, births: []string{"2000-01-01"}},
 	} {
-		got := nextRegister(Register{}, []byte(before), []byte(c.after)).History
+		got := nextRegister(Register{}, people.FieldsOf([]byte(before)), people.FieldsOf([]byte(c.after))).History
 		if len(got.Name) != c.names || len(got.Address) != c.addresses || len(got.Telecom) != c.telecoms ||
 			!slices.Equal(got.Gender, c.genders) || !slices.Equal(got.BirthDate, c.births) {
 			t.Errorf("%s: %+v", c.says, got)
@@ -40,7 +42,7 @@ func TestRegisterIsBounded(t *testing.T) {
 	var r Register
 	for i := range MaxFormer + 5 {
 		before := fmt.Appendf(nil, `{"gender":"g%d","name":[{"id":"%d","family":"f%d"}]}`, i, i, i)
-		next := nextRegister(r, before, []byte(`{}`))
+		next := nextRegister(r, people.FieldsOf(before), people.Fields{})
 		if i > 0 && len(r.History.Gender) > 0 && r.History.Gender[len(r.History.Gender)-1] != fmt.Sprintf("g%d", i-1) {
 			t.Fatal("the register that was read has changed")
 		}
@@ -59,7 +61,7 @@ func TestFormerItemsAreBoundedInBytes(t *testing.T) {
 	for range 4 {
 		r.History.Telecom = append(r.History.Telecom, fmt.Appendf(nil, `{"value":"%020000d"}`, 0))
 	}
-	if got := nextRegister(r, []byte(`{}`), []byte(`{}`)).History.Telecom; len(got) != 3 {
+	if got := nextRegister(r, people.Fields{}, people.Fields{}).History.Telecom; len(got) != 3 {
 		t.Errorf("%d of 20,000 bytes are kept", len(got))
 	}
 }

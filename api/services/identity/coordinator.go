@@ -62,13 +62,10 @@ func (f followUp) schedule(tx *txn.Tx, n fhir.Number, rest string, now time.Time
 }
 
 // onMutation is the OnMutation hook.
-func (s *server) onMutation(tx *txn.Tx, now time.Time) error {
-	writes := tx.Pending().Writes
-	for i := range writes {
-		if w := &writes[i]; w.Key.Table == record.Demographics && w.Version != 0 {
-			if err := s.onPatient(tx, record.Record{Key: w.Key, Version: w.Version, Attributes: w.Attributes, Body: w.Body}, now); err != nil {
-				return err
-			}
+func (s *server) onMutation(tx *txn.Tx, patients []people.Change, now time.Time) error {
+	for i := range patients {
+		if err := s.onPatient(tx, &patients[i], now); err != nil {
+			return err
 		}
 	}
 	return s.onAddition(tx, now)
@@ -105,16 +102,8 @@ func (s *server) onAddition(tx *txn.Tx, now time.Time) error {
 //
 // A death and a merge may commit at the same time in different shards. The survivor's list of merged numbers is written
 // before the merge, and is a precondition of the death, so at least one of the two follow-ups sees both.
-func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (err error) {
-	var old record.Record
-	if tx.Version(patient.Key) != 0 {
-		if old, _, err = tx.Untracked().Get(patient.Key); err != nil {
-			return err
-		}
-	}
-	n := fhir.Number(patient.Key.Subject)
-	was, _ := people.AccessStatusOf(old)
-	is, _ := people.AccessStatusOf(patient)
+func (s *server) onPatient(tx *txn.Tx, change *people.Change, now time.Time) (err error) {
+	n, was, is := change.Number, &change.Before, &change.After
 	if people.Erases(tx, n) {
 		return nil
 	}
@@ -124,15 +113,15 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 		}
 	}
 	moved := was.Status != is.Status
-	death := people.DeathOf(patient.Body)
-	died := death.Dead && (moved || death != people.DeathOf(old.Body))
-	if old.Version != 0 && is.Status.State == people.Live && !death.Dead {
-		if err := s.onNomination(tx, old, patient, now); err != nil {
+	death := is.Death()
+	died := death.Dead && (moved || death != was.Death())
+	if was.ID != 0 && is.Status.State == people.Live && !death.Dead {
+		if err := s.onNomination(tx, change, now); err != nil {
 			return err
 		}
 	}
 	more := died
-	if died && patient.Key.Subject == tx.Subject() {
+	if died && record.Subject(n) == tx.Subject() {
 		if more, err = s.endAtDeath(tx, now); err != nil {
 			return err
 		}
@@ -140,7 +129,7 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 	if !died && !moved {
 		return nil
 	}
-	more = more || died && old.Version != 0
+	more = more || died && was.ID != 0
 	if died && !more {
 		merged, err := people.MergeListOf(tx, n)
 		if err != nil {
@@ -151,7 +140,7 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 	if more || is.Status.State == people.Superseded {
 		followUp{OwnDeath: died}.schedule(tx, n, deathTask, now)
 	}
-	if !moved || old.Version == 0 {
+	if !moved || was.ID == 0 {
 		return nil
 	}
 	if err := dropDecision(tx, n); err != nil {
@@ -161,7 +150,7 @@ func (s *server) onPatient(tx *txn.Tx, patient record.Record, now time.Time) (er
 		return nil
 	}
 	merge, err := people.MergeOf(tx.Untracked(), n)
-	followUp{UnmergedFrom: merge.Into, MergedAt: merge.At}.schedule(tx, n, unmergeTask+strconv.FormatUint(patient.Version, 10), now)
+	followUp{UnmergedFrom: merge.Into, MergedAt: merge.At}.schedule(tx, n, unmergeTask+strconv.FormatUint(is.ID, 10), now)
 	return err
 }
 

@@ -71,13 +71,18 @@ func (w *world) Update(_ context.Context, subject record.Subject, fn txn.Func) e
 		if err := errors.Join(fn(tx), w.fence(tx)); err != nil {
 			return err
 		}
-		return w.onMutation(tx, w.now)
+		return w.runHook(tx)
 	})
 	m.Time = w.now.UnixMicro()
 	if err != nil || m.IsZero() {
 		return err
 	}
 	return w.shard.Apply(m)
+}
+
+func (w *world) runHook(tx *txn.Tx) error {
+	patients, err := people.Changes(tx)
+	return errors.Join(err, w.onMutation(tx, patients, w.now))
 }
 
 func (w *world) must(n fhir.Number, fn txn.Func) {
@@ -254,7 +259,7 @@ func TestAnUnmergeListsWhatWasWrittenDuringTheMerge(t *testing.T) {
 func TestLoadingALivingPatientAddsNothing(t *testing.T) {
 	w := newWorld(t)
 	m, err := txn.Run(w.shard, record.Subject(testNumbers[0]), func(tx *txn.Tx) error {
-		return errors.Join(patientWrite("", false)(tx), w.fence(tx), w.onMutation(tx, w.now))
+		return errors.Join(patientWrite("", false)(tx), w.fence(tx), w.runHook(tx))
 	})
 	if err != nil || len(m.Reads) != 1 || len(m.Writes) != 1 {
 		t.Errorf("%d reads and %d writes, %v", len(m.Reads), len(m.Writes), err)

@@ -19,13 +19,13 @@ const (
 )
 
 // onNomination makes the records of a living patient follow her nominations. It reads nothing unless they have changed.
-func (s *server) onNomination(tx *txn.Tx, old, patient record.Record, now time.Time) (err error) {
-	change := people.NominationChange{From: people.NominationsOf(old.Body), To: people.NominationsOf(patient.Body)}
-	if change.From == change.To {
+func (s *server) onNomination(tx *txn.Tx, patient *people.Change, now time.Time) (err error) {
+	change, changed := patient.Nominations()
+	if !changed {
 		return nil
 	}
-	n, more := fhir.Number(patient.Key.Subject), true
-	if patient.Key.Subject == tx.Subject() {
+	n, more := patient.Number, true
+	if record.Subject(n) == tx.Subject() {
 		if more, err = s.renominate(tx, change, now); err != nil {
 			return err
 		}
@@ -34,7 +34,7 @@ func (s *server) onNomination(tx *txn.Tx, old, patient record.Record, now time.T
 	if err != nil {
 		return err
 	}
-	f, _, err := followUps.Get(tx, followUps.Key(patient.Key.Subject, nominationTask))
+	f, _, err := followUps.Get(tx, followUps.Key(record.Subject(n), nominationTask))
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (s *server) renominateUnder(h people.Holder, change people.NominationChange
 			return false, nil
 		}
 		if merged {
-			change.Merged = people.NominationsOf(patient.Body)
+			change.Merged = people.FieldsOf(patient.Body).Nominations()
 		}
 		return s.renominate(tx, change, now)
 	}

@@ -88,19 +88,14 @@ func (s state) issuesOn(d day) (all issues, since [issueKinds]day) {
 }
 
 // after returns the state that results from writing a Patient on the given day.
-func (s state) after(patient record.Record, on day) (state, error) {
-	standing, err := people.AccessStatusOf(patient)
-	if err != nil {
-		return s, err
-	}
-	fields := people.FieldsOf(patient.Body)
-	p := fields.Demographics()
+func (s state) after(patient *people.Version, on day) state {
+	p := patient.Demographics()
 	_, before := s.issuesOn(on)
-	registration := fields.Registration(on.start())
+	registration := patient.Registration(on.start())
 	found, tooOld := assess(p, registration.Practice)
-	ofContacts, ends := contactIssues(fields)
+	ofContacts, ends := contactIssues(patient.Fields)
 	found, s.ContactEnds = found|ofContacts, ends
-	s.Gone, s.Restricted = standing.Status.State != people.Live || people.DeathOf(patient.Body).Dead, standing.Security != people.Unrestricted
+	s.Gone, s.Restricted = patient.Status.State != people.Live || patient.Death().Dead, patient.Security != people.Unrestricted
 	s.TooOld, s.Changed, s.Practice, s.Since = tooOld, on, "", [issueKinds]day{}
 	if isPractice(registration.Practice) {
 		s.Practice = registration.Practice
@@ -118,12 +113,12 @@ func (s state) after(patient record.Record, on day) (state, error) {
 			}
 		}
 	}
-	identity := append([]string{string([]byte{byte(standing.Status.State), byte(standing.Security)}), p.Family, p.Gender, p.Birth, p.Postcode}, p.Given...)
-	if order := fields.BirthOrder(); order > 1 { // most patients keep the hash of earlier releases
+	identity := append([]string{string([]byte{byte(patient.Status.State), byte(patient.Security)}), p.Family, p.Gender, p.Birth, p.Postcode}, p.Given...)
+	if order := patient.BirthOrder(); order > 1 { // most patients keep the hash of earlier releases
 		identity = append(identity, strconv.Itoa(order))
 	}
 	s.Identity = uint32(xxhash.Sum64String(strings.Join(identity, "\x00")))
-	return s, nil
+	return s
 }
 
 // isPractice reports whether code has the form of an upper-case ODS code.
@@ -190,21 +185,16 @@ func (s state) write(tx *txn.Tx, now time.Time, emit bool, version uint64) error
 // onMutation updates the state in any transaction that writes a Patient. A client's change may emit an event, and is
 // checked for duplicates in the next round, or at once for a new patient. A load, recognised by having no request ID or
 // events, emits nothing and joins its slot's queue.
-func onMutation(tx *txn.Tx, now time.Time) error {
-	m := tx.Pending()
-	at := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Demographics && w.Version != 0 })
-	if at < 0 {
+func onMutation(tx *txn.Tx, patients []people.Change, now time.Time) error {
+	if len(patients) == 0 {
 		return onNotDuplicate(tx, now)
 	}
-	w := m.Writes[at]
-	old, err := readState(tx.Untracked(), w.Key.Subject)
+	m, subject, patient := tx.Pending(), record.Subject(patients[0].Number), &patients[0].After
+	old, err := readState(tx.Untracked(), subject)
 	if err != nil {
 		return err
 	}
-	s, err := old.after(record.Record{Attributes: w.Attributes, Body: w.Body}, today(now))
-	if err != nil {
-		return err
-	}
+	s := old.after(patient, today(now))
 	if others := ruledOut(tx); others != nil { // as an unmerge does
 		s.dropDuplicates(others, today(now))
 	}
@@ -212,7 +202,7 @@ func onMutation(tx *txn.Tx, now time.Time) error {
 	switch {
 	case old.stored.Version != 0 && s.Identity == old.Identity:
 	case loaded:
-		err = enqueue(tx, w.Key.Subject, now)
+		err = enqueue(tx, subject, now)
 	default:
 		s.requestCheck()
 	}
@@ -220,7 +210,7 @@ func onMutation(tx *txn.Tx, now time.Time) error {
 		return err
 	}
 	s.later = old.stored.Version != 0 && len(m.Events) > 0
-	return s.write(tx, now, !loaded, w.Version)
+	return s.write(tx, now, !loaded, patient.ID)
 }
 
 // currentState returns a patient's state and Patient record, whose version is 0 if it does not exist. It computes the state
@@ -231,7 +221,9 @@ func currentState(r record.Reader, n fhir.Number) (s state, patient record.Recor
 		return s, patient, err
 	}
 	if s, err = readState(r, record.Subject(n)); err == nil && s.stored.Version == 0 {
-		s, err = s.after(patient, today(time.UnixMicro(patient.Time)))
+		var version people.Version
+		version, err = people.VersionOf(patient)
+		s = s.after(&version, today(time.UnixMicro(patient.Time)))
 		all, _ := s.issuesOn(s.Changed)
 		s.Serious = all&serious != 0
 		s.requestCheck()

@@ -14,6 +14,14 @@ import (
 	"vertebra/storage/record/recordtest"
 )
 
+func runHook(tx *txn.Tx, now time.Time) error {
+	patients, err := people.Changes(tx)
+	if err != nil {
+		return err
+	}
+	return onMutation(tx, patients, now)
+}
+
 func TestPatientWritesUpdateTheState(t *testing.T) {
 	const number = "9990000018"
 	attributes, err := people.Attributes{AccessStatus: people.AccessStatus{Security: people.Unrestricted}}.Bytes()
@@ -27,15 +35,15 @@ func TestPatientWritesUpdateTheState(t *testing.T) {
 		reads, events, queued int
 	}{
 		"another table": {table: record.Coverages, body: `{}`},
-		"load":          {table: record.Demographics, body: `{}`, reads: 2, queued: 1},
-		"serious issue": {table: record.Demographics, body: `{}`, request: record.RequestID{1}, reads: 1, events: 1},
-		"deceased":      {table: record.Demographics, body: `{"deceasedBoolean":true}`, request: record.RequestID{1}, reads: 1},
+		"load":          {table: record.Demographics, body: `{}`, reads: 3, queued: 1},
+		"serious issue": {table: record.Demographics, body: `{}`, request: record.RequestID{1}, reads: 2, events: 1},
+		"deceased":      {table: record.Demographics, body: `{"deceasedBoolean":true}`, request: record.RequestID{1}, reads: 2},
 	} {
 		m, err := txn.Run(recordtest.New(), number, func(tx *txn.Tx) error {
 			key := record.Key{Subject: number, Table: c.table}
 			tx.BlindWrite(record.Write{Key: key, Version: 1, Attributes: attributes, Body: []byte(c.body)})
 			tx.SetOutcome(c.request, record.Outcome{})
-			return onMutation(tx, time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
+			return runHook(tx, time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
 		})
 		if err != nil || len(m.Reads) != c.reads || len(m.Events) != c.events || len(m.Appends) != c.queued {
 			t.Errorf("%s: %d preconditions, %d events, %d queued, %v", name, len(m.Reads), len(m.Events), len(m.Appends), err)
@@ -63,7 +71,7 @@ func TestDuplicateIsRuledOutWithAPatientWrite(t *testing.T) {
 			tx.BlindWrite(record.Write{Key: people.Key(number), Version: 1, Attributes: attributes, Body: []byte(`{}`)})
 			tx.BlindWrite(record.Write{Key: people.NotDuplicateKey(number, separated), Version: 1})
 			tx.SetOutcome(record.RequestID{1}, record.Outcome{})
-			return onMutation(tx, now)
+			return runHook(tx, now)
 		})
 		at := slices.IndexFunc(m.Writes, func(w record.Write) bool { return w.Key.Table == record.Quality })
 		if err != nil || at < 0 || json.Unmarshal(m.Writes[at].Body, &after) != nil {
@@ -77,20 +85,14 @@ func TestDuplicateIsRuledOutWithAPatientWrite(t *testing.T) {
 
 // BenchmarkStateAfterWrite measures the assessment that every write of a Patient includes.
 func BenchmarkStateAfterWrite(b *testing.B) {
-	attributes, err := people.Attributes{AccessStatus: people.AccessStatus{Security: people.Unrestricted}}.Bytes()
-	if err != nil {
-		b.Fatal(err)
-	}
 	generator := synthetic.New(11)
-	patients := make([]record.Record, 512)
+	patients := make([]people.Version, 512)
 	for i := range patients {
-		patients[i] = record.Record{Attributes: attributes, Body: generator.Person(i).Resource}
+		patients[i].Fields = people.FieldsOf(generator.Person(i).Resource)
 	}
 	on := today(time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC))
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
-		if _, err := (state{}).after(patients[i%len(patients)], on); err != nil {
-			b.Fatal(err)
-		}
+		state{}.after(&patients[i%len(patients)], on)
 	}
 }

@@ -56,7 +56,7 @@ type erasure struct {
 var erasures = txn.Table[erasure]{ID: record.ResearchErasures}
 
 // schedule is the OnMutation hook.
-func (c Research) schedule(tx *txn.Tx, now time.Time) error {
+func (c Research) schedule(tx *txn.Tx, _ []people.Change, now time.Time) error {
 	for _, w := range tx.Pending().Writes {
 		switch needed, err := c.needsErasure(tx, w); {
 		case err != nil:
