@@ -1,11 +1,10 @@
 package events
 
 import (
+	"bytes"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/tidwall/gjson"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
@@ -15,10 +14,15 @@ import (
 // changedPrefix starts the boolean attributes that say which parts of a record have changed.
 const changedPrefix = "changed_"
 
-// changedFields maps those attributes to the fields of a Patient. changed_gp and changed_security are derived.
-var changedFields = map[string]string{
-	"changed_name": "name", "changed_address": "address", "changed_birthdate": "birthDate", "changed_gender": "gender",
-	"changed_telecom": "telecom",
+// unchanged has a function for each of those attributes, which reports whether two versions agree in its part.
+var unchanged = map[string]func(a, b person) bool{
+	"changed_name":      func(a, b person) bool { return sameValue(a.fields.Name, b.fields.Name) },
+	"changed_address":   func(a, b person) bool { return sameValue(a.fields.Address, b.fields.Address) },
+	"changed_birthdate": func(a, b person) bool { return sameValue(a.fields.BirthDate, b.fields.BirthDate) },
+	"changed_gender":    func(a, b person) bool { return sameValue(a.fields.Gender, b.fields.Gender) },
+	"changed_telecom":   func(a, b person) bool { return sameValue(a.fields.Telecom, b.fields.Telecom) },
+	"changed_gp":        func(a, b person) bool { return a.practice() == b.practice() },
+	"changed_security":  func(a, b person) bool { return a.standing.Security == b.standing.Security },
 }
 
 // signalAttributes lists the attributes in the filtering of each signal that Vertebra sends. It lacks the types that
@@ -45,32 +49,37 @@ var signalAttributes = map[string][]string{
 // envelopeAttributes lists the fields of a signal that a filter can also match.
 var envelopeAttributes = []string{"id", "source", "subject", "type"}
 
-// filtering returns the attributes of a signal about a change to a Patient. If the version before the change has been
-// pruned, every part counts as changed, so that no subscriber misses the signal.
-func (o *eventContext) filtering() map[string]string {
-	before, after := o.replaced, o.people.after
-	values := map[string]string{"gpcode": after.practice}
-	if o.fact.Kind != fact.RecordChange {
-		return values
+// attribute returns an attribute of a signal about a change to a Patient. It computes each at most once, because
+// thousands of filters may ask for it.
+func (o *eventContext) attribute(name string) (value string, ok bool) {
+	if value, ok = o.attributes[name]; ok {
+		return value, true
 	}
-	values["registeredgpodscode"] = after.practice
-	values["nhsnumber"] = string(o.fact.Subject)
-	values["changed_security"] = strconv.FormatBool(!before.known() || before.standing.Security != after.standing.Security)
-	values["changed_gp"] = strconv.FormatBool(!before.known() || before.practice != after.practice)
-	for attribute, field := range changedFields {
-		values[attribute] = strconv.FormatBool(!before.known() || !sameField(before.body, after.body, field))
+	switch same := unchanged[name]; {
+	case name != "gpcode" && o.fact.Kind != fact.RecordChange:
+		return "", false
+	case name == "gpcode", name == "registeredgpodscode":
+		value = o.people.after.practice()
+	case name == "nhsnumber":
+		value = string(o.fact.Subject)
+	case same != nil:
+		// If the earlier version has been pruned, every part counts as changed, so that no subscriber misses the signal.
+		before := o.replaced()
+		value = strconv.FormatBool(!before.known() || !same(before, o.people.after))
+	default:
+		return "", false
 	}
-	return values
+	o.attributes[name] = value
+	return value, true
 }
 
-// sameField reports whether two resources have the same value in a top-level field, in any order of its properties.
-func sameField(a, b []byte, field string) bool {
-	first, second := gjson.GetBytes(a, field).Raw, gjson.GetBytes(b, field).Raw
-	if first == second {
+// sameValue reports whether two JSON values are the same, in any order of their properties.
+func sameValue(a, b []byte) bool {
+	if bytes.Equal(a, b) {
 		return true
 	}
-	x, _ := fhir.ParseJSON([]byte(first)) // nil if the field is absent
-	y, _ := fhir.ParseJSON([]byte(second))
+	x, _ := fhir.ParseJSON(a) // nil if the field is absent
+	y, _ := fhir.ParseJSON(b)
 	return fhir.Equal(x, y)
 }
 

@@ -108,8 +108,8 @@ func routing(p person) *fhir.Value {
 	if name := humanName(p); name != nil {
 		parts.Items = append(parts.Items, fhir.Object("url", "name", "valueHumanName", name))
 	}
-	if p.birth != "" {
-		parts.Items = append(parts.Items, fhir.Object("url", "birthDateTime", "valueDateTime", p.birth))
+	if p.birth() != "" {
+		parts.Items = append(parts.Items, fhir.Object("url", "birthDateTime", "valueDateTime", p.birth()))
 	}
 	return fhir.Object("url", spineExtension+"RoutingDemographics-1", "extension", parts)
 }
@@ -153,8 +153,8 @@ func (b *bundle) resources() (focus string) {
 		focus = b.communication(b.o.people.after, patient)
 		// The old address comes first.
 		list := fhir.Array(
-			address(homeAddress(gjson.GetBytes(b.o.people.before.body, "address")), "old"),
-			address(homeAddress(gjson.GetBytes(b.o.people.after.body, "address")), "home"),
+			address(b.o.before().home(), "old"),
+			address(b.o.people.after.home(), "home"),
 		)
 		b.patient(patient, b.o.people.after, "address", list)
 		return focus
@@ -208,33 +208,33 @@ func (b *bundle) organisation(id, ods, name string) string {
 
 // changeOfGP adds the Patient, the new practice and the registration that has ended.
 func (b *bundle) changeOfGP() (focus string) {
-	now, before := b.o.people.after, b.o.people.before
+	now, before := b.o.people.after, b.o.before().registration()
 	b.service(nationalBody)
 	patient, practice := b.uuid(), b.uuid()
 	focus = b.communication(now, patient)
-	if now.practice == "" {
+	if now.practice() == "" {
 		b.patient(patient, now, "address", b.home(now))
 	} else {
 		b.patient(patient, now, "address", b.home(now), "generalPractitioner", fhir.NewArray(reference(practice)))
-		b.organisation(practice, now.practice, "")
+		b.organisation(practice, now.practice(), "")
 	}
-	if before.practice == "" {
+	if before.Practice == "" {
 		return focus
 	}
 	former, period := b.uuid(), fhir.Object("end", instant(b.o.at))
-	if before.registered != "" {
-		period.SetFirst("start", fhir.NewString(before.registered))
+	if before.Start != "" {
+		period.SetFirst("start", fhir.NewString(before.Start))
 	}
 	b.add(b.uuid(), "EpisodeOfCare", "status", "finished",
 		"type", fhir.NewArray(concept(coding(spineCodes+"EMS-PDS-PatientCareProvisionType-1", "1", "Primary care"))),
 		"patient", reference(patient), "managingOrganization", reference(former), "period", period)
-	b.organisation(former, before.practice, "")
+	b.organisation(former, before.Practice, "")
 	return focus
 }
 
 // home returns an array with the patient's home address, or nil.
 func (b *bundle) home(p person) *fhir.Value {
-	if a := address(homeAddress(gjson.GetBytes(p.body, "address")), "home"); a != nil {
+	if a := address(p.home(), "home"); a != nil {
 		return fhir.NewArray(a)
 	}
 	return nil

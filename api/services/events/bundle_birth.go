@@ -24,8 +24,8 @@ func (b *bundle) birth() (focus string) {
 		b.add(relation, "RelatedPerson", "patient", reference(child),
 			"relationship", concept(coding(spineCodes+"PersonRelationshipType-1", "12", "")))
 		var practice *fhir.Value
-		if mother.practice != "" {
-			practice = fhir.NewArray(fhir.Object("reference", directoryPrefix+mother.practice))
+		if mother.practice() != "" {
+			practice = fhir.NewArray(fhir.Object("reference", directoryPrefix+mother.practice()))
 		}
 		b.patient(woman, mother, "link", fhir.NewArray(fhir.Object("other", reference(relation), "type", "seealso")),
 			"generalPractitioner", practice)

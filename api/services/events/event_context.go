@@ -26,12 +26,14 @@ type eventContext struct {
 	// family is the event's message family, if any. published is the exact name of a message from a client, which
 	// matches only that version.
 	family, published string
-	// signals lists the signals that the event generates.
-	signals []CloudEvent
+	// signals lists the signals that the event generates, and attributes caches the results of attribute.
+	signals    []CloudEvent
+	attributes map[string]string
 	// people holds the patient's versions around the change.
 	people history
-	// replaced is the version before the change, even if it was restricted. It only tells which parts have changed.
-	replaced person
+	// reader is the view from which replaced completes people. If set, readErr is its failure, which fails the match.
+	reader  record.Reader
+	readErr error
 	// mother and notification are set for a birth.
 	mother       person
 	notification fact.Notification
@@ -51,8 +53,8 @@ const sourceName = "https://fhir.nhs.uk/Id/nhsSpineASID/" + ownASID
 const ownASID = "477121000324"
 
 // newEventContext decodes an event and reads its patient. ok is false for a corrupt event, or one of another service.
-func newEventContext(r record.Reader, e Event, links string) (o eventContext, ok bool, err error) {
-	o = eventContext{event: e, at: time.UnixMicro(e.Time).UTC(), links: links}
+func newEventContext(r record.Reader, e Event, links string) (o *eventContext, ok bool, err error) {
+	o = &eventContext{event: e, at: time.UnixMicro(e.Time).UTC(), links: links, reader: r, attributes: map[string]string{}}
 	if !IsFact(e.Type) {
 		return o, false, nil
 	}
@@ -61,16 +63,31 @@ func newEventContext(r record.Reader, e Event, links string) (o eventContext, ok
 	}
 	// For a relayed birth this reads the mother. The baby's record is in the fact.
 	if o.fact.Kind != fact.TestSignal {
-		o.people, err = readHistory(r, o.fact.Subject, o.fact.Version, o.at)
-	}
-	o.replaced = o.people.before
-	if o.people.before.restricted() {
-		o.people.before = person{} // never disclose details from a restricted version
+		o.people, err = readLatest(r, o.fact.Subject, o.fact.Version, o.at)
 	}
 	if err != nil {
 		return o, false, err
 	}
 	return o, o.describe(), nil
+}
+
+// replaced returns the version before the change, which it reads when it is first needed. That version may have been
+// restricted, so use it only to tell which parts have changed.
+func (o *eventContext) replaced() person {
+	if o.people.partial {
+		var whole history
+		whole, o.readErr = readHistory(o.reader, o.fact.Subject, o.fact.Version, o.at)
+		o.people.before, o.people.partial = whole.before, false
+	}
+	return o.people.before
+}
+
+// before returns the version before the change, unless it was restricted: its details must never be disclosed.
+func (o *eventContext) before() person {
+	if p := o.replaced(); !p.restricted() {
+		return p
+	}
+	return person{}
 }
 
 // IsFact reports whether events of a type are matched against subscriptions.
@@ -116,7 +133,7 @@ func (o *eventContext) describe() bool {
 			e.VersionID = fmt.Sprintf(`W/"%d"`, o.fact.Version)
 			switch {
 			case !o.anyPatient(person.restricted):
-				e.Filtering = o.filtering()
+				e.attribute = o.attribute
 			case o.fact.Kind == fact.RecordChange: // a match on any other attribute would reveal it
 				e.Filtering = map[string]string{"nhsnumber": e.Subject, "changed_security": "true"}
 			}
@@ -136,9 +153,12 @@ func (o *eventContext) suppressed() bool {
 	if o.anyPatient(person.invalidated) {
 		return true
 	}
-	changedSecurity := o.replaced.known() && o.replaced.standing.Security != o.people.after.standing.Security
-	announcesRestriction := o.fact.Kind == fact.RecordChange && changedSecurity
-	return o.anyPatient(person.restricted) && o.fact.Kind != fact.FlagsChange && !announcesRestriction
+	if !o.anyPatient(person.restricted) || o.fact.Kind == fact.FlagsChange {
+		return false
+	}
+	before := o.replaced()
+	changedSecurity := before.known() && before.standing.Security != o.people.after.standing.Security
+	return o.fact.Kind != fact.RecordChange || !changedSecurity
 }
 
 // anyPatient reports whether the predicate holds for the patient, then or now, or for the mother.

@@ -86,8 +86,11 @@ func (b *Registry) Match(r record.Reader, e Event) ([]Notice, error) {
 		}
 	}
 	o, ok, err := newEventContext(r, e, b.BaseURL)
-	if err != nil || !ok || o.suppressed() {
+	if err != nil {
 		return nil, err
+	}
+	if !ok || o.suppressed() {
+		return nil, o.readErr
 	}
 	if notify, err := o.followMerge(r); err != nil || !notify {
 		return nil, err
@@ -95,12 +98,16 @@ func (b *Registry) Match(r record.Reader, e Event) ([]Notice, error) {
 	if o.relay != nil {
 		return o.markForRecheck([]Notice{{ID: o.event.ID, Relay: o.relay}}), nil
 	}
-	messages, err := b.messages(r, &o)
+	messages, err := b.messages(r, o)
 	if err != nil {
 		return nil, err
 	}
 	further, err := o.forMerged(merged.Numbers)
-	return o.markForRecheck(slices.Concat(messages, b.signals(&o), further)), err
+	notices := slices.Concat(messages, b.signals(o), further)
+	if o.readErr != nil {
+		return nil, o.readErr
+	}
+	return o.markForRecheck(notices), err
 }
 
 // relevant reports whether anything but an explicit subscription may match. It lets Match skip most events without
@@ -154,20 +161,20 @@ func (b *Registry) values(o *eventContext, rule Rule) []string {
 			values = append(values, v)
 		}
 	}
-	practice := cmp.Or(o.people.after.practice, o.mother.practice)
+	practice := cmp.Or(o.people.after.practice(), o.mother.practice())
 	switch rule {
 	case ByPractice:
 		add(cmp.Or(b.Closures.Recipient(practice, o.at), practice))
 	case ByPracticeCCG:
 		add(b.Areas.ofPractice(practice))
 	case ByAuthority, ByPostcodeCCG, ByCountry:
-		// A change of address also matches the old address.
-		for _, p := range [...]person{o.people.after, o.people.before} {
-			if p.postcode != "" {
-				add(b.Areas.OfPostcode(p.postcode).by(rule))
-			}
-			if o.family != fact.AddressChange {
-				break
+		postcodes := [2]string{o.people.after.postcode()}
+		if o.family == fact.AddressChange { // it also matches the old address
+			postcodes[1] = o.before().postcode()
+		}
+		for _, postcode := range postcodes {
+			if postcode != "" {
+				add(b.Areas.OfPostcode(postcode).by(rule))
 			}
 		}
 	}
@@ -216,7 +223,7 @@ func (o *eventContext) meets(c Criteria) bool {
 	if !slices.ContainsFunc(c.Events, o.named) {
 		return false
 	}
-	if c.Registered != nil && *c.Registered != (o.people.after.practice != "") {
+	if c.Registered != nil && *c.Registered != (o.people.after.practice() != "") {
 		return false
 	}
 	if len(c.Ages) == 0 {

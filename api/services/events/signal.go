@@ -16,6 +16,8 @@ type CloudEvent struct {
 	Time                                          time.Time
 	// Filtering holds the attributes that filters can match.
 	Filtering map[string]string
+	// If set, attribute replaces Filtering, and computes an attribute when a filter asks for it.
+	attribute func(name string) (string, bool)
 	// raw is the event as it was published.
 	raw *fhir.Value
 	// v1 marks a version 1 signal.
@@ -119,7 +121,11 @@ func (e CloudEvent) value(attribute string) (string, bool) {
 	case "type":
 		return e.Type, true
 	}
-	v, ok := e.Filtering[strings.TrimPrefix(attribute, "filtering.")]
+	name := strings.TrimPrefix(attribute, "filtering.")
+	if e.attribute != nil {
+		return e.attribute(name)
+	}
+	v, ok := e.Filtering[name]
 	return v, ok
 }
 
