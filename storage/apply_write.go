@@ -102,10 +102,6 @@ func (a *applier) putVersion(k record.Key, h versionHeader, attributes, body []b
 
 // setVersion writes a.value as the version of k at the current entry's index.
 func (a *applier) setVersion(k record.Key) error {
-	if cachesEmptyScans(k.Table) {
-		a.key = appendSubject(a.key[:0], k.Subject, k.Table)
-		a.written = append(a.written, newVersion{hash: a.shard.store.reads.hash(a.key)})
-	}
 	a.key = appendRecord(a.key[:0], k)
 	a.written = append(a.written, a.shard.store.reads.version(a.key, a.next.index, a.value))
 	a.shard.recent.add(a.written[len(a.written)-1].hash)

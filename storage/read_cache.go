@@ -4,8 +4,6 @@ import (
 	"hash/maphash"
 	"sync"
 	"sync/atomic"
-
-	"vertebra/storage/record"
 )
 
 // readCache caches the newest versions of frequently read records in stored form. A record that is read tends to be
@@ -35,11 +33,6 @@ const (
 	// readSeen is the number of once-read keys that each stripe tracks for admission.
 	readSeen = 1024
 )
-
-// cachesEmptyScans reports whether the cache notes that a subject has no records in a table. It stores that as the absence
-// of their common prefix, which a write to any of them evicts. Every event scans its patient's subscriptions, and
-// usually finds none.
-func cachesEmptyScans(table record.Table) bool { return table == record.Subscriptions }
 
 // readStripe is one partition of the cache. Like headCache, it has two generations.
 type readStripe struct {

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"testing"
 
 	"vertebra/storage/record"
@@ -76,39 +75,6 @@ func TestCachedAbsenceDoesNotAffectOlderViews(t *testing.T) {
 	defer after.Close()
 	expect(after, false)
 	expect(before, true)
-}
-
-// Views of any age scan between writes and deletions. A wrongly cached empty scan would drop a subscriber's events.
-func TestCachedEmptyScansFollowWrites(t *testing.T) {
-	r := openReplica(t, NewCrashableMemFS())
-	defer r.close(t)
-	rng := rand.New(rand.NewPCG(1, 0))
-	states := [][2]uint64{{}} // the versions of two records at each index
-	for index := uint64(1); index <= 300; index++ {
-		state, i := states[index-1], rng.IntN(2)
-		state[i] = index * rng.Uint64N(2)
-		states = append(states, state)
-		w := record.Write{Key: record.Key{Subject: "90", Table: record.Subscriptions, Rest: "a"[:i]}, Version: state[i]}
-		must(t, applied(r, index, record.Command{
-			Kind: record.KindMutation, Mutation: record.Mutation{Subject: "90", Writes: []record.Write{w}},
-		}))
-		for range 4 {
-			v, err := r.shard.View(index - rng.Uint64N(min(index, 3)))
-			must(t, err)
-			var got [2]uint64
-			for rec, err := range v.Scan("90", record.Subscriptions) {
-				must(t, err)
-				got[len(rec.Key.Rest)] = rec.Version
-			}
-			if got != states[v.At()] {
-				t.Errorf("at %d of %d: got versions %v, want %v", v.At(), index, got, states[v.At()])
-			}
-			v.Close()
-		}
-	}
-	if r.store.reads.metrics().Hits == 0 {
-		t.Error("no scan used the cache")
-	}
 }
 
 // A LazyView serves cached records even after its index becomes unreadable. Uncached reads may then fail.

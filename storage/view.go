@@ -308,32 +308,8 @@ func (v *View) ScanFrom(subject record.Subject, table record.Table, from string)
 	if table.IsQueue() {
 		return v.queued(s.low, low)
 	}
-	if cachesEmptyScans(table) && from == "" {
-		return v.scanUnlessEmpty(s)
-	}
 	s.low = low
 	return v.cutAll(v.visible(s, nil))
-}
-
-// scanUnlessEmpty yields all of a subject's records in a table, unless the read cache knows that there are none.
-func (v *View) scanUnlessEmpty(s span) iter.Seq2[record.Record, error] {
-	return func(yield func(record.Record, error) bool) {
-		reads := v.shard.store.reads
-		hash := reads.hash(s.low)
-		if _, _, ok := reads.get(hash, s.low, v); ok {
-			return
-		}
-		empty := true
-		for rec, err := range v.cutAll(v.visible(s, nil)) {
-			empty = false
-			if !yield(rec, err) {
-				return
-			}
-		}
-		if empty {
-			reads.offer(hash, s.low, v, nil, 0)
-		}
-	}
 }
 
 // Records yields copies of a table's records in the slots from low to high inclusive, in slot order.
