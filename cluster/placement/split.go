@@ -110,10 +110,16 @@ func (p Placement) ObserveSlots(shards []Shard) (_ Placement, changed bool) {
 // Unobserved reports whether the shard was created by a split and its leader has not yet reported a configuration.
 func (s Shard) Unobserved() bool { return s.Generation > 0 && s.Configured == 0 }
 
+// plannedShards is the number of data shards in docs/operations/capacity.md. Every shard adds to the cost of a fuzzy
+// search and of an idle node, so a cluster with this many lets them grow instead.
+const plannedShards = 96
+
 // Split thresholds, as the size of a shard on its leader's disk.
 const (
 	// largeBytes is about two million patients. From this size on, replacing a lost replica takes minutes.
 	largeBytes = 4 << 30
+	// hugeBytes replaces largeBytes from plannedShards on. It is about twice a national shard's size after ten years.
+	hugeBytes = 256 << 30
 	// minSplitBytes is the minimum size for a split whose purpose is to give every node a shard to lead.
 	minSplitBytes = 256 << 20
 )
@@ -141,7 +147,7 @@ func (p Placement) DueSplit(groups []Group, nodes []Node, settings Settings) (_ 
 	}
 	switch shards := len(p.Shards) - 1; {
 	case len(p.Splits)+len(p.Merges) > 0:
-	case largest.Bytes >= largeBytes:
+	case largest.Bytes >= hugeBytes, largest.Bytes >= largeBytes && shards < plannedShards:
 		return largest.Shard, fmt.Sprintf("it takes %s, and a lost replica takes long to copy", size(largest.Bytes))
 	case largest.Bytes > 0 && shards < leaders:
 		return largest.Shard, fmt.Sprintf("%s may lead, and there %s %s", count(leaders, "node"), verb(shards, "is", "are"), count(shards, "shard"))

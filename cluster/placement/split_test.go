@@ -1,7 +1,11 @@
 package placement
 
 import (
+	"os"
 	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -72,6 +76,45 @@ func TestWhenASplitIsDue(t *testing.T) {
 	}
 }
 
+func withDataShards(n int) Placement {
+	p := Placement{Shards: []Shard{{Low: 4096, High: 4096}}}
+	for i := range uint16(n) {
+		p.Shards = append(p.Shards, Shard{ID: ShardID(i + 1), Low: 4 * i, High: 4*i + 3})
+	}
+	return p
+}
+
+func TestNoSplitIsDueInTheCapacityPlan(t *testing.T) {
+	plan, err := os.ReadFile("../../docs/operations/capacity.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	figure := func(pattern string) int {
+		match := regexp.MustCompile(pattern).FindSubmatch(plan)
+		if match == nil {
+			t.Fatalf("the plan lacks %q", pattern)
+		}
+		n, _ := strconv.Atoi(string(match[1])) // only digits
+		return n
+	}
+	shards, afterTenYears := figure(`The plan is [^.]*\s(\d+)\sshards`), figure(`data per shard .* (\d+) GB`)
+	nodes := slices.Repeat([]Node{{State: Active}}, 9)
+	for _, c := range []struct {
+		shards, gigabytes int
+		due               bool
+	}{
+		{shards, afterTenYears, false}, {shards, 2 * afterTenYears, false},
+		{shards, 3 * afterTenYears, true}, {shards - 1, 5, true},
+	} {
+		p, groups := withDataShards(c.shards), []Group{{Shard: 1, Bytes: uint64(c.gigabytes) * 1e9}}
+		_, reason := p.DueSplit(groups, nodes, Settings{})
+		_, begun := p.WithDueSplit(groups, nodes, Settings{AutoSplit: true}, time.Time{})
+		if (reason != "") != c.due || begun != c.due {
+			t.Errorf("%+v: the advice is %q, and an automatic split begins: %t", c, reason, begun)
+		}
+	}
+}
+
 func TestSplitLimits(t *testing.T) {
 	for _, c := range []struct {
 		shards, pending int
@@ -80,10 +123,8 @@ func TestSplitLimits(t *testing.T) {
 		{2, 0, 1022, 1023}, {2, 0, 1023, 1024}, {2, 0, 32766, 32767}, {2, 0, 32767, 0}, {2, 1, 32766, 0},
 		{1022, 0, 5000, 5001}, {1022, 1, 5000, 0}, {1023, 0, 0, 0},
 	} {
-		p := Placement{Retired: c.retired, Shards: []Shard{{Low: 4096, High: 4096}}}
-		for i := range uint16(c.shards) {
-			p.Shards = append(p.Shards, Shard{ID: ShardID(i + 1), Low: 4 * i, High: 4*i + 3})
-		}
+		p := withDataShards(c.shards)
+		p.Retired = c.retired
 		if c.pending > 0 {
 			p, _, _ = p.WithSplit(2, "", time.Time{})
 		}
@@ -92,7 +133,7 @@ func TestSplitLimits(t *testing.T) {
 			t.Errorf("%+v: the new shard is %d: %v", c, split.New, err)
 		}
 		settings := Settings{AutoSplit: true}
-		_, begun := p.WithDueSplit([]Group{{Shard: 1, Bytes: largeBytes}}, nil, settings, time.Time{})
+		_, begun := p.WithDueSplit([]Group{{Shard: 1, Bytes: hugeBytes}}, nil, settings, time.Time{})
 		if begun != (c.want > 0) {
 			t.Errorf("%+v: automatic split %t", c, begun)
 		}
