@@ -183,8 +183,7 @@ func (e *Engine) Reseal(ctx context.Context, ids []string) error {
 	if len(drop) == 0 {
 		return nil
 	}
-	// If only the root file has an old ID, bleve rewrites it and then waits forever for a merge that it never
-	// schedules. Poll for the result, and abandon the call in that case.
+	// Bleve's call takes no context, and looks for its result only every five seconds.
 	returned := make(chan error, 1)
 	go func() { returned <- e.guarded(func() error { return e.scorch().DropFileWriterIDs(drop) }) }()
 	for rewritten := false; ; {
