@@ -122,7 +122,6 @@ type Limits struct {
 	EntryBytes      int           // bytes of one entry; 1 MiB
 	QueuePayloads   int           // proposals waiting; 8192
 	QueueBytes      int           // bytes of proposals waiting; 64 MiB
-	DeepQueue       int           // queued proposals that trigger a second entry in flight; 128
 	AppendEntries   int           // entries in one message to a follower and in one Apply; 64
 	CacheEntries    int           // recent entries kept in memory; 1024
 	CacheBytes      int           // size of that cache; 8 MiB
@@ -258,7 +257,6 @@ func (c Config) withDefaults() Config {
 	setDefault(&l.EntryBytes, 1<<20)
 	setDefault(&l.QueuePayloads, 8192)
 	setDefault(&l.QueueBytes, 64<<20)
-	setDefault(&l.DeepQueue, 128)
 	setDefault(&l.AppendEntries, 64)
 	setDefault(&l.CacheEntries, 1024)
 	setDefault(&l.SnapshotEntries, 16384)

@@ -52,8 +52,8 @@ func Open(c Config) (*Group, error) {
 func newGroup(c Config) *Group {
 	shared := &core{config: c, dead: make(chan struct{}), servers: latestConfiguration{self: c.ServerID}}
 	shared.ctx, shared.cancel = context.WithCancel(context.Background())
-	proposals := &proposer{core: shared, queue: newProposalQueue(c.Limits, c.Clock), watch: stopwatch{now: c.Clock.Now}}
-	proposals.queue.startExtraLane = func() { shared.lanes.Go(proposals.runExtraLane) } // safe: shutDown closes the queue before it waits
+	proposals := &proposer{core: shared, watch: stopwatch{now: c.Clock.Now}}
+	proposals.queue = newProposalQueue(c.Limits, func() { shared.lanes.Go(proposals.runLane) })
 	g := &Group{
 		core:       shared,
 		proposer:   proposals,
@@ -99,9 +99,6 @@ func (g *Group) start() error {
 	if err := g.startRaft(conf, transport); err != nil {
 		return fmt.Errorf("consensus: starting raft: %w", err)
 	}
-	for range lanes {
-		g.lanes.Go(g.runLane)
-	}
 	g.lanes.Go(g.Leadership.followLeadership)
 	g.tasks.Go(g.Compactor.compactWhenDue)
 	if alone != nil {
@@ -137,7 +134,7 @@ func (g *Group) openStores() (err error) {
 		began := c.Clock.Now()
 		return func() {
 			took := c.Clock.Now().Sub(began)
-			g.queue.synced(took)
+			g.queue.note(func(policy *sendPolicy) { policy.noteSync(took) })
 			if hook := c.Observers.Fsync; hook != nil {
 				hook(took, entries, bytes)
 			}

@@ -97,7 +97,8 @@ func (l *leadership) establish() {
 			pacing.SleepOn(l.ctx, l.config.Clock, retryPause)
 			continue
 		}
-		l.queue.beginTerm(l.config.Clock.Now().Sub(began))
+		took := l.config.Clock.Now().Sub(began)
+		l.queue.note(func(policy *sendPolicy) { policy.noteTerm(took) })
 		l.tenure.set(entry.term, entry.index, false)
 		l.config.Logger.Info("term established", "term", entry.term, "index", entry.index)
 		if l.config.OnLeadership != nil {

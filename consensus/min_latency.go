@@ -22,6 +22,9 @@ func (q minLatency) after(took time.Duration) minLatency {
 	return min(minLatency(took), q+q/minLatencyDrift+1)
 }
 
+// farFlight is the network latency from which nodes count as distant.
+const farFlight = 5 * time.Millisecond
+
 // isFar reports whether it is so long that nodes must be far from each other. It must not include time on disks.
 func (q minLatency) isFar() bool { return time.Duration(q) >= farFlight }
 

@@ -7,29 +7,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Slow entries are pipelined unless pings show that a majority is nearby.
-func TestPingsOverrideSlowEntries(t *testing.T) {
-	trips := map[raft.ServerID]time.Duration{"near": time.Millisecond, "far": farFlight, "farther": 10 * farFlight}
+func TestMajorityTrip(t *testing.T) {
+	trips := map[raft.ServerID]time.Duration{"near": 1, "far": 5, "farther": 50}
 	config := Config{ServerID: "self", ShortestRTT: func(id raft.ServerID) (time.Duration, bool) {
 		return trips[id], trips[id] > 0
 	}}
 	for _, test := range []struct {
 		voters []raft.ServerID
-		want   int
+		want   time.Duration
+		known  bool
 	}{
-		{[]raft.ServerID{"self"}, 1},
-		{[]raft.ServerID{"self", "near", "far"}, 1},
-		{[]raft.ServerID{"self", "disconnected", "far"}, maxInFlight},
-		{[]raft.ServerID{"self", "near", "far", "farther"}, maxInFlight},
+		{[]raft.ServerID{"self"}, 0, true},
+		{[]raft.ServerID{"self", "disconnected"}, 0, false},
+		{[]raft.ServerID{"self", "near", "far"}, 1, true},
+		{[]raft.ServerID{"self", "disconnected", "far"}, 5, true},
+		{[]raft.ServerID{"self", "near", "far", "farther"}, 5, true},
 	} {
-		q := newTestQueue()
-		q.flight = minLatency(50 * time.Millisecond)
-		q.setMajorityTrip(config.majorityTrip(test.voters))
-		for ok := true; ok; _, ok = q.tryTake(nil) {
-			pushed(t, q, 1)
-		}
-		if q.inFlight != test.want {
-			t.Errorf("voters %v: %d entries in flight, want %d", test.voters, q.inFlight, test.want)
+		if got, known := config.majorityTrip(test.voters); got != test.want || known != test.known {
+			t.Errorf("%+v: got %v, %v", test, got, known)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 func gated(t *testing.T) (*Group, *ledger, chan struct{}) {
 	machine := &ledger{}
 	c := loneConfig(newMemoryLog(), machine)
-	c.Limits = Limits{BatchPayloads: 1, QueuePayloads: 2, DeepQueue: 100}
+	c.Limits = Limits{BatchPayloads: 1, QueuePayloads: 2}
 	g := openLone(t, c)
 	gate := make(chan struct{})
 	machine.mu.Lock()
@@ -194,8 +194,8 @@ func TestCloseCompletesUnloggedProposals(t *testing.T) {
 	for range 10 { // raft may see the shutdown or the entry first
 		synctest.Test(t, func(t *testing.T) {
 			c := loneConfig(newMemoryLog(), &ledger{})
-			c.Limits.DeepQueue = 1
 			g := openLone(t, c)
+			g.queue.note(func(p *sendPolicy) { *p = sendPolicy{flight: minLatency(time.Second)} }) // allows both entries
 			c.Log.(*memoryLog).slow(5 * time.Second)
 			for range 2 {
 				go func() { _, _ = g.Propose(context.Background(), Proposal{Payload: []byte("late")}) }()

@@ -3,19 +3,15 @@ package consensus
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"vertebra/consensus/pacing"
 )
 
-const (
-	// lanes is the number of permanent goroutines that propose entries, and so the limit on entries in flight between
-	// nearby nodes.
-	lanes = 2
-	// maxInFlight is the limit on entries in flight between distant nodes.
-	maxInFlight = 16
-)
+// retryPause is how long the group waits before it asks raft again during a transfer of leadership.
+const retryPause = 10 * time.Millisecond
 
 // ApplyResult describes an applied payload: its entry, its position in that entry, and the state machine's result.
 type ApplyResult struct {
@@ -115,34 +111,13 @@ func (p *proposer) await(ctx context.Context, waiter *pending) (ApplyResult, err
 	}
 }
 
-// runLane sends one entry after the other.
+// runLane proposes a batch as one entry and delivers each proposal's result.
 func (p *proposer) runLane() {
-	var pack []*pending
-	var proposals []Proposal
-	for {
-		var ok bool
-		if pack, ok = p.queue.take(pack[:0]); !ok {
-			return
-		}
-		proposals = p.send(pack, proposals[:0])
-		clear(pack)
-		clear(proposals)
+	pack := p.queue.take()
+	if len(pack) == 0 {
+		return
 	}
-}
-
-// runExtraLane is a temporary lane that exits when no entry may be sent.
-func (p *proposer) runExtraLane() {
-	for {
-		pack, ok := p.queue.tryTake(nil)
-		if !ok {
-			return
-		}
-		p.send(pack, nil)
-	}
-}
-
-// send proposes a batch as one entry and delivers each proposal's result.
-func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
+	proposals := make([]Proposal, 0, len(pack))
 	size := entryHeaderSize
 	for _, waiter := range pack {
 		proposals = append(proposals, waiter.proposal)
@@ -154,8 +129,11 @@ func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 	began := p.config.Clock.Now()
 	entry, err := p.replicate(data)
 	took := p.config.Clock.Now().Sub(began)
-	p.queue.setMajorityTrip(p.config.majorityTrip(p.servers.load().voterIDs))
-	p.queue.complete(len(pack), took)
+	trip, known := p.config.majorityTrip(p.servers.load().voterIDs)
+	p.queue.note(func(policy *sendPolicy) {
+		policy.noteMajority(trip, known)
+		policy.noteResult(took)
+	})
 	if observe := p.config.Observers.Batch; observe != nil {
 		observe(took, len(pack), len(data))
 	}
@@ -166,7 +144,6 @@ func (p *proposer) send(pack []*pending, proposals []Proposal) []Proposal {
 		}
 		waiter.done <- response{applied: ApplyResult{entry.index, entry.term, i, entry.results[i], p.watch.stages(waiter.proposal, taken, entry)}}
 	}
-	return proposals
 }
 
 // replicate proposes an entry and waits until it is applied. It retries during a leadership transfer, when raft rejects

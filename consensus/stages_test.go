@@ -24,7 +24,7 @@ func TestStagesOfALoneVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log, machine := newMemoryLog(), &ledger{}
 		c := loneConfig(log, machine)
-		c.Machine, c.Limits = slowLedger{machine, 5 * ms}, Limits{BatchPayloads: 1, DeepQueue: 100}
+		c.Machine, c.Limits = slowLedger{machine, 5 * ms}, Limits{BatchPayloads: 1}
 		g := openLone(t, c)
 		log.slow(10 * ms)
 		before := make(chan ApplyResult, 1)
