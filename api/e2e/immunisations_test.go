@@ -11,11 +11,13 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 	"google.golang.org/grpc/metadata"
 
+	"vertebra/api/framework/access"
 	"vertebra/api/framework/fact"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/api/services/events"
@@ -294,21 +296,75 @@ func TestOperatorsAddVaccineTypes(t *testing.T) {
 	}
 }
 
-func TestPublishedVaccinationsAreKept(t *testing.T) {
-	t.Parallel()
-	r := newImmsRig(t)
+// publishDose publishes a message that was written on a day of November 2025, and returns the patient's vaccinations.
+func (r *personaRig) publishDose(number, kind, day string, edits ...string) personaResponse {
+	r.Helper()
 	r.call("", "POST", "/admin/v1/organisations", `{"ods":"A83008","asids":["200000000115"]}`).is(200)
 	message, err := os.ReadFile("../services/immunisations/testdata/message.json")
 	if err != nil {
-		t.Fatal(err)
+		r.Fatal(err)
 	}
+	body := withJSON(strings.ReplaceAll(string(message), "9991679847", number), append([]string{
+		"entry.0.resource.extension.1.valueCodeableConcept.coding.0.code", strconv.Quote(kind),
+		"entry.0.resource.meta.lastUpdated", `"2025-11-` + day + `T15:00:00+00:00"`}, edits...)...)
+	r.call("nems:A83008", "POST", nems+"/Events/1/$process-message", body, "fromASID", "200000000115", "toASID", "200000000115",
+		"InteractionID", "urn:nhs:names:services:events:Vaccinations.Write").is(202)
+	return r.call("app:imms", "GET", byPerson+number, "")
+}
+
+func TestADelayedMessageDoesNotUndoAWithdrawal(t *testing.T) {
+	t.Parallel()
+	for name, history := range map[string][]string{
+		"deleted":           {"new 01", "delete 05"},
+		"entered in error":  {"new 01", `update 05 entry.1.resource.status "entered-in-error"`},
+		"not given":         {"new 01", "update 05 entry.1.resource.notGiven true"},
+		"deleted again":     {"new 01", "delete 02", "delete 05", "delete 03"},
+		"before its record": {"delete 05"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newImmsRig(t)
+			r.put(t, patientWithLocation(self, "U", "Quincey"))
+			for _, message := range history {
+				words := strings.Fields(message)
+				r.publishDose(formerNumber, words[0], words[1], words[2:]...)
+			}
+			r.publishDose(formerNumber, "update", "04").is(200, "total", "0")
+			r.merge(formerNumber, self)
+			r.publishDose(self, "update", "05").is(200, "total", "0")
+			r.publishDose(self, "update", "06").is(200, "total", "1")
+		})
+	}
+}
+
+func TestOnlyItsSupplierWithdrawsAPublishedVaccination(t *testing.T) {
+	t.Parallel()
+	r, token := newImmsRig(t), access.TokenID("nems:A83008")
+	r.publishDose(self, "delete", "05")
+	supplier := r.tokens[token]
+	supplier.Application = "another"
+	r.tokens[token] = supplier
+	r.publishDose(self, "new", "01").is(200, "total", "1")
+}
+
+func TestADelayedMessageDoesNotUndoADeleteRequest(t *testing.T) {
+	t.Parallel()
+	r := newImmsRig(t)
+	supplier := r.tokens[access.TokenID("app:imms")]
+	supplier.Application = r.tokens[access.TokenID("nems:A83008")].Application
+	r.tokens[access.TokenID("app:imms")] = supplier
+	id := r.publishDose(self, "new", "01").get("entry.0.resource.id")
+	r.call("app:imms", "DELETE", imms+"/"+id, "").is(204)
+	r.publishDose(self, "update", "02").is(200, "total", "0")
+	now := strconv.Quote(testDate().Format(time.RFC3339))
+	r.publishDose(self, "update", "03", "entry.0.resource.meta.lastUpdated", now).is(200, "total", "1")
+}
+
+func TestPublishedVaccinationsAreKept(t *testing.T) {
+	t.Parallel()
+	r := newImmsRig(t)
 	publish := func(kind, day string, edits ...string) personaResponse {
 		t.Helper()
-		body := withJSON(string(message), append(edits, "entry.0.resource.extension.1.valueCodeableConcept.coding.0.code", strconv.Quote(kind),
-			"entry.0.resource.meta.lastUpdated", `"2025-11-`+day+`T15:00:00+00:00"`)...)
-		r.call("nems:A83008", "POST", nems+"/Events/1/$process-message", body, "fromASID", "200000000115", "toASID", "200000000115",
-			"InteractionID", "urn:nhs:names:services:events:Vaccinations.Write").is(202)
-		return r.call("app:imms", "GET", byPerson+"9991679847", "")
+		return r.publishDose("9991679847", kind, day, edits...)
 	}
 	const given, lot = "entry.1.resource.", "entry.0.resource.lotNumber"
 	publish("new", "01", given+"vaccinationProtocol", "").is(200, "total", "0")

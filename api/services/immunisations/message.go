@@ -11,8 +11,6 @@ import (
 	fhirvalidate "vertebra/api/fhir/validate"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
-	"vertebra/api/framework/txn"
-	"vertebra/storage/record"
 )
 
 // errForwardOnly means that a message must not change the stored record.
@@ -45,21 +43,11 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	switch {
 	case err != nil:
 	case withdraws:
-		if len(ch.numbers) > 1 {
-			var owner fhir.Number
-			if owner, err = s.locate(ctx, c, identifierOf(resource).name()); err != nil {
-				break
-			}
-			ch.moveTo(record.Subject(owner))
-		}
-		_, err = ch.remove(ctx, func(tx *txn.Tx) (vaccination, error) {
-			old, err := loadByIdentifier(tx, ch.person, identifierOf(resource).name())
-			return old, cmp.Or(err, replaces(old))
-		})
+		err = ch.withdraw(ctx, identifierOf(resource), sent.Time, replaces)
 	case len(resource.JSON()) <= maxBytes:
 		var d draft
 		if d, err = s.validated(ctx, resource); err == nil && d.person == message.Person {
-			_, err = ch.put(ctx, d, replaces)
+			err = ch.putPublished(ctx, d, sent.Time, replaces)
 		}
 	}
 	if issue := new(fhir.Issue); errors.Is(err, errForwardOnly) || errors.Is(err, people.ErrCircle) || errors.As(err, &issue) && issue.Status < 500 {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -304,7 +305,9 @@ func (s *server) DeleteImmunization(ctx context.Context, r *vertebrav1.Immunizat
 				case !may.allow("D", old.vaccine):
 					return vaccination{}, forbiddenType()
 				}
-				return old, nil
+				// A message from this second may follow the request, because its time need not have a fraction.
+				at := s.env.Now().Truncate(time.Second).Add(-time.Nanosecond)
+				return old, ch.noteWithdrawal(tx, old.supplier, withdrawal{old.identifier, at})
 			})
 		})
 	})

@@ -43,6 +43,8 @@ type change struct {
 	signalID string
 	// move is set if the change supplies the NHS number of an unidentified record.
 	move move
+	// If set, published is the meta.lastUpdated of the message that the change stores.
+	published time.Time
 }
 
 // begin prepares a call's change to the vaccinations under an NHS number or a placeholder.
@@ -105,6 +107,9 @@ func (ch *change) write(tx *txn.Tx, old vaccination, d *draft, status int) error
 	next, action := old, "DELETE"
 	next.deleted, next.supplier, next.move = d == nil, ch.call.Caller().Application, ch.move
 	if d != nil {
+		if err := ch.rejectWithdrawn(tx, ch.person, *d); err != nil {
+			return err
+		}
 		next.version++
 		next.identifier, next.vaccine = identifierOf(d.resource).name().ID, d.vaccine
 		next.occurrence = d.resource.Get("occurrenceDateTime").Str()

@@ -1,6 +1,7 @@
 package immunisations
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -74,5 +75,19 @@ func TestRecordLimit(t *testing.T) {
 		if err := ch.register(tx, idName("id"), identifier{"a", "b"}.name()); (err == nil) != accepted {
 			t.Errorf("with %d records: error %v, want accepted = %v", count, err, accepted)
 		}
+	}
+}
+
+func TestOnlyTheLatestWithdrawalsAreKept(t *testing.T) {
+	ch := &change{person: "9991679847"}
+	body, _ := json.Marshal(make([]withdrawal, maxWithdrawals))
+	full := record.Record{Key: withdrawalsKey(ch.person, "app"), Version: 1, Body: body}
+	tx := txn.Begin(recordtest.New(full), ch.person)
+	if err := ch.noteWithdrawal(tx, "app", withdrawal{Identifier: "latest"}); err != nil {
+		t.Fatal(err)
+	}
+	all, err := withdrawals.Value(record.Record{Body: tx.Pending().Writes[0].Body})
+	if len(all) != maxWithdrawals || all[len(all)-1].Identifier != "latest" {
+		t.Errorf("got %d withdrawals, %v", len(all), err)
 	}
 }
