@@ -80,6 +80,16 @@ func (r Reader) Blocks(file string) ([]*pem.Block, error) {
 	return blocks, r.Flaw(file, err)
 }
 
+// PlainContents returns the set of the contents of the blocks that encoding/pem finds in a file by itself.
+func PlainContents(file string) (map[string]bool, error) {
+	blocks, err := Reader{plain: []string{file}}.Blocks(file)
+	contents := map[string]bool{}
+	for _, block := range blocks {
+		contents[string(block.Bytes)] = true
+	}
+	return contents, err
+}
+
 // CheckPlain returns an error if the standard library would skip part of a file of certificates.
 func CheckPlain(file string) error {
 	all, err := Reader{}.Certificates(file)

@@ -37,6 +37,8 @@ type trustStore struct {
 	known       map[string]bool
 	// lists holds the validity period of each CRL, without its entries.
 	lists []*x509.RevocationList
+	// obscured holds the keys of revoked that only obscured lists have; see readRevoked.
+	obscured map[string]bool
 }
 
 func readTrusted(r pemfile.Reader, file, revokedFile string, listed bool) (t trustStore, err error) {
@@ -48,7 +50,7 @@ func readTrusted(r pemfile.Reader, file, revokedFile string, listed bool) (t tru
 	for _, c := range t.authorities {
 		t.known[string(c.Raw)] = true
 	}
-	if err := t.readRevoked(r, revokedFile, listed, t.authorities); err != nil {
+	if err := t.readRevoked(r, revokedFile, listed); err != nil {
 		return t, err
 	}
 	t.findPaths(t.authorities)
@@ -63,10 +65,13 @@ func invalid(err error) error {
 	return fmt.Errorf("%w: %w", ErrInvalid, err)
 }
 
-// readRevoked reads a file of CRLs, each of which must be signed by one of the CAs in by. A missing file is an error
-// only if listed is true.
-func (t *trustStore) readRevoked(r pemfile.Reader, path string, listed bool, by []*x509.Certificate) error {
-	t.revoked = map[string]time.Time{}
+// readRevoked reads a file of CRLs, each of which must be signed by one of the CAs. A missing file is an error only if
+// listed is true.
+//
+// A list is obscured if encoding/pem skips it, as releases before 0.8 do. It revokes like any other, but must not stop a
+// node from starting after an upgrade.
+func (t *trustStore) readRevoked(r pemfile.Reader, path string, listed bool) error {
+	t.revoked, t.obscured = map[string]time.Time{}, map[string]bool{}
 	blocks, err := r.Blocks(path)
 	if errors.Is(err, os.ErrNotExist) && !listed {
 		return nil
@@ -74,22 +79,42 @@ func (t *trustStore) readRevoked(r pemfile.Reader, path string, listed bool, by 
 	if err != nil {
 		return invalid(err)
 	}
+	plain, err := pemfile.PlainContents(path)
+	if err != nil {
+		return fmt.Errorf("%w: %v", ErrInvalid, err) // callers take os.ErrNotExist for the absence of the CA
+	}
 	for _, block := range blocks {
-		list, err := x509.ParseRevocationList(block.Bytes)
-		if err != nil {
+		obscured := !plain[string(block.Bytes)]
+		err := t.addList(block.Bytes, obscured)
+		tolerated := obscured && r.Flaw(path, err) == nil
+		if err != nil && !tolerated {
 			return fmt.Errorf("%w: %s: %w", ErrInvalid, path, err)
 		}
-		if !slices.ContainsFunc(by, func(c *x509.Certificate) bool { return list.CheckSignatureFrom(c) == nil }) {
-			return fmt.Errorf("%w: %s: a CRL is not signed by any of the CAs", ErrInvalid, path)
-		}
-		for _, entry := range list.RevokedCertificateEntries {
-			name := revokedName(list.RawIssuer, entry.SerialNumber.Bytes())
-			t.revoked[name] = earliest(t.revoked[name], entry.RevocationTime)
-		}
-		t.lists = append(t.lists, &x509.RevocationList{ThisUpdate: list.ThisUpdate, NextUpdate: list.NextUpdate})
 	}
 	if len(t.lists) == 0 {
 		return fmt.Errorf("%w: %s holds no CRL", ErrInvalid, path)
 	}
+	return nil
+}
+
+func (t *trustStore) addList(der []byte, obscured bool) error {
+	list, err := x509.ParseRevocationList(der)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(t.authorities, func(c *x509.Certificate) bool { return list.CheckSignatureFrom(c) == nil }) {
+		return errors.New("a CRL is not signed by any of the CAs")
+	}
+	for _, entry := range list.RevokedCertificateEntries {
+		name := revokedName(list.RawIssuer, entry.SerialNumber.Bytes())
+		since, known := t.revoked[name]
+		t.revoked[name] = earliest(since, entry.RevocationTime)
+		if !obscured {
+			delete(t.obscured, name)
+		} else if !known {
+			t.obscured[name] = true
+		}
+	}
+	t.lists = append(t.lists, &x509.RevocationList{ThisUpdate: list.ThisUpdate, NextUpdate: list.NextUpdate})
 	return nil
 }

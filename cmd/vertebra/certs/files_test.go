@@ -175,6 +175,42 @@ func TestFlawedFileStartsANodeButIsNotReloaded(t *testing.T) {
 	}
 }
 
+// A list that encoding/pem skips revokes its certificates, but prevents no start.
+func TestObscuredCRLIsEnforced(t *testing.T) {
+	dir, other := makeFolder(t, options("n1", "n2", "n3")), makeFolder(t, options("n1"))
+	revoking := func(dir, node string) string {
+		defer os.Remove(dir + "/nodes-crl.pem")
+		if err := Revoke(dir, "nodes", []string{node}, time.Now(), rand.Reader); err != nil {
+			t.Fatal(err)
+		}
+		return readText(t, dir+"/nodes-crl.pem")
+	}
+	lists := "\ufeff" + revoking(dir, "n1") + revoking(dir, "n3")
+	revoked, err := pemfile.LoadKeyPair(dir+"/n1.pem", dir+"/n1.key")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{"alone": lists, "beside a foreign list": lists + "\ufeff" + revoking(other, "n1")} {
+		writeText(t, dir+"/nodes-crl.pem", text)
+		for _, node := range []string{"n1", "n2"} {
+			folder, err := open(dir, node)
+			if err != nil {
+				t.Errorf("%s: %s does not start: %v", name, node, err)
+				continue
+			}
+			if !folder.Peer().Trust().Revoked(revoked.Leaf) {
+				t.Errorf("%s: %s trusts the revoked certificate", name, node)
+			}
+			if _, problems := folder.Validities(); strings.Contains(fmt.Sprint(problems), "is revoked") != (node == "n1") {
+				t.Errorf("%s: %s reports %v", name, node, problems)
+			}
+		}
+		if _, err := open(dir, "n3"); !errors.Is(err, errRevoked) {
+			t.Errorf("%s: a node in an ordinary list got %v", name, err)
+		}
+	}
+}
+
 func TestOneFlawDoesNotHideAnother(t *testing.T) {
 	dir := makeFolder(t, options("n1"))
 	for _, file := range []string{dir + "/n1.pem", dir + "/n1.key"} {

@@ -95,7 +95,7 @@ func newPair(certificateFile, keyFile string, log *slog.Logger, check func(*x509
 				return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 			}
 			err = check(certificate.Leaf, pemfile.Pool(chainOf(certificate)[1:]))
-			if errors.Is(err, errIssuerRevoked) { // does not prevent a start
+			if errors.Is(err, errDistrusted) { // does not prevent a start
 				return certificate, r.Flaw(certificateFile, err)
 			}
 			if err != nil {
@@ -126,7 +126,7 @@ func (f *Directory) checkPeer(node string, c *x509.Certificate, between *x509.Ce
 		return fmt.Errorf("is for %v and this node is %s", c.URIs, name)
 	}
 	trust := f.nodes.get()
-	if trust.isListed(c) {
+	if trust.isListed(c) && !trust.obscured[nameOf(c)] {
 		return errRevoked
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth} {
@@ -137,13 +137,13 @@ func (f *Directory) checkPeer(node string, c *x509.Certificate, between *x509.Ce
 			return err
 		}
 		if !trust.trusts(chains) {
-			return errIssuerRevoked
+			return errDistrusted
 		}
 	}
 	return nil
 }
 
-var errIssuerRevoked = errors.New("its CA is revoked, so other nodes reject it")
+var errDistrusted = errors.New("it or its CA is revoked, so other nodes reject it")
 
 // Peer returns the TLS configuration for connections between nodes.
 func (f *Directory) Peer() *transport.TLS {
