@@ -21,6 +21,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
+	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
@@ -260,6 +261,13 @@ func TestCardKeysRotate(t *testing.T) {
 	issue(true, true)
 	withdraw(1).is(200, "keys.#.signs", "[true,false]")
 	issue(true, false, true)
+	r.cluster.Applied = func(m record.Mutation) error {
+		if m.Repeatable {
+			r.cluster.Applied = nil
+			return cluster.ErrOutcomeUnknown // the next run finds that the key is gone
+		}
+		return nil
+	}
 	withdraw(0).is(200, "keys.#", "1")
 	withdraw(0).is(404)
 	issue(false, false, true, true)

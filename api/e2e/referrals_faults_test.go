@@ -93,6 +93,19 @@ func TestAHoldIsSettled(t *testing.T) {
 	}
 }
 
+func TestEveryStepOfABookingCanOutlastItsLeader(t *testing.T) {
+	t.Parallel()
+	r := newBarsRig(t)
+	slot, step := r.offer(), 0
+	r.stepped.applied = func(m record.Mutation) {
+		step++
+		if !m.Repeatable && m.Request.IsZero() {
+			t.Errorf("step %d would not run again after an unknown outcome", step)
+		}
+	}
+	r.as("X27", centre, "POST", "/Appointment", appointmentBody(self, slot)).is(200)
+}
+
 // TestOneBookingForASlot has many clients book one slot concurrently, and some winners cancel. A fifth of the mutations
 // are lost, applied without a response or applied late, and may crash the node. Clock jumps expire the holds of running
 // calls. The slot must never have two bookings, and no partial state may remain at the end.

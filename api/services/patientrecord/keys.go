@@ -138,12 +138,15 @@ func (s keyStore) rotate(ctx context.Context, _ url.Values) (keyRing, error) {
 
 func (s keyStore) remove(ctx context.Context, query url.Values) (keyRing, error) {
 	service.AdminAudit(ctx).SetTarget(query.Get("kid"))
+	existed := false // an earlier run of the transaction may have removed the key
 	return s.update(ctx, func(ring keyRing) (keyRing, error) {
-		at := ring.index(query.Get("kid"))
-		if at < 0 {
+		if at := ring.index(query.Get("kid")); at >= 0 {
+			ring, existed = slices.Delete(ring, at, at+1), true
+		}
+		if !existed {
 			return nil, service.ErrNoneOfThatName
 		}
-		return slices.Delete(ring, at, at+1), nil
+		return ring, nil
 	})
 }
 

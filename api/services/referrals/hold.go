@@ -133,11 +133,11 @@ func (s *server) hold(ctx context.Context, c *call, booking state) (id string, e
 		// Try on a view first. Transactions on a slot are queued, so those of waiting requests would delay the
 		// holder's.
 		err := c.current(ctx, key.Subject, func(r record.Reader) error {
-			_, err := txn.Run(r, key.Subject, txn.Repeatable(rule))
+			_, err := txn.Run(r, key.Subject, rule)
 			return err
 		})
 		if err == nil {
-			err = c.Store().Update(ctx, key.Subject, rule)
+			err = c.Store().Update(ctx, key.Subject, txn.Repeatable(rule))
 		}
 		if !errors.Is(err, errHeld) {
 			return id, err
