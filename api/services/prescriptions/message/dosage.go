@@ -73,9 +73,6 @@ func project(keep visibility.Keep, v *fhir.Value) *fhir.Value {
 	return keep(gjson.ParseBytes(v.JSON()))
 }
 
-// withheldDosage replaces the free text of a restricted patient's dosage.
-const withheldDosage = fhir.WithheldDirections
-
 // redactPlaces removes the organisations from an item or a dispense. It also removes the free text of the dosage,
 // which can name the place where a dose is supervised. Each step that loses anything says so, because its coded part
 // could be mistaken for the whole dose.
@@ -90,7 +87,7 @@ func redactPlaces(resource *fhir.Value) {
 	for i, step := range steps.List() {
 		coded := cmp.Or(project(codedDosage, step), fhir.Object())
 		if !fhir.Equal(coded, step) {
-			coded.Set("text", fhir.NewString(withheldDosage))
+			coded.Set("text", fhir.NewString(fhir.WithheldDirections))
 		}
 		steps.Items[i] = coded
 	}

@@ -42,7 +42,7 @@ func TestCodedDosageMasksConditions(t *testing.T) {
 }
 
 func TestRedactedDosageSaysThatItIsWithheld(t *testing.T) {
-	const note, weekly = `"text":"` + withheldDosage + `"`, `"timing":{"repeat":{"period":1,"periodUnit":"wk"}}`
+	const note, weekly = `"text":"` + fhir.WithheldDirections + `"`, `"timing":{"repeat":{"period":1,"periodUnit":"wk"}}`
 	for dosage, want := range map[string]string{
 		`[{"text":"At Ann's"}]`:                         `[{` + note + `}]`,
 		`{"text":"At Ann's"}`:                           `[{` + note + `}]`,
