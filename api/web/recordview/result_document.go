@@ -70,8 +70,9 @@ func readLabDocument(bundle gjson.Result) labDocument {
 		}
 	}
 	delete(d.byReference, "")
+	own := bundle.Get(`entry.#(resource.resourceType=="Composition").resource`) // others may be contained
+	d.Title, d.Status, d.subject = own.Get("title").Str, unusual(own, "final"), own.Get("subject.identifier.value").Str
 	for _, c := range d.byKind["Composition"] {
-		d.Title, d.Status, d.subject = c.Get("title").Str, unusual(c.Result, "final"), c.Get("subject.identifier.value").Str
 		d.addTexts(c.Result, "The document’s text")
 	}
 	for i, sample := range d.byKind["Specimen"] {

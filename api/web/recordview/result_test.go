@@ -12,7 +12,10 @@ import (
 const labComposition = `{"resourceType":"Composition","subject":{"identifier":{"value":"9995000008"}}}`
 
 func renderResult(resources ...string) string {
-	replies := map[string]reply{"/Bundle/1": bundleOf(append([]string{labComposition}, resources...)...)}
+	if gjson.Get(resources[0], "resourceType").Str != "Composition" { // a document has exactly one
+		resources = append([]string{labComposition}, resources...)
+	}
+	replies := map[string]reply{"/Bundle/1": bundleOf(resources...)}
 	return render((*view).result, "1 9995000008", session{}, adult, replies)
 }
 
@@ -76,6 +79,15 @@ func TestAResultIsCheckedAgainWhenItIsOpened(t *testing.T) {
 	checkTexts(t, open(adult, "9995000008"), "Sodium 140")
 	checkTexts(t, open(adult, former), "no longer this person’s", "!Sodium")
 	checkTexts(t, open(restricted, "9995000008"), "is restricted", "!Sodium", "!/Bundle/1")
+}
+
+func TestAContainedCompositionDoesNotDescribeTheDocument(t *testing.T) {
+	const report = `{"resourceType":"DiagnosticReport","contained":[{"resourceType":"Composition","status":"final"}]}`
+	withdrawn := strings.Replace(labComposition, "{", `{"status":"entered-in-error",`, 1)
+	d := readLabDocument(gjson.Parse(bundleOf(report, withdrawn, report).body))
+	if d.Status != "entered in error" || d.subject != "9995000008" {
+		t.Errorf("got status %q and subject %q", d.Status, d.subject)
+	}
 }
 
 func FuzzLabDocument(f *testing.F) {
