@@ -83,7 +83,7 @@ func TestBackOfficePages(t *testing.T) {
 | "resource":{"resourceType":"Patient","name":[{"use":"usual","family":"Thorne","given":["Ada"]}]}}]}
 < 200`)
 	record := clinician.open("/records/", "q", "ada thorne 14 3 62").follow("<bdi>THORNE").open("", "ground", "agreed").
-		sees(200, "!Penicillin", "Allergies: Withheld")
+		sees(200, "!Penicillin", "Allergies: Text of the GP summary is withheld until it has been reviewed", "!none listed")
 	number := record.all(`<span class="number">([^<]*)`)[0]
 	v.open(start, "task", "review", "number", number, "reason", "case 3").sees(200, "withheld from the new identity")
 	var item string
