@@ -104,8 +104,11 @@ func TestLongListsAreTallied(t *testing.T) {
 		}
 		compare("at first")
 		for _, l := range []longList{lists[0], lists[2], lists[4], lists[5], deaths} {
-			s.checked.Store(0)
-			s.expect(s.ask(l.as, "GET", l.first, ""), 200)
+			// A shard's part is not cached here yet if the first request took a detour, as when a leader moves.
+			for range 2 {
+				s.checked.Store(0)
+				s.expect(s.ask(l.as, "GET", l.first, ""), 200)
+			}
 			if s.checked.Load() > 20 {
 				t.Errorf("%s examined %d documents again", l.first, s.checked.Load())
 			}

@@ -11,19 +11,13 @@ import (
 	"vertebra/api/services/demographics"
 	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
-	"vertebra/cluster/shard"
 	"vertebra/cluster/shard/candidates"
 	"vertebra/index"
 	"vertebra/storage/record"
 )
 
 // awaitReindexed waits until searches may use every plan.
-func (s *spine) awaitReindexed() {
-	s.await("reindexed shards", func() bool {
-		local, _ := s.Table().Searchers()
-		return shard.AreAll(local, func(r *shard.Replica) bool { return r.Jobs.IsReindexed(s.t.Context()) })
-	})
-}
+func (s *spine) awaitReindexed() { clustertest.AwaitReindexed(s.t, s.Node.Node) }
 
 // searchCountingChecks returns the scores that a query finds, and the number of documents that it scored.
 func (s *spine) searchCountingChecks(q index.Query) (scores map[string]float64, checks int) {

@@ -1,14 +1,17 @@
 package control
 
 import (
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
 
 	"vertebra/cluster/placement"
+	"vertebra/cluster/versions"
 )
 
 func TestOnlyAnUpgradeLogsARisenVersion(t *testing.T) {
+	const old, now = versions.Oldest, versions.Newest
 	var out strings.Builder
 	l := versionLog{log: slog.New(slog.NewTextHandler(&out, nil))}
 	for _, step := range []struct {
@@ -16,12 +19,12 @@ func TestOnlyAnUpgradeLogsARisenVersion(t *testing.T) {
 		supported []int // 0 for a node that has not recorded its version
 		want      string
 	}{
-		{"start", []int{40, 40}, ""},
-		{"a node joins", []int{40, 40, 0}, ""},
-		{"it has joined", []int{40, 40, 40}, ""},
-		{"two are upgraded", []int{41, 41, 40}, ""},
-		{"all are upgraded", []int{41, 41, 41}, "from=40 to=41"},
-		{"no change", []int{41, 41, 41}, ""},
+		{"start", []int{old, old}, ""},
+		{"a node joins", []int{old, old, 0}, ""},
+		{"it has joined", []int{old, old, old}, ""},
+		{"two are upgraded", []int{now, now, old}, ""},
+		{"all are upgraded", []int{now, now, now}, fmt.Sprintf("from=%d to=%d", old, now)},
+		{"no change", []int{now, now, now}, ""},
 	} {
 		e := &ClusterState{Stored: true, NodeVersions: map[string]int{}}
 		for i, version := range step.supported {

@@ -76,6 +76,9 @@ func signInClients(t *testing.T, nodes []*node) (c *clients, loader string) {
 // load loads the given numbers of patients to read and to patch, and of prescriptions to track.
 func (c *clients) load(loader string, read, patched, tracked int) {
 	t, nodes := c.t, c.nodes
+	for _, n := range nodes {
+		clustertest.AwaitReindexed(t, n.Node)
+	}
 	var patients []people.Person
 	generator := c.profile.Generator()
 	for i := 0; len(patients) < read+patched; i++ {
