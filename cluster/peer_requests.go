@@ -149,6 +149,8 @@ func (p *peerServer) dispatch(ctx context.Context, from transport.Peer, kind byt
 		return p.handlers.drainOutbox(ctx, s)
 	case shard.CallView, shard.CallHintedView:
 		return shard.EncodeResponse(s.HandleView(ctx, kind, body))
+	case shard.CallTables:
+		return shard.EncodeResponse(s.HandleTables(ctx, body))
 	case shard.CallWalk:
 		return shard.EncodeResponse(s.HandleWalk(ctx, body))
 	case shard.CallRead:

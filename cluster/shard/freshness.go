@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard/leasepolicy"
+	"vertebra/storage/record"
 )
 
 // Level is the consistency level of a read.
@@ -27,18 +28,20 @@ type Freshness struct {
 	Position Position
 	// Local is for a reader that needs this node's own state. It then gets a remote view only if no local replica serves.
 	Local bool
+	// If set, the reader needs only these tables of the control group, and always gets a local view.
+	Tables []record.Table
 
 	scope    scope
 	patience patience
 }
 
-// patience says when a replica returns ErrNoReplica instead of waiting until it is fresh enough.
+// patience says when a replica returns ErrNoReplica instead of waiting until it is fresh enough. The zero value
+// always waits.
 type patience uint8
 
 const (
-	waitAlways patience = iota
 	// waitUnlessStranded is for a peer's read, which should not wait for a leader that is in doubt.
-	waitUnlessStranded
+	waitUnlessStranded patience = iota + 1
 	// waitNever is for a local read before its race.
 	waitNever
 )

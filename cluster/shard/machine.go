@@ -78,6 +78,9 @@ func (m machine) apply(batch []storage.Entry) ([][]any, error) {
 			return nil, err
 		}
 	}
+	if m.replica.settings != nil {
+		m.replica.feed.tables.note(m.replica.feed.fed.Load(), batch)
+	}
 	m.replica.feed.stall.Lock()
 	m.replica.feed.fed.Store(batch[len(batch)-1].Index)
 	m.replica.feed.stall.Unlock()

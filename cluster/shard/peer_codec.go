@@ -204,6 +204,8 @@ const (
 	CallPromise byte = 48
 	// CallHolders asks a voter to whom it has promises.
 	CallHolders byte = 49
+	// CallTables fetches the log index from which some tables of the control group have not changed.
+	CallTables byte = 50
 )
 
 // EncodeResponse builds an RPC response: the status for err, followed by body if err is nil.

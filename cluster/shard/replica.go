@@ -80,8 +80,10 @@ type Replica struct {
 type feeding struct {
 	// fed is the index up to which in-memory state is current. It trails the store's applied index briefly, or for as
 	// long as a test holds stall.
-	fed   atomic.Uint64
-	stall condlock.Mutex
+	fed atomic.Uint64
+	// tables is empty except in the control group.
+	tables tableWrites
+	stall  condlock.Mutex
 }
 
 // asLeader is the state that a replica uses while it is the leader.

@@ -164,7 +164,7 @@ func (s *Shard) HandleWalk(ctx context.Context, body []byte) ([]byte, error) {
 // OldestRetainedIndex returns the lowest log index that any retained snapshot needs in the slot range, or math.MaxUint64 if there is
 // none. It reads the control group linearizably.
 func (t *Table) OldestRetainedIndex(ctx context.Context, low, high record.Slot) (uint64, error) {
-	view, err := t.View(ctx, record.ControlPrefix, Freshness{Local: true})
+	view, err := t.View(ctx, record.ControlPrefix, Freshness{Tables: []record.Table{record.PinnedMoments}})
 	if err != nil {
 		return 0, err
 	}

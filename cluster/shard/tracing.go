@@ -183,6 +183,8 @@ func CallName(kind byte) string {
 		return "promise"
 	case CallHolders:
 		return "holders"
+	case CallTables:
+		return "tables"
 	case CallCopy:
 		return "copy"
 	case CallPropose:

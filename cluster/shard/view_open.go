@@ -81,6 +81,9 @@ func (s *Shard) raceForView(ctx context.Context, subject record.Subject, f Fresh
 			return v, in[0].NoReplicaIfClosed(AsNoReplica(err))
 		},
 		remote: func(call context.Context, server string, _ []*Shard) (*View, error) {
+			if f.Tables != nil {
+				return s.viewConfirmedBy(call, server, f.Tables) // fails at a node of 0.7
+			}
 			return (&RemoteRead{ctx: ctx, shard: s, server: server, subject: subject}).open(call, f, request)
 		},
 	}

@@ -2,6 +2,7 @@ package centres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -20,6 +21,7 @@ import (
 	"vertebra/lab/labdisk"
 	"vertebra/lab/simnet"
 	"vertebra/lab/testenv"
+	"vertebra/storage/record"
 )
 
 // detourCluster is a cluster in which one node or link fails. At first dc1 leads every group.
@@ -189,6 +191,8 @@ func (l *longest) time(n *node, faultBegan time.Time, request func()) {
 	}
 }
 
+const serviceSearch = "/directory-of-services/FHIR/R4/HealthcareService?service-type=minor-injuries"
+
 // use sends reads, searches and writes to a node until ctx is done. The first seconds of a fault get the most.
 func (d *detourCluster) use(ctx context.Context, n *node, reads, writes *longest) {
 	var running sync.WaitGroup
@@ -207,6 +211,10 @@ func (d *detourCluster) use(ctx context.Context, n *node, reads, writes *longest
 	}
 	repeat(reads, 50*time.Millisecond, func(i int) {
 		p := d.read[i/2%len(d.read)]
+		if i%7 == 6 { // from a mirror of the control group
+			d.get(n, "service search", serviceSearch)
+			return
+		}
 		if i%2 == 0 {
 			d.get(n, kindRead, patientPath(p))
 			return
@@ -295,4 +303,21 @@ func (d *detourCluster) detoursAround(avoided *node) (sum float64) {
 		}
 	}
 	return sum
+}
+
+func TestACutOffNodeReadsOnlyCurrentControlTables(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		d := startDetours(t, centres)
+		defer d.degradeLinks(cut, func(from, to *node) bool { return from.centre != 1 && to.centre != 1 })()
+		writeAnother(t.Context(), d.nodes[0], 0)
+		for table, want := range map[record.Table]error{record.HealthcareServices: nil, record.PointerPermissions: cluster.ErrUnavailable} {
+			view, err := d.nodes[2].View(t.Context(), record.ControlPrefix, cluster.Freshness{Tables: []record.Table{table}})
+			if err == nil {
+				view.Close()
+			}
+			if !errors.Is(err, want) {
+				t.Errorf("table %v: got %v, want %v", table, err, want)
+			}
+		}
+	})
 }

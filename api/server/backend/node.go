@@ -45,7 +45,7 @@ func (n Node) Search(ctx context.Context, q *index.Query, f cluster.Freshness) (
 // ControlRecords implements Cluster.
 func (n Node) ControlRecords(ctx context.Context, table record.Table) ([]record.Record, error) {
 	readtrace.From(ctx).Note(readtrace.Viewed)
-	view, err := n.Node.View(ctx, record.ControlPrefix, cluster.Freshness{Local: true})
+	view, err := n.Node.View(ctx, record.ControlPrefix, cluster.Freshness{Tables: []record.Table{table}})
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,8 @@ package edge
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"vertebra/api/framework/mirror"
@@ -11,15 +13,16 @@ import (
 )
 
 // mirrored implements service.Env.Mirrored. A node updates its mirrors before it makes a write visible, so they are at
-// least as new as a local view. A remote view means that this node's replica, and so its mirrors, are far behind.
+// least as new as a local view.
 func (e *Edge) mirrored(ctx context.Context, age time.Duration, fn func(record.Reader, mirror.Set) error) error {
 	const subject = record.Subject(record.ControlPrefix + "mirrors")
-	recent := cluster.Freshness{Level: cluster.Bounded, MaxAge: age, Local: true}
+	earlier, err := e.mirrors(ctx)
+	if err != nil {
+		return err
+	}
+	recent := cluster.Freshness{Level: cluster.Bounded, MaxAge: age, Tables: slices.Collect(maps.Keys(earlier))}
 	return backend.WithView(ctx, e.cluster, subject, recent, func(v backend.View) error {
-		if !v.Covers(subject) {
-			return cluster.ErrUnavailable
-		}
-		mirrors, err := e.mirrors(ctx)
+		mirrors, err := e.mirrors(ctx) // a reload may have replaced them
 		if err != nil {
 			return err
 		}
