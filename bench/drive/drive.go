@@ -11,6 +11,7 @@ import (
 
 	"vertebra/bench/outcome"
 	"vertebra/consensus/pacing"
+	"vertebra/lab/alarm"
 )
 
 // Client is one concurrent client. A single goroutine calls its methods repeatedly, in the order listed.
@@ -108,8 +109,8 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Stats, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, c := range clients {
 		group.Go(func() error {
-			var wake alarm
-			defer wake.close()
+			var wake alarm.Alarm
+			defer wake.Close()
 			for {
 				if err := c.Prepare(ctx); err != nil {
 					return unlessDone(err)
@@ -119,7 +120,7 @@ func open(ctx context.Context, clients []Client, a *arrivals) (Stats, error) {
 					return nil
 				}
 				if time.Now().Before(due) {
-					if err := wake.waitUntil(ctx, due); err != nil {
+					if err := waitUntil(ctx, &wake, due); err != nil {
 						return err
 					}
 					a.late(time.Since(due))

@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"vertebra/lab/alarm"
 )
 
 // Offer runs an open loop without a fixed set of clients. Until ctx ends, it calls send for each arrival in a new
@@ -13,13 +15,13 @@ import (
 func Offer(ctx context.Context, rate float64, seed uint64, send func(i int, due time.Time)) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	var wake alarm
-	defer wake.close()
+	var wake alarm.Alarm
+	defer wake.Close()
 	began, schedule := time.Now(), NewSchedule(Pacing{Rate: Steady(rate), Seed: seed}, math.MaxInt64)
 	for i := 0; rate > 0 && ctx.Err() == nil; i++ {
 		since, _ := schedule.Next()
 		due := began.Add(since)
-		if wake.waitUntil(ctx, due) != nil {
+		if waitUntil(ctx, &wake, due) != nil {
 			return
 		}
 		calls.Go(func() { send(i, due) })

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"vertebra/lab/alarm"
 )
 
 // Conn wraps a connection so that writes travel over out and reads over in. Wrap only one end, or the conditions apply
@@ -86,6 +88,7 @@ func (c *wideConn) pumpOut() {
 	for {
 		n, err := c.out.pop(buf, nil)
 		if err != nil {
+			c.out.abort(err)
 			return
 		}
 		if _, err := c.Conn.Write(buf[:n]); err != nil {
@@ -125,6 +128,7 @@ type direction struct {
 	ended   error     // no more writes; queued data still arrives
 	aborted error     // nothing arrives any more
 	changed chan struct{}
+	alarm   alarm.Alarm // set only until the direction is aborted
 }
 
 type chunk struct {
@@ -152,6 +156,7 @@ func (d *direction) end(err error) {
 func (d *direction) abort(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.alarm.Close()
 	if d.aborted == nil {
 		d.aborted, d.chunks, d.bytes = err, nil, 0
 		d.wake()
@@ -241,6 +246,7 @@ func (d *direction) pop(p []byte, limit *deadline) (int, error) {
 				return n, nil
 			}
 			due = time.After(wait)
+			d.alarm.Set(wait)
 		}
 		changed := d.changed
 		d.mu.Unlock()
