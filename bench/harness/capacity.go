@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -145,7 +146,11 @@ func (c Capacity) compare(ctx context.Context, comparison Comparison, sides [2]s
 	return r, nil
 }
 
-// settle waits for the work that follows the load, and for the leaders to reach their preferred nodes.
+// adaptTime is how long a cluster takes to prefer other leaders after its round trips have changed.
+const adaptTime = 35 * time.Second
+
+// settle waits for the work that follows the load, adds any links, and waits for the leaders to reach their preferred
+// nodes.
 func (c Capacity) settle(ctx context.Context, sides [2]side) error {
 	clusters := slices.Concat(sides[0].clusters, sides[1].clusters)
 	var servers []meter.Server
@@ -158,6 +163,16 @@ func (c Capacity) settle(ctx context.Context, sides [2]side) error {
 	}
 	if c.Plan.Import || c.Plan.Load.People >= largeLoad {
 		if err := c.Plan.settle(ctx, servers, 0); err != nil {
+			return err
+		}
+	}
+	if len(c.Plan.Links) > 0 {
+		for _, cluster := range clusters {
+			if err := cluster.SetLinks(c.Plan.Links); err != nil {
+				return err
+			}
+		}
+		if err := faults.Sleep(ctx, adaptTime); err != nil {
 			return err
 		}
 	}

@@ -58,15 +58,20 @@ func (r CapacityResult) writeIdleCosts(b *strings.Builder) {
 	fmt.Fprintf(b, "\nIdle cost from %d and %d shards, read leases %s: %s.\n", few.Shards, many.Shards, r.ReadLeases, costs)
 }
 
-// writeMix writes the row of one mix. Its failures are those of both sides, and include unsent requests.
-func (r CapacityResult) writeMix(b *strings.Builder, mix MixTurns) {
-	var costs [2][]float64
-	var failed int64
+// Costs returns each side's CPU time per operation in each turn, in microseconds above the idle cost. The failures are
+// those of both sides, and include unsent requests.
+func (r CapacityResult) Costs(mix MixTurns) (costs [2][]float64, failed int64) {
 	for i, turns := range mix.Turns {
 		for _, turn := range turns {
 			costs[i], failed = append(costs[i], cpuAboveIdle(turn, r.IdleCores[i])), failed+turn.Wrong()+turn.Unsent
 		}
 	}
+	return costs, failed
+}
+
+// writeMix writes the row of one mix.
+func (r CapacityResult) writeMix(b *strings.Builder, mix MixTurns) {
+	costs, failed := r.Costs(mix)
 	spread := "-"
 	if slices.Min(slices.Concat(costs[:]...)) > 0 {
 		var ratios []float64

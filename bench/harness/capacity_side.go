@@ -19,7 +19,7 @@ const minClusterPeople = 16
 // and the same share of the people.
 func (c Comparison) clusterPlan(p Plan, side Layout) Plan {
 	nodes := c.Sides[1].totalNodes()
-	p.Lab.Nodes, p.Lab.Shards, p.Lab.ReadLeases, p.Lab.Bare = side.Nodes, side.Shards, c.ReadLeases, true
+	p.Lab.Nodes, p.Lab.Shards, p.Lab.ReadLeases, p.Lab.Bare = side.Nodes, side.Shards, c.ReadLeases, len(p.Links) == 0
 	p.Load.People = max(p.Load.People*side.Nodes/nodes, minClusterPeople)
 	p.Load.Clients = (p.Load.Clients + nodes - 1) / nodes * side.Nodes
 	return p

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"vertebra/bench"
+	"vertebra/bench/faults/scenarios"
 	"vertebra/bench/harness"
 	"vertebra/cmd/vertebra/cli"
 )
@@ -33,6 +34,8 @@ type capacitySettings struct {
 	WarmUp   time.Duration `koanf:"warm-up"`
 	Measure  time.Duration `koanf:"measure"`
 	Binary   string        `koanf:"binary"`
+	Across   bool          `koanf:"across-centres"`
+	JSON     string        `koanf:"json"`
 }
 
 func (p *benchProgram) benchCapacityCommand() *cobra.Command {
@@ -84,15 +87,20 @@ Exit status: 0 success, 1 error, 2 invalid usage.`,
 	flags.Duration("warm-up", time.Second, "how long to run before each measurement")
 	flags.Duration("measure", 3*time.Second, "length of each measurement")
 	flags.String("binary", "", "vertebra binary to run (default this one)")
+	flags.Bool("across-centres", false, "add one-way delays of 10, 20 and 35 ms between the data centres")
+	flags.String("json", "", "write the results to this file")
 	cmd.RunE = cli.WithSettings(p.Program, (*capacitySettings).capacity, p.runCapacity)
 	return cmd
 }
 
-func (p *benchProgram) runCapacity(ctx context.Context, _ capacitySettings, c harness.Capacity) error {
+func (p *benchProgram) runCapacity(ctx context.Context, s capacitySettings, c harness.Capacity) error {
 	c.Plan.OnProgress = func(line string) { fmt.Fprintf(p.Stderr, "  %s\n", line) }
 	results, err := c.Measure(ctx)
 	if len(results) == 0 {
 		return err
+	}
+	if s.JSON != "" {
+		err = errors.Join(err, p.WriteOutput(s.JSON, asJSON(results)))
 	}
 	return errors.Join(err, harness.WriteCapacity(p.Stdout, results))
 }
@@ -134,6 +142,9 @@ func (s *capacitySettings) capacity() (harness.Capacity, error) {
 			Protocol: bench.HTTP, Clients: s.Clients, People: s.People, Seed: config.Seed, Uniform: true,
 			NationalDensity: s.National, Years: s.Years, Nonce: uint64(time.Now().UnixNano()),
 		},
+	}
+	if s.Across {
+		c.Plan.Links = scenarios.ThreeCentres()
 	}
 	return c, nil
 }

@@ -42,6 +42,13 @@ func TestCapacityComparisons(t *testing.T) {
 	}
 }
 
+func TestCapacityAcrossCentresWithACustomMix(t *testing.T) {
+	c, err := parseCapacity(t, `--across-centres --workload reads,"trace-typo=2,trace-year=1"`)
+	if err != nil || len(c.Plan.Links) == 0 || len(c.Mixes) != 2 {
+		t.Errorf("links %v, mixes %v, error %v", c.Plan.Links, c.Mixes, err)
+	}
+}
+
 func TestCapacityRejectsInvalidSettings(t *testing.T) {
 	for _, arg := range []string{"--compare=disks", "--read-leases=", "--read-leases=on", "--turns=2", "--capacity-share=0"} {
 		name, _, _ := strings.Cut(arg, "=")
