@@ -14,6 +14,7 @@ import (
 	"vertebra/bench/people"
 	"vertebra/lab/freeport"
 	"vertebra/lab/launch"
+	"vertebra/lab/wan"
 )
 
 // centresCommand is the first argument of a comparison across data centres.
@@ -42,7 +43,7 @@ func parseCentres(arguments []string) (s centresSettings, err error) {
 	flags.IntVar(&s.rate, "rate", 150, "requests per second in all data centres together")
 	flags.DurationVar(&s.warmUp, "warm-up", 3*time.Second, "time before the open loop is counted")
 	flags.DurationVar(&s.measure, "measure", 40*time.Second, "duration of the open loop")
-	flags.DurationVar(&s.loss, "loss", 7*time.Second, "how long a data centre stays lost; 0 skips the losses")
+	flags.DurationVar(&s.loss, "loss", 7*time.Second, "how long a data centre or a link stays lost; 0 skips the losses")
 	flags.DurationVar(&s.settle, "settle", 5*time.Minute, "longest wait for each of vertebra's background tasks")
 	flags.StringVar(&s.binary, "binary", "", "the program to measure; by default it is built from the repository")
 	flags.StringVar(&s.json, "json", "", "file for the report")
@@ -108,6 +109,8 @@ type deployment interface {
 	placeLeaders(ctx context.Context) (string, error)
 	// open returns the client of a data centre.
 	open(ctx context.Context, centre int) (site, error)
+	// setCuts replaces the cuts of the links.
+	setCuts(cuts []wan.CutRule) error
 	// servers returns the server process of each data centre.
 	servers() []*launch.Process
 	// stop ends whatever deploy started, even if it failed.
@@ -128,7 +131,7 @@ type site struct {
 //  1. Start the members behind the simulated links, load the patients and place the leaders.
 //  2. Run an open loop, equally in each data centre, and record the latencies. The default rate is low, so that requests
 //     seldom wait for the cores that all members share.
-//  3. Lose the farthest data centre and restore it, and then do the same with the leaders' data centre.
+//  3. Lose and restore, in turn, the farthest data centre, its link to the leaders, and the leaders' data centre.
 type centresRun struct {
 	centresSettings
 	data  data
@@ -223,8 +226,8 @@ func (c *centresRun) measureSystem(ctx context.Context, d deployment, dir string
 	if err := c.measureLatencies(ctx, d, w, &r); err != nil || c.loss == 0 {
 		return r, err
 	}
-	for _, lost := range []int{farthestCentre, bestCentre} {
-		say("losing " + centreName(lost))
+	for _, lost := range []outage{frozenCentre(d, farthestCentre), cutLink(d), frozenCentre(d, bestCentre)} {
+		say("losing " + lost.name)
 		losses, err := c.measureLoss(ctx, d, w, lost)
 		r.Losses = append(r.Losses, losses...)
 		if err != nil {

@@ -16,6 +16,8 @@ import (
 const (
 	// bestCentre has the shortest round trips to both others, so it is the best place for a leader.
 	bestCentre = 0
+	// middleCentre still reaches both others when the link between them is cut.
+	middleCentre = 1
 	// farthestCentre has the longest round trips.
 	farthestCentre = 2
 )
@@ -54,6 +56,12 @@ func (l links) shortestRoundTrip() time.Duration {
 		shortest = min(shortest, rule.Delay)
 	}
 	return 2 * time.Duration(shortest)
+}
+
+// setCuts replaces the cuts of the connections that pass through this process.
+func (l links) setCuts(cuts []wan.CutRule) error {
+	l.network.Change(wan.File{Links: l.rules, Cuts: cuts}.Conditions)
+	return nil
 }
 
 // dial connects from one data centre to an address in the same or another one.

@@ -2,12 +2,18 @@ package main
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"vertebra/lab/wan"
 )
 
 func TestLinksHaveThePublishedDelays(t *testing.T) {
@@ -18,6 +24,42 @@ func TestLinksHaveThePublishedDelays(t *testing.T) {
 	back := l.network.Link("dc3", "dc2").Conditions()
 	if back.Delay != 35*time.Millisecond || back.Jitter != 0 || l.shortestRoundTrip() != 20*time.Millisecond {
 		t.Errorf("dc3 to dc2 is %+v, and the shortest round trip %v", back, l.shortestRoundTrip())
+	}
+}
+
+func TestCutStallsOneLinkAndKeepsItsDelay(t *testing.T) {
+	l, err := newLinks()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cut := cutLink(&postgresCentres{links: l})
+	check := func(err error, want wan.Cut) {
+		t.Helper()
+		out, back := l.network.Link("dc1", "dc3").Conditions(), l.network.Link("dc3", "dc1").Conditions()
+		if err != nil || out != back || out != (wan.Conditions{Delay: 20 * time.Millisecond, Cut: want}) {
+			t.Errorf("got %+v and %+v, %v; want %v", out, back, err, want)
+		}
+		if l.network.Link("dc3", "dc2").Conditions().Cut != wan.Intact {
+			t.Error("the link to dc2 is cut too")
+		}
+	}
+	check(cut.begin(), wan.Stall)
+	check(cut.end(), wan.Intact)
+}
+
+func TestEtcdClientFallsBackOnlyWithoutALeader(t *testing.T) {
+	member := func(err error) site {
+		return site{
+			read:  func(context.Context, string) ([]byte, error) { return nil, err },
+			write: func(context.Context, string, []byte) error { return err },
+		}
+	}
+	for own, want := range map[error]error{nil: nil, io.EOF: io.EOF, rpctypes.ErrNoLeader: errAbsent} {
+		s := withFallback(member(own), member(errAbsent))
+		_, read := s.read(t.Context(), "")
+		if write := s.write(t.Context(), "", nil); !errors.Is(read, want) || !errors.Is(write, want) {
+			t.Errorf("after %v: got %v and %v, want %v", own, read, write, want)
+		}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"vertebra/bench/drive"
 	"vertebra/lab/launch"
+	"vertebra/lab/wan"
 )
 
 const (
@@ -31,8 +32,37 @@ type probe struct {
 	patient    int
 }
 
-// measureLoss loses a data centre, measures the pauses in the others, and restores it.
-func (c *centresRun) measureLoss(ctx context.Context, d deployment, w *centresWorkload, lost int) ([]loss, error) {
+// outage is the loss of a data centre or of a link.
+type outage struct {
+	name string
+	// centre is the data centre that some or all others cannot reach. Its own clients are not measured.
+	centre     int
+	begin, end func() error
+}
+
+// frozenCentre returns the loss of a data centre. A frozen server is silent, as a lost data centre is. A killed one
+// would reset its connections, which tells the others at once.
+func frozenCentre(d deployment, centre int) outage {
+	server := d.servers()[centre]
+	return outage{
+		name: centreName(centre), centre: centre,
+		begin: func() error { return signalFamily(server, syscall.SIGSTOP) },
+		end:   func() error { return signalFamily(server, syscall.SIGCONT) },
+	}
+}
+
+// cutLink returns the silent loss of the link between the leaders and the farthest data centre.
+func cutLink(d deployment) outage {
+	cut := wan.CutRule{From: centreName(bestCentre), To: centreName(farthestCentre), Cut: wan.Stall, BothWays: true}
+	return outage{
+		name: cut.From + "-" + cut.To, centre: bestCentre,
+		begin: func() error { return d.setCuts([]wan.CutRule{cut}) },
+		end:   func() error { return d.setCuts(nil) },
+	}
+}
+
+// measureLoss begins an outage, measures the pauses in the other data centres, and ends it.
+func (c *centresRun) measureLoss(ctx context.Context, d deployment, w *centresWorkload, lost outage) ([]loss, error) {
 	if err := await(ctx, w.servesEverywhere); err != nil {
 		return nil, err
 	}
@@ -40,27 +70,24 @@ func (c *centresRun) measureLoss(ctx context.Context, d deployment, w *centresWo
 	if err != nil {
 		return nil, err
 	}
-	// A frozen server is silent, as a lost data centre is. A killed one would reset its connections, which tells the
-	// others at once.
-	server := d.servers()[lost]
 	var losses []loss
 	var probing sync.WaitGroup
-	probing.Go(func() { losses = w.probeSurvivors(ctx, lost, probeLead+c.loss) })
+	probing.Go(func() { losses = w.probeSurvivors(ctx, lost.centre, probeLead+c.loss) })
 	// The data centre serves reads until it is lost, so that it holds any leases for which writes must then wait.
 	lead, cancel := context.WithTimeout(ctx, probeLead)
 	defer cancel()
 	drive.Offer(lead, float64(c.rate)/voters, c.seed, func(i int, _ time.Time) {
-		_ = w.read(lead, w.sites[lost], i%len(w.patients)) // not measured
+		_ = w.read(lead, w.sites[lost.centre], i%len(w.patients)) // not measured
 	})
-	err = signalFamily(server, syscall.SIGSTOP)
+	err = lost.begin()
 	probing.Wait()
 	for i := range losses {
-		losses[i].Leaders = leaders
+		losses[i].Lost, losses[i].Leaders = lost.name, leaders
 		if losses[i].Reads.Failures[errStale.Error()] > 0 {
 			err = errors.Join(err, errStale)
 		}
 	}
-	return losses, errors.Join(err, signalFamily(server, syscall.SIGCONT), ctx.Err())
+	return losses, errors.Join(err, lost.end(), ctx.Err())
 }
 
 // signalFamily sends a signal to a server, and then to the processes that it has started.
@@ -115,7 +142,7 @@ func (w *centresWorkload) probeSurvivors(ctx context.Context, lost int, d time.D
 	for centre := range losses {
 		if centre != lost {
 			l := &losses[centre]
-			l.Lost, l.Centre = centreName(lost), centreName(centre)
+			l.Centre = centreName(centre)
 			loops.Go(func() {
 				reads := measure(centre, w.read, readInterval, 0)
 				l.Reads = pauseOf(reads, d)

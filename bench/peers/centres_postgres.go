@@ -20,8 +20,8 @@ type postgresCentres struct {
 	readsLocally bool
 	version      string
 	addresses    []string
-	links        links
-	relays       relays
+	links
+	relays relays
 }
 
 func (p *postgresCentres) describe() (title, configuration string) {

@@ -46,7 +46,7 @@ type latency struct {
 	Failures failures    `json:"failures,omitempty"`
 }
 
-// loss is the effect of a lost data centre on the clients in another.
+// loss is the effect of a lost data centre or link on the clients in one data centre.
 type loss struct {
 	Lost string `json:"lost"`
 	// Leaders says where the leaders were before the loss.
@@ -137,7 +137,7 @@ func (s centresResult) latencyRow(kind requestKind, centre string) string {
 
 func (r centresReport) lossMethod() string {
 	return fmt.Sprintf(`A data centre is then lost for %g s, and no operator acts.
-Its server is frozen, so it falls silent and resets no connection.
+Its server is frozen, so it falls silent and resets no connection. The loss dc1-dc3 stalls only that link.
 Each of the others sends a read every %g ms and a write every %g ms, with a timeout of %g s. A pause is the longest that
 a request took from its planned arrival, or the time from the first failed request until requests succeed again.
 `, r.LossSeconds, milliseconds(readInterval), milliseconds(writeInterval), probeTimeout.Seconds())

@@ -25,6 +25,7 @@ type vertebraCentres struct {
 	settle time.Duration
 	// withdrawn is the number of withdrawn read leases when the leaders were last placed.
 	withdrawn float64
+	network   wan.File
 }
 
 func (v *vertebraCentres) describe() (title, configuration string) {
@@ -34,16 +35,21 @@ func (v *vertebraCentres) describe() (title, configuration string) {
 }
 
 func (v *vertebraCentres) deploy(ctx context.Context, dir string, addresses []string, l links) error {
-	file := wan.File{Nodes: map[string]wan.Place{}, Links: l.rules}
+	v.network = wan.File{Nodes: map[string]wan.Place{}, Links: l.rules}
 	for k := range voters {
 		a := addresses[nodePorts*k:]
-		file.Nodes[nodeID(k)] = wan.Place{DataCentre: centreName(k), Peer: a[3], Gossip: a[4]}
+		v.network.Nodes[nodeID(k)] = wan.Place{DataCentre: centreName(k), Peer: a[3], Gossip: a[4]}
 	}
 	v.wanFile = filepath.Join(dir, "wan.json")
-	if err := file.Write(v.wanFile); err != nil {
+	if err := v.setCuts(nil); err != nil {
 		return err
 	}
 	return v.start(ctx, dir, addresses)
+}
+
+func (v *vertebraCentres) setCuts(cuts []wan.CutRule) error {
+	v.network.Cuts = cuts
+	return v.network.Write(v.wanFile)
 }
 
 // distantFillers is how many clients fill a system whose writes cross data centres.
