@@ -30,9 +30,9 @@ type distantLatency struct {
 	Failures     map[string]int64
 }
 
-// loss is the effect of a lost data centre on the clients in one of the others.
+// loss is the effect of a lost data centre or link on the clients in one data centre.
 type loss struct {
-	Lost          string
+	Lost, Centre  string
 	Reads, Writes pause
 }
 
@@ -75,7 +75,10 @@ func (r *results) headline() string {
 	systems := r.distantSystems()
 	t := newTable(systemCells(systems, distantSystem.name, "times in ms")...)
 	t.row(systemCells(systems, r.latencyCell("read", "dc3"), "read in the farthest data centre, p50 / p99")...)
-	t.row(systemCells(systems, r.pauseCell("read", "dc1"), "longest read when the leaders' data centre is lost")...)
+	t.row(systemCells(systems, r.pauseCell("read", "dc1-dc3", "dc3"),
+		"longest read there when its link to the leaders is cut")...)
+	t.row(systemCells(systems, r.pauseCell("read", "dc1", "dc2", "dc3"),
+		"longest read when the leaders' data centre is lost")...)
 	t.row(systemCells(systems, r.latencyCell("write", "dc3"), "write in the farthest data centre, p50")...)
 	t.row(systemCells(systems, distantSystem.linearizable, "reads are linearizable")...)
 	return t.String()
@@ -97,13 +100,14 @@ func (r *results) distances() string {
 	return t.String()
 }
 
-// pauses returns the other waits after the loss of a data centre.
+// pauses returns the other waits after the loss of a data centre or a link.
 func (r *results) pauses() string {
 	systems := r.distantSystems()
-	t := newTable(systemCells(systems, distantSystem.name, "data centre lost", "longest, ms")...)
-	t.row(systemCells(systems, r.pauseCell("write", "dc1"), "dc1, with the leaders", "write")...)
-	t.row(systemCells(systems, r.pauseCell("read", "dc3"), "dc3, the farthest", "read")...)
-	t.row(systemCells(systems, r.pauseCell("write", "dc3"), "dc3, the farthest", "write")...)
+	t := newTable(systemCells(systems, distantSystem.name, "lost", "longest, ms")...)
+	t.row(systemCells(systems, r.pauseCell("write", "dc1", "dc2", "dc3"), "dc1, with the leaders", "write")...)
+	t.row(systemCells(systems, r.pauseCell("read", "dc3", "dc1", "dc2"), "dc3, the farthest", "read")...)
+	t.row(systemCells(systems, r.pauseCell("write", "dc3", "dc1", "dc2"), "dc3, the farthest", "write")...)
+	t.row(systemCells(systems, r.pauseCell("write", "dc1-dc3", "dc3"), "the link between them", "write in dc3")...)
 	return t.String()
 }
 
@@ -124,13 +128,13 @@ func (r *results) latencyCell(kind, centre string) func(distantSystem) string {
 	}
 }
 
-// pauseCell formats a system's longest read or write in the data centres that survive a loss, with any failures.
-func (r *results) pauseCell(kind, lost string) func(distantSystem) string {
+// pauseCell formats a system's longest read or write in the clients' data centres after a loss, with any failures.
+func (r *results) pauseCell(kind, lost string, clients ...string) func(distantSystem) string {
 	return func(s distantSystem) string {
 		var waits []float64
 		var failed int64
 		for _, l := range s.Losses {
-			if l.Lost != lost {
+			if l.Lost != lost || !slices.Contains(clients, l.Centre) {
 				continue
 			}
 			p := map[string]pause{"read": l.Reads, "write": l.Writes}[kind]
@@ -139,8 +143,8 @@ func (r *results) pauseCell(kind, lost string) func(distantSystem) string {
 			}
 			waits, failed = append(waits, p.Seconds*1000), failed+sum(p.Failures)
 		}
-		if len(waits) != len(centres)-1 {
-			r.err = errors.Join(r.err, fmt.Errorf("%s was not measured in each survivor of %s", s.System, lost))
+		if len(waits) != len(clients) {
+			r.err = errors.Join(r.err, fmt.Errorf("%s was not measured in %v without %s", s.System, clients, lost))
 			return ""
 		}
 		if failed > 0 {

@@ -48,6 +48,10 @@ func TestPageHasEveryTableAndChart(t *testing.T) {
 
 func TestRows(t *testing.T) {
 	const turn = `{"settings":{"people":5000},"phases":[{"seconds":2,"operations":[{"count":1000}]}]}`
+	const plan = `[{"Sides":[{"Clusters":3,"Nodes":3,"Shards":32},{"Clusters":1,"Nodes":9,"Shards":96}],
+		"IdleCores":[0.1,0.2],"Mixes":[{"Name":"reads","Turns":[
+		[{"seconds":2,"unsent":2,"operations":[{"count":1000}],"servers":[{"cpu_us":500000}]}],
+		[{"seconds":2,"rate_per_s":500,"operations":[{"count":1000}],"servers":[{"cpu_us":800000}]}]]}]}]`
 	const read = `{"systems":[{"system":"A","latencies":[{"kind":"read","centre":"dc2","p50_ms":2,"p99_ms":30,`
 	for _, test := range []struct{ table, file, content, want, problem string }{
 		{"peers", "peers-read.json", `{"seconds":1,"results":[{"system":"vertebra","ops_per_s":9000},
@@ -65,14 +69,26 @@ func TestRows(t *testing.T) {
 		{"distances", "distances.json", read + `"requests":1000,"failures":{"a":1,"b":2}}]}]}`, "", "3 requests failed"},
 		{"distances", "distances.json", `{"systems":[{"system":"A","error":"missing"}]}`, "", "A was not fully measured"},
 		{"pauses", "distances.json", `{"systems":[{"losses":[
-			{"lost":"dc3","reads":{"resumed":true,"seconds":0.5},"writes":{"resumed":true}},
-			{"lost":"dc3","reads":{"resumed":true,"seconds":0.2}}]}]}`,
+			{"lost":"dc3","centre":"dc1","reads":{"resumed":true,"seconds":0.5},"writes":{"resumed":true}},
+			{"lost":"dc3","centre":"dc2","reads":{"resumed":true,"seconds":0.2}}]}]}`,
 			"read | 500 |\n| dc3, the farthest | write | did not resume |", ""},
-		{"isolation", "isolation/cut/isolation.json", `[{"beside":{"centres":[{"reads":{"failed":50}},
+		{"isolation", "isolation/flood/isolation.json", `[{"rate":900,"beside":{"centres":[{"reads":{"failed":50}},
 			{"reads":{"succeeded":1000,"p50":1000000,"p99":4000000,"max":5000000},"writes":{"succeeded":999,"rejected":3}},
 			{"reads":{"succeeded":1000,"p50":2000000,"p99":3000000,"failed":1},"searches":{"failed":1},
 			"writes":{"succeeded":1000,"max":7000000}}]}}]`,
-			"| a lost dc1 | 2.00 / 4.00 | 5.00 | too few | too few | 7.00 | 2 | 3 |", "a flood needs"},
+			"| a flood of 900 writes/s | 2.00 / 4.00 | 5.00 | too few | too few | 7.00 | 2 | 3 |", "split needs"},
+		{"faults", "faults/3-flap/isolation.json", `[{"beside":{"centres":[{"reads":{"failed":50,"max":9000000}},
+			{"reads":{"max":2000000}},{"writes":{"max":3000000}}]}}]`, "| dc1 is intermittent | 3 | 2.00 | 3.00 | 0 |", ""},
+		{"faults", "faults/9-neighbour-killed/isolation.json", `[
+			{"beside":{"centres":[{"reads":{"max":1000000,"failed":1},"writes":{"max":8000000,"rejected":2}}]}},
+			{"beside":{"centres":[{"searches":{"max":5000000,"failed":4}}]},
+			"alone":{"centres":[{"reads":{"max":2000000},"writes":{"max":3000000}}]}}]`,
+			"is killed | 9 | 5.00 | 8.00 | 7 |\n| none | 9 | 2.00 | 3.00 | 0 |", "9-centre-lost needs"},
+		{"faults", "faults/9-leader-link/isolation.json", `[{"old":true,"beside":{"centres":[{}]}}]`, "", "leader-link needs"},
+		{"plan", "plan.json", plan, "| read | 500 | 400 | 300 |", "plan.json, read: 2 requests failed"},
+		{"plan", "plan.json", plan, "nine nodes use 0.20 cores", "lacks the workload trace-exact"},
+		{"plan", "plan.json", strings.Replace(plan, "0.2]", "0.9]", 1), "", "not above the idle cost"},
+		{"plan", "plan.json", strings.Replace(plan, "96", "18", 1), "", "must compare 9 nodes, 96 shards"},
 		{"costs", "new/run-centres-auto-dc1.json", `{"phases":[{"unsent":4}]}`, "| failed requests | 0 | 4 |", ""},
 	} {
 		r := newResults(fstest.MapFS{test.file: {Data: []byte(test.content)}})
