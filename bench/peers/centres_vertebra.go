@@ -94,7 +94,7 @@ func (v *vertebraCentres) placeLeaders(ctx context.Context) (leaders string, err
 
 // awaitLeases waits if the previous phase cost a node its read leases, so that it does not affect the next one.
 func (v *vertebraCentres) awaitLeases(ctx context.Context) error {
-	const denial = 10 * time.Second // how long a leader first denies a lease to a node that was silent
+	const denial = 45 * time.Second // outlasts the time for which a node that was silent twice counts as unsteady
 	var withdrawn float64
 	for _, node := range v.admin {
 		metrics, err := meter.ReadMetrics(ctx, node.Admin)
