@@ -3,6 +3,7 @@ package consensus
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -14,7 +15,7 @@ type testQueue struct {
 
 func newTestQueue() *testQueue {
 	q := new(testQueue)
-	q.proposalQueue = newProposalQueue(Config{}.withDefaults().Limits, func() { q.started++ })
+	q.proposalQueue = newProposalQueue(Config{}.withDefaults().Limits, systemClock{}, func() { q.started++ })
 	return q
 }
 
@@ -42,7 +43,7 @@ func TestQueueFillsAnEntryWhileOneIsInFlight(t *testing.T) {
 	q.add(1)
 	q.add(2)
 	q.expectEntries(t)
-	q.note(func(p *sendPolicy) { p.noteResult(time.Millisecond) })
+	q.note(func(p *sendPolicy) { p.noteResult(time.Millisecond, 5) })
 	q.expectEntries(t, 3)
 }
 
@@ -76,4 +77,20 @@ func TestQueuePipelinesLargeEntriesInAFlood(t *testing.T) {
 	q.expectEntries(t, full, full)
 	q.add(full/2 - 1)
 	q.expectEntries(t, full/2)
+}
+
+func TestLaneLingersUntilEnoughProposalsArrive(t *testing.T) {
+	for more, want := range map[int]time.Duration{8: maxLinger, 9: maxLinger / 4} {
+		synctest.Test(t, func(t *testing.T) {
+			q, began := newTestQueue(), time.Now()
+			q.policy = sendPolicy{writers: 20, flight: minLatency(2 * maxLinger)}
+			q.add(1)
+			time.AfterFunc(maxLinger/4, func() { q.add(more) })
+			q.linger()
+			if got := time.Since(began); got != want {
+				t.Errorf("with %d more, the lane waited %v, want %v", more, got, want)
+			}
+			q.expectEntries(t, 1+more)
+		})
+	}
 }

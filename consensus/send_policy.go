@@ -9,34 +9,48 @@ const (
 	minSpacing = time.Millisecond
 	// usualExcess is the excess at which an entry needs one proposal for each earlier entry in flight.
 	usualExcess = 4 * time.Millisecond
+	// maxLinger is the longest time for which an entry waits for more proposals.
+	maxLinger = time.Millisecond
 )
 
-// sendPolicy decides whether queued proposals are sent as an entry now, or wait until another proposal arrives or an
-// entry completes. It has no lock or timer.
+// sendPolicy decides when queued proposals are sent as an entry: now, after a short time, or not until another proposal
+// arrives or an entry completes. It has no lock or timer.
 //
 // An entry costs the replicas several times as much as a proposal, so normally one is in flight while the next fills.
-// Two rules decide about further ones:
+// Three rules modify that:
 //
 //   - Distance. If the majority is in another data centre, entries are pipelined, so that a write does not wait for the
 //     previous round trip. That would only add work to a slow disk or to busy cores.
 //   - Excess. While entries take longer than the distance explains, they are waiting for cores or disks, and each
 //     further one needs more proposals. The need grows with the square of the excess, so that jitter delays few
 //     proposals and a flood gets full entries.
+//   - Lingering. When cores are the bottleneck, nearby clients return one at a time, and the first would get an entry to
+//     itself. An entry therefore waits briefly for half of the recent writers. A single client never waits.
 type sendPolicy struct {
 	inFlight int           // entries in flight
+	writers  int           // recent peak of proposals queued and in flight
 	flight   minLatency    // time from proposing an entry to its result
 	syncing  minLatency    // duration of a local append
 	excess   time.Duration // moving average of the time by which entries exceed flight
 	near     bool          // pings show that a majority is nearby, however long the entries take
 }
 
-// sends reports whether to send an entry now. large means that the queued proposals gain little by waiting for more.
+// sends reports whether to begin an entry. large means that the queued proposals gain little by waiting for more.
 func (p *sendPolicy) sends(queued int, large bool) bool {
 	if queued == 0 || p.inFlight >= p.window() {
 		return false
 	}
 	slowness := float64(p.excess) / float64(usualExcess)
 	return large || queued >= int(float64(p.inFlight)*slowness*slowness)
+}
+
+// linger returns how long an entry that has begun waits for more proposals. Half of the flight is what a proposal already
+// waits for the previous entry, on average.
+func (p *sendPolicy) linger(queued int, large bool) time.Duration {
+	if large || queued >= p.writers/2 || p.window() > 1 {
+		return 0
+	}
+	return min(time.Duration(p.flight)/2, maxLinger)
 }
 
 // window returns how many entries may be in flight. It estimates the network's latency by subtracting two syncs, the
@@ -52,9 +66,10 @@ func (p *sendPolicy) window() int {
 
 func (p *sendPolicy) noteSent() { p.inFlight++ }
 
-// noteResult records the duration of an entry that has completed.
-func (p *sendPolicy) noteResult(took time.Duration) {
+// noteResult records the duration of an entry that has completed, and the number of proposals in it or queued behind it.
+func (p *sendPolicy) noteResult(took time.Duration, writers int) {
 	p.inFlight--
+	p.writers = max(writers, p.writers-max(1, p.writers/8))
 	p.flight = p.flight.after(took)
 	p.excess += (took - time.Duration(p.flight) - p.excess) / 8
 }

@@ -36,10 +36,10 @@ func TestSendPolicy(t *testing.T) {
 		var p sendPolicy
 		p.noteSync(test.sync)
 		p.noteSent()
-		p.noteResult(test.quick)
+		p.noteResult(test.quick, 1)
 		for range 15 {
 			p.noteSent()
-			p.noteResult(max(test.quick, test.slow))
+			p.noteResult(max(test.quick, test.slow), 1)
 		}
 		p.noteMajority(test.ping, test.ping > 0)
 		if test.marker > 0 {
@@ -58,6 +58,35 @@ func TestSendPolicy(t *testing.T) {
 		}
 		if p.inFlight != test.want {
 			t.Errorf("%s: %d entries are in flight, want %d", test.name, p.inFlight, test.want)
+		}
+	}
+}
+
+func TestSendPolicyLingers(t *testing.T) {
+	const ms = time.Millisecond
+	for _, test := range []struct {
+		name         string
+		writers      []int // of the earlier entries
+		queued       int
+		large        bool
+		flight, want time.Duration
+	}{
+		{"one writer", []int{1}, 1, false, ms, 0},
+		{"few have returned", []int{20}, 9, false, ms, ms / 2},
+		{"slow entries", []int{20}, 9, false, 4 * ms, maxLinger},
+		{"half have returned", []int{20}, 10, false, ms, 0},
+		{"large proposals", []int{20}, 1, true, ms, 0},
+		{"far", []int{20}, 1, false, 20 * ms, 0},
+		{"one small entry", []int{20, 1}, 1, false, ms, ms / 2},
+		{"the others have left", []int{6, 1, 1, 1}, 1, false, ms, 0},
+	} {
+		var p sendPolicy
+		for _, writers := range test.writers {
+			p.noteSent()
+			p.noteResult(test.flight, writers)
+		}
+		if got := p.linger(test.queued, test.large); got != test.want {
+			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
 		}
 	}
 }
