@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
@@ -117,7 +118,11 @@ func write(ctx context.Context, c service.Call, subject record.Subject, request 
 // warn adds the warnings about a subscription that has been stored. A failed look-up omits that about the mailbox.
 func (s *signalsServer) warn(ctx context.Context, q events.SignalRequest, resp fhir.Response) fhir.Response {
 	if mailbox := q.Mailbox(); mailbox != "" && resp.Status != 0 {
-		if ods, err := s.config.Owner(ctx, s.env.Store.Within(0), mailbox); err == nil && ods == "" {
+		isUnknown := func(age time.Duration) bool {
+			ods, err := s.config.Owner(ctx, s.env.Store.Within(age), mailbox)
+			return err == nil && ods == ""
+		}
+		if isUnknown(settingsAge) && isUnknown(0) { // only a miss needs a round trip, because the mailbox may be new
 			resp = validate.Warn(resp, `unknown-mailbox="channel.endpoint"`)
 		}
 	}
