@@ -116,12 +116,12 @@ func (w *deliveryRig) grant(application, scope string) {
 }
 
 // subscribeSignals returns the warning of the response.
-func (w *deliveryRig) subscribeSignals(persona, mailbox string) string {
-	resp := w.ask(persona, "POST", "/multicast-notification-service/subscriptions",
+func (s *spine) subscribeSignals(persona, mailbox string) string {
+	resp := s.ask(persona, "POST", "/multicast-notification-service/subscriptions",
 		`{"resourceType":"Subscription","status":"requested","reason":"Care","criteria":"`+movesCriteria+`","channel":
 		{"type":"message","endpoint":"mesh://`+mailbox+`?workflow_id=W","payload":"application/json"}}`,
 		"Content-Type", "application/fhir+json", "X-Correlation-ID", uuid.NewString())
-	w.expect(resp, 201)
+	s.expect(resp, 201)
 	return resp.Header().Get("Vertebra-Validation-Warning")
 }
 

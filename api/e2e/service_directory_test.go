@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -182,22 +183,27 @@ func TestServiceDirectoryFindsWhatEarlierReleasesStored(t *testing.T) {
 	})
 }
 
-// laggingCluster serves views from another node, as a node does while it catches up.
-type laggingCluster struct{ *apitest.Cluster }
-
-type remoteView struct{ backend.View }
-
-func (remoteView) Covers(record.Subject) bool { return false }
+// laggingCluster is a node that lacks a write to one table of the control group.
+type laggingCluster struct {
+	*apitest.Cluster
+	table record.Table
+}
 
 func (c laggingCluster) View(ctx context.Context, subject record.Subject, f cluster.Freshness) (backend.View, error) {
-	v, err := c.Cluster.View(ctx, subject, f)
-	return remoteView{v}, err
+	if slices.Contains(f.Tables, c.table) {
+		return nil, cluster.ErrUnavailable
+	}
+	return c.Cluster.View(ctx, subject, f)
 }
 
 func TestServiceDirectoryIsUnavailableOnALaggingNode(t *testing.T) {
 	t.Parallel()
-	r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return laggingCluster{c} }, "app")
-	r.call("app", "GET", findDentists, "").is(503)
+	for table, status := range map[record.Table]int{
+		record.HealthcareServices: 503, record.ServiceCapacities: 503, record.DirectoryOrganisations: 503, record.Settings: 200,
+	} {
+		r := newPersonaRig(t, func(c *apitest.Cluster) edge.Cluster { return laggingCluster{c, table} }, "app")
+		r.call("app", "GET", findDentists, "").is(status)
+	}
 }
 
 func TestServiceDirectoryFindsAndReadsAProvidersServices(t *testing.T) {
