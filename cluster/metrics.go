@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"vertebra/cluster/control"
+	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage"
 )
@@ -110,6 +111,11 @@ func (m *nodeMetrics) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (m *nodeMetrics) Collect(to chan<- prometheus.Metric) {
+	for _, n := range m.sources.directory.Load().Nodes {
+		if n.State != placement.Removed && n.Server().String() != m.host.Server {
+			m.host.Counts.AddPeer(n.ID)
+		}
+	}
 	for _, c := range m.sources.collectors {
 		c.Collect(to)
 	}

@@ -53,7 +53,6 @@ func (w *peerWatch) check() {
 	w.verdicts.Store(&verdicts)
 	var denied []raft.ServerID
 	for _, n := range peers {
-		w.host.Counts.AddPeer(n.ID)
 		symptom := verdicts[n.Server()]
 		if symptom != "" {
 			denied = append(denied, raft.ServerID(n.Server().String()))
