@@ -78,7 +78,7 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	defer s.applying.release()
 	a := &applier{
 		shard: s, indexed: isMaintenance(entries[0].Commands), hasDirectory: s.store.directory.complete.Load() != nil,
-		applyScratch: s.scratch, outcomes: make(map[string]outcomeAt),
+		applyScratch: s.scratch,
 		next: shardMeta{
 			Bounds: *s.Bounds(), index: s.AppliedIndex(), term: s.AppliedTerm(),
 			time: s.Time(), floor: s.Floor(),
@@ -86,6 +86,7 @@ func (s *Shard) applySome(entries []Entry) (results [][]record.Result, err error
 	}
 	if a.heads == nil {
 		a.heads = make(map[string]*head)
+		a.outcomes = make(map[string]outcomeAt)
 	}
 	defer func() {
 		a.reset()
@@ -144,9 +145,7 @@ type applier struct {
 	next     shardMeta
 	child    *shardMeta      // shard created by a split in this batch
 	absorbed *Shard          // shard absorbed by a merge in this batch
-	written  []newVersion    // updates for the store's readCache
 	searched []*record.Write // writes with a new document, for the store's sketchCache
-	outcomes map[string]outcomeAt
 
 	// Per-entry counters, each used as the suffix of one kind of key.
 	queued, replaced, expiring, appended, events uint32
@@ -157,16 +156,21 @@ type applier struct {
 // applyScratch is the working memory that a shard reuses from one batch to the next.
 type applyScratch struct {
 	heads      map[string]*head // by record key without version
+	outcomes   map[string]outcomeAt
+	written    []newVersion // updates for the store's readCache
 	key, value []byte
 }
 
 // reset empties the scratch. It drops what an unusually large batch has grown.
 func (s *applyScratch) reset() {
-	const maxHeads, maxValueBytes = 64, 32 << 10
-	if len(s.heads) > maxHeads || cap(s.value) > maxValueBytes {
+	const maxHeads, maxWritten, maxValueBytes = 64, 256, 32 << 10
+	if len(s.heads) > maxHeads || len(s.written) > maxWritten || cap(s.value) > maxValueBytes {
 		*s = applyScratch{}
 	}
 	clear(s.heads)
+	clear(s.outcomes)
+	clear(s.written)
+	s.written = s.written[:0]
 }
 
 // head is the newest version of a record.

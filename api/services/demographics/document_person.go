@@ -52,8 +52,10 @@ func PersonDocument(p Person) index.Document {
 	for _, raw := range h.Telecom {
 		d.telecom(gjson.ParseBytes(raw), fieldPastPhone, fieldPastEmail)
 	}
-	for _, gender := range h.Gender {
-		d.gender(fieldPastGender, gender)
+	for i, gender := range h.Gender {
+		if !slices.Contains(h.Gender[:i], gender) { // cheaper than finding it in the document
+			d.gender(fieldPastGender, gender)
+		}
 	}
 	return d.document
 }

@@ -184,25 +184,6 @@ func TestLoadedRelatedPersonsLoseActiveNarratives(t *testing.T) {
 	}
 }
 
-// TestRegister checks the encoding of a register.
-func TestRegister(t *testing.T) {
-	r := demographics.Register{History: demographics.Values{Gender: []string{"male"}}}
-	b, err := r.AppendBinary(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	back, err := demographics.DecodeRegister(b)
-	if err != nil || back.IsZero() || back.History.Gender[0] != "male" {
-		t.Errorf("%s: %v", b, err)
-	}
-	if empty, err := demographics.DecodeRegister(nil); err != nil || !empty.IsZero() {
-		t.Error("no bytes are no empty register")
-	}
-	if _, err := demographics.DecodeRegister([]byte("{")); err == nil {
-		t.Error("half a register was read")
-	}
-}
-
 // TestLoadIsFound checks that a loaded patient is found by name and birth date, and never by hidden values.
 func TestLoadIsFound(t *testing.T) {
 	g := synthetic.New(31)

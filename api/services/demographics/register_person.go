@@ -3,6 +3,7 @@ package demographics
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -76,16 +77,46 @@ func (r Register) AppendBinary(b []byte) ([]byte, error) {
 	return append(b, text...), nil
 }
 
-// DecodeRegister reverses Register.AppendBinary. Empty input is an empty register.
-func DecodeRegister(b []byte) (Register, error) {
-	var r Register
+// DecodeRegister reverses Register.AppendBinary. Empty input is an empty register. Every update of a patient with a
+// history calls it, so it avoids the reflection of encoding/json.
+func DecodeRegister(b []byte) (r Register, err error) {
 	if len(b) == 0 {
 		return r, nil
 	}
-	if err := json.Unmarshal(b, &r); err != nil {
-		return Register{}, fmt.Errorf("demographics: decode register: %w", err)
+	if b[0] != '{' || !gjson.ValidBytes(b) {
+		return r, errors.New("demographics: a stored register is not a JSON object")
+	}
+	for name, value := range fhir.RawFields(b) {
+		switch string(name) {
+		case "history":
+			r.History = valuesFromJSON(value)
+		case "hidden":
+			r.Hidden = valuesFromJSON(value)
+		case "deathFrom":
+			r.DeathFrom = fhir.Number(fhir.RawText(value))
+		}
 	}
 	return r, nil
+}
+
+func valuesFromJSON(object []byte) (v Values) {
+	for name, list := range fhir.RawFields(object) {
+		for item := range fhir.RawItems(list) {
+			switch string(name) {
+			case "name":
+				v.Name = append(v.Name, bytes.Clone(item))
+			case "address":
+				v.Address = append(v.Address, bytes.Clone(item))
+			case "telecom":
+				v.Telecom = append(v.Telecom, bytes.Clone(item))
+			case "gender":
+				v.Gender = append(v.Gender, fhir.RawText(item))
+			case "birthDate":
+				v.BirthDate = append(v.BirthDate, fhir.RawText(item))
+			}
+		}
+	}
+	return v
 }
 
 // PersonWrites returns the writes that store p: first the Patient with its attributes, search document and postings,
