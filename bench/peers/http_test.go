@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -219,6 +220,22 @@ func TestRunningClusterOffersOnlyFHIRReads(t *testing.T) {
 		_, err := parse(strings.Fields("--running dir --workload fhir-read --peers postgres-http-async " + arguments))
 		if (err == nil) != valid {
 			t.Errorf("%s: error %v", arguments, err)
+		}
+	}
+}
+
+func TestOnlyTheFirstTurnHasTheLongWarmUp(t *testing.T) {
+	for arguments, want := range map[string][2]time.Duration{
+		"":                               {time.Second, time.Second},
+		"--first-warm-up 12s":            {12 * time.Second, time.Second},
+		"--first-warm-up 2s --warm-up 5": {5 * time.Second, 5 * time.Second},
+	} {
+		s, err := parse(strings.Fields(arguments))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := [2]time.Duration{s.warmUp(0), s.warmUp(1)}; got != want {
+			t.Errorf("%q: the warm-ups last %v, want %v", arguments, got, want)
 		}
 	}
 }

@@ -55,6 +55,10 @@ type settings struct {
 	through  through
 	updating bool
 
+	// firstWarmUp lengthens the warm-up of each system's first turn. A new process spends up to a fifth of its CPU time
+	// on page faults until its heap has stopped growing.
+	firstWarmUp time.Duration
+
 	settle time.Duration
 	binary string
 	shards int
@@ -71,6 +75,15 @@ type settings struct {
 }
 
 func (s settings) measure() time.Duration { return time.Duration(s.Seconds) * time.Second }
+
+// warmUp returns how long a turn runs before it is counted. The first turn has the number 0.
+func (s settings) warmUp(turn int) time.Duration {
+	each := time.Duration(s.WarmUp) * time.Second
+	if turn == 0 {
+		return max(each, s.firstWarmUp)
+	}
+	return each
+}
 
 // serve runs the server that the arguments select, and exits if it fails. It returns if they select none.
 func serve(arguments []string) {
@@ -125,6 +138,7 @@ func parse(arguments []string) (s settings, err error) {
 	flags.IntVar(&s.Turns, "turns", 5, "turns of each system; the result is the median")
 	flags.IntVar(&s.Seconds, "seconds", 5, "seconds of a turn")
 	flags.IntVar(&s.WarmUp, "warm-up", 1, "seconds of a turn before it is counted")
+	flags.DurationVar(&s.firstWarmUp, "first-warm-up", 0, "a longer warm-up for each system's first turn, such as 15s")
 	flags.IntVar(&s.Records, "records", 10_000, "how many records there are")
 	flags.Uint64Var(&s.Seed, "seed", 1, "seed of the data and of the choice among it")
 	flags.BoolVar(&s.national, "national-density", false, "2,500 patients share each birth date, and many family names are rare")

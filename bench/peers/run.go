@@ -194,7 +194,7 @@ func (c *comparison) take(ctx context.Context, s system, number int) (t turn, er
 		}
 	}
 	// The warm-up chooses other records than any turn, which would otherwise find its own in the cache.
-	_, err = c.ask(ctx, s, askers, c.settings.Turns+number, time.Duration(c.settings.WarmUp)*time.Second)
+	_, err = c.ask(ctx, s, askers, c.settings.Turns+number, c.settings.warmUp(number))
 	if err == nil {
 		// Updates count from now on.
 		beside.began = time.Now()
