@@ -80,10 +80,10 @@ func TestQueuePipelinesLargeEntriesInAFlood(t *testing.T) {
 }
 
 func TestLaneLingersUntilEnoughProposalsArrive(t *testing.T) {
-	for more, want := range map[int]time.Duration{8: maxLinger, 9: maxLinger / 4} {
+	for more, want := range map[int]time.Duration{18: maxLinger, 19: maxLinger / 4} {
 		synctest.Test(t, func(t *testing.T) {
 			q, began := newTestQueue(), time.Now()
-			q.policy = sendPolicy{writers: 20, flight: minLatency(2 * maxLinger)}
+			q.policy = sendPolicy{writers: 20, excess: maxLinger}
 			q.add(1)
 			time.AfterFunc(maxLinger/4, func() { q.add(more) })
 			q.linger()

@@ -7,10 +7,11 @@ const (
 	maxInFlight = 16
 	// minSpacing is the least network latency that justifies each of them.
 	minSpacing = time.Millisecond
-	// usualExcess is the excess at which an entry needs one proposal for each earlier entry in flight.
+	// usualExcess is the excess that jitter explains. At that excess, entries begin to linger, and a pipelined one needs
+	// one proposal for each earlier entry in flight.
 	usualExcess = 4 * time.Millisecond
 	// maxLinger is the longest time for which an entry waits for more proposals.
-	maxLinger = time.Millisecond
+	maxLinger = 20 * time.Millisecond
 )
 
 // sendPolicy decides when queued proposals are sent as an entry: now, after a short time, or not until another proposal
@@ -25,7 +26,8 @@ const (
 //     further one needs more proposals. The need grows with the square of the excess, so that jitter delays few
 //     proposals and a flood gets full entries.
 //   - Lingering. When cores are the bottleneck, nearby clients return one at a time, and the first would get an entry to
-//     itself. An entry therefore waits briefly for half of the recent writers. A single client never waits.
+//     itself. An entry therefore waits for the recent writers, but no longer than the excess, which falls again if the
+//     wait leaves cores idle. A single client never waits.
 type sendPolicy struct {
 	inFlight int           // entries in flight
 	writers  int           // recent peak of proposals queued and in flight
@@ -44,13 +46,12 @@ func (p *sendPolicy) sends(queued int, large bool) bool {
 	return large || queued >= int(float64(p.inFlight)*slowness*slowness)
 }
 
-// linger returns how long an entry that has begun waits for more proposals. Half of the flight is what a proposal already
-// waits for the previous entry, on average.
+// linger returns how long an entry that has begun waits for more proposals.
 func (p *sendPolicy) linger(queued int, large bool) time.Duration {
-	if large || queued >= p.writers/2 || p.window() > 1 {
+	if large || queued >= p.writers || p.excess < usualExcess || p.window() > 1 {
 		return 0
 	}
-	return min(time.Duration(p.flight)/2, maxLinger)
+	return min(p.excess, maxLinger)
 }
 
 // window returns how many entries may be in flight. It estimates the network's latency by subtracting two syncs, the

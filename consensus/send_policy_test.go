@@ -65,26 +65,28 @@ func TestSendPolicy(t *testing.T) {
 func TestSendPolicyLingers(t *testing.T) {
 	const ms = time.Millisecond
 	for _, test := range []struct {
-		name         string
-		writers      []int // of the earlier entries
-		queued       int
-		large        bool
-		flight, want time.Duration
+		name                 string
+		writers              []int // of the earlier entries
+		queued               int
+		large                bool
+		flight, excess, want time.Duration
 	}{
-		{"one writer", []int{1}, 1, false, ms, 0},
-		{"few have returned", []int{20}, 9, false, ms, ms / 2},
-		{"slow entries", []int{20}, 9, false, 4 * ms, maxLinger},
-		{"half have returned", []int{20}, 10, false, ms, 0},
-		{"large proposals", []int{20}, 1, true, ms, 0},
-		{"far", []int{20}, 1, false, 20 * ms, 0},
-		{"one small entry", []int{20, 1}, 1, false, ms, ms / 2},
-		{"the others have left", []int{6, 1, 1, 1}, 1, false, ms, 0},
+		{"one writer", []int{1}, 1, false, ms, 9 * ms, 0},
+		{"some have returned", []int{20}, 19, false, ms, 9 * ms, 9 * ms},
+		{"all have returned", []int{20}, 20, false, ms, 9 * ms, 0},
+		{"jitter", []int{20}, 1, false, ms, 3 * ms, 0},
+		{"after a stall", []int{20}, 1, false, ms, time.Second, maxLinger},
+		{"large proposals", []int{20}, 1, true, ms, 9 * ms, 0},
+		{"far", []int{20}, 1, false, 20 * ms, 9 * ms, 0},
+		{"one small entry", []int{20, 1}, 1, false, ms, 9 * ms, 9 * ms},
+		{"the others have left", []int{4, 1, 1, 1}, 1, false, ms, 9 * ms, 0},
 	} {
 		var p sendPolicy
 		for _, writers := range test.writers {
 			p.noteSent()
 			p.noteResult(test.flight, writers)
 		}
+		p.excess = test.excess
 		if got := p.linger(test.queued, test.large); got != test.want {
 			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
 		}
