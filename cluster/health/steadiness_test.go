@@ -95,6 +95,7 @@ func TestOnlyTheCulpritIsUnsteady(t *testing.T) {
 		"a quarantined disk":         {faults{"b": every(1, slowDisk)}, "[b:slow]"},
 		"all disks are slow":         {faults{"b": every(1, slowDisk), "c": every(1, slowDisk)}, "[]"},
 		"busy cores":                 {faults{"b": every(1, pauses, lateAcks, busy)}, "[]"},
+		"loss beside busy cores":     {faults{"b": every(1, latePing, busy)}, "[]"},
 		"the observer's own uplink":  {faults{"b": every(3, pauses), "c": every(5, pauses)}, "[]"},
 		"likewise, with a busy peer": {faults{"b": every(3, pauses), "c": every(3, pauses, busy)}, "[]"},
 		"no peer to compare with":    {faults{"b": every(3, pauses), "c": every(1, down)}, "[]"},
