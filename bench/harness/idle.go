@@ -3,37 +3,52 @@ package harness
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"time"
 
 	"vertebra/bench/faults"
 	"vertebra/bench/meter"
 )
 
-// Servers are idle once each has used less than restShare of a core for restSeconds. The wait ends after restMost.
+// Servers are idle once each has used less than restShare of a core for restSeconds, and together less than
+// restMachineShare of the machine. The wait ends after restMost.
 const (
-	restShare   = 0.15
-	restSeconds = 2
-	restMost    = 3 * time.Minute
+	restShare        = 0.15
+	restMachineShare = 0.75
+	restSeconds      = 2
+	restMost         = 3 * time.Minute
 )
+
+// areBusy reports whether servers are at work, given the cores that each uses. The total matters because many busy
+// servers on a small machine each get less than restShare.
+func areBusy(used []float64, cores int) bool {
+	total := 0.0
+	for _, share := range used {
+		if share > restShare {
+			return true
+		}
+		total += share
+	}
+	return total > restMachineShare*float64(cores)
+}
 
 // awaitIdle waits for the compactions and index merges that follow a load, which would otherwise be charged to the workload.
 // It returns immediately if CPU time is unavailable.
 func awaitIdle(ctx context.Context, servers []meter.Server, report func(string)) error {
 	began, second := time.Now(), time.NewTicker(time.Second)
 	defer second.Stop()
-	last := make([]time.Duration, len(servers))
+	last, shares := make([]time.Duration, len(servers)), make([]float64, len(servers))
 	for quiet := -1; ; { // the first reading is the baseline
-		busy := false
 		for i, server := range servers {
 			used, known := server.CPU()
 			if !known {
 				return nil
 			}
-			busy = busy || (used-last[i]).Seconds() > restShare
+			shares[i] = (used - last[i]).Seconds()
 			last[i] = used
 		}
 		quiet++
-		if busy {
+		if areBusy(shares, runtime.NumCPU()) {
 			quiet = 0
 		}
 		if quiet == restSeconds {
