@@ -50,7 +50,7 @@ func newOperator(
 
 // AddNode activates a joining or draining node, so that it receives shards.
 func (o *Operator) AddNode(ctx context.Context, id string) error {
-	return o.records.setNode(ctx, id, o.added)
+	return o.records.repeatable().setNode(ctx, id, o.added)
 }
 
 // added returns the node in the active state, or an error if that transition is not allowed.
@@ -67,7 +67,7 @@ func (o *Operator) added(now placement.Node) (placement.Node, error) {
 
 // DrainNode starts moving all replicas off a node.
 func (o *Operator) DrainNode(ctx context.Context, id string) error {
-	return o.records.setNode(ctx, id, o.draining)
+	return o.records.repeatable().setNode(ctx, id, o.draining)
 }
 
 // draining returns the node in the draining state, or an error if that transition is not allowed.
@@ -95,7 +95,8 @@ func refuseState(of placement.Node) error {
 
 // RemoveNode permanently removes a node. The node must be fully drained or, if lost is set, unreachable.
 func (o *Operator) RemoveNode(ctx context.Context, id string, lost bool) error {
-	_, err := o.records.Update(ctx, nodeKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
+	records := o.records.repeatable()
+	_, err := records.Update(ctx, nodeKey(id).Subject, record.RequestID{}, func(v record.Reader) (m record.Mutation, err error) {
 		// Read the placement in the transaction, because the cached one may lack replicas that the node has just
 		// received.
 		stored, _, err := v.Get(placementKey())

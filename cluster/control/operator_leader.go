@@ -30,7 +30,8 @@ const pinnedSubjects = record.ControlPrefix + "kept-leader/"
 func isPinnedKey(k record.Key) bool { return strings.HasPrefix(string(k.Subject), pinnedSubjects) }
 
 func (o *Operator) pinLeader(ctx context.Context, shard placement.ShardID, at string) error {
-	return o.records.set(ctx, controlKey("kept-leader/"+strconv.Itoa(int(shard))), func([]byte) ([]byte, error) {
+	key := controlKey("kept-leader/" + strconv.Itoa(int(shard)))
+	return o.records.repeatable().set(ctx, key, func([]byte) ([]byte, error) {
 		return json.Marshal(pinnedLeader{at, o.now().Add(leaderPinDuration)})
 	})
 }
@@ -92,7 +93,7 @@ func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to 
 	if err := o.pinLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
 		return err
 	}
-	_, err = o.records.setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
+	_, err = o.records.repeatable().setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
 		leaders := slices.DeleteFunc(slices.Clone(now.Leaders), func(l placement.Leader) bool { return l.Shard == of })
 		now.Leaders = append(leaders, placement.Leader{Shard: of, Node: to})
 		slices.SortFunc(now.Leaders, func(a, b placement.Leader) int { return int(a.Shard) - int(b.Shard) })

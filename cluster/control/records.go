@@ -19,6 +19,23 @@ type transactor interface {
 // recordStore adds typed updates of the control group's records to a transactor.
 type recordStore struct{ transactor }
 
+// repeatable returns a store whose transactions run again if their outcome is unknown. A second run must be harmless. An
+// operator's change can move the control group's leader, and so interrupt its own commit or the next.
+func (r recordStore) repeatable() recordStore { return recordStore{repeater{r.transactor}} }
+
+// repeater is a transactor that marks its mutations as repeatable.
+type repeater struct{ transactor }
+
+func (r repeater) Update(
+	ctx context.Context, subject record.Subject, request record.RequestID, run shard.TxnFunc,
+) (shard.TxnResult, error) {
+	return r.transactor.Update(ctx, subject, request, func(v record.Reader) (record.Mutation, error) {
+		m, err := run(v)
+		m.Repeatable = true
+		return m, err
+	})
+}
+
 // set updates a control group record in a transaction. change may be called more than once, and returns nil to
 // leave the record unchanged.
 func (r recordStore) set(ctx context.Context, key record.Key, change func(old []byte) ([]byte, error)) error {
