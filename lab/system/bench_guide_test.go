@@ -13,7 +13,8 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// The guide's first two commands need no cluster. They are made small, with a target that no machine can meet.
+// The guide's first two commands need no cluster. They become small closed loops, which every machine can sustain, with a
+// target that none can meet.
 func TestBenchmarkingGuideStartsItsOwnNodes(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()
@@ -25,7 +26,7 @@ func TestBenchmarkingGuideStartsItsOwnNodes(t *testing.T) {
 		{3, `(?s)shares: patient-read [6-9]\d\.\d%, patient-update .*the run missed the p99 targets`},
 	} {
 		command := strings.ReplaceAll(guideBlocks(t, "benchmarking.md", "sh")[i], "\\\n", "") +
-			" --nodes 1 --people 100 --warm-up 0s --measure 1s --turns 1 --p99-reads 1ns"
+			" --nodes 1 --people 100 --rate 0 --warm-up 0s --measure 1s --turns 1 --p99-reads 1ns"
 		cmd := exec.CommandContext(t.Context(), builtBinary(t), strings.Fields(command)[1:]...)
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState.ExitCode() != want.status || !regexp.MustCompile(want.output).Match(out) {
