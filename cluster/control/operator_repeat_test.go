@@ -41,7 +41,8 @@ func TestCommandsOutlastTheControlLeader(t *testing.T) {
 		e.Placement.Shards = []placement.Shard{{ID: 1, High: record.Slots - 1}}
 	})
 	held, placementErr := placement.EncodePlacement(directory.Load().Placement)
-	spare, nodeErr := placement.EncodeNode(placement.Node{ID: "n4", Incarnation: "a", DataCentre: "dc", State: placement.Joining})
+	joining := placement.Node{ID: "n4", Incarnation: "a", DataCentre: "dc", State: placement.Joining}
+	spare, nodeErr := placement.EncodeNode(joining)
 	if err := errors.Join(placementErr, nodeErr); err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,8 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// The guide's first two commands need no cluster. They become small closed loops, which every machine can sustain, with a
-// target that none can meet.
+// The guide's first two commands need no cluster. They become small closed loops, which every machine can sustain,
+// with a target that none can meet.
 func TestBenchmarkingGuideStartsItsOwnNodes(t *testing.T) {
 	testenv.RequireLong(t)
 	t.Parallel()
