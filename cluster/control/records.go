@@ -21,7 +21,7 @@ type recordStore struct{ transactor }
 
 // repeatable returns a store whose transactions run again if their outcome is unknown. A second run must be harmless. An
 // operator's change can move the control group's leader, and so interrupt its own commit or the next.
-func (r recordStore) repeatable() recordStore { return recordStore{repeater{r.transactor}} }
+func (r recordStore) repeatable() recordStore { return recordStore{repeater(r)} }
 
 // repeater is a transactor that marks its mutations as repeatable.
 type repeater struct{ transactor }
