@@ -34,7 +34,8 @@ func (c *Centres) ChangeCentres(ctx context.Context, intent placement.Intent) er
 	if err := c.records.AwaitControl(ctx); err != nil { // the directory must list every node that has joined
 		return err
 	}
-	_, err := c.records.Update(ctx, settingsKey().Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+	records := c.records.repeatable()
+	_, err := records.Update(ctx, settingsKey().Subject, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
 		tx := &stateTxn{reader: v, stored: map[record.Key]record.Record{}}
 		e, err := tx.load(*c.directory.Load())
 		if err != nil {

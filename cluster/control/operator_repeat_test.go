@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/storage/record"
@@ -33,6 +34,12 @@ func (g deposedGroup) Update(
 	return g.memoryGroup.Update(ctx, subject, request, run)
 }
 
+// noPeers knows of no running process.
+type noPeers struct{}
+
+func (noPeers) members() []membership.Member { return nil }
+func (noPeers) Alive(placement.Server) bool  { return false }
+
 func TestCommandsOutlastTheControlLeader(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -40,20 +47,33 @@ func TestCommandsOutlastTheControlLeader(t *testing.T) {
 	directory.update(func(e *ClusterState) {
 		e.Placement.Shards = []placement.Shard{{ID: 1, High: record.Slots - 1}}
 	})
-	held, placementErr := placement.EncodePlacement(directory.Load().Placement)
-	joining := placement.Node{ID: "n4", Incarnation: "a", DataCentre: "dc", State: placement.Joining}
-	spare, nodeErr := placement.EncodeNode(joining)
-	if err := errors.Join(placementErr, nodeErr); err != nil {
-		t.Fatal(err)
+	stored := func(key record.Key) func([]byte, error) record.Record {
+		return func(body []byte, err error) record.Record {
+			if err != nil {
+				t.Fatal(err)
+			}
+			return record.Record{Key: key, Version: 1, Body: body}
+		}
 	}
-	group := deposedGroup{memoryGroup{recordtest.New(
-		record.Record{Key: placementKey(), Version: 1, Body: held},
-		record.Record{Key: nodeKey("n4"), Version: 1, Body: spare},
-	)}}
+	records := []record.Record{
+		stored(placementKey())(placement.EncodePlacement(directory.Load().Placement)),
+		stored(settingsKey())(placement.EncodeSettings(placement.Settings{Voters: 3})),
+	}
+	joining := placement.Node{ID: "n4", Incarnation: "a", DataCentre: "dc", State: placement.Joining}
+	for _, n := range append([]placement.Node{joining}, directory.Load().Nodes...) {
+		records = append(records, stored(nodeKey(n.ID))(placement.EncodeNode(n)))
+	}
+	group := deposedGroup{memoryGroup{recordtest.New(records...)}}
 	alive := func(placement.Server) bool { return true }
 	transfer := func(context.Context, shard.ShardID, placement.Server) error { return nil }
 	o := newOperator(recordStore{group}, directory, time.Now, alive, transfer)
+	sizing := newSizing(recordStore{group}, directory, time.Now, nil, nil)
+	centres := newCentres(recordStore{group}, directory, time.Now)
+	_, finaliseErr := newVersions(recordStore{group}, directory, noPeers{}, nil, 0, false).Finalise(ctx)
 	for command, err := range map[string]error{
+		"finalise": finaliseErr,
+		"replicas": sizing.SetReplicas(ctx, 1, true),
+		"centre":   centres.ChangeCentres(ctx, placement.Intent{Verb: "drain", DataCentre: "dc-n3"}),
 		"transfer": o.TransferLeader(ctx, 1, "n2"),
 		"add":      o.AddNode(ctx, "n4"),
 		"drain":    o.DrainNode(ctx, "n4"),

@@ -63,9 +63,9 @@ func (s *Sizing) SetAutoSplit(ctx context.Context, on bool) error {
 	})
 }
 
-// setSettings changes the settings in the control group.
+// setSettings changes the settings in the control group. A second run of change must be harmless.
 func (s *Sizing) setSettings(ctx context.Context, change func(*placement.Settings) error) error {
-	return s.records.set(ctx, settingsKey(), func(old []byte) ([]byte, error) {
+	return s.records.repeatable().set(ctx, settingsKey(), func(old []byte) ([]byte, error) {
 		if old == nil {
 			return nil, fmt.Errorf("%w: the cluster has only just formed", shard.ErrUnavailable)
 		}

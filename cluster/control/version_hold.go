@@ -184,7 +184,7 @@ func (c *Versions) Finalise(ctx context.Context) (int, error) {
 	if len(behind) > 0 {
 		return 0, refuse("every node must be running the new release: upgrade, start or remove %s first", strings.Join(behind, ", "))
 	}
-	err := c.records.set(ctx, finalisedKey(), func(old []byte) ([]byte, error) {
+	err := c.records.repeatable().set(ctx, finalisedKey(), func(old []byte) ([]byte, error) {
 		return setVersion(max(target, decodeVersion(old)))(old)
 	})
 	for err == nil && c.directory.Version() < target {
