@@ -1,9 +1,11 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -67,6 +69,9 @@ type Capacity struct {
 	// Turns is the number of measurements of each side, and Share the part of the capacity that is offered.
 	Turns int
 	Share float64
+	// Alone runs all steps for the compared side, and then for the baseline, so that neither takes the other's cores. The
+	// capacity of the compared side then sets the rate.
+	Alone bool
 }
 
 // CapacityResult holds the measurements of one comparison. Its arrays have the order of [Comparison.Sides].
@@ -82,26 +87,28 @@ type CapacityResult struct {
 type MixTurns struct {
 	Name  string
 	Turns [2][]outcome.Phase
+	// nodeRate is the rate that each node is offered, or zero until a capacity has been measured.
+	nodeRate float64
 }
 
 // Measure runs the benchmark. On error it returns the results so far.
 func (c Capacity) Measure(ctx context.Context) (all []CapacityResult, err error) {
 	var sides [2]side
-	stop := func() error { return errors.Join(sides[0].stop(), sides[1].stop()) }
-	defer func() { err = errors.Join(err, stop()) }()
-	for i, comparison := range c.Comparisons {
-		// An import takes long, so comparisons that differ only in their leases share one.
-		if i > 0 && (!c.Plan.Import || comparison.Sides != c.Comparisons[i-1].Sides) {
-			if err := stop(); err != nil {
-				return all, err
-			}
-		}
+	defer func() { err = errors.Join(err, sides[0].stop(), sides[1].stop()) }()
+	rounds := [][]int{{0, 1}}
+	if c.Alone {
+		rounds = [][]int{{1}, {0}}
+	}
+	for _, comparison := range c.Comparisons {
 		title := fmt.Sprintf("%v against %v, read leases %s", comparison.Sides[1], comparison.Sides[0], comparison.ReadLeases)
 		c.Plan.OnProgress(title)
-		if err := c.start(ctx, comparison, &sides); err != nil {
-			return all, fmt.Errorf("%s: %w", title, err)
+		result := CapacityResult{Comparison: comparison, Mixes: make([]MixTurns, len(c.Mixes))}
+		for _, running := range rounds {
+			if err == nil {
+				err = c.compare(ctx, &sides, running, &result)
+			}
 		}
-		result, err := c.compare(ctx, comparison, sides)
+		result.Mixes = slices.DeleteFunc(result.Mixes, func(m MixTurns) bool { return min(len(m.Turns[0]), len(m.Turns[1])) < c.Turns })
 		if err == nil || len(result.Mixes) > 0 {
 			all = append(all, result)
 		}
@@ -112,38 +119,46 @@ func (c Capacity) Measure(ctx context.Context) (all []CapacityResult, err error)
 	return all, nil
 }
 
-// start starts both sides, or restarts them if they are running.
-func (c Capacity) start(ctx context.Context, comparison Comparison, sides *[2]side) (err error) {
+// start leaves exactly the given sides running. An import takes long, so a side that keeps its layout only restarts.
+func (c Capacity) start(ctx context.Context, comparison Comparison, sides *[2]side, running []int) (err error) {
 	for i, layout := range comparison.Sides {
-		sides[i].plan = comparison.clusterPlan(c.Plan, layout)
-		if sides[i].clusters != nil {
-			err = sides[i].restart(ctx)
-		} else {
-			err = sides[i].start(ctx, layout.Clusters)
+		if !c.Plan.Import || sides[i].layout != layout || !slices.Contains(running, i) {
+			err = errors.Join(err, sides[i].stop())
 		}
+	}
+	for _, i := range running {
 		if err != nil {
 			return err
 		}
+		sides[i].layout = comparison.Sides[i]
+		sides[i].plan = comparison.clusterPlan(c.Plan, sides[i].layout)
+		if sides[i].clusters != nil {
+			err = sides[i].restart(ctx)
+		} else {
+			err = sides[i].start(ctx)
+		}
 	}
-	return nil
+	return err
 }
 
-func (c Capacity) compare(ctx context.Context, comparison Comparison, sides [2]side) (r CapacityResult, err error) {
-	r.Comparison = comparison
-	if err := c.settle(ctx, sides); err != nil {
-		return r, err
+// compare adds the measurements of the given sides to r.
+func (c Capacity) compare(ctx context.Context, sides *[2]side, running []int, r *CapacityResult) error {
+	if err := c.start(ctx, r.Comparison, sides, running); err != nil {
+		return err
 	}
-	if err := c.measureIdle(ctx, sides, &r); err != nil {
-		return r, err
+	if err := c.settle(ctx, *sides); err != nil {
+		return err
 	}
-	for _, mix := range c.Mixes {
-		turns, err := c.measureMix(ctx, comparison, sides, mix)
-		if err != nil {
-			return r, fmt.Errorf("%s: %w", mix.Name, err)
+	if err := c.measureIdle(ctx, *sides, running, r); err != nil {
+		return err
+	}
+	for i, mix := range c.Mixes {
+		r.Mixes[i].Name = mix.Name
+		if err := c.measureMix(ctx, *sides, running, mix, &r.Mixes[i]); err != nil {
+			return fmt.Errorf("%s: %w", mix.Name, err)
 		}
-		r.Mixes = append(r.Mixes, MixTurns{mix.Name, turns})
 	}
-	return r, nil
+	return nil
 }
 
 // adaptTime is how long a cluster takes to prefer other leaders after its round trips have changed.
@@ -184,15 +199,15 @@ func (c Capacity) settle(ctx context.Context, sides [2]side) error {
 	return nil
 }
 
-// measureIdle measures both sides at the same time, once for each turn.
-func (c Capacity) measureIdle(ctx context.Context, sides [2]side, r *CapacityResult) error {
+// measureIdle measures the running sides at the same time, once for each turn.
+func (c Capacity) measureIdle(ctx context.Context, sides [2]side, running []int, r *CapacityResult) error {
 	var cores [2][]float64
 	for range c.Turns {
 		before := [2]sideUsage{sides[0].usage(ctx), sides[1].usage(ctx)}
 		if err := faults.Sleep(ctx, c.Plan.Measure); err != nil {
 			return err
 		}
-		for i := range sides {
+		for _, i := range running {
 			after := sides[i].usage(ctx)
 			cores[i] = append(cores[i], (after.cpu-before[i].cpu).Seconds()/after.at.Sub(before[i].at).Seconds())
 			r.IdleCores[i], r.IdleMemory[i] = outcome.Median(cores[i]), after.memory
@@ -201,44 +216,54 @@ func (c Capacity) measureIdle(ctx context.Context, sides [2]side, r *CapacityRes
 	return nil
 }
 
-func (c Capacity) measureMix(ctx context.Context, comparison Comparison, sides [2]side, mix bench.Mix) (turns [2][]outcome.Phase, err error) {
-	var stages [2]*Stage
-	for i := range sides {
-		var disconnect func()
-		if stages[i], disconnect, err = sides[i].connect(ctx, mix); err != nil {
-			return turns, err
+func (c Capacity) measureMix(ctx context.Context, sides [2]side, running []int, mix bench.Mix, m *MixTurns) error {
+	var stages []sideStage
+	for _, i := range running {
+		stage, disconnect, err := sides[i].connect(ctx, mix)
+		if err != nil {
+			return err
 		}
 		defer disconnect()
+		stages = append(stages, sideStage{stage, i, sides[i].layout})
 	}
-	return c.alternate(ctx, comparison, stages)
+	return c.alternate(ctx, stages, m)
 }
 
-// alternate measures the capacity of both stages, and then runs their turns at the same rate for each node. The side
-// that goes first changes with each turn. Every turn has a warm-up, because read leases lapse while a side waits.
-func (c Capacity) alternate(ctx context.Context, comparison Comparison, stages [2]*Stage) (turns [2][]outcome.Phase, err error) {
-	var nodes, capacity [2]float64
-	for i, stage := range stages {
+// sideStage is the stage of a running side.
+type sideStage struct {
+	*Stage
+	side   int
+	layout Layout
+}
+
+// alternate measures the capacity of the stages, and then runs their turns at the same rate for each node, which is that
+// of m if it has one. The side that goes first changes with each turn. Every turn has a warm-up, because read leases
+// lapse while a side waits.
+func (c Capacity) alternate(ctx context.Context, stages []sideStage, m *MixTurns) error {
+	lowest := math.Inf(1)
+	for _, stage := range stages {
 		phase, err := stage.RunPhase(ctx, "capacity", 0)
 		if err != nil {
-			return turns, err
+			return err
 		}
 		if phase.Successes() == 0 {
-			return turns, fmt.Errorf("cannot measure the capacity of %v: no request succeeded", comparison.Sides[i])
+			return fmt.Errorf("cannot measure the capacity of %v: no request succeeded", stage.layout)
 		}
-		nodes[i], capacity[i] = float64(comparison.Sides[i].totalNodes()), float64(phase.Successes())/phase.Seconds
+		capacity := float64(phase.Successes()) / phase.Seconds
+		c.Plan.OnProgress(fmt.Sprintf("%s: the capacity of %v is %.0f/s", m.Name, stage.layout, capacity))
+		lowest = min(lowest, capacity/float64(stage.layout.totalNodes()))
 	}
-	perNode := c.Share * min(capacity[0]/nodes[0], capacity[1]/nodes[1])
-	c.Plan.OnProgress(fmt.Sprintf("%s: capacity %.0f/s against %.0f/s; offering %.0f/s to each node",
-		stages[0].plan.Load.Mix.Name, capacity[1], capacity[0], perNode))
+	m.nodeRate = cmp.Or(m.nodeRate, c.Share*lowest)
+	c.Plan.OnProgress(fmt.Sprintf("offering %.0f/s to each node", m.nodeRate))
 	for turn := range c.Turns {
 		for k := range stages {
-			i := (k + turn) % len(stages)
-			phase, err := stages[i].RunPhase(ctx, fmt.Sprintf("turn %d", turn+1), perNode*nodes[i])
+			stage := stages[(k+turn)%len(stages)]
+			phase, err := stage.RunPhase(ctx, fmt.Sprintf("turn %d", turn+1), m.nodeRate*float64(stage.layout.totalNodes()))
 			if err != nil {
-				return turns, err
+				return err
 			}
-			turns[i] = append(turns[i], phase)
+			m.Turns[stage.side] = append(m.Turns[stage.side], phase)
 		}
 	}
-	return turns, nil
+	return nil
 }

@@ -27,6 +27,7 @@ func (c Comparison) clusterPlan(p Plan, side Layout) Plan {
 
 // side is the running clusters of a [Layout].
 type side struct {
+	layout Layout
 	// plan applies to each cluster.
 	plan     Plan
 	clusters []*faults.Cluster
@@ -34,9 +35,9 @@ type side struct {
 }
 
 // start starts and loads the clusters. The caller must stop the side, even after an error.
-func (s *side) start(ctx context.Context, clusters int) error {
+func (s *side) start(ctx context.Context) error {
 	lab := s.plan.Lab
-	for range clusters {
+	for range s.layout.Clusters {
 		s.plan.OnProgress(fmt.Sprintf("starting %d nodes with %d shards and %d people", lab.Nodes, lab.Shards, s.plan.Load.People))
 		cluster, err := s.plan.startCluster(ctx, lab)
 		if err != nil {

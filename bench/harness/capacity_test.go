@@ -39,12 +39,38 @@ func TestBothSidesHaveTheSameClientsAndPeopleForEachNode(t *testing.T) {
 	}
 }
 
+// unequalSides returns six nodes that serve 16,000 requests a second, and five that serve 5,000.
+func unequalSides() (Capacity, []sideStage) {
+	plan := Plan{Measure: 125 * time.Millisecond, OnProgress: func(string) {}}
+	layouts := CompareNodes(3, 5, 6, 256, "true").Sides
+	stages := []sideStage{{pausingStage(plan, time.Hour), 0, layouts[0]}, {pausingStage(plan, time.Hour), 1, layouts[1]}}
+	stages[1].clients = stages[1].clients[:5]
+	return Capacity{Plan: plan, Turns: 3, Share: 0.5}, stages
+}
+
+func TestALoneBaselineGetsTheRateOfTheOtherSide(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, stages := unequalSides()
+		var m MixTurns
+		for _, side := range []int{1, 0} {
+			if err := c.alternate(t.Context(), stages[side:side+1], &m); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for side, want := range []float64{3000, 2500} {
+			if turns := m.Turns[side]; len(turns) != 3 || turns[2].Rate != want {
+				t.Errorf("side %d has the turns %+v, want three at %v", side, turns, want)
+			}
+		}
+	})
+}
+
 func TestSidesAlternateAtAShareOfTheLowerCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		plan := Plan{Measure: 125 * time.Millisecond, OnProgress: func(string) {}}
-		stages := [2]*Stage{pausingStage(plan, time.Hour), pausingStage(plan, time.Hour)}
-		stages[1].clients = stages[1].clients[:5] // 5,000 requests a second on five nodes, against 16,000 on six
-		turns, err := Capacity{Plan: plan, Turns: 3, Share: 0.5}.alternate(t.Context(), CompareNodes(3, 5, 6, 256, "true"), stages)
+		c, stages := unequalSides()
+		var m MixTurns
+		err := c.alternate(t.Context(), stages, &m)
+		turns := m.Turns
 		if err != nil || len(turns[0]) != 3 || len(turns[1]) != 3 {
 			t.Fatalf("%d and %d turns, error %v", len(turns[0]), len(turns[1]), err)
 		}
@@ -72,12 +98,12 @@ func TestWriteCapacitySubtractsIdleCPU(t *testing.T) {
 		}
 		return all
 	}
-	reads := MixTurns{"reads", [2][]outcome.Phase{turns(300, 400, 310), turns(750, 1200, 765)}}
+	reads := MixTurns{Name: "reads", Turns: [2][]outcome.Phase{turns(300, 400, 310), turns(750, 1200, 765)}}
 	reads.Turns[0][1].Unsent, reads.Turns[1][2].Operations[0].Errors = 2, map[string]int64{"timeout": 1}
 	var got strings.Builder
 	err := WriteCapacity(&got, []CapacityResult{{
 		Comparison: CompareNodes(3, 12, 6, 256, "true"), IdleCores: [2]float64{0.1, 0.3}, IdleMemory: [2]int64{960 << 20, 1200 << 20},
-		Mixes: []MixTurns{reads, {"free", [2][]outcome.Phase{turns(150, 150, 150), turns(700, 700, 700)}}},
+		Mixes: []MixTurns{reads, {Name: "free", Turns: [2][]outcome.Phase{turns(150, 150, 150), turns(700, 700, 700)}}},
 	}})
 	const sides = "| 12 nodes, 24 shards | 4 × (3 nodes, 6 shards) | true "
 	for _, want := range []string{

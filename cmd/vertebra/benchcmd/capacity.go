@@ -35,6 +35,7 @@ type capacitySettings struct {
 	Measure  time.Duration `koanf:"measure"`
 	Binary   string        `koanf:"binary"`
 	Across   bool          `koanf:"across-centres"`
+	Alone    bool          `koanf:"alone"`
 	JSON     string        `koanf:"json"`
 }
 
@@ -64,7 +65,8 @@ run needs an idle machine for seven minutes. This measures only the idle cost pe
   vertebra bench capacity --compare shards --read-leases true --workload=
 
 For a large population, add --import, and set VERTEBRA_MEMORY to each node's share of the memory.
-The nodes of both sides run at the same time.
+The nodes of both sides run at the same time. If their idle cost fills much of the machine, add
+--alone. The sides then take no turns, and the capacity of the larger cluster sets the rate.
 
 Exit status: 0 success, 1 error, 2 invalid usage.`,
 		Args: cobra.NoArgs,
@@ -88,6 +90,7 @@ Exit status: 0 success, 1 error, 2 invalid usage.`,
 	flags.Duration("measure", 3*time.Second, "length of each measurement")
 	flags.String("binary", "", "vertebra binary to run (default this one)")
 	flags.Bool("across-centres", false, "add one-way delays of 10, 20 and 35 ms between the data centres")
+	flags.Bool("alone", false, "run one side at a time")
 	flags.String("json", "", "write the results to this file")
 	cmd.RunE = cli.WithSettings(p.Program, (*capacitySettings).capacity, p.runCapacity)
 	return cmd
@@ -128,7 +131,7 @@ func (s *capacitySettings) capacity() (harness.Capacity, error) {
 	f.Check(s.Settle >= 0, "settle", "%v is negative", s.Settle)
 	f.Check(s.WarmUp >= 0, "warm-up", "%v is negative", s.WarmUp)
 	f.Check(s.Measure > 0, "measure", "%v is not positive", s.Measure)
-	c := harness.Capacity{Mixes: demographicMixes(s.Workload, &f), Turns: s.Turns, Share: s.Share}
+	c := harness.Capacity{Mixes: demographicMixes(s.Workload, &f), Turns: s.Turns, Share: s.Share, Alone: s.Alone}
 	config, err := labConfig(s.Binary)
 	f.Check(err == nil, "binary", "%v", err)
 	if len(f) > 0 {
