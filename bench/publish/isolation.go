@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"vertebra/bench/faults/scenarios"
+	"vertebra/bench/outcome"
 	"vertebra/bench/page"
 )
 
@@ -73,7 +74,12 @@ func (r *results) faults() string {
 		t.row(faultRow(f.title, f.nodes, during)...)
 	}
 	t.row(faultRow("none", 9, control)...)
-	return t.String()
+	var reads, searches []float64
+	for _, c := range control {
+		reads, searches = append(reads, milliseconds(c.Reads.P50)), append(searches, milliseconds(c.Searches.P50))
+	}
+	const usual = "%s\nBefore the faults, a typical read of nine nodes takes %s ms, and an exact search %s."
+	return fmt.Sprintf(usual, t, page.Figure(outcome.Median(reads)), page.Figure(outcome.Median(searches)))
 }
 
 // faultRow returns the longest successful requests among the readings, and all their failures.

@@ -74,6 +74,9 @@ func TestRows(t *testing.T) {
 			{"reads":{"succeeded":1000,"p50":2000000,"p99":3000000,"failed":1},"searches":{"failed":1},
 			"writes":{"succeeded":1000,"max":7000000}}]}}]`,
 			"| a flood of 900 writes/s | 2.00 / 4.00 | 5.00 | too few | too few | 7.00 | 2 | 3 |", "split needs"},
+		{"faults", "faults/9-centre-lost/isolation.json", `[{"beside":{"centres":[{"reads":{"p50":9000000}}]},
+			"alone":{"centres":[{"reads":{"p50":1000000},"searches":{"p50":2000000}}]}}]`,
+			"nine nodes takes 1.00 ms, and an exact search 2.00.", ""},
 		{"faults", "faults/3-flap/isolation.json", `[{"beside":{"centres":[{"reads":{"failed":50,"max":9000000}},
 			{"reads":{"max":2000000}},{"writes":{"max":3000000}}]}}]`, "| dc1 is intermittent | 3 | 2.00 | 3.00 | 0 |", ""},
 		{"faults", "faults/9-neighbour-killed/isolation.json", `[
