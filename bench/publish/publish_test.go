@@ -47,6 +47,7 @@ func TestPageHasEveryTableAndChart(t *testing.T) {
 }
 
 func TestRows(t *testing.T) {
+	const turn = `{"settings":{"people":5000},"phases":[{"seconds":2,"operations":[{"count":1000}]}]}`
 	const plan = `[{"Sides":[{"Clusters":3,"Nodes":3,"Shards":32},{"Clusters":1,"Nodes":9,"Shards":96}],
 		"IdleCores":[0.1,0.2],"Mixes":[{"Name":"reads","Turns":[
 		[{"seconds":2,"unsent":2,"operations":[{"count":1000}],"servers":[{"cpu_us":500000}]}],
@@ -61,6 +62,8 @@ func TestRows(t *testing.T) {
 			{"system":"etcd","ops_per_s":2000,"p99_us":1500,"ops_per_batch":40}]}`,
 			"| batched | 512 | etcd | 2,000 | 1.50 | 40.0 | 0.50 |", ""},
 		{"reference", "reference/run-centres-auto-dc1.json", `{"phases":[{}]}`, "", "differ in their steps"},
+		{"population", "population/run-large-reads-10.json", turn, "| read | 5,000 | 500 |", "read on the small node: 0"},
+		{"population", "population/run-large-reads-0.json", turn, "", "read on the large node: 0"},
 		{"distances", "distances.json", read + `"requests":1000}]}]}`, "| read in dc2, p50 / p99 | 2.00 / 30.0 |", ""},
 		{"distances", "distances.json", read + `"requests":999}]}]}`, "", "A, read in dc2: 999 requests are too few"},
 		{"distances", "distances.json", read + `"requests":1000,"failures":{"a":1,"b":2}}]}]}`, "", "3 requests failed"},

@@ -26,7 +26,7 @@ func (r *results) tables() map[string]string {
 	return map[string]string{
 		"build": r.build(), "headline": r.headline(), "distances": r.distances(), "pauses": r.pauses(),
 		"costs": r.costs(), "peers": r.peers(), "isolation": r.isolation(), "writes": r.writes(),
-		"reference": r.reference(), "reference-reads": r.referenceReads(),
+		"reference": r.reference(), "reference-reads": r.referenceReads(), "population": r.population(),
 		"faults": r.faults(), "plan": r.plan(),
 	}
 }
