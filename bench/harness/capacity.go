@@ -119,17 +119,15 @@ func (c Capacity) Measure(ctx context.Context) (all []CapacityResult, err error)
 	return all, nil
 }
 
-// start leaves exactly the given sides running. An import takes long, so a side that keeps its layout only restarts.
+// start leaves exactly the given sides running. An import takes long, so comparisons that differ only in their leases
+// share one.
 func (c Capacity) start(ctx context.Context, comparison Comparison, sides *[2]side, running []int) (err error) {
-	for i, layout := range comparison.Sides {
-		if !c.Plan.Import || sides[i].layout != layout || !slices.Contains(running, i) {
-			err = errors.Join(err, sides[i].stop())
+	if !c.Plan.Import || comparison.Sides != [2]Layout{sides[0].layout, sides[1].layout} {
+		if err := errors.Join(sides[0].stop(), sides[1].stop()); err != nil {
+			return err
 		}
 	}
 	for _, i := range running {
-		if err != nil {
-			return err
-		}
 		sides[i].layout = comparison.Sides[i]
 		sides[i].plan = comparison.clusterPlan(c.Plan, sides[i].layout)
 		if sides[i].clusters != nil {
@@ -137,8 +135,11 @@ func (c Capacity) start(ctx context.Context, comparison Comparison, sides *[2]si
 		} else {
 			err = sides[i].start(ctx)
 		}
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // compare adds the measurements of the given sides to r.
