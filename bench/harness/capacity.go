@@ -237,9 +237,9 @@ type sideStage struct {
 	layout Layout
 }
 
-// alternate measures the capacity of the stages, and then runs their turns at the same rate for each node, which is that
-// of m if it has one. The side that goes first changes with each turn. Every turn has a warm-up, because read leases
-// lapse while a side waits.
+// alternate measures the capacity of the stages, and then runs their turns at the same rate for each node, which is
+// that of m if it has one. The side that goes first changes with each turn. Every turn has a warm-up, because read
+// leases lapse while a side waits.
 func (c Capacity) alternate(ctx context.Context, stages []sideStage, m *MixTurns) error {
 	lowest := math.Inf(1)
 	for _, stage := range stages {

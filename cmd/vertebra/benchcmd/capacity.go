@@ -66,7 +66,7 @@ run needs an idle machine for seven minutes. This measures only the idle cost pe
 
 For a large population, add --import, and set VERTEBRA_MEMORY to each node's share of the memory.
 The nodes of both sides run at the same time. If their idle cost fills much of the machine, add
---alone. The sides then take no turns, and the capacity of the larger cluster sets the rate.
+--alone. The larger cluster then runs first, and its capacity sets the rate of both sides.
 
 Exit status: 0 success, 1 error, 2 invalid usage.`,
 		Args: cobra.NoArgs,
