@@ -119,7 +119,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 		return true, p.storeFirst(ctx)
 	}
 	nodes := p.poller.nodes()
-	groups, gathered, _ := p.poller.gatherGroups(ctx, nodes)
+	groups, gathered, reports := p.poller.gatherGroups(ctx, nodes)
 	p.recordPolls(nodes)
 	if err := p.storeLiveness(ctx); err != nil {
 		return false, err
@@ -167,7 +167,7 @@ func (p *planner) reconcile(ctx context.Context) (busy bool, err error) {
 		}
 		errs = append(errs, p.runStep(ctx, now, move, groups[at], nodes))
 	}
-	errs = append(errs, p.handOver(ctx, now, groups, nodes))
+	errs = append(errs, p.handOver(ctx, now, groups, nodes, reports.health))
 	return len(groups) == led && (changed || len(now.Moves)+len(now.Splits)+len(now.Merges) > 0), errors.Join(errs...)
 }
 
@@ -254,16 +254,18 @@ func (p *planner) runStep(
 	return p.steps.stepAt(ctx, g.Leader.String(), request)
 }
 
-// handOver transfers the leadership of each group to its preferred node, and returns the first error.
+// handOver transfers the leadership of each group to its preferred node, and returns the first error. health holds the
+// nodes' reports, by ID.
 func (p *planner) handOver(
 	ctx context.Context, now placement.Placement, groups []placement.Group, nodes []placement.Node,
+	health map[string]*placement.Health,
 ) error {
 	var transfers errgroup.Group
 	transfers.SetLimit(maxHandOvers)
 	for _, g := range groups {
 		id := shard.ShardID(g.Shard)
 		to, wanted := now.HandOver(g, nodes)
-		wanted = wanted && slices.Contains(g.CaughtUp, to)
+		wanted = wanted && slices.Contains(g.CaughtUp, to) && !health[to.Node].LacksLinkIn(g, nodes)
 		_, moving := now.MoveOf(g.Shard)
 		if !wanted || moving || p.now().Sub(p.handedOver[id]) < handOverEvery || ctx.Err() != nil {
 			continue
