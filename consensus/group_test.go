@@ -11,9 +11,11 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
+
+	"vertebra/lab/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.Suite{M: m}) }
 
 // loneConfig is a group of one voter over log and machine.
 func loneConfig(log *memoryLog, machine *ledger) Config {

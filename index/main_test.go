@@ -9,7 +9,7 @@ import (
 	"vertebra/lab/testenv"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.InMemory{M: m}) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(testenv.Suite{M: m}) }
 
 func ExampleFold() {
 	fmt.Println(Fold("O’Brien-SMYTHE"), "|", Fold("ATTSÖN"))

@@ -8,5 +8,5 @@ import (
 
 func TestMain(m *testing.M) {
 	testenv.LimitRapidChecks()
-	testenv.InMemory{M: m}.Run()
+	testenv.Suite{M: m}.Run()
 }

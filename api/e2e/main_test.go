@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"net/http"
-	"runtime/debug"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -19,8 +18,7 @@ func TestMain(m *testing.M) {
 	tcp.MaxIdleConns = 0
 	http.DefaultTransport = testTransport{tcp}
 	testenv.SetParallel(4)
-	debug.SetGCPercent(400) // as in a node
-	testenv.InMemory{M: m}.Run()
+	testenv.Suite{M: m}.Run()
 }
 
 // bubbleHosts maps the host name of each server in a synctest bubble to the transport that reaches it.

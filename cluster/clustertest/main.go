@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,8 +20,7 @@ var readLeases = flag.Bool("read-leases", false, "run all clusters of nodes with
 // runs more tests at once than there are cores, because the tests that run in real time mostly wait.
 func Main(m *testing.M) {
 	_ = flag.Set("test.parallel", strconv.Itoa(testsPerCore*runtime.GOMAXPROCS(0))) // a value on the command line is parsed later
-	debug.SetGCPercent(400)                                                         // as in a node
-	status := testenv.InMemory{M: m}.Run()
+	status := testenv.Suite{M: m}.Run()
 	// A leaked node slows later tests. Detect it by its store, because gossip goroutines briefly outlive a closed node.
 	if left := goleak.Find(); status == 0 && left != nil && strings.Contains(left.Error(), "vertebra/storage.(*scheduler)") {
 		fmt.Println("a test has left a store open:", left)

@@ -6,4 +6,4 @@ import (
 	"vertebra/lab/testenv"
 )
 
-func TestMain(m *testing.M) { testenv.InMemory{M: m}.Run() }
+func TestMain(m *testing.M) { testenv.Suite{M: m}.Run() }

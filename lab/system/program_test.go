@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -30,8 +29,7 @@ import (
 
 func TestMain(m *testing.M) {
 	testenv.SetParallel(6)
-	debug.SetGCPercent(400) // as in the program
-	goleak.VerifyTestMain(testenv.InMemory{M: m},
+	goleak.VerifyTestMain(testenv.Suite{M: m},
 		goleak.IgnoreTopFunction("net/http.(*persistConn).readLoop"), goleak.IgnoreTopFunction("net/http.(*persistConn).writeLoop"),
 		goleak.Cleanup(func(status int) {
 			built.Remove()

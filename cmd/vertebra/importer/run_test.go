@@ -29,7 +29,7 @@ import (
 	"vertebra/storage/sealed"
 )
 
-func TestMain(m *testing.M) { os.Exit(testenv.InMemory{M: m}.Run()) }
+func TestMain(m *testing.M) { os.Exit(testenv.Suite{M: m}.Run()) }
 
 func check(t testing.TB, err error) {
 	t.Helper()

@@ -1,0 +1,9 @@
+package notices
+
+import (
+	"testing"
+
+	"vertebra/lab/testenv"
+)
+
+func TestMain(m *testing.M) { testenv.Suite{M: m}.Run() }
