@@ -118,10 +118,16 @@ func (g *Control) ResetClock(ctx context.Context) error {
 	return g.setClock(ctx, func(time.Duration) time.Duration { return 0 })
 }
 
+// setClock changes the clock's offset, and waits until this node uses it. The write alone waits only for the leader, and
+// the caller goes on to wait for the timers that are due by this node's clock.
 func (g *Control) setClock(ctx context.Context, next func(time.Duration) time.Duration) error {
-	return g.records.set(ctx, clockKey(), func(old []byte) ([]byte, error) {
+	err := g.records.set(ctx, clockKey(), func(old []byte) ([]byte, error) {
 		return binary.AppendVarint(nil, int64(next(time.Duration(clockOffset(old))))), nil
 	})
+	if err != nil {
+		return err
+	}
+	return g.records.AwaitControl(ctx)
 }
 
 // Wipe deletes all data except the tables in keep, including postings, outcomes, events and the search index, and

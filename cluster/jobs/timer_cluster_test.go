@@ -85,3 +85,22 @@ func TestTimersSurviveLeaderLoss(t *testing.T) {
 		}
 	})
 }
+
+// A follower of the control group applies a reset of the clock after the leader. If it ran the timers before that, it
+// would wait for the shards to reach the time from before the reset.
+func TestTimersRunAfterAClockReset(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, WithAlarms, NewCentres(t, 3).Configure)
+		for i, n := range nodes {
+			n.DeclineLeases(true) // so that no write waits for this node
+			RetryUntilLeader(t, func() error { return n.AdvanceClock(t.Context(), 24*time.Hour) })
+			RetryUntilLeader(t, func() error { return n.ResetClock(t.Context()) })
+			if ahead := time.Until(n.Now()); ahead > time.Hour {
+				t.Errorf("node %d: the clock is still %v ahead", i, ahead)
+			}
+			if err := n.RunTimers(t.Context()); err != nil {
+				t.Errorf("node %d: %v", i, err)
+			}
+		}
+	})
+}
