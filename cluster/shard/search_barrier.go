@@ -125,6 +125,7 @@ func readBarrierAll(ctx context.Context, in []*Replica) (err error) {
 	for i, r := range in {
 		if failed && !r.Shard.Follows(leaders[i]) { // the barrier alone cannot tell a lost leader from a distant one
 			wait.server = leaders[i]
+			wait.trace.Reassign(readtrace.Election, readtrace.All) // end does not if a race has cancelled this call
 			wait.end(ErrNotLeader)
 			return err
 		}
