@@ -63,11 +63,17 @@ func tenures(nodes []*cluster.Node) map[cluster.ShardID]tenure {
 	return found
 }
 
-// pinLeader makes a node the leader of a shard, and lets the followers compare their logs with it.
+// pinLeader makes a node the leader of a shard, and lets the followers compare their logs with it. A hand-over that the
+// planner began before the pin can still take the shard away, and the planner would return it only ten seconds later.
 func pinLeader(t *testing.T, nodes []*cluster.Node, id cluster.ShardID, node string) {
 	t.Helper()
-	NoError(t, nodes[0].TransferLeader(t.Context(), placement.ShardID(id), node))
-	Pause(t, time.Second)
+	Until(t, "the pinned node leads", func() bool {
+		NoError(t, nodes[0].TransferLeader(t.Context(), placement.ShardID(id), node))
+		Pause(t, time.Second)
+		return slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
+			return n.Identity().Node == node && n.Table().ShardByID(id).LocalLeader() != nil
+		})
+	})
 }
 
 // expectLeads checks how many data shards each node leads, and that the status finds nothing wrong with that. The control
