@@ -33,6 +33,10 @@ const cTunables = "GLIBC_TUNABLES"
 // heapBytes is how much of the Go heap gets huge pages. It is somewhat more than a busy node uses.
 const heapBytes = 512 << 20
 
+// blockBytes is the size of the blocks in which the heap is advised. Go clears a whole block if any part of it has been
+// used before, so a single large one could make all of heapBytes resident, whatever the node's budget.
+const blockBytes = 8 << 20
+
 // RestartTuned re-executes the process to apply the timer slack and the glibc tunables, which take effect only at
 // startup. The process ID, arguments and files are unchanged. If the exec fails, the process continues untuned. Values
 // that the operator has set, such as systemd's TimerSlackNSec, are kept.
@@ -63,16 +67,21 @@ func RestartTuned() {
 // AdviseHugePages asks the kernel to back the Go heap with huge pages. With 4 KB pages, TLB misses cost about a tenth of the
 // CPU time of a write.
 //
-// Most systems provide huge pages only after madvise, which Go does not call. AdviseHugePages therefore allocates one large
-// block, advises it without touching it, and frees it for the heap to grow into. Advising mappings later does not work,
-// because memory that has been touched stays in small pages.
+// Most systems provide huge pages only after madvise, which Go does not call. AdviseHugePages therefore allocates
+// blocks, advises them without touching them, and frees them for the heap to grow into. Advising mappings later does not
+// work, because memory that has been touched stays in small pages.
 func AdviseHugePages() {
 	if enabled, err := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled"); err != nil || !strings.Contains(string(enabled), "[madvise]") {
 		return
 	}
-	heap := make([]byte, heapBytes)
-	_ = syscall.Madvise(heap, syscall.MADV_HUGEPAGE) // best effort
-	runtime.KeepAlive(heap)
+	percent := debug.SetGCPercent(-1) // each doubling of the heap would start a collection
+	defer debug.SetGCPercent(percent)
+	var blocks [heapBytes / blockBytes][]byte
+	for i := range blocks {
+		blocks[i] = make([]byte, blockBytes)
+		_ = syscall.Madvise(blocks[i], syscall.MADV_HUGEPAGE) // best effort
+	}
+	runtime.KeepAlive(&blocks)
 	debug.FreeOSMemory()
 }
 

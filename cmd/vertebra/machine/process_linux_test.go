@@ -6,13 +6,15 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"testing"
 	"unsafe"
 )
 
-// New heap memory is advised for huge pages and is not resident until used. The test needs a fresh heap, so it runs in
-// a child process. It excludes the race detector, whose shadow memory would be resident.
+// New heap memory is advised for huge pages and is never resident until used, even if the heap ends with freed memory.
+// The test needs a fresh heap, so it runs in a child process. It excludes the race detector, whose shadow memory would
+// be resident.
 func TestHugeHeap(t *testing.T) {
 	enabled, err := os.ReadFile("/sys/kernel/mm/transparent_hugepage/enabled")
 	if err != nil || !strings.Contains(string(enabled), "[madvise]") {
@@ -21,16 +23,21 @@ func TestHugeHeap(t *testing.T) {
 	const inside = "VERTEBRA_TEST_HUGE_HEAP"
 	if os.Getenv(inside) == "" {
 		child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestHugeHeap$")
-		child.Env = append(os.Environ(), inside+"=1")
+		child.Env = append(os.Environ(), inside+"=1", "GOGC=off") // a collection in the background would shift the layout
 		if text, err := child.CombinedOutput(); err != nil {
 			t.Errorf("%v: %s", err, text)
 		}
 		return
 	}
-	before := residentKB(t)
+	// The first block leaves room for the runtime's own allocations, so that nothing follows the second.
+	for _, size := range []int{4 << 20, 8 << 20} {
+		runtime.KeepAlive(make([]byte, size))
+		runtime.GC()
+	}
+	before := peakResidentKB(t)
 	AdviseHugePages()
-	if grown := residentKB(t) - before; grown > heapBytes>>10>>4 {
-		t.Errorf("%d KB more are in use", grown)
+	if grown := peakResidentKB(t) - before; grown > heapBytes>>10>>3 {
+		t.Errorf("the peak of the resident memory grew by %d KB", grown)
 	}
 	grown := make([]byte, 64<<20)
 	if flags := flagsOf(t, uintptr(unsafe.Pointer(&grown[len(grown)/2]))); !strings.Contains(flags, " hg") {
@@ -38,12 +45,12 @@ func TestHugeHeap(t *testing.T) {
 	}
 }
 
-func residentKB(t *testing.T) (kb int) {
-	text, err := os.ReadFile("/proc/self/smaps_rollup")
+func peakResidentKB(t *testing.T) (kb int) {
+	text, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(text), "\nRss:")
+	_, rest, _ := strings.Cut(string(text), "\nVmHWM:")
 	if _, err := fmt.Sscan(rest, &kb); err != nil {
 		t.Fatal(err)
 	}
