@@ -3,13 +3,18 @@ package testenv
 import (
 	"flag"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"testing"
 )
 
+// memoryPerCore is the soft limit of a suite's memory for each core. More cores run more tests at once.
+const memoryPerCore = 1 << 30
+
 // Suite runs the tests of a package at less cost.
 //
-// The garbage collector gets a node's setting, because Go's default makes it run very often on a small heap.
+// The garbage collector gets a node's setting, because Go's default makes it run very often on a small heap. It
+// also gets a limit unless GOMEMLIMIT sets one, because that setting lets the garbage of closed nodes grow to many GiB.
 //
 // The directories of t.TempDir are on a file system in memory, because starting a node creates and syncs many small
 // files. Suite uses the usual directory if the machine has no such file system with enough space, if TMPDIR or GOTMPDIR
@@ -19,6 +24,9 @@ type Suite struct{ M *testing.M }
 // Run runs the tests and returns their exit status.
 func (m Suite) Run() int {
 	debug.SetGCPercent(400)
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(memoryPerCore * int64(runtime.GOMAXPROCS(0)))
+	}
 	flag.Parse()
 	root := memoryFileSystem()
 	chosen := os.Getenv("TMPDIR") != "" || os.Getenv("GOTMPDIR") != ""
