@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"net"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
@@ -85,6 +88,13 @@ func (c *cutHolder) renew(node int) {
 	}
 }
 
+// contactFollowers writes to the first shard, so that the election timeouts of its followers begin now.
+func (c *cutHolder) contactFollowers() {
+	bob := subjectWhere("bob", func(s record.Subject) bool { return s.Slot() < record.Slots/2 })
+	Update(c.t, c.nodes[0], bob, record.RequestID{}, Put(bob, "old", "leeds"))
+	Pause(c.t, time.Millisecond)
+}
+
 // cut isolates a node that has just received new leases.
 func (c *cutHolder) cut(node int) {
 	c.renew(node)
@@ -130,11 +140,25 @@ func (c *cutHolder) restart(node, member int, leases bool) {
 	config.Network.PeerAddress = old.Network.PeerAddress
 	config.Network.Peer = c.Host(node).Listen(int(netip.MustParseAddrPort(old.Network.PeerAddress).Port()))
 	config.ReadLeases, config.Network.Join = leases, []string{c.nodes[member].Control().Connections.Gossip.Address()}
+	// Only its peers dial. If both ends dial at the same instant, the connection may break during the election.
+	config.Network.Dial = func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }
 	n, err := cluster.Start(c.t.Context(), config)
 	NoError(c.t, err)
 	c.t.Cleanup(func() { _ = n.Close() })
 	c.nodes[node] = n
-	Pause(c.t, 60*time.Millisecond) // its peers redial
+	c.awaitConnection(node, member)
+}
+
+// awaitConnection waits until a restarted node is connected to a peer, which would lose an election before that.
+func (c *cutHolder) awaitConnection(node, peer int) {
+	for range 1000 {
+		if c.nodes[node].Control().Connections.Transport.Contact(raft.ServerID(c.replica(peer).Server)).Known {
+			Pause(c.t, time.Millisecond) // the other end completes the handshake
+			return
+		}
+		Pause(c.t, time.Millisecond)
+	}
+	c.t.Fatal("the nodes did not connect")
 }
 
 // check writes each subject through one node, and reads it through another as soon as the write is acknowledged.
@@ -215,6 +239,8 @@ func TestACutHolderServesNothingStale(t *testing.T) {
 		c.check(1, 2)
 	})
 	run("restart of the leader's only witness, without leases", 3, nil, func(c *cutHolder) {
+		// The promise of n3 must end before its election timeout does, because a candidate cannot be made to stand again.
+		c.contactFollowers()
 		c.t.Cleanup(c.Host(0).To(c.Host(2)).Degrade(simnet.Conditions{Cut: true}))
 		Pause(c.t, 500*time.Millisecond)
 		c.cut(0)
