@@ -112,9 +112,15 @@ func TestNewIncarnationResetsSince(t *testing.T) {
 func FuzzMessages(f *testing.F) {
 	f.Add(nodeMeta{node: Node{ID: "n1", Incarnation: "a"}}.encode())
 	f.Add(report{id: "n1", number: math.MaxUint64}.encode())
+	f.Add(append([]byte{metaFormat}, bytes.Repeat([]byte{62}, 2*memberlist.MetaMaxSize)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, err := decodeMeta(b); err == nil {
-			if again, err := decodeMeta(c.encode()); err != nil || again != c {
+			encoded := c.encode()
+			again, err := decodeMeta(encoded)
+			if len(encoded)+nameBytes >= memberlist.MetaMaxSize && strings.HasPrefix(c.barred, again.barred) {
+				c.barred = again.barred // full metadata omits the last barred names
+			}
+			if err != nil || again != c {
 				t.Errorf("%+v became %+v: %v", c, again, err)
 			}
 		}
