@@ -65,9 +65,6 @@ func (p *peerServer) handle(ctx context.Context, from transport.Peer, kind byte,
 		if v := recover(); v != nil { // the value is not logged, because it may hold patient data
 			p.host.Log.Error("panic while handling a peer request", "call", shard.CallName(kind), "type", fmt.Sprintf("%T", v), "stack", string(debug.Stack()))
 			resp, err = nil, errPanicked
-			if kind == shard.CallProposeAll { // to a node of 0.7, an error would imply that nothing was proposed
-				resp, err = shard.EncodeResponse(nil, ErrOutcomeUnknown)
-			}
 		}
 		span.EndCall(resp, err)
 	}()

@@ -18,7 +18,7 @@ func (panicking) Centre(node string) string {
 	return ""
 }
 
-// A panic in a peer request is recovered. For a proposal, the response must report an unknown outcome.
+// A panic in a peer request is recovered, and the caller gets an error.
 func TestPeerRequestPanicIsRecovered(t *testing.T) {
 	host := shard.NewHost(t.Context(), shard.HostConfig{})
 	host.Places = panicking{}
@@ -38,10 +38,10 @@ func TestPeerRequestPanicIsRecovered(t *testing.T) {
 	}{
 		{shard.CallPropose, record.AppendBytes(nil, command), errPanicked},
 		{shard.CallProposeAll, nil, shard.ErrPeerCodec},
-		{shard.CallProposeAll, record.AppendBytes(nil, command), nil},
+		{shard.CallProposeAll, record.AppendBytes(nil, command), errPanicked},
 	} {
 		resp, err := server.handle(t.Context(), transport.Peer{Node: string(c.body)}, c.kind, append([]byte{0}, c.body...))
-		if err != c.want || err == nil && shard.RPCStatus(resp[0]) != shard.StatusOutcomeUnknown {
+		if err != c.want {
 			t.Errorf("%s with %d bytes: got %v, %v", shard.CallName(c.kind), len(c.body), resp, err)
 		}
 	}

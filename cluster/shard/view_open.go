@@ -82,7 +82,7 @@ func (s *Shard) raceForView(ctx context.Context, subject record.Subject, f Fresh
 		},
 		remote: func(call context.Context, server string, _ []*Shard) (*View, error) {
 			if f.Tables != nil {
-				return s.viewConfirmedBy(call, server, f.Tables) // fails at a node of 0.7
+				return s.viewConfirmedBy(call, server, f.Tables)
 			}
 			return (&RemoteRead{ctx: ctx, shard: s, server: server, subject: subject}).open(call, f, request)
 		},

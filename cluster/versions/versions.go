@@ -16,19 +16,21 @@ const (
 	Release6 = 40
 	// Release7 added read leases from a majority of the voters, and prescriptions that follow a nomination.
 	Release7 = 41
-	// Release8 is the current release. Anything that a node of Release7 would misread waits for it.
+	// Release8 added reads that go around a slow or cut link.
 	Release8 = 42
+	// Release9 is the current release. Anything that a node of Release8 would misread waits for it.
+	Release9 = 43
 
 	// Oldest is the version of the previous release, the only other one that works beside this build. A lower stored
 	// version counts as this one.
-	Oldest = Release7
+	Oldest = Release8
 	// Newest is the version of this build.
-	Newest = Release8
+	Newest = Release9
 )
 
 // Earlier returns the versions of all releases before this build, oldest first.
 func Earlier() []int {
-	return []int{Release1, Release2, Release3, Release4, Release5, Release6, Release7}
+	return []int{Release1, Release2, Release3, Release4, Release5, Release6, Release7, Release8}
 }
 
 // Protocol returns the version of the protocol between nodes that came with a cluster version. Each release has its
