@@ -5,6 +5,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '0 2 * * *'
 permissions:
   contents: read
 jobs:
@@ -21,3 +23,5 @@ jobs:
           go-version: '1.26'
       # The runner's user is not root, so the last lines list the checks that were skipped.
       - run: .ci/run
+      - run: .ci/run soak
+        if: github.event_name == 'schedule'
