@@ -63,16 +63,37 @@ func tenures(nodes []*cluster.Node) map[cluster.ShardID]tenure {
 	return found
 }
 
-// pinLeader makes a node the leader of a shard, and lets the followers compare their logs with it. A hand-over that the
-// planner began before the pin can still take the shard away, and the planner would return it only ten seconds later.
+// pinLeader makes a node the leader of a shard, and lets the followers compare their logs with it.
 func pinLeader(t *testing.T, nodes []*cluster.Node, id cluster.ShardID, node string) {
 	t.Helper()
-	Until(t, "the pinned node leads", func() bool {
-		NoError(t, nodes[0].TransferLeader(t.Context(), placement.ShardID(id), node))
-		Pause(t, time.Second)
-		return slices.ContainsFunc(nodes, func(n *cluster.Node) bool {
-			return n.Identity().Node == node && n.Table().ShardByID(id).LocalLeader() != nil
-		})
+	NoError(t, nodes[0].TransferLeader(t.Context(), placement.ShardID(id), node))
+	Pause(t, time.Second)
+}
+
+// The planner's request for a hand-over may be on its way, or being carried out, when an operator pins the leader.
+func TestATransferCancelsAPlannedHandOver(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, OneShard, NewCentres(t, 3).Configure)
+		pinLeader(t, nodes, 1, "n1")
+		leader, target := nodes[0].Table().ShardByID(1).LocalLeader(), nodes[2].Host().Server
+		for _, late := range []bool{true, false} {
+			planned := nodes[0].Control().Directory.Load().Placement.Version
+			transferred := make(chan error)
+			go func() { transferred <- nodes[0].TransferLeader(t.Context(), 1, "n1") }()
+			if late {
+				NoError(t, <-transferred)
+			} else {
+				Until(t, "the transfer is stored", func() bool { return nodes[0].Control().Directory.Load().Placement.Version > planned })
+			}
+			_ = leader.HandOver(t.Context(), target, planned) // whether it succeeds depends on which request is first
+			if !late {
+				NoError(t, <-transferred)
+			}
+			Pause(t, time.Second)
+			if nodes[0].Table().ShardByID(1).LocalLeader() == nil {
+				t.Fatalf("late %v: the pinned node does not lead", late)
+			}
+		}
 	})
 }
 

@@ -34,8 +34,8 @@ type Operator struct {
 	directory *Directory
 	now       func() time.Time
 	alive     func(placement.Server) bool
-	// transfer makes a voter its shard's leader.
-	transfer func(context.Context, shard.ShardID, placement.Server) error
+	// transfer makes a voter its shard's leader, as a version of the placement asks.
+	transfer func(context.Context, shard.ShardID, placement.Server, uint64) error
 }
 
 func newOperator(
@@ -43,7 +43,7 @@ func newOperator(
 	directory *Directory,
 	now func() time.Time,
 	alive func(placement.Server) bool,
-	transfer func(context.Context, shard.ShardID, placement.Server) error,
+	transfer func(context.Context, shard.ShardID, placement.Server, uint64) error,
 ) *Operator {
 	return &Operator{records: records, directory: directory, now: now, alive: alive, transfer: transfer}
 }

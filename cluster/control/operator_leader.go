@@ -81,7 +81,8 @@ func (e *ClusterState) voter(of placement.ShardID, node string) (placement.Serve
 	return server, nil
 }
 
-// TransferLeader transfers a shard's leadership to a voter and pins it there for leaderPinDuration.
+// TransferLeader transfers a shard's leadership to a voter and pins it there for leaderPinDuration. It cancels
+// any hand-over that the planner has begun.
 func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to string) error {
 	server, err := o.directory.Load().voter(of, to)
 	if err != nil {
@@ -93,7 +94,9 @@ func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to 
 	if err := o.pinLeader(ctx, of, to); err != nil { // pin first, or the next plan could undo the transfer
 		return err
 	}
+	var version uint64
 	_, err = o.records.repeatable().setPlacement(ctx, func(now placement.Placement) (placement.Placement, bool) {
+		version = now.Version + 1
 		leaders := slices.DeleteFunc(slices.Clone(now.Leaders), func(l placement.Leader) bool { return l.Shard == of })
 		now.Leaders = append(leaders, placement.Leader{Shard: of, Node: to})
 		slices.SortFunc(now.Leaders, func(a, b placement.Leader) int { return int(a.Shard) - int(b.Shard) })
@@ -102,7 +105,7 @@ func (o *Operator) TransferLeader(ctx context.Context, of placement.ShardID, to 
 	if err != nil {
 		return err
 	}
-	if err := o.transfer(ctx, shard.ShardID(of), server); err != nil {
+	if err := o.transfer(ctx, shard.ShardID(of), server, version); err != nil {
 		return fmt.Errorf("%s stays pinned for an hour, and will lead shard %d once it can: %w", to, of, err)
 	}
 	return nil

@@ -65,7 +65,7 @@ func TestCommandsOutlastTheControlLeader(t *testing.T) {
 	}
 	group := deposedGroup{memoryGroup{recordtest.New(records...)}}
 	alive := func(placement.Server) bool { return true }
-	transfer := func(context.Context, shard.ShardID, placement.Server) error { return nil }
+	transfer := func(context.Context, shard.ShardID, placement.Server, uint64) error { return nil }
 	o := newOperator(recordStore{group}, directory, time.Now, alive, transfer)
 	sizing := newSizing(recordStore{group}, directory, time.Now, nil, nil)
 	centres := newCentres(recordStore{group}, directory, time.Now)

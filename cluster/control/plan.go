@@ -271,7 +271,7 @@ func (p *planner) handOver(
 			continue
 		}
 		p.handedOver[id] = p.now()
-		req := stepRequest{Shard: id, Kind: placement.HandOver, Server: to.String()}
+		req := stepRequest{Shard: id, Kind: placement.HandOver, Server: to.String(), Version: now.Version}
 		transfers.Go(func() error {
 			err := p.steps.stepAt(ctx, g.Leader.String(), req)
 			if errors.Is(err, shard.ErrNotLeader) {

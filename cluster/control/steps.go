@@ -28,6 +28,8 @@ type (
 		Address string             `json:"address,omitempty"`
 		// Index identifies the raft configuration on which the step is conditional.
 		Index uint64 `json:"index"`
+		// If set, Version is the version of the placement that asks for a hand-over.
+		Version uint64 `json:"version,omitempty"`
 	}
 	stepResponse struct {
 		// Failed, if set, is the step's error.
@@ -78,9 +80,12 @@ func (x *stepRunner) step(ctx context.Context, req stepRequest) (stepResponse, e
 		return stepResponse{}, shard.ErrNotLeader
 	}
 	var err error
-	if req.Kind == placement.HandOver {
-		err = r.Transfer(ctx, req.Server)
-	} else {
+	switch {
+	case req.Kind == placement.HandOver && req.Server == r.Server:
+		err = r.KeepLeadership(ctx, req.Version)
+	case req.Kind == placement.HandOver:
+		err = r.HandOver(ctx, req.Server, req.Version)
+	default:
 		err = shard.ChangeMembers(ctx, r, req.Index, func(at uint64) error { return changeMember(ctx, r, req, at) })
 	}
 	if errors.Is(err, shard.ErrNotLeader) {
@@ -108,29 +113,39 @@ func changeMember(ctx context.Context, r *shard.Replica, req stepRequest, at uin
 	return shard.ErrPeerCodec
 }
 
-// transfer asks a shard's leader to hand over to a server, and returns once that server has confirmed its leadership.
-// It repeats a rejected request for shard.LeaderTimeout, because the server may be about to catch up.
-func (x *stepRunner) transfer(ctx context.Context, id shard.ShardID, server placement.Server) error {
+// transfer asks a shard's leader to hand over to a server, and returns once that server has confirmed its leadership and
+// cancelled the hand-overs that were planned before a version of the placement. It repeats a rejected request for
+// shard.LeaderTimeout, because the server may be about to catch up.
+func (x *stepRunner) transfer(ctx context.Context, id shard.ShardID, server placement.Server, version uint64) error {
 	s, to := x.table.ShardByID(id), server.String()
 	var rejection error
-	handOver := func(leader string) error {
-		err := x.stepAt(ctx, leader, stepRequest{Shard: id, Kind: placement.HandOver, Server: to})
-		if err == nil || errors.Is(err, shard.ErrStep) {
-			rejection = err
+	// ask returns nil if the leader is the server, and will remain so.
+	ask := func(leader string) error {
+		req := stepRequest{Shard: id, Kind: placement.HandOver, Server: to}
+		if leader == to {
+			req.Version = version
 		}
+		err := x.stepAt(ctx, leader, req)
+		if err != nil && !errors.Is(err, shard.ErrStep) {
+			return shard.ErrNotLeader
+		}
+		if leader == to {
+			return nil // only a node of 0.8 rejects a hand-over to itself
+		}
+		rejection = err
 		return shard.ErrNotLeader // whatever happened, find out which server leads now
 	}
 	err := s.AtLeader(ctx,
 		func(r *shard.Replica) error {
-			if r.Server != to {
-				return handOver(r.Server)
+			if err := ask(r.Server); err != nil {
+				return err
 			}
 			_, err := r.ConfirmLeadership(ctx)
 			return err
 		},
 		func(leader string) error {
-			if leader != to {
-				return handOver(leader)
+			if err := ask(leader); err != nil {
+				return err
 			}
 			_, err := s.FetchReadIndex(ctx, leader)
 			return err

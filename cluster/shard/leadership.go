@@ -18,6 +18,8 @@ import (
 type transfers struct {
 	// turn has capacity 1, and is full while raft works on a transfer.
 	turn chan struct{}
+	// kept is the placement version of the last [Replica.KeepLeadership]. The holder of the turn owns it.
+	kept uint64
 
 	mu     sync.Mutex
 	failed map[string]time.Time // by target
@@ -26,10 +28,30 @@ type transfers struct {
 // transferCooldown is how long a target is avoided after a failed leadership transfer.
 const transferCooldown = 45 * time.Second
 
-// Transfer transfers leadership to a voter, or to [Replica.Successor] if to is empty. It is the only code that starts a
-// raft transfer. Requests take turns, so if an operator and the planner make the same one, the second gets
-// [ErrNotLeader].
-func (r *Replica) Transfer(ctx context.Context, to string) error {
+// Transfer transfers leadership to a voter, or to [Replica.Successor] if to is empty. Requests take turns, so if an
+// operator and the planner make the same one, the second gets [ErrNotLeader].
+func (r *Replica) Transfer(ctx context.Context, to string) error { return r.HandOver(ctx, to, 0) }
+
+// KeepLeadership cancels the hand-overs that were planned before a version of the placement. It first waits for one that
+// raft has begun, and returns [ErrNotLeader] if that has succeeded.
+func (r *Replica) KeepLeadership(ctx context.Context, version uint64) error {
+	all := &r.AsLeader.Transfers
+	select {
+	case all.turn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { <-all.turn }()
+	all.kept = max(all.kept, version)
+	if !r.Group().IsLeader() {
+		return ErrNotLeader
+	}
+	return nil
+}
+
+// HandOver is like [Replica.Transfer], for a transfer that was planned from a version of the placement, or 0. It returns
+// [ErrNotLeader] if [Replica.KeepLeadership] has cancelled it. It is the only code that starts a raft transfer.
+func (r *Replica) HandOver(ctx context.Context, to string, planned uint64) error {
 	g, all := r.Group(), &r.AsLeader.Transfers
 	term := g.Term()
 	if to == "" {
@@ -41,7 +63,8 @@ func (r *Replica) Transfer(ctx context.Context, to string) error {
 		return ctx.Err()
 	}
 	err := r.checkTarget(ctx, to)
-	if !g.IsLeader() || g.Term() != term {
+	cancelled := planned != 0 && planned < all.kept
+	if cancelled || !g.IsLeader() || g.Term() != term {
 		err = ErrNotLeader
 	}
 	if err != nil {
