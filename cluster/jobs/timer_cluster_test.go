@@ -104,3 +104,19 @@ func TestTimersRunAfterAClockReset(t *testing.T) {
 		}
 	})
 }
+
+// One client's reset can overtake another's advance, after which no shard reaches the advanced time.
+func TestAClockResetDoesNotStallAnAdvance(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
+		nodes := StartCluster(t, 3, WithAlarms, NewCentres(t, 3).Configure)
+		for offset := time.Duration(0); offset < 200*time.Millisecond; offset += 20 * time.Millisecond {
+			began, advanced := time.Now(), make(chan error)
+			go func() { advanced <- nodes[2].AdvanceClock(t.Context(), 24*time.Hour) }()
+			Pause(t, offset)
+			NoError(t, nodes[0].ResetClock(t.Context()), nodes[0].RunTimers(t.Context()), <-advanced)
+			if took := time.Since(began); took > 5*time.Second {
+				t.Fatalf("with a reset after %v, the two requests took %v", offset, took)
+			}
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"vertebra/cluster/shard"
+	"vertebra/consensus/pacing"
 )
 
 // drainTime limits how long a clock change waits for timers, in case a timer keeps rescheduling itself as already due.
@@ -48,14 +49,40 @@ func (a *Supervisor) RunDue(ctx context.Context) error {
 	return nil
 }
 
+// errClockSetBack means that the cluster's clock was set back while a caller waited for the shards to reach its time.
+var errClockSetBack = errors.New("cluster: the clock was set back")
+
 // runTimers waits for the due timers on all shards and reports whether any fired.
 func (a *Supervisor) runTimers(ctx context.Context) (ran bool, err error) {
-	to := a.Host.Clock.Now().UnixMicro()
+	for {
+		ran, err = a.runTimersUpTo(ctx, a.Host.Clock.Now())
+		if err != nil && ctx.Err() != nil {
+			return ran, fmt.Errorf("%w: %w", ErrTimersLeft, err)
+		}
+		if !errors.Is(err, errClockSetBack) {
+			return ran, err
+		}
+	}
+}
+
+// runTimersUpTo waits for the timers that are due by a time. If another client resets the clock meanwhile, no shard
+// reaches that time, so it returns errClockSetBack.
+func (a *Supervisor) runTimersUpTo(ctx context.Context, until time.Time) (ran bool, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		for pacing.SleepOn(ctx, a.Host.Clock.Base, shard.Tick) {
+			if a.Host.Clock.Now().Before(until) {
+				cancel(errClockSetBack)
+			}
+		}
+	}()
+	to := until.UnixMicro()
 	ran, err = a.ForEachShard(func(s *shard.Shard) (bool, error) {
 		return drainAt(ctx, s, shard.CallDrain, binary.AppendVarint(nil, to), func(j *jobs) (bool, error) { return j.drainTimers(ctx, to) })
 	})
 	if err != nil && ctx.Err() != nil {
-		return ran, fmt.Errorf("%w: %w", ErrTimersLeft, err)
+		return ran, context.Cause(ctx)
 	}
 	return ran, err
 }
