@@ -17,7 +17,6 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
-	"vertebra/cluster/versions"
 )
 
 // Every server in this package is assembled here. A test of one request's rules uses newEdge over a cluster in memory.
@@ -72,18 +71,18 @@ func handlerOf(t testing.TB, e *api.Edge) http.Handler {
 	return handler
 }
 
-// newSpine starts a standalone node with three shards, and waits until its backfills have ended.
+// newSpine starts a standalone node with three shards, and waits until it is quiet.
 func newSpine(t testing.TB) *spine {
 	t.Helper()
 	skipToTestDate(t)
 	services := api.NewNode()
 	config := services.Configure(cluster.Config{NodeID: "n1", Dir: t.TempDir(), Shards: 3})
 	s := openSpine(t, services, clustertest.StartNode(t, config))
-	s.awaitBackfills()
+	clustertest.Quiet(t, s.Node.Node)
 	return s
 }
 
-// newSpines starts a cluster with two shards, and waits until it has settled and its backfills have ended.
+// newSpines starts a cluster with two shards, and waits until it is quiet.
 func newSpines(t *testing.T, count int, changes ...func(*cluster.Config)) (spines []*spine) {
 	t.Helper()
 	skipToTestDate(t)
@@ -100,10 +99,6 @@ func newSpines(t *testing.T, count int, changes ...func(*cluster.Config)) (spine
 	for i, node := range nodes {
 		spines = append(spines, openSpine(t, services[i], node))
 	}
-	for _, s := range spines {
-		s.awaitBackfills()
-	}
-	clustertest.Settle(t, nodes[0])
 	return spines
 }
 
@@ -131,18 +126,6 @@ func openSpine(t testing.TB, services *api.Node, node *cluster.Node, changes ...
 func (s *spine) serve(through backend.Cluster) {
 	s.edge = newEdge(s.t, api.Config{Cluster: through, Access: access.Sandbox{Tokens: s}})
 	s.handler = handlerOf(s.t, s.edge)
-}
-
-// awaitBackfills waits until a new cluster has the newest version, and the backfills that change responses have ended.
-func (s *spine) awaitBackfills() {
-	s.t.Helper()
-	s.await("the cluster's version", func() bool { return s.Writes(versions.Newest) })
-	for _, name := range []string{"quality", "packs", "unusual"} {
-		s.await("the backfill "+name, func() bool {
-			done, _ := s.Backfilled(s.t.Context(), name) // an error means that it must be asked again
-			return done
-		})
-	}
 }
 
 // runStory runs a subtest in simulated time. Stories run one after another, so they may share variables.

@@ -52,7 +52,6 @@ func newHistoryCluster(t testing.TB, shards int, changes ...func(*cluster.Config
 		c.spans = tracetest.NewInMemoryExporter()
 	}
 	c.nodes = clustertest.StartCluster(t, 4, append([]func(*cluster.Config){c.configure}, changes...)...)
-	clustertest.Settle(t, c.nodes[0])
 	return c
 }
 

@@ -71,7 +71,6 @@ func TestLongListsAreTallied(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		const size = 720 // enough for a cached part in each shard, and for two stretches of Tasks
 		c := newHistoryCluster(t, 4)
-		c.awaitBackfills()
 		n := c.nodes[slices.IndexFunc(c.nodes, func(n *cluster.Node) bool { // the templates must be local
 			has := func(subject string) bool { return n.Table().ShardOf(record.Subject(subject)).Local() != nil }
 			_, away := n.Table().Searchers()
@@ -102,13 +101,11 @@ func TestLongListsAreTallied(t *testing.T) {
 				t.Errorf("%s, deaths: got %s, want %s", when, got, want)
 			}
 		}
+		clustertest.Quiet(t, c.nodes...)
 		compare("at first")
 		for _, l := range []longList{lists[0], lists[2], lists[4], lists[5], deaths} {
-			// A shard's part is not cached here yet if the first request took a detour, as when a leader moves.
-			for range 2 {
-				s.checked.Store(0)
-				s.expect(s.ask(l.as, "GET", l.first, ""), 200)
-			}
+			s.checked.Store(0)
+			s.expect(s.ask(l.as, "GET", l.first, ""), 200)
 			if s.checked.Load() > 20 {
 				t.Errorf("%s examined %d documents again", l.first, s.checked.Load())
 			}

@@ -16,9 +16,6 @@ import (
 	"vertebra/storage/record"
 )
 
-// awaitReindexed waits until searches may use every plan.
-func (s *spine) awaitReindexed() { clustertest.AwaitReindexed(s.t, s.Node.Node) }
-
 // searchCountingChecks returns the scores that a query finds, and the number of documents that it scored.
 func (s *spine) searchCountingChecks(q index.Query) (scores map[string]float64, checks int) {
 	s.t.Helper()
@@ -43,7 +40,6 @@ func (s *spine) searchCountingChecks(q index.Query) (scores map[string]float64, 
 func TestDenseSearchesEqualAScan(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		s, rng := newSpine(t), rand.New(rand.NewPCG(1, 2))
-		s.awaitReindexed()
 		oneOf := func(values ...string) string { return values[rng.IntN(len(values))] }
 		draw := func(i int) details {
 			family := oneOf("Smith", "Smith", "Smyth", "Msith", "Hart-Lowe", "Lowe", "Müller", "James", "O’Neill")

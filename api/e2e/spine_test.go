@@ -85,8 +85,7 @@ func (s *spine) Update(ctx context.Context, subject record.Subject, request reco
 			return decided, err
 		}
 	}
-	decide := func(ctx context.Context) (err error) {
-		var m record.Mutation
+	attempt := func(ctx context.Context) (m record.Mutation, err error) {
 		decided, err = s.Node.Update(ctx, subject, request, func(r record.Reader) (_ record.Mutation, err error) {
 			m, err = rule(r)
 			if s.beforeQuality.Load() {
@@ -98,6 +97,17 @@ func (s *spine) Update(ctx context.Context, subject record.Subject, request reco
 		defer s.mu.Unlock()
 		if err == nil && len(s.events) < 10_000 {
 			s.events = append(s.events, m.Events...)
+		}
+		return m, err
+	}
+	decide := func(ctx context.Context) error {
+		m, err := attempt(ctx)
+		if err != nil {
+			return err
+		}
+		// A node repeats such a transaction if it loses its leader, so the second run must be harmless.
+		if _, isTest := s.t.(*testing.T); isTest && m.Repeatable {
+			_, err = attempt(ctx)
 		}
 		return err
 	}

@@ -11,8 +11,17 @@ import (
 	"vertebra/cluster/datadir"
 )
 
-// StartCluster bootstraps a cluster with one node per data centre and waits until it is ready.
+// StartCluster bootstraps a cluster with one node per data centre, and waits until it is [Quiet].
 func StartCluster(t testing.TB, count int, changes ...func(*cluster.Config)) []*cluster.Node {
+	t.Helper()
+	nodes := FormCluster(t, count, changes...)
+	Quiet(t, nodes...)
+	return nodes
+}
+
+// FormCluster is like [StartCluster], but returns as soon as the nodes are ready. It is for a test of a cluster's first
+// moments, or of a cluster that is faulty from the start.
+func FormCluster(t testing.TB, count int, changes ...func(*cluster.Config)) []*cluster.Node {
 	t.Helper()
 	dir := t.TempDir()
 	nodes, errs := make([]*cluster.Node, count), make([]error, count)

@@ -7,7 +7,6 @@ import (
 
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
-	"vertebra/cluster/shard"
 )
 
 // Split splits shards and waits until the new ones are in the placement and have leaders.
@@ -99,14 +98,5 @@ func beginResize(t testing.TB, n *cluster.Node, try func(now placement.Placement
 			return err
 		}
 		return try(n.Control().Directory.Load().Placement)
-	})
-}
-
-// AwaitReindexed waits until a new cluster has finished its first reindexing, which rewrites any patients that it finds.
-func AwaitReindexed(t testing.TB, n *cluster.Node) {
-	t.Helper()
-	Until(t, "the node's replicas are reindexed", func() bool {
-		local, _ := n.Table().Searchers()
-		return shard.AreAll(local, func(r *shard.Replica) bool { return r.Jobs.IsReindexed(t.Context()) })
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -147,6 +148,13 @@ func (b *Backlogs) Report() (all []BacklogReport) {
 		all = append(all, report)
 	}
 	return all
+}
+
+// IsEmpty reports whether the shards that this node leads are known to have no queued or due work.
+func (b *Backlogs) IsEmpty() bool {
+	return !slices.ContainsFunc(b.led(), func(j *jobs) bool {
+		return !j.queuesEmpty() || len(j.timers.currentBacklogs()) > 0
+	})
 }
 
 // Describe implements prometheus.Collector.

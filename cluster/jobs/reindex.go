@@ -92,6 +92,23 @@ func (a *Supervisor) ReindexLoop(ctx context.Context) {
 	}
 }
 
+// NeedsScan reports whether the replica lacks the marker of a backfill or of reindexing that the cluster version allows.
+func (j *jobs) NeedsScan(ctx context.Context) bool {
+	version := j.Replica.Host.Places.Version()
+	if version >= j.all.config.composedSince() && !j.IsReindexed(ctx) {
+		return true
+	}
+	view, _, err := j.Replica.StateView(ctx)
+	if err != nil {
+		return true
+	}
+	defer view.Close()
+	return slices.ContainsFunc(j.all.config.Backfills, func(b Backfill) bool {
+		done, _ := j.BackfilledAt(view, b.Name) // a marker that cannot be read counts as missing
+		return version >= b.Since && !done
+	})
+}
+
 // scanEnded logs the end of a backfill or of reindexing. A scan that changed nothing is logged only at debug level.
 func (j *jobs) scanEnded(ctx context.Context, changed bool, began time.Time, msg string, args ...any) {
 	j.all.scanned.Store(true)

@@ -24,6 +24,7 @@ import (
 	"vertebra/bench/people"
 	"vertebra/bench/prescribing"
 	"vertebra/bench/profile"
+	"vertebra/cluster"
 	"vertebra/cluster/clustertest"
 )
 
@@ -76,9 +77,6 @@ func signInClients(t *testing.T, nodes []*node) (c *clients, loader string) {
 // load loads the given numbers of patients to read and to patch, and of prescriptions to track.
 func (c *clients) load(loader string, read, patched, tracked int) {
 	t, nodes := c.t, c.nodes
-	for _, n := range nodes {
-		clustertest.AwaitReindexed(t, n.Node)
-	}
 	var patients []people.Person
 	generator := c.profile.Generator()
 	for i := 0; len(patients) < read+patched; i++ {
@@ -107,6 +105,11 @@ func (c *clients) load(loader string, read, patched, tracked int) {
 	if t.Failed() {
 		t.FailNow()
 	}
+	var started []*cluster.Node
+	for _, n := range nodes {
+		started = append(started, n.Node)
+	}
+	clustertest.Quiet(t, started...)
 }
 
 // signIn registers the callers, sets c.worker, and returns a token that may load patients.

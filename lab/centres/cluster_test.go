@@ -70,7 +70,6 @@ func startCluster(t *testing.T, count int, changes ...func(*cluster.Config)) []*
 	for i, n := range started {
 		services[i].Started(n)
 	}
-	clustertest.Settle(t, started[0])
 	var nodes []*node
 	for i, n := range started {
 		nodes = append(nodes, &node{Node: n, centre: i % centres, metrics: prometheus.NewRegistry()})

@@ -42,7 +42,6 @@ func startDetours(t *testing.T, count int) *detourCluster {
 	var loader string
 	d.clients, loader = signInClients(t, nodes)
 	d.load(loader, 12, 18, 0)
-	clustertest.Pause(t, 12*time.Second) // the duplicate checks of the load
 	d.leadFrom(0)
 	d.awaitLeases(-1)
 	return d
@@ -227,11 +226,9 @@ func (d *detourCluster) use(ctx context.Context, n *node, reads, writes *longest
 		}
 	})
 	for _, p := range d.patched[2*place:][:2] {
-		repeat(writes, 300*time.Millisecond, func(i int) { // a write that was applied twice would fail the next
-			version := gjson.GetBytes(p.Resource, "meta.versionId").Int() + int64(i)
-			change := []string{`"add","value":1`, `"remove"`}[i%2] // no duplicate check follows, and competes
-			body := fmt.Appendf(nil, `{"patches":[{"op":%s,"path":"/multipleBirthInteger"}]}`, change)
-			d.send(n, kindPatch, call.Patch(string(p.Number), fmt.Sprint(version), body), http.StatusOK)
+		// A write that was applied twice would fail the next. Each is followed by a duplicate check, which may compete.
+		repeat(writes, 300*time.Millisecond, func(i int) {
+			p.Gender = gjson.GetBytes(d.send(n, kindPatch, genderPatch(p, int64(i)), http.StatusOK), "gender").Str
 		})
 	}
 }
