@@ -159,6 +159,16 @@ func isOriginHeader(name string) bool {
 	return strings.HasPrefix(name, "Access-Control-")
 }
 
+// isBalancerHeader reports whether a load balancer in front of the node would obey a response header, in canonical
+// form. A provider could otherwise make it send another path's response, or one of its own files.
+func isBalancerHeader(name string) bool {
+	switch name {
+	case "X-Sendfile", "X-Sendfile2", "X-Lighttpd-Send-File", "X-Reproxy-Url":
+		return true
+	}
+	return strings.HasPrefix(name, "X-Accel-")
+}
+
 // transfer is both ends of ReverseProxy's copy: the provider's response body and the client's ResponseWriter. It records
 // a failure in err and ends the copy with io.EOF, because ReverseProxy would log the error and panic.
 type transfer struct {
@@ -186,7 +196,7 @@ func (t *transfer) begin(response *http.Response) error {
 	case response.ContentLength > maxResponseBytes:
 		t.err = &failure{cause: causeTooLarge}
 	default:
-		maps.DeleteFunc(h, func(name string, _ []string) bool { return isOriginHeader(name) })
+		maps.DeleteFunc(h, func(name string, _ []string) bool { return isOriginHeader(name) || isBalancerHeader(name) })
 		h.Set("Cache-Control", "no-store")
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Content-Security-Policy", "sandbox")

@@ -14,16 +14,21 @@ import (
 	"vertebra/api/framework/service"
 )
 
-// discardingRelay is a client that records only whether its response has begun.
+// discardingRelay is a client that records only whether its response has begun, and with which headers.
 type discardingRelay struct {
 	service.Relay
-	in    *http.Request
-	begun bool
+	in     *http.Request
+	begun  bool
+	header http.Header
 }
 
-func (r *discardingRelay) Incoming() *http.Request      { return r.in }
-func (r *discardingRelay) Begin(int, http.Header) error { r.begun = true; return nil }
-func (r *discardingRelay) Write(p []byte) (int, error)  { return len(p), nil }
+func (r *discardingRelay) Incoming() *http.Request     { return r.in }
+func (r *discardingRelay) Write(p []byte) (int, error) { return len(p), nil }
+
+func (r *discardingRelay) Begin(_ int, header http.Header) error {
+	r.begun, r.header = true, header
+	return nil
+}
 
 // stalledProvider stalls before or after its headers, and ends the response normally when the request is cancelled.
 type stalledProvider struct {
@@ -55,5 +60,32 @@ func TestResponseThatEndsAfterTheTimeoutIsNotComplete(t *testing.T) {
 				t.Errorf("stalled after the headers: %v; response begun: %v; error: %v", afterHeaders, client.begun, err)
 			}
 		})
+	}
+}
+
+// headersProvider responds with its headers and no body.
+type headersProvider http.Header
+
+func (p headersProvider) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header(p), Body: http.NoBody}, nil
+}
+
+func TestProviderCannotInstructALoadBalancer(t *testing.T) {
+	for name, relayed := range map[string]bool{
+		"X-Accel-Redirect": false, "x-accel-buffering": false, "X-ACCEL-EXPIRES": false, "X-Sendfile": false,
+		"X-LIGHTTPD-send-file": false, "X-Reproxy-URL": false, "X-Accelerator": true, "ETag": true,
+	} {
+		header := http.Header{}
+		header.Set(name, "/livez")
+		f := newForwarder(Config{}, slog.New(slog.DiscardHandler))
+		f.transport.RegisterProtocol("fixed", headersProvider(header))
+		client := &discardingRelay{in: httptest.NewRequest(http.MethodGet, "fixed://provider.example/plan", nil)}
+		q := &request{method: http.MethodGet, url: client.in.URL, header: http.Header{}}
+		if err := f.forward(t.Context(), client, q); err != nil {
+			t.Fatal(err)
+		}
+		if got := client.header.Get(name) != ""; got != relayed {
+			t.Errorf("%s: relayed is %t, want %t", name, got, relayed)
+		}
 	}
 }
