@@ -51,6 +51,9 @@ type Row struct {
 	textEnd int64
 }
 
+// isEmpty reports whether the row has neither content nor a fault.
+func (r Row) isEmpty() bool { return r.Fault == nil && !slices.ContainsFunc(r.Cells, hasContent) }
+
 // line is a line that has been read ahead.
 type line struct {
 	text                 []byte
@@ -155,7 +158,7 @@ func (r *Reader) queueRow() error {
 			return ErrNotCSV
 		}
 		r.lines = r.lines[lines:]
-		if row.Fault != nil || slices.ContainsFunc(row.Cells, hasContent) {
+		if !row.isEmpty() {
 			r.rows = append(r.rows, row)
 			return nil
 		}
@@ -199,7 +202,7 @@ func (r *Reader) Separator() (separator rune, detected bool) {
 	}
 	candidates, rows := ",;\t|", 50
 	if r.isMailbox() {
-		candidates, rows = ",;\t", 1
+		candidates, rows = MailboxSeparators, 1
 	}
 	if r.decimals {
 		candidates = candidates[1:] + ","

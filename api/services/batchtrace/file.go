@@ -35,7 +35,10 @@ const (
 
 const (
 	referencePrefix = "MPTREQ_"
+	dateLayout      = "20060102"
 	timeLayout      = "20060102150405"
+	// headerCells is the width of the original form's header.
+	headerCells = 4
 )
 
 // survey is the result of validating a file.
@@ -46,16 +49,19 @@ type survey struct {
 	Rows   int    `json:"rows"`
 	Offset int64  `json:"offset"`
 	Layout layout `json:"layout,omitempty"`
+	// If set, Separator is that of the table, which a reader would not detect from the title above it.
+	Separator rune `json:"separator,omitempty"`
 	// SkipsEmptyRows is false in a survey by an older release, which counted rows that have only separators.
 	SkipsEmptyRows bool `json:"skipsEmptyRows,omitempty"`
 }
 
 // surveyFile reads a file until its end or its first fault. It returns an error only if reading it again may succeed.
-func surveyFile(file io.Reader, workflow string, received time.Time) (s survey, err error) {
+// separators lists those that a table below a title may have, besides that of the title.
+func surveyFile(file io.Reader, workflow string, received time.Time, separators string) (s survey, err error) {
 	if workflow == currentWorkflow {
 		s.Reference = referencePrefix + received.UTC().Format(timeLayout)
 	}
-	code, err := s.read(tabular.NewMailboxReader(file, maxFileBytes), workflow)
+	code, err := s.read(tabular.NewMailboxReader(file, maxFileBytes), workflow, separators)
 	switch {
 	case err == io.EOF, errors.Is(err, tabular.ErrNotCSV), service.IsCorruptGzip(err):
 		code = fileNoCSV
@@ -71,9 +77,60 @@ func surveyFile(file io.Reader, workflow string, received time.Time) (s survey, 
 	return s, nil
 }
 
+// resume returns a reader of the surveyed file that begins at the first row without a result.
+func (s *survey) resume(file io.Reader) (*tabular.Reader, error) {
+	in := tabular.NewMailboxReader(file, maxFileBytes)
+	if s.Separator != 0 {
+		in.SetSeparator(s.Separator)
+	}
+	return in, in.Skip(s.Offset)
+}
+
+// readPastTitles returns the file's header, or its first row if it has none, and the titles above it.
+func (s *survey) readPastTitles(
+	in *tabular.Reader, workflow, separators string,
+) (header tabular.Row, titles []tabular.Row, err error) {
+	isHeader := func(cells []string) bool {
+		if workflow == currentWorkflow && parseLayout(cells) != nil {
+			return true
+		}
+		return isOriginalHeader(cells) // in a file of the current form, it has a code of its own
+	}
+	detected, _ := in.Separator()
+	if titles, err = in.SkipTitles(isHeader, separators); err != nil {
+		return header, nil, err
+	}
+	if separator, _ := in.Separator(); separator != detected {
+		s.Separator = separator
+	}
+	header, err = in.Next()
+	return header, titles, err
+}
+
+// isOriginalHeader reports whether a row is meant as the header of the original form, even if it has a fault.
+func isOriginalHeader(cells []string) bool {
+	if len(cells) < headerCells {
+		return false
+	}
+	return strings.HasPrefix(strings.TrimSpace(cells[0]), referencePrefix) || strings.TrimSpace(cells[1]) == originalWorkflow
+}
+
+// describesPerson reports whether a row above the header is a request rather than a title. Skipping it would leave the
+// person without a result.
+func (s *survey) describesPerson(row tabular.Row) bool {
+	r := request{row.Cells, s.Layout}
+	_, noNumber := tabular.NHSNumber(r.field(inNumber))
+	hasBirth := isTime(strings.TrimSpace(r.field(inBirth)), dateLayout)
+	hasName := strings.TrimSpace(r.field(inFamily)) != ""
+	if noNumber == nil {
+		return true
+	}
+	return hasBirth && hasName
+}
+
 // read checks the header, counts the rows and returns the file's code. It returns io.EOF for an empty file.
-func (s *survey) read(in *tabular.Reader, workflow string) (code string, err error) {
-	header, err := in.Next()
+func (s *survey) read(in *tabular.Reader, workflow, separators string) (code string, err error) {
+	header, titles, err := s.readPastTitles(in, workflow, separators)
 	if err != nil {
 		return "", err
 	}
@@ -86,6 +143,9 @@ func (s *survey) read(in *tabular.Reader, workflow string) (code string, err err
 	}
 	if code != fileOK {
 		return code, nil
+	}
+	if slices.ContainsFunc(titles, s.describesPerson) {
+		return fileNoCSV, nil
 	}
 	named := s.Layout
 	s.Layout = named.withoutFalsePostcode(header.Cells, in.Sample())
@@ -120,7 +180,7 @@ func (s *survey) read(in *tabular.Reader, workflow string) (code string, err err
 
 // readHeader checks the header of the original form. It returns the declared number of rows, or -1 if that is no number.
 func (s *survey) readHeader(header []string) (declared int, code string) {
-	if len(header) < 4 {
+	if len(header) < headerCells {
 		return -1, fileNoCSV
 	}
 	s.Reference = clip(strings.TrimSpace(header[0]))
@@ -141,7 +201,7 @@ func (s *survey) readHeader(header []string) (declared int, code string) {
 	return int(count), fileOK
 }
 
-// readColumnNames checks the first line of the current form.
+// readColumnNames checks the header of the current form.
 func (s *survey) readColumnNames(header []string) (code string) {
 	switch s.Layout = parseLayout(header); {
 	case s.Layout != nil:

@@ -27,7 +27,7 @@ const columnNames = "UNIQUE REFERENCE,NHS_NO,FAMILY_NAME,GIVEN_NAME,OTHER_GIVEN_
 var received = time.Date(2026, 11, 4, 9, 30, 1, 0, time.UTC)
 
 func surveyOriginal(file io.Reader) (survey, error) {
-	return surveyFile(file, originalWorkflow, received)
+	return surveyFile(file, originalWorkflow, received, tabular.MailboxSeparators)
 }
 
 func TestFileCodesOfTheCurrentForm(t *testing.T) {
@@ -49,10 +49,51 @@ func TestFileCodesOfTheCurrentForm(t *testing.T) {
 		{columnNames + strings.Repeat("\n,x", maxRows+1), "06", 0},
 		{"NHS_NO,UNIQUE REFERENCE\nx,a\ny,a", "08", 0},
 	} {
-		s, err := surveyFile(strings.NewReader(c.file), currentWorkflow, received)
+		s, err := surveyFile(strings.NewReader(c.file), currentWorkflow, received, tabular.MailboxSeparators)
 		if err != nil || s.Code != c.code || s.Rows != c.rows || s.Reference != "MPTREQ_20261104093001" {
 			t.Errorf("%.100q: %+v, %v; want %s", c.file, s, err, c.code)
 		}
+	}
+}
+
+func TestTitlesAboveTheHeader(t *testing.T) {
+	const row = "a,,Hart,Ida,,2,19750423"
+	const table = columnNames + "\n" + row
+	semicolons := strings.ReplaceAll(table, ",", ";")
+	for _, c := range []struct{ workflow, file, code string }{
+		{currentWorkflow, "Patients to trace\n" + table, "00"},
+		{currentWorkflow, "Oak ward,,,\r\n,,,\r\nExported,20261104\r\n\r\n" + table, "00"},
+		{currentWorkflow, "Oak ward, Leeds\n" + semicolons, "00"},
+		{currentWorkflow, "sep=;\nOak ward\n" + semicolons, "00"},
+		{currentWorkflow, "Oak ward\n" + strings.ReplaceAll(table, ",", "\t"), "00"},
+		{currentWorkflow, "The \"Oak\" ward\n" + table, "00"},
+		{currentWorkflow, strings.Repeat("Title\n", tabular.MaxTitles-1) + table, "00"},
+		{currentWorkflow, strings.Repeat("Title\n", tabular.MaxTitles) + table, "01"},
+		{currentWorkflow, "b,9000000009\n" + table, "01"}, // a person above the header would get no result
+		{currentWorkflow, "b,,Quill,Ada,,2,19600101\n" + table, "01"},
+		{currentWorkflow, "Oak ward\n" + head + "1\n" + row, "03"},
+		{originalWorkflow, "Oak ward\n" + head + "1\n" + row, "00"},
+		{originalWorkflow, "Oak ward\n" + head + "2\n" + row, "04"},
+	} {
+		s, err := surveyFile(strings.NewReader(c.file), c.workflow, received, tabular.MailboxSeparators)
+		if err != nil || s.Code != c.code {
+			t.Errorf("%.80q: %+v, %v; want %s", c.file, s, err, c.code)
+		}
+		if s.Code != fileOK {
+			continue
+		}
+		in, err := s.resume(strings.NewReader(c.file))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if first, err := in.Next(); s.Rows != 1 || !slices.Equal(first.Cells, strings.Split(row, ",")) {
+			t.Errorf("%.80q: %d rows, the first of which is %q, %v", c.file, s.Rows, first.Cells, err)
+		}
+	}
+	// An older node would continue this file with the title's separator.
+	s, err := surveyFile(strings.NewReader("Oak ward\n"+semicolons), currentWorkflow, received, "")
+	if err != nil || s.Code != fileNoCSV {
+		t.Errorf("beside an older node: %+v, %v", s, err)
 	}
 }
 
@@ -68,7 +109,7 @@ func TestFurtherColumnsDoNotChangeATrace(t *testing.T) {
 		{columnNames + ",Ward", row + strings.Repeat(",", 18) + "Oak", ""},
 		{"Unique reference,Notes,Forename,Patient Surname,Sex,DOB", "a,seen,Ida,Hart,2,19750423", ""},
 	} {
-		s, err := surveyFile(strings.NewReader(c.header+"\n"+c.row), currentWorkflow, received)
+		s, err := surveyFile(strings.NewReader(c.header+"\n"+c.row), currentWorkflow, received, tabular.MailboxSeparators)
 		got, fault := request{strings.Split(c.row, ","), s.Layout}.parse()
 		want, _ := request{strings.Split(row+","+c.postcode, ","), currentLayout()}.parse()
 		if s.Code != fileOK || !reflect.DeepEqual(got, want) {
@@ -170,14 +211,18 @@ func FuzzTraceFile(f *testing.F) {
 	f.Add([]byte(head+"3\r\nr1,9000000009,,,,,19790623\r\n\r\n\"r\n2\",,WHITAKER,NORA,,2,19550505\r\nr3"), false)
 	f.Add([]byte("\ufeff"+head+"1\n,,,\n,x"), false)
 	f.Add([]byte(columnNames+"\nr1,9000000009,,,,,19790623,LS1 4AP"), true)
+	f.Add([]byte("Ward 4, \"Oak\"\n\nUNIQUE REFERENCE;NHS_NO\nr1;9000000009"), true)
 	f.Fuzz(func(t *testing.T, file []byte, current bool) {
 		workflow, columns := originalWorkflow, outColumns
 		if current {
 			workflow, columns = currentWorkflow, outColumns+1
 		}
-		s, err := surveyFile(bytes.NewReader(file), workflow, received)
-		in := tabular.NewMailboxReader(bytes.NewReader(file), maxFileBytes)
-		if err := errors.Join(err, in.Skip(s.Offset)); err != nil {
+		s, err := surveyFile(bytes.NewReader(file), workflow, received, tabular.MailboxSeparators)
+		if err != nil {
+			t.Fatal(err)
+		}
+		in, err := s.resume(bytes.NewReader(file))
+		if err != nil {
 			t.Fatal(err)
 		}
 		for i := range s.Rows {

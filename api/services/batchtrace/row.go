@@ -61,7 +61,7 @@ func (r request) parse() (d matching.Details, fault string) {
 	code := func(i int) string { return tabular.Code(r.field(i)) }
 	number, invalid := tabular.NHSNumber(r.field(inNumber))
 	badDate := slices.ContainsFunc(dateFields, func(i int) bool {
-		return field(i) != "" && !isTime(code(i), "20060102")
+		return field(i) != "" && !isTime(code(i), dateLayout)
 	})
 	switch {
 	case r.hasExtraColumns():

@@ -17,6 +17,7 @@ import (
 	"vertebra/api/framework/tabular"
 	"vertebra/api/framework/txn"
 	"vertebra/cluster/background"
+	"vertebra/cluster/versions"
 	"vertebra/storage/record"
 )
 
@@ -101,14 +102,14 @@ func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 	case p.Replied:
 		return nil
 	case p.Code == "":
-		if p.survey, err = surveyFile(l.Body, l.Workflow, l.Arrived); err != nil {
+		if p.survey, err = surveyFile(l.Body, l.Workflow, l.Arrived, s.separators()); err != nil {
 			return err
 		}
 		l.RedeliverAfter(0)
 		return s.save(ctx, c, nil)
 	case p.Answered < p.Rows:
-		in := tabular.NewMailboxReader(l.Body, maxFileBytes)
-		if err = in.Skip(p.Offset); err == nil {
+		in, err := p.resume(l.Body)
+		if err == nil {
 			_, err = job.Run(ctx, timeSlice, func() (bool, error) {
 				err := s.matchPart(ctx, l, in, c)
 				// If the part ended early, in has read past the next row, so the next turn must reopen the file.
@@ -133,6 +134,15 @@ func (s *server) turn(ctx context.Context, l service.InboundMessage) error {
 	old := *p
 	p.Replied, p.Parts = true, 0
 	return s.save(ctx, c, old.dropParts)
+}
+
+// separators returns the separators that a table below a title may have. An older node that continued the file would
+// take the separator from the title.
+func (s *server) separators() string {
+	if !s.env.Supports(versions.Release9) {
+		return ""
+	}
+	return tabular.MailboxSeparators
 }
 
 // matchPart matches the next rows, and stores their results as one part.

@@ -14,9 +14,6 @@ import (
 	"vertebra/api/load"
 )
 
-// maxTitles limits the number of rows searched for the header.
-const maxTitles = 30
-
 // separators maps each cell separator to its name in messages.
 var separators = map[rune]string{',': "commas", ';': "semicolons", '\t': "tabs", '|': "bars"}
 
@@ -140,7 +137,7 @@ func (t *table) String() string {
 }
 
 func (t *table) findHeader(rows *tabular.Reader) error {
-	for range maxTitles {
+	for range tabular.MaxTitles {
 		row, err := rows.Next()
 		if errors.Is(err, io.EOF) {
 			break
