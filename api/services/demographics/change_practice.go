@@ -17,7 +17,7 @@ import (
 )
 
 // CheckHomeAddress applies the rules of a PATCH to a new home address, and returns a copy without blank lines. Unlike a
-// PATCH, it takes the last of two or three lines as the town.
+// PATCH, it takes the last of three lines as the town even if an earlier one is blank.
 func CheckHomeAddress(address *fhir.Value, now time.Time) (*fhir.Value, error) {
 	if !isObject(address) {
 		return nil, issues.MissingValue("address")
@@ -26,9 +26,8 @@ func CheckHomeAddress(address *fhir.Value, now time.Time) (*fhir.Value, error) {
 		return nil, issues.InvalidValue(valueText(use), "address/use")
 	}
 	checked := homeAddress(address, now)
-	const townLine = 4
-	for lines := checked.Get("line"); len(lines.List()) > 1 && len(lines.Items) < townLine; {
-		lines.Items = slices.Insert(lines.Items, len(lines.Items)-1, fhir.NewString(""))
+	if lines := checked.Get("line"); len(lines.List()) == townLine-1 && !isBlankLine(lines.At(townLine-2)) {
+		dropBlankStrings(checked, "line")
 	}
 	u := update{req: PatchRequest{Now: now}}
 	if err := u.checkItem(&change{list: "address", path: "address", after: checked, whole: true}); err != nil {

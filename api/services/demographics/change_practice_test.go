@@ -11,6 +11,9 @@ func TestCheckHomeAddress(t *testing.T) {
 	for address, want := range map[string]string{ // the lines as they are stored, or "" for a rejection
 		`{"line":["4 Wharf Lane","Leeds"],"postalCode":"LS7 4QT"}`: `["4 Wharf Lane","Leeds"]`,
 		`{"line":["","4 Wharf Lane","","Leeds",""],"use":"home"}`:  `["4 Wharf Lane","Leeds"]`,
+		`{"line":["4 Wharf Lane","","Leeds"]}`:                     `["4 Wharf Lane","Leeds"]`,
+		`{"line":["4 Wharf Lane","Leeds",""]}`:                     "",
+		`{"line":["","","Leeds"]}`:                                 "",
 		`{"line":["4 Wharf Lane"]}`:                                "",
 		`{"line":["4 Wharf Lane","","",""]}`:                       "",
 		`{"line":["1","2","3","4","5","6"]}`:                       "",

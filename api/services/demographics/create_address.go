@@ -76,11 +76,23 @@ func (f form) checkLines(address *fhir.Value, path string) error {
 	return issues.InvalidCreate(reasonLines)
 }
 
-// linesComplete reports whether an address has a building (line 1 or 2) and a town (line 4).
+// townLine is the position of the town among an address's lines, counted from 1.
+const townLine = 4
+
+// linesComplete reports whether an address has a building and a town. The building is line 1 or 2, and the town line 4.
+// A read omits blank lines, as national clients do, so the last of two or three lines without a blank one is the town.
 func linesComplete(lines *fhir.Value) bool {
-	filled := func(n int) bool { return strings.TrimSpace(lines.At(n-1).Str()) != "" }
-	return (filled(1) || filled(2)) && filled(4)
+	if count := len(lines.List()); count < townLine {
+		return count > 1 && !slices.ContainsFunc(lines.Items, isBlankLine)
+	}
+	return hasBuilding(lines) && !isBlankLine(lines.At(townLine-1))
 }
+
+func hasBuilding(lines *fhir.Value) bool {
+	return !isBlankLine(lines.At(0)) || !isBlankLine(lines.At(1))
+}
+
+func isBlankLine(line *fhir.Value) bool { return strings.TrimSpace(line.Str()) == "" }
 
 // addressedByKey reports whether an address needs no lines, because it has a postcode with a PAF key or a pseudo
 // postcode such as that for no fixed abode.

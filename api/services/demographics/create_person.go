@@ -317,12 +317,7 @@ func (n NewPatient) response(c Creation, body []byte) fhir.Response {
 // body returns the Patient to store, with its NHS number and object IDs.
 func (n NewPatient) body(c Creation) []byte {
 	ids := objectIDs{next: c.NewID, used: map[string]bool{}}
-	const status = "UKCore-NHSNumberVerificationStatus"
-	verified := fhir.Object("system", "https://fhir.hl7.org.uk/CodeSystem/"+status,
-		"version", "1.0.0", "code", "01", "display", "Number present and verified")
-	identifier := newIdentifier(people.NumberSystem, string(c.Claim.Number))
-	identifier.Set("extension", fhir.Array(fhir.Object("url", "https://fhir.hl7.org.uk/StructureDefinition/Extension-"+status,
-		"valueCodeableConcept", fhir.Object("coding", fhir.Array(verified)))))
+	identifier := people.VerifiedIdentifier(c.Claim.Number)
 	p := fhir.Object("resourceType", "Patient", "id", string(c.Claim.Number), "identifier", fhir.Array(identifier),
 		"meta", fhir.Object("versionId", "1", "security", securityLabel(n.security.Stricter(people.Unrestricted))))
 	for _, m := range n.patient.Clone().Properties {

@@ -19,8 +19,15 @@ func (u *update) checkAddress(c *change) error {
 	if err := c.checkCode("use", "home", "temp", "billing"); err != nil {
 		return err
 	}
-	if err := c.checkCode("text", "Second Home", "Student Accommodation", "Respite Care Address",
-		"Temporary Residence Address", "Convalescence Home", "Mobile Home", "Holiday Home"); err != nil {
+	if err := c.checkCode("type", "postal", "physical", "both"); err != nil {
+		return err
+	}
+	for _, part := range [...]string{"city", "district", "state", "country"} {
+		if value := c.after.Get(part); value != nil && c.touched(part) && isBlankLine(value) {
+			return issues.InvalidValue(value.Text, c.at(part))
+		}
+	}
+	if err := c.checkAddressText(use); err != nil {
 		return err
 	}
 	if code := c.after.Get("postalCode"); c.touched("postalCode") && utf8.RuneCountInString(code.Str()) > maxPostcode {
@@ -36,6 +43,18 @@ func (u *update) checkAddress(c *change) error {
 		return err
 	}
 	return c.checkAddressKeys()
+}
+
+// checkAddressText requires the text to be a kind of temporary address. Any other address may instead repeat its lines
+// there, as a loaded one often does.
+func (c *change) checkAddressText(use string) error {
+	first := c.after.Get("line").At(0)
+	repeatsLines := !isBlankLine(first) && strings.Contains(c.after.Get("text").Str(), first.Str())
+	if use != "temp" && repeatsLines {
+		return nil
+	}
+	return c.checkCode("text", "Second Home", "Student Accommodation", "Respite Care Address",
+		"Temporary Residence Address", "Convalescence Home", "Mobile Home", "Holiday Home")
 }
 
 // checkStay requires a start and end for a temporary or billing address, and a description for a temporary one. The
@@ -58,9 +77,9 @@ func (c *change) checkStay(use string) error {
 	return nil
 }
 
-// checkLines requires line 1 or 2, and line 4, if the request supplies all lines. Blank lines are not stored, so
-// positions are unknown when a request changes a single line; one line must then remain. Unchanged lines are not
-// checked.
+// checkLines requires a building and a town, if the request supplies all lines. The town may be in the field city, as in
+// a loaded address. Blank lines are not stored, so positions are unknown when a request changes a single line; one line
+// must then remain. Unchanged lines are not checked.
 func (u *update) checkLines(c *change) error {
 	lines := c.after.Get("line")
 	if !c.touched("line") && (!c.whole || len(lines.List()) > 0) {
@@ -70,7 +89,8 @@ func (u *update) checkLines(c *change) error {
 		return issues.TooManyValues(pythonValue(lines), c.at("line"))
 	}
 	_, stored := u.origins[lines]
-	complete := linesComplete(lines)
+	completedByCity := hasBuilding(lines) && !isBlankLine(c.after.Get("city"))
+	complete := linesComplete(lines) || completedByCity
 	dropBlankStrings(c.after, "line")
 	if stored {
 		complete = c.after.Get("line") != nil

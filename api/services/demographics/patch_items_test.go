@@ -55,6 +55,7 @@ func TestPatchAddresses(t *testing.T) {
 		return `{"url":"` + uk + `AddressKey","extension":[{"url":"type","valueCoding":{"code":"` + kind + `"}},{"url":"value","valueString":"` + value + `"}]}`
 	}
 	const lines = `"line":["","2 Quay","","Leeds",""]`
+	incomplete := invalid("address lines 1 and 4 or 2 and 4 must be completed as a minimum")
 	runPatchRows(t, []patchRow{
 		{name: "second home", patches: add(`"use":"home",` + lines), issue: invalid("multiple home addresses cannot be added")},
 		{name: "billing", patches: add(`"use":"billing","period":{"start":"2024-01-01","end":"2024-12-31"},` + lines),
@@ -74,7 +75,22 @@ func TestPatchAddresses(t *testing.T) {
 		{name: "work removed", patches: `{"op":"test","path":"/address/2/id","value":"ADDR0003"},{"op":"remove","path":"/address/2"}`, values: map[string]string{"address.2": "-"}},
 		{name: "no use", patches: add(lines), issue: missing("address/3/use")},
 		{name: "unknown use", patches: add(`"use":"old",` + lines), issue: badValue("old", "address/3/use")},
-		{name: "home with three lines", patches: replaceHome(`"line":["2 Quay","Leeds","West"]`), issue: invalid("address lines 1 and 4 or 2 and 4 must be completed as a minimum")},
+		{name: "home with two lines", patches: replaceHome(`"line":["2 Quay","Leeds"]`),
+			values: map[string]string{"address.0.line": "[2 Quay Leeds]"}},
+		{name: "home with three lines", patches: replaceHome(`"line":["Flat 1","2 Quay","Leeds"]`),
+			values: map[string]string{"address.0.line": "[Flat 1 2 Quay Leeds]"}},
+		{name: "home with one line", patches: replaceHome(`"line":["2 Quay"]`), issue: incomplete},
+		{name: "home with a blank among three lines", patches: replaceHome(`"line":["2 Quay"," ","Leeds"]`), issue: incomplete},
+		{name: "home with a blank town", patches: replaceHome(`"line":["2 Quay","Leeds","","","West"]`), issue: incomplete},
+		{name: "home with a city", patches: replaceHome(`"line":["2 Quay"],"city":"Leeds","district":"West","type":"both"`),
+			values: map[string]string{"address.0.line": "[2 Quay]", "address.0.city": "Leeds", "address.0.type": "both"}},
+		{name: "home with only a city", patches: replaceHome(`"city":"Leeds"`), issue: incomplete},
+		{name: "home with a blank city", patches: replaceHome(lines + `,"city":" "`), issue: badValue(" ", "address/0/city")},
+		{name: "home of an unknown type", patches: replaceHome(lines + `,"type":"boat"`), issue: badValue("boat", "address/0/type")},
+		{name: "home that repeats its lines", patches: replaceHome(`"line":["2 Quay","Leeds"],"text":"2 Quay, Leeds"`),
+			values: map[string]string{"address.0.text": "2 Quay, Leeds"}},
+		{name: "home with another text", patches: replaceHome(`"line":["2 Quay","Leeds"],"text":"9 Dock, York"`),
+			issue: badValue("9 Dock, York", "address/0/text")},
 		{name: "home with three lines and a key", patches: replaceHome(`"line":["2 Quay","Leeds","West"],"postalCode":"ZE1 1AA","extension":[` + paf("PAF", "9876543") + `]`), values: map[string]string{"address.0.line": "[2 Quay Leeds West]", "address.0.period.start": "2024-05-06"}},
 		{name: "home of no fixed abode", patches: replaceHome(`"postalCode":"ZZ99 3VZ"`), values: map[string]string{"address.0.line": "-"}},
 		{name: "home without anything", patches: replaceHome(`"period":{"start":"2024-01-01"}`), issue: invalid("address lines 1 and 4 or 2 and 4 must be completed as a minimum")},

@@ -181,6 +181,8 @@ func shapeOf(list, member string) shape {
 	case "name.family", "address.text", "address.postalCode", "telecom.system", "telecom.value",
 		"generalPractitioner.type", "extension.url":
 		return textShape
+	case "address.type", "address.city", "address.district", "address.state", "address.country":
+		return textShape // a loaded address may have these, and a client may copy it to a relative
 	case "name.given", "name.prefix", "name.suffix", "address.line":
 		return textsShape
 	case "generalPractitioner.identifier", "extension.valueReference", "extension.valueAddress":

@@ -132,7 +132,7 @@ func joined(patient, path, by string) string {
 func reached(t *rapid.T, resource string) any {
 	p := patient{ResourceType: "Patient", ID: gjson.Get(resource, "id").String(), Gender: gjson.Get(resource, "gender").String(), BirthDate: gjson.Get(resource, "birthDate").String()}
 	p.DeceasedDate, _, _ = strings.Cut(gjson.Get(resource, "deceasedDateTime").String(), "T")
-	p.Identifier = []identifier{{nhsNumberSystem, p.ID}}
+	p.Identifier = []json.RawMessage{[]byte(`{"system":"` + nhsNumberSystem + `","value":"` + p.ID + `",` + verified + `}`)}
 	p.Meta = &meta{[]security{{securitySystem, gjson.Get(resource, "meta.security.0.code").String()}}}
 	read := func(path string, into any) {
 		if v := gjson.Get(resource, path); v.Exists() {

@@ -7,24 +7,25 @@ import (
 	"slices"
 	"strings"
 
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/tabular"
 	"vertebra/api/framework/textlines"
 )
 
 // patient is the FHIR Patient built from a table row.
 type patient struct {
-	ResourceType string       `json:"resourceType"`
-	ID           string       `json:"id"`
-	Identifier   []identifier `json:"identifier"`
-	Meta         *meta        `json:"meta,omitempty"`
-	Name         []name       `json:"name"`
-	Gender       string       `json:"gender,omitempty"`
-	BirthDate    string       `json:"birthDate,omitempty"`
-	DeceasedDate string       `json:"deceasedDateTime,omitempty"`
-	Deceased     *bool        `json:"deceasedBoolean,omitempty"`
-	Address      []address    `json:"address,omitempty"`
-	Telecom      []telecom    `json:"telecom,omitempty"`
-	Practice     []practice   `json:"generalPractitioner,omitempty"`
+	ResourceType string            `json:"resourceType"`
+	ID           string            `json:"id"`
+	Identifier   []json.RawMessage `json:"identifier"`
+	Meta         *meta             `json:"meta,omitempty"`
+	Name         []name            `json:"name"`
+	Gender       string            `json:"gender,omitempty"`
+	BirthDate    string            `json:"birthDate,omitempty"`
+	DeceasedDate string            `json:"deceasedDateTime,omitempty"`
+	Deceased     *bool             `json:"deceasedBoolean,omitempty"`
+	Address      []address         `json:"address,omitempty"`
+	Telecom      []telecom         `json:"telecom,omitempty"`
+	Practice     []practice        `json:"generalPractitioner,omitempty"`
 }
 
 type identifier struct {
@@ -165,7 +166,7 @@ func (p *patient) set(f field, text string, order tabular.DateOrder, lines map[f
 	switch f {
 	case tabular.FieldNumber:
 		number, err := tabular.NHSNumber(text)
-		p.ID, p.Identifier = string(number), []identifier{{nhsNumberSystem, string(number)}}
+		p.ID, p.Identifier = string(number), []json.RawMessage{people.VerifiedIdentifier(number).JSON()}
 		return err
 	case tabular.FieldTitle:
 		n.Prefix = []string{oneLine}

@@ -13,10 +13,15 @@ const (
 	tableOfTwo = "NHS Number,Title,Forename,Surname,DOB,Sex,Address Line 1,Postcode,Phone\n" +
 		"9990000018,Mrs,Wilhelmina,Fernsby,1980-05-06,F,7 Quarry Bank,ZE9 9ZZ,07700900123\n" +
 		"9990000026,Mr,Zoë,Müller,1975-04-23,M,\"1, High Street\",ZE1 1AA,01632960001\n"
-	wilhelmina = `{"resourceType":"Patient","id":"9990000018","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000018"}],` +
+	verified = `"extension":[{"url":"https://fhir.hl7.org.uk/StructureDefinition/Extension-UKCore-NHSNumberVerificationStatus",` +
+		`"valueCodeableConcept":{"coding":[{"system":"https://fhir.hl7.org.uk/CodeSystem/UKCore-NHSNumberVerificationStatus",` +
+		`"version":"1.0.0","code":"01","display":"Number present and verified"}]}}]`
+	wilhelmina = `{"resourceType":"Patient","id":"9990000018","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000018",` +
+		verified + `}],` +
 		`"name":[{"use":"usual","family":"Fernsby","given":["Wilhelmina"],"prefix":["Mrs"]}],"gender":"female","birthDate":"1980-05-06",` +
 		`"address":[{"use":"home","line":["7 Quarry Bank"],"postalCode":"ZE9 9ZZ"}],"telecom":[{"system":"phone","value":"07700900123","use":"home"}]}`
-	zoe = `{"resourceType":"Patient","id":"9990000026","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000026"}],` +
+	zoe = `{"resourceType":"Patient","id":"9990000026","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000026",` +
+		verified + `}],` +
 		`"name":[{"use":"usual","family":"Müller","given":["Zoë"],"prefix":["Mr"]}],"gender":"male","birthDate":"1975-04-23",` +
 		`"address":[{"use":"home","line":["1, High Street"],"postalCode":"ZE1 1AA"}],"telecom":[{"system":"phone","value":"01632960001","use":"home"}]}`
 )
@@ -64,7 +69,8 @@ func TestFormsOfTables(t *testing.T) {
 func TestColumns(t *testing.T) {
 	const table = "Postcode;Town;House number;Street;Email;Mobile;Work phone;GP practice code;Date of death;Confidentiality;Middle names;Patient's surname;First name;DOB;NHS no;Ward\n" +
 		"ze11aa;Leeds;7;High Street;a@example.org;7700900123;;a81001;2020-01-02;r;Rose Ann;O'Hara;Jo;1930-01-01;9990000018;4\n"
-	const want = `{"resourceType":"Patient","id":"9990000018","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000018"}],` +
+	const want = `{"resourceType":"Patient","id":"9990000018","identifier":[{"system":"https://fhir.nhs.uk/Id/nhs-number","value":"9990000018",` +
+		verified + `}],` +
 		`"meta":{"security":[{"system":"http://terminology.hl7.org/CodeSystem/v3-Confidentiality","code":"R"}]},` +
 		`"name":[{"use":"usual","family":"O'Hara","given":["Jo","Rose","Ann"]}],"birthDate":"1930-01-01","deceasedDateTime":"2020-01-02",` +
 		`"address":[{"use":"home","line":["7 High Street","Leeds"],"postalCode":"ZE1 1AA"}],` +
