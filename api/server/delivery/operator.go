@@ -291,8 +291,8 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Response, err 
 		return a, badOperation("the URL of a webhook is http: or https: without a user")
 	}
 	if !keeps(r.Criteria) {
-		if _, ok := events.ParseFilter(r.Criteria); !ok {
-			return a, badOperation("the criteria is not understood")
+		if _, err := events.ParseFilter(r.Criteria); err != nil {
+			return a, badOperation(err.Error())
 		}
 		a.Note = events.SignalWarning(r.Criteria)
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"vertebra/api/fhir"
-	"vertebra/api/fhir/validate"
 	"vertebra/api/framework/fact"
 )
 
@@ -120,13 +119,4 @@ func isPossible(attribute, value string) bool {
 		return valid
 	}
 	return !strings.HasPrefix(attribute, changedPrefix) || value == "true" || value == "false"
-}
-
-// Warn adds a warning to the response to the request if its filter can never match.
-func (q SignalRequest) Warn(resp fhir.Response) fhir.Response {
-	attributes := q.filter.unmatchable()
-	if attributes == nil {
-		return resp
-	}
-	return validate.Warn(resp, `filter-never-matches="`+strings.Join(attributes, " ")+`"`)
 }

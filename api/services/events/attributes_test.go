@@ -1,11 +1,13 @@
 package events_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/validate"
+	"vertebra/api/services/events"
 )
 
 func TestRecordChangesAreFilteredByWhatChanged(t *testing.T) {
@@ -64,6 +66,51 @@ func TestAFilterThatNeverMatchesGetsAWarning(t *testing.T) {
 		q := signalRequest(t, "eventType="+criteria, "mesh://A?workflow_id=W")
 		if got := q.Warn(fhir.Response{}).Header[validate.WarningHeader]; got != want {
 			t.Errorf("%s: got %s, want %s", criteria, got, want)
+		}
+	}
+}
+
+func TestASubscriptionThatCannotWorkGetsAWarning(t *testing.T) {
+	const mailbox, queue = "mesh://A?workflow_id=W", "arn:aws:sqs:eu-west-2:000000000000:lists"
+	const on, off = `"hydration":{"enabled":true},`, `"hydration":{"enabled":false},`
+	for _, c := range []struct{ endpoint, inResource, inChannel, want string }{
+		{mailbox, "", "", ""},
+		{mailbox, off, off, ""},
+		{queue, "", "", `unsupported-endpoint="channel.endpoint"`},
+		{mailbox, on, "", `no-effect="hydration"`},
+		{queue, off, on, `unsupported-endpoint="channel.endpoint", no-effect="channel.hydration"`},
+	} {
+		body := `{"resourceType":"Subscription","status":"requested","reason":"Lists",` + c.inResource +
+			`"criteria":"eventType=pds-change-of-gp-2","channel":{"type":"message",` + c.inChannel +
+			`"endpoint":"` + c.endpoint + `","payload":"application/json"}}`
+		q, err := events.ParseSignalRequest([]byte(body), true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := q.Warn(fhir.Response{}).Header[validate.WarningHeader]; got != c.want {
+			t.Errorf("%s: got %s, want %s", body, got, c.want)
+		}
+	}
+}
+
+func TestRejectedCriteriaHaveAReason(t *testing.T) {
+	const start = "eventType=pds-change-of-gp-2"
+	for criteria, want := range map[string]string{
+		start + strings.Repeat(" AND a=b", 11):        "limit of 10",
+		start + " AND a=" + strings.Repeat("b", 4096): "limit of 4096 bytes",
+		start + " AND a=b OR subject=" + number:       "condition 2 ",
+		"subject=" + number:                           "must begin with eventType=",
+	} {
+		_, err := events.ParseSignalRequest([]byte(`{"criteria":"`+criteria+`"}`), true)
+		rejection, ok := errors.AsType[*events.SignalError](err)
+		if !ok {
+			t.Fatalf("%.60s: %v", criteria, err)
+		}
+		if !strings.Contains(rejection.Detail, want) || strings.Contains(rejection.Detail, number) {
+			t.Errorf("%.60s: the detail is %q, want %q", criteria, rejection.Detail, want)
+		}
+		if body := string(rejection.JSON()); !strings.Contains(body, `"criteria":"Please provide a valid criteria"`) {
+			t.Errorf("%.60s: the national text is missing from %s", criteria, body)
 		}
 	}
 }

@@ -245,6 +245,7 @@ func address(a gjson.Result, use string) *fhir.Value {
 		return nil
 	}
 	return fhir.Object("use", use, "line", parsed(a.Get("line")),
+		"city", parsed(a.Get("city")), "district", parsed(a.Get("district")),
 		"postalCode", parsed(a.Get("postalCode")), "period", parsed(a.Get("period")))
 }
 

@@ -37,7 +37,7 @@ func TestHistoryIsReadOnlyWhenNeeded(t *testing.T) {
 	} {
 		s := newShelf()
 		s.load(t, "", patient(number, "CF10 1AA", "Y1", "U"))
-		if _, isSignal := events.ParseFilter(c.criteria); isSignal {
+		if _, err := events.ParseFilter(c.criteria); err == nil {
 			key := record.Key{Subject: events.RegistrySubject, Table: record.Subscriptions, Rest: "1"}
 			s.book.Index.Put(key, fmt.Appendf(nil, `{"id":"1","service":"mns","criteria":%q}`, c.criteria))
 		} else {

@@ -1,6 +1,8 @@
 package events
 
 import (
+	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 )
@@ -37,22 +39,30 @@ var (
 // maxTerms bounds the conditions of a filter.
 const maxTerms = 10
 
-// ParseFilter parses a signal subscription's criteria, and reports whether they are valid.
-func ParseFilter(s string) (f Filter, ok bool) {
-	start := filterStart.FindStringSubmatch(s)
-	if start == nil || len(s) > maxCriteriaBytes {
-		return Filter{}, false
+// ParseFilter parses a signal subscription's criteria. The text of its error tells the client what to correct, and does
+// not quote the criteria, which may have an NHS number.
+func ParseFilter(s string) (Filter, error) {
+	if len(s) > maxCriteriaBytes {
+		return Filter{}, fmt.Errorf("the criteria are longer than the limit of %d bytes", maxCriteriaBytes)
 	}
-	if f.Type = start[1] + start[2] + start[3]; len(f.Type) > maxEventBytes {
-		return Filter{}, false
+	start := filterStart.FindStringSubmatch(s)
+	if start == nil {
+		return Filter{}, errors.New("the criteria must begin with eventType=TYPE, such as eventType=pds-change-of-gp-2")
+	}
+	f := Filter{Type: start[1] + start[2] + start[3]}
+	if len(f.Type) > maxEventBytes {
+		return Filter{}, fmt.Errorf("the event type is longer than the limit of %d bytes", maxEventBytes)
 	}
 	for rest := s[len(start[0]):]; rest != ""; {
 		term := filterTerm.FindStringSubmatch(rest)
-		if term == nil || len(f.Terms) == maxTerms {
-			return Filter{}, false
+		if term == nil {
+			return Filter{}, fmt.Errorf("condition %d of the criteria must have the form AND NAME='VALUE'", len(f.Terms)+1)
+		}
+		if len(f.Terms) == maxTerms {
+			return Filter{}, fmt.Errorf("the criteria have more AND conditions than the limit of %d", maxTerms)
 		}
 		f.Terms = append(f.Terms, Term{term[1], foldBoolean(term[2] + term[3] + term[4])})
 		rest = strings.TrimRight(rest[len(term[0]):], " ")
 	}
-	return f, true
+	return f, nil
 }

@@ -40,7 +40,7 @@ func FuzzCriteria(f *testing.F) {
 func FuzzFilter(f *testing.F) {
 	f.Add("eventType='pds-change-of-gp-2' AND gpcode='A'")
 	f.Fuzz(func(t *testing.T, s string) {
-		if filter, ok := events.ParseFilter(s); ok && filter.Type == "" {
+		if filter, err := events.ParseFilter(s); err == nil && filter.Type == "" {
 			t.Fatalf("%+v", filter)
 		}
 	})

@@ -56,9 +56,9 @@ func ListHooks(r record.Reader, behind string) ([]Subscription, error) {
 
 // NewHook creates a webhook.
 func NewHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.Time) error {
-	filter, ok := ParseFilter(criteria)
-	if !ok {
-		return fmt.Errorf("%w: criteria", ErrBadHook)
+	filter, err := ParseFilter(criteria)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrBadHook, err)
 	}
 	if err := checkSignal(tx.Untracked(), filter.Type); err != nil {
 		return err
@@ -79,9 +79,9 @@ func ReplaceHook(tx *txn.Tx, id, criteria, url string, secret []byte, now time.T
 	}
 	before, _ := ParseFilter(h.Criteria)
 	h.Criteria, h.Endpoint, h.Secret = cmp.Or(criteria, h.Criteria), cmp.Or(url, h.Endpoint), secret
-	filter, ok := ParseFilter(h.Criteria)
-	if !ok {
-		return fmt.Errorf("%w: criteria", ErrBadHook)
+	filter, err := ParseFilter(h.Criteria)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrBadHook, err)
 	}
 	if filter.Type != before.Type {
 		if err := checkSignal(tx.Untracked(), filter.Type); err != nil {

@@ -82,9 +82,11 @@ func compile(s Subscription) (c *compiled, ok bool) {
 		}
 		return c, err == nil
 	}
-	if c.filter, ok = ParseFilter(s.Criteria); !ok {
+	filter, err := ParseFilter(s.Criteria)
+	if err != nil {
 		return c, false
 	}
+	c.filter = filter
 	key := indexKey{event: c.filter.Type}
 	if len(c.filter.Terms) > 0 {
 		best := slices.MaxFunc(c.filter.Terms, func(a, b Term) int { return a.selectivity() - b.selectivity() })

@@ -44,13 +44,14 @@ func ParseSignalRequest(body []byte, create bool) (SignalRequest, error) {
 	}
 	q := SignalRequest{resource: v}
 	var f faults
-	var ok bool
 	f.check(v.Get("resourceType").Str() == "Subscription", "resourceType", "Please provide the correct resource type for this endpoint")
 	status := v.Get("status").Str()
 	f.check(status == "requested" || status == "active" && !create, "status", "Please provide a valid status")
 	f.check(isString(v.Get("reason")), "reason", "Please provide a valid reason")
-	q.filter, ok = ParseFilter(v.Get("criteria").Str())
-	f.check(ok, "criteria", "Please provide a valid criteria")
+	if q.filter, err = ParseFilter(v.Get("criteria").Str()); err != nil {
+		f.add("criteria", "Please provide a valid criteria")
+		f.explain(err.Error())
+	}
 	checkSignalChannel(&f, v.Get("channel"))
 	f.check(v.Get("end") == nil || isString(v.Get("end")), "end", "Please provide a valid end")
 	for _, holder := range [...]*fhir.Value{v, v.Get("channel")} {
@@ -92,6 +93,9 @@ func checkSignalChannel(f *faults, c *fhir.Value) {
 	f.check(c.Get("type").Str() == "message", "channel.type", "Please provide a valid channel type")
 	endpoint := c.Get("endpoint").Str()
 	f.check(len(endpoint) <= maxCriteriaBytes && endpointForm.MatchString(endpoint), "channel.endpoint", "Please provide a valid endpoint")
+	if len(endpoint) > maxCriteriaBytes {
+		f.explain(fmt.Sprintf("the endpoint is longer than the limit of %d bytes", maxCriteriaBytes))
+	}
 	payload := c.Get("payload").Str()
 	f.check(payload == payloadEvent || payload == payloadBundle, "channel.payload", "Please provide a valid payload")
 }
@@ -158,6 +162,34 @@ func (h storedSubscription) leaveQueue(tx *txn.Tx) {
 func (q SignalRequest) Mailbox() string {
 	mailbox, _ := meshEndpoint(q.resource.Get("channel").Get("endpoint").Str())
 	return mailbox
+}
+
+// Warn adds a warning to the response for each part of the request that cannot work as the client expects.
+func (q SignalRequest) Warn(resp fhir.Response) fhir.Response {
+	var warnings []string
+	if attributes := q.filter.unmatchable(); attributes != nil {
+		warnings = append(warnings, `filter-never-matches="`+strings.Join(attributes, " ")+`"`)
+	}
+	if _, isQueue := q.queueKey(); isQueue {
+		warnings = append(warnings, `unsupported-endpoint="channel.endpoint"`)
+	}
+	var ignored []string
+	if asksForHydration(q.resource) {
+		ignored = append(ignored, "hydration")
+	}
+	if asksForHydration(q.resource.Get("channel")) {
+		ignored = append(ignored, "channel.hydration")
+	}
+	if ignored != nil {
+		warnings = append(warnings, `no-effect="`+strings.Join(ignored, " ")+`"`)
+	}
+	return validate.Warn(resp, strings.Join(warnings, ", "))
+}
+
+// asksForHydration reports whether a subscription or its channel asks for signals that include the changed record.
+func asksForHydration(holder *fhir.Value) bool {
+	enabled := holder.Get("hydration").Get("enabled")
+	return enabled != nil && enabled.Text == "true"
 }
 
 // MaxIdentical limits an application's signal subscriptions with the same conditions and endpoint. Each of them gets its

@@ -2,6 +2,7 @@ package events
 
 import (
 	"slices"
+	"strings"
 
 	"vertebra/api/fhir"
 )
@@ -58,7 +59,13 @@ func BadHeader(name string) error {
 }
 
 // faults collects the invalid fields of a body.
-type faults struct{ fields []fhir.Property }
+type faults struct {
+	fields  []fhir.Property
+	details []string
+}
+
+// explain records a reason that the national text of a fault does not give. It becomes the error's Detail.
+func (f *faults) explain(detail string) { f.details = append(f.details, detail) }
 
 func (f *faults) add(field, text string) {
 	if !slices.ContainsFunc(f.fields, func(p fhir.Property) bool { return p.Name == field }) {
@@ -78,5 +85,6 @@ func (f *faults) err() error {
 	if len(f.fields) == 0 {
 		return nil
 	}
-	return &SignalError{Status: 400, body: fhir.Object("validationErrors", fhir.NewObject(f.fields...))}
+	body := fhir.Object("validationErrors", fhir.NewObject(f.fields...))
+	return &SignalError{Status: 400, Detail: strings.Join(f.details, "; "), body: body}
 }

@@ -62,7 +62,8 @@ func (c MessagesConfig) New(env *service.Env) service.Module {
 				service.Corrupt("events.ErrCorruptMessage", events.ErrCorruptMessage),
 				service.Corrupt("fact.ErrCorrupt", fact.ErrCorrupt),
 				{Name: "events.ErrBadHook", Is: service.Equals(events.ErrBadHook), Issue: func(error) *fhir.Issue {
-					return issues.WithStatus(400, "value", "There is no such webhook, or cannot be")
+					return issues.WithStatus(400, "value", "There is no such webhook, or cannot be").
+						WithDetail("there is no such webhook: vertebra events webhook list shows their IDs")
 				}},
 			},
 		},
