@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"log/slog"
+	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +23,7 @@ import (
 	"vertebra/cmd/vertebra/cli"
 )
 
-// tracedShare is the sampling rate for requests without a traceparent header. Tracing every request would cost more
+// tracedShare is the default sampling rate for requests without a traceparent header. Tracing every request would cost more
 // than serving it.
 const tracedShare = 0.01
 
@@ -51,6 +53,10 @@ func Tracing(ctx context.Context, s Settings, log *slog.Logger) (trace.Tracer, f
 	}
 	// OpenTelemetry reports problems, such as dropped spans, only through these process-wide hooks.
 	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
+		log.Warn("an OTEL_ environment variable is invalid, and is ignored", "error", err)
+	}))
+	provider := newTracerProvider(s, sdktrace.WithBatcher(exporter))
 	var warned atomic.Int64
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) {
 		now, last := time.Now().UnixNano(), warned.Load()
@@ -58,15 +64,31 @@ func Tracing(ctx context.Context, s Settings, log *slog.Logger) (trace.Tracer, f
 			log.Warn("cannot export trace spans; check the --otlp collector", "host", s.OTLP, "error", err)
 		}
 	}))
-	provider := sdktrace.NewTracerProvider(
-		sdktrace.WithBatcher(exporter),
-		sdktrace.WithSampler(sdktrace.ParentBased(sampler{sdktrace.TraceIDRatioBased(tracedShare)})),
-		sdktrace.WithResource(resource.NewSchemaless(
-			attribute.String("service.name", "vertebra"), attribute.String("service.instance.id", s.NodeID),
-			attribute.String("service.version", release.Current().Short()),
-			attribute.String("vertebra.data_centre", s.DataCentre))),
-	)
 	return provider.Tracer("vertebra"), provider.Shutdown, nil
+}
+
+// newTracerProvider returns a provider with the node's defaults, over which OpenTelemetry's environment variables take
+// precedence.
+func newTracerProvider(s Settings, export sdktrace.TracerProviderOption) *sdktrace.TracerProvider {
+	defaults := resource.NewSchemaless(
+		attribute.String("service.name", "vertebra"), attribute.String("service.instance.id", s.NodeID),
+		attribute.String("service.version", release.Current().Short()),
+		attribute.String("vertebra.data_centre", s.DataCentre))
+	described, _ := resource.Merge(defaults, resource.Environment()) // fails only if both have a schema
+	options := []sdktrace.TracerProviderOption{export, sdktrace.WithResource(described)}
+	if !isStandardSampler(os.Getenv("OTEL_TRACES_SAMPLER")) {
+		options = append(options, sdktrace.WithSampler(sdktrace.ParentBased(sampler{sdktrace.TraceIDRatioBased(tracedShare)})))
+	}
+	return sdktrace.NewTracerProvider(options...)
+}
+
+// isStandardSampler reports whether the SDK has a sampler of that name. For any other, it would trace every request.
+func isStandardSampler(name string) bool {
+	switch strings.TrimPrefix(strings.ToLower(strings.TrimSpace(name)), "parentbased_") {
+	case "always_on", "always_off", "traceidratio":
+		return true
+	}
+	return false
 }
 
 // sampler samples root spans. It keeps every snapshot transfer and delegates the rest.

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"bytes"
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/trace"
 
 	"vertebra/cluster"
 )
@@ -33,6 +36,55 @@ func TestSampler(t *testing.T) {
 		}
 	}
 }
+
+func TestStandardVariablesOverrideTheDefaults(t *testing.T) {
+	// The default ratio samples the lowest trace ID, and not the highest.
+	low, high := trace.TraceID{15: 1}, trace.TraceID(bytes.Repeat([]byte{0xff}, 16))
+	for _, c := range []struct {
+		sampler, argument, service string
+		// want is whether the traces low and high are sampled, and then one whose traceparent asks for it.
+		want        [3]bool
+		wantService string
+	}{
+		{"", "", "", [3]bool{true, false, true}, "vertebra"},
+		{"always_on", "", "spine", [3]bool{true, true, true}, "spine"},
+		{"traceidratio", "0.5", "", [3]bool{true, false, false}, "vertebra"},
+		{"Parentbased_Always_Off", "", "", [3]bool{false, false, true}, "vertebra"},
+		{"always-on", "", "", [3]bool{true, false, true}, "vertebra"},
+	} {
+		t.Setenv("OTEL_TRACES_SAMPLER", c.sampler)
+		t.Setenv("OTEL_TRACES_SAMPLER_ARG", c.argument)
+		t.Setenv("OTEL_SERVICE_NAME", c.service)
+		tracer := newTracerProvider(Settings{NodeID: "n1"}, sdktrace.WithIDGenerator(&fixedIDs{low, high})).Tracer("test")
+		parent := trace.NewSpanContext(trace.SpanContextConfig{
+			TraceID: high, SpanID: trace.SpanID{1}, TraceFlags: trace.FlagsSampled, Remote: true,
+		})
+		var got [3]bool
+		for i, ctx := range []context.Context{t.Context(), t.Context(), trace.ContextWithSpanContext(t.Context(), parent)} {
+			_, span := tracer.Start(ctx, "demographics/ReadPatient")
+			got[i] = span.SpanContext().IsSampled()
+			if recorded, ok := span.(sdktrace.ReadOnlySpan); ok {
+				if name, _ := recorded.Resource().Set().Value("service.name"); name.AsString() != c.wantService {
+					t.Errorf("%q: the service is %q, want %q", c.service, name.AsString(), c.wantService)
+				}
+			}
+		}
+		if got != c.want {
+			t.Errorf("%q: sampled %v, want %v", c.sampler, got, c.want)
+		}
+	}
+}
+
+// fixedIDs gives new traces its IDs in order.
+type fixedIDs []trace.TraceID
+
+func (f *fixedIDs) NewIDs(context.Context) (trace.TraceID, trace.SpanID) {
+	id := (*f)[0]
+	*f = (*f)[1:]
+	return id, trace.SpanID{2}
+}
+
+func (*fixedIDs) NewSpanID(context.Context, trace.TraceID) trace.SpanID { return trace.SpanID{2} }
 
 // A failed start stops the span exporter.
 func TestANodeThatDoesNotStartEndsItsTracing(t *testing.T) {
