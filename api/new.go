@@ -55,6 +55,8 @@ type Config struct {
 	Links func() string
 	// Public reports that an operator configured that URL. Otherwise it is this node's address.
 	Public bool
+	// Balancers lists the load balancers whose forwarded addresses are trusted.
+	Balancers edge.Balancers
 	// If set, FetchKeys replaces HTTP for fetching the keys of applications and identity providers.
 	FetchKeys func(ctx context.Context, url string) ([]byte, error)
 	// Domains lists the pseudonym domains that are created on first use. Operators create all others.
@@ -104,7 +106,7 @@ func New(c Config) (*Edge, error) {
 	e.Edge = edge.New(edge.Config{
 		Cluster: c.Cluster, Access: c.Access, Random: c.Random, Limits: c.Limits, Audit: c.Audit, Quotas: c.Quotas,
 		Links: c.Links, Public: c.Public, Log: c.Log, CoreWait: c.CoreWait, Tracer: c.Tracer, Mirrors: e.mirrors,
-		SlowLog: c.SlowLog,
+		SlowLog: c.SlowLog, Balancers: c.Balancers,
 	})
 	e.cluster = e.AuditedCluster()
 	e.Deliverer = newDeliverer(e)

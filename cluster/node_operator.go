@@ -16,7 +16,18 @@ import (
 
 // Status returns the cluster status, including the age of the last backup.
 func (n *Node) Status(ctx context.Context) (placement.Status, error) {
-	status, err := n.control.Status(ctx)
+	return n.withBackups(ctx, n.control.Status)
+}
+
+// StatusWithoutProbes is like Status, but does not measure the bandwidth of links, and so reports no narrow ones.
+func (n *Node) StatusWithoutProbes(ctx context.Context) (placement.Status, error) {
+	return n.withBackups(ctx, n.control.StartupStatus)
+}
+
+func (n *Node) withBackups(
+	ctx context.Context, describe func(context.Context) (placement.Status, error),
+) (placement.Status, error) {
+	status, err := describe(ctx)
 	if report, unknown := n.backups.Report(ctx); err == nil && unknown == nil {
 		report.Describe(&status)
 	}

@@ -113,18 +113,13 @@ func (r Report) Describe(status *placement.Status) {
 		status.Backups.Last = r.Last.Time
 	}
 	for _, text := range r.ErasureRisks {
-		status.AddProblems(placement.Problem{Severity: placement.Risk, Text: text})
+		status.AddProblems(risk(placement.KindErasure, text))
 	}
 	if r.Schedule == nil {
 		return
 	}
-	for _, text := range r.Risks() {
-		status.AddProblems(placement.Problem{Severity: placement.Risk, Text: text})
-	}
+	status.AddProblems(r.archiveProblems()...)
 	text := ""
-	if r.Failed != nil && r.Failed.Archive == r.Schedule.Archive {
-		text = fmt.Sprintf("backup %s has failed: %s", r.Failed.ID, r.Failed.Error)
-	}
 	if p := r.Progress; p != nil {
 		status.Backups.Restorable = p.Restorable
 		switch behind := r.At.Sub(p.Restorable) > maxLag && r.At.Sub(r.Schedule.Since) > maxLag; {
@@ -139,18 +134,35 @@ func (r Report) Describe(status *placement.Status) {
 			text = fmt.Sprintf("nothing is restorable since %s: the archive is slow to answer", p.Restorable.UTC().Format(time.DateTime))
 		}
 	}
-	if text != "" {
-		status.AddProblems(placement.Problem{Severity: placement.Risk, Text: text})
+	switch {
+	case text != "": // it also explains a failed backup
+		status.AddProblems(risk(placement.KindBackupBehind, text))
+	case r.Failed != nil && r.Failed.Archive == r.Schedule.Archive:
+		text = fmt.Sprintf("backup %s has failed: %s", r.Failed.ID, r.Failed.Error)
+		status.AddProblems(risk(placement.KindBackupFailed, text))
 	}
+}
+
+func risk(kind placement.Kind, text string) placement.Problem {
+	return placement.Problem{Severity: placement.Risk, Kind: kind, Text: text}
 }
 
 // Risks returns what an operator must know about the schedule's archive, apart from failed jobs and delays.
 func (r Report) Risks() (risks []string) {
+	for _, p := range r.archiveProblems() {
+		risks = append(risks, p.Text)
+	}
+	return risks
+}
+
+// archiveProblems returns the results of [Report.Risks] with their kinds.
+func (r Report) archiveProblems() (risks []placement.Problem) {
 	if r.Schedule == nil {
 		return nil
 	}
 	if v := r.Verified; v != nil && v.Error != "" {
-		risks = append(risks, fmt.Sprintf("verification of backup %s failed: %s", v.Backup, v.Error))
+		text := fmt.Sprintf("verification of backup %s failed: %s", v.Backup, v.Error)
+		risks = append(risks, risk(placement.KindBackupVerification, text))
 	}
 	if r.Progress == nil {
 		return risks
@@ -160,7 +172,11 @@ func (r Report) Risks() (risks []string) {
 		limit, advice = maxOverdueAppendOnly, "run vertebra backup prune"
 	}
 	if since := r.Progress.OverdueSince; !since.IsZero() && r.At.Sub(since) > limit {
-		risks = append(risks, fmt.Sprintf("the archive has held expired data since %s: %s", archive.Stamp(since), advice))
+		text := fmt.Sprintf("the archive has held expired data since %s: %s", archive.Stamp(since), advice)
+		risks = append(risks, risk(placement.KindBackupNotPruned, text))
 	}
-	return append(risks, r.Progress.Risks...)
+	for _, text := range r.Progress.Risks {
+		risks = append(risks, risk(placement.KindBackupArchive, text))
+	}
+	return risks
 }

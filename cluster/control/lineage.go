@@ -71,13 +71,17 @@ func Ancestors(v *storage.View) (all []Ancestor, err error) {
 // secondClusterProblems returns a risk for each node that gossips with another cluster's ID.
 func secondClusterProblems(foreign []membership.Member) (risks []placement.Problem) {
 	for _, m := range foreign {
-		risks = append(risks, placement.Problem{Severity: placement.Risk, Node: m.ID, Text: fmt.Sprintf(
+		risks = append(risks, secondCluster(m, fmt.Sprintf(
 			// Do not advise emptying a data directory: on the wrong node, that would lose all data.
 			"%s (%s) gossips here from %s and is not of this cluster: it runs a second cluster, %x, with different data; "+
 				"keep clients away from whichever cluster was formed by mistake",
-			m.ID, m.DataCentre, m.Address, m.Cluster)})
+			m.ID, m.DataCentre, m.Address, m.Cluster)))
 	}
 	return risks
+}
+
+func secondCluster(m membership.Member, text string) placement.Problem {
+	return placement.Problem{Severity: placement.Risk, Kind: placement.KindSecondCluster, Node: m.ID, Text: text}
 }
 
 // ancestorNodes returns a risk for each foreign node that belongs to an ancestor, and the remaining foreign nodes.
@@ -87,10 +91,10 @@ func ancestorNodes(foreign []membership.Member, of []Ancestor) (risks []placemen
 			rest = append(rest, m)
 			continue
 		}
-		risks = append(risks, placement.Problem{Severity: placement.Risk, Node: m.ID, Text: fmt.Sprintf(
+		risks = append(risks, secondCluster(m, fmt.Sprintf(
 			"%s (%s) at %s still runs cluster %x, from which this one was restored, and may accept writes that this "+
 				"cluster never receives: stop and disable it, unless this cluster is only a trial",
-			m.ID, m.DataCentre, m.Address, m.Cluster)})
+			m.ID, m.DataCentre, m.Address, m.Cluster)))
 	}
 	return risks, rest
 }

@@ -49,8 +49,10 @@ func (d *Dir) DivergedCopies() (notices []placement.Problem) {
 		if !strings.HasPrefix(subdir, divergedDir) || len(saved.Shards) == 0 {
 			continue
 		}
-		notice := placement.Problem{Severity: placement.Risk, Text: "shards continued without writes that it had: other nodes' disks were rolled back to an earlier " +
-			"state. Its data is kept in damaged/" + subdir + " in its data directory: see the runbook. Delete that copy to clear this message"}
+		text := "shards continued without writes that it had: other nodes' disks were rolled back to an earlier " +
+			"state. Its data is kept in damaged/" + subdir + " in its data directory: see the runbook. " +
+			"Delete that copy to clear this message"
+		notice := placement.Problem{Severity: placement.Risk, Kind: placement.KindDiverged, Text: text}
 		for _, id := range slices.Sorted(maps.Keys(saved.Shards)) {
 			notice.Shards = append(notice.Shards, placement.ShardID(id))
 		}

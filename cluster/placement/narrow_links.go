@@ -34,7 +34,7 @@ func (s Status) narrowLinkProblems() (found []Problem) {
 			evidence = fmt.Sprintf("which carries %s/s and needs %s/s",
 				size(uint64(l.BytesPerSecond)), size(uint64(l.NeedsBytesPerSecond)))
 		}
-		found = append(found, Problem{Severity: Risk, Node: fan.node.ID, Text: fmt.Sprintf(
+		found = append(found, Problem{Severity: Risk, Kind: KindLinkNarrow, Node: fan.node.ID, Text: fmt.Sprintf(
 			"%s (%s) has a narrow link to %s, %s: writes may stall if another node stops; check the network in both directions",
 			fan.node.ID, orDash(fan.node.DataCentre), strings.Join(fan.peers, " and "), evidence)})
 	}

@@ -131,7 +131,7 @@ func (s Status) linkProblems() (found []Problem) {
 		severity = Note
 	}
 	for _, fan := range s.linksByNode(LinkCut) {
-		found = append(found, Problem{Severity: severity, Node: fan.node.ID, Text: fmt.Sprintf(
+		found = append(found, Problem{Severity: severity, Kind: KindLinkCut, Node: fan.node.ID, Text: fmt.Sprintf(
 			"%s (%s) has no working link to %s, though other nodes reach both ends: check the network in both directions",
 			fan.node.ID, orDash(fan.node.DataCentre), strings.Join(fan.peers, " and "))})
 	}
@@ -201,10 +201,10 @@ func (s Status) voterProblems() (found []Problem) {
 		name := fmt.Sprintf("%s (%s)", n.ID, orDash(n.DataCentre))
 		switch {
 		case len(votes) > 0 && n.StalledSeconds >= lastingLag.Seconds():
-			found = append(found, Problem{Severity: Risk, Node: n.ID, Text: fmt.Sprintf(
+			found = append(found, Problem{Severity: Risk, Kind: KindDiskStalled, Node: n.ID, Text: fmt.Sprintf(
 				"%s has been waiting for its disk for %.0f s, so its votes do not count: check the disk", name, n.StalledSeconds)})
 		case len(behind) > 0:
-			found = append(found, Problem{Severity: Risk, Node: n.ID, Text: fmt.Sprintf(
+			found = append(found, Problem{Severity: Risk, Kind: KindVoterBehind, Node: n.ID, Text: fmt.Sprintf(
 				"%s is at least %.0f s behind in %s, so its vote does not count: if this persists, check its disk and network",
 				name, longest, shardNames(behind))})
 		}
@@ -226,14 +226,15 @@ func (s Status) quorumProblems() []Problem {
 			continue
 		}
 		if q := s.quorumWithout(shard, nil, lastingLag); !q.commits {
-			g.add(shard.ID, problemText{Outage, "", "has", "have", q.shortfall(shard)})
+			g.add(shard.ID, problemText{Outage, KindNoMajority, "", "has", "have", q.shortfall(shard)})
 			continue
 		}
 		needed := slices.DeleteFunc(shard.with(Voter), func(r ReplicaStatus) bool {
 			return s.quorumWithout(shard, []string{r.Node}, lastingLag).commits
 		})
 		if len(needed) > 0 {
-			g.add(shard.ID, problemText{Risk, "", "depends", "depend", "on " + names(needed) + ": one failure more stops writes"})
+			g.add(shard.ID, problemText{Risk, KindShardDegraded, "", "depends", "depend",
+				"on " + names(needed) + ": one failure more stops writes"})
 		}
 	}
 	return g.problems()

@@ -23,6 +23,8 @@ const (
 // Problem is a self-contained message for the operator.
 type Problem struct {
 	Severity Severity `json:"severity"`
+	// Kind is set for every outage and risk, except one that a node of an older release has reported.
+	Kind Kind `json:"kind,omitempty"`
 	// Shards lists the affected shards. It is empty for a problem with a node.
 	Shards []ShardID `json:"shards,omitempty"`
 	// Node is the affected node, if any.
@@ -33,7 +35,9 @@ type Problem struct {
 // problems lists the cluster's problems, worst first. A problem that many shards share is reported once.
 func (s Status) problems() []Problem {
 	if len(s.Shards) == 0 { // for example, the first node to restart after a power failure
-		return []Problem{{Severity: Outage, Text: "the cluster's nodes and shards are not known here yet: the node waits for a majority of the control group"}}
+		const text = "the cluster's nodes and shards are not known here yet: " +
+			"the node waits for a majority of the control group"
+		return []Problem{{Severity: Outage, Kind: KindClusterUnknown, Text: text}}
 	}
 	found := append([]Problem{}, s.shardProblems()...)
 	found = append(found, s.centreProblems()...)
@@ -76,16 +80,20 @@ func (s Status) shardProblems() []Problem {
 		responding := fmt.Sprintf("%d of %d voters %s", shard.Alive, voters, verb(shard.Alive, "answers", "answer"))
 		switch {
 		case shard.Alive < majority(voters):
-			g.add(shard.ID, problemText{Outage, "", "takes", "take", "no writes: " + responding + ", and " + names(missing) + verb(len(missing), " does", " do") + " not"})
+			g.add(shard.ID, problemText{Outage, KindNoMajority, "", "takes", "take",
+				"no writes: " + responding + ", and " + names(missing) + verb(len(missing), " does", " do") + " not"})
 		case !shard.acceptsWrites():
-			g.add(shard.ID, problemText{Outage, "", "has", "have", "no leader, though " + responding + ": an election should end this in seconds"})
+			g.add(shard.ID, problemText{Outage, KindNoLeader, "", "has", "have",
+				"no leader, though " + responding + ": an election should end this in seconds"})
 		case shard.Alive < voters && shard.Alive == majority(voters):
-			g.add(shard.ID, problemText{Risk, "", "has", "have", "lost " + names(missing) + ": one failure more stops writes"})
+			g.add(shard.ID, problemText{Risk, KindShardDegraded, "", "has", "have",
+				"lost " + names(missing) + ": one failure more stops writes"})
 		case shard.Alive < voters:
-			g.add(shard.ID, problemText{Risk, "", "has", "have", "lost " + names(missing)})
+			g.add(shard.ID, problemText{Risk, KindShardDegraded, "", "has", "have", "lost " + names(missing)})
 		case voters <= 2:
 			if to, found := s.awaited(shard); found {
-				g.add(shard.ID, problemText{Risk, "", "has", "have", count(voters, "voter") + " until " + to + " has a copy: one failure more stops writes"})
+				g.add(shard.ID, problemText{Risk, KindShardDegraded, "", "has", "have",
+					count(voters, "voter") + " until " + to + " has a copy: one failure more stops writes"})
 			}
 		}
 	}
@@ -109,6 +117,7 @@ func (s Status) awaited(shard ShardStatus) (node string, found bool) {
 // problemText is a problem text without its subject: the singular and plural verbs, and the rest of the sentence.
 type problemText struct {
 	severity        Severity
+	kind            Kind
 	node            string
 	one, many, rest string
 }
@@ -132,7 +141,7 @@ func (g *problemGroups) problems() (found []Problem) {
 	for i, what := range g.texts {
 		ids := g.shards[i]
 		text := shardNames(ids) + " " + verb(len(ids), what.one, what.many) + " " + what.rest
-		found = append(found, Problem{what.severity, ids, what.node, text})
+		found = append(found, Problem{Severity: what.severity, Kind: what.kind, Shards: ids, Node: what.node, Text: text})
 	}
 	return found
 }
@@ -198,66 +207,75 @@ func (s Status) centreProblems() (found []Problem) {
 	}
 	for _, centre := range centres {
 		if up[centre] == 0 && total[centre] > 1 {
-			found = append(found, Problem{Severity: Risk, Text: fmt.Sprintf("data centre %s: none of its %d nodes answers", centre, total[centre])})
+			text := fmt.Sprintf("data centre %s: none of its %d nodes answers", centre, total[centre])
+			found = append(found, Problem{Severity: Risk, Kind: KindCentreDown, Text: text})
 		}
 	}
 	return found
 }
 
 func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
-	report := func(severity Severity, format string, args ...any) {
-		found = append(found, Problem{Severity: severity, Node: n.ID, Text: fmt.Sprintf("%s (%s) ", n.ID, orDash(n.DataCentre)) + fmt.Sprintf(format, args...)})
+	report := func(severity Severity, kind Kind, format string, args ...any) {
+		text := fmt.Sprintf("%s (%s) ", n.ID, orDash(n.DataCentre)) + fmt.Sprintf(format, args...)
+		found = append(found, Problem{Severity: severity, Kind: kind, Node: n.ID, Text: text})
 	}
+	note := func(format string, args ...any) { report(Note, "", format, args...) }
+	down := func(format string, args ...any) { report(Risk, KindNodeDown, format, args...) }
 	held := len(s.ShardsToDrain(n.ID))
 	switch {
 	case n.State == Removed && held > 0:
-		report(Note, "is removed, but stays a member of %s until it is replaced", count(held, "shard"))
+		note("is removed, but stays a member of %s until it is replaced", count(held, "shard"))
 	case n.State == Removed:
 	case n.State == Lost && held == 0:
-		report(Note, "is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
+		report(Note, KindNodeDown,
+			"is lost since %s and holds nothing: remove it with --lost, unless it comes back", clock(n.Since))
 	case n.State == Lost && n.Irreplaceable > 0 && n.Unsteady == Intermittent:
-		report(Risk, "is unreachable again since %s: check its network", clock(n.Since))
+		down("is unreachable again since %s: check its network", clock(n.Since))
 	case n.State == Lost && n.Irreplaceable > 0:
 		which := "its replicas"
 		if n.Irreplaceable < held {
 			which = fmt.Sprintf("%d of its %d replicas", n.Irreplaceable, held)
 		}
-		report(Risk, "is lost since %s (%s); no other node can take %s: start it again, or add a node", clock(n.Since), formatElapsed(n.Since, s.At), which)
+		down("is lost since %s (%s); no other node can take %s: start it again, or add a node", clock(n.Since), formatElapsed(n.Since, s.At), which)
 	case n.State == Lost && !s.MaintenanceUntil.IsZero():
-		report(Risk, "is lost since %s (%s); its replicas will be replaced after the maintenance window", clock(n.Since), formatElapsed(n.Since, s.At))
+		down("is lost since %s (%s); its replicas will be replaced after the maintenance window", clock(n.Since), formatElapsed(n.Since, s.At))
 	case n.State == Lost && s.At.Before(n.ReplaceAt):
-		report(Risk, "is lost since %s (%s); at %s its replicas will be replaced", clock(n.Since), formatElapsed(n.Since, s.At), clock(n.ReplaceAt))
+		down("is lost since %s (%s); at %s its replicas will be replaced", clock(n.Since), formatElapsed(n.Since, s.At), clock(n.ReplaceAt))
 	case n.State == Lost:
-		report(Risk, "is lost since %s (%s); its replicas are being replaced, %d left", clock(n.Since), formatElapsed(n.Since, s.At), held)
+		down("is lost since %s (%s); its replicas are being replaced, %d left", clock(n.Since), formatElapsed(n.Since, s.At), held)
 	case !n.Up && held == 0:
-		report(Note, "does not answer and holds nothing: remove it with --lost, unless it comes back")
+		report(Note, KindNodeDown, "does not answer and holds nothing: remove it with --lost, unless it comes back")
 	case !n.Up:
-		report(Risk, "does not answer")
+		down("does not answer")
 	case n.State == Draining && held == 0:
-		report(Note, "is drained: it may be removed")
+		note("is drained: it may be removed")
 	case n.State == Draining:
-		report(Note, "drains: %s and %s left", count(held, "replica"), count(n.Leads, "leader"))
+		note("drains: %s and %s left", count(held, "replica"), count(n.Leads, "leader"))
 	case n.State == Joining:
-		report(Note, "is joining: it gets shards when it is added")
+		note("is joining: it gets shards when it is added")
 	}
 	if n.Busy.ReadOnly && n.Up && n.State != Removed {
-		report(Risk, "is read-only: its disk is full or failing, %s free; free up disk space so that it can accept writes", size(n.Busy.DiskFreeBytes))
+		report(Risk, KindReadOnly,
+			"is read-only: its disk is full or failing, %s free; free up disk space so that it can accept writes",
+			size(n.Busy.DiskFreeBytes))
 	}
 	if n.Busy.ClockAhead && n.Up && n.State != Removed {
-		report(Risk, "has a clock over five minutes ahead of most others, and uses their time: correct the clock")
+		report(Risk, KindClock,
+			"has a clock over five minutes ahead of most others, and uses their time: correct the clock")
 	}
 	switch {
 	case !n.Up || n.State == Removed:
 	case n.Busy.Stopping:
-		report(Note, "is stopping")
+		note("is stopping")
 	case n.Busy.Slow && len(s.Nodes) == 1:
-		report(Note, "is slow to write: look at its disk")
+		note("is slow to write: look at its disk")
 	case n.Busy.ClockBehind:
-		report(Risk, "has a clock over five minutes behind most others, and others lead in its place: correct the clock")
+		report(Risk, KindClock,
+			"has a clock over five minutes behind most others, and others lead in its place: correct the clock")
 	case n.Busy.LinkCut:
-		report(Note, "avoids leading until its links work again")
+		note("avoids leading until its links work again")
 	case n.Busy.Slow:
-		report(Note, "is slow to write: others lead in its place")
+		note("is slow to write: others lead in its place")
 	}
 	return found
 }
@@ -267,11 +285,12 @@ func (s Status) blockedProblems() []Problem {
 	for _, b := range s.Blocked {
 		switch {
 		case b.Server.Node != "":
-			g.add(b.Shard, problemText{Risk, b.Server.Node, "is", "are", "stuck with " + b.Server.Node + ": " + b.Reason})
+			g.add(b.Shard, problemText{Risk, KindPlacementBlocked, b.Server.Node, "is", "are",
+				"stuck with " + b.Server.Node + ": " + b.Reason})
 		case len(s.Nodes) == 1: // a single-node cluster is intentional
-			g.add(b.Shard, problemText{Note, "", "has", "have", b.Reason})
+			g.add(b.Shard, problemText{Note, KindPlacementBlocked, "", "has", "have", b.Reason})
 		default:
-			g.add(b.Shard, problemText{Risk, "", "has", "have", b.Reason})
+			g.add(b.Shard, problemText{Risk, KindPlacementBlocked, "", "has", "have", b.Reason})
 		}
 	}
 	return g.problems()
@@ -290,7 +309,7 @@ func (s Status) heldMoves() (found []Problem) {
 		case m.Step.Server != m.Add && m.Step.Server != m.Remove:
 			why = "waits for %s, which lacks the latest raft configuration: if this persists, check its disk and network, or drain it"
 		}
-		found = append(found, Problem{Severity: Risk, Shards: []ShardID{m.Shard}, Text: fmt.Sprintf(
+		found = append(found, Problem{Severity: Risk, Kind: KindMoveHeld, Shards: []ShardID{m.Shard}, Text: fmt.Sprintf(
 			"move %d of shard %d "+why, m.ID, m.Shard, m.Step.Server.Node)})
 	}
 	return found

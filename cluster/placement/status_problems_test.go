@@ -140,8 +140,10 @@ func TestUnknownPlacementIsUnhealthy(t *testing.T) {
 // A single-node cluster is intentional, but a two-node cluster is short of a node.
 func TestProblemsOfFewNodes(t *testing.T) {
 	for nodes, want := range map[int]Problem{
-		1: {Note, []ShardID{0, 1}, "", "the control group and shard 1 have 1 of 3 voters, and no node can take another: add one"},
-		2: {Risk, []ShardID{0, 1}, "", "the control group and shard 1 have 2 of 3 voters, and no node can take another: add one"},
+		1: {Note, KindPlacementBlocked, []ShardID{0, 1}, "",
+			"the control group and shard 1 have 1 of 3 voters, and no node can take another: add one"},
+		2: {Risk, KindPlacementBlocked, []ShardID{0, 1}, "",
+			"the control group and shard 1 have 2 of 3 voters, and no node can take another: add one"},
 	} {
 		w := newWorld(t, newNodes("leeds", "london")[:nodes], newShards(1), Settings{})
 		if s := w.status(); !reflect.DeepEqual(s.Problems, []Problem{want}) || s.Healthy != (nodes == 1) {

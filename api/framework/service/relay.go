@@ -9,7 +9,8 @@ type Relay interface {
 	// Describe sets the operation and request ID of the audit entry, and whether the request may change data.
 	Describe(operation, requestID string, changes bool)
 	// Detach returns the request's admission permit and lifts its deadline, so that waiting for another server takes
-	// no capacity from other requests. From then on the service must limit time and concurrency itself.
+	// no capacity from other requests. From then on the service must limit time and concurrency itself, and the
+	// metrics attribute the response to the other server, unless the node has an internal error.
 	Detach()
 	// Begin writes the audit entry and then sends the status and headers. It sends nothing if the entry cannot be
 	// written. If the handler fails after Begin has succeeded, the response is aborted.

@@ -125,11 +125,14 @@ func (x *Exchange) root() *Exchange {
 }
 
 // source returns the client's address without the port.
-func (x *Exchange) source() string {
+func (x *Exchange) source(balancers Balancers) string {
 	if x.remote == "" {
 		if over, ok := x.carrier.(metadataCarrier); ok {
 			if p, ok := peer.FromContext(over.ctx); ok {
 				x.remote = p.Addr.String()
+				if len(balancers) > 0 {
+					x.remote = balancers.client(x.remote, over.values(headerForwardedFor))
+				}
 			}
 		}
 	}
@@ -144,7 +147,7 @@ func (e *Edge) entry(x *Exchange, op operation, failed *Failure) audit.Entry {
 	from := x.root()
 	entry := audit.Entry{
 		Time: e.cluster.Now().UnixMicro(), Service: op.service, Operation: op.name, Changes: op.effect == writes,
-		Request: cmp.Or(x.auditRequestID, from.header(headerRequestID)), Source: from.source(),
+		Request: cmp.Or(x.auditRequestID, from.header(headerRequestID)), Source: from.source(e.balancers),
 		Reason: cmp.Or(x.reason, from.header(headerReason)), Subjects: x.people, Kinds: x.kinds,
 	}
 	entry.Status, entry.Code = responseStatus(x, failed)

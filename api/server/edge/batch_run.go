@@ -54,7 +54,7 @@ func (s *batches) Stream(ctx context.Context, next func() (service.Batch, error)
 	origin := exchangeOf(ctx)
 	ctx = withExchange(ctx, origin) // shared by all operations
 	if s.edge.audit != nil {
-		_ = origin.source() // cache it before concurrent use
+		_ = origin.source(s.edge.balancers) // cache it before concurrent use
 	}
 	identifying := forAuthentication(ctx, classBounded) // each batch is authenticated again, with its own freshness
 	if failure := s.begin(identifying, origin, false, func(access.Caller) error { return nil }); failure != nil {

@@ -76,6 +76,8 @@ type Edge struct {
 	// audit is Config.Audit. entries pools the slices in which batches collect their entries.
 	audit   AuditLog
 	entries sync.Pool
+	// balancers is Config.Balancers.
+	balancers Balancers
 	// connections limits the connections of both listeners.
 	connections *connectionLimit
 }
@@ -104,6 +106,8 @@ type Config struct {
 	Links func() string
 	// Public reports that an operator configured that URL. Otherwise it is this node's address.
 	Public bool
+	// Balancers lists the load balancers whose forwarded addresses are trusted.
+	Balancers Balancers
 	// If set, Log receives internal errors.
 	Log *slog.Logger
 	// If set, CoreWait replaces the runtime's measure of scheduling latency since the previous call. It may be
@@ -123,6 +127,7 @@ func New(c Config) *Edge {
 		cluster: c.Cluster, access: c.Access, random: c.Random, limits: c.Limits.WithDefaults(),
 		log: c.Log, metrics: newMetrics(), tracing: tracing{c.Tracer}, links: c.Links, public: c.Public,
 		faults: newFaultCounts(), mirrors: c.Mirrors, writeRoutes: newWriteRoutes(), waits: newWaitReporter(c.SlowLog),
+		balancers: c.Balancers,
 	}
 	if e.links == nil {
 		e.links = func() string { return "https://api.service.nhs.uk" }
@@ -184,8 +189,8 @@ func (e *Edge) Install(o Endpoints, metrics prometheus.Registerer) error {
 	}
 	m := e.metrics
 	all := []prometheus.Collector{m.requests, m.seconds, m.inFlight, m.limit, m.coreWait, m.shed, m.limited, m.responseBytes,
-		m.reads, m.waited, e.waits.requests, e.waits.seconds,
-		e.faults.rejections, e.faults.warnings, e.writes.gauge()}
+		m.responses, m.reads, m.waited, e.waits.requests, e.waits.seconds,
+		e.faults.invalid, e.faults.rejections, e.faults.warnings, e.writes.gauge()}
 	for _, s := range o.Services {
 		all = append(all, s.Hooks.Metrics...)
 	}

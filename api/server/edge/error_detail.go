@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// headerErrorDetail tells the client how to correct a rejected request.
-	headerErrorDetail = "Vertebra-Error-Detail"
+	// HeaderErrorDetail tells the client how to correct a rejected request.
+	HeaderErrorDetail = "Vertebra-Error-Detail"
 	// maxDetailBytes keeps a response's headers within 4 KiB, the default limit of some proxies.
 	maxDetailBytes = 3000
 )
@@ -36,7 +36,9 @@ func (e *Edge) setErrorDetail(x *Exchange, op operation, f *Failure) {
 		details = append(details, issue.Detail)
 	}
 	if details != nil {
-		x.setHeader(headerErrorDetail, headerText(strings.Join(details, "; ")))
+		text := headerText(strings.Join(details, "; "))
+		x.setHeader(HeaderErrorDetail, text)
+		f.detailBytes = len(text)
 	}
 }
 

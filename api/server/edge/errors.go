@@ -9,10 +9,8 @@ import (
 	"net/http"
 	"time"
 
-	"google.golang.org/genproto/googleapis/api/httpbody"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/protoadapt"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
@@ -95,6 +93,8 @@ type Failure struct {
 	Fault     bool
 	MessageID string
 
+	// detailBytes is the length of the response's Vertebra-Error-Detail.
+	detailBytes int
 	// If set, grpcStatus is the result of GRPCStatus.
 	grpcStatus *status.Status
 }
@@ -116,20 +116,6 @@ func (f *Failure) outcome() []byte {
 
 // Unwrap returns the cause.
 func (f *Failure) Unwrap() error { return f.Cause }
-
-// GRPCStatus returns the status that gRPC sends.
-func (f *Failure) GRPCStatus() *status.Status {
-	if f.grpcStatus != nil {
-		return f.grpcStatus
-	}
-	s := status.New(f.Code, f.Issue.Error())
-	detailed, err := s.WithDetails(protoadapt.MessageV1Of(&httpbody.HttpBody{
-		ContentType: contentTypeFHIR, Data: f.outcome()}))
-	if err != nil { // only for codes.OK, which no failure has
-		return s
-	}
-	return detailed
-}
 
 // unavailableRetry is the minimum Retry-After header of a 503. Errors in locator batches may give a shorter delay.
 const unavailableRetry = 5 * time.Second

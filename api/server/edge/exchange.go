@@ -27,6 +27,8 @@ type Exchange struct {
 	status int
 	// failed is the error response, if any.
 	failed *Failure
+	// detached is set once the service has returned the admission permit, in order to wait for another server.
+	detached bool
 	// sent is the body, once the request has reached an operation.
 	sent *httpbody.HttpBody
 	// tls is the connection of an HTTP request; nil without TLS.

@@ -69,7 +69,7 @@ func (e *Edge) Handler() (http.Handler, error) {
 // Server returns an HTTP server with all timeouts set, so that slow clients cannot hold connections indefinitely.
 func (e *Edge) Server(handler http.Handler) *http.Server {
 	return &http.Server{
-		Handler:           notingWrites(e.withLengths(handler)),
+		Handler:           notingWrites(e.withLengths(e.balancers.withClients(handler))),
 		ConnContext:       withPacedConn,
 		ConnState:         noteConnState,
 		ReadHeaderTimeout: e.limits.HeaderTime,

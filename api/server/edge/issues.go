@@ -44,11 +44,12 @@ func malformed(err error) *fhir.Issue {
 	return issues.WithStatus(http.StatusBadRequest, "structure", syntax.Error())
 }
 
-// badOperationIssue describes an invalid admin request.
+// badOperationIssue describes an invalid admin request. Its released text wraps the reason and may cut it short, so the
+// detail has the reason alone.
 func badOperationIssue(err error) *fhir.Issue {
 	var bad *service.BadOperationError
 	errors.As(err, &bad)
-	return issues.InvalidValue(bad.Reason, "body")
+	return issues.InvalidValue(bad.Reason, "body").WithDetail(bad.Reason)
 }
 
 func encodedBody() *fhir.Issue {

@@ -16,6 +16,7 @@ import (
 // move the cluster's.
 type metrics struct {
 	requests      *prometheus.CounterVec
+	responses     *responseCounter
 	seconds       *prometheus.HistogramVec
 	inFlight      *prometheus.GaugeVec
 	limit         prometheus.Gauge
@@ -44,7 +45,8 @@ type readCounters struct{ all, waited prometheus.Counter }
 
 func newMetrics() *metrics {
 	m := &metrics{
-		of: map[operation]*operationMetrics{},
+		of:        map[operation]*operationMetrics{},
+		responses: newResponseCounter(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_requests_total",
 			Help: "Completed requests by HTTP status. gRPC requests count under the equivalent status."},
 			[]string{"service", "operation", "status"}),
@@ -68,6 +70,10 @@ func newMetrics() *metrics {
 			Help: "Requests that read stored records and wrote none, by kind: read or search."}, []string{"kind"}),
 		waited: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_reads_waited_total",
 			Help: "Reads and searches that waited for another data centre, by kind."}, []string{"kind"}),
+	}
+	// rate() misses the first increase of a new series.
+	for _, c := range [...]class{classRead, classBounded, classWrite} {
+		m.shed.WithLabelValues(c.String())
 	}
 	m.ofReads = readCounters{m.reads.WithLabelValues("read"), m.waited.WithLabelValues("read")}
 	m.ofSearches = readCounters{m.reads.WithLabelValues("search"), m.waited.WithLabelValues("search")}
@@ -118,6 +124,7 @@ func (m measurement) end(x *Exchange) time.Duration {
 	m.of.inFlight.Dec()
 	m.of.seconds.Observe(took.Seconds())
 	m.metrics.countRead(m.trace)
+	m.metrics.responses.count(x)
 	if status := x.httpStatus(); status != http.StatusOK {
 		m.metrics.requests.WithLabelValues(m.op.service, m.op.name, strconv.Itoa(status)).Inc()
 		return took

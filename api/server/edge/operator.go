@@ -24,7 +24,11 @@ type operators struct{ edge *Edge }
 // WriteError implements operator.Edge.
 func (o operators) WriteError(w http.ResponseWriter, err error) {
 	w.Header().Set(headerCacheControl, "private, no-store")
-	o.edge.logFailure(context.Background(), operation{"operator", "call", writes}, err).write(w)
+	failure := o.edge.logFailure(context.Background(), operation{"operator", "call", writes}, err)
+	if detail := failure.Issue.Detail; detail != "" {
+		w.Header().Set(HeaderErrorDetail, headerText(detail))
+	}
+	failure.write(w)
 }
 
 // AuditEntry implements operator.Edge.

@@ -91,9 +91,8 @@ type routeCall struct {
 	correlation string
 	// begun is set once the status has been sent, after which an error can only abort the response.
 	begun bool
-	// leave returns the admission permit. detached is set if the service has done so.
-	leave    func()
-	detached bool
+	// leave returns the admission permit, unless the exchange is detached.
+	leave func()
 }
 
 // route finds the operation.

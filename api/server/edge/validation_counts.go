@@ -51,6 +51,8 @@ type FaultReport struct {
 // applications has no bound, so a table of limited size shows an operator which sender is broken.
 type faultCounts struct {
 	rejections, warnings *prometheus.CounterVec
+	// invalid exists from the start, unlike the many series of rejections. It tells an alert whether those are new.
+	invalid prometheus.Counter
 
 	mu   sync.Mutex
 	rows map[faultKey]*FaultCount
@@ -64,6 +66,8 @@ type faultKey struct {
 func newFaultCounts() *faultCounts {
 	return &faultCounts{
 		rows: map[faultKey]*FaultCount{},
+		invalid: prometheus.NewCounter(prometheus.CounterOpts{Name: "vertebra_api_invalid_writes_total",
+			Help: "Writes and submitted lines rejected by validation, once each."}),
 		rejections: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "vertebra_api_validation_rejections_total",
 			Help: "Writes and submitted lines rejected by validation, once for each rule that they broke."},
 			[]string{"service", "rule"}),
@@ -76,6 +80,9 @@ func newFaultCounts() *faultCounts {
 // add counts one write under each rule that its faults break.
 func (c *faultCounts) add(now time.Time, application, service string, faults validate.Faults, warned bool) {
 	application = application[:min(len(application), access.MaxAPIKeyBytes)]
+	if !warned {
+		c.invalid.Inc()
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for rule := range faults.Rules().All() {

@@ -185,6 +185,7 @@ func (s *server) serve(ctx context.Context, c service.HTTPCall, q *request) (err
 	if err := s.checkPatients(checking, c, q); err != nil {
 		return err
 	}
+	c.Relay().Detach()
 	// The address was checked when it was registered, but possibly by a node with other settings or ports.
 	if check := s.CheckSandboxAddress; check == nil && q.url.Scheme != "https" || check != nil && check(q.url) != nil {
 		return s.forwarder.fail(q, &failure{cause: causeAddress})
@@ -195,7 +196,6 @@ func (s *server) serve(ctx context.Context, c service.HTTPCall, q *request) (err
 		return s.forwarder.fail(q, &failure{cause: causeBusy})
 	}
 	defer release()
-	c.Relay().Detach()
 	return s.forwarder.forward(ctx, c.Relay(), q)
 }
 

@@ -141,7 +141,7 @@ func (c *Client) send(ctx context.Context, method, path string, body any) (*http
 	failed := &CallError{Status: resp.StatusCode}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, MaxClusterBytes))
 	if err == nil && json.Unmarshal(text, failed) == nil && failed.Text == "" {
-		failed.Text = OutcomeText(text)
+		failed.Text = reasonOf(resp.Header, text)
 	}
 	switch {
 	case failed.Text == edge.NoSuchPath:
@@ -257,6 +257,23 @@ func explainTransportError(address string, err error) error {
 func OutcomeText(body []byte) string {
 	issue := gjson.GetBytes(body, "issue.0")
 	return cmp.Or(issue.Get("diagnostics").Str, issue.Get("details.text").Str, issue.Get("details.coding.0.display").Str)
+}
+
+// reasonOf returns the reason for a rejection by the service API, without the wording of a FHIR error.
+func reasonOf(header http.Header, body []byte) string {
+	text, detail := OutcomeText(body), header.Get(edge.HeaderErrorDetail)
+	if text == edge.NoSuchPath {
+		return text
+	}
+	rest, hasPrefix := strings.CutPrefix(text, "Invalid value - '")
+	reason, hasSuffix := strings.CutSuffix(rest, "' in field 'body'")
+	switch {
+	case !hasPrefix || !hasSuffix:
+		return cmp.Or(detail, text)
+	case strings.HasSuffix(reason, "..."): // the body cuts a long reason short
+		return cmp.Or(detail, reason)
+	}
+	return reason // the header is limited to ASCII, and an older node does not send it
 }
 
 // Compare runs a replica comparison and calls each for every result. It fails unless it receives the final line.

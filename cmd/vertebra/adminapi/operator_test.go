@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"vertebra/api/fhir"
+	"vertebra/api/server/edge"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/cmdtest"
 )
@@ -109,6 +111,22 @@ func TestClusterAdminAddress(t *testing.T) {
 		client, err := o.Dial(ClusterPrefix)
 		if err != nil || strings.Join(client.Addresses, " ") != test.want {
 			t.Errorf("%v %v: %v, %v", test.flags, test.environ, client, err)
+		}
+	}
+}
+
+func TestARejectionGivesItsReasonAlone(t *testing.T) {
+	for _, c := range []struct{ diagnostics, detail, want string }{
+		{"Invalid value - '/mnt/café does not exist' in field 'body'", "/mnt/caf? does not exist", "/mnt/café does not exist"},
+		{"Invalid value - 'an ASID has 12 digits' in field 'body'", "", "an ASID has 12 digits"}, // from an older node
+		{"Invalid value - 'no service x, but a, b...' in field 'body'", "no service x, but a, b, c", "no service x, but a, b, c"},
+		{"Resource not found", "there is no such issuer", "there is no such issuer"},
+		{"Service unavailable", "", "Service unavailable"},
+		{edge.NoSuchPath, "each service has its own prefix", edge.NoSuchPath},
+	} {
+		body := fhir.OutcomeJSON(&fhir.Issue{Diagnostics: c.diagnostics})
+		if got := reasonOf(http.Header{edge.HeaderErrorDetail: {c.detail}}, body); got != c.want {
+			t.Errorf("%s: got %q, want %q", c.diagnostics, got, c.want)
 		}
 	}
 }

@@ -103,7 +103,7 @@ func (c certificates) notices() (found []placement.Problem) {
 		if !errors.Is(err, certs.ErrFlawed) {
 			text = "cannot reload a changed file; fix it before the node restarts: " + text
 		}
-		found = append(found, placement.Problem{Severity: placement.Risk, Text: text})
+		found = append(found, placement.Problem{Severity: placement.Risk, Kind: placement.KindCertificateFile, Text: text})
 	}
 	now := c.now()
 	near := slices.DeleteFunc(terms, func(t certs.Validity) bool { return !t.ExpiresSoon(now) })
@@ -111,7 +111,9 @@ func (c certificates) notices() (found []placement.Problem) {
 		return found
 	}
 	slices.SortStableFunc(near, func(a, b certs.Validity) int { return urgency(b, now) - urgency(a, now) })
-	first := placement.Problem{Severity: placement.Note, Text: describeExpiry(near[0], now)}
+	first := placement.Problem{
+		Severity: placement.Note, Kind: placement.KindCertificateExpiry, Text: describeExpiry(near[0], now),
+	}
 	if urgency(near[0], now) == expiryRisk {
 		first.Severity = placement.Risk
 	}

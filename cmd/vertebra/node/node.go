@@ -84,8 +84,9 @@ func Start(ctx context.Context, s Settings, with Deps) (_ *Running, err error) {
 		s.WarnBootstrapOnly(node.BootstrapInfo(), with.Log)
 	}
 	with.Attach(operatorOf(node))
+	ports.health = newStatusCollector(node)
 	err = errors.Join(with.Registry.Register(node.Collector()), with.Registry.Register(s.Certificates()),
-		with.Registry.Register(nodeInfo(s.DataCentre)))
+		with.Registry.Register(nodeInfo(s.DataCentre)), with.Registry.Register(ports.health))
 	if err != nil {
 		return nil, err
 	}
@@ -163,6 +164,8 @@ type ports struct {
 	draining   atomic.Bool // set during the drain period
 	// calls holds the API metrics. It is nested in the node's registry.
 	calls *prometheus.Registry
+	// health exports the status. It is set if node is.
+	health *statusCollector
 	// accesses is the audit log.
 	accesses *auditLogger
 	// tracer creates request spans, and endTracing flushes them. Both are nil if tracing is disabled.
@@ -179,11 +182,12 @@ func (p *ports) open(s Settings, with Deps) error {
 	if s.Sandbox {
 		domains = access.SandboxDomains()
 	}
+	balancers, _ := edge.ParseBalancers(s.TrustedBalancers) // validated with the settings
 	p.calls = prometheus.NewRegistry()
 	edge, err := p.services.Open(api.Config{
 		Cluster: over, Access: who, Random: random, Domains: domains,
 		Signatures: s.signatures(with.Registry), Providers: s.providers(),
-		Audiences: audiences, Audit: p.accesses.log(), Quotas: p.quotas,
+		Audiences: audiences, Audit: p.accesses.log(), Quotas: p.quotas, Balancers: balancers,
 		Public:    s.LinkURL != "" || len(s.PublicURLs) > 0,
 		Links:     sync.OnceValue(func() string { return s.links(p.http.Addr()) }),
 		Numbers:   api.Numbers(random, s.Sandbox),

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"vertebra/api/server/edge"
 	"vertebra/api/server/sandbox"
 	"vertebra/cluster"
 	"vertebra/cluster/placement"
@@ -67,6 +68,8 @@ type Settings struct {
 	PublicURLs     []string `koanf:"public-url"`
 	// LinkURL is the base URL for links in responses. It defaults to the first of PublicURLs, or the listening address.
 	LinkURL string `koanf:"link-url"`
+	// TrustedBalancers are the addresses or networks of the load balancers whose X-Forwarded-For is audited.
+	TrustedBalancers []string `koanf:"trusted-balancer"`
 	// PrescribersCA is the CA file for prescriber certificates.
 	PrescribersCA string `koanf:"prescribers-ca"`
 	// PrescribersCRL is the CRL file for prescriber certificates.
@@ -252,6 +255,8 @@ func (s *Settings) checkServe(f *cli.SettingErrors) {
 	for _, u := range s.PublicURLs {
 		f.Check(isWebURL(u), "public-url", "%q is not an http(s) URL", u)
 	}
+	_, err := edge.ParseBalancers(s.TrustedBalancers)
+	f.Check(err == nil, "trusted-balancer", "%v", err)
 }
 
 func isWebURL(s string) bool {

@@ -34,7 +34,10 @@ func (p *ports) stop(ctx context.Context) error {
 	if p.node == nil {
 		return nil // it did not start
 	}
-	return closeInTime(func() error { return errors.Join(p.accesses.close(ctx), p.node.Close()) })
+	return closeInTime(func() error {
+		p.health.stop()
+		return errors.Join(p.accesses.close(ctx), p.node.Close())
+	})
 }
 
 // stopper holds the two ways to stop a server. Either function may hang.

@@ -65,6 +65,8 @@ file.`,
 	flags.String("proxy-key", "", "private key file of --proxy-cert")
 	flags.String("prescribers-crl", "", "revocation list (CRL) file for prescriber certificates (default none)")
 	flags.StringSlice("public-url", nil, "base URL that clients use to reach this node; repeatable")
+	flags.StringSlice("trusted-balancer", nil,
+		"IP address or network of a load balancer whose X-Forwarded-For names the client in the audit log; repeatable")
 	flags.String("wan", "", "testing only: file of simulated network delays and partitions")
 	flags.String("lab-disk", "", "testing only: file of simulated disk faults")
 	flags.Bool("lab-history", false, "testing only: accept invented accesses in the audit log")

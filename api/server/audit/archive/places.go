@@ -142,7 +142,8 @@ func (o *Objects) Problems() (problems []placement.Problem) {
 	life := o.Speedup.shorten(warningLife)
 	maps.DeleteFunc(o.warnings, func(_ string, w warning) bool { return time.Since(w.at) > life })
 	for _, w := range o.warnings {
-		problems = append(problems, placement.Problem{Severity: w.severity, Text: w.text})
+		problem := placement.Problem{Severity: w.severity, Kind: placement.KindAuditArchive, Text: w.text}
+		problems = append(problems, problem)
 	}
 	slices.SortFunc(problems, func(a, b placement.Problem) int { return cmp.Compare(a.Text, b.Text) })
 	return slices.CompactFunc(problems, func(a, b placement.Problem) bool { return a.Text == b.Text })
