@@ -13,6 +13,7 @@ import (
 
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
 	"vertebra/bench/call"
+	"vertebra/bench/outcome"
 )
 
 // patientResponse is the response for one patient in a request: a body or a fault.
@@ -34,12 +35,9 @@ type patientResponse struct {
 const (
 	faultTimeout    = "timeout"
 	faultNoResponse = "no answer"
-	// faultMissing means that a search did not return the expected patient.
-	faultMissing = "person missing"
-	// faultOther means that the response has the wrong content, such as another patient.
-	faultOther = "other answer"
-	// faultStale means that the response predates an acknowledged write.
-	faultStale = "older version"
+	faultMissing    = outcome.PatientMissing
+	faultOther      = outcome.WrongContent
+	faultStale      = outcome.StaleRead
 	// faultForeign means that a write was not sent, because its NHS number now leads to another record.
 	faultForeign = "not a benchmark patient"
 	// faultSignature means that a release failed, because the cluster does not trust the prescriber.

@@ -16,6 +16,11 @@ import (
 //go:embed assets frame.html notice.html
 var shared embed.FS
 
+// StyleSheet is the style sheet of all pages. A benchmark's report, which no node serves, includes a copy.
+//
+//go:embed assets/style.css
+var StyleSheet string
+
 // AssetsPath is where a port serves the style sheet, the script and the icon.
 const AssetsPath = "/assets/"
 

@@ -14,7 +14,7 @@ import (
 const lateAt = 5 * time.Millisecond
 
 // findings returns warnings about the validity of a run. Each kind of count has one warning, with its total, which
-// names the affected phases unless it applies to all.
+// names the affected phases unless it applies to all. Failures are not warnings: [outcome.Run.Assess] counts them.
 func findings(r outcome.Run) (warnings []string) {
 	warn := func(one, many, rest string, count func(outcome.Phase) int64) {
 		var total int64
@@ -34,7 +34,6 @@ func findings(r outcome.Run) (warnings []string) {
 	}
 	warn("operation", "operations", " could not be sent: the rate was not sustained",
 		func(p outcome.Phase) int64 { return p.Unsent })
-	warn("operation", "operations", " failed or returned an incorrect response", outcome.Phase.Wrong)
 	warn("retry", "retries", ": a node was overloaded or unavailable, or applied a rate limit", outcome.Phase.Retries)
 	warn("read was", "reads were", " staler than allowed", func(p outcome.Phase) (stale int64) {
 		for _, o := range p.Operations {

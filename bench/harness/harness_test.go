@@ -44,7 +44,7 @@ func phase(reads, writes time.Duration, wrong, unsent int64) outcome.Phase {
 }
 
 func TestAim(t *testing.T) {
-	aim := Objective{Reads: 10 * time.Millisecond, Writes: 50 * time.Millisecond}
+	aim := outcome.Objective{Reads: 10 * time.Millisecond, Writes: 50 * time.Millisecond}
 	for _, c := range []struct {
 		p    outcome.Phase
 		why  string
@@ -75,7 +75,7 @@ func TestFindings(t *testing.T) {
 	p.Operations[0].Stale, p.Operations[1].Retries = 2, 5
 	p.Servers = []outcome.Process{{Name: "n1"}, {Name: "n2", Restarted: true}}
 	warnings := strings.Join(findings(outcome.Run{Phases: []outcome.Phase{p}}), "\n")
-	for _, want := range []string{"7 operations could not be sent", "more than 20", "6 operations failed", "2 reads were staler", "p: n2 stopped", "5 retries"} {
+	for _, want := range []string{"7 operations could not be sent", "more than 20", "2 reads were staler", "p: n2 stopped", "5 retries"} {
 		if !strings.Contains(warnings, want) {
 			t.Errorf("%q is not in %q", want, warnings)
 		}
@@ -86,12 +86,12 @@ func TestFindings(t *testing.T) {
 }
 
 func TestFindingsAreGroupedAcrossPhases(t *testing.T) {
-	failed := []outcome.Operation{{Errors: map[string]int64{"timeout": 2}}}
+	retried := []outcome.Operation{{Retries: 2}}
 	got := findings(outcome.Run{Phases: []outcome.Phase{
-		{Name: "turn 1", Operations: failed}, {Name: "turn 2", Operations: failed, Unsent: 1},
+		{Name: "turn 1", Operations: retried}, {Name: "turn 2", Operations: retried, Unsent: 1},
 	}})
 	const want = "turn 2: 1 operation could not be sent: the rate was not sustained\n" +
-		"4 operations failed or returned an incorrect response"
+		"4 retries: a node was overloaded or unavailable, or applied a rate limit"
 	if strings.Join(got, "\n") != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -5,6 +5,7 @@
 //   - Operations are counted per client data centre, so that one centre's problems are not averaged away.
 //   - Latencies are complete HdrHistograms, which can be merged. In an open loop they count from the scheduled start.
 //   - Only correct responses have a latency. Failures are counted by kind.
+//   - [Run.Assess] decides whether a run passed, from the file's contents alone.
 //   - Several generators write one file each, and [Merge] combines them.
 //   - The file contains no patient identifiers.
 //

@@ -73,6 +73,9 @@ func (r Run) Shift(seconds int) Run {
 	for _, s := range r.Timeline.Operations {
 		s.Count, s.Errors = shift(s.Count, seconds), shift(s.Errors, seconds)
 		s.P50, s.P99, s.Max = shift(s.P50, seconds), shift(s.P99, seconds), shift(s.Max, seconds)
+		if s.Incorrect != nil {
+			s.Incorrect = shift(s.Incorrect, seconds)
+		}
 		shifted.Timeline.Operations = append(shifted.Timeline.Operations, s)
 	}
 	for _, s := range r.Timeline.Servers {

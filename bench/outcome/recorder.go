@@ -132,7 +132,12 @@ func (c *Counter) Failure(at time.Time, kind string, operations int64) {
 	defer c.mu.Unlock()
 	c.roll(at)
 	c.phase.errors[kind] += operations
-	c.series.Errors[len(c.series.Errors)-1] += operations
+	second := len(c.series.Errors) - 1
+	c.series.Errors[second] += operations
+	if isIncorrect(c.name, kind) {
+		c.series.Incorrect = append(c.series.Incorrect, make([]int64, second+1-len(c.series.Incorrect))...)
+		c.series.Incorrect[second] += operations
+	}
 }
 
 // CountTooManyMatches counts a TOO_MANY_MATCHES response.

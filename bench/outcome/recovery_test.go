@@ -1,8 +1,7 @@
 package outcome
 
 import (
-	"bytes"
-	"strings"
+	"math/rand/v2"
 	"testing"
 )
 
@@ -26,7 +25,7 @@ func TestRecovery(t *testing.T) {
 		spoil func(s Series)
 		want  Recovery
 	}{
-		"nobody noticed": {func(Series) {}, Recovery{Recovered: true, Usual: 1000}},
+		"nobody noticed": {func(Series) {}, Recovery{Recovered: true, Usual: 1000, Worst: 1000}},
 		"an outage": {func(s Series) {
 			for i := 20; i < 23; i++ {
 				s.Count[i], s.Errors[i], s.P99[i] = 0, 7, 0
@@ -61,8 +60,49 @@ func TestRecoveryOfAKind(t *testing.T) {
 	if len(all) != 1 || all[0].Errors != 3 || all[0].Worst != 1000 || all[0].Normal != 3 {
 		t.Errorf("%+v", all)
 	}
-	var table bytes.Buffer
-	if err := WriteRecoveries(&table, run); err != nil || !strings.Contains(table.String(), "pause follower n2") {
-		t.Errorf("%v: %s", err, &table)
+}
+
+// sparse returns a series with a random number of requests in each second, whose mean is rate.
+func sparse(rng *rand.Rand, rate float64) Series {
+	s := seconds(40)
+	clear(s.Count)
+	for at := rng.ExpFloat64() / rate; at < 40; at += rng.ExpFloat64() / rate {
+		s.Count[int(at)]++
+	}
+	return s
+}
+
+func TestRecoveryWithoutABaseline(t *testing.T) {
+	s := seconds(40)
+	for i := range s.Count {
+		s.Count[i], s.P99[i] = 7, 80_000
+	}
+	s.Count[15], s.Count[23] = 12, 12 // only these seconds have a p99
+	if got := recoveryOf(s); got.Usual != 0 || got.Worst != 0 || got.Normal != 0 || !got.Recovered {
+		t.Errorf("an unaffected series: %+v", got)
+	}
+}
+
+func TestRecoveryAtLowRatesIgnoresChance(t *testing.T) {
+	const runs = 200
+	rng := rand.New(rand.NewPCG(1, 2))
+	for _, rate := range []float64{0.2, 1, 3, 8, 15} {
+		affected, missed := 0, 0
+		for range runs {
+			s := sparse(rng, rate)
+			if recoveryOf(s).Normal > 0 {
+				affected++
+			}
+			clear(s.Count[20:28])
+			if recoveryOf(s).Normal < 7 {
+				missed++
+			}
+		}
+		if affected > runs/10 {
+			t.Errorf("at %v/s, %d of %d undisturbed runs show an effect", rate, affected, runs)
+		}
+		if rate >= 3 && missed > 0 {
+			t.Errorf("at %v/s, %d of %d runs hide a silence of eight seconds", rate, missed, runs)
+		}
 	}
 }

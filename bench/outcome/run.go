@@ -1,9 +1,6 @@
 package outcome
 
-import (
-	"strings"
-	"time"
-)
+import "time"
 
 // Format is the version of the file format.
 const Format = 1
@@ -26,6 +23,8 @@ type Run struct {
 	Marks []FaultMarker `json:"marks,omitempty"`
 	// Findings lists warnings about the run's validity, such as an overloaded client or a crashed server.
 	Findings []string `json:"findings,omitempty"`
+	// If set, Interruption is the error that ended the run.
+	Interruption string `json:"interruption,omitempty"`
 	// If set, Generator identifies these results as one part of a larger run.
 	Generator *Generator `json:"generator,omitempty"`
 	// Parts is set by Merge, and has an entry for each generator.
@@ -77,6 +76,11 @@ type Settings struct {
 	HTTP string `json:"http,omitempty"`
 	// Rate is the offered operations per second, or 0 for a closed loop.
 	Rate float64 `json:"rate_per_s,omitempty"`
+	// Steps means that the phases ran a list of rates, and Search that they looked for the highest that meets Targets.
+	Steps  bool `json:"steps,omitempty"`
+	Search bool `json:"search,omitempty"`
+	// If set, the run fails unless it meets Targets.
+	Targets *Objective `json:"targets,omitempty"`
 	// People is the number of loaded patients. Seed generates both them and the operations.
 	People int    `json:"people"`
 	Seed   uint64 `json:"seed"`
@@ -148,7 +152,7 @@ func (p Phase) Successes() (n int64) {
 	return n
 }
 
-// Wrong returns the number of failed operations.
+// Wrong returns the number of operations that failed or got an incorrect response.
 func (p Phase) Wrong() (n int64) {
 	for _, o := range p.Operations {
 		n += o.Wrong()
@@ -217,7 +221,7 @@ type Operation struct {
 	Stale int64      `json:"stale,omitempty"`
 }
 
-// Wrong returns the number of failed operations.
+// Wrong returns the number of operations that failed or got an incorrect response.
 func (o Operation) Wrong() (n int64) {
 	for _, count := range o.Errors {
 		n += count
@@ -260,6 +264,8 @@ type Series struct {
 	P50        []float64 `json:"p50_us"`
 	P99        []float64 `json:"p99_us"`
 	Max        []float64 `json:"max_us"`
+	// Incorrect counts the incorrect responses among Errors. It ends with the last second that had any.
+	Incorrect []int64 `json:"incorrect,omitempty"`
 }
 
 // ProcessSeries is one server over time; CPU is in cores.
@@ -277,13 +283,4 @@ type FaultMarker struct {
 	What  string `json:"what"`
 	Where string `json:"where,omitempty"`
 	Text  string `json:"text"`
-}
-
-// DescribeFailure returns the wording that reports use for a key of [Operation.Errors]. The keys keep the spelling of
-// older result files.
-func DescribeFailure(kind string) string {
-	return strings.NewReplacer(
-		"no answer", "no response", "other answer", "incorrect response", "person missing", "patient not found",
-		"older version", "stale read",
-	).Replace(kind)
 }

@@ -14,6 +14,52 @@ const controlRow, latenessRow = "control", "lateness"
 
 // centreTable returns the headings, and rows for the reads, searches, writes and controls of each data centre.
 func centreTable(r outcome.Run) [][]string {
+	sums := centreSumsOf(r)
+	table := [][]string{{"data centre", "kind", "count", "p50 ms", "p99 ms", "failed", "incorrect"}}
+	for _, centre := range slices.Sorted(maps.Keys(sums)) {
+		for _, kind := range append(allKinds(), controlRow, latenessRow) {
+			sum := outcome.Phase{Operations: sums[centre][kind]}
+			if sum.Successes()+sum.Wrong() == 0 {
+				continue
+			}
+			latency := sum.Latency()
+			table = append(table, []string{
+				centre, string(kind), number(float64(sum.Successes())), percentile(latency, 50), percentile(latency, 99),
+				fmt.Sprint(sum.Wrong() - sum.Incorrect()), fmt.Sprint(sum.Incorrect()),
+			})
+		}
+	}
+	return table
+}
+
+// readTable returns the headings and the read latency of each data centre. For a run without reads it has the searches
+// instead, and without those it is nil.
+func readTable(r outcome.Run) [][]string {
+	sums := centreSumsOf(r)
+	for _, kind := range []outcome.Kind{outcome.KindRead, outcome.KindSearch} {
+		table := [][]string{{kindNames(kind) + " in", "count", "p50 ms", "p99 ms", "max ms"}}
+		for _, centre := range slices.Sorted(maps.Keys(sums)) {
+			sum := outcome.Phase{Operations: sums[centre][kind]}
+			if sum.Successes()+sum.Wrong() == 0 {
+				continue
+			}
+			latency := sum.Latency()
+			table = append(table, []string{
+				centre, number(float64(sum.Successes())), percentile(latency, 50), percentile(latency, 99),
+				cmp.Or(milliseconds(latency.Max()), tooFew),
+			})
+		}
+		if len(table) > 1 {
+			return table
+		}
+	}
+	return nil
+}
+
+// centreSums groups results by data centre and kind.
+type centreSums map[string]map[outcome.Kind][]outcome.Operation
+
+func centreSumsOf(r outcome.Run) centreSums {
 	sums := centreSums{}
 	if r.Parts == nil {
 		sums.addGenerator(r)
@@ -21,29 +67,11 @@ func centreTable(r outcome.Run) [][]string {
 	for _, part := range r.Parts {
 		sums.addGenerator(part.Run)
 	}
-	table := [][]string{{"in", "kind", "count", "p50 ms", "p99 ms", "failed"}}
-	kinds := []outcome.Kind{outcome.KindRead, outcome.KindSearch, outcome.KindWrite, controlRow, latenessRow}
-	for _, centre := range slices.Sorted(maps.Keys(sums)) {
-		for _, kind := range kinds {
-			sum := outcome.Phase{Operations: sums[centre][kind]}
-			if sum.Successes()+sum.Wrong() == 0 {
-				continue
-			}
-			latency := sum.Latency()
-			table = append(table, []string{
-				centre, string(kind), number(float64(sum.Successes())),
-				percentile(latency, 50), percentile(latency, 99), fmt.Sprint(sum.Wrong()),
-			})
-		}
-	}
-	return table
+	return sums
 }
 
-// centreSums groups results by data centre and kind.
-type centreSums map[string]map[outcome.Kind][]outcome.Operation
-
 // addGenerator adds one generator's results. If its clients are in several data centres, its controls belong to none of
-// them, and its operations are divided only if there are delays between them.
+// them.
 func (s centreSums) addGenerator(r outcome.Run) {
 	own := ""
 	if r.Generator != nil {
@@ -53,11 +81,7 @@ func (s centreSums) addGenerator(r outcome.Run) {
 	}
 	for _, p := range r.Phases {
 		for _, o := range p.Operations {
-			centre := own
-			if len(r.Settings.Links) > 0 {
-				centre = o.DataCentre
-			}
-			s.add(centre, o.Kind, o)
+			s.add(cmp.Or(own, o.DataCentre), o.Kind, o)
 		}
 		if p.Control != nil {
 			s.add(own, controlRow, *p.Control)

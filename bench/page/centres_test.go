@@ -11,7 +11,7 @@ import (
 	"vertebra/bench/outcome"
 )
 
-func TestMergedReportsLeadWithEachDataCentre(t *testing.T) {
+func TestMergedReportsShowEachDataCentreBeforeTheGenerators(t *testing.T) {
 	var runs []outcome.Run
 	for i, centre := range []string{"dc1", "dc2", "dc1"} {
 		took := func(kind outcome.Kind, ms int) outcome.Operation {
@@ -39,8 +39,8 @@ func TestMergedReportsLeadWithEachDataCentre(t *testing.T) {
 	if err := errors.Join(WriteText(&text, merged[0]), WriteMarkdown(&markdown, merged)); err != nil {
 		t.Fatal(err)
 	}
-	const want = "dc1 read 1,000 10.0 12.0 0 dc1 search 1,000 20.0 22.0 0 dc1 write 1,000 30.0 32.0 0 " +
-		"dc1 control 1,000 2.00 4.00 0 dc1 lateness 1,000 1.00 3.00 0 dc2 read 500 11.0 11.0 0"
+	const want = "dc1 read 1,000 10.0 12.0 0 0 dc1 search 1,000 20.0 22.0 0 0 dc1 write 1,000 30.0 32.0 0 0 " +
+		"dc1 control 1,000 2.00 4.00 0 0 dc1 lateness 1,000 1.00 3.00 0 0 dc2 read 500 11.0 11.0 0 0"
 	separators := regexp.MustCompile(`(</?t[dr]>|[\s|])+`)
 	for _, report := range []string{text.String(), markdown.String(), written(t, merged...)} {
 		lead, _, _ := strings.Cut(separators.ReplaceAllString(report, " "), "offered/s")

@@ -21,7 +21,7 @@ func LineChart(title, xLabel, yLabel string, all []Series) string {
 		}
 		p.lines = append(p.lines, l)
 	}
-	return standalone(string(p.svg()))
+	return standalone(p.svg())
 }
 
 // Bar is one bar of a chart. Adjacent bars with the same Group stand under one heading, and bars with the same Name

@@ -18,8 +18,8 @@ var (
 	wordPattern = regexp.MustCompile(`^[\w./:,=+-]+$`)
 )
 
-// WriteMarkdown writes one section per run, with its data centres, command, result, and rates or operations. If the
-// runs differ in build, date or machine, each section states its own.
+// WriteMarkdown writes one section per run, with its verdict, data centres, command, result, and rates or
+// operations. If the runs differ in build, date or machine, each section states its own.
 func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 	text := func(s string) string {
 		return markupPattern.ReplaceAllString(strings.Join(strings.Fields(s), " "), `\$0`)
@@ -55,7 +55,14 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 			b.WriteString(measured(r) + "\n")
 		}
 		fmt.Fprintf(&b, "\n## %s\n\n", text(describe(r)))
+		v := verdictOf(r)
+		fmt.Fprintf(&b, "**%s:** %s\n\n", v.Word, text(v.Reason))
+		for _, c := range v.Checks {
+			fmt.Fprintf(&b, "- %s (%s): %s\n", c.Name, c.Status, text(c.Text))
+		}
+		b.WriteString("\n")
 		writeTable(centreTable(r))
+		writeTable(faultTable(r))
 		if waits := waitsText(r); waits != "" {
 			fmt.Fprintf(&b, "Share of %s: %s.\n\n", waitsLabel, text(waits))
 		}
@@ -73,15 +80,19 @@ func WriteMarkdown(w io.Writer, runs []outcome.Run) error {
 		fmt.Fprintf(&b, "%s.\n\n", resultOf(r))
 		writeTable(generatorTable(r))
 		if differ(r.Phases) {
-			b.WriteString("| phase | offered/s | completed/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
+			b.WriteString("| phase | offered/s | completed/s | p50 ms | p99 ms | failed | incorrect | unsent |\n")
+			b.WriteString("|---|---|---|---|---|---|---|---|\n")
 			for _, p := range r.Phases {
 				one := resultOf(outcome.Run{Phases: []outcome.Phase{p}})
-				line(p.Name, offered(p), one.Answered, one.P50, one.P99, fmt.Sprint(one.Failed))
+				line(p.Name, offered(p), one.Answered, one.P50, one.P99,
+					fmt.Sprint(one.Failed), fmt.Sprint(one.Incorrect), fmt.Sprint(one.Unsent))
 			}
 		} else {
-			b.WriteString("| operation | in | completed/s | p50 ms | p99 ms | failed |\n|---|---|---|---|---|---|\n")
+			b.WriteString("| operation | data centre | completed/s | p50 ms | p99 ms | failed | incorrect |\n")
+			b.WriteString("|---|---|---|---|---|---|---|\n")
 			for _, o := range rows(r.Phases, len(r.Settings.Links) > 0) {
-				line(o.Operation, cmp.Or(o.DataCentre, "all"), number(roughly(o.PerSecond)), o.P50, o.P99, fmt.Sprint(o.Wrong))
+				line(o.Operation, cmp.Or(o.DataCentre, "all"), number(roughly(o.PerSecond)), o.P50, o.P99,
+					fmt.Sprint(o.Failed), fmt.Sprint(o.Incorrect))
 			}
 		}
 		notes := slices.Concat(r.Findings, failureReasons(r))

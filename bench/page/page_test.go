@@ -63,7 +63,7 @@ func TestPageNeedsNothingButItself(t *testing.T) {
 func TestPageShowsWhatIsInTheRun(t *testing.T) {
 	text := written(t, twoCentres(100, 200))
 	for _, want := range []string{
-		"Latency by percentile", "Latency against throughput", "Tail latency by second", "Server CPU", "By client data centre",
+		"Latency by percentile", "Latency against throughput", "Tail latency by second", "Server CPU", "Operations by data centre",
 		"<td>dc2</td>", "a client was &lt;i&gt;late&lt;/i&gt;", `n1 &amp; &lt;b&gt;&#34;killed&#34;&lt;/b&gt;`, "&lt;script&gt;", "timeout: 4", "2468", "link dc1 to dc2", "Failures per second",
 	} {
 		if !strings.Contains(text, want) {
@@ -86,7 +86,7 @@ func TestPlotsAreWellFormed(t *testing.T) {
 		"gaps":    {title: "gaps", y: axis{logarithmic: true}, lines: []line{{"a", []point{{0, math.NaN()}, {1, 0}, {2, 3}, {3, 4000}}, false}}},
 		"one dot": {title: "one", x: axis{logarithmic: true}, lines: []line{{"a", []point{{7, 7}}, true}}, bands: []band{{5, 6, "x"}, {6, 0, "y"}}},
 	} {
-		text := string(p.svg())
+		text := p.svg()
 		if strings.Contains(text, "NaN") || strings.Contains(text, "Inf") {
 			t.Errorf("%s: a number is none: %s", name, text)
 		}
@@ -107,7 +107,7 @@ func TestTable(t *testing.T) {
 	if err := WriteText(&b, twoCentres(100, 200)); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"vertebra: reads over http, 4 clients, 100 patients, simulated delays", "offered/s", "timeout: 2", "50.0 µs per operation", "! a client was <i>late</i>"} {
+	for _, want := range []string{"vertebra: reads over http, 4 clients, 100 patients, simulated delays", "offered/s", "timeout: 4", "50.0 µs per operation", "! a client was <i>late</i>"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("%q is not in\n%s", want, b.String())
 		}
@@ -162,23 +162,19 @@ func TestNumbers(t *testing.T) {
 	}
 }
 
-// The result comes first: in the table's first line, and on the page before any plot.
-func TestResultComesFirst(t *testing.T) {
+// The totals have a line of their own, which scripts read.
+func TestTotals(t *testing.T) {
 	searched := twoCentres(100, 200)
 	searched.Phases[1].Unsent = 7
 	for want, run := range map[string]outcome.Run{
-		"2,000/s completed of 2,002/s offered, p50 2.00 ms, p99 21.0 ms, server CPU 50.0 µs per operation, 0 retries, 4 failed\n": twoCentres(100, 100),
+		"2,000/s completed of 2,002/s offered, p50 2.00 ms, p99 21.0 ms, server CPU 50.0 µs per operation, 0 retries, 4 failed, 0 incorrect, 0 unsent\n": twoCentres(100, 100),
 		"2,000/s completed in a closed loop, ": twoCentres(0),
 		"2,000/s completed of 2,006/s offered": searched,
 	} {
 		var b strings.Builder
-		if err := WriteText(&b, run); err != nil || !strings.HasPrefix(b.String(), want) {
-			t.Errorf("%v: want %q at the start of\n%s", err, want, b.String())
+		if err := WriteText(&b, run); err != nil || !strings.Contains(b.String(), "\n"+want) {
+			t.Errorf("%v: want %q at the start of a line in\n%s", err, want, b.String())
 		}
-	}
-	before, _, _ := strings.Cut(written(t, twoCentres(100)), "<svg")
-	if !strings.Contains(before, "<td>2,002</td><td>2,000</td>") {
-		t.Errorf("no result in\n%s", before)
 	}
 }
 
@@ -187,9 +183,13 @@ func TestTimelineHasALineForEachKind(t *testing.T) {
 	run := twoCentres(100)
 	run.Timeline.Operations = append(run.Timeline.Operations,
 		outcome.Series{Name: "order", Kind: outcome.KindWrite, Count: []int64{1}, Errors: []int64{0}, P99: []float64{5}})
-	plot := string(timelinePlots(run)[0])
-	if strings.Count(plot, `class="line"`) != 2 || !strings.Contains(plot, ">reads<") || !strings.Contains(plot, ">writes<") || !strings.Contains(plot, ">2,000<") || !strings.Contains(plot, `class="band"`) {
+	chart := timelinePlots(run)[0]
+	plot := string(chart.Wide)
+	if strings.Count(plot, `class="line"`) != 2 || !strings.Contains(plot, ">2,000<") || !strings.Contains(plot, `class="shaded"`) {
 		t.Error(plot)
+	}
+	if len(chart.Legend) != 2 || chart.Legend[0].Name != "reads" || chart.Legend[1].Name != "writes" {
+		t.Error(chart.Legend)
 	}
 }
 
@@ -236,8 +236,8 @@ func TestRetriesAreReported(t *testing.T) {
 	if line := resultOf(run).String(); !strings.Contains(line, "777 retries") {
 		t.Error(line)
 	}
-	if n := strings.Count(written(t, run), "<td>777</td>"); n != 2 {
-		t.Errorf("the page shows the retries %d times, want in the result and in the operation's row", n)
+	if text := written(t, run); !strings.Contains(text, "<td>777</td>") || !strings.Contains(text, "777 retries") {
+		t.Error("the page lacks the retries in the operation's row or in the totals")
 	}
 }
 

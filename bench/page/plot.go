@@ -1,6 +1,7 @@
 package page
 
 import (
+	"cmp"
 	"fmt"
 	"html/template"
 	"math"
@@ -16,6 +17,7 @@ type plot struct {
 	lines  []line
 	bands  []band
 	height int
+	frame  frame
 }
 
 type axis struct {
@@ -56,56 +58,122 @@ const (
 	gapBelow   = 44
 )
 
-// colours is a colour-blind-safe palette, after Okabe and Ito.
-var colours = [...]string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#000000", "#999933"}
+// frame is the horizontal layout of a drawing: the margin for the vertical axis, and the width of the lines.
+type frame struct {
+	class       string
+	left, width int
+}
+
+// colours is a colour-blind-safe palette, after Okabe and Ito. Grey replaces their black, which a dark page would hide.
+var colours = [...]string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#56b4e9", "#8a8a8a", "#999933"}
+
+// chart is a plot on a page. Its title and legend are ordinary text, so that they wrap.
+type chart struct {
+	Title string
+	// The page shows one of the drawings, because labels that shrink with a wide one become unreadable.
+	Wide, Narrow template.HTML
+	Legend       []legendEntry
+	// Bands describes the shaded intervals.
+	Bands string
+}
+
+type legendEntry struct{ Name, Colour string }
 
 // draw renders the plots that have any positive value.
-func draw(plots ...plot) (drawn []template.HTML) {
+func draw(plots ...plot) (charts []chart) {
 	for _, p := range plots {
-		if slices.ContainsFunc(p.lines, line.hasValues) {
-			drawn = append(drawn, p.svg())
+		if !slices.ContainsFunc(p.lines, line.hasValues) {
+			continue
 		}
+		c := chart{Title: p.title, Wide: p.inline(frame{"wide", marginX, plotWidth}), Narrow: p.inline(frame{"narrow", 44, 220})}
+		for i, l := range p.lines {
+			c.Legend = append(c.Legend, legendEntry{l.name, colours[i%len(colours)]})
+		}
+		var bands []string
+		for _, b := range p.bands {
+			bands = append(bands, fmt.Sprintf("%s at %.0f s", b.text, b.from))
+		}
+		c.Bands = strings.Join(bands, "; ")
+		charts = append(charts, c)
 	}
-	return drawn
+	return charts
 }
 
 func (l line) hasValues() bool {
 	return slices.ContainsFunc(l.points, func(q point) bool { return q.y > 0 })
 }
 
-func (p plot) svg() template.HTML {
-	if p.height == 0 {
-		p.height = plotHeight
-	}
-	p.x.fit(p.lines, func(q point) float64 { return q.x })
-	p.y.fit(p.lines, func(q point) float64 { return q.y })
+// inline returns the drawing without its title and legend.
+func (p plot) inline(f frame) template.HTML {
+	p.fit(f)
+	return template.HTML(fmt.Sprintf( // every text in it is escaped
+		`<svg class="plot %s" viewBox="0 12 %d %d" role="img" aria-label="%s">%s</svg>`,
+		f.class, f.left+f.width+20, p.height+marginY+gapBelow-18, escape(p.title), p.axes()+p.curves()))
+}
+
+// svg returns the drawing with its title and legend.
+func (p plot) svg() string {
+	p.fit(frame{left: marginX, width: plotWidth})
 	var b strings.Builder
 	total := p.height + marginY + gapBelow + 18*((len(p.lines)+2)/3)
 	fmt.Fprintf(&b, `<svg viewBox="0 0 %d %d" role="img" aria-label="%s"><text class="title" x="%d" y="18">%s</text>`,
 		plotWidth+marginX+20, total, escape(p.title), marginX, escape(p.title))
+	b.WriteString(p.axes() + p.curves())
+	for i, l := range p.lines {
+		x, y := marginX+(i%3)*290, p.height+marginY+gapBelow+18*(i/3)
+		fmt.Fprintf(&b, `<rect x="%d" y="%d" width="14" height="4" fill="%s"/><text x="%d" y="%d">%s</text>`,
+			x, y-5, colours[i%len(colours)], x+20, y, escape(l.name))
+	}
+	return b.String() + `</svg>`
+}
+
+// fit chooses the size of the plot and the ranges of its axes.
+func (p *plot) fit(f frame) {
+	p.frame, p.height = f, cmp.Or(p.height, plotHeight)
+	p.x.fit(p.lines, func(q point) float64 { return q.x })
+	p.y.fit(p.lines, func(q point) float64 { return q.y })
+}
+
+// axes draws the bands, the axes and their labels.
+func (p plot) axes() string {
+	const labelWidth = 44 // labels of the horizontal axis that are closer than this could overlap
+	var b strings.Builder
+	left, right, bottom := p.frame.left, p.frame.left+p.frame.width, marginY+p.height
 	for _, band := range p.bands {
 		from, _ := p.place(point{max(band.from, p.x.low), p.y.low})
 		to, _ := p.place(point{min(max(band.to, band.from), p.x.high), p.y.low})
-		fmt.Fprintf(&b, `<rect class="band" x="%.1f" y="%d" width="%.1f" height="%d"><title>%s</title></rect><text class="mark" x="%.1f" y="%d">%s</text>`,
-			from, marginY, max(to-from, 1.5), p.height, escape(band.text), from+3, marginY+11, escape(band.text))
+		fmt.Fprintf(&b, `<rect class="shaded" x="%.1f" y="%d" width="%.1f" height="%d"><title>%s</title></rect>`,
+			from, marginY, max(to-from, 1.5), p.height, escape(band.text))
+		fmt.Fprintf(&b, `<text class="mark" x="%.1f" y="%d">%s</text>`, from, marginY-5, escape(band.text))
 	}
-	bottom := marginY + p.height
-	fmt.Fprintf(&b, `<path class="axis" d="M%d %dV%dH%d"/>`, marginX, marginY, bottom, marginX+plotWidth)
+	fmt.Fprintf(&b, `<path class="axis" d="M%d %dV%dH%d"/>`, left, marginY, bottom, right)
+	labelled := math.Inf(-1)
 	for _, t := range p.x.ticks {
 		x, _ := p.place(point{t.at, p.y.low})
-		fmt.Fprintf(&b, `<path class="grid" d="M%.1f %dV%d"/><text class="x" x="%.1f" y="%d">%s</text>`, x, marginY, bottom, x, bottom+15, escape(t.text))
+		fmt.Fprintf(&b, `<path class="grid" d="M%.1f %dV%d"/>`, x, marginY, bottom)
+		if x-labelled >= labelWidth {
+			labelled = x
+			fmt.Fprintf(&b, `<text class="x" x="%.1f" y="%d">%s</text>`, x, bottom+15, escape(t.text))
+		}
 	}
 	for _, t := range p.y.ticks {
 		_, y := p.place(point{p.x.low, t.at})
-		fmt.Fprintf(&b, `<path class="grid" d="M%d %.1fH%d"/><text class="y" x="%d" y="%.1f">%s</text>`, marginX, y, marginX+plotWidth, marginX-6, y+4, escape(t.text))
+		fmt.Fprintf(&b, `<path class="grid" d="M%d %.1fH%d"/><text class="y" x="%d" y="%.1f">%s</text>`,
+			left, y, right, left-6, y+4, escape(t.text))
 	}
 	fmt.Fprintf(&b, `<text class="x" x="%d" y="%d">%s</text><text class="y" x="%d" y="%d">%s</text>`,
-		marginX+plotWidth/2, bottom+31, escape(p.x.label), marginX-6, marginY-8, escape(p.y.label))
+		(left+right)/2, bottom+31, escape(p.x.label), left-6, marginY-10, escape(p.y.label))
+	return b.String()
+}
+
+// curves draws the lines.
+func (p plot) curves() string {
+	var b strings.Builder
 	for i, l := range p.lines {
 		colour := colours[i%len(colours)]
 		pen, path := "M", strings.Builder{}
 		for _, q := range l.points {
-			if math.IsNaN(q.y) || p.y.logarithmic && q.y <= 0 || p.x.logarithmic && q.x <= 0 {
+			if !p.x.shows(q.x) || !p.y.shows(q.y) {
 				pen = "M"
 				continue
 			}
@@ -117,11 +185,16 @@ func (p plot) svg() template.HTML {
 			}
 		}
 		fmt.Fprintf(&b, `<path class="line" stroke="%s" d="%s"/>`, colour, path.String())
-		x, y := marginX+(i%3)*290, p.height+marginY+gapBelow+18*(i/3)
-		fmt.Fprintf(&b, `<rect x="%d" y="%d" width="14" height="4" fill="%s"/><text x="%d" y="%d">%s</text>`, x, y-5, colour, x+20, y, escape(l.name))
 	}
-	b.WriteString(`</svg>`)
-	return template.HTML(b.String()) // every text in it was escaped
+	return b.String()
+}
+
+// shows reports whether a value has a place on the axis.
+func (a axis) shows(v float64) bool {
+	if a.logarithmic {
+		return v > 0
+	}
+	return !math.IsNaN(v)
 }
 
 func escape(s string) string { return template.HTMLEscapeString(s) }
@@ -132,7 +205,7 @@ func (a *axis) fit(lines []line, of func(point) float64) {
 		low, high := math.Inf(1), math.Inf(-1)
 		for _, l := range lines {
 			for _, q := range l.points {
-				if v := of(q); !math.IsNaN(v) && (v > 0 || !a.logarithmic) {
+				if v := of(q); a.shows(v) {
 					low, high = min(low, v), max(high, v)
 				}
 			}
@@ -207,5 +280,6 @@ func (a axis) share(v float64) float64 {
 }
 
 func (p plot) place(q point) (x, y float64) {
-	return marginX + plotWidth*p.x.share(q.x), marginY + float64(p.height)*(1-p.y.share(q.y))
+	x = float64(p.frame.left) + float64(p.frame.width)*p.x.share(q.x)
+	return x, marginY + float64(p.height)*(1-p.y.share(q.y))
 }

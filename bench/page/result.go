@@ -14,8 +14,8 @@ import (
 // result summarises a whole run. Rates are per second, and latencies in milliseconds.
 type result struct {
 	Offered, Answered, P50, P99, CPU string
-	// Failed counts failed and unsent operations.
-	Failed int64
+	// Failed excludes the incorrect responses and the unsent operations.
+	Failed, Incorrect, Unsent int64
 	// Retries counts repeated attempts.
 	Retries int64
 }
@@ -24,19 +24,20 @@ type result struct {
 const closedLoop = "closed loop"
 
 func resultOf(r outcome.Run) result {
-	var seconds, rates float64
-	var right, failed, retries int64
-	latency := outcome.NewHistogram()
+	rates, latency := 0.0, outcome.NewHistogram()
 	for _, p := range r.Phases {
-		seconds, rates, right, failed = seconds+p.Seconds, rates+p.Rate, right+p.Successes(), failed+p.Wrong()+p.Unsent
-		retries += p.Retries()
+		rates += p.Rate
 		latency.Add(p.Latency())
 	}
-	rate := func(n int64) string { return number(roughly(float64(n) / max(seconds, 1e-9))) }
-	all := result{Offered: closedLoop, Answered: rate(right), Failed: failed, CPU: costText(r.Phases),
-		P50: percentile(latency, 50), P99: percentile(latency, 99), Retries: retries}
+	whole := r.Whole()
+	rate := func(n int64) string { return number(roughly(float64(n) / max(whole.Seconds, 1e-9))) }
+	all := result{
+		Offered: closedLoop, Answered: rate(whole.Successes()), CPU: costText(r.Phases),
+		P50: percentile(latency, 50), P99: percentile(latency, 99), Retries: whole.Retries(),
+		Failed: whole.Wrong() - whole.Incorrect(), Incorrect: whole.Incorrect(), Unsent: whole.Unsent,
+	}
 	if rates > 0 { // count arrivals, since the configured rate may be a daily peak
-		all.Offered = rate(right + failed)
+		all.Offered = rate(whole.Successes() + whole.Wrong() + whole.Unsent)
 	}
 	return all
 }
@@ -47,8 +48,8 @@ func (r result) String() string {
 	if r.Offered == closedLoop {
 		offered = "in a " + closedLoop
 	}
-	return fmt.Sprintf("%s/s completed %s, p50 %s ms, p99 %s ms, server CPU %s, %s, %d failed",
-		r.Answered, offered, r.P50, r.P99, r.CPU, counted(int(r.Retries), "retry"), r.Failed)
+	return fmt.Sprintf("%s/s completed %s, p50 %s ms, p99 %s ms, server CPU %s, %s, %d failed, %d incorrect, %d unsent",
+		r.Answered, offered, r.P50, r.P99, r.CPU, counted(int(r.Retries), "retry"), r.Failed, r.Incorrect, r.Unsent)
 }
 
 const waitsLabel = "reads and searches that waited for another data centre"

@@ -3,7 +3,6 @@ package page
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,8 @@ import (
 // of a run, or over one.
 type row struct {
 	Operation, DataCentre string
-	Count, Wrong, Retries int64
+	Count, Retries        int64
+	Failed, Incorrect     int64
 	PerSecond             float64
 	P50, P90, P99, P999   string
 	Max                   string
@@ -63,7 +63,8 @@ func rows(phases []outcome.Phase, apart bool) (all []row) {
 		if o.Count+o.Wrong()+o.Retries+o.Latency.Count() == 0 { // the mix never drew it
 			continue
 		}
-		r := row{Operation: o.Name, DataCentre: o.DataCentre, Count: o.Count, Wrong: o.Wrong(), PerSecond: float64(o.Count) / max(seconds, 1e-9),
+		r := row{Operation: o.Name, DataCentre: o.DataCentre, Count: o.Count, Failed: o.Wrong() - o.Incorrect(),
+			Incorrect: o.Incorrect(), PerSecond: float64(o.Count) / max(seconds, 1e-9),
 			P50: percentile(o.Latency, 50), P90: percentile(o.Latency, 90), P99: percentile(o.Latency, 99),
 			P999: percentile(o.Latency, 99.9), Max: milliseconds(o.Latency.Max()), Retries: o.Retries}
 		if o.Age != nil {
@@ -110,54 +111,6 @@ func milliseconds(d time.Duration) string {
 	return fmt.Sprintf("%.0f", v)
 }
 
-// WriteText writes a run for a terminal: its result in one line, then a line for each kind and operation.
-func WriteText(w io.Writer, r outcome.Run) error {
-	var b strings.Builder
-	fmt.Fprintf(&b, "%s\n%s\n", resultOf(r), describe(r))
-	writeAligned(&b, centreTable(r))
-	writeAligned(&b, generatorTable(r))
-	if len(r.Phases) > 1 && differ(r.Phases) {
-		writeAligned(&b, phaseTable(r))
-	}
-	fmt.Fprintf(&b, "%-24s %-5s %10s %9s %9s %9s %9s %9s %7s %6s\n",
-		"operation", "in", "count", "ops/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "retries", "failed")
-	for _, row := range rows(r.Phases, len(r.Settings.Links) > 0) { // split by data centre only with simulated links
-		fmt.Fprintf(&b, "%-24s %-5s %10d %9.0f %9s %9s %9s %9s %7d %6d  %s\n", row.Operation, cmp.Or(row.DataCentre, "all"),
-			row.Count, row.PerSecond, row.P50, row.P99, row.P999, row.Max, row.Retries, row.Wrong, row.Errors)
-	}
-	if shares := sharesText(r); shares != "" {
-		fmt.Fprintf(&b, "shares: %s\n", shares)
-	}
-	cpu, clients, seconds := 0.0, 0.0, 0.0
-	for _, p := range r.Phases {
-		for _, s := range p.Servers {
-			cpu += s.CPU
-		}
-		clients, seconds = clients+p.ClientCPU, seconds+p.Seconds
-	}
-	if seconds > 0 && r.Parts == nil {
-		servers := "server CPU not measured"
-		if cpu > 0 {
-			servers = fmt.Sprintf("servers %.2f cores, %s", cpu/1e6/seconds, costText(r.Phases))
-		}
-		fmt.Fprintf(&b, "%s; clients %.2f cores; this machine has %d\n", servers, clients/1e6/seconds, r.Environment.CPUs)
-	}
-	if cpu > 0 && r.DeferredCPU > 0 {
-		fmt.Fprintf(&b, "%.1f µs per operation with deferred work\n", outcome.CPUPerOperation(r.Phases...)*(1+r.DeferredCPU/cpu))
-	}
-	if waits := waitsText(r); waits != "" {
-		fmt.Fprintf(&b, "%s: %s\n", waitsLabel, waits)
-	}
-	for _, fact := range causeFacts(r) {
-		fmt.Fprintf(&b, "%s: %s\n", fact[0], fact[1])
-	}
-	for _, s := range r.Findings {
-		fmt.Fprintf(&b, "! %s\n", s)
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
-}
-
 // sharesText returns each operation's measured share of a run whose workload is a list of weights, and otherwise "".
 func sharesText(r outcome.Run) string {
 	if !strings.Contains(r.Settings.Workload, "=") {
@@ -166,11 +119,12 @@ func sharesText(r outcome.Run) string {
 	all := rows(r.Phases, false)
 	var total int64
 	for _, row := range all {
-		total += row.Count + row.Wrong
+		total += row.Count + row.Failed + row.Incorrect
 	}
 	var shares []string
 	for _, row := range all {
-		shares = append(shares, fmt.Sprintf("%s %.1f%%", row.Operation, 100*float64(row.Count+row.Wrong)/float64(max(total, 1))))
+		share := float64(row.Count+row.Failed+row.Incorrect) / float64(max(total, 1))
+		shares = append(shares, fmt.Sprintf("%s %.1f%%", row.Operation, 100*share))
 	}
 	return strings.Join(shares, ", ")
 }
@@ -263,11 +217,13 @@ func withoutEmptyColumns(table [][]string) [][]string {
 
 // phaseTable returns the headings and a row for each phase.
 func phaseTable(r outcome.Run) [][]string {
-	table := [][]string{{"phase", "offered/s", "completed/s", "p50 ms", "p99 ms", "server CPU µs/op", "unsent"}}
+	table := [][]string{{"phase", "offered/s", "completed/s", "p50 ms", "p99 ms", "server CPU µs/op", "unsent",
+		"failed", "incorrect"}}
 	for _, p := range r.Phases {
 		all := p.Latency()
 		table = append(table, []string{p.Name, offered(p), fmt.Sprintf("%.0f", perSecond(p)), percentile(all, 50),
-			percentile(all, 99), ifKnown("%.1f", outcome.CPUPerOperation(p)), fmt.Sprint(p.Unsent)})
+			percentile(all, 99), ifKnown("%.1f", outcome.CPUPerOperation(p)), fmt.Sprint(p.Unsent),
+			fmt.Sprint(p.Wrong() - p.Incorrect()), fmt.Sprint(p.Incorrect())})
 	}
 	return withoutEmptyColumns(table)
 }

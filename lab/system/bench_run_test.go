@@ -124,22 +124,27 @@ func TestBenchFiles(t *testing.T) {
 
 // A run with failed operations has a non-zero exit status, even if faults were injected.
 func TestBenchRunFailsWithItsOperations(t *testing.T) {
-	run := func(wrong, unsent int64, faults string) outcome.Run {
-		return outcome.Run{Settings: outcome.Settings{Faults: faults}, Phases: []outcome.Phase{
-			{Unsent: unsent, Operations: []outcome.Operation{{Count: 10, Errors: map[string]int64{"timeout": wrong}}}}}}
+	run := func(wrong, unsent int64) outcome.Run {
+		return outcome.Run{
+			Phases: []outcome.Phase{
+				{Unsent: unsent, Operations: []outcome.Operation{{Count: 10, Errors: map[string]int64{"timeout": wrong}}}},
+			},
+			Timeline: outcome.Timeline{Operations: []outcome.Series{{Errors: []int64{0, wrong}}}},
+		}
 	}
+	duringFault, steps := run(3, 0), run(0, 7)
+	duringFault.Marks, steps.Settings.Steps = []outcome.FaultMarker{{At: 1, Until: 2}}, true
 	for _, test := range []struct {
 		run      outcome.Run
-		rates    bool
 		wantText string
 	}{
-		{run(0, 0, ""), false, ""},
-		{run(3, 0, ""), false, "3 operations failed or returned an incorrect response"},
-		{run(3, 0, "kill:leader:1s:1s"), false, "3 operations failed or returned an incorrect response"},
-		{run(0, 7, ""), false, "7 operations could not be sent"},
-		{run(0, 7, ""), true, ""},
+		{run(0, 0), ""},
+		{run(3, 0), "3 operations failed"},
+		{duringFault, "3 operations failed during an injected fault"},
+		{run(0, 7), "7 operations could not be sent"},
+		{steps, ""},
 	} {
-		err := benchcmd.RunError(test.run, test.rates)
+		err := benchcmd.RunError(test.run)
 		var status *cli.StatusError
 		if test.wantText == "" && err != nil || test.wantText != "" && (!errors.As(err, &status) || status.Status != cli.ExitFindings || !strings.Contains(err.Error(), test.wantText)) {
 			t.Errorf("%+v: %v, want %q", test.run.Phases, err, test.wantText)

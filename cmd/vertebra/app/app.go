@@ -33,34 +33,44 @@ func (a *Application) Run(ctx context.Context, args []string) int {
 // RootCommand returns a new tree of all commands.
 func (a *Application) RootCommand() *cobra.Command {
 	p := &a.Program
-	root := cli.Group("vertebra", "A distributed database for health records, with lookup by NHS number and demographic search",
-		servecmd.DevCommand(&a.Runner),
-		servecmd.ServeCommand(&a.Runner),
+	root := cli.Group("vertebra", "A distributed database for health records, with lookup by NHS number and demographic search")
+	root.Long = root.Short + ".\n\nTo try it, run 'vertebra dev'. Every node serves the manual at /manual."
+	cli.AddSection(root, "Start a sandbox or a node", servecmd.DevCommand(&a.Runner), servecmd.ServeCommand(&a.Runner))
+	cli.AddSection(root, "Load data",
 		loadcmd.GenerateCommand(p),
 		loadcmd.LoadCommand(p),
 		loadcmd.ImportCommand(p),
-		benchcmd.Command(p),
-		datacmd.CheckCommand(p, a.Check),
-		datacmd.RecoverCommand(p),
-		datacmd.BackupCommand(p),
-		admincmd.HistoryCommand(p),
+		directorycmd.Command(p),
+	)
+	cli.AddSection(root, "Operate a cluster",
 		clustercmd.Command(p),
 		clustercmd.ReadyCommand(p),
+		certscmd.Command(p),
+		benchcmd.Command(p),
+	)
+	cli.AddSection(root, "Back up and repair",
+		datacmd.BackupCommand(p),
+		datacmd.CheckCommand(p, a.Check),
+		datacmd.RecoverCommand(p),
+	)
+	cli.AddSection(root, "Manage clients and services",
 		admincmd.AccessCommand(p),
 		admincmd.ValidationCommand(p),
-		admincmd.AuditCommand(p),
 		admincmd.MailboxCommand(p),
 		admincmd.EventsCommand(p),
-		admincmd.DeathsCommand(p),
 		admincmd.CardsCommand(p),
+	)
+	cli.AddSection(root, "Review, keep and erase records",
+		admincmd.AuditCommand(p),
+		admincmd.HistoryCommand(p),
+		admincmd.DeathsCommand(p),
 		admincmd.RetentionCommand(p),
 		admincmd.ErasureCommand(p),
-		directorycmd.Command(p),
-		certscmd.Command(p),
-		cli.ManualCommand(),
-		licences.Command(p),
-		cli.VersionCommand(p),
 	)
+	const about = "About this program"
+	cli.AddSection(root, about, cli.ManualCommand(), licences.Command(p), cli.VersionCommand(p))
+	root.SetHelpCommandGroupID(about)
+	root.SetCompletionCommandGroupID(about)
 	root.SilenceUsage, root.SilenceErrors = true, true
 	root.SetOut(p.Stdout)
 	root.SetErr(p.Stderr)

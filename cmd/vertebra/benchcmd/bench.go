@@ -38,9 +38,13 @@ func Command(base *cli.Program) *cobra.Command {
 	p := &benchProgram{base}
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Benchmark patient reads and traces on a running node, checking every response",
-		Long: `Benchmark patient reads and traces on a running node, checking every response.
+		Short: "Measure a cluster's speed, and check its behaviour under faults",
+		Long: `Measure a cluster's speed, and check its behaviour under faults.
 
+Start with 'vertebra bench run'. It starts a local cluster or uses yours, runs a workload, checks
+every response, and reports whether the run passed.
+
+Without a subcommand, bench measures patient reads and searches (traces) on one running node.
 The node must hold the synthetic patients given by --patients and --seed, from 'vertebra dev' or
 from 'vertebra generate' and 'vertebra load'. Each client sends its next request as soon as it
 receives a response. The CPU column is the node's CPU time per operation.
@@ -58,34 +62,30 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses.`,
 	flags.Bool("national-density", false, cli.NationalDensityUsage)
 	flags.Int("fresh", 0, "number of patients to rename and then trace immediately")
 	cmd.RunE = cli.WithSettings(p.Program, (*benchSettings).validate, p.runBench)
-	measuring := []*cobra.Command{
-		p.benchPrepareCommand(), p.benchRunCommand(), p.benchGrowthCommand(), p.benchPrescriptionsCommand(),
-		p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand(), p.benchCapacityCommand(),
-		p.benchDensityCommand(),
-	}
-	var checking []*cobra.Command
+	scenarios := map[helpSection][]*cobra.Command{}
 	for _, one := range p.scenarios() {
-		if one.measures {
-			measuring = append(measuring, p.scenarioCommand(one))
-		} else {
-			checking = append(checking, p.scenarioCommand(one))
-		}
+		scenarios[one.section] = append(scenarios[one.section], p.scenarioCommand(one))
 	}
-	addGroup(cmd, "Measuring", measuring...)
-	addGroup(cmd, "Checking", checking...)
-	addGroup(cmd, "Reporting", p.benchReportCommand(), p.benchCompareCommand(), p.benchGateCommand())
+	cli.AddSection(cmd, "Run a workload", p.benchRunCommand())
+	cli.AddSection(cmd, "Prepare a deployed cluster, and read results", p.benchPrepareCommand(), p.benchReportCommand())
+	cli.AddSection(cmd, "Compare builds", p.benchCompareCommand(), p.benchGateCommand())
+	cli.AddSection(cmd, "Measure scaling, distance and recovery",
+		append(scenarios[clusterMeasurements], p.benchGrowthCommand(), p.benchCapacityCommand(), p.benchDensityCommand())...)
+	cli.AddSection(cmd, "Measure one service", append(scenarios[serviceMeasurements],
+		p.benchPrescriptionsCommand(), p.benchRecordsCommand(), p.benchMatchingCommand(), p.benchRecallCommand())...)
+	cli.AddSection(cmd, "Check correctness under faults", scenarios[correctnessChecks]...)
 	cmd.AddCommand(p.benchReadersCommand(), p.benchControlCommand())
 	return cmd
 }
 
-// addGroup adds subcommands that the help lists under one heading.
-func addGroup(parent *cobra.Command, title string, commands ...*cobra.Command) {
-	parent.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
-	for _, cmd := range commands {
-		cmd.GroupID = title
-		parent.AddCommand(cmd)
-	}
-}
+// helpSection is the part of the help that lists a scenario.
+type helpSection int
+
+const (
+	correctnessChecks helpSection = iota
+	clusterMeasurements
+	serviceMeasurements
+)
 
 // addTargetFlags adds the flags shared by bench and bench records.
 func addTargetFlags(flags *pflag.FlagSet, seconds, warmUp int) {

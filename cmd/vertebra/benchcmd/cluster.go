@@ -36,8 +36,8 @@ type scenario struct {
 	run     func(ctx context.Context, s scenarioSettings, c faultlab.Config) (faultlab.Report, error)
 	// If set, file returns the base name of the report in --out. The default is the command's name.
 	file func(s scenarioSettings) string
-	// measures lists the command among the measurements in the help, instead of among the checks.
-	measures bool
+	// section is the part of the help that lists the command.
+	section helpSection
 }
 
 type numberFlag struct {

@@ -21,7 +21,7 @@ import (
 func isolationScenario(checks ...func(*scenarioSettings, *cli.SettingErrors)) scenario {
 	kinds := scenarios.IsolationKinds()
 	return scenario{
-		name: "isolation", measures: true,
+		name: "isolation", section: clusterMeasurements,
 		short: "Measure read latency beside background work and beside a write overload", nodes: 1, voters: 1,
 		long: `Every measurement starts a new cluster on loopback and loads --people while no requests
 arrive. It then sends linearizable reads to all nodes at --rate, first alone and then beside

@@ -21,7 +21,8 @@ func (p *benchProgram) benchReportCommand() *cobra.Command {
 
 Each FILE comes from 'vertebra bench run --json FILE', or is the saved output of a run with
 '--json -'. The results of generators that ran together are merged into one run, with a row for
-each generator.
+each generator. The report has the same verdict as the run, but a failed run does not change this
+command's exit status.
 
 Exit status: 0 success, 1 error, 2 invalid usage, 3 a generator is missing, stopped early or
 started late.`,
@@ -83,7 +84,7 @@ func (p *benchProgram) saveRuns(s runSettings, runs []outcome.Run) error {
 		failed = append(failed, page.WriteMarkdown(p.Stdout, runs))
 	} else {
 		for _, r := range runs {
-			failed = append(failed, page.WriteText(p.Stdout, r), outcome.WriteRecoveries(p.Stdout, r))
+			failed = append(failed, page.WriteText(p.Stdout, r))
 		}
 	}
 	if s.JSON == "-" {

@@ -99,6 +99,9 @@ their first write to check that the record is the benchmark's own. Other hosts n
 --seed. Server CPU time, and the share of reads that waited for another data centre, are measured
 only with --admin.
 
+The report begins with its verdict. It counts incorrect responses, failures during an injected
+fault and other failures apart, and any of them fails the run.
+
 Retries are reported, and a request's latency includes them. The report shows a dash for a
 percentile with too few requests: p50 needs 10, p99 needs 500 and p99.9 needs 5,000.
 
@@ -127,8 +130,9 @@ a release orders a prescription if none is waiting.
 
 Operations:
 ` + operations.String() + `
-A fault is kind:target:start:duration, such as kill:leader:10s:5s or cut:dc3:30s:15s. The target
-is leader, follower or a node. The last four kinds also accept a data centre, or a link like dc1-dc2.
+A fault is kind:target:start:duration, such as kill:leader:10s:5s or cut:dc3:30s:15s. The start
+counts from the end of the warm-up. The target is leader, follower or a node. The last four kinds
+also accept a data centre, or a link like dc1-dc2.
 
   kill       kills the process, and then restarts it
   pause      stops the process
@@ -139,8 +143,8 @@ is leader, follower or a node. The last four kinds also accept a data centre, or
   detour     makes round trips 200 ms longer
   lossy      loses 5% of the packets
 
-Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses, a rate that could not be
-sustained, or a missed target.`,
+Exit status: 0 success, 1 error, 2 invalid usage, 3 incorrect responses, failed requests, a rate
+that could not be sustained, or a missed target.`,
 		Args: cobra.NoArgs,
 	}
 	flags := cmd.Flags()
@@ -308,40 +312,53 @@ func (p *benchProgram) runWorkload(ctx context.Context, s runSettings, plan harn
 	if len(seen.Phases) == 0 && seen.Generator == nil {
 		return err
 	}
+	s.recordGoals(&seen.Settings)
+	if err != nil {
+		seen.Interruption = err.Error()
+	}
 	if err := errors.Join(err, p.saveRuns(s, []outcome.Run{seen})); err != nil {
 		return err
 	}
-	return errors.Join(RunError(seen, s.Search || len(s.Steps) > 0), s.checkTargets(p.Stderr, seen.Phases))
+	if s.hasTarget && seen.Settings.Targets == nil {
+		fmt.Fprintln(p.Stderr, "note: the p99 targets were not checked; add --check-targets to fail a run that misses them")
+	}
+	return RunError(seen)
+}
+
+// targets returns the latency targets, whether or not they are checked.
+func (s *runSettings) targets() outcome.Objective {
+	return outcome.Objective{Reads: s.Reads, Writes: s.Writes}
+}
+
+// recordGoals adds what the run must achieve to its results, so that a later report reaches the same verdict.
+func (s *runSettings) recordGoals(to *outcome.Settings) {
+	to.Search, to.Steps = s.Search, len(s.Steps) > 0
+	if s.Search || s.CheckTargets {
+		to.Targets = new(s.targets())
+	}
 }
 
 // runPhases runs a rate search, a series of rates or a single rate, depending on the settings.
 func (p *benchProgram) runPhases(ctx context.Context, s runSettings, stage *harness.Stage, plan harness.Plan) error {
 	switch {
 	case s.Search:
-		aim := harness.Objective{Reads: s.Reads, Writes: s.Writes}
-		highest, err := harness.Search(ctx, s.Rate, 0.05, func(rate float64) (bool, error) {
+		// The report finds the highest rate among the phases.
+		_, err := harness.Search(ctx, s.Rate, 0.05, func(rate float64) (bool, error) {
 			phase, err := stage.RunPhase(ctx, fmt.Sprintf("%.0f/s", rate), rate)
 			if err != nil {
 				return false, err
 			}
-			held, why := aim.Met(phase)
+			held, why := s.targets().Met(phase)
 			result := "met"
 			if !held {
 				result = "not met: " + why
 			}
-			reads, writes := harness.Latencies(phase)
+			reads, writes := phase.Latencies()
 			fmt.Fprintf(p.Stderr, "  %6.0f/s: p99 of reads %v, of writes %v: %s\n",
 				rate, reads.Describe(99), writes.Describe(99), result)
 			return held, nil
 		})
-		if err != nil {
-			return err
-		}
-		if highest == 0 {
-			return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("no rate meets a p99 of %v for reads and %v for writes", s.Reads, s.Writes)}
-		}
-		fmt.Fprintf(p.Stdout, "%.0f/s is the highest rate that meets a p99 of %v for reads and %v for writes\n", highest, s.Reads, s.Writes)
-		return nil
+		return err
 	case len(s.Steps) > 0:
 		for _, text := range s.Steps {
 			rate, err := parseRate(text)
@@ -380,18 +397,11 @@ func parseRate(text string) (rate float64, err error) {
 	return rate, nil
 }
 
-// RunError returns an error if any operation failed or could not be sent. If rates is true, the run was probing for the
-// highest sustainable rate, so unsent operations are expected.
-func RunError(r outcome.Run, rates bool) error {
-	wrong, unsent := int64(0), int64(0)
-	for _, phase := range r.Phases {
-		wrong, unsent = wrong+phase.Wrong(), unsent+phase.Unsent
+// RunError returns the error with which a run exits, or nil if it passed.
+func RunError(r outcome.Run) error {
+	problems := r.Assess().Problems()
+	if len(problems) == 0 {
+		return nil
 	}
-	switch {
-	case wrong > 0:
-		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d operations failed or returned an incorrect response", wrong)}
-	case unsent > 0 && !rates:
-		return &cli.StatusError{Status: cli.ExitFindings, Err: fmt.Errorf("%d operations could not be sent: the rate was not sustained", unsent)}
-	}
-	return nil
+	return &cli.StatusError{Status: cli.ExitFindings, Err: errors.New(strings.Join(problems, "; "))}
 }

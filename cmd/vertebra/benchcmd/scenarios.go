@@ -118,7 +118,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 		},
 		isolationScenario(atLeastASecond, oldBinary),
 		{
-			name: "failover", measures: true,
+			name: "failover", section: clusterMeasurements,
 			short: "Measure how long writes are unavailable after a leader fails", nodes: 3, voters: 3,
 			long: `The command starts a local cluster of 'vertebra serve' processes. The node that leads the most
 shards is then killed (--how kill), paused with SIGSTOP (--how stop), or given a hung disk
@@ -135,7 +135,7 @@ result is the time from the failure until every shard has acknowledged a write.`
 			file: func(s scenarioSettings) string { return "failover-" + s.How },
 		},
 		{
-			name: "scale", measures: true,
+			name: "scale", section: clusterMeasurements,
 			short: "Grow, shrink and restart a local cluster under load", nodes: 3, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes and loads --people patients.
 Four clients read, two rename patients and one searches, through any ready node, retrying for up
@@ -166,7 +166,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			},
 		},
 		{
-			name: "wipe", measures: true,
+			name: "wipe", section: clusterMeasurements,
 			short: "Erase a node's disk and measure how long the node takes to recover", nodes: 3, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes and loads --file, which comes
 from 'vertebra generate'. While clients read, rename and search through the other nodes, the
@@ -189,7 +189,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 requests failed.`,
 			},
 		},
 		{
-			name: "wan", measures: true,
+			name: "wan", section: clusterMeasurements,
 			short: "Measure latency across three simulated data centres, then partition one", nodes: 3, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes in three data centres with
 one-way delays of 10, 20 and 35 ms. Further nodes share those data centres. From each one, it
@@ -212,7 +212,7 @@ Exit status: 0 success, 1 error or no recovery, 2 invalid usage, 3 a stale read.
 			},
 		},
 		{
-			name: "idle", measures: true,
+			name: "idle", section: clusterMeasurements,
 			short: "Measure the resource use of an idle cluster with many shards", nodes: 1, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes and sends it no requests. The
 connection count is the number of inbound peer connections per node. An older --binary receives
@@ -337,7 +337,7 @@ Exit status: 0 success, 1 error, 2 invalid usage, 3 a check failed.`,
 			},
 		},
 		{
-			name: "submit", measures: true,
+			name: "submit", section: serviceMeasurements,
 			short: "Benchmark a bulk submission and check that each record is stored exactly once", nodes: 1, voters: 1,
 			long: `The command starts a local cluster of 'vertebra serve' processes and loads --people patients. A
 provider submits --lines Encounters in one gzip file. One in twenty has a name instead of an NHS

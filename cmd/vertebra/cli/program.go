@@ -60,6 +60,16 @@ func Group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
+// AddSection adds subcommands that the help lists under one heading. Sections appear in the order of the calls, and the
+// commands of a section in alphabetical order.
+func AddSection(parent *cobra.Command, title string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+		parent.AddCommand(cmd)
+	}
+}
+
 // Command returns a command that calls run.
 func Command(use, short string, args cobra.PositionalArgs, run func(ctx context.Context, args []string) error) *cobra.Command {
 	return &cobra.Command{Use: use, Short: short, Args: args, RunE: WithExitStatus(func(cmd *cobra.Command, args []string) error { return run(cmd.Context(), args) })}
