@@ -1,6 +1,17 @@
 // The forms of /docs, made from /openapi3.json. All text goes into the page as text.
 'use strict';
 
+// groups orders the services by their tags, as the manual's list of services does. Any other tag follows at the end.
+const groups = {
+  'Core services': ['Demographics', 'PointerProducer', 'PointerConsumer', 'Summaries', 'Prescriptions', 'EventMessages', 'EventSignals'],
+  'Connecting systems': ['Tokens', 'Mailboxes', 'Organisations', 'Systems', 'Retrieval'],
+  'Care': ['PatientPrescriptions', 'Immunisations', 'PatientRecord', 'Referrals', 'EReferrals', 'ServiceDirectory', 'Pathology',
+    'LaboratoryResults', 'Implants', 'Safeguarding', 'RecordSearch'],
+  "Identity and patients' choices": ['Identity', 'Deaths', 'Quality', 'PracticeRegistration', 'Proxies', 'Preferences',
+    'InvitationPreferences', 'AccessRecord'],
+  'Populations': ['Bulk', 'Recall', 'Deidentify'],
+};
+
 // chosen maps a value of the examples to the one that the server chose in its place, by service.
 const chosen = new Map();
 let sandbox = false;
@@ -112,43 +123,83 @@ function form(api, path, method, operation) {
   return { element, fill };
 }
 
-// show lists the operations by service, each service's in the order of its examples.
-function show(api) {
-  const operations = Object.entries(api.paths).flatMap(([path, methods]) => Object.entries(methods).map(([method, operation]) => ({ path, method, operation })));
+const title = tag => tag['x-displayName'] || tag.name;
+
+// grouped returns each group's name with its tags, in the order of the page.
+function grouped(tags) {
+  const listed = Object.values(groups).flat();
+  const named = names => names.flatMap(name => tags.filter(tag => tag.name === name));
+  return [
+    ...Object.entries(groups).map(([name, names]) => [name, named(names)]),
+    ['Other services', tags.filter(tag => !listed.includes(tag.name))],
+  ].filter(([, members]) => members.length);
+}
+
+// operationRows returns a row for each operation of a service, in the order of its examples, with its words for the search.
+function operationRows(api, tag) {
   const order = ({ operation }) => operation['x-sandbox']?.[0].step ?? 1000;
-  const title = tag => tag['x-displayName'] || tag.name;
+  const own = Object.entries(api.paths)
+    .flatMap(([path, methods]) => Object.entries(methods).map(([method, operation]) => ({ path, method, operation })))
+    .filter(o => o.operation.tags[0] === tag.name).sort((a, b) => order(a) - order(b));
   const rows = [];
-  for (const tag of api.tags.toSorted((a, b) => title(a).localeCompare(title(b)))) {
-    chosen.set(tag.name, new Map());
-    const section = make('section', { id: tag.name }, make('h2', {}, title(tag)), make('p', { class: 'quiet' }, (tag.description || '').split('\n\n')[0]));
-    const link = make('a', { href: '#' + tag.name }, title(tag));
-    const own = operations.filter(o => o.operation.tags[0] === tag.name).sort((a, b) => order(a) - order(b));
-    for (const { path, method, operation } of own) {
-      // The further paths of an operation have its id and a number: they are named in the one entry.
-      if (/\d$/.test(operation.operationId) && own.some(o => o.operation.operationId === operation.operationId.slice(0, -1))) continue;
-      const also = own.filter(o => o.path !== path && o.operation.operationId.slice(0, -1) === operation.operationId).map(o => o.path);
-      const row = make('details', { class: 'operation', id: operation.operationId },
-        make('summary', {}, make('b', { class: method }, method.toUpperCase()), make('span', {}, operation.summary), make('code', {}, path)));
-      let made;
-      row.ontoggle = () => {
-        if (!row.open) return;
-        if (!made) {
-          row.append((made = form(api, path, method, operation)).element);
-          if (also.length) made.element.prepend(make('p', { class: 'quiet' }, 'Also at ' + also.join(' and ')));
-        }
-        if (!made.element.dataset.edited) made.fill();
-      };
-      section.append(row);
-      rows.push({ row, section, link, words: [title(tag), method, path, ...also, operation.summary, operation.description, operation.operationId].join(' ').toLowerCase() });
-    }
-    document.getElementById('services').append(section);
-    document.getElementById('contents').append(link);
+  for (const { path, method, operation } of own) {
+    // The further paths of an operation have its id and a number: they are named in the one entry.
+    if (/\d$/.test(operation.operationId) && own.some(o => o.operation.operationId === operation.operationId.slice(0, -1))) continue;
+    const also = own.filter(o => o.path !== path && o.operation.operationId.slice(0, -1) === operation.operationId).map(o => o.path);
+    const row = make('details', { class: 'operation', id: operation.operationId },
+      make('summary', {}, make('b', { class: method }, method.toUpperCase()), make('span', {}, operation.summary), make('code', {}, path)));
+    let made;
+    row.ontoggle = () => {
+      if (!row.open) return;
+      if (!made) {
+        row.append((made = form(api, path, method, operation)).element);
+        if (also.length) made.element.prepend(make('p', { class: 'quiet' }, 'Also at ' + also.join(' and ')));
+      }
+      if (!made.element.dataset.edited) made.fill();
+    };
+    rows.push({ row, words: [title(tag), method, path, ...also, operation.summary, operation.description, operation.operationId].join(' ').toLowerCase() });
   }
+  return rows;
+}
+
+// markCurrent marks the link of the service that is at the top of the window.
+function markCurrent(services) {
+  const visible = services.filter(({ section }) => !section.hidden);
+  const current = visible.findLast(({ section }) => section.getBoundingClientRect().top < innerHeight / 4);
+  for (const service of services) service.link.ariaCurrent = service === current ? 'location' : null;
+}
+
+// show lists the operations by group and service, and builds the navigation and the search.
+function show(api) {
+  const rows = [], services = [], parts = [];
+  // A wide screen has room for every link beside the operations. A narrow one has the navigation above them.
+  const isWide = matchMedia('(min-width: 62rem)').matches;
+  for (const [name, tags] of grouped(api.tags)) {
+    const group = make('section', {}, make('h2', {}, name)), links = make('ul', { class: 'list' });
+    const menu = make('details', {}, make('summary', {}, name), links);
+    menu.open = isWide || !parts.length;
+    parts.push({ section: group, entry: menu });
+    for (const tag of tags) {
+      chosen.set(tag.name, new Map());
+      const own = operationRows(api, tag), link = make('a', { href: '#' + tag.name }, title(tag)), entry = make('li', {}, link);
+      const section = make('section', { id: tag.name },
+        make('a', { class: 'up', href: '#contents' }, 'All services'), make('h3', {}, title(tag)),
+        make('p', { class: 'quiet' }, (tag.description || '').split('\n\n')[0]), ...own.map(({ row }) => row));
+      rows.push(...own);
+      services.push({ section, link });
+      parts.push({ section, entry });
+      group.append(section);
+      links.append(entry);
+    }
+    document.getElementById('services').append(group);
+    document.getElementById('contents').append(menu);
+  }
+  addEventListener('scroll', () => markCurrent(services), { passive: true });
   const search = document.getElementById('search');
   (search.oninput = () => {
     const wanted = search.value.toLowerCase().split(/\s+/);
     for (const { row, words } of rows) row.hidden = !wanted.every(word => words.includes(word));
-    for (const { section, link } of rows) section.hidden = link.hidden = !section.querySelector('.operation:not([hidden])');
+    for (const { section, entry } of parts) section.hidden = entry.hidden = !section.querySelector('.operation:not([hidden])');
     document.getElementById('count').textContent = `${rows.filter(r => !r.row.hidden).length} of ${rows.length} operations`;
   })();
   const named = document.getElementById(location.hash.slice(1));

@@ -9,7 +9,7 @@ import { createRequire } from "node:module";
 import { after, afterEach, test } from "node:test";
 import { chromium } from "playwright-core";
 
-const { CHROMIUM, CLIENTS, ADMIN, VERTEBRA_SCREENSHOTS: screenshots } = process.env;
+const { CHROMIUM, CLIENTS, ADMIN, REPORT, VERTEBRA_SCREENSHOTS: screenshots } = process.env;
 const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const patients = "/personal-demographics/FHIR/R4/Patient";
 
@@ -102,6 +102,46 @@ test("a developer reads the manual and sends a request from the API's forms", as
   await press(page, "Send");
   await shows(page, "200 OK");
   await inspect(page, "api");
+});
+
+test("the API page begins with the core services, and its navigation works on a desk and on a phone", async () => {
+  for (const width of [1366, 320]) {
+    const page = await open(CLIENTS + "/docs", { viewport: { width, height: 850 } });
+    await shows(page, /\d+ of \d+ operations/);
+    assert.deepEqual(await page.locator("#services > section:first-child h3").allTextContents(), [
+      "Demographics", "Record pointers: producers", "Record pointers: consumers", "Summary records", "Prescriptions", "Event messages", "Event signals",
+    ]);
+    assert.equal(await page.getByRole("heading", { name: "Other services" }).count(), 0, "every service has a group in docs.js");
+    const contents = page.getByRole("navigation", { name: "Services" });
+    const isInView = async (locator) => { const { y } = await locator.boundingBox(); return y >= 0 && y < 850; };
+    await contents.getByRole("link", { name: "Prescriptions", exact: true }).click();
+    assert.ok(await isInView(page.locator("#Prescriptions h3")));
+    await contents.locator("[aria-current]", { hasText: /^Prescriptions$/ }).waitFor();
+    if (width === 320) await follow(page.locator("#Prescriptions"), "All services");
+    assert.ok(await isInView(contents), `the navigation is out of view at a width of ${width}`);
+    await page.getByRole("searchbox").fill("event-types");
+    assert.deepEqual(await contents.locator("summary:visible").allTextContents(), ["Core services"]);
+    if (width === 1366) await page.getByRole("searchbox").fill("").then(() => inspect(page, "api-contents"));
+  }
+});
+
+test("a benchmark's report shows its verdict first, and its charts are readable on a desk and on a phone", async () => {
+  const url = CLIENTS + "/report.html"; // no node serves a report, so the browser is given the file
+  const page = await open(CLIENTS);
+  await page.route(url, (route) => route.fulfill({ path: REPORT }));
+  await page.goto(url);
+  const headings = await page.locator("h2").allTextContents();
+  assert.deepEqual([...headings.slice(0, 2), headings.at(-1)], ["FAILED", "Timeline", "Method"]);
+  await inspect(page, "report");
+  for (const width of [1366, 320]) {
+    await page.setViewportSize({ width, height: 850 });
+    const checks = await page.locator(".checks").boundingBox();
+    assert.ok(checks.y < 500, `the verdict is out of view at a width of ${width}`);
+    assert.ok(await page.locator(".verdict .scroll").evaluate((table) => table.scrollWidth <= table.clientWidth), "the read latencies are cut off");
+    const scales = await page.locator(".plot:visible").evaluateAll((plots) => plots.map((p) => p.clientWidth / p.viewBox.baseVal.width));
+    assert.equal(scales.length, await page.locator("figure").count());
+    assert.ok(scales.every((scale) => scale > 0.8), `the charts' labels shrink to ${scales} at a width of ${width}`);
+  }
 });
 
 for (const javaScriptEnabled of [true, false]) {
