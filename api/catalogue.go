@@ -44,13 +44,13 @@ func serverRecords() []service.RecordType {
 			record.Aliases, record.AliasFences).
 			Kept(service.KeptForEver("an ID must not be used twice", aliasTrace())),
 		// A restore drops or outlasts these.
-		service.InternalTables("short-lived credentials",
+		service.InternalTables("access tokens, sessions and other short-lived credentials",
 			record.Tokens, record.Sessions, record.UsedAssertions).Kept(service.Retention{
 			Period: "at most 12 hours", Why: "they expire",
 			Erasure: service.ErasureLeaves,
 			Remains: "the NHS number in a token or session, until it expires",
 		}),
-		service.InternalTables("events, and deliveries that are waiting or have failed",
+		service.InternalTables("events, including those that are queued or dead letters",
 			record.Events, record.OutboxQueue, record.DeadLetters).Kept(service.Retention{
 			Period:  "events 7 days; dead letters 30 days, then the newest 1,000 of each target",
 			Why:     "operators can replay and resend them",
@@ -58,13 +58,13 @@ func serverRecords() []service.RecordType {
 			Remains: "events, which may hold any detail, for 7 days; they are no longer delivered",
 			Traces:  delivery.Traces(),
 		}),
-		service.InternalTables("the position of the last event that each target has received", record.OutboxMarks).
+		service.InternalTables("markers of the last event delivered to each subscriber", record.OutboxMarks).
 			Kept(service.Retention{
 				Period: "for ever", Why: "an event must not be delivered twice",
 				Erasure: service.ErasureLeaves,
 				Remains: "the NHS number, for ever",
 			}),
-		service.InternalTables("the outcomes of requests", record.Outcomes).Kept(service.Retention{
+		service.InternalTables("stored results of writes", record.Outcomes).Kept(service.Retention{
 			Period: "24 hours", Why: "recognises retries",
 			Erasure: service.ErasureLeaves,
 			Remains: "the NHS number and IDs of records, for 24 hours",

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -45,5 +46,33 @@ func TestHeadlineFiguresAppearOnce(t *testing.T) {
 	}
 	if r.err != nil {
 		t.Error(r.err)
+	}
+}
+
+// The conclusions quote the tables. After a new measurement, this test names the figures that must be edited.
+func TestConclusionsQuoteTheTables(t *testing.T) {
+	read := func(path string) string {
+		text, err := os.ReadFile("../../" + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	page := read(pagePath)
+	tables := strings.Join(regionPattern.FindAllString(page, -1), " ")
+	findings, _, _ := strings.Cut(page, "\n## ")
+	_, pause, _ := strings.Cut(page, "**Losing a data centre pauses")
+	pause, _, _ = strings.Cut(pause, "**")
+	figurePattern := regexp.MustCompile(`\b(\d+\.\d+|\d{3}) ms|\b(\d,\d\d[1-9])\b`)
+	for name, text := range map[string]string{"the findings": findings, "the pause": pause, readmePath: read(readmePath)} {
+		figures := figurePattern.FindAllStringSubmatch(text, -1)
+		if len(figures) == 0 {
+			t.Errorf("%s: no figures", name)
+		}
+		for _, match := range figures {
+			if figure := match[1] + match[2]; !strings.Contains(tables, " "+figure+" ") {
+				t.Errorf("%s: no table has %s", name, figure)
+			}
+		}
 	}
 }

@@ -87,7 +87,6 @@ type rehearsal struct {
 // startCluster follows the section on the first cluster, and registers the client.
 func (r *rehearsal) startCluster() {
 	r.numbers, r.round = writePatients(r.t, r.dir+"/people.ndjson", 24), 1
-	r.t.Setenv("NUMBER", r.numbers[0])
 	for _, block := range runbookBlocks(r.t, "First cluster", 4) {
 		r.follow(block)
 	}

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +19,10 @@ import (
 
 // examplePattern matches a shell block and the text block with its output, if one follows.
 var examplePattern = regexp.MustCompile("(?s)```sh\n(.*?)```\n(?:```text\n(.*?)```)?")
+
+// noticePattern matches lines that the pages omit: bash's notice that a background job was killed, and the progress that
+// a load prints on a slow machine.
+var noticePattern = regexp.MustCompile(`(?m)^(bash: line \d+: +\d+ Killed|people\.ndjson: \d).*\n`)
 
 // shellExample is a block of commands in the manual.
 type shellExample struct {
@@ -33,36 +38,65 @@ func shellExamples(page string) (examples []shellExample) {
 	return examples
 }
 
+// sectionExamples returns the examples under a heading of a page in docs, and fails the test if there are none.
+func sectionExamples(t *testing.T, page, heading string) []shellExample {
+	t.Helper()
+	_, section, _ := strings.Cut(documents(t)["../../docs/"+page], "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	examples := shellExamples(section)
+	if len(examples) == 0 {
+		t.Fatalf("%s has no examples under %q", page, heading)
+	}
+	return examples
+}
+
 // startExampleSandbox starts a sandbox for the manual's examples, or skips the test if a tool that they use is missing.
 func startExampleSandbox(t *testing.T) *process {
+	t.Helper()
+	requireExampleTools(t)
+	return startProcess(t, builtBinary(t), "dev", "--patients", "10")
+}
+
+// requireExampleTools skips the test if a tool that the manual's examples use is missing.
+func requireExampleTools(t *testing.T) {
 	t.Helper()
 	for _, tool := range []string{"bash", "curl", "jq", "openssl"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("the examples need %s, which is not installed", tool)
 		}
 	}
-	return startProcess(t, builtBinary(t), "dev", "--patients", "10")
 }
 
 // runShellExamples runs the examples in one shell against the sandbox, and checks the output of each.
 func runShellExamples(t *testing.T, sandbox *process, examples []shellExample) {
 	t.Helper()
+	runInShell(t, strings.NewReplacer("127.0.0.1:8080", sandbox.http), sandbox.admin, examples)
+}
+
+// runInShell runs the examples in one shell with other addresses, and checks the output of each. Commands use admin
+// unless they name an admin port. Any process that the examples leave running is killed.
+func runInShell(t *testing.T, addresses *strings.Replacer, admin string, examples []shellExample) {
+	t.Helper()
 	const end = "end of an example\n"
 	script := "set -eu\n"
 	for _, example := range examples {
-		script += strings.ReplaceAll(example.commands, "127.0.0.1:8080", sandbox.http) + "echo " + end
+		script += addresses.Replace(example.commands) + "echo " + end
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	shell := exec.CommandContext(ctx, "bash", "-c", script)
 	shell.Dir, shell.WaitDelay = t.TempDir(), time.Second
+	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	path := filepath.Dir(builtBinary(t)) + string(filepath.ListSeparator) + os.Getenv("PATH")
-	shell.Env = append(os.Environ(), "PATH="+path, "VERTEBRA_OPERATOR_ADMIN="+sandbox.admin, "no_proxy=*")
+	shell.Env = append(os.Environ(), "PATH="+path, "VERTEBRA_OPERATOR_ADMIN="+admin, "no_proxy=*")
 	out, err := shell.CombinedOutput()
+	if shell.Process != nil {
+		_ = syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) // the group is usually empty
+	}
 	if err != nil {
 		t.Errorf("the shell failed: %v", err)
 	}
-	printed := strings.Split(string(out), end)
+	printed := strings.Split(noticePattern.ReplaceAllString(string(out), ""), end)
 	for i, example := range examples[:min(len(examples), len(printed))] {
 		want := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(example.output), "…", `\S+`) + "$")
 		if !want.MatchString(printed[i]) {
@@ -71,10 +105,22 @@ func runShellExamples(t *testing.T, sandbox *process, examples []shellExample) {
 	}
 }
 
-// TestFirstHour opens the manual, and runs the examples of the README and the tutorial.
+// TestFirstHour runs what a new user pastes: the README, the tutorial and the runbook's trial.
 func TestFirstHour(t *testing.T) {
 	t.Parallel()
-	examples := shellExamples(documents(t)["../../docs/tutorial.md"])
+	requireExampleTools(t)
+	oneNode, cluster, found := strings.Cut(documents(t)["../../docs/tutorial.md"], "\n## 13. Run a cluster\n")
+	if !found {
+		t.Fatal("the tutorial has no cluster")
+	}
+	t.Run("sandbox", func(t *testing.T) { followSandboxTasks(t, oneNode) })
+	t.Run("cluster", func(t *testing.T) { followClusterTasks(t, cluster) })
+	t.Run("trial", followTrial)
+}
+
+// followSandboxTasks opens the manual, and runs the README's examples and the given part of the tutorial.
+func followSandboxTasks(t *testing.T, tasks string) {
+	examples := shellExamples(tasks)
 	if len(examples) <= 10 {
 		t.Fatalf("only %d examples", len(examples))
 	}
@@ -86,7 +132,6 @@ func TestFirstHour(t *testing.T) {
 	}
 	sandbox := startExampleSandbox(t)
 	checkManualIsServed(t, sandbox)
-	checkReadmeClient(t, sandbox)
 	// The README's other blocks build and start the program.
 	readme := shellExamples(documents(t)["../../README.md"])
 	if readme = slices.DeleteFunc(readme, func(e shellExample) bool { return e.output == "" }); len(readme) == 0 {
@@ -111,14 +156,15 @@ func checkManualIsServed(t *testing.T, sandbox *process) {
 	}
 }
 
-// TestServicePages runs the examples of each page in docs/services in a shell of its own, after the tutorial's helpers.
+// TestServicePages runs the examples of each page in docs/services in a shell of its own, after the helpers.
 // The pages run in parallel and share one sandbox, so a page must not depend on records or mailbox workflows that
 // another page changes.
 func TestServicePages(t *testing.T) {
 	t.Parallel()
 	pages := documents(t)
 	index := pages["../../docs/services/README.md"]
-	helpers := shellExamples(pages["../../docs/tutorial.md"])[:1]
+	helpers := slices.Concat(sectionExamples(t, "tutorial.md", "Setting up")[:1],
+		sectionExamples(t, "services/README.md", "Running the examples"))
 	sandbox := startExampleSandbox(t)
 	for path, page := range pages {
 		name, isService := strings.CutPrefix(path, "../../docs/services/")

@@ -8,7 +8,7 @@ import (
 // recordTypes declares the service's kinds of record.
 func recordTypes() []service.RecordType {
 	return []service.RecordType{
-		service.InternalTables("the progress of batch traces and opt-out checks",
+		service.InternalTables("batch traces and opt-out checks that are still running",
 			record.Traces, record.TraceParts).Kept(service.Retention{
 			Period: "1 hour after the last progress", Why: "resumes an interrupted trace",
 			Erasure: service.ErasureLeaves,

@@ -23,7 +23,7 @@ func recordTypes() []service.RecordType {
 			Erasure: service.ErasureLeaves,
 			Remains: "the NHS number in a group that lists it, until its owner changes the group",
 		},
-	}, service.InternalTables("the progress and the output of jobs, and the deletions that exports report",
+	}, service.InternalTables("bulk jobs, their files, and the lists of deletions for incremental exports",
 		record.PinnedMoments, record.BulkJobs, record.BulkPieces, record.BulkNotes, record.BulkMembers, record.Removals).Kept(service.Retention{
 		Period: "files 24 hours; the rest 400 days", Why: "incremental exports and access records need them",
 		Erasure: service.ErasureLeaves,

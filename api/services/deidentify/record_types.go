@@ -8,7 +8,7 @@ import (
 // recordTypes declares the service's kinds of record.
 func recordTypes() []service.RecordType {
 	return []service.RecordType{
-		service.InternalTables("the keys of pseudonym domains, and the log of their use",
+		service.InternalTables("keys that make pseudonyms, and the log of their use",
 			record.PseudonymKeys, record.Reidentifications).Kept(service.Retention{
 			Period: "for ever", Why: "old pseudonyms must stay reversible, and each reversal accountable",
 			Erasure: service.ErasureLeaves,

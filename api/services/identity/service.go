@@ -96,7 +96,7 @@ func (c Config) New(env *service.Env) service.Module {
 func recordTypes() []service.RecordType {
 	// These stay with their NHS number, and a restore reports their effects.
 	return []service.RecordType{service.InternalTables(
-		"the back office's procedures and notes",
+		"the back office's procedures, such as merges, and its notes",
 		record.IdentityOperations, record.IdentityNotes).Kept(service.Retention{
 		Period: "procedures 30 days; notes for ever", Why: "later decisions depend on earlier ones",
 		Erasure: service.ErasureDeletes,

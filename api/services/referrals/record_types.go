@@ -34,7 +34,7 @@ func (s *server) recordTypes() []service.RecordType {
 			Erasure: service.ErasureDeletes,
 			Traces:  []service.Trace{slotTrace()},
 		},
-	}, service.InternalTables("request IDs, for retries",
+	}, service.InternalTables("IDs of referral and booking requests",
 		record.ReferralRequests).Kept(service.Retention{
 		Period: "24 hours; 8 years for a referral without an NHS number", Why: "recognises retries and responses",
 		Erasure: service.ErasureLeaves,

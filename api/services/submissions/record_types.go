@@ -19,7 +19,7 @@ func (s *server) recordTypes() []service.RecordType {
 			Carry: carryActivities, Release: releaseActivities, Retire: retireActivities,
 		},
 		Visibility: Visibility(), Export: exportSpec(), Activity: true,
-	}, service.InternalTables("the progress of submissions, and lines that match no patient",
+	}, service.InternalTables("submitted files in progress, and their lines that match no patient",
 		record.Submissions, record.Unmatched).Kept(service.Retention{
 		Period: "lines 30 days", Why: "matching is retried every night",
 		Erasure: service.ErasureLeaves,

@@ -32,7 +32,7 @@ func (s *server) recordTypes() []service.RecordType {
 		Visibility: message.Visibility(), Export: message.ExportSpec(),
 		Part: message.RecordPart("ViewPrescription", func() time.Time { return s.env.Now() }), Sections: s.sections(),
 		Recall: service.RecallSource{Administrations: Administrations, Type: "MedicationDispense", Backfill: PacksBackfill},
-	}, service.InternalTables("the results of nominated releases, for retries",
+	}, service.InternalTables("stored results of pharmacies' downloads of prescriptions",
 		record.PrescriptionReleases).Kept(service.Retention{
 		Period: "36 days", Why: "a retry must return the same prescriptions",
 		Erasure: service.ErasureLeaves,
