@@ -103,8 +103,8 @@ type Release struct {
 	Owner, Agent []byte
 	// Response is the ID of the response, which is the same for a retry.
 	Response string
-	// If set, Altered reports that a stored order fails a signature check that the pharmacy cannot make itself.
-	Altered func(p *Prescription, order []byte) bool
+	// If set, SignatureFails reports that a stored order fails a check of its signature that is made at each release.
+	SignatureFails func(p *Prescription, order []byte) bool
 }
 
 // Notification is a validated dispense notification.

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"vertebra/api/fhir"
@@ -229,13 +228,5 @@ func (s *readySearch) search(ctx context.Context, pharmacy string, until time.Ti
 	result, err := s.shards.Search(ctx, q)
 	s.omitted = cmp.Or(s.omitted, result.Omitted)
 	s.sampled = s.sampled || result.TooMany
-	for _, match := range result.Matches {
-		if parts := strings.Split(match.Subject, separator); len(parts) == 3 {
-			found = append(found, Candidate{record.Subject(parts[0]), ID(parts[1]), parts[2]})
-		}
-	}
-	slices.SortFunc(found, func(a, b Candidate) int {
-		return cmp.Or(strings.Compare(a.written, b.written), strings.Compare(string(a.ID), string(b.ID)))
-	})
-	return found, result.TooMany, err
+	return candidatesOf(result), result.TooMany, err
 }

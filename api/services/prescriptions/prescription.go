@@ -1,6 +1,7 @@
 package prescriptions
 
 import (
+	"slices"
 	"time"
 
 	"vertebra/storage/record"
@@ -192,6 +193,21 @@ type ItemStep struct{ From, To ItemStatus }
 
 // number converts the index of an issue to its 1-based number.
 func number(place int) int { return place + 1 }
+
+// Arrived returns when the order was received. That is not the first change if a cancellation overtook the order.
+func (p *Prescription) Arrived() time.Time {
+	for i := range p.Changes {
+		if p.Changes[i].Event == EventOrder {
+			return p.Changes[i].At
+		}
+	}
+	return time.Time{}
+}
+
+// IsOutstanding reports whether any issue can still be dispensed.
+func (p *Prescription) IsOutstanding() bool {
+	return slices.ContainsFunc(p.Issues, func(i Issue) bool { return !i.Status.Completed() })
+}
 
 // IssueNumber returns the 1-based number of the current issue.
 func (p *Prescription) IssueNumber() int { return number(p.Current) }

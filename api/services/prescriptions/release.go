@@ -70,7 +70,7 @@ func release(tx *txn.Tx, key Candidate, c *Release, nominated bool, now time.Tim
 	if err != nil {
 		return Result{}, err
 	}
-	fails := p.SignatureFails || c.Altered != nil && c.Altered(p, order)
+	fails := p.SignatureFails || c.SignatureFails != nil && c.SignatureFails(p, order)
 	result := Result{At: now, Prescription: p, Issue: number(place), Item: -1, Response: c.Response, Failed: fails, Body: order}
 	result.Holder = Holder{Actor: c.By, Owner: c.Owner, Agent: c.Agent}
 	if fails {

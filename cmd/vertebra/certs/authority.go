@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"vertebra/api/framework/pemfile"
@@ -99,6 +100,9 @@ func (t *trustStore) readRevoked(r pemfile.Reader, path string, listed bool) err
 
 func (t *trustStore) addList(der []byte, obscured bool) error {
 	list, err := x509.ParseRevocationList(der)
+	if err != nil && strings.Contains(err.Error(), "unsupported crl version") { // crypto/x509 has no value for it
+		return fmt.Errorf("%w: the CA must issue version 2, for which OpenSSL needs the setting crlnumber", err)
+	}
 	if err != nil {
 		return err
 	}
@@ -108,7 +112,7 @@ func (t *trustStore) addList(der []byte, obscured bool) error {
 	for _, entry := range list.RevokedCertificateEntries {
 		name := revokedName(list.RawIssuer, entry.SerialNumber.Bytes())
 		since, known := t.revoked[name]
-		t.revoked[name] = earliest(since, entry.RevocationTime)
+		t.revoked[name] = earliest(since, invalidFrom(entry))
 		if !obscured {
 			delete(t.obscured, name)
 		} else if !known {

@@ -249,7 +249,14 @@ func bundleOf(cas ...*credential) (text string) {
 
 func listOf(t *testing.T, by, revoked *credential, at time.Time) string {
 	t.Helper()
-	entries := []x509.RevocationListEntry{{SerialNumber: revoked.certificate.SerialNumber, RevocationTime: at}}
+	return listWith(t, by, revoked, x509.RevocationListEntry{RevocationTime: at})
+}
+
+// listWith returns a CRL with one entry, whose serial number it sets.
+func listWith(t *testing.T, by, revoked *credential, entry x509.RevocationListEntry) string {
+	t.Helper()
+	entry.SerialNumber = revoked.certificate.SerialNumber
+	entries, at := []x509.RevocationListEntry{entry}, entry.RevocationTime
 	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: at, NextUpdate: at, RevokedCertificateEntries: entries}
 	der, err := x509.CreateRevocationList(rand.Reader, list, by.certificate, by.key)
 	if err != nil {

@@ -3,6 +3,7 @@ package certs
 import (
 	"bytes"
 	"crypto/x509"
+	"encoding/asn1"
 	"slices"
 	"time"
 )
@@ -12,12 +13,47 @@ import (
 // Every CA in a file is trusted on its own, so a verified chain ends at the first of them. The paths here continue to
 // the top of the file's hierarchy. They only ever take trust away, so they ignore the certificates' other limits.
 type revocations struct {
-	// revoked maps the revokedName of each certificate in a CRL to its revocation time.
+	// revoked maps the revokedName of each certificate in a CRL to the result of invalidFrom.
 	revoked map[string]time.Time
 	// These are keyed by a CA's DER encoding. They and issuers are nil unless a CA is revoked.
 	paths   map[string][][]*x509.Certificate
 	expiry  map[string]time.Time
 	issuers *x509.CertPool
+	// affected holds the subjects of the CAs that have a revoked CA on one of their paths.
+	affected map[string]bool
+	// compromisedKeys holds the public keys of the CAs that are revoked as compromised.
+	compromisedKeys map[string]bool
+}
+
+// The reasons for a revocation that mean that the private key is in other hands (RFC 5280, section 5.3.1).
+const (
+	reasonKeyCompromise = 1
+	reasonCACompromise  = 2
+	reasonAACompromise  = 10
+)
+
+// beginningOfTime returns the first time after the zero time, which means never.
+func beginningOfTime() time.Time { return time.Time{}.Add(time.Nanosecond) }
+
+// invalidFrom returns the time from which the signatures of a revoked certificate are invalid. That is the earlier of
+// the entry's revocation date and its invalidity date (RFC 5280, section 5.3.2). A compromise invalidates them all,
+// because a theft is reported only after it has happened.
+func invalidFrom(entry x509.RevocationListEntry) time.Time {
+	switch entry.ReasonCode {
+	case reasonKeyCompromise, reasonCACompromise, reasonAACompromise:
+		return beginningOfTime()
+	}
+	for _, extension := range entry.Extensions {
+		if !extension.Id.Equal(asn1.ObjectIdentifier{2, 5, 29, 24}) {
+			continue
+		}
+		var invalid time.Time
+		if _, err := asn1.Unmarshal(extension.Value, &invalid); err != nil {
+			return beginningOfTime() // the CA says that the key was unsafe earlier, and the date could be any
+		}
+		return earliest(entry.RevocationTime, invalid)
+	}
+	return entry.RevocationTime
 }
 
 func nameOf(c *x509.Certificate) string { return revokedName(c.RawIssuer, c.SerialNumber.Bytes()) }
@@ -37,13 +73,26 @@ func (r revocations) isRevoked(c *x509.Certificate) bool {
 
 // revokedAt returns the time from which a certificate of one of the CAs counts as revoked, or the zero time.
 func (r revocations) revokedAt(c *x509.Certificate) time.Time {
-	var paths [][]*x509.Certificate
-	if r.issuers != nil {
-		for _, chain := range chainsOf(c, r.issuers, nil) {
-			paths = append(paths, r.paths[string(chain[len(chain)-1].Raw)]...)
-		}
+	own := r.revoked[nameOf(c)]
+	if !r.affected[string(c.RawIssuer)] && !r.affected[string(c.RawSubject)] {
+		return own // finding the chains would cost the verification of a signature
 	}
-	return earliest(r.revoked[nameOf(c)], r.allRevokedAt(paths))
+	var paths [][]*x509.Certificate
+	for _, chain := range chainsOf(c, r.issuers, nil) {
+		paths = append(paths, r.paths[string(chain[len(chain)-1].Raw)]...)
+	}
+	if len(paths) > 0 && !slices.ContainsFunc(paths, r.hasSafeKeys) {
+		return beginningOfTime()
+	}
+	return earliest(own, r.allRevokedAt(paths))
+}
+
+// hasSafeKeys reports whether no CA on a path has a compromised key. A second certificate for such a key, as after a
+// renewal or a cross-certification, does not make it safe.
+func (r revocations) hasSafeKeys(path []*x509.Certificate) bool {
+	return !slices.ContainsFunc(path, func(ca *x509.Certificate) bool {
+		return r.compromisedKeys[string(ca.RawSubjectPublicKeyInfo)]
+	})
 }
 
 // allRevokedAt returns the time from which every path has a revoked CA, or the zero time. A path without one helps only
@@ -80,8 +129,12 @@ func (r *revocations) findPaths(authorities []*x509.Certificate) {
 		return
 	}
 	r.paths, r.expiry, r.issuers = map[string][][]*x509.Certificate{}, map[string]time.Time{}, x509.NewCertPool()
+	r.affected, r.compromisedKeys = map[string]bool{}, map[string]bool{}
 	roots := x509.NewCertPool()
 	for _, c := range authorities {
+		if r.revoked[nameOf(c)].Equal(beginningOfTime()) {
+			r.compromisedKeys[string(c.RawSubjectPublicKeyInfo)] = true
+		}
 		issuedBy := func(ca *x509.Certificate) bool {
 			return bytes.Equal(c.RawIssuer, ca.RawSubject) && c.CheckSignatureFrom(ca) == nil
 		}
@@ -96,6 +149,11 @@ func (r *revocations) findPaths(authorities []*x509.Certificate) {
 			paths = [][]*x509.Certificate{{c}}
 		}
 		r.paths[string(c.Raw)], r.expiry[string(c.Raw)] = paths, c.NotAfter
+		for _, path := range paths {
+			if slices.ContainsFunc(path, r.isListed) || !r.hasSafeKeys(path) {
+				r.affected[string(c.RawSubject)] = true
+			}
+		}
 	}
 }
 

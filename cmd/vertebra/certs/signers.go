@@ -20,7 +20,8 @@ func OpenSigners(file, revokedFile string, log *slog.Logger) (*Signers, error) {
 // Roots returns the trusted CAs.
 func (s *Signers) Roots() *x509.CertPool { return s.by.get().roots }
 
-// Revoked returns the time from which c, or a CA on every path to its root, is revoked. Otherwise it returns zero.
+// Revoked returns the time from which the signatures of c are invalid, because it or a CA on every path to its root is
+// revoked. Otherwise it returns zero. After a compromise, the time precedes every signature.
 func (s *Signers) Revoked(c *x509.Certificate) time.Time { return s.by.get().revokedAt(c) }
 
 // Overdue returns how far the most outdated CRL is past its next update time, or zero if all are current.

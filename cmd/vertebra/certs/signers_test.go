@@ -3,12 +3,19 @@ package certs
 import (
 	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"encoding/pem"
 	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"vertebra/api/framework/pemfile"
 )
 
 // A configured CRL must exist, a newer one applies immediately, and deleting it does not undo a revocation.
@@ -42,5 +49,74 @@ func TestRevokedSigner(t *testing.T) {
 	}
 	if now := time.Now(); s.Overdue(now) != 0 || s.Overdue(now.AddDate(100, 0, 0)) == 0 {
 		t.Errorf("overdue by %s, in a hundred years by %s", s.Overdue(now), s.Overdue(now.AddDate(100, 0, 0)))
+	}
+}
+
+func openSigners(t *testing.T, cas, lists string) (*Signers, error) {
+	t.Helper()
+	dir := t.TempDir()
+	writeText(t, dir+"/ca", cas)
+	writeText(t, dir+"/crl", lists)
+	return OpenSigners(dir+"/ca", dir+"/crl", slog.New(slog.DiscardHandler))
+}
+
+func TestReasonAndInvalidityDateOfRevocation(t *testing.T) {
+	under := func(by *credential) *credential { return issueUnder(t, by, nil, time.Hour) }
+	root, otherRoot := under(nil), under(nil)
+	cards, sibling := under(root), under(root)
+	card, crossed := under(cards), issueUnder(t, otherRoot, cards, time.Hour)
+	now := time.Now().UTC().Truncate(time.Second)
+	yesterday, always, never := now.AddDate(0, 0, -1), beginningOfTime(), time.Time{}
+	because := func(reason int) x509.RevocationListEntry {
+		return x509.RevocationListEntry{RevocationTime: now, ReasonCode: reason}
+	}
+	invalidSince := func(text string) x509.RevocationListEntry {
+		value := append([]byte{asn1.TagGeneralizedTime, byte(len(text))}, text...)
+		extension := pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 24}, Value: value}
+		return x509.RevocationListEntry{RevocationTime: now, ExtraExtensions: []pkix.Extension{extension}}
+	}
+	const layout, affiliationChanged = "20060102150405Z", 3
+	chain, cross := bundleOf(root, cards, sibling), bundleOf(otherRoot, crossed)
+	for name, test := range map[string]struct {
+		cas         string
+		by, revoked *credential
+		entry       x509.RevocationListEntry
+		want        time.Time
+	}{
+		"no reason":                  {chain, cards, card, because(0), now},
+		"the prescriber has left":    {chain, cards, card, because(affiliationChanged), now},
+		"keyCompromise":              {chain, cards, card, because(1), always},
+		"cACompromise":               {chain, cards, card, because(2), always},
+		"aACompromise":               {chain, cards, card, because(10), always},
+		"invalid since yesterday":    {chain, cards, card, invalidSince(yesterday.Format(layout)), yesterday},
+		"invalid from next year":     {chain, cards, card, invalidSince(now.AddDate(1, 0, 0).Format(layout)), now},
+		"an unreadable date":         {chain, cards, card, invalidSince("last week"), always},
+		"a compromised CA":           {chain, root, cards, because(2), always},
+		"a CA invalid earlier":       {chain, root, cards, invalidSince(yesterday.Format(layout)), yesterday},
+		"another compromised CA":     {chain, root, sibling, because(2), never},
+		"a cross-certified bad key":  {chain + cross, root, cards, because(1), always},
+		"a cross-certified good key": {chain + cross, root, cards, because(affiliationChanged), never},
+	} {
+		signers, err := openSigners(t, test.cas, listWith(t, test.by, test.revoked, test.entry))
+		if err != nil {
+			t.Fatal(name, err)
+		}
+		if got := signers.Revoked(card.certificate); !got.Equal(test.want) {
+			t.Errorf("%s: invalid from %v, want %v", name, got, test.want)
+		}
+	}
+}
+
+func TestVersion1CRLNamesItsRemedy(t *testing.T) {
+	root := issueUnder(t, nil, nil, time.Hour)
+	algorithm := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
+	// A version 1 list has no version field, and so starts with the algorithm.
+	der, err := asn1.Marshal([]any{[]any{algorithm}, algorithm, asn1.BitString{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = openSigners(t, bundleOf(root), string(pemfile.Encode(&pem.Block{Type: "X509 CRL", Bytes: der})))
+	if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "crlnumber") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -350,6 +350,10 @@ type TrackPrescriptionsRequest struct {
 	BusinessStatus *string `protobuf:"bytes,4,opt,name=business_status,json=business-status,proto3,oneof" json:"business_status,omitempty"`
 	// When it was written: a date, with eq, le or ge.
 	AuthoredOn []string `protobuf:"bytes,5,rep,name=authored_on,json=authored-on,proto3" json:"authored_on,omitempty"`
+	// Without an id or a patient, the value "revoked" lists a practice's outstanding orders whose signer is revoked.
+	Signature *string `protobuf:"bytes,6,opt,name=signature,proto3,oneof" json:"signature,omitempty"`
+	// The ODS code of that practice. The default is the caller's organisation.
+	RequesterIdentifier *string `protobuf:"bytes,7,opt,name=requester_identifier,json=requester:identifier,proto3,oneof" json:"requester_identifier,omitempty"`
 	// Unknown parameters, which are ignored, and repeated values.
 	Further       []*Parameter `protobuf:"bytes,100,rep,name=further,proto3" json:"further,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -419,6 +423,20 @@ func (x *TrackPrescriptionsRequest) GetAuthoredOn() []string {
 		return x.AuthoredOn
 	}
 	return nil
+}
+
+func (x *TrackPrescriptionsRequest) GetSignature() string {
+	if x != nil && x.Signature != nil {
+		return *x.Signature
+	}
+	return ""
+}
+
+func (x *TrackPrescriptionsRequest) GetRequesterIdentifier() string {
+	if x != nil && x.RequesterIdentifier != nil {
+		return *x.RequesterIdentifier
+	}
+	return ""
 }
 
 func (x *TrackPrescriptionsRequest) GetFurther() []*Parameter {
@@ -662,7 +680,7 @@ const file_vertebra_v1_prescriptions_proto_rawDesc = "" +
 	"\x1bReleasePrescriptionsRequest\x12(\n" +
 	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\";\n" +
 	"\x0fSendTaskRequest\x12(\n" +
-	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\xf8\x02\n" +
+	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\"\xfb\x03\n" +
 	"\x19TrackPrescriptionsRequest\x12#\n" +
 	"\n" +
 	"identifier\x18\x01 \x01(\tH\x00R\n" +
@@ -670,12 +688,17 @@ const file_vertebra_v1_prescriptions_proto_rawDesc = "" +
 	"\x10focus_identifier\x18\x02 \x01(\tH\x01R\x10focus:identifier\x88\x01\x01\x123\n" +
 	"\x12patient_identifier\x18\x03 \x01(\tH\x02R\x12patient:identifier\x88\x01\x01\x12-\n" +
 	"\x0fbusiness_status\x18\x04 \x01(\tH\x03R\x0fbusiness-status\x88\x01\x01\x12 \n" +
-	"\vauthored_on\x18\x05 \x03(\tR\vauthored-on\x120\n" +
+	"\vauthored_on\x18\x05 \x03(\tR\vauthored-on\x12!\n" +
+	"\tsignature\x18\x06 \x01(\tH\x04R\tsignature\x88\x01\x01\x127\n" +
+	"\x14requester_identifier\x18\a \x01(\tH\x05R\x14requester:identifier\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\r\n" +
 	"\v_identifierB\x13\n" +
 	"\x11_focus_identifierB\x15\n" +
 	"\x13_patient_identifierB\x12\n" +
-	"\x10_business_status\"<\n" +
+	"\x10_business_statusB\f\n" +
+	"\n" +
+	"_signatureB\x17\n" +
+	"\x15_requester_identifier\"<\n" +
 	"\x10SendClaimRequest\x12(\n" +
 	"\x04body\x18\x01 \x01(\v2\x14.google.api.HttpBodyR\x04body\"?\n" +
 	"\x13UpdateStatusRequest\x12(\n" +
@@ -691,14 +714,14 @@ const file_vertebra_v1_prescriptions_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12&\n" +
 	"\fissue_number\x18\x02 \x01(\tH\x00R\vissueNumber\x88\x01\x01\x120\n" +
 	"\afurther\x18d \x03(\v2\x16.vertebra.v1.ParameterR\afurtherB\x0f\n" +
-	"\r_issue_number2\xc8\x13\n" +
+	"\r_issue_number2\x83\x15\n" +
 	"\rPrescriptions\x12\xf5\x01\n" +
 	"\x0eProcessMessage\x12\".vertebra.v1.ProcessMessageRequest\x1a\x14.google.api.HttpBody\"\xa8\x01\x82\xd3\xe4\x93\x02\xa1\x01:\x04bodyZ2:\x04body\"*/fhir-prescribing/FHIR/R4/$process-messageZ1:\x04body\")/fhir-dispensing/FHIR/R4/$process-message\"2/electronic-prescriptions/FHIR/R4/$process-message\x12\xd9\x01\n" +
 	"\fPrepareOrder\x12 .vertebra.v1.PrepareOrderRequest\x1a\x14.google.api.HttpBody\"\x90\x01\x82\xd3\xe4\x93\x02\x89\x01:\x04bodyZ*:\x04body\"\"/fhir-prescribing/FHIR/R4/$prepareZ):\x04body\"!/fhir-dispensing/FHIR/R4/$prepare\"*/electronic-prescriptions/FHIR/R4/$prepare\x12\xfa\x01\n" +
 	"\x0fVerifySignature\x12#.vertebra.v1.VerifySignatureRequest\x1a\x14.google.api.HttpBody\"\xab\x01\x82\xd3\xe4\x93\x02\xa4\x01:\x04bodyZ3:\x04body\"+/fhir-prescribing/FHIR/R4/$verify-signatureZ2:\x04body\"*/fhir-dispensing/FHIR/R4/$verify-signature\"3/electronic-prescriptions/FHIR/R4/$verify-signature\x12\xe2\x01\n" +
 	"\x0fValidateMessage\x12#.vertebra.v1.ValidateMessageRequest\x1a\x14.google.api.HttpBody\"\x93\x01\x82\xd3\xe4\x93\x02\x8c\x01:\x04bodyZ+:\x04body\"#/fhir-prescribing/FHIR/R4/$validateZ*:\x04body\"\"/fhir-dispensing/FHIR/R4/$validate\"+/electronic-prescriptions/FHIR/R4/$validate\x12\xd7\x01\n" +
-	"\x15DescribePrescriptions\x12).vertebra.v1.DescribePrescriptionsRequest\x1a\x14.google.api.HttpBody\"}\x82\xd3\xe4\x93\x02wZ$\x12\"/fhir-prescribing/FHIR/R4/metadataZ#\x12!/fhir-dispensing/FHIR/R4/metadata\x12*/electronic-prescriptions/FHIR/R4/metadata\x12\xf8\x01\n" +
-	"\x14ReleasePrescriptions\x12(.vertebra.v1.ReleasePrescriptionsRequest\x1a\x14.google.api.HttpBody\"\x9f\x01\x82\xd3\xe4\x93\x02\x98\x01:\x04bodyZ/:\x04body\"'/fhir-prescribing/FHIR/R4/Task/$releaseZ.:\x04body\"&/fhir-dispensing/FHIR/R4/Task/$release\"//electronic-prescriptions/FHIR/R4/Task/$release\x12\xc4\x01\n" +
+	"\x15DescribePrescriptions\x12).vertebra.v1.DescribePrescriptionsRequest\x1a\x14.google.api.HttpBody\"}\x82\xd3\xe4\x93\x02wZ$\x12\"/fhir-prescribing/FHIR/R4/metadataZ#\x12!/fhir-dispensing/FHIR/R4/metadata\x12*/electronic-prescriptions/FHIR/R4/metadata\x12\xb3\x03\n" +
+	"\x14ReleasePrescriptions\x12(.vertebra.v1.ReleasePrescriptionsRequest\x1a\x14.google.api.HttpBody\"\xda\x02\x82\xd3\xe4\x93\x02\xd3\x02:\x04bodyZ/:\x04body\"'/fhir-prescribing/FHIR/R4/Task/$releaseZ.:\x04body\"&/fhir-dispensing/FHIR/R4/Task/$releaseZB:\x04body\":/electronic-prescriptions/FHIR/R4/Task/$release-unattendedZ::\x04body\"2/fhir-prescribing/FHIR/R4/Task/$release-unattendedZ9:\x04body\"1/fhir-dispensing/FHIR/R4/Task/$release-unattended\"//electronic-prescriptions/FHIR/R4/Task/$release\x12\xc4\x01\n" +
 	"\bSendTask\x12\x1c.vertebra.v1.SendTaskRequest\x1a\x14.google.api.HttpBody\"\x83\x01\x82\xd3\xe4\x93\x02}:\x04bodyZ&:\x04body\"\x1e/fhir-prescribing/FHIR/R4/TaskZ%:\x04body\"\x1d/fhir-dispensing/FHIR/R4/Task\"&/electronic-prescriptions/FHIR/R4/Task\x12\xc5\x01\n" +
 	"\x12TrackPrescriptions\x12&.vertebra.v1.TrackPrescriptionsRequest\x1a\x14.google.api.HttpBody\"q\x82\xd3\xe4\x93\x02kZ \x12\x1e/fhir-prescribing/FHIR/R4/TaskZ\x1f\x12\x1d/fhir-dispensing/FHIR/R4/Task\x12&/electronic-prescriptions/FHIR/R4/Task\x12\xca\x01\n" +
 	"\tSendClaim\x12\x1d.vertebra.v1.SendClaimRequest\x1a\x14.google.api.HttpBody\"\x87\x01\x82\xd3\xe4\x93\x02\x80\x01:\x04bodyZ':\x04body\"\x1f/fhir-prescribing/FHIR/R4/ClaimZ&:\x04body\"\x1e/fhir-dispensing/FHIR/R4/Claim\"'/electronic-prescriptions/FHIR/R4/Claim\x12\xbc\x01\n" +

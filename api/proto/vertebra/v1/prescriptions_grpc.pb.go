@@ -56,7 +56,8 @@ type PrescriptionsClient interface {
 	ValidateMessage(ctx context.Context, in *ValidateMessageRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Read the CapabilityStatement. No token is needed, and /FHIR/R4 may be omitted from the path.
 	DescribePrescriptions(ctx context.Context, in *DescribePrescriptionsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
-	// Release one prescription by its id, or all that are nominated and ready.
+	// Release one prescription by its id, or all that are nominated and ready. $release-unattended is the same for an
+	// application, and rejects a user.
 	ReleasePrescriptions(ctx context.Context, in *ReleasePrescriptionsRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
 	// Return a prescription, or withdraw its last dispense notification.
 	SendTask(ctx context.Context, in *SendTaskRequest, opts ...grpc.CallOption) (*httpbody.HttpBody, error)
@@ -223,7 +224,8 @@ type PrescriptionsServer interface {
 	ValidateMessage(context.Context, *ValidateMessageRequest) (*httpbody.HttpBody, error)
 	// Read the CapabilityStatement. No token is needed, and /FHIR/R4 may be omitted from the path.
 	DescribePrescriptions(context.Context, *DescribePrescriptionsRequest) (*httpbody.HttpBody, error)
-	// Release one prescription by its id, or all that are nominated and ready.
+	// Release one prescription by its id, or all that are nominated and ready. $release-unattended is the same for an
+	// application, and rejects a user.
 	ReleasePrescriptions(context.Context, *ReleasePrescriptionsRequest) (*httpbody.HttpBody, error)
 	// Return a prescription, or withdraw its last dispense notification.
 	SendTask(context.Context, *SendTaskRequest) (*httpbody.HttpBody, error)

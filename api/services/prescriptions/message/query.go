@@ -2,6 +2,7 @@ package message
 
 import (
 	"errors"
+	"net/url"
 	"strings"
 	"time"
 
@@ -27,6 +28,23 @@ const authoredOn = "authored-on"
 var taskParameters = []struct{ name, system string }{
 	{"identifier", orderNumberSystem}, {"focus:identifier", orderNumberSystem}, {"patient:identifier", nhsNumberSystem},
 	{"business-status", businessStatusSystem}, {authoredOn, ""},
+}
+
+// AsksForRevoked reports whether the parameters of GET /Task ask for a practice's orders with revoked signatures. With a
+// prescription or a patient, the parameter is ignored like any unknown one.
+func AsksForRevoked(parameters url.Values) bool {
+	named := parameters.Has("identifier") || parameters.Has("focus:identifier") || parameters.Has("patient:identifier")
+	return !named && parameters.Get("signature") == "revoked"
+}
+
+// OtherPractice returns the error for a list of prescriptions that the caller's organisation did not order.
+func OtherPractice() error {
+	return forbidden("Only the prescribing organisation or its successor can list its prescriptions.")
+}
+
+// BadCursor returns the error for a cursor of another list.
+func BadCursor() error {
+	return uncoded("error", "invalid", "Invalid value of query parameter _after.")
 }
 
 // ParseQuery parses the parameters of GET /Task, which must name a prescription or a patient.

@@ -2,6 +2,7 @@ package message
 
 import (
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	"vertebra/api/services/prescriptions"
 )
 
@@ -22,6 +23,17 @@ func ReadRelease(body []byte) (Parameters, error) {
 
 // Named reports whether a prescription is named.
 func (p Parameters) Named() bool { return p.parameter("group-identifier") != nil }
+
+// CheckUnattended rejects a request to $release-unattended that a user sends, or that names one.
+func (p Parameters) CheckUnattended(caller access.Caller) error {
+	if caller.Mode == access.HealthcareWorker {
+		return forbidden("An unattended release can only be accessed using the application-restricted access mode.")
+	}
+	if p.parameter("agent") != nil {
+		return badValue("Parameter agent must not be present in an unattended release.")
+	}
+	return nil
+}
 
 func (p Parameters) parameter(name string) *fhir.Value {
 	for _, v := range p.root.Get("parameter").List() {

@@ -29,7 +29,7 @@ type Signatures struct {
 type Authorities interface {
 	// Roots returns the CA certificates.
 	Roots() *x509.CertPool
-	// Revoked returns when a certificate was revoked, or zero.
+	// Revoked returns the time from which a certificate's signatures are invalid, or zero.
 	Revoked(*x509.Certificate) time.Time
 }
 
@@ -178,14 +178,10 @@ const maxSignerBits = 8192
 //
 // It rebuilds SignedInfo from the parsed fields, which defeats XML signature wrapping.
 //
-// Revocation is checked at the order's arrival time, came, because a thief can backdate a signature. For a stored order
+// Revocation is checked at the order's arrival time, came, because a thief can backdate a signature. If that is unknown,
 // came is zero, and the signing time is used.
 func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
-	raw, err := base64.StdEncoding.DecodeString(stripped(data))
-	if err != nil {
-		return signatureUnreadable
-	}
-	x, ok := readSignature(raw)
+	x, ok := decodeSignature(data)
 	if !ok {
 		return signatureUnreadable
 	}
@@ -197,6 +193,24 @@ func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
 	return signatureUnreadable
 }
 
+// decodeSignature parses the value of Provenance.signature.data.
+func decodeSignature(data string) (xmlSignature, bool) {
+	raw, err := base64.StdEncoding.DecodeString(stripped(data))
+	if err != nil {
+		return xmlSignature{}, false
+	}
+	return readSignature(raw)
+}
+
+// certificate parses the signer's certificate.
+func (s *xmlSignature) certificate() (*x509.Certificate, error) {
+	der, err := base64.StdEncoding.DecodeString(stripped(s.Certificate))
+	if err != nil {
+		return nil, err
+	}
+	return x509.ParseCertificate(der)
+}
+
 func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, came time.Time) string {
 	digest := base64.StdEncoding.EncodeToString(a.sum(fragments(b)))
 	if stripped(s.DigestValue) != digest {
@@ -206,11 +220,7 @@ func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, c
 	if err != nil {
 		return signatureUnreadable
 	}
-	der, err := base64.StdEncoding.DecodeString(stripped(s.Certificate))
-	if err != nil {
-		return certificateUnusable
-	}
-	certificate, err := x509.ParseCertificate(der)
+	certificate, err := s.certificate()
 	if err != nil {
 		return certificateUnusable
 	}
@@ -246,17 +256,20 @@ func certified(by Authorities, certificate *x509.Certificate, signed, came time.
 	if err != nil {
 		return certificateUntrusted
 	}
-	if since := by.Revoked(certificate); !since.IsZero() && !since.After(came) {
+	if isRevokedAt(by, certificate, came) {
 		return certificateRevoked
 	}
 	return ""
 }
 
-// IsValid reports whether a stored order has a valid signature. It is always true if signatures are not verified.
+// IsValid reports whether a stored order matches its signature. It is always true if signatures are not verified.
+//
+// It does not consult the CAs. They were checked when the order arrived, and a repeat must outlive their replacement.
 func (s Signatures) IsValid(order []byte) bool {
 	if !s.Verified {
 		return true
 	}
+	s.Authorities = nil
 	b, err := bundleOf(parseStored(order))
 	return err == nil && len(b.resources("MedicationRequest")) > 0 && s.verify(b, signatureData(b), time.Time{}) == ""
 }

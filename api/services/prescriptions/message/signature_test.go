@@ -167,3 +167,25 @@ func TestOnlyWhoIsCertifiedSigns(t *testing.T) {
 		}
 	}
 }
+
+// No other field can pass for the signature, which would let a thief's order escape its revocation.
+func TestRevocationFindsTheSignatureThatWasVerified(t *testing.T) {
+	authority := &oneAuthority{signer: newSigner(t, nil), revoked: noon}
+	signed := authority.sign(t, algorithms[0], fixture(t, "order.json"))
+	for name, change := range map[string]func(root *fhir.Value){
+		"no change":        func(*fhir.Value) {},
+		"an earlier field": func(root *fhir.Value) { root.SetFirst("signature", fhir.Object("data", "c2ln")) },
+		"a later field":    func(root *fhir.Value) { root.Set("signature", fhir.Object("data", "c2ln")) },
+		"a text":           func(root *fhir.Value) { root.SetFirst("language", fhir.NewString(`"data":"c2ln"`)) },
+		"line breaks": func(root *fhir.Value) {
+			at((&Bundle{root: root}).resource("Provenance"), "signature").Get("data").Text += "\n"
+		},
+	} {
+		root := tree(t, signed)
+		change(root)
+		policy := Signatures{Verified: true, Authorities: authority}
+		if !policy.IsRevoked(root.JSON(), noon) || policy.IsRevoked(root.JSON(), noon.Add(-time.Second)) {
+			t.Errorf("%s: the revocation does not apply from its time", name)
+		}
+	}
+}

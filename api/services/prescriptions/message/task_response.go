@@ -29,10 +29,23 @@ func courseOf(c prescriptions.Course) *fhir.Value {
 func Tasks(found []*prescriptions.Prescription, id string, now time.Time) []byte {
 	entries := make([]fhir.Entry, len(found))
 	for i, p := range found {
-		task := taskOf(p)
-		entries[i] = matched(task.Get("id").Str(), task)
+		entries[i] = TaskEntry(p)
 	}
 	return searchset(id, now, len(found), entries)
+}
+
+// TaskEntry returns the entry of a search with the Task of a prescription.
+func TaskEntry(p *prescriptions.Prescription) fhir.Entry {
+	task := taskOf(p)
+	return matched(task.Get("id").Str(), task)
+}
+
+// TaskPage returns one page of a list of Tasks whose total is unknown.
+func TaskPage(entries []fhir.Entry, links []fhir.Link, id string, now time.Time) []byte {
+	return fhir.Bundle{
+		ID: id, Meta: OutcomeMeta(now), Identifier: identified(uuidSystem, id), Links: links, Entries: entries,
+		OmitTotal: true, SearchFirst: true,
+	}.JSON()
 }
 
 func taskOf(p *prescriptions.Prescription) *fhir.Value {

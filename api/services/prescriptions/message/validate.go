@@ -53,7 +53,8 @@ func validateBundle(root *fhir.Value, now time.Time) error {
 // routes holds the methods of each path, relative to a FHIR prefix.
 var routes = map[string][]string{
 	"/$process-message": {"POST"}, "/$prepare": {"POST"}, "/$verify-signature": {"POST"}, "/$validate": {"POST"},
-	"/metadata": {"GET"}, "/Task/$release": {"POST"}, "/Task": {"GET", "POST"}, "/Claim": {"POST"}, "": {"POST"},
+	"/metadata": {"GET"}, "/Task/$release": {"POST"}, "/Task/$release-unattended": {"POST"}, "/Task": {"GET", "POST"},
+	"/Claim": {"POST"}, "": {"POST"},
 }
 
 // AllowedMethods returns the methods of a path relative to a FHIR prefix, and whether the path exists.

@@ -9,9 +9,15 @@ import (
 	"vertebra/api/services/prescriptions"
 )
 
-// Originals returns a stored order both as it was signed and as it is disclosed after redaction. Both are nil if the ID
-// is unknown.
-type Originals func(prescriptions.ID) (signed, disclosed []byte, err error)
+// Original is a stored order.
+type Original struct {
+	// Signed is the order as it was sent, and Disclosed as the caller may see it.
+	Signed, Disclosed []byte
+	Arrived           time.Time
+}
+
+// Originals returns the stored order with an ID, or the zero value if there is none.
+type Originals func(prescriptions.ID) (Original, error)
 
 // Verification returns the response to $verify-signature, with a result for each order in the body.
 //
@@ -58,13 +64,14 @@ func (s Signatures) verification(order *fhir.Value, originals Originals) (*fhir.
 	if unsigned == nil {
 		why = s.verify(b, signatureData(b), time.Time{})
 	}
-	if why == signatureMismatch {
-		original, err := originalOf(b, originals)
+	// A release judges a revocation by the order's arrival, which only the stored order can tell.
+	if why == signatureMismatch || why == "" && s.ChecksRevocation() {
+		original, arrived, err := originalOf(b, originals)
 		switch {
 		case err != nil:
 			return nil, err
 		case original != nil:
-			why = s.verify(original, signatureData(original), time.Time{})
+			why = s.verify(original, signatureData(original), arrived)
 		case unsigned != nil:
 			return nil, unsigned
 		}
@@ -78,25 +85,26 @@ func (s Signatures) verification(order *fhir.Value, originals Originals) (*fhir.
 	return fhir.Object("resourceType", "OperationOutcome", "issue", list(issue)), nil
 }
 
-// originalOf returns the stored order that matches a released copy, or nil. The signature must match too, or a caller
-// could guess a redacted address by trial and error.
-func originalOf(b *Bundle, originals Originals) (*Bundle, error) {
+// originalOf returns the stored order that matches a released copy, or nil, and the time of its arrival. The signature
+// must match too, or a caller could guess a redacted address by trial and error.
+func originalOf(b *Bundle, originals Originals) (original *Bundle, arrived time.Time, err error) {
 	id, err := shortForm("MedicationRequest", "groupIdentifier", b.resources("MedicationRequest")[0].Get("groupIdentifier"))
 	if err != nil || originals == nil {
-		return nil, nil // an invalid ID has no stored order
+		return nil, arrived, nil // an invalid ID has no stored order
 	}
-	signed, disclosed, err := originals(id)
-	if err != nil || signed == nil {
-		return nil, err
+	stored, err := originals(id)
+	if err != nil || stored.Signed == nil {
+		return nil, arrived, err
 	}
 	copied, data := unreleased(b), signatureData(b)
-	for _, form := range [...][]byte{signed, disclosed} {
+	for _, form := range [...][]byte{stored.Signed, stored.Disclosed} {
 		one, err := bundleOf(parseStored(form))
 		if err == nil && len(one.resources("MedicationRequest")) > 0 && signatureData(one) == data && bytes.Equal(unreleased(one), copied) {
-			return bundleOf(parseStored(signed))
+			original, err = bundleOf(parseStored(stored.Signed))
+			return original, stored.Arrived, err
 		}
 	}
-	return nil, nil
+	return nil, arrived, nil
 }
 
 // unreleased removes the fields that a release sets from b, and returns its signed content.

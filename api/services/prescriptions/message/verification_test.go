@@ -30,7 +30,7 @@ func TestCopyIsVerifiedAgainstOriginal(t *testing.T) {
 		return string(releasedOrder("1", &prescriptions.Result{Prescription: p, Body: order, Items: items}).JSON())
 	}
 	stored := func(signed, disclosed []byte) Originals {
-		return func(prescriptions.ID) ([]byte, []byte, error) { return signed, disclosed, nil }
+		return func(prescriptions.ID) (Original, error) { return Original{Signed: signed, Disclosed: disclosed}, nil }
 	}
 	broken := tree(t, signed)
 	(&Bundle{root: broken}).resource("MedicationRequest").Set("authoredOn", fhir.NewString("2020-01-01"))

@@ -46,22 +46,22 @@ func (p *call) redactOrders(results []prescriptions.Result) (err error) {
 }
 
 // originals implements message.Originals for the caller.
-func (p *call) originals(ctx context.Context, id prescriptions.ID) (signed, disclosed []byte, err error) {
+func (p *call) originals(ctx context.Context, id prescriptions.ID) (order message.Original, err error) {
 	var person record.Subject
 	err = p.rules().View(ctx, id, "", func(r record.Reader, one *prescriptions.Prescription) (err error) {
-		person = one.Person
-		signed, err = one.OrderBody(r)
+		person, order.Arrived = one.Person, one.Arrived()
+		order.Signed, err = one.OrderBody(r)
 		return err
 	})
 	if errors.Is(err, prescriptions.NotFound) {
-		return nil, nil, nil
+		return message.Original{}, nil
 	}
 	if err != nil {
-		return nil, nil, err
+		return order, err
 	}
 	if _, err = p.survivingNumber(ctx, person); err != nil {
-		return nil, nil, err
+		return order, err
 	}
-	disclosed, err = p.redactions.of(person).For(p.Caller()).JSON(signed)
-	return signed, disclosed, err
+	order.Disclosed, err = p.redactions.of(person).For(p.Caller()).JSON(order.Signed)
+	return order, err
 }

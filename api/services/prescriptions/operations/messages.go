@@ -66,6 +66,11 @@ func (s *server) ReleasePrescriptions(ctx context.Context, r *vertebrav1.Release
 		if err := message.Permit(use, p.Caller()); err != nil {
 			return fhir.Response{}, err
 		}
+		if strings.HasSuffix(p.Request().Path(), "-unattended") {
+			if err := parameters.CheckUnattended(p.Caller()); err != nil {
+				return fhir.Response{}, err
+			}
+		}
 		if unreadable != nil {
 			return fhir.Response{}, unreadable
 		}
@@ -94,8 +99,11 @@ func (p *call) release(ctx context.Context, r *prescriptions.Release) (fhir.Resp
 			return fhir.Response{}, err
 		}
 	}
-	// A pharmacy cannot verify the signature of a redacted order, so the node verifies it instead.
-	r.Altered = func(one *prescriptions.Prescription, order []byte) bool {
+	r.SignatureFails = func(one *prescriptions.Prescription, order []byte) bool {
+		if p.server.signatures.IsRevoked(order, one.Arrived()) {
+			return true
+		}
+		// A pharmacy cannot verify the signature of a redacted order, so the node verifies it instead.
 		return p.redactionFor(one, r.By.Organisation) != nil && !p.server.signatures.IsValid(order)
 	}
 	var results []prescriptions.Result

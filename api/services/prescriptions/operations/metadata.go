@@ -10,7 +10,9 @@ import (
 // capabilities returns the parts of the CapabilityStatement that the routes do not determine.
 func capabilities() capability.Details {
 	definitions := map[string]string{}
-	for _, path := range []string{"$process-message", "$prepare", "$verify-signature", "$validate", "Task/$release"} {
+	for _, path := range []string{
+		"$process-message", "$prepare", "$verify-signature", "$validate", "Task/$release", "Task/$release-unattended",
+	} {
 		_, name, _ := strings.Cut(path, "$")
 		definitions[path] = "https://fhir.nhs.uk/OperationDefinition/" + name
 	}

@@ -49,8 +49,10 @@ func (c Config) New(env *service.Env) service.Module {
 			service.Fault("prescriptions.ErrIDCheck", prescriptions.ErrIDCheck),
 		}},
 		Storage: service.Storage{
-			Queries: map[string]index.QueryMaker{prescriptions.QueryReady: prescriptions.MakeReady},
-			Checks:  map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
+			Queries: map[string]index.QueryMaker{
+				prescriptions.QueryReady: prescriptions.MakeReady, prescriptions.QueryPrescribed: prescriptions.MakePrescribed,
+			},
+			Checks: map[record.Table]func(record.Record) []string{record.Prescriptions: prescriptions.AuditRecord},
 			Backfills: []service.Backfill{
 				ProductLotBackfill(PacksBackfill, versions.Release2),
 				ProductLotBackfill("numeric-lots", versions.Release3),
@@ -155,7 +157,8 @@ func (s *server) VerifySignature(ctx context.Context, r *vertebrav1.VerifySignat
 		if err := message.Permit(message.Tracking, p.Caller()); err != nil {
 			return fhir.Response{}, err
 		}
-		return respond(p.server.signatures.Verification(p.body, func(id prescriptions.ID) ([]byte, []byte, error) { return p.originals(ctx, id) }))
+		originals := func(id prescriptions.ID) (message.Original, error) { return p.originals(ctx, id) }
+		return respond(p.server.signatures.Verification(p.body, originals))
 	})
 }
 

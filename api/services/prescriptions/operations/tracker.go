@@ -25,7 +25,11 @@ func (s *server) TrackPrescriptions(ctx context.Context, r *vertebrav1.TrackPres
 		if err := message.Permit(message.Tracking, p.Caller()); err != nil {
 			return fhir.Response{}, err
 		}
-		query, err := message.ParseQuery(service.Parameters(r))
+		parameters := service.Parameters(r)
+		if message.AsksForRevoked(parameters) {
+			return p.trackRevoked(ctx, parameters)
+		}
+		query, err := message.ParseQuery(parameters)
 		if err != nil {
 			return fhir.Response{}, err
 		}

@@ -1,0 +1,42 @@
+package message
+
+import (
+	"bytes"
+	"crypto/x509"
+	"time"
+
+	"vertebra/api/fhir"
+)
+
+// ChecksRevocation reports whether the policy has CAs, without which no order is ever revoked.
+func (s Signatures) ChecksRevocation() bool { return s.Verified && s.Authorities != nil }
+
+// IsRevoked reports whether the current CRLs invalidate the signature of a stored order that arrived at the given time.
+// A CA publishes a revocation some time after the event, so the check on arrival is not enough.
+func (s Signatures) IsRevoked(order []byte, arrived time.Time) bool {
+	if !s.ChecksRevocation() {
+		return false
+	}
+	signature, ok := decodeSignature(storedSignatureData(order))
+	if !ok {
+		return false // the order has failed on arrival, or needed no signature
+	}
+	certificate, err := signature.certificate()
+	return err == nil && isRevokedAt(s.Authorities, certificate, arrived)
+}
+
+func isRevokedAt(by Authorities, certificate *x509.Certificate, arrived time.Time) bool {
+	since := by.Revoked(certificate)
+	return !since.IsZero() && !since.After(arrived)
+}
+
+// storedSignatureData is like signatureData, for an order in its stored form, which has no white space or escaped names.
+// Every release calls it, so it does not parse an order in which only one field can be the signature.
+func storedSignatureData(order []byte) string {
+	name := []byte(`data":`) // a search that starts with a quote would stop at every field
+	_, rest, found := bytes.Cut(order, name)
+	if found && bytes.HasPrefix(rest, []byte(`"`)) && !bytes.Contains(rest, name) {
+		return fhir.RawText(rest)
+	}
+	return signatureData(&Bundle{root: parseStored(order)})
+}
