@@ -75,6 +75,9 @@ func services(e *Edge) edge.Services {
 		e.Mount(events.MessagesConfig{
 			Owner:        mailboxes.Owner,
 			PublishHooks: func() []service.PublishHook { return e.services.PublishHooks() },
+			IsWithheld: func(ctx context.Context, s systems.Subscription) (bool, error) {
+				return e.Deliverer.WithholdsSubscription(ctx, s)
+			},
 		}.New),
 		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox, Owner: mailboxes.Owner}.New),
 		e.Mount(func(env *service.Env) service.Module {

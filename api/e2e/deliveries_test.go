@@ -406,6 +406,13 @@ func TestEventMessagesFollowRights(t *testing.T) {
 			w.pass(time.Second)
 			change()
 			w.expect(w.admin("GET", list), 200, "subscriptions.#.state", `["`+state+`"]`)
+			status := "active"
+			if state == "withheld" {
+				status = "error"
+			}
+			path := "/nems/STU3/Subscription/" + w.expect(w.admin("GET", list), 200).Get("subscriptions.0.id").Str
+			headers := append(subscriptionHeaders("Get"), "Accept", "application/fhir+json")
+			w.expect(w.ask("nems:A83008", "GET", path, "", headers...), 200, "status", status)
 			if got := w.empty("B86016GP"); len(got) != want {
 				t.Errorf("%d messages, want %d", len(got), want)
 			}

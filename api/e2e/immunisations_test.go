@@ -343,7 +343,7 @@ func TestOnlyItsSupplierWithdrawsAPublishedVaccination(t *testing.T) {
 	supplier := r.tokens[token]
 	supplier.Application = "another"
 	r.tokens[token] = supplier
-	r.publishDose(self, "new", "01").is(200, "total", "1")
+	r.publishDose(self, "new", "01", "entry.3.resource.identifier.0.value", `"B86016"`).is(200, "total", "1")
 }
 
 func TestADelayedMessageDoesNotUndoADeleteRequest(t *testing.T) {

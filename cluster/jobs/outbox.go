@@ -30,6 +30,8 @@ type Outbox struct {
 	// zero Record if there is none. The read is linearizable for a marked delivery. Otherwise it is at most a second
 	// older than the round of deliveries.
 	Withheld func(d Delivery, get func(record.Key) (record.Record, error)) (bool, error)
+	// If set, Readdress returns a dead letter as it should be resent, which may be to another target.
+	Readdress func(d Delivery, now time.Time) (Delivery, error)
 	// If set, Urgent reports whether an event may overtake a backlog of events about other subjects. The deliveries to
 	// its targets are then made twice, and Deliver must detect that.
 	Urgent func(e record.Event) bool

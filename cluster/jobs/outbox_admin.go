@@ -130,20 +130,61 @@ func (a *Supervisor) ReplayPart(ctx context.Context, to record.Subject, since ti
 	return resp.Replayed, next, err
 }
 
-// Resend moves a dead letter back into its target's queue.
+// errReaddressed ends the transaction of a resend whose delivery has a new target.
+var errReaddressed = errors.New("cluster: the dead letter has a new target")
+
+// Resend moves a dead letter back into its target's queue, or into that of the target which Outbox.Readdress chooses.
 func (a *Supervisor) Resend(ctx context.Context, id string) error {
-	return a.changeDeadLetter(ctx, id, func(v record.Reader, letter record.Record) (record.Mutation, error) {
-		var to struct {
-			To string `json:"to"`
+	var d Delivery
+	var name string
+	err := a.changeDeadLetter(ctx, id, func(v record.Reader, letter record.Record) (_ record.Mutation, err error) {
+		if d, err = deliveryOf(letter); err != nil {
+			return record.Mutation{}, err
 		}
-		var d QueuedDelivery
-		if err := errors.Join(json.Unmarshal(letter.Body, &to), json.Unmarshal(letter.Body, &d)); err != nil {
-			return record.Mutation{}, fmt.Errorf("%w: dead letter: %w", record.ErrCorrupt, err)
+		name = strings.Clone(letter.Key.Rest)
+		if former, outbox := d.To, a.config.Outbox; outbox != nil && outbox.Readdress != nil {
+			if d, err = outbox.Readdress(d, a.Host.Clock.Now()); err != nil {
+				return record.Mutation{}, err
+			}
+			if d.To != former {
+				return record.Mutation{}, errReaddressed
+			}
 		}
-		d.Resent, d.Reason = true, ""
-		queue := record.Key{Subject: letter.Key.Subject, Table: record.OutboxTargets}
-		return EnqueueMutation(v, queue, to.To, a.Host.Clock.Now(), 0, []string{letter.Key.Rest}, []Delivery{d.Delivery})
+		return a.enqueueLetter(v, letter.Key.Subject, name, d)
 	})
+	if !errors.Is(err, errReaddressed) {
+		return err
+	}
+	// The new target may be in another shard. The letter is deleted last, so that a failure in between cannot lose it.
+	_, err = a.ShardOf(d.To).Update(ctx, d.To, record.RequestID{}, func(v record.Reader) (record.Mutation, error) {
+		return a.enqueueLetter(v, d.To, name, d)
+	})
+	if err != nil {
+		return err
+	}
+	if err := a.Discard(ctx, id); !errors.Is(err, ErrNoDeadLetter) {
+		return err
+	}
+	return nil
+}
+
+// deliveryOf returns the delivery that resends a dead letter.
+func deliveryOf(letter record.Record) (Delivery, error) {
+	var stored struct {
+		Delivery
+		Target record.Subject `json:"to"`
+	}
+	if err := json.Unmarshal(letter.Body, &stored); err != nil {
+		return Delivery{}, fmt.Errorf("%w: dead letter: %w", record.ErrCorrupt, err)
+	}
+	stored.To, stored.Resent = stored.Target, true
+	return stored.Delivery, nil
+}
+
+// enqueueLetter returns the mutation that adds a resent delivery to the queue under a subject.
+func (a *Supervisor) enqueueLetter(v record.Reader, under record.Subject, name string, d Delivery) (record.Mutation, error) {
+	queue := record.Key{Subject: under, Table: record.OutboxTargets}
+	return EnqueueMutation(v, queue, string(d.To), a.Host.Clock.Now(), 0, []string{name}, []Delivery{d})
 }
 
 // Discard deletes a dead letter.

@@ -84,8 +84,9 @@ const (
 	// Implants holds DeviceUseStatement resources, with history. Rest is the resource ID. The record with an empty Rest
 	// changes with each of them.
 	Implants Table = 36
-	// Results lists a patient's laboratory results. Rest is the result's ID, or "#" and the hash of its identifier. The
-	// version of the record with an empty Rest counts the results.
+	// Results lists a patient's laboratory results. Rest is the result's ID, or "#" and the hash of its identifier, or
+	// "#=" and the ID of a correction that overtook its original. The version of the record with an empty Rest counts the
+	// results.
 	Results Table = 37
 	// ResultDocuments holds every version of a laboratory result's document. Rest is the ID and version.
 	ResultDocuments Table = 38

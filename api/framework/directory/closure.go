@@ -17,10 +17,35 @@ import (
 // open or not listed, and otherwise its only open successor. It returns "" if a closed one has none, or several.
 func Recipient(ctx context.Context, view people.ViewFunc, code string, now time.Time) (recipient string, err error) {
 	err = view(ctx, Subject, func(r record.Reader) (err error) {
-		recipient, err = findRecipient(code, now, func(code string) (Organisation, error) { return ReadOrganisation(r, code) })
+		recipient, err = ReadRecipient(r, code, now)
 		return err
 	})
 	return recipient, err
+}
+
+// Inherited returns the closed organisations whose [Recipient] is code, nearest first. Unlike [WithPredecessors], it omits
+// those that are still open, or were divided among several successors.
+func Inherited(r record.Reader, code string, now time.Time) (closed []string, err error) {
+	code = strings.ToUpper(code)
+	all, err := WithPredecessors(r, code, now)
+	if err != nil {
+		return nil, err
+	}
+	for _, predecessor := range all[1:] {
+		recipient, err := ReadRecipient(r, predecessor, now)
+		if err != nil {
+			return nil, err
+		}
+		if recipient == code {
+			closed = append(closed, predecessor)
+		}
+	}
+	return closed, nil
+}
+
+// ReadRecipient is like [Recipient], for a view of the control group.
+func ReadRecipient(r record.Reader, code string, now time.Time) (string, error) {
+	return findRecipient(code, now, func(code string) (Organisation, error) { return ReadOrganisation(r, code) })
 }
 
 // findRecipient follows successions through closed organisations only, because an open one keeps its patients.

@@ -12,8 +12,8 @@ import (
 // Of returns the scope of a caller's identifiers: its organisation, or its application if it has no organisation. The
 // result is never empty. It is stored, so its form must not change.
 func Of(caller access.Caller) string {
-	if code := strings.ToUpper(strings.TrimSpace(caller.Organisation)); code != "" {
-		return "organisation/" + code
+	if strings.TrimSpace(caller.Organisation) != "" {
+		return OfOrganisation(caller.Organisation)
 	}
 	return "application/" + caller.Application
 }

@@ -15,8 +15,8 @@ type PublishedMessage struct {
 	// Event is the name of its type, such as vaccinations-1.
 	Event  string
 	Person fhir.Number
-	// Withdraws reports that the message retracts an earlier one.
-	Withdraws bool
+	// Withdraws reports that the message retracts an earlier one, and Updates that it says that it replaces one.
+	Withdraws, Updates bool
 	// Bundle is the message, in FHIR STU3. It must not be changed.
 	Bundle *fhir.Value
 	// Request identifies retries.

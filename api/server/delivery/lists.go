@@ -15,7 +15,6 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/api/server/registry"
 	"vertebra/api/services/events"
-	"vertebra/cluster"
 	"vertebra/storage/record"
 )
 
@@ -137,23 +136,18 @@ func (d *Deliverer) stateOf(ctx context.Context, s events.Subscription) (state s
 	if s.End != 0 && s.End <= d.Cluster.Now().UnixMicro() {
 		return "expired", nil
 	}
-	n, owner := events.Notice{Subscribers: []events.Subscriber{s.Subscriber()}}, registry.ApplicationSignals
-	if s.Service == events.Messages {
-		recent := backend.ViewFunc(d.Cluster, cluster.Freshness{Level: cluster.Bounded, MaxAge: rightsAge})
-		if n.Recipient, err = d.Post.Owner(ctx, recent, s.Mailbox()); err != nil {
-			return "", err
-		}
-		owner = registry.OrganisationMessages
-	}
-	get := d.getter(ctx)
-	revoked, err := isRevoked(n, get)
+	withheld, err := d.WithholdsSubscription(ctx, s)
 	if err != nil {
 		return "", err
 	}
-	if revoked {
+	if withheld {
 		return "withheld", nil
 	}
-	registration, err := get(owner.RegistrationKey(s.Owner))
+	owner := registry.ApplicationSignals
+	if s.Service == events.Messages {
+		owner = registry.OrganisationMessages
+	}
+	registration, err := d.getter(ctx)(owner.RegistrationKey(s.Owner))
 	if registration.Version == 0 {
 		return "owner-unknown", err
 	}

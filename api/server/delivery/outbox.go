@@ -67,7 +67,9 @@ type NotifyFunc func(record.Reader, service.Event) ([]service.Notice, error)
 
 // Rules returns the callbacks for the cluster's outbox.
 func (o *Outbox) Rules() *cluster.Outbox {
-	return &cluster.Outbox{Match: o.Match, Deliver: o.Deliver, Withheld: o.withholds, Urgent: isUrgent, Note: pauseNote}
+	return &cluster.Outbox{
+		Match: o.Match, Deliver: o.Deliver, Withheld: o.withholds, Readdress: o.readdress, Urgent: isUrgent, Note: pauseNote,
+	}
 }
 
 // isUrgent reports whether an event is a service's own, such as a laboratory result, and not one for subscribers. Its
@@ -180,8 +182,7 @@ func (o *Outbox) Match(v record.Reader, e cluster.Event) ([]cluster.Delivery, er
 			return nil, err
 		}
 		for _, n := range of {
-			n.Organisation = o.recipient(n, time.UnixMicro(e.Time))
-			copies := o.addressed(n, e.Subject)
+			copies := o.addressed(n, e.Subject, time.UnixMicro(e.Time))
 			if len(copies) == 0 && !e.Replayed {
 				o.Withheld.count(noEndpoint)
 			}
@@ -222,17 +223,6 @@ func (o *Outbox) complete(n *events.Notice, e cluster.Event) {
 	}
 }
 
-// recipient returns the organisation that receives a notice: the one that it names or, if that has closed, its
-// successor. Without a single open successor the notice stays with the closed organisation, so that it is not lost.
-func (o *Outbox) recipient(n service.Notice, at time.Time) string {
-	recipient := o.book.Closures.Recipient(n.Organisation, at)
-	if recipient == "" && n.Organisation != "" {
-		o.log.Warn("a message is for a closed organisation without a single open successor: check the directory",
-			"organisation", n.Organisation, "workflow", n.Workflow)
-	}
-	return cmp.Or(recipient, n.Organisation)
-}
-
 // peopleOf returns the patients that a notice discloses: the event's subject and any others that it names.
 func peopleOf(subject record.Subject, about []string) (people []string) {
 	if len(subject) == 10 && strings.Trim(string(subject), "0123456789") == "" {
@@ -247,7 +237,7 @@ func peopleOf(subject record.Subject, about []string) (people []string) {
 }
 
 // addressed returns a copy of a service's notice for each recipient mailbox.
-func (o *Outbox) addressed(n service.Notice, about record.Subject) (all []events.Notice) {
+func (o *Outbox) addressed(n service.Notice, about record.Subject, at time.Time) (all []events.Notice) {
 	notice := events.Notice{ID: n.ID, Workflow: n.Workflow, ContentType: n.ContentType, LocalID: n.LocalID, Subject: n.Subject, Body: n.Body}
 	if n.Parts.Table != 0 {
 		notice.OrderingGroup = fmt.Sprintf("%d/%x", n.Parts.Table, sha256.Sum256([]byte(about))) // hashed because it becomes part of a key
@@ -261,10 +251,8 @@ func (o *Outbox) addressed(n service.Notice, about record.Subject) (all []events
 	}
 	to := []string{cmp.Or(n.Mailbox, o.systems.Mailbox(n.Authority))}
 	if n.Organisation != "" {
-		to = o.mailboxes.of(n.Organisation, n.Workflow)
-	}
-	if n.FirstMailbox {
-		to = to[:min(1, len(to))]
+		notice.Organisation, notice.FirstMailbox = n.Organisation, n.FirstMailbox
+		to = o.recipients(notice, at)
 	}
 	for _, notice.Mailbox = range to {
 		if notice.Mailbox != "" {

@@ -56,7 +56,7 @@ func TestNothingOvertakesALargeMessage(t *testing.T) {
 	o.mailboxes.Put(record.Key{Subject: mailbox}, []byte(mailbox))
 	about := func(subject record.Subject, parts int) []cluster.Delivery {
 		n := service.Notice{ID: fmt.Sprint(subject, parts), Mailbox: mailbox, Parts: service.Parts{Table: record.ReferralMessages, Count: parts}}
-		given, err := o.deliveries(o.addressed(n, subject))
+		given, err := o.deliveries(o.addressed(n, subject, time.Time{}))
 		if err != nil {
 			t.Fatal(err)
 		}

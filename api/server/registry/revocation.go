@@ -46,11 +46,20 @@ func (r Right) grantedBy(registration []byte) bool {
 	if r == OrganisationMessages {
 		return len(registration) > 0
 	}
+	client, _ := txn.DecodeJSON[access.Client](record.Record{Body: registration})
+	return r.isInScopes(client)
+}
+
+// MaySubscribe reports whether an application's scopes let it subscribe to event messages or signals.
+func MaySubscribe(client access.Client) bool {
+	return ApplicationMessages.isInScopes(client) || ApplicationSignals.isInScopes(client)
+}
+
+func (r Right) isInScopes(client access.Client) bool {
 	scope := "patient/Subscription."
 	if r == ApplicationSignals {
 		scope = "mns:subscribe"
 	}
-	client, _ := txn.DecodeJSON[access.Client](record.Record{Body: registration})
 	return slices.ContainsFunc(client.Scopes, func(s string) bool { return strings.Contains(s, scope) })
 }
 

@@ -24,8 +24,10 @@ func TestEndSubscriptionsEndsOnlyExplicitOnes(t *testing.T) {
 		s.apply(t, m)
 	}
 	for _, id := range append(ended, kept) {
-		if _, err := events.ReadSubscription(s, id, caller, s.time); (err == nil) != (id == kept) {
+		if _, err := events.ReadSubscription(s, id, caller, s.time, neverWithheld); (err == nil) != (id == kept) {
 			t.Errorf("reading a subscription: %v", err)
 		}
 	}
 }
+
+func neverWithheld(events.Subscription) (bool, error) { return false, nil }

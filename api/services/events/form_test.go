@@ -147,7 +147,7 @@ func TestSubscriptionInXML(t *testing.T) {
 	profiled := strings.Replace(plain, `"status"`, `"meta":{"profile":["p"]},"status"`, 1)
 	s := newShelf()
 	id := s.keep(t, asXML(t, profiled))
-	a, err := events.ReadSubscription(s, id, caller, s.time)
+	a, err := events.ReadSubscription(s, id, caller, s.time, neverWithheld)
 	if err != nil || gjson.GetBytes(a.Body, "meta.profile.0").Str != "p" || gjson.GetBytes(a.Body, "meta.versionId").Str != "1" || gjson.GetBytes(a.Body, "contact.#").Int() != 1 {
 		t.Errorf("%s, %v", a.Body, err)
 	}

@@ -36,6 +36,9 @@ type Notice struct {
 	Mailbox  string `json:"mailbox,omitempty"`
 	Workflow string `json:"workflow,omitempty"`
 	Partner  string `json:"partner,omitempty"`
+	// If set, Organisation and FirstMailbox are as in the service.Notice that Mailbox was chosen for. A resend chooses again.
+	Organisation string `json:"organisation,omitempty"`
+	FirstMailbox bool   `json:"first,omitempty"`
 	// LocalID and Subject set the message headers of the same names.
 	LocalID string `json:"localId,omitempty"`
 	Subject string `json:"subject,omitempty"`
@@ -382,15 +385,11 @@ func (b *Registry) signals(o *eventContext) []Notice {
 			if by == "" {
 				return []string{""}
 			}
-			v, ok := e.value(strings.TrimPrefix(by, attributePrefix))
-			if !ok {
-				return nil
-			}
-			return []string{v}
+			return b.signalValues(e, strings.TrimPrefix(by, attributePrefix), o.at)
 		}
 		var body []byte // encoded once for all subscriptions
 		for c := range b.Index.candidates(e.Type, values) {
-			if c.Service != Messages && o.existedAtEvent(c.Created) && c.filter.holds(e) {
+			if c.Service != Messages && o.existedAtEvent(c.Created) && b.matches(c.filter, e, o.at) {
 				if body == nil {
 					body = e.JSON()
 				}
@@ -401,11 +400,34 @@ func (b *Registry) signals(o *eventContext) []Notice {
 	return notices
 }
 
-// holds reports whether an event matches the filter.
-func (f Filter) holds(e CloudEvent) bool {
+// careAttributes lists the attributes of signals that name the patient's practice or the requester of a test.
+var careAttributes = []string{
+	"gpcode", "registeredgpodscode", "generalpractitioner", "patient_ods_code", "proxy_ods_code",
+	"requestingOrganisationODS",
+}
+
+// signalValues returns the values that a term about an attribute of a signal may have. The successor of a closed
+// organisation cares for its patients, so its code matches too.
+func (b *Registry) signalValues(e CloudEvent, attribute string, at time.Time) []string {
+	value, ok := e.value(attribute)
+	if !ok {
+		return nil
+	}
+	if slices.Contains(careAttributes, strings.TrimPrefix(attribute, "filtering.")) {
+		if successor := b.Closures.Recipient(value, at); successor != "" && !strings.EqualFold(successor, value) {
+			return []string{value, successor}
+		}
+	}
+	return []string{value}
+}
+
+// matches reports whether a signal from the given time matches a filter.
+func (b *Registry) matches(f Filter, e CloudEvent, at time.Time) bool {
 	return e.Type == f.Type && !slices.ContainsFunc(f.Terms, func(t Term) bool {
-		v, ok := e.value(t.Attribute)
-		return !ok || v != t.Value
+		if value, ok := e.value(t.Attribute); ok && value == t.Value {
+			return false // the usual case needs no directory
+		}
+		return !slices.Contains(b.signalValues(e, t.Attribute, at), t.Value)
 	})
 }
 

@@ -264,7 +264,7 @@ func TestEnd(t *testing.T) {
 			t.Errorf("%s: %q, want %q", c.status, got, c.told)
 		}
 		for _, id := range ids {
-			if a, err := events.ReadSubscription(s, id, caller, c.at); err != nil || gjson.GetBytes(a.Body, "status").String() != c.status {
+			if a, err := events.ReadSubscription(s, id, caller, c.at, neverWithheld); err != nil || gjson.GetBytes(a.Body, "status").String() != c.status {
 				t.Errorf("%s %v, want %s", a.Body, err, c.status)
 			}
 		}
@@ -275,7 +275,7 @@ func TestEnd(t *testing.T) {
 func TestEndOf1970(t *testing.T) {
 	s := newShelf()
 	id := s.keep(t, bytes.Replace(subscription(explicit+"pds-change-of-gp-1", "A"), []byte(`"reason"`), []byte(`"end":"1970-01-01T00:00:00Z","reason"`), 1))
-	if a, err := events.ReadSubscription(s, id, caller, s.time); err != nil || gjson.GetBytes(a.Body, "status").String() != "off" {
+	if a, err := events.ReadSubscription(s, id, caller, s.time, neverWithheld); err != nil || gjson.GetBytes(a.Body, "status").String() != "off" {
 		t.Errorf("%s %v", a.Body, err)
 	}
 }

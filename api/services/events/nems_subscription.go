@@ -211,21 +211,33 @@ func (q Request) storedResource(id string, now time.Time) []byte {
 func instant(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05+00:00") }
 
 // ReadSubscription handles GET /Subscription/{id}. A subscription that has ended has the status "off".
-func ReadSubscription(r record.Reader, id string, caller access.Caller, now time.Time) (fhir.Response, error) {
+// A subscription that has ended reads as off, and one whose messages are withheld as error.
+func ReadSubscription(r record.Reader, id string, caller access.Caller, now time.Time,
+	isWithheld func(Subscription) (bool, error)) (fhir.Response, error) {
 	h, err := owned(r, id, caller)
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	body := []byte(h.Resource)
-	if h.endedAt(microseconds(now)) {
-		resource, err := fhir.ParseJSON(body)
-		if err != nil {
-			return fhir.Response{}, txn.ErrCorrupt
-		}
-		resource.Set("status", fhir.NewString("off"))
-		body = resource.JSON()
+	ended := h.endedAt(microseconds(now))
+	withheld, err := isWithheld(h.Subscription)
+	if err != nil {
+		return fhir.Response{}, err
 	}
-	return fhir.Response{Status: 200, Version: 1, Body: body}, nil
+	if !ended && !withheld {
+		return fhir.Response{Status: 200, Version: 1, Body: h.Resource}, nil
+	}
+	resource, err := fhir.ParseJSON(h.Resource)
+	if err != nil {
+		return fhir.Response{}, txn.ErrCorrupt
+	}
+	if ended {
+		resource.Set("status", fhir.NewString("off"))
+	} else {
+		resource.Set("status", fhir.NewString("error"))
+		resource.Set("error", fhir.NewString("Messages are withheld, because the application that created the "+
+			"subscription, or its organisation, may no longer receive them. Create a new subscription."))
+	}
+	return fhir.Response{Status: 200, Version: 1, Body: resource.JSON()}, nil
 }
 
 // Unsubscribe handles DELETE /Subscription/{id}.

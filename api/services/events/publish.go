@@ -58,9 +58,9 @@ type Parts struct {
 type Publication struct {
 	// Person is the patient's NHS number.
 	Person fhir.Number
-	// Event is the event type. Withdraws marks a message that retracts an earlier one.
-	Event     string
-	Withdraws bool
+	// Event is the event type. Withdraws marks a message that retracts an earlier one, and Updates one that replaces it.
+	Event              string
+	Withdraws, Updates bool
 	// Bundle is the parsed body.
 	Bundle *fhir.Value
 	packed []byte
@@ -122,8 +122,8 @@ func readPublication(v *fhir.Value, body []byte) (Publication, error) {
 		return Publication{}, invalid("The message is not a resource of FHIR STU3: " + err.Error())
 	}
 	packed, err := pack(json)
-	withdraws := kindOf(v.Get("entry").At(0).Get("resource")) == withdrawal
-	return Publication{number, event, withdraws, v, packed, max(len(json), len(asXML))}, err
+	kind := kindOf(v.Get("entry").At(0).Get("resource"))
+	return Publication{number, event, kind == withdrawal, kind == "update", v, packed, max(len(json), len(asXML))}, err
 }
 
 // CheckInteraction checks that the InteractionID names the message's event. Published examples use forms such as

@@ -7,9 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidwall/gjson"
+
 	"vertebra/api/fhir"
 	fhirvalidate "vertebra/api/fhir/validate"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 )
 
@@ -18,7 +22,7 @@ var errForwardOnly = errors.New("immunisations: the message is only forwarded")
 
 // onPublish creates, replaces or deletes the record that a vaccinations-1 message identifies. A dose that was not given
 // or was entered in error is deleted, however incomplete its message. Any other message that is incomplete, and any
-// that is outdated or from another supplier, is only forwarded.
+// that is outdated or whose publisher may not change the record, is only forwarded.
 func (s *server) onPublish(ctx context.Context, c service.Call, message service.PublishedMessage) error {
 	if message.Event != "vaccinations-1" {
 		return nil
@@ -29,8 +33,12 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	sent, _ := fhir.ParseDateTime(resource.Get("meta").Get("lastUpdated").Str())
 	status := resource.Get("status").Str()
 	withdraws := message.Withdraws || status == "not-done" || status == "entered-in-error"
+	lineage, err := sender.LineageOf(ctx, s.env.Store.Within(directory.MaxAge), c.Caller(), s.env.Now())
+	if err != nil {
+		return err
+	}
 	replaces := func(old vaccination) error {
-		if !old.current() && withdraws || old.supplier != c.Caller().Application {
+		if !old.current() && withdraws || !old.mayBeChangedBy(c.Caller().Application, lineage) {
 			return errForwardOnly
 		}
 		kept, err := old.resource()
@@ -54,6 +62,22 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 		return nil
 	}
 	return err
+}
+
+// mayBeChangedBy reports whether a publisher's messages may change the record. It must be the application that wrote the
+// newest version, or belong to the organisation that gave the dose or to its successor.
+func (s vaccination) mayBeChangedBy(application string, publisher sender.Lineage) bool {
+	performer := sender.OfOrganisation(performerOf(s.record.Body))
+	return s.supplier == application || performer == publisher.Own || slices.Contains(publisher.Inherited, performer)
+}
+
+// performerOf returns the ODS code of the organisation that gave a dose, or "".
+func performerOf(resource []byte) string {
+	id := gjson.GetBytes(resource, `performer.#(actor.type=="Organization").actor.identifier`)
+	if id.Get("system").Str != odsSystem {
+		return ""
+	}
+	return id.Get("value").Str
 }
 
 // fromMessage converts an STU3 message with a CareConnect-Immunization-1 to an R4 Immunization. It leaves missing

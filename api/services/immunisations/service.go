@@ -13,6 +13,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -203,6 +204,7 @@ func (s *server) UpdateImmunization(ctx context.Context, r *vertebrav1.UpdateImm
 			return fhir.Response{}, err
 		}
 		return s.changeRecord(ctx, c, id, body, func(ch *change) (fhir.Response, error) {
+			ch.restores = ch.holder.Restrictions != nil
 			d := ch.renumbered(d)
 			check := func(old vaccination) error { return checkUpdate(old, d, version, may) }
 			if !isPlaceholder(ch.person) || d.person == "" {
@@ -307,7 +309,11 @@ func (s *server) DeleteImmunization(ctx context.Context, r *vertebrav1.Immunizat
 				}
 				// A message from this second may follow the request, because its time need not have a fraction.
 				at := s.env.Now().Truncate(time.Second).Add(-time.Nanosecond)
-				return old, ch.noteWithdrawal(tx, old.supplier, withdrawal{old.identifier, at})
+				suppliers := []string{old.supplier}
+				if performer := performerOf(old.record.Body); performer != "" {
+					suppliers = append(suppliers, sender.OfOrganisation(performer))
+				}
+				return old, ch.noteWithdrawal(tx, withdrawal{old.identifier, at}, suppliers...)
 			})
 		})
 	})

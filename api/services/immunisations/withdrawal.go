@@ -3,10 +3,13 @@ package immunisations
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -22,26 +25,30 @@ type withdrawal struct {
 // maxWithdrawals is how many of one supplier's withdrawals are remembered under an NHS number.
 const maxWithdrawals = 200
 
-// withdrawals holds those of each supplier, in the order of their arrival.
+// withdrawals holds those of each supplier, in the order of their arrival. A withdrawal is noted for its application,
+// and for its organisation in the form of sender.Of.
 var withdrawals = txn.Table[[]withdrawal]{ID: record.ImmunisationIdentifiers}
 
 func withdrawalsKey(person record.Subject, supplier string) record.Key {
 	return withdrawals.Key(person, "withdrawn/"+supplier)
 }
 
-// noteWithdrawal stores a withdrawal, unless a later one is known or no message can add a record under the subject.
-func (ch *change) noteWithdrawal(tx *txn.Tx, supplier string, w withdrawal) error {
+// noteWithdrawal stores a withdrawal for some suppliers, unless a later one is known or no message can add a record under
+// the subject.
+func (ch *change) noteWithdrawal(tx *txn.Tx, w withdrawal, suppliers ...string) error {
 	if isPlaceholder(ch.person) || ch.holder.Invalidated {
 		return nil
 	}
-	key := withdrawalsKey(ch.person, supplier)
-	all, _, err := withdrawals.Get(tx, key)
-	if err != nil {
-		return err
-	}
-	if !withdrawnSince(all, w.Identifier, w.At) {
-		all = append(slices.DeleteFunc(all, func(old withdrawal) bool { return old.Identifier == w.Identifier }), w)
-		withdrawals.Put(tx, key, all[max(len(all)-maxWithdrawals, 0):])
+	for _, supplier := range suppliers {
+		key := withdrawalsKey(ch.person, supplier)
+		all, _, err := withdrawals.Get(tx, key)
+		if err != nil {
+			return err
+		}
+		if !withdrawnSince(all, w.Identifier, w.At) {
+			all = append(slices.DeleteFunc(all, func(old withdrawal) bool { return old.Identifier == w.Identifier }), w)
+			withdrawals.Put(tx, key, all[max(len(all)-maxWithdrawals, 0):])
+		}
 	}
 	return nil
 }
@@ -52,20 +59,32 @@ func withdrawnSince(all []withdrawal, identifier string, t time.Time) bool {
 
 // rejectWithdrawn returns errForwardOnly if the change is a message whose dose has since been withdrawn under a number.
 func (ch *change) rejectWithdrawn(r record.Reader, person record.Subject, d draft) error {
-	if ch.published.IsZero() {
-		return nil
+	for _, supplier := range ch.withdrawers {
+		all, _, err := withdrawals.Get(r, withdrawalsKey(person, supplier))
+		if err != nil {
+			return err
+		}
+		if withdrawnSince(all, identifierOf(d.resource).name().ID, ch.published) {
+			return errForwardOnly
+		}
 	}
-	all, _, err := withdrawals.Get(r, withdrawalsKey(person, ch.call.Caller().Application))
-	if withdrawnSince(all, identifierOf(d.resource).name().ID, ch.published) {
-		return errForwardOnly
-	}
-	return err
+	return nil
 }
 
 // putPublished is like put, for a message. Its transaction sees only the withdrawals under its own NHS number, so it
 // first checks the patient's others.
 func (ch *change) putPublished(ctx context.Context, d draft, sent time.Time, replaces func(vaccination) error) error {
-	ch.published = sent
+	ch.published, ch.withdrawers = sent, []string{ch.call.Caller().Application}
+	if performer := performerOf(d.resource.JSON()); performer != "" {
+		successor, err := directory.Recipient(ctx, ch.env.Store.Within(directory.MaxAge), performer, ch.env.Now())
+		if err != nil {
+			return err
+		}
+		ch.withdrawers = append(ch.withdrawers, sender.OfOrganisation(performer))
+		if successor != "" && !strings.EqualFold(successor, performer) {
+			ch.withdrawers = append(ch.withdrawers, sender.OfOrganisation(successor))
+		}
+	}
 	if len(ch.numbers) > 1 {
 		err := ch.env.Store.Within(0).Each(ctx, fhir.Number(ch.person), func(r record.Reader, h people.Holder) error {
 			return ch.rejectWithdrawn(r, record.Subject(h.Number), d)
@@ -81,8 +100,12 @@ func (ch *change) putPublished(ctx context.Context, d draft, sent time.Time, rep
 // withdraw deletes the record that a message withdraws. It notes the withdrawal first, so that a concurrent message for
 // the same NHS number either sees the note, or has stored its record in time to be deleted.
 func (ch *change) withdraw(ctx context.Context, id identifier, sent time.Time, replaces func(vaccination) error) error {
+	suppliers := []string{ch.call.Caller().Application}
+	if ch.call.Caller().Organisation != "" {
+		suppliers = append(suppliers, sender.Of(ch.call.Caller()))
+	}
 	err := ch.call.Store().Update(ctx, ch.person, txn.Repeatable(func(tx *txn.Tx) error {
-		return ch.noteWithdrawal(tx, ch.call.Caller().Application, withdrawal{id.name().ID, sent})
+		return ch.noteWithdrawal(tx, withdrawal{id.name().ID, sent}, suppliers...)
 	}))
 	if err != nil {
 		return err

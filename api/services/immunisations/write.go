@@ -43,8 +43,12 @@ type change struct {
 	signalID string
 	// move is set if the change supplies the NHS number of an unidentified record.
 	move move
-	// If set, published is the meta.lastUpdated of the message that the change stores.
-	published time.Time
+	// restores is set for a PUT, whose body may come from a redacted read.
+	restores bool
+	// If set, published is the meta.lastUpdated of the message that the change stores, and withdrawers lists the
+	// suppliers that may have withdrawn its dose.
+	published   time.Time
+	withdrawers []string
 }
 
 // begin prepares a call's change to the vaccinations under an NHS number or a placeholder.
@@ -109,6 +113,14 @@ func (ch *change) write(tx *txn.Tx, old vaccination, d *draft, status int) error
 	if d != nil {
 		if err := ch.rejectWithdrawn(tx, ch.person, *d); err != nil {
 			return err
+		}
+		if ch.restores && old.version != 0 {
+			stored, err := old.resource()
+			if err != nil {
+				return err
+			}
+			hidden := ch.holder.Restrictions.For(ch.call.Caller())
+			d = &draft{immunizationRule.Restore(hidden, stored, d.resource), d.person, d.vaccine}
 		}
 		next.version++
 		next.identifier, next.vaccine = identifierOf(d.resource).name().ID, d.vaccine

@@ -83,7 +83,7 @@ func TestOnlyTheLatestWithdrawalsAreKept(t *testing.T) {
 	body, _ := json.Marshal(make([]withdrawal, maxWithdrawals))
 	full := record.Record{Key: withdrawalsKey(ch.person, "app"), Version: 1, Body: body}
 	tx := txn.Begin(recordtest.New(full), ch.person)
-	if err := ch.noteWithdrawal(tx, "app", withdrawal{Identifier: "latest"}); err != nil {
+	if err := ch.noteWithdrawal(tx, withdrawal{Identifier: "latest"}, "app"); err != nil {
 		t.Fatal(err)
 	}
 	all, err := withdrawals.Value(record.Record{Body: tx.Pending().Writes[0].Body})

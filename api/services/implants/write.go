@@ -8,6 +8,7 @@ import (
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
@@ -20,6 +21,9 @@ import (
 
 // maxRecords limits a patient's records, including those entered in error.
 const maxRecords = 500
+
+// maxRestoredBytes limits a record together with the hidden elements that updates have kept.
+const maxRestoredBytes = 128 << 10
 
 // change is a valid POST or PUT.
 type change struct {
@@ -87,9 +91,28 @@ func (s *server) UpdateImplant(ctx context.Context, r *vertebrav1.UpdateResource
 			case !samePatient:
 				return none, invalid("subject", "cannot change")
 			}
+			if err := ch.restoreHidden(c.Caller()); err != nil {
+				return none, err
+			}
 			return s.write(ctx, c, ch, request)
 		})
 	})
+}
+
+// restoreHidden gives the new version what a read of the version that it replaces hides from the caller.
+func (ch *change) restoreHidden(caller access.Caller) error {
+	old, hidden := ch.known[ch.key.Rest], ch.patient.Restrictions.ReadBy(caller)
+	if hidden == nil || old.Version != ch.replaces { // store rejects the latter
+		return nil
+	}
+	stored, err := rest.Decode(old.Body)
+	if err != nil {
+		return err
+	}
+	// A read shows the surviving number, and write sets the record's own again.
+	stored.Get("subject").Get("identifier").Set("value", ch.resource.Get("subject").Get("identifier").Get("value"))
+	ch.resource = implantRule.Restore(hidden, stored, ch.resource)
+	return rest.CheckSize(ch.resource.JSON(), maxRestoredBytes)
 }
 
 // write stores a change and responds with the record.

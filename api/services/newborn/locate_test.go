@@ -9,6 +9,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -35,11 +36,15 @@ func TestScreeningsAreScopedToTheOrganisation(t *testing.T) {
 		}
 		locate := func(publisher access.Caller) record.Key {
 			view := func(_ context.Context, _ record.Subject, fn func(record.Reader) error) error { return fn(shard) }
-			key, _, err := config.locate(t.Context(), view, publisher, m)
+			stored, _, err := readScreenings(t.Context(), view, publisher, m)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return key
+			at, err := config.locate(t.Context(), stored, sender.Lineage{Own: sender.Of(publisher)}, m)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return at.key
 		}
 		write := func(key record.Key, identity string) error {
 			_, err := shard.Decide(child, record.RequestID{}, txn.Rule(child, func(tx *txn.Tx) error {
@@ -48,7 +53,7 @@ func TestScreeningsAreScopedToTheOrganisation(t *testing.T) {
 			return err
 		}
 
-		key, identity, legacyKey := locate(first), m.identity(first), screenings.Key(child, m.name(first.Application))
+		key, identity, legacyKey := locate(first), m.identity(sender.Of(first)), screenings.Key(child, m.name(first.Application))
 		if key == legacyKey {
 			t.Errorf("%+v: a new screening has the legacy key", c)
 		}
@@ -59,18 +64,18 @@ func TestScreeningsAreScopedToTheOrganisation(t *testing.T) {
 			t.Fatal(err)
 		}
 		beside := locate(stranger)
-		if err := write(beside, m.identity(stranger)); err != nil || beside == key || locate(stranger) != beside {
+		if err := write(beside, m.identity(sender.Of(stranger))); err != nil || beside == key || locate(stranger) != beside {
 			t.Errorf("%+v: another organisation has no screening of its own (%v)", c, err)
 		}
 		if locate(first) != key || locate(colleague) != key {
 			t.Errorf("%+v: the organisation does not find its screening", c)
 		}
-		if err := write(beside, m.identity(first)); !errors.Is(err, alias.ErrContended) {
+		if err := write(beside, m.identity(sender.Of(first))); !errors.Is(err, alias.ErrContended) {
 			t.Errorf("%+v: writing to another organisation's key: got %v", c, err)
 		}
 		carrier, copied := access.Caller{Organisation: "RJ1"}, screenings.Key(child, "copy")
-		if err := write(copied, carriedIdentity(m.identity(carrier), child)); err != nil || locate(carrier) != copied ||
-			write(copied, m.identity(carrier)) != nil {
+		if err := write(copied, carriedIdentity(m.identity(sender.Of(carrier)), child)); err != nil || locate(carrier) != copied ||
+			write(copied, m.identity(sender.Of(carrier))) != nil {
 			t.Errorf("%+v: the organisation cannot correct the copy for a new identity (%v)", c, err)
 		}
 	}

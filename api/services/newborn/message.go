@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/tidwall/gjson"
 
@@ -94,11 +95,23 @@ func (m *message) isChild(subject gjson.Result) bool {
 	return m.childURLs[url] || strings.HasSuffix("/"+url, "/Patient/"+string(m.Person))
 }
 
+// updated returns the time that orders the messages about a screening.
+func (m *message) updated() time.Time {
+	updated, _ := fhir.ParseDateTime(m.header.Get("meta.lastUpdated").Str) // the events service has checked it
+	return updated.Time
+}
+
+func (m *message) withdraws() bool {
+	return m.Withdraws || m.encounter.Get("status").Str == "entered-in-error"
+}
+
+// corrects reports whether the message says that it replaces or withdraws an earlier one.
+func (m *message) corrects() bool { return m.Updates || m.withdraws() }
+
 // screening returns the state that the message gives the screening stored at key. If a result is invalid or does not
 // fit, a notice follows the others, so that they cannot pass for the whole outcome.
 func (m *message) screening(key record.Key) screening {
-	updated, _ := fhir.ParseDateTime(m.header.Get("meta.lastUpdated").Str) // the events service has checked it
-	s := screening{Updated: updated.Time, Withdrawn: m.Withdraws || m.encounter.Get("status").Str == "entered-in-error"}
+	s := screening{Updated: m.updated(), Withdrawn: m.withdraws(), Corrects: m.corrects()}
 	if s.Withdrawn {
 		return s
 	}

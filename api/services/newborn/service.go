@@ -11,6 +11,7 @@ import (
 
 	"vertebra/api/fhir"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
@@ -32,6 +33,8 @@ type screening struct {
 	// Updated is the meta.lastUpdated of the latest message.
 	Updated   time.Time `json:"updated"`
 	Withdrawn bool      `json:"withdrawn,omitempty"`
+	// Corrects is set if that message was an update or a withdrawal.
+	Corrects bool `json:"corrects,omitempty"`
 	// Results holds the Observations, and MaxResults is the most that any version had. Exports list the rest as deleted.
 	Results    []json.RawMessage `json:"results,omitempty"`
 	MaxResults int               `json:"maxResults,omitempty"`
@@ -90,7 +93,7 @@ func (s server) onPublish(ctx context.Context, c service.Call, published service
 		return nil
 	}
 	store := c.Store()
-	key, child, err := s.locate(ctx, store.View, c.Caller(), m)
+	stored, child, err := readScreenings(ctx, store.View, c.Caller(), m)
 	// The write below is rejected under a former identity, so that the publisher learns that the child's record lacks it.
 	if errors.Is(err, people.ErrCircle) || err == nil && child.Invalidated && !child.Restrictions.OfFormerIdentity() {
 		return nil
@@ -98,9 +101,20 @@ func (s server) onPublish(ctx context.Context, c service.Call, published service
 	if err != nil {
 		return err
 	}
-	next, request := m.screening(key), service.RequestFor(published.Request, "newborn")
-	next.Identity = m.identity(c.Caller())
-	_, err = store.UpdateOnce(ctx, key.Subject, request, func(tx *txn.Tx) error { return put(tx, key, next, request) })
+	lineage, err := sender.LineageOf(ctx, store.Within(directory.MaxAge), c.Caller(), s.env.Now())
+	if err != nil {
+		return err
+	}
+	at, err := s.locate(ctx, stored, lineage, m)
+	if err != nil {
+		return err
+	}
+	if at.outdated {
+		return nil
+	}
+	next, request := m.screening(at.key), service.RequestFor(published.Request, "newborn")
+	next.Identity = at.identity
+	_, err = store.UpdateOnce(ctx, at.key.Subject, request, func(tx *txn.Tx) error { return put(tx, at.key, next, request) })
 	return err
 }
 

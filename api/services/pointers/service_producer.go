@@ -2,11 +2,13 @@ package pointers
 
 import (
 	"context"
+	"errors"
 
 	"google.golang.org/genproto/googleapis/api/httpbody"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/ignored"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -107,8 +109,14 @@ func (s *producer) UpdatePointer(ctx context.Context, r *vertebrav1.UpdatePointe
 			return fhir.Response{}, err
 		}
 		return draft.underOwner(ctx, c, func(d Draft) (fhir.Response, record.Subject, error) {
+			ctx := prefetch.With(ctx, hintFor(d.ID))
+			holder, err := s.env.Store.Within(0).Survivor(ctx, fhir.Number(d.Person))
+			if err != nil && !errors.Is(err, people.ErrCircle) { // an update needs no surviving number
+				return fhir.Response{}, "", err
+			}
 			update := NewUpdate(d, c.Request().ID(body), s.env.Now())
-			resp, err := runProcedure(prefetch.With(ctx, hintFor(d.ID)), c, update)
+			update.hidden = holder.Restrictions.For(c.Caller())
+			resp, err := runProcedure(ctx, c, update)
 			return ignored.Warn(resp, d.IgnoredFields(!update.ignoresDate)), update.person, err
 		})
 	})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -16,6 +17,8 @@ type Update struct {
 	request record.RequestID
 	begun   time.Time
 	person  record.Subject
+	// If set, hidden is the redaction of the producer's reads.
+	hidden *people.Redaction
 	// ignoresDate is set if the draft has another date than the stored pointer.
 	ignoresDate bool
 }
@@ -85,25 +88,27 @@ func (u *Update) replace(tx *txn.Tx) (err error) {
 	if err != nil {
 		return fmt.Errorf("%w: %w", txn.ErrCorrupt, err)
 	}
-	if subject := document.Get("subject"); fhir.Equal(withoutText(subject), u.draft.document.Get("subject")) {
-		u.draft.document.Set("subject", subject) // the client sent back a redacted subject
+	draft := u.draft
+	draft.document = pointerRule.Restore(u.hidden, document, draft.document)
+	if subject := document.Get("subject"); fhir.Equal(withoutText(subject), draft.document.Get("subject")) {
+		draft.document.Set("subject", subject) // the client sent back a redacted subject
 	}
 	for _, name := range immutable {
-		if !fhir.Equal(document.Get(name), u.draft.document.Get(name)) {
+		if !fhir.Equal(document.Get(name), draft.document.Get(name)) {
 			return badRequest("The field '"+name+"' is immutable and cannot be updated", name)
 		}
 	}
-	u.ignoresDate = !fhir.Equal(document.Get("date"), u.draft.document.Get("date"))
-	next := u.draft.withServerFields(u.draft.ID, u.begun, false)
+	u.ignoresDate = !fhir.Equal(document.Get("date"), draft.document.Get("date"))
+	next := draft.withServerFields(draft.ID, u.begun, false)
 	if date := document.Get("date"); date != nil {
 		next.Set("date", date)
 	} else {
 		next.Delete("date")
 	}
 	a := old.attributes
-	a.category = u.draft.category
-	u.resp = updated.response(u.draft.ID)
+	a.category = draft.category
+	u.resp = updated.response(draft.ID)
 	tx.Put(a.write(record.Write{Key: old.record.Key, Body: next.JSON()}))
-	tx.SetOutcome(u.request, outcome(updated, u.person, u.draft.ID))
+	tx.SetOutcome(u.request, outcome(updated, u.person, draft.ID))
 	return nil
 }

@@ -48,6 +48,9 @@ func (s *server) update(ctx context.Context, c service.Call, ch *ordering.Change
 	var latest int64
 	err := ch.Each(ctx, u.person, func(r record.Reader, of people.Holder) error {
 		u.numbers = append(u.numbers, of.Number)
+		if of.Into == "" {
+			u.hidden = of.Restrictions.For(c.Caller())
+		}
 		rec, _, err := r.Get(consentKey(record.Subject(of.Number)))
 		switch optedOut, id, _ := attributesOf(rec); { // an absent Consent has no attributes
 		case err != nil:

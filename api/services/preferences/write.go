@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"vertebra/api/fhir"
+	"vertebra/api/framework/people"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
 )
@@ -45,6 +46,8 @@ type Update struct {
 	match uint64
 	// If set, numbers lists the NHS numbers of the patient that the body names.
 	numbers []fhir.Number
+	// If set, hidden is the redaction of the caller's reads.
+	hidden *people.Redaction
 }
 
 // Subject returns the subject of the update's transaction.
@@ -84,6 +87,15 @@ func Change(tx *txn.Tx, u Update, request record.RequestID, now time.Time) (fhir
 		return fhir.Response{}, invalid("A consent record stays with its patient", "Consent.patient.reference")
 	case u.match != 0 && u.match != old.Version:
 		return fhir.Response{}, conflict()
+	}
+	if u.hidden != nil {
+		stored, err := fhir.ParseJSON(old.Body)
+		if err != nil {
+			return fhir.Response{}, txn.ErrCorrupt
+		}
+		if stored.Get("status").Str() == u.resource.Get("status").Str() { // another decision inherits nothing
+			u.resource = consentRule.Restore(u.hidden, stored, u.resource)
+		}
 	}
 	version, body := u.replace(tx, old, u.id, now)
 	tx.SetOutcome(request, record.Outcome{Status: 200, Version: version, Subject: old.Key.Subject})

@@ -1,105 +1,131 @@
 package results
 
 import (
-	"crypto/sha256"
-	"encoding/base64"
+	"slices"
 
 	"vertebra/api/fhir"
-	"vertebra/api/framework/alias"
-	"vertebra/api/framework/txn"
-	"vertebra/storage/record"
+	"vertebra/api/fhir/validate"
 )
 
-// A correction may come in a new document, which FHIR requires to have a new Bundle.identifier. It then replaces the
-// result with its report number, the Composition.identifier, provided that its sender has exactly one such result for the
-// patient. A laboratory that numbers its reports by sample has several, and must lose none.
+// A correction may come in a new document, which FHIR requires to have a new Bundle.identifier. Only its report number,
+// the Composition.identifier, then connects it with the original, and the two may arrive in either order. Some
+// laboratories number their reports by sample, so the rules in this file also compare the tests. When in doubt they keep
+// both documents.
 
-// unnumbered is the report number of a document without a complete Composition.identifier.
-const unnumbered = "-"
-
-// reportNumber returns a hash of a document's Composition.identifier.
-func reportNumber(bundle *fhir.Value) string {
-	sum, complete := hashIdentifier(fhir.NewArray(resourcesOf(bundle, "Composition")...).At(0))
-	if !complete {
-		return unnumbered
-	}
-	return base64.RawStdEncoding.EncodeToString(sum[:16])
+// isCorrection reports whether a report's status says that it corrects or withdraws an earlier one.
+func isCorrection(status string) bool {
+	return status == "amended" || status == "corrected" || status == "entered-in-error"
 }
 
-// hashIdentifier hashes the identifier of a resource, and reports whether it has both a system and a value.
-func hashIdentifier(resource *fhir.Value) (sum [sha256.Size]byte, complete bool) {
-	system, value := resource.Get("identifier").Get("system").Str(), resource.Get("identifier").Get("value").Str()
-	return sha256.Sum256(append(record.AppendBytes(nil, system), value...)), system != "" && value != ""
+// isProvisional reports whether a report's status says that a final one will follow.
+func isProvisional(status string) bool {
+	return status == "registered" || status == "partial" || status == "preliminary"
 }
 
-// isCorrection reports whether the document corrects or withdraws a report that it names by number.
-func (d document) isCorrection() bool {
-	switch firstReport(d.bundle).Get("status").Str() {
-	case "amended", "corrected", "entered-in-error":
-		return reportNumber(d.bundle) != unnumbered
-	}
-	return false
+// statusOf returns the status of a document's first DiagnosticReport.
+func statusOf(bundle *fhir.Value) string { return firstReport(bundle).Get("status").Str() }
+
+// verdict says what becomes of a document. The zero value stores it as a new result.
+type verdict struct {
+	// If set, the document belongs to this result. It becomes the next version, unless it was issued earlier.
+	*match
+	// outdated is set if the document is the late original of the match, which is its correction.
+	outdated bool
 }
 
-// sameNumber returns the results under an NHS number that have the document's report number, and are its sender's or
-// legacy ones.
-func (u *upload) sameNumber(r record.Reader, n fhir.Number) (found []result, err error) {
-	wanted := reportNumber(u.bundle)
-	mayBeOwn := func(res result) (bool, error) { return res.Sender == u.sender || res.isLegacy(), nil }
-	err = eachVisible(r, n, mayBeOwn, func(res result) error {
-		number, err := u.numberOf(r, res)
-		if number == wanted {
-			found = append(found, res)
-		}
-		return err
-	})
-	return found, err
-}
-
-// numberOf returns the report number of a result. It reads a document at most once for an upload.
-func (u *upload) numberOf(r record.Reader, res result) (string, error) {
-	if res.ReportNumber != "" {
-		return res.ReportNumber, nil
-	}
-	key := res.documentKey()
-	if u.reportNumbers[key] == "" {
-		bundle, err := res.parsedDocument(r, nil)
-		if err != nil {
-			return "", err
-		}
-		u.reportNumbers[key] = reportNumber(bundle)
-	}
-	return u.reportNumbers[key], nil
-}
-
-// corrected returns the result that the document replaces by its report number, or a result with version 0.
-//
-// Guard: every new result updates the counter, and the result that is found becomes a precondition.
-func (u *upload) corrected(tx *txn.Tx) (result, error) {
-	if u.ambiguous || !u.isCorrection() {
-		return result{}, nil
-	}
-	tx.Version(results.Key(tx.Subject(), ""))
-	all, err := u.sameNumber(tx.Untracked(), fhir.Number(tx.Subject()))
-	if err != nil {
-		return result{}, err
-	}
-	var ids []string
-	for _, res := range all {
-		own, err := u.owns(res)
-		if err != nil {
-			return result{}, err
-		}
-		if own {
-			ids = append(ids, res.ID)
+// judge returns the verdict on the document, given the matches under all of the patient's NHS numbers.
+func (u *upload) judge(all []*match) verdict {
+	var ownLinked, inheritedLinked, own, inherited, successors []*match
+	for _, m := range all {
+		isOwn, isInherited := m.sender == u.lineage.Own, slices.Contains(u.lineage.Inherited, m.sender)
+		switch {
+		case m.linked && isOwn:
+			ownLinked = append(ownLinked, m)
+		case m.linked && isInherited:
+			inheritedLinked = append(inheritedLinked, m)
+		case m.linked:
+		case isOwn:
+			own = append(own, m)
+		case isInherited:
+			inherited = append(inherited, m)
+		case m.sender != "" && m.sender == u.lineage.Successor:
+			successors = append(successors, m)
 		}
 	}
 	switch {
-	case len(ids) == 1:
-		res, _, err := results.Get(tx, results.Key(tx.Subject(), ids[0]))
-		return res, err
-	case tx.Subject() != record.Subject(u.patient): // the result that place found is no longer the only one
-		return result{}, alias.ErrContended
+	case len(ownLinked) > 0:
+		return verdict{match: ownLinked[0]}
+	case len(own)+len(inherited)+len(successors) > maxMatches:
+		return verdict{}
+	case !isCorrection(statusOf(u.bundle)):
+		correction := u.laterCorrection(slices.Concat(own, successors))
+		return verdict{match: correction, outdated: correction != nil}
 	}
-	return result{}, nil
+	// Both laboratories of a merger may have used one identifier or number, so the sender's own results come first, and
+	// a predecessor's must not be about other tests.
+	tests := testCodes(u.bundle)
+	for _, candidates := range [...][]*match{own, inheritedLinked, inherited} {
+		candidates = slices.DeleteFunc(slices.Clone(candidates), func(m *match) bool { return !mayShare(tests, m.tests) })
+		if len(candidates) > 0 {
+			return verdict{match: corrected(tests, candidates)}
+		}
+	}
+	if len(own) == 1 { // the correction may be of the test itself
+		return verdict{match: own[0]}
+	}
+	return verdict{}
 }
+
+// corrected returns the candidate that a correction of some tests replaces, or nil if it could be any of several.
+func corrected(tests []string, candidates []*match) *match {
+	if len(candidates) == 1 {
+		return candidates[0]
+	}
+	if len(tests) == 0 { // as in many withdrawals, which are unambiguous if all candidates have a test in common
+		tests = slices.DeleteFunc(slices.Clone(candidates[0].tests), func(test string) bool {
+			return slices.ContainsFunc(candidates, func(m *match) bool { return !share([]string{test}, m.tests) })
+		})
+	}
+	candidates = slices.DeleteFunc(candidates, func(m *match) bool { return !share(tests, m.tests) })
+	if len(candidates) > 1 {
+		candidates = slices.DeleteFunc(candidates, func(m *match) bool { return isProvisional(m.Status) })
+	}
+	if len(candidates) != 1 {
+		return nil
+	}
+	return candidates[0]
+}
+
+// laterCorrection returns the only candidate that is a correction of the document and has overtaken it, or nil.
+//
+// A correction has one final original. If it has met that already, another final document is a different report.
+func (u *upload) laterCorrection(candidates []*match) (found *match) {
+	issued, dated := validate.ParseInstant(firstReport(u.bundle).Get("issued").Str())
+	for _, m := range candidates {
+		if !dated || !isCorrection(m.Status) || !issued.Before(m.issued) {
+			continue
+		}
+		tests := testCodes(u.bundle)
+		mayBeOriginal := len(m.originals) == 0 || slices.Contains(m.originals, fingerprint(u.bundle))
+		isEarlierStage := isProvisional(statusOf(u.bundle)) && share(tests, m.tests)
+		if corrects := mayBeOriginal && mayShare(tests, m.tests) || isEarlierStage; !corrects {
+			continue
+		}
+		if found != nil {
+			return nil
+		}
+		found = m
+	}
+	return found
+}
+
+// share reports whether two results of testCodes have a test in common.
+func share(a, b []string) bool {
+	return slices.ContainsFunc(a, func(test string) bool {
+		_, found := slices.BinarySearch(b, test)
+		return found
+	})
+}
+
+// mayShare is like share, but is also true if either names no test.
+func mayShare(a, b []string) bool { return len(a) == 0 || len(b) == 0 || share(a, b) }

@@ -72,18 +72,23 @@ func isObservation(resource *fhir.Value) bool {
 	return resource.Get("resourceType").Str() == "Observation"
 }
 
-// codesOf yields the codings by which a search finds a document, as "system|code": those of its first DiagnosticReport
-// and of all its Observations.
-func codesOf(bundle *fhir.Value) iter.Seq[string] {
-	coded := []*fhir.Value{firstReport(bundle)}
+// observationsOf returns a document's Observations, including contained ones.
+func observationsOf(bundle *fhir.Value) (all []*fhir.Value) {
 	for _, entry := range bundle.Get("entry").List() {
 		resource := entry.Get("resource")
 		for _, candidate := range append([]*fhir.Value{resource}, resource.Get("contained").List()...) {
 			if isObservation(candidate) {
-				coded = append(coded, candidate)
+				all = append(all, candidate)
 			}
 		}
 	}
+	return all
+}
+
+// codesOf yields the codings by which a search finds a document, as "system|code": those of its first DiagnosticReport
+// and of all its Observations.
+func codesOf(bundle *fhir.Value) iter.Seq[string] {
+	coded := append([]*fhir.Value{firstReport(bundle)}, observationsOf(bundle)...)
 	return func(yield func(string) bool) {
 		for _, resource := range coded {
 			for _, coding := range resource.Get("code").Get("coding").List() {

@@ -9,6 +9,7 @@ import (
 	"vertebra/api/framework/alias"
 	"vertebra/api/framework/carry"
 	"vertebra/api/framework/rest"
+	"vertebra/api/framework/sender"
 	"vertebra/api/framework/service"
 	"vertebra/api/framework/txn"
 	"vertebra/storage/record"
@@ -37,17 +38,12 @@ func carryResults(ctx context.Context, store service.Store, c *carry.Carrier, fr
 			}
 			c.Rewrite(schema.R4, bundle)
 			res.ID, res.Number, res.Version = id.ID, c.To, 1
-			u := upload{document: document{bundle: bundle, requester: res.Requester}, sender: res.Sender}
+			u := upload{document: document{bundle: bundle, requester: res.Requester}, lineage: sender.Lineage{Own: res.Sender}}
 			return func(tx *txn.Tx) error {
 				if tx.Version(results.Key(to, res.ID)) != 0 {
 					return nil
 				}
-				if link, own, identified := u.links(to); identified {
-					if tx.Version(link) != 0 {
-						link = own
-					}
-					tx.Put(record.Write{Key: link, Body: []byte(res.ID)})
-				}
+				u.link(tx, res.ID)
 				tx.Put(record.Write{Key: results.Key(to, "")})
 				res.putCopy(tx, bundle)
 				return alias.Add(tx, id, to)

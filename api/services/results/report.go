@@ -11,6 +11,7 @@ import (
 	"vertebra/api/fhir"
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/alias"
+	"vertebra/api/framework/directory"
 	"vertebra/api/framework/ordering"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/rest"
@@ -65,9 +66,13 @@ func (s *server) ReportResult(ctx context.Context, r *vertebrav1.CreateResourceR
 		if err != nil {
 			return none, err
 		}
+		lineage, err := sender.LineageOf(ctx, s.env.Store.Within(directory.MaxAge), c.Caller(), s.env.Now())
+		if err != nil {
+			return none, err
+		}
 		request := c.Request().ID(op.Body.Data)
 		return ordering.Run(ctx, s.env, c, request, func(ch *ordering.Change) (fhir.Response, error) {
-			return s.report(ctx, c, &upload{document: d, change: ch, sender: sender.Of(c.Caller())}, request)
+			return s.report(ctx, c, &upload{document: d, change: ch, lineage: lineage}, request)
 		})
 	})
 }

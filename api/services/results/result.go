@@ -52,7 +52,7 @@ type result struct {
 	Changed time.Time `json:"first"`
 	Last    time.Time `json:"last"`
 	Status  string    `json:"status"`
-	// ReportNumber is the result of reportNumber, which saves a correction from reading the document. It is empty if a
+	// ReportNumber is the result of reportNumber, which saves an upload from reading the document. It is empty if a
 	// release before 0.8 wrote the result.
 	ReportNumber string `json:"reportNumber,omitempty"`
 	// Codes holds the distinct values of codesOf that fit in maxCodingBytes. AllCodes is set if none is left out.
@@ -172,7 +172,7 @@ func (res result) position() string {
 
 var positionForm = regexp.MustCompile(`^[0-9a-f]{30}_[0-9a-f-]{36}$`)
 
-// firstID is the lower bound of the results' IDs. The counter and the links sort before it.
+// firstID is the lower bound of the results' IDs. The counter, the links and the fingerprints sort before it.
 const firstID = "0"
 
 // eachVisible visits the results under one NHS number that a caller may see.

@@ -37,6 +37,8 @@ type fixture struct {
 	now   time.Time
 	// If set, audited is the caller that the audit log names for every write.
 	audited *access.Caller
+	// If set, successor has succeeded labA.
+	successor access.Caller
 }
 
 func newFixture(t rapid.TB) *fixture {
@@ -67,7 +69,10 @@ func concluding(text string) string {
 func (f *fixture) place(from access.Caller, body string) *upload {
 	d, err := parseDocument([]byte(body))
 	f.check(err)
-	u := &upload{document: d, sender: sender.Of(from)}
+	u := &upload{document: d, lineage: sender.Lineage{Own: sender.Of(from)}}
+	if from.Organisation == f.successor.Organisation && from.Organisation != "" {
+		u.lineage.Inherited = []string{sender.Of(labA)}
+	}
 	view := func(_ context.Context, _ record.Subject, fn func(record.Reader) error) error { return fn(f.shard) }
 	lookup := func(context.Context, record.Subject, string, time.Time) (access.Caller, bool, error) {
 		if f.audited == nil {

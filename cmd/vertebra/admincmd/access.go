@@ -13,6 +13,7 @@ import (
 
 	"vertebra/api/framework/access"
 	"vertebra/api/server/quota"
+	"vertebra/api/server/registry"
 	"vertebra/api/services/pointers"
 	"vertebra/cmd/vertebra/adminapi"
 	"vertebra/cmd/vertebra/cli"
@@ -24,7 +25,7 @@ func AccessCommand(p *cli.Program) *cobra.Command {
 	o := &adminapi.Operator{Program: p}
 	cmd := cli.Group("access", "Manage applications, keys, permissions and rate limits",
 		accessAppCommand(o), showCommand(o, "show API-KEY", "Show a registered application", applicationNames, &access.Client{}),
-		accessListCommand(o), removeCommand(o, "remove API-KEY", "Remove an application with its keys and pointer permissions; its tokens expire within ten minutes", applicationNames),
+		accessListCommand(o), removeApplicationCommand(o),
 		accessKeyCommand(o), accessTokenCommand(p), accessPermissionCommand(o), accessDomainCommand(o), accessIssuerCommand(o), accessSessionCommand(o),
 		accessOrganisationCommand(o), accessLimitCommand(o), accessLimitsCommand(o))
 	o.Flags(cmd.PersistentFlags())
@@ -162,7 +163,7 @@ func accessOrganisationCommand(o *adminapi.Operator) *cobra.Command {
 	add.Flags().StringSliceVar(&organisation.ASIDs, "asid", nil, "12-digit system ID; repeatable, and replaces the current list")
 	return cli.Group("org", "Manage organisations and their systems (ASIDs)", add,
 		showCommand(o, "show ODS", "Show a registered organisation", organisationNames, &access.Organisation{}),
-		removeCommand(o, "remove ODS", "Remove an organisation and unregister its systems", organisationNames))
+		removeOrganisationCommand(o))
 }
 
 func showCommand(o *adminapi.Operator, use, short string, of nameKind, into any) *cobra.Command {
@@ -173,8 +174,45 @@ func showCommand(o *adminapi.Operator, use, short string, of nameKind, into any)
 
 func removeCommand(o *adminapi.Operator, use, short string, of nameKind) *cobra.Command {
 	return cli.Command(use, short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-		return orNearest(ctx, o, of, args[0], o.Call(ctx, http.MethodDelete, of.path+url.QueryEscape(args[0]), nil, &struct{}{}))
+		return remove(ctx, o, of, args[0])
 	})
+}
+
+func remove(ctx context.Context, o *adminapi.Operator, of nameKind, name string) error {
+	return orNearest(ctx, o, of, name, o.Call(ctx, http.MethodDelete, of.path+url.QueryEscape(name), nil, &struct{}{}))
+}
+
+func removeApplicationCommand(o *adminapi.Operator) *cobra.Command {
+	const short = "Remove an application with its keys and pointer permissions; its tokens expire within ten minutes"
+	return cli.Command("remove API-KEY", short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		var client access.Client
+		// The removal reports any error that matters. An application behind a gateway has no registration.
+		_ = o.Call(ctx, http.MethodGet, applicationNames.path+url.QueryEscape(args[0]), nil, &client)
+		if err := remove(ctx, o, applicationNames, args[0]); err != nil {
+			return err
+		}
+		if registry.MaySubscribe(client) {
+			warnOfSubscriptions(o, args[0])
+		}
+		return nil
+	})
+}
+
+func removeOrganisationCommand(o *adminapi.Operator) *cobra.Command {
+	const short = "Remove an organisation and unregister its systems"
+	return cli.Command("remove ODS", short, cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
+		if err := remove(ctx, o, organisationNames, args[0]); err != nil {
+			return err
+		}
+		warnOfSubscriptions(o, args[0])
+		return nil
+	})
+}
+
+// warnOfSubscriptions tells the operator that a removal has stopped the subscriptions of their owner.
+func warnOfSubscriptions(o *adminapi.Operator, owner string) {
+	fmt.Fprintf(o.Stderr, "warning: any subscriptions of %s have stopped, and their waiting messages cannot be downloaded; "+
+		"vertebra events subscription list shows them as withheld\n", owner)
 }
 
 // show sends an admin request and prints the response as indented JSON.

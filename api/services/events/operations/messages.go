@@ -39,6 +39,8 @@ type MessagesConfig struct {
 	Owner Owner
 	// PublishHooks returns the hooks that receive every published message.
 	PublishHooks func() []service.PublishHook
+	// IsWithheld reports whether a subscription's owner has lost the right to its notifications.
+	IsWithheld func(context.Context, events.Subscription) (bool, error)
 }
 
 // New returns the event message service.
@@ -209,7 +211,8 @@ func (s *messagesServer) ReadSubscription(ctx context.Context, r *vertebrav1.Sub
 	read := service.Operation{Name: "ReadSubscription"}
 	return s.serve(ctx, read, events.ReadInteraction, func(ctx context.Context, c service.Call) (fhir.Response, error) {
 		return c.Read(ctx, events.SubjectOf(r.GetId()), func(v record.Reader) (fhir.Response, error) {
-			return events.ReadSubscription(v, r.GetId(), c.Caller(), s.env.Now())
+			isWithheld := func(of events.Subscription) (bool, error) { return s.config.IsWithheld(ctx, of) }
+			return events.ReadSubscription(v, r.GetId(), c.Caller(), s.env.Now(), isWithheld)
 		})
 	})
 }
@@ -248,8 +251,11 @@ func (s *messagesServer) PublishMessage(ctx context.Context, r *vertebrav1.Publi
 			return fhir.Response{}, err
 		}
 		subject, request := record.Subject(p.Person), c.Request().ID(body.GetData())
+		published := service.PublishedMessage{
+			Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Updates: p.Updates, Bundle: p.Bundle, Request: request,
+		}
 		for _, hook := range s.config.PublishHooks() {
-			if err := hook(ctx, c, service.PublishedMessage{Event: p.Event, Person: p.Person, Withdraws: p.Withdraws, Bundle: p.Bundle, Request: request}); err != nil {
+			if err := hook(ctx, c, published); err != nil {
 				return fhir.Response{}, err
 			}
 		}
