@@ -150,3 +150,60 @@ func TestTheRecordViewAgreesWithThePatientSummary(t *testing.T) {
 		t.Errorf("the histories try too little: %v", compared)
 	}
 }
+
+// arbitrarySection returns a section with a random title, code and subsection. It adds the section's one finding to
+// titles, which has the title of each finding's section.
+func (h *viewedHistory) arbitrarySection(titles map[string]string, depth int) string {
+	oneOf := func(choices string) string {
+		all := strings.Split(choices, "|")
+		return all[h.rng.IntN(len(all))]
+	}
+	const words = "Allergies|Drug|sensitivities|Culture|Problems|and|Warnings|Current medication|Stopped medicines|" +
+		"Adverse|reactions|Diagnoses|/|Alerts|Notes"
+	finding := h.fact("Finding", "@x")
+	titles[finding] = oneOf(words) + " " + oneOf(words) + " " + h.fact("Title", "@x")
+	text := strings.ReplaceAll(oneOf("@|NKDA / @|No known drug allergies / @ allergy|None except @"), "@", finding)
+	section := fmt.Sprintf(`{"title":%q,"text":{"status":"generated","div":%q}}`, titles[finding], xhtml(text))
+	if code := oneOf("||||AllergiesHeader|ProblemsHeader|RepeatMedsHeader|ResultsHeader|AlertsHeader|48765-2|1234"); code != "" {
+		section = withJSON(section, "code.coding", `[{"code":"`+code+`"}]`)
+	}
+	if depth < 2 && h.rng.IntN(3) == 0 {
+		section = withJSON(section, "section.0", h.arbitrarySection(titles, depth+1))
+	}
+	return section
+}
+
+// Whatever the titles and codes, both views list the same allergies, and point to the same sections that may have more.
+// The patient summary has the text of each section, or else names it.
+func TestNoSectionOfASummaryVanishes(t *testing.T) {
+	t.Parallel()
+	h := &viewedHistory{prescriptionModel: newPrescriptionModel(t, 137, map[string]int{}), compared: map[string]bool{}}
+	h.view = recordview.Handler(recordview.Config{API: h.handler, Access: recordview.Strict, Now: h.now})
+	for range testenv.Size(40, 2000) {
+		titles, sections := map[string]string{}, []string{}
+		for range 1 + h.rng.IntN(3) {
+			sections = append(sections, h.arbitrarySection(titles, 0))
+		}
+		body := withJSON(summaryOf(prescribed, h.newID()), "entry.0.resource.section", "["+strings.Join(sections, ",")+"]")
+		status, response := h.request("user:clinician", "POST", scr+"/Bundle", body, h.newID())
+		h.require(status == http.StatusCreated, "%s", response.Raw)
+		h.story = sections
+
+		page, summary := h.page(), h.get(recordPath+prescribed+"/$summary")
+		allergies := summary.Get(`entry.#(resource.resourceType=="AllergyIntolerance")#`).Raw
+		h.compare("allergies", `Finding\d+x`, allMatches(`class="allergic".*?</ul>`, page), allergies)
+		narrative := summary.Get("entry.0.resource.section.1.text.div").Str
+		if strings.Contains(allergies, "no-allergy-info") {
+			h.compare("unrecognised sections", `Title\d+x`, allMatches(`but see .*?</bdi>`, page), narrative)
+		}
+		h.require(strings.Contains(page, "may mention allergies") == strings.Contains(narrative, "may mention allergies"),
+			"only one view points to other sections: %s", narrative)
+		for finding, title := range titles {
+			h.require(strings.Contains(summary.Raw, finding) || strings.Contains(summary.Raw, title), "%q has vanished", title)
+			h.require(strings.Contains(page, finding), "the record view lacks %q", title)
+		}
+	}
+	if !h.compared["allergies"] || !h.compared["unrecognised sections"] {
+		t.Errorf("the summaries try too little: %v", h.compared)
+	}
+}

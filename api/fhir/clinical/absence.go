@@ -14,9 +14,14 @@ import (
 // patterns match the result of normalise, in which every word is followed by a space.
 
 const (
-	kinds = `(?:(?:known|recorded|reported|documented|current|active|past|previous|relevant|significant|major|clinical|` +
-		`medical|drug|medication|medicine|food|environmental|latex|insect|adverse|allergic|regular|repeat|acute|` +
-		`prescribed|ongoing|discontinued|stopped) (?:and |or )?)*`
+	// A slash is a word of its own, "/" between two words and "//" beside a space. It often separates two entries, so it
+	// means "or" only where no allergy can follow it.
+	kinds = `(?:(?:known|recorded|reported|documented) (?:and |or )?|(?:current|active|past|previous|relevant|` +
+		`significant|major|clinical|medical|drug|medication|medicine|food|environmental|latex|insect|adverse|allergic|` +
+		`regular|repeat|acute|prescribed|ongoing|discontinued|stopped) (?:and |or |/ )?)*`
+	// synonym follows a slash, as in "no known allergies/intolerances".
+	synonym = `//? (?:known |adverse (?:drug )?)?(?:allerg(?:y|ies)|intolerances?|(?:hyper)?sensitivit(?:y|ies)|` +
+		`reactions?|adrs?|medications?|medicines|problems|issues|diagnoses|conditions) `
 	pluralTopic = kinds + `(?:allergies|intolerances|(?:hyper)?sensitivities|reactions|adrs|medications?|` +
 		`medicines|meds|` +
 		`drugs|prescriptions|repeats|problems|issues|diagnoses|conditions|allergy status) `
@@ -24,10 +29,11 @@ const (
 		`diagnosis|history|information|info|data|entries|entry|items|records?) (?:information |history |records? )?)`
 	// topics is a list. Commas count only before a conjunction, and "and" only before a plural, because both "no drug
 	// allergies, food allergy" and "no drug allergies and food allergy" can report an allergy.
-	topics = topic + `(?:(?:, ` + topic + `)*(?:, )?(?:n?or ` + topic + `|and ` + pluralTopic + `))*`
-	title  = pluralTopic + `(?:(?:, )?(?:and |or )?` + pluralTopic + `)*`
+	topics = topic + `(?:(?:, ` + topic + `)*(?:, )?(?:n?or ` + topic + `|and ` + pluralTopic + `)|` +
+		synonym + `)*`
+	title = pluralTopic + `(?:(?:, )?(?:and |or )?` + pluralTopic + `|` + synonym + `)*`
 	// plainTitle is a section's title that cannot be a finding, as "Food allergies" can.
-	plainTitle = `(?:allergies(?: ,)?(?: (?:and|or))?(?: (?:adverse (?:drug )?reactions|intolerances|sensitivities))?|` +
+	plainTitle = `(?:allergies(?: ,)?(?: (?:and|or|//?))?(?: (?:adverse (?:drug )?reactions|intolerances|sensitivities))?|` +
 		`allergy status|(?:(?:current|repeat|acute|discontinued) )*(?:medications?|medicines)|` +
 		`(?:active )?problems(?: and issues)?|diagnoses) `
 	subject = `(?:(?:the |this )?(?:patient|pt) |there |she |he )?(?:currently )?` +
@@ -48,7 +54,7 @@ const (
 var (
 	// absence matches a clause. Before a full statement only a plain title is allowed, because "Food allergies: no drug
 	// allergies" may report an allergy.
-	absence = regexp.MustCompile(`^(?:(?:` + plainTitle + `)?(?:` + statement + `(?:, |and )?)+|` +
+	absence = regexp.MustCompile(`^(?:(?:` + plainTitle + `)?(?:` + statement + `(?:, |and |//? )?)+|` +
 		title + bareNegation + predicate + `)$`)
 	titleOnly = regexp.MustCompile(`^` + plainTitle + `$`)
 	// titled matches a separator after the first words of a line, as in "Allergies - none".
@@ -59,7 +65,7 @@ var (
 	// columnName matches the usual headings of a table's columns.
 	columnName = regexp.MustCompile(`^(?:(?:date|dates|time|start|end|first|last|onset|recorded|entered|` +
 		`prescribed|issued|by|of|` +
-		`and|or|description|details?|certainty|severity|criticality|supporting|additional|information|notes?|` +
+		`and|or|//?|description|details?|certainty|severity|criticality|supporting|additional|information|notes?|` +
 		`comments?|type|` +
 		`status|category|code|name|item|term|allergy|allergies|allergen|substance|causative|agent|adverse|` +
 		`reactions?|drug|` +
@@ -70,7 +76,7 @@ var (
 	date  = regexp.MustCompile(`\b(?:(?:on|as of|as at|since) )?(?:\d{4}-\d\d(?:-\d\d)?|\d\d?[/.-]\d\d?[/.-]\d{2,4}|` +
 		`(?:\d\d?(?:st|nd|rd|th)?[ -])?` + month + `[ -]\d{2,4}|(?:19|20)\d\d)(?: \d\d:\d\d(?::\d\d)?)?\b`)
 	abbreviations = strings.NewReplacer("n.k.d.a", "nkda", "n.k.a", "nka", "n/k/a", "nka", "n/a", "na", "n/k", "nk",
-		"(ies)", "", "(s)", "s", "&", " and ", "/", " or ", ",", " , ")
+		"(ies)", "", "(s)", "s", "&", " and ", " / ", " // ", " /", " // ", "/ ", " // ", "/", " / ", ",", " , ")
 	clauseEnd = regexp.MustCompile(`[.;|()\[\]\n]|\s[-–—]\s`)
 )
 

@@ -5,21 +5,30 @@ import (
 	"slices"
 )
 
+// maxUnrecognised limits the sections that a banner names.
+const maxUnrecognised = 20
+
 // AllergyList names the allergies of a patient's GP summaries briefly, and each once. The zero value is empty.
 type AllergyList struct {
 	// Current also has a notice for any text about allergies that cannot be read. Ended has those no longer active.
 	Current, Ended []string
 	// Denial is a statement such as "No known allergies", if there is one.
 	Denial string
-	listed map[string]bool
+	// Unrecognised names the sections that may hold further allergies.
+	Unrecognised []string
+	listed       map[string]bool
 }
 
 // Add adds the allergies of a summary.
 func (l *AllergyList) Add(g *GPSummary) {
 	for _, section := range g.Sections {
-		hasText := len(section.lines) > 0 || section.Damaged
-		if section.HasAllergies && hasText {
+		if section.Kinds.Has(AllergiesSection) && section.hasText() {
 			l.addSection(section)
+		}
+	}
+	for _, name := range g.Unrecognised() {
+		if len(l.Unrecognised) < maxUnrecognised && !slices.Contains(l.Unrecognised, name) {
+			l.Unrecognised = append(l.Unrecognised, name)
 		}
 	}
 	for _, allergy := range g.Allergies {
@@ -32,7 +41,7 @@ func (l *AllergyList) Add(g *GPSummary) {
 			l.Denial = allergy.Text
 		}
 	}
-	if g.Unreviewed[AllergiesSection] {
+	if g.Unreviewed.Has(AllergiesSection) {
 		l.Current = l.with(l.Current, AwaitsReview)
 	}
 }
@@ -84,7 +93,7 @@ func (l *AllergyList) addSection(section Section) {
 		}
 	}
 	if section.Damaged {
-		l.Current = l.with(l.Current, "There may be more: this part of the summary is damaged")
+		l.Current = l.with(l.Current, Damaged)
 	}
 }
 

@@ -1,9 +1,8 @@
 package clinical
 
 import (
-	"regexp"
+	"cmp"
 	"slices"
-	"strings"
 
 	"vertebra/api/fhir"
 )
@@ -12,32 +11,8 @@ import (
 const (
 	WithheldByPractice = "Some entries of the GP summary were withheld by the practice."
 	AwaitsReview       = "Text of the GP summary is withheld until it has been reviewed."
+	Damaged            = "There may be more: this part of the summary is damaged"
 )
-
-// The codes of the sections of a GP summary.
-const (
-	AllergiesSection    = "AllergiesHeader"
-	RepeatMedsSection   = "RepeatMedsHeader"
-	AcuteMedsSection    = "AcuteMedsHeader"
-	DiscontinuedSection = "DiscRepeatMedsHeader"
-	ProblemsSection     = "ProblemsHeader"
-	DiagnosesSection    = "DiagnosesHeader"
-)
-
-// gpSections has the titles by which a section without one of these codes is recognised. The first match counts.
-var gpSections = []struct {
-	code  string
-	title *regexp.Regexp
-}{
-	{AllergiesSection, regexp.MustCompile(`(?i)allerg|adverse (drug )?reaction`)},
-	{DiscontinuedSection, regexp.MustCompile(`(?i)\b(discontinued|stopped|past|previous)\b.*\b` +
-		`(medic(ation|ine)|meds|repeats)|\b(medic(ation|ine)s?|meds)\W+(discontinued|stopped)`)},
-	{AcuteMedsSection, regexp.MustCompile(`(?i)\bacute (medic(ation|ine)|meds|prescription)`)},
-	{RepeatMedsSection, regexp.MustCompile(`(?i)\b(repeat|current|regular) (medic(ation|ine)|meds|prescription)|` +
-		`^\s*medic(ation|ine)s?\s*$`)},
-	{ProblemsSection, regexp.MustCompile(`(?i)problem`)},
-	{DiagnosesSection, regexp.MustCompile(`(?i)diagnos[ei]s`)},
-}
 
 // GPSummary is the content of a GP summary.
 type GPSummary struct {
@@ -48,29 +23,29 @@ type GPSummary struct {
 	Allergies []Allergy
 	// Withheld is set if the practice says that it withheld entries.
 	Withheld bool
-	// Unreviewed has the codes of the sections whose text was withheld when the patient received a new identity. It has
-	// "" for any other text.
-	Unreviewed map[string]bool
+	// Unreviewed has the kinds of the sections whose text was withheld when the patient received a new identity. Any
+	// other such text counts as OtherSection.
+	Unreviewed Kinds
 }
 
 // Section is a section of a GP summary, without its subsections.
 type Section struct {
 	Narrative
-	// Code is the code under which the section is read, or "".
-	Title, Code string
-	// HasAllergies is also set for a section of another kind whose name mentions them, such as "Problems and allergies".
-	HasAllergies bool
-	// Within is the title of the section whose code a subsection shares. IsParent is set if a section has subsections.
+	Title string
+	Kinds Kinds
+	// NamesMedicines is set if the title mentions medicines, whatever the section's kinds.
+	NamesMedicines bool
+	// Within is the title of the section whose kinds a subsection shares. IsParent is set if a section has subsections.
 	Within   string
 	IsParent bool
-	div      *fhir.Value
+	// name is never empty.
+	name string
+	div  *fhir.Value
 }
-
-var mentionsAllergies = regexp.MustCompile(`(?i)allerg|adverse`)
 
 // ReadGPSummary reads the Bundle of a GP summary.
 func ReadGPSummary(bundle *fhir.Value) *GPSummary {
-	g := &GPSummary{Unreviewed: map[string]bool{}}
+	g := &GPSummary{}
 	for _, entry := range bundle.Get("entry").List() {
 		g.addResource(entry.Get("resource"))
 	}
@@ -86,41 +61,40 @@ func (g *GPSummary) addResource(resource *fhir.Value) {
 			g.Allergies = append(g.Allergies, readAllergy(resource))
 		}
 	}
-	g.readText(resource, "")
-	g.addSections(resource, "")
+	g.readText(resource, 0)
+	g.addSections(resource, classification{}, "Without a title")
 	for _, contained := range resource.Get("contained").List() {
 		g.addResource(contained)
 	}
 }
 
-// addSections adds the sections of a Composition, or of a section that is read under parentCode.
-func (g *GPSummary) addSections(parent *fhir.Value, parentCode string) {
+// addSections adds the sections of a Composition, or of a section with a classification and a name.
+func (g *GPSummary) addSections(parent *fhir.Value, of classification, parentName string) {
 	for _, section := range parent.Get("section").List() {
-		title, code := section.Get("title").Str(), sectionCode(section, parentCode)
+		title, c := section.Get("title").Str(), classify(section, of)
 		within := ""
-		if code != "" && code == parentCode {
+		if c.kinds.Has(SummarisedSections) && c.kinds == of.kinds {
 			within = fhir.Truncate(parent.Get("title").Str())
 		}
+		name := cmp.Or(tidy(title), nameOf(section.Get("code")), firstCode(section.Get("code")), parentName)
 		g.Sections = append(g.Sections, Section{
-			Within: within, IsParent: section.Get("section").At(0) != nil,
-			Narrative: g.readText(section, code), Title: title, Code: code, div: section.Get("text").Get("div"),
-			HasAllergies: code == AllergiesSection || mentionsAllergies.MatchString(title+Describe(section.Get("code"))),
+			Narrative: g.readText(section, c.kinds), Title: title, Kinds: c.kinds,
+			NamesMedicines: medicineTitle.MatchString(title), Within: within, IsParent: section.Get("section").At(0) != nil,
+			name: fhir.Truncate(name), div: section.Get("text").Get("div"),
 		})
-		g.addSections(section, code)
+		g.addSections(section, c, name)
 	}
 }
 
 // readText reads the narrative of a resource or section, and records its notices.
-func (g *GPSummary) readText(section *fhir.Value, code string) Narrative {
+func (g *GPSummary) readText(section *fhir.Value, kinds Kinds) Narrative {
 	read := ReadNarrative(section.Get("text").Get("div").Str())
 	g.Withheld = g.Withheld || read.withheld
 	if read.dropNotices() {
-		g.Unreviewed[code] = true
+		g.Unreviewed |= cmp.Or(kinds, OtherSection)
 	}
-	if code == "" && fhir.IsReviewNotice(section.Get("title").Str()) { // it could be any section
-		for _, known := range gpSections {
-			g.Unreviewed[known.code] = true
-		}
+	if !kinds.Has(SummarisedSections) && fhir.IsReviewNotice(section.Get("title").Str()) { // it could be any section
+		g.Unreviewed |= SummarisedSections
 	}
 	return read
 }
@@ -133,42 +107,37 @@ func (n *Narrative) dropNotices() bool {
 	return len(n.lines) < all
 }
 
-// Under returns the text of all sections that are read under a code, without blocks.
-func (g *GPSummary) Under(code string) (all Narrative) {
+// Under returns the text of all sections of a kind, without blocks.
+func (g *GPSummary) Under(kind Kinds) (all Narrative) {
 	for _, section := range g.Sections {
-		if section.Code == code {
+		if section.Kinds.Has(kind) {
 			all.lines, all.Struck = append(all.lines, section.lines...), all.Struck || section.Struck
+			all.Damaged = all.Damaged || section.Damaged
 		}
 	}
 	return all
 }
 
-// sectionCode returns the code under which a section is read. The code is optional in a GP summary, so a section that
-// has none of the national ones is recognised by its title. A subsection belongs to its parent, unless it has a code of
-// its own or lists discontinued medicines.
-func sectionCode(section *fhir.Value, parent string) string {
-	national := false
-	for _, coding := range section.Get("code").Get("coding").List() {
-		code := coding.Get("code").Str()
-		for _, known := range gpSections {
-			if strings.EqualFold(code, known.code) {
-				return known.code
-			}
-		}
-		national = national || strings.HasSuffix(code, "Header")
-	}
-	for _, known := range gpSections {
-		name := section.Get("title").Str()
-		if known.code == AllergiesSection {
-			name += " " + nameOf(section.Get("code"))
-		}
-		if national || !known.title.MatchString(name) {
-			continue
-		}
-		endsMedicines := known.code == DiscontinuedSection && (parent == RepeatMedsSection || parent == AcuteMedsSection)
-		if parent == "" || endsMedicines || known.code == AllergiesSection {
-			return known.code
-		}
-	}
-	return parent
+// NotSummarised returns the names of the sections with text that a patient summary does not include.
+func (g *GPSummary) NotSummarised() []string {
+	return g.names(func(s Section) bool { return !s.Kinds.Has(SummarisedSections) && s.hasText() })
 }
+
+// Unrecognised returns the names of the sections that say something, and that no view understands. They may hold
+// allergies, so a view must point to them wherever it lists those.
+func (g *GPSummary) Unrecognised() []string {
+	return g.names(func(s Section) bool { return s.Kinds == 0 && (!s.SaysNothing() || s.Damaged) })
+}
+
+// names returns the distinct names of some sections.
+func (g *GPSummary) names(include func(Section) bool) (names []string) {
+	listed := map[string]bool{}
+	for _, section := range g.Sections {
+		if include(section) && !listed[section.name] {
+			names, listed[section.name] = append(names, section.name), true
+		}
+	}
+	return names
+}
+
+func (s Section) hasText() bool { return len(s.lines) > 0 || s.Damaged }

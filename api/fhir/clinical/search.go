@@ -71,7 +71,7 @@ func Cautions(words fhir.Content, record *fhir.Value) (cautions []string) {
 		}
 	}
 	for _, section := range ReadGPSummary(record).Sections {
-		if section.Code == DiscontinuedSection && hasWord(fhir.Object("div", section.div)) {
+		if section.Kinds.Has(DiscontinuedSection) && hasWord(fhir.Object("div", section.div)) {
 			add("found among the discontinued medicines")
 		}
 	}

@@ -2,6 +2,7 @@ package patientrecord
 
 import (
 	"cmp"
+	"strings"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/clinical"
@@ -28,11 +29,11 @@ func gpSource(items func(*document, *clinical.GPSummary) []item) source {
 	}}
 }
 
-// quote returns the items for the sections with the given codes. add adds the entry for a section's text. A section
+// quote returns the items for the sections of the given kinds. add adds the entry for a section's text. A section
 // that only says that there is nothing is quoted without an entry.
-func quote(g *clinical.GPSummary, add func(concept *fhir.Value) *fhir.Value, codes ...string) (items []item) {
-	for _, code := range codes {
-		section, reference := g.Under(code), (*fhir.Value)(nil)
+func quote(g *clinical.GPSummary, add func(concept *fhir.Value) *fhir.Value, kinds ...clinical.Kinds) (items []item) {
+	for _, kind := range kinds {
+		section, reference := g.Under(kind), (*fhir.Value)(nil)
 		if !section.SaysNothing() {
 			reference = add(fhir.Object("text", section.Text()))
 		}
@@ -42,7 +43,10 @@ func quote(g *clinical.GPSummary, add func(concept *fhir.Value) *fhir.Value, cod
 		if section.Struck {
 			items = append(items, item{date: g.Date, text: struckByPractice})
 		}
-		if g.Unreviewed[code] {
+		if section.Damaged {
+			items = append(items, item{text: clinical.Damaged + "."})
+		}
+		if g.Unreviewed.Has(kind) {
 			items = append(items, item{text: clinical.AwaitsReview})
 		}
 	}
@@ -61,7 +65,7 @@ func gpMedicineItems(d *document, g *clinical.GPSummary) []item {
 		}
 		items = append(items, item{text: text})
 	}
-	if g.Unreviewed[clinical.DiscontinuedSection] && !g.Unreviewed[clinical.RepeatMedsSection] {
+	if g.Unreviewed.Has(clinical.DiscontinuedSection) && !g.Unreviewed.Has(clinical.RepeatMedsSection) {
 		items = append(items, item{text: "Discontinued medicines: " + clinical.AwaitsReview})
 	}
 	return items
@@ -76,7 +80,15 @@ func gpAllergyItems(d *document, g *clinical.GPSummary) []item {
 	for _, allergy := range g.Allergies {
 		items = append(items, codedAllergyItem(d, allergy, g.Date))
 	}
+	if names := g.Unrecognised(); names != nil {
+		items = append(items, item{text: notIncluded(names) + " They may mention allergies."})
+	}
 	return items
+}
+
+// notIncluded returns the notice that names the sections of a GP summary that are left out.
+func notIncluded(names []string) string {
+	return "These sections of the GP summary are not included: " + strings.Join(names, "; ") + "."
 }
 
 // codedAllergyItem returns the item for an AllergyIntolerance. It has no entry if it only says that none is known.

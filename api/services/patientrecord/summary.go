@@ -77,12 +77,16 @@ func buildSummary(found *contents, id uuid.UUID) ([]byte, error) {
 	// An optional section without entries is left out, so only this narrative can say that it was withheld.
 	notes := []string{"Generated from national records, which may be incomplete. No clinician has reviewed it."}
 	for _, bundle := range byType[gpSummaryType] {
-		d.gpSummaries[bundle] = clinical.ReadGPSummary(bundle)
-		if d.gpSummaries[bundle].Withheld && !slices.Contains(notes, clinical.WithheldByPractice) {
+		g := clinical.ReadGPSummary(bundle)
+		d.gpSummaries[bundle] = g
+		if g.Withheld && !slices.Contains(notes, clinical.WithheldByPractice) {
 			notes = append(notes, clinical.WithheldByPractice)
 		}
-		if len(d.gpSummaries[bundle].Unreviewed) > 0 && !slices.Contains(notes, clinical.AwaitsReview) {
+		if g.Unreviewed != 0 && !slices.Contains(notes, clinical.AwaitsReview) {
 			notes = append(notes, clinical.AwaitsReview)
+		}
+		if names := g.NotSummarised(); names != nil {
+			notes = append(notes, notIncluded(names))
 		}
 	}
 	for _, s := range sections {

@@ -3,7 +3,6 @@ package recordview
 import (
 	"cmp"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -46,8 +45,6 @@ type summaryDocument struct {
 	// HidesMedicines is set if a part of a restricted patient's medicines is left out.
 	HidesMedicines bool
 }
-
-var medicineTitle = regexp.MustCompile(`(?i)medic(ation|ine)`)
 
 func findSummary(subject string) web.Request {
 	return web.Request{Target: summariesPath + "/DocumentReference" + query("patient", subject)}
@@ -111,16 +108,17 @@ func (s *summary) addDocument(g *clinical.GPSummary, restricted bool) {
 	s.Withheld = s.Withheld || g.Withheld
 	document := summaryDocument{Date: g.Date}
 	for _, section := range g.Sections {
-		if restricted && !section.HasAllergies && !medicineTitle.MatchString(section.Title) {
-			medicines := []string{clinical.RepeatMedsSection, clinical.AcuteMedsSection, clinical.DiscontinuedSection}
-			document.HidesMedicines = document.HidesMedicines || slices.Contains(medicines, section.Code)
+		hasAllergies := section.Kinds.Has(clinical.AllergiesSection)
+		if restricted && !hasAllergies && !section.NamesMedicines {
+			document.HidesMedicines = document.HidesMedicines || section.Kinds.Has(clinical.MedicineSections)
 			continue
 		}
-		if !restricted || section.HasAllergies { // "Drugs" alone would not read as allergies
+		if !restricted || hasAllergies { // "Drugs" alone would not read as allergies
 			section.Title = web.Join(": ", section.Within, section.Title)
 		}
 		section.Title = cmp.Or(section.Title, "Without a title")
-		if section.Code == clinical.DiscontinuedSection && !strings.Contains(strings.ToLower(section.Title), "discontinued") {
+		discontinued := section.Kinds.Has(clinical.DiscontinuedSection)
+		if discontinued && !strings.Contains(strings.ToLower(section.Title), "discontinued") {
 			section.Title += " (discontinued)"
 		}
 		document.Sections = append(document.Sections, section)

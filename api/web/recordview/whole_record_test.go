@@ -110,3 +110,12 @@ func TestASearchSkipsOnlyTheUnopenedSummary(t *testing.T) {
 		"sections=-summary": {200, `{"hits":[{"section":"results","passages":["MRSA"],"cautions":["report: partial"]}]}`},
 	}), "Report: partial. MRSA Open the result", "Not searched: summary")
 }
+
+func TestTheBannerPointsToSectionsThatItDoesNotUnderstand(t *testing.T) {
+	replies := summaryWith(`{"resourceType":"Composition","section":[
+		{"title":"Warnings from Pier Clinic","text":{"div":"Collapsed after penicillin"}},
+		{"title":"Diet","text":{"div":"None recorded"}}]}`)
+	checkTexts(t, renderPerson(session{}, adult, replies), "summary, but see Warnings from Pier Clinic",
+		"!Clinic; Diet")
+	checkTexts(t, renderPerson(session{}, restricted, replies), "but a part that is not shown may have some", "!Pier")
+}
