@@ -74,6 +74,47 @@ func TestStream(t *testing.T) {
 	}
 }
 
+// A load whose outcome is unknown runs again, and finds that it was applied although the patient has changed since.
+func TestARepeatedLoadKeepsALaterPatch(t *testing.T) {
+	t.Parallel()
+	const number = "9000000009"
+	for _, batched := range []bool{false, true} {
+		r := newRig(t, edge.Limits{})
+		client := vertebrav1.NewLocatorClient(r.dial(t))
+		run := func(operations ...*vertebrav1.Operation) *vertebrav1.Record {
+			stream, err := client.Stream(t.Context())
+			if err == nil {
+				err = stream.Send(&vertebrav1.StreamRequest{Operations: operations})
+			}
+			var resp *vertebrav1.StreamResponse
+			if err == nil {
+				resp, err = stream.Recv()
+			}
+			if err != nil || resp.GetResults()[0].GetError() != nil {
+				t.Error(resp, err)
+				return nil
+			}
+			return resp.GetResults()[0].GetHeld().GetRecords()[0]
+		}
+		var lost atomic.Bool
+		r.cluster.Applied = func(record.Mutation) error {
+			if lost.Swap(true) {
+				return nil
+			}
+			run(patch(number, 1, "60E0B220-8136-4CA5-AE46-1D97EF59D068", "female"))
+			return cluster.ErrOutcomeUnknown
+		}
+		load := []*vertebrav1.Operation{put(number, "Smith")}
+		if !batched { // several operations on one patient run singly
+			load = append(load, get(number))
+		}
+		loaded, stored := run(load...), run(get(number))
+		if loaded.GetVersion() != 1 || stored.GetVersion() != 2 || !strings.Contains(string(stored.GetJson()), `"female"`) {
+			t.Errorf("batched %v: the load gave version %d, and the record is %s", batched, loaded.GetVersion(), stored.GetJson())
+		}
+	}
+}
+
 // If the leader fails during a load, the server retries the batch with the new leader. A loading client would give up
 // if asked to retry in five seconds.
 func TestALoadOutlivesItsLeader(t *testing.T) {

@@ -71,9 +71,8 @@ func (s *batches) task(caller access.Caller, f cluster.Freshness, of service.Bat
 // newLoad returns the transaction that loads a resource.
 func (s *batches) newLoad(l *service.LoadSpec) *loadTransaction {
 	d := &loadTransaction{}
-	d.Transaction = Transaction{Subject: l.Subject, Rule: s.edge.Rule(l.Subject, txn.Repeatable(func(tx *txn.Tx) (err error) {
-		d.response, err = l.Rule(tx)
-		return err
+	d.Transaction = Transaction{Subject: l.Subject, Rule: s.edge.Rule(l.Subject, txn.Repeatable(func(tx *txn.Tx) error {
+		return d.run(tx, l.Rule)
 	}))}
 	return d
 }
@@ -125,8 +124,8 @@ func (s *batches) run(ctx context.Context, t *task) (number string, records []*v
 		resp.Body = nil // the client already has the resource
 		return string(t.Subject), t.loaded(resp), err
 	}
-	decision := s.newLoad(l)
 	once := func() error {
+		decision := s.newLoad(l)
 		decided, err := s.edge.cluster.Update(ctx, t.Subject, record.RequestID{}, decision.Rule)
 		resp, err = decision.result(t.call, decided, err)
 		return err

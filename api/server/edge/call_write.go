@@ -1,12 +1,14 @@
 package edge
 
 import (
+	"bytes"
 	"context"
 
 	"vertebra/api/fhir"
 	"vertebra/api/fhir/issues"
 	"vertebra/api/framework/people"
 	"vertebra/api/framework/service"
+	"vertebra/api/framework/txn"
 	"vertebra/cluster"
 	"vertebra/storage/record"
 )
@@ -16,6 +18,33 @@ type loadTransaction struct {
 	Transaction
 	// response is the response from the last run of the transaction function.
 	response fhir.Response
+	// proposed is the first write of that run.
+	proposed record.Write
+}
+
+// run is the transaction function. It is repeated if its outcome is unknown, and by then a client may have changed what
+// the first run stored. Loading the resource again would undo that change. An outcome for every loaded record would be
+// expensive, so the history of the record tells instead whether the earlier run was committed.
+func (d *loadTransaction) run(tx *txn.Tx, load service.WriteFunc) (err error) {
+	if d.proposed.Version != 0 && tx.Version(d.proposed.Key) > d.proposed.Version {
+		for rec, err := range tx.Untracked().History(d.proposed.Key) {
+			if err != nil {
+				return err
+			}
+			if rec.Version == d.proposed.Version && bytes.Equal(rec.Body, d.proposed.Body) {
+				return nil
+			}
+			if rec.Version <= d.proposed.Version {
+				break
+			}
+		}
+	}
+	d.response, err = load(tx)
+	d.proposed = record.Write{}
+	if writes := tx.Pending().Writes; err == nil && len(writes) > 0 {
+		d.proposed = record.Write{Key: writes[0].Key, Version: writes[0].Version, Body: writes[0].Body}
+	}
+	return err
 }
 
 // result returns the response to a transaction that has finished.
