@@ -81,11 +81,12 @@ type legendEntry struct{ Name, Colour string }
 
 // draw renders the plots that have any positive value.
 func draw(plots ...plot) (charts []chart) {
+	wide, narrow := frame{"wide", marginX, plotWidth}, frame{"narrow", 44, 220}
 	for _, p := range plots {
 		if !slices.ContainsFunc(p.lines, line.hasValues) {
 			continue
 		}
-		c := chart{Title: p.title, Wide: p.inline(frame{"wide", marginX, plotWidth}), Narrow: p.inline(frame{"narrow", 44, 220})}
+		c := chart{Title: p.title, Wide: p.inline(wide), Narrow: p.inline(narrow)}
 		for i, l := range p.lines {
 			c.Legend = append(c.Legend, legendEntry{l.name, colours[i%len(colours)]})
 		}
@@ -108,7 +109,7 @@ func (p plot) inline(f frame) template.HTML {
 	p.fit(f)
 	return template.HTML(fmt.Sprintf( // every text in it is escaped
 		`<svg class="plot %s" viewBox="0 12 %d %d" role="img" aria-label="%s">%s</svg>`,
-		f.class, f.left+f.width+20, p.height+marginY+gapBelow-18, escape(p.title), p.axes()+p.curves()))
+		f.class, f.left+f.width+28, p.height+marginY+gapBelow-18, escape(p.title), p.axes()+p.curves()))
 }
 
 // svg returns the drawing with its title and legend.

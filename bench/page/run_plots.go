@@ -58,14 +58,19 @@ func percentileLines(runs []outcome.Run, nameOf func(outcome.Operation) string) 
 
 // ratePlot is throughput against latency, where a run has steps.
 func ratePlot(runs []outcome.Run) plot {
-	p := plot{title: "Latency against throughput", x: axis{label: "operations per second"}, y: axis{label: "ms", logarithmic: true}}
+	p := plot{
+		title: "Latency against throughput",
+		x:     axis{label: "operations per second"},
+		y:     axis{label: "ms", logarithmic: true},
+	}
+	byThroughput := func(a, b outcome.Phase) int { return cmp.Compare(perSecond(a), perSecond(b)) }
 	for i, r := range runs {
 		if len(r.Phases) < 2 || !differ(r.Phases) {
 			continue
 		}
 		for _, percentile := range []float64{50, 99, 99.9} {
 			l := line{name: fmt.Sprintf("%d. %s p%g", i+1, r.Settings.System, percentile), dots: true}
-			for _, phase := range slices.SortedFunc(slices.Values(r.Phases), func(a, b outcome.Phase) int { return cmp.Compare(perSecond(a), perSecond(b)) }) {
+			for _, phase := range slices.SortedFunc(slices.Values(r.Phases), byThroughput) {
 				l.points = append(l.points, point{perSecond(phase), float64(phase.Latency().Estimate(percentile)) / 1e6})
 			}
 			if l.hasValues() {

@@ -96,8 +96,10 @@ func serverTable(r outcome.Run) [][]string {
 			if !ok {
 				order = append(order, s.Name)
 			}
-			sums[s.Name] = outcome.Process{DataCentre: s.DataCentre, CPU: sum.CPU + s.CPU, Fsyncs: sum.Fsyncs + s.Fsyncs, Written: sum.Written + s.Written,
-				Memory: max(sum.Memory, s.Memory)}
+			sums[s.Name] = outcome.Process{
+				DataCentre: s.DataCentre, CPU: sum.CPU + s.CPU, Fsyncs: sum.Fsyncs + s.Fsyncs,
+				Written: sum.Written + s.Written, Memory: max(sum.Memory, s.Memory),
+			}
 		}
 	}
 	for _, name := range order {

@@ -113,8 +113,8 @@ func targetCheck(r outcome.Run, a outcome.Assessment) check {
 	case len(a.MissedTargets) > 0:
 		return check{name, statusFailed, strings.Join(a.MissedTargets, "; ")}
 	case r.Settings.Search:
-		return check{name, statusOK, fmt.Sprintf("%.0f/s is the highest rate that meets a p99 of %v for reads and %v for writes",
-			a.HighestRate, targets.Reads, targets.Writes)}
+		const format = "%.0f/s is the highest rate that meets a p99 of %v for reads and %v for writes"
+		return check{name, statusOK, fmt.Sprintf(format, a.HighestRate, targets.Reads, targets.Writes)}
 	}
 	text := "the run met " + targets.String()
 	reads, writes := r.Whole().Latencies()

@@ -10,7 +10,13 @@ import (
 )
 
 // The default ports of a node. The manual's second and third nodes use the next two after each.
-const defaultHTTPPort, defaultGRPCPort, defaultAdminPort, defaultPeerPort, defaultGossipPort = 8080, 9090, 7070, 7080, 7946
+const (
+	defaultHTTPPort   = 8080
+	defaultGRPCPort   = 9090
+	defaultAdminPort  = 7070
+	defaultPeerPort   = 7080
+	defaultGossipPort = 7946
+)
 
 // movePorts reserves three consecutive ports in place of each default port and the two after it. It returns what
 // replaces them in the manual's commands, and the new address of each default port.
@@ -49,6 +55,7 @@ func followClusterTasks(t *testing.T, tasks string) {
 
 // followTrial runs the runbook's trial on one machine, which starts and stops its own nodes.
 func followTrial(t *testing.T) {
-	addresses, moved := movePorts(t, defaultHTTPPort, defaultGRPCPort, defaultAdminPort, defaultPeerPort, defaultGossipPort)
+	addresses, moved := movePorts(t,
+		defaultHTTPPort, defaultGRPCPort, defaultAdminPort, defaultPeerPort, defaultGossipPort)
 	runInShell(t, addresses, moved[defaultAdminPort], sectionExamples(t, "deploy/RUNBOOK.md", "A trial on one machine"))
 }

@@ -20,8 +20,8 @@ import (
 // examplePattern matches a shell block and the text block with its output, if one follows.
 var examplePattern = regexp.MustCompile("(?s)```sh\n(.*?)```\n(?:```text\n(.*?)```)?")
 
-// noticePattern matches lines that the pages omit: bash's notice that a background job was killed, and the progress that
-// a load prints on a slow machine.
+// noticePattern matches lines that the pages omit: bash's notice that a background job was killed, and the progress
+// that a load prints on a slow machine.
 var noticePattern = regexp.MustCompile(`(?m)^(bash: line \d+: +\d+ Killed|people\.ndjson: \d).*\n`)
 
 // shellExample is a block of commands in the manual.

@@ -33,7 +33,8 @@ func (a *Application) Run(ctx context.Context, args []string) int {
 // RootCommand returns a new tree of all commands.
 func (a *Application) RootCommand() *cobra.Command {
 	p := &a.Program
-	root := cli.Group("vertebra", "A distributed database for health records, with lookup by NHS number and demographic search")
+	root := cli.Group("vertebra",
+		"A distributed database for health records, with lookup by NHS number and demographic search")
 	root.Long = root.Short + ".\n\nTo try it, run 'vertebra dev'. Every node serves the manual at /manual."
 	cli.AddSection(root, "Start a sandbox or a node", servecmd.DevCommand(&a.Runner), servecmd.ServeCommand(&a.Runner))
 	cli.AddSection(root, "Load data",
