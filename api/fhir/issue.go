@@ -1,5 +1,7 @@
 package fhir
 
+import "strconv"
+
 // Coding is a FHIR Coding. Its JSON omits empty fields.
 type Coding struct {
 	System  string `json:"system,omitempty"`
@@ -44,6 +46,11 @@ func (i *Issue) Error() string {
 func (i Issue) WithDetail(detail string) *Issue {
 	i.Detail = detail
 	return &i
+}
+
+// WithLimit returns a copy of the issue whose Detail names the limit that the request has exceeded, such as 5 "lines".
+func (i Issue) WithLimit(limit int, unit string) *Issue {
+	return i.WithDetail("the limit is " + strconv.Itoa(limit) + " " + unit)
 }
 
 // Response is a service's response to a client.

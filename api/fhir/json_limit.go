@@ -3,6 +3,7 @@ package fhir
 import (
 	"errors"
 	"fmt"
+	"strings"
 )
 
 // Limit identifies one of the parser's limits on well-formed JSON.
@@ -26,6 +27,16 @@ func ExceededLimit(err error) Limit {
 			return MemberLimit
 		case "too many values":
 			return ValueLimit
+		}
+	}
+	return 0
+}
+
+// LimitNamedIn returns the limit whose SyntaxError a text quotes, or 0.
+func LimitNamedIn(text string) Limit {
+	for _, reason := range [...]string{"nested too deep", "too many members", "too many values"} {
+		if strings.Contains(text, reason+" at byte ") {
+			return ExceededLimit(&SyntaxError{Reason: reason})
 		}
 	}
 	return 0

@@ -17,7 +17,7 @@ const (
 )
 
 // ErrBadClient is wrapped by errors that reject an application's registration.
-var ErrBadClient = errors.New("access: no such application can be registered")
+var ErrBadClient = errors.New("access: cannot register the application")
 
 // Client is a registered application, with its signing keys and permissions.
 type Client struct {
@@ -46,14 +46,20 @@ type Client struct {
 func (a Client) Check() error {
 	reason := ""
 	switch {
-	case a.KeysURL != "" && (len(a.Keys) > 0 || !IsKeysURL(a.KeysURL)):
-		reason = "keys are given or are at an https URL, not both"
-	case a.APIKey == "" || len(a.APIKey) > MaxAPIKeyBytes || len(a.Name) > maxNameBytes || len(a.Organisation) > maxNameBytes:
-		reason = "apiKey is required, and texts are short"
-	case len(a.Keys) > maxKeys || len(a.Scopes) > maxListed:
-		reason = "too many keys or scopes"
+	case a.KeysURL != "" && len(a.Keys) > 0:
+		reason = "it may have keys or the URL of a key set, but not both"
+	case a.KeysURL != "" && !IsKeysURL(a.KeysURL):
+		reason = fmt.Sprintf("the key set must be at an https URL of at most %d bytes", maxURLBytes)
+	case a.APIKey == "" || len(a.APIKey) > MaxAPIKeyBytes:
+		reason = fmt.Sprintf("the API key must have 1 to %d bytes", MaxAPIKeyBytes)
+	case len(a.Name) > maxNameBytes || len(a.Organisation) > maxNameBytes:
+		reason = fmt.Sprintf("the name and the organisation may have at most %d bytes each", maxNameBytes)
+	case len(a.Keys) > maxKeys:
+		reason = fmt.Sprintf("it may have at most %d keys", maxKeys)
+	case len(a.Scopes) > maxListed:
+		reason = fmt.Sprintf("it may have at most %d scopes", maxListed)
 	case len(a.Attributes) > maxListed || !a.Attributes.known():
-		reason = "attributes are " + string(ConfidentialRemovals) + " and " + string(SharingConsent)
+		reason = "the only attributes are " + string(ConfidentialRemovals) + " and " + string(SharingConsent)
 	}
 	if err := checkKeys(a.Keys, applicationAlgorithms()...); err != nil {
 		return fmt.Errorf("%w: %w", ErrBadClient, err)

@@ -25,7 +25,7 @@ const (
 )
 
 // ErrBadIssuer is wrapped by errors that reject an identity provider's registration.
-var ErrBadIssuer = errors.New("access: no such issuer can be registered")
+var ErrBadIssuer = errors.New("access: cannot register the issuer")
 
 // Issuer is a registered identity provider.
 type Issuer struct {
@@ -47,16 +47,22 @@ type Issuer struct {
 func (i Issuer) Check() error {
 	reason := ""
 	switch {
-	case i.Issuer == "" || len(i.Issuer) > maxURLBytes || i.Provider != CIS2 && i.Provider != NHSLogin:
-		reason = "issuer is required, and the provider is cis2 or nhs-login"
-	case len(i.Keys) > maxKeys || len(i.Audiences) > maxListed || slices.Contains(i.Audiences, ""):
-		reason = "too many keys or audiences, or one that is empty"
+	case i.Issuer == "" || len(i.Issuer) > maxURLBytes:
+		reason = fmt.Sprintf("its name must have 1 to %d bytes", maxURLBytes)
+	case i.Provider != CIS2 && i.Provider != NHSLogin:
+		reason = "the provider must be cis2 or nhs-login"
+	case len(i.Keys) > maxKeys:
+		reason = fmt.Sprintf("it may have at most %d keys", maxKeys)
+	case len(i.Audiences) > maxListed:
+		reason = fmt.Sprintf("it may have at most %d audiences", maxListed)
+	case slices.Contains(i.Audiences, ""):
+		reason = "an audience is empty"
 	case len(i.Keys) > 0 && i.KeysURL != "":
-		reason = "keys are given or are at a URL, not both"
+		reason = "it may have keys or the URL of a key set, but not both"
 	case len(i.Keys) == 0 && !IsKeysURL(i.Source()):
-		reason = "keys are given, or are at an https URL"
+		reason = fmt.Sprintf("without keys, the issuer or its key set must be an https URL of at most %d bytes", maxURLBytes)
 	case i.RolesURL != "" && (i.Provider != CIS2 || !IsKeysURL(i.RolesURLFor("0")) || !strings.Contains(i.RolesURL, userPlaceholder)):
-		reason = "the roles of healthcare workers are at an https URL with " + userPlaceholder + " in it"
+		reason = "the URL of roles is only for cis2, and must be an https URL that contains " + userPlaceholder
 	}
 	if reason != "" {
 		return fmt.Errorf("%w: %s", ErrBadIssuer, reason)

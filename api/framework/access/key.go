@@ -31,8 +31,8 @@ func providerAlgorithms() []jose.SignatureAlgorithm {
 // allAlgorithms returns every algorithm that a key may be used with.
 func allAlgorithms() []jose.SignatureAlgorithm { return append(applicationAlgorithms(), jose.RS256) }
 
-var errBadKey = errors.New("a key is {kty: RSA, kid, n, e} of 2048 to 8192 bits, of the algorithm that is signed with and use sig where it has them" +
-	"; an application may also have a key {kty: EC, crv: P-384, kid, x, y}")
+var errBadKey = errors.New("a key must be a public JWK with a kid of at most 200 bytes: RSA of 2048 to 8192 bits or, " +
+	"for an application, EC on P-384. If it has alg, that must be a supported signature algorithm, and use must be sig")
 
 // parseKey parses a public JSON Web Key (RFC 7517) that can verify signatures of at least one of the algorithms. It
 // rejects a private key, and a key that is declared for another algorithm or use.
@@ -97,7 +97,7 @@ func checkKeys(keys []json.RawMessage, algorithms ...jose.SignatureAlgorithm) er
 			return err
 		}
 		if seen[key.KeyID] {
-			return errors.New("two keys with one kid")
+			return errors.New("two keys have the same kid")
 		}
 		seen[key.KeyID] = true
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrBadOrganisation is wrapped by errors that reject an organisation's registration.
-var ErrBadOrganisation = errors.New("access: no such organisation can be registered")
+var ErrBadOrganisation = errors.New("access: cannot register the organisation")
 
 // Organisation is a registered organisation and its accredited systems.
 type Organisation struct {
@@ -22,10 +22,12 @@ type Organisation struct {
 func (o Organisation) Check() error {
 	reason := ""
 	switch {
-	case !orgForm.MatchString(o.ODS) || len(o.Name) > maxNameBytes:
-		reason = "the ODS code is letters and digits, and the name is short"
+	case !orgForm.MatchString(o.ODS):
+		reason = "the ODS code must have 1 to 20 capital letters and digits"
+	case len(o.Name) > maxNameBytes:
+		reason = fmt.Sprintf("the name may have at most %d bytes", maxNameBytes)
 	case len(o.ASIDs) > maxListed:
-		reason = "too many systems"
+		reason = fmt.Sprintf("it may have at most %d systems", maxListed)
 	case slices.ContainsFunc(o.ASIDs, func(asid string) bool { return len(asid) != 12 || !digitsForm.MatchString(asid) }):
 		reason = "an ASID has 12 digits"
 	}

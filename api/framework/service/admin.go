@@ -4,8 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"vertebra/api/framework/access"
@@ -62,12 +65,22 @@ func (e *BadOperationError) Error() string { return "api: " + e.Reason }
 // ErrNoneOfThatName means that the object named in an admin request does not exist.
 var ErrNoneOfThatName = errors.New("api: there is none of that name")
 
+// NoSuchObjectError is an ErrNoneOfThatName that tells the operator what is missing.
+type NoSuchObjectError struct{ Reason string }
+
+// Error implements error.
+func (e *NoSuchObjectError) Error() string { return "api: " + e.Reason }
+
+// Unwrap returns ErrNoneOfThatName.
+func (e *NoSuchObjectError) Unwrap() error { return ErrNoneOfThatName }
+
 // AsBadOperation converts err to a *BadOperationError if it matches one of the given errors, so that the operator sees its
-// text.
+// text. The texts of those errors must begin with the name of a package, which it omits.
 func AsBadOperation(err error, reported ...error) error {
 	for _, t := range reported {
 		if errors.Is(err, t) {
-			return &BadOperationError{err.Error()}
+			pkg, _, _ := strings.Cut(t.Error(), " ")
+			return &BadOperationError{strings.ReplaceAll(err.Error(), t.Error(), strings.TrimPrefix(t.Error(), pkg+" "))}
 		}
 	}
 	return err
@@ -77,8 +90,12 @@ func AsBadOperation(err error, reported ...error) error {
 func DecodeOperation(body io.Reader, into any) error {
 	decoder := json.NewDecoder(body)
 	decoder.DisallowUnknownFields()
-	if decoder.Decode(into) != nil {
-		return &BadOperationError{"not JSON of this call"}
+	err := decoder.Decode(into)
+	if over, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return &BadOperationError{fmt.Sprintf("the request is too large: the limit is %d bytes", over.Limit)}
+	}
+	if err != nil {
+		return &BadOperationError{"the node cannot read the request: " + strings.TrimPrefix(err.Error(), "json: ")}
 	}
 	return nil
 }

@@ -160,7 +160,7 @@ func (d *Deliverer) unsubscribe(ctx context.Context, r Request) (Response, error
 	return Response{}, backend.Update(ctx, d.Cluster, events.SubjectOf(r.ID), func(tx *txn.Tx) error {
 		found, err := events.EndSubscription(tx, r.ID)
 		if err == nil && !found {
-			return service.ErrNoneOfThatName
+			return &service.NoSuchObjectError{Reason: "there is no such subscription"}
 		}
 		return err
 	})

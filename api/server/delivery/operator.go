@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"vertebra/api/framework/service"
@@ -111,8 +112,8 @@ func (d *Deliverer) Operate() (all []service.AdminCall) {
 		}
 		all = append(all, service.AdminCall{Pattern: "POST /admin/v1/events/" + path, MaxBodyBytes: limit, Handle: func(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 			var request Request
-			if service.DecodeOperation(body, &request) != nil {
-				return nil, badOperation("the body is not understood")
+			if err := service.DecodeOperation(body, &request); err != nil {
+				return nil, err
 			}
 			return resp(ctx, request)
 		}})
@@ -288,7 +289,7 @@ func (d *Deliverer) setWebhook(ctx context.Context, r Request) (a Response, err 
 	}
 	keeps := func(field string) bool { return r.Replace != "" && field == "" }
 	if !keeps(r.URL) && !isHookURL(r.URL) {
-		return a, badOperation("the URL of a webhook is http: or https: without a user")
+		return a, badOperation("the URL of a webhook must begin with http:// or https://, and have no user name")
 	}
 	if !keeps(r.Criteria) {
 		if _, err := events.ParseFilter(r.Criteria); err != nil {
@@ -345,7 +346,7 @@ func (d *Deliverer) endWebhook(ctx context.Context, id string) (Response, error)
 func toOperatorError(err error) error {
 	var refusal *events.SignalError
 	if errors.As(err, &refusal) {
-		return badOperation(refusal.Reason())
+		return badOperation(strings.TrimPrefix(refusal.Reason(), "Please provide a valid criteria: "))
 	}
 	return err
 }

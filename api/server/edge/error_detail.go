@@ -35,11 +35,26 @@ func (e *Edge) setErrorDetail(x *Exchange, op operation, f *Failure) {
 	if issue.Detail != "" && !slices.Contains(details, issue.Detail) {
 		details = append(details, issue.Detail)
 	}
+	if details == nil && f.Status == http.StatusBadRequest {
+		if limit := exceededLimit(x, issue); limit != 0 {
+			details = append(details, "the body has "+limit.String())
+		}
+	}
 	if details != nil {
 		text := headerText(strings.Join(details, "; "))
 		x.setHeader(HeaderErrorDetail, text)
 		f.detailBytes = len(text)
 	}
+}
+
+// exceededLimit returns the parser's limit that the body of a rejected request exceeds, or 0. The national texts either
+// omit the limit, or only call the body malformed.
+func exceededLimit(x *Exchange, issue *fhir.Issue) fhir.Limit {
+	if limit := fhir.LimitNamedIn(issue.Diagnostics); limit != 0 || x.sent == nil {
+		return limit
+	}
+	_, err := fhir.ParseJSON(x.sent.GetData())
+	return fhir.ExceededLimit(err)
 }
 
 // headerText returns text as a header value of printable ASCII and limited length.

@@ -127,7 +127,7 @@ func (all Services) Errors() []service.ErrorMapping {
 	rows := []service.ErrorMapping{
 		{Name: "fhir.Issue", Is: is[*fhir.Issue], Issue: ownIssue},
 		{Name: "service.BadOperationError", Is: is[*service.BadOperationError], Issue: badOperationIssue},
-		{Name: "service.ErrNoneOfThatName", Is: service.Equals(service.ErrNoneOfThatName), Issue: always(issues.ResourceNotFound())},
+		{Name: "service.ErrNoneOfThatName", Is: service.Equals(service.ErrNoneOfThatName), Issue: noneOfThatName},
 		{Name: "fhir.SyntaxError", Is: is[*fhir.SyntaxError], Issue: malformed},
 		{Name: "access.AuthError", Is: is[*access.AuthError], Issue: refused},
 		{Name: "api.UnsupportedPathError", Is: is[*UnsupportedPathError], Issue: unsupportedPath},
@@ -141,7 +141,7 @@ func (all Services) Errors() []service.ErrorMapping {
 			Issue: tooLarge("too-costly", "The answer to the batch is too large for this operation: send it with the next")},
 		{Name: "api.ErrNotUpgraded", Is: service.Equals(ErrNotUpgraded), Issue: always(issues.ServiceUnavailable()), Retry: later},
 		{Name: "service.ErrCrowded", Is: service.Equals(service.ErrCrowded), Fault: true},
-		{Name: "api.ErrQueryTooLong", Is: service.Equals(ErrQueryTooLong), Issue: always(issues.WithStatus(http.StatusRequestURITooLong, "too-long", "The path and query are too long"))},
+		{Name: "api.ErrQueryTooLong", Is: service.Equals(ErrQueryTooLong), Issue: queryTooLong},
 		{Name: "api.ErrMalformedQuery", Is: service.Equals(ErrMalformedQuery), Issue: always(issues.WithStatus(http.StatusBadRequest, "structure", "The query is malformed"))},
 		{Name: "api.ErrBodyUnread", Is: service.Equals(ErrBodyUnread), Issue: always(issues.WithStatus(http.StatusBadRequest, "structure", "The request body is incomplete"))},
 		{Name: "api.ErrEncodedBody", Is: service.Equals(ErrEncodedBody), Issue: always(encodedBody())},

@@ -160,7 +160,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // it would change the path's structure.
 func (g *gateway) prepare(r *http.Request, s *Mounted) error {
 	if len(r.URL.Path)+len(r.URL.RawQuery) > g.edge.limits.QueryBytes {
-		return ErrQueryTooLong
+		return limitError{ErrQueryTooLong, g.edge.limits.QueryBytes, "bytes"}
 	}
 	if s != nil && s.API.OpaqueURLs {
 		return nil

@@ -23,7 +23,7 @@ func tooManyRequests() *fhir.Issue {
 func overRate(err error) *fhir.Issue {
 	var refusal *quota.LimitError
 	errors.As(err, &refusal)
-	return issues.TooManyRequests(refusal.Text())
+	return issues.TooManyRequests(refusal.Text()).WithDetail(refusal.Detail())
 }
 
 func unsupportedPath(err error) *fhir.Issue {
@@ -50,6 +50,22 @@ func badOperationIssue(err error) *fhir.Issue {
 	var bad *service.BadOperationError
 	errors.As(err, &bad)
 	return issues.InvalidValue(bad.Reason, "body").WithDetail(bad.Reason)
+}
+
+// noneOfThatName describes an admin request for an object that does not exist.
+func noneOfThatName(err error) *fhir.Issue {
+	if missing, ok := errors.AsType[*service.NoSuchObjectError](err); ok {
+		return issues.ResourceNotFound().WithDetail(missing.Reason)
+	}
+	return issues.ResourceNotFound().WithDetail("there is none of that name")
+}
+
+func queryTooLong(err error) *fhir.Issue {
+	issue := issues.WithStatus(http.StatusRequestURITooLong, "too-long", "The path and query are too long")
+	if over, ok := errors.AsType[limitError](err); ok {
+		return issue.WithLimit(over.limit, over.unit)
+	}
+	return issue
 }
 
 func encodedBody() *fhir.Issue {

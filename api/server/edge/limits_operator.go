@@ -50,7 +50,8 @@ func (c limitChange) exists(tables map[string]access.Policy) error {
 		}
 	}
 	if !slices.Contains(names, c.Name) {
-		return fmt.Errorf("%w: no %s %.40q, but %s", quota.ErrBadRate, c.Of, c.Name, strings.Join(names, ", "))
+		return fmt.Errorf("%w: there is no %s %.40q; choose from %s",
+			quota.ErrBadRate, c.Of, c.Name, strings.Join(names, ", "))
 	}
 	return nil
 }
@@ -63,7 +64,7 @@ func (s limitStore) change(ctx context.Context, c limitChange) error {
 	}
 	if c.Of == "application" {
 		if c.Name == "" || len(c.Name) > access.MaxAPIKeyBytes {
-			return quota.ErrBadRate
+			return fmt.Errorf("%w: an API key must have 1 to %d bytes", quota.ErrBadRate, access.MaxAPIKeyBytes)
 		}
 		return s.write(ctx, ownLimitKey(c.Name), func([]byte) ([]byte, error) { return json.Marshal(c.To) })
 	}

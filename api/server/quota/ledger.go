@@ -72,6 +72,8 @@ type Verdict struct {
 	Quota     Rate
 	Remaining int64
 	Reset     time.Duration
+	// spike is the spike limit that was exceeded, or 0.
+	spike int
 }
 
 // Request describes a request to be checked.
@@ -143,7 +145,7 @@ func (v *Verdict) take(c *counter, limit Limit, spike, quota Kind, now time.Time
 	c.countAttempt(now)
 	if limit.Spike > 0 {
 		if wait, ok := c.takeSpike(limit.Spike, now); !ok {
-			v.Exceeded, v.RetryAfter = spike, wait
+			v.Exceeded, v.RetryAfter, v.spike = spike, wait, limit.Spike
 			return
 		}
 	}

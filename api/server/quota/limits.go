@@ -37,7 +37,7 @@ func (l *Limits) Set(of, name string, to Limit) error {
 	case of == "operation" && validPart(name):
 		l.Operations = with(l.Operations, name, to)
 	default:
-		return fmt.Errorf("%w: a limit is of all, each, application, service or operation, the last three by name", ErrBadRate)
+		return fmt.Errorf("%w: the first argument must be all or each, or else application, service or operation and a name", ErrBadRate)
 	}
 	return l.Check()
 }
@@ -89,6 +89,21 @@ func (r *LimitError) Text() string {
 		return "There have been too many Create Patient requests. Please try again later."
 	}
 	return BusyText
+}
+
+// Detail names the limit, which most of the national messages do not.
+func (r *LimitError) Detail() string {
+	scope := "this application"
+	switch r.Exceeded {
+	case KindAll:
+		scope = "all applications together"
+	case KindOperation:
+		scope = "this operation, for all applications together"
+	}
+	if r.spike > 0 {
+		return fmt.Sprintf("the limit is %d requests a second for %s", r.spike, scope)
+	}
+	return fmt.Sprintf("the limit is %s for %s", r.Quota.Describe(), scope)
 }
 
 // BusyText is the message for an overload that is not specific to the caller.

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrBadRate is wrapped by errors for invalid limits.
-var ErrBadRate = errors.New("quota: no such rate")
+var ErrBadRate = errors.New("quota: invalid limit")
 
 // Rate is a number of requests per interval. The zero value is unlimited.
 type Rate struct {
@@ -51,7 +51,8 @@ func ParseRate(text string) (Rate, error) {
 			}
 		}
 	}
-	return Rate{}, fmt.Errorf("%w: %.40q is not requests/interval, such as 300/1m", ErrBadRate, text)
+	return Rate{}, fmt.Errorf("%w: %.40q is not requests/interval, such as 300/1m, with 1 to %d requests in 1s to %d days",
+		ErrBadRate, text, maxRequests, maxInterval/(24*time.Hour))
 }
 
 // String returns the rate in the form that ParseRate accepts.
@@ -101,7 +102,7 @@ func (l Limit) IsZero() bool { return l == Limit{} }
 // check returns an error if l is invalid.
 func (l Limit) check() error {
 	if l.Spike < 0 || l.Spike > maxRequests {
-		return fmt.Errorf("%w: a spike of %d a second", ErrBadRate, l.Spike)
+		return fmt.Errorf("%w: a spike of %d a second is not between 0 and %d", ErrBadRate, l.Spike, maxRequests)
 	}
 	return nil
 }
@@ -126,7 +127,7 @@ func (l Limits) Check() error {
 	errs := []error{l.All.check(), l.Application.check()}
 	for _, named := range []map[string]Limit{l.Services, l.Operations} {
 		if len(named) > maxNamed {
-			errs = append(errs, fmt.Errorf("%w: too many by name", ErrBadRate))
+			errs = append(errs, fmt.Errorf("%w: at most %d services and %[2]d operations may have one", ErrBadRate, maxNamed))
 		}
 		for _, limit := range named {
 			errs = append(errs, limit.check())

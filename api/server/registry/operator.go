@@ -125,7 +125,7 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 	}
 	service.AdminAudit(ctx).SetTarget(words...)
 	if change.APIKey == "" || len(change.APIKey) > access.MaxAPIKeyBytes {
-		return nil, toOperatorError(access.ErrBadClient)
+		return nil, toOperatorError(access.Client{APIKey: change.APIKey}.Check())
 	}
 	var client access.Client
 	key := applicationKey(change.APIKey)
@@ -136,7 +136,7 @@ func (r Registry) changeApplication(ctx context.Context, _ url.Values, body io.R
 			return err
 		}
 		if version == 0 && len(change.RemoveKeys) > 0 {
-			return service.ErrNoneOfThatName
+			return &service.NoSuchObjectError{Reason: "there is no such application"}
 		}
 		if client, err = old.Apply(change); err == nil {
 			table.Put(tx, key, client)

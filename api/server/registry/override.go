@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/url"
@@ -72,10 +73,15 @@ func (r Registry) overrideCalls() []service.AdminCall {
 		{Pattern: "DELETE " + path, Handle: func(ctx context.Context, query url.Values, _ io.Reader) (any, error) {
 			application := query.Get("application")
 			service.AdminAudit(ctx).SetTarget(application)
+			noOverride := &service.NoSuchObjectError{Reason: "the application has no override"}
 			if len(application) > access.MaxAPIKeyBytes {
-				return nil, service.ErrNoneOfThatName
+				return nil, noOverride
 			}
-			return struct{}{}, r.drop(ctx, overrideKey(application))
+			err := r.drop(ctx, overrideKey(application))
+			if errors.Is(err, service.ErrNoneOfThatName) {
+				return nil, noOverride
+			}
+			return struct{}{}, err
 		}},
 	}
 }

@@ -3,6 +3,7 @@ package tokens
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"maps"
 	"net/url"
@@ -82,7 +83,8 @@ func EndSessions(c backend.Cluster) []service.AdminCall {
 			return nil, err
 		}
 		if request.User == "" || len(request.User) > maxUserBytes {
-			return nil, fhir.GenericError(400, "value", "user is the id of a healthcare worker or the NHS number of a patient")
+			return nil, fhir.GenericError(400, "value", "user is the id of a healthcare worker or the NHS number of a patient").
+				WithDetail(fmt.Sprintf("name a healthcare worker's ID or a patient's NHS number, of 1 to %d bytes", maxUserBytes))
 		}
 		if number, patient := fhir.ParseNumber(request.User); patient {
 			request.User = string(number)
@@ -107,7 +109,8 @@ func endSessions(ctx context.Context, c backend.Cluster, user string) error {
 			return err
 		}
 		if e = e.with(user, now); len(e.Users) > maxRevocations {
-			return fhir.GenericError(409, "too-costly", "The sessions of too many users were ended within twelve hours: remove their issuer")
+			return fhir.GenericError(409, "too-costly", "The sessions of too many users were ended within twelve hours: remove their issuer").
+				WithDetail(fmt.Sprintf("the limit is %d users in twelve hours: remove their issuer instead", maxRevocations))
 		}
 		endsTable.Put(tx, revocationsKey, e, record.Due(now.Add(access.SessionLife)))
 		return nil

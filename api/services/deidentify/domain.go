@@ -22,11 +22,11 @@ const KeyBytes = 64
 // The errors of key management.
 var (
 	// ErrBadDomain is returned for an invalid domain name or key length.
-	ErrBadDomain = errors.New("deidentify: a domain is 1 to 64 letters, digits, hyphens and full stops")
+	ErrBadDomain = errors.New("deidentify: the name of a domain must have 1 to 64 letters, digits, hyphens and full stops")
 	// ErrUnknownDomain is returned for a domain that does not exist.
 	ErrUnknownDomain = errors.New("deidentify: unknown domain")
 	// ErrTooManyKeys is returned when the next key version would not fit in a byte.
-	ErrTooManyKeys = errors.New("deidentify: the domain has had 255 keys")
+	ErrTooManyKeys = errors.New("deidentify: the domain has had 255 keys, which is the limit")
 )
 
 // isDomain reports whether s can name a domain.

@@ -171,7 +171,7 @@ const (
 // parseCoverage parses a Coverage and returns its first validation error.
 func parseCoverage(body []byte) (*fhir.Value, error) {
 	if len(body) > maxCoverageBytes {
-		return nil, issues.InvalidValue("<too large>", "Coverage")
+		return nil, issues.InvalidValue("<too large>", "Coverage").WithLimit(maxCoverageBytes, "bytes")
 	}
 	resource, err := fhir.ParseJSON(body)
 	if limit := fhir.ExceededLimit(err); limit != 0 {

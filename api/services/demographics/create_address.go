@@ -68,7 +68,7 @@ func (f form) checkLines(address *fhir.Value, path string) error {
 		return f.invalid(lines, path+"/line")
 	}
 	if len(lines.List()) > maxLines {
-		return issues.TooManyValues(pythonValue(lines), f.at+path+"/line")
+		return tooManyValues(lines, f.at+path+"/line", maxLines)
 	}
 	if linesComplete(lines) || addressedByKey(address) {
 		return nil

@@ -55,7 +55,7 @@ func (f form) missing(path string) error { return issues.MissingValue(f.at + pat
 
 // invalid returns an error that quotes v. Values other than strings appear in Python syntax.
 func (f form) invalid(v *fhir.Value, path string) error {
-	return issues.InvalidValue(valueText(v), f.at+path)
+	return invalidField(v, f.at+path)
 }
 
 func valueText(v *fhir.Value) string {
@@ -147,7 +147,7 @@ func (f form) checkBirthDate() error {
 func (f form) checkName() error {
 	list := f.patient.Get("name")
 	if len(list.Items) > 1 {
-		return issues.TooManyValues(pythonValue(list), f.at+"name")
+		return tooManyValues(list, f.at+"name", 1)
 	}
 	name := list.At(0)
 	if absent(name.Get("use")) {
@@ -157,7 +157,7 @@ func (f form) checkName() error {
 		return f.invalid(name.Get("use"), "name/0/use")
 	}
 	if given := name.Get("given"); given != nil && len(given.Items) > maxGivenNames {
-		return issues.TooManyValues(pythonValue(given), f.at+"name/0/given")
+		return tooManyValues(given, f.at+"name/0/given", maxGivenNames)
 	}
 	family := name.Get("family")
 	if absent(family) {
@@ -254,7 +254,7 @@ func (f form) checkLists() error {
 			return f.invalid(list, name)
 		}
 		if len(list.List()) > maxListItems {
-			return issues.TooManyValues(pythonValue(list), f.at+name)
+			return tooManyValues(list, f.at+name, maxListItems)
 		}
 		for i, item := range list.List() {
 			if !isObject(item) {

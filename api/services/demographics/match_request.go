@@ -96,7 +96,7 @@ func matchDetails(patient *fhir.Value) (d matching.Details, err error) {
 	}
 	names := patient.Get("name").List()
 	if len(names) > matching.MaxNames {
-		return d, issues.TooManyValues(tooLong, at+"name")
+		return d, issues.TooManyValues(tooLong, at+"name").WithLimit(matching.MaxNames, "names")
 	}
 	for _, name := range names {
 		var given []string

@@ -37,7 +37,7 @@ func (s *server) history(_ context.Context, _ url.Values, body io.Reader) (any, 
 	}
 	number, ok := fhir.ParseNumber(request.Number)
 	if !ok {
-		return nil, issues.InvalidResourceID()
+		return nil, issues.InvalidResourceID().WithDetail("an NHS number has ten digits, and the last one checks the others")
 	}
 	key := record.Key{Subject: record.Subject(number), Table: record.Demographics}
 	return service.Stream{ContentType: "application/fhir+json", Pause: versionPause, Write: func(ctx context.Context, out io.Writer) error {
@@ -52,7 +52,7 @@ func (s *server) history(_ context.Context, _ url.Values, body io.Reader) (any, 
 				}
 			}
 			if !found {
-				return issues.ResourceNotFound()
+				return issues.ResourceNotFound().WithDetail("no patient has this NHS number")
 			}
 			return bundle.Close()
 		})

@@ -31,7 +31,7 @@ func (u *update) checkAddress(c *change) error {
 		return err
 	}
 	if code := c.after.Get("postalCode"); c.touched("postalCode") && utf8.RuneCountInString(code.Str()) > maxPostcode {
-		return issues.InvalidValue(code.Text, c.at("postalCode"))
+		return invalidField(code, c.at("postalCode"))
 	}
 	if err := c.checkStay(use); err != nil {
 		return err
@@ -86,7 +86,7 @@ func (u *update) checkLines(c *change) error {
 		return nil
 	}
 	if len(lines.List()) > maxLines {
-		return issues.TooManyValues(pythonValue(lines), c.at("line"))
+		return tooManyValues(lines, c.at("line"), maxLines)
 	}
 	_, stored := u.origins[lines]
 	completedByCity := hasBuilding(lines) && !isBlankLine(c.after.Get("city"))
@@ -136,5 +136,5 @@ func invalidOrMissing(v *fhir.Value, at string) error {
 	if absent(v) {
 		return issues.MissingValue(at)
 	}
-	return issues.InvalidValue(valueText(v), at)
+	return invalidField(v, at)
 }

@@ -28,17 +28,17 @@ func (u *update) checkName(c *change) error {
 		}
 	}
 	if given := c.after.Get("given"); c.touched("given") && len(given.List()) > maxGivenNames {
-		return issues.TooManyValues(pythonValue(given), c.at("given"))
+		return tooManyValues(given, c.at("given"), maxGivenNames)
 	}
 	if family := c.after.Get("family"); c.touched("family") && !nameText(family) {
-		return issues.InvalidValue(valueText(family), c.at("family"))
+		return invalidField(family, c.at("family"))
 	}
 	for _, member := range [...]string{"given", "prefix", "suffix"} {
 		if !c.touched(member) {
 			continue
 		}
 		if bad := badNameText(c.after, member); bad != nil {
-			return issues.InvalidValue(valueText(bad), c.at(member))
+			return invalidField(bad, c.at(member))
 		}
 	}
 	return u.checkPeriod(c, true)

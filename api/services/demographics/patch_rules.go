@@ -91,7 +91,7 @@ func (u *update) checkItem(c *change) error {
 			return additionalMember(fhir.Truncate(p.Name))
 		}
 		if !form.fits(p.Value) {
-			return issues.InvalidValue(valueText(p.Value), c.at(p.Name))
+			return invalidField(p.Value, c.at(p.Name))
 		}
 	}
 	if err := u.checkKind(c); err != nil {

@@ -1,6 +1,7 @@
 package demographics
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -172,7 +173,7 @@ func checkMultiplicity(p queryValues) error {
 			for _, v := range p.values[name] {
 				list.Items = append(list.Items, fhir.NewString(v))
 			}
-			return issues.TooManyValues(pythonValue(list), name)
+			return tooManyValues(list, name, most)
 		}
 	}
 	return nil
@@ -191,7 +192,8 @@ func (s *Search) parseSwitches(p queryValues) (err error) {
 	s.history = s.history || s.fuzzy // a fuzzy search always includes history
 	var ok bool
 	if s.limit, ok = params.Limit(p.first(paramMaxResults), s.limit, MaxResults); !ok {
-		return issues.InvalidValue(p.first(paramMaxResults), paramMaxResults)
+		return issues.InvalidValue(p.first(paramMaxResults), paramMaxResults).
+			WithDetail(fmt.Sprintf("%s must be a number from 1 to %d", paramMaxResults, MaxResults))
 	}
 	s.limit, err = limitByCount(s.limit, p.values[paramCount])
 	return err
@@ -226,7 +228,10 @@ func (s *Search) parseText(p queryValues) error {
 			most = maxFamilyCharacters
 		}
 		for _, v := range p.values[name] {
-			if utf8.RuneCountInString(v) > most || !utf8.ValidString(v) {
+			if utf8.RuneCountInString(v) > most {
+				return issues.InvalidValue(v, name).WithLimit(most, "characters")
+			}
+			if !utf8.ValidString(v) {
 				return issues.InvalidValue(v, name)
 			}
 		}

@@ -81,8 +81,12 @@ func (c Criteria) Explicit() bool { return c.Person != "" }
 // ParseCriteria parses Subscription.criteria. The error is an *fhir.Issue that names the invalid parameter.
 func ParseCriteria(s string) (Criteria, error) {
 	rest, ok := strings.CutPrefix(s, criteriaStart)
-	if !ok || len(s) > maxCriteriaBytes || rest == "" || rest[0] != '&' {
-		return Criteria{}, badCriteria("criteria must begin with " + criteriaStart + "&")
+	const malformed = "criteria must begin with " + criteriaStart + "&"
+	if len(s) > maxCriteriaBytes {
+		return Criteria{}, badCriteria(malformed).WithLimit(maxCriteriaBytes, "bytes of criteria")
+	}
+	if !ok || rest == "" || rest[0] != '&' {
+		return Criteria{}, badCriteria(malformed)
 	}
 	p := criteriaParser{}
 	for part := range strings.SplitSeq(rest[1:], "&") {
@@ -121,7 +125,7 @@ func (p *criteriaParser) parameter(name, value string) error {
 			return badCriteria("MessageHeader.event is not a known event: " + unknownEvent(value, messageNames()))
 		}
 		if len(p.criteria.Events) == maxEvents {
-			return badCriteria("MessageHeader.event comes too often")
+			return badCriteria("MessageHeader.event comes too often").WithLimit(maxEvents, "events")
 		}
 		p.criteria.Events = append(p.criteria.Events, value)
 		return nil

@@ -12,7 +12,7 @@ func invalid(diagnostics string) error {
 	return errorCodes().Coded(400, "value", "INVALID_RESOURCE", "Resource is invalid", diagnostics)
 }
 
-func badCriteria(diagnostics string) error {
+func badCriteria(diagnostics string) *fhir.Issue {
 	return errorCodes().Coded(400, "value", "INVALID_VALUE", "Invalid value", diagnostics)
 }
 

@@ -142,7 +142,8 @@ func (p parameters) vaccines(types vaccineTypes) (asked []string, ignored string
 	case len(values) == 0:
 		return nil, "", invalid("Search parameter " + name + " must have one or more values.")
 	case len(values) > maxTypes:
-		return nil, "", invalid("Search parameter " + name + " has too many values.")
+		return nil, "", newIssue(400, "invalid", "Search parameter "+name+" has too many values.").
+			WithLimit(maxTypes, "values")
 	}
 	var unknown []string
 	for _, value := range values {

@@ -80,7 +80,9 @@ func (s *server) search(ctx context.Context, c service.Call, sent url.Values) (f
 
 const tooManyText = "Search returned too many results. Please narrow down the search"
 
-func tooMany() error { return invalid(tooManyText) }
+func tooMany() error {
+	return newIssue(400, "invalid", tooManyText).WithLimit(maxSearchBytes, "bytes in a response; send _count for pages")
+}
 
 func isTooMany(err error) bool {
 	issue, ok := errors.AsType[*fhir.Issue](err)

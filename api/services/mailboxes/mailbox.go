@@ -64,7 +64,7 @@ func (a Address) Accepts(workflow string) bool {
 }
 
 // ErrBadMailbox is wrapped by the errors for an invalid registration.
-var ErrBadMailbox = errors.New("mailboxes: no such mailbox can be registered")
+var ErrBadMailbox = errors.New("mailboxes: cannot register the mailbox")
 
 // The limits of a mailbox's registration.
 const (
@@ -87,20 +87,20 @@ func (m Mailbox) Check() error {
 	reason := ""
 	switch {
 	case !isID(m.ID):
-		reason = "an id is 1 to 40 letters and digits"
+		reason = "the ID must have 1 to 40 letters and digits"
 	case m.ID == LookupPath || m.ID == SearchPath:
-		reason = "the id is a word of the interface"
+		reason = "the ID is reserved, because it is a path of the mailbox API"
 	case !isID(m.ODS):
-		reason = "an ODS code is letters and digits"
+		reason = "the ODS code must have 1 to 40 letters and digits"
 	case m.Password == "" || m.SharedKey == "":
 		reason = "a password and a shared key are required"
 	case len(m.Password) > maxNames || len(m.SharedKey) > maxNames || len(m.Name) > maxNames ||
 		len(m.Organisation) > maxNames || len(m.BillingEntity) > maxNames:
-		reason = "a text is over 200 bytes"
+		reason = "the names, the password and the shared key may have at most 200 bytes each"
 	case len(m.Receives)+len(m.Sends) > maxWorkflows:
-		reason = "over 1000 workflows"
+		reason = "it may have at most 1000 workflows"
 	case slices.ContainsFunc(slices.Concat(m.Receives, m.Sends), func(w string) bool { return len(w) > maxNames }):
-		reason = "a workflow's name is over 200 bytes"
+		reason = "the name of a workflow may have at most 200 bytes"
 	}
 	if reason == "" {
 		return nil

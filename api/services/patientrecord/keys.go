@@ -144,7 +144,7 @@ func (s keyStore) remove(ctx context.Context, query url.Values) (keyRing, error)
 			ring, existed = slices.Delete(ring, at, at+1), true
 		}
 		if !existed {
-			return nil, service.ErrNoneOfThatName
+			return nil, &service.NoSuchObjectError{Reason: "there is no such key: vertebra cards key list shows their IDs"}
 		}
 		return ring, nil
 	})

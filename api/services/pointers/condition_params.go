@@ -46,7 +46,9 @@ func parseCondition(header string, q Requester) (condition, error) {
 	case n == 0:
 		return condition{}, badCondition(headerCondition, "The query has no parameters")
 	case n > maxCriteria:
-		return condition{}, badCondition(headerCondition, "The query has too many parameters")
+		err := badCondition(headerCondition, "The query has too many parameters")
+		err.Issues[0] = err.Issues[0].WithLimit(maxCriteria, "parameters")
+		return condition{}, err
 	}
 	return c, nil
 }
@@ -110,7 +112,7 @@ func (c condition) matches(p storedPointer) bool {
 }
 
 // badCondition returns the error for an invalid parameter of If-None-Exist.
-func badCondition(name, reason string) error {
+func badCondition(name, reason string) *RequestError {
 	return reject(400, "invalid", CodeInvalidParameter, "Invalid query parameter ("+name+": "+reason+")", name)
 }
 

@@ -18,7 +18,8 @@ const (
 )
 
 // ErrBadPermission is returned for a permission that cannot be stored.
-var ErrBadPermission = errors.New("pointers: appId and odsCode are required, with at most 200 types of 200 characters")
+var ErrBadPermission = errors.New(
+	"pointers: a permission needs an application and an organisation, and may have 200 types of 200 characters")
 
 // Permission lists what one organisation may do through one application. It is stored in the control group, so every
 // node has a copy.

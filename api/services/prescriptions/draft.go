@@ -97,7 +97,7 @@ func (d *draft) log() error {
 		return d.invalid
 	}
 	if len(d.prescription.Changes) >= MaxChanges && d.change.Message != "" || len(d.prescription.Changes) >= maxLog {
-		return InvalidTransition
+		return TooManyChanges
 	}
 	if last := len(d.prescription.Changes) - 1; last >= 0 && d.change.At.Before(d.prescription.Changes[last].At) {
 		d.change.At = d.prescription.Changes[last].At // the previous change came from a node with a faster clock

@@ -542,7 +542,7 @@ func TestChangesAreBounded(t *testing.T) {
 			_, err = s.service().Release(background, &Release{ID: o.ID, By: pharmacy, Response: release}, none)
 		}
 	}
-	refused(t, err, InvalidTransition)
+	refused(t, err, TooManyChanges)
 	p := s.held(o.ID)
 	if len(p.Changes) != MaxChanges {
 		t.Errorf("%d changes", len(p.Changes))

@@ -105,6 +105,8 @@ const (
 	ReleaseEnded
 	// NothingHandedOver means that a notification newly reports an item as dispensed, with a quantity of zero.
 	NothingHandedOver
+	// TooManyChanges: PRESCRIPTION_INVALID_STATE_TRANSITION. The prescription has had MaxChanges.
+	TooManyChanges
 	endOfRefusals
 )
 
@@ -115,6 +117,7 @@ var refusals = [endOfRefusals]string{
 	AnotherDispenser: "with a dispenser", IsCancelled: "cancelled", IsExpired: "expired", IsDispensed: "dispensed", NoMore: "no more",
 	Duplicate: "duplicate", Deceased: "patient deceased", NotClaimable: "not claimable", NotTheLast: "not the last", AmendTooLate: "too late to amend",
 	InvalidCancellation: "invalid cancellation", ReleaseEnded: "release ended", NothingHandedOver: "nothing handed over",
+	TooManyChanges: "too many changes",
 }
 
 // Error implements error.

@@ -86,7 +86,9 @@ func (p proposal) admit(c access.Caller, patient, proxy person, now time.Time) e
 	}
 	switch {
 	case p.request != nil && (len(patient.roles) >= requestLimit || ofPair >= pairRequestLimit):
-		return tooCostly("No more requests are accepted. Ask the patient's practice to grant the role")
+		return tooCostly("No more requests are accepted. Ask the patient's practice to grant the role").
+			WithDetail(fmt.Sprintf("the limit for a request is %d roles of the patient, and %d with the same proxy",
+				requestLimit, pairRequestLimit))
 	case len(patient.roles) >= maxRoles:
 		return tooCostly(fmt.Sprintf("A patient may have at most %d roles and requests", maxRoles))
 	}

@@ -94,7 +94,8 @@ func (s state) checkBookable(by side) error {
 	case s.Choice.State == stateRejected && by != sender:
 		return invalidState("Only the referrer can book a rejected referral")
 	case s.Version >= maxVersions:
-		return inappropriateValue("incomingReferral", "has changed too often to be booked again")
+		return inappropriateValue("incomingReferral", "has changed too often to be booked again").
+			WithLimit(maxVersions, "versions of a referral")
 	}
 	return nil
 }

@@ -181,7 +181,7 @@ func ersForbidden(text string) error     { return ersError(403, "forbidden", "FO
 func brokenRule(code, text string) error { return ersError(422, "business-rule", code, text) }
 func invalidState(text string) error     { return brokenRule("INVALID_REQUEST_STATE", text) }
 
-func fieldError(kind, code, field, problem string) error {
+func fieldError(kind, code, field, problem string) *fhir.Issue {
 	issue := ersError(422, kind, code, field+" "+problem)
 	issue.Expression = []string{field}
 	return issue
@@ -194,7 +194,7 @@ func invalidValue(field, problem string) error {
 	return fieldError("value", "INVALID_VALUE", field, problem)
 }
 
-func inappropriateValue(field, problem string) error {
+func inappropriateValue(field, problem string) *fhir.Issue {
 	return fieldError("business-rule", "INAPPROPRIATE_VALUE", field, problem)
 }
 

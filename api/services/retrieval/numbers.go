@@ -52,7 +52,7 @@ func namedNumbers(q *request) ([]record.Subject, error) {
 		scanNumbers(text, found)
 	}
 	if len(found) > maxNumbers {
-		return nil, reject(http.StatusBadRequest, invalidNumber)
+		return nil, reject(http.StatusBadRequest, invalidNumber).WithLimit(maxNumbers, "NHS numbers in a request")
 	}
 	return slices.Sorted(maps.Keys(found)), nil
 }
@@ -81,7 +81,8 @@ func plainBody(q *request) (plain []byte, err error) {
 	case err != nil:
 		return nil, badHeader(header)
 	case len(plain) > maxPlainBytes:
-		return nil, reject(http.StatusRequestEntityTooLarge, "REQUEST_TOO_LARGE")
+		return nil, reject(http.StatusRequestEntityTooLarge, "REQUEST_TOO_LARGE").
+			WithLimit(maxPlainBytes, "bytes after decompression")
 	}
 	return plain, nil
 }

@@ -203,7 +203,8 @@ func readBody(c service.HTTPCall) ([]byte, error) {
 	if c.Relay().Incoming().ContentLength == 0 {
 		return nil, nil
 	}
-	body, done, err := c.Upload("", maxRequestBytes, reject(http.StatusRequestEntityTooLarge, "REQUEST_TOO_LARGE"))
+	tooLarge := reject(http.StatusRequestEntityTooLarge, "REQUEST_TOO_LARGE").WithLimit(maxRequestBytes, "bytes")
+	body, done, err := c.Upload("", maxRequestBytes, tooLarge)
 	if err != nil {
 		return nil, err
 	}

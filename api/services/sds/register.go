@@ -101,7 +101,7 @@ func replace(tx *txn.Tx, asid string, next directory.System) error {
 	case err != nil || countErr != nil:
 		return cmp.Or(err, countErr)
 	case old.ASID == "" && next.ASID == "":
-		return service.ErrNoneOfThatName
+		return &service.NoSuchObjectError{Reason: "there is no system with this ASID"}
 	case reflect.DeepEqual(old, next):
 		return nil
 	case old.ASID == "" && total >= maxSystems:

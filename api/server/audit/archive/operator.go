@@ -72,7 +72,7 @@ func (a *Archive) Operate(log *audit.Log) []service.AdminCall {
 			}
 			anchor, found, err := ReadAnchor(ctx, a.Cluster, asked.Log)
 			if err == nil && !found {
-				err = service.ErrNoneOfThatName
+				err = &service.NoSuchObjectError{Reason: "the cluster has no entries of this audit log"}
 			}
 			return anchor, err
 		}},
@@ -90,7 +90,7 @@ func (a *Archive) serveVerify(_ context.Context, _ url.Values, body io.Reader) (
 		return nil, err
 	}
 	if !req.To.IsZero() && req.From.After(req.To) {
-		return nil, &service.BadOperationError{Reason: "from is after to"}
+		return nil, &service.BadOperationError{Reason: "the start of the period is after its end"}
 	}
 	for home := range req.Ends {
 		if !strings.HasPrefix(string(home), "audit/") || len(home) > len(homeName(record.Slots, maxHomeName)) {
@@ -139,7 +139,7 @@ func (r request) query(now time.Time) (q audit.Query, err error) {
 		q.Person = record.Subject(number)
 	}
 	if q.Person != "" && q.User != "" {
-		return q, &service.BadOperationError{Reason: "both nhsNumber and user"}
+		return q, &service.BadOperationError{Reason: "a query may name an NHS number or a user, but not both"}
 	}
 	if q.To.IsZero() {
 		q.To = now.Add(time.Hour) // allow for clock skew
@@ -148,7 +148,7 @@ func (r request) query(now time.Time) (q audit.Query, err error) {
 		q.From = now.AddDate(-100, 0, 0)
 	}
 	if q.From.After(q.To) {
-		return q, &service.BadOperationError{Reason: "from is after to"}
+		return q, &service.BadOperationError{Reason: "the start of the period is after its end"}
 	}
 	return q, nil
 }

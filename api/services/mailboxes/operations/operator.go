@@ -2,8 +2,6 @@ package operations
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"io"
 	"net/url"
 
@@ -29,16 +27,11 @@ func (s *Server) adminCalls() []service.AdminCall {
 
 func (s *Server) register(ctx context.Context, _ url.Values, body io.Reader) (any, error) {
 	var m mailboxes.Mailbox
-	decoder := json.NewDecoder(body)
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&m); err != nil {
-		return nil, &service.BadOperationError{Reason: "not JSON of a mailbox"}
+	if err := service.DecodeOperation(body, &m); err != nil {
+		return nil, err
 	}
 	err := s.env.Store.Update(ctx, mailboxes.RegistrySubject(m.ID), func(tx *txn.Tx) error { return mailboxes.Register(tx, m) })
-	if errors.Is(err, mailboxes.ErrBadMailbox) {
-		return nil, &service.BadOperationError{Reason: err.Error()}
-	}
-	return struct{}{}, err
+	return struct{}{}, service.AsBadOperation(err, mailboxes.ErrBadMailbox)
 }
 
 func (s *Server) addresses(ctx context.Context, query url.Values, _ io.Reader) (any, error) {

@@ -110,6 +110,8 @@ var refusals = map[prescriptions.Refusal]*fhir.Issue{
 	prescriptions.NotTheLast:            coded("business-rule", epsSystem, "DISPENSE_AMEND_IDENTIFIER_MISMATCH", "The message to be replaced is not the last one"),
 	prescriptions.AmendTooLate:          coded("business-rule", spineSystem, "CLAIM_AMEND_PERIOD_ISSUE", "The claim can no longer be amended"),
 	prescriptions.InvalidCancellation:   coded("invalid", statusCodes, "R-5888", "Invalid message"),
+	prescriptions.TooManyChanges: coded("business-rule", epsSystem, "PRESCRIPTION_INVALID_STATE_TRANSITION",
+		"Invalid prescription state transition").WithLimit(prescriptions.MaxChanges, "changes to a prescription"),
 	prescriptions.NothingHandedOver: invalidContent(validate.Faults{
 		{Path: "MedicationDispense.quantity.value", Reason: "must be above zero for an item that is newly dispensed"},
 	}),
