@@ -11,6 +11,7 @@ import (
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
 	"vertebra/cluster/datadir"
+	"vertebra/cluster/placement"
 	"vertebra/consensus"
 	"vertebra/storage"
 	"vertebra/storage/record"
@@ -69,6 +70,9 @@ func TestADivergedReplicaIsReplaced(t *testing.T) {
 			copies := cluster.Notices(n1)
 			return len(copies) == 1 && len(copies[0].Shards) == 2 && n1.Table().Shards()[1].Serving() != nil && n1.Table().Shards()[0].Serving() != nil
 		})
+		if kind := cluster.Notices(n1)[0].Kind; kind != placement.KindDiverged {
+			t.Errorf("the risk has the kind %q", kind)
+		}
 		CompareAll(t, n2)
 		CheckAllPatients(t, []*cluster.Node{n1, n2, n3}, 30)
 		status, err := n2.Status(t.Context())

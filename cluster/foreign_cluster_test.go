@@ -1,10 +1,12 @@
 package cluster_test
 
 import (
+	"slices"
 	"testing"
 
 	"vertebra/cluster"
 	. "vertebra/cluster/clustertest"
+	"vertebra/cluster/placement"
 )
 
 // A node that has bootstrapped its own cluster does not join another one that it is pointed at. Both clusters have a
@@ -18,6 +20,12 @@ func TestAnotherClusterIsLeftAlone(t *testing.T) {
 		CloseNode(t, other)
 		other = restart(t, other, func(*cluster.Config) {}, nodes)
 		Until(t, "it is noted as a stranger", func() bool { return len(nodes[0].Control().Connections.Gossip.ForeignNodes()) > 0 })
+		Until(t, "the status shows the second cluster", func() bool {
+			status, _ := nodes[0].Status(t.Context())
+			return slices.ContainsFunc(status.Problems, func(p placement.Problem) bool {
+				return p.Kind == placement.KindSecondCluster
+			})
+		})
 		AwaitReady(t, other)
 		CheckNoneFailed(t, append(nodes, other))
 		// Gossip may briefly hold metadata from before a node knew its cluster ID.

@@ -1,22 +1,66 @@
 # Alert rules for Prometheus (rule_files). They expect one job for each cluster, whose name begins with "vertebra", with the admin
 # ports of its nodes as targets. RUNBOOK.md#alerts has the reasons; alerts_test.yaml the tests.
+#
+# vertebra_cluster_problems holds what vertebra cluster status reports. Every node exports its own view, and the views
+# differ only while the network is partitioned. VertebraClusterAtRisk covers each kind of risk that has no rule of its own.
 groups:
   - name: vertebra
     rules:
       - alert: VertebraNodeDown
-        expr: up{job=~"vertebra.*"} == 0
+        # If every member responds, the target is a node that has been removed, or is yet to be added.
+        expr: >-
+          up{job=~"vertebra.*"} == 0
+          unless on (job) sum by (job) (up) >= max by (job) (vertebra_cluster_nodes)
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Prometheus cannot reach {{ $labels.instance }}."
           description: "Read its log, and run vertebra cluster status."
+      - alert: VertebraNodeUnreachable
+        # A node that is cut off reports all the others, so only the nodes that reach the most are heard.
+        expr: >-
+          max by (job, node) (
+            vertebra_cluster_problems{severity="risk",kind="node_down"}
+            unless on (job, instance)
+            vertebra_cluster_unreachable_nodes > on (job) group_left () min by (job) (vertebra_cluster_unreachable_nodes)
+          ) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The other nodes cannot reach {{ $labels.node }}."
+          description: "Start it or repair its network. vertebra cluster status shows when its replicas will be replaced."
+      - alert: VertebraTargetsMissing
+        expr: >-
+          max by (job) (max_over_time(vertebra_node_info[1d])) unless on (job) vertebra_node_info
+          or absent(up{job=~"vertebra.*"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of the cluster reports to Prometheus."
+          description: "Check that the nodes run, and that they are among Prometheus's targets."
       - alert: VertebraShardWithoutLeader
-        expr: sum by (job) (vertebra_consensus_leading_shards) < count by (job) (count by (job, shard) (vertebra_cluster_applied_index))
+        expr: min by (job) (sum by (job, instance) (vertebra_cluster_problems{severity="outage"})) > 0
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "A shard has no leader and takes no writes."
+          summary: "A shard has no leader or no majority, and takes no writes."
           description: "Bring back the nodes that vertebra cluster status names as an outage."
+      - alert: VertebraClusterAtRisk
+        # The second part leaves out what follows from a node that is down, which could last through a rolling restart.
+        expr: >-
+          max by (job, kind, node) (
+            vertebra_cluster_problems{severity!="note",
+              kind!~"node_down|read_only|second_cluster|certificate_(file|expiry)|backup_(behind|verification|not_pruned)"}
+            unless (
+              vertebra_cluster_problems{kind=~"shard_degraded|centre_down|no_majority|no_leader"}
+              and on (job, instance) vertebra_cluster_problems{severity="risk",kind="node_down"} > 0
+            )
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster's status shows {{ $labels.kind }}{{ with $labels.node }} for {{ . }}{{ end }}."
+          description: "Run vertebra cluster status, which gives the cause and the remedy."
       - alert: VertebraAuditLogFails
         expr: increase(vertebra_audit_failures_total[5m]) > 0
         labels: {severity: critical}
@@ -24,24 +68,44 @@ groups:
           summary: "{{ $labels.instance }} cannot write its audit log, and rejects all requests."
           description: "Look at its disk."
       - alert: VertebraServerErrors
-        expr: sum by (job) (rate(vertebra_api_requests_total{status=~"5.."}[5m])) / sum by (job) (rate(vertebra_api_requests_total[5m])) > 0.001
+        expr: >-
+          sum by (job) (rate(vertebra_api_responses_total{source="node",status=~"5.."}[5m]))
+          / sum by (job) (rate(vertebra_api_responses_total[5m])) > 0.001
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests fail."
           description: "Run vertebra cluster status, and find the request ids in the logs."
+      - alert: VertebraProviderErrors
+        expr: >-
+          sum by (job) (rate(vertebra_api_responses_total{source="provider",status="5xx"}[10m]))
+          / sum by (job) (rate(vertebra_api_responses_total{source="provider"}[10m])) > 0.25
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to providers fail."
+          description: "The logs name the providers that the retrieval proxy cannot reach, and the audit log has all responses."
       - alert: VertebraWritesInvalid
-        expr: sum by (job, service, rule) (increase(vertebra_api_validation_rejections_total{rule!="service"}[10m])) > 10
+        # A series begins with its first rejections, which increase() would miss.
+        expr: >-
+          sum by (job, service, rule) (
+            (
+              vertebra_api_validation_rejections_total{rule!="service"}
+              unless vertebra_api_validation_rejections_total offset 10m
+              and on (job, instance) increase(vertebra_api_invalid_writes_total[10m]) > 0
+            )
+            or increase(vertebra_api_validation_rejections_total{rule!="service"}[10m])
+          ) > 10
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Writes to {{ $labels.service }} are rejected by the validation rule {{ $labels.rule }}."
           description: "vertebra validation faults names the sender. A rule of form can be overridden for it."
       - alert: VertebraDiskFull
-        expr: vertebra_cluster_read_only == 1
+        expr: max by (job, node) (vertebra_cluster_problems{severity="risk",kind="read_only"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full: it leads nothing and takes no writes."
+          summary: "The disk of {{ $labels.node }} is full: it leads nothing and takes no writes."
           description: "Free some space. The node recovers by itself."
       - alert: VertebraDiskFillsUp
         expr: predict_linear(vertebra_storage_disk_free_bytes[6h], 3 * 86400) < 0
@@ -76,10 +140,10 @@ groups:
           summary: "{{ $labels.instance }} drops lines of its log."
           description: "Look at the log service, or the container's runtime."
       - alert: VertebraSecondCluster
-        expr: vertebra_cluster_foreign_nodes > 0
+        expr: max by (job, node) (vertebra_cluster_problems{severity="risk",kind="second_cluster"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} has met nodes of a second cluster."
+          summary: "{{ $labels.node }} belongs to a second cluster."
           description: "Keep clients away from the cluster that was formed by mistake. vertebra cluster status names the nodes."
       - alert: VertebraClockOff
         expr: abs(vertebra_cluster_clock_ahead_seconds) > 10
@@ -190,17 +254,17 @@ groups:
           summary: "{{ $labels.file }} of {{ $labels.instance }} is due for renewal."
           description: "Rotate it as the runbook says."
       - alert: VertebraCertificateEnds
-        expr: vertebra_certs_expiry_urgency > 1
+        expr: max by (job, node) (vertebra_cluster_problems{severity="risk",kind="certificate_expiry"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.file }} of {{ $labels.instance }} expires within three days, or has expired."
-          description: "Rotate it as the runbook says."
+          summary: "A certificate of {{ $labels.node }} expires within three days, or has expired."
+          description: "vertebra cluster status names the file. Rotate it as the runbook says."
       - alert: VertebraCertificateFileBad
-        expr: vertebra_certs_bad_files > 0
+        expr: max by (job, node) (vertebra_cluster_problems{severity="risk",kind="certificate_file"}) > 0
         for: 1m # a certificate and its key are replaced one after the other
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} cannot use all of a certificate, CRL or key file."
+          summary: "{{ $labels.node }} cannot use all of a certificate, CRL or key file."
           description: "vertebra cluster status names the file and the cause."
       - alert: VertebraRevocationsOverdue
         expr: vertebra_certs_revocations_overdue_seconds > 0
@@ -223,7 +287,7 @@ groups:
           summary: "There is no schedule of backups, and no backup of the last seven days."
           description: "Schedule backups as the runbook says."
       - alert: VertebraBackupVerifyFailed
-        expr: max by (job) (vertebra_backup_verify_failed) == 1
+        expr: max by (job) (vertebra_cluster_problems{severity="risk",kind="backup_verification"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -251,14 +315,14 @@ groups:
           summary: "The backup archive has lost or corrupted objects."
           description: "Check for lifecycle rules, and run vertebra backup verify."
       - alert: VertebraArchiveNotPruned
-        expr: max by (job) (vertebra_backup_retention_overdue_seconds) > 2 * 86400
+        expr: max by (job) (vertebra_cluster_problems{severity="risk",kind="backup_not_pruned"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "Expired backups have not been deleted for two days."
+          summary: "Expired backups have not been deleted."
           description: "Run vertebra backup prune, which reports what prevents it."
       - alert: VertebraLogNotShipped
-        expr: time() - max by (job) (vertebra_backup_restorable_timestamp_seconds) > 60 or max by (job) (vertebra_backup_interval_seconds) unless max by (job) (vertebra_backup_restorable_timestamp_seconds)
+        expr: max by (job) (vertebra_cluster_problems{severity="risk",kind="backup_behind"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

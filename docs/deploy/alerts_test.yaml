@@ -1,20 +1,29 @@
 # promtool test rules alerts_test.yaml
+# TestDeployRulesWithPromtool also runs the rules on the metrics of each kind of problem in the status.
 rule_files: [alerts.yaml]
 tests:
   - name: everything is wrong, and every alert fires
     interval: 1m
     input_series:
       - {series: 'up{job="vertebra",instance="n1"}', values: 0x90}
-      - {series: 'vertebra_consensus_leading_shards{job="vertebra",instance="n1"}', values: 1x90}
-      - {series: 'vertebra_cluster_applied_index{job="vertebra",instance="n1",shard="0"}', values: 5x90}
-      - {series: 'vertebra_cluster_applied_index{job="vertebra",instance="n1",shard="1"}', values: 5x90}
+      - {series: 'vertebra_node_info{job="vertebra",instance="n1"}', values: 1 stale}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="outage",kind="no_leader"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="node_down",node="n2"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="read_only",node="n2"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="second_cluster",node="n2"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="certificate_file",node="n2"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="certificate_expiry",node="n2"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="backup_failed"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="backup_behind"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="backup_verification"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="risk",kind="backup_not_pruned"}', values: 1x90}
+      - {series: 'vertebra_api_responses_total{job="vertebra",instance="n1",source="provider",status="5xx"}', values: 0+5x90}
       - {series: 'vertebra_audit_failures_total{job="vertebra",instance="n1"}', values: 0+1x90}
       - {series: 'vertebra_audit_accesses_total{job="vertebra",instance="n1"}', values: 0+6000x90}
       - {series: 'vertebra_audit_unshipped_lines{job="vertebra",instance="n1"}', values: 0+6000x90}
-      - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="200"}', values: 0+1000x90}
-      - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="503"}', values: 0+5x90}
+      - {series: 'vertebra_api_responses_total{job="vertebra",instance="n1",source="node",status="2xx"}', values: 0+1000x90}
+      - {series: 'vertebra_api_responses_total{job="vertebra",instance="n1",source="node",status="503"}', values: 0+5x90}
       - {series: 'vertebra_api_validation_rejections_total{job="vertebra",instance="n1",service="summaries",rule="code-case"}', values: 0+2x90}
-      - {series: 'vertebra_cluster_read_only{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_storage_disk_free_bytes{job="vertebra",instance="n1"}', values: 4000-1x90}
       - {series: 'vertebra_storage_damage_total{job="vertebra",instance="n1",part="log"}', values: 1x90}
       - {series: 'vertebra_cluster_watchdog_handovers_total{job="vertebra",instance="n1",cause="append"}', values: 0+1x90}
@@ -22,7 +31,6 @@ tests:
       - {series: 'vertebra_consensus_fsync_seconds_bucket{job="vertebra",instance="n1",le="0.2"}', values: 0+100x90}
       - {series: 'vertebra_consensus_fsync_seconds_bucket{job="vertebra",instance="n1",le="+Inf"}', values: 0+100x90}
       - {series: 'vertebra_log_dropped_lines_total{job="vertebra",instance="n1"}', values: 0+1x90}
-      - {series: 'vertebra_cluster_foreign_nodes{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_cluster_clock_ahead_seconds{job="vertebra",instance="n1"}', values: -11x90}
       - {series: 'vertebra_cluster_follower_lag_entries{job="vertebra",instance="n1",shard="1",peer="n2"}', values: 2000+9x90}
       - {series: 'vertebra_cluster_peer_round_trip_seconds{job="vertebra",instance="n1",peer="n2"}', values: 0.02x70 0.05x20}
@@ -46,23 +54,23 @@ tests:
       - {series: 'vertebra_cluster_declines_leases{job="vertebra",instance="n1"}', values: 0x90}
       - {series: 'vertebra_certs_expiry_urgency{job="vertebra",instance="n1",file="n1.pem"}', values: 2x90}
       - {series: 'vertebra_certs_expiry_urgency{job="vertebra",instance="n1",file="clients-crl.pem"}', values: 1x90}
-      - {series: 'vertebra_certs_bad_files{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_certs_revocations_overdue_seconds{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_backup_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
-      - {series: 'vertebra_backup_restorable_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
-      - {series: 'vertebra_backup_verify_failed{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_backup_verified_timestamp_seconds{job="vertebra",instance="n1"}', values: 1x90}
       - {series: 'vertebra_backup_verify_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
       - {series: 'vertebra_backup_damage_total{job="vertebra",instance="n1"}', values: 0+1x90}
-      - {series: 'vertebra_backup_retention_overdue_seconds{job="vertebra",instance="n1"}', values: 200000x90}
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra-2",instance="m1"}', values: -700000x90}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 90m
         exp_samples:
           - {labels: '{alertname="VertebraNodeDown"}', value: 1}
+          - {labels: '{alertname="VertebraNodeUnreachable"}', value: 1}
+          - {labels: '{alertname="VertebraTargetsMissing"}', value: 1}
           - {labels: '{alertname="VertebraShardWithoutLeader"}', value: 1}
+          - {labels: '{alertname="VertebraClusterAtRisk"}', value: 1}
+          - {labels: '{alertname="VertebraProviderErrors"}', value: 1}
           - {labels: '{alertname="VertebraAuditLogFails"}', value: 1}
           - {labels: '{alertname="VertebraAuditEntriesUnshipped"}', value: 1}
           - {labels: '{alertname="VertebraServerErrors"}', value: 1}
@@ -100,24 +108,20 @@ tests:
           - {labels: '{alertname="VertebraArchiveDamaged"}', value: 1}
           - {labels: '{alertname="VertebraArchiveNotPruned"}', value: 1}
           - {labels: '{alertname="VertebraLogNotShipped"}', value: 1}
-      - expr: count by (file) (ALERTS{alertname="VertebraCertificateEnds"})
-        eval_time: 90m
-        exp_samples: [{labels: '{file="n1.pem"}', value: 1}]
   - name: all is well, though counters have risen earlier
     interval: 1m
     input_series:
       - {series: 'up{job="vertebra",instance="n1"}', values: 1x90}
-      - {series: 'vertebra_consensus_leading_shards{job="vertebra",instance="n1"}', values: 2x90}
-      - {series: 'vertebra_cluster_applied_index{job="vertebra",instance="n1",shard="0"}', values: 5x90}
-      - {series: 'vertebra_cluster_applied_index{job="vertebra",instance="n1",shard="1"}', values: 5x90}
+      - {series: 'vertebra_node_info{job="vertebra",instance="n1"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="note",kind="certificate_expiry",node="n1"}', values: 1x90}
+      - {series: 'vertebra_cluster_problems{job="vertebra",instance="n1",severity="note",kind="node_down",node="n2"}', values: 1x90}
       - {series: 'vertebra_audit_failures_total{job="vertebra",instance="n1"}', values: 3x90}
       - {series: 'vertebra_audit_accesses_total{job="vertebra",instance="n1"}', values: 0+6000x90}
       - {series: 'vertebra_audit_unshipped_lines{job="vertebra",instance="n1"}', values: 2000x90}
-      - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="200"}', values: 0+1000x90}
-      - {series: 'vertebra_api_requests_total{job="vertebra",instance="n1",status="503"}', values: 5x90}
+      - {series: 'vertebra_api_responses_total{job="vertebra",instance="n1",source="node",status="2xx"}', values: 0+1000x90}
+      - {series: 'vertebra_api_responses_total{job="vertebra",instance="n1",source="node",status="503"}', values: 5x90}
       - {series: 'vertebra_api_validation_rejections_total{job="vertebra",instance="n1",service="summaries",rule="code-case"}', values: 500x90}
       - {series: 'vertebra_api_validation_rejections_total{job="vertebra",instance="n1",service="summaries",rule="service"}', values: 0+9x90}
-      - {series: 'vertebra_cluster_read_only{job="vertebra",instance="n1"}', values: 0x90}
       - {series: 'vertebra_storage_disk_free_bytes{job="vertebra",instance="n1"}', values: 9000-1x90}
       - {series: 'vertebra_storage_damage_total{job="vertebra",instance="n1",part="log"}', values: 0x90}
       - {series: 'vertebra_cluster_watchdog_handovers_total{job="vertebra",instance="n1",cause="append"}', values: 3x90}
@@ -154,17 +158,26 @@ tests:
       - {series: 'vertebra_cluster_declines_leases{job="vertebra",instance="n3"}', values: 1x90}
       - {series: 'vertebra_certs_end_timestamp_seconds{job="vertebra",instance="n1",file="clients-crl.pem"}', values: 86400x90}
       - {series: 'vertebra_certs_expiry_urgency{job="vertebra",instance="n1",file="clients-crl.pem"}', values: 0x90}
-      - {series: 'vertebra_certs_bad_files{job="vertebra",instance="n1"}', values: 0x89 1}
       - {series: 'vertebra_certs_revocations_overdue_seconds{job="vertebra",instance="n1"}', values: 0x90}
       - {series: 'vertebra_backup_last_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}
       - {series: 'vertebra_backup_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
-      - {series: 'vertebra_backup_restorable_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}
-      - {series: 'vertebra_backup_verify_failed{job="vertebra",instance="n1"}', values: 0x90}
       - {series: 'vertebra_backup_verified_timestamp_seconds{job="vertebra",instance="n1"}', values: 0+60x90}
       - {series: 'vertebra_backup_verify_interval_seconds{job="vertebra",instance="n1"}', values: 600x90}
       - {series: 'vertebra_backup_damage_total{job="vertebra",instance="n1"}', values: 2x90}
-      - {series: 'vertebra_backup_retention_overdue_seconds{job="vertebra",instance="n1"}', values: 600x90}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 90m
         exp_samples: []
+  - name: the first rejected writes count, and a provider's errors are not the cluster's
+    interval: 1m
+    input_series:
+      - {series: 'up{job="vertebra",instance="n1"}', values: 1x30}
+      - {series: 'vertebra_api_invalid_writes_total{job="vertebra",instance="n1"}', values: 0x19 12x10}
+      - {series: 'vertebra_api_validation_rejections_total{job="vertebra",instance="n1",service="summaries",rule="date"}', values: _x20 12x10}
+      - {series: 'vertebra_api_responses_total{job="vertebra",instance="n1",source="node",status="503"}', values: 0x30}
+      - {series: 'vertebra_api_responses_total{job="vertebra",instance="n1",source="provider",status="2xx"}', values: 0+90x30}
+      - {series: 'vertebra_api_responses_total{job="vertebra",instance="n1",source="provider",status="5xx"}', values: 0+10x30}
+    promql_expr_test:
+      - expr: count by (alertname, rule) (ALERTS)
+        eval_time: 22m
+        exp_samples: [{labels: '{alertname="VertebraWritesInvalid",rule="date"}', value: 1}]

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,8 +19,10 @@ import (
 
 	"github.com/tidwall/gjson"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"vertebra/api/client"
 	vertebrav1 "vertebra/api/proto/vertebra/v1"
@@ -195,6 +198,39 @@ func (b *balancedCluster) succeed(situation string, during func(), requests ...f
 	during()
 }
 
+// survivesBadRequests sends requests that a node rejects with long headers or by closing the stream, and checks that
+// the balancer then still uses every node.
+func (b *balancedCluster) survivesBadRequests() {
+	t, token := b.t, resultOf(b.client.Token(b.t.Context())).must(b.t)
+	for range 2 * len(b.nodes) {
+		ctx := metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+token)
+		longID := metadata.AppendToOutgoingContext(ctx, "x-request-id", strings.Repeat("a", 6000))
+		if _, err := b.locator.Get(longID, &vertebrav1.GetRequest{}); status.Code(err) != codes.InvalidArgument {
+			t.Errorf("an error with long headers arrives as %v", err)
+		}
+		for _, name := range []string{"x-a", "x-b", "x-c"} {
+			ctx = metadata.AppendToOutgoingContext(ctx, name, strings.Repeat("a", 12000))
+		}
+		if _, err := b.locator.Get(ctx, &vertebrav1.GetRequest{}); err == nil {
+			t.Error("a request with too many headers succeeds")
+		}
+	}
+	served := func() (counts []string) {
+		for _, monitor := range b.monitors {
+			_, page := get(t, "http://"+monitor+"/metrics")
+			counts = append(counts, regexp.MustCompile(`.*operation="Get",service="locator",status="200".*`).FindString(page))
+		}
+		return counts
+	}
+	before := served()
+	b.succeed("after bad requests", func() {}, b.readOverGRPC)
+	for i, after := range served() {
+		if after == before[i] {
+			t.Errorf("%s is out of use", b.nodes[i].id)
+		}
+	}
+}
+
 // controlLeader returns the node that leads the control group.
 func (b *balancedCluster) controlLeader() *secureNode {
 	at := -1
@@ -221,6 +257,7 @@ func TestDeployHAProxy(t *testing.T) {
 		return exec.Command(haproxy, "-db", "-f", cmdtest.WriteFile(t, config))
 	})
 	load := []func() error{b.read, b.readOverGRPC, b.write}
+	b.survivesBadRequests()
 	b.succeed("a rolling restart", func() {
 		for _, n := range b.nodes {
 			resultOf(n.stop()).must(t)
@@ -283,6 +320,7 @@ func TestDeployNginx(t *testing.T) {
 	requireDaemon(t, "nginx")
 	b := startBalanced(t, "nginx.conf", func(config string) *exec.Cmd { return nginxWith(t, config) })
 	b.succeed("all nodes run", func() {}, b.read, b.readOverGRPC, b.write)
+	b.survivesBadRequests()
 	resultOf(b.nodes[0].stop()).must(t)
 	b.succeed("n1 has stopped", func() {}, b.read, b.readOverGRPC, b.write)
 	if strings.Contains(b.balancer.log.String(), b.patient) {

@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 	"go.yaml.in/yaml/v3"
 
+	"vertebra/cmd/vertebra/cmdtest"
 	"vertebra/lab/testenv"
 )
 
@@ -47,7 +48,7 @@ func monitoringQueries(t *testing.T) (queries []string) {
 // after some event, TestDocumentedMetricsExist checks the name.
 func TestDeployQueriesFitTheMetrics(t *testing.T) {
 	t.Parallel()
-	withCause := regexp.MustCompile(`^vertebra_(certs_|backup_|api_webhook_|api_validation_|api_requests_shed_|storage_damage_|transport_rejected_|cluster_peer_|cluster_follower_|cluster_leases_given)`)
+	withCause := regexp.MustCompile(`^vertebra_(certs_|backup_|api_webhook_|api_validation_|storage_damage_|transport_rejected_|cluster_peer_|cluster_follower_|cluster_leases_given)`)
 	node := startProcess(t, builtBinary(t), "dev", "--patients", "10")
 	_, page := get(t, "http://"+node.admin+"/metrics")
 	lintMetrics(t, page)
@@ -90,7 +91,11 @@ func TestDeployRulesWithPromtool(t *testing.T) {
 	if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, arguments := range [][]string{{"check", "rules", file, filepath.Join(deployDir, "alerts.yaml")}, {"test", "rules", filepath.Join(deployDir, "alerts_test.yaml")}} {
+	fromStatus := cmdtest.WriteFile(t, string(alertTests(t)))
+	for _, arguments := range [][]string{
+		{"check", "rules", file, filepath.Join(deployDir, "alerts.yaml")},
+		{"test", "rules", filepath.Join(deployDir, "alerts_test.yaml"), fromStatus},
+	} {
 		if out, err := exec.CommandContext(t.Context(), "promtool", arguments...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %s: %v\n%s", arguments[0], err, out)
 		}

@@ -51,7 +51,8 @@ func shortenOutcome(body []byte, summary *fhir.Issue, room int) []byte {
 	outcome.Set("issue", fhir.NewArray())
 	size, kept := len(outcome.JSON())+noteBytes, 0
 	for _, issue := range all {
-		if size += len(issue.JSON()) + len(","); size > room {
+		size += len(issue.JSON()) + len(",")
+		if size > room {
 			break
 		}
 		kept++

@@ -113,7 +113,8 @@ func TestCertificateExpiryIsReported(t *testing.T) {
 				lines = 0 // watchCerts logs this one
 			}
 			look(0, lines, placement.Risk)
-			if found := c.notices(); len(found) != 1 || !strings.Contains(found[0].Text, name) {
+			if found := c.notices(); len(found) != 1 || found[0].Kind != placement.KindCertificateFile ||
+				!strings.Contains(found[0].Text, name) {
 				t.Errorf("%s is not named: %+v", name, found)
 			}
 			replace(right)
@@ -141,7 +142,8 @@ func TestProxyCertificateExpiryIsReported(t *testing.T) {
 		t.Fatalf("the metric has %+v", terms)
 	}
 	c.now = func() time.Time { return terms[0].NotAfter.Add(-time.Hour) }
-	if found := c.notices(); len(found) != 1 || found[0].Severity != placement.Risk {
+	found := c.notices()
+	if len(found) != 1 || found[0].Severity != placement.Risk || found[0].Kind != placement.KindCertificateExpiry {
 		t.Errorf("the status has %+v", found)
 	}
 }

@@ -17,7 +17,7 @@ var (
 		"Problems in this node's status of the cluster. The label node is empty unless a problem concerns one node.",
 		[]string{"kind", "node", "severity"}, nil)
 	nodesMetric = prometheus.NewDesc("vertebra_cluster_nodes",
-		"Nodes that the cluster should have: all that have not been removed.", nil, nil)
+		"Nodes that the cluster should have: all except those that are removed, or drained and stopped.", nil, nil)
 	unreachableNodesMetric = prometheus.NewDesc("vertebra_cluster_unreachable_nodes",
 		"Nodes of the cluster that this node cannot reach, even through another.", nil, nil)
 	shardsMetric = prometheus.NewDesc("vertebra_cluster_shards",
@@ -60,7 +60,9 @@ func StatusMetrics(s placement.Status) []prometheus.Metric {
 	}
 	members, unreachable := 0, 0
 	for _, n := range s.Nodes {
-		if n.State == placement.Removed {
+		// An operator stops a drained node before removing it.
+		isRetired := n.State == placement.Draining && !n.Up && len(s.ShardsToDrain(n.ID)) == 0
+		if n.State == placement.Removed || isRetired {
 			continue
 		}
 		members++

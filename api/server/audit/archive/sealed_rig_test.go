@@ -19,6 +19,7 @@ import (
 	"vertebra/api/server/backend"
 	"vertebra/cluster"
 	backups "vertebra/cluster/backup/archive"
+	"vertebra/cluster/placement"
 	"vertebra/storage/record"
 )
 
@@ -262,7 +263,9 @@ func objectsIn(dir string) []string {
 	return must(filepath.Glob(filepath.Join(dir, "audit/*/*/*/[0-9]*")))
 }
 
-// hasProblem reports whether the status has a problem that contains text.
+// hasProblem reports whether the status has a problem of the archive that contains text.
 func (k *keeping) hasProblem(text string) bool {
-	return strings.Contains(fmt.Sprint(k.Objects.Problems()), text)
+	return slices.ContainsFunc(k.Objects.Problems(), func(p placement.Problem) bool {
+		return p.Kind == placement.KindAuditArchive && strings.Contains(fmt.Sprint(p), text)
+	})
 }
