@@ -25,6 +25,11 @@ func TestARejectionNamesItsLimit(t *testing.T) {
 		search := func(query string) *httptest.ResponseRecorder {
 			return s.ask("user:clinician", "GET", pds+"/Patient?family=Hart&birthdate=eq1950-01-01&"+query, "")
 		}
+		s.openMailboxes()
+		send := func(header, value string) *httptest.ResponseRecorder {
+			return s.ask("CLINIC", "POST", "/messageexchange/CLINIC/outbox", "x",
+				"mex-to", "X26HC037", "mex-WorkflowID", "LISTS", header, value)
+		}
 		const billing = `"use":"billing","period":{"start":"2026-01-01","end":"2026-12-31"},`
 		nested := strings.Repeat("[", 40) + strings.Repeat("]", 40)
 		for i, c := range []struct {
@@ -42,6 +47,8 @@ func TestARejectionNamesItsLimit(t *testing.T) {
 			{search("_max-results=51"), "1 to 50"},
 			{search("given=" + strings.Repeat("a", 9000)), "8192 bytes"},
 			{subscribe("eventType=pds-change-of-gp-2" + strings.Repeat(" AND a=b", 11)), "limit of 10"},
+			{send("mex-Subject", strings.Repeat("a", 1001)), "1000 bytes"},
+			{send("mex-Chunk-Range", "1:10000"), "9999 chunks"},
 		} {
 			if detail := c.resp.Header().Get(edge.HeaderErrorDetail); c.resp.Code < 400 || !strings.Contains(detail, c.want) {
 				t.Errorf("case %d: %d with the detail %q, want %q: %.300s", i, c.resp.Code, detail, c.want, c.resp.Body)

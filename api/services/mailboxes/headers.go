@@ -51,8 +51,11 @@ func CheckHeaders(h Headers) error {
 			return malformedControl(strings.ToLower(name))
 		}
 		for _, value := range values {
+			if len(value) > maxHeader {
+				return headerTooLong(strings.ToLower(name))
+			}
 			isLink := strings.Contains(value, "://") || strings.Contains(strings.ToLower(value), "www.")
-			if len(value) > maxHeader || !utf8.ValidString(value) || strings.IndexFunc(value, unicode.IsControl) >= 0 || isLink {
+			if !utf8.ValidString(value) || strings.IndexFunc(value, unicode.IsControl) >= 0 || isLink {
 				return malformedControl(strings.ToLower(name))
 			}
 		}
@@ -81,7 +84,9 @@ func ParseSend(sender string, h Headers) (Message, error) {
 		return Message{}, fromMismatch()
 	case kind != "" && !strings.EqualFold(kind, string(Data)):
 		return Message{}, wrongType()
-	case len(m.ContentType) > maxHeader || !utf8.ValidString(m.ContentType):
+	case len(m.ContentType) > maxHeader:
+		return Message{}, headerTooLong("content-type")
+	case !utf8.ValidString(m.ContentType):
 		return Message{}, malformedControl("content-type")
 	case strings.IndexFunc(m.Checksum, isNoChecksum) >= 0:
 		return Message{}, malformedControl(strings.ToLower(HeaderChecksum))

@@ -12,6 +12,8 @@ type Issue struct {
 	Text string
 	// MessageID identifies the affected message, if any.
 	MessageID string
+	// If set, Detail becomes the response's Vertebra-Error-Detail.
+	Detail string
 }
 
 // Error implements error.
@@ -78,6 +80,13 @@ func malformedControl(name string) *Issue {
 	return &Issue{Status: 400, Event: eventTransfer, Code: "06", Text: "Malformed control file: invalid header " + name}
 }
 
+// headerTooLong returns the error for a header that exceeds maxHeader.
+func headerTooLong(name string) *Issue {
+	issue := malformedControl(name)
+	issue.Detail = fmt.Sprintf("the limit is %d bytes", maxHeader)
+	return issue
+}
+
 func fromMismatch() *Issue {
 	return &Issue{Status: 400, Event: eventSend, Code: "07", Text: "Invalid from address: it is another mailbox"}
 }
@@ -98,7 +107,8 @@ func EmptyBody() *Issue {
 
 // BadChunkRange returns the error for a chunk range that is malformed or does not match its message.
 func BadChunkRange() *Issue {
-	return &Issue{Status: 417, Event: eventSend, Text: "Invalid chunk range"}
+	return &Issue{Status: 417, Event: eventSend, Text: "Invalid chunk range",
+		Detail: fmt.Sprintf("the range must be this chunk's number and the total, which is at most %d chunks", MaxChunks)}
 }
 
 // BadEncoding returns the error for an unsupported or incorrect content encoding.

@@ -64,7 +64,9 @@ func (s *Server) Module() service.Module {
 func toIssue(err error) *fhir.Issue {
 	var refusal *mailboxes.Issue
 	errors.As(err, &refusal)
-	return &fhir.Issue{Status: refusal.Status, Severity: "error", Type: "processing", Diagnostics: refusal.Text}
+	return &fhir.Issue{
+		Status: refusal.Status, Severity: "error", Type: "processing", Diagnostics: refusal.Text, Detail: refusal.Detail,
+	}
 }
 
 // renderError renders an error in the format that the client accepts.
