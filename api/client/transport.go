@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"crypto/tls"
 	"maps"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"sync"
 	"time"
+
+	"vertebra/consensus/dial"
 )
 
 // transport is the http.RoundTripper below Config.WrapTransport. It keeps a pool of connections for each host, so that
@@ -30,7 +31,7 @@ type transport struct {
 func newTransport(config Config) *transport {
 	t := &transport{config: config, hosts: map[string]*hostPool{}}
 	if config.DialContext == nil {
-		t.config.DialContext = (&net.Dialer{Timeout: 3 * time.Second}).DialContext
+		t.config.DialContext = (&dial.Dialer{Timeout: 3 * time.Second}).DialContext
 	}
 	t.config.TLS = cloneTLS(config.TLS)
 	if config.TLS != nil {

@@ -19,6 +19,7 @@ const scheduler = "cluster/background"
 const (
 	pacing   = "consensus/pacing"   // backoff, sleep and rate limits
 	condlock = "consensus/condlock" // the mutex that does not stop simulated time
+	dialler  = "consensus/dial"     // connections to host names
 )
 
 // clusterVersions is the package that names the releases. It imports no other.
@@ -127,11 +128,11 @@ var forbidden = []struct {
 	{"the scheduler is a leaf, so that services can use it", func(i imports) bool {
 		return i.own && i.from == scheduler
 	}},
-	{"pacing and condlock are leaves, so that every layer can use them", func(i imports) bool {
-		return within(i.from, pacing, condlock) && (i.own || strings.Contains(i.to, "."))
+	{"pacing, condlock and dial are leaves, so that every layer can use them", func(i imports) bool {
+		return within(i.from, pacing, condlock, dialler) && (i.own || strings.Contains(i.to, "."))
 	}},
-	{"the cluster versions, the choice of replicas and the quorum's decision depend on no other package", func(i imports) bool {
-		return i.own && (i.from == clusterVersions || i.from == "cluster/shard/detour" || i.from == "consensus/quorum")
+	{"the cluster versions, the choice of replicas and routes, and the quorum's decision depend on no other package", func(i imports) bool {
+		return i.own && within(i.from, clusterVersions, "cluster/shard/detour", "cluster/shard/reach", "consensus/quorum")
 	}},
 	{"the safety rules of leases depend on no other package, and their policy on no replica", func(i imports) bool {
 		const rules = "cluster/shard/lease"
@@ -197,7 +198,7 @@ func importRule(t *tree) (violations []string) {
 				i.to, i.own = rest, true
 			}
 			for _, wall := range forbidden {
-				if !within(i.to, pacing, condlock) && !mayUseVersions(i) && wall.is(i) {
+				if !within(i.to, pacing, condlock, dialler) && !mayUseVersions(i) && wall.is(i) {
 					violations = append(violations, fmt.Sprintf("%s imports %s: %s", t.at(spec), to, wall.reason))
 				}
 			}

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"vertebra/consensus/dial"
 )
 
 const (
@@ -17,17 +19,18 @@ const (
 	maxIdle     = 256
 )
 
-// NewClient returns a client whose requests end after timeout. It honours HTTPS_PROXY. It does not follow redirects,
-// because the operator approved only one URL.
+// NewClient returns a client for requests that take up to timeout. It also allows for a slow name server, so the caller
+// should limit each request, for example with [dial.WithTimeout]. The client honours HTTPS_PROXY. It does not follow
+// redirects, because the operator approved only one URL.
 func NewClient(timeout time.Duration) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{
 			Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: checkTunnel,
-			DialContext: (&net.Dialer{Timeout: timeout}).DialContext, TLSHandshakeTimeout: timeout,
+			DialContext: (&dial.Dialer{Timeout: timeout}).DialContext, TLSHandshakeTimeout: timeout,
 			MaxIdleConns: maxIdle, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: quietFor,
 			ForceAttemptHTTP2: true, HTTP2: &http.HTTP2Config{SendPingTimeout: quietFor, PingTimeout: pingTimeout},
 		},
-		Timeout:       timeout,
+		Timeout:       timeout + dial.LookupTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }

@@ -79,7 +79,7 @@ func (e *Endpoint) fetchRoles(ctx context.Context, issuer access.Issuer, user st
 	if until, ok := silent.(time.Time); issuer.RolesURL == "" || ok && time.Now().Before(until) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, published.Timeout)
+	ctx, cancel := published.WithTimeout(ctx)
 	defer cancel()
 	listed := &access.StatedRoles{Issued: e.cluster.Now().Unix()}
 	info, err := e.keys.Fetch(ctx, issuer.RolesURLFor(user))

@@ -18,6 +18,7 @@ import (
 	"vertebra/api/framework/access"
 	"vertebra/api/framework/directory"
 	"vertebra/api/framework/service"
+	"vertebra/consensus/dial"
 )
 
 const (
@@ -45,7 +46,7 @@ type forwarder struct {
 // connection, so a slow client delays no other, and TCP limits how far the provider can run ahead.
 func newForwarder(c Config, log *slog.Logger) *forwarder {
 	if c.Dial == nil {
-		c.Dial = (&net.Dialer{Timeout: connectTimeout}).DialContext
+		c.Dial = (&dial.Dialer{Timeout: connectTimeout}).DialContext
 	}
 	var protocols http.Protocols
 	protocols.SetHTTP1(true)

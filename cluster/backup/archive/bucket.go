@@ -18,6 +18,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"vertebra/consensus/dial"
 )
 
 // bucketLocation is a parsed s3://BUCKET/PREFIX?endpoint=URL&region=NAME.
@@ -95,6 +97,7 @@ func openBucket(text string) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+	transport.DialContext = (&dial.Dialer{Timeout: stallTimeout / 2}).DialContext
 	transport.MaxIdleConnsPerHost = parallelDeletes * parallelFolders
 	transport.IdleConnTimeout = stallTimeout / 2 // a retry must not take another connection that a firewall has forgotten
 	b := &bucket{bucketLocation: at}

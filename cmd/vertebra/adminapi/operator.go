@@ -24,6 +24,7 @@ import (
 	"vertebra/cluster/placement"
 	"vertebra/cmd/vertebra/certs"
 	"vertebra/cmd/vertebra/cli"
+	"vertebra/consensus/dial"
 )
 
 const (
@@ -70,7 +71,7 @@ func NewClient(addresses []string, base string, over *tls.Config) *Client {
 	}
 	return &Client{Addresses: addresses, scheme: scheme, base: base, probeTimeout: ProbeTimeout, http: &http.Client{
 		Transport: &http.Transport{
-			DialContext: (&net.Dialer{Timeout: DialTimeout}).DialContext, TLSClientConfig: over, TLSHandshakeTimeout: DialTimeout,
+			DialContext: (&dial.Dialer{Timeout: DialTimeout}).DialContext, TLSClientConfig: over, TLSHandshakeTimeout: DialTimeout,
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
@@ -92,7 +93,7 @@ func (c *Client) Status(ctx context.Context) (s placement.Status, err error) {
 
 // Call sends a request and decodes the response. An error response is returned as a *CallError.
 func (c *Client) Call(ctx context.Context, method, path string, body, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, ClusterCallTimeout+DialTimeout)
+	ctx, cancel := dial.WithTimeout(ctx, ClusterCallTimeout+DialTimeout, context.DeadlineExceeded)
 	defer cancel()
 	resp, err := c.send(ctx, method, path, body)
 	if err != nil {
@@ -209,7 +210,7 @@ func (c *Client) probe(ctx context.Context, at int, address string) health {
 
 // get requests a path from one node, and waits for at most the time of a probe.
 func (c *Client) get(ctx context.Context, at int, address, path string) health {
-	ctx, cancel := context.WithTimeoutCause(ctx, c.probeTimeout, errProbeTimeout)
+	ctx, cancel := dial.WithTimeout(ctx, c.probeTimeout, errProbeTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.scheme+"://"+address+path, nil)
 	if err != nil {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +19,7 @@ import (
 	"vertebra/cluster/recovery"
 	"vertebra/cmd/vertebra/cli"
 	"vertebra/cmd/vertebra/node"
+	"vertebra/consensus/dial"
 )
 
 // RecoverCommand returns the recover command.
@@ -150,14 +151,13 @@ func oldNodesWarning(others []placement.Node) string {
 
 // reachableNodes returns the nodes whose peer addresses accept connections.
 func reachableNodes(ctx context.Context, nodes []placement.Node) (up []string) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
+	dialler := dial.Dialer{Timeout: 2 * time.Second}
 	responses := make([]bool, len(nodes))
 	var asking sync.WaitGroup
 	for i, of := range nodes {
 		asking.Go(func() {
-			var dialer net.Dialer
-			conn, err := dialer.DialContext(ctx, "tcp", of.Addresses.Peer)
+			gossip, _ := netip.ParseAddrPort(of.Addresses.Gossip) // the dialler ignores a zero address
+			conn, err := dialler.DialPeer(ctx, of.Addresses.Peer, gossip.Addr())
 			if responses[i] = err == nil; responses[i] {
 				_ = conn.Close()
 			}

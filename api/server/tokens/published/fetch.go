@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"vertebra/api/server/outbound"
+	"vertebra/consensus/dial"
 )
 
 // Fetch returns the document at a URL.
@@ -20,6 +21,11 @@ const (
 	Timeout  = 5 * time.Second
 	maxBytes = 256 << 10
 )
+
+// WithTimeout returns a context that ends after [Timeout], not counting the wait for a name server.
+func WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return dial.WithTimeout(ctx, Timeout, context.DeadlineExceeded)
+}
 
 var errTooLarge = errors.New("published: response is too large")
 

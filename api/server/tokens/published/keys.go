@@ -101,7 +101,7 @@ func (k *Keys) look(source Source, kid string) ([]json.RawMessage, chan struct{}
 
 // refresh fetches a source's keys. On failure it keeps the old ones.
 func (k *Keys) refresh(source Source, h *cacheEntry, done chan struct{}) {
-	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
+	ctx, cancel := WithTimeout(context.Background())
 	defer cancel()
 	keys, err := k.read(ctx, source)
 	k.mu.Lock()
