@@ -53,7 +53,7 @@ func newGroup(c Config) *Group {
 	shared := &core{config: c, dead: make(chan struct{}), servers: latestConfiguration{self: c.ServerID}}
 	shared.ctx, shared.cancel = context.WithCancel(context.Background())
 	proposals := &proposer{core: shared, watch: stopwatch{now: c.Clock.Now}}
-	proposals.queue = newProposalQueue(c.Limits, c.Clock, func() { shared.lanes.Go(proposals.runLane) })
+	proposals.queue = newProposalQueue(c.Limits, func() { shared.lanes.Go(proposals.runLane) })
 	g := &Group{
 		core:       shared,
 		proposer:   proposals,

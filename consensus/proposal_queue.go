@@ -20,7 +20,6 @@ type response struct {
 // by count and by size.
 type proposalQueue struct {
 	limits Limits
-	clock  Clock
 	// startLane starts a goroutine that calls take. It is called with mu held, and never after close.
 	startLane func()
 	free      sync.Pool
@@ -30,13 +29,11 @@ type proposalQueue struct {
 	bytes    int
 	policy   sendPolicy
 	starting bool // a lane has yet to take its proposals, so more can join them
-	// If set, closing filled ends the lingering of that lane.
-	filled chan struct{}
-	closed error
+	closed   error
 }
 
-func newProposalQueue(limits Limits, clock Clock, startLane func()) *proposalQueue {
-	q := &proposalQueue{limits: limits, clock: clock, startLane: startLane}
+func newProposalQueue(limits Limits, startLane func()) *proposalQueue {
+	q := &proposalQueue{limits: limits, startLane: startLane}
 	q.free.New = func() any { return &pending{done: make(chan response, 1)} }
 	return q
 }
@@ -67,38 +64,17 @@ func (q *proposalQueue) push(proposals []Proposal, results []ProposalResult) []*
 	return waiters
 }
 
-// dispatch starts or wakes a lane if an entry may be sent. The caller must hold q.mu.
+// dispatch starts a lane if an entry may be sent. The caller must hold q.mu.
 func (q *proposalQueue) dispatch() {
-	switch {
-	case !q.starting && q.policy.sends(q.load()):
+	if !q.starting && q.policy.sends(q.load()) {
 		q.starting = true
 		q.startLane()
-	case q.filled != nil && q.policy.linger(q.load()) == 0:
-		close(q.filled)
-		q.filled = nil
 	}
 }
 
 // load describes the queued proposals to the policy. The caller must hold q.mu.
 func (q *proposalQueue) load() (queued int, large bool) {
 	return len(q.waiting), len(q.waiting) >= q.limits.BatchPayloads/2 || q.bytes >= q.limits.EntryBytes
-}
-
-// linger waits for more proposals, for as long as the policy allows. A lane calls it before take.
-func (q *proposalQueue) linger() {
-	q.mu.Lock()
-	wait := q.policy.linger(q.load())
-	if wait > 0 {
-		q.filled = make(chan struct{})
-	}
-	filled := q.filled
-	q.mu.Unlock()
-	if wait > 0 {
-		select {
-		case <-filled:
-		case <-q.clock.After(wait):
-		}
-	}
 }
 
 // note passes an observation to the policy with q.mu held, and carries out its new decision.
@@ -133,7 +109,7 @@ func (q *proposalQueue) recycle(p *pending) {
 func (q *proposalQueue) take() []*pending {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.starting, q.filled = false, nil
+	q.starting = false
 	if len(q.waiting) == 0 {
 		return nil
 	}

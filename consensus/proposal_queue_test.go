@@ -3,7 +3,6 @@ package consensus
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -15,7 +14,7 @@ type testQueue struct {
 
 func newTestQueue() *testQueue {
 	q := new(testQueue)
-	q.proposalQueue = newProposalQueue(Config{}.withDefaults().Limits, systemClock{}, func() { q.started++ })
+	q.proposalQueue = newProposalQueue(Config{}.withDefaults().Limits, func() { q.started++ })
 	return q
 }
 
@@ -43,7 +42,7 @@ func TestQueueFillsAnEntryWhileOneIsInFlight(t *testing.T) {
 	q.add(1)
 	q.add(2)
 	q.expectEntries(t)
-	q.note(func(p *sendPolicy) { p.noteResult(time.Millisecond, 5) })
+	q.note(func(p *sendPolicy) { p.noteResult(time.Millisecond) })
 	q.expectEntries(t, 3)
 }
 
@@ -79,18 +78,10 @@ func TestQueuePipelinesLargeEntriesInAFlood(t *testing.T) {
 	q.expectEntries(t, full/2)
 }
 
-func TestLaneLingersUntilEnoughProposalsArrive(t *testing.T) {
-	for more, want := range map[int]time.Duration{18: maxLinger, 19: maxLinger / 4} {
-		synctest.Test(t, func(t *testing.T) {
-			q, began := newTestQueue(), time.Now()
-			q.policy = sendPolicy{writers: 20, excess: maxLinger}
-			q.add(1)
-			time.AfterFunc(maxLinger/4, func() { q.add(more) })
-			q.linger()
-			if got := time.Since(began); got != want {
-				t.Errorf("with %d more, the lane waited %v, want %v", more, got, want)
-			}
-			q.expectEntries(t, 1+more)
-		})
-	}
+// An uneven disk makes entries slow although the cores are idle. A write that finds no entry in flight must not wait.
+func TestQueueSendsAtOnceAfterSlowEntries(t *testing.T) {
+	q := newTestQueue()
+	q.policy = sendPolicy{flight: minLatency(2 * time.Millisecond), excess: 12 * time.Millisecond}
+	q.add(1)
+	q.expectEntries(t, 1)
 }

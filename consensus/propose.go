@@ -113,7 +113,6 @@ func (p *proposer) await(ctx context.Context, waiter *pending) (ApplyResult, err
 
 // runLane proposes a batch as one entry and delivers each proposal's result.
 func (p *proposer) runLane() {
-	p.queue.linger()
 	pack := p.queue.take()
 	if len(pack) == 0 {
 		return
@@ -133,7 +132,7 @@ func (p *proposer) runLane() {
 	trip, known := p.config.majorityTrip(p.servers.load().voterIDs)
 	p.queue.note(func(policy *sendPolicy) {
 		policy.noteMajority(trip, known)
-		policy.noteResult(took, len(pack)+len(p.queue.waiting))
+		policy.noteResult(took)
 	})
 	if observe := p.config.Observers.Batch; observe != nil {
 		observe(took, len(pack), len(data))

@@ -7,30 +7,24 @@ const (
 	maxInFlight = 16
 	// minSpacing is the least network latency that justifies each of them.
 	minSpacing = time.Millisecond
-	// usualExcess is the excess that jitter explains. At that excess, entries begin to linger, and a pipelined one needs
-	// one proposal for each earlier entry in flight.
+	// usualExcess is the excess that jitter explains. At that excess, a pipelined entry needs one proposal for each
+	// earlier entry in flight.
 	usualExcess = 4 * time.Millisecond
-	// maxLinger is the longest time for which an entry waits for more proposals.
-	maxLinger = 20 * time.Millisecond
 )
 
-// sendPolicy decides when queued proposals are sent as an entry: now, after a short time, or not until another proposal
-// arrives or an entry completes. It has no lock or timer.
+// sendPolicy decides when queued proposals are sent as an entry: now, or not until another proposal arrives or an
+// entry completes. It has no lock or timer.
 //
 // An entry costs the replicas several times as much as a proposal, so normally one is in flight while the next fills.
-// Three rules modify that:
+// Two rules modify that:
 //
 //   - Distance. If the majority is in another data centre, entries are pipelined, so that a write does not wait for the
 //     previous round trip. That would only add work to a slow disk or to busy cores.
 //   - Excess. While entries take longer than the distance explains, they are waiting for cores or disks, and each
 //     further one needs more proposals. The need grows with the square of the excess, so that jitter delays few
 //     proposals and a flood gets full entries.
-//   - Lingering. When cores are the bottleneck, nearby clients return one at a time, and the first would get an entry to
-//     itself. An entry therefore waits for the recent writers, but no longer than the excess, which falls again if the
-//     wait leaves cores idle. A single client never waits.
 type sendPolicy struct {
 	inFlight int           // entries in flight
-	writers  int           // recent peak of proposals queued and in flight
 	flight   minLatency    // time from proposing an entry to its result
 	syncing  minLatency    // duration of a local append
 	excess   time.Duration // moving average of the time by which entries exceed flight
@@ -46,14 +40,6 @@ func (p *sendPolicy) sends(queued int, large bool) bool {
 	return large || queued >= int(float64(p.inFlight)*slowness*slowness)
 }
 
-// linger returns how long an entry that has begun waits for more proposals.
-func (p *sendPolicy) linger(queued int, large bool) time.Duration {
-	if large || queued >= p.writers || p.excess < usualExcess || p.window() > 1 {
-		return 0
-	}
-	return min(p.excess, maxLinger)
-}
-
 // window returns how many entries may be in flight. It estimates the network's latency by subtracting two syncs, the
 // leader's and a follower's, from an entry's time, which assumes similar disks.
 func (p *sendPolicy) window() int {
@@ -67,10 +53,9 @@ func (p *sendPolicy) window() int {
 
 func (p *sendPolicy) noteSent() { p.inFlight++ }
 
-// noteResult records the duration of an entry that has completed, and the number of proposals in it or queued behind it.
-func (p *sendPolicy) noteResult(took time.Duration, writers int) {
+// noteResult records the duration of an entry that has completed.
+func (p *sendPolicy) noteResult(took time.Duration) {
 	p.inFlight--
-	p.writers = max(writers, p.writers-max(1, p.writers/8))
 	p.flight = p.flight.after(took)
 	p.excess += (took - time.Duration(p.flight) - p.excess) / 8
 }

@@ -36,10 +36,10 @@ func TestSendPolicy(t *testing.T) {
 		var p sendPolicy
 		p.noteSync(test.sync)
 		p.noteSent()
-		p.noteResult(test.quick, 1)
+		p.noteResult(test.quick)
 		for range 15 {
 			p.noteSent()
-			p.noteResult(max(test.quick, test.slow), 1)
+			p.noteResult(max(test.quick, test.slow))
 		}
 		p.noteMajority(test.ping, test.ping > 0)
 		if test.marker > 0 {
@@ -58,37 +58,6 @@ func TestSendPolicy(t *testing.T) {
 		}
 		if p.inFlight != test.want {
 			t.Errorf("%s: %d entries are in flight, want %d", test.name, p.inFlight, test.want)
-		}
-	}
-}
-
-func TestSendPolicyLingers(t *testing.T) {
-	const ms = time.Millisecond
-	for _, test := range []struct {
-		name                 string
-		writers              []int // of the earlier entries
-		queued               int
-		large                bool
-		flight, excess, want time.Duration
-	}{
-		{"one writer", []int{1}, 1, false, ms, 9 * ms, 0},
-		{"some have returned", []int{20}, 19, false, ms, 9 * ms, 9 * ms},
-		{"all have returned", []int{20}, 20, false, ms, 9 * ms, 0},
-		{"jitter", []int{20}, 1, false, ms, 3 * ms, 0},
-		{"after a stall", []int{20}, 1, false, ms, time.Second, maxLinger},
-		{"large proposals", []int{20}, 1, true, ms, 9 * ms, 0},
-		{"far", []int{20}, 1, false, 20 * ms, 9 * ms, 0},
-		{"one small entry", []int{20, 1}, 1, false, ms, 9 * ms, 9 * ms},
-		{"the others have left", []int{4, 1, 1, 1}, 1, false, ms, 9 * ms, 0},
-	} {
-		var p sendPolicy
-		for _, writers := range test.writers {
-			p.noteSent()
-			p.noteResult(test.flight, writers)
-		}
-		p.excess = test.excess
-		if got := p.linger(test.queued, test.large); got != test.want {
-			t.Errorf("%s: got %v, want %v", test.name, got, test.want)
 		}
 	}
 }
