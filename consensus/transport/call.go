@@ -3,7 +3,9 @@ package transport
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,7 +20,7 @@ type callResult struct {
 
 // Call invokes a peer's Config.OnCall and returns its response. The meaning of kind is up to the caller. Bodies are
 // limited to Limits.CallBytes, and small ones overtake log entries. The context's deadline, or Timing.Append if it has
-// none, is propagated to the peer, as is a sampled trace span.
+// none, is propagated to the peer, as are its cancellation and a sampled trace span.
 func (n *Node) Call(ctx context.Context, to raft.ServerID, kind byte, body []byte) ([]byte, error) {
 	return n.CallWithFailover(ctx, to, kind, body, nil)
 }
@@ -73,7 +75,10 @@ func (s *session) call(ctx context.Context, as kind, span []byte, kind byte, bod
 		}
 		return r.body, nil
 	case <-ctx.Done():
-		s.calls.remove(id)
+		_, pending := s.calls.remove(id)
+		if pending && errors.Is(ctx.Err(), context.Canceled) && s.link.version >= versionStandby {
+			s.reply(urgent, kindCancel, 0, id, func(b []byte) []byte { return b })
+		}
 		return nil, ctx.Err()
 	}
 }
@@ -127,10 +132,11 @@ func (s *session) receiveCall(f frame) error {
 		return nil
 	}
 	id, payload := f.id, append([]byte(nil), payload...)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	s.served.add(id, cancel)
 	s.runOnWorker(func() {
 		defer s.serving[kind].Add(-1)
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
+		defer s.served.cancel(id)
 		resp, err := s.node.config.OnCall(ctx, s.link.peer, kind, payload)
 		switch {
 		case err != nil:
@@ -142,6 +148,32 @@ func (s *session) receiveCall(f frame) error {
 		}
 	})
 	return nil
+}
+
+// servedCalls holds the functions that cancel the calls which a session is handling.
+type servedCalls struct {
+	mu   sync.Mutex
+	byID map[uint64]context.CancelFunc
+}
+
+func (c *servedCalls) add(id uint64, cancel context.CancelFunc) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byID == nil {
+		c.byID = map[uint64]context.CancelFunc{}
+	}
+	c.byID[id] = cancel
+}
+
+// cancel ends a call's context and forgets the call. It ignores a call that has ended.
+func (c *servedCalls) cancel(id uint64) {
+	c.mu.Lock()
+	cancel := c.byID[id]
+	delete(c.byID, id)
+	c.mu.Unlock()
+	if cancel != nil {
+		cancel()
+	}
 }
 
 // maxIdleWorkers is the maximum number of idle worker goroutines per session.

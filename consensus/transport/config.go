@@ -59,8 +59,8 @@ type Config struct {
 	// OnIncarnationMismatch, if set, is called on an incarnation mismatch. If called is false, the dialled peer has a new
 	// incarnation. If it is true, the peer dialled an earlier incarnation of this node.
 	OnIncarnationMismatch func(other Peer, called bool)
-	// OnCall handles a call on a separate goroutine and may retain body. The context ends at the caller's deadline or
-	// when the connection closes. If it is nil, calls are rejected.
+	// OnCall handles a call on a separate goroutine and may retain body. The context ends when the caller gives up or
+	// the connection closes. If it is nil, calls are rejected.
 	OnCall func(ctx context.Context, from Peer, kind byte, body []byte) ([]byte, error)
 	// If set, QueuesCalls reports whether OnCall limits the calls of a kind itself, so that Limits.Calls does not apply.
 	QueuesCalls func(kind byte) bool
@@ -99,8 +99,9 @@ type Timing struct {
 	MaxBackoff    time.Duration // maximum redial delay; 500 ms
 	ReconnectWait time.Duration // how long an append waits for an unreachable peer; 30 s
 	Ping          time.Duration // interval between pings and timeout checks; 250 ms
+	Standby       time.Duration // silence after which a second connection is dialled; 350 ms
 	Silence       time.Duration // silence after which the connection is closed; 2 s
-	Failover      time.Duration // silence after which CallWithFailover may abandon a call; 750 ms
+	Failover      time.Duration // silence after which CallWithFailover may abandon a call, and a standby takes over; 750 ms
 	Response      time.Duration `json:"Answer"` // timeout for votes, heartbeats and term queries; 2 s
 	Append        time.Duration // timeout for appends, including the peer's sync; 10 s
 	Progress      time.Duration // timeout for each read or write on a stream; 10 s
@@ -145,6 +146,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&t.MaxBackoff, 500*time.Millisecond)
 	setDefault(&t.ReconnectWait, 30*time.Second)
 	setDefault(&t.Ping, 250*time.Millisecond)
+	setDefault(&t.Standby, 350*time.Millisecond)
 	setDefault(&t.Silence, 2*time.Second)
 	setDefault(&t.Failover, 750*time.Millisecond)
 	setDefault(&t.Response, 2*time.Second)

@@ -14,11 +14,14 @@ type Contact struct {
 	// Silence is the time since the last frame arrived. For a peer that is not Known it is the time since the node was
 	// opened, because an earlier process may have heard from the peer until then.
 	Silence time.Duration
-	// Ignored is how long the response to a ping is overdue. It reveals a link that works only towards this node.
+	// Ignored is how long the response to a ping is overdue, counted from when the last answered ping was sent. It
+	// reveals a link that works only towards this node, or whose frames arrive very late.
 	Ignored time.Duration
 	// Broken is the time since the connection was reset or closed. It is 0 if there is a connection, or if the last one
 	// timed out.
 	Broken time.Duration
+	// Unreachable is the time since the connection ended or a dial first failed. It is 0 if there is a connection.
+	Unreachable time.Duration
 	// RoundTrip is the shortest recent round trip, and Jitter is the amount by which the longest exceeded it.
 	RoundTrip, Jitter time.Duration
 }
@@ -39,6 +42,9 @@ func (n *Node) Contact(id raft.ServerID) Contact {
 	defer p.mu.Unlock()
 	if !p.brokenAt.IsZero() {
 		c.Broken = max(now.Sub(p.brokenAt), 1)
+	}
+	if !p.unreachableSince.IsZero() {
+		c.Unreachable = max(now.Sub(p.unreachableSince), 1)
 	}
 	return c
 }
@@ -74,9 +80,10 @@ func (n *Node) knownPeer(id raft.ServerID) *peer {
 	return n.peers[id]
 }
 
-// noteRoundTrips records the extremes of a session's round trips. Only that session's reader may call it.
-func (p *peer) noteRoundTrips(r *roundTrips) {
-	p.ponged.Store(p.heard.Load())
+// noteRoundTrips records the response to a ping that was sent at an uptime, and the extremes of the session's round
+// trips. Only that session's reader may call it.
+func (p *peer) noteRoundTrips(sent int64, r *roundTrips) {
+	p.ponged.Store(max(sent, p.ponged.Load()))
 	p.shortest.Store(r.shortest.Load())
 	p.longest.Store(slices.Max(r.recent[:]))
 }

@@ -44,6 +44,7 @@ const (
 	kindTracedCall // kindCall prefixed with a trace span
 	kindProbe      // padding; see Node.Probe
 	kindProbeResponse
+	kindCancel // the caller no longer waits for a call; has no response
 )
 
 // frame is a received frame. Its body is valid only until the next read, except for kindAppend, whose entries alias it.

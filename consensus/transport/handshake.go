@@ -26,9 +26,13 @@ const (
 type class byte
 
 const (
-	classFrames class = iota // all groups' frames, one connection for a pair of nodes
-	classStream              // one stream
+	classFrames  class = iota // all groups' frames, one connection for a pair of nodes
+	classStream               // one stream
+	classStandby              // like classFrames, once the dialler has confirmed that it wants the connection
 )
+
+// versionStandby is the version of the protocol that added classStandby and kindCancel.
+const versionStandby = 4
 
 // greeting is the dialling node's handshake message.
 type greeting struct {
@@ -37,6 +41,8 @@ type greeting struct {
 	cluster         string
 	from, to        Peer
 	address         string
+	// If set, attempt identifies the dial among those of the sender.
+	attempt uint64
 }
 
 func (g greeting) encode() []byte {
@@ -44,7 +50,7 @@ func (g greeting) encode() []byte {
 	for _, s := range []string{g.cluster, g.from.Node, g.from.Incarnation, g.to.Node, g.to.Incarnation, g.address} {
 		b = appendBytes(b, []byte(s))
 	}
-	return b
+	return binary.AppendUvarint(b, g.attempt)
 }
 
 func decodeGreeting(data []byte) (greeting, error) {
@@ -53,6 +59,9 @@ func decodeGreeting(data []byte) (greeting, error) {
 	g.from = Peer{string(b.bytes()), string(b.bytes())}
 	g.to = Peer{string(b.bytes()), string(b.bytes())}
 	g.address = string(b.bytes())
+	if len(b.rest) > 0 {
+		g.attempt = b.uint()
+	}
 	if b.err == nil && (!g.from.valid() || g.address == "" || len(g.address) > maxName) {
 		b.fail("greeting")
 	}
@@ -88,6 +97,8 @@ type response struct {
 	version byte
 	from    Peer
 	address string
+	// If set, cancelled is the attempt that the responder has given up in favour of this connection.
+	cancelled uint64
 }
 
 func (r response) encode() []byte {
@@ -95,7 +106,7 @@ func (r response) encode() []byte {
 	for _, s := range []string{r.from.Node, r.from.Incarnation, r.address} {
 		b = appendBytes(b, []byte(s))
 	}
-	return b
+	return binary.AppendUvarint(b, r.cancelled)
 }
 
 func decodeResponse(data []byte) (response, error) {
@@ -103,6 +114,9 @@ func decodeResponse(data []byte) (response, error) {
 	r := response{verdict: verdict(b.byte()), version: b.byte()}
 	r.from = Peer{string(b.bytes()), string(b.bytes())}
 	r.address = string(b.bytes())
+	if len(b.rest) > 0 {
+		r.cancelled = b.uint()
+	}
 	return r, b.err
 }
 
@@ -132,6 +146,8 @@ type link struct {
 	peer    Peer
 	address string
 	version byte // of the protocol
+	// cancelled is that of the response, if this node dialled.
+	cancelled uint64
 }
 
 const readBuffer = 32 << 10
@@ -139,8 +155,14 @@ const readBuffer = 32 << 10
 // errCrossed indicates that both nodes dialled at once and the peer's connection was kept.
 var errCrossed = errors.New("transport: both dialled")
 
-// dial connects to a peer. It calls greet just before sending the greeting, and aborts if that returns an error.
-func (n *Node) dial(ctx context.Context, to raft.ServerID, address string, c class, greet func() error) (*link, error) {
+// greeter is called just before a greeting is sent. It returns the greeting's attempt, or an error to abort the dial.
+type greeter func() (attempt uint64, err error)
+
+// alwaysGreet is the greeter of a connection that competes with no other.
+func alwaysGreet() (uint64, error) { return 0, nil }
+
+// dial connects to a peer.
+func (n *Node) dial(ctx context.Context, to raft.ServerID, address string, c class, greet greeter) (*link, error) {
 	want, err := ParseServerID(to)
 	if err != nil {
 		return nil, err
@@ -171,7 +193,7 @@ func (n *Node) dial(ctx context.Context, to raft.ServerID, address string, c cla
 	return l, nil
 }
 
-func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, greet func() error) (*link, error) {
+func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, greet greeter) (*link, error) {
 	conn, certified, err := n.secure(ctx, raw, false)
 	if err != nil {
 		return nil, err
@@ -179,11 +201,12 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 	if n.config.TLS != nil && certified != want.Node {
 		return nil, &WrongPeerError{want.ServerID(), raft.ServerID(certified), "by its certificate"}
 	}
-	if err := greet(); err != nil {
+	attempt, err := greet()
+	if err != nil {
 		return nil, err
 	}
 	lowest, advice := n.config.LowestVersion()
-	g := greeting{lowest, n.config.Version, c, n.config.Cluster, n.config.Self, want, n.config.Address}
+	g := greeting{lowest, n.config.Version, c, n.config.Cluster, n.config.Self, want, n.config.Address, attempt}
 	if _, err := conn.Write(envelope(g.encode())); err != nil {
 		return nil, err
 	}
@@ -210,7 +233,7 @@ func (n *Node) greet(ctx context.Context, raw net.Conn, want Peer, c class, gree
 	case r.version < lowest || r.version > n.config.Version:
 		return nil, fmt.Errorf("%w: version %d", ErrCorrupt, r.version)
 	}
-	return &link{conn, reader, want, r.address, r.version}, nil
+	return &link{conn, reader, want, r.address, r.version, r.cancelled}, nil
 }
 
 // secure performs the TLS handshake, if configured, and returns the node named in the peer's certificate.
@@ -272,6 +295,8 @@ func (n *Node) receive(conn net.Conn) {
 	switch g.class {
 	case classFrames:
 		n.admit(l, g)
+	case classStandby:
+		n.admitStandby(l)
 	case classStream:
 		n.serveStream(l)
 	default:
@@ -337,7 +362,7 @@ func (n *Node) identify(ctx context.Context, raw net.Conn) (*link, greeting, err
 		_, _ = conn.Write(envelope(n.response(v).encode()))
 		return nil, g, &WrongPeerError{n.config.Self.ServerID(), g.to.ServerID(), fmt.Sprintf("%s dialled: %s", g.from.ServerID(), v)}
 	}
-	return &link{conn, reader, g.from, g.address, min(g.highest, n.config.Version)}, g, nil
+	return &link{conn, reader, g.from, g.address, min(g.highest, n.config.Version), 0}, g, nil
 }
 
 func (n *Node) renewed(other Peer, called bool) {
@@ -347,12 +372,12 @@ func (n *Node) renewed(other Peer, called bool) {
 }
 
 func (n *Node) response(v verdict) response {
-	return response{v, n.config.Version, n.config.Self, n.config.Address}
+	return response{v, n.config.Version, n.config.Self, n.config.Address, 0}
 }
 
-// welcome returns the message that accepts an incoming connection.
-func (n *Node) welcome(l *link) []byte {
-	return envelope(response{welcome, l.version, n.config.Self, n.config.Address}.encode())
+// welcome returns the message that accepts an incoming connection, in favour of which an attempt may be cancelled.
+func (n *Node) welcome(l *link, cancelled uint64) []byte {
+	return envelope(response{welcome, l.version, n.config.Self, n.config.Address, cancelled}.encode())
 }
 
 // deadlineFor sets a deadline d from now. An error means that the connection is closed, which the next read or write

@@ -21,7 +21,7 @@ type peer struct {
 	streams chan struct{} // semaphore for outgoing streams
 	served  chan struct{} // semaphore for incoming streams
 	heard   atomic.Int64  // node uptime when the last frame or connection arrived, or 0
-	ponged  atomic.Int64  // likewise for the last response to a ping, or connection
+	ponged  atomic.Int64  // node uptime when the last answered ping was sent, or the last connection arrived
 	// shortest and longest are the extremes of the recent round trips on the current or last connection.
 	shortest, longest atomic.Int64
 	count             linkCounters
@@ -47,8 +47,12 @@ const outageLogDelay = 2 * time.Second
 
 // attempt is a dial in progress.
 type attempt struct {
-	cancel  context.CancelFunc
-	greeted bool // the greeting may have gone out
+	cancel context.CancelFunc
+	// id is set under the peer's lock just before the greeting goes out.
+	id uint64
+	// If set, the dial is a standby for the session suspect, whose last frame had arrived at the uptime heard.
+	suspect *session
+	heard   int64
 	done    chan struct{}
 	err     error // valid once done is closed
 	// abandoned is closed, under the peer's lock, to release the callers that wait for the dial.
@@ -124,8 +128,13 @@ func (p *peer) tryLocked() (*attempt, error) {
 	case time.Now().Before(p.notBefore):
 		return nil, ErrPeerDown
 	}
+	return p.startLocked(new(attempt))
+}
+
+// startLocked starts a dial.
+func (p *peer) startLocked(a *attempt) (*attempt, error) {
 	ctx, cancel := context.WithTimeout(p.node.ctx, p.node.config.Timing.Dial)
-	a := &attempt{cancel: cancel, done: make(chan struct{}), abandoned: make(chan struct{})}
+	a.cancel, a.done, a.abandoned = cancel, make(chan struct{}), make(chan struct{})
 	if !p.node.run(func() { p.dial(ctx, a) }) {
 		cancel()
 		return nil, ErrClosed
@@ -134,22 +143,43 @@ func (p *peer) tryLocked() (*attempt, error) {
 	return a, nil
 }
 
-func (p *peer) dial(ctx context.Context, a *attempt) {
-	defer a.cancel()
-	l, err := p.reach(ctx, classFrames, func() error {
+// handshake returns the session of a dial, which has not started yet.
+func (p *peer) handshake(ctx context.Context, a *attempt) (*session, error) {
+	class := classFrames
+	if a.suspect != nil {
+		class = classStandby
+	}
+	l, err := p.reach(ctx, class, func() (uint64, error) {
 		// Until the greeting is sent, an incoming connection simply takes precedence. See admit.
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.session != nil {
-			return errCrossed
+		if !p.needsLocked(a) {
+			return 0, errCrossed
 		}
-		a.greeted = true
-		return nil
+		a.id = uint64(time.Now().UnixNano())
+		return a.id, nil
 	})
-	var s *session
-	if err == nil {
-		s = newSession(p, l, nil)
+	if errors.Is(err, errCrossed) && a.suspect == nil {
+		// The peer's connection is on its way, and cancels ctx. The callers should wait for it instead of failing.
+		pacing.Sleep(ctx, p.node.config.Timing.Ping)
 	}
+	if err != nil {
+		return nil, err
+	}
+	if a.suspect != nil {
+		return p.awaitTakeover(ctx, a, l)
+	}
+	return newSession(p, l, nil), nil
+}
+
+// needsLocked reports whether a dial is still needed: there is no session, or the suspect one has remained silent.
+func (p *peer) needsLocked(a *attempt) bool {
+	return p.session == nil || p.session == a.suspect && a.suspect.lastReceived.Load() == a.heard
+}
+
+func (p *peer) dial(ctx context.Context, a *attempt) {
+	defer a.cancel()
+	s, err := p.handshake(ctx, a)
 	p.mu.Lock()
 	p.attempt, a.err = nil, err
 	var old *session
@@ -159,7 +189,7 @@ func (p *peer) dial(ctx context.Context, a *attempt) {
 	case err == nil:
 		old = p.takeLocked(s)
 	case p.session != nil:
-		// The peer's connection arrived first.
+		// The peer's connection arrived first, or a standby was not needed or has failed.
 	case errors.Is(err, errCrossed):
 		p.notBefore = time.Now().Add(p.node.config.Timing.Backoff)
 	default:
@@ -181,7 +211,7 @@ func (p *peer) dial(ctx context.Context, a *attempt) {
 }
 
 // reach resolves the peer's address and dials it.
-func (p *peer) reach(ctx context.Context, c class, greet func() error) (*link, error) {
+func (p *peer) reach(ctx context.Context, c class, greet greeter) (*link, error) {
 	address, ok := "", false
 	if resolve := p.node.config.Resolve; resolve != nil {
 		address, ok = resolve(p.id)
@@ -209,7 +239,11 @@ func (p *peer) takeLocked(s *session) (old *session) {
 	p.brokenAt = time.Time{}
 	p.noteHeard(p.node.uptime(time.Now()))
 	p.ponged.Store(p.heard.Load())
-	p.count.connections.Add(1)
+	if old != nil && s.isStandby {
+		p.count.silences.Add(1) // one forgotten or stalled connection does not make a link intermittent
+	} else {
+		p.count.connections.Add(1)
+	}
 	s.start()
 	return old
 }
@@ -229,7 +263,7 @@ func (p *peer) failLocked() {
 // admit accepts an incoming connection. If both nodes dial at once, the connection dialled by the lower ID wins: that
 // node rejects the incoming one, and the other cancels its own dial. A node that has not yet sent its greeting always
 // accepts, so a node that cannot dial out is still reachable. An existing session is replaced, because the peer would
-// not dial if it still had one.
+// not dial if it still had one. The exception is the greeting of the cancelled dial, which can arrive after the welcome.
 func (n *Node) admit(l *link, g greeting) {
 	p, err := n.peer(g.from.ServerID())
 	if err != nil {
@@ -237,18 +271,26 @@ func (n *Node) admit(l *link, g greeting) {
 		return
 	}
 	p.mu.Lock()
-	if p.closed != nil || p.attempt != nil && p.attempt.greeted && n.self < p.id {
+	ownWins := p.attempt != nil && p.attempt.id != 0 && n.self < p.id
+	cancelled := p.session != nil && g.attempt != 0 && g.attempt == p.session.link.cancelled
+	if p.closed != nil || ownWins || cancelled {
 		p.mu.Unlock()
 		n.rejectConn(l, crossed)
 		return
 	}
-	if p.attempt != nil {
-		p.attempt.cancel()
-	}
-	old := p.takeLocked(newSession(p, l, n.welcome(l)))
+	old := p.takeLocked(newSession(p, l, n.welcome(l, p.cancelLocked())))
 	p.mu.Unlock()
 	old.close(ErrPeerLost)
 	p.closeIfOutdated() // the lowest version may have risen during the handshake
+}
+
+// cancelLocked cancels the dial in progress, and returns its ID. That is 0 if no greeting has been sent.
+func (p *peer) cancelLocked() uint64 {
+	if p.attempt == nil {
+		return 0
+	}
+	p.attempt.cancel()
+	return p.attempt.id
 }
 
 func (n *Node) rejectConn(l *link, v verdict) {

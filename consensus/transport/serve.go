@@ -30,6 +30,9 @@ func (s *session) receive(f frame) error {
 		return nil
 	case kindCall, kindTracedCall:
 		return s.receiveCall(f)
+	case kindCancel:
+		s.served.cancel(f.id)
+		return nil
 	case kindPing:
 		echo := f.body
 		s.reply(urgent, kindPong, 0, f.id, func(b []byte) []byte { return append(b, echo...) })
@@ -39,9 +42,10 @@ func (s *session) receive(f frame) error {
 		if len(f.body) != 8 {
 			return fmt.Errorf("%w: pong", ErrCorrupt)
 		}
-		took := s.node.uptime(time.Now()) - int64(binary.LittleEndian.Uint64(f.body))
+		sent := int64(binary.LittleEndian.Uint64(f.body))
+		took := s.node.uptime(time.Now()) - sent
 		s.rtt.add(took)
-		s.peer.noteRoundTrips(&s.rtt)
+		s.peer.noteRoundTrips(sent, &s.rtt)
 		s.peer.countPing(time.Duration(took))
 		return nil
 	case kindProbe:

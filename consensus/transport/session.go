@@ -14,19 +14,21 @@ import (
 // session is one connection to a peer. It has a reader goroutine, a writer goroutine, a send queue and a table of
 // pending requests.
 type session struct {
-	node     *Node
-	peer     *peer
-	link     *link
-	from     sender // sender reported to raft for incoming messages
-	preamble []byte // written before any frame
-	queue    *queue
-	calls    calls
-	probes   chan [][]byte   // passes the frames of a probe to the writer
-	handed   chan func()     // passes calls to idle workers
-	idle     chan struct{}   // semaphore that limits idle workers
-	ctx      context.Context // ends with the session
-	cancel   context.CancelFunc
-	done     <-chan struct{}
+	node      *Node
+	peer      *peer
+	link      *link
+	from      sender // sender reported to raft for incoming messages
+	preamble  []byte // written before any frame
+	isStandby bool   // it was dialled beside another
+	queue     *queue
+	calls     calls
+	served    servedCalls
+	probes    chan [][]byte   // passes the frames of a probe to the writer
+	handed    chan func()     // passes calls to idle workers
+	idle      chan struct{}   // semaphore that limits idle workers
+	ctx       context.Context // ends with the session
+	cancel    context.CancelFunc
+	done      <-chan struct{}
 
 	// serving counts the calls being handled. The limit applies per kind, so that writes blocked on a slow disk cannot
 	// starve reads.
@@ -183,14 +185,17 @@ func (s *session) reject(group uint32, id uint64, why rejectReason, text string)
 	s.reply(urgent, kindRejection, group, id, func(b []byte) []byte { return encodeRejection(b, why, text) })
 }
 
-// check expires overdue requests and pings the peer. It closes the session if pings get no response, as on a half-open
-// connection.
+// check expires overdue requests and pings the peer. If pings get no response, as on a half-open connection, it first
+// looks for a replacement, and then closes the session.
 func (s *session) check(now time.Time) {
 	silence := s.node.uptime(now) - s.lastReceived.Load()
 	if silence > int64(s.node.config.Timing.Silence) {
 		s.silent.Store(true)
 		s.close(fmt.Errorf("%w: silent for %v", ErrPeerLost, time.Duration(silence).Round(time.Millisecond)))
 		return
+	}
+	if silence > int64(s.node.config.Timing.Standby) {
+		s.peer.dialStandby(s)
 	}
 	s.calls.expire(now, silence > int64(s.node.config.Timing.Failover))
 	s.in.sample(s.node.uptime(now))

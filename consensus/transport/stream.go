@@ -110,7 +110,7 @@ func (p *peer) openStream(ctx context.Context, k kind, group uint32, head []byte
 	release := sync.OnceFunc(func() { <-p.streams })
 	dialling, cancel := context.WithTimeout(ctx, p.node.config.Timing.Dial)
 	defer cancel()
-	l, err := p.reach(dialling, classStream, func() error { return nil })
+	l, err := p.reach(dialling, classStream, alwaysGreet)
 	if err != nil {
 		release()
 		return nil, fmt.Errorf("%w: %w", ErrPeerDown, err)
@@ -183,7 +183,7 @@ func (n *Node) serveStream(l *link) {
 
 func (n *Node) stream(c *streamConn, l *link) {
 	defer func() { _ = c.Close() }()
-	if _, err := c.Write(n.welcome(l)); err != nil {
+	if _, err := c.Write(n.welcome(l, 0)); err != nil {
 		return
 	}
 	f, err := c.readFrame(kindWait)

@@ -15,6 +15,7 @@ import (
 // flight, so data arrives in order whatever the delays are.
 type stream struct {
 	link     *Link
+	epoch    int64 // the link's epoch when the connection was made
 	from, to *conn
 	// readable and writable wake a blocked reader and a blocked writer.
 	readable, writable chan struct{}
@@ -66,6 +67,7 @@ func (h *Host) pair(there *Host, to string) (near, far *conn) {
 	far = &conn{host: there, epoch: there.epoch.Load(), local: near.remote, remote: near.local}
 	for from, to := range map[*conn]*conn{near: far, far: near} {
 		s := &stream{link: from.host.To(to.host), from: from, to: to, readable: make(chan struct{}, 1), writable: make(chan struct{}, 1)}
+		s.epoch = s.link.epoch.Load()
 		from.out, to.in = s, s
 	}
 	for _, c := range []*conn{near, far} {
@@ -89,6 +91,10 @@ func (s *stream) arrive() {
 	s.mu.Lock()
 	first := s.underway[0]
 	s.underway = s.underway[1:]
+	if s.link.epoch.Load() != s.epoch {
+		s.mu.Unlock()
+		return
+	}
 	refused := s.to.isForgotten() || s.ended != nil
 	if !refused {
 		s.arrived.Write(first.data)

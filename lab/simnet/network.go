@@ -109,6 +109,9 @@ type Conditions struct {
 	BytesPerSecond int
 	// If set, each loss holds up all streams of the link for Recovery, as the data behind a lost TCP segment waits.
 	Recovery time.Duration
+	// If set, Timeout replaces Recovery with the behaviour of TCP under heavy loss: a loss holds up all streams for
+	// Timeout, which doubles each time that the retransmission is lost too. Data that waits is not lost separately.
+	Timeout time.Duration
 }
 
 // A link without faults has the latency of one data centre.
@@ -121,6 +124,10 @@ const (
 type Link struct {
 	bus  *Bus
 	name string
+	// back returns the opposite direction.
+	back func() *Link
+	// epoch increases when the link drops its connections.
+	epoch atomic.Int64
 
 	mu         sync.Mutex
 	dice       *rand.Rand
@@ -138,7 +145,7 @@ func (h *Host) To(other *Host) *Link {
 	key := [2]*Host{h, other}
 	if n.links[key] == nil {
 		name := h.ip + ">" + other.ip
-		n.links[key] = &Link{bus: n.bus, name: name, dice: Rand(n.seed, name)}
+		n.links[key] = &Link{bus: n.bus, name: name, dice: Rand(n.seed, name), back: func() *Link { return other.To(h) }}
 	}
 	return n.links[key]
 }
@@ -154,7 +161,7 @@ func (l *Link) Degrade(c Conditions) (restore func()) {
 			l.Conditions = Conditions{
 				l.Delay + f.Delay, l.Jitter + f.Jitter, max(l.Loss, f.Loss), l.Cut || f.Cut, l.Echo || f.Echo,
 				min(cmp.Or(l.BytesPerSecond, f.BytesPerSecond), cmp.Or(f.BytesPerSecond, l.BytesPerSecond)),
-				max(l.Recovery, f.Recovery),
+				max(l.Recovery, f.Recovery), max(l.Timeout, f.Timeout),
 			}
 		}
 		if !l.Cut {
@@ -172,6 +179,13 @@ func (l *Link) Degrade(c Conditions) (restore func()) {
 	}
 }
 
+// DropConnections silently discards all further data of the streams that are open, as a firewall does that has restarted.
+// It applies to both directions. New connections work.
+func (l *Link) DropConnections() {
+	l.epoch.Add(1)
+	l.back().epoch.Add(1)
+}
+
 // resend is how long a sender waits before its first retransmission.
 const resend = 20 * time.Millisecond
 
@@ -181,9 +195,11 @@ func (l *Link) carry(what string, reliable bool, arrive func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delay, lost := usualDelay+l.Delay+UpTo(l.dice, usualJitter+l.Jitter), l.Cut
-	for tries := 0; l.Loss > 0 && l.dice.Float64() < l.Loss && tries < 8; tries++ {
+	timesOut := reliable && l.Timeout > 0
+	waits := timesOut && l.bus.Now()+delay < l.recovered
+	for tries := 0; !waits && l.Loss > 0 && l.dice.Float64() < l.Loss && tries < 8; tries++ {
 		lost = true
-		delay += resend << tries
+		delay += cmp.Or(l.Timeout, resend) << tries
 	}
 	if !reliable {
 		if !lost {
@@ -194,7 +210,7 @@ func (l *Link) carry(what string, reliable bool, arrive func()) {
 		}
 		return
 	}
-	if l.Recovery > 0 {
+	if l.Recovery > 0 || timesOut {
 		now := l.bus.Now()
 		if lost {
 			l.recovered = max(l.recovered, now+delay+l.Recovery)
