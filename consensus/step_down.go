@@ -22,14 +22,27 @@ func (g *Group) onQuorumLost() {
 	g.tasks.Go(func() { g.standAgain(term) })
 }
 
-// standAgain starts an election as soon as a majority responds and is still in the term that this node led. Those
+// promptRounds is how often in a row a majority must respond promptly before a node stands again.
+const promptRounds = 3
+
+// standAgain starts an election once a majority responds reliably and is still in the term that this node led. Those
 // voters hear from the node, so they would not replace it before raft's timers fire. No log is ahead of its own.
 func (g *Group) standAgain(term uint64) {
 	clock, timeout := g.config.Clock, g.config.HeartbeatTimeout
 	end := clock.Now().Add(followerTimeouts * timeout)
+	prompt := 0
 	for clock.Now().Before(end) && pacing.SleepOn(g.ctx, clock, timeout/30) {
+		asked := clock.Now()
 		_, err := g.Leadership.confirmTerm(term)
 		if errors.Is(err, ErrNotConfirmed) {
+			continue
+		}
+		// One response gets through a sick link too, and the voters would do better to elect one of themselves.
+		prompt++
+		if clock.Now().Sub(asked) > timeout/2 {
+			prompt = 0
+		}
+		if err == nil && prompt < promptRounds {
 			continue
 		}
 		if err == nil && g.raft.State() != raft.Leader {

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -52,12 +53,14 @@ type Network struct {
 	// Peer accepts connections from other nodes, and is closed by the node. PeerAddress is its advertised address.
 	Peer        net.Listener
 	PeerAddress string
-	// Dial connects to another node's PeerAddress; nil is TCP.
+	// Dial connects to another node's PeerAddress, whose host name has been resolved; nil is TCP.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// If set, Resolve replaces the system's resolver.
+	Resolve func(ctx context.Context, host string) ([]netip.Addr, error)
 	// TLS holds the node's certificate, key and trusted CAs. It may be nil only on loopback.
 	TLS *transport.TLS
-	// Gossip is the gossip bind address ("ip:port"), and GossipAdvertise optionally overrides the advertised one. Join
-	// lists other nodes' gossip addresses. GossipTransport, if set, replaces sockets.
+	// Gossip is the gossip bind address ("ip:port"), and GossipAdvertise optionally overrides the advertised one, and
+	// may have a host name. Join lists other nodes' gossip addresses. GossipTransport, if set, replaces sockets.
 	Gossip, GossipAdvertise string
 	Join                    []string
 	GossipTransport         memberlist.Transport
@@ -67,6 +70,8 @@ type Network struct {
 	Expect int
 	// HTTP and GRPC are the addresses advertised to clients.
 	HTTP, GRPC string
+	// If set, OnLookUp is called before the node resolves GossipAdvertise, and its result afterwards.
+	OnLookUp func() (done func())
 	// If set, OnGossip receives the gossip address before the node waits for peers.
 	OnGossip func(address string)
 	// If set, OnWaiting receives the reason when a first start has been blocked for a few seconds.

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -16,6 +15,7 @@ import (
 	"vertebra/cluster/membership"
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
+	"vertebra/consensus/dial"
 	"vertebra/consensus/transport"
 )
 
@@ -27,8 +27,8 @@ type Connections struct {
 	host      *shard.Host
 	directory *Directory
 	gossiping chan struct{} // closed once gossip has started or failed to start
-	// relayFor returns the server through which to reach another, or "" for the direct link.
-	relayFor func(server string) string
+	// dialler resolves the names of peers. It is set before gossip starts.
+	dialler *dial.Dialer
 	// connectable is set once Transport may be read. Gossip events can arrive before that.
 	connectable atomic.Bool
 	// live caches the servers that are alive.
@@ -110,7 +110,7 @@ func (w *Connections) Loads() map[string]placement.Load {
 	return loads
 }
 
-// IsBusy implements health.Network.
+// IsBusy implements shard.Peers and health.Network.
 func (w *Connections) IsBusy(server string) bool {
 	return slices.ContainsFunc(w.members(), func(m membership.Member) bool {
 		id := placement.Server{Node: m.ID, Incarnation: m.Incarnation}.String()
@@ -176,7 +176,7 @@ func (w *Connections) CallUnless(
 		hop.Call(kind, w.host.CentreOfServer(server))
 	}
 	resp, err := w.host.TimeCall(ctx, server, kind, func(kind byte) ([]byte, error) {
-		if via := cmp.Or(w.host.Relay(server), w.relayFor(server)); via != "" && isRelayable(kind) {
+		if via := w.host.Relay(server); via != "" && isRelayable(kind) {
 			w.host.NoteDetour(ctx, server)
 			return w.relay(ctx, via, server, kind, body, elsewhere)
 		}

@@ -52,7 +52,7 @@ func New(h *shard.Host, t *shard.Table, all *jobs.Supervisor, c Config) *Control
 	visible := func(ctx context.Context, id shard.ShardID) (uint64, error) { return t.ShardByID(id).VisibleNow(ctx) }
 	g.changed = directory.Watch()
 	g.Monitor = newMonitor(h, t, directory, peers, c.Stalled)
-	*peers = Connections{host: h, directory: directory, relayFor: g.Monitor.links.Relay, gossiping: make(chan struct{})}
+	*peers = Connections{host: h, directory: directory, gossiping: make(chan struct{})}
 
 	g.startup = newStartup(h, directory, peers, c, g.fatal)
 	g.Versions = newVersions(g.records, directory, peers, h.Clock.Base, c.Knows, c.HoldVersion)

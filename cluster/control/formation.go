@@ -130,7 +130,7 @@ func (s *startup) connect(
 		formed.Parent, formed.Unstarted = s.restore.share.Parent, true
 	}
 	if c := s.config.Network; c != nil {
-		if err := s.openGossip(c, known || isShare, formed); err != nil {
+		if err := s.openGossip(ctx, c, known || isShare, formed); err != nil {
 			return err
 		}
 		if err := s.openTransport(c); err != nil {

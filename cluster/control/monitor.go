@@ -35,6 +35,7 @@ type Monitor struct {
 	watch      *peerWatch
 	links      *health.Links
 	bandwidths *health.Bandwidths
+	trials     *health.Trials
 	lags       *health.Lags
 	disk       *health.DiskProbe
 	catchUp    *health.CatchUp
@@ -46,9 +47,10 @@ func newMonitor(
 ) *Monitor {
 	m := &Monitor{
 		host: h, table: t, directory: d, stalled: stalled, watch: newPeerWatch(h, t, d, network),
-		links: health.NewLinks(network, h.Log), lags: health.NewLags(), catchUp: health.NewCatchUp(),
+		links: health.NewLinks(network, h, h.Log), lags: health.NewLags(), catchUp: health.NewCatchUp(),
 	}
 	m.bandwidths = health.NewBandwidths(network, m.uptime)
+	m.trials = health.NewTrials(network.tryConnection, m.uptime)
 	m.disk = health.NewDiskProbe(m.writeProbe, m.uptime)
 	return m
 }
@@ -92,10 +94,23 @@ func (m *Monitor) followsControl() bool {
 	return control != nil && !control.Follows("")
 }
 
+// controlContact describes the node's contact with the control group's leader.
+func (m *Monitor) controlContact() (contact health.ControlContact) {
+	contact.Follows = m.followsControl()
+	if !contact.Follows {
+		return contact
+	}
+	if r := m.table.ShardByID(0).Local(); r != nil {
+		age, known := r.Age()
+		contact.Current = known && age < monitorEvery
+	}
+	return contact
+}
+
 // checkLinks runs a round of link checks. While a link is cut, other nodes serve the reads of each replica that has
 // lost its leader and its lease, until it has caught up again.
 func (m *Monitor) checkLinks() {
-	m.links.Check(m.host.Background.Ctx, m.watch.peers(), m.followsControl())
+	m.links.Check(m.host.Background.Ctx, m.watch.peers(), m.controlContact())
 	if !m.links.IsCut() {
 		return
 	}
@@ -135,12 +150,7 @@ func (m *Monitor) HasCutLink() bool { return m.links.IsCut() }
 func (m *Monitor) CheckReady() error { return errors.Join(m.catchUp.Check(), m.links.CheckStranded()) }
 
 // CheckMajority returns an error while the node is cut off; see [health.Links.CheckMajority].
-func (m *Monitor) CheckMajority() error {
-	if m.followsControl() {
-		return nil
-	}
-	return m.links.CheckMajority()
-}
+func (m *Monitor) CheckMajority() error { return m.links.CheckMajority(m.followsControl()) }
 
 // AwaitCatchUp waits until a starting node has caught up; see health.CatchUp. If ctx reaches its deadline first, it
 // returns health.ErrCatchingUp, as does CheckReady until the node has caught up. Only the first call has any effect.

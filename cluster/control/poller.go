@@ -99,10 +99,14 @@ func (p *poller) pollNodes(ctx context.Context, nodes []placement.Node) []groups
 func (p *poller) pollIndirectly(ctx context.Context, nodes []placement.Node, polled []groupsResponse) {
 	relays := map[int]string{}
 	for i, target := range nodes {
+		var witnesses []string
 		for j, via := range nodes {
 			if server := via.Server().String(); target.Down && server != p.host.Server && polled[j].Health.Reaches(target.Server()) {
-				relays[i] = server
+				witnesses = append(witnesses, server)
 			}
+		}
+		if via := p.host.ChooseRelay(target.Server().String(), witnesses); via != "" {
+			relays[i] = via
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"vertebra/cluster/placement"
 	"vertebra/cluster/shard"
 	"vertebra/consensus/transport"
 	"vertebra/storage/record"
@@ -75,10 +74,4 @@ func (w *Connections) relayJSON(ctx context.Context, via, server string, kind by
 		return fmt.Errorf("%w: %s", shard.ErrUnavailable, server)
 	}
 	return json.Unmarshal(resp[1:], into)
-}
-
-// FetchHealth implements health.Network.
-func (w *Connections) FetchHealth(ctx context.Context, server string) (*placement.Health, error) {
-	report := new(placement.Health)
-	return report, w.host.CallJSON(ctx, server, shard.CallHealth, struct{}{}, report)
 }

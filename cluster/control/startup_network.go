@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"vertebra/cluster/membership"
@@ -15,7 +14,7 @@ import (
 )
 
 // openGossip starts gossip. A node that already belongs to a cluster takes no part in bootstrapping.
-func (s *startup) openGossip(c *Network, belongs bool, formed formation) (err error) {
+func (s *startup) openGossip(ctx context.Context, c *Network, belongs bool, formed formation) (err error) {
 	expect := c.Expect
 	if belongs {
 		expect = 0
@@ -26,15 +25,21 @@ func (s *startup) openGossip(c *Network, belongs bool, formed formation) (err er
 	}
 	// Bootstrap nodes must agree on these, because each computes the initial placement independently.
 	terms, _ := json.Marshal(formation{Shards: s.config.Shards, Settings: s.config.Settings}) // cannot fail
+	s.peers.dialler = c.newDialler()
+	advertise, err := s.advertisedGossip(ctx, c)
+	if err != nil {
+		return err
+	}
 	s.peers.Gossip, err = membership.Start(membership.Config{
 		Node: membership.Node{
 			ID: s.identity.Node, Incarnation: s.identity.Incarnation, DataCentre: s.host.DataCentre,
 			HTTP: c.HTTP, GRPC: c.GRPC, Peer: c.PeerAddress, Version: s.config.Version,
 			Parent: formed.Parent, Restoring: formed.Unstarted,
 		},
-		Expect: expect, BootstrapSettings: string(terms), Bind: c.Gossip, Advertise: c.GossipAdvertise, BootstrapDelay: c.Listen,
+		Expect: expect, BootstrapSettings: string(terms), Bind: c.Gossip, Advertise: advertise, BootstrapDelay: c.Listen,
 		Transport: c.GossipTransport, Keys: c.Keys, Insecure: len(c.Keys) == 0, Cluster: c.Cluster,
 		Profile: profile, OnEvent: s.onGossipEvent, ShouldReconnect: s.shouldReconnect, Logger: s.host.Log,
+		LookUp: s.peers.dialler.LookUp,
 	})
 	close(s.peers.gossiping)
 	if err == nil && c.OnGossip != nil {
@@ -84,16 +89,9 @@ func (s *startup) onGossipEvent(e membership.Event) {
 }
 
 func (s *startup) openTransport(c *Network) (err error) {
-	dial := c.Dial
-	if dial == nil {
-		dial = func(ctx context.Context, address string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", address)
-		}
-	}
 	config := transport.Config{
 		Cluster: c.Cluster, Self: transport.Peer{Node: s.identity.Node, Incarnation: s.identity.Incarnation},
-		Address: c.PeerAddress, Listener: c.Peer, Dial: dial, TLS: c.TLS, Insecure: c.TLS == nil,
+		Address: c.PeerAddress, Listener: c.Peer, Dial: s.peers.dial, TLS: c.TLS, Insecure: c.TLS == nil,
 		Resolve: s.peers.addressOf, OnIncarnationMismatch: s.onNewIncarnation, Logger: s.host.Log,
 		Version: versions.Protocol(s.config.Knows), LowestVersion: s.releases.lowestProtocol,
 	}

@@ -25,7 +25,7 @@ func (g *Control) status(ctx context.Context, measure bool) (placement.Status, e
 	s := placement.Describe(g.Directory.Load().Placement, nodes, groups, settings, g.Now())
 	s.From = g.startup.identity.Node
 	if measure {
-		g.measureLinks(ctx, s, reports.health)
+		g.measureLinks(ctx, &s, reports.health)
 	}
 	s.AddCopies(reports.copies...)
 	s.AddHealth(reports.health)

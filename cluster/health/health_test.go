@@ -4,16 +4,19 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
 	"vertebra/cluster/placement"
+	"vertebra/cluster/shard/reach"
 )
 
 // fakeNetwork has a witness, which is always connected, and a far node.
 type fakeNetwork struct {
 	connected, witnessed bool // whether this node, and the witness, reach the far node
 	silent               bool // the witness sends no report
+	vouched              bool // the witness has reported that it reaches the far node
 	busy                 bool
 	trip                 time.Duration
 }
@@ -34,20 +37,26 @@ func (f *fakeNetwork) ShortestRoundTrip(server string) (time.Duration, bool) {
 
 func (f *fakeNetwork) IsBusy(string) bool { return f.busy }
 
-func (f *fakeNetwork) FetchHealth(_ context.Context, server string) (*placement.Health, error) {
+func (f *fakeNetwork) AskWitness(_ context.Context, server string, about []string) (bool, error) {
 	if server != witness.Server().String() || f.silent {
-		return nil, errors.New("no response")
+		return false, errors.New("no response")
 	}
-	link := placement.Link{State: placement.LinkDown}
-	if f.witnessed {
-		link.State = placement.LinkUp
+	f.vouched = f.witnessed && slices.Contains(about, far.Server().String())
+	return true, nil
+}
+
+func (f *fakeNetwork) Route(server string) (route reach.Route) {
+	_, up := f.RoundTrip(server)
+	route.Silent = !up
+	if !up && f.vouched {
+		route.Via = witness.Server().String()
 	}
-	return &placement.Health{Links: map[placement.Server]placement.Link{far.Server(): link}, FollowsControl: true}, nil
+	return route
 }
 
 func TestLinks(t *testing.T) {
 	network := &fakeNetwork{}
-	links := NewLinks(network, slog.New(slog.DiscardHandler))
+	links := NewLinks(network, network, slog.New(slog.DiscardHandler))
 	whole, cut := fakeNetwork{connected: true, witnessed: true}, fakeNetwork{witnessed: true}
 	for _, step := range []struct {
 		name             string
@@ -69,19 +78,18 @@ func TestLinks(t *testing.T) {
 	} {
 		*network = step.network
 		for range step.rounds {
-			links.Check(t.Context(), []placement.Node{witness, far}, network.connected)
+			links.Check(t.Context(), []placement.Node{witness, far}, ControlContact{network.connected, network.connected})
 		}
-		state, relay := links.Report()[far.Server()].State, links.Relay(far.Server().String())
-		if state != step.state || (relay != "") != (state == placement.LinkCut) ||
-			links.IsCut() != step.avoids || (links.CheckStranded() != nil) != step.stranded {
-			t.Errorf("%s: the link is %s, relay %q, cut %v, %v", step.name, state, relay, links.IsCut(), links.CheckStranded())
+		state := links.Report()[far.Server()].State
+		if state != step.state || links.IsCut() != step.avoids || (links.CheckStranded() != nil) != step.stranded {
+			t.Errorf("%s: the link is %s, cut %v, %v", step.name, state, links.IsCut(), links.CheckStranded())
 		}
 	}
 }
 
 func TestDistanceIsTheFastestPingOfALastingConnection(t *testing.T) {
 	network := &fakeNetwork{}
-	links := NewLinks(network, slog.New(slog.DiscardHandler))
+	links := NewLinks(network, network, slog.New(slog.DiscardHandler))
 	quick := fakeNetwork{connected: true, trip: 2 * time.Millisecond}
 	busy := fakeNetwork{connected: true, busy: true, trip: 2 * time.Second}
 	distant := fakeNetwork{connected: true, trip: 2 * time.Second}
@@ -105,7 +113,7 @@ func TestDistanceIsTheFastestPingOfALastingConnection(t *testing.T) {
 	} {
 		*network = step.network
 		for range step.rounds {
-			links.Check(t.Context(), []placement.Node{far}, true)
+			links.Check(t.Context(), []placement.Node{far}, ControlContact{true, true})
 		}
 		if got := links.Distances()[far.DataCentre]; got != step.want {
 			t.Errorf("%s: the distance is %v, want %v", step.name, got, step.want)
@@ -115,9 +123,9 @@ func TestDistanceIsTheFastestPingOfALastingConnection(t *testing.T) {
 
 func TestOneQuickRoundTripKeepsALinkFromBeingSlow(t *testing.T) {
 	network := &fakeNetwork{connected: true, trip: time.Millisecond}
-	links := NewLinks(network, slog.New(slog.DiscardHandler))
+	links := NewLinks(network, network, slog.New(slog.DiscardHandler))
 	for round := range tripSamples + 1 {
-		links.Check(t.Context(), []placement.Node{far}, true)
+		links.Check(t.Context(), []placement.Node{far}, ControlContact{true, true})
 		network.trip = time.Second
 		if got := links.Report()[far.Server()].RoundTrip; (got == time.Second) != (round == tripSamples) {
 			t.Errorf("round %d: %v", round, got)

@@ -12,11 +12,12 @@ import (
 
 	"vertebra/cluster/placement"
 	"vertebra/cluster/shard/leasepolicy"
+	"vertebra/cluster/shard/reach"
 )
 
 // The thresholds count rounds instead of time, so that a node that was paused or starved of CPU concludes nothing.
 const (
-	// cutAfter is the number of consecutive rounds in which a witness must reach a peer that this node cannot.
+	// cutAfter is the number of consecutive rounds in which a peer must have a relay and no connection.
 	cutAfter = 5
 	// recoversAfter is the number of rounds for which a node avoids leading after its last cut link works again.
 	recoversAfter = 10
@@ -27,9 +28,6 @@ const (
 	tripSamples = 20
 	// newWitnesses is the number of peers that each round asks in rotation, in addition to known witnesses.
 	newWitnesses = 2
-	// cutOffAfter is how long a node may be without the control group's leader before it counts as cut off. It is a
-	// time, because the rounds of such a node are slow.
-	cutOffAfter = 5 * time.Second
 	// requestTimeout limits each request of a round.
 	requestTimeout = time.Second
 )
@@ -40,41 +38,47 @@ type Network interface {
 	RoundTrip(server string) (time.Duration, bool)
 	// ShortestRoundTrip is like RoundTrip, but returns the shortest of the recent pings.
 	ShortestRoundTrip(server string) (time.Duration, bool)
-	// IsBusy reports whether the cores of this node or of the server are saturated.
+	// IsBusy reports whether the cores of this node or of the server are saturated. The server may be "".
 	IsBusy(server string) bool
-	// FetchHealth returns a peer's report. It connects if necessary, and never uses a relay.
-	FetchHealth(ctx context.Context, server string) (*placement.Health, error)
 }
 
-// Links distinguishes a cut link from a failed node. If this node cannot connect to a peer, it asks other peers whether they
-// can. One that can is a witness, and also serves as a relay. While all links work and the control group has a
-// leader, it sends nothing.
+// Routing is the node's table of routes, which package reach maintains.
+type Routing interface {
+	// Route returns how a server is reached.
+	Route(server string) reach.Route
+	// AskWitness asks a peer which of some servers it hears, which may change their routes. It reports whether that peer
+	// knows a leader of the control group. It connects if necessary, and never uses a relay.
+	AskWitness(ctx context.Context, witness string, servers []string) (followsControl bool, err error)
+}
+
+// Links turns the routes to the peers into the lasting states that the status and the planner need. A link is cut if its
+// peer has had a relay and no connection for several rounds, which distinguishes it from a failed node. Each round also
+// asks some witnesses about the peers that are not reached directly, so that their routes stay current. While all links
+// work and the control group has a leader, it sends nothing.
 //
-// The goroutine that calls Check owns peers, turn, detour and the counters. It publishes an immutable view after each round,
+// The goroutine that calls Check owns peers, turn and the counters. It publishes an immutable view after each round,
 // which the other methods read without a lock.
 type Links struct {
 	network Network
+	routing Routing
 	log     *slog.Logger
 
 	peers      map[string]*peerLink // by server ID
 	turn       int
-	detour     string // a peer that followed the control group in the last round, while this node did not
-	recovering int    // rounds until the node may lead again
-	stranded   int    // consecutive rounds without the control group's leader
+	recovering int // rounds until the node may lead again
+	stranded   int // consecutive rounds without the control group's leader
+	majority   majority
 
 	view atomic.Pointer[linkView]
-	// leaderlessSince is when rounds stopped finding the control group's leader, here or at a peer. It is nil if they do.
-	leaderlessSince atomic.Pointer[time.Time]
 }
 
 // peerLink is the history of the link to one peer.
 type peerLink struct {
-	node      placement.Node
-	up        bool
-	trips     []time.Duration // the latest samples on the current connection
-	shortest  []time.Duration // likewise, of ShortestRoundTrip
-	witness   string
-	witnessed int // consecutive rounds
+	node     placement.Node
+	up       bool
+	trips    []time.Duration // the latest samples on the current connection
+	shortest []time.Duration // likewise, of ShortestRoundTrip
+	relayed  int             // consecutive rounds with a relay and no connection
 	// distant replaces the shortest sample for the next distantFor rounds. Reads wait for leaders that are so far away,
 	// so those must leave soon and not return early.
 	distant    time.Duration
@@ -84,47 +88,51 @@ type peerLink struct {
 // linkView is the result of a round.
 type linkView struct {
 	links         map[placement.Server]placement.Link
-	relays        map[string]string // witnesses of cut links, by server ID
 	distances     map[string]time.Duration
 	cut, stranded bool
 }
 
+// witnessReport is a peer's response in a round.
+type witnessReport struct {
+	followsControl bool
+	took           time.Duration
+}
+
 // NewLinks returns a Links that knows of no peer yet.
-func NewLinks(network Network, log *slog.Logger) *Links {
-	l := &Links{network: network, log: log}
+func NewLinks(network Network, routing Routing, log *slog.Logger) *Links {
+	l := &Links{network: network, routing: routing, log: log}
 	l.view.Store(&linkView{})
 	return l
 }
 
-// Check runs one round. followsControl reports whether this node knows a leader of the control group.
-func (l *Links) Check(ctx context.Context, peers []placement.Node, followsControl bool) {
+// Check runs one round.
+func (l *Links) Check(ctx context.Context, peers []placement.Node, control ControlContact) {
 	began := time.Now()
 	l.track(peers)
-	down := l.measure()
-	l.fetch(ctx, down) // reconnects
-	var reports map[string]*placement.Health
-	if len(down) > 0 || !followsControl {
-		reports = l.fetch(ctx, l.witnesses())
+	l.ask(ctx, l.measure(), nil) // reconnects
+	var reports map[string]witnessReport
+	if indirect := l.indirect(); len(indirect) > 0 || !control.Current {
+		reports = l.ask(ctx, l.witnesses(control), indirect)
 	}
-	l.noteLeader(began, followsControl, reports)
-	view := &linkView{links: map[placement.Server]placement.Link{}, relays: map[string]string{}}
+	l.majority.noteRound(began, control, reports, l.network.IsBusy(""))
+	view := &linkView{links: map[placement.Server]placement.Link{}}
 	view.distances = l.shortestByCentre()
 	l.recovering = max(l.recovering-1, 0)
 	othersFollow := false
 	for server, p := range l.peers {
-		link := l.update(server, p, reports)
+		relay := l.routing.Route(server).Via
+		link := l.update(server, p, relay)
 		view.links[p.node.Server()] = link
 		if link.State != placement.LinkCut {
 			continue
 		}
-		view.relays[server] = p.witness
-		othersFollow = othersFollow || reports[p.witness].FollowsControl
+		othersFollow = othersFollow || reports[relay].followsControl
 		if p.node.State != placement.Joining { // a misconfigured new node must not move the leaders
 			l.recovering = recoversAfter
 		}
 	}
 	l.stranded++
-	if followsControl || !othersFollow {
+	if control.Follows || !othersFollow {
 		l.stranded = 0
 	}
 	view.cut, view.stranded = l.recovering > 0, l.stranded >= strandedAfter
@@ -203,20 +211,28 @@ func (l *Links) noteDistance(server string, p *peerLink) {
 // is normally that of the fastest ping in that time, which busy cores and queues hardly affect.
 func (l *Links) Distances() map[string]time.Duration { return maps.Clone(l.view.Load().distances) }
 
-// witnesses returns the connected peers to ask in this round.
-func (l *Links) witnesses() (ask []string) {
-	var connected []string
+// indirect returns the peers that have no connection, or are not reached directly.
+func (l *Links) indirect() (servers []string) {
 	for _, server := range slices.Sorted(maps.Keys(l.peers)) {
-		if p := l.peers[server]; p.up {
-			connected = append(connected, server)
-		} else if p.witness != "" {
-			ask = append(ask, p.witness)
+		if _, up := l.network.RoundTrip(server); !up || l.routing.Route(server) != (reach.Route{}) {
+			servers = append(servers, server)
 		}
 	}
-	if l.detour != "" {
-		ask = append(ask, l.detour)
+	return servers
+}
+
+// witnesses returns the peers to ask in this round: the relays, and some others in rotation.
+func (l *Links) witnesses(control ControlContact) (ask []string) {
+	var connected []string
+	for _, server := range slices.Sorted(maps.Keys(l.peers)) {
+		route := l.routing.Route(server)
+		if route.Via != "" {
+			ask = append(ask, route.Via)
+		} else if l.peers[server].up {
+			connected = append(connected, server)
+		}
 	}
-	if l.leaderlessSince.Load() != nil { // the rotation might find a detour too late
+	if !control.Current { // the rotation might find a peer that follows the leader too late
 		ask = append(ask, connected...)
 	}
 	for range min(newWitnesses, len(connected)) {
@@ -227,49 +243,42 @@ func (l *Links) witnesses() (ask []string) {
 	return slices.Compact(ask)
 }
 
-// fetch requests the reports of servers concurrently, and returns those that arrive.
-func (l *Links) fetch(ctx context.Context, servers []string) map[string]*placement.Health {
-	if len(servers) == 0 {
+// ask asks witnesses concurrently about some servers, and returns the reports that arrive.
+func (l *Links) ask(ctx context.Context, witnesses, about []string) map[string]witnessReport {
+	if len(witnesses) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	reports := map[string]*placement.Health{}
+	began, reports := time.Now(), map[string]witnessReport{}
 	var mu sync.Mutex
-	var fetching sync.WaitGroup
-	for _, server := range servers {
-		fetching.Go(func() {
-			if report, err := l.network.FetchHealth(ctx, server); err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				reports[server] = report
+	var asking sync.WaitGroup
+	for _, witness := range witnesses {
+		asking.Go(func() {
+			follows, err := l.routing.AskWitness(ctx, witness, about)
+			if err != nil {
+				return
 			}
+			mu.Lock()
+			defer mu.Unlock()
+			reports[witness] = witnessReport{follows, time.Since(began)}
 		})
 	}
-	fetching.Wait()
+	asking.Wait()
 	return reports
 }
 
 // update records the result of the round for one peer, and returns the state of its link.
-func (l *Links) update(server string, p *peerLink, reports map[string]*placement.Health) placement.Link {
-	wasCut := p.witnessed >= cutAfter
+func (l *Links) update(server string, p *peerLink, relay string) placement.Link {
 	_, p.up = l.network.RoundTrip(server)
-	if !reports[p.witness].Reaches(p.node.Server()) {
-		p.witness = ""
-		for witness, report := range reports {
-			if report.Reaches(p.node.Server()) {
-				p.witness = witness
-			}
-		}
-	}
-	p.witnessed++
-	if p.up || p.witness == "" {
-		p.witness, p.witnessed = "", 0
+	p.relayed++
+	if p.up || relay == "" {
+		p.relayed = 0
 	}
 	switch {
-	case p.witnessed >= cutAfter:
-		if !wasCut {
-			l.log.Warn("the link to a running node is cut; relaying requests", "peer", p.node.ID, "relay", p.witness)
+	case p.relayed >= cutAfter:
+		if p.relayed == cutAfter {
+			l.log.Warn("the link to a running node is cut; relaying requests", "peer", p.node.ID, "relay", relay)
 		}
 		return placement.Link{State: placement.LinkCut}
 	case !p.up:
@@ -294,18 +303,6 @@ func (l *Links) Report() map[placement.Server]placement.Link {
 	return links
 }
 
-// Relay returns a peer that reaches a server to which the link is cut, or "" if the link is not cut.
-func (l *Links) Relay(server string) string {
-	relay := l.view.Load().relays[server]
-	if relay == "" {
-		return ""
-	}
-	if _, up := l.network.RoundTrip(server); up {
-		return ""
-	}
-	return relay
-}
-
 // IsCut reports whether a link to a member is cut, or recently was. The node should then leave leadership to others.
 func (l *Links) IsCut() bool { return l.view.Load().cut }
 
@@ -321,29 +318,6 @@ func (l *Links) CheckStranded() error {
 	return nil
 }
 
-// noteLeader records whether a round has found the control group's leader. A peer reports only the leader that it follows
-// itself, so nodes that are cut off together cannot vouch for each other.
-func (l *Links) noteLeader(began time.Time, followsControl bool, reports map[string]*placement.Health) {
-	l.detour = ""
-	for server, report := range reports {
-		if report.FollowsControl && !followsControl {
-			l.detour = max(l.detour, server)
-		}
-	}
-	if followsControl || l.detour != "" {
-		l.leaderlessSince.Store(nil)
-	} else {
-		l.leaderlessSince.CompareAndSwap(nil, &began)
-	}
-}
-
-var errCutOff = errors.New("the node reaches no leader of the control group")
-
-// CheckMajority returns an error if, for longer than an election takes, the node has reached the control group's leader
-// neither directly nor through a peer. That applies to all nodes if the group has no majority. It sends nothing.
-func (l *Links) CheckMajority() error {
-	if since := l.leaderlessSince.Load(); since != nil && time.Since(*since) >= cutOffAfter {
-		return errCutOff
-	}
-	return nil
-}
+// CheckMajority returns an error if the node cannot be relied on to reach the control group's leader, directly or through
+// a peer. follows reports whether it knows that leader now. It sends nothing.
+func (l *Links) CheckMajority(follows bool) error { return l.majority.check(follows) }

@@ -2,10 +2,12 @@ package membership
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -49,6 +51,8 @@ type Config struct {
 	Bind string
 	// Advertise, if set, is advertised instead of Bind.
 	Advertise string
+	// If set, LookUp resolves the host names of join addresses.
+	LookUp func(ctx context.Context, host string) ([]netip.Addr, error)
 	// Transport replaces sockets.
 	Transport memberlist.Transport
 	// Keys holds the encryption keys. The first encrypts, and all are tried for decryption. It is required unless

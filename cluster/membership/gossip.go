@@ -169,10 +169,14 @@ func (g *Gossip) joinOnce(ctx context.Context, addresses []string) error {
 // Memberlist numbers each process's announcements from 1, so the last messages about a node's previous process would
 // override those of a restarted one, at either end. The first exchange raises its number, and a second publishes it.
 func (g *Gossip) exchangeState(address string) (int, error) {
-	n, err := g.list.Join([]string{address})
+	resolved, err := g.resolve(address)
+	if err != nil {
+		return 0, err
+	}
+	n, err := g.list.Join(resolved)
 	if n > 0 {
 		g.recordReached(address)
-		_, _ = g.list.Join([]string{address}) // on failure, gossip publishes it a little later
+		_, _ = g.list.Join(resolved) // on failure, gossip publishes it a little later
 	}
 	return n, err
 }

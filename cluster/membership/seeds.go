@@ -1,6 +1,14 @@
 package membership
 
-import "slices"
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"vertebra/consensus/dial"
+)
 
 // MissingSeed returns the first join address if this node must not bootstrap a cluster before that address responds.
 // Otherwise it returns "".
@@ -36,4 +44,21 @@ func (g *Gossip) recordReached(address string) {
 		g.contacts.reached = map[string]bool{}
 	}
 	g.contacts.reached[address] = true
+}
+
+// resolve returns the addresses for which a join address stands. Memberlist would first wait for the first name server
+// alone. It is left to handle its own forms, which have no port or begin with a node's name.
+func (g *Gossip) resolve(address string) (resolved []string, err error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || g.config.LookUp == nil || !dial.IsName(host) || strings.Contains(host, "/") {
+		return []string{address}, nil
+	}
+	ips, err := g.config.LookUp(context.Background(), host)
+	if err != nil {
+		return nil, fmt.Errorf("failed to resolve %s: %v", address, err)
+	}
+	for _, ip := range ips {
+		resolved = append(resolved, net.JoinHostPort(ip.String(), port))
+	}
+	return resolved, nil
 }

@@ -49,7 +49,8 @@ type quorum struct {
 // comes from here.
 //
 // A voter is usable if it is up, has its state, stores what its leader sends, and has a working disk. tolerance is
-// BriefLag or lastingLag. With BriefLag, a stopping node and a link that has only just failed do not count either.
+// BriefLag or lastingLag. With BriefLag, a stopping node does not count either, nor does a link that has only just failed
+// or could not be opened again.
 func (s Status) quorumWithout(shard ShardStatus, nodes []string, tolerance time.Duration) (q quorum) {
 	strict := tolerance < lastingLag
 	for _, r := range shard.with(Voter) {
@@ -78,6 +79,14 @@ func (s Status) quorumWithout(shard ShardStatus, nodes []string, tolerance time.
 			slices.Contains(q.usable, l.Nodes[0]) && slices.Contains(q.usable, l.Nodes[1]) {
 			cut[l.Nodes] = true
 			q.faults = append(q.faults, "the link between "+l.Nodes[0]+" and "+l.Nodes[1]+" is cut")
+		}
+	}
+	for _, from := range q.usable {
+		for _, to := range q.usable {
+			if strict && s.cannotDial(from, to) {
+				cut[linkEnds(from, to)] = true
+				q.faults = append(q.faults, from+" cannot open new connections to "+to)
+			}
 		}
 	}
 	q.commits = hasQuorum(q.usable, shard.Voters(), func(a, b string) bool { return !cut[linkEnds(a, b)] })

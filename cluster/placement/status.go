@@ -62,6 +62,8 @@ type NodeStatus struct {
 	CatchingUp bool `json:"catchingUp,omitempty"`
 	// DeclinesLeases means that the node is set to hold no read lease.
 	DeclinesLeases bool `json:"declinesLeases,omitempty"`
+	// CannotDial lists the nodes to which a new connection from this one fails, although the old one works.
+	CannotDial []string `json:"cannotDial,omitempty"`
 	// If set, Unsteady is the reason why other nodes avoid this one.
 	Unsteady Symptom `json:"unsteady,omitempty"`
 }

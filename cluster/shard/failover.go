@@ -10,8 +10,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"vertebra/cluster/shard/reach"
 	"vertebra/consensus/pacing"
-	"vertebra/consensus/transport"
 )
 
 const (
@@ -24,19 +24,21 @@ const (
 	maxWakeDelay = 50 * time.Millisecond
 )
 
-// failover replaces a silent node's leaders without waiting for raft's timers, in these steps:
+// failover gathers the evidence for package reach, and acts on its decisions. It replaces a silent node's leaders without
+// waiting for raft's timers, in these steps:
 //
-//  1. A leader that has been silent for nearly its limit (see [overdue]) is in doubt. This costs no messages.
+//  1. A leader that has been silent for nearly its limit, or is erratic, is in doubt. This costs no messages.
 //  2. The survey asks the voters of its shards whether they doubt it too, and how far their logs reach.
-//  3. At the limit, the voter with the best log starts an election if a majority agrees (see [ballot.shouldStand]).
+//  3. At the limit, the voter with the best log starts an election if a majority agrees.
 //  4. Every node abandons its calls to the silent node. A node without a replica finds the new leader in the reports.
-//  5. If a voter still hears the leader, only the link has failed. Calls go through that voter until the leader is
-//     heard again, or leads no more.
+//  5. If a voter still hears the leader, only the link has failed, and calls go through that voter.
 //
 // Raft tolerates any election, so no step affects correctness. If one fails, raft's timer elects a leader.
 type failover struct {
-	host   *Host
-	survey survey
+	host    *Host
+	survey  survey
+	routes  reach.Table
+	history reach.History
 	// Only the goroutine of [Table.WatchLeaders] writes the remaining fields. due is the uptime of its next check, and
 	// resumed that of the last check that started late.
 	due, resumed atomic.Int64
@@ -45,10 +47,8 @@ type failover struct {
 
 // verdict is the immutable result of a check.
 type verdict struct {
-	// silent lists the servers that do not respond, and replaced those of them that have just lost a leadership.
-	silent, replaced []string
-	// relays has the voter through which a silent leader can be reached.
-	relays map[string]string
+	// replaced lists the silent servers that have just lost a leadership.
+	replaced []string
 	// urgent means that an incident has just begun.
 	urgent bool
 }
@@ -61,33 +61,41 @@ func (f *failover) verdict() verdict {
 	return verdict{}
 }
 
-// Relay returns the voter through which calls to a silent leader should go, or "" for the direct link.
-func (h *Host) Relay(server string) string { return h.failover.verdict().relays[server] }
+// Route returns how a server is reached. It takes no lock.
+func (h *Host) Route(server string) reach.Route { return h.failover.routes.Routes()[server] }
 
-// overdue applies [overdue] to a server. A node that was paused has yet to read what its peers sent meanwhile, and may
-// have shared the pause with them, so it counts their silence from when it resumed.
+// Relay returns the peer through which calls to a server should go, or "" for the direct link. It takes no lock.
+func (h *Host) Relay(server string) string { return h.Route(server).Via }
+
+// ChooseRelay returns the best of some peers that reach a server, for a caller whose own call to it has failed. It
+// returns "" if none will do.
+func (h *Host) ChooseRelay(server string, witnesses []string) string {
+	return h.failover.routes.Relay(server, witnesses, func(witness string) bool { return !h.Route(witness).Silent })
+}
+
+// overdue applies [reach.Limits.Overdue] to a server.
 func (f *failover) overdue(server string) time.Duration {
-	return f.lateness(f.host.Peers.Contact(server))
+	peers := f.host.Peers
+	return f.limits().Overdue(reach.Contact(peers.Contact(server)), func() bool { return peers.IsBusy(server) })
 }
 
-// unresponsive is like overdue, but also counts the time for which a server that can be heard has ignored this node.
-// It is negative for a server that has never been connected.
+// unresponsive applies [reach.Limits.Unresponsive] to a server.
 func (f *failover) unresponsive(server string) time.Duration {
-	c := f.host.Peers.Contact(server)
-	if !c.Known {
-		return -silenceLimit
-	}
-	c.Silence = max(c.Silence, c.Ignored)
-	return f.lateness(c)
+	return f.limits().Unresponsive(reach.Contact(f.host.Peers.Contact(server)))
 }
 
-func (f *failover) lateness(c transport.Contact) time.Duration {
-	now := f.uptime()
-	attentive := now - time.Duration(f.resumed.Load())
-	if f.isLate(now) {
-		attentive = 0
+// isErratic reports whether a server has lately been silent, without busy cores to explain it.
+func (f *failover) isErratic(server string) bool {
+	return f.history.IsErratic(f.uptime(), server) && !f.host.Peers.IsBusy(server)
+}
+
+// limits returns this node's present circumstances.
+func (f *failover) limits() reach.Limits {
+	limits := reach.Limits{ElectionTimeout: f.host.ElectionTimeout}
+	if now := f.uptime(); !f.isLate(now) {
+		limits.Attentive = now - time.Duration(f.resumed.Load())
 	}
-	return overdue(c, attentive, f.host.ElectionTimeout)
+	return limits
 }
 
 func (f *failover) uptime() time.Duration { return f.host.Uptime(f.host.Clock.Base.Now()) }
@@ -98,7 +106,7 @@ func (f *failover) isLate(uptime time.Duration) bool {
 }
 
 // doubts reports whether a server is near or past its limit.
-func (f *failover) doubts(server string) bool { return f.overdue(server) >= -doubtLead }
+func (f *failover) doubts(server string) bool { return f.overdue(server) >= -reach.DoubtLead }
 
 // isReplaced reports whether a server is silent and has just lost a leadership. It takes no lock.
 func (f *failover) isReplaced(server string) bool {
@@ -109,7 +117,7 @@ func (f *failover) isReplaced(server string) bool {
 type leaderWatch struct {
 	*failover
 	incidents map[string]*incident
-	// late caches each leader's result of unresponsive during one check.
+	// late caches each server's result of unresponsive during one check.
 	late map[string]time.Duration
 }
 
@@ -120,8 +128,7 @@ type incident struct {
 	// stood holds the term in which this node last started an election for a shard.
 	stood    map[*Shard]uint64
 	replaced bool
-	// If set, relay is a voter that hears the leader. leads means that this check has met a shard that it still leads.
-	relay string
+	// leads means that this check has met a shard that it still leads.
 	leads bool
 }
 
@@ -157,26 +164,34 @@ func (w *leaderWatch) check(ctx context.Context, shards []*Shard) (soonest time.
 		if s.openReplica() != nil && s.Follows(leader) {
 			s.SetLeaderHint(leader) // raft forgets a leader that it cannot hear
 		}
-		late, known := w.late[leader]
-		if !known {
-			late = w.unresponsive(leader)
-			w.late[leader] = late
-		}
+		late := w.lateness(leader)
 		switch r := s.openReplica(); {
 		case r == nil, late > incidentTime: // without a replica there are no heartbeats, so short silences are normal
-		case late >= -doubtLead:
-			w.elect(ctx, r, leader, w.overdue(leader))
+		case late >= -reach.DoubtLead || w.isErratic(leader):
+			w.elect(ctx, r, leader)
 		default:
-			soonest = min(soonest, -doubtLead-late)
+			soonest = min(soonest, -reach.DoubtLead-late)
 		}
 		if late >= 0 {
-			w.findRoute(s, leader, late)
+			w.findLeader(s, leader)
 		}
 	}
 	if w.publish().urgent {
 		return incidentPoll
 	}
 	return soonest
+}
+
+// lateness returns a server's result of unresponsive, which does not change during a check.
+func (w *leaderWatch) lateness(server string) time.Duration {
+	late, known := w.late[server]
+	if !known {
+		limits, contact := w.limits(), reach.Contact(w.host.Peers.Contact(server))
+		late = limits.Unresponsive(contact)
+		w.late[server] = late
+		w.history.Note(w.uptime(), server, contact, limits.IsStalled(contact))
+	}
+	return late
 }
 
 // follow adds a shard to the incident of its leader.
@@ -193,26 +208,32 @@ func (w *leaderWatch) follow(leader string, s *Shard, term uint64) *incident {
 }
 
 // elect starts an election if the voters' reports make this replica the successor of its leader.
-func (w *leaderWatch) elect(ctx context.Context, r *Replica, leader string, late time.Duration) {
+func (w *leaderWatch) elect(ctx context.Context, r *Replica, leader string) {
 	own := r.electionReport()
 	in := w.follow(leader, r.Shard, own.Term)
 	voters := w.survey.add(r.Shard, leader)
 	if own.Leader != leader || in.stood[r.Shard] == own.Term || !slices.Contains(voters, r.Server) {
 		return
 	}
-	b := ballot{own: voterState{own, true, rankOf(r.Server, r.ID)}, voters: len(voters), late: late}
+	b := reach.Ballot{Own: own.voter(true, rankOf(r.Server, r.ID)), Voters: len(voters), Late: w.overdue(leader)}
+	if w.isErratic(leader) {
+		b.Late = max(b.Late, 0)
+	}
 	for _, voter := range voters {
 		if voter == r.Server || voter == leader {
 			continue
 		}
 		if report := w.survey.recent(voter); report != nil && report.Shards[r.ID].Term != 0 {
-			state := voterState{report.Shards[r.ID], report.Servers[leader].Doubts, rankOf(voter, r.ID)}
-			b.others = append(b.others, state)
+			// If that voter has been silent too, the fault is this node's or the whole network's.
+			contact := report.Servers[leader]
+			agrees := contact.Erratic && w.history.IsSteady(w.uptime(), voter)
+			doubts := contact.Doubts || agrees
+			b.Others = append(b.Others, report.Shards[r.ID].voter(doubts, rankOf(voter, r.ID)))
 		} else if !w.doubts(voter) {
-			b.awaited++
+			b.Awaited++
 		}
 	}
-	if !b.shouldStand() {
+	if !b.ShouldStand() {
 		return
 	}
 	in.stood[r.Shard] = own.Term // a second trigger could depose the winner of the first
@@ -227,9 +248,8 @@ func rankOf(server string, id ShardID) uint64 {
 	return xxhash.Sum64String(server + strconv.Itoa(int(id)))
 }
 
-// findRoute learns from the voters' reports who leads a shard, and which of them still hears its silent leader. When a
-// data centre is lost, one voter notices before another, so a relay must wait for rivalPatience.
-func (w *leaderWatch) findRoute(s *Shard, leader string, late time.Duration) {
+// findLeader learns from the voters' reports who leads a shard whose leader is silent.
+func (w *leaderWatch) findLeader(s *Shard, leader string) {
 	in := w.follow(leader, s, 0)
 	in.leads = true
 	var newest replicaReport
@@ -242,13 +262,6 @@ func (w *leaderWatch) findRoute(s *Shard, leader string, late time.Duration) {
 		if of.Term > newest.Term || of.Term == newest.Term && of.Leader != "" {
 			newest = of
 		}
-		contact, asked := report.Servers[leader]
-		switch reaches := asked && !contact.Doubts && !contact.Ignored; {
-		case !reaches && in.relay == voter:
-			in.relay = ""
-		case reaches && in.relay == "" && of.Leader == leader && late >= rivalPatience:
-			in.relay = voter
-		}
 	}
 	if newest.Leader != "" {
 		s.SetLeaderHint(newest.Leader)
@@ -256,15 +269,18 @@ func (w *leaderWatch) findRoute(s *Shard, leader string, late time.Duration) {
 	}
 }
 
-// publish ends the incidents that are over, and abandons the calls to each silent server that has a relay or has lost a
-// leadership. It does not act on this node's doubt alone, because the server may only be busy.
+// publish updates the routes, and ends the incidents that are over. It abandons the calls to each silent server that has
+// a relay or has lost a leadership. It does not act on this node's doubt alone, because the server may only be busy.
 func (w *leaderWatch) publish() *verdict {
-	v := &verdict{relays: map[string]string{}}
-	v.silent = slices.DeleteFunc(w.host.Peers.Others(), func(server string) bool { return w.unresponsive(server) < 0 })
+	v := new(verdict)
+	routes := w.routes.Update(w.uptime(), w.host.Peers.Others(), w.lateness)
 	for server, in := range w.incidents {
-		late := w.unresponsive(server)
+		late := w.lateness(server)
 		recent := late <= incidentTime
-		if late < -doubtLead || !recent && !in.leads {
+		if late < -reach.DoubtLead && w.isErratic(server) {
+			continue // the incident lasts, but there is nothing to hurry or abandon while the server is heard
+		}
+		if late < -reach.DoubtLead || !recent && !in.leads {
 			delete(w.incidents, server)
 			continue
 		}
@@ -273,20 +289,20 @@ func (w *leaderWatch) publish() *verdict {
 				in.replaced = true
 			}
 		}
-		if !in.leads || w.unresponsive(in.relay) >= 0 {
-			in.relay = ""
-		}
-		if in.relay != "" {
-			v.relays[server] = in.relay
-		} else if in.replaced && recent {
+		if in.replaced && recent && (!in.leads || routes[server].Via == "") {
 			v.replaced = append(v.replaced, server)
 		}
 		in.leads = false
 		v.urgent = v.urgent || recent
 	}
 	w.latest.Store(v)
-	for _, server := range slices.Concat(v.replaced, slices.Sorted(maps.Keys(v.relays))) {
+	for _, server := range v.replaced {
 		w.host.Peers.Abandon(server)
+	}
+	for _, server := range slices.Sorted(maps.Keys(routes)) {
+		if route := routes[server]; route.Silent && route.Via != "" {
+			w.host.Peers.Abandon(server)
+		}
 	}
 	return v
 }

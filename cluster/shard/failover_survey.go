@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"vertebra/cluster/shard/reach"
 	"vertebra/consensus/pacing"
 )
 
@@ -16,8 +17,6 @@ const (
 	surveyPause = 15 * time.Millisecond
 	// surveyTime is how long a shard stays in the survey.
 	surveyTime = 500 * time.Millisecond
-	// reportLife is how long a report counts towards an election.
-	reportLife = 250 * time.Millisecond
 )
 
 // silenceRequest asks a node about its replicas of some shards, and its contact with some servers.
@@ -43,11 +42,18 @@ type replicaReport struct {
 	MayStand bool   `json:"mayStand,omitempty"`
 }
 
+// voter returns the report as a part of a ballot.
+func (r replicaReport) voter(doubts bool, rank uint64) reach.Voter {
+	return reach.Voter{Term: r.Term, Last: r.Last, MayStand: r.MayStand, Doubts: doubts, Rank: rank}
+}
+
 // contactReport is a node's contact with a server.
 type contactReport struct {
 	Doubts bool `json:"doubts,omitempty"`
 	// Ignored means that the server does not respond to the node, even if the node hears it.
 	Ignored bool `json:"ignored,omitempty"`
+	// Erratic means that the server has lately been silent.
+	Erratic bool `json:"erratic,omitempty"`
 }
 
 // HandleSilence handles CallSilence.
@@ -60,7 +66,9 @@ func (t *Table) HandleSilence(body []byte) ([]byte, error) {
 			}
 		}
 		for _, server := range req.Servers {
-			report.Servers[server] = contactReport{t.Host.failover.doubts(server), t.Host.failover.unresponsive(server) >= -doubtLead}
+			_, connected := t.Host.Peers.RoundTrip(server)
+			ignored := !connected || t.Host.failover.unresponsive(server) >= -reach.DoubtLead
+			report.Servers[server] = contactReport{t.Host.failover.doubts(server), ignored, t.Host.failover.isErratic(server)}
 		}
 		return report, nil
 	})
@@ -125,12 +133,13 @@ func (v *survey) add(s *Shard, leader string) (voters []string) {
 	return entry.voters
 }
 
-// recent returns a node's latest report, or nil if that is older than reportLife. The caller must not modify it.
+// recent returns a node's latest report, or nil if that is older than [reach.ReportLife]. The caller must not
+// modify it.
 func (v *survey) recent(server string) *silenceReport {
 	v.mu.Lock()
 	report := v.reports[server]
 	v.mu.Unlock()
-	if report == nil || v.host.Clock.Base.Now().Sub(report.received) > reportLife {
+	if report == nil || v.host.Clock.Base.Now().Sub(report.received) > reach.ReportLife {
 		return nil
 	}
 	return report
@@ -179,12 +188,34 @@ func (v *survey) nextRequest(server string) (req silenceRequest) {
 func (v *survey) fetch(server string, req silenceRequest) {
 	ctx, cancel := context.WithTimeout(v.host.Background.Ctx, surveyTime)
 	defer cancel()
-	report := new(silenceReport)
-	if v.host.CallJSON(ctx, server, CallSilence, req, report) != nil {
+	report, err := v.ask(ctx, server, req)
+	if err != nil {
 		return
 	}
-	report.received = v.host.Clock.Base.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.reports[server] = report
+}
+
+// ask returns a node's report, and records which of the servers it hears.
+func (v *survey) ask(ctx context.Context, witness string, req silenceRequest) (*silenceReport, error) {
+	report := new(silenceReport)
+	if err := v.host.CallJSON(ctx, witness, CallSilence, req, report); err != nil {
+		return nil, err
+	}
+	report.received = v.host.Clock.Base.Now()
+	for server, contact := range report.Servers {
+		v.host.failover.routes.NoteReport(v.host.Uptime(report.received), witness, server, !contact.Doubts && !contact.Ignored)
+	}
+	return report, nil
+}
+
+// AskWitness asks a peer which of some servers it hears, which may change their routes. It reports whether that peer
+// knows a leader of the control group. It connects if necessary, and never uses a relay.
+func (h *Host) AskWitness(ctx context.Context, witness string, servers []string) (followsControl bool, err error) {
+	report, err := h.failover.survey.ask(ctx, witness, silenceRequest{Shards: []ShardID{0}, Servers: servers})
+	if err != nil {
+		return false, err
+	}
+	return report.Shards[0].Leader != "", nil
 }

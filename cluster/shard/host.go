@@ -162,6 +162,8 @@ type Peers interface {
 	ShortestRoundTrip(server string) (time.Duration, bool)
 	// Contact returns when this node last heard from a server directly.
 	Contact(server string) transport.Contact
+	// IsBusy reports whether the cores of this node or of a server are saturated.
+	IsBusy(server string) bool
 	// Abandon makes the pending calls treat a server as unresponsive; see CallUnless.
 	Abandon(server string)
 	Loads() map[string]placement.Load
@@ -258,6 +260,9 @@ func (h *Host) CallAt(ctx context.Context, server string, kind byte, req []byte)
 	resp, err := h.Peers.Call(ctx, server, kind, req)
 	if !errors.Is(ctx.Err(), context.Canceled) { // a read does not wait for the loser of a race
 		h.noteCall(ctx, server)
+	}
+	if errors.Is(err, transport.ErrPeerBusy) {
+		return nil, Retry(ErrOverloaded, time.Second)
 	}
 	if err != nil || len(resp) == 0 {
 		return nil, ErrNoReplica

@@ -63,6 +63,9 @@ func (r *Replica) HandOver(ctx context.Context, to string, planned uint64) error
 		return ctx.Err()
 	}
 	err := r.checkTarget(ctx, to)
+	if planned != 0 && r.isWorstLinked(to) {
+		err = fmt.Errorf("%w: the preferred leader has lately been silent", ErrStep)
+	}
 	cancelled := planned != 0 && planned < all.kept
 	if cancelled || !g.IsLeader() || g.Term() != term {
 		err = ErrNotLeader
@@ -115,6 +118,12 @@ func (r *Replica) checkTarget(ctx context.Context, to string) error {
 		return fmt.Errorf("%w: %s has not caught up", ErrStep, server.Node)
 	}
 	return nil
+}
+
+// isWorstLinked reports whether a server is erratic while another peer is not. The voters would soon depose it again.
+func (r *Replica) isWorstLinked(server string) bool {
+	isSteady := func(peer string) bool { return !r.Host.failover.isErratic(peer) }
+	return !isSteady(server) && slices.ContainsFunc(r.Host.Peers.Others(), isSteady)
 }
 
 func (t *transfers) May(to string, now time.Time) bool {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	remoteReadTimeout = ConfirmTimeout + 500*time.Millisecond
 	// localTrip stands for the round trip of the local replica, which may have to wait for its leader.
 	localTrip = 45 * time.Millisecond
+	// maxOverloads is how often a race asks a node that reports an overload. A second call outlasts a short burst.
+	maxOverloads = 2
 )
 
 // ErrNoReplica means that a node has no replica of the shard, has one that cannot serve yet, or is unreachable.
@@ -29,7 +32,7 @@ var ErrNoReplica = errors.New("cluster: the node cannot serve the shard")
 // Each call runs in a goroutine of its own. The caller's goroutine owns the rest, and repeats these steps:
 //
 //  1. Ask the next candidate for every shard that has only overdue calls, or none. Ask one that has already failed only
-//     after a pause.
+//     after a pause, and if the node's budget allows. Ask one that is overloaded at most twice.
 //  2. Wait until a call ends, or for a pause.
 //  3. If the call has succeeded, cancel those that share a shard with it, because a result cannot be divided.
 //
@@ -56,6 +59,8 @@ type race[T any] struct {
 	timeout time.Duration
 	// passedOver lists the candidates that were doubtful or overtaken.
 	passedOver []detour.Candidate
+	// overloaded lists the calls that an overloaded node has rejected.
+	overloaded []*call[T]
 }
 
 // racedShard is one shard's progress in a race.
@@ -107,7 +112,7 @@ func (rc *race[T]) run(ctx context.Context, shards ...*Shard) error {
 		now := clock.Now()
 		elapsed := now.Sub(began)
 		if ctx.Err() != nil || elapsed >= rc.timeout && !rc.isComputing() {
-			return Retry(ErrUnavailable, time.Second)
+			return rc.failure()
 		}
 		if paused {
 			pause = clock.After(max(min(elapsed/8, rc.timeout-elapsed), detour.MinDelay))
@@ -122,14 +127,51 @@ func (rc *race[T]) run(ctx context.Context, shards ...*Shard) error {
 		if err := rc.settle(c); err != nil {
 			return err
 		}
+		if len(rc.overloaded) > 0 && slices.ContainsFunc(rc.shards, rc.isShed) {
+			return rc.failure()
+		}
 	}
 	return nil
+}
+
+// failure returns the error of a race that no replica has served. If one was overloaded, the client must back off.
+func (rc *race[T]) failure() error {
+	if len(rc.overloaded) > 0 {
+		return rc.overloaded[len(rc.overloaded)-1].err
+	}
+	return Retry(ErrUnavailable, time.Second)
+}
+
+// hasShed reports whether a node has reported an overload so often that it must not be asked again.
+func (rc *race[T]) hasShed(server string) bool {
+	count := 0
+	for _, c := range rc.overloaded {
+		if c.Server == server {
+			count++
+		}
+	}
+	return count >= maxOverloads
+}
+
+// isShed reports whether a shard lacks a result, and overload has left it no replica to ask.
+func (rc *race[T]) isShed(s racedShard[T]) bool {
+	if s.served || slices.ContainsFunc(s.calls, (*call[T]).isLive) {
+		return false
+	}
+	if r := s.Serving(); r != nil {
+		if able, _ := rc.judge(r); able {
+			return false
+		}
+	}
+	replicas := s.RemoteReplicas()
+	return len(replicas) > 0 && !slices.ContainsFunc(replicas, func(c detour.Candidate) bool { return !rc.hasShed(c.Server) })
 }
 
 // isComputing reports whether lengthy work is in progress for every shard that lacks a result.
 func (rc *race[T]) isComputing() bool {
 	promising := func(c *call[T]) bool { return c.isLive() && c.Failures == 0 }
-	return rc.lengthy && !slices.ContainsFunc(rc.shards, func(s racedShard[T]) bool { return !slices.ContainsFunc(s.calls, promising) })
+	stuck := func(s racedShard[T]) bool { return !s.served && !slices.ContainsFunc(s.calls, promising) }
+	return rc.lengthy && !slices.ContainsFunc(rc.shards, stuck)
 }
 
 // await returns the next call that ends, or nil after the pause or once ctx is done.
@@ -159,6 +201,10 @@ func (rc *race[T]) askNext(ctx context.Context, now time.Time, paused bool) {
 			return
 		}
 		for _, p := range parts {
+			if p.Failures > 0 && !rc.host.chooser.Repeats(now) {
+				paused = false // the next pause tries again
+				continue
+			}
 			rc.start(ctx, p, now)
 		}
 	}
@@ -175,7 +221,7 @@ func (rc *race[T]) candidates(now time.Time, paused bool) [][]detour.Candidate {
 		return nil
 	}
 	h := rc.host
-	avoided := append(h.chooser.Avoids(now), h.failover.verdict().silent...)
+	avoided := slices.AppendSeq(h.chooser.Avoids(now), maps.Keys(h.failover.routes.Routes()))
 	busy := slices.ContainsFunc(rc.running, func(c *call[T]) bool { return c.Server == h.Server })
 	lists, all := make([][]detour.Candidate, len(rc.shards)), make([]detour.Candidate, 0, 3*len(rc.shards))
 	for i, s := range rc.shards {
@@ -191,7 +237,7 @@ func (rc *race[T]) candidates(now time.Time, paused bool) [][]detour.Candidate {
 			}
 			var asking bool
 			c.Failures, asking = s.historyOf(c.Server)
-			if !asking && (paused || c.Failures == 0) {
+			if !asking && (paused || c.Failures == 0) && !rc.hasShed(c.Server) {
 				all = append(all, c)
 			}
 		}
@@ -284,6 +330,9 @@ func (rc *race[T]) settle(c *call[T]) error {
 		rc.passOver(c.Candidate)
 		if isFinal(c.err, c.Server == rc.host.Server, c.Failures > 0) {
 			return c.err
+		}
+		if errors.Is(c.err, ErrOverloaded) {
+			rc.overloaded = append(rc.overloaded, c)
 		}
 		return nil
 	}

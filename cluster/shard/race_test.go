@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,6 +17,7 @@ import (
 	"vertebra/cluster/shard/detour"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus/pacing"
+	"vertebra/index"
 	"vertebra/storage"
 	"vertebra/storage/record"
 )
@@ -183,4 +185,71 @@ func TestReadAheadIsBounded(t *testing.T) {
 			t.Errorf("covers %s: want %t", rest, want)
 		}
 	}
+}
+
+func TestOverloadedPeersAreAskedAtMostTwice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int64
+		env := &scatteredEnv{serve: func([]byte) ([]byte, error) {
+			calls.Add(1)
+			return nil, Retry(ErrOverloaded, time.Second)
+		}}
+		table, began := env.newTable(18), time.Now()
+		_, err := table.View(t.Context(), "s", Freshness{})
+		if retry, ok := errors.AsType[*RetryError](err); !ok || *retry != (RetryError{ErrOverloaded, time.Second}) || calls.Load() != 6 {
+			t.Errorf("a read made %d calls to three replicas: %v", calls.Load(), err)
+		}
+		calls.Store(0)
+		_, err = table.searchOnce(t.Context(), &index.Query{Name: "q", Limit: 1}, Freshness{})
+		if !errors.Is(err, ErrOverloaded) || calls.Load() > 15 {
+			t.Errorf("a search made %d calls to five nodes: %v", calls.Load(), err)
+		}
+		if took := time.Since(began); took > 200*time.Millisecond {
+			t.Errorf("the rejections took %v", took)
+		}
+	})
+}
+
+// Many reads wait for a leader. Their repeated calls share one budget, and all succeed soon after the election.
+func TestRepeatedCallsShareABudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const reads, outage = 500, 2 * time.Second
+		s, began := new(scatteredEnv).newTable(1).ShardByID(1), time.Now()
+		var calls atomic.Int64
+		var reading sync.WaitGroup
+		for range reads {
+			reading.Go(func() {
+				rc := race[int]{remote: func(context.Context, string, []*Shard) (int, error) {
+					if time.Since(began) < outage {
+						calls.Add(1)
+						return 0, ErrNoReplica
+					}
+					return 0, nil
+				}}
+				if _, _, err := rc.one(t.Context(), s); err != nil {
+					t.Errorf("after %v: %v", time.Since(began), err)
+				}
+			})
+		}
+		reading.Wait()
+		if repeats := calls.Load() - 3*reads; repeats > 3000 {
+			t.Errorf("%d calls were repeated", repeats)
+		}
+	})
+}
+
+// A shard that needed a second call has long been served when the timeout passes, and must not end the search.
+func TestAServedShardDoesNotEndALongSearch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shards, began := new(scatteredEnv).newTable(5).Shards(), time.Now()
+		rc := race[int]{lengthy: true, remote: func(ctx context.Context, _ string, asked []*Shard) (int, error) {
+			if slices.Contains(asked, shards[2]) {
+				pacing.Sleep(ctx, 2*remoteReadTimeout)
+			} else if time.Since(began) < detour.MinDelay {
+				return 0, ErrNoReplica
+			}
+			return 0, nil
+		}}
+		check(t, rc.run(t.Context(), shards[5], shards[2]))
+	})
 }

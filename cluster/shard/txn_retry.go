@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"vertebra/cluster/shard/leasepolicy"
 	"vertebra/cluster/shard/readtrace"
 	"vertebra/consensus/pacing"
 	"vertebra/storage/record"
@@ -112,8 +113,21 @@ func (d *Txn) backOff(ctx context.Context, step nextStep, attempts int) error {
 	if err := d.queue(ctx); err != nil {
 		return err
 	}
-	d.TakeTurn(ctx)
+	if attempts > 1 || !d.Shard.hasSlowLeader() {
+		d.TakeTurn(ctx)
+	}
 	return nil
+}
+
+// hasSlowLeader reports whether the link to the shard's leader is unusually slow. One conflict is then not worth the round
+// trip of a turn, because its likely cause is a single write of background work.
+func (s *Shard) hasSlowLeader() bool {
+	leader := s.Leader()
+	if leader == "" || leader == s.Host.Server {
+		return false
+	}
+	trip, _ := s.Host.Peers.RoundTrip(leader)
+	return trip > leasepolicy.MaxRoundTrip && !s.Host.Peers.IsBusy(leader)
 }
 
 // finalError returns the error to report for err. If set, unknown is the error of an earlier attempt that may have

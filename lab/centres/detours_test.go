@@ -75,7 +75,7 @@ func (d *detourCluster) degradeLinks(conditions simnet.Conditions, selected func
 type smallFault struct {
 	name        string
 	read, write time.Duration
-	// begin returns the nodes of which the status must name one, and whether they are still healthy.
+	// begin returns the nodes of which the status must name one, if any, and whether they are still healthy.
 	begin func(d *detourCluster) (named []*node, healthy bool, repair func())
 }
 
@@ -154,7 +154,7 @@ func (d *detourCluster) nodesIn(centre int) []*node {
 }
 
 func smallFaults(count int) []smallFault {
-	all := slices.Concat(nodeFaults(0), nodeFaults(2))
+	all := slices.Concat(nodeFaults(0), nodeFaults(2), dirtyFaults())
 	for _, pair := range [][2]int{{0, 1}, {0, 2}, {1, 2}} {
 		all = append(all, linkFaults(fmt.Sprintf("dc%d-dc%d", pair[0]+1, pair[1]+1), detouredRead, func(d *detourCluster) (a, b []*node) {
 			return d.nodesIn(pair[0]), d.nodesIn(pair[1])
@@ -247,7 +247,10 @@ func (d *detourCluster) expectNamed(from *node, named []*node) {
 }
 
 func TestNoRequestWaitsForABadNodeOrLink(t *testing.T) {
-	byDefault := []string{"3 nodes, link dc1-dc3 both", "9 nodes, node in dc1 cut off from other centres"}
+	byDefault := []string{
+		"3 nodes, link dc1-dc3 slow and then cut", "3 nodes, all connections forgotten",
+		"9 nodes, node in dc1 cut off from other centres",
+	}
 	for _, count := range []int{centres, 3 * centres} {
 		for _, fault := range smallFaults(count) {
 			name := fmt.Sprintf("%d nodes, %s", count, fault.name)
@@ -267,15 +270,17 @@ func (d *detourCluster) expectDetours(fault smallFault) {
 	ctx, stop := context.WithTimeout(d.t.Context(), faultLasts+5*time.Second)
 	defer stop()
 	for _, n := range d.nodes {
-		if healthy || n != named[0] {
+		if healthy || !slices.Contains(named, n) {
 			running.Go(func() { d.use(ctx, n, &reads, &writes) })
 		}
 	}
 	clustertest.Pause(d.t, faultLasts)
-	d.expectNamed(d.nodes[1], named)
+	if len(named) > 0 {
+		d.expectNamed(d.nodes[1], named)
+	}
 	repair()
 	running.Wait()
-	if len(d.nodes) > centres && !healthy && d.detoursAround(named[0]) == 0 {
+	if len(d.nodes) > centres && !healthy && len(named) == 1 && d.detoursAround(named[0]) == 0 {
 		d.t.Error("no metric names the node")
 	}
 	d.t.Logf("longest read %v (%s), longest write %v (%s)", reads.took, reads.where, writes.took, writes.where)

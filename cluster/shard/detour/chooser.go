@@ -10,6 +10,8 @@ const (
 	MinDelay = 10 * time.Millisecond
 	// One read in duplicateCost may be duplicated in vain, in bursts of up to burst.
 	duplicateCost, burst = 20, 16
+	// A node may repeat a failed call every repeatInterval, in bursts of up to repeatBurst.
+	repeatInterval, repeatBurst = time.Millisecond, 1000
 	// probeInterval is the time between the reads that try an avoided node, and avoidFor is how long a loss counts.
 	probeInterval, avoidFor = 50 * time.Millisecond, 2 * time.Second
 )
@@ -19,6 +21,8 @@ type Chooser struct {
 	mu     sync.Mutex
 	losses map[string]loss
 	kinds  map[string]*kind
+	// repeatsPaid is when the repeated calls so far will have been paid for.
+	repeatsPaid time.Time
 }
 
 // loss holds when a node last lost a race, and when a read last tried it again.
@@ -76,11 +80,29 @@ func (c *Chooser) Duplicates(work string, asked Candidate, since, now time.Time)
 	return true, true
 }
 
+// Repeats reports whether a read may now ask a node that has already failed it. If so, that has used the budget, which
+// [Chooser.NoteWin] refunds. All kinds of work share this budget, because they wait for the same leaders.
+func (c *Chooser) Repeats(now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.repeatsPaid.Before(now) {
+		c.repeatsPaid = now
+	}
+	if c.repeatsPaid.Sub(now) >= repeatBurst*repeatInterval {
+		return false
+	}
+	c.repeatsPaid = c.repeatsPaid.Add(repeatInterval)
+	return true
+}
+
 // NoteWin records a success, whether or not it had a rival.
 func (c *Chooser) NoteWin(work string, winner Candidate, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.losses, winner.Server)
+	if winner.Failures > 0 {
+		c.repeatsPaid = c.repeatsPaid.Add(-repeatInterval)
+	}
 	k := c.kind(work)
 	k.debt = max(k.debt-1, 0)
 	sample := min(max(took-winner.RoundTrip, 0), 2*k.usual+MinDelay) // a few long waits must not delay the next detour

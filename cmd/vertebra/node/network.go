@@ -3,19 +3,17 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"vertebra/api/framework/access"
 	"vertebra/cluster"
 	"vertebra/cmd/vertebra/cli"
-	"vertebra/consensus/pacing"
+	"vertebra/consensus/dial"
 	"vertebra/lab/gossipwan"
 )
 
@@ -48,7 +46,7 @@ func networkOf(ctx context.Context, s Settings, with Deps) (*cluster.Network, er
 		n.Keys, err = s.CertDirectory.GossipKeys()
 	}
 	if err == nil && s.Lab.Network != nil {
-		err = s.simulateNetwork(n)
+		err = s.simulateNetwork(ctx, n)
 	}
 	if err != nil {
 		_ = peer.Close() // no connection has been accepted
@@ -57,16 +55,20 @@ func networkOf(ctx context.Context, s Settings, with Deps) (*cluster.Network, er
 	return n, nil
 }
 
-// addGossip sets the gossip addresses. It resolves host names once, so that an address cannot change between packets.
+// addGossip sets the gossip addresses. Host names are resolved once, so that an address cannot change between packets.
 func (s Settings) addGossip(ctx context.Context, n *cluster.Network, with Deps) (err error) {
 	if n.Gossip, err = resolve(ctx, s.Gossip); err != nil {
 		return &cli.SettingError{Name: "gossip", Reason: err.Error()}
 	}
-	if s.AdvertiseGossip == "" {
+	n.GossipAdvertise = s.AdvertiseGossip
+	n.OnLookUp = func() func() {
+		return with.reportWait("waiting for DNS to resolve advertise-gossip " + s.AdvertiseGossip)
+	}
+	if s.Lab.Network == nil || s.AdvertiseGossip == "" {
 		return nil
 	}
-	defer with.reportWait("waiting for DNS to resolve advertise-gossip " + s.AdvertiseGossip)()
-	if n.GossipAdvertise, err = awaitDNS(ctx, s.AdvertiseGossip, resolve); err != nil {
+	// The simulated network must know the address before the node starts.
+	if n.GossipAdvertise, err = resolve(ctx, s.AdvertiseGossip); err != nil {
 		return &cli.SettingError{Name: "advertise-gossip", Reason: err.Error()}
 	}
 	return nil
@@ -85,7 +87,7 @@ func (s Settings) reloadKeys(node *cluster.Node) error {
 }
 
 // simulateNetwork routes peer connections and gossip through the simulated network.
-func (s Settings) simulateNetwork(n *cluster.Network) error {
+func (s Settings) simulateNetwork(ctx context.Context, n *cluster.Network) error {
 	var dialer net.Dialer
 	n.Dial = s.Lab.Network.Dial(s.NodeID, func(ctx context.Context, address string) (net.Conn, error) {
 		return dialer.DialContext(ctx, "tcp", address)
@@ -96,26 +98,13 @@ func (s Settings) simulateNetwork(n *cluster.Network) error {
 	}
 	n.GossipTransport = gossip
 	host, _, _ := net.SplitHostPort(n.Gossip) // Listen has validated it
-	s.Lab.Network.Locate(n.PeerAddress, s.NodeID)
+	peer, err := resolve(ctx, n.PeerAddress)  // the peers dial this form
+	if err != nil {
+		return &cli.SettingError{Name: "advertise-peer", Reason: err.Error()}
+	}
+	s.Lab.Network.Locate(peer, s.NodeID)
 	s.Lab.Network.Locate(cmp.Or(n.GossipAdvertise, gossip.Address(host)), s.NodeID)
 	return nil
-}
-
-// dnsRetryInterval is the delay between attempts to resolve the node's own name.
-const dnsRetryInterval = time.Second
-
-// awaitDNS calls resolve until it returns something other than a DNS error, or ctx is done. An orchestrator may publish
-// a node's name only after the node has started.
-func awaitDNS(ctx context.Context, address string, resolve func(context.Context, string) (string, error)) (string, error) {
-	for {
-		resolved, err := resolve(ctx, address)
-		if !errors.As(err, new(*net.DNSError)) {
-			return resolved, err
-		}
-		if !pacing.Sleep(ctx, dnsRetryInterval) {
-			return "", err
-		}
-	}
 }
 
 // resolve converts host:port to ip:port. An empty host means all interfaces.
@@ -127,22 +116,16 @@ func resolve(ctx context.Context, address string) (string, error) {
 	if host == "" {
 		return net.JoinHostPort("0.0.0.0", port), nil
 	}
-	if net.ParseIP(host) != nil {
+	if !dial.IsName(host) {
 		return address, nil
 	}
-	found, err := net.DefaultResolver.LookupHost(ctx, host)
+	ips, err := new(dial.Dialer).LookUp(ctx, host)
 	if err != nil {
 		return "", err
 	}
-	for _, ip := range found { // prefer IPv4, which is all that a listener on 0.0.0.0 receives
-		if net.ParseIP(ip).To4() != nil {
-			return net.JoinHostPort(ip, port), nil
-		}
-	}
-	if len(found) == 0 {
-		return "", fmt.Errorf("%q has no address", host)
-	}
-	return net.JoinHostPort(found[0], port), nil
+	// Prefer IPv4, which is all that a listener on 0.0.0.0 receives.
+	ip := ips[max(slices.IndexFunc(ips, netip.Addr.Is4), 0)]
+	return net.JoinHostPort(ip.String(), port), nil
 }
 
 // links returns the base URL for links in responses, given the node's listening address. It must point to this

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -85,33 +84,6 @@ func TestDrainPeriodEnds(t *testing.T) {
 			t.Errorf("got %v after %v", err, time.Since(began))
 		}
 	})
-}
-
-func TestAwaitDNS(t *testing.T) {
-	unknown, malformed := &net.DNSError{IsNotFound: true}, errors.New("malformed")
-	for name, test := range map[string]struct {
-		failure, want error
-		failsFor      time.Duration
-	}{
-		"published late":  {unknown, nil, 30 * time.Second},
-		"never published": {unknown, unknown, time.Hour},
-		"not a DNS error": {malformed, malformed, time.Second},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-			defer cancel()
-			began := time.Now()
-			got, err := awaitDNS(ctx, "n1:7946", func(context.Context, string) (string, error) {
-				if time.Since(began) < test.failsFor {
-					return "", test.failure
-				}
-				return "192.0.2.1:7946", nil
-			})
-			if !errors.Is(err, test.want) || err == nil && got != "192.0.2.1:7946" {
-				t.Errorf("%s: got %q, %v", name, got, err)
-			}
-		})
-	}
 }
 
 func TestMonitorServesOnlyProbesAndMetrics(t *testing.T) {

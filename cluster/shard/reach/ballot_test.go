@@ -1,0 +1,48 @@
+package reach
+
+import (
+	"testing"
+	"time"
+)
+
+func TestShouldStand(t *testing.T) {
+	voter := func(last, rank uint64, changes ...func(*Voter)) Voter {
+		v := Voter{Term: 5, Last: last, MayStand: true, Doubts: true, Rank: rank}
+		for _, change := range changes {
+			change(&v)
+		}
+		return v
+	}
+	hears := func(v *Voter) { v.Doubts = false }
+	unfit := func(v *Voter) { v.MayStand = false }
+	inTerm := func(term uint64) func(*Voter) { return func(v *Voter) { v.Term = term } }
+	own, worse := voter(10, 5), voter(9, 9)
+	of := func(others ...Voter) []Voter { return others }
+	for name, test := range map[string]struct {
+		Ballot
+		want bool
+	}{
+		"the longest log":           {Ballot{own, of(worse), 3, 0, 0}, true},
+		"before the limit":          {Ballot{own, of(worse), 3, 0, -1}, false},
+		"a shorter log":             {Ballot{own, of(voter(11, 1)), 3, 0, 0}, false},
+		"the higher rank":           {Ballot{own, of(voter(10, 4)), 3, 0, 0}, true},
+		"the lower rank":            {Ballot{own, of(voter(10, 6)), 3, 0, time.Second}, false},
+		"an unfit rival":            {Ballot{own, of(voter(10, 6, unfit)), 3, 0, 0}, true},
+		"an unfit longer log":       {Ballot{own, of(voter(11, 6, unfit)), 3, 0, 0}, false},
+		"unfit itself":              {Ballot{voter(10, 5, unfit), of(worse), 3, 0, 0}, false},
+		"alone":                     {Ballot{own, nil, 3, 0, time.Second}, false},
+		"the other hears":           {Ballot{own, of(voter(9, 1, hears)), 3, 0, time.Second}, false},
+		"an earlier term":           {Ballot{own, of(voter(9, 1, inTerm(4))), 3, 0, 0}, false},
+		"a later term":              {Ballot{own, of(worse, worse, voter(9, 1, inTerm(6))), 5, 0, 0}, false},
+		"two of four":               {Ballot{own, of(worse), 4, 0, 0}, false},
+		"three of five":             {Ballot{own, of(worse, worse), 5, 0, 0}, true},
+		"a report is awaited":       {Ballot{own, of(worse, worse), 5, 1, 0}, false},
+		"a report never comes":      {Ballot{own, of(worse, worse), 5, 1, patience}, true},
+		"a rival may yet agree":     {Ballot{own, of(worse, worse, voter(11, 1, hears)), 5, 0, 0}, false},
+		"a rival keeps disagreeing": {Ballot{own, of(worse, worse, voter(11, 1, hears)), 5, 0, patience}, true},
+	} {
+		if got := test.ShouldStand(); got != test.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
