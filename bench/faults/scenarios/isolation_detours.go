@@ -27,35 +27,43 @@ type detourFault struct {
 	kind string
 	// healthy is the index of the node that gets the requests, and nodes the smallest cluster that has the fault.
 	healthy, nodes int
-	begin          func(*faults.Lab) (heal func() error, err error)
+	begin          injector
 }
 
 // detourFaults lists those faults. The nodes n1 and n4 are neighbours in dc1, which leads, and n3 and n6 in dc3.
 func detourFaults() []detourFault {
 	const n1, n3, n4, n6 = 0, 2, 3, 5
-	cut := func(from string, to ...string) func(*faults.Lab) (func() error, error) {
-		return func(l *faults.Lab) (func() error, error) { return l.Cut(faults.CutsOf(from, to)) }
+	cut := func(from string, to ...string) injector {
+		return func(_ context.Context, l *faults.Lab) (func() error, error) { return l.Cut(faults.CutsOf(from, to)) }
 	}
-	pause := func(i int) func(*faults.Lab) (func() error, error) {
-		return func(l *faults.Lab) (func() error, error) { return l.Nodes[i].Resume, l.Nodes[i].Pause() }
+	pause := func(i int) injector {
+		return func(_ context.Context, l *faults.Lab) (func() error, error) {
+			return l.Nodes[i].Resume, l.Nodes[i].Pause()
+		}
 	}
 	return []detourFault{
 		{"centre-link", n3, 3, cut("dc1", "dc3")},
 		{"leader-link", n3, 6, cut("n3", "n4")},
 		{"neighbour-stranded", n3, 6, cut("n6", "dc1", "dc2")},
 		{"leader-stranded", n1, 6, cut("n4", "dc2", "dc3")},
-		{"neighbour-slow", n3, 6, func(l *faults.Lab) (func() error, error) {
+		{"neighbour-slow", n3, 6, func(_ context.Context, l *faults.Lab) (func() error, error) {
 			slow := []measured.Link{{From: "n6", To: wan.Any, Delay: 150}, {From: wan.Any, To: "n6", Delay: 150}}
 			return func() error { return l.SetLinks(ThreeCentres()) }, l.SetLinks(append(ThreeCentres(), slow...))
 		}},
 		{"neighbour-paused", n3, 6, pause(n6)},
 		{"leader-paused", n1, 6, pause(n4)},
 		{"neighbour-link", n3, 6, cut("n3", "n6")},
-		{"neighbour-killed", n3, 6, func(l *faults.Lab) (func() error, error) {
+		{"neighbour-killed", n3, 6, func(_ context.Context, l *faults.Lab) (func() error, error) {
 			l.Nodes[n6].Kill()
 			return func() error { return nil }, nil
 		}},
 		{"centre-lost", n3, 3, cut("dc1", "dc2", "dc3")},
+		{"link-congested", n3, 3, congestAndCut(1000, "dc1", "dc3")},
+		{"centre-congested", n3, 3, congestAndCut(500, "dc1", "dc2", "dc3")},
+		{"link-lossy", n3, 3, lossy("dc1", "dc3")},
+		{"centre-lossy", n3, 3, lossy("dc1", "dc2", "dc3")},
+		{"centre-forgotten", n3, 3, forget("dc3")},
+		{"all-forgotten", n3, 3, forget(wan.Any)},
 	}
 }
 
@@ -79,7 +87,7 @@ func IsolationNodes(kind string) int {
 
 // inject keeps the fault up for the length of the run.
 func (f detourFault) inject(b *isolationBench, ctx context.Context) (int, error) {
-	heal, err := f.begin(b.lab)
+	heal, err := f.begin(ctx, b.lab)
 	if err != nil {
 		return 0, err
 	}

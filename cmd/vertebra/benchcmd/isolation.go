@@ -34,10 +34,14 @@ second, and has its own rows in the report. --beside then also accepts a fault o
 detour, flap or cut, as in 'bench run --break'. Requests to dc1 may fail during it.
 
 The faults below run with TLS and users' tokens. One healthy node gets all reads and searches,
-and 10 writes a second. None may fail. A neighbour is another node in its data centre, so all but
-the first two need at least six nodes. Use --nodes 9 --shards 18 --rate 40.
+and 10 writes a second. None may fail. A neighbour is another node in its data centre, so the last
+four rows need at least six nodes. Use --nodes 9 --shards 18 --rate 40.
 
   centre-link, centre-lost             dc1 is cut off from dc3, or from both others
+  link-congested, centre-congested     the same, after two seconds in which round trips take
+                                       1 s or 0.5 s longer
+  link-lossy, centre-lossy             dc1's link to dc3, or both its links, lose 30% of packets
+  centre-forgotten, all-forgotten      a firewall silently drops the connections of dc3, or all
   neighbour-link, leader-link          the link to a neighbour or to a distant leader is cut
   neighbour-stranded, leader-stranded  a neighbour, which may lead, reaches no other data centre
   neighbour-paused, leader-paused      such a neighbour is paused
