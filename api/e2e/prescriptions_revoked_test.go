@@ -34,6 +34,9 @@ func (r *cardRig) Roots() *x509.CertPool { return r.roots }
 // Revoked implements message.Authorities.
 func (r *cardRig) Revoked(c *x509.Certificate) time.Time { return r.revoked[c.SerialNumber.Int64()] }
 
+// MayBeRevoked implements message.Authorities.
+func (r *cardRig) MayBeRevoked([]byte) bool { return true }
+
 func newCardRig(t *testing.T) *cardRig {
 	key, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
@@ -113,7 +116,8 @@ func TestEveryReleaseChecksTheCurrentCRLs(t *testing.T) {
 	var orders, failing []string
 	for i, c := range cases {
 		orders = append(orders, r.order(i+1, c.patient))
-		if r.revoked[int64(i+1)] = c.revoked; c.fails {
+		r.revoked[int64(i+1)] = c.revoked
+		if c.fails {
 			failing = append(failing, prescriptionID(i+1))
 		}
 	}

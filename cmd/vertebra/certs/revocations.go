@@ -74,7 +74,7 @@ func (r revocations) isRevoked(c *x509.Certificate) bool {
 // revokedAt returns the time from which a certificate of one of the CAs counts as revoked, or the zero time.
 func (r revocations) revokedAt(c *x509.Certificate) time.Time {
 	own := r.revoked[nameOf(c)]
-	if !r.affected[string(c.RawIssuer)] && !r.affected[string(c.RawSubject)] {
+	if !r.isAffected(c.RawIssuer, c.RawSubject) {
 		return own // finding the chains would cost the verification of a signature
 	}
 	var paths [][]*x509.Certificate
@@ -85,6 +85,11 @@ func (r revocations) revokedAt(c *x509.Certificate) time.Time {
 		return beginningOfTime()
 	}
 	return earliest(own, r.allRevokedAt(paths))
+}
+
+// isAffected reports whether the revocation of a CA may apply to a certificate with the given names.
+func (r revocations) isAffected(issuer, subject []byte) bool {
+	return r.affected[string(issuer)] || r.affected[string(subject)]
 }
 
 // hasSafeKeys reports whether no CA on a path has a compromised key. A second certificate for such a key, as after a

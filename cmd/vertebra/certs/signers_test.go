@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"log/slog"
+	"math/big"
 	"os"
 	"path/filepath"
 	"strings"
@@ -104,6 +105,10 @@ func TestReasonAndInvalidityDateOfRevocation(t *testing.T) {
 		if got := signers.Revoked(card.certificate); !got.Equal(test.want) {
 			t.Errorf("%s: invalid from %v, want %v", name, got, test.want)
 		}
+		mayBe := signers.MayBeRevoked(card.certificate.Raw)
+		if !mayBe && !test.want.IsZero() || mayBe && test.revoked == sibling {
+			t.Errorf("%s: the card may be revoked: %v", name, mayBe)
+		}
 	}
 }
 
@@ -119,4 +124,29 @@ func TestVersion1CRLNamesItsRemedy(t *testing.T) {
 	if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "crlnumber") {
 		t.Errorf("got %v", err)
 	}
+}
+
+// The shortcut never misses a certificate that crypto/x509 can parse.
+func FuzzMayBeRevoked(f *testing.F) {
+	form := Options{Now: time.Now(), Validity: time.Hour}.template("card")
+	for _, serial := range []int64{1, 0x80, 0xffff} {
+		form.SerialNumber = big.NewInt(serial)
+		card, err := sign(rand.Reader, "", form, nil)
+		if err != nil {
+			f.Fatal(err)
+		}
+		f.Add(card.certificate.Raw)
+	}
+	f.Fuzz(func(t *testing.T, der []byte) {
+		s := &Signers{&authority{}}
+		s.MayBeRevoked(der)
+		c, err := x509.ParseCertificate(der)
+		if err != nil {
+			return
+		}
+		s.by.last.revoked = map[string]time.Time{nameOf(c): beginningOfTime()}
+		if !s.MayBeRevoked(der) {
+			t.Errorf("the serial number %v is missed", c.SerialNumber)
+		}
+	})
 }

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"crypto/x509"
 	"time"
-
-	"vertebra/api/fhir"
 )
 
 // ChecksRevocation reports whether the policy has CAs, without which no order is ever revoked.
@@ -21,7 +19,14 @@ func (s Signatures) IsRevoked(order []byte, arrived time.Time) bool {
 	if !ok {
 		return false // the order has failed on arrival, or needed no signature
 	}
-	certificate, err := signature.certificate()
+	der, err := decodeBase64(signature.Certificate)
+	if err != nil {
+		return false
+	}
+	if !s.Authorities.MayBeRevoked(der) {
+		return false
+	}
+	certificate, err := x509.ParseCertificate(der)
 	return err == nil && isRevokedAt(s.Authorities, certificate, arrived)
 }
 
@@ -35,8 +40,10 @@ func isRevokedAt(by Authorities, certificate *x509.Certificate, arrived time.Tim
 func storedSignatureData(order []byte) string {
 	name := []byte(`data":`) // a search that starts with a quote would stop at every field
 	_, rest, found := bytes.Cut(order, name)
-	if found && bytes.HasPrefix(rest, []byte(`"`)) && !bytes.Contains(rest, name) {
-		return fhir.RawText(rest)
+	rest, isText := bytes.CutPrefix(rest, []byte(`"`))
+	text, rest, _ := bytes.Cut(rest, []byte(`"`))
+	if found && isText && !bytes.ContainsRune(text, '\\') && !bytes.Contains(rest, name) {
+		return string(text)
 	}
 	return signatureData(&Bundle{root: parseStored(order)})
 }

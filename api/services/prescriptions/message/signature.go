@@ -31,6 +31,8 @@ type Authorities interface {
 	Roots() *x509.CertPool
 	// Revoked returns the time from which a certificate's signatures are invalid, or zero.
 	Revoked(*x509.Certificate) time.Time
+	// MayBeRevoked reports false if Revoked would return zero for a DER-encoded certificate. It is cheaper than parsing.
+	MayBeRevoked(der []byte) bool
 }
 
 // check reports whether the signature of a new order fails verification. It returns an error if there is no signature.
@@ -195,20 +197,19 @@ func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
 
 // decodeSignature parses the value of Provenance.signature.data.
 func decodeSignature(data string) (xmlSignature, bool) {
-	raw, err := base64.StdEncoding.DecodeString(stripped(data))
+	raw, err := decodeBase64(data)
 	if err != nil {
 		return xmlSignature{}, false
 	}
 	return readSignature(raw)
 }
 
-// certificate parses the signer's certificate.
-func (s *xmlSignature) certificate() (*x509.Certificate, error) {
-	der, err := base64.StdEncoding.DecodeString(stripped(s.Certificate))
-	if err != nil {
-		return nil, err
+// decodeBase64 ignores white space, which it looks for only if the text does not decode as it is.
+func decodeBase64(text string) ([]byte, error) {
+	if decoded, err := base64.StdEncoding.DecodeString(text); err == nil {
+		return decoded, nil
 	}
-	return x509.ParseCertificate(der)
+	return base64.StdEncoding.DecodeString(stripped(text))
 }
 
 func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, came time.Time) string {
@@ -216,11 +217,15 @@ func (s *xmlSignature) verify(b *Bundle, a algorithm, authorities Authorities, c
 	if stripped(s.DigestValue) != digest {
 		return signatureMismatch
 	}
-	value, err := base64.StdEncoding.DecodeString(stripped(s.Value))
+	value, err := decodeBase64(s.Value)
 	if err != nil {
 		return signatureUnreadable
 	}
-	certificate, err := s.certificate()
+	der, err := decodeBase64(s.Certificate)
+	if err != nil {
+		return certificateUnusable
+	}
+	certificate, err := x509.ParseCertificate(der)
 	if err != nil {
 		return certificateUnusable
 	}

@@ -109,6 +109,8 @@ func (a *oneAuthority) Roots() *x509.CertPool {
 
 func (a *oneAuthority) Revoked(*x509.Certificate) time.Time { return a.revoked }
 
+func (a *oneAuthority) MayBeRevoked([]byte) bool { return !a.revoked.IsZero() }
+
 // An order that arrives after the revocation fails, whatever its date. Earlier orders still verify.
 func TestARevokedPrescriberSignsNoMore(t *testing.T) {
 	authority := &oneAuthority{signer: newSigner(t, nil)}
