@@ -36,7 +36,7 @@ func summariseStatement(statement string) string {
 func TestEveryFHIRServiceHasAValidCapabilityStatement(t *testing.T) {
 	t.Parallel()
 	r := newStrictRig(t)
-	const prescriptions = "Task create search-type $release; Claim create; system transaction $process-message $prepare $verify-signature $validate $release"
+	const prescriptions = "Task create search-type $release $release-unattended; Claim create; system transaction $process-message $prepare $verify-signature $validate $release $release-unattended"
 	want := map[string]string{
 		"/personal-demographics/FHIR/R4":    "Patient create read vread patch search-type $match $process-birth-details; Coverage create search-type",
 		"/summary-care-record/FHIR/R4":      "DocumentReference search-type; Bundle create search-type; AuditEvent create; system $setPermission",

@@ -162,6 +162,9 @@ func (d *description) add(s service) error {
 			return fmt.Errorf("example %s: there is no operation %s", e.Name, e.Operation)
 		}
 		for _, r := range byName[e.Operation] {
+			if !strings.HasSuffix(r.path, e.Path) {
+				continue
+			}
 			for name := range e.Parameters {
 				if !slices.ContainsFunc(r.Parameters, func(p parameter) bool { return p.Name == name }) {
 					return fmt.Errorf("example %s: %s has no parameter %s", e.Name, e.Operation, name)

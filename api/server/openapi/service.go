@@ -85,6 +85,8 @@ type example struct {
 	BodyOf string `yaml:"bodyOf"`
 	// Status is the expected response status. The default is 200.
 	Status int
+	// If set, Path limits the example to the operation's routes that end with it.
+	Path string
 	// Gives maps server-chosen values that later examples use to their location in the response: a dotted JSON path, or
 	// "header:" and a name. For Location and Content-Location, the value is the last path segment.
 	Gives map[string]string

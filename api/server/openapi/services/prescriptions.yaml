@@ -147,6 +147,7 @@ examples:
   - name: release
     summary: The pharmacy takes it
     operation: ReleasePrescriptions
+    path: /$release
     as: user:dispenser
     body: |
       {
@@ -206,7 +207,26 @@ examples:
         "requester": {"reference": "#requester"}, "owner": {"identifier": {"system": "https://fhir.nhs.uk/Id/ods-organization-code", "value": "VNE51"}},
         "reasonCode": {"coding": [{"system": "http://snomed.info/sct", "code": "33633005"}]}
       }
-  - {name: release-again, summary: The pharmacy takes it again, operation: ReleasePrescriptions, as: user:dispenser, bodyOf: release}
+  - {name: release-again, summary: The pharmacy takes it again, operation: ReleasePrescriptions, path: /$release, as: user:dispenser, bodyOf: release}
+  - name: release-unattended
+    summary: The pharmacy's system asks for any other nominated prescriptions
+    operation: ReleasePrescriptions
+    path: /$release-unattended
+    as: app:dispensing
+    body: |
+      {
+        "resourceType": "Parameters",
+        "parameter": [
+          {
+            "name": "owner",
+            "resource": {
+              "resourceType": "Organization", "name": "The Simple Pharmacy",
+              "identifier": [{"system": "https://fhir.nhs.uk/Id/ods-organization-code", "value": "VNE51"}]
+            }
+          },
+          {"name": "status", "valueCode": "accepted"}
+        ]
+      }
   - name: update-status
     summary: It is ready to collect
     operation: UpdateStatus
