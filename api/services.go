@@ -62,6 +62,9 @@ func services(e *Edge) edge.Services {
 	patients := e.Mount(demographics.Config{Numbers: e.config.Numbers, Sandbox: sandbox}.New)
 	patients.Unrouted = demographicsUnrouted
 	referring := referrals.Config{Pointers: pointers.Registrar{}, Post: messages.Post{}}
+	isWithheld := func(ctx context.Context, s systems.Subscription) (bool, error) {
+		return e.Deliverer.WithholdsSubscription(ctx, s) // the Deliverer does not exist yet
+	}
 	prescribing := operations.Config{Signatures: e.config.Signatures, Version: release.Tag}
 	all := e.List(
 		patients,
@@ -75,11 +78,9 @@ func services(e *Edge) edge.Services {
 		e.Mount(events.MessagesConfig{
 			Owner:        mailboxes.Owner,
 			PublishHooks: func() []service.PublishHook { return e.services.PublishHooks() },
-			IsWithheld: func(ctx context.Context, s systems.Subscription) (bool, error) {
-				return e.Deliverer.WithholdsSubscription(ctx, s)
-			},
+			IsWithheld:   isWithheld,
 		}.New),
-		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox, Owner: mailboxes.Owner}.New),
+		e.Mount(events.SignalsConfig{CorrelationIDOptional: sandbox, Owner: mailboxes.Owner, IsWithheld: isWithheld}.New),
 		e.Mount(func(env *service.Env) service.Module {
 			e.mailboxes = messages.NewServer(env, messages.Config{
 				Wait:     e.config.Limits.Wait,

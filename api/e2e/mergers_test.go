@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/tidwall/gjson"
 
+	"vertebra/api/framework/access"
 	"vertebra/api/framework/txn"
 	"vertebra/api/services/mailboxes"
 	"vertebra/cluster/clustertest"
@@ -98,6 +99,17 @@ func TestMailFollowsThePracticeThatHasTakenOver(t *testing.T) {
 		signals := slices.DeleteFunc(w.empty("HEIR"), func(body string) bool { return !gjson.Get(body, "specversion").Exists() })
 		if len(signals) != 1 {
 			t.Errorf("the successor's filter gets %q", signals)
+		}
+
+		const subscriptions = "/multicast-notification-service/subscriptions"
+		subscriber, _ := access.PersonaCaller("app:mns")
+		w.grant(subscriber.Application, "mns:subscribe")
+		for _, c := range [][2]string{{"patient/Subscription.read", "error"}, {"mns:subscribe", "active"}} {
+			w.grant(subscriber.Application, c[0])
+			w.pass(time.Second)
+			listed := w.ask("app:mns", "GET", subscriptions, "", "X-Correlation-ID", uuid.NewString())
+			id := w.expect(listed, 200, "entry.0.resource.status", c[1]).Get("entry.0.resource.id").Str
+			w.expect(w.ask("app:mns", "GET", subscriptions+"/"+id, "", "X-Correlation-ID", uuid.NewString()), 200, "status", c[1])
 		}
 	})
 }

@@ -25,8 +25,8 @@ func ParsePageToken(values []string) (string, error) {
 }
 
 // List handles GET /subscriptions, returning the application's subscriptions after the ID from. base is the service's
-// path.
-func List(r record.Reader, application, from, base string) (fhir.Response, error) {
+// path, and withheld reports that the application has lost the right to signals.
+func List(r record.Reader, application, from, base string, withheld bool) (fhir.Response, error) {
 	page, more, err := ownedBy(r, Signals, application, from)
 	if err != nil {
 		return fhir.Response{}, err
@@ -38,7 +38,11 @@ func List(r record.Reader, application, from, base string) (fhir.Response, error
 		bundle.Links = append(bundle.Links, fhir.Link{Relation: "next", URL: path + continued(page[len(page)-1].ID)})
 	}
 	for _, s := range page {
-		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: path + "/" + s.ID, Resource: s.Resource})
+		resource, err := s.shown(withheld)
+		if err != nil {
+			return fhir.Response{}, err
+		}
+		bundle.Entries = append(bundle.Entries, fhir.Entry{FullURL: path + "/" + s.ID, Resource: resource})
 	}
 	return fhir.Response{Status: 200, Body: bundle.JSON()}, nil
 }

@@ -46,7 +46,8 @@ func ParseSignalRequest(body []byte, create bool) (SignalRequest, error) {
 	var f faults
 	f.check(v.Get("resourceType").Str() == "Subscription", "resourceType", "Please provide the correct resource type for this endpoint")
 	status := v.Get("status").Str()
-	f.check(status == "requested" || status == "active" && !create, "status", "Please provide a valid status")
+	wasRead := status == "active" || status == "error"
+	f.check(status == "requested" || wasRead && !create, "status", "Please provide a valid status")
 	f.check(isString(v.Get("reason")), "reason", "Please provide a valid reason")
 	if q.filter, err = ParseFilter(v.Get("criteria").Str()); err != nil {
 		f.add("criteria", "Please provide a valid criteria")
@@ -328,13 +329,14 @@ func CheckSignalsID(id string) error {
 	return nil
 }
 
-// ReadSignals handles GET /subscriptions/{id}.
-func ReadSignals(r record.Reader, id string, caller access.Caller) (fhir.Response, error) {
+// ReadSignals handles GET /subscriptions/{id}. withheld reports that the caller has lost the right to signals.
+func ReadSignals(r record.Reader, id string, caller access.Caller, withheld bool) (fhir.Response, error) {
 	h, err := ownedSignals(r, id, caller)
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	return fhir.Response{Status: 200, Body: h.Resource}, nil
+	body, err := h.shown(withheld)
+	return fhir.Response{Status: 200, Body: body}, err
 }
 
 func ownedSignals(r record.Reader, id string, caller access.Caller) (storedSubscription, error) {

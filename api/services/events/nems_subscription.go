@@ -218,26 +218,34 @@ func ReadSubscription(r record.Reader, id string, caller access.Caller, now time
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	ended := h.endedAt(microseconds(now))
+	if h.endedAt(microseconds(now)) {
+		body, err := h.withStatus("off")
+		return fhir.Response{Status: 200, Version: 1, Body: body}, err
+	}
 	withheld, err := isWithheld(h.Subscription)
 	if err != nil {
 		return fhir.Response{}, err
 	}
-	if !ended && !withheld {
-		return fhir.Response{Status: 200, Version: 1, Body: h.Resource}, nil
+	body, err := h.shown(withheld)
+	return fhir.Response{Status: 200, Version: 1, Body: body}, err
+}
+
+// shown returns the subscription's resource. If its notifications are withheld, it has the status that FHIR gives to a
+// subscription which the server cannot serve.
+func (s Subscription) shown(withheld bool) ([]byte, error) {
+	if withheld {
+		return s.withStatus("error")
 	}
-	resource, err := fhir.ParseJSON(h.Resource)
+	return s.Resource, nil
+}
+
+func (s Subscription) withStatus(status string) ([]byte, error) {
+	resource, err := fhir.ParseJSON(s.Resource)
 	if err != nil {
-		return fhir.Response{}, txn.ErrCorrupt
+		return nil, txn.ErrCorrupt
 	}
-	if ended {
-		resource.Set("status", fhir.NewString("off"))
-	} else {
-		resource.Set("status", fhir.NewString("error"))
-		resource.Set("error", fhir.NewString("Messages are withheld, because the application that created the "+
-			"subscription, or its organisation, may no longer receive them. Create a new subscription."))
-	}
-	return fhir.Response{Status: 200, Version: 1, Body: resource.JSON()}, nil
+	resource.Set("status", fhir.NewString(status))
+	return resource.JSON(), nil
 }
 
 // Unsubscribe handles DELETE /Subscription/{id}.

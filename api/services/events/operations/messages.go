@@ -39,9 +39,11 @@ type MessagesConfig struct {
 	Owner Owner
 	// PublishHooks returns the hooks that receive every published message.
 	PublishHooks func() []service.PublishHook
-	// IsWithheld reports whether a subscription's owner has lost the right to its notifications.
-	IsWithheld func(context.Context, events.Subscription) (bool, error)
+	IsWithheld   WithheldFunc
 }
+
+// WithheldFunc reports whether a subscription's owner has lost the right to its notifications.
+type WithheldFunc func(context.Context, events.Subscription) (bool, error)
 
 // New returns the event message service.
 func (c MessagesConfig) New(env *service.Env) service.Module {

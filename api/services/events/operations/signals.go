@@ -60,6 +60,7 @@ type SignalsConfig struct {
 	// CorrelationIDOptional generates a missing correlation ID instead of rejecting the request.
 	CorrelationIDOptional bool
 	Owner                 Owner
+	IsWithheld            WithheldFunc
 }
 
 type signalsServer struct {
@@ -156,17 +157,30 @@ func (s *signalsServer) ListSignals(ctx context.Context, r *vertebrav1.ListSigna
 		if err != nil {
 			return fhir.Response{}, err
 		}
+		withheld, err := s.isWithheld(ctx, c)
+		if err != nil {
+			return fhir.Response{}, err
+		}
 		return c.Read(ctx, events.RegistrySubject, func(v record.Reader) (fhir.Response, error) {
-			return events.List(v, c.Caller().Application, from, signalsPrefix)
+			return events.List(v, c.Caller().Application, from, signalsPrefix, withheld)
 		})
 	})
+}
+
+// isWithheld reports whether the signals of the caller's subscriptions are withheld.
+func (s *signalsServer) isWithheld(ctx context.Context, c service.Call) (bool, error) {
+	return s.config.IsWithheld(ctx, events.Subscription{Service: events.Signals, Owner: c.Caller().Application})
 }
 
 // ReadSignals implements vertebrav1.EventSignalsServer.
 func (s *signalsServer) ReadSignals(ctx context.Context, r *vertebrav1.SubscriptionRequest) (*httpbody.HttpBody, error) {
 	return s.serve(ctx, service.Operation{Name: "ReadSignals"}, subscribers, nil, func(ctx context.Context, c service.Call) (fhir.Response, error) {
+		withheld, err := s.isWithheld(ctx, c)
+		if err != nil {
+			return fhir.Response{}, err
+		}
 		return c.Read(ctx, events.RegistrySubject, func(v record.Reader) (fhir.Response, error) {
-			return events.ReadSignals(v, r.GetId(), c.Caller())
+			return events.ReadSignals(v, r.GetId(), c.Caller(), withheld)
 		})
 	})
 }
