@@ -192,6 +192,9 @@ func (c *Cluster) Update(ctx context.Context, subject record.Subject, request re
 		}
 		if errors.Is(err, cluster.ErrOutcomeUnknown) && m.Repeatable && repeats < 3 { // a node tries more often
 			repeats++
+			shelf, unlock := c.lock()
+			at = shelf.Index // a node repeats it on a current view
+			unlock()
 			continue
 		}
 		return backend.Commit{Position: position(at)}, err
