@@ -100,25 +100,24 @@ func (s *spine) Update(ctx context.Context, subject record.Subject, request reco
 		}
 		return m, err
 	}
-	decide := func(ctx context.Context) error {
-		m, err := attempt(ctx)
-		if err != nil {
-			return err
-		}
-		// A node repeats such a transaction if it loses its leader, so the second run must be harmless.
-		if _, isTest := s.t.(*testing.T); isTest && m.Repeatable {
-			_, err = attempt(ctx)
-		}
-		return err
-	}
 	s.mu.Lock()
 	around := s.around
 	s.mu.Unlock()
-	if around == nil {
-		err = decide(ctx)
+	if around != nil { // the test decides how often the transaction runs
+		err = around(subject, func(ctx context.Context) error {
+			_, err := attempt(ctx)
+			return err
+		})
 		return decided, err
 	}
-	err = around(subject, decide)
+	m, err := attempt(ctx)
+	if err != nil {
+		return decided, err
+	}
+	// A node repeats such a transaction if it loses its leader, so the second run must be harmless.
+	if _, isTest := s.t.(*testing.T); isTest && m.Repeatable {
+		_, err = attempt(ctx)
+	}
 	return decided, err
 }
 
