@@ -18,7 +18,8 @@ import (
 	"vertebra/lab/testenv"
 )
 
-// The documents of two reports with one number arrive in any order, on any node, and under either of a patient's numbers.
+// The documents of two reports with one number arrive in any order, on any node, and under either of a patient's
+// numbers.
 func TestACorrectedReportEndsCurrentOnAnyNode(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		spines, rng := newSpines(t, 3), rand.New(rand.NewPCG(137, 0))

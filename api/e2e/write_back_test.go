@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"path"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -32,7 +33,7 @@ func TestAnUpdateKeepsWhatTheReadHid(t *testing.T) {
 				ownPointer(n, "context.sourcePatientInfo", withJSON(numberReference(n), "display", `"Harold of Halifax"`)),
 				"Harold of Halifax", [2]string{"description", `"CHANGED"`}},
 			{"user:ndop", optOut,
-				withJSON(consentOf(n, "active"), "text.status", `"additional"`, "text.div", `"`+strings.ReplaceAll(xhtml("By post"), `"`, `\"`)+`"`),
+				withJSON(consentOf(n, "active"), "text.status", `"additional"`, "text.div", strconv.Quote(xhtml("By post"))),
 				"By post", [2]string{"policy.0.uri", `"https://www.gov.uk/CHANGED"`}},
 		} {
 			r.load(harold.plain())

@@ -182,7 +182,8 @@ func deliveryOf(letter record.Record) (Delivery, error) {
 }
 
 // enqueueLetter returns the mutation that adds a resent delivery to the queue under a subject.
-func (a *Supervisor) enqueueLetter(v record.Reader, under record.Subject, name string, d Delivery) (record.Mutation, error) {
+func (a *Supervisor) enqueueLetter(v record.Reader, under record.Subject, name string,
+	d Delivery) (record.Mutation, error) {
 	queue := record.Key{Subject: under, Table: record.OutboxTargets}
 	return EnqueueMutation(v, queue, string(d.To), a.Host.Clock.Now(), 0, []string{name}, []Delivery{d})
 }

@@ -33,7 +33,8 @@ const (
 		synonym + `)*`
 	title = pluralTopic + `(?:(?:, )?(?:and |or )?` + pluralTopic + `|` + synonym + `)*`
 	// plainTitle is a section's title that cannot be a finding, as "Food allergies" can.
-	plainTitle = `(?:allergies(?: ,)?(?: (?:and|or|//?))?(?: (?:adverse (?:drug )?reactions|intolerances|sensitivities))?|` +
+	plainTitle = `(?:allergies(?: ,)?(?: (?:and|or|//?))?` +
+		`(?: (?:adverse (?:drug )?reactions|intolerances|sensitivities))?|` +
 		`allergy status|(?:(?:current|repeat|acute|discontinued) )*(?:medications?|medicines)|` +
 		`(?:active )?problems(?: and issues)?|diagnoses) `
 	subject = `(?:(?:the |this )?(?:patient|pt) |there |she |he )?(?:currently )?` +

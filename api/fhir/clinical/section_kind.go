@@ -78,9 +78,9 @@ type classification struct {
 
 // classify returns the classification of a section, given that of its parent.
 //
-// The code is optional in a GP summary, so a section without a known one is recognised by its title. A subsection belongs
-// to its parent, unless it has a code of its own or lists discontinued medicines. Any section whose name mentions
-// allergies holds allergies too.
+// The code is optional in a GP summary, so a section without a known one is recognised by its title. A subsection
+// belongs to its parent, unless it has a code of its own or lists discontinued medicines. Any section whose name
+// mentions allergies holds allergies too.
 func classify(section *fhir.Value, parent classification) classification {
 	title := section.Get("title").Str()
 	name := title + " " + nameOf(section.Get("code"))

@@ -23,8 +23,8 @@ func Recipient(ctx context.Context, view people.ViewFunc, code string, now time.
 	return recipient, err
 }
 
-// Inherited returns the closed organisations whose [Recipient] is code, nearest first. Unlike [WithPredecessors], it omits
-// those that are still open, or were divided among several successors.
+// Inherited returns the closed organisations whose [Recipient] is code, nearest first. Unlike [WithPredecessors], it
+// omits those that are still open, or were divided among several successors.
 func Inherited(r record.Reader, code string, now time.Time) (closed []string, err error) {
 	code = strings.ToUpper(code)
 	all, err := WithPredecessors(r, code, now)

@@ -11,8 +11,9 @@ import (
 const maxAlignedItems = 200
 
 // Restore returns the resource that an update stores in place of stored. A client that reads a restricted patient's
-// record, changes it and writes it back cannot send what the read hid, so Restore puts that back wherever the client has
-// not replaced or removed the element around it. hidden is the redaction of the client's reads. No argument is modified.
+// record, changes it and writes it back cannot send what the read hid, so Restore puts that back wherever the client
+// has not replaced or removed the element around it. hidden is the redaction of the client's reads. No argument is
+// modified.
 //
 // Words that were struck out of a text are not restored. The writer becomes a party to the record, and would see them.
 func (r Rule) Restore(hidden *people.Redaction, stored, sent *fhir.Value) *fhir.Value {

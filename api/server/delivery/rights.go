@@ -181,8 +181,8 @@ func (d *Deliverer) WithholdsMessage(ctx context.Context, m service.Message) (bo
 	return d.withholds(ctx, n)
 }
 
-// WithholdsSubscription reports whether a subscription's notifications are withheld, because its subscriber has lost the
-// right to them.
+// WithholdsSubscription reports whether a subscription's notifications are withheld, because its subscriber has lost
+// the right to them.
 func (d *Deliverer) WithholdsSubscription(ctx context.Context, s events.Subscription) (withheld bool, err error) {
 	n := events.Notice{Subscribers: []events.Subscriber{s.Subscriber()}}
 	if s.Service == events.Messages {

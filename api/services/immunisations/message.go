@@ -64,8 +64,8 @@ func (s *server) onPublish(ctx context.Context, c service.Call, message service.
 	return err
 }
 
-// mayBeChangedBy reports whether a publisher's messages may change the record. It must be the application that wrote the
-// newest version, or belong to the organisation that gave the dose or to its successor.
+// mayBeChangedBy reports whether a publisher's messages may change the record. It must be the application that wrote
+// the newest version, or belong to the organisation that gave the dose or to its successor.
 func (s vaccination) mayBeChangedBy(application string, publisher sender.Lineage) bool {
 	performer := sender.OfOrganisation(performerOf(s.record.Body))
 	return s.supplier == application || performer == publisher.Own || slices.Contains(publisher.Inherited, performer)

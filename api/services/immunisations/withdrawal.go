@@ -33,8 +33,8 @@ func withdrawalsKey(person record.Subject, supplier string) record.Key {
 	return withdrawals.Key(person, "withdrawn/"+supplier)
 }
 
-// noteWithdrawal stores a withdrawal for some suppliers, unless a later one is known or no message can add a record under
-// the subject.
+// noteWithdrawal stores a withdrawal for some suppliers, unless a later one is known or no message can add a record
+// under the subject.
 func (ch *change) noteWithdrawal(tx *txn.Tx, w withdrawal, suppliers ...string) error {
 	if isPlaceholder(ch.person) || ch.holder.Invalidated {
 		return nil

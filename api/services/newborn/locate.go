@@ -29,8 +29,8 @@ type place struct {
 	outdated bool
 }
 
-// storedScreening holds the fields of a screening that locate needs. Without an identity it is a legacy screening, whose
-// key has the name of the publishing application.
+// storedScreening holds the fields of a screening that locate needs. Without an identity it is a legacy screening,
+// whose key has the name of the publishing application.
 type storedScreening struct {
 	key              record.Key
 	identity, event  string
@@ -67,8 +67,8 @@ func readScreenings(ctx context.Context, view people.ViewFunc, publisher access.
 }
 
 // locate returns the place of the screening that the publisher's organisation has stored for the message. A correction
-// may also find a predecessor's. Otherwise the place has a free key. A screening stays under the number for which it was
-// first sent, even after a merge.
+// may also find a predecessor's. Otherwise the place has a free key. A screening stays under the number for which it
+// was first sent, even after a merge.
 func (c Config) locate(ctx context.Context, all []storedScreening, lineage sender.Lineage, m *message) (place, error) {
 	scopes := []string{lineage.Own}
 	if m.corrects() {
@@ -91,7 +91,8 @@ func (c Config) locate(ctx context.Context, all []storedScreening, lineage sende
 }
 
 // findScreening returns the key of the screening that a scope has stored for the message, or the zero key.
-func (c Config) findScreening(ctx context.Context, all []storedScreening, scope string, m *message) (record.Key, error) {
+func (c Config) findScreening(ctx context.Context, all []storedScreening, scope string,
+	m *message) (record.Key, error) {
 	identity := m.identity(scope)
 	for _, s := range slices.Backward(all) {
 		if s.has(identity) {

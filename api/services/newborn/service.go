@@ -114,7 +114,9 @@ func (s server) onPublish(ctx context.Context, c service.Call, published service
 	}
 	next, request := m.screening(at.key), service.RequestFor(published.Request, "newborn")
 	next.Identity = at.identity
-	_, err = store.UpdateOnce(ctx, at.key.Subject, request, func(tx *txn.Tx) error { return put(tx, at.key, next, request) })
+	_, err = store.UpdateOnce(ctx, at.key.Subject, request, func(tx *txn.Tx) error {
+		return put(tx, at.key, next, request)
+	})
 	return err
 }
 

@@ -9,8 +9,8 @@ import (
 
 // A correction may come in a new document, which FHIR requires to have a new Bundle.identifier. Only its report number,
 // the Composition.identifier, then connects it with the original, and the two may arrive in either order. Some
-// laboratories number their reports by sample, so the rules in this file also compare the tests. When in doubt they keep
-// both documents.
+// laboratories number their reports by sample, so the rules in this file also compare the tests. When in doubt they
+// keep both documents.
 
 // isCorrection reports whether a report's status says that it corrects or withdraws an earlier one.
 func isCorrection(status string) bool {

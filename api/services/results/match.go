@@ -130,8 +130,8 @@ func (u *upload) matchesUnder(r, untracked record.Reader, n record.Subject) (all
 	return all, nil
 }
 
-// sameNumber returns the results under an NHS number that have the document's report number, and are legacy ones or come
-// from one of the senders.
+// sameNumber returns the results under an NHS number that have the document's report number, and are legacy ones or
+// come from one of the senders.
 //
 // Guard: every new result updates the counter, and the results that are found are read again as preconditions.
 func (u *upload) sameNumber(r, untracked record.Reader, n record.Subject, senders []string) (found []*match, _ error) {
@@ -174,8 +174,8 @@ func (u *upload) sameNumber(r, untracked record.Reader, n record.Subject, sender
 	return found, nil
 }
 
-// numberOf returns the report number in a result's record, without decoding the rest. If an earlier release left it out,
-// it reads the document, at most once for an upload. It returns "" if the verdict cannot depend on that.
+// numberOf returns the report number in a result's record, without decoding the rest. If an earlier release left it
+// out, it reads the document, at most once for an upload. It returns "" if the verdict cannot depend on that.
 func (u *upload) numberOf(r record.Reader, rec record.Record) (string, error) {
 	if number := gjson.GetBytes(rec.Body, "reportNumber").Str; number != "" {
 		return number, nil

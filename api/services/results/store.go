@@ -25,8 +25,8 @@ import (
 // number gets the shared link, which is the only one that older nodes know. Each further sender gets a link of its own.
 // A document without a link may belong to a result by its report number; see correction.go.
 //
-// place judges the matches under all of the patient's numbers, to find the one under which the transaction must run. The
-// transaction reads that number's matches again, and repeats the verdict.
+// place judges the matches under all of the patient's numbers, to find the one under which the transaction must run.
+// The transaction reads that number's matches again, and repeats the verdict.
 type upload struct {
 	document
 	// If set, change orders the upload among those for the patient's other numbers.

@@ -211,8 +211,8 @@ func removeOrganisationCommand(o *adminapi.Operator) *cobra.Command {
 
 // warnOfSubscriptions tells the operator that a removal has stopped the subscriptions of their owner.
 func warnOfSubscriptions(o *adminapi.Operator, owner string) {
-	fmt.Fprintf(o.Stderr, "warning: any subscriptions of %s have stopped, and their waiting messages cannot be downloaded; "+
-		"vertebra events subscription list shows them as withheld\n", owner)
+	fmt.Fprintf(o.Stderr, "warning: any subscriptions of %s have stopped, and their waiting messages cannot be "+
+		"downloaded; vertebra events subscription list shows them as withheld\n", owner)
 }
 
 // show sends an admin request and prints the response as indented JSON.

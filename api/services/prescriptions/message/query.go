@@ -30,8 +30,8 @@ var taskParameters = []struct{ name, system string }{
 	{"business-status", businessStatusSystem}, {authoredOn, ""},
 }
 
-// AsksForRevoked reports whether the parameters of GET /Task ask for a practice's orders with revoked signatures. With a
-// prescription or a patient, the parameter is ignored like any unknown one.
+// AsksForRevoked reports whether the parameters of GET /Task ask for a practice's orders with revoked signatures. With
+// a prescription or a patient, the parameter is ignored like any unknown one.
 func AsksForRevoked(parameters url.Values) bool {
 	named := parameters.Has("identifier") || parameters.Has("focus:identifier") || parameters.Has("patient:identifier")
 	return !named && parameters.Get("signature") == "revoked"

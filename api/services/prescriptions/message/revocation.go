@@ -35,8 +35,8 @@ func isRevokedAt(by Authorities, certificate *x509.Certificate, arrived time.Tim
 	return !since.IsZero() && !since.After(arrived)
 }
 
-// storedSignatureData is like signatureData, for an order in its stored form, which has no white space or escaped names.
-// Every release calls it, so it does not parse an order in which only one field can be the signature.
+// storedSignatureData is like signatureData, for an order in its stored form, which has no white space or escaped
+// names. Every release calls it, so it does not parse an order in which only one field can be the signature.
 func storedSignatureData(order []byte) string {
 	name := []byte(`data":`) // a search that starts with a quote would stop at every field
 	_, rest, found := bytes.Cut(order, name)

@@ -180,8 +180,8 @@ const maxSignerBits = 8192
 //
 // It rebuilds SignedInfo from the parsed fields, which defeats XML signature wrapping.
 //
-// Revocation is checked at the order's arrival time, came, because a thief can backdate a signature. If that is unknown,
-// came is zero, and the signing time is used.
+// Revocation is checked at the order's arrival time, came, because a thief can backdate a signature. If that is
+// unknown, came is zero, and the signing time is used.
 func (s Signatures) verify(b *Bundle, data string, came time.Time) string {
 	x, ok := decodeSignature(data)
 	if !ok {

@@ -90,7 +90,8 @@ func (p *call) disclosedTask(ctx context.Context, one *prescriptions.Prescriptio
 		return task, nil
 	}
 	task = message.TaskEntry(one)
-	task.Resource, err = message.PrescriptionRule().Show(visibility.Read, holder.Restrictions.For(p.Caller()), task.Value.JSON())
+	hidden := holder.Restrictions.For(p.Caller())
+	task.Resource, err = message.PrescriptionRule().Show(visibility.Read, hidden, task.Value.JSON())
 	task.Value = nil
 	return task, err
 }
