@@ -62,8 +62,10 @@ func TestAnOperatorReceivesTheReasonForARejection(t *testing.T) {
 		s := newSpine(t)
 		long := strings.Repeat("a", 300)
 		for _, c := range []struct{ request, body, want string }{
-			{"POST applications", `{"apiKey":"` + long + `"}`, "cannot register the application: the API key must have 1 to 100"},
-			{"POST applications", `{"name":"` + strings.Repeat(long, 300) + `"}`, "the request is too large: the limit is 65536"},
+			{"POST applications", `{"apiKey":"` + long + `"}`,
+				"cannot register the application: the API key must have 1 to 100"},
+			{"POST applications", `{"name":"` + strings.Repeat(long, 300) + `"}`,
+				"the request is too large: the limit is 65536"},
 			{"POST applications", `{"colour":1}`, `the node cannot read the request: unknown field "colour"`},
 			{"POST issuers", `{"issuer":"https://idp.example"}`, "cannot register the issuer: the provider must be cis2"},
 			{"POST organisations", `{"ods":"A83008","asids":["12"]}`, "cannot register the organisation: an ASID has 12 digits"},

@@ -236,13 +236,17 @@ func (s Status) nodeProblems(n NodeStatus) (found []Problem) {
 		if n.Irreplaceable < held {
 			which = fmt.Sprintf("%d of its %d replicas", n.Irreplaceable, held)
 		}
-		down("is lost since %s (%s); no other node can take %s: start it again, or add a node", clock(n.Since), formatElapsed(n.Since, s.At), which)
+		down("is lost since %s (%s); no other node can take %s: start it again, or add a node",
+			clock(n.Since), formatElapsed(n.Since, s.At), which)
 	case n.State == Lost && !s.MaintenanceUntil.IsZero():
-		down("is lost since %s (%s); its replicas will be replaced after the maintenance window", clock(n.Since), formatElapsed(n.Since, s.At))
+		down("is lost since %s (%s); its replicas will be replaced after the maintenance window",
+			clock(n.Since), formatElapsed(n.Since, s.At))
 	case n.State == Lost && s.At.Before(n.ReplaceAt):
-		down("is lost since %s (%s); at %s its replicas will be replaced", clock(n.Since), formatElapsed(n.Since, s.At), clock(n.ReplaceAt))
+		down("is lost since %s (%s); at %s its replicas will be replaced",
+			clock(n.Since), formatElapsed(n.Since, s.At), clock(n.ReplaceAt))
 	case n.State == Lost:
-		down("is lost since %s (%s); its replicas are being replaced, %d left", clock(n.Since), formatElapsed(n.Since, s.At), held)
+		down("is lost since %s (%s); its replicas are being replaced, %d left",
+			clock(n.Since), formatElapsed(n.Since, s.At), held)
 	case !n.Up && held == 0:
 		report(Note, KindNodeDown, "does not answer and holds nothing: remove it with --lost, unless it comes back")
 	case !n.Up:

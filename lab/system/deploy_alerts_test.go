@@ -332,7 +332,8 @@ func rollingRestarts() (phases []phase) {
 	return phases
 }
 
-// additionAndRemoval takes a node through the runbook's steps. It is a target before it starts, and long after it stops.
+// additionAndRemoval takes a node through the runbook's steps. It is a target before it starts, and long after it
+// stops.
 func additionAndRemoval() (phases []phase) {
 	for _, step := range []struct {
 		state placement.State

@@ -2,8 +2,8 @@ package people
 
 import "vertebra/api/fhir"
 
-// VerifiedIdentifier returns the first identifier of a Patient that the register builds itself: the NHS number, with the
-// verification status that national clients require.
+// VerifiedIdentifier returns the first identifier of a Patient that the register builds itself: the NHS number, with
+// the verification status that national clients require.
 func VerifiedIdentifier(n fhir.Number) *fhir.Value {
 	const status = "UKCore-NHSNumberVerificationStatus"
 	verified := fhir.Object("system", "https://fhir.hl7.org.uk/CodeSystem/"+status,

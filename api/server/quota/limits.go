@@ -37,7 +37,7 @@ func (l *Limits) Set(of, name string, to Limit) error {
 	case of == "operation" && validPart(name):
 		l.Operations = with(l.Operations, name, to)
 	default:
-		return fmt.Errorf("%w: the first argument must be all or each, or else application, service or operation and a name", ErrBadRate)
+		return fmt.Errorf("%w: choose all or each, or else application, service or operation and a name", ErrBadRate)
 	}
 	return l.Check()
 }

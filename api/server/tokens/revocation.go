@@ -109,7 +109,8 @@ func endSessions(ctx context.Context, c backend.Cluster, user string) error {
 			return err
 		}
 		if e = e.with(user, now); len(e.Users) > maxRevocations {
-			return fhir.GenericError(409, "too-costly", "The sessions of too many users were ended within twelve hours: remove their issuer").
+			return fhir.GenericError(409, "too-costly",
+				"The sessions of too many users were ended within twelve hours: remove their issuer").
 				WithDetail(fmt.Sprintf("the limit is %d users in twelve hours: remove their issuer instead", maxRevocations))
 		}
 		endsTable.Put(tx, revocationsKey, e, record.Due(now.Add(access.SessionLife)))

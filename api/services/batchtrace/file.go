@@ -112,7 +112,8 @@ func isOriginalHeader(cells []string) bool {
 	if len(cells) < headerCells {
 		return false
 	}
-	return strings.HasPrefix(strings.TrimSpace(cells[0]), referencePrefix) || strings.TrimSpace(cells[1]) == originalWorkflow
+	reference, workflow := strings.TrimSpace(cells[0]), strings.TrimSpace(cells[1])
+	return strings.HasPrefix(reference, referencePrefix) || workflow == originalWorkflow
 }
 
 // describesPerson reports whether a row above the header is a request rather than a title. Skipping it would leave the

@@ -77,9 +77,9 @@ func (c *change) checkStay(use string) error {
 	return nil
 }
 
-// checkLines requires a building and a town, if the request supplies all lines. The town may be in the field city, as in
-// a loaded address. Blank lines are not stored, so positions are unknown when a request changes a single line; one line
-// must then remain. Unchanged lines are not checked.
+// checkLines requires a building and a town, if the request supplies all lines. The town may be in the field city, as
+// in a loaded address. Blank lines are not stored, so positions are unknown when a request changes a single line; one
+// line must then remain. Unchanged lines are not checked.
 func (u *update) checkLines(c *change) error {
 	lines := c.after.Get("line")
 	if !c.touched("line") && (!c.whole || len(lines.List()) > 0) {

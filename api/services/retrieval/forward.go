@@ -104,9 +104,10 @@ func (f *forwarder) fail(q *request, failed *failure) error {
 	case causeTimeout:
 		return timedOut(q)
 	case causeTooLarge:
-		return newIssue(http.StatusBadGateway, "too-long", "RESPONSE_TOO_LARGE")
+		return newIssue(http.StatusBadGateway, "too-long", "RESPONSE_TOO_LARGE").WithLimit(maxResponseBytes, "bytes")
 	case causeBusy:
-		return newIssue(http.StatusServiceUnavailable, "throttled", "TOO_MANY_REQUESTS_TO_MESSAGERECEIVER_"+q.receiver.ASID)
+		return newIssue(http.StatusServiceUnavailable, "throttled", "TOO_MANY_REQUESTS_TO_MESSAGERECEIVER_"+q.receiver.ASID).
+			WithLimit(cmp.Or(q.receiver.Concurrency, defaultConcurrency), "requests in progress to this receiver")
 	}
 	return unreachable(q)
 }
@@ -116,7 +117,8 @@ func unreachable(q *request) error {
 }
 
 func timedOut(q *request) error {
-	return reject(http.StatusGatewayTimeout, "TIMEOUT_WAITING_FOR_ENDPOINT_URL_"+originOf(q.target))
+	return reject(http.StatusGatewayTimeout, "TIMEOUT_WAITING_FOR_ENDPOINT_URL_"+originOf(q.target)).
+		WithLimit(cmp.Or(q.receiver.Timeout, defaultTimeoutSeconds), "seconds of waiting for this receiver")
 }
 
 // rewrite completes the outgoing request, from which ReverseProxy has removed the hop-by-hop and forwarding headers.

@@ -173,7 +173,8 @@ func storePlan(tx *txn.Tx, p plan, request record.RequestID) (fhir.Response, err
 	}
 	key := p.key(p.NHSNumber)
 	if tx.Version(key) == 0 && len(plans) >= maxPlans {
-		return fhir.Response{}, codes.Coded(409, "conflict", "TOO_MANY_PLANS", "Too many plans", "The person has too many plans").
+		return fhir.Response{}, codes.Coded(409, "conflict", "TOO_MANY_PLANS", "Too many plans",
+			"The person has too many plans").
 			WithLimit(maxPlans, "plans for an NHS number, including ended ones")
 	}
 	version := planTable.Put(tx, key, p)

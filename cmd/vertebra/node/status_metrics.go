@@ -160,7 +160,8 @@ func (c *statusCollector) current() (s placement.Status, known bool) {
 	return c.latest, true
 }
 
-// refresh starts a refresh if one is due. It returns a channel that is closed when that ends, or nil if none is running.
+// refresh starts a refresh if one is due. It returns a channel that is closed when that ends, or nil if none is
+// running.
 func (c *statusCollector) refresh() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()

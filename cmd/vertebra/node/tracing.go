@@ -23,8 +23,8 @@ import (
 	"vertebra/cmd/vertebra/cli"
 )
 
-// tracedShare is the default sampling rate for requests without a traceparent header. Tracing every request would cost more
-// than serving it.
+// tracedShare is the default sampling rate for requests without a traceparent header. Tracing every request would cost
+// more than serving it.
 const tracedShare = 0.01
 
 // warnOfSpansEvery rate-limits the warning about dropped spans. Every batch fails while the collector is unreachable.
@@ -77,7 +77,8 @@ func newTracerProvider(s Settings, export sdktrace.TracerProviderOption) *sdktra
 	described, _ := resource.Merge(defaults, resource.Environment()) // fails only if both have a schema
 	options := []sdktrace.TracerProviderOption{export, sdktrace.WithResource(described)}
 	if !isStandardSampler(os.Getenv("OTEL_TRACES_SAMPLER")) {
-		options = append(options, sdktrace.WithSampler(sdktrace.ParentBased(sampler{sdktrace.TraceIDRatioBased(tracedShare)})))
+		roots := sampler{sdktrace.TraceIDRatioBased(tracedShare)}
+		options = append(options, sdktrace.WithSampler(sdktrace.ParentBased(roots)))
 	}
 	return sdktrace.NewTracerProvider(options...)
 }
