@@ -114,7 +114,7 @@ func (o planOptions) draw(seed uint64) plan {
 	}
 	var kinds []faultKind
 	for len(kinds) == 0 {
-		for _, k := range faultKinds() {
+		for _, k := range drawnKinds() {
 			if (!few || d.IntN(5) == 0) && (k.fits == nil || k.fits(s)) {
 				kinds = append(kinds, slices.Repeat([]faultKind{k}, k.weight)...)
 			}
@@ -165,6 +165,7 @@ func (o planOptions) draw(seed uint64) plan {
 		p.Faults = append(p.Faults, drawLastingFault(seed, "lasting", lastingFaults(), s))
 	}
 	addPoints(p)
+	p.addDirtyLinks()
 	if o.audit {
 		p.addAuditArchive()
 	}

@@ -37,7 +37,10 @@ const (
 )
 
 // faultKinds returns every kind of fault, except auditFaults.
-func faultKinds() []faultKind {
+func faultKinds() []faultKind { return slices.Concat(drawnKinds(), dirtyLinkFaults()) }
+
+// drawnKinds returns the kinds from which a plan's first faults are drawn. Adding one would change every seed's plan.
+func drawnKinds() []faultKind {
 	return slices.Concat(machineFaults(), networkFaults(), diskFaults(), operatorFaults(), backupFaults(), archiveFaults(), lastingFaults(), sicknesses())
 }
 
