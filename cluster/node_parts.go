@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -42,7 +44,7 @@ func newNode(config Config) *Node {
 		firstServers: n.control.FirstServers,
 		fail:         n.control.Fail,
 	})
-	n.snapshots = newSnapshotSource(n.host, n.replicas, c.CopyBytesPerSecond)
+	n.snapshots = newSnapshotSource(n.host, n.replicas)
 	n.backups = backup.New(n.control, backup.Config{
 		Keys: c.Keys, Pace: c.BackupInterval, DataDir: c.Dir, WrapStore: c.WrapArchive,
 		TrialRestore: n.trialRestore().Restore,
@@ -154,7 +156,7 @@ func (n *Node) openReplica(s *shard.Shard) (*shard.Replica, error) {
 	return s.OpenReplica(n.jobs.Begin, nil)
 }
 
-// notices returns the problems from [Config.Notices] and those about deliveries and diverged replicas.
+// notices returns the problems from [Config.Notices] and those about deliveries, logs and diverged replicas.
 func (n *Node) notices() (notices []placement.Problem) {
 	if n.config.Notices != nil {
 		notices = n.config.Notices()
@@ -162,7 +164,22 @@ func (n *Node) notices() (notices []placement.Problem) {
 	for _, text := range n.jobs.Backlogs.DeliveryNotes() {
 		notices = append(notices, placement.Problem{Severity: placement.Note, Text: text})
 	}
-	return append(notices, n.dir.DivergedCopies()...)
+	return slices.Concat(notices, n.logNotices(), n.dir.DivergedCopies())
+}
+
+// logNotices returns a note for each reason why the node has given up the log for an absent member of some shards.
+func (n *Node) logNotices() (notices []placement.Problem) {
+	shards := map[shard.LogShortfall][]placement.ShardID{}
+	for _, s := range n.table.Shards() {
+		if r := s.Local(); r != nil && r.LogShortfall() != "" {
+			shards[r.LogShortfall()] = append(shards[r.LogShortfall()], placement.ShardID(s.ID))
+		}
+	}
+	for _, reason := range slices.Sorted(maps.Keys(shards)) {
+		notices = append(notices, placement.Problem{Severity: placement.Note, Shards: shards[reason], Text: fmt.Sprintf(
+			"it has given up log that an absent replica has missed, because %s: that replica may need a copy", reason)})
+	}
+	return notices
 }
 
 // Backups returns the service that takes the cluster's backups while this node leads the control group.

@@ -223,6 +223,9 @@ type Config struct {
 	// KeepForArchive is like KeepFrom, for entries not yet copied to the backup archive. The limits apply to each
 	// separately.
 	KeepForArchive func() uint64
+	// KeepForAbsent is like KeepFrom, for a member that is away or catching up. No limit applies, so it must bound its own
+	// result. KeepForCopy is always called first. Both are called again every few seconds while the log is retained.
+	KeepForAbsent func() uint64
 	// KeepForCopy, if set, reports whether a member is receiving a copy, in which case no snapshot is taken. No limit
 	// applies, so it must return false once the disk is short of space. It may wait briefly for other nodes. It is called
 	// before each compaction, and every few seconds while it holds one back.

@@ -18,9 +18,10 @@ import (
 //
 //   - the trailing entries, for slow followers
 //   - what Config.KeepFrom or KeepForArchive asks for, if that is within the limits for retention
+//   - what Config.KeepForAbsent asks for
 //
-// Config.KeepForCopy postpones the whole compaction. That can fill a disk, which stops the writes that trigger
-// compaction, so the compactor asks again every copyRecheck.
+// Config.KeepForCopy postpones the whole compaction. Both it and KeepForAbsent can fill a disk, which stops the writes
+// that trigger compaction, so the compactor asks them again every copyRecheck.
 type compactor struct {
 	*core
 	due chan struct{} // capacity 1
@@ -29,7 +30,7 @@ type compactor struct {
 	entries, bytes uint64 // since the last compaction
 }
 
-// copyRecheck is the interval at which a log that is retained for a copy is reconsidered.
+// copyRecheck is the interval at which a log that is retained for another member is reconsidered.
 const copyRecheck = 2 * time.Second
 
 func (c *compactor) count(entries, bytes int) {
@@ -53,12 +54,34 @@ func signal(to chan<- struct{}) {
 
 func (c *compactor) compactWhenDue() {
 	for {
+		var recheck <-chan time.Time
+		if first, _ := c.logs.FirstIndex(); c.config.KeepForAbsent != nil && first > 0 && first <= c.unneeded() {
+			recheck = c.config.Clock.After(copyRecheck)
+		}
 		select {
 		case <-c.due:
 			c.compact()
+		case <-recheck:
+			c.release()
 		case <-c.ctx.Done():
 			return
 		}
+	}
+}
+
+// unneeded returns the index through which the last compaction would have deleted the log if nothing had retained it.
+func (c *compactor) unneeded() uint64 {
+	snapshot := c.logs.compactable()
+	return snapshot - min(snapshot, c.config.Limits.TrailingEntries+1)
+}
+
+// release deletes the entries that the last compaction retained and that are no longer asked for.
+func (c *compactor) release() {
+	if c.isHeld() {
+		return
+	}
+	if err := c.logs.compact(c.unneeded()); err != nil && c.ctx.Err() == nil {
+		c.config.Logger.Info("log compaction failed; will retry", "error", err)
 	}
 }
 
@@ -127,8 +150,14 @@ func (c *compactor) measure(limits Limits, last uint64) error {
 }
 
 // compactionLimit lowers raft's compaction point to retain the entries that the backup archive or a lagging member
-// needs. Beyond the limits for retention nothing extra is kept for either, because a partial range is useless.
+// needs. Beyond the limits for retention nothing extra is kept for either, because a partial range is useless. The log
+// for an absent member has its own limit.
 func (c *compactor) compactionLimit(to, last uint64) uint64 {
+	if c.config.KeepForAbsent != nil {
+		if from := c.config.KeepForAbsent(); from > 0 {
+			to = min(to, from-1)
+		}
+	}
 	limits := &c.config.Limits
 	keep := func(needs func() uint64, givenUp string) uint64 {
 		if needs == nil {

@@ -196,3 +196,9 @@ func (l *Log) SetStableNoSync(name string, value []byte) error {
 func (l *Log) Stable(name string) ([]byte, error) {
 	return l.get(append(l.key(logStable), name...))
 }
+
+// DiskBytes estimates the space of the entries from an index onwards, without those that are still in memory.
+func (l *Log) DiskBytes(from uint64) uint64 {
+	bytes, _ := l.db.EstimateDiskUsage(l.entryKey(from), within(l.key(logEntry)).high) // disk errors are reported elsewhere
+	return bytes
+}

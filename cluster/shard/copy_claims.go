@@ -59,7 +59,7 @@ type copyClaims struct {
 func (c *copyClaims) update(now time.Time, member raft.ServerID, claim *CopyClaim) (copying bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.heard, func(_ raft.ServerID, at time.Time) bool { return now.Sub(at) > copyStallTimeout })
+	maps.DeleteFunc(c.heard, func(_ raft.ServerID, at time.Time) bool { return now.Sub(at) > CopyStallTimeout })
 	_, copying = c.heard[member]
 	if claim == nil {
 		return copying
@@ -94,14 +94,15 @@ func (r *Replica) fetchClaim(ctx context.Context, member raft.ServerID) *CopyCla
 	return &claim
 }
 
-// keepForCopy reports whether another member is copying, and the disk has room to keep the whole log for it.
+// keepForCopy reports whether another member is copying, and the disk has room to keep the whole log for it. It also
+// reviews the log for the members that are away or behind.
 func (r *Replica) keepForCopy(ctx context.Context) bool {
 	g := r.Group()
 	if g == nil {
 		return true // the compactor asks again
 	}
 	members := g.Membership.Members().Servers
-	copying := make([]bool, len(members))
+	copying, absent := make([]bool, len(members)), make([]bool, len(members))
 	var asking sync.WaitGroup
 	for i, member := range members {
 		if string(member.ID) == r.Server {
@@ -110,14 +111,17 @@ func (r *Replica) keepForCopy(ctx context.Context) bool {
 		asking.Go(func() {
 			claim := r.fetchClaim(ctx, member.ID)
 			copying[i] = r.claims.update(r.Clock.Base.Now(), member.ID, claim)
+			absent[i] = claim == nil || claim.From > 0
 		})
 	}
 	asking.Wait()
+	r.reviewAbsentLog(slices.Contains(absent, true))
 	return slices.Contains(copying, true) && r.Host.Disk.HasRoom()
 }
 
 // keepLogFrom returns the lowest log index that a lagging member needs, or 0 if there is none. It ignores unreachable
-// members. Unlike keepForCopy it needs no response from the member, and the limits for retention apply.
+// members, for which keepForAbsent provides. Unlike keepForCopy it needs no response from the member, and
+// the limits for retention apply.
 func (r *Replica) keepLogFrom() (from uint64) {
 	term, _, leading := r.Tenure()
 	if !leading || r.Host.Disk.IsReadOnly() {

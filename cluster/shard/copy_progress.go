@@ -10,9 +10,9 @@ import (
 	"vertebra/cluster/transfer"
 )
 
-// copyStallTimeout is how long a copy may make no progress before the log is no longer retained for it. It allows for a
+// CopyStallTimeout is how long a copy may make no progress before the log is no longer retained for it. It allows for a
 // restart of the receiver, and for a part at the lowest copy rate.
-const copyStallTimeout = 10 * time.Minute
+const CopyStallTimeout = 10 * time.Minute
 
 // copyProgress tracks how a replica receives a snapshot and catches up. It is safe for concurrent use.
 type copyProgress struct {
@@ -62,7 +62,7 @@ func (c *copyProgress) note(now time.Time, p transfer.Progress) (stalled bool) {
 	c.phase, c.pulled = placement.CopyReceiving, p
 	if p.LastErr != nil {
 		c.phase = placement.CopyWaiting
-		return c.isStalled(now) && now.Sub(c.began) > copyStallTimeout // a retry needs time to try every source
+		return c.isStalled(now) && now.Sub(c.began) > CopyStallTimeout // a retry needs time to try every source
 	}
 	c.left.note(now, p.BytesTotal-p.Bytes)
 	return false
@@ -83,7 +83,7 @@ func (c *copyProgress) isPulling() bool { return c.phase != "" && c.phase != pla
 
 // isStalled reports whether there has been no progress for too long. The caller holds c.mu.
 func (c *copyProgress) isStalled(now time.Time) bool {
-	return c.phase != placement.CopyPreparing && now.Sub(c.advanced) > copyStallTimeout
+	return c.phase != placement.CopyPreparing && now.Sub(c.advanced) > CopyStallTimeout
 }
 
 // replicaPosition is how far a replica has got.

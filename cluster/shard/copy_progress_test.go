@@ -38,7 +38,7 @@ func TestCopyProgress(t *testing.T) {
 	if pulled(400, transfer.ErrLost) {
 		t.Error("one failure abandons the pull")
 	}
-	pass(copyStallTimeout + time.Second)
+	pass(CopyStallTimeout + time.Second)
 	if !pulled(400, transfer.ErrBusy) {
 		t.Error("a stalled pull continues")
 	}
@@ -59,7 +59,7 @@ func TestCopyProgress(t *testing.T) {
 	at = replicaPosition{logged: 520, applied: 500, announced: 1100}
 	catchingUp.EntriesBehind, catchingUp.SecondsLeft = 600, 120
 	expect("gaining 300 entries a minute", catchingUp, 500)
-	pass(copyStallTimeout + time.Second)
+	pass(CopyStallTimeout + time.Second)
 	catchingUp.Stalled, catchingUp.SecondsLeft = true, 0
 	expect("stalled while catching up", catchingUp, 0)
 	at.current = true
@@ -78,9 +78,9 @@ func TestOnlyTheClaimOfACopyOutlastsSilence(t *testing.T) {
 		{"lagging", 0, &CopyClaim{From: 5}, false},
 		{"silent while lagging", 0, nil, false},
 		{"installed before raft has recorded it", 0, &CopyClaim{Copying: true}, true},
-		{"silent while copying", copyStallTimeout, nil, true},
+		{"silent while copying", CopyStallTimeout, nil, true},
 		{"restarted while catching up", 0, &CopyClaim{From: 5}, true},
-		{"silent for too long", copyStallTimeout + time.Second, nil, false},
+		{"silent for too long", CopyStallTimeout + time.Second, nil, false},
 		{"copying again", 0, &CopyClaim{From: 5, Copying: true}, true},
 		{"stalled", 0, &CopyClaim{Behind: true}, false},
 	} {

@@ -85,6 +85,7 @@ func (r *Replica) Join(servers []raft.Server) error {
 		r.link.Store(group)
 		config.Address, config.Transport, config.Peers = string(group.LocalAddr()), group, h.Peers
 		config.KeepFrom, config.KeepForCopy, config.ShortestRTT = r.keepLogFrom, r.keepForCopy, group.ShortestRTT
+		config.KeepForAbsent = r.keepForAbsent
 	}
 	if r.Lease.pending != nil {
 		config.LogHooks = r.Lease.pending.Hooks()

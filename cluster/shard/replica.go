@@ -54,8 +54,10 @@ type Replica struct {
 	asFollower asFollower
 	indexing   indexed
 	// copying is the progress of this replica's copy, and claims lists the members that are receiving one.
-	copying   copyProgress
-	claims    copyClaims
+	copying copyProgress
+	claims  copyClaims
+	// absentLog is the log that this replica keeps for members that are away.
+	absentLog absentLog
 	reshaping reshaping
 	// activity exposes the operations in progress to the watchdog.
 	activity activity

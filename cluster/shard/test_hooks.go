@@ -60,7 +60,7 @@ func PeekHolders(r *Replica, now time.Time) lease.Holders {
 func StallCopy(r *Replica) {
 	r.copying.mu.Lock()
 	defer r.copying.mu.Unlock()
-	r.copying.advanced = r.copying.advanced.Add(-2 * copyStallTimeout)
+	r.copying.advanced = r.copying.advanced.Add(-2 * CopyStallTimeout)
 }
 
 // MarkFresh makes it seem that the replica had caught up with its leader at the given time.
